@@ -5,6 +5,7 @@
 #ifndef SYN_UTILS_BUF_H
 #define SYN_UTILS_BUF_H
 
+#include "utils/assert.h"
 #include "utils/slice.h"
 
 struct buf {
@@ -79,7 +80,13 @@ static inline void buf_put_u64(struct buf *b, uint64_t v)
     le64_put(buf_reserve(b, 8), v);
     b->len += 8;
 }
-void buf_put_bytes(struct buf *b, slice_t s); /* u32 length, then the bytes */
+/* u32 length, then the bytes. */
+static inline void buf_put_bytes(struct buf *b, slice_t s)
+{
+    syn_assert(s.len <= UINT32_MAX);
+    buf_put_u32(b, (uint32_t)s.len);
+    buf_append(b, s.ptr, s.len);
+}
 
 /* After the first field that does not fit, ok is false and every later get returns 0 or SLICE_NONE. */
 struct reader {
@@ -91,11 +98,26 @@ struct reader {
 static inline struct reader reader_of(slice_t s) { return (struct reader){s.ptr, s.ptr ? s.ptr + s.len : s.ptr, true}; }
 static inline size_t reader_left(const struct reader *r) { return (size_t)(r->end - r->p); }
 static inline bool reader_done(const struct reader *r) { return r->ok && r->p == r->end; }
-uint8_t reader_u8(struct reader *r);
-uint16_t reader_u16(struct reader *r);
-uint32_t reader_u32(struct reader *r);
-uint64_t reader_u64(struct reader *r);
-slice_t reader_bytes(struct reader *r);             /* u32 length, then that many bytes, borrowed */
-slice_t reader_take(struct reader *r, size_t n);    /* exactly n bytes, borrowed */
+/* Moves on by n > 0 bytes, when they are there. */
+static inline bool reader_pass(struct reader *r, size_t n)
+{
+    if (!r->ok || reader_left(r) < n) {
+        return r->ok = false;
+    }
+    r->p += n;
+    return true;
+}
+static inline uint8_t reader_u8(struct reader *r) { return reader_pass(r, 1) ? r->p[-1] : 0; }
+static inline uint16_t reader_u16(struct reader *r) { return reader_pass(r, 2) ? le16_get(r->p - 2) : 0; }
+static inline uint32_t reader_u32(struct reader *r) { return reader_pass(r, 4) ? le32_get(r->p - 4) : 0; }
+static inline uint64_t reader_u64(struct reader *r) { return reader_pass(r, 8) ? le64_get(r->p - 8) : 0; }
+/* Exactly n bytes, borrowed. */
+static inline slice_t reader_take(struct reader *r, size_t n)
+{
+    const uint8_t *at = r->p; /* an empty reader may stand at NULL */
+    return (n == 0 ? r->ok : reader_pass(r, n)) ? slice_of(at, n) : SLICE_NONE;
+}
+/* u32 length, then that many bytes, borrowed. */
+static inline slice_t reader_bytes(struct reader *r) { return reader_take(r, reader_u32(r)); }
 
 #endif

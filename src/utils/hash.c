@@ -1,17 +1,21 @@
 /* Keyed hashing and slots; see hash.h. */
 #include "utils/hash.h"
 
+#include "utils/buf.h"
+
 static uint64_t mix(uint64_t a, uint64_t b)
 {
     unsigned __int128 m = (unsigned __int128)a * b;
     return (uint64_t)m ^ (uint64_t)(m >> 64);
 }
 
+/* 1 to 8 bytes as a little-endian number, by loads that overlap: a copy of any length goes byte by byte, and the load behind it has to wait for all of them. */
 static uint64_t read_up_to_8(const uint8_t *p, size_t n)
 {
-    uint64_t v = 0;
-    memcpy(&v, p, n);
-    return v;
+    if (n >= 4) {
+        return le32_get(p) | (uint64_t)le32_get(p + n - 4) << 8 * (n - 4);
+    }
+    return p[0] | (uint64_t)p[n / 2] << 8 * (n / 2) | (uint64_t)p[n - 1] << 8 * (n - 1);
 }
 
 uint64_t hash_bytes(uint64_t key, slice_t s)
@@ -21,25 +25,17 @@ uint64_t hash_bytes(uint64_t key, slice_t s)
     size_t n = s.len;
     uint64_t h = mix(key ^ k0, s.len ^ k1);
     for (; n >= 16; p += 16, n -= 16) {
-        uint64_t a = read_up_to_8(p, 8), b = read_up_to_8(p + 8, 8);
+        uint64_t a = le64_get(p), b = le64_get(p + 8);
         h = mix(a ^ h ^ k1, b ^ k2 ^ key);
     }
     uint64_t a = 0, b = 0;
     if (n > 8) {
-        a = read_up_to_8(p, 8);
-        b = read_up_to_8(p + 8, n - 8);
+        a = le64_get(p);
+        b = le64_get(p + n - 8) >> 8 * (16 - n);
     } else if (n > 0) {
         a = read_up_to_8(p, n);
     }
     return mix(k1 ^ s.len, mix(a ^ h ^ k1, b ^ h ^ k2 ^ key));
-}
-
-uint64_t hash_u64(uint64_t x)
-{
-    x += 0x9e3779b97f4a7c15u;
-    x = (x ^ (x >> 30)) * 0xbf58476d1ce4e5b9u;
-    x = (x ^ (x >> 27)) * 0x94d049bb133111ebu;
-    return x ^ (x >> 31);
 }
 
 /* CRC-16/XMODEM, eight bytes at a time (Kounavis and Berry 2005): every command's key passes here. A table holds, of each byte, what it does to the sum when so many

@@ -7,7 +7,13 @@
 /* A keyed 64-bit hash of s (wyhash-style multiply and fold over 16-byte stripes). Not for secrets. */
 uint64_t hash_bytes(uint64_t key, slice_t s);
 /* A 64-bit mix of one integer (splitmix64 finaliser). */
-uint64_t hash_u64(uint64_t x);
+static inline uint64_t hash_u64(uint64_t x)
+{
+    x += 0x9e3779b97f4a7c15u;
+    x = (x ^ (x >> 30)) * 0xbf58476d1ce4e5b9u;
+    x = (x ^ (x >> 27)) * 0x94d049bb133111ebu;
+    return x ^ (x >> 31);
+}
 /* CRC-16/XMODEM, as Redis Cluster uses for slots: crc16("123456789") == 0x31c3. */
 uint16_t crc16(slice_t s);
 /* The slot of a name: crc16 of the part in {braces} when there is a non-empty one, of the whole otherwise, mod 16384

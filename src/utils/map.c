@@ -41,7 +41,7 @@ void map_fini(struct map *m)
     m->drained = 0;
 }
 
-static void map_drain(struct map *m)
+static void drain_some(struct map *m)
 {
     int full = 0;
     for (int i = 0; i < MAP_DRAIN_BUCKETS && full < MAP_DRAIN_FULL && m->old.buckets != NULL; i++) {
@@ -57,6 +57,13 @@ static void map_drain(struct map *m)
             table_fini(&m->old);
             m->drained = 0;
         }
+    }
+}
+
+static inline void map_drain(struct map *m)
+{
+    if (m->old.buckets != NULL) {
+        drain_some(m);
     }
 }
 

@@ -154,6 +154,22 @@ static void hashes_depend_on_key_and_every_byte(void **state)
     }
 }
 
+/* Digests in snapshots are made of them, and replicas of several versions compare theirs. */
+static void hashes_are_those_of_the_first_release(void **state)
+{
+    (void)state;
+    uint8_t bytes[64];
+    uint64_t h = 0;
+    for (size_t i = 0; i < sizeof bytes; i++) {
+        bytes[i] = (uint8_t)(i * 37 + 200);
+    }
+    for (size_t n = 0; n <= sizeof bytes; n++) {
+        h = hash_bytes(h, slice_of(bytes, n));
+    }
+    assert_int_equal(h, 0xa7437db9e497f206);
+    assert_int_equal(hash_u64(h), 0xe09ffa6c3dd7dc86);
+}
+
 static void the_generator_is_the_published_one(void **state)
 {
     (void)state;
@@ -208,6 +224,7 @@ int main(void)
         cmocka_unit_test(checksums_have_their_published_values),
         cmocka_unit_test(tags_are_those_of_redis_cluster),
         cmocka_unit_test(hashes_depend_on_key_and_every_byte),
+        cmocka_unit_test(hashes_are_those_of_the_first_release),
         cmocka_unit_test(the_generator_is_the_published_one),
         cmocka_unit_test(lists_link_and_unlink),
         cmocka_unit_test(words_compare_without_case),

@@ -50,8 +50,11 @@ void dedup_init(struct dedup *d, uint64_t hash_key, uint64_t window_ms, uint32_t
 
 struct origin *dedup_origin_find(struct dedup *d, uint64_t id)
 {
-    struct map_node *n = map_find(&d->origins, hash_u64(id), &id, origin_eq);
-    return n != NULL ? CONTAINER_OF(n, struct origin, by_id) : NULL;
+    if (d->recent == NULL || d->recent->id != id) {
+        struct map_node *n = map_find(&d->origins, hash_u64(id), &id, origin_eq);
+        d->recent = n != NULL ? CONTAINER_OF(n, struct origin, by_id) : NULL;
+    }
+    return d->recent;
 }
 
 struct origin *dedup_origin(struct dedup *d, uint64_t id, uint64_t now_ms)
@@ -69,6 +72,13 @@ struct origin *dedup_origin(struct dedup *d, uint64_t id, uint64_t now_ms)
     cut_add(d->cut, &d->origins_all, &o->all);
     map_insert(&d->origins, &o->by_id, hash_u64(id));
     return o;
+}
+
+static void origin_free(struct dedup *d, struct origin *o)
+{
+    map_remove(&d->origins, &o->by_id);
+    d->recent = NULL;
+    free(o);
 }
 
 static void record_free(struct dedup *d, struct record *r)
@@ -131,8 +141,7 @@ static void forget_origin(struct dedup *d, uint64_t now_ms)
     }
     cut_leave(d->cut, &d->tables[ORIGINS], &o->all);
     if (list_empty(&o->records) && list_empty(&o->waiters)) {
-        map_remove(&d->origins, &o->by_id);
-        free(o);
+        origin_free(d, o);
     } else {
         cut_add(d->cut, &d->origins_all, &o->all);
     }
@@ -338,8 +347,7 @@ void dedup_fini(struct dedup *d)
     }
     list_each_safe(it, &d->origins_all) {
         struct origin *o = CONTAINER_OF(it, struct origin, all);
-        map_remove(&d->origins, &o->by_id);
-        free(o);
+        origin_free(d, o);
     }
     map_fini(&d->origins);
     map_fini(&d->records);

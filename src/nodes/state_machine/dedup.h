@@ -65,6 +65,7 @@ struct dedup {
     struct map origins, records, idems;
     struct list origins_all, records_all, idems_all;
     uint32_t n_records, n_idems;
+    struct origin *recent;   /* the one that was found last: a request looks for its own several times */
     struct cut *cut;         /* of the machine that it is a part of */
     struct cut_table tables[DEDUP_TABLES];
     struct cut own;          /* never active: until dedup_join */
