@@ -65,7 +65,22 @@ void resp_put_line(struct buf *out, char type, slice_t text);         /* '+' or 
 void resp_int(struct buf *out, int64_t v);
 void resp_u64(struct buf *out, uint64_t v);                            /* as an integer while it fits, else a bulk string */
 void resp_bulk(struct buf *out, slice_t s);
-void resp_bulk_str(struct buf *out, const char *s);
+void resp_bulk_u64(struct buf *out, uint64_t v);                       /* its digits */
+/* In line, so that a field's name is a few stores. */
+static inline void resp_bulk_str(struct buf *out, const char *s)
+{
+    size_t n = strlen(s);
+    if (!__builtin_constant_p(n) || n > 9) {
+        resp_bulk(out, slice_of(s, n));
+        return;
+    }
+    const uint8_t head[] = {'$', (uint8_t)('0' + n), '\r', '\n'};
+    uint8_t *p = buf_reserve(out, n + 6);
+    memcpy(p, head, 4);
+    memcpy(p + 4, s, n);
+    memcpy(p + 4 + n, head + 2, 2);
+    out->len += n + 6;
+}
 void resp_null(struct buf *out);                                       /* _ */
 void resp_bool(struct buf *out, bool v);
 void resp_double(struct buf *out, double v);

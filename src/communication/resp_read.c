@@ -166,6 +166,27 @@ bool resp_skip(struct reader *r)
     return true;
 }
 
+/* Most of what replies are made of, read in one pass: a bulk string, an integer or the head of an array or a map, whole, with a number as we write it. Returns what
+ * follows, and that number; NULL: anything else, which resp_next alone judges. */
+static inline const uint8_t *take_plain(const uint8_t *p, const uint8_t *end, uint64_t *number)
+{
+    uint8_t type = p[0];
+    const uint8_t *digits = ++p;
+    uint64_t v = 0;
+    for (; p < end && *p >= '0' && *p <= '9'; p++) {
+        v = v * 10 + (uint64_t)(*p - '0');
+    }
+    if (p == digits || p - digits > 18 || (*digits == '0' && p - digits > 1) || end - p < 2 || p[0] != '\r' || p[1] != '\n') {
+        return NULL;
+    }
+    p += 2;
+    *number = v;
+    if (type == '$') {
+        return (uint64_t)(end - p) >= v + 2 && p[v] == '\r' && p[v + 1] == '\n' ? p + v + 2 : NULL;
+    }
+    return type == ':' || ((type == '*' || type == '%') && v <= INT32_MAX) ? p : NULL;
+}
+
 /* Told apart from malformed: every byte so far could still become a reply. */
 static bool could_grow(slice_t in)
 {
@@ -173,6 +194,19 @@ static bool could_grow(slice_t in)
         return true;
     }
     return strchr("+-:(_#,$=!*%~>", in.ptr[0]) != NULL && in.ptr[0] != '\0';
+}
+
+/* Of a reply that resp_next cannot read from `left` on: 0 when more bytes may mend it. */
+static size_t size_of_unread(slice_t left)
+{
+    if (left.len == 0 || memchr(left.ptr, '\n', left.len) == NULL) {
+        return could_grow(left) && left.len < LINE_MAX_BYTES ? 0 : SIZE_MAX;
+    }
+    struct reader head = reader_of(left);
+    slice_t line;
+    int64_t len;
+    bool bulk = strchr("$=!", left.ptr[0]) != NULL && take_line(&head, &line) && parse_int(slice_of(line.ptr + 1, line.len - 1), &len) && len >= 0;
+    return bulk && reader_left(&head) < (uint64_t)len + 2 ? 0 : SIZE_MAX;
 }
 
 size_t resp_reply_size(slice_t in)
@@ -187,22 +221,18 @@ size_t resp_reply_size(slice_t in)
             continue;
         }
         owed[depth]--;
-        const uint8_t *at = r.p;
-        slice_t left = slice_of(at, reader_left(&r));
-        const uint8_t *nl = left.len ? memchr(left.ptr, '\n', left.len) : NULL;
-        if (nl == NULL) {
-            return could_grow(left) && left.len < LINE_MAX_BYTES ? 0 : SIZE_MAX;
-        }
+        slice_t left = slice_of(r.p, reader_left(&r));
+        uint64_t n = 0;
+        const uint8_t *next = left.len > 0 ? take_plain(r.p, r.end, &n) : NULL;
         struct resp_value v;
-        if (!resp_next(&r, &v)) {
-            struct reader head = reader_of(slice_of(at, left.len));
-            slice_t line;
-            int64_t len;
-            bool bulk = strchr("$=!", *at) != NULL && take_line(&head, &line) &&
-                        parse_int(slice_of(line.ptr + 1, line.len - 1), &len) && len >= 0;
-            return bulk && reader_left(&head) < (uint64_t)len + 2 ? 0 : SIZE_MAX;
+        if (next != NULL) {
+            n = left.ptr[0] == '*' ? n : left.ptr[0] == '%' ? n * 2 : 0;
+            r.p = next;
+        } else if (resp_next(&r, &v)) {
+            n = elements_of(&v);
+        } else {
+            return size_of_unread(left);
         }
-        uint64_t n = elements_of(&v);
         if (n > 0) {
             if (depth + 1 == DEPTH_MAX) {
                 return SIZE_MAX;
@@ -293,6 +323,17 @@ static bool is_same_in_resp2(slice_t resp3)
     }
 }
 
+/* All that comes next and is the same in RESP2, at once. */
+static void copy_plain(struct buf *out, struct reader *r)
+{
+    const uint8_t *from = r->p, *next = NULL;
+    uint64_t number = 0;
+    while (r->p != r->end && r->p[0] != '%' && (next = take_plain(r->p, r->end, &number)) != NULL) {
+        r->p = next;
+    }
+    buf_append(out, from, (size_t)(r->p - from));
+}
+
 void resp_convert(struct buf *out, slice_t resp3, int proto)
 {
     if (proto == 3 || is_same_in_resp2(resp3)) {
@@ -304,7 +345,7 @@ void resp_convert(struct buf *out, slice_t resp3, int proto)
     if (resp3.len > 0 && resp3.ptr[0] == '>') {
         return;
     }
-    while (resp_next(&r, &v)) {
+    for (copy_plain(out, &r); resp_next(&r, &v); copy_plain(out, &r)) {
         convert_one(out, &v);
     }
 }

@@ -2,6 +2,7 @@
 #include "communication/resp.h"
 
 #include "utils/assert.h"
+#include "utils/number.h"
 
 #include <math.h>
 #include <stdarg.h>
@@ -9,23 +10,12 @@
 
 enum { ERROR_FIRST_BYTES = 256, HEAD_BYTES_MAX = 24 };
 
-static size_t digits_at(uint8_t *p, uint64_t v)
-{
-    size_t n = 1;
-    for (uint64_t left = v; left >= 10; left /= 10) {
-        n++;
-    }
-    for (size_t i = n; i > 0; v /= 10) {
-        p[--i] = (uint8_t)('0' + v % 10);
-    }
-    return n;
-}
-
 /* A type and a number with its CRLF, in a reserve of HEAD_BYTES_MAX. */
-static size_t head_at(uint8_t *p, char type, uint64_t n)
+static inline size_t head_at(uint8_t *p, char type, uint64_t n)
 {
     p[0] = (uint8_t)type;
-    size_t at = 1 + digits_at(p + 1, n);
+    p[1] = (uint8_t)('0' + n);
+    size_t at = n < 10 ? 2 : 1 + number_digits(p + 1, n);
     p[at] = '\r';
     p[at + 1] = '\n';
     return at + 2;
@@ -93,7 +83,7 @@ void resp_int(struct buf *out, int64_t v)
 {
     if (v < 0) {
         buf_append(out, ":-", 2);
-        out->len += digits_at(buf_reserve(out, HEAD_BYTES_MAX), 0 - (uint64_t)v);
+        number_append(out, 0 - (uint64_t)v);
         put_crlf(out);
     } else {
         put_head(out, ':', (uint64_t)v);
@@ -103,12 +93,16 @@ void resp_int(struct buf *out, int64_t v)
 void resp_u64(struct buf *out, uint64_t v)
 {
     if (v <= INT64_MAX) {
-        resp_int(out, (int64_t)v);
-        return;
+        put_head(out, ':', v);
+    } else {
+        resp_bulk_u64(out, v);
     }
-    char text[24];
-    int n = snprintf(text, sizeof text, "%llu", (unsigned long long)v);
-    resp_bulk(out, slice_of(text, (size_t)n));
+}
+
+void resp_bulk_u64(struct buf *out, uint64_t v)
+{
+    uint8_t text[NUMBER_DIGITS_MAX];
+    resp_bulk(out, slice_of(text, number_digits(text, v)));
 }
 
 void resp_bulk(struct buf *out, slice_t s)
@@ -120,11 +114,6 @@ void resp_bulk(struct buf *out, slice_t s)
     }
     memcpy(p + at + s.len, "\r\n", 2);
     out->len += at + s.len + 2;
-}
-
-void resp_bulk_str(struct buf *out, const char *s)
-{
-    resp_bulk(out, slice_str(s));
 }
 
 void resp_null(struct buf *out)

@@ -33,3 +33,27 @@ slice_t number_print(char text[21], int64_t v)
     }
     return slice_of(text + at, 21 - at);
 }
+
+size_t number_digits(uint8_t *p, uint64_t v)
+{
+    size_t n = 1;
+    for (uint64_t bound = 10; v >= bound && ++n < NUMBER_DIGITS_MAX;) {
+        bound *= 10;
+    }
+    uint8_t *at = p + n;
+    for (; v >= 100; v /= 100) {
+        uint32_t two = (uint32_t)(v % 100);
+        *--at = (uint8_t)('0' + two % 10);
+        *--at = (uint8_t)('0' + two / 10);
+    }
+    *--at = (uint8_t)('0' + (uint32_t)v % 10);
+    if (v >= 10) {
+        *--at = (uint8_t)('0' + (uint32_t)v / 10);
+    }
+    return n;
+}
+
+void number_append(struct buf *out, uint64_t v)
+{
+    out->len += number_digits(buf_reserve(out, NUMBER_DIGITS_MAX), v);
+}

@@ -131,6 +131,10 @@ static void resp2_clients_get_resp2(void **state)
     converted("+OK\r\n-ERR no\r\n:5\r\n#f\r\n", "+OK\r\n-ERR no\r\n:5\r\n:0\r\n");
     converted("!13\r\nERR no\r\n+OK\r\n\r\n", "-ERR no  +OK  \r\n"); /* one reply, not three */
     converted("*2\r\n!3\r\na\nb\r\n+a\rb\r\n", "*2\r\n-a b\r\n+a b\r\n");
+    converted("*4\r\n:+5\r\n:007\r\n$02\r\n%1\r\n%1\r\n:1000000000000000000\r\n$0\r\n\r\n", "*4\r\n:5\r\n:7\r\n$2\r\n%1\r\n*2\r\n:1000000000000000000\r\n$0\r\n\r\n");
+    converted("*2\r\n:1\r\n$5\r\nab\r\n", "*2\r\n:1\r\n");
+    converted("*2\r\n:1\r\n$1\r\nab\r\n", "*2\r\n:1\r\n");
+    converted("*1\r\n:18446744073709551617\r\n", "*1\r\n");
     struct buf b = {0};
     resp_convert(&b, SLICE_LIT(">1\r\n:1\r\n"), 2);
     assert_int_equal(b.len, 0);

@@ -5,6 +5,7 @@
 #include "utils/crc32c.h"
 #include "utils/hash.h"
 #include "utils/list.h"
+#include "utils/number.h"
 #include "utils/prng.h"
 
 static void what_is_put_is_read(void **state)
@@ -170,6 +171,23 @@ static void hashes_are_those_of_the_first_release(void **state)
     assert_int_equal(hash_u64(h), 0xe09ffa6c3dd7dc86);
 }
 
+static void digits_are_those_of_printf(void **state)
+{
+    (void)state;
+    uint64_t power = 1;
+    for (int i = 0; i < NUMBER_DIGITS_MAX; i++, power *= 10) {
+        const uint64_t near[] = {power - 1, power, power + 1, UINT64_MAX / power};
+        for (size_t k = 0; k < sizeof near / sizeof near[0]; k++) {
+            struct buf got = {0}, want = {0};
+            number_append(&got, near[k]);
+            buf_printf(&want, "%llu", (unsigned long long)near[k]);
+            assert_true(slice_eq(buf_slice(&got), buf_slice(&want)));
+            buf_fini(&got);
+            buf_fini(&want);
+        }
+    }
+}
+
 static void the_generator_is_the_published_one(void **state)
 {
     (void)state;
@@ -225,6 +243,7 @@ int main(void)
         cmocka_unit_test(tags_are_those_of_redis_cluster),
         cmocka_unit_test(hashes_depend_on_key_and_every_byte),
         cmocka_unit_test(hashes_are_those_of_the_first_release),
+        cmocka_unit_test(digits_are_those_of_printf),
         cmocka_unit_test(the_generator_is_the_published_one),
         cmocka_unit_test(lists_link_and_unlink),
         cmocka_unit_test(words_compare_without_case),

@@ -23,6 +23,7 @@ struct node_locks {
     struct lock_out out;
     struct lock_sm_stats counted; /* by the groups' machines while this node led */
     uint32_t observed_events;  /* of out */
+    struct buf owner;          /* scratch: the name of one that its request leaves out */
     struct deadlocks deadlocks;
     struct carry ends;         /* of sessions, to the groups that hold something of them */
 };

@@ -130,6 +130,7 @@ static void open_locks(struct node *n)
 static void close_locks(struct node *n)
 {
     lock_out_fini(&locks_here(n)->out);
+    buf_fini(&locks_here(n)->owner);
 }
 
 static void unhost(struct node *n, struct node_group *g)

@@ -50,11 +50,9 @@ static void walk_end(struct node *n, struct gather *g, struct buf *out)
         w->found > 0 ? buf_append_slice(out, buf_slice(&w->out)) : resp_null(out);
     } else {
         if (w->kind == KEYS_SCAN) {
-            char next[24];
             uint64_t cursor = w->left > 0 ? (w->cursor | (uint64_t)w->of << OF_SHIFT) * n->opt.groups + w->group : 0;
-            int len = snprintf(next, sizeof next, "%llu", (unsigned long long)cursor);
             resp_array(out, 2);
-            resp_bulk(out, slice_of(next, (size_t)len));
+            resp_bulk_u64(out, cursor);
         }
         resp_array(out, (uint32_t)w->found);
         buf_append_slice(out, buf_slice(&w->out));

@@ -7,6 +7,7 @@
 
 #include "utils/limits.h"
 #include "utils/mutant.h"
+#include "utils/number.h"
 
 #include <stdio.h>
 
@@ -175,21 +176,27 @@ static bool use_connection_session(struct call *c, struct acquire_options *o)
     return true;
 }
 
-static slice_t default_owner(struct call *c, const struct acquire_options *o, const struct request *r, char *text, size_t size)
+/* May lie in `text`. */
+static slice_t default_owner(struct call *c, const struct acquire_options *o, const struct request *r, struct buf *text)
 {
-    const char *node = node_name_of(c->n, c->n->opt.self);
-    int len;
     if (o->owner.len > 0) {
         return o->owner;
     }
-    if (o->connection) {
-        len = snprintf(text, size, "connection:%s/%llu", node, (unsigned long long)c->conn->id);
-    } else if (o->session != 0) {
-        len = snprintf(text, size, "session:%llu", (unsigned long long)o->session);
-    } else {
-        len = snprintf(text, size, "request:%s/%llu/%llu", node, (unsigned long long)c->n->opt.incarnation, (unsigned long long)r->seq);
+    buf_clear(text);
+    if (o->session != 0 && !o->connection) {
+        buf_append_str(text, "session:");
+        number_append(text, o->session);
+        return buf_slice(text);
     }
-    return slice_of(text, (size_t)len);
+    buf_append_str(text, o->connection ? "connection:" : "request:");
+    buf_append_str(text, node_name_of(c->n, c->n->opt.self));
+    buf_put_u8(text, '/');
+    number_append(text, o->connection ? c->conn->id : c->n->opt.incarnation);
+    if (!o->connection) {
+        buf_put_u8(text, '/');
+        number_append(text, r->seq);
+    }
+    return buf_slice(text);
 }
 
 /* Numbers the operation and sends it on its way, signed when the lock has a key. */
@@ -209,7 +216,6 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
     if (!acquire_options(c, options_at, &o) || !use_connection_session(c, &o)) {
         return;
     }
-    char owner[160];
     struct request *r = call_request(c, lock_home(c->n, names[0]), REQUEST_WRITE, o.wait_ms > 0);
     struct lock_op op = {
         .kind = LOCK_OP_ACQUIRE,
@@ -217,7 +223,7 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
         .n = count,
         .resources = names,
         .mode = mode,
-        .owner = default_owner(c, &o, r, owner, sizeof owner),
+        .owner = default_owner(c, &o, r, &locks_here(c->n)->owner),
         .once = o.once,
         .session = o.session,
         .ttl_ms = o.ttl_ms != 0 || o.session != 0 || MUTANT("K12") ? o.ttl_ms : c->n->opt.lock_ttl_ms, /* replicas may have other settings */

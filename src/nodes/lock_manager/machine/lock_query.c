@@ -8,18 +8,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void put_id(struct buf *b, uint64_t id)
-{
-    char text[24];
-    int n = snprintf(text, sizeof text, "%llu", (unsigned long long)id);
-    resp_bulk(b, slice_of(text, (size_t)n));
-}
-
 static void put_grant(struct buf *b, const struct holder *h, uint64_t waited_ms)
 {
     resp_map(b, 7);
     resp_bulk_str(b, "lock_id");
-    put_id(b, h->lock_id);
+    resp_bulk_u64(b, h->lock_id);
     resp_bulk_str(b, "resource");
     resp_bulk(b, resource_name(h->resource));
     resp_bulk_str(b, "mode");
@@ -62,7 +55,7 @@ static void put_holder(struct buf *b, const struct holder *h, uint64_t now)
     resp_bulk_str(b, "owner");
     resp_bulk(b, owner_name(h->owner));
     resp_bulk_str(b, "lock_id");
-    put_id(b, h->lock_id);
+    resp_bulk_u64(b, h->lock_id);
     resp_bulk_str(b, "token");
     resp_u64(b, h->token);
     resp_bulk_str(b, "mode");
@@ -70,7 +63,7 @@ static void put_holder(struct buf *b, const struct holder *h, uint64_t now)
     resp_bulk_str(b, "count");
     resp_u64(b, h->count);
     resp_bulk_str(b, "session");
-    put_id(b, h->session ? h->session->id : 0);
+    resp_bulk_u64(b, h->session ? h->session->id : 0);
     resp_bulk_str(b, "held_ms");
     resp_u64(b, now > h->granted_ms ? now - h->granted_ms : 0);
     resp_bulk_str(b, "ttl_ms");
@@ -202,7 +195,7 @@ static void query_list(const struct lock_sm *sm, const struct lock_query *q, str
         }
     }
     resp_array(b, 2);
-    put_id(b, next);
+    resp_bulk_u64(b, next);
     resp_array(b, n);
     buf_append_slice(b, buf_slice(&rows));
     buf_fini(&rows);
@@ -305,7 +298,7 @@ static void query_sessions(const struct lock_sm *sm, uint64_t now, const struct 
         }
         resp_map(&rows, 6);
         resp_bulk_str(&rows, "session");
-        put_id(&rows, s->id);
+        resp_bulk_u64(&rows, s->id);
         resp_bulk_str(&rows, "name");
         resp_bulk(&rows, slice_of(s->name, s->name_len));
         resp_bulk_str(&rows, "ttl_ms");

@@ -176,9 +176,7 @@ static void op_create(struct lock_sm *sm, const struct lock_op *op)
     }
     struct session *s = session_new(sm, index_token(sm), op->ttl_ms ? op->ttl_ms : LOCK_TTL_MS_DEFAULT, op->owner);
     session_arm(sm, s);
-    char text[24];
-    int n = snprintf(text, sizeof text, "%llu", (unsigned long long)s->id);
-    resp_bulk(reply_begin(sm), slice_of(text, (size_t)n));
+    resp_bulk_u64(reply_begin(sm), s->id);
     reply_end(sm, op->req, op->idem, LOCK_DONE);
 }
 

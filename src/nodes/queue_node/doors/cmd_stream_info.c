@@ -254,11 +254,9 @@ static void take_pending_of_consumers(struct multi *m, struct reader *r, uint32_
     sort_named_rows(rows, n);
     for (uint32_t i = 0; i < n; i++) {
         if (rows[i].v[0] > 0) {
-            char text[24];
-            int len = snprintf(text, sizeof text, "%llu", (unsigned long long)rows[i].v[0]);
             resp_array(&m->out, 2);
             resp_bulk(&m->out, rows[i].name);
-            resp_bulk(&m->out, slice_of(text, (size_t)len));
+            resp_bulk_u64(&m->out, rows[i].v[0]);
             m->rows++;
         }
     }
