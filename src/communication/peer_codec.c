@@ -34,10 +34,24 @@ struct span {
 
 #define COUNT_ROW(message, member, ftype, fmax) +(PEER_##message == kind)
 #define BEFORE_ROW(message, member, ftype, fmax) +(PEER_##message < kind)
-static struct span fields_of(enum peer_kind kind)
+static inline struct span span_of(enum peer_kind kind)
 {
     return (struct span){(uint32_t)(0 PEER_FIELDS(BEFORE_ROW)), (uint32_t)(0 PEER_FIELDS(COUNT_ROW))};
 }
+
+/* Of the kinds that every request passes the compiler counts the rows. */
+static struct span fields_of(enum peer_kind kind)
+{
+    switch (kind) {
+    case PEER_FORWARD: return span_of(PEER_FORWARD);
+    case PEER_FORWARD_REPLY: return span_of(PEER_FORWARD_REPLY);
+    case PEER_CONSENSUS: return span_of(PEER_CONSENSUS);
+    default: return span_of(kind);
+    }
+}
+
+/* First bytes of the short forms that nearly all tokens have. These go without the library's general path, which takes a hundred instructions each. */
+enum { FIXINT_END = 0x80, FIXARRAY = 0x90, FIXARRAY_MAX = 15, BIN_8 = 0xc4, UINT_16 = 0xcd, UINT_32 = 0xce };
 
 static void put_token(struct buf *out, mpack_token_t t)
 {
@@ -81,21 +95,41 @@ static uint64_t field_number(const struct field *d, const void *at)
     SYN_UNREACHABLE();
 }
 
-/* The hot numbers are small: one byte each, without the library's general path. */
 static void put_number(struct buf *out, uint64_t v)
 {
-    if (v < 128) {
+    if (v < FIXINT_END) {
         buf_put_u8(out, (uint8_t)v);
-    } else {
+    } else if (v <= UINT8_MAX || v > UINT32_MAX) {
         put_token(out, mpack_pack_uint(v));
+    } else if (v <= UINT16_MAX) {
+        buf_put_u8(out, UINT_16);
+        buf_put_u16(out, __builtin_bswap16((uint16_t)v));
+    } else {
+        buf_put_u8(out, UINT_32);
+        buf_put_u32(out, __builtin_bswap32((uint32_t)v));
     }
+}
+
+static void put_bytes(struct buf *out, slice_t b)
+{
+    if (b.len <= UINT8_MAX) {
+        buf_put_u8(out, BIN_8);
+        buf_put_u8(out, (uint8_t)b.len);
+    } else {
+        put_token(out, mpack_pack_bin((mpack_uint32_t)b.len));
+    }
+    buf_append_slice(out, b);
 }
 
 void frame_add(struct frame_builder *f, const struct peer_msg *m)
 {
     struct span s = fields_of(m->kind);
     syn_assert(s.count > 0);
-    put_token(f->out, mpack_pack_array(s.count + 1));
+    if (s.count < FIXARRAY_MAX) {
+        buf_put_u8(f->out, (uint8_t)(FIXARRAY + s.count + 1));
+    } else {
+        put_token(f->out, mpack_pack_array(s.count + 1));
+    }
     put_number(f->out, (uint64_t)m->kind);
     for (uint32_t i = s.first; i < s.first + s.count; i++) {
         const struct field *d = &FIELDS[i];
@@ -103,8 +137,7 @@ void frame_add(struct frame_builder *f, const struct peer_msg *m)
         if (d->type == FIELD_BYTES) {
             const slice_t *b = at;
             syn_assert(b->len <= d->max);
-            put_token(f->out, mpack_pack_bin((mpack_uint32_t)b->len));
-            buf_append_slice(f->out, *b);
+            put_bytes(f->out, *b);
         } else {
             put_number(f->out, field_number(d, at));
         }
@@ -158,7 +191,7 @@ enum frame_status frame_split(slice_t in, uint32_t frame_bytes_max, slice_t *bod
     return FRAME_OK;
 }
 
-static bool take_token(struct frame_reader *r, mpack_token_t *t)
+static bool take_any_token(struct frame_reader *r, mpack_token_t *t)
 {
     mpack_tokbuf_t tb;
     mpack_tokbuf_init(&tb);
@@ -172,13 +205,34 @@ static bool take_token(struct frame_reader *r, mpack_token_t *t)
     return true;
 }
 
-static bool take_number(struct frame_reader *r, uint64_t max, uint64_t *out)
+/* The head of an array or of bytes. */
+static inline bool take_token(struct frame_reader *r, mpack_token_t *t)
 {
-    if (r->at < r->body.len && r->body.ptr[r->at] < 128) {
+    const uint8_t *p = r->body.ptr + r->at;
+    bool array = r->body.len - r->at >= 2 && p[0] >= FIXARRAY && p[0] <= FIXARRAY + FIXARRAY_MAX;
+    if (!array && (r->body.len - r->at < 2 || p[0] != BIN_8)) {
+        return take_any_token(r, t);
+    }
+    t->type = array ? MPACK_TOKEN_ARRAY : MPACK_TOKEN_BIN;
+    t->length = array ? p[0] - FIXARRAY : p[1];
+    r->at += array ? 1 : 2;
+    return true;
+}
+
+static inline bool take_number(struct frame_reader *r, uint64_t max, uint64_t *out)
+{
+    size_t left = r->body.len - r->at;
+    if (left > 0 && r->body.ptr[r->at] < FIXINT_END) {
         *out = r->body.ptr[r->at++];
+    } else if (left > 2 && r->body.ptr[r->at] == UINT_16) {
+        *out = __builtin_bswap16(le16_get(r->body.ptr + r->at + 1));
+        r->at += 3;
+    } else if (left > 4 && r->body.ptr[r->at] == UINT_32) {
+        *out = __builtin_bswap32(le32_get(r->body.ptr + r->at + 1));
+        r->at += 5;
     } else {
         mpack_token_t t;
-        if (!take_token(r, &t)) {
+        if (!take_any_token(r, &t)) {
             return false;
         }
         if (t.type != MPACK_TOKEN_UINT) {
