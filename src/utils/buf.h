@@ -8,6 +8,8 @@
 #include "utils/assert.h"
 #include "utils/slice.h"
 
+#include <endian.h>
+
 struct buf {
     uint8_t *ptr; /* owned; NULL while cap == 0 */
     size_t len;
@@ -40,25 +42,28 @@ static inline void buf_clear(struct buf *b) { b->len = 0; }
 static inline slice_t buf_slice(const struct buf *b) { return slice_of(b->ptr, b->len); }
 static inline void buf_append_slice(struct buf *b, slice_t s) { buf_append(b, s.ptr, s.len); }
 
-static inline void le16_put(uint8_t *p, uint16_t v) { p[0] = (uint8_t)v; p[1] = (uint8_t)(v >> 8); }
-static inline void le32_put(uint8_t *p, uint32_t v)
+/* One load or store each, however little the compiler optimises. */
+static inline void le16_put(uint8_t *p, uint16_t v) { memcpy(p, &(uint16_t){htole16(v)}, sizeof v); }
+static inline void le32_put(uint8_t *p, uint32_t v) { memcpy(p, &(uint32_t){htole32(v)}, sizeof v); }
+static inline void le64_put(uint8_t *p, uint64_t v) { memcpy(p, &(uint64_t){htole64(v)}, sizeof v); }
+static inline uint16_t le16_get(const uint8_t *p)
 {
-    for (int i = 0; i < 4; i++) {
-        p[i] = (uint8_t)(v >> (8 * i));
-    }
+    uint16_t v;
+    memcpy(&v, p, sizeof v);
+    return le16toh(v);
 }
-static inline void le64_put(uint8_t *p, uint64_t v)
-{
-    for (int i = 0; i < 8; i++) {
-        p[i] = (uint8_t)(v >> (8 * i));
-    }
-}
-static inline uint16_t le16_get(const uint8_t *p) { return (uint16_t)(p[0] | p[1] << 8); }
 static inline uint32_t le32_get(const uint8_t *p)
 {
-    return (uint32_t)p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16 | (uint32_t)p[3] << 24;
+    uint32_t v;
+    memcpy(&v, p, sizeof v);
+    return le32toh(v);
 }
-static inline uint64_t le64_get(const uint8_t *p) { return (uint64_t)le32_get(p) | (uint64_t)le32_get(p + 4) << 32; }
+static inline uint64_t le64_get(const uint8_t *p)
+{
+    uint64_t v;
+    memcpy(&v, p, sizeof v);
+    return le64toh(v);
+}
 
 static inline void buf_put_u8(struct buf *b, uint8_t v)
 {
