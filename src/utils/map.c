@@ -7,6 +7,7 @@
 
 /* Per operation: few full buckets, so that no call is slow, and many empty ones, so that a shrinking map keeps up. */
 enum { MAP_MIN_BUCKETS = 16, MAP_DRAIN_FULL = 4, MAP_DRAIN_BUCKETS = 32 };
+enum { CACHE_LINE_BYTES = 64 };
 
 static void table_init(struct map_table *t, size_t buckets)
 {
@@ -106,6 +107,22 @@ struct map_node *map_find(struct map *m, uint64_t hash, const void *key, map_eq_
     map_drain(m);
     struct map_node *n = table_find(&m->now, hash, key, eq);
     return n != NULL ? n : table_find(&m->old, hash, key, eq);
+}
+
+void map_expect(const struct map *m, const uint64_t *hashes, size_t n, size_t node_bytes)
+{
+    if (m->now.buckets == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < n; i++) {
+        __builtin_prefetch(&m->now.buckets[hashes[i] & m->now.mask]);
+    }
+    for (size_t i = 0; i < n; i++) {
+        const char *first = (const char *)m->now.buckets[hashes[i] & m->now.mask];
+        for (size_t at = 0; first != NULL && at < node_bytes; at += CACHE_LINE_BYTES) {
+            __builtin_prefetch(first + at);
+        }
+    }
 }
 
 void map_insert(struct map *m, struct map_node *n, uint64_t hash)

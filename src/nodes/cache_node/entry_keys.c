@@ -1,6 +1,8 @@
 /* What can be read from an entry of the cache before it is applied: which keys it writes, and whether memory is smaller behind it. */
 #include "nodes/cache_node/group_cache.h"
 
+enum { KEYS_FIRST_BYTES = 1000 }; /* room for those of most batches, so that it need not grow in steps */
+
 bool cache_write_keys(slice_t op, struct buf *keys)
 {
     struct reader r = reader_of(op);
@@ -17,6 +19,7 @@ bool cache_write_keys(slice_t op, struct buf *keys)
         reader_u64(&r);
         n = reader_u32(&r);
     }
+    buf_reserve(keys, op.len < KEYS_FIRST_BYTES ? op.len : KEYS_FIRST_BYTES);
     buf_put_u32(keys, n);
     for (uint32_t i = 0; i < n && r.ok; i++) {
         buf_put_bytes(keys, reader_bytes(&r));

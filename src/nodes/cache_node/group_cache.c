@@ -192,6 +192,9 @@ static void each_key(const struct buf *keys, void (*fn)(struct home *h, node_id_
     struct reader r = reader_of(buf_slice(keys));
     uint32_t n = reader_u32(&r);
     for (uint32_t i = 0; i < n; i++) {
+        if (i % HOME_EXPECTED_MAX == 0 && n - i > 1) {
+            home_expect(h, r);
+        }
         fn(h, writer, reader_bytes(&r), arg);
     }
 }

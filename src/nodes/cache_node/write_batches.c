@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-enum { BATCH_BYTES_MAX = 512 * 1024 };
+enum { BATCH_BYTES_MAX = 512 * 1024, EXPECTED = 32 };
 
 void cache_batch_free(struct node *n, struct cache_batch *b)
 {
@@ -60,6 +60,16 @@ static void write_done(struct node *n, const struct cache_batch *b, uint64_t coo
     cacher_wrote(cache_here(n)->cacher, b->group, key, op, refused_by_memory(resp, before, version) ? CACHER_UNSURE : done, epoch, before, version, seq);
 }
 
+/* Their lines have left the processor's caches while the writes were on their way. */
+static void expect_lines(const struct cacher *c, uint32_t group, struct reader ops)
+{
+    uint32_t hashes[EXPECTED], n = 0;
+    for (; n < EXPECTED && reader_left(&ops) > 0; reader_bytes(&ops)) {
+        hashes[n++] = cacher_place(c, group, reader_bytes(&ops)).hash;
+    }
+    cacher_expect(c, hashes, n);
+}
+
 static void done_batch(struct node *n, struct request *r, struct answer a)
 {
     struct cache_batch *b = (struct cache_batch *)(uintptr_t)r->arg;
@@ -70,6 +80,9 @@ static void done_batch(struct node *n, struct request *r, struct answer a)
         reader_u32(&in); /* as many as were asked */
     }
     for (uint32_t i = 0; i < b->n; i++) {
+        if (i % EXPECTED == 0 && b->n - i > 1 && !cache_here(n)->ordered) {
+            expect_lines(cache_here(n)->cacher, b->group, ops);
+        }
         slice_t key = reader_bytes(&ops), op = reader_bytes(&ops);
         uint64_t cookie = le64_get(b->cookies.ptr + (size_t)i * 8);
         if (a.kind == ANSWER_RESULT) {

@@ -460,13 +460,14 @@ static void follow(struct cacher *c, struct line *l, slice_t op, uint64_t before
     struct cache_item was = lines_item(l);
     bool over = was.expire_ms != 0 && was.expire_ms <= c->now_ms; /* here: it may have lived still where the write was done */
     bool has_copy = !over && !was.other /* the other key came or went without a version */ && (l->state == MESI_SM || l->state == MESI_EM || (l->bits & LINE_HELD));
-    if (!cache_op_overwrites(op) && !(has_copy && l->version == before)) {
+    bool overwrites = cache_op_overwrites(op);
+    if (!overwrites && !(has_copy && l->version == before)) {
         line_drop(c, l);
         l->version = 0;
         return;
     }
     struct cache_item it = line_item(c, l);
-    if (cache_op_overwrites(op)) {
+    if (overwrites) {
         it = (struct cache_item){.guard = it.guard, .token = it.token};
     }
     buf_clear(&c->reply);

@@ -221,8 +221,8 @@ bool cache_op_overwrites(slice_t op)
 
 bool cache_op_ends_fill(slice_t op)
 {
-    struct op o;
-    return op_get(op, &o) && o.kind >= OP_SET && o.kind != OP_GETEX && o.kind != OP_EXPIRE && o.kind != OP_PERSIST;
+    uint8_t kind = op.ptr[0];
+    return kind >= OP_SET && kind != OP_GETEX && kind != OP_EXPIRE && kind != OP_PERSIST;
 }
 
 bool cache_op_shrinks(slice_t op)

@@ -48,7 +48,7 @@ bool cache_op_make_large(struct buf *op)
 bool cache_op_large(slice_t op, slice_t *value)
 {
     struct op o;
-    bool large = op.len > 0 && op.ptr[0] == OP_SET && op_get(op, &o) && o.flags & OP_LARGE;
+    bool large = op.len > 2 && op.ptr[0] == OP_SET && (le16_get(op.ptr + 1) & OP_LARGE) != 0 && op_get(op, &o);
     *value = large ? o.value : SLICE_NONE;
     return large;
 }

@@ -91,7 +91,7 @@ bool cache_op_peeks(slice_t op);
 /* True: a write that puts the same value whatever was there: SET without NX, XX, GET, KEEPTTL, IFEQ, IFNE, FENCE, EXAT, PXAT. Run on an absent item it makes the
  * same. DEL is none: what is absent it leaves as it is. */
 bool cache_op_overwrites(slice_t op);
-/* True: whoever runs it says what the value is now, even where it finds nothing to do: DEL of what is absent. What only looks or moves an expiry does not. */
+/* True: whoever runs it says what the value is now, even where it finds nothing to do: DEL of what is absent. What only looks or moves an expiry does not. The op is valid. */
 bool cache_op_ends_fill(slice_t op);
 /* True: it takes a value away, or says when it will go: a full disk takes it. */
 bool cache_op_shrinks(slice_t op);
