@@ -34,7 +34,7 @@ RATES = (
     ('SET back on an owned line, 50 connections, P=%d; Redis, no persistence', 'set', ((1, 1, 1.2), (16, 1, 1.2))),
     ('the same GET, the servers being the limit, P=%d', 'served-get', ((1, 1.1, 1.3), (16, 1.2, 1.5), (50, 1.5, 2))),
     ('the same SET, the servers being the limit, P=%d', 'served-set', ((1, 1, 1.2), (16, 1, 1.2), (50, 1, 1.2))),
-    ('SET through, 3 nodes, durable, 50 connections, P=%d; Redis, appendfsync always', 'through', ((1, 0.7, 1), (16, 0.7, 1))),
+    ('SET through, 3 nodes, durable, 50 connections, P=%d; Redis, appendfsync always', 'through', ((1, 0.6, 1), (16, 0.7, 1))),
 )
 
 

@@ -1,5 +1,5 @@
 /* Prints what this machine can do, before anything is compared on it: fdatasync of a 4 KiB overwrite by one writer (F1) and by
- * three writers on files of their own at once (F3), how often the disk stands still (S), and a loopback TCP round trip (L). One line
+ * three writers on files of their own at once (F3), for how much of the time it stands still (S), and a loopback TCP round trip (L). One line
  * of JSON, medians and 99th percentiles in microseconds.
  *
  *   cc -O2 -pthread -o probe bench/probe.c && ./probe DIRECTORY [ROUNDS]
@@ -21,12 +21,13 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { BLOCK = 4096, BLOCKS = 256, WRITERS = 3, STALL_US = 3000, STALLS_MS = 4000 };
+enum { BLOCK = 4096, BLOCKS = 256, WRITERS = 3, STALL_US = 3000, STALLS_MS = 4000, TICK_US = 500 };
 
 struct writer {
     char path[4096];
     int rounds;
     uint32_t *us;
+    uint64_t stalled_us;
 };
 
 static void die(const char *what)
@@ -92,6 +93,14 @@ static void print_times(const char *name, uint32_t *us, size_t n, const char *en
     printf("\"%s\":{\"p50\":%u,\"p99\":%u}%s", name, us[n / 2], us[n * 99 / 100], end);
 }
 
+static void start_writer(struct writer *w, pthread_t *thread, const char *directory, int number, void *(*run)(void *))
+{
+    snprintf(w->path, sizeof w->path, "%s/probe.%d.%d", directory, (int)getpid(), number);
+    if (pthread_create(thread, NULL, run, w) != 0) {
+        die("thread");
+    }
+}
+
 static void measure_disk(const char *directory, const char *name, int writers, int rounds)
 {
     struct writer w[WRITERS];
@@ -99,10 +108,7 @@ static void measure_disk(const char *directory, const char *name, int writers, i
     uint32_t *us = malloc(sizeof *us * (size_t)(writers * rounds));
     for (int i = 0; i < writers; i++) {
         w[i] = (struct writer){.rounds = rounds, .us = us + i * rounds};
-        snprintf(w[i].path, sizeof w[i].path, "%s/probe.%d.%d", directory, (int)getpid(), i);
-        if (pthread_create(&threads[i], NULL, write_and_sync, &w[i]) != 0) {
-            die("thread");
-        }
+        start_writer(&w[i], &threads[i], directory, i, write_and_sync);
     }
     for (int i = 0; i < writers; i++) {
         pthread_join(threads[i], NULL);
@@ -111,21 +117,40 @@ static void measure_disk(const char *directory, const char *name, int writers, i
     free(us);
 }
 
-/* Flushes of more than 3 ms, and the part of all time that they take: what is to be flushed at any instant meets one with that probability. */
-static void measure_stalls(const char *directory)
+static void *write_until_over(void *arg)
 {
-    char path[4096];
-    snprintf(path, sizeof path, "%s/probe.%d.stalls", directory, (int)getpid());
-    int fd = written_file(path), stalls = 0;
-    uint64_t end = now_ns() + STALLS_MS * 1000000ull, stalled_us = 0;
-    for (int i = 0; now_ns() < end; i++) {
-        uint32_t us = flush_us(fd, i);
-        stalls += us > STALL_US;
-        stalled_us += us > STALL_US ? us : 0;
+    struct writer *w = arg;
+    int fd = written_file(w->path);
+    for (uint64_t end = now_ns() + STALLS_MS * 1000000ull; now_ns() < end;) {
+        uint32_t us = flush_us(fd, w->rounds++);
+        w->stalled_us += us > STALL_US ? us : 0;
     }
     close(fd);
-    unlink(path);
-    printf("\"stalls\":{\"a_second\":%.1f,\"percent\":%.1f},", stalls * 1000.0 / STALLS_MS, (double)stalled_us / 10 / STALLS_MS);
+    unlink(w->path);
+    return NULL;
+}
+
+/* While three writers flush: the part of all time that flushes of more than 3 ms take, which is how likely a write is to meet one. And the part by which a thread
+ * that only sleeps is so late: then it is not the disk but the whole machine that stands still, as a virtual one does when it has used up its host's quota. */
+static void measure_stalls(const char *directory)
+{
+    struct writer w[WRITERS];
+    pthread_t threads[WRITERS];
+    uint64_t stalled_us = 0, paused_us = 0;
+    for (int i = 0; i < WRITERS; i++) {
+        w[i] = (struct writer){0};
+        start_writer(&w[i], &threads[i], directory, i, write_until_over);
+    }
+    for (uint64_t from = now_ns(), end = from + STALLS_MS * 1000000ull; from < end; from = now_ns()) {
+        nanosleep(&(struct timespec){.tv_nsec = TICK_US * 1000}, NULL);
+        uint64_t late_us = (now_ns() - from) / 1000 - TICK_US;
+        paused_us += late_us > STALL_US ? late_us : 0;
+    }
+    for (int i = 0; i < WRITERS; i++) {
+        pthread_join(threads[i], NULL);
+        stalled_us += w[i].stalled_us;
+    }
+    printf("\"stalls_percent\":{\"flushes\":%.1f,\"machine\":%.1f},", (double)stalled_us / WRITERS / 10 / STALLS_MS, (double)paused_us / 10 / STALLS_MS);
 }
 
 static void echo(int fd)

@@ -56,7 +56,7 @@ def spread(rows, system, connections):
 
 
 def throughput_rows(rows):
-    for connections, peer, must, aim in ((64, 'etcd', 10, 15), (256, 'etcd', 12, 20), (64, 'redis', 0.5, 1)):
+    for connections, peer, must, aim in ((64, 'etcd', 12, 15), (256, 'etcd', 14, 20), (64, 'redis', 0.7, 1)):
         own, other = median(rows, 'synaxis', connections, pairs), median(rows, peer, connections, pairs)
         value = ratio(own, other)
         yield (f'pairs/s, {connections} connections, against {peer}', text(own, '%.0f') + spread(rows, 'synaxis', connections),
@@ -66,8 +66,8 @@ def throughput_rows(rows):
 def latency_rows(rows, machine):
     own, other = median(rows, 'synaxis', 64, server_cpu), median(rows, 'etcd', 64, server_cpu)
     value = ratio(other, own)
-    yield ('server CPU us per durable operation, 64', text(own, '%.1f'), text(other, '%.1f'), text(value, '1/%.1f'), '1/8 / 1/15',
-           verdict(value, 8, 15))
+    yield ('server CPU us per durable operation, 64', text(own, '%.1f'), text(other, '%.1f'), text(value, '1/%.1f'), '18 us / 12 us',
+           verdict(own, 18, 12, True))
     own, other = median(rows, 'synaxis', 64, acquire('p99')), median(rows, 'etcd', 64, acquire('p99'))
     value = ratio(other, own)
     yield ('acquire p99 us, 64 connections', text(own, '%.0f'), text(other, '%.0f'), text(value, '1/%.1f'), '1/10', verdict(value, 10, None))
