@@ -44,7 +44,8 @@
     X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024)              /* of a value that is too long for that */ \
     X(VALUE_IDLE_MS, "value_idle_ms", 60 * 1000)                     /* * that parts stay which no key has */ \
     X(PART_BYTES, "part_bytes", 1024 * 1024)                         /* * of a state that replicas who may lie prove to each other */ \
-    X(CHUNKS, "chunks", LIMIT_CHUNKS_PROVEN)                         /* * of messages in such a state */
+    X(CHUNKS, "chunks", LIMIT_CHUNKS_PROVEN)                         /* * of messages in such a state */ \
+    X(WAVE, "wave", 16)                                              /* clients that write at one node, from which on they wait for each other */
 
 enum bound {
 #define X(name, text, value) BOUND_##name,

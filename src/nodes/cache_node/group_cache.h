@@ -7,6 +7,7 @@
 #include "nodes/cache_node/coherence/home.h"
 #include "nodes/cache_node/look.h"
 #include "nodes/base_node/own_entry.h"
+#include "nodes/base_node/pace.h"
 #include "nodes/node_state.h"
 #include "utils/list.h"
 
@@ -26,6 +27,7 @@ struct cache_held {
 struct cache_batch {
     struct list link;           /* node_cache.batches */
     uint32_t group, n;
+    uint64_t wave;              /* of node_cache.pace */
     struct buf ops;             /* (key, op) each */
     struct buf cookies;         /* u64 each */
     struct buf reads;           /* without lines (ordered.c): (u64 cookie, key, op) each, done when the writes are, ... */
@@ -64,6 +66,7 @@ struct node_cache {
     struct cache_out out;
     struct list batches;        /* all that are under way */
     struct list filling;        /* ... and not sent yet */
+    struct pace pace;           /* when those leave */
     struct buf self[2];         /* messages of this node to itself */
     struct buf to[NODE_PEERS_MAX]; /* this turn's messages, by number of peer */
     struct cache_change change;
@@ -136,8 +139,8 @@ void cache_ordered_applied(struct node *n, struct node_group *g, slice_t op, con
 void cache_vote_bound(struct node *n, struct node_group *g);
 
 /* write_batches.c */
-struct cache_batch *cache_batch_of(struct node *n, uint32_t group); /* this turn's */
-void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64_t cookie); /* with the others of this turn */
+struct cache_batch *cache_batch_of(struct node *n, uint32_t group); /* the one that leaves next */
+void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64_t cookie); /* with the others of its wave */
 void cache_batch_submit(struct node *n, struct cache_batch *b);
 void cache_batch_free(struct node *n, struct cache_batch *b);
 

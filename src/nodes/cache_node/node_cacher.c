@@ -169,16 +169,31 @@ static void on_moved(void *arg, uint32_t group, slice_t key, enum mesi_state fro
     cache_trace_line(arg, group, key, &(struct cache_step){from, to, bus, why});
 }
 
+/* True: some did. */
+static bool batches_leave(struct node *n)
+{
+    struct node_cache *c = cache_here(n);
+    if (list_empty(&c->filling) || !pace_leaves(&c->pace, n->opt.bounds, n->now_ms)) {
+        return false;
+    }
+    struct list wave; /* a refusal comes at once, and may bring a write of the next one */
+    list_replace(&c->filling, &wave);
+    list_each(it, &wave) {
+        group_cache(&n->groups[CONTAINER_OF(it, struct cache_batch, link)->group])->batch = NULL;
+    }
+    while (!list_empty(&wave)) {
+        cache_batch_submit(n, CONTAINER_OF(wave.next, struct cache_batch, link));
+    }
+    return true;
+}
+
 /* C1. What is answered here may make further messages and writes: until there are none. */
 void cache_turn(struct node *n)
 {
     struct node_cache *c = cache_here(n);
     uint32_t rounds = 0;
-    while (!list_empty(&c->filling) || c->self[0].len > 0) {
+    while (batches_leave(n) || c->self[0].len > 0) {
         syn_assert(++rounds < SELF_ROUNDS_MAX);
-        while (!list_empty(&c->filling)) {
-            cache_batch_submit(n, CONTAINER_OF(c->filling.next, struct cache_batch, link));
-        }
         buf_swap(&c->self[0], &c->self[1]);
         cache_on_peer(n, n->opt.self, buf_slice(&c->self[1]));
         buf_clear(&c->self[1]);
@@ -198,7 +213,8 @@ void cache_timers(struct node *n)
 
 uint64_t cache_deadline(const struct node *n)
 {
-    uint64_t at = cacher_deadline(cache_here(n)->cacher);
+    uint64_t at = cacher_deadline(cache_here(n)->cacher), wave = pace_deadline_ms(&cache_here(n)->pace);
+    at = wave < at ? wave : at;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct home *h = group_cache(&n->groups[i])->home;
         uint64_t due = h != NULL ? home_deadline(h) : UINT64_MAX;

@@ -1,7 +1,9 @@
-/* Writes through: all of a turn for one group are one request and one entry of its log. Where no node holds lines, reads go with them (cache_node/ordered.c).
+/* Writes through: all of a turn for one group, under load of a wave (base_node/pace.h), are one request and one entry of its log.
+ * Where no node holds lines, reads go with them (cache_node/ordered.c).
  *
  * Invariant: C2 every write that the cacher handed out is answered, and the cacher hears of its end, exactly once. */
 #include "nodes/base_node/requests.h"
+#include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 
 #include <stdlib.h>
@@ -75,6 +77,7 @@ static void done_batch(struct node *n, struct request *r, struct answer a)
     struct cache_batch *b = (struct cache_batch *)(uintptr_t)r->arg;
     struct reader in = reader_of(a.bytes), ops = reader_of(buf_slice(&b->ops));
     uint64_t epoch = 0;
+    pace_answered(&cache_here(n)->pace, b->wave, b->n);
     if (a.kind == ANSWER_RESULT) {
         epoch = reader_u64(&in);
         reader_u32(&in); /* as many as were asked */
@@ -112,7 +115,6 @@ static void put_nothing(struct buf *out)
 void cache_batch_submit(struct node *n, struct cache_batch *b)
 {
     struct request *r = request_new(n, b->group, REQUEST_WRITE, false, done_batch);
-    group_cache(&n->groups[b->group])->batch = NULL;
     list_remove(&b->link);
     list_push_back(&cache_here(n)->batches, &b->link);
     r->arg = (uint64_t)(uintptr_t)b;
@@ -146,7 +148,8 @@ void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64
     cache_put_op(&b->ops, key, op);
     buf_put_u64(&b->cookies, cookie);
     b->n++;
+    b->wave = cache_here(n)->ordered ? 0 : pace_add(&cache_here(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
     if (b->ops.len > BATCH_BYTES_MAX) {
-        group_cache(&n->groups[group])->batch = NULL; /* the next begins another; both leave at the end of the turn */
+        group_cache(&n->groups[group])->batch = NULL; /* the next begins another; both leave together */
     }
 }

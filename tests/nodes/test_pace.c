@@ -1,0 +1,114 @@
+/* When writes leave a node (nodes/base_node/pace.h): few at once, many together, none late. */
+#include "nodes/base_node/pace.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <cmocka.h>
+
+/* One write of each client from `first` on. */
+static uint64_t add(struct pace *p, uint64_t first, uint32_t clients, uint64_t now_ms)
+{
+    uint64_t wave = 0;
+    for (uint32_t i = 0; i < clients; i++) {
+        wave = pace_add(p, first + i, now_ms);
+    }
+    return wave;
+}
+
+static bool leaves(struct pace *p, uint64_t now_ms)
+{
+    return pace_leaves(p, &BOUNDS_EVERY_DAY, now_ms);
+}
+
+/* A first wave of fifty is on its way at 100 ms. */
+static uint64_t load(struct pace *p)
+{
+    uint64_t wave = add(p, 0, 50, 100);
+    assert_true(leaves(p, 100));
+    return wave;
+}
+
+static void few_writers_never_wait(void **state)
+{
+    (void)state;
+    struct pace p = {0};
+    for (uint64_t turn = 0; turn < 1000; turn++) {
+        for (uint64_t depth = 0; depth < 1 + turn % 100; depth++) {
+            add(&p, 0, 1 + (uint32_t)(turn % 15), turn / 10);
+        }
+        assert_true(leaves(&p, turn / 10));
+        assert_true(pace_deadline_ms(&p) == UINT64_MAX);
+    }
+}
+
+static void a_wave_leaves_when_all_are_back(void **state)
+{
+    (void)state;
+    struct pace p = {0};
+    uint64_t wave = load(&p);
+    pace_answered(&p, wave, 50);
+    assert_int_equal(add(&p, 0, 49, 101), wave + 1);
+    assert_false(leaves(&p, 101));
+    add(&p, 49, 1, 101);
+    assert_true(leaves(&p, 101));
+}
+
+static void newcomers_wait_for_the_wave_before(void **state)
+{
+    (void)state;
+    struct pace p = {0};
+    uint64_t wave = load(&p);
+    add(&p, 50, 60, 100);
+    assert_false(leaves(&p, 100));
+    pace_answered(&p, wave, 50);
+    assert_true(leaves(&p, 100));
+}
+
+static void nobody_waits_long(void **state)
+{
+    (void)state;
+    struct pace p = {0};
+    load(&p);
+    add(&p, 0, 1, 101);
+    add(&p, 0, 1, 102);
+    assert_int_equal(pace_deadline_ms(&p), 101 + PACE_WAIT_MS);
+    assert_false(leaves(&p, 100 + PACE_WAIT_MS));
+    assert_true(leaves(&p, 101 + PACE_WAIT_MS));
+}
+
+/* The fifty are never answered, as in a group without a leader. */
+static void one_who_stays_soon_waits_no_more(void **state)
+{
+    (void)state;
+    struct pace p = {0};
+    uint64_t now_ms = 101;
+    load(&p);
+    for (int i = 0; i < 100; i++) {
+        uint64_t wave = add(&p, 0, 1, now_ms);
+        while (!leaves(&p, now_ms)) {
+            now_ms++;
+        }
+        pace_answered(&p, wave, 1);
+    }
+    assert_in_range(now_ms, 101 + PACE_WAIT_MS, 101 + 6 * PACE_WAIT_MS);
+}
+
+static void load_is_forgotten_after_a_pause(void **state)
+{
+    (void)state;
+    struct pace p = {0};
+    uint64_t wave = load(&p);
+    add(&p, 0, 1, 120);
+    assert_true(leaves(&p, 120));
+    pace_answered(&p, wave, 50);
+    assert_int_equal(p.last.writes, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(few_writers_never_wait), cmocka_unit_test(a_wave_leaves_when_all_are_back),  cmocka_unit_test(newcomers_wait_for_the_wave_before),
+        cmocka_unit_test(nobody_waits_long),      cmocka_unit_test(one_who_stays_soon_waits_no_more), cmocka_unit_test(load_is_forgotten_after_a_pause),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
