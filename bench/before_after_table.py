@@ -46,12 +46,14 @@ def number(value: float) -> str:
 
 
 def cells(row: Row, results: list[Result]) -> list[str]:
-    before, after, peer = ([row.pick(r['result']) for r in results if (r['system'], r['what']) == (system, row.what)] for system in ('before', 'after', row.peer))
+    measured = [r for r in results if r['what'] == row.what]
+    before, after, peer = ([row.pick(r['result']) for r in measured if r['system'] == system] for system in ('before', 'after', row.peer))
     was, now, theirs = (statistics.median(side) for side in (before, after, peer))
     met = now <= row.must if row.unit else now / theirs >= row.must
     ratios = '' if row.unit else f'{was / theirs:.2f} to {now / theirs:.2f}'
     goal = f'{row.must:g}, {row.aim:g} {row.unit}'.rstrip() + ('' if met else ': not met')
-    return [row.title, number(was), f'{number(now)} ({number(min(after))} to {number(max(after))})', f'{NAMES.get(row.peer, row.peer)} {number(theirs)}', ratios, goal]
+    spread = f'{number(min(after))} to {number(max(after))}'
+    return [row.title, number(was), f'{number(now)} ({spread})', f'{NAMES.get(row.peer, row.peer)} {number(theirs)}', ratios, goal]
 
 
 def main() -> None:

@@ -8,7 +8,8 @@ from collections import Counter
 from pathlib import Path
 
 LOADS = {'lock': 'acquire or release, 64 connections', 'set': 'SET `through`, 50 connections', 'get': 'GET of a held line, 50 connections'}
-EVENTS = {'raw_syscalls:sys_enter': 'system calls', 'syscalls:sys_enter_fdatasync': 'flushes', 'syscalls:sys_enter_futex': 'futexes', 'context-switches': 'context switches'}
+EVENTS = {'raw_syscalls:sys_enter': 'system calls', 'syscalls:sys_enter_fdatasync': 'flushes',
+          'syscalls:sys_enter_futex': 'futexes', 'context-switches': 'context switches'}
 CALLED = {'copies': re.compile(r'(__)?mem(cpy|move)(_(?!chk)|$)'), 'allocations': re.compile(r'(malloc|calloc|realloc)$')}
 
 
