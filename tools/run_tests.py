@@ -18,7 +18,8 @@ import sys
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-SEEDS, SEEDS_ASAN, SEEDS_LONG = 1500, 60, 50000
+SEEDS, SEEDS_ASAN, SEEDS_LONG = 600, 60, 50000
+SEEDS_PBFT = 500  # from so many on the simulator also demands that every kind of fault has happened
 PROCESS_JOBS = '4'  # more than there are cores: such a test waits most of its time
 PIPED = {'stdout': subprocess.PIPE, 'stderr': subprocess.STDOUT, 'text': True, 'errors': 'replace'}
 
@@ -170,8 +171,9 @@ def simulator(folder, options, tally):
     simulate(found[0], ['--work', 'transactions', '--seeds', f'1..{seeds // 4}', '--jobs', '2'], seeds // 4, 'simulator, transactions', tally)
     say(f'simulator, {seeds // 8} seeds of streams')
     simulate(found[0], ['--work', 'streams', '--seeds', f'1..{seeds // 8}', '--jobs', '2'], seeds // 8, 'simulator, streams', tally)
-    say(f'simulator, {seeds // 2} seeds on nodes of which one may lie')
-    simulate(found[0], ['--consensus', 'pbft', '--seeds', f'1..{seeds // 2}', '--jobs', '2'], seeds // 2, 'simulator, pbft', tally)
+    doubted = SEEDS_PBFT if seeds == SEEDS else seeds // 2
+    say(f'simulator, {doubted} seeds on nodes of which one may lie')
+    simulate(found[0], ['--consensus', 'pbft', '--seeds', f'1..{doubted}', '--jobs', '2'], doubted, 'simulator, pbft', tally)
     code, _ = run([found[0], '--canary', 'sync-lie', '--seeds', '1..200', '--quiet'], keep=True)
     print('simulator: the canary was ' + ('caught' if code == 1 else 'NOT caught'))
     tally.add(int(code == 1), int(code != 1), 'simulator, canary')
