@@ -10,6 +10,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#endif
 
 enum { HEAD = 16, CLASSES = 20, LARGE_MIN = 16384, LARGE_BYTES = 65536, LARGES = 8, LARGE_SAVED = 1024, SMALL_BYTES = 1 << 20 };
 
@@ -141,8 +144,17 @@ void *__wrap_realloc(void *p, size_t n)
     return q;
 }
 
+/* What slab.c has marked as free for the sanitizer is part of an image, and may be in use in the next one. */
+static void unmark(void)
+{
+#ifdef __SANITIZE_ADDRESS__
+    ASAN_UNPOISON_MEMORY_REGION(arena.small, arena.used);
+#endif
+}
+
 void *arena_open(size_t root_bytes)
 {
+    unmark();
     memset(&arena, 0, offsetof(struct arena, small));
     void *root = take(root_bytes);
     return memset(root, 0, root_bytes);
@@ -171,6 +183,7 @@ size_t arena_image_bytes(void)
 size_t arena_save(void *to)
 {
     uint8_t *p = to;
+    unmark();
     memcpy(p, &arena, small_image());
     p += small_image();
     for (size_t i = 0; i < LARGES; i++) {
@@ -185,6 +198,7 @@ size_t arena_save(void *to)
 void arena_load(const void *from)
 {
     const uint8_t *p = from;
+    unmark();
     memcpy(&arena, p, offsetof(struct arena, small));
     memcpy(arena.small, p + offsetof(struct arena, small), arena.used);
     p += small_image();

@@ -174,6 +174,7 @@ static void forged_transactions(void **state)
     forge(f, &c, (struct lie){.origin = liar}, true);
     forge(f, &c, (struct lie){liar, SERVICE_QUEUE, QUEUE_REQ_AT, liar}, false);
     has(together(f, 0, "QUEUE.PUBLISH t two"), "t:0:2");
+    node_observe(four_node(f, LIAR), NULL);
     buf_fini(&c.op);
     agree(f);
 }
@@ -196,6 +197,7 @@ static void damaged_ones(void **state)
         four_run(f, 5);
     }
     buf_fini(&op);
+    node_observe(four_node(f, LIAR), NULL);
     buf_fini(&c.op);
     has(together(f, 0, "SET k v\r\nGET k"), "$1\r\nv");
     agree(f);

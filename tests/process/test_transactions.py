@@ -170,7 +170,7 @@ def test_a_long_bitmap_needs_its_room_once():
 
 
 def test_numbers_of_thousands_of_digits_do_not_hold_up_the_cluster():
-    with Cluster(1) as cluster:
+    with Cluster(1, env={'REQUEST_TIMEOUT': str(int(3000 * SLOW))}) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
         client.cmd('SET', '{a}long', '1e4900')

@@ -79,7 +79,7 @@ bool password_matches(slice_t password, slice_t hash)
     }
     char text[PASSWORD_HASH_BYTES_MAX];
     snprintf(text, sizeof text, "%.*s", (int)hash.len, (const char *)hash.ptr);
-    return crypto_pwhash_str_verify(text, (const char *)password.ptr, password.len) == 0;
+    return crypto_pwhash_str_verify(text, password.len > 0 ? (const char *)password.ptr : "", password.len) == 0;
 }
 
 void password_pretend(slice_t password)

@@ -138,7 +138,9 @@ static void forget_runs(struct history *h)
     uint32_t at = history_run_behind(h, h->agreed.index);
     syn_assert(at != UINT32_MAX);
     h->n_runs -= at;
-    memmove(h->runs, h->runs + at, h->n_runs * sizeof *h->runs);
+    if (h->n_runs > 0) {
+        memmove(h->runs, h->runs + at, h->n_runs * sizeof *h->runs);
+    }
     h->from = h->agreed.index + 1;
 }
 
