@@ -161,7 +161,8 @@ struct sim_op {
     uint32_t client;
     uint8_t kind, mode, status;
     bool retried, untracked;   /* untracked: not part of a linearizability check */
-    uint16_t resource;
+    uint16_t resource;         /* in sim.resources */
+    uint16_t accounts;         /* OP_BANK */
     uint64_t owner;            /* number of the acquire it belongs to; 0: none */
     uint64_t call_us, return_us;
     uint64_t token;            /* got, or asked about (CHECK) */

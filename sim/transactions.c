@@ -44,10 +44,10 @@ static const char *account(uint32_t i)
     return NAMES[i];
 }
 
-/* resource: from and to; owner: how much, and one more; session: what FORM_SWAP puts instead. */
+/* accounts: from and to; owner: how much, and one more; session: what FORM_SWAP puts instead. */
 static struct transfer transfer_of(const struct sim_op *o)
 {
-    return (struct transfer){o->resource / ACCOUNTS, o->resource % ACCOUNTS, (int64_t)o->owner};
+    return (struct transfer){o->accounts / ACCOUNTS, o->accounts % ACCOUNTS, (int64_t)o->owner};
 }
 
 static void bank_write_all(struct buf *out, const struct sim_op *o)
@@ -116,8 +116,9 @@ uint32_t bank_lead(const struct sim_op *o)
 
 static void ask(struct sim *s, struct sim_client *c, enum form form, uint32_t accounts, uint64_t much)
 {
-    uint64_t op = op_new(s, c, OP_BANK, accounts);
+    uint64_t op = op_new(s, c, OP_BANK, 0);
     struct sim_op *o = &s->ops[op];
+    o->accounts = (uint16_t)accounts;
     o->mode = (uint8_t)form;
     o->owner = much;
     o->untracked = true;
@@ -234,7 +235,7 @@ void bank_client_answered(struct sim *s, struct sim_client *c, uint64_t op)
         return;
     }
     if (o.status == OP_OK && (o.mode == FORM_WATCH || o.mode == FORM_READ)) {
-        ask(s, c, o.mode == FORM_WATCH ? FORM_READ : FORM_SWAP, o.resource, o.owner);
+        ask(s, c, o.mode == FORM_WATCH ? FORM_READ : FORM_SWAP, o.accounts, o.owner);
         return;
     }
     bool none = o.status == OP_REFUSED; /* the cluster has an older version for good: there are no transactions */
