@@ -201,7 +201,7 @@ static void batch_failed(struct log_thread *t, enum store_status st)
 
 static void batch_done(struct log_thread *t, uint64_t seq, uint64_t from_ns)
 {
-    uint64_t now_ns = uv_hrtime();
+    uint64_t now_ns = t->cb.clock_ns();
     uv_mutex_lock(&t->mutex);
     meet(t, STORE_LOG);
     t->log_full = false;
@@ -228,7 +228,7 @@ static void log_main(void *arg)
     struct buf batch = {0};
     uint64_t seq = 0;
     while (take_batch(t, &batch, &seq)) {
-        uint64_t from = uv_hrtime();
+        uint64_t from = t->cb.clock_ns();
         enum store_status st = write_batch(t, buf_slice(&batch));
         buf_clear(&batch);
         if (st != STORE_OK) {
@@ -382,7 +382,7 @@ struct log_thread *log_thread_start(struct store *store, uv_loop_t *loop, const 
 /* The batch that waits, by the loop's thread. False: it is the log thread's. */
 static bool write_here(struct log_thread *t)
 {
-    uint64_t from = uv_hrtime(), seq = 0;
+    uint64_t from = t->cb.clock_ns(), seq = 0;
     uv_mutex_lock(&t->mutex);
     uint64_t before = t->taken_seq;
     bool here = t->resting && t->waiting_seq != t->taken_seq && t->trust.usual_us <= QUICK_US && from >= t->trust.from_ns && !t->dead && !t->log_full &&

@@ -20,6 +20,8 @@ struct log_thread_callbacks {
     void (*failed)(void *arg, enum store_status status, const char *text);
     /* Once per change. 0: there is room; 1: only for what gives room back (store_prepare); 2: none for what is in flight. */
     void (*space)(void *arg, int level, const struct store_state *state);
+    /* What flushes are timed by: monotonic, and called by any thread. */
+    uint64_t (*clock_ns)(void);
 };
 
 /* One job of the upkeep thread. Freed by log_thread after finished; the fields may be read, and data may be swapped out, until then. */

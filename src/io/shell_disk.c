@@ -126,7 +126,7 @@ static void on_log_space(void *arg, int level, const struct store_state *state)
 
 bool disk_start(struct shell *s, struct store *store)
 {
-    struct log_thread_callbacks cb = {.arg = s, .done = on_log_done, .failed = on_log_failed, .space = on_log_space};
+    struct log_thread_callbacks cb = {.arg = s, .done = on_log_done, .failed = on_log_failed, .space = on_log_space, .clock_ns = uv_hrtime};
     s->log = log_thread_start(store, &s->loop, &cb);
     return s->log != NULL;
 }

@@ -82,10 +82,14 @@ static enum store_status world_open(struct world *w, struct store_recovery *r)
     return st;
 }
 
+/* Only tests move it: how long this machine's disk takes decides nothing. */
+static _Atomic uint64_t test_ns;
+static uint64_t clock_ns(void) { return atomic_load(&test_ns); }
+
 /* With a loop of its own. */
 static void world_start(struct world *w)
 {
-    struct log_thread_callbacks cb = {w, on_done, on_failed, on_space};
+    struct log_thread_callbacks cb = {w, on_done, on_failed, on_space, clock_ns};
     uv_loop_init(&w->loop);
     w->closed = false;
     w->log = log_thread_start(w->store, &w->loop, &cb);
@@ -395,21 +399,43 @@ static void test_failed_sync_stops_everything(void **state)
 }
 
 static uv_thread_t loop_thread;
-static atomic_uint synced_here, synced_there, stalls;
+static atomic_uint synced_here;
+static uint64_t stall_ms; /* of the loop's next flush */
+
+static void pass_ms(uint64_t ms) { atomic_fetch_add(&test_ns, ms * 1000000); }
 
 static int noted_sync(void *ctx, int fd)
 {
     uv_thread_t self = uv_thread_self();
-    atomic_fetch_add(uv_thread_equal(&self, &loop_thread) ? &synced_here : &synced_there, 1);
-    if (atomic_load(&stalls) == 1) {
-        atomic_store(&stalls, 2);
-        uv_sleep(150);
+    if (uv_thread_equal(&self, &loop_thread)) {
+        atomic_fetch_add(&synced_here, 1);
+        pass_ms(stall_ms);
+        stall_ms = 0;
     }
     return real_sync(ctx, fd);
 }
 
-static bool syncs_here(const struct world *w) { return w->done == w->sent && atomic_load(&synced_here) > 0; }
-static bool has_stalled(const struct world *w) { return w->done == w->sent && atomic_load(&stalls) == 2; }
+/* So many writes, one after the other; how many of them the loop has flushed. */
+static unsigned flushed_here(struct world *w, int writes)
+{
+    unsigned before = atomic_load(&synced_here);
+    for (int i = 0; i < writes; i++) {
+        append_some(w, 1);
+        while (w->done < w->sent) {
+            uv_run(&w->loop, UV_RUN_ONCE);
+        }
+    }
+    return atomic_load(&synced_here) - before;
+}
+
+/* The log thread must be at rest for it, which it need not be at once. */
+static void flush_here(struct world *w, uint64_t takes_ms)
+{
+    stall_ms = takes_ms;
+    for (int i = 0; flushed_here(w, 1) == 0; i++) {
+        assert_true(i < 1000);
+    }
+}
 
 /* A quick disk is written by the loop, which would only sleep meanwhile; one that has stalled is the log thread's for a while. */
 static void test_loop_writes_by_itself(void **state)
@@ -418,18 +444,14 @@ static void test_loop_writes_by_itself(void **state)
     loop_thread = uv_thread_self();
     struct world *w = world_with_sync(noted_sync);
     w->settles = true;
-    run_until(w, append_one, syncs_here);
-    atomic_store(&stalls, 1);
-    run_until(w, append_one, has_stalled);
-    unsigned here = atomic_load(&synced_here), there = atomic_load(&synced_there);
-    for (int i = 0; i < 20; i++) {
-        append_some(w, 1);
-        while (w->done < w->sent) {
-            uv_run(&w->loop, UV_RUN_ONCE);
-        }
-    }
-    assert_int_equal(atomic_load(&synced_here), here);
-    assert_true(atomic_load(&synced_there) >= there + 20);
+    flush_here(w, 30);
+    assert_int_equal(flushed_here(w, 50), 0); /* more than the average needs to forget it */
+    pass_ms(1000);
+    flush_here(w, 150);
+    pass_ms(599 * 1000);
+    assert_int_equal(flushed_here(w, 50), 0);
+    pass_ms(1000);
+    flush_here(w, 0);
     world_stop(w);
     store_close(w->store);
     world_free(w);
