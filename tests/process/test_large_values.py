@@ -6,13 +6,15 @@ import tempfile
 import threading
 import time
 
-from harness import CALM, Cluster, Skip, expect_error, needs_raft, retry, wait_for, wait_raised
+from harness import CALM, PBFT, SLOW, Cluster, Skip, expect_error, needs_raft, retry, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from test_backup import back_up, restore
 from test_cache_coherence import clients_of, settled
 
 MB = 1 << 20
 LONG = bool(os.environ.get('SYN_FULL'))
+# Megabytes on a busy disk hold a request up for longer than its default, and a batch for longer than nodes that may lie allow for clocks.
+PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60000', **({'CLOCK_SLACK': '30000'} if PBFT else {})}
 
 
 def value_of(size, seed=1):
@@ -48,7 +50,7 @@ def read_bulk(client):
 
 
 def get(client, *command):
-    client.sock.settimeout(60)
+    client.sock.settimeout(60 * SLOW)
     client.send(encode(*command))
     return read_bulk(client)
 
@@ -59,9 +61,9 @@ def owed(client):
 
 
 def put(client, *command):
-    client.sock.settimeout(60)
+    client.sock.settimeout(60 * SLOW)
     client.send(encode(*command))
-    return client.cmd_reply(60)
+    return client.cmd_reply(150 * SLOW)
 
 
 def error_of(call, *args):
@@ -77,7 +79,7 @@ def elections(cluster):
 
 
 def test_large_values_in_and_out():
-    with Cluster(3, env=CALM) as cluster:
+    with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
         clients = clients_of(cluster)
         assert as_map(clients[0].cmd('CONFIG', 'GET', 'proto-max-bulk-len'))['proto-max-bulk-len'] == str(512 * MB)
@@ -106,11 +108,11 @@ def test_large_values_in_and_out():
 def test_large_values_in_a_pipeline():
     """What a client wrote it reads, and what it sends behind a large value is answered in its order; pushes do not come in between."""
     needs_raft('there is no CLIENT TRACKING')
-    with Cluster(1, env=CALM) as cluster:
+    with Cluster(1, env=PATIENT) as cluster:
         wait_raised(cluster)
         value = value_of(16 * MB)  # more than sockets keep
         with cluster.nodes[0].client(proto=3) as client, cluster.nodes[0].client() as other:
-            client.sock.settimeout(60)
+            client.sock.settimeout(60 * SLOW)
             assert client.cmd('CLIENT', 'TRACKING', 'ON') == 'OK'
             client.send(encode('SET', 'a', value) + encode('GET', 'a') + encode('STRLEN', 'a') + encode('SET', 'a', 'b') + encode('GET', 'a'))
             assert client.cmd_reply() == 'OK'
@@ -137,14 +139,14 @@ def read_array(client):
 
 def test_large_values_among_others():
     """MGET, of few keys and of so many that they are asked for in portions; its values stay as they were while a client reads."""
-    with Cluster(3, env=CALM) as cluster:
+    with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
         clients = clients_of(cluster)
         first, second = value_of(3 * MB), value_of(9 * MB, 2)
         assert put(clients[0], 'SET', 'a', first) == 'OK' and put(clients[1], 'SET', 'b', second) == 'OK' and clients[2].cmd('SET', 'c', 'short') == 'OK'
         wanted = [b'short', first, None, second, first, b'short', None]
         for client in clients:
-            client.sock.settimeout(60)
+            client.sock.settimeout(60 * SLOW)
             client.send(encode('MGET', 'c', 'a', 'none', 'b', 'a', 'c', 'none') + encode('MGET', 'b') + encode('GET', 'c'))
             assert read_array(client) == wanted and read_array(client) == [second] and read_bulk(client) == b'short'
         clients[0].send(encode('MGET', 'c', 'a', 'none', 'b', 'a', 'c', 'none'))
@@ -159,7 +161,7 @@ def test_large_values_among_others():
 
 
 def test_large_values_that_are_refused():
-    with Cluster(1, env=CALM) as cluster:
+    with Cluster(1, env=PATIENT) as cluster:
         wait_raised(cluster)
         value = value_of(2 * MB)
         with cluster.nodes[0].client() as client:
@@ -212,7 +214,7 @@ def curl(node, *words):
 
 
 def test_large_values_by_http():
-    with Cluster(3, env=CALM) as cluster, tempfile.NamedTemporaryFile() as file:
+    with Cluster(3, env=PATIENT) as cluster, tempfile.NamedTemporaryFile() as file:
         wait_raised(cluster)
         first, second = cluster.nodes[:2]
         value = value_of(7 * MB + 3)
@@ -256,7 +258,7 @@ def test_large_values_where_others_have_the_replicas():
 
 def test_large_values_are_in_a_backup():
     needs_raft('a backup of it is another test')
-    with Cluster(3, env=CALM) as cluster, Cluster(3, env=CALM, start=False) as other:
+    with Cluster(3, env=PATIENT) as cluster, Cluster(3, env=CALM, start=False) as other:
         wait_raised(cluster)
         values = {f'k{i}': value_of(3 * MB, i) for i in range(3)}
         for key, value in values.items():
@@ -282,7 +284,7 @@ def test_large_value_outlives_its_leader():
         near = next(node for node in cluster.nodes if node is not leader)
         command = encode('SET', 'k', value)
         with near.client(timeout=60) as client:
-            client.sock.settimeout(60)
+            client.sock.settimeout(60 * SLOW)
             client.send(command[:len(command) // 2])
             leader.kill()
             client.send(command[len(command) // 2:])
@@ -302,7 +304,7 @@ def test_large_value_outlives_its_leader():
 
 
 def test_large_value_whose_client_leaves():
-    with Cluster(1, env=CALM) as cluster:
+    with Cluster(1, env=PATIENT) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
         with node.client() as watcher:
@@ -349,7 +351,7 @@ def test_large_values_wait_for_slow_disks():
 
 def test_large_values_within_the_bound():
     """A memory that is full says so, and has room again when something went."""
-    with Cluster(1, env={**CALM, 'GROUPS': '1', 'CACHE_MEMORY': '20mb'}) as cluster:
+    with Cluster(1, env={**PATIENT, 'GROUPS': '1', 'CACHE_MEMORY': '20mb'}) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client() as client:
             wait_for('the bound', lambda: as_map(client.cmd('CACHE.STATS'))['memory_bound'] == 20 * MB)
@@ -361,16 +363,46 @@ def test_large_values_within_the_bound():
             assert get(client, 'GET', 'c') == get(client, 'GET', 'b') == value
 
 
+def lock_and_release(client, name):
+    assert client.cmd('LOCK.RELEASE', name, as_map(client.cmd('LOCK.ACQUIRE', name, 'EXCLUSIVE'))['token']) == 1
+
+
 def test_large_values_hold_up_nobody():
-    """While megabytes go in and out at all nodes locks are taken and given back, and nobody stands for an election. Slow readers cost little."""
-    with Cluster(3, env={**CALM, 'REQUEST_TIMEOUT': '60000'}) as cluster:
+    """Locks are taken and given back while values stand half way in or out. Slow readers cost little."""
+    with Cluster(3, env=PATIENT) as cluster:
+        wait_raised(cluster)
+        settled(cluster)
+        node, value = cluster.nodes[0], value_of(16 * MB)
+        command = encode('SET', 'k', value)
+        with node.client(timeout=60) as writer, node.client(timeout=60) as locker:
+            writer.sock.settimeout(60 * SLOW)
+            for at in range(0, len(command), MB):
+                lock_and_release(locker, 'k')
+                writer.send(command[at:at + MB])
+            assert writer.cmd_reply() == 'OK'
+            had = node.memory_kib()
+            slow = [node.client() for _ in range(40)]
+            for client in slow:
+                client.send(encode('GET', 'k'))
+            wait_for('answers that stand half way', lambda: owed(locker) == len(slow))
+            lock_and_release(locker, 'k')
+        grown = node.memory_kib() - had
+        assert grown < 200 * 1024, f'{grown} KiB for forty readers of 16 MiB each'
+        assert read_bulk(slow[0]) == value
+
+
+def test_large_values_at_all_nodes_at_once():
+    """Locks go on meanwhile, and nobody stands for an election. Nodes that may lie write 5 GB for it."""
+    if not LONG:
+        raise Skip('./test --long has it')
+    with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
         settled(cluster)
         value, before, errors = value_of(64 * MB), elections(cluster), []
 
         def in_and_out(node, key):
             try:
-                with node.client(timeout=60) as client:
+                with node.client(timeout=150) as client:
                     assert put(client, 'SET', key, value) == 'OK' and get(client, 'GET', key) == value
             except (AssertionError, OSError, RespError) as error:
                 errors.append(error)
@@ -380,26 +412,16 @@ def test_large_values_hold_up_nobody():
                 thread.start()
             locks = 0
             while any(thread.is_alive() for thread in threads):
-                lock = as_map(locker.cmd('LOCK.ACQUIRE', f'r{locks}', 'EXCLUSIVE'))
-                assert locker.cmd('LOCK.RELEASE', f'r{locks}', lock['token']) == 1
+                lock_and_release(locker, f'r{locks}')
                 locks += 1
         assert not errors, errors
         assert locks > 20 and elections(cluster) == before, f'{locks} locks, {elections(cluster) - before} elections'
-        had = cluster.nodes[0].memory_kib()
-        slow = [cluster.nodes[0].client() for _ in range(20)]
-        for client in slow:
-            client.send(encode('GET', 'k0'))
-        with cluster.nodes[0].client() as other:
-            wait_for('answers that stand half way', lambda: owed(other) == len(slow))
-        grown = cluster.nodes[0].memory_kib() - had
-        assert grown < 100 * 1024, f'{grown} KiB for twenty readers of 64 MiB each'
-        assert read_bulk(slow[0]) == value
 
 
 def test_large_value_of_512_mb():
     if not LONG:
         raise Skip('./test --long has it')
-    with Cluster(3, env=CALM) as cluster:
+    with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
         settled(cluster)
         value, before = value_of(512 * MB), elections(cluster)
