@@ -10,11 +10,8 @@
 #include "utils/assert.h"
 #include "utils/limits.h"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <time.h>
 
 enum { NAP_US = 400, WALL_SLACK_MS = 5, MANY_EFFECTS = 200 /* a millisecond or more */ };
@@ -351,57 +348,6 @@ void shell_init(struct shell *s, struct logger *logger)
     signal_start(s, &s->sighup, SIGHUP);
 }
 
-static void on_connection(uv_stream_t *server, int status)
-{
-    struct listener *l = server->data;
-    if (status < 0) {
-        shell_log(l->shell, LOG_WARN, ABOUT(OTHER), uv_strerror(status)); /* EMFILE: libuv drops the connection and goes on */
-        return;
-    }
-    if (l->what == 0) {
-        peers_accept(l);
-    } else {
-        clients_accept(l);
-    }
-}
-
-/* Small messages that each wake somebody gain nothing from a paced congestion control (BBR arms a timer per segment): Reno for
- * ours, where the kernel has it (docs/internals/decisions/003-congestion-control.md). Accepted sockets inherit it. */
-void shell_tune(uv_tcp_t *tcp)
-{
-    uv_os_fd_t fd;
-    if (uv_fileno((uv_handle_t *)tcp, &fd) == 0) {
-        setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
-    }
-}
-
-int shell_listen(struct shell *s, const char *host, uint16_t port, int what)
-{
-    struct sockaddr_storage addr;
-    int rc = uv_ip4_addr(host, port, (struct sockaddr_in *)&addr);
-    if (rc != 0) {
-        rc = uv_ip6_addr(host, port, (struct sockaddr_in6 *)&addr);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    syn_assert(s->n_listeners < sizeof s->listeners / sizeof s->listeners[0]);
-    struct listener *l = &s->listeners[s->n_listeners++];
-    l->shell = s;
-    l->what = what;
-    l->tcp.data = l;
-    uv_tcp_init(&s->loop, &l->tcp);
-    rc = uv_tcp_bind(&l->tcp, (struct sockaddr *)&addr, 0);
-    shell_tune(&l->tcp);
-    if (what != 0) {
-        clients_tune(s, &l->tcp);
-    }
-    if (rc == 0) {
-        rc = uv_listen((uv_stream_t *)&l->tcp, 1024, on_connection);
-    }
-    return rc;
-}
-
 int shell_run(struct shell *s)
 {
     uv_prepare_start(&s->prepare, on_prepare);
@@ -428,6 +374,7 @@ void shell_fini(struct shell *s)
     uv_walk(&s->loop, close_handle, NULL);
     uv_run(&s->loop, UV_RUN_DEFAULT);
     uv_loop_close(&s->loop);
+    listeners_close(s);
     map_fini(&s->clients);
     map_fini(&s->links);
     buf_fini(&s->sealed);

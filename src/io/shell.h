@@ -1,8 +1,8 @@
 /* The real world's driver of a node: a libuv loop that turns sockets, clocks and disk completions into events, and carries
  * effects out in list order (nodes/node.h). One loop thread; the log and snapshot threads belong to io/log_thread.h.
  *
- * Rooms: shell.c (the loop's turns), shell_clients.c (client connections), shell_peers.c (links), shell_disk.c (log and
- * snapshots), server.c (start and stop). */
+ * Rooms: shell.c (the loop's turns), shell_listen.c (ports), shell_clients.c (client connections), shell_peers.c (links), shell_disk.c
+ * (log and snapshots), server.c (start and stop). */
 #ifndef SYN_IO_SHELL_H
 #define SYN_IO_SHELL_H
 
@@ -56,9 +56,13 @@ struct peer_link {
 };
 
 struct listener {
-    uv_tcp_t tcp;
+    uv_poll_t poll;
+    uv_timer_t rest;           /* while nothing can be accepted */
     struct shell *shell;
+    int fd;
     int what;                  /* DOOR_RESP, DOOR_HTTP, or 0 for peers */
+    uint16_t port;
+    uint64_t say_ms;           /* from when on it says again that it rests */
 };
 
 struct shell {
@@ -116,9 +120,6 @@ struct shell {
 /* Opens nothing; the node is set by the caller before the first event. */
 void shell_init(struct shell *s, struct logger *logger);
 void shell_fini(struct shell *s);
-/* Binds and listens. what: DOOR_RESP, DOOR_HTTP or 0 for peers. 0 or a negative libuv error. */
-int shell_listen(struct shell *s, const char *host, uint16_t port, int what);
-void shell_tune(uv_tcp_t *tcp);
 /* Runs until the node asks to stop; returns the exit code. */
 int shell_run(struct shell *s);
 /* Hands one event to the node and carries out what it answers. Sets its times. */
@@ -129,8 +130,14 @@ void shell_log(const struct shell *s, enum log_level level, struct log_about abo
 /* Counts a connection that came to nothing, and says why as often as the log takes it. */
 void shell_refused(struct shell *s, enum refused_reason count, const uv_tcp_t *tcp, bool peer, const char *why);
 
+/* shell_listen.c */
+/* Binds and listens. what: DOOR_RESP, DOOR_HTTP or 0 for peers. 0 or a negative libuv error. */
+int shell_listen(struct shell *s, const char *host, uint16_t port, int what);
+void listeners_close(struct shell *s); /* after their handles were closed */
+void shell_tune(int fd);
+
 /* shell_gone.c: clients that vanish */
-void clients_tune(const struct shell *s, uv_tcp_t *listener);
+void clients_tune(const struct shell *s, int listener);
 void clients_look(struct shell *s);
 void client_watch(struct client *c);
 void client_unwatch(struct client *c);
@@ -143,7 +150,7 @@ void shell_notify_stopping(struct shell *s);
 
 /* shell_clients.c */
 void client_drop(struct client *c, bool tell);
-void clients_accept(struct listener *l);
+void clients_accept(struct shell *s, enum door_kind door, int take_fd);
 void clients_reply(struct shell *s, struct effect *e);
 void clients_tell_drained(struct shell *s); /* of those whose answers have left since */
 void clients_close(struct shell *s, conn_id_t id);
@@ -152,7 +159,7 @@ void clients_resume(struct shell *s, conn_id_t id);
 void clients_close_all(struct shell *s);
 
 /* shell_peers.c */
-void peers_accept(struct listener *l);
+void peers_accept(struct shell *s, int take_fd);
 struct peer_link *link_new(struct shell *s, node_id_t peer);
 void link_read(struct peer_link *l); /* what comes goes to its handshake, or is frames */
 void link_up(struct peer_link *l, slice_t first); /* first: what came behind its handshake */

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 enum {
     LINGER_BYTES_MAX = 1024 * 1024,
@@ -281,16 +282,16 @@ static void client_refuse(struct client *c)
     shell_event(c->shell, &ev);
 }
 
-void clients_accept(struct listener *l)
+void clients_accept(struct shell *s, enum door_kind door, int take_fd)
 {
-    struct shell *s = l->shell;
     struct client *c = calloc(1, sizeof *c);
     syn_assert(c != NULL);
     c->shell = s;
-    c->door = (enum door_kind)l->what;
+    c->door = door;
     uv_tcp_init(&s->loop, &c->tcp);
     c->tcp.data = c;
-    if (uv_accept((uv_stream_t *)&l->tcp, (uv_stream_t *)&c->tcp) != 0) {
+    if (uv_tcp_open(&c->tcp, take_fd) != 0) {
+        close(take_fd);
         uv_close((uv_handle_t *)&c->tcp, on_refused);
         return;
     }

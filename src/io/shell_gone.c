@@ -30,21 +30,17 @@ static void set(int fd, int level, int name, uint32_t value)
 }
 
 /* Connections have the options of the socket that accepts them. Half of the time is silence, three probes share the rest. */
-void clients_tune(const struct shell *s, uv_tcp_t *listener)
+void clients_tune(const struct shell *s, int listener)
 {
-    uv_os_fd_t fd;
-    if (uv_fileno((uv_handle_t *)listener, &fd) != 0) {
-        return;
-    }
     if (s->keepalive_ms > 0) {
         uint32_t all = s->keepalive_ms < 2000 ? 2 : s->keepalive_ms / 1000, idle = (all + 1) / 2, step = (all - idle + 2) / 3;
-        set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-        set(fd, IPPROTO_TCP, TCP_KEEPIDLE, idle < 32767 ? idle : 32767);
-        set(fd, IPPROTO_TCP, TCP_KEEPINTVL, step < 32767 ? step : 32767);
-        set(fd, IPPROTO_TCP, TCP_KEEPCNT, (all - idle) / step);
+        set(listener, SOL_SOCKET, SO_KEEPALIVE, 1);
+        set(listener, IPPROTO_TCP, TCP_KEEPIDLE, idle < 32767 ? idle : 32767);
+        set(listener, IPPROTO_TCP, TCP_KEEPINTVL, step < 32767 ? step : 32767);
+        set(listener, IPPROTO_TCP, TCP_KEEPCNT, (all - idle) / step);
     }
     if (s->user_timeout_ms > 0) {
-        set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, s->user_timeout_ms);
+        set(listener, IPPROTO_TCP, TCP_USER_TIMEOUT, s->user_timeout_ms);
     }
 }
 

@@ -9,6 +9,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 enum { LINK_QUEUE_BYTES_MAX = 64 * 1024 * 1024, KEYS_READ_MS = 1000 };
 
@@ -176,7 +177,10 @@ void link_up(struct peer_link *l, slice_t first)
     struct buf names = {0};
     read_keys(s);
     uv_tcp_nodelay(&l->tcp, 1);
-    shell_tune(&l->tcp);
+    uv_os_fd_t fd;
+    if (uv_fileno((uv_handle_t *)&l->tcp, &fd) == 0) {
+        shell_tune(fd);
+    }
     l->up = true;
     l->id = s->next_id++;
     map_insert(&s->links, &l->by_id, hash_u64(l->id));
@@ -223,11 +227,11 @@ static void on_greeted(void *owner, const struct greeted *g)
     link_drop(l, false);
 }
 
-void peers_accept(struct listener *listener)
+void peers_accept(struct shell *s, int take_fd)
 {
-    struct shell *s = listener->shell;
     struct peer_link *l = link_new(s, 0);
-    if (uv_accept((uv_stream_t *)&listener->tcp, (uv_stream_t *)&l->tcp) != 0) {
+    if (uv_tcp_open(&l->tcp, take_fd) != 0) {
+        close(take_fd);
         link_drop(l, false);
         return;
     }

@@ -1,6 +1,7 @@
 """Bad input at the RESP door, one test per row: a clear refusal, the connection kept or closed as the row says, nothing lost."""
 import contextlib
 import os
+import resource
 import socket
 import time
 
@@ -236,7 +237,6 @@ def test_i32_a_browser_that_posts_to_the_resp_port():
 
 def test_connections_beyond_the_limit():
     """Ten thousand, each with half a command; the next one is told, and those that are there go on (G16)."""
-    import resource
     most = 10_000
     if resource.getrlimit(resource.RLIMIT_NOFILE)[1] < most + 200:
         raise Skip('the system allows too few open files')
@@ -280,20 +280,21 @@ def test_a_flood_of_connections():
 
 
 def test_out_of_file_descriptors():
-    """P14: accept fails, the loop does not spin or die, and room brings new clients back."""
-    import resource
-    with one_node() as node:
-        held = node.client()
-        resource.prlimit(node.proc.pid, resource.RLIMIT_NOFILE, (64, 4096))
-        opened = []
-        with contextlib.suppress(OSError):
-            for _ in range(200):
-                opened.append(socket.create_connection(('127.0.0.1', node.resp), 2))
-        assert held.cmd('PING') == 'PONG'
+    """P14: accept fails, and not even a descriptor that is closed comes free. The loop does not spin or die, and who waited is let in when there is room."""
+    with one_node() as node, node.client() as held:
         assert acquire(held, 'fd', 'OWNER', 'a')
-        for one in opened:
-            one.close()
-        wait_for('new clients to be let in', lambda: node.client(timeout=2).cmd('PING') == 'PONG')
+        limits = resource.prlimit(node.proc.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(node.proc.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+        with contextlib.ExitStack() as opened:
+            waiting = [opened.enter_context(socket.create_connection((node.host, node.resp), 10 * SLOW)) for _ in range(200)]
+            wait_for('the log to say why', lambda: f'cannot accept connections on port {node.resp}: too many open files' in node.log())
+            assert held.cmd('PING') == 'PONG'
+            assert held.cmd('LOCK.INFO', 'fd')
+            resource.prlimit(node.proc.pid, resource.RLIMIT_NOFILE, limits)
+            waiting[-1].sendall(encode('PING'))
+            assert waiting[-1].recv(100) == b'+PONG\r\n'
+        assert node.log().count('cannot accept') < 10
+        wait_for('writes to be taken', lambda: held.cmd('SET', 'k', 'v') == 'OK')
 
 
 def test_more_idle_clients_than_descriptors():

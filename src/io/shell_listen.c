@@ -1,0 +1,117 @@
+/* The sockets that clients and peers connect to.
+ *
+ * Not uv_listen: without a free descriptor it gives up a spare one to drop who waits, and when another thread takes that one meanwhile it tries again without
+ * end, and the loop never turns again. Here a listener rests instead, and who connects waits in the kernel's queue. */
+#include "io/shell.h"
+
+#include "utils/assert.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { BACKLOG = 1024, REST_MS = 100, SAY_MS = 10 * 1000 };
+
+/* Small messages that each wake somebody gain nothing from a paced congestion control (BBR arms a timer per segment): Reno for
+ * ours, where the kernel has it (docs/internals/decisions/003-congestion-control.md). Accepted sockets inherit it. */
+void shell_tune(int fd)
+{
+    setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events);
+
+static void on_rested(uv_timer_t *timer)
+{
+    struct listener *l = timer->data;
+    uv_poll_start(&l->poll, UV_READABLE, on_readable);
+}
+
+static void rest(struct listener *l, int err)
+{
+    uv_poll_stop(&l->poll);
+    uv_timer_start(&l->rest, on_rested, REST_MS, 0);
+    uint64_t now_ms = shell_now_ms(l->shell);
+    if (now_ms < l->say_ms) {
+        return;
+    }
+    l->say_ms = now_ms + SAY_MS;
+    char text[256];
+    snprintf(text, sizeof text, "cannot accept connections on port %u: %s; they wait until there is room%s", l->port, uv_strerror(err),
+             err == UV_EMFILE ? " (raise this process's limit: ulimit -n, LimitNOFILE)" : "");
+    shell_log(l->shell, LOG_WARN, ABOUT(OTHER), text);
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    (void)events;
+    struct listener *l = poll->data;
+    int err = status;
+    for (int i = 0; err == 0 && i < BACKLOG; i++) {
+        int fd = accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd < 0) {
+            err = errno == ECONNABORTED || errno == EINTR ? 0 : uv_translate_sys_error(errno);
+        } else if (l->what == 0) {
+            peers_accept(l->shell, fd);
+        } else {
+            clients_accept(l->shell, (enum door_kind)l->what, fd);
+        }
+    }
+    if (err != 0 && err != UV_EAGAIN) {
+        rest(l, err);
+    }
+}
+
+/* The socket, or a negative libuv error. */
+static int open_socket(const struct shell *s, const struct sockaddr_storage *addr, int what)
+{
+    int on = 1, off = 0, fd = socket(addr->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return uv_translate_sys_error(errno);
+    }
+    bool six = addr->ss_family == AF_INET6;
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    if (six) {
+        setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off);
+    }
+    shell_tune(fd);
+    if (what != 0) {
+        clients_tune(s, fd);
+    }
+    if (bind(fd, (const struct sockaddr *)addr, six ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in)) != 0 || listen(fd, BACKLOG) != 0) {
+        int err = uv_translate_sys_error(errno);
+        close(fd);
+        return err;
+    }
+    return fd;
+}
+
+int shell_listen(struct shell *s, const char *host, uint16_t port, int what)
+{
+    struct sockaddr_storage addr;
+    int rc = uv_ip4_addr(host, port, (struct sockaddr_in *)&addr);
+    if (rc != 0) {
+        rc = uv_ip6_addr(host, port, (struct sockaddr_in6 *)&addr);
+    }
+    int fd = rc == 0 ? open_socket(s, &addr, what) : rc;
+    if (fd < 0) {
+        return fd;
+    }
+    syn_assert(s->n_listeners < sizeof s->listeners / sizeof s->listeners[0]);
+    struct listener *l = &s->listeners[s->n_listeners++];
+    *l = (struct listener){.shell = s, .fd = fd, .what = what, .port = port};
+    uv_timer_init(&s->loop, &l->rest);
+    rc = uv_poll_init_socket(&s->loop, &l->poll, fd);
+    l->poll.data = l->rest.data = l;
+    return rc == 0 ? uv_poll_start(&l->poll, UV_READABLE, on_readable) : rc;
+}
+
+void listeners_close(struct shell *s)
+{
+    while (s->n_listeners > 0) {
+        close(s->listeners[--s->n_listeners].fd);
+    }
+}
