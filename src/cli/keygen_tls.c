@@ -48,7 +48,7 @@ static struct named *place_of(struct wanted *w, slice_t node)
     }
     struct named *n = &w->of[w->n++];
     snprintf(n->node, sizeof n->node, "%.*s", (int)node.len, (const char *)node.ptr);
-    snprintf(n->names, sizeof n->names, "%s %s", n->node, OWN_MACHINE);
+    snprintf(n->names, sizeof n->names, "%.*s %s", (int)strlen(n->node), (const char *)node.ptr, OWN_MACHINE);
     return n;
 }
 

@@ -36,12 +36,12 @@ def test_the_example_configuration_is_good():
 
 
 def installed_from_a_clone(folder):
-    """What a newcomer does: clone, build, install. The clone is gone then."""
+    """What a newcomer does: clone, build, install. The clone is gone then. Optimising is left to the package's build."""
     if not os.path.exists(os.path.join(ROOT, '.git')) or not shutil.which('meson'):
         raise Skip('only a git checkout can be cloned, and meson builds it')
     clone, prefix = f'{folder}/clone', f'{folder}/prefix'
     run('git', 'clone', '--quiet', '--depth', 1, f'file://{ROOT}', clone)
-    run('meson', 'setup', 'build', '--buildtype=release', '-Dtests=disabled', f'--prefix={prefix}', cwd=clone)
+    run('meson', 'setup', 'build', '--buildtype=release', '-Doptimization=0', '-Dtests=disabled', f'--prefix={prefix}', cwd=clone)
     run('meson', 'install', '-C', 'build', cwd=clone)
     shutil.rmtree(clone)
     return prefix

@@ -155,7 +155,7 @@ static void apply_corrections(const char *words, const char *faults, char out[81
             fail_msg("no correction in: %s", line);
         }
     }
-    snprintf(flags, 8192, "|%s", env);
+    assert_true(snprintf(flags, 8192, "|%s", env) < 8192);
 }
 
 /* Every fault of a start is named in it, and what each is said to need is enough. */
