@@ -160,9 +160,8 @@ def test_an_election():
                 seen.event(kind='election', what='view_change', group=0)
             else:
                 seen.event(kind='election', what='candidate', group=0)
-            winner = seen.event(kind='election', what='leader', group=0)
             view = seen.view('cluster', lambda view: not view['ok'] and all(group['leader'] not in (None, leader.name) for group in view['groups']))
-            assert view['groups'][0]['leader'] == winner['node'] and view['groups'][0]['term'] >= winner['term'], view
+            seen.event(kind='election', what='leader', group=0, node=view['groups'][0]['leader'])  # on a busy machine not the first that won
             assert next(node for node in view['nodes'] if node['name'] == leader.name)['state'] == 'down', view
 
 
