@@ -310,8 +310,10 @@ class Node:
 class Cluster:
     """n nodes on loopback; a context manager that ends them all."""
 
+    place = None  # the folder that has their data; None: where temporary files are
+
     def __init__(self, count=3, env=None, names=None, start=True, per_node=None, **options):
-        self.base = tempfile.mkdtemp(prefix='synaxis-test-')
+        self.base = tempfile.mkdtemp(prefix='synaxis-test-', dir=self.place)
         pbft, wanted = PBFT or options.get('pbft'), count
         if pbft and names is None:
             count = next(n for n in (4, 7, 10) if n >= count)

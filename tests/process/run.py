@@ -11,6 +11,7 @@ import concurrent.futures
 import importlib
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -33,6 +34,9 @@ RELEASED = os.path.join(HERE, '..', '..', 'tools', 'released.py')
 ON_PBFT += ('test_can_stop', 'test_large_values', 'test_events', 'test_http_people', 'test_log_events', 'test_moving', 'test_rotation')
 ON_PBFT += ('test_eval', 'test_client_unblock', 'test_clients', 'test_server_info')
 ON_PBFT += ('test_transactions', 'test_transactions_drivers', 'test_transactions_random')
+# What writes so much that the flushes of the tests beside it would wait for seconds; so does everything on nodes that may lie.
+WRITES_MUCH = ('test_large_values', 'test_many_keys')
+MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
 
 
 def list_tests():
@@ -45,11 +49,19 @@ def list_tests():
     return names
 
 
+def keeps_data_in_memory(module):
+    """Where there is room for it, and not in a long run."""
+    heavy = module in WRITES_MUCH or os.environ.get('SYNAXIS_CONSENSUS') == 'pbft'
+    return heavy and not os.environ.get('SYN_FULL') and os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > MEMORY_BYTES
+
+
 def run_one(name):
     """In the child: runs the test and exits 0, 1 or 77."""
     sys.path.insert(0, HERE)
     import harness
     module, function = name.split('.')
+    if keeps_data_in_memory(module):
+        harness.Cluster.place = MEMORY
     try:
         getattr(importlib.import_module(module), function)()
     except harness.Skip as skip:
