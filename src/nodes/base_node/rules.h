@@ -34,7 +34,7 @@ enum {
     RULES_LARGE = 6,         /* values of the cache in parts: CACHE_ENTRY_PART, CACHE_MULTI_ONE, stand-ins in items */
     RULES_HELD = 6,          /* groups say whether deliveries are still somebody's */
     RULES_AWAITED = 6,       /* a group keeps the question of an XREAD for a name that no stream has yet */
-    RULES_NEWEST = 6,
+    RULES_NEWEST = 7,
 };
 
 /* By which rules a leader here writes entries of this group: never older than the group's newest entry. */
