@@ -15,13 +15,18 @@
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 
+# Debian 12 has llhttp only as C sources, in node-llhttp. Later releases have a library instead.
+case "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null)" in
+bookworm) llhttp_package=node-llhttp ;;
+*) llhttp_package=libllhttp-dev ;;
+esac
 run_packages="gcc libc6-dev meson ninja-build pkg-config python3 libuv1-dev libjansson-dev libmpack-dev libzstd-dev
-libssl-dev libsodium-dev libhiredis-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev node-llhttp redis-tools curl ca-certificates"
+libssl-dev libsodium-dev libhiredis-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package redis-tools curl ca-certificates"
 test_libraries="libcmocka-dev libmsgpack-dev"
 test_packages="$test_libraries python3-redis golang-github-gomodule-redigo-dev iproute2 util-linux procps
 clang-tidy cppcheck shellcheck flake8 mypy python3-jsonschema ccache lintian"
 libraries_of_redis="python3-django-redis python3-flask-limiter golang-gopkg-redis.v5-dev"
-package_packages="debhelper dpkg-dev git"
+package_packages="build-essential debhelper dpkg-dev git"
 fuzz_packages="clang llvm"
 engine_packages="docker-compose iptables iproute2 slirp4netns util-linux libdevmapper1.02.1 libseccomp2"
 
