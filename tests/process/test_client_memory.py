@@ -12,23 +12,31 @@ def held(node):
 
 def test_senders_take_turns():
     """Together they would hold more than the bound: some are not read for a while, and all values arrive."""
-    with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '16mb'}) as cluster:
+    with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '16mb', 'REQUEST_TIMEOUT': '60000'}) as cluster:
         wait_raised(cluster)
-        node, errors, most = cluster.nodes[0], [], 0
+        node, errors, most, crowded = cluster.nodes[0], [], 0, threading.Event()
 
         def send(i):
             try:
                 with node.client(timeout=60) as client:
-                    assert put(client, 'SET', f'k{i}', value_of(3 * MB, i)) == 'OK'
+                    command = encode('SET', f'k{i}', value_of(3 * MB, i))
+                    client.send(command[:200_000])
+                    crowded.wait()  # Otherwise each sender could finish before the next one starts.
+                    client.send(command[200_000:])
+                    assert client.cmd_reply() == 'OK'
             except (AssertionError, OSError, RespError) as error:
                 errors.append(error)
         threads = [threading.Thread(target=send, args=(i,)) for i in range(80)]
         for thread in threads:
             thread.start()
+        try:
+            wait_for('the senders to fill a quarter of CLIENT_MEMORY', lambda: held(node) > 4 * MB)
+        finally:
+            crowded.set()
         while any(thread.is_alive() for thread in threads):
             most = max(most, held(node))
         assert not errors, errors[:3]
-        assert 2 * MB < most < 16 * MB and node.refused('output') == 0, f'{most} bytes were held, {node.refused("output")} clients closed'
+        assert most < 16 * MB and node.refused('output') == 0, f'{most} bytes were held, {node.refused("output")} clients closed'
         with node.client(timeout=60) as client:
             for i in range(len(threads)):
                 assert get(client, 'GET', f'k{i}') == value_of(3 * MB, i)

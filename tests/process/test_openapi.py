@@ -144,9 +144,9 @@ def test_the_document_is_openapi():
         door.request('GET', '/openapi.json')
         served = door.getresponse().read()
     script = '''import { Validator } from '@seriousme/openapi-schema-validator'
-import { readFileSync } from 'node:fs'
+import { json } from 'node:stream/consumers'
 const validator = new Validator()
-const result = await validator.validate(JSON.parse(readFileSync(0, 'utf8')))
+const result = await validator.validate(await json(process.stdin))
 if (!result.valid) console.log(JSON.stringify(result.errors, null, 1))
 else console.log('valid', validator.version)
 '''
