@@ -1,18 +1,20 @@
 #!/bin/bash
-# Fills an empty directory with a bare Debian 12 whose apt is set up as this machine's is.
+# Fills an empty directory with a bare Debian whose apt is set up as this machine's is.
 #
-#   tools/bare-debian.sh DIRECTORY [PACKAGE,...]
+#   tools/bare-debian.sh DIRECTORY [PACKAGE,... [RELEASE]]      RELEASE is bookworm (Debian 12) by default
 #
-# Needs root on Debian 12. Each set of packages is fetched once and kept in ~/.cache/bare-debian (or $XDG_CACHE_HOME).
+# Needs root on Debian. Each set of packages is fetched once and kept in ~/.cache/bare-debian (or $XDG_CACHE_HOME).
 set -euo pipefail
-release=bookworm root=$1 packages=${2:-}
+root=$1 packages=${2:-} release=${3:-bookworm}
 
 die() { printf 'bare-debian: %s\n' "$*" >&2 && exit 2; }
 
 [ "$(id -u)" -eq 0 ] || die "only root can make one"
 "$(dirname "$0")/setup.sh" fresh
-sources=$(apt-get indextargets --format "deb \$(REPO_URI) \$(RELEASE) \$(COMPONENT)" 'Created-By: Packages' 'Origin: Debian')
-mirror=$(awk -v release=$release '$3 == release { print $2; exit }' <<<"$sources")
+host_release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+sources=$(apt-get indextargets --format "deb \$(REPO_URI) \$(RELEASE) \$(COMPONENT)" 'Created-By: Packages' 'Origin: Debian' |
+    sed "s/ $host_release/ $release/")
+mirror=$(awk -v release="$release" '$3 == release { print $2; exit }' <<<"$sources")
 [ -n "$mirror" ] || die "apt knows no mirror of $release here: apt-get update"
 
 bare=${XDG_CACHE_HOME:-$HOME/.cache}/bare-debian/$release${packages:+-$packages}.tar

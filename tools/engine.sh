@@ -20,6 +20,7 @@ if timeout 10 docker info >/dev/null 2>&1; then
     exec "$@"
 fi
 [ "$(id -u)" -eq 0 ] || skip "no Docker engine runs here, and only root can start one"
+refused=$("$tools/check-namespaces.sh") || skip "no Docker engine runs here, and one of its own cannot be isolated: $refused"
 [ -c /dev/net/tun ] || skip "no Docker engine runs here, and one of its own has no network without /dev/net/tun"
 "$tools/setup.sh" engine || skip "no Docker engine runs here, and Debian's cannot be installed"
 

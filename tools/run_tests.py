@@ -218,11 +218,13 @@ def adversaries(folder, tally):
 def fresh_machine(tally):
     """The first command of a newcomer; what is committed, on a network of its own."""
     say('./run demo on a bare Debian')
-    if os.geteuid() != 0:
-        print('skipped: only root can mount and chroot')
+    code, reason = run(['tools/check-namespaces.sh'], keep=True)
+    if code != 0:
+        tally.skipped.append(f'./run demo on a bare Debian ({reason.strip()})')
         return
-    code, _ = run(['tools/fresh-machine.sh', '--prepare', 'tools/setup.sh run', '.', '--', './run', 'demo'])
-    tally.add(int(code == 0), int(code != 0), './run demo on a bare Debian')
+    for release in ('bookworm', 'trixie'):
+        code, _ = run(['tools/fresh-machine.sh', '--release', release, '--prepare', 'tools/setup.sh run', '.', '--', './run', 'demo'])
+        tally.add(int(code == 0), int(code != 0), f'./run demo on a bare Debian ({release})')
 
 
 def containers(tally):

@@ -223,8 +223,9 @@ def prove(folder):
 
 def use(folder):
     make_newer(folder)
-    if os.geteuid() != 0:
-        raise NoMachine('only root can start a machine')
+    namespaces = subprocess.run([os.path.join(ROOT, 'tools', 'check-namespaces.sh')], capture_output=True, text=True, check=False)
+    if namespaces.returncode != 0:
+        raise NoMachine(namespaces.stdout.strip())
     base = make_base()
     try:
         return subprocess.run(isolated(sys.executable, os.path.abspath(__file__), '--on-machines', base, folder), check=False).returncode

@@ -68,6 +68,13 @@ def needs_raft(why):
         raise Skip(f'with CONSENSUS_TYPE=pbft {why}')
 
 
+def needs_namespaces(why):
+    """Skips the test unless this process can create mount, network and host name namespaces. Being root is not enough in a chroot or a container."""
+    done = subprocess.run([os.path.join(ROOT, 'tools', 'check-namespaces.sh')], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise Skip(f'{why}: {done.stdout.strip()}')
+
+
 def pbft_settings(base, names):
     """The settings of each node beside its ports; its own private key is in its own directory."""
     made = os.path.join(base, 'keys')

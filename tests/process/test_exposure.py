@@ -1,9 +1,8 @@
 """Beyond loopback nothing opens without authentication; with a password each port asks for it, but for the few paths that the API's document calls open."""
 import os
-import shutil
 import subprocess
 
-from harness import BINARY, Cluster, Skip, expect_error, free_port, needs_one_program, wait_for
+from harness import BINARY, Cluster, expect_error, free_port, needs_namespaces, needs_one_program, wait_for
 from openapi import load
 from resp import Client
 
@@ -32,8 +31,7 @@ def test_no_address_beyond_loopback_without_authentication():
 
 def test_a_name_that_means_more_than_it_says():
     needs_one_program('it believes the name')
-    if not shutil.which('unshare') or subprocess.run(['unshare', '--mount', 'true'], capture_output=True, check=False).returncode != 0:
-        raise Skip('no mount namespace of its own may be made here')
+    needs_namespaces('the node needs a hosts file of its own')
     with Cluster(1, start=False) as cluster:
         hosts = os.path.join(cluster.base, 'hosts')
         with open(hosts, 'w', encoding='ascii') as stream:

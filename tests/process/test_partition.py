@@ -1,13 +1,12 @@
 """Partitions and bad links between real processes, under load: nothing is granted twice, and what has a majority goes on."""
 import contextlib
 import os
-import shutil
 import socket
 import subprocess
 import tempfile
 import time
 
-from harness import CALM, Cluster, Skip, acquire, expect_error, wait_for
+from harness import CALM, Cluster, Skip, acquire, expect_error, needs_namespaces, wait_for
 from history import Load
 from proxy import ProxiedCluster
 
@@ -166,8 +165,7 @@ def test_garbage_on_the_peer_port():
 @contextlib.contextmanager
 def namespaces(count):
     """One network namespace per node on a bridge; yields their names and addresses."""
-    if os.geteuid() != 0 or not shutil.which('ip'):
-        raise Skip('network namespaces need root and iproute2')
+    needs_namespaces('each node needs a network of its own')
     tag = f'sx{os.getpid() % 10000}'
     net = f'10.{77 + os.getpid() % 100}.{os.getpid() // 100 % 250}'
 
@@ -280,8 +278,7 @@ def test_a_long_cut_link_comes_back_with_the_network():
 
 
 def test_every_address_of_a_host_is_tried():
-    if os.geteuid() != 0 or not shutil.which('unshare'):
-        raise Skip('a hosts file of its own needs root and unshare')
+    needs_namespaces('the nodes need a hosts file of their own')
     with tempfile.NamedTemporaryFile('w') as hosts:
         hosts.write('127.0.0.1 many.test\n127.0.0.77 many.test\n127.0.0.78 many.test\n')  # the resolver puts the first one first
         hosts.flush()

@@ -1,10 +1,9 @@
 """Settings as people write them: hosts as names of nodes, all faults of a start at once, and --check-config, which says what the start would say."""
 import os
-import shutil
 import subprocess
 import tempfile
 
-from harness import BINARY, PBFT, Cluster, Skip, acquire, needs_one_program, needs_raft, released, retry, wait_for
+from harness import BINARY, PBFT, Cluster, acquire, needs_namespaces, needs_one_program, needs_raft, released, retry, wait_for
 from resp import as_map
 
 GOOD = 'the settings are good'
@@ -104,8 +103,7 @@ class Hosts:
     """Machines for a cluster: each node sees a host name of its own, and finds the others by theirs."""
 
     def __init__(self):
-        if os.geteuid() != 0 or not shutil.which('unshare'):
-            raise Skip('machines with names of their own need root and unshare')
+        needs_namespaces('each node needs a host name of its own')
         self.file, self.addresses = tempfile.NamedTemporaryFile('w'), {}
 
     def place(self, nodes, names):
