@@ -10,6 +10,7 @@ import json
 import lzma
 import os
 import signal
+import subprocess
 import sys
 import tarfile
 from typing import Any
@@ -27,6 +28,16 @@ PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}  # of the set whose
 Made = tuple[harness.Cluster, list[str], dict[str, str]]  # the nodes that are left, tags of different groups, settings that must stay
 
 
+def has_version_6(say: fill.Say) -> bool:
+    return all(row.get('newest_version', 1) >= 6 for row in say('CLUSTER.NODES'))
+
+
+def fill_all(say: fill.Say, when: str, tags: list[str]) -> None:
+    fill.all_of(say, when, tags)
+    if has_version_6(say):
+        fill.since_version_6(say, when)
+
+
 def one_node() -> Made:
     """Killed while a client waits for a lock."""
     cluster = harness.Cluster(1, env=harness.CALM)
@@ -37,9 +48,9 @@ def one_node() -> Made:
     patient = node.client()
     patient.send(encode('LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', 'patient', 'TTL', fill.DAY_MS, 'WAIT', 'FOREVER', 'IDEM', 'patient'))
     harness.wait_for('the waiter', lambda: say('LOCK.INFO', 'busy')['queue_length'] == 1)
-    fill.all_of(say, 'early', tags)
+    fill_all(say, 'early', tags)
     stored.make_snapshots(say, cluster.nodes, tags)
-    fill.all_of(say, 'late', tags)
+    fill_all(say, 'late', tags)
     node.kill()
     patient.close()
     return cluster, tags, {}
@@ -50,11 +61,23 @@ def three_nodes() -> Made:
     cluster = harness.Cluster(3, env=harness.CALM)
     say = stored.speaker(cluster.nodes[0])
     tags = stored.tags_of(say, 6)[:3]
-    fill.all_of(say, 'early', tags)
+    fill_all(say, 'early', tags)
     stored.make_snapshots(say, cluster.nodes, tags[:2])
     cluster.nodes[2].kill()
-    fill.all_of(say, 'late', tags)
+    fill_all(say, 'late', tags)
     stop(cluster.nodes[:2])
+    return cluster, tags, {}
+
+
+def pbft_nodes() -> Made:
+    """Four nodes under PBFT. Their keys are packed with the data, and are good for nothing else."""
+    cluster = harness.Cluster(4, env=harness.CALM, pbft=True)
+    say = stored.speaker(cluster.nodes[0])
+    tags = stored.tags_of(say, 1)
+    fill_all(say, 'early', tags)
+    stored.make_snapshots(say, cluster.nodes, tags)
+    fill_all(say, 'late', tags)
+    stop(cluster.nodes)
     return cluster, tags, {}
 
 
@@ -71,7 +94,7 @@ def changed_members() -> Made:
     cluster.wait_ready(cluster.nodes[:3])
     say = stored.speaker(cluster.nodes[0])
     tags = stored.tags_of(say, 4)[:3]
-    fill.all_of(say, 'early', tags)
+    fill_all(say, 'early', tags)
     say('CLUSTER.ADD', f'n4@127.0.0.1:{PORTS["n4"]}')
     cluster.nodes[3].start()
     cluster.wait_ready(cluster.nodes[3:])
@@ -79,7 +102,7 @@ def changed_members() -> Made:
     harness.wait_for('all groups to leave n2', lambda: all('n2' not in [r['id'] for r in group['replicas']] for group in say('CLUSTER.GROUPS')), 60)
     cluster.nodes.pop(1).kill()
     stored.make_snapshots(say, cluster.nodes, tags[:1])
-    fill.all_of(say, 'late', tags)
+    fill_all(say, 'late', tags)
     stop(cluster.nodes)
     return cluster, tags, {'GROUPS': '4'}
 
@@ -100,6 +123,8 @@ def pack(cluster: harness.Cluster, path: str) -> None:
     with lzma.open(path, 'wb', preset=9) as packed, tarfile.open(fileobj=packed, mode='w') as archive:
         for node in cluster.nodes:
             archive.add(node.data, node.name, filter=plain)
+            if 'PEER_KEYS' in node.env:
+                archive.add(node.env['PEER_KEYS'], f'{node.name}.keys', filter=plain)
 
 
 def record(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
@@ -123,7 +148,7 @@ def talk(path: str, tags: list[str]) -> list[dict[str, Any]]:
     with cluster:
         cluster.start()
         say, client = stored.speaker(cluster.nodes[0]), cluster.nodes[0].client(proto=3, timeout=30)
-        commands = fill.questions(say, tags)
+        commands = fill.questions(say, tags) + (fill.questions_since_version_6() if has_version_6(say) else [])
         tokens = {command[1]: say(*command)['token'] for command in commands if command[0] == 'LOCK.INFO'}
         first = {'ask': record_settled(client, commands, tokens), 'do': record(client, fill.acts(say, tags), tokens)}
         harness.wait_for('the locks of the session that has ended', lambda: all(say('LOCK.INFO', f'{{{tag}}}early:a')['state'] == 'FREE' for tag in tags))
@@ -153,6 +178,15 @@ def make(path: str, made: Made) -> None:
     print(f'{path}: {os.path.getsize(path + ".tar.xz")} and {os.path.getsize(path + ".json")} bytes')
 
 
+def back_up(path: str) -> None:
+    """Has the release write a backup of a data set, beside it."""
+    cluster, _ = stored.open_stored(path)
+    with cluster:
+        cluster.start()
+        nodes = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)
+        subprocess.run([harness.BINARY, 'backup', path + '.backup', '--nodes', nodes], check=True)
+
+
 def main() -> None:
     if len(sys.argv) != 2 or sys.argv[1].startswith('-'):
         sys.exit(__doc__)
@@ -161,6 +195,9 @@ def main() -> None:
     os.makedirs(folder, exist_ok=True)
     for name, maker in (('one', one_node), ('three', three_nodes), ('members', changed_members)):
         make(os.path.join(folder, name), maker())
+    if sys.argv[1] != '3d04532':  # That release had neither PBFT nor backups.
+        make(os.path.join(folder, 'pbft'), pbft_nodes())
+        back_up(os.path.join(folder, 'three'))
 
 
 if __name__ == '__main__':

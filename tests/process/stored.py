@@ -71,6 +71,12 @@ def steady(command, reply, tokens):
 
 
 def answer(client, command):
+    """A command may have 'SELECT' and a number in front of it; it then runs in that database."""
+    if command[0] == 'SELECT':
+        retry(client.cmd, *command[:2])
+        reply = answer(client, command[2:])
+        client.cmd('SELECT', 0)
+        return reply
     try:
         return retry(client.cmd, *command)
     except RespError as error:
@@ -120,6 +126,10 @@ def open_stored(path):
         node.env.update(settings)
     with tarfile.open(path + '.tar.xz') as archive:
         archive.extractall(cluster.base)
+    for node in cluster.nodes:
+        keys = os.path.join(cluster.base, f'{node.name}.keys')
+        if os.path.isdir(keys):
+            node.env.update(CONSENSUS_TYPE='pbft', PEER_KEYS=keys)
     return cluster, list(read_stages(told))
 
 
@@ -132,6 +142,8 @@ def restart(cluster):
 
 def with_streams(stage):
     """From version 6 on streams are keys."""
+    if any(command[0] == 'SELECT' for command, _ in stage['ask']):
+        return stage  # The release that wrote it had databases, and so version 6.
     streams = {command[1] for command, _ in stage['ask'] if command[0] == 'XRANGE'}
     ask = [(command, answer + len(streams) if command == ['DBSIZE'] else answer) for command, answer in stage['ask']]
     return {**stage, 'ask': ask + [(['TYPE', stream], 'stream') for stream in streams]}

@@ -90,6 +90,30 @@ def all_of(say: Say, when: str, tags: list[str]) -> None:
     streams(say, when, tags)
 
 
+def since_version_6(say: Say, when: str) -> None:
+    """Writes users, another database, a transaction, a script, a large value and a lock with a secret."""
+    say('ACL', 'SETUSER', f'{when}-clerk', 'on', '>secret', '~orders:*', '%R~price:*', '+@read', '+@write', '-flushall')
+    say('SELECT', 3)
+    say('QUEUE.CREATE', f'{when}:receipts', 'PARTITIONS', 1)
+    for command in (['MULTI'], ['SET', f'{when}:state', 'paid'], ['QUEUE.PUBLISH', f'{when}:receipts', 7, 'ID', 'receipt'],
+                    ['LOCK.ACQUIRE', f'{when}:order', 'EXCLUSIVE', 'OWNER', 'clerk', 'TTL', DAY_MS, 'KEY', 'a secret of sixteen bytes'],
+                    ['XADD', f'{when}:log', '1-1', 'state', 'paid'], ['EXEC']):
+        say(*command)
+    say('EVAL', "return redis.call('SET', KEYS[1], cjson.encode({tonumber('ff', 16), 2 ^ 0.5}))", 1, f'{when}:computed')
+    if when == 'early':
+        say('SET', 'large', '0123456789' * 150000)
+    say('SELECT', 0)
+
+
+def questions_since_version_6(times: tuple[str, ...] = ('early', 'late')) -> list[Command]:
+    in_database: list[Command] = [['DBSIZE'], ['STRLEN', 'large'], ['GETRANGE', 'large', 1499990, -1]]
+    for when in times:
+        in_database += [['GET', f'{when}:state'], ['GET', f'{when}:computed'], ['XRANGE', f'{when}:log', '-', '+'],
+                        ['QUEUE.PEEK', f'{when}:receipts', 0, 0], ['LOCK.ACQUIRE', f'{when}:order', 'EXCLUSIVE']]
+    users: list[Command] = [['ACL', 'GETUSER', f'{when}-clerk'] for when in times]
+    return users + [['SELECT', 3, *command] for command in in_database]
+
+
 def passing(say: Say, when: str, tags: list[str]) -> None:
     """What ends by time: locks, waits, a session, keys, deliveries; all of it has ended on return."""
     session = say('SESSION.CREATE', 'TTL', 3000)

@@ -155,6 +155,14 @@ def but_for(expected, names):
     return [but_for(value, names) for value in expected] if isinstance(expected, list) else expected
 
 
+def check_restored(path, cluster, stage):
+    restore(path, cluster)
+    cluster.start()
+    kept = [(command, but_for(expected, CHANGED)) for command, expected in with_streams(stage)['ask'] if 'MEMBERS' not in command]
+    wrong = differences(cluster, {'ask': kept, 'do': []})
+    assert not wrong, f'{path}: {len(wrong)} answers differ\n' + '\n'.join(wrong[:20])
+
+
 def test_what_an_earlier_release_stored_goes_through_a_backup():
     needs_raft('it is a copy of all directories')
     for path in data_sets('three') + data_sets('one'):
@@ -165,11 +173,17 @@ def test_what_an_earlier_release_stored_goes_through_a_backup():
             back_up(old, copy)
             for node in old.nodes:
                 node.kill()
-            restore(copy, new)
-            new.start()
-            kept = [(command, but_for(expected, CHANGED)) for command, expected in with_streams(stages[0])['ask'] if 'MEMBERS' not in command]
-            wrong = differences(new, {'ask': kept, 'do': []})
-            assert not wrong, f'{path}: {len(wrong)} answers differ\n' + '\n'.join(wrong[:20])
+            check_restored(copy, new, stages[0])
+
+
+def test_a_backup_that_an_earlier_release_wrote():
+    needs_raft('it is a copy of all directories')
+    paths = [path for path in data_sets('three') if os.path.exists(path + '.backup')]
+    assert paths
+    for path in paths:
+        old, stages = open_stored(path)
+        with old, Cluster(2, start=False) as new:
+            check_restored(path + '.backup', new, stages[0])
 
 
 def test_a_damaged_file_is_refused_and_changes_nothing():

@@ -1,12 +1,14 @@
 """What earlier releases stored opens, whole: their data directories (tests/compat), the answers that they gave over them, and work that goes on."""
-from harness import Skip, wait_for
+from harness import Skip, wait_for, wait_raised
 from stored import agree, converse, data_sets, make_snapshots, restart, speaker, tags_of, with_streams
 
 
 def raise_version(cluster, stage):
     """Neither the rules of a newer version nor its snapshots change what was stored."""
     say = speaker(cluster.nodes[0])
-    wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)
+    if 'PEER_KEYS' not in cluster.nodes[0].env:  # Under PBFT the cluster raises its version by itself.
+        wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)
+    wait_raised(cluster)
     stage = with_streams(stage)
     agree(cluster, stage, 'after CLUSTER.UPGRADE')
     make_snapshots(say, cluster.nodes, tags_of(say, len(say('CLUSTER.GROUPS')))[:2])
@@ -32,3 +34,7 @@ def test_stored_by_three_nodes():
 
 def test_stored_by_a_cluster_whose_members_changed():
     hold_conversations('members')
+
+
+def test_stored_under_pbft():
+    hold_conversations('pbft')

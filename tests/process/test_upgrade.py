@@ -6,7 +6,7 @@ connections; nothing else. What they were promised is checked by the histories t
 import shutil
 
 from all_clients import Clients
-from harness import BINARY, Cluster, released, retry, wait_for
+from harness import BINARY, Cluster, released, retry, wait_for, wait_raised
 
 
 def fill_logs(cluster):
@@ -52,8 +52,8 @@ def start_as(cluster, binary):
     cluster.wait_ready()
 
 
-def there_and_back(env, end):
-    old = released()
+def there_and_back(env, end, release=''):
+    old = released(release)
     with Cluster(3, env=env, start=False) as cluster:
         start_as(cluster, old)
         with Clients(cluster.nodes) as clients:
@@ -78,6 +78,23 @@ def test_upgrade_node_by_node_and_back():
 
 def test_upgrade_with_secrets_and_write_back():
     there_and_back({'PEER_SECRET': 'a secret of all nodes', 'REQUIREPASS': 'of clients', 'CACHE_WRITE_POLICY': 'back'}, stop)
+
+
+def test_upgrade_from_version_6():
+    there_and_back({'GROUPS': '2'}, kill, 'a027c02')
+
+
+def test_upgrade_from_version_6_under_pbft():
+    """Under PBFT the cluster raises its version by itself when the last node is upgraded, so there is no way back."""
+    old = released('a027c02')
+    with Cluster(4, start=False, pbft=True) as cluster:
+        start_as(cluster, old)
+        with Clients(cluster.nodes) as clients:
+            clients.go_on('the start')
+            change(cluster, clients, BINARY, 'the upgrade', stop)
+            wait_raised(cluster)
+            clients.go_on('the new version')
+            clients.check()
 
 
 def replace_disks(cluster, clients, binary, what):
