@@ -10,6 +10,7 @@ import argparse
 import concurrent.futures
 import importlib
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -31,9 +32,11 @@ IN_REDIS = ('test_cache', 'test_crash', 'test_growth', 'test_locks', 'test_membe
 BY_TLS = ('test_cache', 'test_cache_coherence', 'test_crash', 'test_deadlocks', 'test_lock_owners', 'test_locks', 'test_members', 'test_partition',
           'test_pbft', 'test_queue', 'test_queue_crash', 'test_queue_fence', 'test_queue_http', 'test_streams', 'test_suspend')
 RELEASED = os.path.join(HERE, '..', '..', 'tools', 'released.py')
+RELEASES = ('3d04532', 'a027c02')
 ON_PBFT += ('test_can_stop', 'test_large_values', 'test_events', 'test_http_people', 'test_log_events', 'test_moving', 'test_rotation')
 ON_PBFT += ('test_eval', 'test_client_unblock', 'test_clients', 'test_server_info')
 ON_PBFT += ('test_transactions', 'test_transactions_drivers', 'test_transactions_random')
+ON_PBFT += ('test_combined',)
 # What writes so much that the flushes of the tests beside it would wait for seconds; so does everything on nodes that may lie.
 WRITES_MUCH = ('test_large_values', 'test_many_keys')
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
@@ -92,9 +95,11 @@ def spawn(name, timeout):
 
 
 def prepare(names):
-    """Builds the earlier release that some tests run: it may take longer than a test may. They say themselves why there is none."""
-    if any(name.startswith('test_upgrade') for name in names):
-        subprocess.run([sys.executable, RELEASED], stdout=subprocess.DEVNULL, check=False)
+    """Builds the earlier releases that some tests run: it may take longer than a test may. They say themselves why there is none."""
+    modules = {name.split('.')[0] for name in names}
+    if any('released(' in pathlib.Path(HERE, module + '.py').read_text(encoding='utf-8') for module in modules):
+        for commit in RELEASES:
+            subprocess.run([sys.executable, RELEASED, commit], stdout=subprocess.DEVNULL, check=False)
 
 
 def run_all(names, jobs, timeout):
