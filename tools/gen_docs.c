@@ -242,7 +242,7 @@ static const struct command_group {
      "| `META bytes` | kept with the lock and shown by LOCK.INFO |\n"
      "| `KEY secret` | 16 to 128 bytes. Without them nobody releases, renews or converts the lock, takes it again as its owner, or forces it: [locks.md](locks.md#keys) |\n"
      "| `IDEM id` | asking again with the same id within 2 minutes, on any node, is answered as the first time and not done again. Who still waits keeps the time of the first "
-     "WAIT. A grant may be over by then: LOCK.RENEW says so |\n"},
+     "WAIT. A grant may be over by then: LOCK.RENEW says so. An id belongs to one user and one request: [locks.md](locks.md#retries) |\n"},
     {"stream", "Streams", "Redis Streams over topics of one partition. What differs from Redis: [below](#what-differs-from-redis).\n"},
     {"queue", "Queues", "What a topic, a consumer group and a receipt are, what is promised and what goes when: [queues.md](queues.md). Options may come in any "
      "order behind the fixed arguments.\n"},

@@ -1,4 +1,4 @@
-dedup_files = files('state_machine/counts.c', 'state_machine/cut.c', 'state_machine/dedup.c', 'state_machine/records.c')
+dedup_files = files('state_machine/counts.c', 'state_machine/cut.c', 'state_machine/dedup.c', 'state_machine/idem.c', 'state_machine/records.c')
 if together != []
   dedup_files = run_command(together, 'dedup', dedup_files, check : true).stdout().strip().split('\n')
 endif

@@ -12,6 +12,7 @@ test('wait_graph', executable('test_wait_graph', 'test_wait_graph.c', dependenci
 test('long_cycle', executable('test_long_cycle', 'test_long_cycle.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_may_ask', executable('test_may_ask', 'test_may_ask.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_key', executable('test_lock_key', 'test_lock_key.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
+test('lock_idem', executable('test_lock_idem', 'test_lock_idem.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_pack', executable('test_lock_pack', 'test_lock_pack.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')
 test('lock_together', executable('test_lock_together', 'test_lock_together.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks', timeout : 120)
 test('lock_silence', executable('test_lock_silence', 'test_lock_silence.c', dependencies : [lock_world_dep, cmocka_dep]), suite : 'locks')

@@ -34,6 +34,7 @@ BY_TLS = ('test_cache', 'test_cache_coherence', 'test_crash', 'test_deadlocks', 
 RELEASED = os.path.join(HERE, '..', '..', 'tools', 'released.py')
 RELEASES = ('3d04532', 'a027c02')
 ON_PBFT += ('test_can_stop', 'test_large_values', 'test_events', 'test_http_people', 'test_log_events', 'test_moving', 'test_rotation')
+ON_PBFT += ('test_ids', 'test_reset_fence')
 ON_PBFT += ('test_eval', 'test_client_unblock', 'test_clients', 'test_server_info')
 ON_PBFT += ('test_transactions', 'test_transactions_drivers', 'test_transactions_random')
 ON_PBFT += ('test_combined',)

@@ -96,7 +96,7 @@ static void windows_hold_by_time_and_by_count_a_few_at_a_time(void **state)
     for (uint64_t seq = 1; seq <= WINDOW_COUNT + 10; seq++) {
         dedup_add(&d, req(1, seq), 10, 0, SLICE_NONE);
         char id[8];
-        dedup_add_idem(&d, slice_of(id, (size_t)snprintf(id, sizeof id, "i%u", (unsigned)seq)), 10, 0, SLICE_LIT("x"));
+        dedup_add_idem(&d, (struct idem_key){.id = slice_of(id, (size_t)snprintf(id, sizeof id, "i%u", (unsigned)seq))}, 10, 0, SLICE_LIT("x"));
     }
     dedup_advance(&d, req(0, 0), 0, 10);
     assert_true(d.n_records == WINDOW_COUNT + 10 - PER_APPLY && d.n_idems == d.n_records);
@@ -105,7 +105,7 @@ static void windows_hold_by_time_and_by_count_a_few_at_a_time(void **state)
     assert_true(d.n_records == WINDOW_COUNT && d.n_idems == WINDOW_COUNT);
     assert_null(dedup_find(&d, req(1, 10)));
     assert_non_null(dedup_find(&d, req(1, 11)));
-    assert_null(dedup_find_idem(&d, SLICE_LIT("i10")));
+    assert_null(dedup_find_idem(&d, (struct idem_key){.id = SLICE_LIT("i10")}));
     dedup_advance(&d, req(0, 0), 0, 10 + WINDOW_MS - 1);
     assert_int_equal(d.n_records, WINDOW_COUNT);
     for (int i = 0; i < 3; i++) {
@@ -117,11 +117,11 @@ static void windows_hold_by_time_and_by_count_a_few_at_a_time(void **state)
 static void an_answer_is_found_by_the_clients_own_id(void **state)
 {
     (void)state;
-    dedup_add_idem(&d, SLICE_LIT("order-1"), 10, 3, SLICE_LIT("done"));
-    const struct idem *x = dedup_find_idem(&d, SLICE_LIT("order-1"));
+    dedup_add_idem(&d, (struct idem_key){.id = SLICE_LIT("order-1")}, 10, 3, SLICE_LIT("done"));
+    const struct idem *x = dedup_find_idem(&d, (struct idem_key){.id = SLICE_LIT("order-1")});
     assert_true(x != NULL && x->code == 3 && slice_eq(idem_reply(x), SLICE_LIT("done")) && slice_eq(idem_name(x), SLICE_LIT("order-1")));
-    assert_null(dedup_find_idem(&d, SLICE_LIT("order-")));
-    assert_null(dedup_find_idem(&d, SLICE_LIT("order-12")));
+    assert_null(dedup_find_idem(&d, (struct idem_key){.id = SLICE_LIT("order-")}));
+    assert_null(dedup_find_idem(&d, (struct idem_key){.id = SLICE_LIT("order-12")}));
 }
 
 static void an_origin_is_forgotten_unless_something_hangs_on_it(void **state)
@@ -220,8 +220,8 @@ static void a_restored_table_lives_on_as_the_saved_one(void **state)
             if (r.origin != 0 && dedup_find(both[k], r) == NULL && !dedup_too_old(both[k], r)) {
                 dedup_add(both[k], r, now, (uint8_t)i, idem);
             }
-            if (dedup_find_idem(both[k], idem) == NULL) {
-                dedup_add_idem(both[k], idem, now, (uint8_t)i, SLICE_LIT("r"));
+            if (dedup_find_idem(both[k], (struct idem_key){.id = idem}) == NULL) {
+                dedup_add_idem(both[k], (struct idem_key){.id = idem}, now, (uint8_t)i, SLICE_LIT("r"));
             }
         }
         assert_true(dedup_hash(&d) == dedup_hash(&twin) && d.n_records <= WINDOW_COUNT + 1 && d.n_idems <= WINDOW_COUNT + 1);
@@ -245,7 +245,7 @@ static void damaged_bytes_are_refused_or_restored_and_never_assert(void **state)
     for (uint64_t seq = 1; seq <= 8; seq++) {
         answer(1 + seq % 3, seq, 0, 10);
     }
-    dedup_add_idem(&d, SLICE_LIT("id"), 10, 0, SLICE_LIT("r"));
+    dedup_add_idem(&d, (struct idem_key){.id = SLICE_LIT("id")}, 10, 0, SLICE_LIT("r"));
     dedup_save(&d, &b, 30);
     uint32_t refused = 0;
     for (int i = 0; i < 20000; i++) {

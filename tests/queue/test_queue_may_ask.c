@@ -70,6 +70,7 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
     case QUEUE_OP_ERASE: queue_put_erase(b, &(struct queue_erase){.topic = topic, .n = 1, .offsets = offset}); break;
     case QUEUE_OP_SET_ID: queue_put_set_id(b, &(struct queue_set_id){.topic = topic}); break;
     case QUEUE_OP_TAKE: queue_put_take(b, &(struct queue_take){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset}); break;
+    case QUEUE_OP_RESET_FENCE: queue_put_reset_fence(b, &(struct queue_reset_fence){.topic = topic, .resource = name}); break;
     case QUEUE_OP_AGAIN: queue_put_again(b, &(struct queue_again){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset}); break;
     case QUEUE_OP_TICK:
     case QUEUE_OP_MAX: break;
@@ -95,6 +96,7 @@ static void every_kind(void **state)
         [QUEUE_OP_SETTLE] = QUEUE_MAY_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_MAY_CLIENT, [QUEUE_OP_TICK] = QUEUE_MAY_BARE,      [QUEUE_OP_GROUP] = QUEUE_MAY_CLIENT,
         [QUEUE_OP_SEEK] = QUEUE_MAY_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_MAY_CLIENT, [QUEUE_OP_TRIM] = QUEUE_MAY_STREAM,    [QUEUE_OP_ERASE] = QUEUE_MAY_STREAM,
         [QUEUE_OP_SET_ID] = QUEUE_MAY_STREAM,  [QUEUE_OP_TAKE] = QUEUE_MAY_STREAM,    [QUEUE_OP_AGAIN] = QUEUE_MAY_STREAM,
+        [QUEUE_OP_RESET_FENCE] = QUEUE_MAY_CLIENT,
     };
     (void)state;
     assert_int_equal(sizeof expected / sizeof expected[0], QUEUE_OP_MAX); /* a new kind: what may a liar do with it? */

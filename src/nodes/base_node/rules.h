@@ -34,6 +34,9 @@ enum {
     RULES_LARGE = 6,         /* values of the cache in parts: CACHE_ENTRY_PART, CACHE_MULTI_ONE, stand-ins in items */
     RULES_HELD = 6,          /* groups say whether deliveries are still somebody's */
     RULES_AWAITED = 6,       /* a group keeps the question of an XREAD for a name that no stream has yet */
+    RULES_SCOPED_IDS = 7,    /* IDEM ids and message IDs carry their user (state_machine/idem.h) */
+    RULES_VERIFY = 7,        /* LOCK_Q_VERIFY */
+    RULES_RESET_FENCE = 7,   /* CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE */
     RULES_NEWEST = 7,
 };
 

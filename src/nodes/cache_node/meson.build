@@ -23,6 +23,6 @@ cache_ops_dep = declare_dependency(link_with : cache_ops_lib, include_directorie
 service_files += files('cache_answers.c', 'cache_service.c', 'counts.c', 'entry_keys.c', 'group_cache.c', 'group_home.c', 'inspect.c', 'look.c', 'node_cacher.c', 'ordered.c', 'other_types.c', 'queries.c', 'renew.c', 'script_calls.c', 'transacts.c',
         'write_batches.c',
         'doors/back_pressure.c', 'doors/cache_counter.c', 'doors/cache_defer.c', 'doors/cache_door.c', 'doors/cache_facts.c', 'doors/cache_view.c', 'doors/fill_right.c', 'doors/large_in.c', 'doors/large_out.c',
-        'doors/fill_right_reply.c', 'doors/cache_many.c', 'doors/cache_poll.c', 'doors/cmd_cache.c', 'doors/cmd_cache_clear.c', 'doors/cmd_cache_flush.c',
+        'doors/fill_right_reply.c', 'doors/cache_many.c', 'doors/cache_poll.c', 'doors/cmd_cache.c', 'doors/cmd_cache_clear.c', 'doors/cmd_cache_fence.c', 'doors/cmd_cache_flush.c',
         'doors/cmd_cache_keys.c', 'doors/cmd_cache_lease.c', 'doors/cmd_cache_look.c', 'doors/cmd_cache_watch.c', 'doors/cmd_cache_when.c', 'doors/cmd_script.c', 'doors/known_scripts.c', 'doors/script_pipeline.c', 'doors/script_texts.c', 'doors/other_keys.c',
         'doors/cmd_tracking.c', 'doors/http_cache.c', 'doors/track.c', 'doors/track_bcast.c', 'doors/track_together.c')

@@ -5,6 +5,8 @@
 #include "nodes/doors/access.h"
 
 #include "nodes/access/accounts.h"
+#include "nodes/base_node/rules.h"
+#include "nodes/state_machine/idem.h"
 
 bool access_is_open(const struct node *n)
 {
@@ -15,6 +17,11 @@ bool access_is_open(const struct node *n)
 slice_t access_user(const struct conn *c)
 {
     return c->account != NULL ? buf_slice(&c->account->name) : SLICE_NONE;
+}
+
+uint64_t access_id_user(const struct call *c)
+{
+    return c->n->rules >= RULES_SCOPED_IDS ? idem_user(access_user(c->conn)) : 0;
 }
 
 bool access_path_is_open(const struct http_request *r)

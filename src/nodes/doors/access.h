@@ -8,6 +8,9 @@
 
 /* Whom it is taken for. */
 slice_t access_user(const struct conn *c);
+/* Returns the user to whom the IDEM ids and message IDs of this call belong (state_machine/idem.h), or 0 while the
+ * cluster version is below RULES_SCOPED_IDS. */
+uint64_t access_id_user(const struct call *c);
 struct access_account;
 
 /* Is a client let in as user default before it has said anything? */

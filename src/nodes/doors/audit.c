@@ -115,7 +115,7 @@ static void audit_forget(struct audit *a)
     free(a);
 }
 
-static void audit_done(struct node *n, struct request *r, struct answer answer)
+void audit_done(struct node *n, struct request *r, struct answer answer)
 {
     list_each_safe(it, &n->doors->audits) {
         struct audit *a = CONTAINER_OF(it, struct audit, link);

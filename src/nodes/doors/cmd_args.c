@@ -39,3 +39,14 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
     }
     return true;
 }
+
+bool arg_needs_version(struct call *c, const char *what, uint32_t version)
+{
+    if (c->n->rules < version) {
+        call_error(c, "LOADING",
+                   "%s needs version %u of the cluster, which has %u: retry if it was started just now, else upgrade "
+                   "every node and send CLUSTER.UPGRADE",
+                   what, version, c->n->rules);
+    }
+    return c->n->rules >= version;
+}

@@ -122,6 +122,7 @@ bool digits_u64(slice_t s, uint64_t *out); /* strict: no sign, no blanks, no zer
 /* They set the error in the call and return false. */
 bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t max, uint64_t *out);
 bool arg_name(struct call *c, slice_t s, const char *what, size_t max);
+bool arg_needs_version(struct call *c, const char *what, uint32_t version); /* the cluster must have at least this one */
 /* A request whose answer goes to this call's reply place. */
 struct request *call_request(struct call *c, uint32_t group, enum request_kind kind, bool waits);
 void call_submit(struct call *c, struct request *r);

@@ -21,7 +21,7 @@ queue_lib = static_library('queue',
   include_directories : src_inc)
 queue_dep = declare_dependency(link_with : [queue_lib, queue_log_lib], include_directories : src_inc, dependencies : [dedup_dep, communication_dep, utils_dep])
 service_files += files('claims.c', 'message_replies.c', 'group_log.c', 'group_queue.c', 'inspect.c', 'queries.c', 'queue_answers.c', 'queue_chunks.c', 'queue_machine.c', 'queue_service.c', 'renew.c', 'transacts.c',
-        'doors/cmd_queue.c', 'doors/cmd_queue_query.c', 'doors/cmd_queue_settle.c', 'doors/cmd_stream.c', 'doors/cmd_stream_claim.c',
+        'doors/cmd_queue.c', 'doors/cmd_queue_fence.c', 'doors/cmd_queue_query.c', 'doors/cmd_queue_settle.c', 'doors/cmd_stream.c', 'doors/cmd_stream_claim.c',
         'doors/cmd_stream_group.c', 'doors/cmd_stream_info.c', 'doors/cmd_stream_read.c', 'doors/cmd_stream_several.c', 'doors/http_queue.c', 'doors/http_queue_view.c',
         'doors/queue_again.c', 'doors/queue_console.c', 'doors/queue_consume.c', 'doors/queue_consume_claims.c', 'doors/queue_counter.c', 'doors/queue_facts.c', 'doors/queue_hand.c', 'doors/queue_largest.c',
         'doors/local_members.c', 'doors/queue_multi.c', 'doors/queue_publish.c', 'doors/queue_topics.c', 'doors/queue_view.c', 'doors/stream_ids.c', 'doors/stream_keys.c', 'doors/streams_clear.c')

@@ -25,6 +25,7 @@ static struct answer_form operation_answer(slice_t asked)
         [QUEUE_OP_SET_ID] = "b",
         [QUEUE_OP_TAKE] = "b{q[" DELIVERY MESSAGE "][q]}*",
         [QUEUE_OP_AGAIN] = "b",
+        [QUEUE_OP_RESET_FENCE] = "b{q}",
     };
     struct reader r = reader_of(asked);
     struct queue_head h;

@@ -26,9 +26,10 @@ static bool record_eq(const struct map_node *n, const void *key)
     return a->origin == b->origin && a->seq == b->seq;
 }
 
-static bool idem_eq(const struct map_node *n, const void *key)
+static struct idem_key key_of_idem(const struct map_node *n)
 {
-    return slice_eq(idem_name(CONTAINER_OF(n, struct idem, by_id)), *(const slice_t *)key);
+    const struct idem *x = CONTAINER_OF(n, struct idem, by_id);
+    return (struct idem_key){idem_name(x), x->scope};
 }
 
 static uint64_t request_hash(struct request_id req)
@@ -185,9 +186,9 @@ bool dedup_too_old(struct dedup *d, struct request_id req)
     return o != NULL && req.seq < o->low;
 }
 
-struct idem *dedup_find_idem(struct dedup *d, slice_t id)
+struct idem *dedup_find_idem(struct dedup *d, struct idem_key key)
 {
-    struct map_node *n = map_find(&d->idems, hash_bytes(d->hash_key, id), &id, idem_eq);
+    struct map_node *n = idem_find(&d->idems, d->hash_key, key, key_of_idem);
     return n != NULL ? CONTAINER_OF(n, struct idem, by_id) : NULL;
 }
 
@@ -205,11 +206,13 @@ void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t 
     d->n_records++;
 }
 
-void dedup_add_idem(struct dedup *d, slice_t id, uint64_t now_ms, uint8_t code, slice_t reply)
+void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply)
 {
+    slice_t id = key.id;
     struct idem *x = malloc(sizeof *x + id.len + reply.len);
     syn_assert(x != NULL);
     *x = (struct idem){.time_ms = now_ms, .code = code, .id_len = (uint16_t)id.len, .reply_len = (uint32_t)reply.len};
+    x->scope = key.scope;
     memcpy(x->bytes, id.ptr, id.len);
     memcpy(x->bytes + id.len, reply.ptr, reply.len);
     map_insert(&d->idems, &x->by_id, hash_bytes(d->hash_key, id));
@@ -227,6 +230,7 @@ uint64_t dedup_hash(const struct dedup *d)
     list_each(it, (struct list *)&d->idems_all) {
         const struct idem *x = CONTAINER_OF(it, struct idem, in_age);
         h = hash_u64(h ^ x->time_ms ^ hash_bytes(x->code, slice_of(x->bytes, x->id_len + x->reply_len)));
+        h = idem_scope_hash(h, x->scope);
     }
     list_each(it, (struct list *)&d->origins_all) {
         const struct origin *o = CONTAINER_OF(it, struct origin, all);
@@ -260,6 +264,7 @@ static void save_idem(const struct cut_item *x, struct buf *out)
     buf_put_u8(out, i->code);
     buf_put_bytes(out, idem_name(i));
     buf_put_bytes(out, idem_reply(i));
+    idem_scope_put(out, i->scope);
 }
 
 static const struct list *table_of(const struct dedup *d, unsigned which)
@@ -323,10 +328,11 @@ static bool restore_idem(struct dedup *d, struct reader *r, uint64_t now_ms)
     uint64_t time = reader_u64(r);
     uint8_t code = reader_u8(r);
     slice_t id = reader_bytes(r), reply = reader_bytes(r);
-    if (!reader_done(r) || time > now_ms || id.len == 0 || id.len > LIMIT_IDEM_BYTES + MORE_ID_BYTES || dedup_find_idem(d, id) != NULL) {
+    struct idem_key key = {id, reader_left(r) > 0 ? idem_scope_get(r) : (struct idem_scope){0}};
+    if (!reader_done(r) || time > now_ms || id.len == 0 || id.len > LIMIT_IDEM_BYTES + MORE_ID_BYTES || dedup_find_idem(d, key) != NULL) {
         return false;
     }
-    dedup_add_idem(d, id, time, code, reply);
+    dedup_add_idem(d, key, time, code, reply);
     return true;
 }
 

@@ -8,6 +8,7 @@
 #define SYN_NODES_DEDUP_H
 
 #include "nodes/state_machine/cut.h"
+#include "nodes/state_machine/idem.h"
 #include "utils/bounds.h"
 #include "utils/buf.h"
 #include "utils/list.h"
@@ -46,6 +47,7 @@ struct record {
 struct idem {
     struct map_node by_id;
     struct cut_item in_age;  /* dedup.idems_all */
+    struct idem_scope scope;
     uint64_t time_ms;
     uint8_t code;
     uint16_t id_len;
@@ -83,10 +85,10 @@ struct origin *dedup_origin_find(struct dedup *d, uint64_t id);                 
 void dedup_advance(struct dedup *d, struct request_id req, uint64_t low, uint64_t now_ms);
 struct record *dedup_find(struct dedup *d, struct request_id req);               /* NULL: not answered, or forgotten */
 bool dedup_too_old(struct dedup *d, struct request_id req);                      /* below its origin's low: does nothing */
-struct idem *dedup_find_idem(struct dedup *d, slice_t id);
+struct idem *dedup_find_idem(struct dedup *d, struct idem_key key);              /* as idem_find matches it */
 /* Adds; the caller has looked that it is not there. Used by applies and when restoring. */
 void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t code, slice_t reply);
-void dedup_add_idem(struct dedup *d, slice_t id, uint64_t now_ms, uint8_t code, slice_t reply);
+void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8_t code, slice_t reply);
 /* Equal on replicas with equal histories. */
 uint64_t dedup_hash(const struct dedup *d);
 /* One record each: u8 first_kind for an origin, + 1 for a record, + 2 for an idem; u32 length; body. In an order that restores to an equal

@@ -71,7 +71,7 @@ struct cache_poll {
 
 extern const struct counter cache_counter;
 extern const struct route_rows http_cache_routes;
-extern const struct command_rows cmd_cache_rows, cmd_cache_lease_rows, cmd_cache_when_rows, cmd_cache_watch_rows, cmd_cache_look_rows, cmd_cache_keys_rows, cmd_cache_flush_rows, cmd_cache_clear_rows,
+extern const struct command_rows cmd_cache_rows, cmd_cache_lease_rows, cmd_cache_when_rows, cmd_cache_watch_rows, cmd_cache_look_rows, cmd_cache_keys_rows, cmd_cache_fence_rows, cmd_cache_flush_rows, cmd_cache_clear_rows,
     cmd_script_rows, cmd_tracking_rows;
 
 /* cache_facts.c */
@@ -150,6 +150,7 @@ void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t ke
 void cache_ask_forget(struct cache_doors *d, uint64_t cookie);       /* nobody waits for it any more */
 void cache_reply_to(struct node *n, conn_id_t id, uint64_t slot, slice_t reply); /* if it is still there */
 /* cmd_cache.c. An ATOMIC entry, whose result is the command's reply; what follows the wall time is still to be written. */
+struct answer cache_atomic_answer(struct answer a); /* the RESP reply in the result of a CACHE_ENTRY_ATOMIC */
 struct request *cache_atomic_begin(struct call *c, uint32_t group, enum cache_multi multi);
 void cache_done_atomic(struct node *n, struct request *r, struct answer a);
 /* other_keys.c: commands for keys of any type (CMD_ANY_KEY), when no string has the key */

@@ -103,12 +103,17 @@ static void handle_cache_mset(struct call *c)
 /* --- several keys in one step: one entry of the group that they share */
 
 /* The reply of an entry, which comes as that of a batch of one (cache_node/group_cache.c). */
-void cache_done_atomic(struct node *n, struct request *r, struct answer a)
+struct answer cache_atomic_answer(struct answer a)
 {
     struct reader in = reader_of(a.bytes);
     reader_u64(&in), reader_u32(&in);
     slice_t resp = reader_bytes(&in);
-    door_done(n, r, a.kind == ANSWER_RESULT ? answer_resp(resp) : a);
+    return a.kind == ANSWER_RESULT ? answer_resp(resp) : a;
+}
+
+void cache_done_atomic(struct node *n, struct request *r, struct answer a)
+{
+    door_done(n, r, cache_atomic_answer(a));
 }
 
 struct request *cache_atomic_begin(struct call *c, uint32_t group, enum cache_multi multi)

@@ -66,6 +66,7 @@ static void run(struct call *c, slice_t text, const struct script_words *w, slic
     uint8_t bytes[DATABASE_PREFIX_MAX];
     slice_t prefix = slice_of(bytes, database_prefix(c->conn->db, bytes));
     struct cache_script script = {.prefix = prefix, .text = text, .keys = w->keys, .n_keys = w->n_keys, .args = w->args, .n_args = w->n_args, .denied = denied, .reads_only = reads_only};
+    script.user = access_id_user(c);
     if (!may_run(c) || !one_group(c, w)) {
         return;
     }

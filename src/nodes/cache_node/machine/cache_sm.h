@@ -35,6 +35,7 @@ enum cache_multi { CACHE_MULTI_MSETNX = 1, CACHE_MULTI_RENAME, CACHE_MULTI_RENAM
                    CACHE_MULTI_SCRIPT,  /* the keys that a script names; the first has the script (cache_put_script). Not before RULES_SCRIPTS */
                    CACHE_MULTI_SCRIPTS, /* several of them in their order, each by itself: as ALL, with SEVERAL and NAMED. An empty answer: it was not run, and is to be sent again */
                    CACHE_MULTI_ONE,     /* one key; op: any, as in a batch, but that no line has it first. Not before RULES_LARGE */
+                   CACHE_MULTI_RESET_FENCE, /* one key; op: u64 token, then the resource. Not before RULES_RESET_FENCE */
                    CACHE_MULTI_MAX };
 /* In ALL, instead of an op, by its first byte. STILL: u64 index, u8 CACHE_WAS_*: the key has not changed since that entry (WATCH). SEVERAL: one of the others, with its
  * kind and all that follows; its further keys come behind it with NAMED, which says nothing more. STILL and NAMED have no reply. */
@@ -109,7 +110,8 @@ void cache_put_op(struct buf *out, slice_t key, slice_t op);       /* of a batch
 void cache_put_item(struct buf *out, const struct cache_item *item);
 bool cache_get_item(struct reader *r, struct cache_item *item);
 /* A script as it comes behind kind and wall time of an ATOMIC entry. Its keys all begin with `prefix`, which it does not see; without keys it belongs to where `prefix` does. */
-struct cache_script { slice_t prefix, text; slice_t denied /* commands that it may not call, each with a space behind it */; const slice_t *keys; uint32_t n_keys; const slice_t *args; uint32_t n_args; bool reads_only; };
+struct cache_script { slice_t prefix, text; slice_t denied /* commands that it may not call, each with a space behind it */; const slice_t *keys; uint32_t n_keys; const slice_t *args; uint32_t n_args; bool reads_only;
+                      uint64_t user; /* who sent it (idem_user), or 0; not before RULES_SCOPED_IDS */ };
 void cache_put_script(struct buf *out, const struct cache_script *s);
 const char *cache_script_command(uint32_t i); /* that a script may call, in upper case; NULL: there are not so many */
 void cache_put_lease(struct buf *out, slice_t key, uint64_t fill_ms, uint64_t stale_ms); /* what follows the head */

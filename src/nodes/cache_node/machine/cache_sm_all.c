@@ -16,12 +16,12 @@ static struct reader several(slice_t op)
     return reader_of(slice_of(op.ptr + 1, op.len - 1));
 }
 
-bool all_op_valid(slice_t op)
+bool all_op_valid(const struct cache_sm *m, slice_t op)
 {
     switch (first_of(op)) {
     case CACHE_STILL: return op.len == STILL_BYTES;
     case CACHE_NAMED: return op.len == 1;
-    case CACHE_SEVERAL: return op.len > 1 && op.ptr[1] != CACHE_MULTI_ALL && op.ptr[1] != CACHE_MULTI_SCRIPTS && multi_valid(several(op));
+    case CACHE_SEVERAL: return op.len > 1 && op.ptr[1] != CACHE_MULTI_ALL && op.ptr[1] != CACHE_MULTI_SCRIPTS && multi_valid(m, several(op));
     default: return cache_op_valid(op);
     }
 }
@@ -171,7 +171,7 @@ enum cache_stands cache_sm_stands(struct cache_sm *m, uint64_t now_ms, slice_t e
     struct reader r = reader_of(entry);
     struct multi x;
     struct batch_op o;
-    bool atomic = reader_take(&r, HEAD_BYTES).len == HEAD_BYTES && entry.ptr[0] == CACHE_ENTRY_ATOMIC && multi_valid(r);
+    bool atomic = reader_take(&r, HEAD_BYTES).len == HEAD_BYTES && entry.ptr[0] == CACHE_ENTRY_ATOMIC && multi_valid(m, r);
     if (!atomic || !get_multi(&r, &x) || x.kind != CACHE_MULTI_ALL) {
         return CACHE_IS_NONE;
     }

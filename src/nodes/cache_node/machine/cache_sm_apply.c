@@ -347,12 +347,17 @@ static bool get_entry(slice_t bytes, struct entry *e)
     return r->ok && e->kind > 0 && e->kind < CACHE_ENTRY_MAX;
 }
 
+bool sm_has_rules(const struct cache_sm *m, uint32_t rules)
+{
+    return m->rules == 0 || m->rules >= rules;
+}
+
 /* A liar may ask for what programs of the cluster's version do not know yet. All replicas must leave that alone. */
 static bool has_rules(const struct cache_sm *m, const struct entry *e)
 {
     struct reader r = e->body;
     bool newer = (e->kind == CACHE_ENTRY_ATOMIC && reader_u8(&r) >= CACHE_MULTI_SCRIPT) || (e->kind == CACHE_ENTRY_CLEAR && reader_left(&r) > 0);
-    return !newer || m->rules == 0 || m->rules >= RULES_SCRIPTS;
+    return !newer || sm_has_rules(m, RULES_SCRIPTS);
 }
 
 /* The whole body is what the kind says. */
@@ -364,7 +369,7 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     slice_t key;
     switch (e->kind) {
     case CACHE_ENTRY_BATCH: return batch_valid(r);
-    case CACHE_ENTRY_ATOMIC: return multi_valid(r);
+    case CACHE_ENTRY_ATOMIC: return multi_valid(m, r);
     case CACHE_ENTRY_FLUSH: return get_flush(r, &f);
     case CACHE_ENTRY_FENCE:
     case CACHE_ENTRY_UNFILL: return get_fence(r, &key);

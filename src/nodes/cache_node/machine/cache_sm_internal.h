@@ -242,20 +242,22 @@ void sm_say_full(struct buf *out);                                  /* the error
 /* Runs one op on one key, its reply goes to out. True: the key has changed. */
 bool sm_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out);
 /* cache_sm_multi.c: what follows the head of an atomic entry; true: something has changed. */
-bool multi_valid(struct reader r);
+/* Returns true if the cluster version of this machine is at least `rules`, or was never set. */
+bool sm_has_rules(const struct cache_sm *m, uint32_t rules);
+bool multi_valid(const struct cache_sm *m, struct reader r);
 bool multi_run(struct cache_sm *m, struct reader r, struct buf *out);
 
 struct multi { enum cache_multi kind; uint64_t wall_ms; uint32_t n; };
 bool get_multi(struct reader *r, struct multi *x);                  /* r: at its ops, then */
 /* cache_sm_all.c: CACHE_MULTI_ALL */
-bool all_op_valid(slice_t op);
+bool all_op_valid(const struct cache_sm *m, slice_t op);
 bool all_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* cache_sm_script.c: CACHE_MULTI_SCRIPT; r: at its ops */
-bool script_valid(struct reader r, uint32_t n);
+bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n);
 bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 /* cache_sm_scripts.c */
-bool scripts_op_valid(slice_t op);
+bool scripts_op_valid(const struct cache_sm *m, slice_t op);
 bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* cache_sm_fill.c */

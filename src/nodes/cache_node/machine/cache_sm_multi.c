@@ -4,10 +4,12 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
+#include "nodes/base_node/rules.h"
 
 static bool is_of_one(enum cache_multi kind)
 {
-    return kind == CACHE_MULTI_FILL || kind == CACHE_MULTI_ABANDON || kind == CACHE_MULTI_ONE;
+    return kind == CACHE_MULTI_FILL || kind == CACHE_MULTI_ABANDON || kind == CACHE_MULTI_ONE ||
+           kind == CACHE_MULTI_RESET_FENCE;
 }
 
 static bool is_any_number(enum cache_multi kind)
@@ -23,20 +25,21 @@ bool get_multi(struct reader *r, struct multi *x)
     return r->ok && x->kind > 0 && x->kind < CACHE_MULTI_MAX && x->n > 0 && x->n <= reader_left(r) / 8 && (is_any_number(x->kind) || x->n == (is_of_one(x->kind) ? 1 : 2));
 }
 
-static bool op_valid(enum cache_multi kind, slice_t op)
+static bool op_valid(const struct cache_sm *m, enum cache_multi kind, slice_t op)
 {
     switch (kind) {
     case CACHE_MULTI_ONE:
     case CACHE_MULTI_MSETNX: return cache_op_valid(op);
-    case CACHE_MULTI_ALL: return all_op_valid(op);
-    case CACHE_MULTI_SCRIPTS: return scripts_op_valid(op);
+    case CACHE_MULTI_ALL: return all_op_valid(m, op);
+    case CACHE_MULTI_SCRIPTS: return scripts_op_valid(m, op);
     case CACHE_MULTI_FILL: return op.len > 8 && cache_op_valid(slice_of(op.ptr + 8, op.len - 8));
     case CACHE_MULTI_ABANDON: return op.len == 8;
+    case CACHE_MULTI_RESET_FENCE: return op.len > 8 && sm_has_rules(m, RULES_RESET_FENCE);
     default: return op.len == 0;
     }
 }
 
-bool multi_valid(struct reader r)
+bool multi_valid(const struct cache_sm *m, struct reader r)
 {
     struct multi x;
     struct batch_op o;
@@ -44,10 +47,10 @@ bool multi_valid(struct reader r)
         return false;
     }
     if (x.kind == CACHE_MULTI_SCRIPT) {
-        return script_valid(r, x.n);
+        return script_valid(m, r, x.n);
     }
     for (uint32_t i = 0; i < x.n; i++) {
-        if (!next_op(&r, &o) || !op_valid(x.kind, o.op)) {
+        if (!next_op(&r, &o) || !op_valid(m, x.kind, o.op)) {
             return false;
         }
     }
@@ -183,6 +186,24 @@ static bool copy_key(struct cache_sm *m, slice_t from, slice_t to, bool replace,
     return true;
 }
 
+/* Lowers the token of the key's guard, if that is of the given resource. The value stays as it is. */
+static bool reset_fence(struct cache_sm *m, const struct batch_op *o, struct buf *out)
+{
+    uint64_t token = le64_get(o->op.ptr);
+    slice_t resource = slice_of(o->op.ptr + 8, o->op.len - 8);
+    struct cell *c = sm_cell(m, o->key);
+    struct cache_item item = c != NULL ? cell_item(c) : (struct cache_item){0};
+    bool lowers = slice_eq(item.guard, resource) && item.token > token;
+    if (lowers) {
+        item.guard = resource;
+        item.token = token;
+        sm_put(m, c, o->key, &item, m->index);
+        sm_touched(m, o->key, m->index, item.exists);
+    }
+    resp_int(out, lowers);
+    return lowers;
+}
+
 bool multi_run(struct cache_sm *m, struct reader r, struct buf *out)
 {
     struct multi x;
@@ -211,6 +232,7 @@ bool multi_run(struct cache_sm *m, struct reader r, struct buf *out)
     case CACHE_MULTI_FILL: return sm_fill_run(m, &a, x.wall_ms, out);
     case CACHE_MULTI_ABANDON: sm_abandon_run(m, &a, out); return false;
     case CACHE_MULTI_ONE: return sm_run(m, &a, x.wall_ms, out);
+    case CACHE_MULTI_RESET_FENCE: return reset_fence(m, &a, out);
     case CACHE_MULTI_MSETNX:
     case CACHE_MULTI_ALL:
     case CACHE_MULTI_SCRIPT:

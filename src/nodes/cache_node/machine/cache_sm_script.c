@@ -4,6 +4,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
+#include "nodes/base_node/rules.h"
 #include "nodes/scripts/called.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/database.h"
@@ -15,11 +16,11 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { KEYED = 1, READS_ONLY = 2, FLAGS = 3, WORDS_MAX = 1024, FEW_WORDS = 16, WORK_KEY = 100, WORK_OTHER = 3000 };
+enum { KEYED = 1, READS_ONLY = 2, HAS_USER = 4, FLAGS = 7, WORDS_MAX = 1024, FEW_WORDS = 16, WORK_KEY = 100, WORK_OTHER = 3000 };
 enum { BEYOND_BYTES = 16 * 1024 * 1024 };
 
 /* What follows the first key of the entry. */
-struct script_op { uint8_t flags; slice_t prefix, text, denied; struct reader args; uint32_t n_args; };
+struct script_op { uint8_t flags; slice_t prefix, text, denied; struct reader args; uint32_t n_args; uint64_t user; };
 
 struct script_run {
     struct cache_sm *m;
@@ -36,7 +37,10 @@ struct script_run {
 void cache_put_script(struct buf *out, const struct cache_script *s)
 {
     struct buf op = {0};
-    buf_put_u8(&op, (uint8_t)((s->n_keys > 0 ? KEYED : 0) | (s->reads_only ? READS_ONLY : 0)));
+    buf_put_u8(&op, (uint8_t)((s->n_keys > 0 ? KEYED : 0) | (s->reads_only ? READS_ONLY : 0) | (s->user ? HAS_USER : 0)));
+    if (s->user != 0) {
+        buf_put_u64(&op, s->user);
+    }
     buf_put_bytes(&op, s->prefix);
     buf_put_bytes(&op, s->text);
     buf_put_bytes(&op, s->denied);
@@ -56,6 +60,7 @@ static bool get_script(slice_t bytes, struct script_op *s)
 {
     struct reader r = reader_of(bytes);
     s->flags = reader_u8(&r);
+    s->user = s->flags & HAS_USER ? reader_u64(&r) : 0;
     s->prefix = reader_bytes(&r);
     s->text = reader_bytes(&r);
     s->denied = reader_bytes(&r);
@@ -72,11 +77,12 @@ static bool begins(slice_t key, slice_t prefix)
     return key.len >= prefix.len && slice_eq(slice_of(key.ptr, prefix.len), prefix);
 }
 
-bool script_valid(struct reader r, uint32_t n)
+bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n)
 {
     struct script_op s;
     struct batch_op o;
     bool ok = next_op(&r, &o) && get_script(o.op, &s) && begins(o.key, s.prefix) && (s.flags & KEYED || n == 1);
+    ok = ok && (!(s.flags & HAS_USER) || sm_has_rules(m, RULES_SCOPED_IDS));
     for (uint32_t i = 1; i < n && ok; i++) {
         ok = next_op(&r, &o) && o.op.len == 0 && begins(o.key, s.prefix);
     }
@@ -392,7 +398,7 @@ static bool stored_name(void *arg, slice_t *name, struct buf *reply)
 static void run_other(struct script_run *s, const slice_t *argv, uint32_t argc, struct buf *reply)
 {
     const struct called c = {.argv = argv, .argc = argc, .wall_ms = s->x->wall_ms, .number = ++s->m->calls, .database = database_of(s->op->prefix), .reads_only = s->op->flags & READS_ONLY,
-                             .stored = stored_name, .arg = s};
+                             .user = s->op->user, .stored = stored_name, .arg = s};
     scripts_add_work(s->m->opt.scripts, WORK_OTHER);
     if (s->m->opt.other == NULL || !s->m->opt.other(s->m->opt.other_arg, &c, reply)) {
         resp_error(reply, "ERR", "%s", why_not(argv[0]));

@@ -13,10 +13,10 @@ static bool is_named(const struct batch_op *o)
     return o->op.len == 1 && o->op.ptr[0] == CACHE_NAMED;
 }
 
-bool scripts_op_valid(slice_t op)
+bool scripts_op_valid(const struct cache_sm *m, slice_t op)
 {
     bool script = op.len > 2 && op.ptr[0] == CACHE_SEVERAL && op.ptr[1] == CACHE_MULTI_SCRIPT;
-    return script ? multi_valid(reader_of(slice_of(op.ptr + 1, op.len - 1))) : op.len == 1 && op.ptr[0] == CACHE_NAMED;
+    return script ? multi_valid(m, reader_of(slice_of(op.ptr + 1, op.len - 1))) : op.len == 1 && op.ptr[0] == CACHE_NAMED;
 }
 
 bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out)

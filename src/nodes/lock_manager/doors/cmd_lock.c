@@ -3,6 +3,7 @@
  * A lock without OWNER, SESSION or CONNECTION is owned by its own request: two such acquires of one resource exclude each
  * other, whatever connection they came from (connection pools; docs/internals/decisions/002-owner-of-a-lock.md). */
 #include "nodes/base_node/rules.h"
+#include "nodes/doors/access.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"
@@ -18,7 +19,7 @@ struct acquire_options {
     bool connection, once;
 };
 
-static bool arg_mode(struct call *c, slice_t s, enum lock_mode *out)
+bool arg_mode(struct call *c, slice_t s, enum lock_mode *out)
 {
     if (slice_ieq(s, "EXCLUSIVE") || slice_ieq(s, "X")) {
         *out = LOCK_EXCLUSIVE;
@@ -53,12 +54,6 @@ static bool option_value(struct call *c, uint32_t i, slice_t *v)
     return true;
 }
 
-static void needs_rules(struct call *c, const char *option, uint32_t rules)
-{
-    call_error(c, "LOADING", "%s needs version %u of the cluster, which has %u: retry if it was started just now, else upgrade every node and send CLUSTER.UPGRADE", option, rules,
-               c->n->rules);
-}
-
 static bool option_wait(struct call *c, slice_t v, uint64_t *wait_ms)
 {
     if (slice_ieq(v, "FOREVER")) {
@@ -75,11 +70,7 @@ static bool option_key(struct call *c, slice_t v, slice_t *key)
         call_error(c, "ERR", "KEY must have %d to %d bytes that nobody can guess, as from: openssl rand -hex 16", LIMIT_LOCK_KEY_BYTES_MIN, LIMIT_LOCK_KEY_BYTES);
         return false;
     }
-    if (c->n->rules < RULES_KEYS) {
-        needs_rules(c, "KEY", RULES_KEYS);
-        return false;
-    }
-    return true;
+    return arg_needs_version(c, "KEY", RULES_KEYS);
 }
 
 static bool acquire_option(struct call *c, uint32_t *i, struct acquire_options *o)
@@ -146,11 +137,7 @@ static bool acquire_options(struct call *c, uint32_t from, struct acquire_option
         call_error(c, "ERR", "syntax error: KEY goes with neither SESSION nor CONNECTION, whose end needs no key");
         return false;
     }
-    if (o->once && c->n->rules < RULES_ONCE) {
-        needs_rules(c, "ONCE", RULES_ONCE);
-        return false;
-    }
-    return true;
+    return !o->once || arg_needs_version(c, "ONCE", RULES_ONCE);
 }
 
 /* CONNECTION: the connection's own session, made at its first use; until it is there the command is not consumed. */
@@ -204,6 +191,7 @@ static void submit(struct call *c, struct request *r, struct lock_op *op, slice_
 {
     op->req = request_id_of(c->n, r);
     op->low = request_low(c->n, r->group, r->waits);
+    op->user = op->idem.len > 0 ? access_id_user(c) : 0;
     r->wait_ms = op->wait_ms;
     buf_put_u8(&r->payload, SERVICE_LOCKS);
     lock_op_encode_signed(&r->payload, op, key);

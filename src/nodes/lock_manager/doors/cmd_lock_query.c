@@ -1,6 +1,7 @@
 /* LOCK.* and SESSION.* commands that read: one query, answered by the group's leader after a confirmed read round. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
+#include "nodes/base_node/rules.h"
 #include "utils/limits.h"
 
 static void ask(struct call *c, uint32_t group, const struct lock_query *q)
@@ -15,6 +16,24 @@ static void handle_lock_check(struct call *c)
 {
     struct lock_query q = {.kind = LOCK_Q_CHECK, .resource = c->argv[1]};
     if (arg_name(c, c->argv[1], "the resource", LIMIT_KEY_BYTES) && arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token)) {
+        ask(c, lock_home(c->n, q.resource), &q);
+    }
+}
+
+static void handle_lock_verify(struct call *c)
+{
+    struct lock_query q = {.kind = LOCK_Q_VERIFY, .resource = c->argv[1], .owner = c->argv[4]};
+    bool has_meta = c->argc == 7 && slice_ieq(c->argv[5], "META");
+    if (c->argc != 5 && !has_meta) {
+        call_error(c, "ERR", "syntax error: LOCK.VERIFY resource token <SHARED | EXCLUSIVE> owner [META bytes]");
+        return;
+    }
+    q.meta = has_meta ? c->argv[6] : SLICE_NONE;
+    if (arg_name(c, q.resource, "the resource", LIMIT_KEY_BYTES) &&
+        arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token) && arg_mode(c, c->argv[3], &q.mode) &&
+        arg_name(c, q.owner, "the owner", 4 * LIMIT_OWNER_BYTES) &&
+        (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES)) &&
+        arg_needs_version(c, "LOCK.VERIFY", RULES_VERIFY)) {
         ask(c, lock_home(c->n, q.resource), &q);
     }
 }
@@ -113,6 +132,10 @@ static const struct command ROWS[] = {
     {"LOCK.CHECK", 3, CMD_READ | CMD_TOGETHER | CMD_IS(LOCK_READ), handle_lock_check, "lock", "Replies 1 while no newer token of the resource was granted, even if the time of this one is over; else 0 and the newest.", "resource token",
      "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"FENCE.CHECK", 3, CMD_READ | CMD_TOGETHER | CMD_IS(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+    {"LOCK.VERIFY", -5, CMD_READ | CMD_IS(LOCK_READ), handle_lock_verify, "lock",
+     "Replies for how many more milliseconds this owner holds the lock with this token, in this mode or a stronger "
+     "one, and with this META if one is given; 0 if it does not. Under PBFT, believe f+1 nodes.",
+     "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.5.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.INFO", 2, CMD_READ | CMD_TOGETHER | CMD_IS(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .shows = "resource")},
     {"LOCK.LIST", -1, CMD_READ | CMD_BULKY | CMD_IS(LOCK_READ), handle_lock_list, "lock", "Lists locks that are held or waited for, page by page.",
      "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.shows = "resource"})},

@@ -35,6 +35,10 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
     return of.first + lock_group(resource, of.count);
 }
 
+/* cmd_lock.c */
+/* Parses SHARED or EXCLUSIVE. Returns false with the error in the call. */
+bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
+
 /* unblock.c */
 bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 

@@ -23,7 +23,8 @@ enum field {
     F_ITEMS = 1 << 15,
     F_ONCE = 1 << 16, /* nothing follows it */
     F_KEY = 1 << 17, /* and the proof, which is the last */
-    F_ALL = (1 << 18) - 1,
+    F_USER = 1 << 18, /* encoded before F_KEY, so that the proof covers it */
+    F_ALL = (1 << 19) - 1,
 };
 
 static uint32_t mask_of(const struct lock_op *op)
@@ -47,6 +48,7 @@ static uint32_t mask_of(const struct lock_op *op)
     m |= op->items.len ? F_ITEMS : 0;
     m |= op->once ? F_ONCE : 0;
     m |= op->key.len ? F_KEY : 0;
+    m |= op->user ? F_USER : 0;
     return m;
 }
 
@@ -117,6 +119,9 @@ void lock_op_encode(struct buf *out, const struct lock_op *op)
     if (m & F_ITEMS) {
         buf_put_bytes(out, op->items);
     }
+    if (m & F_USER) {
+        buf_put_u64(out, op->user);
+    }
     buf_append_slice(out, op->key);
     buf_append_slice(out, op->proof);
 }
@@ -182,6 +187,8 @@ bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint3
     op->group = m & F_GROUP ? reader_u32(&r) : 0;
     op->items = m & F_ITEMS ? reader_bytes(&r) : SLICE_NONE;
     op->once = (m & F_ONCE) != 0;
+    op->user = m & F_USER ? reader_u64(&r) : 0;
+    r.ok = r.ok && (!(m & F_USER) || op->user != 0);
     op->key = m & F_KEY ? reader_take(&r, LOCK_KEY_BYTES) : SLICE_NONE;
     op->proven = slice_of(bytes.ptr, bytes.len - reader_left(&r));
     op->proof = m & F_KEY ? reader_take(&r, LOCK_PROOF_BYTES) : SLICE_NONE;
@@ -198,6 +205,11 @@ void lock_query_encode(struct buf *out, const struct lock_query *q)
     buf_put_bytes(out, q->match);
     buf_put_u64(out, q->cursor);
     buf_put_u32(out, q->count);
+    if (q->kind == LOCK_Q_VERIFY) {
+        buf_put_u8(out, (uint8_t)q->mode);
+        buf_put_bytes(out, q->owner);
+        buf_put_bytes(out, q->meta);
+    }
 }
 
 bool lock_query_decode(slice_t bytes, struct lock_query *q)
@@ -209,6 +221,11 @@ bool lock_query_decode(slice_t bytes, struct lock_query *q)
     q->match = reader_bytes(&r);
     q->cursor = reader_u64(&r);
     q->count = reader_u32(&r);
+    if (q->kind == LOCK_Q_VERIFY) {
+        q->mode = (enum lock_mode)reader_u8(&r);
+        q->owner = reader_bytes(&r);
+        q->meta = reader_bytes(&r);
+    }
     bool named = q->kind != LOCK_Q_INFO && q->kind != LOCK_Q_CHECK ? true : q->resource.len > 0 && q->resource.len <= LIMIT_KEY_BYTES;
     return reader_done(&r) && q->kind > 0 && q->kind < LOCK_Q_MAX && named && q->match.len <= LIMIT_KEY_BYTES;
 }

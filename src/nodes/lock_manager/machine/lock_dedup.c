@@ -13,6 +13,50 @@ static void replay(struct lock_sm *sm, struct request_id req, uint8_t code, slic
     r->reply_len = reply.len;
 }
 
+/* Options such as TTL, WAIT and OWNER are left out, because a retry may change them: it has less time left to wait, and
+ * the default owner is another one each time. The hash is stored in snapshots, so it must never change. */
+struct idem_key op_idem(const struct lock_op *op)
+{
+    if (op->idem.len == 0) {
+        return IDEM_NONE;
+    }
+    uint64_t request = hash_u64(hash_u64((uint64_t)op->kind << 8 | op->mode) ^ op->lock_id);
+    for (uint32_t i = 0; i < op->n; i++) {
+        request += hash_bytes(0, op->resources[i]); /* A sum does not depend on the order of the names. */
+    }
+    return (struct idem_key){op->idem, {op->user, request}};
+}
+
+bool lock_idem_is_reused(struct lock_sm *sm, const struct lock_op *op, struct buf *reply)
+{
+    if (op->idem.len == 0) {
+        return false;
+    }
+    struct idem_key key = op_idem(op);
+    const struct idem *answered = dedup_find_idem(&sm->dedup, key);
+    const struct waiter *waiting = answered == NULL ? waiter_find_idem(sm, key) : NULL;
+    if ((answered != NULL && idem_is_reused(answered->scope, key.scope)) ||
+        (waiting != NULL && idem_is_reused(waiting->scope, key.scope))) {
+        resp_error(reply, "IDEMREUSED",
+                   "this IDEM id was used for another resource, mode or operation: nothing was done, send a new id");
+        return true;
+    }
+    return false;
+}
+
+/* The refusal is remembered by request only, so the id keeps the answer of its first use. */
+static bool refuse_reused(struct lock_sm *sm, const struct lock_op *op)
+{
+    struct buf error = {0};
+    bool reused = lock_idem_is_reused(sm, op, &error);
+    if (reused) {
+        buf_append_slice(reply_begin(sm), buf_slice(&error));
+        reply_end(sm, op->req, IDEM_NONE, LOCK_ERROR);
+    }
+    buf_fini(&error);
+    return reused;
+}
+
 bool lock_known(struct lock_sm *sm, const struct lock_op *op)
 {
     if (MUTANT("K10")) {
@@ -29,12 +73,15 @@ bool lock_known(struct lock_sm *sm, const struct lock_op *op)
     if (op->idem.len == 0) {
         return false;
     }
-    const struct idem *x = dedup_find_idem(&sm->dedup, op->idem);
+    if (refuse_reused(sm, op)) {
+        return true;
+    }
+    const struct idem *x = dedup_find_idem(&sm->dedup, op_idem(op));
     if (x != NULL) {
         replay(sm, op->req, x->code, idem_reply(x));
         return true;
     }
-    struct waiter *w = waiter_find_idem(sm, op->idem);
+    struct waiter *w = waiter_find_idem(sm, op_idem(op));
     if (w == NULL || MUTANT("S47")) {
         return false;
     }
@@ -53,12 +100,12 @@ void lock_withdraw(struct lock_sm *sm, struct request_id req)
     }
 }
 
-void lock_remember(struct lock_sm *sm, struct request_id req, slice_t idem, enum lock_code code, slice_t reply)
+void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key idem, enum lock_code code, slice_t reply)
 {
     if (req.origin != 0) {
         dedup_add(&sm->dedup, req, sm->time_ms, (uint8_t)code, reply);
     }
-    if (idem.len > 0 && dedup_find_idem(&sm->dedup, idem) == NULL) {
+    if (idem.id.len > 0 && dedup_find_idem(&sm->dedup, idem) == NULL) {
         dedup_add_idem(&sm->dedup, idem, sm->time_ms, (uint8_t)code, reply);
     }
 }

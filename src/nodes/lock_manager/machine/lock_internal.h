@@ -138,6 +138,7 @@ struct waiter {
     uint32_t ttl_ms, maxhold_ms;
     uint8_t mode;
     struct lock_bytes *meta, *idem;
+    struct idem_scope scope; /* of idem */
     uint64_t serial;         /* order in which its request was made; names it in a snapshot */
     struct map_node by_serial; /* while restoring */
     uint64_t converts_id;
@@ -208,7 +209,10 @@ static inline slice_t resource_name(const struct resource *r) { return slice_of(
 static inline slice_t owner_name(const struct owner *o) { return slice_of(o->name, o->name_len); }
 static inline slice_t owner_key(const struct owner *o) { return slice_of(o->name + o->name_len, o->has_key ? LOCK_KEY_BYTES : 0); }
 static inline uint64_t owner_hash(uint64_t seed, const struct owner *o) { return hash_bytes(seed, slice_of(o->name, o->name_len + owner_key(o).len)); }
-static inline slice_t waiter_idem(const struct waiter *w) { return w->idem ? slice_of(w->idem->bytes, w->idem->len) : SLICE_NONE; }
+static inline struct idem_key waiter_idem(const struct waiter *w)
+{
+    return w->idem ? (struct idem_key){slice_of(w->idem->bytes, w->idem->len), w->scope} : IDEM_NONE;
+}
 static inline uint64_t index_token(const struct lock_sm *sm) { return sm->opt.epoch << 48 | sm->index; }
 static inline const char *mode_name(uint8_t mode) { return mode == LOCK_SHARED ? "SHARED" : "EXCLUSIVE"; }
 
@@ -219,9 +223,9 @@ void lock_apply_end(struct lock_sm *sm);
 struct lock_bytes *lock_bytes_new(slice_t s); /* NULL for an empty slice */
 struct buf *reply_begin(struct lock_sm *sm);  /* where the reply of the current operation is written */
 /* Ends it: the result of req (none for origin 0), remembered by request and by IDEM id. */
-void reply_end(struct lock_sm *sm, struct request_id req, slice_t idem, enum lock_code code);
+void reply_end(struct lock_sm *sm, struct request_id req, struct idem_key idem, enum lock_code code);
 void reply_ok(struct lock_sm *sm, const struct lock_op *op);
-void reply_error(struct lock_sm *sm, struct request_id req, slice_t idem, const char *word, const char *fmt, ...)
+void reply_error(struct lock_sm *sm, struct request_id req, struct idem_key idem, const char *word, const char *fmt, ...)
     __attribute__((format(printf, 5, 6)));
 void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct resource *r, const struct owner *o, uint64_t lock_id,
                 uint64_t token);
@@ -272,7 +276,7 @@ void crowd_left(struct lock_sm *sm, const struct holder *h); /* its resource doe
 void crowds_fini(struct lock_sm *sm);
 /* lock_wait.c */
 struct waiter *waiter_find(struct lock_sm *sm, struct request_id req);
-struct waiter *waiter_find_idem(struct lock_sm *sm, slice_t idem);
+struct waiter *waiter_find_idem(struct lock_sm *sm, struct idem_key idem);
 void waiter_take_over(struct lock_sm *sm, struct waiter *w, struct request_id req);
 /* Takes a place in each queue (ahead of the others when it converts `converts`), or answers DEADLOCK. */
 void lock_wait(struct lock_sm *sm, const struct lock_op *op, struct owner *o, struct session *s, struct resource **rs,
@@ -316,9 +320,13 @@ void lock_op_session(struct lock_sm *sm, const struct lock_op *op);
 void session_settle(struct lock_sm *sm, struct session *s);         /* group 0: an ended session that nobody must confirm goes */
 void sessions_forget(struct lock_sm *sm);
 /* lock_dedup.c */
+/* Returns the operation's IDEM id with its user and a hash of its kind, resources, mode and lock_id. */
+struct idem_key op_idem(const struct lock_op *op);
+/* Returns true, with an error in `reply`, if the operation's IDEM id is in use for another request. */
+bool lock_idem_is_reused(struct lock_sm *sm, const struct lock_op *op, struct buf *reply);
 /* True when op was answered before (the reply is given again) or still waits: nothing must be applied. */
 bool lock_known(struct lock_sm *sm, const struct lock_op *op);
-void lock_remember(struct lock_sm *sm, struct request_id req, slice_t idem, enum lock_code code, slice_t reply);
+void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key idem, enum lock_code code, slice_t reply);
 /* What is asked as req from now on is a request that was withdrawn: it does nothing. */
 void lock_withdraw(struct lock_sm *sm, struct request_id req);
 void lock_op_origin_gone(struct lock_sm *sm, const struct lock_op *op);
@@ -336,7 +344,7 @@ void lock_op_due(struct lock_sm *sm, slice_t items);
 void lock_end_due(struct lock_sm *sm);
 /* lock_query.c */
 /* The result of req: what was granted, as a map, or for ACQUIREALL (n > 1) an array of maps. */
-void reply_grants(struct lock_sm *sm, struct request_id req, slice_t idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms);
+void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms);
 /* Who stands in the way of o at r, as the end of a sentence: "r held by b EXCLUSIVE token 7 (+ 0 more), 2 waiting". */
 void describe_blocked(const struct resource *r, const struct owner *o, struct buf *out);
 /* lock_snapshot.c: before it changes in what a snapshot has of it. */

@@ -27,7 +27,7 @@ static void put_grant(struct buf *b, const struct holder *h, uint64_t waited_ms)
     resp_u64(b, waited_ms);
 }
 
-void reply_grants(struct lock_sm *sm, struct request_id req, slice_t idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms)
+void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key idem, struct holder *const *granted, uint32_t n, uint64_t waited_ms)
 {
     struct buf *b = reply_begin(sm);
     if (n > 1) {
@@ -137,6 +137,28 @@ static void query_check(const struct lock_sm *sm, slice_t name, uint64_t token, 
     resp_array(b, 2);
     resp_int(b, 0);
     resp_u64(b, newest);
+}
+
+/* A lock ends with its own TTL or MAXHOLD, or with its session, whichever comes first. */
+static uint64_t holder_time_left(const struct holder *h, uint64_t now)
+{
+    uint64_t own = h->due.mark.place != 0 ? ttl_left(&h->due, now) : UINT64_MAX;
+    const struct session *s = h->session;
+    uint64_t session = s != NULL && s->due.mark.place != 0 ? ttl_left(&s->due, now) : UINT64_MAX;
+    uint64_t left = own < session ? own : session;
+    return left != UINT64_MAX ? left : 1; /* Only group 0 knows when a session expires. */
+}
+
+static void query_verify(const struct lock_sm *sm, uint64_t now, const struct lock_query *q, struct buf *b)
+{
+    struct lock_view v;
+    const struct resource *r = resource_look(sm, q->resource, &v);
+    const struct holder *h = r != NULL ? holder_find((struct lock_sm *)sm, r, q->token) : NULL;
+    bool held = h != NULL && h->token == q->token && h->mode >= q->mode && slice_eq(owner_name(h->owner), q->owner);
+    if (held && q->meta.len > 0) {
+        held = h->meta != NULL && slice_eq(slice_of(h->meta->bytes, h->meta->len), q->meta);
+    }
+    resp_u64(b, held ? holder_time_left(h, now) : 0);
 }
 
 bool lock_sm_fenced(const struct lock_sm *sm, slice_t resource, uint64_t token, uint64_t *newest)
@@ -368,6 +390,7 @@ void lock_sm_query(const struct lock_sm *sm, uint64_t now, const struct lock_que
     switch (q->kind) {
     case LOCK_Q_INFO: query_info(sm, now, q->resource, b); break;
     case LOCK_Q_CHECK: query_check(sm, q->resource, q->token, b); break;
+    case LOCK_Q_VERIFY: query_verify(sm, now, q, b); break;
     case LOCK_Q_LIST: query_list(sm, q, b); break;
     case LOCK_Q_WAITGRAPH: query_waitgraph(sm, now, false, b); break;
     case LOCK_Q_DOT: query_waitgraph(sm, now, true, b); break;

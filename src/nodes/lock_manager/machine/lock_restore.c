@@ -84,10 +84,12 @@ static bool load_waiter(struct lock_sm *sm, struct reader *r)
     uint8_t mode = reader_u8(r);
     slice_t meta = reader_bytes(r), idem = reader_bytes(r), key;
     uint32_t n = reader_u32(r);
+    bool scoped = reader_left(r) % LOCK_KEY_BYTES == IDEM_SCOPE_BYTES; /* A scope and a key follow, each optional. */
+    struct idem_key id = {idem, scoped ? idem_scope_get(r) : (struct idem_scope){0}};
     struct session *s = session ? session_find(sm, session) : NULL;
     if (!load_key(r, &key) || owner.len == 0 || owner.len > 4 * LIMIT_OWNER_BYTES || n == 0 || n > LIMIT_ACQUIREALL_NAMES || (session && (s == NULL || s->ended)) ||
         (mode != LOCK_SHARED && mode != LOCK_EXCLUSIVE) || waiter_find(sm, req) != NULL || serial <= sm->restore->serial ||
-        meta.len > LIMIT_META_BYTES || idem.len > LOCK_KEYED_IDEM_BYTES || (idem.len > 0 && waiter_find_idem(sm, idem) != NULL)) {
+        meta.len > LIMIT_META_BYTES || idem.len > LOCK_KEYED_IDEM_BYTES || (idem.len > 0 && waiter_find_idem(sm, id) != NULL)) {
         return false;
     }
     struct waiter *w = calloc(1, sizeof *w + n * sizeof w->places[0]);
@@ -102,6 +104,7 @@ static bool load_waiter(struct lock_sm *sm, struct reader *r)
     w->mode = mode;
     w->meta = lock_bytes_new(meta);
     w->idem = lock_bytes_new(idem);
+    w->scope = id.scope;
     w->serial = serial;
     w->converts_id = converts;
     w->n = n;

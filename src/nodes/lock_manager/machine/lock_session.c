@@ -164,20 +164,20 @@ void sessions_forget(struct lock_sm *sm)
 
 static void reply_nosession(struct lock_sm *sm, const struct lock_op *op)
 {
-    reply_error(sm, op->req, op->idem, "NOSESSION", "session %llu has ended or never was: create one with SESSION.CREATE",
+    reply_error(sm, op->req, op_idem(op), "NOSESSION", "session %llu has ended or never was: create one with SESSION.CREATE",
                 (unsigned long long)op->session);
 }
 
 static void op_create(struct lock_sm *sm, const struct lock_op *op)
 {
     if (bound_reached(sm->opt.bounds, BOUND_SESSIONS, sm->stats.sessions)) {
-        reply_error(sm, op->req, op->idem, "LIMIT", "%llu sessions exist, the limit; end some", (unsigned long long)sm->stats.sessions);
+        reply_error(sm, op->req, op_idem(op), "LIMIT", "%llu sessions exist, the limit; end some", (unsigned long long)sm->stats.sessions);
         return;
     }
     struct session *s = session_new(sm, index_token(sm), op->ttl_ms ? op->ttl_ms : LOCK_TTL_MS_DEFAULT, op->owner);
     session_arm(sm, s);
     resp_bulk_u64(reply_begin(sm), s->id);
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }
 
 static void op_keepalive(struct lock_sm *sm, const struct lock_op *op, struct session *s)
@@ -189,7 +189,7 @@ static void op_keepalive(struct lock_sm *sm, const struct lock_op *op, struct se
     s->renewals++;
     session_arm(sm, s);
     resp_u64(reply_begin(sm), s->ttl_ms);
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }
 
 static void op_drop(struct lock_sm *sm, const struct lock_op *op, struct session *s)

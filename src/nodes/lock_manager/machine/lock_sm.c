@@ -147,7 +147,7 @@ struct buf *reply_begin(struct lock_sm *sm)
     return &sm->out->replies;
 }
 
-void reply_end(struct lock_sm *sm, struct request_id req, slice_t idem, enum lock_code code)
+void reply_end(struct lock_sm *sm, struct request_id req, struct idem_key idem, enum lock_code code)
 {
     struct lock_out *o = sm->out;
     struct lock_result *r = &o->results[o->n_results - 1];
@@ -171,10 +171,10 @@ void reply_end(struct lock_sm *sm, struct request_id req, slice_t idem, enum loc
 void reply_ok(struct lock_sm *sm, const struct lock_op *op)
 {
     resp_simple(reply_begin(sm), "OK");
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }
 
-void reply_error(struct lock_sm *sm, struct request_id req, slice_t idem, const char *word, const char *fmt, ...)
+void reply_error(struct lock_sm *sm, struct request_id req, struct idem_key idem, const char *word, const char *fmt, ...)
 {
     char text[1536];
     va_list ap;
@@ -213,7 +213,7 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 static bool is_too_new(const struct lock_sm *sm, const struct lock_op *op)
 {
     return (op->kind == LOCK_OP_ANEW && sm->rules == RULES_FIRST) || (op->kind == LOCK_OP_HERE && sm->rules < RULES_DOUBTS) ||
-           (op->key.len > 0 && sm->rules < RULES_KEYS);
+           (op->key.len > 0 && sm->rules < RULES_KEYS) || (op->user != 0 && sm->rules < RULES_SCOPED_IDS);
 }
 
 void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)
@@ -328,6 +328,7 @@ static uint64_t hash_resource(const struct resource *r)
         h = hash_u64(h ^ (w->session ? w->session->id : 0) ^ (w->converts ? hash_u64(w->converts->lock_id) : 0));
         h = hash_u64(h ^ ((uint64_t)w->ttl_ms << 32 | w->maxhold_ms) ^ ((uint64_t)p->ahead << 63) ^ hash_u64(w->began_ms));
         h = hash_bytes_or_none(hash_bytes_or_none(h, w->meta), w->idem);
+        h = idem_scope_hash(h, w->scope);
     }
     return h;
 }

@@ -45,6 +45,7 @@ struct lock_op {
     struct request_id req;
     uint64_t low;             /* origin's lowest sequence number without an answer: older dedup records may go */
     slice_t idem;             /* IDEM id given by the client, or empty */
+    uint64_t user;            /* who gave it (idem_user), or 0; not before RULES_SCOPED_IDS */
     uint32_t n;
     const slice_t *resources; /* n of them (decode: points into the caller's scratch array) */
     enum lock_mode mode;
@@ -170,9 +171,20 @@ enum lock_query_kind {
     LOCK_Q_STATS,      /* map of counters: locks by mode, waiters, sessions, resources, grants, timeouts, deadlocks, expirations */
     LOCK_Q_WAITS,      /* between nodes, as the next: token (a hash key), cursor; who waits for whom (lock_manager/machine/lock_waits.h) */
     LOCK_Q_WAIT_STEP,  /* match, token: does this request still wait for that one? */
+    LOCK_Q_VERIFY,     /* resource, token, mode, owner, meta: milliseconds for which that grant is still held, or 0 */
     LOCK_Q_MAX
 };
-struct lock_query { enum lock_query_kind kind; slice_t resource; uint64_t token; slice_t match; uint64_t cursor; uint32_t count; };
+struct lock_query {
+    enum lock_query_kind kind;
+    slice_t resource;
+    uint64_t token;
+    slice_t match;
+    uint64_t cursor;
+    uint32_t count;
+    enum lock_mode mode; /* This field and the next two are encoded for LOCK_Q_VERIFY only. */
+    slice_t owner;
+    slice_t meta;        /* empty: any */
+};
 void lock_query_encode(struct buf *out, const struct lock_query *q);
 bool lock_query_decode(slice_t bytes, struct lock_query *q);
 /* What LOCK_Q_CHECK says; *newest: token of the resource, 0: it is not known. */

@@ -50,6 +50,7 @@ static void save_waiter(const struct cut_item *x, struct buf *out)
     put_bytes(out, w->meta);
     put_bytes(out, w->idem);
     buf_put_u32(out, w->n);
+    idem_scope_put(out, w->scope);
     buf_append_slice(out, owner_key(w->owner));
 }
 

@@ -211,7 +211,7 @@ void holder_free(struct lock_sm *sm, struct holder *h)
 static void stale(struct lock_sm *sm, const struct lock_op *op, const struct resource *r)
 {
     sm->stats.stale++;
-    reply_error(sm, op->req, op->idem, "STALE", "%.*s: lock_id %llu is not held; current token %llu", (int)op->resources[0].len,
+    reply_error(sm, op->req, op_idem(op), "STALE", "%.*s: lock_id %llu is not held; current token %llu", (int)op->resources[0].len,
                 (const char *)op->resources[0].ptr, (unsigned long long)op->lock_id, (unsigned long long)(r ? r->token : 0));
 }
 
@@ -238,7 +238,7 @@ static void refuse_locked(struct lock_sm *sm, const struct lock_op *op, const st
 {
     struct buf text = {0};
     describe_blocked(r, o, &text);
-    reply_error(sm, op->req, op->idem, "LOCKED", "%.*s; retry or use WAIT", (int)text.len, (const char *)text.ptr);
+    reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s; retry or use WAIT", (int)text.len, (const char *)text.ptr);
     buf_fini(&text);
 }
 
@@ -251,7 +251,7 @@ static void grant_now(struct lock_sm *sm, const struct lock_op *op, struct resou
                                .maxhold_ms = op->maxhold_ms, .meta = op->meta};
         granted[i] = lock_grant(sm, &g);
     }
-    reply_grants(sm, op->req, op->idem, granted, op->n, 0);
+    reply_grants(sm, op->req, op_idem(op), granted, op->n, 0);
 }
 
 /* K2: above everything this resource ever had, even after it was forgotten (floor). */
@@ -362,7 +362,7 @@ static const char *acquire_limit(const struct lock_sm *sm, struct resource **rs,
 
 static void refuse_limit(struct lock_sm *sm, const struct lock_op *op, uint64_t most, const char *what)
 {
-    reply_error(sm, op->req, op->idem, "LIMIT", "%llu already %s the resource, the limit; retry later", (unsigned long long)most, what);
+    reply_error(sm, op->req, op_idem(op), "LIMIT", "%llu already %s the resource, the limit; retry later", (unsigned long long)most, what);
 }
 
 /* One more would share a resource than may. By rules 1 only those that had to wait were counted. */
@@ -406,10 +406,10 @@ static bool acquire_session(struct lock_sm *sm, const struct lock_op *op, struct
     }
     if (*s == NULL && sm->opt.group != 0) {
         reply_begin(sm);
-        reply_end(sm, op->req, SLICE_NONE, LOCK_NEED_ATTACH);
+        reply_end(sm, op->req, IDEM_NONE, LOCK_NEED_ATTACH);
         return false;
     }
-    reply_error(sm, op->req, op->idem, "NOSESSION", "session %llu has ended or never was: create one with SESSION.CREATE",
+    reply_error(sm, op->req, op_idem(op), "NOSESSION", "session %llu has ended or never was: create one with SESSION.CREATE",
                 (unsigned long long)op->session);
     return false;
 }
@@ -421,11 +421,11 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
         return;
     }
     if (duplicate_names(op)) {
-        reply_error(sm, op->req, op->idem, "ERR", "a resource is named twice: name each once");
+        reply_error(sm, op->req, op_idem(op), "ERR", "a resource is named twice: name each once");
         return;
     }
     if (bound_reached(sm->opt.bounds, BOUND_LOCKS, sm->resources.count + op->n - 1)) {
-        reply_error(sm, op->req, op->idem, "LIMIT", "the group has %llu locks, the limit: release some, or use names with another {tag}", (unsigned long long)sm->resources.count);
+        reply_error(sm, op->req, op_idem(op), "LIMIT", "the group has %llu locks, the limit: release some, or use names with another {tag}", (unsigned long long)sm->resources.count);
         return;
     }
     struct resource *rs[LIMIT_ACQUIREALL_NAMES];
@@ -437,7 +437,7 @@ void lock_op_acquire(struct lock_sm *sm, const struct lock_op *op)
     struct resource *blocked = first_blocked(rs, op->n, (uint8_t)op->mode, o);
     const struct resource *has = op->once ? owner_has(o, rs, op->n) : NULL;
     if (has != NULL) {
-        reply_error(sm, op->req, op->idem, "LOCKED", "%.*s: %.*s has it already, or waits for it, and asked for it ONCE", (int)has->name_len, (const char *)has->name,
+        reply_error(sm, op->req, op_idem(op), "LOCKED", "%.*s: %.*s has it already, or waits for it, and asked for it ONCE", (int)has->name_len, (const char *)has->name,
                     (int)o->name_len, (const char *)o->name);
     } else if (blocked == NULL && crowded(sm, rs, op->n, o)) {
         refuse_limit(sm, op, bound_of(sm->opt.bounds, BOUND_SHARERS), "share");
@@ -466,7 +466,7 @@ static struct holder *named_holder(struct lock_sm *sm, const struct lock_op *op)
     if (h == NULL) {
         stale(sm, op, r);
     } else if (h->owner->has_key && !slice_eq(op->key, owner_key(h->owner))) {
-        reply_error(sm, op->req, op->idem, "NOPERM", "%.*s was locked with a KEY, and this request came without it, or with another one", (int)op->resources[0].len,
+        reply_error(sm, op->req, op_idem(op), "NOPERM", "%.*s was locked with a KEY, and this request came without it, or with another one", (int)op->resources[0].len,
                     (const char *)op->resources[0].ptr);
         h = NULL;
     }
@@ -487,7 +487,7 @@ void lock_op_release(struct lock_sm *sm, const struct lock_op *op)
         holder_free(sm, h);
     }
     resp_int(reply_begin(sm), 1);
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }
 
 void lock_op_renew(struct lock_sm *sm, const struct lock_op *op)
@@ -502,12 +502,12 @@ void lock_op_renew(struct lock_sm *sm, const struct lock_op *op)
     h->ttl_ms = (uint32_t)(op->ttl_ms ? op->ttl_ms : h->ttl_ms);
     holder_arm(sm, h);
     resp_int(reply_begin(sm), 1);
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }
 
 static void reply_converted(struct lock_sm *sm, const struct lock_op *op, struct holder *h)
 {
-    reply_grants(sm, op->req, op->idem, &h, 1, 0);
+    reply_grants(sm, op->req, op_idem(op), &h, 1, 0);
 }
 
 static void convert(struct lock_sm *sm, const struct lock_op *op, struct holder *h)
@@ -556,7 +556,7 @@ void lock_op_force(struct lock_sm *sm, const struct lock_op *op)
     struct resource *r = resource_find(sm, op->resources[0]);
     uint64_t freed = 0;
     if (r != NULL && any_has_key(r)) {
-        reply_error(sm, op->req, op->idem, "NOPERM", "%.*s was locked with a KEY: it ends by its time, or is released with that key", (int)r->name_len, (const char *)r->name);
+        reply_error(sm, op->req, op_idem(op), "NOPERM", "%.*s was locked with a KEY: it ends by its time, or is released with that key", (int)r->name_len, (const char *)r->name);
         return;
     }
     if (r != NULL && r->n_holders > 0) {
@@ -577,5 +577,5 @@ void lock_op_force(struct lock_sm *sm, const struct lock_op *op)
     resp_u64(b, freed);
     resp_bulk_str(b, "token");
     resp_u64(b, r ? r->token : 0);
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }

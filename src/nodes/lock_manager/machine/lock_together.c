@@ -26,6 +26,7 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
     bool known = r->ok && lock_op_decode(bytes, &s->op, s->names, LIMIT_ACQUIREALL_NAMES) && s->op.kind >= LOCK_OP_ACQUIRE && s->op.kind <= LOCK_OP_CONVERT;
     s->op.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
     s->op.wait_ms = 0;
+    known = known && (s->op.user == 0 || sm->rules >= RULES_SCOPED_IDS);
     return known && (s->op.key.len == 0 || (sm->rules >= RULES_KEYS && lock_op_is_proven(&s->op)));
 }
 
@@ -35,7 +36,10 @@ static void run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers
     uint8_t idem[LOCK_KEYED_IDEM_BYTES];
     dedup_advance(&sm->dedup, op->req, 0, sm->time_ms); /* each may leave an id behind */
     op->idem = lock_op_idem(op, idem);
-    const struct idem *before = op->idem.len > 0 ? dedup_find_idem(&sm->dedup, op->idem) : NULL;
+    if (lock_idem_is_reused(sm, op, answers)) {
+        return;
+    }
+    const struct idem *before = op->idem.len > 0 ? dedup_find_idem(&sm->dedup, op_idem(op)) : NULL;
     if (before != NULL) {
         buf_append_slice(answers, idem_reply(before));
         return;

@@ -31,7 +31,7 @@ void waiter_list(struct lock_sm *sm, struct waiter *w)
 {
     map_insert(&sm->waiters, &w->by_request, request_hash(w->req));
     if (w->idem != NULL) {
-        map_insert(&sm->waiting_idems, &w->by_idem, hash_bytes(sm->opt.hash_key, waiter_idem(w)));
+        map_insert(&sm->waiting_idems, &w->by_idem, hash_bytes(sm->opt.hash_key, waiter_idem(w).id));
     }
     cut_add(&sm->cut, &sm->waiters_all, &w->all);
     struct origin *from = dedup_origin(&sm->dedup, w->req.origin, sm->time_ms);
@@ -60,14 +60,14 @@ static void waiter_unlist(struct lock_sm *sm, struct waiter *w)
     owner_waits_rest(w->owner);
 }
 
-static bool idem_eq(const struct map_node *n, const void *key)
+static struct idem_key key_of_waiter(const struct map_node *n)
 {
-    return slice_eq(waiter_idem(CONTAINER_OF(n, struct waiter, by_idem)), *(const slice_t *)key);
+    return waiter_idem(CONTAINER_OF(n, struct waiter, by_idem));
 }
 
-struct waiter *waiter_find_idem(struct lock_sm *sm, slice_t idem)
+struct waiter *waiter_find_idem(struct lock_sm *sm, struct idem_key idem)
 {
-    struct map_node *n = map_find(&sm->waiting_idems, hash_bytes(sm->opt.hash_key, idem), &idem, idem_eq);
+    struct map_node *n = idem_find(&sm->waiting_idems, sm->opt.hash_key, idem, key_of_waiter);
     return n != NULL ? CONTAINER_OF(n, struct waiter, by_idem) : NULL;
 }
 
@@ -87,7 +87,7 @@ void waiter_take_over(struct lock_sm *sm, struct waiter *w, struct request_id re
     if (ends) {
         due_set(sm, &w->due, w->until_ms);
     }
-    reply_error(sm, old, SLICE_NONE, "UNBLOCKED", "the same IDEM id was asked again and waits in this request's place");
+    reply_error(sm, old, IDEM_NONE, "UNBLOCKED", "the same IDEM id was asked again and waits in this request's place");
 }
 
 /* Behind those that stand ahead already, before everybody else. */
@@ -136,6 +136,7 @@ static struct waiter *waiter_new(struct lock_sm *sm, const struct lock_op *op, s
         .mode = (uint8_t)op->mode,
         .meta = lock_bytes_new(op->meta),
         .idem = lock_bytes_new(op->idem),
+        .scope = op_idem(op).scope,
         .serial = sm->next_serial++,
         .n = op->n,
     };
@@ -387,7 +388,7 @@ void lock_op_cancel(struct lock_sm *sm, const struct lock_op *op)
 {
     struct waiter *w = MUTANT("K11") ? NULL : waiter_find(sm, op->target);
     resp_int(reply_begin(sm), w != NULL);
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
     if (w != NULL && MUTANT("S48-phantom")) {
         ghost(w);
         return;
@@ -413,5 +414,5 @@ void lock_op_victim(struct lock_sm *sm, const struct lock_op *op)
         waiter_refuse(sm, w, "DEADLOCK", text);
     }
     resp_int(reply_begin(sm), w != NULL);
-    reply_end(sm, op->req, op->idem, LOCK_DONE);
+    reply_end(sm, op->req, op_idem(op), LOCK_DONE);
 }

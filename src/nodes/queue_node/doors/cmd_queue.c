@@ -1,6 +1,7 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "nodes/doors/access.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -290,6 +291,7 @@ static void publish_one(struct call *c, struct topic_ref *t, slice_t payload, co
 {
     struct buf *body = &queue_doors(c->n)->body;
     struct publish_item it = {.delay_ms = o->delay_ms, .dedup = o->id, .trim_maxlen = UINT64_MAX, .guard = o->guard, .token = o->token};
+    it.user = o->id.len > 0 ? access_id_user(c) : 0;
     it.partition = topic_partition_of(c->n, t, o->has_key ? &o->key : NULL, o->id);
     if (o->has_key) {
         uint64_t h = hash_bytes(0x6b6579, o->key); /* the same on every node: it goes into the log */

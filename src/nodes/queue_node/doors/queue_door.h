@@ -13,7 +13,7 @@
 
 extern const struct counter queue_counter;
 extern const struct route_rows http_queue_routes;
-extern const struct command_rows cmd_queue_rows, cmd_queue_settle_rows, cmd_queue_query_rows, cmd_stream_rows, cmd_stream_read_rows, cmd_stream_group_rows,
+extern const struct command_rows cmd_queue_rows, cmd_queue_fence_rows, cmd_queue_settle_rows, cmd_queue_query_rows, cmd_stream_rows, cmd_stream_read_rows, cmd_stream_group_rows,
     cmd_stream_claim_rows, cmd_stream_info_rows;
 
 /* queue_facts.c */

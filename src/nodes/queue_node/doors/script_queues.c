@@ -120,6 +120,7 @@ static bool publish_option(const struct called *c, uint32_t *i, struct publish_i
     }
     if ((slice_ieq(word, "ID") || slice_ieq(word, "IDEM")) && left > 0 && v.len > 0 && v.len <= LIMIT_IDEM_BYTES) {
         it->dedup = v;
+        it->user = c->user;
         return true;
     }
     if (slice_ieq(word, "DELAY") && left > 0 && digits_u64(v, &it->delay_ms) && it->delay_ms <= LIMIT_TTL_MS) {

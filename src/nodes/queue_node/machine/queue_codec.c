@@ -5,7 +5,7 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 
 enum { CLAIM_PART_BYTES = 4 + 8 };
-enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_ALL = 63 };
+enum item_field { I_DELAY = 1, I_KEY = 2, I_ID = 4, I_DEDUP = 8, I_MAXLEN = 16, I_FENCE = 32, I_USER = 64, I_ALL = 127 };
 enum settle_field { S_KIND = 3, S_MODE_SHIFT = 2, S_BY_ID = 16, S_DELAY = 32, S_REASON = 64, S_ALL = 127 };
 
 static void put_short(struct buf *out, slice_t s)
@@ -104,7 +104,8 @@ void queue_put_publish(struct buf *out, uint32_t n)
 void queue_put_item(struct buf *out, const struct publish_item *it)
 {
     uint8_t m = (uint8_t)((it->delay_ms ? I_DELAY : 0) | (it->key_hash ? I_KEY : 0) | (it->id.ms || it->id.seq ? I_ID : 0) |
-                          (it->dedup.len ? I_DEDUP : 0) | (it->trim_maxlen != UINT64_MAX ? I_MAXLEN : 0) | (it->guard.len ? I_FENCE : 0));
+                          (it->dedup.len ? I_DEDUP : 0) | (it->trim_maxlen != UINT64_MAX ? I_MAXLEN : 0) | (it->guard.len ? I_FENCE : 0) |
+                          (it->user ? I_USER : 0));
     buf_put_u64(out, it->topic);
     buf_put_u32(out, it->partition);
     buf_put_u8(out, it->flags);
@@ -129,6 +130,9 @@ void queue_put_item(struct buf *out, const struct publish_item *it)
         buf_put_u64(out, it->token);
         put_short(out, it->guard);
     }
+    if (m & I_USER) {
+        buf_put_u64(out, it->user);
+    }
     buf_put_bytes(out, it->body);
 }
 
@@ -149,6 +153,8 @@ bool queue_get_item(struct reader *r, struct publish_item *it)
     it->trim_maxlen = m & I_MAXLEN ? reader_u64(r) : UINT64_MAX;
     it->token = m & I_FENCE ? reader_u64(r) : 0;
     it->guard = m & I_FENCE ? get_name(r) : SLICE_NONE;
+    it->user = m & I_USER ? reader_u64(r) : 0;
+    r->ok = r->ok && (!(m & I_USER) || it->user != 0);
     it->body = reader_bytes(r);
     return r->ok && (m & ~I_ALL) == 0 && (it->flags & ~(MESSAGE_FIELDS | MESSAGE_ID | MESSAGE_ID_AUTO_SEQ)) == 0;
 }
@@ -419,6 +425,21 @@ bool queue_get_again(struct reader *r, struct queue_again *o)
     o->consumer = get_name(r);
     o->n = reader_u32(r);
     o->offsets = get_array(r, o->n, 8);
+    return reader_done(r);
+}
+
+void queue_put_reset_fence(struct buf *out, const struct queue_reset_fence *o)
+{
+    buf_put_u64(out, o->topic);
+    put_short(out, o->resource);
+    buf_put_u64(out, o->token);
+}
+
+bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o)
+{
+    o->topic = reader_u64(r);
+    o->resource = get_name(r);
+    o->token = reader_u64(r);
     return reader_done(r);
 }
 

@@ -1,6 +1,7 @@
 /* Newest fencing tokens that publishes came with, by topic and resource: one with an older token is refused (docs/internals/queue.md, "Fenced publishes").
  *
- * N1: a token never falls while it is remembered. N2: at most FENCES_BYTES_MAX are remembered in a group; beyond, the pair that no publish came with for longest is
+ * N1: a token never falls while it is remembered, except by QUEUE_OP_RESET_FENCE.
+ * N2: at most FENCES_BYTES_MAX are remembered in a group; beyond, the pair that no publish came with for longest is
  * forgotten. N3: all of it is replicated, and the locks that are asked besides are those of the same group as of the same entry. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
@@ -110,6 +111,27 @@ bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *
         cut_add(&sm->cut, &sm->fences.in_use, &f->in_use);
     }
     return false;
+}
+
+void queue_op_reset_fence(struct queue_sm *sm, struct reader *r)
+{
+    struct queue_reset_fence o;
+    if (!queue_get_reset_fence(r, &o)) {
+        sm->stats.refused_malformed++;
+        return;
+    }
+    if (topic_live(sm, o.topic) == NULL) {
+        queue_reply(sm, QUEUE_NO_TOPIC);
+        return;
+    }
+    struct fence *f = fence_find(sm, &(struct fence_name){o.topic, o.resource});
+    bool lowers = f != NULL && f->token > o.token;
+    if (lowers) {
+        cut_leave(&sm->cut, &queue_table_fences, &f->in_use);
+        f->token = o.token;
+        cut_add(&sm->cut, &sm->fences.in_use, &f->in_use);
+    }
+    queue_reply_u64(sm, QUEUE_DONE, lowers);
 }
 
 void queue_fences_drop(struct queue_sm *sm, uint64_t topic)

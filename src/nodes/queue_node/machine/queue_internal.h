@@ -358,6 +358,7 @@ bool queue_settles(struct queue_sm *sm, const struct topic *t, slice_t group, co
 /* queue_fence.c */
 bool queue_is_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest); /* it would be; nothing is remembered */
 bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest); /* false: its token is remembered as the newest */
+void queue_op_reset_fence(struct queue_sm *sm, struct reader *r);
 void queue_fences_drop(struct queue_sm *sm, uint64_t topic);
 void queue_fences_init(struct queue_sm *sm);
 void queue_fences_fini(struct queue_sm *sm);
@@ -383,6 +384,8 @@ uint64_t part_live(const struct partition *p);  /* messages at or above the floo
 uint64_t part_bytes(const struct partition *p);
 uint64_t part_min_next(const struct partition *p); /* of its positions; UINT64_MAX: it has none */
 void part_fini(struct queue_sm *sm, struct partition *p);
+/* As queue_get_item, but an item that is newer than the machine's cluster version is malformed. */
+bool queue_take_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it);
 void queue_op_publish(struct queue_sm *sm, struct reader *r);
 
 /* queue_position.c */

@@ -376,11 +376,11 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
 }
 
 /* A producer's id: the topic, then what the client gave. Its value: partition, offset, id (Q9). */
-static slice_t dedup_key(const struct publish_item *it, uint8_t key[8 + LIMIT_IDEM_BYTES])
+static struct idem_key dedup_key(const struct publish_item *it, uint8_t key[8 + LIMIT_IDEM_BYTES])
 {
     le64_put(key, topic_root(it->topic));
     memcpy(key + 8, it->dedup.ptr, it->dedup.len);
-    return slice_of(key, 8 + it->dedup.len);
+    return (struct idem_key){slice_of(key, 8 + it->dedup.len), {.user = it->user}};
 }
 
 static bool is_duplicate(struct queue_sm *sm, const struct publish_item *it, uint64_t *offset, struct stream_id *id)
@@ -409,7 +409,7 @@ static void remember(struct queue_sm *sm, const struct publish_item *it, uint64_
     le64_put(value + 4, offset);
     le64_put(value + 12, id.ms);
     le64_put(value + 20, id.seq);
-    slice_t name = dedup_key(it, key);
+    struct idem_key name = dedup_key(it, key);
     if (dedup_find_idem(&sm->dedup, name) == NULL) {
         dedup_add_idem(&sm->dedup, name, sm->time_ms, 0, slice_of(value, sizeof value));
     }
@@ -459,13 +459,18 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     return PUBLISH_OK;
 }
 
+bool queue_take_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it)
+{
+    return queue_get_item(r, it) && (it->user == 0 || sm->rules >= RULES_SCOPED_IDS);
+}
+
 void queue_op_publish(struct queue_sm *sm, struct reader *r)
 {
     struct publish_item it;
     uint32_t n = reader_u32(r);
     struct reader whole = *r;
     for (uint32_t i = 0; i < n && r->ok; i++) {
-        r->ok = queue_get_item(r, &it);
+        r->ok = queue_take_item(sm, r, &it);
     }
     if (!reader_done(r)) {
         sm->stats.refused_malformed++;

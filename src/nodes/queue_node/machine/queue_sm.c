@@ -225,6 +225,7 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
         [QUEUE_OP_REDRIVE] = queue_op_redrive, [QUEUE_OP_TRIM] = queue_op_trim,     [QUEUE_OP_ERASE] = queue_op_erase,
         [QUEUE_OP_SET_ID] = queue_op_set_id,   [QUEUE_OP_TAKE] = queue_op_take,
         [QUEUE_OP_AGAIN] = queue_op_again,
+        [QUEUE_OP_RESET_FENCE] = queue_op_reset_fence,
     };
     uint32_t results = sm->out->n_results;
     ops[sm->head.kind](sm, r);
@@ -282,7 +283,8 @@ void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t
 {
     struct reader r = reader_of(op);
     struct queue_head h = {0};
-    bool ok = queue_get_head(&r, &h) && (h.kind != QUEUE_OP_AGAIN || sm->rules >= RULES_AGAIN);
+    bool ok = queue_get_head(&r, &h) && (h.kind != QUEUE_OP_AGAIN || sm->rules >= RULES_AGAIN) &&
+              (h.kind != QUEUE_OP_RESET_FENCE || sm->rules >= RULES_RESET_FENCE);
     queue_head_take(sm, &h);
     queue_apply_begin(sm, index, term, time_ms, ok ? sm->head.wall_ms : 0, op, out);
     if (ok) {

@@ -50,6 +50,7 @@ enum queue_op_kind {
     QUEUE_OP_SET_ID,      /* XSETID */
     QUEUE_OP_TAKE,        /* XCLAIM, XAUTOCLAIM: pending messages change their consumer */
     QUEUE_OP_AGAIN,       /* a consumer of a stream has read again what it has pending: one more delivery, now. From RULES_AGAIN on */
+    QUEUE_OP_RESET_FENCE, /* lowers the fencing token that a topic remembers. From RULES_RESET_FENCE on */
     QUEUE_OP_MAX
 };
 
@@ -77,6 +78,7 @@ struct publish_item {
     uint32_t key_hash;     /* of its key; 0: no key. Only ORDERED looks at it */
     struct stream_id id;
     slice_t dedup;         /* producer's id for this message, empty: none. The window is per group, by count and log time */
+    uint64_t user;         /* who gave that id (idem_user), or 0; not before RULES_SCOPED_IDS */
     uint64_t trim_maxlen;  /* XADD MAXLEN: UINT64_MAX: none */
     slice_t guard;         /* FENCE: the resource of `token`, empty: none */
     uint64_t token;        /* refused when a newer one of `guard` came with a publish to this topic in this group, or was granted there */
@@ -143,6 +145,7 @@ struct queue_take {        /* XCLAIM for `offsets`; XAUTOCLAIM when n is 0: from
 };
 
 struct queue_again { uint64_t topic; uint32_t partition; slice_t group, consumer; uint32_t n; slice_t offsets; /* u64 each */ };
+struct queue_reset_fence { uint64_t topic; slice_t resource; uint64_t token; };
 
 /* Encoders append; publish, claim and settle are put together item by item. */
 void queue_put_head(struct buf *out, const struct queue_head *h);
@@ -170,6 +173,8 @@ void queue_put_erase(struct buf *out, const struct queue_erase *o);
 void queue_put_set_id(struct buf *out, const struct queue_set_id *o);
 void queue_put_take(struct buf *out, const struct queue_take *o);
 void queue_put_again(struct buf *out, const struct queue_again *o);
+void queue_put_reset_fence(struct buf *out, const struct queue_reset_fence *o);
+bool queue_get_reset_fence(struct reader *r, struct queue_reset_fence *o);
 
 /* Results. The reply of an operation is binary, laid out per kind; doors make RESP and JSON of it. First a u8 queue_code.
  *   OPEN, DROP, RELEASE, TICK, AGAIN  nothing more
@@ -178,6 +183,7 @@ void queue_put_again(struct buf *out, const struct queue_again *o);
  *   SETTLE                         u32 n, then u8 settle_status each
  *   GROUP                          u64: pending messages that went with it, or 1 when it was made
  *   SEEK, TRIM, ERASE, REDRIVE     u64: how many messages (ERASE, TRIM: deleted; REDRIVE: available again; SEEK: the new position)
+ *   RESET_FENCE                    u64: 1 if the token was lowered, else 0
  *   TAKE                           u64 next offset (UINT64_MAX: the end), u32 n deliveries, u32 n_gone and u64 offsets that were deleted */
 enum queue_code {
     QUEUE_DONE = 0,

@@ -81,7 +81,7 @@ static bool publish_stands(struct queue_sm *sm, struct reader r, uint32_t *befor
     struct publish_item it;
     bool ok = r.ok && n > 0;
     for (uint32_t i = 0; i < n && ok; i++) {
-        if (!queue_get_item(&r, &it)) {
+        if (!queue_take_item(sm, &r, &it)) {
             return false;
         }
         const struct topic *t = topic_live(sm, it.topic);

@@ -1,0 +1,74 @@
+/* QUEUE.RESETFENCE: an operator lowers the fencing token that a topic remembers, in every group of the topic. */
+#include "nodes/queue_node/doors/queue_door.h"
+
+#include "nodes/base_node/rules.h"
+#include "nodes/doors/audit.h"
+
+static void take_result(struct multi *m, uint32_t group, slice_t reply)
+{
+    (void)group;
+    struct reader r = reader_of(reply);
+    if (reader_u8(&r) == QUEUE_DONE) {
+        m->sum |= reader_u64(&r);
+    } else {
+        multi_no_topic(m, false);
+    }
+}
+
+static void reply_and_audit(struct multi *m, struct buf *reply)
+{
+    if (m->stale > 0) {
+        resp_error(reply, "UNCERTAIN", "%llu of the topic's groups did not confirm the reset: send the command again",
+                   (unsigned long long)m->stale);
+    } else {
+        resp_int(reply, (int64_t)m->sum);
+    }
+    audit_write(m->n, buf_slice(reply), buf_slice(&m->name), buf_slice(&m->side));
+}
+
+static bool has_partition_in(const struct topic_ref *t, uint32_t group)
+{
+    for (uint32_t p = 0; p < t->config.partitions; p++) {
+        if (t->groups[p] == group) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void handle_queue_resetfence(struct call *c)
+{
+    struct queue_reset_fence op = {.resource = c->argv[2]};
+    if (!arg_name(c, op.resource, "the resource", LIMIT_KEY_BYTES) ||
+        !arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &op.token) ||
+        !arg_needs_version(c, "QUEUE.RESETFENCE", RULES_RESET_FENCE)) {
+        return;
+    }
+    struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
+    if (t == NULL) {
+        return;
+    }
+    struct multi *m = multi_new(c, t, take_result, reply_and_audit);
+    m->keep_errors = true; /* The other groups may have done it, and the audit line must say so. */
+    audit_who(&m->name, c->conn);
+    audit_what(&m->side, c);
+    op.topic = t->id;
+    for (uint32_t group = 0; group < c->n->opt.groups; group++) {
+        if (has_partition_in(t, group)) {
+            struct request *r = multi_op(m, group, QUEUE_OP_RESET_FENCE, group);
+            queue_put_reset_fence(&r->payload, &op);
+            request_submit(c->n, r);
+        }
+    }
+    multi_begin(m);
+}
+
+static const struct command ROWS[] = {
+    {"QUEUE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_IS(QUEUE_CHANGE), handle_queue_resetfence,
+     "queue",
+     "Lowers the newest FENCE token that a topic has seen of a resource to this one. Replies 1, or 0 if the topic "
+     "has seen no greater token.",
+     "topic resource token", "0.5.0",
+     NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1}, {.kind = NAME_RESOURCE, .first = 2})},
+};
+const struct command_rows cmd_queue_fence_rows = COMMAND_ROWS(ROWS);

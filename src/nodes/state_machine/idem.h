@@ -1,0 +1,44 @@
+/* Ids that clients give their requests so that a retry takes effect once: IDEM of locks, ID of messages.
+ *
+ * An id belongs to the user who sent it. An operation that was encoded before the cluster had RULES_SCOPED_IDS names no
+ * user. Its id matches that of every user, so that a retry which spans the upgrade is recognised in both directions. */
+#ifndef SYN_NODES_STATE_MACHINE_IDEM_H
+#define SYN_NODES_STATE_MACHINE_IDEM_H
+
+#include "utils/buf.h"
+#include "utils/map.h"
+
+struct idem_scope {
+    uint64_t user;    /* from idem_user(); 0 if the operation names no user */
+    uint64_t request; /* a hash of what was requested; ignored if `user` is 0 */
+};
+
+struct idem_key {
+    slice_t id; /* empty if the request has no id */
+    struct idem_scope scope;
+};
+
+#define IDEM_NONE ((struct idem_key){0})
+enum { IDEM_SCOPE_BYTES = 16 };
+
+/* Returns the number that stands for a user name in entries and snapshots. It is never 0. */
+uint64_t idem_user(slice_t name);
+
+/* Returns true if an id that is stored with the scope `stored` was given to another request than `wanted`. */
+bool idem_is_reused(struct idem_scope stored, struct idem_scope wanted);
+
+/* Finds the node of `m` that has the id and the user of `wanted`, or returns NULL. The nodes must have been inserted
+ * under hash_bytes(hash_key, id). If `wanted` names no user, the lowest user is chosen, so all replicas agree. */
+struct map_node *idem_find(struct map *m, uint64_t hash_key, struct idem_key wanted,
+                           struct idem_key (*key_of)(const struct map_node *n));
+
+/* Appends IDEM_SCOPE_BYTES to a snapshot record, or nothing if the scope names no user. */
+void idem_scope_put(struct buf *out, struct idem_scope scope);
+
+/* Reads the IDEM_SCOPE_BYTES that idem_scope_put wrote. The reader fails if they name no user. */
+struct idem_scope idem_scope_get(struct reader *r);
+
+/* Mixes the scope into the state hash `h`. A scope without a user leaves it unchanged. */
+uint64_t idem_scope_hash(uint64_t h, struct idem_scope scope);
+
+#endif

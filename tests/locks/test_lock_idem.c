@@ -1,0 +1,83 @@
+/* IDEM ids in the lock state machine: scoped by user, bound to one request, and kept so in snapshots. */
+#include "lock_world.h"
+
+#include "nodes/base_node/rules.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define says(w, line, part) assert_non_null(strstr(world_do(w, line), part))
+
+static void answers_keep_their_scope(void **state)
+{
+    struct world w;
+    (void)state;
+    world_init(&w, 0, RULES_SCOPED_IDS);
+    says(&w, "a acquire r X idem one user ann", "granted r X token 1");
+    says(&w, "b acquire q X idem one user bob", "granted q X");
+    world_reincarnate(&w, 50, 3);
+    says(&w, "a acquire r X idem one user ann", "granted r X token 1");
+    says(&w, "a acquire q X idem one user ann", "-IDEMREUSED");
+    says(&w, "c acquire r X idem one user eve", "-LOCKED");
+    says(&w, "a renew r 1 idem two user ann", ":1");
+    says(&w, "a renew r 7 idem two user ann", "-IDEMREUSED");
+    world_fini(&w);
+}
+
+static void only_the_same_request_takes_a_waiters_place(void **state)
+{
+    struct world w;
+    (void)state;
+    world_init(&w, 0, RULES_SCOPED_IDS);
+    says(&w, "a acquire r X", "granted r X token 1");
+    assert_string_equal(world_do(&w, "b acquire r X wait idem one user bob"), "");
+    assert_string_equal(world_do(&w, "c acquire r X wait idem one user eve"), "");
+    assert_string_equal(world_do(&w, "d acquire r X wait idem one user eve key sesame"), "");
+    world_reincarnate(&w, 50, 4);
+    says(&w, "e acquire r S wait idem one user bob", "-IDEMREUSED");
+    says(&w, "e acquire r S wait idem one user eve key sesame", "-IDEMREUSED");
+    says(&w, "e acquire r X wait idem one user bob", "b -UNBLOCKED");
+    says(&w, "a release r 1", "e granted r X");
+    says(&w, "b acquire q X idem one user bob", "-IDEMREUSED");
+    world_fini(&w);
+}
+
+/* A node that has not heard of the upgrade yet sends operations without a user. */
+static void a_retry_is_recognised_with_and_without_its_user(void **state)
+{
+    struct world w;
+    (void)state;
+    world_init(&w, 0, RULES_SCOPED_IDS);
+    says(&w, "a acquire r X idem one", "granted r X token 1");
+    says(&w, "b acquire q X idem two user ann", "granted q X token 2");
+    world_reincarnate(&w, 50, 5);
+    says(&w, "c acquire r X idem one user ann", "granted r X token 1");
+    says(&w, "c acquire q X idem two", "granted q X token 2");
+    world_fini(&w);
+}
+
+static void an_older_cluster_applies_no_operation_with_a_user(void **state)
+{
+    struct world w;
+    struct lock_sm_stats stats;
+    (void)state;
+    world_init(&w, 0, RULES_SCOPED_IDS - 1);
+    world_do(&w, "a acquire r X idem one user ann");
+    lock_sm_stats(w.sm, &stats);
+    assert_true(stats.refused_malformed == 1 && stats.grants == 0);
+    world_fini(&w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(answers_keep_their_scope),
+        cmocka_unit_test(only_the_same_request_takes_a_waiters_place),
+        cmocka_unit_test(a_retry_is_recognised_with_and_without_its_user),
+        cmocka_unit_test(an_older_cluster_applies_no_operation_with_a_user),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
