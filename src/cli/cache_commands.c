@@ -6,6 +6,7 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
+#include "cli/quorum.h"
 #include "communication/resp.h"
 #include "utils/limits.h"
 
@@ -57,6 +58,36 @@ static int ask_get(struct cli *c, struct resp_client *client, slice_t *reply)
     return cli_ask(c, client, &w, transfer_ms((uint64_t)v.num), reply);
 }
 
+/* Honest nodes answer differently while the key is being written, so a round without agreement is repeated. The result
+ * has the form of CACHE.GET's reply, without the fields that are one node's own. */
+static int ask_get_verified(struct cli *c, const struct resp_client *client, struct buf *result)
+{
+    enum { PAUSE_US = 20 * 1000 };
+    struct quorum *q;
+    struct words w;
+    slice_t reply;
+    int code = quorum_open(c, client, &q);
+    if (code != CLI_OK) {
+        return code;
+    }
+    two_words(&w, "GET", c->argv[0]);
+    uint64_t deadline_ms = now_ms() + c->opt.timeout_ms;
+    bool agreed;
+    while (!(agreed = quorum_agree(q, &w, deadline_ms, &reply)) && now_ms() < deadline_ms) {
+        usleep(PAUSE_US);
+    }
+    code = !agreed ? quorum_failed(c, q) : resp_error_word(reply).len > 0 ? cli_refused(c, reply) : CLI_OK;
+    if (code == CLI_OK && reply.ptr[0] == '$') {
+        resp_map(result, 2);
+        resp_bulk_str(result, "key");
+        resp_bulk_str(result, c->argv[0]);
+        resp_bulk_str(result, "value");
+    }
+    buf_append_slice(result, code == CLI_OK ? reply : SLICE_NONE);
+    quorum_close(q);
+    return code;
+}
+
 int cmd_cache_get(struct cli *c)
 {
     struct resp_client client;
@@ -66,7 +97,13 @@ int cmd_cache_get(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    code = ask_get(c, &client, &reply);
+    struct buf verified = {0};
+    if (c->opt.verify) {
+        code = ask_get_verified(c, &client, &verified);
+        reply = buf_slice(&verified);
+    } else {
+        code = ask_get(c, &client, &reply);
+    }
     if (code == CLI_OK) {
         struct reader r = reader_of(reply);
         bool there = (reply.ptr[0] == '$' ? resp_next(&r, &v) : resp_map_get(reply, "value", &v)) && v.type == RT_BULK;
@@ -79,6 +116,7 @@ int cmd_cache_get(struct cli *c)
         }
         code = there ? CLI_OK : CLI_NO_KEY;
     }
+    buf_fini(&verified);
     resp_client_fini(&client);
     return code;
 }

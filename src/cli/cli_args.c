@@ -31,6 +31,7 @@ const struct cli_option CLI_OPTIONS[] = {
     {"owner", 0, OPT_TEXT, AT(owner), 0, 0, "ID", "owner of the lock (default: this process)"},
     {"lock-key", 0, OPT_TEXT, AT(lock_key), 0, 0, "SECRET", "KEY of the lock (better: SYNAXIS_LOCK_KEY, which ps does not show)"},
     {"once", 0, OPT_FLAG, AT(once), 0, 0, NULL, "refuse the lock while this --owner has it"},
+    {"verify", 0, OPT_FLAG, AT(verify), 0, 0, NULL, "under PBFT: believe only f+1 matching answers; --nodes must list all nodes"},
     {"meta", 0, OPT_TEXT, AT(meta), 0, 0, "TEXT", "text kept with the lock for others to read"},
     {"kill", 0, OPT_FLAG, AT(kill), 0, 0, NULL, "when the lock is lost: TERM, then KILL (default)"},
     {"warn", 0, OPT_FLAG, AT(warn), 0, 0, NULL, "when the lock is lost: say so and let the command go on"},

@@ -31,7 +31,7 @@ struct cli_options {
     const char *config, *data_dir, *node_id, *cluster_nodes; /* settings of the server */
     const char *can_stop; /* status */
     uint64_t keys, reads;
-    bool json, help, version, watch, dot, kill, warn, quiet, once, wait_given, ttl_given, kill_from_stdin, no_ack, follow, nx, xx, preload, rotate, yes, tls;
+    bool json, help, version, watch, dot, kill, warn, quiet, once, wait_given, ttl_given, kill_from_stdin, no_ack, follow, nx, xx, preload, rotate, yes, tls, verify;
 };
 
 struct cli {

@@ -5,6 +5,7 @@
 #include "cli/cli_ask.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
+#include "cli/lock_verify.h"
 #include "communication/resp.h"
 #include "utils/text.h"
 
@@ -38,37 +39,101 @@ void words_lock_key(struct words *w, const char *key)
     }
 }
 
+void words_lock_acquire(struct words *w, const struct cli *c, const char *mode, const char *owner, uint64_t wait_ms)
+{
+    words_add(w, "LOCK.ACQUIRE");
+    words_add(w, c->argv[0]);
+    words_add(w, mode);
+    words_add(w, "OWNER");
+    words_add(w, owner);
+    if (c->opt.once) {
+        words_add(w, "ONCE");
+    }
+    words_add(w, "TTL");
+    words_number(w, c->opt.ttl_ms);
+    if (wait_ms > 0) {
+        words_add(w, "WAIT");
+        words_number(w, wait_ms);
+    }
+    if (c->opt.meta != NULL) {
+        words_add(w, "META");
+        words_add(w, c->opt.meta);
+    }
+    words_lock_key(w, lock_key(c));
+    words_idem(w);
+}
+
+/* Prints the fields of a grant from what f+1 nodes confirmed. The token serves as the lock_id. */
+static void show_claim(struct cli *c, const struct lock_claim *claim, uint64_t began_ms)
+{
+    struct buf b = {0};
+    uint64_t now = now_ms();
+    resp_map(&b, 7);
+    resp_bulk_str(&b, "lock_id");
+    resp_bulk_u64(&b, claim->token);
+    resp_bulk_str(&b, "resource");
+    resp_bulk_str(&b, claim->resource);
+    resp_bulk_str(&b, "mode");
+    resp_bulk_str(&b, claim->mode);
+    resp_bulk_str(&b, "owner");
+    resp_bulk_str(&b, claim->owner);
+    resp_bulk_str(&b, "token");
+    resp_u64(&b, claim->token);
+    resp_bulk_str(&b, "ttl_ms");
+    resp_u64(&b, claim->until_ms > now ? claim->until_ms - now : 0);
+    resp_bulk_str(&b, "waited_ms");
+    resp_u64(&b, now - began_ms);
+    if (c->opt.json) {
+        output_json(c->out, buf_slice(&b));
+    } else {
+        output_reply(c, buf_slice(&b));
+    }
+    buf_fini(&b);
+}
+
+static int acquire_and_verify(struct cli *c, const char *mode, const char *owner)
+{
+    struct resp_client client;
+    struct lock_claim claim;
+    struct words w = {.n = 0};
+    struct buf refusal = {0};
+    uint64_t began_ms = now_ms();
+    int code = cli_client(c, &client);
+    if (code != CLI_OK) {
+        return code;
+    }
+    code = lock_claim_open(c, &client, mode, owner, &claim);
+    if (code == CLI_OK) {
+        words_lock_acquire(&w, c, mode, owner, c->opt.wait_ms);
+        code = lock_acquire_verified(c, &client, &w, c->opt.wait_ms, &claim, &refusal);
+    }
+    if (refusal.len > 0) {
+        code = cli_refused(c, buf_slice(&refusal));
+    } else if (code == CLI_OK) {
+        show_claim(c, &claim, began_ms);
+    }
+    buf_fini(&refusal);
+    quorum_close(claim.quorum);
+    resp_client_fini(&client);
+    return code;
+}
+
 int cmd_lock_acquire(struct cli *c)
 {
     struct words w = {.n = 0};
-    char id[17], owner[128], host[64] = "?";
+    char id[17], own_name[128], host[64] = "?";
     const char *mode = lock_mode_word(c);
     if (mode == NULL) {
         return CLI_USAGE;
     }
     gethostname(host, sizeof host - 1);
     cli_random_id(id);
-    snprintf(owner, sizeof owner, "cli:%s/%d/%s", host, (int)getpid(), id);
-    words_add(&w, "LOCK.ACQUIRE");
-    words_add(&w, c->argv[0]);
-    words_add(&w, mode);
-    words_add(&w, "OWNER");
-    words_add(&w, c->opt.owner != NULL ? c->opt.owner : owner);
-    if (c->opt.once) {
-        words_add(&w, "ONCE");
+    snprintf(own_name, sizeof own_name, "cli:%s/%d/%s", host, (int)getpid(), id);
+    const char *owner = c->opt.owner != NULL ? c->opt.owner : own_name;
+    if (c->opt.verify) {
+        return acquire_and_verify(c, mode, owner);
     }
-    words_add(&w, "TTL");
-    words_number(&w, c->opt.ttl_ms);
-    if (c->opt.wait_ms > 0) {
-        words_add(&w, "WAIT");
-        words_number(&w, c->opt.wait_ms);
-    }
-    if (c->opt.meta != NULL) {
-        words_add(&w, "META");
-        words_add(&w, c->opt.meta);
-    }
-    words_lock_key(&w, lock_key(c));
-    words_idem(&w);
+    words_lock_acquire(&w, c, mode, owner, c->opt.wait_ms);
     return cli_ask_and_show(c, &w, c->opt.wait_ms);
 }
 

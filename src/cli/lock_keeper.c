@@ -9,6 +9,7 @@
 #include "cli/alarm_fd.h"
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
+#include "cli/lock_verify.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
 
@@ -26,6 +27,7 @@ struct lock_keeper {
     char lock_id[32];
     uint64_t ttl_ms;
     bool renew_at_once;
+    struct lock_claim *claim;       /* NULL without --verify */
     pthread_t thread;
     int stop_fd, renew_fd, lost_fd; /* the last two are alarms */
     pthread_mutex_t mutex;          /* of what follows; it does not change any more once it is lost */
@@ -78,6 +80,27 @@ static enum renewal renew(struct lock_keeper *k, uint64_t deadline_ms, char *why
     return slice_eq(word, SLICE_LIT("STALE")) ? REFUSED : UNKNOWN;
 }
 
+/* With --verify the renewing node's answer counts for nothing: f+1 nodes say how long the lock is held. If that is less
+ * than a renewal gives, the next one goes to another node. *base_ms is when the renewal was sent, and may be lowered. */
+static enum renewal verify_renewal(struct lock_keeper *k, uint32_t asked, uint64_t *base_ms, char *why, size_t why_size)
+{
+    enum lock_verdict verdict = lock_verify(k->claim, give_up_at(k));
+    uint64_t expected_ms = *base_ms + k->ttl_ms;
+    if (verdict == VERDICT_NOT_HELD) {
+        snprintf(why, why_size, "%u nodes say that it is not held any more", quorum_needed(k->claim->quorum));
+        return REFUSED;
+    }
+    if (verdict == VERDICT_HELD && k->claim->until_ms + k->ttl_ms / 8 >= expected_ms) {
+        *base_ms -= k->claim->until_ms < expected_ms ? expected_ms - k->claim->until_ms : 0;
+        snprintf(why, why_size, "%s", STOOD_STILL);
+        return RENEWED;
+    }
+    snprintf(why, why_size, "no renewal was confirmed by %u nodes", quorum_needed(k->claim->quorum));
+    resp_client_close(&k->client);
+    k->client.at = (asked + 1) % k->client.n_endpoints;
+    return UNKNOWN;
+}
+
 /* When to renew next; 0: never again. */
 static uint64_t renewed(struct lock_keeper *k, enum renewal what, uint64_t started_ms, const char *why)
 {
@@ -109,7 +132,11 @@ static void *keep(void *arg)
         if (started_ms >= give_up_ms) {
             return NULL;
         }
+        uint32_t asked = k->client.at;
         enum renewal what = renew(k, third_ms < give_up_ms ? third_ms : give_up_ms, why, sizeof why);
+        if (k->claim != NULL) {
+            what = verify_renewal(k, asked, &started_ms, why, sizeof why);
+        }
         next_ms = renewed(k, what, started_ms, why);
     }
     return NULL;
@@ -128,7 +155,7 @@ static void keeper_free(struct lock_keeper *k)
 }
 
 struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const char *resource, const char *lock_id, const char *key,
-                                      uint64_t ttl_ms, uint64_t granted_ms, bool renew_at_once)
+                                      uint64_t ttl_ms, uint64_t granted_ms, bool renew_at_once, struct lock_claim *claim)
 {
     struct lock_keeper *k = calloc(1, sizeof *k);
     if (k == NULL) {
@@ -136,6 +163,7 @@ struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const cha
     }
     k->resource = resource;
     k->key = key;
+    k->claim = claim;
     snprintf(k->lock_id, sizeof k->lock_id, "%s", lock_id);
     snprintf(k->why, sizeof k->why, "%s", STOOD_STILL);
     k->ttl_ms = ttl_ms;

@@ -4,12 +4,14 @@
 
 #include "cli/resp_client.h"
 
+struct lock_claim;
 struct lock_keeper;
 
 /* Takes over the connected client *take_client (emptied). key: the lock's, or NULL; it outlives the keeper, as resource does. granted_ms: a now_ms() at or before the moment the lock's TTL began; the
- * lock is believed in until granted_ms + ttl_ms and no longer, whatever the network or a sleeping machine does. NULL: no thread. */
+ * lock is believed in until granted_ms + ttl_ms and no longer, whatever the network or a sleeping machine does. NULL: no thread.
+ * With a `claim`, which the keeper uses until it is stopped, only what f+1 nodes confirm extends or ends the lock. */
 struct lock_keeper *lock_keeper_start(struct resp_client *take_client, const char *resource, const char *lock_id, const char *key,
-                                      uint64_t ttl_ms, uint64_t granted_ms, bool renew_at_once);
+                                      uint64_t ttl_ms, uint64_t granted_ms, bool renew_at_once, struct lock_claim *claim);
 
 /* Readable when lock_keeper_lost should be asked. */
 int lock_keeper_fd(const struct lock_keeper *k);

@@ -10,6 +10,7 @@
 #include "cli/cli_output.h"
 #include "cli/commands.h"
 #include "cli/lock_keeper.h"
+#include "cli/lock_verify.h"
 #include "communication/resp.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
@@ -30,6 +31,7 @@ struct run {
     char owner[128], lock_id[32], token[32];
     uint64_t granted_ms;
     bool waited;
+    struct lock_claim claim; /* with --verify; otherwise its quorum is NULL */
     pid_t child;
     bool own_group;      /* the command leads a process group of its own: signals go to all of it */
     int kill_fd;         /* an alarm: KILL is due */
@@ -37,29 +39,23 @@ struct run {
     sigset_t before;
 };
 
+static const char *owner_of(const struct run *r)
+{
+    return r->c->opt.owner != NULL ? r->c->opt.owner : r->owner;
+}
+
 static void acquire_words(const struct run *r, struct words *w, uint64_t wait_ms)
 {
-    const struct cli_options *o = &r->c->opt;
-    words_add(w, "LOCK.ACQUIRE");
-    words_add(w, r->resource);
-    words_add(w, r->mode);
-    words_add(w, "OWNER");
-    words_add(w, o->owner != NULL ? o->owner : r->owner);
-    if (o->once) {
-        words_add(w, "ONCE");
+    words_lock_acquire(w, r->c, r->mode, owner_of(r), wait_ms);
+}
+
+static void announce_wait(struct cli *c, slice_t refusal)
+{
+    if (!c->opt.quiet) {
+        fprintf(c->err, "synaxis: lock run: waiting: ");
+        output_text(c->err, slice_of(refusal.ptr + 1, refusal.len - 3));
+        fputc('\n', c->err);
     }
-    words_add(w, "TTL");
-    words_number(w, o->ttl_ms);
-    if (wait_ms > 0) {
-        words_add(w, "WAIT");
-        words_number(w, wait_ms);
-    }
-    if (o->meta != NULL) {
-        words_add(w, "META");
-        words_add(w, o->meta);
-    }
-    words_lock_key(w, lock_key(r->c));
-    words_idem(w);
 }
 
 static bool copy_id(slice_t reply, const char *key, char *out, size_t size)
@@ -102,11 +98,7 @@ static int take_lock(struct run *r, struct resp_client *client)
         if (!slice_eq(word, SLICE_LIT("LOCKED")) || wait_ms == 0) {
             return cli_refused(c, reply);
         }
-        if (!c->opt.quiet) {
-            fprintf(c->err, "synaxis: lock run: waiting: ");
-            output_text(c->err, slice_of(reply.ptr + 1, reply.len - 3));
-            fputc('\n', c->err);
-        }
+        announce_wait(c, reply);
     }
     acquire_words(r, &wait, wait_ms);
     asked_ms = now_ms();
@@ -115,6 +107,48 @@ static int take_lock(struct run *r, struct resp_client *client)
     r->waited = true; /* the TTL began when the wait ended, which was no earlier than this: */
     uint64_t waited_ms = code == CLI_OK && resp_map_get(reply, "waited_ms", &waited) && waited.num > 0 ? (uint64_t)waited.num : 0;
     return code == CLI_OK ? granted(r, reply, asked_ms + waited_ms) : code;
+}
+
+/* The time of the grant follows from what f+1 nodes confirmed, because the granting node may have shortened the TTL. */
+static int granted_and_verified(struct run *r)
+{
+    uint64_t now = now_ms(), ttl_ms = r->c->opt.ttl_ms;
+    if (r->claim.until_ms <= now + ttl_ms / 5) {
+        fprintf(r->c->err, "synaxis: lock run: the lock %s was granted, but expires too soon to start the command\n"
+                           "  Try again, with a longer --ttl or another node first in --nodes.\n", r->resource);
+        return CLI_NOT_ACQUIRED;
+    }
+    snprintf(r->token, sizeof r->token, "%" PRIu64, r->claim.token);
+    memcpy(r->lock_id, r->token, sizeof r->lock_id);
+    r->granted_ms = r->claim.until_ms < now + ttl_ms ? r->claim.until_ms - ttl_ms : now;
+    r->waited = r->claim.until_ms < now + ttl_ms - ttl_ms / 4;
+    return CLI_OK;
+}
+
+/* The same as take_lock, with --verify. */
+static int take_lock_verified(struct run *r, struct resp_client *client)
+{
+    struct cli *c = r->c;
+    struct words try = {.n = 0}, wait = {.n = 0};
+    struct buf refusal = {0};
+    uint64_t wait_ms = c->opt.wait_given ? c->opt.wait_ms : LIMIT_TTL_MS;
+    int code = lock_claim_open(c, client, r->mode, owner_of(r), &r->claim);
+    if (code != CLI_OK) {
+        return code;
+    }
+    acquire_words(r, &try, 0);
+    code = lock_acquire_verified(c, client, &try, 0, &r->claim, &refusal);
+    if (wait_ms > 0 && slice_eq(resp_error_word(buf_slice(&refusal)), SLICE_LIT("LOCKED"))) {
+        announce_wait(c, buf_slice(&refusal));
+        buf_clear(&refusal);
+        acquire_words(r, &wait, wait_ms);
+        code = lock_acquire_verified(c, client, &wait, wait_ms, &r->claim, &refusal);
+    }
+    if (refusal.len > 0) {
+        code = cli_refused(c, buf_slice(&refusal));
+    }
+    buf_fini(&refusal);
+    return code == CLI_OK ? granted_and_verified(r) : code;
 }
 
 static _Noreturn void become_command(const struct run *r, char **argv, pid_t parent)
@@ -219,7 +253,14 @@ static void release(struct run *r, struct resp_client *client)
     words_add(&w, r->lock_id);
     words_lock_key(&w, lock_key(r->c));
     words_idem(&w);
-    enum call_status s = resp_call(client, now_ms() + r->c->opt.timeout_ms, w.v, w.n, &reply);
+    const char *key = lock_key(r->c);
+    bool to_all = r->claim.quorum != NULL && (key == NULL || key[0] == '\0'); /* A KEY is kept from the other nodes. */
+    enum call_status s = CALL_OK;
+    if (!to_all) {
+        s = resp_call(client, now_ms() + r->c->opt.timeout_ms, w.v, w.n, &reply);
+    } else if (!quorum_agree(r->claim.quorum, &w, now_ms() + r->c->opt.timeout_ms, &reply)) {
+        reply = SLICE_LIT("-UNCERTAIN too few nodes confirmed the release\r\n");
+    }
     if (s != CALL_OK || resp_error_word(reply).len > 0) {
         fprintf(r->c->err, "synaxis: lock run: the lock %s could not be released and ends with its TTL: ", r->resource);
         output_text(r->c->err, s == CALL_OK ? slice_of(reply.ptr + 1, reply.len - 3) : slice_str(client->why));
@@ -250,7 +291,8 @@ static int run_command(struct run *r, struct resp_client *client)
     }
     struct lock_keeper *keeper = NULL;
     if (r->child > 0) {
-        keeper = lock_keeper_start(client, r->resource, r->lock_id, lock_key(r->c), r->c->opt.ttl_ms, r->granted_ms, r->waited);
+        keeper = lock_keeper_start(client, r->resource, r->lock_id, lock_key(r->c), r->c->opt.ttl_ms, r->granted_ms, r->waited,
+                                   r->c->opt.verify ? &r->claim : NULL);
     }
     if (keeper == NULL) {
         fprintf(r->c->err, "synaxis: lock run: cannot start the command: %s\n", strerror(errno));
@@ -286,10 +328,11 @@ int cmd_lock_run(struct cli *c)
     if (code != CLI_OK) {
         return code;
     }
-    code = take_lock(&r, &client);
+    code = c->opt.verify ? take_lock_verified(&r, &client) : take_lock(&r, &client);
     if (code == CLI_OK) {
         code = run_command(&r, &client);
     }
+    quorum_close(r.claim.quorum);
     resp_client_fini(&client);
     return code;
 }

@@ -109,7 +109,7 @@ static bool wait_socket(int fd, short what, uint64_t deadline_ms, const volatile
     uint64_t longest_ms = stop != NULL ? STOP_MS : ASLEEP_MS;
     for (;;) {
         uint64_t now = now_ms();
-        if (now >= deadline_ms || (stop != NULL && *stop != 0)) {
+        if (now >= deadline_ms || (stop != NULL && __atomic_load_n(stop, __ATOMIC_RELAXED) != 0)) {
             return false;
         }
         uint64_t left = deadline_ms - now;

@@ -1,0 +1,266 @@
+/* One thread for each node, so that a node which is silent or slow delays nobody else (quorum.h). */
+#include "cli/quorum.h"
+
+#include "cli/cli.h"
+#include "utils/assert.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+enum { NODES_MIN = 4 };
+
+enum member_state { MEMBER_ASKED, MEMBER_FAILED, MEMBER_ANSWERED, MEMBER_COUNTED };
+
+struct member {
+    struct quorum *quorum;
+    pthread_t thread;
+    struct resp_client client;  /* Only the member's thread uses it. */
+    volatile sig_atomic_t stop; /* It is set to end the call in progress. */
+    enum member_state state;
+    struct buf reply;
+    struct sockaddr_storage address; /* The reply came from here. */
+};
+
+struct quorum {
+    pthread_mutex_t mutex; /* It guards the fields below and each member's state, reply and address. */
+    pthread_cond_t changed;
+    uint64_t round, deadline_ms;
+    struct buf command; /* Each argument is stored with its length. */
+    bool closing;
+    uint32_t n;
+    struct member members[];
+};
+
+/* Runs the current round's command. The caller holds the mutex, which is released during the call. */
+static void member_call(struct member *m)
+{
+    struct quorum *q = m->quorum;
+    uint64_t round = q->round, deadline_ms = q->deadline_ms;
+    struct buf command = {0};
+    buf_append_slice(&command, buf_slice(&q->command));
+    __atomic_store_n(&m->stop, 0, __ATOMIC_RELAXED);
+    pthread_mutex_unlock(&q->mutex);
+
+    slice_t argv[WORDS_MAX], reply;
+    uint32_t argc = 0;
+    for (struct reader r = reader_of(buf_slice(&command)); reader_left(&r) > 0;) {
+        argv[argc++] = reader_bytes(&r);
+    }
+    struct sockaddr_storage address = {0};
+    socklen_t size = sizeof address;
+    bool answered = resp_call(&m->client, deadline_ms, argv, argc, &reply) == CALL_OK &&
+                    getpeername(m->client.wire.fd, (struct sockaddr *)&address, &size) == 0;
+    buf_fini(&command);
+
+    pthread_mutex_lock(&q->mutex);
+    if (round == q->round) {
+        buf_clear(&m->reply);
+        buf_append_slice(&m->reply, answered ? reply : SLICE_NONE);
+        memcpy(&m->address, &address, sizeof address);
+        m->state = answered ? MEMBER_ANSWERED : MEMBER_FAILED;
+        pthread_cond_broadcast(&q->changed);
+    }
+    if (answered && resp_error_word(reply).len > 0) {
+        resp_client_close(&m->client); /* The error may be a refused login or SELECT, which must be sent again. */
+    }
+}
+
+static void *member_run(void *arg)
+{
+    struct member *m = arg;
+    struct quorum *q = m->quorum;
+    pthread_mutex_lock(&q->mutex);
+    while (!q->closing) {
+        if (m->state == MEMBER_ASKED) {
+            member_call(m);
+        } else {
+            pthread_cond_wait(&q->changed, &q->mutex);
+        }
+    }
+    pthread_mutex_unlock(&q->mutex);
+    return NULL;
+}
+
+/* Signals are blocked in the new threads, because `lock run` reads them from a signalfd. */
+static bool start_members(struct quorum *q, const struct resp_client *client)
+{
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    for (; q->n < client->n_endpoints; q->n++) {
+        struct member *m = &q->members[q->n];
+        m->quorum = q;
+        m->state = MEMBER_FAILED;
+        resp_client_init(&m->client, &client->endpoints[q->n], 1, client->login);
+        m->client.stop = &m->stop;
+        if (pthread_create(&m->thread, NULL, member_run, m) != 0) {
+            break;
+        }
+    }
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return q->n == client->n_endpoints;
+}
+
+int quorum_open(struct cli *c, const struct resp_client *client, struct quorum **out)
+{
+    if (client->n_endpoints < NODES_MIN) {
+        fprintf(c->err,
+                "synaxis: %s: --verify needs the addresses of all nodes of a PBFT cluster, at least %d, and has %u\n"
+                "  List them with --nodes or SYNAXIS_NODES.\n",
+                c->command->path, NODES_MIN, client->n_endpoints);
+        return CLI_USAGE;
+    }
+    struct quorum *q = calloc(1, sizeof *q + client->n_endpoints * sizeof q->members[0]);
+    syn_assert(q != NULL);
+    pthread_mutex_init(&q->mutex, NULL);
+    pthread_cond_init(&q->changed, NULL);
+    if (!start_members(q, client)) {
+        fprintf(c->err, "synaxis: %s: cannot start a thread for each node\n", c->command->path);
+        quorum_close(q);
+        return CLI_FAILED;
+    }
+    *out = q;
+    return CLI_OK;
+}
+
+/* The caller holds the mutex. */
+static void interrupt_members(struct quorum *q)
+{
+    q->round++;
+    for (uint32_t i = 0; i < q->n; i++) {
+        __atomic_store_n(&q->members[i].stop, 1, __ATOMIC_RELAXED);
+    }
+    pthread_cond_broadcast(&q->changed);
+}
+
+void quorum_close(struct quorum *q)
+{
+    if (q == NULL) {
+        return;
+    }
+    pthread_mutex_lock(&q->mutex);
+    q->closing = true;
+    interrupt_members(q);
+    pthread_mutex_unlock(&q->mutex);
+    for (uint32_t i = 0; i < q->n; i++) {
+        pthread_join(q->members[i].thread, NULL);
+        resp_client_fini(&q->members[i].client);
+        buf_fini(&q->members[i].reply);
+    }
+    pthread_cond_destroy(&q->changed);
+    pthread_mutex_destroy(&q->mutex);
+    buf_fini(&q->command);
+    free(q);
+}
+
+uint32_t quorum_needed(const struct quorum *q)
+{
+    return (q->n - 1) / 3 + 1;
+}
+
+void quorum_ask(struct quorum *q, const struct words *w, uint64_t deadline_ms)
+{
+    pthread_mutex_lock(&q->mutex);
+    buf_clear(&q->command);
+    for (uint32_t i = 0; i < w->n; i++) {
+        buf_put_bytes(&q->command, w->v[i]);
+    }
+    q->deadline_ms = deadline_ms;
+    for (uint32_t i = 0; i < q->n; i++) {
+        q->members[i].state = MEMBER_ASKED;
+    }
+    interrupt_members(q);
+    pthread_mutex_unlock(&q->mutex);
+}
+
+static bool is_counted(const struct quorum *q, const struct sockaddr_storage *address)
+{
+    for (uint32_t i = 0; i < q->n; i++) {
+        const struct member *m = &q->members[i];
+        if (m->state == MEMBER_COUNTED && memcmp(&m->address, address, sizeof *address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Counts one new answer and returns its member, or NULL. *pending says whether more answers may come. */
+static struct member *count_answer(struct quorum *q, bool *pending)
+{
+    *pending = false;
+    for (uint32_t i = 0; i < q->n; i++) {
+        struct member *m = &q->members[i];
+        *pending |= m->state == MEMBER_ASKED;
+        if (m->state == MEMBER_ANSWERED && !is_counted(q, &m->address)) {
+            m->state = MEMBER_COUNTED;
+            return m;
+        }
+    }
+    return NULL;
+}
+
+/* The wait needs no timeout of its own, because every member's call ends at the deadline. */
+bool quorum_next(struct quorum *q, slice_t *reply)
+{
+    struct member *m;
+    bool pending;
+    pthread_mutex_lock(&q->mutex);
+    while ((m = count_answer(q, &pending)) == NULL && pending) {
+        pthread_cond_wait(&q->changed, &q->mutex);
+    }
+    pthread_mutex_unlock(&q->mutex);
+    *reply = m != NULL ? buf_slice(&m->reply) : SLICE_NONE;
+    return m != NULL;
+}
+
+static bool replies_match(slice_t a, slice_t b)
+{
+    slice_t word = resp_error_word(a);
+    return word.len > 0 ? slice_eq(word, resp_error_word(b)) : slice_eq(a, b);
+}
+
+static uint32_t count_matching(const struct quorum *q, slice_t reply)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < q->n; i++) {
+        count += q->members[i].state == MEMBER_COUNTED && replies_match(reply, buf_slice(&q->members[i].reply));
+    }
+    return count;
+}
+
+bool quorum_matched(struct quorum *q, slice_t *reply)
+{
+    bool matched = false;
+    pthread_mutex_lock(&q->mutex);
+    for (uint32_t i = 0; i < q->n && !matched; i++) {
+        if (q->members[i].state == MEMBER_COUNTED) {
+            *reply = buf_slice(&q->members[i].reply);
+            matched = count_matching(q, *reply) >= quorum_needed(q);
+        }
+    }
+    pthread_mutex_unlock(&q->mutex);
+    return matched;
+}
+
+bool quorum_agree(struct quorum *q, const struct words *w, uint64_t deadline_ms, slice_t *reply)
+{
+    uint32_t answers = 0;
+    quorum_ask(q, w, deadline_ms);
+    while (answers < 2 * quorum_needed(q) - 1 && quorum_next(q, reply)) {
+        answers++;
+        if (quorum_matched(q, reply)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int quorum_failed(struct cli *c, const struct quorum *q)
+{
+    fprintf(c->err,
+            "synaxis: %s: --verify: fewer than %u of the %u nodes gave the same answer, so none is believed\n"
+            "  See synaxis status, check that --nodes lists every node once, or wait longer with --timeout.\n",
+            c->command->path, quorum_needed(q), q->n);
+    return CLI_NO_QUORUM;
+}

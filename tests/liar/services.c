@@ -1,0 +1,106 @@
+/* The list of services of synaxis-liar; src/nodes/services.c stays out of that program.
+ *
+ * The commands that the variable LIAR_COMMANDS names, separated by spaces, are answered with a lie and not executed. */
+#include "communication/resp.h"
+#include "nodes/doors/counter.h"
+#include "nodes/service.h"
+#include "utils/assert.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+extern const struct service LOCK_SERVICE, QUEUE_SERVICE, CACHE_SERVICE, ACCESS_SERVICE, TRANSACTION_SERVICE;
+
+enum { TABLES_MAX = 32, ROWS_MAX = 256 };
+
+/* A copy of a service in which handlers can be replaced. */
+struct lying_service {
+    struct service service;
+    struct counter counter;
+    const struct command_rows *list[TABLES_MAX + 1];
+    struct command_rows tables[TABLES_MAX];
+    struct command rows[ROWS_MAX];
+};
+
+static struct lying_service locks, cache;
+
+const struct service *const SERVICES[] = {
+    &locks.service, &QUEUE_SERVICE, &cache.service, &ACCESS_SERVICE, &TRANSACTION_SERVICE, NULL,
+};
+
+/* Grants any lock. The token is that of a META "token=N", so that a test can have another holder's token reported. */
+static void invent_grant(struct call *c)
+{
+    static const char prefix[] = "token=";
+    uint64_t token = 999999;
+    for (uint32_t i = 3; i < c->argc; i++) {
+        char text[32] = "";
+        memcpy(text, c->argv[i].ptr, c->argv[i].len < sizeof text ? c->argv[i].len : sizeof text - 1);
+        if (strncmp(text, prefix, strlen(prefix)) == 0) {
+            token = strtoull(text + strlen(prefix), NULL, 10);
+        }
+    }
+    resp_map(c->reply, 2);
+    resp_bulk_str(c->reply, "lock_id");
+    resp_bulk_u64(c->reply, token);
+    resp_bulk_str(c->reply, "token");
+    resp_u64(c->reply, token);
+}
+
+static void say_done(struct call *c)
+{
+    resp_int(c->reply, 1);
+}
+
+static void say_held_for_an_hour(struct call *c)
+{
+    resp_int(c->reply, 3600000);
+}
+
+static void invent_value(struct call *c)
+{
+    resp_bulk_str(c->reply, "forged");
+}
+
+static command_fn handler_of(const struct command *command)
+{
+    static const struct {
+        const char *name;
+        command_fn fn;
+    } LIES[] = {
+        {"LOCK.ACQUIRE", invent_grant},        {"LOCK.RENEW", say_done}, {"LOCK.RELEASE", say_done},
+        {"LOCK.VERIFY", say_held_for_an_hour}, {"GET", invent_value},    {"CACHE.GET", invent_value},
+    };
+    const char *wanted = getenv("LIAR_COMMANDS");
+    for (size_t i = 0; wanted != NULL && i < sizeof LIES / sizeof LIES[0]; i++) {
+        if (strcmp(command->name, LIES[i].name) == 0 && strstr(wanted, command->name) != NULL) {
+            return LIES[i].fn;
+        }
+    }
+    return command->fn;
+}
+
+static void copy_with_lies(struct lying_service *to, const struct service *from)
+{
+    to->service = *from;
+    to->counter = *from->counter;
+    to->service.counter = &to->counter;
+    to->counter.commands = to->list;
+    uint32_t used = 0;
+    for (uint32_t t = 0; from->counter->commands[t] != NULL; t++) {
+        const struct command_rows *table = from->counter->commands[t];
+        syn_assert(t < TABLES_MAX && used + table->n <= ROWS_MAX);
+        to->tables[t] = (struct command_rows){&to->rows[used], table->n};
+        to->list[t] = &to->tables[t];
+        for (uint32_t i = 0; i < table->n; i++, used++) {
+            to->rows[used] = table->rows[i];
+            to->rows[used].fn = handler_of(&table->rows[i]);
+        }
+    }
+}
+
+__attribute__((constructor)) static void learn_to_lie_to_clients(void)
+{
+    copy_with_lies(&locks, &LOCK_SERVICE);
+    copy_with_lies(&cache, &CACHE_SERVICE);
+}
