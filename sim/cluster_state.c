@@ -31,6 +31,14 @@ static bool replica_settled(const struct sim_node *n, uint32_t g, const struct c
            node_state_hash(n->node, g) == state;
 }
 
+/* Under PBFT a replica that executes everything may still wait for a view alone, without voting (pbft.md, L3). */
+static bool is_outside_view(const struct sim_node *n, uint32_t g)
+{
+    struct consensus_status st;
+    consensus_status(node_consensus(n->node, g), &st);
+    return consensus_doubts(n->opt.protocol) && !st.lost && (st.leader == 0 || st.overdue);
+}
+
 /* Who was removed from the group, by a cluster that knows how a replica ends, keeps none; unless it is no member any more, and nobody speaks to it. */
 static const struct sim_node *keeper(const struct sim *s, uint32_t g, const struct consensus_config *cfg)
 {
@@ -78,6 +86,10 @@ bool agreement_settled(struct sim *s, char *why, size_t size)
                 snprintf(why, size, "group %u: n%u is %s, applied %llu of %llu", g, n->index + 1, n->up ? "behind" : "down",
                          n->up && node_consensus(n->node, g) ? (unsigned long long)node_applied(n->node, g) : 0,
                          (unsigned long long)lead.last);
+                return false;
+            }
+            if (is_outside_view(n, g)) {
+                snprintf(why, size, "group %u: n%u does not take part in a view", g, n->index + 1);
                 return false;
             }
         }

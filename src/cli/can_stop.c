@@ -13,17 +13,30 @@ static bool is_up(struct view *view, const char *id)
     return m != NULL && strcmp(m->state, "down") != 0;
 }
 
+static bool is_changing_view(struct view *view, const char *id)
+{
+    const struct member *m = view_member(view, id);
+    return m != NULL && m->changing_view;
+}
+
+static bool counts_in_quorum(struct view *view, const struct replica *r)
+{
+    return r->voter && !r->behind && is_up(view, r->id) && !is_changing_view(view, r->id);
+}
+
 /* Once for each replica, whichever groups it is missing in. */
 static void blame(struct view *view, const struct group *g, const struct member *leaves, struct buf *who)
 {
     for (uint32_t i = 0; i < g->n_all; i++) {
         const struct replica *r = &g->all[i];
         char text[160];
-        if (strcmp(r->id, leaves->id) == 0 || (is_up(view, r->id) && r->voter && !r->behind)) {
+        if (strcmp(r->id, leaves->id) == 0 || counts_in_quorum(view, r)) {
             continue;
         }
         if (!is_up(view, r->id)) {
             snprintf(text, sizeof text, "%s is down", r->id);
+        } else if (is_changing_view(view, r->id)) {
+            snprintf(text, sizeof text, "%s is waiting for a view", r->id);
         } else if (r->lag > 0) {
             snprintf(text, sizeof text, "%s is still catching up (group %" PRIu64 ": %" PRIu64 " entries)", r->id, g->id, r->lag);
         } else {
@@ -47,7 +60,7 @@ static bool keeps_quorum(struct view *view, const struct group *g, const struct 
         bool leaving = strcmp(r->id, leaves->id) == 0;
         has_it |= leaving;
         voters += r->voter;
-        left += r->voter && !leaving && !r->behind && is_up(view, r->id);
+        left += !leaving && counts_in_quorum(view, r);
     }
     uint32_t quorum = strcmp(g->role, "PRIMARY") == 0 ? voters - (voters - 1) / 3 : voters / 2 + 1;
     return !has_it || (voters > 0 && left >= quorum);

@@ -151,7 +151,7 @@ static void read_replicas(struct group *g, slice_t map)
     }
 }
 
-static void read_group(struct view *view, slice_t map)
+static void read_group(struct view *view, struct member *asked, slice_t map)
 {
     uint64_t id = number(map, "group");
     char role[16];
@@ -160,6 +160,9 @@ static void read_group(struct view *view, slice_t map)
     }
     struct group *g = &view->groups[id];
     copy_text(map, "role", role, sizeof role);
+    if (asked != NULL && strcmp(role, "VIEW_CHANGE") == 0) {
+        asked->changing_view = true;
+    }
     bool by_leader = strcmp(role, "LEADER") == 0 || strcmp(role, "PRIMARY") == 0;
     uint64_t term = number(map, "term");
     bool better = by_leader != g->by_leader ? by_leader : term > g->term; /* what a leader says stands, unless one of a later term says otherwise */
@@ -192,7 +195,7 @@ static bool grow_groups(struct view *view, uint32_t n)
     return true;
 }
 
-static bool read_groups(struct cli *c, struct resp_client *client, struct view *view)
+static bool read_groups(struct cli *c, struct resp_client *client, struct view *view, struct member *asked)
 {
     slice_t command = SLICE_LIT("CLUSTER.GROUPS"), reply;
     struct reader r;
@@ -204,7 +207,7 @@ static bool read_groups(struct cli *c, struct resp_client *client, struct view *
         return false;
     }
     for (uint32_t i = 0; i < n; i++) {
-        read_group(view, take_value(&r));
+        read_group(view, asked, take_value(&r));
     }
     return true;
 }
@@ -237,7 +240,7 @@ static void ask_member(struct cli *c, struct view *view, struct member *m, struc
         return;
     }
     resp_client_init(&one, &m->resp, 1, login);
-    m->answered = read_groups(c, &one, view);
+    m->answered = read_groups(c, &one, view, m);
     if (m->answered) {
         read_version(c, &one, m);
     }
@@ -272,8 +275,10 @@ static void settle_leader(struct view *view, struct group *g)
 static void judge(struct view *view)
 {
     uint32_t leaderless = 0;
+    const char *not_voting = NULL;
     for (uint32_t i = 0; i < view->n_members; i++) {
         view->n_up += strcmp(view->members[i].state, "down") != 0;
+        not_voting = view->members[i].changing_view ? view->members[i].id : not_voting;
     }
     for (uint32_t i = 0; i < view->n_groups; i++) {
         struct group *g = &view->groups[i];
@@ -285,8 +290,24 @@ static void judge(struct view *view)
     snprintf(view->verdict, sizeof view->verdict, "%s: %u of %u nodes up, %u of %u groups have a leader, largest lag %" PRIu64 " entries",
              leaderless > 0 || view->n_groups == 0 ? "NOT SERVING"
              : view->n_up < view->n_members        ? "DEGRADED"
+             : not_voting != NULL                  ? "DEGRADED"
                                                    : "OK",
              view->n_up, view->n_members, view->n_led, view->n_groups, view->worst_lag);
+    if (not_voting != NULL) {
+        size_t used = strlen(view->verdict);
+        snprintf(view->verdict + used, sizeof view->verdict - used, "; %s waits for a view and does not vote",
+                 not_voting);
+    }
+}
+
+static struct member *member_asked_first(struct view *view)
+{
+    for (uint32_t i = 0; i < view->n_members; i++) {
+        if (strcmp(view->members[i].state, "self") == 0) {
+            return &view->members[i];
+        }
+    }
+    return NULL;
 }
 
 static int look(struct cli *c, struct view *view)
@@ -298,7 +319,7 @@ static int look(struct cli *c, struct view *view)
     }
     code = read_members(c, &client, view);
     if (code == CLI_OK) {
-        bool answered = read_groups(c, &client, view);
+        bool answered = read_groups(c, &client, view, member_asked_first(view));
         for (uint32_t i = 0; i < view->n_members; i++) {
             struct member *m = &view->members[i];
             m->answered = answered && strcmp(m->state, "self") == 0;

@@ -11,6 +11,7 @@ struct member {
     uint64_t leads, silent_ms;
     struct endpoint resp;
     bool has_endpoint, answered;
+    bool changing_view; /* Its PBFT replica reports that it waits for a view, so it does not vote. */
 };
 
 /* As the leader of its group sees it. */

@@ -337,6 +337,13 @@ void consensus_wall(struct consensus *c, uint64_t wall_ms)
     }
 }
 
+void consensus_enable_pre_vote(struct consensus *c)
+{
+    if (c->protocol->enable_pre_vote != NULL) {
+        c->protocol->enable_pre_vote(c->replica);
+    }
+}
+
 uint64_t consensus_origin(const struct consensus *c)
 {
     return c->protocol->origin != NULL ? c->protocol->origin(c->replica) : 0;

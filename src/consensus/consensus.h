@@ -131,6 +131,7 @@ struct consensus_status {
     uint64_t refused[CONSENSUS_REFUSALS]; /* likewise */
     const char *why_no_leader; /* one sentence, NULL when there is one */
     bool follows;           /* no leader of its own now, but it applies what the others decide */
+    bool overdue;           /* Under PBFT: it has a primary, but requests have waited for a whole timeout. */
 };
 
 struct consensus_peer_status { node_id_t id; bool voter; bool active; bool amnesiac;
@@ -291,6 +292,8 @@ bool consensus_take_latency(struct consensus *c, uint64_t *ms);
 enum { CONSENSUS_DIGEST_BYTES = 32 };
 void consensus_digest(const struct pbft_crypto *c, slice_t bytes, uint8_t out[CONSENSUS_DIGEST_BYTES]); /* what names a part */
 void consensus_wall(struct consensus *c, uint64_t wall_ms); /* before each step, tick and proposal */
+/* Tells a PBFT replica that all members understand SUSPECT. Raft always uses its pre-vote and ignores this call. */
+void consensus_enable_pre_vote(struct consensus *c);
 /* What the requests of this node's present life bear as their origin (struct request_id); 0: whatever the node likes. */
 uint64_t consensus_origin(const struct consensus *c);
 /* The state behind ENTRY_MARK seq, as a list of digests of 32 bytes, one for each part; any time after it was applied. The parts can be read until a later mark

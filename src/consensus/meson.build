@@ -1,5 +1,5 @@
 pbft_files = files('pbft/pbft.c', 'pbft/pbft_cert.c', 'pbft/pbft_checkpoint.c', 'pbft/pbft_disk.c', 'pbft/pbft_execute.c', 'pbft/pbft_log.c', 'pbft/pbft_msg.c',
-        'pbft/pbft_new_view.c', 'pbft/pbft_normal.c', 'pbft/pbft_repair.c', 'pbft/pbft_requests.c', 'pbft/pbft_sodium.c', 'pbft/pbft_transfer.c', 'pbft/pbft_view.c')
+        'pbft/pbft_new_view.c', 'pbft/pbft_normal.c', 'pbft/pbft_repair.c', 'pbft/pbft_requests.c', 'pbft/pbft_sodium.c', 'pbft/pbft_suspect.c', 'pbft/pbft_transfer.c', 'pbft/pbft_view.c')
 if together != []
   pbft_files = run_command(together, 'pbft', pbft_files, check : true).stdout().strip().split('\n')
 endif

@@ -81,6 +81,7 @@ struct protocol {
 
     /* Where replicas may lie. */
     void (*wall)(struct replica *r, uint64_t wall_ms);
+    void (*enable_pre_vote)(struct replica *r);
     uint64_t (*origin)(const struct replica *r);
     void (*checkpoint)(struct replica *r, uint64_t seq, slice_t digests);
     bool (*wants_part)(struct replica *r, node_id_t *to, uint64_t *seq, uint32_t *part);

@@ -8,7 +8,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import BINARY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, retry, wait_for
+from harness import BINARY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, retry, wait_for, wait_raised
 from resp import as_map
 
 LIAR = os.path.join(os.path.dirname(BINARY), 'tests', 'liar', 'synaxis-liar')
@@ -214,9 +214,10 @@ def test_a_suspended_replica_catches_up():
         works_everywhere(cluster, 'awake')
 
 
-def test_a_replica_that_asked_for_a_view_alone_is_ready():
-    """Its primary did not answer for a while; the others noticed nothing, and go on without a word about it."""
+def test_a_replica_that_timed_out_alone_votes_again():
+    """Nobody answered it for a while. The others noticed nothing, and stay in their view."""
     with Cluster(4, pbft=True) as cluster:
+        wait_raised(cluster)
         first = primary(cluster)
         alone, *others = [node for node in cluster.all if node is not first]
         with alone.client() as client:
@@ -224,10 +225,13 @@ def test_a_replica_that_asked_for_a_view_alone_is_ready():
             for node in (first, *others):
                 node.signal(signal.SIGSTOP)
             client.send(b'SET a 2\r\n')
-            wait_for('its patience to end', lambda: state(alone)['primary'] is None)
+            wait_for('it to be unready', lambda: not alone.ready())
+            expect_error('UNCERTAIN NOQUORUM LOADING', client.cmd_reply)  # This takes longer than the view change timeout.
             for node in (first, *others):
                 node.signal(signal.SIGCONT)
         cluster.wait_ready()
+        wait_for('all four to be active in one view',
+                 lambda: {(s['active'], s['view']) for s in map(state, cluster.all)} == {(1, state(first)['view'])})
         works_everywhere(cluster, 'ready')
 
 

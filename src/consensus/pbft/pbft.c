@@ -143,6 +143,7 @@ const char *pbft_step(struct pbft *r, uint32_t from, uint32_t type, slice_t byte
     case PBFT_NEW_VIEW: pbft_new_view_get(bytes, &m.view); return pbft_on_new_view(r, &m.view, bytes);
     case PBFT_STATUS: pbft_status_get(bytes, &m.status); return pbft_on_status(r, from, &m.status);
     case PBFT_STABLE: return on_stable(r, bytes);
+    case PBFT_SUSPECT: pbft_on_suspect(r, from, le64_get(bytes.ptr)); return NULL;
     case PBFT_STATE_ASK: pbft_part_get(bytes, false, &m.part); return pbft_on_state_ask(r, from, &m.part);
     case PBFT_STATE: pbft_part_get(bytes, true, &m.part); return pbft_on_state(r, from, &m.part);
     default: return on_vote(r, from, (enum pbft_type)type, bytes);

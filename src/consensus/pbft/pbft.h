@@ -108,6 +108,9 @@ struct pbft_held { uint32_t to; enum pbft_type type; uint64_t need; struct buf b
 struct pbft_peer {
     struct buf change;        /* its newest VIEW-CHANGE, checked; empty: none */
     uint64_t change_view, change_h;
+    uint64_t wanted_view;     /* The highest view in its SUSPECT messages. */
+    uint64_t stranded_ms;     /* Since when the primary has seen it wait for a later view, or 0 (V3). */
+    uint32_t handovers;       /* How often this process has resigned for it (V3). */
     struct pbft_check_vote checks[PBFT_CHECKPOINTS_KEPT];
     struct pbft_status_msg status;
     uint64_t answered_ms;     /* its STATUS */
@@ -128,6 +131,8 @@ struct pbft {
     uint64_t view_no;         /* write that carries both */
     uint64_t view_since_ms, change_at_ms; /* when the next view is asked for; 0: fewer than a quorum want this one */
     uint32_t attempts;
+    bool pre_vote;            /* Set by the node once every replica understands SUSPECT. */
+    bool timed_out;           /* Its own timeout, and not only other replicas, made it suspect this view. */
     struct buf new_view;      /* of this view, to show to others */
     uint64_t min, max;        /* what it carried over: (min, max] */
     struct pbft_choice chosen[PBFT_WINDOW_MAX];
@@ -206,6 +211,8 @@ void pbft_due(struct pbft *r, bool due);     /* something waits for the time of 
 void pbft_resign(struct pbft *r);            /* primary: the next one is to take over */
 void pbft_turn(struct pbft *r);              /* also when pbft_deadline_ms has come */
 uint64_t pbft_deadline_ms(const struct pbft *r);
+/* Returns true while the replica is active and work has waited for a whole view change timeout without progress. */
+bool pbft_overdue(const struct pbft *r);
 bool pbft_take_write(struct pbft *r, struct pbft_write *out);
 void pbft_written(struct pbft *r, uint64_t no);
 bool pbft_take_msg(struct pbft *r, struct pbft_out *out);
@@ -278,7 +285,24 @@ const char *pbft_on_checkpoint(struct pbft *r, uint32_t from, const struct pbft_
 void pbft_on_stable(struct pbft *r, const struct pbft_cert *c); /* valid */
 void pbft_h_written(struct pbft *r);
 
+/* pbft_suspect.c */
+/* Asks the others for a change to `view`, and leaves the current view once a quorum agrees. Without pre_vote the
+ * replica leaves at once. `timed_out` makes the next timeout twice as long. */
+void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out);
+/* Returns true if this replica has sent SUSPECT for a view that it has not moved to yet. */
+bool pbft_suspects(const struct pbft *r);
+void pbft_suspect_send(struct pbft *r);
+/* Supports a view that f+1 replicas want. Call it after a peer has asked for a higher view. */
+void pbft_suspect_join(struct pbft *r);
+void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view);
+/* Makes the primary resign if this peer has waited alone for a later view for too long. Call it after its STATUS. */
+void pbft_help_stranded(struct pbft *r, struct pbft_peer *p);
+/* Returns true, and the view, if a quorum of other replicas reports being active in one view. */
+bool pbft_view_of_others(const struct pbft *r, uint64_t *view);
+
 /* pbft_view.c, pbft_new_view.c */
+/* Starts the timeout for NEW-VIEW if a quorum has asked for the view that this replica waits for. */
+void pbft_view_timer_start(struct pbft *r);
 void pbft_ask_view(struct pbft *r, uint64_t view, bool impatient);
 void pbft_change_make(struct pbft *r);
 const char *pbft_change_check(struct pbft *r, const struct pbft_view_change *c, slice_t bytes);

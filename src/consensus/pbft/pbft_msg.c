@@ -265,6 +265,7 @@ const char *pbft_msg_invalid(uint32_t type, slice_t bytes)
     case PBFT_STABLE: return pbft_cert_get(&r, &m.cert) && reader_done(&r) && m.cert.view == 0 && m.cert.seq > 0 ? NULL : "stable";
     case PBFT_FETCH: return pbft_vote_get(bytes, PBFT_FETCH, &m.vote) ? NULL : "fetch";
     case PBFT_DECIDED: return pbft_vote_get(bytes, PBFT_DECIDED, &m.vote) ? NULL : "decided";
+    case PBFT_SUSPECT: return number_ok(reader_u64(&r)) && reader_done(&r) ? NULL : "suspect";
     case PBFT_BATCH: return pbft_vote_get(bytes, PBFT_BATCH, &m.vote) ? NULL : "batch";
     case PBFT_STATE_ASK: return pbft_part_get(bytes, false, &m.part) ? NULL : "state_ask";
     case PBFT_STATE: return pbft_part_get(bytes, true, &m.part) ? NULL : "state";

@@ -89,6 +89,9 @@ void pbft_repair_turn(struct pbft *r)
         return;
     }
     tell(r, pbft_all(r), 0);
+    if (pbft_suspects(r)) {
+        pbft_suspect_send(r);
+    }
     if (!r->active && !r->lost && r->view_no <= r->written_no) {
         struct buf b = {0};
         buf_append_slice(&b, buf_slice(&r->peers[r->o.self].change));
@@ -169,6 +172,7 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
     struct pbft_peer *p = &r->peers[from];
     uint32_t to = 1u << from;
     p->status = *m;
+    pbft_help_stranded(r, p);
     if (r->lost && r->lost_until == 0 && m->echo != 0 && m->echo == r->nonce) {
         p->echoed = true;
         measure_loss(r);

@@ -90,19 +90,18 @@ static const char *why_none(const struct replica *r)
            : c->active ? NULL : "the replicas are choosing the next primary";
 }
 
-/* This replica asks for the next view alone: a quorum of others goes on in one, and it executes what they decide. */
+/* A replica that waits for a view alone does not vote, so it is not ready. The exception is a cluster that may still
+ * have a primary of version 6 or older: that primary never resigns for it, and an unready node would stop the rolling
+ * upgrade that repairs it. */
 static bool follows(const struct pbft *c)
 {
-    for (uint32_t i = 0; i < c->o.n && !c->active && !c->lost && !c->halted; i++) {
-        uint32_t there = 0;
-        for (uint32_t k = 0; k < c->o.n; k++) {
-            there += k != c->o.self && c->peers[k].status.active && c->peers[k].status.view == c->peers[i].status.view;
-        }
-        if (there >= pbft_quorum(c)) {
-            return true;
-        }
-    }
-    return false;
+    uint64_t view;
+    return !c->pre_vote && !c->active && pbft_may_speak(c) && pbft_view_of_others(c, &view);
+}
+
+static void enable_pre_vote(struct replica *r)
+{
+    r->core->pre_vote = true;
 }
 
 static void status(const struct replica *r, struct consensus_status *out)
@@ -114,7 +113,8 @@ static void status(const struct replica *r, struct consensus_status *out)
         .role_name = c->lost ? "LOST" : !c->active ? "VIEW_CHANGE" : primary ? "PRIMARY" : "BACKUP", .term = c->view + 1,
         .leader = c->active ? r->ids[pbft_primary(c, c->view)] : 0, .commit = entry_log_last(&r->log), .applied = r->applied, .first = r->log.prev_index + 1,
         .last = entry_log_last(&r->log), .last_term = entry_log_last_term(&r->log), .durable = r->durable, .proven = r->proven, .elections = c->view_changes,
-        .lost = c->lost, .clock_off_ms = c->clock_off_ms, .why_no_leader = why_none(r), .follows = follows(c)};
+        .lost = c->lost, .clock_off_ms = c->clock_off_ms, .why_no_leader = why_none(r), .follows = follows(c),
+        .overdue = pbft_overdue(c)};
     memcpy(out->refused, r->refused, sizeof out->refused);
 }
 
@@ -317,5 +317,6 @@ const struct protocol PBFT = {
     .take_read = replica_take_read, .term_at = term_at, .entry_at = entry_at, .config_now = members, .config_applied = members, .log_bytes = log_bytes,
     .keep_from = keep_from, .forget = forget, .check = check, .peer_lost = peer_lost, .peers = peers, .facts = facts, .take_latency = take_latency, .transfer = transfer, .transfer_target = transfer_target, .installed = replica_installed,
     .wall = wall, .origin = origin, .checkpoint = replica_checkpoint, .wants_part = replica_wants_part, .part = replica_part, .take_part = replica_take_part,
+    .enable_pre_vote = enable_pre_vote,
     .want = replica_want, .proven = replica_proven, .parts_taken = replica_parts_taken,
 };

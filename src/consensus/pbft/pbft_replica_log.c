@@ -109,7 +109,8 @@ bool replica_take_persist(struct replica *r, struct consensus_persist *out)
         }
         if (r->primary_lost_ms != 0 && r->now_ms >= r->primary_lost_ms + r->o.election_ms_min) {
             r->primary_lost_ms = 0;
-            pbft_ask_view(r->core, r->core->view + 1, true);
+            pbft_suspect(r->core, r->core->view + 1, true);
+            pbft_view_timer_start(r->core);
         }
         pbft_turn(r->core);
         ask_reads_again(r);

@@ -80,6 +80,13 @@ static bool numbers_left(struct pbft *r)
     return true;
 }
 
+/* Returns the mask of the primary that orders new requests, or 0 if there is none to send them to. A replica that
+ * waits for a view alone uses the primary of the others. */
+static uint32_t ordering_primary(const struct pbft *r)
+{
+    uint64_t view = r->view;
+    return r->active || pbft_view_of_others(r, &view) ? 1u << pbft_primary(r, view) & pbft_all(r) : 0;
+}
 
 /* One signature for all that came while the last run was under way: it is what a request costs. */
 static void seal(struct pbft *r)
@@ -94,7 +101,7 @@ static void seal(struct pbft *r)
     r->next_number += r->n_open;
     r->n_open = 0;
     buf_clear(&r->open);
-    pbft_send(r, r->active ? 1u << pbft_primary(r, r->view) & pbft_all(r) : 0, PBFT_RUN, &b, r->epoch_no);
+    pbft_send(r, ordering_primary(r), PBFT_RUN, &b, r->epoch_no);
 }
 
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number)

@@ -11,7 +11,8 @@ void pbft_ask_view(struct pbft *r, uint64_t view, bool impatient)
     if (r->halted || r->lost || view <= r->view || view > PBFT_NUMBER_MAX) {
         return;
     }
-    r->attempts += impatient;
+    r->attempts += impatient || (r->timed_out && pbft_suspects(r));
+    r->timed_out = false;
     r->view_changes++;
     r->view = view;
     r->active = false;
@@ -99,7 +100,7 @@ static uint64_t pulled_to(const struct pbft *r)
     return best;
 }
 
-static void count_asking(struct pbft *r)
+void pbft_view_timer_start(struct pbft *r)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
@@ -131,10 +132,11 @@ const char *pbft_on_view_change(struct pbft *r, const struct pbft_view_change *c
         pbft_on_stable(r, &c->stable);
     }
     if (c->replica == pbft_primary(r, r->view) && c->view == r->view + 1) {
-        pbft_ask_view(r, c->view, false); /* it resigns */
+        pbft_suspect(r, c->view, false); /* it resigns */
     }
     pbft_ask_view(r, pulled_to(r), false);
-    count_asking(r);
+    pbft_suspect_join(r);
+    pbft_view_timer_start(r);
     pbft_try_new_view(r);
     return NULL;
 }
@@ -146,7 +148,7 @@ void pbft_resign(struct pbft *r)
     }
 }
 
-static uint64_t deadline(const struct pbft *r)
+static uint64_t patience_ends_ms(const struct pbft *r)
 {
     if (!r->active) {
         return r->change_at_ms != 0 ? r->change_at_ms : UINT64_MAX;
@@ -156,11 +158,22 @@ static uint64_t deadline(const struct pbft *r)
     return since == UINT64_MAX ? UINT64_MAX : since + pbft_patience_ms(r);
 }
 
+bool pbft_overdue(const struct pbft *r)
+{
+    return r->active && r->now_ms >= patience_ends_ms(r);
+}
+
+/* A replica that already suspects its view has nothing more to do when the timeout expires. */
+static uint64_t deadline(const struct pbft *r)
+{
+    return pbft_suspects(r) && r->timed_out ? UINT64_MAX : patience_ends_ms(r);
+}
+
 void pbft_view_turn(struct pbft *r)
 {
     if (r->now_ms >= deadline(r)) {
-        pbft_ask_view(r, r->view + 1, true);
-        count_asking(r);
+        pbft_suspect(r, r->view + 1, true);
+        pbft_view_timer_start(r);
     }
 }
 

@@ -253,6 +253,9 @@ static void trace_election(struct node *n, const struct node_group *g, uint64_t 
 static void group_notice(struct node *n, struct node_group *g)
 {
     struct consensus_status st;
+    if (n->rules >= RULES_PBFT_PRE_VOTE) {
+        consensus_enable_pre_vote(g->consensus);
+    }
     consensus_status(g->consensus, &st);
     bool leads = st.leads, led = g->leads;
     g->may = consensus_may(g->consensus);

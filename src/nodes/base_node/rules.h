@@ -22,6 +22,7 @@ enum {
     RULES_AGAIN = 3,    /* TOPIC_OP_RENEW and QUEUE_OP_AGAIN; what is read again with NOACK stays pending */
     RULES_KEYS = 4,     /* a lock may have a key, without which nobody releases it */
     RULES_DOUBTS = 4,   /* groups whose replicas may lie begin with these */
+    RULES_PBFT_PRE_VOTE = 7, /* PBFT replicas send SUSPECT before they leave a view. */
     RULES_VIEWS = 5,    /* nodes tell each other what a console shows (base_node/views.h) */
     RULES_ACCESS = 5,   /* the cluster has users (nodes/access/) */
     RULES_TRANSACTIONS = 5,

@@ -35,6 +35,10 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
         snprintf(why, size, "group %u: this node reaches %u of %u members and needs %u", g->id, members_linked(n), n->opt.n_members, members_needed(n));
         return true;
     }
+    if (st.overdue) {
+        snprintf(why, size, "group %u: this node's requests are not executed; it has asked for a new primary", g->id);
+        return true;
+    }
     if (st.commit > g->applied + READY_LAG_MAX) {
         snprintf(why, size, "group %u: %llu entries behind its leader %s", g->id, (unsigned long long)(st.commit - g->applied),
                  node_name_of(n, st.leader));

@@ -96,6 +96,14 @@ void net_fini(struct net *k)
 
 static uint64_t wall(const struct net *k, uint32_t id) { return (uint64_t)((int64_t)(WALL_MS + k->now_ms) + k->nodes[id].clock_off_ms); }
 
+void net_enable_pre_vote(struct net *k, uint32_t id)
+{
+    k->pre_vote |= 1u << id;
+    if (k->nodes[id].r != NULL) {
+        k->nodes[id].r->pre_vote = true;
+    }
+}
+
 void net_start(struct net *k, uint32_t id, bool lost)
 {
     struct net_node *d = &k->nodes[id];
@@ -112,6 +120,7 @@ void net_start(struct net *k, uint32_t id, bool lost)
     if (d->r == NULL) {
         net_fail(k, "%u does not understand its own disk", id);
     }
+    d->r->pre_vote = (k->pre_vote >> id & 1) != 0;
     memset(&d->now, 0, sizeof d->now);
     bool found = d->r->h == 0;
     for (uint32_t i = 0; i < STATES_KEPT; i++) {

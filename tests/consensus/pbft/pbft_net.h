@@ -62,6 +62,7 @@ struct net {
     uint32_t loss_ppm, dup_ppm, delay_ms_max, disk_ms_max;
     bool cut[PBFT_MEMBERS_MAX][PBFT_MEMBERS_MAX];
     bool manual;              /* scripts: nothing moves unless told */
+    uint32_t pre_vote;        /* One bit for each replica that knows that all understand SUSPECT. */
     struct buf *trace;
     uint64_t last_sent, last_len; /* the trace ends with that message: further addressees are added to its line */
 
@@ -81,6 +82,8 @@ void net_init(struct net *k, uint32_t n, uint32_t interval, uint64_t seed);
 void net_fini(struct net *k);
 void net_start(struct net *k, uint32_t id, bool lost); /* lost: with an empty disk */
 void net_crash(struct net *k, uint32_t id, size_t writes_kept);
+/* Enables the pre-vote of a replica, for its later starts too. */
+void net_enable_pre_vote(struct net *k, uint32_t id);
 void net_pump(struct net *k, uint32_t id);   /* ends its turn and does all it wants done */
 bool net_propose(struct net *k, uint32_t id, uint64_t *number);
 void net_send(struct net *k, uint32_t from, uint32_t to, uint32_t type, slice_t bytes, uint64_t late_ms);

@@ -4,7 +4,7 @@
 const char *net_type(uint32_t type)
 {
     static const char *const names[PBFT_TYPES] = {"?", "RUN", "PRE-PREPARE", "PREPARE", "COMMIT", "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW", "STATUS", "STABLE", "FETCH", "BATCH",
-                                                  "STATE-ASK", "STATE", "DECIDED"};
+                                                  "STATE-ASK", "STATE", "DECIDED", "SUSPECT"};
     return type < PBFT_TYPES ? names[type] : "?";
 }
 
@@ -58,6 +58,9 @@ void net_print_msg(struct buf *out, uint32_t type, slice_t bytes)
         struct reader in = reader_of(bytes);
         struct pbft_cert cert;
         buf_printf(out, " %llu", (unsigned long long)(pbft_cert_get(&in, &cert) ? cert.seq : 0));
+    } else if (type == PBFT_SUSPECT) {
+        struct reader in = reader_of(bytes);
+        buf_printf(out, " for view %llu", (unsigned long long)reader_u64(&in));
     } else if (type != PBFT_STATUS) {
         print_vote(out, (enum pbft_type)type, bytes);
     }

@@ -11,6 +11,8 @@
  *   cut ID..., heal               these replicas hear and are heard by nobody; all are connected again
  *   lie ID LIES, clock ID MS      bits of enum lie; its wall clock is off by so much
  *   due ID..., resign ID          something waits for the time of a further batch; the primary leaves
+ *   pre-vote                      all replicas send SUSPECT before they leave a view, as from cluster version 7 on
+ *   leave ID                      the replica sends VIEW-CHANGE for the next view without a reason
  *   quiet on|off, print */
 #include <stdio.h>
 #include <stdlib.h>
@@ -141,9 +143,10 @@ static void print(struct script *s)
             buf_printf(&s->trace, "  %u is down\n", i);
             continue;
         }
-        buf_printf(&s->trace, "  %u %s view %llu h %llu executed %llu operations %llu log time %llu%s%s\n", i, r->active ? "in" : "waits for", (unsigned long long)r->view,
+        buf_printf(&s->trace, "  %u %s view %llu h %llu executed %llu operations %llu log time %llu%s%s%s\n", i, r->active ? "in" : "waits for", (unsigned long long)r->view,
                    (unsigned long long)r->h, (unsigned long long)r->base.seq, (unsigned long long)r->base.index, (unsigned long long)r->base.log_ms,
-                   r->lost ? ", says nothing: lost its disk" : "", r->proofs > 0 ? ", has proof of a lie" : "");
+                   r->lost ? ", says nothing: lost its disk" : "", r->proofs > 0 ? ", has proof of a lie" : "",
+                   pbft_overdue(r) ? ", overdue" : "");
     }
 }
 
@@ -222,6 +225,14 @@ static void command(struct script *s)
         }
     } else if (is(s, 0, "resign")) {
         pbft_resign(s->k.nodes[id_at(s, 1)].r);
+        net_pump(&s->k, id_at(s, 1));
+    } else if (is(s, 0, "pre-vote")) {
+        for (uint32_t i = 0; i < s->k.n; i++) {
+            net_enable_pre_vote(&s->k, i);
+        }
+    } else if (is(s, 0, "leave")) {
+        struct pbft *r = s->k.nodes[id_at(s, 1)].r;
+        pbft_ask_view(r, r->view + 1, false);
         net_pump(&s->k, id_at(s, 1));
     } else if (is(s, 0, "quiet")) {
         s->k.trace = is(s, 1, "on") ? NULL : &s->trace;

@@ -151,6 +151,45 @@ static void quiet(struct net *k)
     }
 }
 
+static bool in_one_view(const struct net *k)
+{
+    const struct pbft *first = k->nodes[next_correct(k, 0)].r;
+    for (uint32_t i = 0; i < k->n; i++) {
+        const struct pbft *r = k->nodes[i].r;
+        if (k->nodes[i].lies == 0 && (!r->active || r->view != first->view || pbft_overdue(r))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* L3: every correct replica takes part in the same view again. One of them keeps making requests, because a silent
+ * primary is only replaced when somebody waits for it. */
+static void reunite(struct net *k)
+{
+    uint32_t by = next_correct(k, 0);
+    for (uint64_t end = k->now_ms + PEACE_MS, number; !in_one_view(k); net_run(k, VIEW_MS)) {
+        if (k->now_ms > end) {
+            print_state(k);
+            net_fail(k, "L3: a correct replica stays outside the view of the others");
+        }
+        if (net_propose(k, by, &number)) {
+            net_pump(k, by);
+        }
+    }
+}
+
+/* Of seven seeds, four have the pre-vote from the start, one enables it replica by replica, and two never do. */
+static void upgrade(struct net *k, uint32_t round)
+{
+    uint64_t kind = k->seed % 7;
+    for (uint32_t i = 0; i < k->n; i++) {
+        if (kind < 4 || (kind == 4 && round >= ROUNDS / 3 + 4 * i)) {
+            net_enable_pre_vote(k, i);
+        }
+    }
+}
+
 void pbft_seed(uint64_t seed, uint32_t lies, struct pbft_totals *t)
 {
     struct net k;
@@ -164,11 +203,13 @@ void pbft_seed(uint64_t seed, uint32_t lies, struct pbft_totals *t)
         net_start(&k, i, false);
     }
     for (uint32_t i = 0; i < ROUNDS; i++) {
+        upgrade(&k, i);
         disturb(&k, &p);
         net_run(&k, prng_range(&k.prng, 1, 200));
     }
     peace(&k);
     quiet(&k);
+    reunite(&k);
     t->virtual_ms += k.now_ms;
     t->ops += k.n_ops;
     t->views += k.views;

@@ -1,0 +1,106 @@
+/* Keeps the replicas in one view (docs/internals/pbft.md, "Staying in one view").
+ *
+ * A VIEW-CHANGE cannot be withdrawn, so a replica that sends one alone never votes again in the view that the others
+ * stay in. A replica therefore sends SUSPECT first, which promises nothing, and keeps voting until a quorum wants the
+ * change. This file only decides when pbft_ask_view is called. PBFT is safe whenever that happens. */
+#include "consensus/pbft/pbft.h"
+
+/* Each handover for the same replica waits eight times as long as the previous one. */
+enum { HANDOVER_BACKOFF_BITS = 3, HANDOVERS_MAX = 10 };
+
+static uint64_t view_wanted_by(const struct pbft_peer *p)
+{
+    return p->wanted_view > p->change_view ? p->wanted_view : p->change_view;
+}
+
+/* Returns the highest view such that at least `count` replicas, this one included, want it or a later one. */
+static uint64_t view_wanted_by_at_least(const struct pbft *r, uint32_t count)
+{
+    uint64_t best = 0;
+    for (uint32_t i = 0; i < r->o.n; i++) {
+        uint64_t view = view_wanted_by(&r->peers[i]);
+        uint32_t supporters = 0;
+        for (uint32_t k = 0; k < r->o.n; k++) {
+            supporters += view_wanted_by(&r->peers[k]) >= view;
+        }
+        best = supporters >= count && view > best ? view : best;
+    }
+    return best;
+}
+
+bool pbft_suspects(const struct pbft *r)
+{
+    return r->peers[r->o.self].wanted_view > r->view;
+}
+
+void pbft_suspect_send(struct pbft *r)
+{
+    struct buf b = {0};
+    buf_put_u64(&b, r->peers[r->o.self].wanted_view);
+    pbft_send(r, pbft_all(r), PBFT_SUSPECT, &b, 0);
+}
+
+/* V1. */
+void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out)
+{
+    if (!r->pre_vote) {
+        pbft_ask_view(r, view, timed_out);
+        return;
+    }
+    if (!pbft_may_speak(r) || view <= r->view || view > PBFT_NUMBER_MAX) {
+        return;
+    }
+    struct pbft_peer *own = &r->peers[r->o.self];
+    r->timed_out = timed_out || (r->timed_out && pbft_suspects(r));
+    if (view > own->wanted_view) {
+        own->wanted_view = view;
+        pbft_suspect_send(r);
+    }
+    pbft_ask_view(r, view_wanted_by_at_least(r, pbft_quorum(r)), false);
+}
+
+/* V2. */
+void pbft_suspect_join(struct pbft *r)
+{
+    pbft_suspect(r, view_wanted_by_at_least(r, pbft_faulty(r) + 1), false);
+}
+
+void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view)
+{
+    if (view > r->peers[from].wanted_view) {
+        r->peers[from].wanted_view = view;
+        pbft_suspect_join(r);
+        pbft_view_timer_start(r);
+    }
+}
+
+/* V3. */
+void pbft_help_stranded(struct pbft *r, struct pbft_peer *p)
+{
+    if (!pbft_leads(r) || p->change_view <= r->view || p->status.view <= r->view || p->status.active) {
+        p->stranded_ms = 0;
+        return;
+    }
+    if (p->stranded_ms <= r->view_since_ms) {
+        p->stranded_ms = r->now_ms;
+    }
+    if (r->now_ms - p->stranded_ms >= (uint64_t)r->o.view_ms << (HANDOVER_BACKOFF_BITS * p->handovers)) {
+        p->handovers += p->handovers < HANDOVERS_MAX;
+        pbft_resign(r);
+    }
+}
+
+bool pbft_view_of_others(const struct pbft *r, uint64_t *view)
+{
+    for (uint32_t i = 0; i < r->o.n; i++) {
+        uint32_t there = 0;
+        *view = r->peers[i].status.view;
+        for (uint32_t k = 0; k < r->o.n; k++) {
+            there += k != r->o.self && r->peers[k].status.active && r->peers[k].status.view == *view;
+        }
+        if (there >= pbft_quorum(r)) {
+            return true;
+        }
+    }
+    return false;
+}
