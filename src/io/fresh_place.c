@@ -113,7 +113,7 @@ enum store_status fresh_place_make(struct fresh_place *p, struct config *c, stru
 {
     bool data = false;
     *p = (struct fresh_place){0};
-    enum store_status st = place_open(c, random_u64(), &p->under, error);
+    enum store_status st = place_open(c, random_u64(), PLACE_TOOL, &p->under, error);
     if (st != STORE_OK) {
         p->under.files.ctx = NULL;
         return st;

@@ -7,8 +7,11 @@
 
 #include <errno.h>
 #include <hiredis/hiredis.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 #include <time.h>
 
 enum { CONNECT_MS = 2000, ANSWER_MS = 5000, PAUSE_MS = 20, PAUSE_MS_MAX = 500, WORDS_MAX = 128 };
@@ -21,6 +24,7 @@ struct lane {
     uint64_t useful_ms;     /* when this lane had its last useful answer, or its first trouble since */
     uint32_t pause_ms;
     char why[256];
+    char trouble[256];      /* A copy of `why` for other threads, under the mutex. Empty after a useful answer. */
 };
 
 struct redis_link_hiredis {
@@ -29,6 +33,9 @@ struct redis_link_hiredis {
     struct tls_context *tls; /* of rediss://; NULL: without, or `why` says what is wrong with its files */
     char why[256];
     struct lane lanes[REDIS_LANES];
+    _Atomic enum redis_patience patience;
+    pthread_mutex_t mutex;
+    bool wait_announced;     /* A starting node has printed that it waits. */
 };
 
 static uint64_t now_ms(void)
@@ -55,6 +62,23 @@ static void hang_up(struct lane *l)
         redisFree(l->c);
         l->c = NULL;
     }
+}
+
+/* Resets the connection, so that the kernel stops retransmitting a request that nobody waits for. */
+static void abort_connection(struct lane *l)
+{
+    if (l->c != NULL && l->c->fd >= 0) {
+        struct linger none = {.l_onoff = 1, .l_linger = 0};
+        setsockopt(l->c->fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
+    }
+    hang_up(l);
+}
+
+static void publish_trouble(struct redis_link_hiredis *k, struct lane *l, const char *why)
+{
+    pthread_mutex_lock(&k->mutex);
+    snprintf(l->trouble, sizeof l->trouble, "%s", why);
+    pthread_mutex_unlock(&k->mutex);
 }
 
 /* NULL: the lane says why. */
@@ -153,19 +177,35 @@ static bool call(void *ctx, unsigned lane, const slice_t *words, size_t n, struc
         freeReplyObject(l->answer);
         l->answer = NULL;
     }
-    if (l->c == NULL && !connect_lane(k, l)) {
-        return false;
-    }
-    l->answer = ask(l, (int)n, argv, lens);
+    l->answer = l->c != NULL || connect_lane(k, l) ? ask(l, (int)n, argv, lens) : NULL;
     if (l->answer == NULL) {
+        abort_connection(l);
         return false;
     }
     read_answer(l, out);
-    if (out->kind != REDIS_ERROR) {
+    if (out->kind == REDIS_ERROR) {
+        snprintf(l->why, sizeof l->why, "%.250s", l->answer->str);
+    } else if (l->useful_ms != 0) {
         l->useful_ms = 0;
         l->pause_ms = PAUSE_MS;
+        publish_trouble(k, l, "");
     }
     return true;
+}
+
+static bool may_try_again(struct redis_link_hiredis *k, struct lane *l, bool answered)
+{
+    enum redis_patience patience = atomic_load(&k->patience);
+    uint64_t now = now_ms();
+    l->useful_ms = l->useful_ms == 0 ? now : l->useful_ms;
+    if (patience == PATIENCE_WHILE_ANSWERING && answered) {
+        l->useful_ms = now;
+        if (!k->wait_announced) {
+            k->wait_announced = true;
+            fprintf(stderr, "synaxis: waiting for Redis: %s\n", l->why);
+        }
+    }
+    return patience == PATIENCE_UNLIMITED || (patience != PATIENCE_NONE && now - l->useful_ms < REDIS_PATIENCE_MS);
 }
 
 /* A connection to a server that is starting or no longer the master is of no use either. */
@@ -173,13 +213,13 @@ static bool again(void *ctx, unsigned lane)
 {
     struct redis_link_hiredis *k = ctx;
     struct lane *l = &k->lanes[lane];
+    bool answered = l->answer != NULL;
     hang_up(l);
     if (k->url.tls && k->tls == NULL) {
         return false; /* time changes nothing about it */
     }
-    uint64_t now = now_ms();
-    l->useful_ms = l->useful_ms == 0 ? now : l->useful_ms;
-    if (now - l->useful_ms >= REDIS_PATIENCE_MS) {
+    publish_trouble(k, l, l->why);
+    if (!may_try_again(k, l, answered)) {
         return false;
     }
     struct timespec pause = {.tv_sec = 0, .tv_nsec = (long)l->pause_ms * 1000000};
@@ -198,6 +238,7 @@ void redis_link_open(const struct redis_url *url, const char *node_name, struct 
     struct redis_link_hiredis *k = calloc(1, sizeof *k);
     syn_assert(k != NULL);
     k->url = *url;
+    pthread_mutex_init(&k->mutex, NULL);
     if (url->tls) {
         struct buf error = {0};
         struct tls_files f = {.ca = url->ca, .cert = url->cert, .key = url->key[0] != '\0' ? url->key : url->cert};
@@ -212,6 +253,19 @@ void redis_link_open(const struct redis_url *url, const char *node_name, struct 
     *out = (struct redis_link){.ctx = k, .call = call, .again = again, .why = why};
 }
 
+void redis_link_set_patience(struct redis_link *l, enum redis_patience patience)
+{
+    atomic_store(&((struct redis_link_hiredis *)l->ctx)->patience, patience);
+}
+
+void redis_link_trouble(struct redis_link *l, unsigned lane, char *out, size_t size)
+{
+    struct redis_link_hiredis *k = l->ctx;
+    pthread_mutex_lock(&k->mutex);
+    snprintf(out, size, "%s", k->lanes[lane].trouble[0] != '\0' ? k->lanes[lane].trouble : "no answer yet");
+    pthread_mutex_unlock(&k->mutex);
+}
+
 void redis_link_close(struct redis_link *l)
 {
     struct redis_link_hiredis *k = l->ctx;
@@ -220,6 +274,7 @@ void redis_link_close(struct redis_link *l)
         buf_fini(&k->lanes[i].lines);
     }
     tls_context_release(k->tls);
+    pthread_mutex_destroy(&k->mutex);
     explicit_bzero(k, sizeof *k);
     free(k);
     l->ctx = NULL;

@@ -5,11 +5,23 @@
 #include "io/redis_url.h"
 #include "storage/redis/link.h"
 
-/* How long a server may be away, in milliseconds, before a call gives up. */
+/* How long a server may be away, in milliseconds, before a call with limited patience gives up. */
 enum { REDIS_PATIENCE_MS = 10000 };
+
+/* When a call that gets no useful answer gives up. */
+enum redis_patience {
+    PATIENCE_LIMITED,         /* After REDIS_PATIENCE_MS. This is the default. */
+    PATIENCE_WHILE_ANSWERING, /* The same, but not while the server answers with temporary errors. */
+    PATIENCE_UNLIMITED,
+    PATIENCE_NONE,            /* After the attempt in progress. */
+};
 
 /* url is copied. node_name: what the server's CLIENT LIST shows. Connects to nothing yet. */
 void redis_link_open(const struct redis_url *url, const char *node_name, struct redis_link *out);
 void redis_link_close(struct redis_link *l);
+/* Any thread may call this. It also applies to calls in progress. */
+void redis_link_set_patience(struct redis_link *l, enum redis_patience patience);
+/* Writes why the lane's last attempt failed, or that it has no answer yet. Any thread may call this. */
+void redis_link_trouble(struct redis_link *l, unsigned lane, char *out, size_t size);
 
 #endif

@@ -11,6 +11,7 @@
 #include "io/place.h"
 #include "io/script_memory.h"
 #include "io/shell.h"
+#include "io/store_watch.h"
 #include "nodes/base_node/node_types.h"
 #include "nodes/base_node/restore.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
@@ -107,6 +108,7 @@ struct server {
     struct node_acl_file acl_file;
     struct logger logger;
     struct place at;      /* where the node's state is */
+    struct store_watch store_watch;
     struct store *store;
     struct store_recovery recovered;
     struct node_options options;
@@ -128,7 +130,7 @@ static int store_exit(enum store_status st)
 static int server_open_files(struct server *sv)
 {
     struct buf error = {0};
-    enum store_status st = place_open(&sv->config, server_random(), &sv->at, &error);
+    enum store_status st = place_open(&sv->config, server_random(), PLACE_STARTING, &sv->at, &error);
     int code = st == STORE_OK ? 0 : say(&error, store_exit(st));
     buf_fini(&error);
     return code;
@@ -289,6 +291,11 @@ static void announce(struct server *sv)
              config_self(&sv->config)->name, sv->options.n_members, sv->options.groups, sv->options.resp_port, sv->options.http_port,
              sv->at.text, sv->recovered.fresh ? " (new)" : "");
     shell_log(sv->shell, LOG_INFO, ABOUT(START), text);
+    if (!place_is_directory(&sv->config) && sv->at.witness.ctx == NULL) {
+        shell_log(sv->shell, LOG_INFO, ABOUT(START),
+                  "DATA_DIR is not a writable directory, so this node keeps no witness file: if Redis loses writes "
+                  "while the node is down, only the other nodes can notice");
+    }
     if (sv->recovered.torn_bytes > 0) {
         snprintf(text, sizeof text, "the log ended in an unfinished write: %llu bytes cut, none of them acknowledged",
                  (unsigned long long)sv->recovered.torn_bytes);
@@ -339,6 +346,7 @@ static int server_run(struct server *sv)
     int code = server_restore(sv);
     code = code ? code : server_open_users(sv);
     code = code ? code : server_listen(sv);
+    place_set_phase(&sv->at, code == 0 ? PLACE_RUNNING : PLACE_STOPPING);
     if (code == 0 && !disk_start(sv->shell, sv->store)) {
         fprintf(stderr, "synaxis: no threads for the log could be started\n");
         code = EXIT_UNAVAILABLE;
@@ -348,7 +356,9 @@ static int server_run(struct server *sv)
         announce(sv);
         give_up(sv);
         shell_notify_ready(sv->shell);
+        store_watch_start(&sv->store_watch, sv->shell, &sv->at);
         code = shell_run(sv->shell);
+        place_set_phase(&sv->at, code == NODE_EXIT_LEARNED ? PLACE_TOOL : PLACE_STOPPING);
         log_thread_stop(sv->shell->log, NULL);
         shell_log(sv->shell, LOG_INFO, ABOUT(STOP), code == NODE_EXIT_LEARNED ? "starting again" : "stopped");
     }
@@ -367,6 +377,7 @@ static int server_once(struct server *sv)
         sv->options.keys = &sv->keys.peers;
         sv->options.crypto = &sv->keys.crypto;
     }
+    place_set_phase(&sv->at, PLACE_STARTING);
     int code = server_open_store(sv);
     if (code != 0) {
         return code;

@@ -361,6 +361,21 @@ static void node_space(struct node *n, uint64_t level)
     }
 }
 
+/* A node that cannot write would collect entries in memory without bound, and would keep its leaderships. So it
+ * disconnects from its peers, which go on as if it were down. */
+static void node_store_reach(struct node *n, enum store_reach reach, const char *why)
+{
+    n->store_reach = reach;
+    if (reach == REACH_ANSWERS) {
+        node_log(n, LOG_INFO, ABOUT(STORE_WAIT), "Redis answers again");
+    } else if (reach == REACH_STALLED) {
+        node_log(n, LOG_WARN, ABOUT(STORE_WAIT), "waiting for Redis, and not ready until it answers: %s", why);
+    } else {
+        node_log(n, LOG_ERROR, ABOUT(STORE_WAIT), "still waiting for Redis, disconnected from the cluster: %s", why);
+        links_drop_all(n, "this node is waiting for its Redis");
+    }
+}
+
 static void node_dispatch(struct node *n, struct event *ev)
 {
     struct node_group *g = ev->group < n->opt.groups ? &n->groups[ev->group] : NULL;
@@ -405,6 +420,7 @@ static void node_dispatch(struct node *n, struct event *ev)
         space_told(n, ev->offset, ev->index);
         node_space(n, ev->value);
         break;
+    case EV_STORE_REACH: node_store_reach(n, (enum store_reach)ev->value, ev->text); break;
     case EV_SNAP_WRITTEN: snapshot_written(n, g, ev); break;
     case EV_SNAP_RAW: snapshot_raw(n, g, ev); break;
     case EV_SNAP_RAW_WRITTEN: snapshot_raw_written(n, g, ev); break;

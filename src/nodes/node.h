@@ -52,9 +52,17 @@ enum event_type {
     EV_DROPPED,          /* group: EF_DROP is done */
     EV_KNOWN_WRITTEN,    /* index, ok: answer to EF_KNOWN */
     EV_LINK_PART,        /* link: bytes came, but no whole frame */
+    EV_STORE_REACH,      /* value = enum store_reach, after each change; text = the reason, unless it answers */
     EV_WORKED,           /* what, worked: EF_WORK is done */
     EV_CONN_STUCK,       /* data = u64 numbers of connections, as above: their clients wait until more is read, and read nothing before */
     EV_SHUTDOWN,         /* hand over leaderships, refuse new work, then EF_STOP */
+};
+
+/* Whether a store on another machine answers. A local disk always counts as REACH_ANSWERS. */
+enum store_reach {
+    REACH_ANSWERS,
+    REACH_STALLED, /* A call has been waiting for a while: the node is not ready. */
+    REACH_AWAY,    /* It has been waiting for long: the node also stays disconnected from its peers. */
 };
 
 enum door_kind { DOOR_RESP = 1, DOOR_HTTP = 2 };

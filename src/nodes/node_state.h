@@ -45,6 +45,7 @@ struct node {
     bool stop_sent;
     uint64_t stop_at_ms;
     bool space_low, space_full; /* no next segment; not even this one takes more */
+    enum store_reach store_reach;
     uint64_t low_bytes;         /* taken while low */
     uint64_t held_bytes;        /* entries and young messages in memory */
     struct snapshot_disk disk;

@@ -25,6 +25,7 @@
     X(MEMBER, "member", "A member was added, removed or changed.")                                                       \
     X(VERSION, "version", "The cluster has another version, or a program is too old for it.")                            \
     X(DISK_SPACE, "disk_space", "The disk is full, or has room again.")                                                  \
+    X(STORE_WAIT, "store_wait", "The Redis of STATE_STORE=redis does not answer, or answers again.")                     \
     X(CLOCK, "clock", "This node's clock is not like the others'.")                                                      \
     X(CLIENT_CLOSED, "client_closed", "A client was closed for what it holds, or lost what it held.")                    \
     X(CLIENT_REFUSED, "client_refused", "A client that has not authenticated gave a wrong password, or was closed. At most one line a second.")          \

@@ -1,6 +1,5 @@
-"""STATE_STORE=redis: nodes without a disk, and a Redis that restarts, hangs, forgets, or is not fit. Their replies are tested by run.py --store redis."""
+"""STATE_STORE=redis: nodes without a disk, and a Redis that restarts, forgets, or is not fit. Their replies are tested by run.py --store redis."""
 import contextlib
-import signal
 import tempfile
 
 from harness import Cluster, acquire, retry, wait_for
@@ -41,22 +40,6 @@ def test_redis_restarts_under_load_and_nothing_is_lost():
         for i in range(60):
             assert retry(client.cmd, 'GET', f'k{i}') == str(i)
         assert all(node.alive() for node in cluster.nodes)
-
-
-def test_a_redis_that_hangs_holds_writes_up_and_stops_nodes_with_a_reason():
-    with nodes_in_redis(1) as (cluster, redis):
-        node = cluster.nodes[0]
-        with node.client() as client:
-            retry(client.cmd, 'SET', 'a', '1')
-        redis.proc.send_signal(signal.SIGSTOP)
-        with node.client() as client:
-            client.send(b'SET a 2\r\n')
-            assert node.wait(60) == 74, node.log()
-        redis.proc.send_signal(signal.SIGCONT)
-        assert 'Redis did not do its work for too long' in node.log()
-        cluster.start()
-        with node.client() as client:  # no answer came: either is right, and it stays
-            assert retry(client.cmd, 'GET', 'a') in ('1', '2')
 
 
 def test_a_flushed_redis_stops_the_nodes_and_they_stay_down():

@@ -6,6 +6,7 @@
 #include "storage/redis/fitness.h"
 #include "storage/redis/redis_files.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -237,6 +238,91 @@ static void test_a_full_server_refuses_and_recovers(void **state)
     expect_all(&m);
 }
 
+/* Holds back one request, as a network does that drops packets for a while. */
+struct late {
+    struct redis_link real;
+    bool hold_next;
+    struct buf argv[32];
+    size_t argc;
+};
+
+static bool late_call(void *ctx, unsigned lane, const slice_t *argv, size_t argc, struct redis_answer *out)
+{
+    struct late *l = ctx;
+    if (!l->hold_next) {
+        return l->real.call(l->real.ctx, lane, argv, argc, out);
+    }
+    l->hold_next = false;
+    for (l->argc = 0; l->argc < argc; l->argc++) {
+        buf_append_slice(&l->argv[l->argc], argv[l->argc]);
+    }
+    return false;
+}
+
+static bool late_again(void *ctx, unsigned lane)
+{
+    struct late *l = ctx;
+    return l->real.again(l->real.ctx, lane);
+}
+
+static void late_deliver(struct late *l)
+{
+    slice_t argv[32];
+    struct redis_answer answer;
+    for (size_t i = 0; i < l->argc; i++) {
+        argv[i] = buf_slice(&l->argv[i]);
+    }
+    assert_true(l->argc > 0 && l->real.call(l->real.ctx, 1, argv, l->argc, &answer));
+    while (l->argc > 0) {
+        buf_fini(&l->argv[--l->argc]);
+        l->argv[l->argc] = (struct buf){0};
+    }
+}
+
+static const char *late_why(void *ctx, unsigned lane)
+{
+    (void)ctx, (void)lane;
+    return "held back";
+}
+
+/* A write that failed must not take effect later, nor take the number of the next one. */
+static void test_a_late_copy_of_a_write_does_not_replace_the_next_write(void **state)
+{
+    (void)state;
+    need_server();
+    struct late l = {0};
+    struct redis_link link = {&l, late_call, late_again, late_why};
+    struct redis_files_options o = {.prefix = SLICE_LIT("test"), .node_name = SLICE_LIT("n1"), .token = 1};
+    struct buf text = {0};
+    struct files f;
+    char byte = 0;
+    redis_link_open(&server.url, "n1", &l.real);
+    assert_int_equal(redis_files_open(&link, &o, &f, &text, &text), STORE_OK);
+    int fd = f.open(f.ctx, "file", true);
+
+    redis_server_ask(&server, "CONFIG SET maxmemory 1");
+    l.hold_next = true;
+    assert_int_equal(f.pwrite(f.ctx, fd, "a", 1, 0), 1); /* It is in doubt, so it cannot be refused. */
+    assert_int_equal(f.pwrite(f.ctx, fd, "x", 1, 0), -ENOSPC);
+    redis_server_ask(&server, "CONFIG SET maxmemory 0");
+    late_deliver(&l);
+    assert_int_equal(f.pwrite(f.ctx, fd, "b", 1, 0), 1);
+    assert_true(f.pread(f.ctx, fd, &byte, 1, 0) == 1 && byte == 'b');
+
+    l.hold_next = true;
+    assert_int_equal(f.unlink(f.ctx, "other"), -ENOENT);
+    redis_server_ask(&server, "HSET test:{n1} f:other x s:x 0"); /* As if the other lane had created it. */
+    late_deliver(&l);
+    assert_int_equal(f.unlink(f.ctx, "other"), 0);
+    assert_int_equal(f.pwrite(f.ctx, fd, "c", 1, 0), 1);
+    assert_true(f.pread(f.ctx, fd, &byte, 1, 0) == 1 && byte == 'c');
+
+    f.close(f.ctx, fd);
+    redis_files_close(&f);
+    redis_link_close(&l.real);
+    buf_fini(&text);
+}
+
 static void *make_snapshots(void *store)
 {
     for (uint64_t i = 1; i <= 40; i++) {
@@ -395,6 +481,7 @@ int main(void)
         WITH_SERVER(test_a_write_whose_answer_is_lost_is_done_once), WITH_SERVER(test_who_was_replaced_changes_nothing),
         WITH_SERVER(test_a_restart_with_all_data_is_waited_for), WITH_SERVER(test_a_flush_is_noticed), WITH_SERVER(test_an_older_copy_is_noticed),
         WITH_SERVER(test_a_full_server_refuses_and_recovers), WITH_SERVER(test_both_sides_at_once), WITH_SERVER(test_answers_without_sense_stop_the_node),
+        WITH_SERVER(test_a_late_copy_of_a_write_does_not_replace_the_next_write),
         cmocka_unit_test(test_which_servers_are_fit), cmocka_unit_test(test_addresses)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

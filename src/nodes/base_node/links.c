@@ -149,7 +149,9 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
     l->names = names != NULL ? strdup(names) : NULL;
     syn_assert(names == NULL || l->names != NULL);
     map_insert(&n->links, &l->by_id, hash_u64(id));
-    if (peer != 0) {
+    if (n->store_reach == REACH_AWAY) {
+        link_close(n, l, "this node is waiting for its Redis");
+    } else if (peer != 0) {
         hello_send(n, l, NULL);
     }
 }

@@ -56,6 +56,8 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
 /* Nothing of the cluster is here yet. */
 #define NEWCOMER "this node is empty and waits: for all members of a new cluster, or for one that takes it in"
 
+#define NO_STORE "waiting for Redis: nothing can be written; the log says why"
+
 static const char *outside(const struct node *n)
 {
     if (n->founding.waits || n->founding.sealed != 0) {
@@ -83,6 +85,10 @@ static uint32_t unready_reasons(struct node *n, struct buf *b)
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, "the disk is full: writes are refused");
     }
+    if (n->store_reach != REACH_ANSWERS) {
+        buf_append_str(b, count++ > 0 ? "," : "");
+        json_put_str(b, NO_STORE);
+    }
     if (n->stopping) {
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, "shutting down");
@@ -106,6 +112,7 @@ void node_sentence(struct node *n, char *out, size_t size)
     }
     char why[256];
     const char *reason = outside(n) != NULL ? outside(n) : n->space_low ? "the disk is full: writes are refused" : NULL;
+    reason = n->store_reach != REACH_ANSWERS ? NO_STORE : reason;
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (reason == NULL && group_unready(n, &n->groups[i], why, sizeof why)) {
@@ -141,6 +148,9 @@ static void write_verbose(struct node *n, struct buf *b)
     }
     if (outside(n) != NULL) {
         buf_printf(b, "[-] %s\n", outside(n));
+    }
+    if (n->store_reach != REACH_ANSWERS) {
+        buf_append_str(b, "[-] " NO_STORE "\n");
     }
     buf_printf(b, "%s\n%s\n", n->space_low ? "[-] disk: full, writes are refused" : "[+] disk: takes writes",
                n->stopping ? "[-] shutdown: in progress" : "[+] shutdown: none");

@@ -2,17 +2,25 @@
 #ifndef SYN_STORAGE_REDIS_SCRIPT_H
 #define SYN_STORAGE_REDIS_SCRIPT_H
 
-/* KEYS[1]: the hash that names the node's place. ARGV: owner, lane (1 or 2), the lane's write number, the other lane's last known one, then what
- * to do and its arguments. Answers begin with one byte (enum script_answer). A read has the number of the lane's last write, a write the next one: the
- * same write sent again is carried out once. */
+/* In every script KEYS[1] is the hash that names the node's place, and the answer begins with one byte of enum
+ * script_answer. A request may arrive late or twice, so each one states what it expects and changes nothing otherwise.
+ *
+ * ARGV: owner, lane (1 or 2), the lane's write number, the other lane's last known one, "1" to ignore the memory limit,
+ * then the operation and its arguments. A read has the number of the lane's last write, and a write the next one. */
 extern const char script_read[], script_write[];
-/* KEYS[1]; ARGV: token. Takes the place: answers DONE and the new owner, or LOST. */
+/* Answers DONE and the state of the place: "id owner write1 write2 lost". */
+extern const char script_look[];
+/* ARGV: a state, the new owner, the place's id. Takes the place if it has that owner and at least those writes.
+ * Answers DONE or STALE. */
 extern const char script_take[];
+/* ARGV: a state, a token. Marks the place as lost if it is in exactly that state. Answers DONE or STALE. */
+extern const char script_mark[];
 
 enum script_answer {
     ANSWER_DONE = '+',   /* what was asked for follows */
     ANSWER_TAKEN = 'T',  /* a newer process of this node has the place */
-    ANSWER_LOST = 'L',   /* something that was answered before is not there any more */
+    ANSWER_LOST = 'L',   /* Something that the request expects is missing. The state of the place follows. */
+    ANSWER_STALE = 'S',  /* The place has moved on since the request was sent. */
     ANSWER_ABSENT = '0', /* no such file */
 };
 

@@ -1,0 +1,15 @@
+/* A small file that records how far this node's writes in Redis were acknowledged (docs/internals/redis-store.md,
+ * "The witness"). The next process compares the place with it, and so notices a loss that happened in between. */
+#ifndef SYN_IO_REDIS_WITNESS_H
+#define SYN_IO_REDIS_WITNESS_H
+
+#include "storage/redis/redis_files.h"
+
+/* Opens or creates the node's file in `dir`, and reads it into out->found. Never creates the directory. Returns 0, or
+ * a negative errno and leaves `out` zeroed. */
+int redis_witness_open(const char *dir, const char *node_name, struct redis_witness *out);
+
+/* Closes the file. Does nothing if the witness is zeroed. */
+void redis_witness_close(struct redis_witness *w);
+
+#endif
