@@ -440,9 +440,31 @@ static void test_an_answer_to_another_question_is_refused(void **state)
     assert_false(cacher_on(cacher, &(struct cache_msg){.kind = CACHE_MSG_GETS, .epoch = EPOCH, .txn = 1, .key = KEY}));
 }
 
+/* Cancelling finds an operation by its cookie. A search through all that wait would take many minutes here. */
+static void test_many_waiting_reads_are_cancelled(void **state)
+{
+    (void)state;
+    enum { READS = 400 * 1000 };
+    const slice_t argv[] = {SLICE_LIT("GET"), KEY};
+    enum cache_access access;
+    assert_true(cache_op_encode(argv, 2, &op, &access, &error));
+    for (uint64_t cookie = 1; cookie <= READS; cookie++) {
+        cacher_op(cacher, 0, KEY, buf_slice(&op), access, cookie);
+    }
+    for (uint64_t cookie = READS; cookie > 1; cookie--) {
+        assert_true(cacher_cancel(cacher, cookie));
+        assert_false(cacher_cancel(cacher, cookie));
+    }
+    lease();
+    absent(CACHE_MSG_GETS, CACHE_GRANT_S, 1, 0);
+    assert_string_equal((const char *)replied.ptr, "_\r\n");
+    assert_false(cacher_cancel(cacher, 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_many_waiting_reads_are_cancelled, begin, end),
         cmocka_unit_test_setup_teardown(test_a_write_where_nothing_is_has_a_new_version, begin, end),
         cmocka_unit_test_setup_teardown(test_a_write_where_a_value_is_needs_no_message, begin, end),
         cmocka_unit_test_setup_teardown(test_a_write_through_waits_for_the_read_before_it, begin_through, end),

@@ -27,6 +27,7 @@ struct cacher *cacher_new(const struct cacher_options *o, const struct cacher_io
     c->listen_seq = o->first_txn << 1;
     lines_init(&c->lines, &(struct lines_options){o->hash_key, o->entries_max, o->bytes_max, o->policy});
     list_init(&c->flights);
+    map_init(&c->waiters);
     return c;
 }
 
@@ -49,6 +50,7 @@ void cacher_free(struct cacher *c)
         line_free(c, l);
     }
     lines_fini(&c->lines);
+    map_fini(&c->waiters);
     buf_fini(&c->reply);
     buf_fini(&c->change.value);
     free(c->groups);
@@ -154,6 +156,7 @@ static void waiter_add(struct cacher *c, struct line *l, slice_t op, enum cache_
     w->old = false;
     memcpy(w->op, op.ptr, op.len);
     list_push_back(&flight_of(c, l)->waiters, &w->link);
+    map_insert(&c->waiters, &w->by_cookie, hash_u64(cookie));
 }
 
 /* A new transaction of this line: GETS, GETX or UPGR by its state. */
@@ -203,6 +206,7 @@ static void wake(struct cacher *c, struct line *l)
             list_push_back(&line_flight(l)->waiters, &w->link);
             continue;
         }
+        map_remove(&c->waiters, &w->by_cookie);
         op_on_line(c, l, slice_of(w->op, w->op_len), (enum cache_access)w->access, w->cookie);
         free(w);
     }
@@ -224,6 +228,7 @@ static void serve_once(struct cacher *c, struct line *l, const struct cache_msg 
         if (w->old || f->snoop_epoch == 0) {
             slice_t op = slice_of(w->op, w->op_len);
             list_remove(&w->link);
+            map_remove(&c->waiters, &w->by_cookie);
             if (is_taken(c, l, op, w->cookie, it.value.len)) {
                 buf_clear(&c->reply);
                 cache_op_run(op, &it, (struct cache_clock){c->now_ms, c->wall_ms}, &c->change, &c->reply);
@@ -438,20 +443,22 @@ uint32_t cacher_idle_s(const struct cacher *c, uint32_t group, slice_t key)
     return l != NULL ? (c->now_s - line_used_s(l)) & LINE_CLOCK : 0;
 }
 
+static bool waiter_has_cookie(const struct map_node *m, const void *cookie)
+{
+    return CONTAINER_OF(m, struct waiter, by_cookie)->cookie == *(const uint64_t *)cookie;
+}
+
 bool cacher_cancel(struct cacher *c, uint64_t cookie)
 {
-    list_each(it, &c->flights) {
-        struct flight *f = CONTAINER_OF(it, struct flight, by_time);
-        list_each_safe(link, &f->waiters) {
-            struct waiter *w = CONTAINER_OF(link, struct waiter, link);
-            if (w->cookie == cookie) {
-                list_remove(&w->link);
-                free(w);
-                return true; /* the transaction goes on: its end is the line's */
-            }
-        }
+    struct map_node *m = map_find(&c->waiters, hash_u64(cookie), &cookie, waiter_has_cookie);
+    if (m == NULL) {
+        return false;
     }
-    return false;
+    struct waiter *w = CONTAINER_OF(m, struct waiter, by_cookie);
+    map_remove(&c->waiters, m);
+    list_remove(&w->link);
+    free(w);
+    return true; /* the transaction goes on: its end is the line's */
 }
 
 /* The value that our own copy has once this write of ours is in memory, if that can be known here. */

@@ -75,6 +75,10 @@ uint32_t cacher_idle_s(const struct cacher *c, uint32_t group, slice_t key);
 bool cacher_on(struct cacher *c, const struct cache_msg *m); /* false: nothing that a home says; refused */
 /* The group has another leader, or none that is known (epoch 0): what waits is asked for anew when it is. */
 void cacher_home_changed(struct cacher *c, uint32_t group);
+/* Keeps renewing the group's lease while no client reads, until cacher_release_lease has been called as often.
+ * Whoever promises a client that a line stays valid holds the lease, because its expiry invalidates every line. */
+void cacher_hold_lease(struct cacher *c, uint32_t group);
+void cacher_release_lease(struct cacher *c, uint32_t group);
 /* Listening (docs/internals/cache.md): from when cacher_hears is true, every write through of any node is told before it is answered. */
 void cacher_listen(struct cacher *c, bool on);
 bool cacher_hears(const struct cacher *c);               /* of all groups, now */

@@ -9,6 +9,7 @@
 #include "nodes/cache_node/coherence/lines.h"
 #include "utils/assert.h"
 #include "utils/list.h"
+#include "utils/map.h"
 
 enum {
     RETRY_MS_MIN = 20,   /* a message may be lost: sent again after this, doubling */
@@ -19,6 +20,7 @@ enum {
 
 struct waiter {          /* an op that waits at a line */
     struct list link;
+    struct map_node by_cookie; /* in cacher.waiters */
     uint64_t cookie;
     uint32_t op_len;
     uint8_t access;
@@ -73,6 +75,7 @@ struct cacher_group {
     uint64_t report_epoch;   /* a home of this epoch waits for our report; 0: none */
     uint64_t reported_epoch; /* ... and has had it */
     uint32_t flights;
+    uint64_t lease_holds;    /* calls of cacher_hold_lease that have not been released */
     uint64_t clean[2];       /* lines in S and in E under this lease */
     bool hears;              /* this lease's home tells us of every write */
     struct list dirty, flushes;
@@ -87,6 +90,7 @@ struct cacher {
     struct lines lines;
     uint64_t leaving_bytes;  /* of the lines in MI */
     struct list flights;
+    struct map waiters;      /* all waiters of all flights, by cookie */
     uint64_t next_txn;
     uint64_t listen_seq;     /* our number as a listener, growing over all lives; odd: we listen */
     const struct line *fresh; /* ownership of it has just come, with what memory has now; NULL: of none */

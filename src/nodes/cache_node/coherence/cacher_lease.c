@@ -219,8 +219,22 @@ static void flush_due(struct cacher *c, struct cacher_group *g, uint64_t until_m
     }
 }
 
+void cacher_hold_lease(struct cacher *c, uint32_t group)
+{
+    c->groups[group].lease_holds++;
+}
+
+void cacher_release_lease(struct cacher *c, uint32_t group)
+{
+    syn_assert(c->groups[group].lease_holds > 0);
+    c->groups[group].lease_holds--;
+}
+
 static bool is_wanted(const struct cacher *c, const struct cacher_group *g)
 {
+    if (g->lease_holds > 0) {
+        return true;
+    }
     return (c->listen_seq & 1) != 0 || g->flights > 0 || !list_empty(&g->dirty) || (g->wanted_ms != 0 && g->wanted_ms + c->o.lease_ms > c->now_ms);
 }
 

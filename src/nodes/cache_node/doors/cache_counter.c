@@ -10,7 +10,7 @@ static void close_doors(struct node *n)
 {
     list_each(it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
-        track_forget(cache_doors(n), c);
+        track_forget(n, c);
         large_out_closed(n, c);
         buf_fini(&cache_conn(c)->prefixes);
     }

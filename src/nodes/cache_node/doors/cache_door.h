@@ -231,7 +231,7 @@ void track_push(struct node *n, struct conn *c, const slice_t *key);  /* NULL: e
 uint8_t track_caching(const struct cache_conn *k);
 bool track_wants(const struct conn *c);                               /* of the command that is executed now */
 void track_read(struct node *n, struct conn *c, slice_t key);         /* its value was just sent */
-void track_forget(struct cache_doors *d, struct conn *c);                   /* the keys it has read; it does not track any more */
+void track_forget(struct node *n, struct conn *c);                    /* the keys it has read; it does not track any more */
 
 /* track_together.c: ops: (key, op) each, as an ATOMIC entry of a transaction or of scripts has them; index: of that entry */
 void track_together(struct node *n, struct conn *c, slice_t ops, uint64_t index);

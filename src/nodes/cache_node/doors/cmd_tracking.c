@@ -193,7 +193,7 @@ static void tracking_on(struct call *c, const struct tracking *t)
 void tracking_off(struct node *n, struct conn *c)
 {
     struct cache_conn *k = cache_conn(c);
-    track_forget(cache_doors(n), c);
+    track_forget(n, c);
     bcast_end(n, c);
     k->track_optin = k->track_optout = k->track_noloop = k->track_broken = false;
     k->track_redirect = 0;

@@ -40,9 +40,10 @@ static struct tracked_key *key_find(struct node *n, slice_t key)
     return m != NULL ? CONTAINER_OF(m, struct tracked_key, by_key) : NULL;
 }
 
-static void key_free(struct cache_doors *d, struct tracked_key *t)
+static void key_free(struct node *n, struct tracked_key *t)
 {
-    map_remove(&d->tracked, &t->by_key);
+    cacher_release_lease(cache_here(n)->cacher, t->group);
+    map_remove(&cache_doors(n)->tracked, &t->by_key);
     list_remove(&t->all);
     free(t);
 }
@@ -119,7 +120,7 @@ static void key_gone(struct node *n, struct tracked_key *t)
             track_push(n, c, &key);
         }
     }
-    key_free(cache_doors(n), t);
+    key_free(n, t);
 }
 
 void doors_cache_gone(struct node *n, slice_t key)
@@ -177,6 +178,7 @@ void track_read(struct node *n, struct conn *c, slice_t key)
         list_init(&t->readers);
         map_insert(&d->tracked, &t->by_key, hash_bytes(n->hash_key, key));
         list_push_back(&d->tracked_all, &t->all);
+        cacher_hold_lease(cache_here(n)->cacher, group);
     }
     list_each(it, &t->readers) {
         if (CONTAINER_OF(it, struct tracker, of_key)->conn == c) {
@@ -190,7 +192,7 @@ void track_read(struct node *n, struct conn *c, slice_t key)
     list_push_back(&cache_conn(c)->tracked, &r->of_conn);
 }
 
-void track_forget(struct cache_doors *d, struct conn *c)
+void track_forget(struct node *n, struct conn *c)
 {
     struct cache_conn *k = cache_conn(c);
     k->tracking = false;
@@ -199,7 +201,7 @@ void track_forget(struct cache_doors *d, struct conn *c)
         struct tracked_key *t = r->key;
         tracker_free(r);
         if (list_empty(&t->readers)) {
-            key_free(d, t);
+            key_free(n, t);
         }
     }
 }
