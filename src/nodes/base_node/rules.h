@@ -38,6 +38,7 @@ enum {
     RULES_SCOPED_IDS = 7,    /* IDEM ids and message IDs carry their user (state_machine/idem.h) */
     RULES_VERIFY = 7,        /* LOCK_Q_VERIFY */
     RULES_RESET_FENCE = 7,   /* CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE */
+    RULES_DIRECTORY_COST = 7, /* the directory of cached copies counts against CACHE_MEMORY */
     RULES_NEWEST = 7,
 };
 

@@ -4,6 +4,7 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/cache_node/cache_answers.h"
+#include "nodes/cache_node/directory_cost.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/may_ask.h"
 #include "nodes/cache_node/other_types.h"
@@ -31,6 +32,7 @@ static void *create(struct node *n, uint32_t group)
     struct cache_sm_options o = {.members = members, .group = group, .hash_key = n->opt.cluster_key, .own_key = n->hash_key, .scripts = cache_scripts(n),
                                  .memory_bytes = MEMORY_AT_FIRST / node_groups_of(n, SERVICE_CACHE).count, .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
                                  .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS), .bounds = n->opt.bounds, .other = cache_call_other, .other_type = cache_sm_other_type, .other_arg = &n->groups[group]};
+    o.directory_keys = members == 0 ? DIRECTORY_KEYS / node_groups_of(n, SERVICE_CACHE).count : 0; /* PBFT has none. */
     return cache_sm_new(&o);
 }
 

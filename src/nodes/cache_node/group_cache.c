@@ -8,6 +8,7 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/directory_cost.h"
 
 #include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_large.h"
@@ -16,7 +17,7 @@
 
 #include <stdlib.h>
 
-enum { PROPOSED_BYTES = 12, DIRECTORY_KEYS = 4 * 1024 * 1024 /* of all groups */ };
+enum { PROPOSED_BYTES = 12, DIRECTORY_BYTES_MIN = 256 * 1024 /* of a group, however small CACHE_MEMORY is */ };
 static void held_free(struct cache_held *h)
 {
     list_remove(&h->link);
@@ -506,6 +507,8 @@ void cache_lead(struct node *n, struct node_group *g)
     uint32_t count = cache_sm_holders(cache_machine(cache_group_of(q)), holders);
     struct home_options o = {.group = g->id, .epoch = g->term, .lease_ms = n->opt.cache_lease_ms, .hash_key = n->hash_key, .back = n->opt.cache_back, .unholds = true,
                              .keys_max = (n->opt.cache_directory_keys != 0 ? n->opt.cache_directory_keys : DIRECTORY_KEYS) / node_groups_of(n, SERVICE_CACHE).count + 1};
+    uint64_t bytes_max = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count / DIRECTORY_SHARE;
+    o.bytes_max = bytes_max == 0 || bytes_max > DIRECTORY_BYTES_MIN ? bytes_max : DIRECTORY_BYTES_MIN;
     struct home_io io = cache_home_asks(q);
     io.release = home_release;
     io.written = home_written;

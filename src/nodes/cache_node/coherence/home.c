@@ -4,6 +4,7 @@
  * once, however often it answers: `waiting` is a set (MC7), and an answer names the snoop by its seq. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
+#include "nodes/cache_node/directory_cost.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -60,10 +61,17 @@ static bool is_stable(const struct home_key *k)
 
 static void snoop(struct home *h, struct home_key *k, enum cache_msg_kind kind, uint64_t whom);
 
+_Static_assert(sizeof(struct home_key) + 2 * sizeof(void *) <= DIRECTORY_ENTRY_BYTES, "an entry costs more than counted");
+
+static bool is_too_large(const struct home *h)
+{
+    return (h->o.keys_max > 0 && h->keys.count > h->o.keys_max) || (h->o.bytes_max > 0 && h->bytes > h->o.bytes_max);
+}
+
 /* Cachers give clean lines up without a word, so the directory would only grow. A few of the oldest are looked at each time. */
 static void keys_bound(struct home *h, const struct home_key *but)
 {
-    for (int i = 0; h->o.keys_max > 0 && h->keys.count > h->o.keys_max && i < BOUND_LOOKS; i++) {
+    for (int i = 0; is_too_large(h) && i < BOUND_LOOKS; i++) {
         struct home_key *k = CONTAINER_OF(h->order.next, struct home_key, order);
         list_remove(&k->order);
         list_push_back(&h->order, &k->order);
@@ -89,6 +97,7 @@ struct home_key *home_key_make(struct home *h, slice_t key)
     list_init(&k->tickets);
     map_insert(&h->keys, &k->by_key, hash_bytes(h->o.hash_key, key));
     list_push_back(&h->order, &k->order);
+    h->bytes += DIRECTORY_ENTRY_BYTES + key.len;
     keys_bound(h, k);
     return k;
 }
@@ -99,6 +108,7 @@ static void key_tidy(struct home *h, struct home_key *k)
         syn_assert(k->waiting == 0 && k->sharers == 0 && k->owner == NO_SLOT);
         map_remove(&h->keys, &k->by_key);
         list_remove(&k->order);
+        h->bytes -= DIRECTORY_ENTRY_BYTES + k->key_len;
         free(k);
     }
 }

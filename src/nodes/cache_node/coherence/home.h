@@ -16,6 +16,7 @@ struct home_options {
     bool back;               /* owners may be dirty */
     bool unholds;            /* with back: it begins without a holder only when memory has forgotten that one (home_to_forget) */
     uint64_t keys_max;       /* of the directory: beyond it the copies of the oldest are called back; 0: no bound */
+    uint64_t bytes_max;      /* the same for its size in bytes */
 };
 
 /* A write whose reply may leave once who listens was told of it. */

@@ -63,6 +63,7 @@ struct home {
     bool vouching;
     uint64_t vouch_ms;       /* when it was asked for */
     uint64_t seq;
+    uint64_t bytes;          /* that the entries of `keys` cost */
     struct map keys, tickets, notices_by_seq;
     struct list notices;     /* struct notice, in the order of their writes */
     uint64_t notices_ms;     /* when they are looked at */

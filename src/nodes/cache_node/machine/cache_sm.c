@@ -4,6 +4,8 @@
  * M1: sum, bytes and keys are those of the cells in the table; the heap has those with an expiry. cache_sm_check looks. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
+#include "nodes/base_node/rules.h"
+#include "nodes/cache_node/directory_cost.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -128,6 +130,7 @@ static void count_in(struct cache_sm *m, const struct cell *c)
     m->sum += cell_hash(c);
     m->stats.bytes += cell_cost(c);
     m->stats.keys += c->key_bits & CELL_EXISTS ? 1 : 0;
+    m->key_bytes += c->key_bits & CELL_EXISTS ? c->key_bits & CELL_KEY : 0;
 }
 
 static void count_out(struct cache_sm *m, const struct cell *c)
@@ -136,6 +139,7 @@ static void count_out(struct cache_sm *m, const struct cell *c)
     m->sum -= cell_hash(c);
     m->stats.bytes -= cell_cost(c);
     m->stats.keys -= c->key_bits & CELL_EXISTS ? 1 : 0;
+    m->key_bytes -= c->key_bits & CELL_EXISTS ? c->key_bits & CELL_KEY : 0;
 }
 
 static void drop(struct cache_sm *m, struct cell *c, slice_t key, uint64_t version)
@@ -239,12 +243,27 @@ void sm_set_bound(struct cache_sm *m, uint64_t bytes)
     sm_stale_fit(m);
 }
 
+/* Returns the memory that a leader's directory needs for this many keys, whose names have key_bytes together.
+ * Every replica counts it, because each may become the leader, and because all must refuse the same writes. */
+static uint64_t directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes)
+{
+    if (m->rules < RULES_DIRECTORY_COST || keys == 0) {
+        return 0;
+    }
+    uint64_t entries = m->opt.directory_keys;
+    uint64_t cost = keys <= entries ? keys * DIRECTORY_ENTRY_BYTES + key_bytes
+                                    : entries * (DIRECTORY_ENTRY_BYTES + key_bytes / keys);
+    return m->bound == 0 || cost < m->bound / DIRECTORY_SHARE ? cost : m->bound / DIRECTORY_SHARE;
+}
+
 bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
 {
     if (m->bound == 0 || m->has_room || new_cost <= old_cost) {
         return true;
     }
     uint64_t need = m->stats.bytes - old_cost + new_cost, most = m->bound + m->beyond;
+    bool adds_key = old_cost == 0;
+    need += directory_cost(m, m->stats.keys + adds_key, m->key_bytes + (adds_key ? LIMIT_KEY_BYTES : 0));
     while (need + m->fills.bytes + m->stales.bytes + m->larges.bytes > most && (sm_stale_give_way(m) || sm_large_gives_way(m))) {
     }
     return need + m->fills.bytes + m->stales.bytes + m->larges.bytes <= most;
@@ -256,7 +275,7 @@ void sm_clear(struct cache_sm *m)
     clear_later(m);
     m->table = table_new(m->order);
     graves_clear(&m->graves, m->index);
-    m->sum = m->stats.bytes = m->stats.keys = 0;
+    m->sum = m->stats.bytes = m->stats.keys = m->key_bytes = 0;
     memset(m->others, 0, sizeof m->others);
     sm_fills_fini(m);
     sm_fills_init(m);
@@ -373,7 +392,7 @@ uint64_t cache_sm_next_due_ms(const struct cache_sm *m)
 void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s)
 {
     *s = m->stats;
-    s->bytes += m->larges.bytes;
+    s->bytes += m->larges.bytes + directory_cost(m, m->stats.keys, m->key_bytes);
     s->bound = m->bound;
     s->with_expiry = m->due.n;
     s->fills = m->fills.n;
@@ -430,6 +449,7 @@ void cache_sm_check(const struct cache_sm *m)
     table_check(m->table);
     table_each(m->table, check_cell, &seen);
     syn_assert(seen.sum == m->sum && seen.stats.bytes == m->stats.bytes && seen.stats.keys == m->stats.keys && seen.due.n == m->due.n); /* M1 */
+    syn_assert(seen.key_bytes == m->key_bytes);
     syn_assert(memcmp(seen.others, m->others, sizeof seen.others) == 0);
     due_check(&m->due);
     graves_check(&m->graves);

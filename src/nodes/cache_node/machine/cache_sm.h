@@ -53,7 +53,8 @@ enum { CACHE_HOLDERS_MAX = 64, CACHE_VOTERS_MAX = 16, CACHE_DUE_MAX = 256, CACHE
  * tables; may differ between replicas. memory_bytes: the bound before any BOUND: of keys, values and what they cost, 0: none; a write that would grow beyond it is answered with -OOM. dedup_*: as struct dedup has them.
  * members: of a cluster whose replicas may lie, else 0. There each entry comes once, so that no answer is remembered; members vote on the bound; and a
  * group's first ORDER stays. */
-struct cache_sm_options { uint32_t group; uint64_t hash_key, own_key, memory_bytes; uint32_t members; struct scripts *scripts; /* lent; runs what SCRIPT entries say */ uint64_t dedup_ms; uint32_t dedup_count; const struct bounds *bounds; /* of answers; NULL */
+struct cache_sm_options { uint64_t directory_keys; /* the most entries that the group's directory can have; 0: it has none */
+                          uint32_t group; uint64_t hash_key, own_key, memory_bytes; uint32_t members; struct scripts *scripts; /* lent; runs what SCRIPT entries say */ uint64_t dedup_ms; uint32_t dedup_count; const struct bounds *bounds; /* of answers; NULL */
                           bool (*other)(void *arg, const struct called *c, struct buf *reply); void *other_arg; /* what a script calls that is about no key's value; false: nobody knows it. NULL */
                           const char *(*other_type)(void *arg, slice_t key); /* of the key that another service has by this name in the same replicated state; arg: other_arg. NULL: none */ };
 

@@ -185,6 +185,7 @@ struct cache_sm {
     struct cache_larges larges;
     uint32_t holders[CACHE_HOLDERS_MAX], n_holders;
     uint64_t sum;              /* of all cells' hashes */
+    uint64_t key_bytes;        /* the lengths of the keys that exist, summed */
     uint64_t history;          /* of all entries and what they answered */
     struct cache_sm_stats stats;
     struct cache_database others[DATABASES]; /* of stats, what databases 1 to 15 have */
