@@ -10,6 +10,7 @@ io_store_lib = static_library('io_store', io_store_files,
 io_store_dep = declare_dependency(link_with : io_store_lib, include_directories : src_inc,
   dependencies : [storage_dep, tls_dep, uv_dep, hiredis_dep, threads_dep])
 io_files = files('acl_file.c', 'address.c', 'anew.c', 'certs.c', 'confine.c', 'dial.c', 'fresh_place.c', 'handshake.c', 'inspect.c', 'keys.c', 'measure.c', 'notify.c', 'offline.c', 'place.c', 'rescue.c', 'restore.c', 'script_memory.c', 'server.c', 'server_options.c', 'shell.c', 'shell_clients.c', 'shell_disk.c', 'shell_gone.c', 'shell_listen.c', 'shell_notify.c', 'shell_peers.c', 'wire.c')
+io_files += files('machine_memory.c', 'shell_endings.c')
 io_files += files('store_watch.c')
 if together != []
   io_files = run_command(together, 'io', io_files, check : true).stdout().strip().split('\n')

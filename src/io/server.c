@@ -7,6 +7,7 @@
 #include "io/confine.h"
 #include "io/files_posix.h"
 #include "io/keys.h"
+#include "io/machine_memory.h"
 #include "io/notify.h"
 #include "io/place.h"
 #include "io/script_memory.h"
@@ -325,6 +326,7 @@ static int server_run(struct server *sv)
     syn_assert(sv->shell != NULL);
     shell_init(sv->shell, &sv->logger);
     sv->shell->max_clients = sv->clients_max;
+    sv->shell->client_memory = sv->options.client_memory_bytes;
     sv->shell->notify = &sv->notify;
     sv->shell->keys = sv->options.keys != NULL ? &sv->keys : NULL;
     sv->shell->config = &sv->config;
@@ -518,7 +520,8 @@ static struct config_input inputs(int argc, char *const *argv, char machine[256]
 {
     memset(machine, 0, 256);
     gethostname(machine, 255);
-    return (struct config_input){.argc = argc, .argv = argv, .env = environ, .read_file = read_file, .has_path = has_path, .host_name = machine};
+    return (struct config_input){.argc = argc, .argv = argv, .env = environ, .read_file = read_file, .has_path = has_path, .host_name = machine,
+                                 .memory_bytes = machine_memory_bytes()};
 }
 
 bool server_settings(int argc, char *const *argv, struct config *c, struct buf *error)

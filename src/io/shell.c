@@ -278,7 +278,11 @@ static void shell_nap(struct shell *s)
 static void on_prepare(uv_prepare_t *p)
 {
     struct shell *s = p->data;
+    endings_run(s);
     shell_turn(s);
+    if (!list_empty(&s->endings)) {
+        uv_idle_start(&s->at_once, on_at_once);
+    }
     shell_nap(s);
     s->poll_ms = shell_now_ms(s);
     s->polls++;
@@ -331,6 +335,7 @@ void shell_init(struct shell *s, struct logger *logger)
     s->max_clients = LIMIT_CONNECTIONS;
     map_init(&s->clients);
     map_init(&s->links);
+    list_init(&s->endings);
     list_init(&s->dials);
     list_init(&s->handshakes);
     list_init(&s->handshakes_ready);

@@ -22,6 +22,14 @@ enum { READ_BYTES = 64 * 1024, RECENT = 256 };
 struct shell;
 struct notify;
 
+/* The steps in which a client connection ends. Each costs system calls, and work in the node (shell_endings.c). */
+enum ending {
+    ENDING_EOF = 1,      /* the client has closed its side */
+    ENDING_SHUTDOWN = 2, /* the node closes its side */
+    ENDING_WATCH = 4,    /* a client that is not being read may be gone */
+    ENDING_DROP = 8,     /* the socket is closed */
+};
+
 struct client {
     uv_tcp_t tcp;              /* data = this */
     struct map_node by_id;
@@ -35,6 +43,8 @@ struct client {
     bool shut;                 /* it has */
     bool ended;                /* the client's side has */
     struct client_watch *watch; /* for the client's end, while it has ended its side and waits; NULL: not */
+    struct list ending;        /* in shell.endings while steps are postponed */
+    unsigned postponed;        /* those steps: bits of enum ending */
     uv_shutdown_t shutdown;
     uint32_t writes;           /* uv_write requests on their way */
     uint64_t unsent, unread;   /* bytes that waited each way when clients_look came last */
@@ -95,6 +105,9 @@ struct shell {
     struct client *recent[RECENT]; /* clients that were looked for, by their numbers; NULL: none */
     struct list dials;         /* struct dial.link */
     uint64_t n_clients, max_clients;
+    uint64_t client_memory;    /* CLIENT_MEMORY in bytes */
+    struct list endings;       /* clients with postponed steps, the oldest first */
+    uint32_t endings_left;     /* steps that this loop iteration may still take */
     uint32_t keepalive_ms, user_timeout_ms; /* of client connections: TCP_KEEPALIVE, TCP_USER_TIMEOUT */
     uint64_t next_id;
     struct log_thread *log;
@@ -148,8 +161,18 @@ void shell_measure(struct shell *s);       /* measure.c */
 void shell_notify_ready(struct shell *s);  /* its ports are open; from then on while the loop turns */
 void shell_notify_stopping(struct shell *s);
 
+/* shell_endings.c */
+/* Returns false if this loop iteration has budget for the step, which the caller then takes. Otherwise the step is
+ * queued, and endings_run takes it in a later iteration. */
+bool ending_postponed(struct client *c, enum ending step);
+/* Renews the budget and takes queued steps. Call it once per loop iteration. */
+void endings_run(struct shell *s);
+
 /* shell_clients.c */
 void client_drop(struct client *c, bool tell);
+/* Like client_drop(c, true), within the budget for endings. The client's input is discarded at once. */
+void client_drop_soon(struct client *c);
+void client_ended(struct client *c);
 void clients_accept(struct shell *s, enum door_kind door, int take_fd);
 void clients_reply(struct shell *s, struct effect *e);
 void clients_tell_drained(struct shell *s); /* of those whose answers have left since */

@@ -10,11 +10,14 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 enum {
     LINGER_BYTES_MAX = 1024 * 1024,
     EFFECT_KEEP_BYTES = 128 * 1024,
+    READ_BYTES_MIN = 4 * 1024,
+    READ_SHARE = 4, /* One read from every client takes at most this fraction of CLIENT_MEMORY. */
     HTTP_MORE = 32, /* clients, when all places are taken: who asks how the node is must not find it dead */
 };
 
@@ -38,10 +41,21 @@ static struct client *client_find(struct shell *s, conn_id_t id)
     return *recent;
 }
 
+/* Frees the input of a connection that ends. malloc would keep the pages resident, and after many evictions the process
+ * would hold a multiple of CLIENT_MEMORY. */
+static void input_discard(struct client *c)
+{
+    if (c->in.cap > READ_BYTES) {
+        uintptr_t page = (uintptr_t)sysconf(_SC_PAGESIZE), skip = -(uintptr_t)c->in.ptr % page;
+        madvise(c->in.ptr + skip, (c->in.cap - skip) / page * page, MADV_DONTNEED);
+    }
+    buf_fini(&c->in);
+}
+
 static void on_closed(uv_handle_t *h)
 {
     struct client *c = h->data;
-    buf_fini(&c->in);
+    input_discard(c);
     free(c);
 }
 
@@ -52,7 +66,7 @@ static void on_shutdown(uv_shutdown_t *req, int status)
     (void)status;
     c->shut = true;
     if (c->ended) {
-        client_drop(c, true);
+        client_drop_soon(c);
     }
 }
 
@@ -67,6 +81,7 @@ void client_drop(struct client *c, bool tell)
     map_remove(&s->clients, &c->by_id);
     s->recent[c->id % RECENT] = NULL;
     s->n_clients--;
+    list_remove(&c->ending);
     client_unwatch(c);
     wire_fini(&c->wire);
     uv_close((uv_handle_t *)&c->tcp, on_closed);
@@ -76,14 +91,47 @@ void client_drop(struct client *c, bool tell)
     }
 }
 
+void client_drop_soon(struct client *c)
+{
+    if (c->closing || c->wire.handshake != NULL || !ending_postponed(c, ENDING_DROP)) {
+        client_drop(c, true);
+        return;
+    }
+    uv_read_stop((uv_stream_t *)&c->tcp);
+    c->reading = false;
+    c->lingering = true;
+    input_discard(c);
+}
+
+/* A throttled client keeps what was read from it, so reads get smaller as clients get more. Within a long command
+ * they grow again. */
+static unsigned read_size(const struct client *c)
+{
+    uint64_t size = c->shell->client_memory / READ_SHARE / c->shell->n_clients;
+    size = size > c->in.len ? size : c->in.len;
+    return size < READ_BYTES_MIN ? READ_BYTES_MIN : size < READ_BYTES ? (unsigned)size : READ_BYTES;
+}
+
 static void on_alloc(uv_handle_t *h, size_t suggested, uv_buf_t *out)
 {
     (void)suggested;
     struct client *c = h->data;
+    unsigned size = read_size(c);
     if (c->in.len == 0 || !c->wire.plain) {
-        *out = uv_buf_init((char *)c->shell->read_buf, READ_BYTES);
+        *out = uv_buf_init((char *)c->shell->read_buf, size);
     } else {
-        *out = uv_buf_init((char *)buf_reserve(&c->in, READ_BYTES), READ_BYTES);
+        *out = uv_buf_init((char *)buf_reserve(&c->in, size), size);
+    }
+}
+
+/* CLIENT_MEMORY counts the length of the input, so its buffer must not stay much larger than that. */
+static void input_shrink(struct client *c)
+{
+    if (c->in.cap > READ_BYTES_MIN && (c->in.len == 0 || c->in.cap > 4 * (c->in.len + read_size(c)))) {
+        struct buf rest = {0};
+        buf_append_slice(&rest, buf_slice(&c->in));
+        buf_swap(&rest, &c->in);
+        buf_fini(&rest);
     }
 }
 
@@ -100,13 +148,11 @@ static void client_deliver(struct client *c, slice_t data)
     } else if (ev.consumed < data.len) {
         buf_append(&c->in, data.ptr + ev.consumed, data.len - ev.consumed);
     }
-    if (c->in.len == 0 && c->in.cap > READ_BYTES) {
-        buf_fini(&c->in);
-    }
+    input_shrink(c);
 }
 
 /* It sends nothing more. It may still read, as after `printf ... | nc`, or be gone. */
-static void client_ended(struct client *c)
+void client_ended(struct client *c)
 {
     struct shell *s = c->shell;
     conn_id_t id = c->id;
@@ -114,8 +160,11 @@ static void client_ended(struct client *c)
     c->reading = false;
     if (c->lingering) {
         if (c->shut) {
-            client_drop(c, true);
+            client_drop_soon(c);
         }
+        return;
+    }
+    if (ending_postponed(c, ENDING_EOF)) {
         return;
     }
     struct event ev = {.type = EV_CONN_ENDED, .conn = id};
@@ -150,7 +199,7 @@ static void client_unseal(struct client *c, slice_t sealed)
     if (st == TLS_ENDED) {
         client_ended(c);
     } else {
-        client_drop(c, true);
+        client_drop_soon(c);
     }
 }
 
@@ -227,7 +276,7 @@ static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
         return;
     }
     if (nread < 0) {
-        client_drop(c, true);
+        client_drop_soon(c);
         return;
     }
     if (c->lingering) {
@@ -288,6 +337,7 @@ void clients_accept(struct shell *s, enum door_kind door, int take_fd)
     syn_assert(c != NULL);
     c->shell = s;
     c->door = door;
+    list_init(&c->ending);
     uv_tcp_init(&s->loop, &c->tcp);
     c->tcp.data = c;
     if (uv_tcp_open(&c->tcp, take_fd) != 0) {
@@ -297,6 +347,7 @@ void clients_accept(struct shell *s, enum door_kind door, int take_fd)
     }
     struct event crowded = {.type = EV_CONN_CROWDED};
     if (s->n_clients >= s->max_clients) {
+        s->endings_left += 2; /* The node may close a client to make room, and that must not be postponed. */
         shell_event(s, &crowded);
     }
     if (s->n_clients >= s->max_clients + (c->door == DOOR_HTTP ? HTTP_MORE : 0)) {
@@ -342,7 +393,7 @@ static void on_written(uv_write_t *req, int status)
     free(w);
     c->writes--;
     if (status < 0) {
-        client_drop(c, true);
+        client_drop_soon(c);
     } else if (c->writes == 0) {
         client_drained(c);
         clients_tell_drained(c->shell);
@@ -352,7 +403,7 @@ static void on_written(uv_write_t *req, int status)
 void clients_reply(struct shell *s, struct effect *e)
 {
     struct client *c = client_find(s, e->conn);
-    if (c == NULL) {
+    if (c == NULL || c->postponed & ENDING_DROP) {
         return;
     }
     if (s->certs != NULL && !c->wire.plain && !wire_seal(s, &c->wire, &e->data)) {
@@ -364,7 +415,7 @@ void clients_reply(struct shell *s, struct effect *e)
         uv_buf_t b = uv_buf_init((char *)e->data.ptr, (unsigned)e->data.len);
         int n = uv_try_write((uv_stream_t *)&c->tcp, &b, 1);
         if (n < 0 && n != UV_EAGAIN) {
-            client_drop(c, true);
+            client_drop_soon(c);
             return;
         }
         sent = n > 0 ? (size_t)n : 0;
@@ -396,16 +447,21 @@ void clients_close(struct shell *s, conn_id_t id)
         client_drop(c, true);
         return;
     }
-    if (!c->lingering) {
-        wire_finish(&c->wire, &c->tcp);
+    if (c->lingering || c->postponed & ENDING_SHUTDOWN) {
+        client_drop_soon(c);
+        return;
     }
+    if (ending_postponed(c, ENDING_SHUTDOWN)) {
+        return;
+    }
+    wire_finish(&c->wire, &c->tcp);
     bool much = uv_stream_get_write_queue_size((uv_stream_t *)&c->tcp) >= LINGER_BYTES_MAX;
-    if (c->lingering || much || uv_shutdown(&c->shutdown, (uv_stream_t *)&c->tcp, on_shutdown) != 0) {
+    if (much || uv_shutdown(&c->shutdown, (uv_stream_t *)&c->tcp, on_shutdown) != 0) {
         client_drop(c, true);
         return;
     }
     c->lingering = true;
-    buf_fini(&c->in);
+    input_discard(c);
     client_read(c, true);
 }
 

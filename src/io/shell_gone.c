@@ -58,10 +58,9 @@ static void on_event(uv_poll_t *poll, int status, int events)
     socklen_t len = sizeof error;
     (void)events;
     getsockopt(w->fd, SOL_SOCKET, SO_ERROR, &error, &len);
+    uv_poll_stop(poll);
     if (status < 0 || error != 0) {
-        client_drop(w->client, true);
-    } else {
-        uv_poll_stop(poll);
+        client_drop_soon(w->client);
     }
 }
 
@@ -117,7 +116,9 @@ void clients_look(struct shell *s)
         uv_os_fd_t fd;
         if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
             info.tcpi_state != TCP_ESTABLISHED) {
-            client_watch(c);
+            if (c->watch == NULL && !ending_postponed(c, ENDING_WATCH)) {
+                client_watch(c);
+            }
         } else if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && is_stuck(c, fd)) {
             buf_put_u64(&stuck, c->id);
         }

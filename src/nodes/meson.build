@@ -28,6 +28,7 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'base_node/links_out.c', 'base_node/members.c', 'base_node/node_types.c', 'base_node/old_copy.c', 'base_node/own_entry.c', 'base_node/pace.c', 'base_node/peers.c', 'base_node/placement.c', 'base_node/reads.c', 'base_node/rejoin.c',
         'base_node/requests.c', 'base_node/restore.c', 'base_node/retire.c', 'base_node/rules.c', 'base_node/served.c', 'base_node/snapshot_when.c',
         'base_node/snapshot_digest.c', 'base_node/snapshots.c', 'base_node/take.c', 'doors/access.c', 'doors/audit.c', 'doors/cmd_args.c', 'doors/cmd_client.c', 'doors/cmd_client_list.c', 'doors/cmd_cluster.c', 'doors/cmd_config.c', 'doors/cmd_conn.c', 'doors/cmd_info.c', 'doors/cmd_sentinel.c', 'doors/cmd_server.c',
+        'doors/client_memory.c', 'doors/throttle.c',
         'doors/command_docs.c', 'doors/command_stats.c', 'doors/commands.c', 'doors/conn.c', 'doors/conn_answers.c', 'doors/conn_clock.c', 'doors/conn_output.c', 'doors/databases.c',
         'doors/door_http.c', 'doors/doors_counter.c', 'doors/gather.c', 'doors/http_metrics.c', 'doors/http_routes.c', 'doors/http_status.c', 'doors/http_long.c', 'doors/long_words.c',
         'doors/exec.c', 'doors/exec_again.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/sentinel_events.c', 'doors/strangers.c', 'doors/monitor.c', 'doors/names.c', 'doors/unserved.c', 'base_node/renew.c', 'doors/cmd_backup.c',

@@ -333,6 +333,7 @@ static void node_turn_end(struct node *n)
     services_call(flush, n);
     links_flush(n);
     doors_flush(n);
+    doors_resume_throttled(n);
     n->deadline_ms = node_next_deadline(n);
     if (!hold && n->n_dirty > 0) {
         n->deadline_ms = n->now_ms;

@@ -81,6 +81,7 @@ struct node {
     struct map requests;       /* by seq */
     struct request *free_requests;
     uint64_t n_requests, n_parked;
+    uint64_t pending_work; /* units of work that wait for the cluster and time out (doors/throttle.c) */
     uint64_t parked_retry_ms;
     uint64_t peers_look_ms;
     struct timer_wheel wheel;

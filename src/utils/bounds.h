@@ -39,6 +39,8 @@
     X(OUTPUT_BYTES, "output_bytes", 1024 * 1024)                     /* owed to a client; then nothing more is begun for it */ \
     X(LARGE_BYTES, "large_bytes", 16 * 1024)                         /* of a value that is copied only for who has room for it */ \
     X(TURN_BYTES, "turn_bytes", 1024 * 1024)                         /* of such values copied in one turn: a ms, others are heard in between */ \
+    X(TURN_WORK, "turn_work", 32 * 1024)                             /* units of work begun in one loop iteration */ \
+    X(PENDING_WORK, "pending_work", 8 * 1024)                        /* units of work that wait for the cluster */ \
     X(PORTION_KEYS, "portion_keys", 1024)                            /* of one command done in one turn */    \
     X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)                 /* of a value in one piece */            \
     X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024)              /* of a value that is too long for that */ \
@@ -53,6 +55,9 @@ enum bound {
 #undef X
     BOUND_COUNT
 };
+
+/* A unit of work is one key, message or simple command, or this many bytes of one (nodes/doors/throttle.c). */
+enum { WORK_UNIT_BYTES = 1024 };
 
 struct bounds {
     uint64_t max[BOUND_COUNT];

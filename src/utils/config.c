@@ -151,6 +151,19 @@ static void set_default(struct config *c, enum setting s)
     v->text.len--;
 }
 
+/* Keys get at most half of the memory: a snapshot in progress, cached copies, clients and queues need the rest. */
+static void fit_cache_memory(struct loading *l)
+{
+    static const uint64_t MIB = 1024 * 1024;
+    uint64_t mib = l->in->memory_bytes / 2 / MIB;
+    if (l->in->memory_bytes != 0 && mib * MIB < config_number(l->c, SETTING_CACHE_MEMORY)) {
+        char text[32];
+        snprintf(text, sizeof text, "%llumb", (unsigned long long)(mib > 0 ? mib : 1));
+        bool ok = set_text(l, SETTING_CACHE_MEMORY, slice_str(text), FROM_DEFAULT, "default");
+        syn_assert(ok);
+    }
+}
+
 bool config_read_file(struct loading *l, slice_t path, const char *what, struct buf *out)
 {
     const char *why = "files cannot be read here";
@@ -264,6 +277,7 @@ bool config_load(struct config *c, const struct config_input *in, struct buf *er
     for (int i = 0; i < SETTING_COUNT; i++) {
         set_default(c, (enum setting)i);
     }
+    fit_cache_memory(&l);
     l.file = config_variable(&l, "SYNAXIS_CONFIG");
     l.file = l.file != NULL && l.file[0] != '\0' ? l.file : NULL;
     load_flags(&l, true);

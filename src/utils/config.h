@@ -94,6 +94,7 @@ struct config_input {
     /* There is a file or directory of that name. May be NULL: there is none. */
     bool (*has_path)(void *arg, const char *path);
     const char *host_name;     /* of this machine; may be NULL */
+    uint64_t memory_bytes;     /* that this process may use; 0: not known */
 };
 
 /* Initialises and fills c. False: `error` gets a line for each fault of all sources, without a newline at the end. It names the setting, its value and what

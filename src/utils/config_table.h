@@ -51,9 +51,10 @@
     X(LOCK_TTL, MS, "30000", 10, 86400000, "", "Time to live of a lock or session that names none.")                      \
     X(CACHE_SIZE, CAPACITY, "64mb", 1, 1099511627776, "", "Cache of this node: entries (1000) or bytes (64mb).")          \
     X(CACHE_MEMORY, BYTES, "8gb", 1048576, 1099511627776, "",                                                             \
-      "Memory behind the cache, of all keys: beyond it writes are refused (OOM), nothing is evicted. The same on every node; a group's part follows its leader.") \
+      "Memory behind the cache, of all keys: beyond it writes are refused (OOM), nothing is evicted. The same on every node; a group's part follows its leader. " \
+      "The default is at most half of the memory that the machine, the cgroup and ulimit allow.")                         \
     X(CLIENT_MEMORY, BYTES, "512mb", 1048576, 1099511627776, "",                                                          \
-      "Memory for answers that clients have not read and for commands that are not complete: beyond it the connection that holds most of it is closed.") \
+      "Memory for answers that clients have not read and for commands that are not complete: beyond it the connections that hold the most are closed.") \
     X(TCP_KEEPALIVE, MS, "60000", 0, 86400000, "",                                                                        \
       "A client connection on which nothing moves is asked whether its machine is still there, and closed if that does not answer for so long; 0: never.") \
     X(TCP_USER_TIMEOUT, MS, "60000", 0, 86400000, "",                                                                     \

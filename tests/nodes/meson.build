@@ -16,6 +16,7 @@ foreach t : [
   'keys_ordered',
   'install',
   'members',
+  'overload',
   'pace',
   'readers',
   'retire',

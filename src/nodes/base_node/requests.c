@@ -28,6 +28,9 @@
 
 enum { PARKED_RETRY_MS = 10, SETTLING_RETRY_MS = 2, SETTLING_RETRIES = 8, REQUEST_KEEP_BYTES = 4096 };
 
+/* A request has its own log entry or read, which costs about twice as much as one key in a batch. */
+enum { REQUEST_WORK = 2 };
+
 static bool request_eq(const struct map_node *m, const void *key)
 {
     return CONTAINER_OF(m, struct request, by_seq)->seq == *(const uint64_t *)key;
@@ -68,6 +71,7 @@ void request_set_aside(struct node *n, struct request *r)
     wheel_cancel(&n->wheel, &r->timer);
     syn_assert(n->n_requests > 0);
     n->n_requests--;
+    n->pending_work -= r->work;
 }
 
 void request_free_aside(struct node *n, struct request *r)
@@ -292,6 +296,10 @@ void request_submit(struct node *n, struct request *r)
     }
     if (r->payload.len > LIMIT_COMMAND_BYTES && is_too_long(n, r)) {
         return;
+    }
+    if (!r->waits && r->work == 0) { /* A blocked request may wait for ever, and must not throttle others. */
+        r->work = REQUEST_WORK + r->items + (uint32_t)(r->payload.len / WORK_UNIT_BYTES);
+        n->pending_work += r->work;
     }
     if (!r->waits || r->wait_ms != WAIT_FOREVER) {
         wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms + (r->waits ? r->wait_ms : 0));

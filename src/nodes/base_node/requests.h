@@ -44,6 +44,8 @@ struct request {
     uint32_t patience;         /* how many more times it has that time while its group has a leader */
     node_id_t sent_to;
     uint32_t tries;
+    uint32_t items;            /* messages that it carries, if they are not counted as pending work elsewhere */
+    uint32_t work;             /* its share of node.pending_work */
     uint64_t began_ms;
     struct buf payload;        /* service byte and operation or query */
     request_done_fn done;

@@ -9,6 +9,7 @@
 #include "nodes/doors/doors.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/http_door.h"
+#include "nodes/doors/overload.h"
 #include "nodes/doors/transaction.h"
 
 #include "utils/hash.h"
@@ -83,6 +84,7 @@ struct doors *doors_new(struct node *n)
     list_init(&d->put_off);
     list_init(&d->ready);
     list_init(&d->parts);
+    list_init(&d->throttle.waiting);
     d->bulk_bytes = 64 * 1024;
     d->output_max = bound_of(n->opt.bounds, BOUND_OUTPUT_BYTES);
     d->large_min = bound_of(n->opt.bounds, BOUND_LARGE_BYTES);
@@ -109,6 +111,7 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char 
     list_init(&c->dirty);
     list_init(&c->monitors);
     list_init(&c->stranger);
+    list_init(&c->throttled);
     conn_output_opened(n, c);
     resp_parser_init(&c->resp, &(struct resp_limits){0});
     conn_set_authenticated(n, c, false);
@@ -138,6 +141,8 @@ static void conn_free(struct node *n, struct conn *c)
     list_remove(&c->stranger);
     d->n_conns--;
     d->owed_bytes -= conn_held(c);
+    d->evicted_bytes -= c->evicted_bytes;
+    throttle_remove(n, c);
     for (uint32_t i = 0; i < c->slots_cap; i++) {
         buf_fini(&c->slots[i].reply);
     }
@@ -205,6 +210,9 @@ static bool waits_alone(const struct conn *c)
 void conn_resume(struct node *n, struct conn *c)
 {
     uint64_t most = c->kind == DOOR_RESP ? bound_of(n->opt.bounds, BOUND_PIPELINE) : LIMIT_HTTP_PIPELINE;
+    if (conn_is_throttled(c)) {
+        return;
+    }
     if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && c->next_slot - c->first_slot < most && conn_has_room(c)) {
         c->paused = false;
         effects_add(n->fx, EF_RESUME_CONN)->conn = c->id;
@@ -336,8 +344,13 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
             conn_protocol_error(n, c, reason);
             return data.len;
         }
+        if (c->resp.long_at == 0 && !throttle_admit(n, c, command_work(call.argc, size))) {
+            break;
+        }
+        size_t output_before = c->out.len + c->held_bytes;
         enum long_word word = c->resp.long_at > 0 ? long_word_ready(&call) : LONG_READY;
         bool again = word == LONG_WAITS || (word == LONG_READY && call.argc > 0 && command_execute(&call));
+        throttle_charge_output(n, c, output_before);
         if (call.large) {
             resp_parser_trim(&c->resp);
         }
@@ -362,11 +375,14 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     }
     c->last_ms = n->now_ms;
     metrics_add(&n->metrics, METRIC_BYTES_IN_TOTAL, data.len > c->seen_bytes ? data.len - c->seen_bytes : 0);
+    throttle_input_begins(c, data.len);
     size_t used = c->kind == DOOR_RESP ? resp_door_data(n, c, data) : http_door_data(n, c, data);
+    c->credit = 0;
     n->doors->owed_bytes += data.len - used - c->seen_bytes;
     c->seen_bytes = data.len - used;
     conn_holds_words(n, c);
     conn_clock_data(n, c);
+    client_memory_enforce(n);
     return used;
 }
 

@@ -99,6 +99,11 @@ struct conn {
     uint64_t keys_end;       /* the slot behind its newest command for keys of any type, ... */
     uint64_t keys_named;     /* ... and a bit for the name of each that may be on its way */
     struct list ready;       /* doors.ready: its oldest answer is a deferred read, and there is room */
+    struct list throttled;   /* in throttle.waiting while its next command waits for capacity (throttle.c) */
+    uint64_t wanted_work;    /* the cost of that command */
+    uint64_t credit;         /* units of work that it may begin although the node is at capacity */
+    bool evicted;            /* it is being closed for CLIENT_MEMORY (client_memory.c) */
+    uint64_t evicted_bytes;  /* what it held at that time */
     size_t seen_bytes;   /* of the driver's buffer, counted already */
     size_t words_bytes;  /* the parser's, for a command of many words */
     void *kept[SERVICE_IDS]; /* what each service keeps of it (counter.h), by its id */

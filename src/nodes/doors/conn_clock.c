@@ -8,6 +8,7 @@
 #include "nodes/doors/counter.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/overload.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -148,8 +149,7 @@ uint64_t doors_deadline(const struct node *n)
     services_each(s) {
         waits = waits || ((*s)->counter != NULL && (*s)->counter->goes_on != NULL && (*s)->counter->goes_on(n));
     }
-    if (!waits) {
-        return d->next_timer_ms;
-    }
-    return d->pause_until_ms < d->next_timer_ms ? d->pause_until_ms : d->next_timer_ms; /* 0: at once */
+    uint64_t at = throttle_deadline_ms(n);
+    at = d->next_timer_ms < at ? d->next_timer_ms : at;
+    return waits && d->pause_until_ms < at ? d->pause_until_ms : at; /* 0: at once */
 }

@@ -2,13 +2,14 @@
  *
  * Invariants: D7 a connection that is owed OUTPUT_BYTES (bounds.h) or more has no further command begun, and none whose answer may be large (CMD_BULKY) while such
  * answers are being made that might together be more. How large they are is learned from the last ones, and so is how many begin in one turn. What waits for others (BLOCK) holds nobody up. D8 a large value that a client has no room for yet is not copied: its answer is deferred, and made when its turn comes (deferred_turn). So all
- * that clients hold of a node's memory is what they are owed, whatever they asked for. D9 beyond CLIENT_MEMORY the connection that holds the most is closed.
+ * that clients hold of a node's memory is what they are owed, whatever they asked for. D9 is in client_memory.c.
  * D14 who has sent a part of its pipeline, and reads nothing before the rest is sent, is owed OWED_TIMES as much, and so on until it reads: most libraries work like that.
  *
  * A deferred read sees what is there when it is done, which is still between question and answer. What the same client wrote to the key after it in its pipeline
  * must not be among that: such a read is not deferred. */
 #include "nodes/doors/counter.h"
 #include "nodes/doors/doors.h"
+#include "nodes/doors/overload.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -316,30 +317,6 @@ void conn_end(struct node *n, struct conn *c)
     conn_close_now(n, c);
 }
 
-/* Strangers go first: with little each, many of them could have those closed who hold much for a good reason. Who sent CLIENT NO-EVICT goes last. */
-static uint64_t weight_of(const struct conn *c)
-{
-    uint64_t weight = conn_held(c) * (c->authenticated ? 1 : LIMIT_VALUE_BYTES / LIMIT_PREAUTH_ARG_BYTES);
-    return c->kept_last ? 0 : weight + 1;
-}
-
-/* D9. One in a turn: the driver's word that it is closed comes before the next. */
-static void close_largest(struct node *n)
-{
-    struct conn *most = NULL;
-    list_each(it, &n->doors->all) {
-        struct conn *c = CONTAINER_OF(it, struct conn, all);
-        most = c->close_ms == 0 && (most == NULL || weight_of(c) > weight_of(most)) ? c : most;
-    }
-    if (most == NULL) {
-        return;
-    }
-    node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED), "closing client %s: its unread answers and unfinished commands take %llu MiB, %s, and together they exceed CLIENT_MEMORY",
-             most->remote, (unsigned long long)(conn_held(most) >> 20), most->authenticated ? "the most of all" : "without a password");
-    metrics_refused(&n->metrics, REFUSED_OUTPUT);
-    conn_end(n, most);
-}
-
 static void conn_flush(struct node *n, struct conn *c)
 {
     if (c->out.len > 0) {
@@ -350,6 +327,7 @@ static void conn_flush(struct node *n, struct conn *c)
         e->conn = c->id;
         buf_swap(&e->data, &c->out);
         door_buf_used(&c->out);
+        client_memory_trim(n, &c->out);
     }
     if ((c->notified_bytes > LIMIT_OUTPUT_BYTES || c->aside.len > LIMIT_OUTPUT_BYTES) && c->close_ms == 0) {
         metrics_refused(&n->metrics, REFUSED_OUTPUT);
@@ -380,6 +358,7 @@ void doors_turn_begins(struct node *n, uint64_t look)
         bool pause = n->now_ms < d->copied_ms + PAUSE_MS && entries_wait(n);
         d->pause_until_ms = pause ? d->copied_ms + PAUSE_MS : 0;
         d->turn_bytes = pause ? d->turn_max : 0;
+        d->throttle.turn_work = d->throttle.turn_credit = 0;
     }
     d->look = look;
 }
@@ -393,7 +372,5 @@ void doors_flush(struct node *n)
         list_remove(&c->dirty);
         conn_flush(n, c);
     }
-    if (n->opt.client_memory_bytes != 0 && d->owed_bytes > n->opt.client_memory_bytes) {
-        close_largest(n);
-    }
+    client_memory_enforce(n);
 }

@@ -15,6 +15,15 @@ struct failed_logins {
     uint64_t at_ms;
 };
 
+/* State of the back-pressure on all connections together (throttle.c). */
+struct throttle {
+    struct list waiting;    /* throttled connections, the longest waiting first */
+    uint64_t queued;        /* their number */
+    uint64_t turn_work;     /* begun without credit in this loop iteration */
+    uint64_t turn_credit;   /* granted to throttled connections in this loop iteration */
+    uint64_t progress_ms;   /* when the head of the queue is resumed even if the node is still at capacity */
+};
+
 struct doors {
     struct map conns;
     struct conn *recent[RECENT_CONNS]; /* that were looked for, by their numbers; NULL: none */
@@ -28,6 +37,8 @@ struct doors {
     uint64_t turn_bytes;       /* of large values that this turn has copied */
     uint64_t bulk_bytes;       /* as a connection's, of all */
     uint64_t owed_bytes;       /* what all connections hold: unsent, held and seen bytes */
+    uint64_t evicted_bytes;    /* the part of owed_bytes that connections being evicted are about to free */
+    struct throttle throttle;
     uint64_t n_conns;
     size_t conn_bytes;         /* of a connection, with what services keep of it */
     void *kept[SERVICE_IDS];   /* what each service keeps of clients (counter.h), by its id */

@@ -10,6 +10,7 @@
 #include "nodes/doors/audit.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/http_door.h"
+#include "nodes/doors/overload.h"
 
 #include "communication/http_auth.h"
 #include "utils/database.h"
@@ -341,6 +342,9 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
         if (r == HTTP_BAD) {
             metrics_refused(&n->metrics, REFUSED_HTTP);
             refuse_connection(n, c, status, reason);
+            break;
+        }
+        if (!throttle_admit(n, c, command_work(0, used))) {
             break;
         }
         enum login l = log_in(n, c, &req);

@@ -19,6 +19,7 @@ void doors_stuck(struct node *n, conn_id_t id);                   /* its client 
 void doors_turn_begins(struct node *n, uint64_t look);           /* of EV_TURN_END */
 void doors_turn(struct node *n);                                 /* batches of the turn are sent on their way */
 void doors_flush(struct node *n);                                /* one EF_REPLY per connection that has something */
+void doors_resume_throttled(struct node *n);                     /* at the end of a turn, as far as there is capacity */
 void doors_timers(struct node *n);
 void doors_check(const struct node *n);                          /* asserts what node_check does of them; O(connections) */
 void doors_watchers(struct node *n);                             /* several times a second: what there is to see for who watches (http_events.c) */

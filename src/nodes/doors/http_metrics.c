@@ -1,6 +1,7 @@
 /* /metrics: the gauges are taken from the node when somebody looks; counters that others keep are mirrored. */
 #include "nodes/doors/counter.h"
 #include "nodes/doors/http_door.h"
+#include "nodes/doors/overload.h"
 
 static void fill_groups(struct node *n)
 {
@@ -52,7 +53,7 @@ static void fill_node(struct node *n)
     metrics_set(m, METRIC_CLUSTER_NODES_ALIVE, linked + 1);
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_RESP, doors[METRIC_DOOR_RESP]);
     metrics_set_at(m, METRIC_CONNECTIONS, METRIC_DOOR_HTTP, doors[METRIC_DOOR_HTTP]);
-    metrics_set(m, METRIC_CLIENT_BYTES, n->doors->owed_bytes);
+    metrics_set(m, METRIC_CLIENT_BYTES, client_memory_used(n));
     metrics_set(m, METRIC_REQUESTS_IN_FLIGHT, n->n_requests);
     metrics_set(m, METRIC_REQUESTS_PARKED, n->n_parked);
     metrics_set(m, METRIC_WAL_SPACE_LOW, n->space_low);

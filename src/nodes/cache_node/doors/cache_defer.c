@@ -21,7 +21,7 @@ static void read_now(struct node *n, struct deferred *take_d)
 static void forget(struct node *n, struct deferred *take_d)
 {
     struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, answer);
-    cache_ask_forget(cache_doors(n), r->cookie);
+    cache_ask_forget(n, r->cookie);
     free(r);
 }
 
@@ -41,6 +41,7 @@ bool doors_cache_takes(struct node *n, uint64_t cookie, uint32_t group, slice_t 
     memcpy(r->text, key.ptr, key.len);
     memcpy(r->text + key.len, op.ptr, op.len);
     a->deferred = true;
+    cache_ask_set_work(n, a, 0); /* A client that does not read must not throttle others. */
     conn_defer(n, c, a->slot, a->join != NULL, &r->answer);
     return false;
 }

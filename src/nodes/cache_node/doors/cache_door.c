@@ -100,6 +100,12 @@ static void asks_grow(struct cache_doors *d)
     d->cap_asks = cap;
 }
 
+void cache_ask_set_work(struct node *n, struct cache_ask *a, uint32_t work)
+{
+    n->pending_work = n->pending_work - a->work + work;
+    a->work = work;
+}
+
 static uint64_t ask_new(struct node *n, conn_id_t conn, uint64_t slot, bool write, struct cache_join *join, uint32_t part)
 {
     struct cache_doors *d = cache_doors(n);
@@ -112,15 +118,18 @@ static uint64_t ask_new(struct node *n, conn_id_t conn, uint64_t slot, bool writ
     *a = (struct cache_ask){.used = true, .life = a->life + 1, .conn = conn, .slot = slot, .began_ms = n->now_ms, .write = write, .join = join,
                             .part = part};
     list_push_back(&d->waiting, &a->link);
+    cache_ask_set_work(n, a, 1);
     if (d->n_asks++ == 0) {
         doors_wake(n, n->now_ms + n->opt.request_timeout_ms);
     }
     return (uint64_t)a->life << LIFE_SHIFT | i;
 }
 
-static void ask_free(struct cache_doors *d, uint32_t i)
+static void ask_free(struct node *n, uint32_t i)
 {
+    struct cache_doors *d = cache_doors(n);
     struct cache_ask *a = &d->asks[i];
+    cache_ask_set_work(n, a, 0);
     list_remove(&a->link);
     a->used = false;
     a->part = d->free_ask;
@@ -179,18 +188,19 @@ void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t ke
     list_remove(&a->link);
     list_push_back(&d->waiting, &a->link);
     a->began_ms = n->now_ms;
+    cache_ask_set_work(n, a, 1);
     cache_run(n, cacher_place(cache_here(n)->cacher, group, key), key, op, CACHE_READS, cookie, a->conn);
 }
 
-void cache_ask_forget(struct cache_doors *d, uint64_t cookie)
+void cache_ask_forget(struct node *n, uint64_t cookie)
 {
-    struct cache_ask *a = cache_ask_find(d, cookie);
+    struct cache_ask *a = cache_ask_find(cache_doors(n), cookie);
     syn_assert(a != NULL);
     free(a->key);
     free(a->words);
     a->key = NULL;
     a->words = NULL;
-    ask_free(d, (uint32_t)cookie);
+    ask_free(n, (uint32_t)cookie);
 }
 
 /* True: another service may have the key, and answers. */
@@ -214,7 +224,7 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
         return; /* answered already: its time was over */
     }
     struct cache_ask a = *waits;
-    ask_free(d, (uint32_t)cookie);
+    ask_free(n, (uint32_t)cookie);
     if (a.since != 0) {
         struct conn *reader = conn_find(n, a.conn);
         if (reader != NULL && cache_conn(reader)->tracking) {
@@ -335,6 +345,7 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
     }
     if (access == CACHE_WRITES) {
         conn_writes(c->conn, c->slot, at.hash);
+        cache_ask_set_work(c->n, &d->asks[(uint32_t)cookie], 1 + (uint32_t)(d->op.len / WORK_UNIT_BYTES));
     } else {
         d->asks[(uint32_t)cookie].large = c->cmd->flags & (CMD_BULKY | CMD_DEFERS);
     }

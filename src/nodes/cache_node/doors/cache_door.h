@@ -51,6 +51,7 @@ struct cache_ask {
     uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_together.c); 0: it has */
     uint8_t *key;               /* of a read that is tracked, else NULL; owned */
     uint32_t key_len;
+    uint32_t work;              /* its share of node.pending_work */
 };
 
 /* A question to all nodes about their lines: CACHE.STATE, CACHE.INVALIDATE. */
@@ -147,7 +148,8 @@ void cache_delete(struct node *n, slice_t key, struct key_ask *k); /* with DEL: 
 conn_id_t cache_asker(struct cache_doors *d, uint64_t cookie); /* whose command it is; 0: nobody's any more */
 struct cache_ask *cache_ask_find(struct cache_doors *d, uint64_t cookie); /* NULL: it is answered */
 void cache_ask_again(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op); /* a deferred read */
-void cache_ask_forget(struct cache_doors *d, uint64_t cookie);       /* nobody waits for it any more */
+void cache_ask_set_work(struct node *n, struct cache_ask *a, uint32_t work); /* changes its share of pending work */
+void cache_ask_forget(struct node *n, uint64_t cookie);              /* nobody waits for it any more */
 void cache_reply_to(struct node *n, conn_id_t id, uint64_t slot, slice_t reply); /* if it is still there */
 /* cmd_cache.c. An ATOMIC entry, whose result is the command's reply; what follows the wall time is still to be written. */
 struct answer cache_atomic_answer(struct answer a); /* the RESP reply in the result of a CACHE_ENTRY_ATOMIC */

@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-enum { PORTION_BYTES = 1024 * 1024 };
+enum { PORTION_BYTES = 1024 * 1024, PORTIONS_AT_ONCE = 8 /* of all commands of a node */ };
 
 struct cache_many {
     struct list link;           /* cache_doors.manys */
@@ -254,10 +254,20 @@ static void ask_page(struct node *n, struct cache_many *m)
     request_submit(n, r);
 }
 
+static bool may_begin_portion(const struct node *n)
+{
+    uint32_t busy = 0;
+    list_each(it, &cache_doors(n)->manys) {
+        busy += CONTAINER_OF(it, struct cache_many, link)->busy;
+    }
+    return busy < PORTIONS_AT_ONCE;
+}
+
 /* One portion of one of them a turn, whoever waits longest. */
 void cache_manys_turn(struct node *n)
 {
     struct list *all = &cache_doors(n)->manys;
+    bool may_begin = may_begin_portion(n);
     list_each_safe(it, all) {
         struct cache_many *m = CONTAINER_OF(it, struct cache_many, link);
         if (!has_turn(n, m) || (m->error.len == 0 && m->left > 0 && is_crowded(n, m))) {
@@ -272,6 +282,9 @@ void cache_manys_turn(struct node *n)
             many_end(n, m, conn);
             continue;
         }
+        if (!may_begin) {
+            continue;
+        }
         list_remove(&m->link);
         list_push_back(all, &m->link);
         portion_begin(n, m, conn);
@@ -281,9 +294,10 @@ void cache_manys_turn(struct node *n)
 
 bool cache_manys_wait(const struct node *n)
 {
+    bool may_begin = may_begin_portion(n);
     list_each(it, &cache_doors(n)->manys) {
         const struct cache_many *m = CONTAINER_OF(it, struct cache_many, link);
-        if (has_turn(n, m) && (m->crowded_ms == 0 || m->error.len > 0)) {
+        if (has_turn(n, m) && (m->error.len > 0 || (m->crowded_ms == 0 && (may_begin || m->left == 0)))) {
             return true;
         }
     }

@@ -131,6 +131,7 @@ static struct request *batch_request(struct node *n, struct publish_batch *b)
 {
     struct request *r = queue_request(n, b->group, QUEUE_OP_PUBLISH, batch_done);
     r->arg = (uintptr_t)b;
+    r->items = b->n;
     queue_put_publish(&r->payload, b->n);
     buf_append_slice(&r->payload, buf_slice(&b->items));
     return r;

@@ -1,0 +1,71 @@
+/* Bounds on all client connections together: the work that they may begin (throttle.c) and the memory that they may
+ * hold (client_memory.c). See docs/internals/decisions/033-bounds-on-all-clients-together.md. */
+#ifndef SYN_NODES_DOORS_OVERLOAD_H
+#define SYN_NODES_DOORS_OVERLOAD_H
+
+#include "nodes/doors/door.h"
+
+/* Estimates the units of work of a command with argc arguments (its name included) and this size on the wire. */
+static inline uint64_t command_work(uint32_t argc, size_t bytes)
+{
+    return (argc > 3 ? argc - 2 : 1) + bytes / WORK_UNIT_BYTES;
+}
+
+static inline bool conn_is_throttled(const struct conn *c)
+{
+    return !list_empty(&c->throttled);
+}
+
+/* Called before new input of a connection is parsed. An idle connection that sent little gets a small credit. */
+void throttle_input_begins(struct conn *c, size_t bytes);
+
+/* Pauses the connection and queues it until the node has capacity for a command of this cost. */
+void throttle_enqueue(struct node *n, struct conn *c, uint64_t work);
+
+/* Returns true if the connection may begin a command of this cost, and charges for it. Otherwise the connection is
+ * paused, and the caller must leave the command unconsumed: it is offered again when the connection is resumed. */
+static inline bool throttle_admit(struct node *n, struct conn *c, uint64_t work)
+{
+    struct throttle *t = &n->doors->throttle;
+    if (work <= c->credit) {
+        c->credit -= work;
+        return true;
+    }
+    if (t->queued == 0 && !bound_reached(n->opt.bounds, BOUND_TURN_WORK, t->turn_work) &&
+        !bound_reached(n->opt.bounds, BOUND_PENDING_WORK, n->pending_work)) {
+        t->turn_work += work;
+        return true;
+    }
+    throttle_enqueue(n, c, work);
+    return false;
+}
+
+/* Charges for the reply that a command has just produced. `before` is out.len + held_bytes before the command. */
+static inline void throttle_charge_output(struct node *n, struct conn *c, size_t before)
+{
+    size_t after = c->out.len + c->held_bytes;
+    if (after >= before + WORK_UNIT_BYTES) {
+        uint64_t work = (after - before) / WORK_UNIT_BYTES;
+        uint64_t covered = work < c->credit ? work : c->credit;
+        c->credit -= covered;
+        n->doors->throttle.turn_work += work - covered;
+    }
+}
+
+/* Takes the connection out of the queue, if it is in it, without resuming it. */
+void throttle_remove(struct node *n, struct conn *c);
+
+/* Returns when doors_resume_throttled has something to do: 0 for at once, UINT64_MAX if nobody is throttled. */
+uint64_t throttle_deadline_ms(const struct node *n);
+
+/* Returns the bytes that clients hold, without the connections that are being evicted. */
+uint64_t client_memory_used(const struct node *n);
+
+/* If clients hold more than CLIENT_MEMORY, closes those that hold the most until the rest fits. The connections stay
+ * allocated until the driver reports them closed. */
+void client_memory_enforce(struct node *n);
+
+/* Frees a connection's empty buffer, unless every connection could keep one of that size at little cost. */
+void client_memory_trim(const struct node *n, struct buf *empty);
+
+#endif

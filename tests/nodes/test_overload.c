@@ -1,0 +1,216 @@
+/* Many clients at one node, each within its own limits: the sum of their work and memory stays bounded. */
+#include "one_node.h"
+
+#include "nodes/doors/door.h"
+
+#include "../utils/test.h"
+
+enum { CLIENTS = 40, DEPTH = 1000, PROBE = CLIENTS + 1, MIB = 1024 * 1024 };
+
+static struct one_node node;
+
+static void set_options(struct node_options *o)
+{
+    o->client_memory_bytes = 8 * MIB;
+    o->request_timeout_ms = 60 * 1000;
+}
+
+static int begin(void **state)
+{
+    one_options = set_options;
+    one_start(&node, 1);
+    for (conn_id_t id = 1; id <= PROBE; id++) {
+        one_open(&node, id, DOOR_RESP);
+    }
+    one_run(&node, 1000);
+    *state = &node;
+    return 0;
+}
+
+static int end(void **state)
+{
+    one_stop(*state);
+    return 0;
+}
+
+static uint64_t commands_begun(const struct one_node *o)
+{
+    return o->node->doors->total_commands;
+}
+
+/* Every client sends DEPTH inline commands. Each has a name of its own between `before` and `after`. */
+static void send_pipelines(struct one_node *o, const char *before, const char *after)
+{
+    for (unsigned id = 1; id <= CLIENTS; id++) {
+        struct buf pipeline = {0};
+        for (unsigned i = 0; i < DEPTH; i++) {
+            buf_printf(&pipeline, "%s name-%u-%u %s\r\n", before, id, i, after);
+        }
+        buf_put_u8(&pipeline, 0);
+        one_send(o, id, (const char *)pipeline.ptr);
+        buf_fini(&pipeline);
+    }
+}
+
+static unsigned successful_replies(const struct one_conn *c)
+{
+    unsigned count = 0;
+    for (size_t at = 0; at < c->out.len; count++) {
+        assert_int_not_equal(c->out.ptr[at], '-');
+        size_t size = resp_reply_size(slice_of(c->out.ptr + at, c->out.len - at));
+        assert_in_range(size, 1, c->out.len - at);
+        at += size;
+    }
+    return count;
+}
+
+/* While the disk stalls only a part of the pipelines is begun and PING is answered. Afterwards all succeed. */
+static void check_back_pressure(struct one_node *o, const char *before, const char *after)
+{
+    uint64_t begun = commands_begun(o);
+    o->slow_disk = true;
+    send_pipelines(o, before, after);
+    assert_in_range(commands_begun(o) - begun, DEPTH, bound_of(&BOUNDS_EVERY_DAY, BOUND_PENDING_WORK) + DEPTH);
+    one_send(o, PROBE, "PING\r\n");
+    assert_string_equal(one_take(o, PROBE), "+PONG\r\n");
+    one_disk_catches_up(o);
+    one_run(o, 1000);
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        assert_int_equal(successful_replies(&o->conns[id]), DEPTH);
+    }
+    assert_int_equal(o->node->pending_work, 0);
+}
+
+static void pending_writes_are_bounded(void **state)
+{
+    check_back_pressure(*state, "SET", "value");
+}
+
+static void pending_lock_requests_are_bounded(void **state)
+{
+    check_back_pressure(*state, "LOCK.ACQUIRE", "EXCLUSIVE");
+}
+
+static void pending_messages_are_bounded(void **state)
+{
+    assert_int_equal(one_ask(*state, PROBE, "QUEUE.PUBLISH topic first")[0], '$');
+    check_back_pressure(*state, "QUEUE.PUBLISH topic", "");
+}
+
+/* Requests that wait for a lock are no load, however many they are. */
+static void blocked_commands_throttle_nobody(void **state)
+{
+    struct one_node *o = *state;
+    one_ask(o, PROBE, "LOCK.ACQUIRE held EXCLUSIVE TTL 60000");
+    uint64_t begun = commands_begun(o);
+    for (conn_id_t id = 1; id <= 10; id++) {
+        for (int i = 0; i < DEPTH / 2; i++) {
+            one_send(o, id, "LOCK.ACQUIRE held EXCLUSIVE WAIT 50000\r\n");
+        }
+    }
+    assert_int_equal(commands_begun(o) - begun, 10 * DEPTH / 2);
+    assert_int_equal(o->node->pending_work, 0);
+}
+
+/* A request that is too large for the idle credit advances even if capacity never returns, over HTTP too. */
+static void a_throttled_request_is_not_starved(void **state)
+{
+    struct one_node *o = *state;
+    o->slow_disk = true;
+    send_pipelines(o, "SET", "value");
+    struct buf request = {0};
+    buf_printf(&request, "GET /readyz HTTP/1.1\r\nHost: localhost\r\nX-Padding: %05000d\r\n\r\n", 0);
+    one_open(o, PROBE + 1, DOOR_HTTP);
+    one_send(o, PROBE + 1, (const char *)request.ptr);
+    buf_fini(&request);
+    assert_string_equal(one_take(o, PROBE + 1), "");
+    one_run(o, 10 * 1000);
+    assert_memory_equal(one_take(o, PROBE + 1), "HTTP/1.1 200", 12);
+}
+
+/* Hands input to the node without ending the turn, and drops the effects. Returns how many connections it closes. */
+static unsigned deliver(struct one_node *o, conn_id_t id, slice_t data)
+{
+    struct effects fx;
+    effects_init(&fx);
+    node_step(o->node, &(struct event){.type = EV_CONN_DATA, .conn = id, .data = data, .now_ms = o->now_ms}, &fx);
+    unsigned closes = 0;
+    for (uint32_t i = 0; i < fx.count; i++) {
+        closes += fx.items[i].type == EF_CLOSE_CONN;
+    }
+    effects_fini(&fx);
+    return closes / 2; /* The second close of a connection does not wait for its client. */
+}
+
+static void one_turn_begins_a_bounded_number_of_commands(void **state)
+{
+    struct one_node *o = *state;
+    struct buf pings = {0};
+    for (int i = 0; i < 5 * DEPTH; i++) {
+        buf_append_str(&pings, "PING\r\n");
+    }
+    uint64_t begun = commands_begun(o);
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        deliver(o, id, buf_slice(&pings));
+    }
+    buf_fini(&pings);
+    assert_int_equal(commands_begun(o) - begun, bound_of(&BOUNDS_EVERY_DAY, BOUND_TURN_WORK));
+    deliver(o, PROBE, SLICE_LIT("PING\r\n"));
+    assert_int_equal(commands_begun(o) - begun, bound_of(&BOUNDS_EVERY_DAY, BOUND_TURN_WORK) + 1);
+}
+
+static void client_memory_holds_within_a_turn(void **state)
+{
+    struct one_node *o = *state;
+    struct buf unfinished = {0};
+    buf_printf(&unfinished, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%01000000d", MIB, 0);
+    unsigned open = 0;
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        open = open + 1 - deliver(o, id, buf_slice(&unfinished));
+        assert_true(open * unfinished.len <= o->options.client_memory_bytes);
+    }
+    buf_fini(&unfinished);
+    assert_true(open >= 7);
+}
+
+static uint64_t lease_expiries(struct one_node *o)
+{
+    static const char field[] = "cache_lease_expiries:";
+    const char *at = strstr(one_ask(o, 2, "INFO cache"), field);
+    assert_non_null(at);
+    return strtoull(at + strlen(field), NULL, 10);
+}
+
+static void a_tracked_key_stays_valid_until_it_is_written(void **state)
+{
+    struct one_node *o = *state;
+    one_ask(o, 1, "HELLO 3");
+    assert_string_equal(one_ask(o, 1, "CLIENT TRACKING ON"), "+OK\r\n");
+    one_send(o, 1, "GET key\r\n");
+    one_run(o, 60 * 1000);
+    assert_string_equal(one_take(o, 1), "_\r\n");
+    assert_int_equal(lease_expiries(o), 0);
+    assert_string_equal(one_ask(o, 2, "SET key new"), "+OK\r\n");
+    assert_non_null(strstr(one_take(o, 1), "invalidate"));
+
+    /* Without tracked keys the lease is not renewed, so that an idle cluster stays idle. */
+    one_ask(o, 1, "GET key");
+    one_close(o, 1);
+    one_run(o, 60 * 1000);
+    assert_int_equal(lease_expiries(o), 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(pending_writes_are_bounded, begin, end),
+        cmocka_unit_test_setup_teardown(pending_lock_requests_are_bounded, begin, end),
+        cmocka_unit_test_setup_teardown(pending_messages_are_bounded, begin, end),
+        cmocka_unit_test_setup_teardown(blocked_commands_throttle_nobody, begin, end),
+        cmocka_unit_test_setup_teardown(a_throttled_request_is_not_starved, begin, end),
+        cmocka_unit_test_setup_teardown(one_turn_begins_a_bounded_number_of_commands, begin, end),
+        cmocka_unit_test_setup_teardown(client_memory_holds_within_a_turn, begin, end),
+        cmocka_unit_test_setup_teardown(a_tracked_key_stays_valid_until_it_is_written, begin, end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
