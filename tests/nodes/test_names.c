@@ -86,7 +86,7 @@ static void test_names_of_each_kind(void **state)
 /* What the arguments in syntax lines are called; a new word goes into one of these, and decides whether rights are asked for it. */
 static const char NAMES_OF_THINGS[] = " destination key key1 key2 newkey resource source topic ";
 static const char OTHER_ARGUMENTS[] =
-    " arg argument bit bits bytes category clientname command consumer count cursor database decrement end field function group id increment index last-id length lock_id message milliseconds "
+    " arg argument bit bits bytes category clientname command consumer count cursor database decrement end event field function group id increment index last-id length lock_id message milliseconds "
     "min-idle-time name numpayloads numkeys numreplicas numresources offset offset-or-time origin owner partition password pattern payload protover reason receipt rule script seconds secret "
     "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time username value ";
 

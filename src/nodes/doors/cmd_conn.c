@@ -64,6 +64,10 @@ static void handle_echo(struct call *c)
 
 static void handle_quit(struct call *c)
 {
+    if (c->argc > 1) {
+        call_error(c, "ERR", "wrong number of arguments for 'quit' command");
+        return;
+    }
     resp_simple(c->reply, "OK");
     conn_close(c->n, c->conn);
 }
@@ -120,22 +124,22 @@ static void handle_hello(struct call *c)
         }
         i = 2;
     }
+    const slice_t *login = NULL, *name = NULL;
     while (i < c->argc) {
         if (slice_ieq(c->argv[i], "AUTH") && i + 2 < c->argc) {
-            if (!authenticate(c, c->argv[i + 1], c->argv[i + 2])) {
-                return;
-            }
+            login = &c->argv[i + 1];
             i += 3;
         } else if (slice_ieq(c->argv[i], "SETNAME") && i + 1 < c->argc) {
-            if (!client_takes_name(c, c->argv[i + 1])) {
-                return;
-            }
+            name = &c->argv[i + 1];
             i += 2;
         } else {
             call_error(c, "ERR", "Syntax error in HELLO option '%.*s'", shown_length(c->argv[i]),
                        (const char *)c->argv[i].ptr);
             return;
         }
+    }
+    if (login != NULL && !authenticate(c, login[0], login[1])) {
+        return;
     }
     if (!c->conn->authenticated && !access_is_known(c->n)) {
         call_error(c, "LOADING", ACCESS_UNKNOWN);
@@ -145,6 +149,9 @@ static void handle_hello(struct call *c)
         call_error(c, "NOAUTH", "HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
                                 "<user> <pass> option can be used to authenticate the client and select the RESP protocol "
                                 "version at the same time");
+        return;
+    }
+    if (name != NULL && !client_takes_name(c, *name)) {
         return;
     }
     c->conn->proto = proto;

@@ -1,6 +1,7 @@
 /* The small server commands that clients and tools ask for. */
 #include "nodes/base_node/node_types.h"
 #include "nodes/doors/counter.h"
+#include "utils/number.h"
 
 #include <stdio.h>
 
@@ -22,40 +23,104 @@ static void handle_role(struct call *c)
     resp_array(c->reply, 0);
 }
 
+static bool is_integer(struct call *c, slice_t argument)
+{
+    int64_t value;
+    bool ok = number_parse(argument, &value);
+    if (!ok) {
+        call_error(c, "ERR", "value is not an integer or out of range");
+    }
+    return ok;
+}
+
 /* What was acknowledged is on a majority: the others of that majority are the replicas that hold it. */
 static void handle_wait(struct call *c)
 {
-    uint32_t rf = factor_of(c->n);
-    resp_int(c->reply, rf / 2);
+    if (is_integer(c, c->argv[1]) && is_integer(c, c->argv[2])) {
+        resp_int(c->reply, factor_of(c->n) / 2);
+    }
+}
+
+/* Returns true if the call is this subcommand, followed by between `least` and `most` arguments. */
+static bool is_subcommand(const struct call *c, const char *name, uint32_t least, uint32_t most)
+{
+    return slice_ieq(c->argv[1], name) && c->argc - 2 >= least && c->argc - 2 <= most;
+}
+
+/* Answers HELP with the command's syntax, and anything else with an error. */
+static void help_or_refuse(struct call *c)
+{
+    if (is_subcommand(c, "HELP", 0, 0)) {
+        char line[256];
+        snprintf(line, sizeof line, "%s %s", c->cmd->name, c->cmd->syntax);
+        resp_array(c->reply, 1);
+        resp_simple(c->reply, line);
+    } else {
+        call_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
+                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr, c->cmd->name);
+    }
 }
 
 static void handle_slowlog(struct call *c)
 {
-    if (slice_ieq(c->argv[1], "GET")) {
-        resp_array(c->reply, 0);
-    } else if (slice_ieq(c->argv[1], "LEN")) {
+    if (is_subcommand(c, "GET", 0, 1)) {
+        if (c->argc == 2 || is_integer(c, c->argv[2])) {
+            resp_array(c->reply, 0);
+        }
+    } else if (is_subcommand(c, "LEN", 0, 0)) {
         resp_int(c->reply, 0);
-    } else {
+    } else if (is_subcommand(c, "RESET", 0, 0)) {
         resp_simple(c->reply, "OK");
+    } else {
+        help_or_refuse(c);
     }
 }
 
 static void handle_latency(struct call *c)
 {
-    if (slice_ieq(c->argv[1], "RESET")) {
+    if (is_subcommand(c, "RESET", 0, UINT32_MAX)) {
         resp_int(c->reply, 0);
-    } else {
+    } else if (is_subcommand(c, "LATEST", 0, 0) || is_subcommand(c, "DOCTOR", 0, 0) ||
+               is_subcommand(c, "HISTORY", 1, 1) || is_subcommand(c, "GRAPH", 1, 1) ||
+               is_subcommand(c, "HISTOGRAM", 0, UINT32_MAX)) {
         resp_array(c->reply, 0);
+    } else {
+        help_or_refuse(c);
     }
 }
 
 static void handle_module(struct call *c)
 {
-    resp_array(c->reply, 0);
+    if (is_subcommand(c, "LIST", 0, 0)) {
+        resp_array(c->reply, 0);
+    } else if (slice_ieq(c->argv[1], "LOAD") || slice_ieq(c->argv[1], "LOADEX") || slice_ieq(c->argv[1], "UNLOAD")) {
+        call_error(c, "ERR", "Synaxis has no modules: nothing was loaded or unloaded");
+    } else {
+        help_or_refuse(c);
+    }
 }
 
+/* Whatever was acknowledged is durable and a shutdown takes at most 3 s, so SAVE, NOSAVE, NOW and FORCE all hold. */
 static void handle_shutdown(struct call *c)
 {
+    if (c->argc == 2 && slice_ieq(c->argv[1], "ABORT")) {
+        call_error(c, "ERR", c->n->stopping ? "a shutdown cannot be aborted" : "No shutdown in progress.");
+        return;
+    }
+    bool save = false, nosave = false, known = true;
+    for (const slice_t *option = c->argv + 1; option < c->argv + c->argc && known; option++) {
+        if (slice_ieq(*option, "SAVE")) {
+            save = true;
+        } else if (slice_ieq(*option, "NOSAVE")) {
+            nosave = true;
+        } else {
+            known = slice_ieq(*option, "NOW") || slice_ieq(*option, "FORCE");
+        }
+    }
+    if (!known || (save && nosave)) {
+        call_error(c, "ERR", "syntax error");
+        return;
+    }
     node_shutdown(c->n);
     resp_simple(c->reply, "OK");
 }
@@ -65,9 +130,9 @@ static const struct command ROWS[] = {
     {"ROLE", 1, CMD_FAST, handle_role, "server", "Answers master: every node takes every command.", "", "0.1.0", NO_NAMES},
     {"WAIT", 3, CMD_FAST, handle_wait, "server", "Answers how many replicas hold what was acknowledged: a majority always does.",
      "numreplicas timeout", "0.1.0", NO_NAMES},
-    {"SLOWLOG", -2, CMD_ADMIN, handle_slowlog, "server", "Is answered as by a Redis that has noticed no slow command: nothing is recorded.", "subcommand [argument]", "0.1.0", NO_NAMES},
-    {"LATENCY", -2, CMD_ADMIN, handle_latency, "server", "Is answered as by a Redis that has noticed no delay: nothing is recorded. GET /metrics has histograms.", "subcommand [argument ...]", "0.1.0", NO_NAMES},
-    {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Lists modules: there are none.", "LIST", "0.1.0", NO_NAMES},
-    {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Hands over leaderships and stops this node.", "[NOSAVE | SAVE]", "0.1.0", NO_NAMES},
+    {"SLOWLOG", -2, CMD_ADMIN, handle_slowlog, "server", "Is answered as by a Redis that has noticed no slow command: nothing is recorded.", "<GET [count] | LEN | RESET | HELP>", "0.1.0", NO_NAMES},
+    {"LATENCY", -2, CMD_ADMIN, handle_latency, "server", "Is answered as by a Redis that has noticed no delay: nothing is recorded. GET /metrics has histograms.", "<LATEST | DOCTOR | HISTORY event | GRAPH event | HISTOGRAM [command ...] | RESET [event ...] | HELP>", "0.1.0", NO_NAMES},
+    {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Lists modules: there are none.", "<LIST | HELP>", "0.1.0", NO_NAMES},
+    {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Hands over leaderships and stops this node. The options make no difference, and ABORT is an error.", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "0.1.0", NO_NAMES},
 };
 const struct command_rows cmd_server_rows = COMMAND_ROWS(ROWS);

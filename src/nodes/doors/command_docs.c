@@ -210,6 +210,10 @@ static void command_list(struct call *c)
         command_list_some(c);
         return;
     }
+    if (c->argc > 2) {
+        call_error(c, "ERR", "syntax error");
+        return;
+    }
     uint32_t n = command_count();
     resp_array(c->reply, n);
     for (uint32_t i = 0; i < n; i++) {
@@ -255,6 +259,8 @@ static void handle_command(struct call *c)
 {
     if (c->argc == 1) {
         command_info(c, 1);
+    } else if (slice_ieq(c->argv[1], "COUNT") && c->argc > 2) {
+        call_error(c, "ERR", "wrong number of arguments for 'command|count' command");
     } else if (slice_ieq(c->argv[1], "COUNT")) {
         resp_u64(c->reply, command_count());
     } else if (slice_ieq(c->argv[1], "DOCS")) {

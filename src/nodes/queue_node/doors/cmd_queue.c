@@ -578,13 +578,13 @@ static const struct command ROWS[] = {
      "[BACKOFF milliseconds] [BACKOFFMAX milliseconds] [ORDERED <key | none>]",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.ALTER", -4, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_alter, "queue", "Changes a topic's options, all but PARTITIONS and ORDERED.",
-     "topic [MAXDELIVER count] [VISIBILITY milliseconds] [RETENTION bytes] [MAXAGE milliseconds] [BACKOFF milliseconds] "
+     "topic [REPLICAS count] [MAXDELIVER count] [VISIBILITY milliseconds] [RETENTION bytes] [MAXAGE milliseconds] [BACKOFF milliseconds] "
      "[BACKOFFMAX milliseconds]",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.DELETE", 2, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TOGETHER | CMD_IS(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message; answered topic:partition:offset once a majority has it on disk. Makes the topic if there is none.",
-     "topic payload [KEY key] [ID id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .shows = SHOWS_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .behind = "FENCE", .options = PUBLISH_VALUES})},
+     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .shows = SHOWS_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .behind = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_WORDS | CMD_TOGETHER | CMD_IS(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, each with its own answer.",
      "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .shows = SHOWS_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .counted = true, .behind = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BULKY | CMD_BLOCKING | CMD_IS(CONSUME), handle_queue_consume, "queue",
