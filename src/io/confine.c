@@ -41,10 +41,16 @@
 void confine_cores(void)
 {
     struct rlimit l;
-    if (getrlimit(RLIMIT_CORE, &l) == 0 && l.rlim_cur > 1) {
-        l.rlim_cur = 1; /* no file is so short, and the kernel takes 1 as a word that programs of core_pattern get nothing either; 0 stops files alone */
-        setrlimit(RLIMIT_CORE, &l);
+    /* A limit of 0 stops only core files: the kernel still pipes the dump to a program named in core_pattern. A limit
+     * of exactly 1 stops both. */
+    if (getrlimit(RLIMIT_CORE, &l) == 0) {
+        l.rlim_cur = 1;
+        if (setrlimit(RLIMIT_CORE, &l) == 0) {
+            return;
+        }
     }
+    /* The hard limit is 0. This is the second choice because it also hides most of /proc/PID from the node's user. */
+    prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 }
 
 bool confine_privileges(void)

@@ -134,9 +134,29 @@ static int without_cores(void)
     return after.rlim_cur <= 1 && after.rlim_max == before.rlim_max ? 0 : 1;
 }
 
+/* A limit of 0 does not stop a dump that core_pattern pipes to a program. */
+static int without_piped_cores(void)
+{
+    struct rlimit limit;
+    getrlimit(RLIMIT_CORE, &limit);
+    limit.rlim_cur = 0;
+    setrlimit(RLIMIT_CORE, &limit);
+    confine_cores();
+    getrlimit(RLIMIT_CORE, &limit);
+    return limit.rlim_cur == 1 || prctl(PR_GET_DUMPABLE, 0, 0, 0, 0) == 0 ? 0 : 1;
+}
+
+static int without_piped_cores_under_a_hard_limit(void)
+{
+    setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
+    return without_piped_cores();
+}
+
 static void test_cores(void **state)
 {
     (void)state;
+    assert_int_equal(in_a_process(without_piped_cores), 0);
+    assert_int_equal(in_a_process(without_piped_cores_under_a_hard_limit), 0);
     assert_int_equal(in_a_process(without_cores), 0);
 }
 
