@@ -49,6 +49,8 @@ static void print_agreement(struct buf *out)
                    "- two of this node's ports are the same;\n"
                    "- `NODE_HOST` is not a loopback address, unless clients need a password (`REQUIREPASS`, `ACL_FILE`) or a certificate (`TLS_AUTH_CLIENTS=yes`) and "
                    "peers a secret (`PEER_SECRET`), keys (`PEER_KEYS`) or a certificate (`TLS_CA`);\n"
+                   "- `ACL_FILE` alone protects such a node from clients, and leaves user `default` open "
+                   "([users](users.md#acl_file));\n"
                    "- the majority of `REPLICATION_FACTOR` is smaller than `MIN_QUORUM`;\n"
                    "- with `CONSENSUS_TYPE=pbft`: `CLUSTER_NODES` has not 4, 7, 10, 13 or 16 nodes, there are no `PEER_KEYS`, or `GROUPS` (other than 1), `REPLICATION_FACTOR` "
                    "(fewer than all) or `CACHE_WRITE_POLICY=back` is set;\n"

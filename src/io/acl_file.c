@@ -82,6 +82,11 @@ bool acl_file_open(struct node_acl_file *f, const char *path, struct buf *error)
     return ok;
 }
 
+bool acl_file_leaves_default_open(const struct node_acl_file *f)
+{
+    return access_text_leaves_default_open(buf_slice(&f->text));
+}
+
 void acl_file_close(struct node_acl_file *f)
 {
     if (f->text.len > 0) {

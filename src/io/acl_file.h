@@ -6,6 +6,8 @@
 
 /* For a start: reads the file. False: error says what is wrong with it. */
 bool acl_file_open(struct node_acl_file *f, const char *path, struct buf *error);
+/* Returns true if the opened file leaves dangerous commands to clients without a password. */
+bool acl_file_leaves_default_open(const struct node_acl_file *f);
 void acl_file_close(struct node_acl_file *f);
 
 #endif

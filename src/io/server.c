@@ -196,6 +196,7 @@ static int server_open_users(struct server *sv)
         code = node_awaits_users(sv->shell->node) ? say(&error, EXIT_USAGE) : 0;
         buf_printf(&sv->config.warnings, "%.*s; the cluster's users stay as they are\n", (int)error.len, (const char *)error.ptr);
     }
+    sv->acl_file.sole_guard = config_relies_on_users(&sv->config, sv->listen_host);
     buf_fini(&error);
     return code;
 }
@@ -487,6 +488,29 @@ static int check_host(struct server *sv)
     return code;
 }
 
+/* A file that cannot be read is left to server_open_users, which knows whether the cluster still needs it. */
+static int check_default_user(struct server *sv)
+{
+    const char *path = config_text(&sv->config, SETTING_ACL_FILE), *host = config_text(&sv->config, SETTING_NODE_HOST);
+    if (path[0] == '\0' || !config_relies_on_users(&sv->config, sv->listen_host[0] != '\0' ? sv->listen_host : host)) {
+        return 0;
+    }
+    struct node_acl_file file;
+    struct buf error = {0};
+    int code = 0;
+    if (acl_file_open(&file, path, &error) && acl_file_leaves_default_open(&file)) {
+        buf_printf(&error,
+                   "NODE_HOST=%s can be reached from other machines, and ACL_FILE=%s lets anybody run dangerous "
+                   "commands as user default: add the line \"user default off\" to the file (in place of any "
+                   "other for that user), or set REQUIREPASS",
+                   host, path);
+        code = say(&error, EXIT_USAGE);
+    }
+    acl_file_close(&file);
+    buf_fini(&error);
+    return code;
+}
+
 /* The data directory beside the settings, as it is: perhaps another process has it. */
 static int check_directory(struct server *sv)
 {
@@ -511,6 +535,7 @@ static int server_check(struct server *sv, bool loaded, struct buf *faults)
         return say(faults, EXIT_USAGE);
     }
     int code = check_host(sv);
+    code = code ? code : check_default_user(sv);
     code = code || !place_is_directory(&sv->config) ? code : check_directory(sv);
     return code == 0 && (!keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
 }

@@ -22,6 +22,7 @@ pages_c = custom_target('pages', input : manual, output : 'pages.c', command : [
 console_c = custom_target('console', input : console_files, output : 'console.c', command : [find_program('python3'), files('../../tools/embed_pages.py'), '@OUTPUT@', 'console_files', '@INPUT@'])
 service_files += files('doors/http_page.c', 'base_node/trace.c', 'base_node/views.c', 'doors/http_events.c', 'doors/own_views.c')
 node_files = service_files + files('access/access_service.c', 'access/accounts.c', 'access/catalogue.c', 'access/change.c', 'access/errand.c', 'access/machine.c', 'access/password.c',
+        'access/freshness.c', 'doors/admission.c',
         'access/rights.c', 'access/table.c', 'access/user.c', 'doors/acl_log.c', 'doors/cmd_acl.c', 'doors/login.c',
         'disk_job.c', 'effects.c', 'work.c', 'life.c', 'node.c', 'service.c', 'services.c', 'base_node/admin.c', 'base_node/answers.c', 'base_node/apply.c', 'base_node/backup.c', 'base_node/carry.c', 'base_node/created.c', 'base_node/disk_space.c',
         'base_node/factor.c', 'base_node/founding.c', 'base_node/groups.c', 'base_node/held_entries.c', 'base_node/hello.c', 'base_node/inspect.c', 'base_node/known.c', 'base_node/links.c',

@@ -162,6 +162,7 @@ struct peer_keys;
 struct node_acl_file {
     const char *path;
     struct buf text;                  /* as it was at the start: a cluster that has no users yet gets these */
+    bool sole_guard;                  /* other machines can reach the node, and only the users keep them out */
     bool (*read)(const char *path, struct buf *out, struct buf *why);
     bool (*write)(const char *path, slice_t text, struct buf *why); /* whole or not at all */
 };

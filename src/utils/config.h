@@ -134,6 +134,8 @@ bool config_parse_member(slice_t text, struct config_member *out, struct buf *er
 /* May a node with these settings listen on `host`, an address or a name? False: it can be reached from elsewhere, and clients or peers need no proof of who they
  * are; `error` says what to set. */
 bool config_may_listen(const struct config *c, const char *host, struct buf *error);
+/* Returns true if other machines can reach `host`, and nothing but the cluster's users keeps their clients out. */
+bool config_relies_on_users(const struct config *c, const char *host);
 
 /* Appends NAME=value lines with where each came from; secrets as ***. */
 void config_print(const struct config *c, struct buf *out);

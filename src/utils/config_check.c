@@ -108,11 +108,23 @@ static bool check_ports(struct config *c, struct buf *error)
     return true;
 }
 
+/* Returns true if a setting other than ACL_FILE makes every client prove who it is. */
+static bool clients_need_secret(const struct config *c)
+{
+    bool tls_only = !empty(c, SETTING_TLS_CERT) && !(number(c, SETTING_TLS_PLAIN) & 1);
+    return !empty(c, SETTING_REQUIREPASS) || (tls_only && number(c, SETTING_TLS_AUTH_CLIENTS) == 2);
+}
+
+bool config_relies_on_users(const struct config *c, const char *host)
+{
+    return !is_loopback(host) && !clients_need_secret(c);
+}
+
 bool config_may_listen(const struct config *c, const char *host, struct buf *error)
 {
     uint64_t plain = number(c, SETTING_TLS_PLAIN); /* none, clients, peers, all */
     bool tls = !empty(c, SETTING_TLS_CERT);
-    bool clients = !empty(c, SETTING_REQUIREPASS) || !empty(c, SETTING_ACL_FILE) || (tls && !(plain & 1) && number(c, SETTING_TLS_AUTH_CLIENTS) == 2);
+    bool clients = clients_need_secret(c) || !empty(c, SETTING_ACL_FILE);
     bool peers = !empty(c, SETTING_PEER_SECRET) || !empty(c, SETTING_PEER_KEYS) || (tls && !(plain & 2) && !empty(c, SETTING_TLS_CA));
     if (is_loopback(host) || (clients && peers)) {
         return true;

@@ -35,6 +35,7 @@ four_nodes_lib = static_library('four_nodes', files('four_nodes.c'), dependencie
 test('locks_doubted', executable('test_locks_doubted', 'test_locks_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('queues_doubted', executable('test_queues_doubted', 'test_queues_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('transactions_doubted', executable('test_transactions_doubted', 'test_transactions_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('founding_doubted', executable('test_founding_doubted', 'test_founding_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 
 test('openapi', executable('test_openapi', 'test_openapi.c', dependencies : [nodes_dep, jansson_dep, cmocka_dep]), suite : 'nodes')

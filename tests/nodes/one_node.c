@@ -3,6 +3,7 @@
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
+#include "nodes/access/freshness.h"
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/files_mem.h"
 #include "utils/assert.h"
@@ -225,6 +226,8 @@ void one_start_in_term(struct one_node *o, uint32_t members, uint64_t term)
     one_start_on(o, members, term, NULL);
 }
 
+bool one_unconfirmed;
+
 static void one_begin(struct one_node *o)
 {
     struct node_options *n = &o->options;
@@ -237,6 +240,9 @@ static void one_begin(struct one_node *o)
     n->incarnation = o->recovered.incarnation;
     n->fresh = o->recovered.fresh;
     o->node = node_new(n, &o->recovered, o->now_ms, 1700000000000);
+    if (n->n_members > 1 && !one_unconfirmed) {
+        freshness_confirm(o->node, o->now_ms);
+    }
     one_run(o, 1000);
 }
 

@@ -59,6 +59,8 @@ void one_start(struct one_node *o, uint32_t members);
 void one_start_in_term(struct one_node *o, uint32_t members, uint64_t term); /* of its groups' first leader */
 void one_start_on(struct one_node *o, uint32_t members, uint64_t term, const struct protocol *protocol); /* NULL: RAFT */
 extern void (*one_options)(struct node_options *o); /* changes them before the first start; NULL: they stay */
+/* No real leader confirms the access rules of a node with made-up peers, so the start does, unless this is set. */
+extern bool one_unconfirmed;
 void one_stop(struct one_node *o);
 /* The process ends and begins again with its directory, as after NODE_EXIT_LEARNED. */
 void one_begin_again(struct one_node *o);

@@ -213,7 +213,7 @@ static void test_each_command_has_its_kind(void **state)
         if ((e->categories & ~manners) == 0 && !by_sub && strcmp(e->cmd->group, "server") != 0) {
             fail_msg("%s is of group \"%s\", which has no category: see GROUPS of catalogue.c", e->cmd->name, e->cmd->group);
         }
-        if ((e->categories & (1u << CATEGORY_FAST | 1u << CATEGORY_SLOW)) == 0) {
+        if ((e->denied_by & (1u << CATEGORY_FAST | 1u << CATEGORY_SLOW)) == 0) {
             fail_msg("%s is neither fast nor slow", e->cmd->name);
         }
     }

@@ -119,16 +119,17 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     struct reader r = reader_of(buf_slice(&rd->query));
     reader_u8(&r);
     uint8_t what = reader_u8(&r);
-    uint64_t version = what == ACCESS_NEXT ? reader_u64(&r) : 0;
+    uint64_t version = what == ACCESS_NEXT || what == ACCESS_CONFIRM ? reader_u64(&r) : 0;
     (void)kind;
-    if (!reader_done(&r) || g->id != 0 || (what != ACCESS_READ && what != ACCESS_NEXT)) {
+    if (!reader_done(&r) || g->id != 0 || what < ACCESS_READ || what > ACCESS_CONFIRM) {
         return QUERY_UNKNOWN;
     }
     if (what == ACCESS_NEXT && version == m->table.version && rd->from != 0) {
         wait_for_next(access_here(n), rd->from, rd->req);
         return QUERY_LATER;
     }
-    access_table_encode(&m->table, reply);
+    bool unchanged = what == ACCESS_CONFIRM && version == m->table.version;
+    access_table_encode(unchanged ? &(struct access_table){0} : &m->table, reply);
     return QUERY_DONE;
 }
 
@@ -228,6 +229,7 @@ static void duty(struct node *n)
     if (n->rules < RULES_ACCESS) {
         return;
     }
+    freshness_duty(n);
     if (h->asking == 0 && !group_takes_part(n, g)) {
         ask_for_next(n);
     }
@@ -242,6 +244,7 @@ static void turn(struct node *n)
     struct access_here *h = access_here(n);
     uint64_t before = h->version;
     access_refresh(n);
+    freshness_turn(n);
     if (h->version != before && h->n_waiting > 0) {
         tell_waiting(n);
     }

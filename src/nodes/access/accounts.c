@@ -42,13 +42,12 @@ bool access_hear(struct node *n, slice_t table)
 
 bool access_is_known(const struct node *n)
 {
-    if (access_table_of(n)->version > 0) {
-        return true;
-    }
-    if (n->opt.acl_file != NULL && n->opt.requirepass[0] == '\0') {
-        return false;
-    }
-    return n->users == 0;
+    return n->opt.acl_file == NULL || n->opt.requirepass[0] != '\0' || access_table_of(n)->version > 0;
+}
+
+bool access_is_behind(const struct node *n)
+{
+    return n->users > 0 && access_here(n)->version == 0;
 }
 
 bool node_awaits_users(const struct node *n)
@@ -132,6 +131,21 @@ static void take_table(struct node *n, const struct access_table *t)
     h->version = t->version;
 }
 
+/* The start checks ACL_FILE, but the cluster's users may be older than the file, or be changed later. */
+static void guard_default(struct node *n)
+{
+    struct access_here *h = access_here(n);
+    const struct access_account *a = h->of_default;
+    bool locked = n->opt.acl_file != NULL && n->opt.acl_file->sole_guard && a->on && a->nopass &&
+                  access_rights_are_dangerous(&a->rights, h->catalogue);
+    if (locked && !h->default_locked) {
+        node_log(n, LOG_WARN, ABOUT(AUDIT),
+                 "user default may run dangerous commands without a password, and other machines can reach this node, "
+                 "so it lets nobody in as default: send ACL LOAD or ACL SETUSER default off, or set REQUIREPASS");
+    }
+    h->default_locked = locked;
+}
+
 void access_refresh(struct node *n)
 {
     struct access_here *h = access_here(n);
@@ -145,6 +159,7 @@ void access_refresh(struct node *n)
     }
     if (t->version != h->version) {
         take_table(n, t);
+        guard_default(n);
     }
     h->known = known;
     doors_users_changed(n);
@@ -197,7 +212,7 @@ void accounts_open(struct node *n)
     h->catalogue = access_catalogue_new();
     node_dice(n, h->mac_key, sizeof h->mac_key);
     h->of_default = account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
-    h->known = true;
+    h->known = access_is_known(n);
 }
 
 void accounts_close(struct node *n)

@@ -3,6 +3,7 @@
 #define SYN_NODES_ACCESS_ACCOUNTS_H
 
 #include "communication/messages.h"
+#include "nodes/access/freshness.h"
 #include "nodes/access/machine.h"
 #include "nodes/access/rights.h"
 #include "nodes/node.h"
@@ -13,8 +14,9 @@ struct node_group;
 
 enum { SERVICE_ACCESS = 10, ACCOUNT_MAC_BYTES = 32, ACCOUNT_PROVEN = 4 };
 
-/* Queries of the table: as it is, or the one after u64 version. */
-enum { ACCESS_READ = 1, ACCESS_NEXT = 2 };
+/* Queries of the table. READ returns it. NEXT waits until it differs from a u64 version. CONFIRM returns it at once,
+ * but as an empty table of version 0 if it still has that version. */
+enum { ACCESS_READ = 1, ACCESS_NEXT = 2, ACCESS_CONFIRM = 3 };
 
 struct access_account {
     struct list link;
@@ -33,6 +35,8 @@ struct access_here {
     struct access_account *of_default;
     uint64_t version;            /* of the table that the accounts are made of */
     bool known;                  /* access_is_known, as it was last */
+    bool default_locked;         /* this node ignores that user default has nopass (node_acl_file.sole_guard) */
+    struct freshness freshness;
     struct access_table heard;   /* from the leader, where group 0 has no replica here or that is behind */
     bool has_heard;
     uint64_t asking;             /* the request that waits for the next table; 0: none */
@@ -50,8 +54,11 @@ struct access_here *access_here(const struct node *n);
 const struct access_table *access_table_of(const struct node *n);
 /* What the leader of group 0 answered. False: it is none, or older than what was heard. */
 bool access_hear(struct node *n, slice_t table);
-/* False: this node has just begun, or waits for ACL_FILE, and does not know yet who may do what. */
+/* Returns false while the node has no rules at all, because it waits for the cluster to take ACL_FILE. Whether the
+ * rules that it has are recent is a separate question: see freshness.h. */
 bool access_is_known(const struct node *n);
+/* Returns true if the node has heard that the cluster has users, but has no copy of them yet. */
+bool access_is_behind(const struct node *n);
 struct access_account *access_account(const struct node *n, slice_t name); /* NULL: there is none */
 /* Makes the accounts anew if the table has changed; tells the doors. Each turn. */
 void access_refresh(struct node *n);

@@ -39,7 +39,7 @@ static const struct {
     {"MULTI", C(FAST) | C(TRANSACTION)}, {"DISCARD", C(FAST) | C(TRANSACTION)}, {"EXEC", C(SLOW) | C(TRANSACTION)}, {"WATCH", C(FAST) | C(TRANSACTION)}, {"UNWATCH", C(FAST) | C(TRANSACTION)},
     {"EVAL", SCRIPTS}, {"EVALSHA", SCRIPTS}, {"EVAL_RO", SCRIPTS}, {"EVALSHA_RO", SCRIPTS}, {"FCALL", SCRIPTS}, {"FCALL_RO", SCRIPTS}, {"FUNCTION", C(SLOW)},
     {"SUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"UNSUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"PSUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"PUNSUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"WAIT", C(CONNECTION) | C(SLOW)},
-    {"CACHE.FLUSH", C(CACHE) | DANGER}, {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)} /* anybody's, with all that it holds */, {"QUEUE.DELETE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
+    {"CACHE.FLUSH", C(CACHE) | C(WRITE) | DANGER}, {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)} /* anybody's, with all that it holds */, {"QUEUE.DELETE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
 };
 
 static const struct {
@@ -153,7 +153,12 @@ static struct access_entry *add(struct access_catalogue *c, const struct command
 {
     syn_assert(c->n < ACCESS_COMMANDS_MAX);
     struct access_entry *e = &c->entries[c->n++];
-    *e = (struct access_entry){.cmd = cmd, .categories = categories};
+    *e = (struct access_entry){.cmd = cmd, .categories = categories, .denied_by = categories};
+    /* No ordinary category grants an administrative command of Synaxis, but -@write still takes CLUSTER.REMOVE away.
+     * The commands of Redis, which have no dot in their names, keep the categories that Redis gives them. */
+    if (categories & C(ADMIN) && strchr(cmd->name, '.') != NULL) {
+        e->categories = C(ADMIN) | C(DANGEROUS);
+    }
     set_needs(e);
     return e;
 }

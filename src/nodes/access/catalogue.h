@@ -29,7 +29,8 @@ enum { ACCESS_COMMANDS_MAX = 512 };
 struct access_entry {
     const struct command *cmd;
     slice_t sub;             /* lower case; empty: the command itself */
-    uint32_t categories;     /* a bit each */
+    uint32_t categories;     /* a bit each: +@category allows the command */
+    uint32_t denied_by;      /* -@category denies it: these, and more for an administrative command */
     uint16_t first_sub, subs; /* numbers of its subcommands */
     uint8_t first, rest;     /* access_need of its first name, and of the others */
 };

@@ -2,6 +2,7 @@
 #include "nodes/access/change.h"
 
 #include "nodes/access/password.h"
+#include "nodes/access/rights.h"
 #include "utils/limits.h"
 
 #include <sodium.h>
@@ -29,6 +30,7 @@ static slice_t find_password(const struct buf *list, slice_t password)
 static const char *apply_password(struct access_change *x, struct access_user *u, const struct buf *before, slice_t word, const struct access_known *known)
 {
     if (x->checks) {
+        u->nopass = u->nopass && word.ptr[0] != '>';
         return NULL;
     }
     slice_t password = slice_of(word.ptr + 1, word.len - 1), there = find_password(&u->passwords, password);
@@ -294,4 +296,22 @@ bool access_text_check(slice_t text, const char *path, struct buf *why)
     access_change_fini(&x);
     free(c);
     return why->len == 0;
+}
+
+bool access_text_leaves_default_open(slice_t text)
+{
+    struct access_catalogue *c = access_catalogue_new();
+    struct access_change x = {.kind = CHANGE_ALL, .checks = true, .catalogue = c};
+    buf_put_bytes(&x.words, text);
+    access_change_work(&x);
+    struct access_user u;
+    struct access_rights rights;
+    parse_as_is(&u, &x.puts, SLICE_LIT("default"));
+    access_rights_compile(&rights, &u, c);
+    bool open = u.on && u.nopass && access_rights_are_dangerous(&rights, c);
+    access_rights_fini(&rights);
+    access_user_fini(&u);
+    access_change_fini(&x);
+    free(c);
+    return open;
 }

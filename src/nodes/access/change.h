@@ -33,6 +33,10 @@ void access_change_fini(struct access_change *x);
 /* Would this be taken as an ACL file? False: why says what is wrong with it. */
 bool access_text_check(slice_t text, const char *path, struct buf *why);
 
+/* Returns true if a valid ACL file leaves dangerous commands to clients without a password. A file that does not
+ * mention user default does. */
+bool access_text_leaves_default_open(slice_t text);
+
 /* What user default is before anybody has changed it. */
 extern const char access_default_line[];
 

@@ -2,6 +2,7 @@
 #include "nodes/access/rights.h"
 
 #include "utils/assert.h"
+#include "utils/database.h"
 #include "utils/glob.h"
 
 #include <stdlib.h>
@@ -47,7 +48,7 @@ static void apply_category(struct rights_selector *s, const struct access_catalo
 {
     enum access_category category;
     for (uint32_t i = 0; access_category_find(name, &category) && i < c->n; i++) {
-        if (c->entries[i].categories >> category & 1) {
+        if ((yes ? c->entries[i].categories : c->entries[i].denied_by) >> category & 1) {
             set_bit(s, i, yes);
             forget_firsts(s, i);
         }
@@ -160,10 +161,29 @@ void access_rights_fini(struct access_rights *r)
 
 /* --- asking */
 
+/* The name {db#3}x reaches x in database 3. Only * and a pattern that spells out that prefix match such a name. */
+static bool pattern_matches(slice_t pattern, slice_t name)
+{
+    uint32_t database = database_of(name);
+    if (database != 0 && database_of(pattern) != database && !slice_eq(pattern, SLICE_LIT("*"))) {
+        return false;
+    }
+    return glob_match(pattern, name);
+}
+
+static bool reads_every_name(const struct rights_selector *s)
+{
+    bool all = s->all_keys;
+    for (uint32_t i = 0; i < s->n_keys; i++) {
+        all = all || ((s->keys[i].may & NEED_READ) && slice_eq(s->keys[i].text, SLICE_LIT("*")));
+    }
+    return all;
+}
+
 static bool allows_name(const struct rights_selector *s, slice_t name, uint8_t need)
 {
     for (uint32_t i = 0; i < s->n_keys; i++) {
-        if ((s->keys[i].may & need) == need && glob_match(s->keys[i].text, name)) {
+        if ((s->keys[i].may & need) == need && pattern_matches(s->keys[i].text, name)) {
             return true;
         }
     }
@@ -228,10 +248,18 @@ static uint8_t need_of(const struct asking *a, const struct names_run *run, bool
     return (first ? a->entry->first : a->entry->rest) | (reads_too(a->cmd, a->argv, a->argc) ? NEED_READ : 0);
 }
 
+static bool shows_everything(const struct command *cmd)
+{
+    return strcmp(cmd->name, "CLUSTER.BACKUP") == 0 || strcmp(cmd->name, "MONITOR") == 0;
+}
+
 static struct refused ask(const struct rights_selector *s, const struct asking *a)
 {
     if (!has_bit(s, a->number) && !(a->cmd->flags & CMD_NO_AUTH) && !allows_first(s, a->command, a->argv, a->argc)) {
         return (struct refused){ACCESS_NO_COMMAND, 0};
+    }
+    if (!reads_every_name(s) && shows_everything(a->cmd)) {
+        return (struct refused){ACCESS_NO_KEY, 0};
     }
     struct names_run run = {0};
     bool first = true;
@@ -284,11 +312,28 @@ bool access_rights_read_all(const struct access_rights *r)
 {
     bool all = r->all;
     for (uint32_t i = 0; i < r->n; i++) {
-        const struct rights_selector *s = &r->selectors[i];
-        all = all || s->all_keys;
-        for (uint32_t k = 0; k < s->n_keys; k++) {
-            all = all || ((s->keys[k].may & NEED_READ) && slice_eq(s->keys[k].text, SLICE_LIT("*")));
-        }
+        all = all || reads_every_name(&r->selectors[i]);
     }
     return all;
+}
+
+/* INFO, KEYS and ROLE are in @dangerous too, but they only read. */
+static bool is_dangerous(const struct access_entry *e)
+{
+    bool admin = e->categories >> CATEGORY_ADMIN & 1, writes = e->categories >> CATEGORY_WRITE & 1;
+    return e->categories >> CATEGORY_DANGEROUS & 1 && (admin || writes) && strcmp(e->cmd->name, "ROLE") != 0;
+}
+
+bool access_rights_are_dangerous(const struct access_rights *r, const struct access_catalogue *c)
+{
+    bool any = false;
+    for (const struct rights_selector *s = r->selectors; s < r->selectors + r->n; s++) {
+        for (uint32_t i = 0; i < c->n; i++) {
+            any = any || (has_bit(s, i) && is_dangerous(&c->entries[i]));
+        }
+        for (uint32_t i = 0; i < s->n_firsts; i++) {
+            any = any || is_dangerous(&c->entries[s->firsts[i].command]);
+        }
+    }
+    return any;
 }

@@ -23,6 +23,8 @@ enum access_verdict { ACCESS_ALLOWED, ACCESS_NO_COMMAND, ACCESS_NO_KEY, ACCESS_N
 struct access_refusal { enum access_verdict verdict; slice_t object; char name[ENTRY_NAME_MAX]; };
 bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd, const slice_t *argv, uint32_t argc,
                          struct access_refusal *out);
+/* Returns true if the rights include a command that administers the cluster or destroys data wholesale. */
+bool access_rights_are_dangerous(const struct access_rights *r, const struct access_catalogue *c);
 bool access_rights_read_all(const struct access_rights *r); /* whatever its name */
 
 #endif

@@ -65,10 +65,18 @@ bool rules_reached(struct node *n, struct node_group *g, uint32_t rules, uint64_
 
 void rules_users(struct node *n, uint64_t version)
 {
-    if (n->users == 0 && version > 0) {
-        known_changed(n);
-    }
+    bool first = n->users == 0 && version > 0;
     n->users = version > n->users ? version : n->users;
+    if (!first) {
+        return;
+    }
+    known_changed(n);
+    /* A peer that cannot reach the leader of group 0 must learn that its rules are out of date. */
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i])) {
+            rules_tell(n, &n->peers[i]);
+        }
+    }
 }
 
 void rules_tell(struct node *n, struct node_peer *p)

@@ -25,6 +25,7 @@ enum {
     RULES_PBFT_PRE_VOTE = 7, /* PBFT replicas send SUSPECT before they leave a view. */
     RULES_VIEWS = 5,    /* nodes tell each other what a console shows (base_node/views.h) */
     RULES_ACCESS = 5,   /* the cluster has users (nodes/access/) */
+    RULES_ACCESS_CONFIRM = 7, /* the leader of group 0 answers ACCESS_CONFIRM */
     RULES_TRANSACTIONS = 5,
     RULES_DATABASES = 6,     /* FLUSHDB, SCAN and their like know whose a name is; CACHE_ENTRY_CLEAR of one database */
     RULES_SCRIPTS = 6,       /* CACHE_MULTI_SCRIPT */

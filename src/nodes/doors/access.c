@@ -11,7 +11,8 @@
 bool access_is_open(const struct node *n)
 {
     const struct access_here *h = access_here(n);
-    return h->known && n->opt.requirepass[0] == '\0' && h->of_default->on && h->of_default->nopass;
+    return h->known && n->opt.requirepass[0] == '\0' && h->of_default->on && h->of_default->nopass &&
+           !h->default_locked;
 }
 
 slice_t access_user(const struct conn *c)
@@ -47,6 +48,11 @@ bool access_may(const struct node *n, const struct conn *c, const char *command,
     const struct access_catalogue *k = access_here(n)->catalogue;
     struct access_refusal no;
     return access_rights_allow(&c->account->rights, k, k->entries[access_number(k, argv[0])].cmd, argv, name != NULL ? 2 : 1, &no);
+}
+
+bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name)
+{
+    return admission_allows_push(n, c) && access_may(n, c, command, name);
 }
 
 bool access_does_all(const struct conn *c)
@@ -99,6 +105,9 @@ static bool refuse_by_rights(struct call *c)
     acl_log_add(c->n, c->conn, reasons[no.verdict], buf_slice(&a->name), no.object);
     if (no.verdict == ACCESS_NO_COMMAND) {
         call_error(c, "NOPERM", "this user has no permissions to run the '%.*s' command", (int)no.object.len, (const char *)no.object.ptr);
+    } else if (no.verdict == ACCESS_NO_KEY && no.object.ptr == c->argv[0].ptr) {
+        call_error(c, "NOPERM", "this user has no permissions to read every name, which %s needs: add %%R~*",
+                   c->cmd->name);
     } else {
         call_error(c, "NOPERM", "this user has no permissions to access one of the %s used as arguments", no.verdict == ACCESS_NO_KEY ? "keys" : "channels");
     }
@@ -108,6 +117,9 @@ static bool refuse_by_rights(struct call *c)
 bool access_refuses(struct call *c)
 {
     const struct conn *conn = c->conn;
+    if (admission_refuses(c)) {
+        return true;
+    }
     if (!conn->authenticated && !(c->cmd->flags & CMD_NO_AUTH)) {
         return refuse_stranger(c);
     }

@@ -4,6 +4,7 @@
 
 #include "communication/http.h"
 #include "nodes/access/rights.h"
+#include "nodes/doors/admission.h"
 #include "nodes/doors/door.h"
 
 /* Whom it is taken for. */
@@ -21,6 +22,8 @@ bool access_path_is_open(const struct http_request *r);
 bool access_has_outside(const struct http_request *r);
 /* May it run this command, with this name if there is one? For what shows the same without a command: pages, and what is pushed. */
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name);
+/* Like access_may, for a notification. Closes the connection if the rules have lapsed (admission.h). */
+bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name);
 /* May it read whatever there is? */
 bool access_reads_all(const struct conn *c);
 /* Has it selectors, so that what it may do with one name it may not do with another? */
@@ -44,7 +47,7 @@ enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t passw
 void login_users_changed(struct node *n, struct conn *c);
 /* An answer that conn_clock.c waits for is due. False: it is none of a login that is being looked at. */
 bool login_overdue(struct node *n, struct conn *c);
-#define ACCESS_UNKNOWN "this node does not know yet who may do what: it waits for the leader of group 0, or for ACL_FILE to be taken; retry"
+#define ACCESS_UNKNOWN ADMISSION_UNCONFIRMED "; nothing was done, retry or ask another node"
 
 /* acl_log.c: refusals, newest first, as ACL LOG shows them */
 struct acl_log;

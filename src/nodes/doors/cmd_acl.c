@@ -330,6 +330,8 @@ static void refuse_dryrun(struct call *c, const struct access_refusal *no)
     slice_t o = no->object;
     if (no->verdict == ACCESS_NO_COMMAND) {
         buf_printf(&text, "This user has no permissions to run the '%.*s' command", (int)o.len, (const char *)o.ptr);
+    } else if (no->verdict == ACCESS_NO_KEY && o.ptr == c->argv[3].ptr) {
+        buf_append_str(&text, "This user has no permissions to read every name");
     } else {
         buf_printf(&text, "This user has no permissions to access the '%.*s' %s", shown_length(o), (const char *)o.ptr, things[no->verdict]);
     }

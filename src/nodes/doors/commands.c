@@ -282,7 +282,7 @@ bool command_execute(struct call *c)
     conn->commands++;
     if (!command_is_usable(c) || (c->large && refuse_large(c))) {
         conn->multi_refused = true;
-    } else if (may_follow(c) && !access_refuses(c) && !bundle_keeps(c) && (!(c->cmd->flags & CMD_ALONE) || call_alone(c)) && (!(c->cmd->flags & CMD_BULKY) || call_bulk(c))) {
+    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !bundle_keeps(c) && (!(c->cmd->flags & CMD_ALONE) || call_alone(c)) && (!(c->cmd->flags & CMD_BULKY) || call_bulk(c))) {
         begin(c);
         call_run(c);
         if (!c->again) {

@@ -56,6 +56,15 @@ struct conn_login {
     uint8_t mac[32];     /* of the password (account_mac) */
 };
 
+/* What admission.c keeps of a connection. */
+struct conn_admission {
+    uint8_t unmet;        /* state that the client asked for and did not get */
+    bool held;            /* its next request waits, and the connection is not read */
+    bool provisional;     /* it logged in while the access rules were unconfirmed */
+    uint64_t wake_ms;     /* when a held request is looked at again */
+    uint64_t deadline_ms; /* when it is refused; 0: none has waited since the last confirmation */
+};
+
 struct conn {
     struct map_node by_id;
     struct list all;     /* doors.conns */
@@ -74,6 +83,7 @@ struct conn {
     struct access_account *account; /* whose it is; NULL while it is not authenticated */
     bool let_in;         /* without a word, as user default */
     struct conn_login login;
+    struct conn_admission admission;
     bool sent_unread;    /* replies left and EV_CONN_DRAINED has not come yet */
     int proto;           /* 2 or 3 */
     struct resp_parser resp;

@@ -120,6 +120,7 @@ static void conn_timers(struct node *n, struct conn *c)
             conn_refuse(n, c, REFUSED_NOAUTH, "NOAUTH", "not authenticated within 5 s: connect again and begin with AUTH");
         }
     }
+    admission_timers(n, c);
     events_timers(n, c);
     counters_call(conn_timers, n, c);
     if (c->login_answer_ms != 0) {

@@ -4,6 +4,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/rules.h"
+#include "nodes/doors/admission.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"
 
@@ -170,6 +171,7 @@ bool conn_select(const struct node *n, struct conn *c, uint32_t database)
     }
     c->db = (uint8_t)database;
     c->selected |= database != 0;
+    admission_selected(c);
     return true;
 }
 

@@ -195,7 +195,11 @@ static enum login log_in(struct node *n, struct conn *c, const struct http_reque
     enum login l = LOGIN_YES;
     conn_log_in_first(n, c);
     bool named = req->authorization.len > 0 && !access_path_is_open(req), whole = named && take_credentials(n, req->authorization, &scratch, &user, &password);
-    if (named && !(c->authenticated && (!whole || access_account(n, user) == NULL))) {
+    enum admission admitted = admission_of_http(n, c, req, whole ? &user : NULL);
+    if (admitted != ADMISSION_YES) {
+        l = admitted == ADMISSION_LATER ? LOGIN_LATER : LOGIN_UNKNOWN;
+        conn_log_in(n, c, NULL);
+    } else if (named && !(c->authenticated && (!whole || access_account(n, user) == NULL))) {
         l = whole ? login_try(n, c, user, password) : LOGIN_NO;
         conn_log_in(n, c, l == LOGIN_YES ? c->account : NULL);
     }

@@ -3,6 +3,7 @@
  * Alive: the loop turns; never a question of quorum, so that nobody restarts a node because others are gone. Ready: the node is a member; every group
  * that the ring gives it has a replica here that knows its leader, has applied nearly all that is committed, and counts in its majorities; the disk takes writes, and no
  * shutdown is on. */
+#include "nodes/access/freshness.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers.h"
 #include "nodes/base_node/rejoin.h"
@@ -81,6 +82,10 @@ static uint32_t unready_reasons(struct node *n, struct buf *b)
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, outside(n));
     }
+    if (freshness_has_lapsed(n)) {
+        buf_append_str(b, count++ > 0 ? "," : "");
+        json_put_str(b, ADMISSION_UNCONFIRMED);
+    }
     if (n->space_low) {
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, "the disk is full: writes are refused");
@@ -120,6 +125,9 @@ void node_sentence(struct node *n, char *out, size_t size)
         }
         led += group_leader_hint(n, &n->groups[i]) != 0;
     }
+    if (reason == NULL && freshness_has_lapsed(n)) {
+        reason = ADMISSION_UNCONFIRMED;
+    }
     if (reason != NULL) {
         snprintf(out, size, "not ready: %s", reason);
     } else {
@@ -151,6 +159,9 @@ static void write_verbose(struct node *n, struct buf *b)
     }
     if (n->store_reach != REACH_ANSWERS) {
         buf_append_str(b, "[-] " NO_STORE "\n");
+    }
+    if (freshness_has_lapsed(n)) {
+        buf_printf(b, "[-] %s\n", ADMISSION_UNCONFIRMED);
     }
     buf_printf(b, "%s\n%s\n", n->space_low ? "[-] disk: full, writes are refused" : "[+] disk: takes writes",
                n->stopping ? "[-] shutdown: in progress" : "[+] shutdown: none");

@@ -32,7 +32,7 @@ static bool is_let_in(const struct node *n, const struct access_account *a, slic
 {
     slice_t now = slice_str(n->opt.requirepass), old = slice_str(n->opt.requirepass_old);
     if (a != access_here(n)->of_default || now.len == 0) {
-        return a->nopass;
+        return a->nopass && !(a == access_here(n)->of_default && access_here(n)->default_locked);
     }
     bool is_now = secret_equal(now, password), is_old = old.len > 0 && secret_equal(old, password);
     return is_now || is_old;
@@ -252,6 +252,7 @@ void conn_log_in(struct node *n, struct conn *c, struct access_account *a)
     if (c->authenticated != (a != NULL)) {
         conn_set_authenticated(n, c, a != NULL);
     }
+    admission_logged_in(n, c);
 }
 
 void conn_log_in_first(struct node *n, struct conn *c)
@@ -274,7 +275,7 @@ void doors_users_changed(struct node *n)
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->account != NULL && c->account->gone) {
             user_gone(n, c);
-        } else if ((!c->authenticated || (c->let_in && !access_here(n)->known)) && !c->closing) { /* the cluster has users, and this node does not know them yet */
+        } else if (!c->authenticated && !c->closing) {
             conn_log_in_first(n, c);
             login_users_changed(n, c);
         }

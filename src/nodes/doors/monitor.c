@@ -23,6 +23,12 @@ static void put_word(struct buf *b, slice_t s)
     buf_put_u8(b, '"');
 }
 
+/* The KEY option of a lock command is a secret. Whatever follows the word KEY is hidden, even in a bad command. */
+static bool is_secret(const struct call *c, uint32_t i)
+{
+    return i > 1 && strcmp(c->cmd->group, "lock") == 0 && slice_ieq(c->argv[i - 1], "KEY");
+}
+
 void monitors_tell(const struct call *c, uint32_t database)
 {
     struct doors *d = c->n->doors;
@@ -32,12 +38,12 @@ void monitors_tell(const struct call *c, uint32_t database)
     struct buf line = {0};
     buf_printf(&line, "+%llu.%06llu [%u %s]", (unsigned long long)c->n->wall_ms / 1000, (unsigned long long)(c->n->wall_ms % 1000) * 1000, database, c->conn->remote);
     for (uint32_t i = 0; i < c->argc; i++) {
-        put_word(&line, c->argv[i]);
+        put_word(&line, is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
     }
     buf_append_str(&line, "\r\n");
     list_each_safe(it, &d->monitors) {
         struct conn *to = CONTAINER_OF(it, struct conn, monitors);
-        if (!to->mute && access_reads_all(to)) { /* its rights may have changed */
+        if (!to->mute && access_may_push(c->n, to, "MONITOR", NULL)) { /* its rights may have changed */
             conn_notify(c->n, to, buf_slice(&line));
         }
     }
@@ -46,10 +52,6 @@ void monitors_tell(const struct call *c, uint32_t database)
 
 static void handle_monitor(struct call *c)
 {
-    if (!access_reads_all(c->conn)) {
-        call_error(c, "NOPERM", "MONITOR shows the names and values of all clients: it needs the right to read every key and channel");
-        return;
-    }
     list_remove(&c->conn->monitors);
     list_push_back(&c->n->doors->monitors, &c->conn->monitors);
     resp_simple(c->reply, "OK");

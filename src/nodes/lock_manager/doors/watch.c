@@ -130,7 +130,7 @@ static void watch_tell(struct node *n, const struct watch *w, const struct lock_
 {
     struct conn *c = conn_find(n, w->conn);
     const slice_t name = c != NULL ? name_told(c, slice_of(w->name, w->name_len)) : SLICE_NONE;
-    if (c != NULL && access_may(n, c, "LOCK.WATCH", &name)) {
+    if (c != NULL && access_may_push(n, c, "LOCK.WATCH", &name)) {
         struct buf push = {0};
         put_push(&push, name, lock_event_name(e->kind), e->token, slice_of(out->names.ptr + e->owner_off, e->owner_len));
         conn_push(n, c, buf_slice(&push));

@@ -1,0 +1,302 @@
+/* See admission.h.
+ *
+ * Drivers pipeline their handshake with the first commands, and some ignore its errors. A connection whose AUTH, HELLO,
+ * SELECT or MULTI is refused here must therefore not carry on as another user, in another protocol or database, or
+ * outside its transaction. It may repeat the refused command. Any command that would depend on it gets an error and
+ * closes the connection, which makes the driver connect again and repeat its handshake. */
+#include "nodes/doors/admission.h"
+
+#include "nodes/access/accounts.h"
+#include "nodes/base_node/peers.h"
+#include "nodes/base_node/rules.h"
+#include "nodes/doors/access.h"
+#include "nodes/doors/transaction.h"
+#include "utils/database.h"
+
+enum { SELECT_POLL_MS = 20, RESUME_SLACK_MS = 1000 };
+
+/* The bits of conn_admission.unmet: what a client asked for and did not get. */
+enum { UNMET_LOGIN = 1, UNMET_PROTOCOL = 2, UNMET_DATABASE = 4, UNMET_MULTI = 8, UNMET_ALL = 15 };
+
+static bool is_command(const struct call *c, const char *name)
+{
+    return strcmp(c->cmd->name, name) == 0;
+}
+
+static bool is_among(slice_t word, const char *const *names)
+{
+    while (*names != NULL && !slice_ieq(word, *names)) {
+        names++;
+    }
+    return *names != NULL;
+}
+
+/* Stores the user that an AUTH or HELLO logs in as. Returns false if the command is no login. */
+static bool login_user(const struct call *c, slice_t *user)
+{
+    if (is_command(c, "AUTH")) {
+        *user = c->argc == 2 ? SLICE_LIT("default") : c->argv[1];
+        return true;
+    }
+    bool found = false;
+    for (uint32_t i = 2; is_command(c, "HELLO") && i + 1 < c->argc; i += 2) {
+        if (slice_ieq(c->argv[i], "AUTH")) {
+            found = true;
+            *user = c->argv[++i];
+        }
+    }
+    return found;
+}
+
+/* Returns the UNMET bits for the connection state that the command sets. */
+static uint8_t state_set_by(const struct call *c)
+{
+    slice_t user;
+    if (is_command(c, "RESET")) {
+        return UNMET_ALL;
+    }
+    if (c->conn->multi) {
+        return 0; /* It is only queued, and a refusal aborts the whole transaction. */
+    }
+    return (login_user(c, &user) ? UNMET_LOGIN : 0) | (is_command(c, "HELLO") && c->argc > 1 ? UNMET_PROTOCOL : 0) |
+           (is_command(c, "SELECT") ? UNMET_DATABASE : 0) |
+           (is_command(c, "MULTI") || is_command(c, "DISCARD") ? UNMET_MULTI : 0);
+}
+
+/* Status commands describe this node or the connection. They neither read nor change anything that clients store. */
+static bool is_status_command(const struct call *c)
+{
+    static const char *const commands[] = {"PING",          "ECHO",           "HELLO",    "TIME",      "INFO",
+                                           "ROLE",          "COMMAND",        "CLUSTER",  "SELECT",    "MULTI",
+                                           "CLUSTER.NODES", "CLUSTER.GROUPS", "SENTINEL", "SUBSCRIBE", "UNSUBSCRIBE",
+                                           "PSUBSCRIBE",    "PUNSUBSCRIBE",   NULL};
+    static const char *const of_client[] = {"ID", "GETNAME", "SETNAME", "SETINFO", NULL};
+    return is_among(slice_str(c->cmd->name), commands) ||
+           (is_command(c, "CLIENT") && c->argc > 1 && is_among(c->argv[1], of_client));
+}
+
+static bool only_gives_up_state(const struct call *c)
+{
+    return is_command(c, "QUIT") || is_command(c, "RESET") || is_command(c, "DISCARD");
+}
+
+/* REQUIREPASS is a setting of this node, so it can be checked without the cluster. */
+static bool logs_in_locally(const struct node *n, slice_t user)
+{
+    return n->opt.requirepass[0] != '\0' && slice_eq(user, SLICE_LIT("default")) &&
+           access_here(n)->of_default->passwords.len == 0 && !access_is_behind(n);
+}
+
+/* Lists what may be answered without current rules. An operator needs the status commands to find out what is wrong. */
+static bool needs_no_current_rules(const struct call *c)
+{
+    const struct conn *conn = c->conn;
+    slice_t user;
+    if (only_gives_up_state(c)) {
+        return true;
+    }
+    if (login_user(c, &user)) {
+        return logs_in_locally(c->n, user);
+    }
+    if (!conn->authenticated) {
+        return c->n->opt.requirepass[0] != '\0'; /* The answer is NOAUTH under any rules. */
+    }
+    return conn->account == access_here(c->n)->of_default && !access_is_behind(c->n) && is_status_command(c);
+}
+
+static bool selects_too_early(const struct call *c)
+{
+    uint32_t database;
+    return c->n->rules < RULES_DATABASES && c->conn->authenticated && !c->conn->multi && is_command(c, "SELECT") &&
+           database_number(c->argv[1], &database) && database != 0;
+}
+
+/* Holds the connection until the rules are confirmed, or for at most poll_ms. Returns false once it has waited for
+ * REQUEST_TIMEOUT. Requests that follow soon after share that deadline, so that a pipeline waits only once. */
+static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
+{
+    struct conn_admission *a = &c->admission;
+    if (a->deadline_ms == 0 || n->now_ms >= a->deadline_ms + n->opt.request_timeout_ms + RESUME_SLACK_MS) {
+        a->deadline_ms = n->now_ms + n->opt.request_timeout_ms;
+    }
+    access_here(n)->freshness.awaited |= !freshness_is_current(n);
+    a->held = n->now_ms < a->deadline_ms;
+    if (a->held) {
+        a->wake_ms = a->deadline_ms - n->now_ms > poll_ms ? n->now_ms + poll_ms : a->deadline_ms;
+        doors_wake(n, a->wake_ms);
+    }
+    return a->held;
+}
+
+static void release(struct node *n, struct conn *c)
+{
+    c->admission.held = c->retry = false;
+    conn_resume(n, c);
+}
+
+static void refuse_unconfirmed(struct call *c)
+{
+    if (members_linked(c->n) < members_needed(c->n)) {
+        buf_clear(c->reply);
+        route_no_leader(c->n, c->reply);
+    } else {
+        call_error(c, "LOADING", ACCESS_UNKNOWN);
+    }
+}
+
+/* Returns true if the command would run with other connection state than its client asked for. */
+static bool depends_on_unmet(const struct call *c)
+{
+    uint8_t unmet = c->conn->admission.unmet;
+    if (state_set_by(c) != 0 || only_gives_up_state(c)) {
+        return is_command(c, "MULTI") && (unmet & ~UNMET_MULTI) != 0;
+    }
+    return unmet != UNMET_DATABASE || !(is_status_command(c) || is_command(c, "CLUSTER.UPGRADE"));
+}
+
+static void refuse_unmet(struct call *c)
+{
+    uint8_t unmet = c->conn->admission.unmet;
+    const char *command = unmet & UNMET_PROTOCOL   ? "HELLO"
+                          : unmet & UNMET_LOGIN    ? "AUTH"
+                          : unmet & UNMET_DATABASE ? "SELECT"
+                                                   : "MULTI";
+    call_error(c, "LOADING", "not done, because this connection's %s was refused: connect again", command);
+    conn_close(c->n, c->conn);
+}
+
+static bool decide(struct call *c, bool current)
+{
+    struct conn *conn = c->conn;
+    if (conn->admission.unmet != 0 && depends_on_unmet(c)) {
+        refuse_unmet(c);
+        return false;
+    }
+    bool unconfirmed = !current && !needs_no_current_rules(c);
+    if (!unconfirmed && !selects_too_early(c)) {
+        /* A repeated SELECT counts only if it succeeds, so conn_select clears its bit. */
+        conn->admission.unmet &= (uint8_t) ~(is_command(c, "SELECT") ? 0 : state_set_by(c));
+        return true;
+    }
+    c->again = hold(c->n, conn, unconfirmed ? UINT64_MAX : SELECT_POLL_MS);
+    if (c->again) {
+        return false;
+    }
+    if (unconfirmed) {
+        refuse_unconfirmed(c);
+    } else {
+        call_error(c, "LOADING", DATABASES_LATER);
+    }
+    conn->admission.unmet |= state_set_by(c);
+    conn->multi_refused = true;
+    if (conn->multi && is_command(c, "EXEC")) {
+        bundle_end(c->n, conn);
+    }
+    return false;
+}
+
+bool admission_allows(struct call *c)
+{
+    bool current = freshness_use(c->n);
+    return (current && c->conn->admission.unmet == 0 && c->n->rules >= RULES_DATABASES) || decide(c, current);
+}
+
+void admission_selected(struct conn *c)
+{
+    c->admission.unmet &= (uint8_t)~UNMET_DATABASE;
+}
+
+static bool is_status_path(const struct http_request *r)
+{
+    return access_has_outside(r) || slice_eq(r->path, SLICE_LIT("/cluster")) ||
+           slice_eq(r->path, SLICE_LIT("/raft/state")) || slice_eq(r->path, SLICE_LIT("/consensus/state")) ||
+           slice_eq(r->path, SLICE_LIT("/openapi.json"));
+}
+
+enum admission admission_of_http(struct node *n, struct conn *c, const struct http_request *r, const slice_t *user)
+{
+    if (access_path_is_open(r)) {
+        return ADMISSION_YES;
+    }
+    /* Health probes and strangers do not start renewals, and are never held. */
+    if (user == NULL && (access_has_outside(r) || n->opt.requirepass[0] != '\0')) {
+        return access_is_behind(n) && n->opt.requirepass[0] == '\0' ? ADMISSION_NO : ADMISSION_YES;
+    }
+    if (freshness_use(n) || (is_status_path(r) && (user != NULL ? logs_in_locally(n, *user) : !access_is_behind(n)))) {
+        return ADMISSION_YES;
+    }
+    return hold(n, c, UINT64_MAX) ? ADMISSION_LATER : ADMISSION_NO;
+}
+
+bool admission_refuses(struct call *c)
+{
+    if (freshness_use(c->n) || !freshness_has_lapsed(c->n) || needs_no_current_rules(c)) {
+        return false;
+    }
+    refuse_unconfirmed(c);
+    return true;
+}
+
+bool admission_allows_push(struct node *n, struct conn *c)
+{
+    if (freshness_use(n) || !freshness_has_lapsed(n)) {
+        return true;
+    }
+    conn_close(n, c);
+    return false;
+}
+
+void admission_logged_in(struct node *n, struct conn *c)
+{
+    c->admission.provisional = c->kind == DOOR_RESP && c->authenticated && !freshness_use(n);
+    access_here(n)->freshness.awaited |= c->admission.provisional;
+}
+
+void admission_timers(struct node *n, struct conn *c)
+{
+    if (c->admission.held && n->now_ms >= c->admission.wake_ms) {
+        release(n, c);
+    } else if (c->admission.held) {
+        doors_wake(n, c->admission.wake_ms);
+    }
+}
+
+/* The connection became user default, without a password or by REQUIREPASS, while the rules were unconfirmed. */
+static void check_provisional_login(struct node *n, struct conn *c)
+{
+    c->admission.provisional = false;
+    if (c->account != NULL && (c->let_in ? !access_is_open(n) : !c->account->on)) {
+        conn_log_in(n, c, NULL);
+        conn_clock_data(n, c);
+    }
+}
+
+void admission_rules_confirmed(struct node *n)
+{
+    list_each(it, &n->doors->all)
+    {
+        struct conn *c = CONTAINER_OF(it, struct conn, all);
+        if (c->admission.provisional) {
+            check_provisional_login(n, c);
+        }
+        c->admission.deadline_ms = 0;
+        if (c->admission.held) {
+            release(n, c);
+        }
+    }
+}
+
+void admission_rules_lapsed(struct node *n)
+{
+    if (access_here(n)->freshness.confirmed && access_is_known(n)) {
+        node_log(n, LOG_WARN, ABOUT(AUDIT), "clients are refused: %s", ADMISSION_UNCONFIRMED);
+    }
+    list_each_safe(it, &n->doors->all)
+    {
+        struct conn *c = CONTAINER_OF(it, struct conn, all);
+        if (c->watcher != NULL) {
+            watcher_end(n, c);
+            conn_end(n, c);
+        }
+    }
+}

@@ -1,0 +1,51 @@
+/* Decides whether a client's request can be judged now, before access.c judges it.
+ *
+ * A request that arrives while the node's access rules are not current (access/freshness.h) is held for up to
+ * REQUEST_TIMEOUT, and is then refused. So is a SELECT while the cluster version does not allow databases. */
+#ifndef SYN_NODES_DOORS_ADMISSION_H
+#define SYN_NODES_DOORS_ADMISSION_H
+
+#include "utils/slice.h"
+
+#include <stdbool.h>
+
+struct call;
+struct conn;
+struct http_request;
+struct node;
+
+#define ADMISSION_UNCONFIRMED                                                                                          \
+    "this node cannot confirm who may do what: it waits for the leader of group 0, or for ACL_FILE to be taken"
+
+enum admission { ADMISSION_YES, ADMISSION_LATER, ADMISSION_NO };
+
+/* Returns true if the RESP command may proceed. Otherwise either c->again is set and the connection is resumed later,
+ * or the reply holds an error. */
+bool admission_allows(struct call *c);
+
+/* The same decision for an HTTP request. `user` is who its credentials name, or NULL if it has none. After
+ * ADMISSION_LATER the caller pauses the connection, and asks again when it is resumed. */
+enum admission admission_of_http(struct node *n, struct conn *c, const struct http_request *r, const slice_t *user);
+
+/* For work that cannot be held, such as a command inside EXEC or a large upload. Returns true, with an error in the
+ * reply, if the rules have lapsed. */
+bool admission_refuses(struct call *c);
+
+/* Returns true if something may be pushed to the connection. If the rules have lapsed it is closed instead, so that
+ * its client knows that it misses notifications. */
+bool admission_allows_push(struct node *n, struct conn *c);
+
+/* Call when a RESP connection has logged in. A login by unconfirmed rules is checked again after the confirmation. */
+void admission_logged_in(struct node *n, struct conn *c);
+
+/* Call when a connection has got the database that it asked for. */
+void admission_selected(struct conn *c);
+
+/* Resumes a held connection when it is time to decide again. */
+void admission_timers(struct node *n, struct conn *c);
+
+/* Notifications from access/freshness.c. */
+void admission_rules_confirmed(struct node *n);
+void admission_rules_lapsed(struct node *n);
+
+#endif

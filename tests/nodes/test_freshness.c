@@ -1,0 +1,132 @@
+/* The lease on a node's access rules, in virtual time: how long a revoked right lasts, and what the lease costs. */
+#include "four_nodes.h"
+#include "one_node.h"
+
+#include "nodes/access/freshness.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { LEASE_MS = 5000, REQUEST_TIMEOUT_MS = 5000 };
+
+static struct four *start_with_eve(void)
+{
+    struct four *f = four_start();
+    four_run(f, 2000);
+    assert_string_equal(four_ask(f, 0, 0, "ACL SETUSER eve on nopass ~* +@all"), "+OK\r\n");
+    four_run(f, 100);
+    assert_string_equal(four_ask(f, 3, 0, "AUTH eve x"), "+OK\r\n");
+    return f;
+}
+
+static void test_a_revocation_holds_within_the_lease(void **state)
+{
+    (void)state;
+    struct four *f = start_with_eve();
+    four_cut(f, 3, true);
+    four_send(f, 0, 0, "ACL DELUSER eve");
+    four_run(f, LEASE_MS);
+    assert_string_equal(four_take(f, 0, 0), ":1\r\n");
+    four_send(f, 3, 0, "ACL WHOAMI");
+    four_send(f, 3, 1, "AUTH eve x");
+    four_run(f, REQUEST_TIMEOUT_MS + 100);
+    assert_memory_equal(four_take(f, 3, 0), "-NOQUORUM", 9);
+    assert_memory_equal(four_take(f, 3, 1), "-NOQUORUM", 9);
+    assert_true(freshness_has_lapsed(four_node(f, 3)));
+    four_stop(f);
+}
+
+static void test_an_idle_cluster_orders_nothing_and_then_serves_at_once(void **state)
+{
+    (void)state;
+    struct four *f = start_with_eve();
+    four_run(f, LEASE_MS);
+    uint64_t applied = node_applied(four_node(f, 3), 0);
+    four_run(f, 12 * LEASE_MS);
+    assert_int_equal(node_applied(four_node(f, 3), 0), applied);
+    assert_false(freshness_is_current(four_node(f, 3)));
+    assert_false(freshness_has_lapsed(four_node(f, 3)));
+    four_send(f, 3, 0, "ACL WHOAMI");
+    four_run(f, 100);
+    assert_string_equal(four_take(f, 3, 0), "$3\r\neve\r\n");
+    four_stop(f);
+}
+
+static void test_a_change_of_leader_refuses_nobody(void **state)
+{
+    (void)state;
+    struct four *f = start_with_eve();
+    four_kill(f, 0);
+    for (int i = 0; i < 60; i++) {
+        assert_string_equal(four_ask(f, 3, 0, "ACL WHOAMI"), "$3\r\neve\r\n");
+        assert_false(freshness_has_lapsed(four_node(f, 3)));
+        four_run(f, 200);
+    }
+    four_stop(f);
+}
+
+static void test_an_unconfirmed_node_answers_only_status_commands(void **state)
+{
+    (void)state;
+    struct one_node *o = malloc(sizeof *o);
+    one_unconfirmed = true;
+    one_start(o, 3);
+    one_unconfirmed = false;
+    one_open(o, 1, DOOR_RESP);
+    assert_string_equal(one_ask(o, 1, "PING"), "+PONG\r\n");
+    assert_string_equal(one_ask(o, 1, "SHUTDOWN\r\nMONITOR\r\nCONFIG GET port\r\nCLIENT LIST"), "");
+    one_run(o, o->options.request_timeout_ms); /* The whole pipeline waits only once. */
+    const char *replies = one_take(o, 1);
+    for (int i = 0; i < 4; i++) {
+        assert_memory_equal(replies, "-NOQUORUM", 9);
+        replies = strchr(replies, '\n') + 1;
+    }
+    assert_false(o->stopped);
+    one_stop(o);
+    free(o);
+}
+
+static struct node_acl_file exposed = {.path = "users.acl", .sole_guard = true};
+
+static void expose(struct node_options *options)
+{
+    options->acl_file = &exposed;
+}
+
+static void test_an_exposed_node_never_opens_user_default(void **state)
+{
+    (void)state;
+    struct one_node *o = malloc(sizeof *o);
+    buf_append_str(&exposed.text, "user default off\nuser admin on nopass ~* &* +@all\n");
+    one_options = expose;
+    one_start(o, 1);
+    one_options = NULL;
+    one_open(o, 1, DOOR_RESP);
+    assert_string_equal(one_ask(o, 1, "AUTH admin x"), "+OK\r\n");
+    assert_string_equal(one_ask(o, 1, "ACL SETUSER default on nopass ~* +@all"), "+OK\r\n");
+    one_open(o, 2, DOOR_RESP);
+    assert_memory_equal(one_ask(o, 2, "FLUSHALL"), "-NOAUTH", 7);
+    assert_memory_equal(one_ask(o, 2, "AUTH default x"), "-WRONGPASS", 10);
+    assert_string_equal(one_ask(o, 1, "ACL SETUSER default -@dangerous"), "+OK\r\n");
+    assert_string_equal(one_ask(o, 2, "PING"), "+PONG\r\n");
+    one_stop(o);
+    free(o);
+    buf_fini(&exposed.text);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_revocation_holds_within_the_lease),
+        cmocka_unit_test(test_an_idle_cluster_orders_nothing_and_then_serves_at_once),
+        cmocka_unit_test(test_a_change_of_leader_refuses_nobody),
+        cmocka_unit_test(test_an_unconfirmed_node_answers_only_status_commands),
+        cmocka_unit_test(test_an_exposed_node_never_opens_user_default),
+    };
+    return cmocka_run_group_tests_name("freshness", tests, NULL, NULL);
+}

@@ -1,0 +1,199 @@
+"""A node decides access only by rules that it has confirmed, and leaks nothing around them."""
+import hashlib
+import os
+import shutil
+import signal
+import subprocess
+
+from harness import (BINARY, CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, released, retry,
+                     wait_for, wait_raised)
+from proxy import ProxiedCluster
+from resp import Client, RespError, text
+
+PASSWORD = '#' + hashlib.sha256(b'pw').hexdigest()  # This hash is quick to check.
+EVERYTHING = ('on', PASSWORD, '~*', '&*', '+@all')
+PATIENT = {'REQUEST_TIMEOUT': '30000'}
+
+
+def run(node, *words, user=None):
+    """Runs a command on a new connection, and repeats it while the answer says that nothing was done."""
+    def once():
+        with Client(node.resp, host=node.host, timeout=60) as client:
+            if user is not None:
+                client.cmd('AUTH', user, 'pw')
+            return client.cmd(*words)
+    return retry(once, timeout=60)
+
+
+def words_of(client, count):
+    """Reads replies, with each error reduced to its first word."""
+    replies = [client.read(60) for _ in range(count)]
+    return [reply.word if isinstance(reply, RespError) else text(reply) for reply in replies]
+
+
+def ask_wiped_node(cluster, pipelines):
+    """Restarts n3 with an empty disk, and sends each pipeline before it can hear from its peers."""
+    *others, node = cluster.nodes
+    node.kill()
+    shutil.rmtree(node.data)
+    for other in others:
+        other.signal(signal.SIGSTOP)
+    node.start()
+    clients = [wait_for('n3 to listen', lambda: Client(node.resp, host=node.host, timeout=60)) for _ in pipelines]
+    for client, pipeline in zip(clients, pipelines):
+        client.send(b'PING\r\n' + pipeline)
+        assert words_of(client, 1) == ['PONG']  # The node has read the pipeline.
+    for other in others:
+        other.signal(signal.SIGCONT)
+    return clients
+
+
+def test_a_wiped_node_runs_a_pipeline_in_the_database_that_it_selects():
+    needs_one_program('it refuses SELECT and goes on')
+    needs_raft('a node that lost its disk needs more than a restart')
+    with Cluster(3, env=PATIENT) as cluster:
+        wait_raised(cluster)
+        client, = ask_wiped_node(cluster, [b'SELECT 1\r\nSET k v\r\n'])
+        selected, written = words_of(client, 2)
+        assert selected == 'OK' and written in ('OK', 'UNCERTAIN')
+        assert run(cluster.nodes[0], 'GET', 'k') is None
+        assert run(cluster.nodes[0], 'GET', '{db#1}k') == 'v' or written == 'UNCERTAIN'
+
+
+def test_a_wiped_node_runs_nothing_before_it_knows_the_users():
+    needs_one_program('it takes no users for none')
+    needs_raft('a node that lost its disk needs more than a restart')
+    with Cluster(3, env=PATIENT) as cluster:
+        wait_raised(cluster)
+        first = cluster.nodes[0]
+        run(first, 'SET', 'secret', '42')
+        run(first, 'ACL', 'SETUSER', 'admin', *EVERYTHING)
+        run(first, 'ACL', 'SETUSER', 'default', 'off', user='admin')
+        stranger, admin = ask_wiped_node(cluster, [b'GET secret\r\nSET written x\r\nCONFIG GET port\r\n',
+                                                   b'AUTH admin pw\r\nACL WHOAMI\r\n'])
+        assert words_of(stranger, 3) == ['NOAUTH'] * 3
+        assert words_of(admin, 2) == ['OK', 'admin']
+        assert run(first, 'GET', 'written', user='admin') is None
+
+
+def test_nothing_runs_after_a_handshake_that_was_refused():
+    needs_one_program('it goes on')
+    with Cluster(3, env={'REQUEST_TIMEOUT': '300'}, start=False) as cluster:
+        node = cluster.nodes[0].start()
+        handshakes = (('SELECT', '1'), ('AUTH', 'alice', 'pw'), ('HELLO', '3', 'AUTH', 'alice', 'pw'))
+        clients = [wait_for('n1 to listen', lambda: Client(node.resp, host=node.host, timeout=60)) for _ in range(4)]
+        for client, handshake in zip(clients, (*handshakes, ('SELECT', '1'))):
+            expect_error('LOADING NOQUORUM', client.cmd, *handshake)
+        assert node.request('GET', '/cache/k')[0] == 503
+        cluster.start()
+        wait_raised(cluster)
+        for client, handshake in zip(clients, handshakes):
+            assert f'{handshake[0]} was refused' in expect_error('LOADING', client.cmd, 'SET', 'k', 'v')
+            assert client.closed_by_server(30)
+        assert clients[3].cmd('SELECT', '1') == 'OK' and retry(clients[3].cmd, 'GET', 'k') is None
+        assert run(node, 'GET', 'k') is None
+
+
+def is_refused(node, user):
+    try:
+        with Client(node.resp, host=node.host, timeout=60) as client:
+            client.cmd('AUTH', user, 'pw')
+    except RespError as error:
+        return error.word in ('LOADING', 'NOQUORUM', 'WRONGPASS')
+    return False
+
+
+def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
+    """Of five nodes two have no replica of group 0. One of each kind is cut off."""
+    needs_one_program('it goes on by old rules')
+    with ProxiedCluster(4 if PBFT else 5, {'REQUEST_TIMEOUT': '1000'}) as cluster:
+        wait_raised(cluster)
+        run(cluster.nodes[0], 'ACL', 'SETUSER', 'eve', *EVERYTHING)
+        leader = cluster.leader()
+        others = [node for node in cluster.nodes if node is not leader]
+        replicas = [node for node in others if node.request('GET', '/consensus/state')[1]['role'] != 'NONE']
+        cut = replicas[:1] + [node for node in others if node not in replicas][:1]
+        assert len(cut) == (1 if PBFT else 2)
+        clients = [Client(node.resp, host=node.host, timeout=60) for node in cut]
+        for node, client in zip(cut, clients):
+            wait_for('eve to log in', lambda client=client: client.cmd('AUTH', 'eve', 'pw'))
+        for node in cut:
+            cluster.proxy.isolate(node.name, refuse=True)
+        wait_for('the deletion', lambda: run(leader, 'ACL', 'DELUSER', 'eve') in (0, 1), 60)
+        for node, client in zip(cut, clients):
+            wait_for(f'{node.name} to refuse eve', lambda node=node: is_refused(node, 'eve'))
+            expect_error('LOADING NOQUORUM', client.cmd, 'PING')
+            wait_for('the reason', lambda node=node: 'who may do what' in node.request('GET', '/readyz?verbose')[1])
+            assert not node.ready() and 'redis_version' in run(node, 'INFO', 'server')
+        cluster.proxy.heal()
+        cluster.wait_ready()
+        for node, client in zip(cut, clients):
+            assert client.closed_by_server(30)
+            expect_error('WRONGPASS', run, node, 'PING', user='eve')
+
+
+def test_rules_are_confirmed_beside_the_previous_release():
+    needs_raft('PBFT replicas confirm the rules by themselves')
+    old = released('a027c02')
+    with Cluster(3, env=CALM, start=False) as cluster:
+        for node in cluster.nodes:
+            node.start(old)
+        cluster.wait_ready()
+        wait_raised(cluster)
+        run(cluster.nodes[0], 'ACL', 'SETUSER', 'alice', *EVERYTHING)
+        node = cluster.followers()[0]
+        assert node.terminate() == 0
+        node.start(BINARY)
+        assert wait_for('the upgraded node', lambda: run(node, 'ACL', 'WHOAMI', user='alice')) == 'alice'
+        cluster.wait_ready()
+
+
+def test_an_exposed_node_needs_a_file_that_closes_user_default():
+    needs_one_program('it takes any file')
+    with Cluster(1, start=False) as cluster:
+        path = os.path.join(cluster.base, 'users.acl')
+        admin = 'user admin on >pw ~* &* +@all\n'
+
+        def check(users, *flags, **more):
+            with open(path, 'w', encoding='utf-8') as stream:
+                stream.write(users)
+            env = {**cluster.nodes[0].env, 'NODE_HOST': '0.0.0.0', 'PEER_SECRET': 'x' * 32, 'ACL_FILE': path, **more}
+            return subprocess.run([BINARY, 'server', *flags], env=env, capture_output=True, text=True, check=False,
+                                  timeout=60)
+        for default in ('', 'user default on nopass ~* &* +@all\n', 'user default on nopass +flushall\n'):
+            for flags in (['--check-config'], []):
+                done = check(admin + default, *flags)
+                assert done.returncode == 2 and 'add the line "user default off"' in done.stderr, done
+        for default in ('off', 'on nopass >pw ~* +@all', 'on nopass ~public:* +@read'):
+            assert check(f'{admin}user default {default}\n', '--check-config').returncode == 0, default
+        for more in ({'REQUIREPASS': 'secret'}, {'NODE_HOST': '127.0.0.1'}):
+            assert check(admin, '--check-config', **more).returncode == 0, more
+
+
+def test_monitor_hides_the_key_of_a_lock():
+    needs_one_program('it shows the key')
+    secret = 'a-secret-of-some-length'
+    with Cluster(1, env=PATIENT) as cluster, cluster.nodes[0].client() as monitor, cluster.nodes[0].client() as client:
+        wait_raised(cluster)
+        assert monitor.cmd('MONITOR') == 'OK'
+        client.cmd('LOCK.ACQUIRE', 'a', 'EXCLUSIVE', 'key', secret, 'OWNER', 'ann')
+        expect_error('ERR', client.cmd, 'LOCK.RENEW', 'a', 'KEY', secret)
+        assert cluster.nodes[0].request('POST', '/lock/acquire', {'resource_id': 'b', 'key': secret})[0] == 200
+        for _ in range(3):
+            line = text(monitor.read(20))
+            assert '"(redacted)"' in line and secret not in line, line
+
+
+def test_a_pattern_does_not_reach_other_databases_by_their_stored_names():
+    needs_one_program('it does')
+    with Cluster(1, env=PATIENT) as cluster:
+        wait_raised(cluster)
+        node = cluster.nodes[0]
+        run(node, 'SET', '{db#3}salary', '42')
+        for user, pattern in (('tags', '~{*'), ('suffix', '~*salary'), ('spelled', '~{db#3}sal*'), ('all', '%R~*')):
+            run(node, 'ACL', 'SETUSER', user, 'on', PASSWORD, pattern, '+@all')
+        assert run(node, 'GET', '{tag}k', user='tags') is None
+        for user in ('tags', 'suffix'):
+            for command in ('GET', 'LOCK.INFO', 'XLEN'):
+                expect_error('NOPERM', run, node, command, '{db#3}salary', user=user)
+        assert run(node, 'GET', '{db#3}salary', user='spelled') == run(node, 'GET', '{db#3}salary', user='all') == '42'
