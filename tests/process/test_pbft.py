@@ -8,7 +8,7 @@ import threading
 import time
 
 from faults import Faults
-from harness import BINARY, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, retry, wait_for, wait_raised
+from harness import BINARY, CALM, RETRY_WORDS, SLOW, Cluster, Skip, acquire, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
 
 LIAR = os.path.join(os.path.dirname(BINARY), 'tests', 'liar', 'synaxis-liar')
@@ -233,6 +233,44 @@ def test_a_replica_that_timed_out_alone_votes_again():
         wait_for('all four to be active in one view',
                  lambda: {(s['active'], s['view']) for s in map(state, cluster.all)} == {(1, state(first)['view'])})
         works_everywhere(cluster, 'ready')
+
+
+def test_a_replica_left_alone_by_the_released_program_is_reported_and_rejoins():
+    """The released primary never resigns for it, so it waits for its view until that primary is upgraded too."""
+    earlier = released('a027c02')
+    with Cluster(4, pbft=True, env={**CALM, 'REQUEST_TIMEOUT': '60000'}, start=False) as cluster:
+        for node in cluster.all:
+            node.start(earlier)
+        cluster.wait_ready()
+        wait_raised(cluster)
+        works_everywhere(cluster, 'released')
+        first = primary(cluster)
+        alone, *others = [node for node in cluster.all if node is not first]
+
+        def status(*options):
+            return subprocess.run([BINARY, 'status', '--nodes', f'127.0.0.1:{first.resp}', *options],
+                                  capture_output=True, text=True, check=False)
+
+        for node in (first, *others):
+            node.signal(signal.SIGSTOP)
+        with alone.client() as client:
+            client.send(b'SET a 1\r\n')
+            wait_for('it to leave its view', lambda: state(alone)['primary'] is None)
+        for node in (first, *others):
+            node.signal(signal.SIGCONT)
+        alone.terminate(30)  # Unlike a kill, this lets the new view reach its disk.
+        alone.start()
+        cluster.wait_ready()
+        works_everywhere(cluster, 'mixed')
+        if len({state(node)['view'] for node in cluster.all}) == 1:
+            raise Skip('the other replicas timed out too')
+        wait_for('the verdict', lambda: re.match(f'DEGRADED.*{alone.name} waits for a view', status().stdout))
+        refusal = f'no: .*{alone.name} is waiting for a view'
+        wait_for('the refusal', lambda: re.match(refusal, status('--can-stop', others[0].name).stdout))
+
+        first.kill()
+        first.start()
+        wait_for('all four to vote', lambda: status().stdout.startswith('OK'))
 
 
 def test_a_wrong_clock_is_named_where_it_is():

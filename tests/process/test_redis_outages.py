@@ -142,6 +142,21 @@ def test_a_loss_while_the_node_was_down_is_detected_by_its_witness():
             assert read(node, 'k') is None
 
 
+def test_a_loss_while_the_node_was_down_is_detected_by_its_peers():
+    with new_redis() as shared, new_redis() as master, new_redis() as replica, RedisRelay(master) as relay:
+        with Cluster(3, env=stored_at(shared), per_node={'n1': stored_at(relay)}) as cluster:
+            node = cluster.nodes[0]
+            copy_once(master, replica)
+            for value in range(50):
+                write(node, 'k', value)
+            node.kill()
+            relay.point_at(replica)
+            node.start()
+            wait_for('the node to be told', lambda: 'It rejoins as after the loss of its disk' in node.log())
+            cluster.wait_ready()
+            assert read(node, 'k') == '49'
+
+
 def test_a_witness_accepts_a_complete_replica_and_deleted_keys():
     with new_redis() as master, new_redis() as replica, RedisRelay(master) as relay:
         with Cluster(1, env=stored_at(relay), start=False) as cluster:
