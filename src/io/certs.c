@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
-enum { LOOK_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S };
+enum { LOOK_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S, RETRY_S = 60 };
 
 static const enum setting FILES[] = {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA};
 
@@ -20,6 +20,7 @@ struct read {
     uv_work_t work;
     struct certs *certs;
     bool asked, tried;     /* by somebody; it was read */
+    int64_t retry_s;       /* as in struct certs */
     uint64_t stamp, seen;  /* as in struct certs, then as they are */
     struct tls_context *clients, *peers;
     struct tls_facts own;
@@ -136,7 +137,8 @@ static void on_read_files(uv_work_t *w)
 {
     struct read *r = w->data;
     uint64_t stamp = stamp_of(r->certs->config);
-    r->tried = r->asked || (stamp != r->stamp && stamp == r->seen);
+    bool retry = r->retry_s != 0 && (int64_t)time(NULL) >= r->retry_s;
+    r->tried = r->asked || ((stamp != r->stamp || retry) && stamp == r->seen);
     r->seen = stamp;
     if (r->tried) {
         read_files(r->certs->config, &r->clients, &r->peers, &r->own, &r->error);
@@ -154,6 +156,14 @@ static void take(struct certs *c, struct read *r)
     say(c, LOG_INFO, "certificates were read anew; this node's is good until ", "");
 }
 
+/* Files that were refused may become acceptable without changing: a certificate, or its authority's, is not valid yet
+ * when the issuer's clock is ahead of this node's. */
+static int64_t retry_at(const struct read *r)
+{
+    int64_t now = (int64_t)time(NULL), later = now + RETRY_S;
+    return r->own.from_s + 1 >= now && r->own.from_s < later ? r->own.from_s + 1 : later;
+}
+
 static void on_files_read(uv_work_t *w, int status)
 {
     struct read *r = w->data;
@@ -162,6 +172,7 @@ static void on_files_read(uv_work_t *w, int status)
     c->seen = r->seen;
     if (status == 0 && r->tried) {
         c->stamp = r->seen;
+        c->retry_s = r->clients != NULL ? 0 : retry_at(r);
         if (r->clients != NULL) {
             take(c, r);
         } else {
@@ -180,7 +191,7 @@ static void start_reading(struct certs *c, bool asked)
 {
     struct read *r = calloc(1, sizeof *r);
     syn_assert(r != NULL && !c->reading);
-    *r = (struct read){.work.data = r, .certs = c, .asked = asked, .stamp = c->stamp, .seen = c->seen};
+    *r = (struct read){.work.data = r, .certs = c, .asked = asked, .retry_s = c->retry_s, .stamp = c->stamp, .seen = c->seen};
     c->reading = true;
     c->asked = false;
     int rc = uv_queue_work(&c->shell->loop, &r->work, on_read_files, on_files_read);

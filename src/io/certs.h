@@ -16,6 +16,7 @@ struct certs {
     struct tls_facts own;
     uint64_t stamp, seen;            /* of the files: as they were read, and as they were at the last look */
     int64_t warned_s;                /* when the log last said that it expires */
+    int64_t retry_s;                 /* Unix time at which refused files are read again; 0: none were refused */
     struct shell *shell;
     uv_timer_t timer;
     bool reading, asked;

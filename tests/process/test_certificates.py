@@ -107,6 +107,16 @@ def test_what_clients_or_peers_would_refuse_is_not_taken():
         assert 'lost the link' not in node.log()
 
 
+def test_a_certificate_is_taken_once_it_becomes_valid():
+    """The clock of its authority is a few seconds ahead."""
+    with Cluster(3, tls=True) as cluster:
+        node = cluster.nodes[0]
+        sign(cluster, node, 4 / DAY_S, 100, f'{cluster.base}/early.crt')
+        os.rename(f'{cluster.base}/early.crt', node.env['TLS_CERT'])
+        node.signal(signal.SIGHUP)
+        wait_for('the certificate to be taken', lambda: 'read anew' in node.log(), 70)
+
+
 def test_the_end_of_a_certificate_is_told():
     with Cluster(1, tls=True) as cluster:
         node = cluster.nodes[0]
