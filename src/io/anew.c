@@ -9,8 +9,22 @@
 
 enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 
-/* Indexes go on at so many a millisecond since then: no group writes that fast, so a later beginning is always above an earlier one. 2^53 is reached in the year 2298. */
-static const uint64_t INDEX_SINCE_MS = 1577836800000 /* 2020 */, INDEX_PER_MS = 1024;
+/* The first index of a restored cluster grows with the clock, faster than a group sustains writes, so a later restore
+ * starts above everything that an earlier one handed out. */
+struct index_scale {
+    uint64_t since_ms, per_ms;
+};
+
+/* Lua's `..` and cjson print 14 significant digits. SHORT_SCALE stays within them until 2048. */
+static const uint64_t SHORT_LIMIT = UINT64_C(100000000000000);
+static const struct index_scale SHORT_SCALE = {1704067200000 /* 2024 */, 128};
+/* Release 0.4 restored on this scale. Its clusters have 15 digits already, and tokens must never decrease. */
+static const struct index_scale LONG_SCALE = {1577836800000 /* 2020 */, 1024};
+
+static uint64_t index_at(struct index_scale scale, uint64_t wall_ms)
+{
+    return wall_ms > scale.since_ms ? (wall_ms - scale.since_ms) * scale.per_ms : 0;
+}
 
 uint64_t anew_wall_ms(void)
 {
@@ -30,7 +44,10 @@ uint64_t anew_cluster_id(void)
 int anew_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error)
 {
     uint64_t now = anew_wall_ms();
-    *index = now > INDEX_SINCE_MS ? (now - INDEX_SINCE_MS) * INDEX_PER_MS : 0;
+    *index = index_at(SHORT_SCALE, now);
+    if (*index <= highest && highest >= SHORT_LIMIT) {
+        *index = index_at(LONG_SCALE, now);
+    }
     if (now < made_ms || *index <= highest) {
         buf_append_str(error, "this machine's clock is behind the time at which these data were written: set it right, since tokens and offsets go on by it");
         return EXIT_USAGE;
