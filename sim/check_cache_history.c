@@ -233,6 +233,9 @@ static void add_event(const struct sim *s, struct history *h, uint64_t event)
         w.result = ANY; /* what has expired may or may not have been there */
     }
     arguments(q, o, event, &w);
+    if (!clocks_trusted(s) && (e->kind == CSIM_SETPX || e->kind == CSIM_EXPIRE)) {
+        w.arg[2] = o->call_us;
+    }
     add(h, w, event);
     if (e->kind == CSIM_SETPX || (e->kind == CSIM_EXPIRE && w.result != 0)) {
         struct wgl_op end = {.kind = MODEL_LAPSE, .call_at = w.arg[2], .return_at = WGL_NEVER, .arg = {0, 0, w.arg[2]}};

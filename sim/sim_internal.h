@@ -261,6 +261,12 @@ struct canon_group {
     uint64_t chains_cap, chains_count;
 };
 
+/* A group's clocks as its newest leader showed them last (check_clock.c). at_us 0: there is no sample. */
+struct clock_sample {
+    uint64_t term, at_us, log_ms, key_ms, idle_limit_ms;
+    bool precise;
+};
+
 struct sim {
     struct sim_options o;
     struct sim_result *r;
@@ -308,6 +314,9 @@ struct sim {
     struct bounds bounds;
     uint64_t slept_us;         /* all machines together */
     /* checkers */
+    struct clock_sample clock_samples[SIM_GROUPS_MAX];
+    uint32_t wrong_clocks;     /* one bit for each node whose wall clock was ever wrong */
+    bool led_by_one_clock;     /* some node has led without knowing another node's wall clock */
     struct sim_session *sessions;
     uint32_t n_sessions, cap_sessions, live_sessions;
     struct canon_group canon[SIM_GROUPS_MAX];
@@ -316,6 +325,11 @@ struct sim {
     uint64_t hash;
     uint32_t trace_lines;
 };
+
+/* check_clock.c */
+void clock_check_turn(struct sim *s, const struct sim_node *n);
+/* Returns false if so many wall clocks were wrong that a key may have expired early. */
+bool clocks_trusted(const struct sim *s);
 
 /* sim_run.c */
 void sim_fail(struct sim *s, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

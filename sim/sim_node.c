@@ -244,6 +244,7 @@ static void turn_end(struct sim *s, struct sim_node *n)
     n->turns++;
     n->last_turn_ms = n->last_now_ms;
     agreement_check_turn(s, n);
+    clock_check_turn(s, n);
     arm_timer(s, n);
     if (n->slow_cpu_us > 0 && !s->healed) {
         sim_node_pause(s, n, prng_below(&s->prng, n->slow_cpu_us));

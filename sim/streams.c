@@ -383,7 +383,7 @@ static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
     if (o->mode != FORM_EXPIRE || out[0].result == 0) {
         return 1;
     }
-    out[0].arg[2] = earliest_end(o);
+    out[0].arg[2] = clocks_trusted(s) ? earliest_end(o) : o->call_us;
     out[1] = (struct wgl_op){.kind = MODEL_LAPSE, .call_at = out[0].arg[2], .return_at = WGL_NEVER, .arg = {0, 0, out[0].arg[2]}};
     return 2;
 }

@@ -166,7 +166,7 @@ static int begin_cluster(struct restoring *s)
     struct node *n = node_new(&s->options, &s->place.recovered, 1, anew_wall_ms());
     node_renew_begin(n, anew_cluster_id(), index);
     enum store_status st = node_restore(n, s->place.store, &s->place.recovered, s->error);
-    struct renewal renewal = {.index = index, .disk = s->options.node_uuid, .from = s->place.store};
+    struct renewal renewal = {.index = index, .made_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->place.store};
     st = st == STORE_OK ? node_renew(n, &renewal, s->place.store, s->error) : st;
     node_free(n);
     return st == STORE_OK ? 0 : anew_exit(st);

@@ -27,6 +27,7 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'disk_job.c', 'effects.c', 'work.c', 'life.c', 'node.c', 'service.c', 'services.c', 'base_node/admin.c', 'base_node/answers.c', 'base_node/apply.c', 'base_node/backup.c', 'base_node/carry.c', 'base_node/created.c', 'base_node/disk_space.c',
         'base_node/factor.c', 'base_node/founding.c', 'base_node/groups.c', 'base_node/held_entries.c', 'base_node/hello.c', 'base_node/inspect.c', 'base_node/known.c', 'base_node/links.c',
         'base_node/links_out.c', 'base_node/members.c', 'base_node/node_types.c', 'base_node/old_copy.c', 'base_node/own_entry.c', 'base_node/pace.c', 'base_node/peers.c', 'base_node/placement.c', 'base_node/reads.c', 'base_node/rejoin.c',
+        'base_node/group_clock.c', 'base_node/wall_clock.c',
         'base_node/requests.c', 'base_node/restore.c', 'base_node/retire.c', 'base_node/rules.c', 'base_node/served.c', 'base_node/snapshot_when.c',
         'base_node/snapshot_digest.c', 'base_node/snapshots.c', 'base_node/take.c', 'doors/access.c', 'doors/audit.c', 'doors/cmd_args.c', 'doors/cmd_client.c', 'doors/cmd_client_list.c', 'doors/cmd_cluster.c', 'doors/cmd_config.c', 'doors/cmd_conn.c', 'doors/cmd_info.c', 'doors/cmd_sentinel.c', 'doors/cmd_server.c',
         'doors/client_memory.c', 'doors/throttle.c',

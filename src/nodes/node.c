@@ -133,7 +133,7 @@ void node_shutdown(struct node *n)
 static bool hand_over(struct node *n, struct node_group *g)
 {
     node_id_t to = consensus_transfer_target(g->consensus);
-    if (!g->handed_over && to != 0 && consensus_transfer(g->consensus, to, n->now_ms)) {
+    if (!g->handed_over && to != 0 && group_transfer(n, g, to)) {
         g->handed_over = true;
         g->handed_term = g->term;
         g->transfer_retry_ms = n->now_ms + n->opt.election_ms_max;
@@ -195,7 +195,7 @@ static void damaged_duty(struct node *n, struct node_group *g)
     node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id), "group %u: messages on this node's disk cannot be read or are damaged; if this goes on, move the data directory away and let "
              "the node rejoin", g->id);
     node_id_t to = group_leads(g) ? consensus_transfer_target(g->consensus) : 0;
-    if (to != 0 && consensus_transfer(g->consensus, to, n->now_ms)) {
+    if (to != 0 && group_transfer(n, g, to)) {
         group_touch(n, g);
     }
 }
@@ -215,6 +215,7 @@ static void node_timers(struct node *n)
     if (n->now_ms >= n->housekeeping_ms) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
         peers_duty(n);
+        wall_clock_update(n);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             struct node_group *g = &n->groups[i];
             bool fixed = consensus_doubts(n->opt.protocol); /* members */

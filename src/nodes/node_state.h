@@ -31,6 +31,7 @@ struct node {
     struct node_options opt;
     char name[64];             /* as it was at the start; the members may not have it any more */
     uint64_t now_ms, wall_ms, started_ms, started_wall_ms;
+    struct wall_clock wall;    /* Unix time as a majority of the nodes has it */
     uint64_t read_ms;          /* what had come over links by then was handed in */
     uint64_t turn_no;          /* of the loop turn */
     struct prng prng;

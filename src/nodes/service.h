@@ -68,6 +68,9 @@ struct machine {
     void *(*create)(struct node *n, uint32_t group);
     void (*free)(void *m);                                /* may take long, and runs on any thread */
     void (*set_rules)(void *m, uint32_t rules, uint64_t log_ms); /* goes on by these; also of an empty one that is to be restored */
+    /* Sets how far key time is ahead of log time (base_node/group_clock.h). The node stores that value, and calls this
+     * after a snapshot is restored and whenever it changes. NULL: the machine has no keys. */
+    void (*set_downtime)(void *m, uint64_t downtime_ms);
     uint64_t (*digest)(const void *m);                    /* of all that was applied; O(1) */
     uint64_t (*state_hash)(const void *m);                /* of the state itself, for checkers; O(n) */
     uint64_t (*weight)(const void *m);                    /* bytes that a snapshot has to write, roughly */
@@ -217,6 +220,12 @@ struct service {
     void (*forget)(struct node *n);                       /* or nobody is to be answered: a start replays its log */
     void (*propose_due)(struct node *n, struct node_group *g); /* leader, at a turn's end */
     uint64_t (*next_due_ms)(const struct node_group *g);  /* log time when propose_due has something to say; UINT64_MAX: never */
+    /* Returns how long the group may go without an entry, judged by the replicated state alone. A new leader counts up
+     * to this much of an outage as log time. 0: log time is recorded every second, and no outage counts. UINT64_MAX or
+     * NULL: no deadline runs on log time. */
+    uint64_t (*idle_limit_ms)(const struct node_group *g);
+    /* Under PBFT: the next operation is the first of a new view. Called on every replica; may change the replicated state. */
+    void (*view_changed)(struct node_group *g);
     uint64_t (*wake_ms)(const struct node *n, const struct node_group *g); /* leader: when it is to be called next */
     uint64_t (*held_bytes)(const struct node_group *g);   /* in memory, until the disk has them */
     void (*on_disk)(struct node *n, struct node_group *g, const struct event *ev); /* EV_BACKLOG_*: files of its own */

@@ -20,6 +20,7 @@ struct four_conn { conn_id_t id; struct buf in, out; };
 
 struct four_node {
     bool up, cut;
+    int64_t wall_ahead_ms;
     struct node *node;
     struct files_mem *mem;
     struct files files;
@@ -147,7 +148,7 @@ static void give(struct four *f, int n, struct event *ev)
     struct effects fx;
     effects_init(&fx);
     ev->now_ms = f->now_ms;
-    ev->wall_ms = WALL_MS * UINT64_C(1000) + f->now_ms;
+    ev->wall_ms = WALL_MS * UINT64_C(1000) + f->now_ms + (uint64_t)f->nodes[n].wall_ahead_ms;
     node_step(f->nodes[n].node, ev, &fx);
     for (uint32_t i = 0; i < fx.count && f->nodes[n].up; i++) {
         carry_out(f, n, &fx.items[i]);
@@ -249,18 +250,14 @@ static void make(struct four *f, int n)
     }
 }
 
-struct four *four_start(void)
-{
-    return four_start_bounded(NULL);
-}
-
-struct four *four_start_bounded(const struct bounds *b)
+static struct four *start(const struct protocol *protocol, const struct bounds *b)
 {
     struct four *f = calloc(1, sizeof *f);
     syn_assert(f != NULL && sodium_init() >= 0);
     f->now_ms = 1000;
     for (int i = 0; i < FOUR; i++) {
         make(f, i);
+        f->nodes[i].options.protocol = protocol;
         f->nodes[i].options.bounds = b;
         begin(f, i);
     }
@@ -272,6 +269,26 @@ struct four *four_start_bounded(const struct bounds *b)
         syn_assert(strstr(answer, "FREE") != NULL);
     }
     return f;
+}
+
+struct four *four_start(void)
+{
+    return start(&PBFT, NULL);
+}
+
+struct four *four_start_bounded(const struct bounds *b)
+{
+    return start(&PBFT, b);
+}
+
+struct four *four_start_raft(void)
+{
+    return start(&RAFT, NULL);
+}
+
+void four_set_clock(struct four *f, int n, int64_t ahead_ms)
+{
+    f->nodes[n].wall_ahead_ms = ahead_ms;
 }
 
 void four_send(struct four *f, int n, int conn, const char *command)

@@ -11,6 +11,8 @@ enum { FOUR = 4 };
 struct four;
 struct four *four_start(void);                       /* and waits until they take requests */
 struct four *four_start_bounded(const struct bounds *b); /* which outlive them */
+struct four *four_start_raft(void);                  /* the same nodes on Raft */
+void four_set_clock(struct four *f, int n, int64_t ahead_ms); /* sets the error of its wall clock */
 void four_stop(struct four *f);
 void four_run(struct four *f, uint64_t ms);
 /* An inline command on connection conn (0 to 3) of node n (0 to 3). */

@@ -79,16 +79,20 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }
+    op->index = e->index;
+    op->term = e->term;
+    time = group_clock_advance(g, op, time);
     g->applied_at_ms = time > g->applied_time ? n->now_ms : g->applied_at_ms;
     g->applied_time = time > g->applied_time ? time : g->applied_time;
     g->last_time = time > g->last_time ? time : g->last_time;
-    op->index = e->index;
-    op->term = e->term;
     op->time_ms = g->applied_time;
     op->id = id;
     op->op = slice_of(r.p, reader_left(&r));
     group_counts(n, g, e->term == g->led_term);
     const struct service *s = service_by_id(id);
+    if (id == SERVICE_META && group_clock_apply(n, g, op)) {
+        return;
+    }
     if (id == SERVICE_META && op->asker != 0) {
         proof_asked(n, g, op);
     } else if (id == SERVICE_META) {

@@ -23,7 +23,7 @@
 
 #include <stdlib.h>
 
-enum { QUIESCE_FAR_MS = 2000, DUTY_TURN_MS = 150, CLOCK_SAY_MS = 60000 };
+enum { QUIESCE_FAR_MS = 2000, CLOCK_SAY_MS = 60000 };
 
 uint64_t node_origin(uint64_t uuid, uint64_t incarnation)
 {
@@ -178,7 +178,7 @@ uint64_t group_log_now(const struct node *n, const struct node_group *g)
     if (g->may.keeps) { /* nobody keeps it alone: about what the next entry will have */
         return g->applied_time + (n->now_ms - g->applied_at_ms);
     }
-    if (!g->ready || !g->may.keep_time) {
+    if (!(g->ready || g->clock_duty.resumed) || !g->may.keep_time) {
         return g->last_time;
     }
     uint64_t t = g->lead_time + (n->now_ms - g->lead_at_ms);
@@ -216,6 +216,12 @@ enum propose_result group_propose_by(struct node *n, struct node_group *g, uint3
         metrics_add(&n->metrics, METRIC_CONSENSUS_PROPOSALS_TOTAL, 1);
     }
     return r;
+}
+
+bool group_transfer(struct node *n, struct node_group *g, node_id_t to)
+{
+    group_clock_tick(n, g);
+    return consensus_transfer(g->consensus, to, n->now_ms);
 }
 
 static void group_became_leader(struct node *n, struct node_group *g, const struct consensus_status *st)
@@ -281,6 +287,7 @@ static void group_notice(struct node *n, struct node_group *g)
     if (changed) {
         g->leader = st.leader;
         g->ready = false;
+        g->clock_duty = (struct clock_duty){0};
         reads_drop(n, g);
         services_call(leader_changed, n, g);
         route_leader_changed(n, g);
@@ -290,10 +297,8 @@ static void group_notice(struct node *n, struct node_group *g)
                      (unsigned long long)st.term, st.leader ? node_name_of(n, st.leader) : "unknown");
         }
     }
-    if (leads && !g->ready && st.ready && g->applied == st.commit) {
+    if (leads && !g->ready && st.ready && g->applied == st.commit && group_clock_resume(n, g)) {
         g->ready = true;
-        g->lead_time = g->last_time;
-        g->lead_at_ms = n->now_ms;
         services_call(lead, n, g);
         members_tell_of(n, g);
         if (g->id == 0) {
@@ -368,6 +373,7 @@ void group_deliver(struct node *n, struct node_group *g)
             (*s)->propose_due(n, g);
         }
     }
+    group_clock_duty(n, g);
 }
 
 static void group_wait_persist(struct node *n, struct node_group *g, uint64_t persist_no)
@@ -410,7 +416,7 @@ static void group_take_persist(struct node *n, struct node_group *g)
 }
 
 /* Log time. */
-static uint64_t group_next_due_ms(const struct node_group *g)
+uint64_t group_next_due_ms(const struct node_group *g)
 {
     uint64_t at = UINT64_MAX;
     services_each(s) {
@@ -479,5 +485,6 @@ uint64_t group_deadline(const struct node *n, const struct node_group *g)
         uint64_t wake = g->leads && g->ready && (*s)->wake_ms != NULL ? (*s)->wake_ms(n, g) : UINT64_MAX;
         at = wake < at ? wake : at;
     }
-    return at;
+    uint64_t tick = g->leads && g->ready ? group_clock_wake_ms(n, g) : UINT64_MAX;
+    return tick < at ? tick : at;
 }

@@ -5,6 +5,7 @@
 #include "consensus/consensus.h"
 #include "nodes/base_node/answers.h"
 #include "nodes/base_node/disk_space.h"
+#include "nodes/base_node/group_clock.h"
 #include "nodes/base_node/retire.h"
 #include "nodes/base_node/snapshots.h"
 #include "nodes/service.h"
@@ -56,6 +57,8 @@ struct node_group {
     uint64_t applied_time;     /* of the entries applied alone: the only time the state machine may see (K12) */
     uint64_t lead_time;        /* log time when we became leader ... */
     uint64_t lead_at_ms;       /* ... and our clock then */
+    struct group_clock clock;  /* replicated: relates log time to key time and Unix time */
+    struct clock_duty clock_duty;
 
     uint64_t applied, applied_term;
     uint64_t clock_said_ms;
@@ -99,9 +102,14 @@ node_id_t group_leader_there(struct node *n, const struct node_group *g); /* as 
 uint64_t group_log_now(const struct node *n, const struct node_group *g);
 /* The same, for what the group has to say by itself when something is due. Where several replicas would say it, each waits for those before it. */
 uint64_t group_duty_now(const struct node *n, const struct node_group *g);
+enum { DUTY_TURN_MS = 150 };
+/* Returns the log time at which a service next has something to propose. UINT64_MAX: never. */
+uint64_t group_next_due_ms(const struct node_group *g);
 /* Leader: puts service byte and operation into the log under the current log time. *index: its place, or whatever number tells it from others (ticket). */
 enum propose_result group_propose(struct node *n, struct node_group *g, slice_t payload, uint64_t *index);
 enum propose_result group_propose_by(struct node *n, struct node_group *g, uint32_t rules, slice_t payload, uint64_t *index);
+/* Starts to hand the leadership to `to`, without losing log time. Returns false if that is not possible now. */
+bool group_transfer(struct node *n, struct node_group *g, node_id_t to);
 void group_weigh(struct node *n, struct node_group *g);  /* counts anew what it holds in memory */
 bool node_memory_above(const struct node *n, uint32_t quarters); /* more is held than so many quarters of held_bytes_max */
 void group_turn(struct node *n, struct node_group *g);   /* persist and messages; then apply, replies, duties */

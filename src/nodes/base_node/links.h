@@ -6,6 +6,7 @@
 #include "communication/peer_codec.h"
 #include "communication/peer_keys.h"
 #include "nodes/base_node/founding.h"
+#include "nodes/base_node/wall_clock.h"
 #include "nodes/node.h"
 #include "utils/buf.h"
 #include "utils/map.h"
@@ -31,6 +32,7 @@ struct node_peer {
     char client_host[256];
     uint16_t resp_port, http_port;
     uint64_t heard_ms;
+    struct wall_sample wall;
     uint64_t dial_at_ms;       /* next attempt; UINT64_MAX: the peer dials us, or an attempt is on its way */
     uint32_t dial_failures;
     bool dialling;

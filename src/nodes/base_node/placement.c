@@ -142,7 +142,7 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
         if (id == n->opt.self) {
             node_id_t to = consensus_transfer_target(g->consensus);
             if (to != 0 && config_find(want, to) >= 0) {
-                consensus_transfer(g->consensus, to, n->now_ms);
+                group_transfer(n, g, to);
                 group_touch(n, g);
             }
             continue;
@@ -180,7 +180,7 @@ static void lead_where_placed(struct node *n, struct node_group *g)
     if (replica_state(g, preferred, &ps) && ps.active && ps.voter && ps.match + 100 >= st.last && st.transferring_to == 0) {
         g->transfer_retry_ms = n->now_ms + SETTLED_MS;
         node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, preferred), "group %u: handing leadership to %s, its place on the ring", g->id, node_name_of(n, preferred));
-        consensus_transfer(g->consensus, preferred, n->now_ms);
+        group_transfer(n, g, preferred);
         group_touch(n, g);
     }
 }
@@ -201,7 +201,7 @@ bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, stru
         resp_simple(reply, "OK");
     } else if (at < 0 || !consensus_config_now(g->consensus)->members[at].voter) {
         resp_error(reply, "ERR", "node %s is not a voter of group %u: see CLUSTER.GROUPS", node_name_of(n, to), g->id);
-    } else if (!consensus_transfer(g->consensus, to, n->now_ms)) {
+    } else if (!group_transfer(n, g, to)) {
         resp_error(reply, "BUSY", "a transfer is on its way, or %s cannot be reached: retry later", node_name_of(n, to));
     } else {
         g->transfer_retry_ms = n->now_ms + 10 * SETTLED_MS;

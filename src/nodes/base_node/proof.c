@@ -243,7 +243,8 @@ static void say(struct node *n, struct node_group *g)
         propose(n, g, &op);
         p->wants_ms = n->now_ms + WANTS_EVERY_MS;
     }
-    if (!p->spoke && (self == NULL || self->version != n->opt.rules_max)) {
+    /* Reads carry no time. After a restart this entry counts the downtime before this node answers any. */
+    if (!p->spoke && (self == NULL || self->version != n->opt.rules_max || self->version >= RULES_CLOCK)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
         buf_put_u8(&op, META_SPEAKS);

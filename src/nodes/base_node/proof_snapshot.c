@@ -24,6 +24,7 @@ static void put_head(const struct node_group *g, struct buf *out)
     buf_put_u64(&head, g->applied_time);
     buf_put_u32(&head, g->rules);
     buf_put_bytes(&head, buf_slice(&history));
+    group_clock_save(&g->clock, g->rules, &head);
     buf_put_bytes(out, buf_slice(&head));
     buf_fini(&history);
     buf_fini(&head);
@@ -265,7 +266,7 @@ bool proof_head(const struct node *n, struct node_group *g, slice_t part)
     buf_clear(&g->proof->local);
     buf_clear(&g->proof->restored);
     buf_append_slice(&g->proof->restored, history);
-    if (version != SNAPSHOT_VERSION_PROVEN || !reader_done(&r) || in->rules < RULES_DOUBTS || in->rules > n->opt.rules_max) {
+    if (version != SNAPSHOT_VERSION_PROVEN || !group_clock_load(&in->clock, in->rules, &r) || !reader_done(&r) || in->rules < RULES_DOUBTS || in->rules > n->opt.rules_max) {
         return false;
     }
     group_set_rules(in->loading ? in->machine : g->machine, in->rules, in->time_ms); /* while they are empty: what follows is written by them */

@@ -124,6 +124,17 @@ static void host_empty(struct node *n, struct node_group *g)
     rules_reached(n, g, n->opt.rules_max, g->applied_time);
 }
 
+/* A backup of a cluster version before RULES_CLOCK does not relate its log time to Unix time, but its date does. */
+static void anchor_clock(struct node_group *g, uint64_t made_ms)
+{
+    if (!g->clock.anchored && made_ms != 0) {
+        struct group_clock c = g->clock;
+        c.anchored = true;
+        c.origin_ms = (int64_t)(made_ms - g->applied_time - c.downtime_ms);
+        group_clock_set(g, &c);
+    }
+}
+
 /* This node alone has a say in it, until the groups' leaders have taken in the others. */
 static void begin_group(struct renewing *r, struct node_group *g, uint64_t index, struct buf *records)
 {
@@ -162,6 +173,7 @@ enum store_status node_renew(struct node *n, struct renewal *renewal, struct sto
     n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         host_empty(n, &n->groups[i]);
+        anchor_clock(&n->groups[i], renewal->made_ms);
     }
     for (uint32_t i = 0; i < n->opt.groups; i++) { /* group 0 first: the others go by it */
         services_call(renew, n, &n->groups[i], renewal);

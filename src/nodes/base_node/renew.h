@@ -12,6 +12,7 @@ struct node_options;
 
 struct renewal {
     uint64_t index;       /* where all groups go on */
+    uint64_t made_ms;     /* Unix time at which the backup was made; 0: unknown */
     uint64_t disk;        /* uuid of the directory that is made */
     struct store *from;   /* what was restored from */
     bool salvage;         /* it may be damaged, and is all there is: messages that cannot be read are given up */

@@ -136,6 +136,7 @@ void rules_told(struct node *n, struct node_peer *p, struct reader *r)
     if (cluster <= n->opt.rules_max) {
         rules_raised(n, cluster);
     }
+    wall_clock_poll(n, p); /* The answer then arrives before any vote of this peer. */
     factor_told(n, p, factor_set, factor, factor_no);
     rules_users(n, users);
 }

@@ -20,6 +20,7 @@ enum {
     RULES_RECEIPTS = 3, /* a delivery is settled by its own receipt, whoever has the partition by now */
     RULES_ONCE = 3,     /* an owner may ask for a lock that it does not have yet */
     RULES_AGAIN = 3,    /* TOPIC_OP_RENEW and QUEUE_OP_AGAIN; what is read again with NOACK stays pending */
+    RULES_CLOCK = 7,    /* META_CLOCK, and a clock in the head of snapshots (base_node/group_clock.h) */
     RULES_KEYS = 4,     /* a lock may have a key, without which nobody releases it */
     RULES_DOUBTS = 4,   /* groups whose replicas may lie begin with these */
     RULES_PBFT_PRE_VOTE = 7, /* PBFT replicas send SUSPECT before they leave a view. */

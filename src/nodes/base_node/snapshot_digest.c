@@ -26,6 +26,7 @@ bool node_snapshot_digest(struct node *n, uint32_t group, uint8_t out[NODE_DIGES
     struct buf head = {0};
     buf_put_u32(&head, g->rules);
     buf_put_u64(&head, g->applied_time);
+    group_clock_save(&g->clock, g->rules, &head);
     if (g->proof != NULL) {
         buf_put_u64(&head, g->proof->history.cutting);
         buf_put_u64(&head, g->proof->history.logged);

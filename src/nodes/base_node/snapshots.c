@@ -43,6 +43,7 @@ static void head_encode(const struct node *n, const struct node_group *g, struct
     if (g->snap.rules > RULES_FIRST) {
         buf_put_u32(&h, g->snap.rules);
     }
+    group_clock_save(&g->snap.clock, g->snap.rules, &h);
     buf_put_bytes(out, buf_slice(&h));
     buf_fini(&members);
     buf_fini(&config);
@@ -57,7 +58,7 @@ static bool head_decode(slice_t bytes, struct group_install *in, slice_t *member
     slice_t config = reader_bytes(&r);
     *members = reader_bytes(&r);
     in->rules = version == SNAPSHOT_VERSION_RULES ? reader_u32(&r) : RULES_FIRST;
-    return reader_done(&r) && (version == SNAPSHOT_VERSION || version == SNAPSHOT_VERSION_RULES) && in->rules >= RULES_FIRST &&
+    return group_clock_load(&in->clock, in->rules, &r) && reader_done(&r) && (version == SNAPSHOT_VERSION || version == SNAPSHOT_VERSION_RULES) && in->rules >= RULES_FIRST &&
            consensus_config_decode(config, &in->config);
 }
 
@@ -77,7 +78,7 @@ void snapshot_ask(struct node *n, struct node_group *g)
         return; /* two of one index could be mixed on their way to a follower */
     }
     g->snap = (struct group_snapshot){.making = true, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time,
-                                      .rules = g->rules, .next_step_ms = n->now_ms};
+                                      .rules = g->rules, .clock = g->clock, .next_step_ms = n->now_ms};
     space_snapshot_begins(n, g);
     services_each(s) {
         (*s)->machine->cut_begin(g->machine[(*s)->id], g->rules, &g->snap.head, &g->snap.files);
@@ -543,6 +544,9 @@ void snapshot_installed(struct node *n, struct node_group *g)
     g->applied = in->index;
     g->applied_term = in->term;
     g->applied_time = in->time_ms;
+    g->applied_at_ms = n->now_ms;
+    g->clock_duty.entry = (struct own_entry){0}; /* The snapshot may cover our own tick. */
+    group_clock_set(g, &in->clock);
     g->last_time = in->time_ms > g->last_time ? in->time_ms : g->last_time;
     g->snapshot_index = in->index;
     g->space = (struct group_space){.state_bytes = g->space.state_bytes};
@@ -577,6 +581,8 @@ bool snapshot_restore_end(struct node *n, struct node_group *g)
     if (ok) {
         g->recover.config = g->install.config;
         g->applied_time = g->last_time = g->install.time_ms;
+        g->applied_at_ms = n->now_ms;
+        group_clock_set(g, &g->install.clock);
         rules_reached(n, g, g->install.rules, g->install.time_ms);
         space_restored(n, g, g->install.bytes);
     }

@@ -3,6 +3,7 @@
 #define SYN_NODES_BASE_NODE_SNAPSHOTS_H
 
 #include "consensus/consensus.h"
+#include "nodes/base_node/group_clock.h"
 #include "nodes/service.h"
 #include "utils/buf.h"
 
@@ -15,6 +16,7 @@ struct group_snapshot {        /* being made */
     uint64_t index, term, offset;
     uint64_t time_ms;          /* applied_time at index */
     uint32_t rules;            /* likewise */
+    struct group_clock clock;  /* likewise */
     uint64_t next_step_ms;
     uint32_t slices_away;      /* that the disk has not taken yet */
     struct buf head;           /* what the services have before their pieces, written up to head_at */
@@ -39,6 +41,7 @@ struct group_install {         /* being received */
     uint64_t bytes;            /* taken so far */
     struct consensus_config config;
     uint64_t time_ms;
+    struct group_clock clock;
     uint32_t rules;
 };
 

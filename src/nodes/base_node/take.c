@@ -34,7 +34,7 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     if (is_full(n, s, payload)) {
         return FORWARD_FULL;
     }
-    if (payload.ptr[0] == SERVICE_META && !members_may_change(n)) {
+    if (group_clock_is_resuming(n, g) || (payload.ptr[0] == SERVICE_META && !members_may_change(n))) {
         return FORWARD_NOT_READY;
     }
     if (s != NULL && s->take != NULL && s->take(n, g, &a, &st)) {
@@ -64,6 +64,9 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
     }
     if (consensus_doubts(n->opt.protocol) && !admin_from_anybody(f->payload)) {
         metrics_refused(&n->metrics, REFUSED_FORWARD); /* each node asks for itself */
+        return;
+    }
+    if (f->kind == FORWARD_ADMIN && wall_clock_receive(n, p, f->payload)) {
         return;
     }
     m.u.forward_reply.leader = g->leader;

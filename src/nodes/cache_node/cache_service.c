@@ -47,6 +47,11 @@ static void set_rules(void *sm, uint32_t rules, uint64_t log_ms)
     cache_sm_set_rules(sm, rules);
 }
 
+static void set_downtime(void *sm, uint64_t downtime_ms)
+{
+    cache_sm_set_downtime(sm, downtime_ms);
+}
+
 static uint64_t digest(const void *sm)
 {
     return cache_sm_digest(sm);
@@ -88,7 +93,7 @@ static bool restore_end(void *sm)
 }
 
 static const struct machine MACHINE = {
-    .create = create, .free = destroy, .set_rules = set_rules, .digest = digest, .weight = weight,
+    .create = create, .free = destroy, .set_rules = set_rules, .set_downtime = set_downtime, .digest = digest, .weight = weight,
     .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
 };
 

@@ -147,10 +147,15 @@ static void leader_changed(struct node *n, struct node_group *g)
     group_locks(g)->due = (struct own_entry){0};
 }
 
-/* Nobody could renew for a while: locks and sessions have their TTL in full. Where replicas may lie log time has stood still instead. */
+/* Nobody could renew for a while: locks and sessions have their TTL in full. Under PBFT view_changed does this. */
 static void begin_anew(struct node *n, struct node_group *g)
 {
     group_locks(g)->anew = !consensus_doubts(n->opt.protocol);
+}
+
+static void view_changed(struct node_group *g)
+{
+    lock_sm_lead(lock_machine(g), g->applied_time);
 }
 
 static void duty_of(struct node *n, struct node_group *g)
@@ -218,6 +223,12 @@ static uint64_t next_due_ms(const struct node_group *g)
     return lock_sm_next_due_ms(lock_machine(g));
 }
 
+/* A holder relies on its TTL and MAXHOLD, so no wall clock may bring them forward. */
+static uint64_t idle_limit_ms(const struct node_group *g)
+{
+    return next_due_ms(g) != UINT64_MAX ? 0 : UINT64_MAX;
+}
+
 static uint64_t wake_ms(const struct node *n, const struct node_group *g)
 {
     return own_entry_wake_ms(n, g, &group_locks(g)->due, next_due_ms(g));
@@ -269,5 +280,6 @@ const struct service LOCK_SERVICE = {
     .open = open_locks, .close = close_locks, .duty = deadlocks_duty, .origin_ended = route_origin_gone,
     .unhost = unhost, .count = locks_count, .ended = doors_group_ended, .leader_changed = leader_changed, .lead = begin_anew, .woke = begin_anew, .duty_of = duty_of,
     .inspect = locks_inspect, .renew = locks_renew, .may_ask = may_ask, .apply = apply, .fenced = fenced, .applied = applied, .deliver = deliver, .forget = forget, .propose_due = locks_propose_due, .next_due_ms = next_due_ms, .wake_ms = wake_ms,
+    .idle_limit_ms = idle_limit_ms, .view_changed = view_changed,
     .space = space, .query = query, .introduce = route_attach, .given_up = given_up, .abandoned = abandoned,
 };

@@ -88,6 +88,14 @@ static void set_rules(void *machine, uint32_t rules, uint64_t log_ms)
     }
 }
 
+static void set_downtime(void *machine, uint64_t downtime_ms)
+{
+    struct queue_machine *m = machine;
+    if (m->topics != NULL) {
+        topics_set_downtime(m->topics, downtime_ms);
+    }
+}
+
 static uint64_t digest(const void *machine)
 {
     const struct queue_machine *m = machine;
@@ -177,7 +185,7 @@ static bool restore_end(void *machine)
 }
 
 const struct machine QUEUE_MACHINE = {
-    .create = create, .free = destroy, .set_rules = set_rules, .digest = digest, .state_hash = state_hash, .weight = weight,
+    .create = create, .free = destroy, .set_rules = set_rules, .set_downtime = set_downtime, .digest = digest, .state_hash = state_hash, .weight = weight,
     .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut,
     .head_parts = HEAD_PARTS, .restore_head = restore_head, .restore_piece = restore_piece, .restore_end = restore_end,
     .chunks = &QUEUE_CHUNKS,

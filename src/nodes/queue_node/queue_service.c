@@ -177,6 +177,20 @@ static void forget(struct node *n)
     topics_out_clear(&queue_here(n)->topics_out);
 }
 
+/* The limit is a fraction of the time that is left, so that outages alone never reach a deadline. */
+static uint64_t idle_limit_ms(const struct node_group *g)
+{
+    enum { FRACTION = 8 };
+    const struct queue_machine *m = queue_machine(g);
+    uint64_t due = queue_sm_next_due_ms(m->sm);
+    uint64_t members = m->topics != NULL ? topics_members_due_ms(m->topics) : UINT64_MAX;
+    due = members < due ? members : due;
+    if (due == UINT64_MAX) {
+        return queue_sm_has_pending(m->sm) ? CLOCK_IDLE_MS_MAX : UINT64_MAX; /* XAUTOCLAIM compares idle times. */
+    }
+    return due > g->applied_time ? (due - g->applied_time) / FRACTION : 0;
+}
+
 static uint64_t wake_ms(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = queue_machine(g);
@@ -282,6 +296,7 @@ const struct service QUEUE_SERVICE = {
     .open = open_queue, .close = close_queue, .timers = timers, .deadline_ms = doors_queue_deadline, .on_peer = on_peer, .peer_ended = peer_ended, .check = check,
     .host = host, .unhost = unhost, .count = count, .replace = replace, .leader_changed = leader_changed, .duty_of = duty_of,
     .may_ask = may_ask, .apply = queue_apply, .deliver = queue_deliver, .forget = forget, .propose_due = queue_propose_due, .next_due_ms = queue_next_due_ms, .wake_ms = wake_ms,
+    .idle_limit_ms = idle_limit_ms,
     .held_bytes = held_bytes, .on_disk = queue_on_disk, .waste = waste, .keep_files = queue_keep_files, .inspect = queue_inspect, .renew = queue_renew,
     .space = space, .take = take, .proposed = proposed, .query = query, .form = queue_form,
 };

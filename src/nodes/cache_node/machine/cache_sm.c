@@ -359,10 +359,15 @@ uint32_t cache_sm_holders(const struct cache_sm *m, uint32_t *out)
     return m->n_holders;
 }
 
+void cache_sm_set_downtime(struct cache_sm *m, uint64_t downtime_ms)
+{
+    m->downtime_ms = downtime_ms;
+}
+
 bool cache_sm_has(const struct cache_sm *m, slice_t key, uint64_t now_ms)
 {
     const struct cell *c = sm_cell(m, key);
-    return c != NULL && cell_lives(c, now_ms);
+    return c != NULL && cell_lives(c, now_ms + m->downtime_ms);
 }
 
 const char *sm_other_type(const struct cache_sm *m, slice_t key)
@@ -375,18 +380,21 @@ void cache_sm_get(struct cache_sm *m, slice_t key, uint64_t now_ms, struct cache
     const struct cell *c = sm_cell(m, key);
     *version = sm_version(m, key, c);
     *item = c != NULL ? cell_item(c) : (struct cache_item){0};
-    if (c == NULL || !cell_lives(c, now_ms)) {
+    if (c == NULL || !cell_lives(c, now_ms + m->downtime_ms)) {
         item->exists = false;
         item->value = SLICE_NONE;
         item->expire_ms = 0;
         item->other = sm_other_type(m, key) != NULL;
+    } else if (item->expire_ms != 0) {
+        item->expire_ms -= m->downtime_ms;
     }
 }
 
 uint64_t cache_sm_next_due_ms(const struct cache_sm *m)
 {
     uint64_t key = m->due.n > 0 ? m->due.entries[0].at_ms : UINT64_MAX, large = sm_larges_due_ms(m);
-    return key < large ? key : large;
+    uint64_t at = key < large ? key : large;
+    return at == UINT64_MAX ? at : at > m->downtime_ms ? at - m->downtime_ms : 0;
 }
 
 void cache_sm_stats(const struct cache_sm *m, struct cache_sm_stats *s)
@@ -413,7 +421,7 @@ static void scan_cell(void *arg, struct cell *c)
 
 uint64_t cache_sm_scan(struct cache_sm *m, uint64_t cursor, uint32_t count, uint64_t now_ms, void (*fn)(void *arg, slice_t key), void *arg)
 {
-    struct scan s = {.now_ms = now_ms, .fn = fn, .arg = arg};
+    struct scan s = {.now_ms = now_ms + m->downtime_ms, .fn = fn, .arg = arg};
     uint64_t looks = (uint64_t)count * 10; /* buckets may be empty, or hold what has expired: a call ends nevertheless, as Redis' does */
     do {
         cursor = table_walk(m->table, cursor, scan_cell, &s);

@@ -78,6 +78,9 @@ struct cache_sm;
 struct cache_sm *cache_sm_new(const struct cache_sm_options *o);
 void cache_sm_free(struct cache_sm *m);
 void cache_sm_set_rules(struct cache_sm *m, uint32_t rules);        /* of the cluster, which do not fall; also of an empty one that is to be restored */
+/* Sets how far key time is ahead of log time; it must not decrease. Expiries are stored in key time, so raising it
+ * brings all of them forward at once. Every time that crosses this interface is log time. */
+void cache_sm_set_downtime(struct cache_sm *m, uint64_t downtime_ms);
 /* Appends to out. A damaged entry changes nothing and has no result, nor has a request whose origin said that it has its answer. One that was answered before
  * gets the same reply again (repeated). HOLD, UNHOLD and DUE have a result with request 0. index grows, now_ms does not fall. */
 void cache_sm_apply(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t entry, struct cache_out *out);

@@ -175,7 +175,7 @@ enum cache_stands cache_sm_stands(struct cache_sm *m, uint64_t now_ms, slice_t e
     if (!atomic || !get_multi(&r, &x) || x.kind != CACHE_MULTI_ALL) {
         return CACHE_IS_NONE;
     }
-    m->now_ms = now_ms;
+    m->now_ms = now_ms + m->downtime_ms;
     struct reader at = r;
     for (uint32_t i = 0; i < x.n && next_op(&at, &o); i++) {
         if (first_of(o.op) == CACHE_STILL && has_changed(m, &o)) {

@@ -275,7 +275,9 @@ static void flush_run(struct cache_sm *m, const struct flush *f)
         answer(m, "-STALE memory has a newer version\r\n", version, 0, c != NULL && cell_lives(c, m->now_ms));
         return;
     }
-    sm_put(m, c, f->key, &f->item, m->index);
+    struct cache_item item = f->item;
+    item.expire_ms += item.expire_ms != 0 ? m->downtime_ms : 0;
+    sm_put(m, c, f->key, &item, m->index);
     sm_touched(m, f->key, m->index, f->item.exists);
     answer(m, "+OK\r\n", version, m->index, f->item.exists);
 }
@@ -414,7 +416,7 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         sm_unhold(m, reader_u32(&r));
         answer(m, "+OK\r\n", 0, 0, false);
         break;
-    case CACHE_ENTRY_DUE: due_run(m, reader_u64(&r)); break;
+    case CACHE_ENTRY_DUE: due_run(m, reader_u64(&r) + m->downtime_ms); break;
     case CACHE_ENTRY_CLEAR:
         if (reader_left(&r) > 0 && cache_sm_database(m, 0).keys < m->stats.keys) {
             answer(m, ":0\r\n", 0, m->index, false);
@@ -469,8 +471,9 @@ static void answer_again(struct cache_sm *m, struct request_id req)
 static void run(struct cache_sm *m, const struct entry *e)
 {
     bool remembers = m->opt.members == 0 && e->req.origin != 0;
+    uint64_t log_ms = m->now_ms - m->downtime_ms; /* No wall clock may make memory forget an answer. */
     if (m->opt.members == 0) {
-        dedup_advance(&m->dedup, e->req, e->low, m->now_ms);
+        dedup_advance(&m->dedup, e->req, e->low, log_ms);
     }
     if (remembers && cache_sm_knows(m, e->req)) {
         answer_again(m, e->req);
@@ -486,16 +489,16 @@ static void run(struct cache_sm *m, const struct entry *e)
     slice_t reply = slice_of(o->replies.ptr + res->reply_off, res->reply_len);
     m->history = hash_bytes(m->history, reply);
     if (remembers) {
-        dedup_add(&m->dedup, e->req, m->now_ms, 0, reply);
+        dedup_add(&m->dedup, e->req, log_ms, 0, reply);
     }
 }
 
 void cache_sm_apply(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t entry, struct cache_out *out)
 {
     struct entry e;
-    syn_assert(index > m->index && now_ms >= m->now_ms);
+    syn_assert(index > m->index && now_ms + m->downtime_ms >= m->now_ms);
     m->index = index;
-    m->now_ms = now_ms;
+    m->now_ms = now_ms + m->downtime_ms;
     m->out = out;
     m->script_work = SCRIPT_WORK;
     m->calls = 0;

@@ -172,7 +172,8 @@ struct cache_restore {
 
 struct cache_sm {
     struct cache_sm_options opt;
-    uint64_t index, now_ms;    /* of the newest entry */
+    uint64_t index, now_ms;    /* of the newest entry; now_ms and all expiries are key time */
+    uint64_t downtime_ms;      /* key time minus log time; the group stores it, not this snapshot */
     uint64_t bound;            /* of memory, in bytes; 0: none */
     uint64_t order;            /* hash key of the table, the same on all replicas */
     uint64_t votes[CACHE_VOTERS_MAX]; /* the bound as each member wants it */

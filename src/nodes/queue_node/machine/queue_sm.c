@@ -309,6 +309,11 @@ uint64_t queue_sm_next_due_ms(const struct queue_sm *sm)
     return wheel_next_ms(&sm->wheel);
 }
 
+bool queue_sm_has_pending(const struct queue_sm *sm)
+{
+    return sm->stats.in_flight > 0;
+}
+
 uint64_t queue_sm_digest(const struct queue_sm *sm)
 {
     return sm->digest;

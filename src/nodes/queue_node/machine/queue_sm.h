@@ -290,6 +290,8 @@ void queue_sm_skip(struct queue_sm *sm, uint64_t to, struct queue_out *out);
 bool queue_sm_answered(const struct queue_sm *sm, struct request_id req);
 /* Log time at which a TICK would do something; UINT64_MAX: never. */
 uint64_t queue_sm_next_due_ms(const struct queue_sm *sm);
+/* Returns true if a consumer holds a message that it has not acknowledged. O(1). */
+bool queue_sm_has_pending(const struct queue_sm *sm);
 /* True when a claim would be answered now, as far as this replica has applied: it would find something, or be refused. Also when it would make
  * its position or take it over (which is done once). No allocation, O(partitions asked for). */
 bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c);

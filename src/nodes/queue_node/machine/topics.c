@@ -358,7 +358,7 @@ void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time
         members_expire(t, UINT32_MAX);
     }
     wheel_pass(&t->wheel, time_ms);
-    wheel_pass(&t->ends, time_ms);
+    wheel_pass(&t->ends, time_ms + t->downtime_ms);
     if (!topic_get_head(&r, &h) || t->rules < rules_for(h.kind)) {
         t->stats.refused_malformed++;
         t->out = NULL;
@@ -391,7 +391,18 @@ void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time
 uint64_t topics_next_due_ms(const struct topics *t)
 {
     uint64_t members = wheel_next_ms(&t->wheel), ends = wheel_next_ms(&t->ends);
+    ends = ends == UINT64_MAX ? ends : ends > t->downtime_ms ? ends - t->downtime_ms : 0;
     return members < ends ? members : ends;
+}
+
+uint64_t topics_members_due_ms(const struct topics *t)
+{
+    return wheel_next_ms(&t->wheel);
+}
+
+void topics_set_downtime(struct topics *t, uint64_t downtime_ms)
+{
+    t->downtime_ms = downtime_ms;
 }
 
 bool topics_find(const struct topics *t, slice_t name, struct topic_row *out)

@@ -114,6 +114,10 @@ void topics_free(struct topics *t);
 void topics_set_rules(struct topics *t, uint32_t rules);
 void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct topics_out *out);
 uint64_t topics_next_due_ms(const struct topics *t);
+/* As topics_next_due_ms, for the members of consumer groups alone. */
+uint64_t topics_members_due_ms(const struct topics *t);
+/* Sets how far key time, on which the TTLs of streams run, is ahead of log time. It must not decrease. */
+void topics_set_downtime(struct topics *t, uint64_t downtime_ms);
 
 /* Look-ups; rows and slices are borrowed until the next apply. */
 bool topics_find(const struct topics *t, slice_t name, struct topic_row *out);

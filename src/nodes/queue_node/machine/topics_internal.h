@@ -26,7 +26,7 @@ struct topic {
     uint32_t n_consumer_groups;
     uint64_t floor;           /* the largest generation of those forgotten; others begin above it */
     struct timer end;         /* in topics.ends, for a stream that goes at a time: */
-    uint64_t end_ms, end_unix_ms; /* log time, 0: it stays; the same as Unix time */
+    uint64_t end_ms, end_unix_ms; /* key time, 0: it stays; the same as Unix time */
     uint32_t name_len;
     uint8_t *name;            /* owned */
 };
@@ -77,7 +77,8 @@ struct topics {
     uint32_t n_topics;
     uint64_t n_unconfirmed;   /* over all topics */
     struct timer_wheel wheel; /* members */
-    struct timer_wheel ends;  /* streams */
+    struct timer_wheel ends;  /* streams, by key time */
+    uint64_t downtime_ms;     /* key time minus log time; the group stores it, not this snapshot */
     uint64_t index, term, time_ms, digest, next_serial;
     struct topics_out *out;   /* during an apply */
     struct topics_stats stats;

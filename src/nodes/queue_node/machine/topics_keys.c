@@ -59,7 +59,7 @@ void topic_op_expire(struct topics *t, struct reader *r, struct buf *reply)
     e.left_ms = reader_u64(r);
     e.unix_ms = reader_u64(r);
     struct topic *x = reader_done(r) ? stream_get(t, e.topic) : NULL;
-    uint64_t end_ms = t->time_ms + (e.left_ms < LONGEST_MS ? e.left_ms : LONGEST_MS);
+    uint64_t end_ms = t->time_ms + t->downtime_ms + (e.left_ms < LONGEST_MS ? e.left_ms : LONGEST_MS);
     if (x == NULL) {
         buf_put_u8(reply, EXPIRE_NONE);
     } else if (!allowed(x, &e, end_ms)) {
@@ -137,7 +137,7 @@ void streams_expire(struct topics *t, uint32_t max)
     struct list due;
     struct buf all = {0}; /* struct topic * */
     list_init(&due);
-    for (uint64_t at; all.len / sizeof(struct topic *) < max && (at = wheel_next_ms(&t->ends)) <= t->time_ms;) {
+    for (uint64_t at; all.len / sizeof(struct topic *) < max && (at = wheel_next_ms(&t->ends)) <= t->time_ms + t->downtime_ms;) {
         wheel_advance(&t->ends, at, &due);
         while (!list_empty(&due)) {
             struct topic *x = CONTAINER_OF(due.next, struct topic, end.link);
@@ -166,6 +166,7 @@ bool topics_expiry(const struct topics *t, uint64_t topic, uint64_t now_ms, uint
     if (x == NULL || x->end_ms == 0) {
         return false;
     }
+    now_ms += t->downtime_ms;
     *left_ms = x->end_ms > now_ms ? x->end_ms - now_ms : 0;
     *unix_ms = x->end_unix_ms;
     return true;

@@ -1,0 +1,64 @@
+/* What a change of Raft leader may do to a group's clocks (docs/internals/time.md), measured against simulated time.
+ *
+ * C1: with a deadline pending, the new leader's log time is at most one second behind what the old leader had reached.
+ * C2: log time does not run faster than real time. C3: nor does key time, while at most one wall clock is wrong.
+ * C4: while all wall clocks are right, key time counts the time without a leader, to within one second. */
+#include "sim_internal.h"
+
+#include "nodes/base_node/group_clock.h"
+
+enum {
+    LOST_MS_MAX = 1000,
+    DRIFT_MS_MAX = 250,
+};
+
+bool clocks_trusted(const struct sim *s)
+{
+    bool several = (s->wrong_clocks & (s->wrong_clocks - 1)) != 0;
+    return consensus_doubts(s->o.protocol) || s->wrong_clocks == 0 || (!several && !s->led_by_one_clock);
+}
+
+static void compare(struct sim *s, uint32_t group, const struct clock_sample *old, const struct clock_view *now)
+{
+    int64_t real = (int64_t)(s->now_us - old->at_us) / 1000, margin = real * TTL_MARGIN_PERCENT / 100;
+    int64_t log = (int64_t)(now->log_ms - old->log_ms), key = (int64_t)(now->key_ms - old->key_ms);
+    bool measured = s->wrong_clocks == 0 && old->precise && now->precise;
+    const char *broken = NULL;
+    if ((old->idle_limit_ms == 0 || (old->idle_limit_ms != UINT64_MAX && measured)) && log < -LOST_MS_MAX) {
+        broken = "C1: a new leader forgot elapsed log time";
+    } else if (clocks_trusted(s) && log > real + margin + DRIFT_MS_MAX) {
+        broken = "C2: log time ran ahead";
+    } else if (clocks_trusted(s) && key > real + margin + DRIFT_MS_MAX) {
+        broken = "C3: key time ran ahead";
+    } else if (measured && key < real - margin - LOST_MS_MAX) {
+        broken = "C4: key time did not count the downtime";
+    }
+    if (broken != NULL) {
+        sim_fail(s, "%s: in %lld ms, group %u advanced log time by %lld ms and key time by %lld ms", broken,
+                 (long long)real, group, (long long)log, (long long)key);
+    }
+}
+
+void clock_check_turn(struct sim *s, const struct sim_node *n)
+{
+    for (uint32_t group = 0; group < s->n_groups && !s->failed; group++) {
+        struct clock_sample *old = &s->clock_samples[group];
+        struct clock_view now;
+        if (!group_clock_look(n->node, group, &now)) {
+            continue;
+        }
+        s->led_by_one_clock |= now.alone;
+        if (now.term < old->term) {
+            continue;
+        }
+        if (now.term > old->term && old->at_us != 0) {
+            compare(s, group, old, &now);
+            old->at_us = 0;
+        }
+        old->term = now.term;
+        /* A leader whose tick is stuck on a disk or in the network is as good as gone. */
+        if (now.recorded) {
+            *old = (struct clock_sample){now.term, s->now_us, now.log_ms, now.key_ms, now.idle_limit_ms, now.precise};
+        }
+    }
+}

@@ -1,0 +1,307 @@
+/* Deadlines across idle periods, leader changes, downtime and wrong clocks (docs/internals/time.md). Four nodes run in
+ * virtual time, on Raft and on PBFT. */
+#include "four_nodes.h"
+
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum {
+    HOUR_MS = 3600000,
+    ADDED_MS_MAX = 1000, /* by one leader change, beside the time without a leader */
+};
+
+static int on_raft(void **state)
+{
+    *state = four_start_raft();
+    four_run(*state, 500);
+    return 0;
+}
+
+static int on_pbft(void **state)
+{
+    *state = four_start();
+    four_run(*state, 500);
+    return 0;
+}
+
+static int stop(void **state)
+{
+    four_stop(*state);
+    return 0;
+}
+
+static int first_alive(struct four *f)
+{
+    int n = 0;
+    while (four_node(f, n) == NULL) {
+        n++;
+    }
+    return n;
+}
+
+static uint64_t now_ms(struct four *f)
+{
+    return four_node(f, first_alive(f))->now_ms;
+}
+
+static void run_until(struct four *f, uint64_t at_ms)
+{
+    assert_true(now_ms(f) <= at_ms);
+    four_run(f, at_ms - now_ms(f));
+}
+
+static const char *ask(struct four *f, const char *command)
+{
+    return four_ask(f, first_alive(f), 0, command);
+}
+
+static bool says(struct four *f, const char *command, const char *part)
+{
+    return strstr(ask(f, command), part) != NULL;
+}
+
+static long long number(struct four *f, const char *command)
+{
+    const char *reply = ask(f, command);
+    assert_int_equal(reply[0], ':');
+    return strtoll(reply + 1, NULL, 10);
+}
+
+/* Returns once the group serves reads and writes. */
+static void await_service(struct four *f)
+{
+    for (int tries = 0; !says(f, "SET probe x", "+OK"); tries++) {
+        assert_true(tries < 5);
+    }
+}
+
+static int leader_of(struct four *f)
+{
+    return (int)four_node(f, first_alive(f))->groups[0].leader - 1;
+}
+
+/* Kills the leader and waits for the next one. Returns how long the group was unavailable. */
+static uint64_t kill_leader(struct four *f)
+{
+    uint64_t began = now_ms(f);
+    four_kill(f, leader_of(f));
+    await_service(f);
+    return now_ms(f) - began;
+}
+
+/* As kill_leader, and restarts the old leader. Under Raft it then gets its leadership back. */
+static uint64_t restart_leader(struct four *f)
+{
+    int leader = leader_of(f);
+    uint64_t unavailable = kill_leader(f);
+    four_restart(f, leader);
+    four_run(f, 1000);
+    return unavailable;
+}
+
+static void kill_all(struct four *f)
+{
+    for (int n = 0; n < FOUR; n++) {
+        four_kill(f, n);
+    }
+}
+
+static void restart_all(struct four *f)
+{
+    for (int n = 0; n < FOUR; n++) {
+        four_restart(f, n);
+    }
+}
+
+/* `start` sets a deadline of 25 s, and the reply to `probe` contains `expired` after it. The leader is restarted three
+ * times in between, each time after five idle seconds. */
+static void survives_leader_changes(struct four *f, const char *start, const char *probe, const char *expired)
+{
+    uint64_t deadline = now_ms(f) + 25000, added = 0;
+    assert_int_not_equal(ask(f, start)[0], '-');
+    for (int i = 0; i < 3; i++) {
+        four_run(f, 5000);
+        added += restart_leader(f) + ADDED_MS_MAX;
+    }
+    run_until(f, deadline - 100);
+    assert_false(says(f, probe, expired));
+    run_until(f, deadline + added);
+    assert_true(says(f, probe, expired));
+}
+
+static void a_key_expires_on_time(void **state)
+{
+    survives_leader_changes(*state, "SET key v PX 25000", "EXISTS key", ":0");
+}
+
+static void a_stream_expires_on_time(void **state)
+{
+    assert_true(says(*state, "XADD stream 1-1 a b", "1-1"));
+    survives_leader_changes(*state, "PEXPIRE stream 25000", "EXISTS stream", ":0");
+}
+
+static void a_delay_ends_on_time(void **state)
+{
+    assert_true(says(*state, "QUEUE.CREATE jobs PARTITIONS 1", "+OK"));
+    survives_leader_changes(*state, "QUEUE.PUBLISH jobs later DELAY 25000", "QUEUE.CONSUME jobs GROUP g CONSUMER c",
+                            "later");
+}
+
+static void retention_deletes_on_time(void **state)
+{
+    assert_true(says(*state, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 25000", "+OK"));
+    survives_leader_changes(*state, "QUEUE.PUBLISH jobs old", "QUEUE.INFO jobs", "expired\r\n:1");
+}
+
+static void maxhold_ends_on_time(void **state)
+{
+    survives_leader_changes(*state, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 25000 MAXHOLD 25000", "LOCK.INFO r",
+                            "FREE");
+}
+
+static void a_pending_entry_keeps_its_idle_time(void **state)
+{
+    assert_true(says(*state, "XADD stream 1-1 a b", "1-1"));
+    assert_true(says(*state, "XGROUP CREATE stream g 0", "+OK"));
+    survives_leader_changes(*state, "XREADGROUP GROUP g c STREAMS stream >", "XPENDING stream g IDLE 25000 - + 1",
+                            "1-1");
+}
+
+static void a_lock_gets_its_whole_ttl_again(void **state)
+{
+    struct four *f = *state;
+    assert_true(says(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 6000", "ann"));
+    four_run(f, 5000);
+    uint64_t changed = now_ms(f), unavailable = kill_leader(f);
+    run_until(f, changed + 5900);
+    assert_true(says(f, "LOCK.INFO r", "ann"));
+    run_until(f, changed + unavailable + 6100);
+    assert_true(says(f, "LOCK.INFO r", "FREE"));
+}
+
+static void downtime_counts_for_keys_only(void **state)
+{
+    struct four *f = *state;
+    assert_true(says(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 20000", "+OK"));
+    assert_true(says(f, "QUEUE.PUBLISH jobs kept", "jobs"));
+    assert_true(says(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 20000 MAXHOLD 20000", "ann"));
+    assert_true(says(f, "SET short v PX 20000", "+OK"));
+    assert_true(says(f, "SET long v PX 100000", "+OK"));
+    uint64_t deadline = now_ms(f) + 100000;
+    four_run(f, 1000);
+    kill_all(f);
+    four_run(f, 60000);
+    restart_all(f);
+    const char *keys = ask(f, "SCAN 0 COUNT 100");
+    assert_true(strstr(keys, "long") != NULL && strstr(keys, "short") == NULL);
+    assert_int_equal(number(f, "EXISTS short"), 0);
+    uint64_t left = (uint64_t)number(f, "PTTL long");
+    assert_in_range(now_ms(f) + left, deadline - 50, deadline + 200);
+    four_run(f, 1000);
+    assert_true(says(f, "QUEUE.PEEK jobs 0 0", "kept"));
+    assert_true(says(f, "LOCK.INFO r", "ann"));
+}
+
+/* Without a lock, a new leader counts some of an outage as idle time, but never all that is left. */
+static void repeated_downtime_deletes_no_message(void **state)
+{
+    struct four *f = *state;
+    assert_true(says(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 40000", "+OK"));
+    assert_true(says(f, "QUEUE.PUBLISH jobs kept", "jobs"));
+    for (int i = 0; i < 4; i++) {
+        kill_all(f);
+        four_run(f, 100000);
+        restart_all(f);
+        await_service(f);
+    }
+    assert_true(says(f, "QUEUE.PEEK jobs 0 0", "kept"));
+}
+
+/* Each node in turn has a clock that is ahead or behind, through a leader change and a restart of all nodes. */
+static void one_wrong_clock_changes_no_ttl(void **state)
+{
+    struct four *f = *state;
+    assert_true(says(f, "SET key v PX 1800000", "+OK"));
+    uint64_t deadline = now_ms(f) + 1800000;
+    for (int round = 0; round < 2 * FOUR; round++) {
+        four_set_clock(f, round / 2, round % 2 == 0 ? HOUR_MS : -HOUR_MS);
+        four_run(f, 3000);
+        restart_leader(f);
+        kill_all(f);
+        four_run(f, 10000);
+        restart_all(f);
+        await_service(f);
+        uint64_t left = (uint64_t)number(f, "PTTL key");
+        assert_in_range(now_ms(f) + left, deadline - 50, deadline + 400 * (uint64_t)(round + 1));
+        four_set_clock(f, round / 2, 0);
+    }
+}
+
+static void setting_all_clocks_is_not_downtime(void **state)
+{
+    struct four *f = *state;
+    assert_true(says(f, "SET key v PX 60000", "+OK"));
+    for (int n = 0; n < FOUR; n++) {
+        four_set_clock(f, n, HOUR_MS);
+    }
+    four_run(f, 3000);
+    restart_leader(f);
+    assert_in_range(number(f, "PTTL key"), 50000, 57000);
+}
+
+static uint64_t entries_while_idle(struct four *f, uint64_t ms)
+{
+    four_run(f, 3000);
+    uint64_t before = node_applied(four_node(f, 0), 0);
+    four_run(f, ms);
+    return node_applied(four_node(f, 0), 0) - before;
+}
+
+static void idle_keys_cost_nothing_and_a_lock_one_entry_a_second(void **state)
+{
+    struct four *f = *state;
+    assert_true(says(f, "SET key v EX 3600", "+OK"));
+    assert_int_equal(entries_while_idle(f, 10000), 0);
+    assert_true(says(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 3600000", "ann"));
+    assert_in_range(entries_while_idle(f, 10000), 10, 14);
+}
+
+static void a_distant_queue_deadline_costs_one_entry_a_minute(void **state)
+{
+    struct four *f = *state;
+    assert_true(says(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 604800000", "+OK"));
+    assert_true(says(f, "QUEUE.PUBLISH jobs kept", "jobs"));
+    assert_in_range(entries_while_idle(f, 65000), 1, 2);
+}
+
+#define ON(setup, test)                                                                                                \
+    {                                                                                                                  \
+#test " " #setup, test, setup, stop, NULL                                                                      \
+    }
+#define ON_BOTH(test) ON(on_raft, test), ON(on_pbft, test)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        ON_BOTH(a_key_expires_on_time),
+        ON_BOTH(a_stream_expires_on_time),
+        ON_BOTH(a_delay_ends_on_time),
+        ON_BOTH(retention_deletes_on_time),
+        ON_BOTH(maxhold_ends_on_time),
+        ON_BOTH(a_pending_entry_keeps_its_idle_time),
+        ON_BOTH(a_lock_gets_its_whole_ttl_again),
+        ON_BOTH(downtime_counts_for_keys_only),
+        ON_BOTH(repeated_downtime_deletes_no_message),
+        ON_BOTH(idle_keys_cost_nothing_and_a_lock_one_entry_a_second),
+        ON(on_raft, one_wrong_clock_changes_no_ttl),
+        ON(on_raft, setting_all_clocks_is_not_downtime),
+        ON(on_raft, a_distant_queue_deadline_costs_one_entry_a_minute),
+    };
+    return cmocka_run_group_tests_name("time", tests, NULL, NULL);
+}
