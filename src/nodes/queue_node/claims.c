@@ -4,8 +4,12 @@
  * entry, no polling. It is proposed when something became available at one of its partitions, or right behind a PUBLISH to one, in the
  * same batch. Not responsible for what a claim takes (queue_sm) nor for the messages in its answer (queue_node/message_replies.c).
  *
+ * The claims of one consumer group at one partition compete for the same messages, so they wait in a FIFO queue. Only
+ * as many are proposed from its head as the messages can satisfy; the cost of a message does not depend on the rest.
+ *
  * Invariants: C1 a claim is in the log at most once at a time. C2 each claim is answered, or withdrawn by its asker, or forgotten with the
- * leadership; askers then ask the next leader under the same number (Q2 of base_node/requests.c). */
+ * leadership; askers then ask the next leader under the same number (Q2 of base_node/requests.c).
+ * C3 a wait queue is checked again after each of its claims leaves the log, so no message is left while a claim waits. */
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"
@@ -19,18 +23,31 @@ struct parked_at { /* one partition that somebody waits at */
     struct map_node by_key;
     uint64_t topic;
     uint32_t partition;
-    struct list claims; /* parked_link.at */
+    struct list queues; /* wait_queue.of_partition */
+};
+
+/* The claims of one consumer group at one partition. It exists as long as it has any, proposed or not. */
+struct wait_queue {
+    struct list of_partition;
+    struct list to_check; /* in group_queue.queues_to_check if its head may have something to take */
+    struct parked_at *at;
+    struct list waiting;  /* parked_link.in_queue of the claims that are not in the log, oldest first */
+    uint32_t n_claims;
+    uint64_t requested;   /* the sum of COUNT over its claims that are in the log */
+    uint64_t publish_no;  /* the last PUBLISH operation that it had a message in (group_queue.publishes) */
+    uint32_t spare;       /* how many more messages of that operation its last proposed claim can take */
+    struct buf group;
 };
 
 struct parked_link {
-    struct list at;
-    struct parked_at *where;
+    struct list in_queue;
+    struct wait_queue *queue;
     struct parked *claim;
 };
 
 struct parked {
     struct list all;
-    struct map_node by_req;
+    struct map_node by_req, by_asker;
     struct request_id req;
     node_id_t from;      /* 0: our own request */
     uint64_t seq;
@@ -43,6 +60,7 @@ struct parked {
 };
 
 struct at_key { uint64_t topic; uint32_t partition; };
+struct asker_key { node_id_t from; uint64_t seq; };
 
 static bool at_eq(const struct map_node *m, const void *key)
 {
@@ -62,6 +80,18 @@ static uint64_t req_hash(struct request_id r)
     return hash_u64(r.origin ^ hash_u64(r.seq));
 }
 
+static bool asker_eq(const struct map_node *m, const void *key)
+{
+    const struct parked *p = CONTAINER_OF(m, struct parked, by_asker);
+    const struct asker_key *k = key;
+    return p->from == k->from && p->seq == k->seq;
+}
+
+static uint64_t asker_hash(node_id_t from, uint64_t seq)
+{
+    return hash_u64(from ^ hash_u64(seq));
+}
+
 static struct parked_at *at_find(struct group_queue *q, uint64_t topic, uint32_t partition)
 {
     struct at_key k = {topic, partition};
@@ -77,7 +107,7 @@ static struct parked_at *at_get(struct group_queue *q, uint64_t topic, uint32_t 
         syn_assert(a != NULL);
         a->topic = topic;
         a->partition = partition;
-        list_init(&a->claims);
+        list_init(&a->queues);
         map_insert(&q->parked_at, &a->by_key, hash_u64(topic ^ hash_u64(partition)));
     }
     return a;
@@ -89,16 +119,83 @@ static struct parked *parked_find(struct group_queue *q, struct request_id req)
     return m != NULL ? CONTAINER_OF(m, struct parked, by_req) : NULL;
 }
 
-static void parked_free(struct group_queue *q, struct parked *p)
+static struct wait_queue *wait_queue_get(struct parked_at *a, slice_t group)
 {
-    for (uint32_t i = 0; i < p->n_links; i++) {
-        struct parked_at *a = p->links[i].where;
-        list_remove(&p->links[i].at);
-        if (list_empty(&a->claims)) {
-            map_remove(&q->parked_at, &a->by_key);
-            free(a);
+    list_each(it, &a->queues) {
+        struct wait_queue *w = CONTAINER_OF(it, struct wait_queue, of_partition);
+        if (slice_eq(buf_slice(&w->group), group)) {
+            return w;
         }
     }
+    struct wait_queue *w = calloc(1, sizeof *w);
+    syn_assert(w != NULL);
+    w->at = a;
+    buf_append_slice(&w->group, group);
+    list_init(&w->to_check);
+    list_init(&w->waiting);
+    list_push_back(&a->queues, &w->of_partition);
+    return w;
+}
+
+static void wait_queue_free(struct group_queue *q, struct wait_queue *w)
+{
+    struct parked_at *a = w->at;
+    list_remove(&w->of_partition);
+    list_remove(&w->to_check);
+    buf_fini(&w->group);
+    free(w);
+    if (list_empty(&a->queues)) {
+        map_remove(&q->parked_at, &a->by_key);
+        free(a);
+    }
+}
+
+/* Returns the claim that has waited longest, or NULL if all claims of the queue are in the log. */
+static struct parked *wait_queue_head(const struct wait_queue *w)
+{
+    return list_empty(&w->waiting) ? NULL : CONTAINER_OF(w->waiting.next, struct parked_link, in_queue)->claim;
+}
+
+/* Returns true if the claims that are in the log already can take every message of this queue. */
+static bool wait_queue_is_covered(const struct node_group *g, const struct wait_queue *w)
+{
+    return w->requested > 0 &&
+           w->requested >= queue_sm_backlog(queue_machine(g)->sm, w->at->topic, w->at->partition, buf_slice(&w->group));
+}
+
+static void wait_queue_check_later(struct group_queue *q, struct wait_queue *w)
+{
+    if (list_empty(&w->to_check)) {
+        list_push_back(&q->queues_to_check, &w->to_check);
+    }
+}
+
+/* The claim has left the log. It returns to the head of its queues, which are checked again (C3). */
+static void parked_left_log(struct group_queue *q, struct parked *p)
+{
+    if (!p->proposed) {
+        return;
+    }
+    p->proposed = false;
+    for (uint32_t i = 0; i < p->n_links; i++) {
+        struct wait_queue *w = p->links[i].queue;
+        w->requested -= p->claim.count;
+        list_push_front(&w->waiting, &p->links[i].in_queue);
+        wait_queue_check_later(q, w);
+    }
+}
+
+static void parked_free(struct group_queue *q, struct parked *p)
+{
+    parked_left_log(q, p);
+    for (uint32_t i = 0; i < p->n_links; i++) {
+        struct wait_queue *w = p->links[i].queue;
+        list_remove(&p->links[i].in_queue);
+        if (--w->n_claims == 0) {
+            wait_queue_free(q, w);
+        }
+    }
+    map_remove(&q->parked_by_asker, &p->by_asker);
     list_remove(&p->all);
     map_remove(&q->parked_by_req, &p->by_req);
     syn_assert(q->n_parked > 0);
@@ -136,11 +233,13 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
         reader_u64(&r);
         struct parked_link *l = &p->links[p->n_links++];
         l->claim = p;
-        l->where = at_get(q, p->claim.topic, partition);
-        list_push_back(&l->where->claims, &l->at);
+        l->queue = wait_queue_get(at_get(q, p->claim.topic, partition), p->claim.group);
+        l->queue->n_claims++;
+        list_push_back(&l->queue->waiting, &l->in_queue);
     }
     list_push_back(&q->parked, &p->all);
     map_insert(&q->parked_by_req, &p->by_req, req_hash(p->req));
+    map_insert(&q->parked_by_asker, &p->by_asker, asker_hash(from, seq));
     q->n_parked++;
     return p;
 }
@@ -182,8 +281,22 @@ static enum propose_result parked_propose(struct node *n, struct node_group *g, 
     buf_append_slice(&payload, buf_slice(&p->op));
     enum propose_result r = group_propose(n, g, buf_slice(&payload), &index);
     p->proposed = r == PROPOSE_OK;
+    for (uint32_t i = 0; p->proposed && i < p->n_links; i++) {
+        list_remove(&p->links[i].in_queue);
+        p->links[i].queue->requested += p->claim.count;
+    }
     buf_fini(&payload);
     return r;
+}
+
+/* Returns true if a new claim may wait its turn, because earlier claims are about to take everything that it could. */
+static bool parked_is_covered(const struct node_group *g, const struct parked *p)
+{
+    bool covered = p->wait && p->n_links > 0;
+    for (uint32_t i = 0; covered && i < p->n_links; i++) {
+        covered = wait_queue_is_covered(g, p->links[i].queue);
+    }
+    return covered;
 }
 
 enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_id_t from, uint64_t seq, slice_t payload)
@@ -207,7 +320,8 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
     }
     struct parked *p = parked_new(group_queue(g), from, seq, payload.ptr[1] != 0, op);
     syn_assert(p != NULL);
-    if (queue_sm_answered(queue_machine(g)->sm, p->req) || queue_sm_available(queue_machine(g)->sm, &p->claim)) {
+    const struct queue_sm *sm = queue_machine(g)->sm;
+    if (queue_sm_answered(sm, p->req) || (queue_sm_available(sm, &p->claim) && !parked_is_covered(g, p))) {
         switch (parked_propose(n, g, p)) {
         case PROPOSE_OK: break;
         case PROPOSE_BUSY: parked_free(group_queue(g), p); return FORWARD_BUSY;
@@ -222,15 +336,15 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
 
 void queue_claim_cancel(struct node *n, struct node_group *g, node_id_t from, uint64_t seq)
 {
-    list_each_safe(it, &group_queue(g)->parked) {
-        struct parked *p = CONTAINER_OF(it, struct parked, all);
-        if (p->from == from && p->seq == seq) {
-            p->wait = false;
-            if (!p->proposed) {
-                answer_nothing(n, g, p);
-            }
-            return;
-        }
+    struct asker_key k = {from, seq};
+    struct map_node *m = map_find(&group_queue(g)->parked_by_asker, asker_hash(from, seq), &k, asker_eq);
+    if (m == NULL) {
+        return;
+    }
+    struct parked *p = CONTAINER_OF(m, struct parked, by_asker);
+    p->wait = false;
+    if (!p->proposed) {
+        answer_nothing(n, g, p);
     }
 }
 
@@ -240,57 +354,76 @@ bool queue_claim_applied(struct node *n, struct node_group *g, const struct queu
     if (p == NULL) {
         return r->again; /* a follower, or a leader that came after it: whoever asked asks again */
     }
-    p->proposed = false;
+    parked_left_log(group_queue(g), p);
     if (!r->again) {
         parked_free(group_queue(g), p);
         return false;
     }
-    if (p->wait && queue_sm_available(queue_machine(g)->sm, &p->claim)) {
-        parked_propose(n, g, p);
-    } else {
+    if (!p->wait) {
         found_nothing(n, g, p);
     }
     return true;
 }
 
-static struct parked *first_unproposed(struct group_queue *q, uint64_t topic, uint32_t partition)
-{
-    struct parked_at *a = at_find(q, topic, partition);
-    for (struct list *it = a != NULL ? a->claims.next : NULL; a != NULL && it != &a->claims; it = it->next) {
-        struct parked *p = CONTAINER_OF(it, struct parked_link, at)->claim;
-        if (!p->proposed) {
-            return p;
-        }
-    }
-    return NULL;
-}
-
 /* Who waits at a topic that is deleted hears that it was there: one more byte than who comes too late. */
-static void answer_deleted(struct node *n, struct node_group *g, uint64_t topic, uint32_t partition)
+static void answer_deleted(struct node *n, struct node_group *g, struct parked *p)
 {
     static const uint8_t bytes[2] = {QUEUE_NO_TOPIC, 1};
-    for (struct parked *p; (p = first_unproposed(group_queue(g), topic, partition)) != NULL;) {
-        answer(n, g, p, slice_of(bytes, sizeof bytes));
+    answer(n, g, p, slice_of(bytes, sizeof bytes));
+}
+
+/* Answers or proposes the head of the queue, or takes the queue off the list to check if its head has to wait. An
+ * answer may free the queue. Returns false if the log accepts no entry now. */
+static bool wait_queue_step(struct node *n, struct node_group *g, struct wait_queue *w)
+{
+    const struct queue_sm *sm = queue_machine(g)->sm;
+    struct parked *p = wait_queue_head(w);
+    bool available = p != NULL && queue_sm_available(sm, &p->claim);
+    if (available && !queue_sm_topic(sm, w->at->topic, NULL, NULL, NULL)) {
+        answer_deleted(n, g, p);
+    } else if (available && !wait_queue_is_covered(g, w)) {
+        return parked_propose(n, g, p) == PROPOSE_OK;
+    } else if (p != NULL && !available && queue_sm_held_up(sm, &p->claim) != NULL) {
+        found_nothing(n, g, p);
+    } else {
+        list_remove(&w->to_check);
+    }
+    return true;
+}
+
+void queue_claims_serve(struct node *n, struct node_group *g)
+{
+    struct list *queues = &group_queue(g)->queues_to_check;
+    bool accepts = true;
+    while (accepts && g->ready && !list_empty(queues)) {
+        accepts = wait_queue_step(n, g, CONTAINER_OF(queues->next, struct wait_queue, to_check));
     }
 }
 
-/* Not taken by the log now: the next message, or TICK, tries again. */
-void queue_claims_wake(struct node *n, struct node_group *g, uint64_t topic, uint32_t partition)
+void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition)
 {
     struct parked_at *a = at_find(group_queue(g), topic, partition);
-    if (a == NULL || !g->ready) {
+    if (a == NULL) {
         return;
     }
-    if (!queue_sm_topic(queue_machine(g)->sm, topic, NULL, NULL, NULL)) {
-        answer_deleted(n, g, topic, partition);
-        return;
+    list_each(it, &a->queues) {
+        wait_queue_check_later(group_queue(g), CONTAINER_OF(it, struct wait_queue, of_partition));
     }
-    list_each(it, &a->claims) {
-        struct parked *p = CONTAINER_OF(it, struct parked_link, at)->claim;
-        if (!p->proposed && queue_sm_available(queue_machine(g)->sm, &p->claim)) {
-            parked_propose(n, g, p);
-        }
+}
+
+/* One more message of the PUBLISH that was just proposed is meant for this queue. A claim that follows an earlier
+ * PUBLISH in the log cannot take it, so spare capacity counts within one operation only. */
+static void wait_queue_follow_publish(struct node *n, struct node_group *g, struct wait_queue *w)
+{
+    if (w->publish_no != group_queue(g)->publishes) {
+        w->publish_no = group_queue(g)->publishes;
+        w->spare = 0;
     }
+    struct parked *p = wait_queue_head(w);
+    if (w->spare == 0 && p != NULL && parked_propose(n, g, p) == PROPOSE_OK) {
+        w->spare = p->claim.count;
+    }
+    w->spare -= w->spare > 0;
 }
 
 void queue_claims_behind(struct node *n, struct node_group *g, slice_t op)
@@ -300,6 +433,7 @@ void queue_claims_behind(struct node *n, struct node_group *g, slice_t op)
     if (group_queue(g)->n_parked == 0 || !g->ready || !queue_get_head(&r, &h) || h.kind != QUEUE_OP_PUBLISH) {
         return;
     }
+    group_queue(g)->publishes++;
     uint32_t count = reader_u32(&r);
     struct publish_item it;
     for (uint32_t i = 0; i < count && queue_get_item(&r, &it); i++) {
@@ -307,11 +441,8 @@ void queue_claims_behind(struct node *n, struct node_group *g, slice_t op)
         if (a == NULL) {
             continue;
         }
-        list_each(l, &a->claims) {
-            struct parked *p = CONTAINER_OF(l, struct parked_link, at)->claim;
-            if (!p->proposed) {
-                parked_propose(n, g, p);
-            }
+        list_each(l, &a->queues) {
+            wait_queue_follow_publish(n, g, CONTAINER_OF(l, struct wait_queue, of_partition));
         }
     }
 }

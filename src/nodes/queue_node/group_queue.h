@@ -30,7 +30,9 @@ struct group_queue {
     struct own_entry due, topics_due; /* TICK */
     uint64_t tidy_ms;
     struct list parked;         /* leader: claims that found nothing, or are in the log (queue_node/claims.c) */
-    struct map parked_by_req, parked_at;
+    struct map parked_by_req, parked_by_asker, parked_at;
+    struct list queues_to_check; /* wait queues whose first claim may have something to take */
+    uint64_t publishes;         /* counts the PUBLISH operations that were proposed while claims waited */
     uint32_t n_parked;
     struct list message_replies;          /* answers that wait for messages to be read, or to come (queue_node/message_replies.c) */
     uint32_t n_waiting_replies;
@@ -127,7 +129,10 @@ void claim_withdraw(struct node *n, uint64_t seq);
 void queue_claim_cancel(struct node *n, struct node_group *g, node_id_t from, uint64_t seq);
 /* A claim of req was applied. True: it is parked again or was somebody's who is gone, there is nothing to answer. */
 bool queue_claim_applied(struct node *n, struct node_group *g, const struct queue_result *r);
-void queue_claims_wake(struct node *n, struct node_group *g, uint64_t topic, uint32_t partition);
+/* Notes that a partition has changed, so that the next queue_claims_serve checks the claims that wait there. */
+void queue_claims_wake(struct node_group *g, uint64_t topic, uint32_t partition);
+/* Proposes as many waiting claims as the available messages can satisfy. If the log is busy, the next call continues. */
+void queue_claims_serve(struct node *n, struct node_group *g);
 void queue_claims_behind(struct node *n, struct node_group *g, slice_t op); /* op was proposed; if it is a PUBLISH, claims follow it */
 void claims_free(struct group_queue *q);
 void queue_claims_drop(struct node_group *g, node_id_t from); /* from 0: all */

@@ -128,7 +128,9 @@ static void host(struct node *n, struct node_group *g)
     list_init(&q->parked);
     list_init(&q->message_replies);
     list_init(&q->chunk_reads);
+    list_init(&q->queues_to_check);
     map_init(&q->parked_by_req);
+    map_init(&q->parked_by_asker);
     map_init(&q->parked_at);
 }
 
@@ -142,6 +144,7 @@ static void unhost(struct node *n, struct node_group *g)
     replies_free(q);
     chunks_free(q);
     map_fini(&q->parked_by_req);
+    map_fini(&q->parked_by_asker);
     map_fini(&q->parked_at);
     *q = (struct group_queue){.logs_made = q->logs_made, .past = past, .seen = past};
 }
@@ -162,6 +165,7 @@ static void leader_changed(struct node *n, struct node_group *g)
 static void duty_of(struct node *n, struct node_group *g)
 {
     queue_carry_duty(n, g);
+    queue_claims_serve(n, g);
     if (n->now_ms >= group_queue(g)->tidy_ms) {
         group_queue(g)->tidy_ms = n->now_ms + TIDY_MS;
         queue_log_tidy(queue_machine(g)->log);

@@ -314,6 +314,17 @@ bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c)
     return false;
 }
 
+uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group)
+{
+    const struct topic *t = topic_live(sm, topic);
+    const struct partition *p = t != NULL ? topic_part(t, partition) : NULL;
+    const struct position *pos = p != NULL ? position_find(sm, p, group) : NULL;
+    if (pos == NULL) {
+        return UINT64_MAX;
+    }
+    return pos->n_available + (pos->next < p->end ? p->end - pos->next : 0);
+}
+
 /* Pending messages of a queue topic come back by themselves, those of a stream do not. */
 const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim *c)
 {

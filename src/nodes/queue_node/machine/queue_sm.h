@@ -295,7 +295,10 @@ bool queue_sm_has_pending(const struct queue_sm *sm);
 /* True when a claim would be answered now, as far as this replica has applied: it would find something, or be refused. Also when it would make
  * its position or take it over (which is done once). No allocation, O(partitions asked for). */
 bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c);
-/* Of one that is not: there are messages, but the consumer group gets none until somebody acts. What it has too many of; NULL: it may wait. */
+/* Returns an upper bound of the messages that a consumer group could claim at a partition now. Returns UINT64_MAX if
+ * the group has no position there: every claim then creates one or is refused. */
+uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
+/* Of a claim that is not available: there are messages, but the consumer group gets none until somebody acts. What it has too many of; NULL: it may wait. */
 const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim *c);
 /* The largest generation seen at a partition for a consumer group; 0: none. */
 uint64_t queue_sm_generation(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
