@@ -6,6 +6,7 @@ foreach t : [
   'audit',
   'bad_input',
   'believed',
+  'consumers',
   'databases',
   'doors',
   'effects',

@@ -38,6 +38,7 @@ ON_PBFT += ('test_ids', 'test_reset_fence')
 ON_PBFT += ('test_access_rules',)
 ON_PBFT += ('test_downtime',)
 ON_PBFT += ('test_eval', 'test_client_unblock', 'test_clients', 'test_server_info')
+ON_PBFT += ('test_queue_workers',)
 ON_PBFT += ('test_transactions', 'test_transactions_drivers', 'test_transactions_random')
 ON_PBFT += ('test_combined',)
 # What writes so much that the flushes of the tests beside it would wait for seconds; so does everything on nodes that may lie.

@@ -394,7 +394,7 @@ bool arg_group(struct call *c, uint32_t at, slice_t *group)
     return arg_name(c, *group, "GROUP", LIMIT_CONSUMER_BYTES);
 }
 
-struct local_member_options { slice_t group, consumer; uint64_t ttl_ms; struct consume_options o; };
+struct local_member_options { slice_t group, consumer; uint64_t ttl_ms, max_poll_ms; struct consume_options o; };
 
 static bool local_member_option(struct call *c, uint32_t i, struct local_member_options *m, bool consume)
 {
@@ -413,6 +413,9 @@ static bool local_member_option(struct call *c, uint32_t i, struct local_member_
     }
     if (!consume && slice_ieq(word, "TTL")) {
         return arg_u64(c, v, "TTL", 100, LIMIT_TTL_MS, &m->ttl_ms);
+    }
+    if (slice_ieq(word, "MAXPOLL")) {
+        return arg_u64(c, v, "MAXPOLL", 100, LIMIT_TTL_MS, &m->max_poll_ms);
     }
     if (consume && slice_ieq(word, "COUNT")) {
         bool ok = arg_u64(c, v, "COUNT", 1, LIMIT_CLAIM_MESSAGES, &x);
@@ -444,6 +447,15 @@ static bool local_member_options(struct call *c, struct local_member_options *m,
     return true;
 }
 
+/* Returns the member that a command names, with the TTL and MAXPOLL that the command gives it, if any. */
+static struct local_member *member_of(struct node *n, struct topic_ref *t, const struct local_member_options *o)
+{
+    struct local_member *member = local_member_get(n, t, o->group, o->consumer);
+    member->ttl_ms = o->ttl_ms > 0 ? o->ttl_ms : member->ttl_ms;
+    member->max_poll_ms = o->max_poll_ms > 0 ? o->max_poll_ms : member->max_poll_ms;
+    return member;
+}
+
 static void handle_queue_consume(struct call *c)
 {
     struct local_member_options m;
@@ -452,7 +464,7 @@ static void handle_queue_consume(struct call *c)
     }
     struct topic_ref *t = call_topic(c, c->argv[1], c->kept != NULL && c->kept->topic_gone ? WANT_TOPIC : WANT_OR_CREATE); /* who deletes it need not end its consumers first */
     if (t != NULL) {
-        consume_begin(c, local_member_get(c->n, t, m.group, m.consumer), &m.o);
+        consume_begin(c, member_of(c->n, t, &m), &m.o);
     }
 }
 
@@ -507,8 +519,7 @@ static void handle_queue_join(struct call *c)
     if (t == NULL) {
         return;
     }
-    struct local_member *member = local_member_get(c->n, t, o.group, o.consumer);
-    member->ttl_ms = o.ttl_ms > 0 ? o.ttl_ms : member->ttl_ms;
+    struct local_member *member = member_of(c->n, t, &o);
     member->conn = c->conn->id;
     member->anew = true;
     local_member_join(c->n, member); /* this node keeps it alive from now on */
@@ -589,9 +600,9 @@ static const struct command ROWS[] = {
      "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .shows = SHOWS_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .counted = true, .behind = "FENCE", .options = PUBLISH_VALUES})},
     {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BULKY | CMD_BLOCKING | CMD_IS(CONSUME), handle_queue_consume, "queue",
      "Takes messages for a consumer of a group, which joins by itself; they come again unless acknowledged in time.",
-     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .shows = "id")},
+     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .shows = "id")},
     {"QUEUE.JOIN", -6, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_join, "queue", "Makes a consumer a member of its group and shows its partitions.",
-     "topic GROUP group CONSUMER consumer [TTL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+     "topic GROUP group CONSUMER consumer [TTL milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_leave, "queue", "Takes a consumer out of its group; what it has in flight is available at once.",
      "topic GROUP group CONSUMER consumer", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };

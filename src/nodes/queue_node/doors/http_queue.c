@@ -231,12 +231,13 @@ static void http_publish(struct http_call *h)
 static bool fill_consume(struct http_call *h, struct json_in *in, struct args *a)
 {
     slice_t topic = SLICE_NONE, group = SLICE_NONE, consumer = SLICE_NONE;
-    uint64_t count = MAX_MESSAGES_DEFAULT, wait_ms = 0, visibility_ms = UINT64_MAX;
+    uint64_t count = MAX_MESSAGES_DEFAULT, wait_ms = 0, visibility_ms = UINT64_MAX, max_poll_ms = UINT64_MAX;
     (void)h;
     if (!json_text(in, "topic", true, LIMIT_KEY_BYTES, &topic) || !json_text(in, "consumer_group", true, LIMIT_CONSUMER_BYTES, &group) ||
         !json_text(in, "consumer_id", true, LIMIT_CONSUMER_BYTES, &consumer) ||
         !json_count(in, "max_messages", 1, LIMIT_CLAIM_MESSAGES, &count) ||
         !json_duration_named(in, "timeout", "wait_ms", 0, LIMIT_TTL_MS, &wait_ms) ||
+        !json_duration_named(in, NULL, "max_poll_ms", 100, LIMIT_TTL_MS, &max_poll_ms) ||
         !json_duration_named(in, NULL, "visibility_ms", 10, LIMIT_TTL_MS, &visibility_ms)) {
         return false;
     }
@@ -247,13 +248,14 @@ static bool fill_consume(struct http_call *h, struct json_in *in, struct args *a
     option_number(a, "COUNT", count);
     option_number(a, "BLOCK", wait_ms > 0 ? wait_ms : UINT64_MAX);
     option_number(a, "VISIBILITY", visibility_ms);
+    option_number(a, "MAXPOLL", max_poll_ms);
     return true;
 }
 
 static void http_consume(struct http_call *h)
 {
     static const char *const fields[] = {"topic",   "consumer_group", "consumer_id",   "max_messages",
-                                         "timeout", "wait_ms",        "visibility_ms", NULL};
+                                         "timeout", "wait_ms",        "visibility_ms", "max_poll_ms", NULL};
     post(h, &(struct post){fields, fill_consume, view_consumed});
 }
 

@@ -1,6 +1,7 @@
 /* The members of consumer groups that consume by this node: they join in group 0, are kept alive, and learn their partitions.
  *
- * One JOIN carries all that must be heard of; a member lives while its last connection is open, or it was used within its TTL. Not
+ * One JOIN carries all that must be heard of; a member lives while its last connection is open, or it was used within its TTL,
+ * but no longer than MAXPOLL after its last poll. Not
  * responsible for who gets what (topics.h) nor for taking messages (queue_consume.c). */
 #include "nodes/base_node/rules.h"
 #include "nodes/queue_node/doors/queue_door.h"
@@ -9,7 +10,7 @@
 
 #include <stdlib.h>
 
-enum { MEMBER_TTL_MS = 10000, JOIN_ITEMS_MAX = 512 };
+enum { MEMBER_TTL_MS = 10000, JOIN_ITEMS_MAX = 512, MAX_POLL_DEFAULT_MIN_MS = 20000 };
 
 struct local_member_key { uint64_t topic; slice_t group, consumer; };
 
@@ -63,7 +64,7 @@ struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice
         map_insert(&queue_doors(n)->members, &m->by_key, key_hash(n, &k));
         list_push_back(&queue_doors(n)->members_all, &m->all);
     }
-    m->used_ms = n->now_ms;
+    m->used_ms = m->polled_ms = n->now_ms;
     return m;
 }
 
@@ -279,10 +280,29 @@ void doors_group_changed(struct node *n, uint64_t topic, slice_t group, uint64_t
     }
 }
 
+/* Returns how long a member may stay away between two polls. By default that is its visibility time: after it, the
+ * messages that it took are meant for others anyway. The minimum keeps short visibility times from causing rebalances. */
+static uint64_t max_poll_ms(const struct local_member *m)
+{
+    if (m->max_poll_ms > 0) {
+        return m->max_poll_ms;
+    }
+    uint64_t visibility_ms = m->visibility_ms > 0 ? m->visibility_ms : m->topic->config.visibility_ms;
+    uint64_t least_ms = m->ttl_ms > MAX_POLL_DEFAULT_MIN_MS ? m->ttl_ms : MAX_POLL_DEFAULT_MIN_MS;
+    return visibility_ms > least_ms ? visibility_ms : least_ms;
+}
+
 /* Nobody but this node knows of a stream's: it is made anew when it is named, and one connection may name any number. */
 static bool local_member_alive(struct node *n, const struct local_member *m)
 {
-    return !list_empty(&m->consumes) || (!m->stream && m->conn != 0 && conn_find(n, m->conn) != NULL) || n->now_ms - m->used_ms < m->ttl_ms;
+    if (!list_empty(&m->consumes)) {
+        return true;
+    }
+    /* A member that hangs expires by its TTL. A LEAVE could remove a successor of the same name on another node. */
+    if (n->now_ms - m->polled_ms >= max_poll_ms(m)) {
+        return false;
+    }
+    return (!m->stream && m->conn != 0 && conn_find(n, m->conn) != NULL) || n->now_ms - m->used_ms < m->ttl_ms;
 }
 
 /* Those that are due are heard of together; those that nobody uses any more are let go, and leave by their TTL. */

@@ -29,6 +29,7 @@ static struct conn *consume_end(struct node *n, struct consume *x)
     x->state = CONSUME_ENDED;
     wheel_cancel(&queue_doors(n)->consume_wheel, &x->timer);
     list_remove(&x->of_member);
+    x->member->polled_ms = n->now_ms;
     x->member = NULL;
     struct conn *c = x->conn != 0 ? conn_find(n, x->conn) : NULL;
     if (c != NULL) {
@@ -108,6 +109,7 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
     list_push_back(&m->consumes, &x->of_member);
     list_push_back(&queue_conn(c->conn)->consumes, &x->of_conn);
     m->conn = c->conn->id;
+    m->visibility_ms = o->visibility_ms;
     c->later = true;
     if (x->until_ms != UINT64_MAX) {
         wheel_set(&queue_doors(n)->consume_wheel, &x->timer, x->until_ms);

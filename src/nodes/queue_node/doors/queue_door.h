@@ -188,7 +188,10 @@ struct local_member {
     uint32_t n_parts;
     uint64_t ttl_ms, heard_ms, used_ms;
     uint64_t sure_ms;           /* when the newest JOIN that was answered with DONE left here */
-    conn_id_t conn;             /* while it is open, the member lives */
+    conn_id_t conn;             /* while it is open, the member lives, as long as it keeps polling */
+    uint64_t polled_ms;         /* when its last CONSUME ended, or it joined */
+    uint64_t max_poll_ms;       /* MAXPOLL; 0: the default, which follows the visibility time */
+    uint64_t visibility_ms;     /* VISIBILITY of its last CONSUME; 0: the topic's */
     uint32_t rotate;
     bool idle;                  /* all its groups are asked at once; else one after the other, until none has anything */
     struct list consumes;       /* struct consume.of_member */
