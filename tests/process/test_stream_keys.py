@@ -481,6 +481,8 @@ def test_who_waits_for_several_streams_may_be_unblocked_or_leave():
         two.send(encode('XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 'a', 'b', '>', '>'))
         wait_for('the reader to wait', lambda: waits(cluster.nodes[1], number))
         two.close()
+        with cluster.nodes[1].client() as other:  # An entry that overtakes the close is delivered to the reader, as in Redis.
+            wait_for('its node to notice', lambda: not other.cmd('CLIENT', 'LIST', 'ID', number))
         one.cmd('XADD', 'b', '1-1', 'n', 1)
         wait_for('its entry to come to another one', lambda: read_several(one, 'BLOCK', 100) == {'b': 1})
 
