@@ -237,6 +237,7 @@ static void node_timers(struct node *n)
         services_call(duty, n);
         views_duty(n);
         doors_watchers(n);
+        doors_failover(n);
     }
     if (n->stopping) {
         node_stop_duty(n);

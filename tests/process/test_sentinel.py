@@ -1,56 +1,113 @@
-"""Drivers that know Redis Sentinel go on with another node when theirs dies."""
+"""Drivers that know Redis Sentinel go on with another node when theirs dies, freezes or is cut off."""
+import contextlib
+import errno
 import os
-import subprocess
+import tempfile
 import time
 
-from harness import SLOW, Cluster, Skip, expect_error
+import sentinel_drivers
+from faults import Faults
+from harness import CALM, SLOW, Cluster, Skip, expect_error, wait_for
+from proxy import ProxiedCluster
 from resp import Client, RespError, as_map, text
 from streams_compare import Redis
-from test_drivers import node_modules, run
 
-PYTHON = '''
-import sys, time
-from redis.sentinel import Sentinel
-r = Sentinel([("127.0.0.1", int(port)) for port in sys.argv[1:]], socket_timeout=2).master_for("mymaster")
-while True:
-    try:
-        print(r.incr("n"), flush=True)
-    except Exception as e:
-        print(repr(e), file=sys.stderr)
-    time.sleep(0.02)
-'''
+# Few elections on a busy machine, so that the drivers stay at the first node until it fails.
+STEADY = {'ELECTION_TIMEOUT_MIN': '500', 'ELECTION_TIMEOUT_MAX': '800'}
 
 
-def goes_on(program, **options):
-    """The program prints numbers; the first node, whose client it is, is killed between them."""
-    with Cluster(3) as cluster:
-        words = [str(word) for word in (*program, *(node.resp for node in cluster.nodes))]
-        with open(os.path.join(cluster.base, 'complaints'), 'w+', encoding='utf-8') as complaints, \
-             subprocess.Popen(words, stdout=subprocess.PIPE, stderr=complaints, text=True, **options) as child:
-            try:
-                before = [int(child.stdout.readline() or 0) for _ in range(20)]
-                cluster.nodes[0].kill()
-                began = time.monotonic()
-                after = [int(child.stdout.readline() or 0) for _ in range(20)]
-                took = time.monotonic() - began
-            finally:
-                child.kill()
-            complaints.seek(0)
-            assert 0 < before[0] < before[-1] < after[0] < after[-1] and took < 20 * SLOW, (before, after, took, complaints.read()[-800:])
+def drivers_go_on(fault):
+    """All drivers begin at the first node, which never recovers. bench/sentinel.py measures how long they pause."""
+    with tempfile.TemporaryDirectory() as folder:
+        commands, missing = sentinel_drivers.installed(folder)
+        with ProxiedCluster(3, STEADY) as cluster, sentinel_drivers.running(commands, cluster) as drivers:
+            sentinel_drivers.FAULTS[fault](cluster)
+            began = time.monotonic()
+            for driver in drivers:
+                driver.wait_for_results(began, 20)
+                values = [value for _, value in driver.results]
+                assert values == sorted(set(values)), f'{driver.name} lost an increment: {values}'
+            cluster.proxy.heal()
+    if missing:
+        raise Skip('; '.join(missing))
 
 
-def test_redis_py_goes_on_with_another_node():
-    if run('/usr/bin/python3', '-c', 'import redis').returncode:
-        raise Skip('python3-redis is not installed')
-    goes_on(['/usr/bin/python3', '-c', PYTHON])
+def test_drivers_leave_a_killed_node():
+    drivers_go_on('kill')
 
 
-def test_ioredis_goes_on_with_another_node():
-    goes_on(['node', 'sentinel.mjs'], cwd=node_modules())
+def test_drivers_leave_a_frozen_node():
+    drivers_go_on('freeze')
 
 
-def test_node_redis_goes_on_with_another_node():
-    goes_on(['node', 'sentinel_node_redis.mjs', 'redis5'], cwd=node_modules())
+def test_drivers_leave_a_node_that_is_cut_off():
+    drivers_go_on('partition')
+
+
+def address(node):
+    return f'127.0.0.1 {node.resp}'
+
+
+def subscriber(node, command, name, proto=3):
+    client = node.client(proto=proto)
+    client.send(f'{command} {name}\r\n'.encode())
+    assert (client.read_push(10 * SLOW) if proto == 3 else text(client.read(10 * SLOW))) == [command.lower(), name, 1]
+    return client
+
+
+def test_the_others_announce_the_switch():
+    """Jedis and ioredis subscribe to the channel, and Lettuce to all channels. RESP2 and RESP3 differ here."""
+    with Cluster(3, CALM) as cluster:
+        lost = cluster.followers()[0]
+        one, two = (node for node in cluster.nodes if node is not lost)
+        with subscriber(one, 'SUBSCRIBE', '+switch-master', 2) as by_name, subscriber(two, 'PSUBSCRIBE', '*') as by_pattern:
+            lost.kill()
+            assert text(by_name.read(40 * SLOW)) == ['message', '+switch-master', f'mymaster {address(lost)} {address(one)}']
+            assert by_pattern.read_push(40 * SLOW) == ['pmessage', '*', '+switch-master', f'mymaster {address(lost)} {address(two)}']
+
+
+def test_a_node_with_a_full_disk_names_a_successor():
+    """Its links stay up, so the others have nothing to announce."""
+    with Cluster(3, CALM, start=False) as cluster:
+        faults = {node: Faults(node) for node in cluster.nodes}
+        cluster.start()
+        full = cluster.followers()[0]
+        with subscriber(full, 'PSUBSCRIBE', '*') as client, cluster.leader().client() as writer:
+            faults[full].set(write_errno=errno.ENOSPC)
+            wait_for('the disk to be full', lambda: writer.cmd('LOCK.ACQUIRE', os.urandom(8).hex(), 'EXCLUSIVE') and not full.ready())
+            switches = [['+switch-master', f'mymaster {address(full)} {address(node)}'] for node in cluster.nodes if node is not full]
+            assert client.read_push(40 * SLOW)[2:] in switches
+            assert client.closed_by_server(20 * SLOW)
+
+
+def roles(client):
+    """Returns the role as ROLE, INFO and HELLO report it."""
+    info = dict(line.split(':') for line in client.cmd('INFO', 'replication').splitlines() if ':' in line)
+    return client.cmd('ROLE')[0], info['role'], as_map(client.cmd('HELLO'))['role']
+
+
+def test_a_node_that_cannot_serve_closes_the_connections_of_sentinel_drivers_only():
+    with ProxiedCluster(3, {'REQUEST_TIMEOUT': '300'}) as cluster, contextlib.ExitStack() as stack:
+        node = cluster.nodes[0]
+        plain = stack.enter_context(node.client())
+        wait_for('the role of a master', lambda: roles(plain) == ('master', 'master', 'master'))
+        with node.client() as sentinel:
+            wait_for('its address', lambda: sentinel.cmd('SENTINEL', 'GET-MASTER-ADDR-BY-NAME', 'mymaster'))
+        idle, blocked = (stack.enter_context(node.client()) for _ in range(2))
+        blocked.send(b'XREAD BLOCK 0 STREAMS never $\r\n')
+
+        cluster.proxy.isolate(node.name)
+        assert idle.closed_by_server(20 * SLOW) and blocked.closed_by_server(20 * SLOW)
+        wait_for('the role of a replica', lambda: roles(plain) == ('slave', 'slave', 'replica'))
+        operator = stack.enter_context(node.client())
+        for client in plain, operator:
+            expect_error('NOQUORUM LOADING UNCERTAIN', client.cmd, 'SET', 'k', 'v')
+        expect_error('NOQUORUM', operator.cmd, 'SENTINEL', 'SENTINELS', 'mymaster')
+        with subscriber(node, 'SUBSCRIBE', '+switch-master') as late:
+            assert late.closed_by_server(20 * SLOW)
+
+        cluster.proxy.heal()
+        wait_for('the role of a master again', lambda: roles(operator) == ('master', 'master', 'master'))
 
 
 def test_what_a_sentinel_tells_can_be_subscribed_to():
@@ -70,7 +127,7 @@ def test_what_a_sentinel_tells_can_be_subscribed_to():
                     heard.append(sorted(str(reply[1]) for reply in replies if isinstance(reply, list) and reply[0] == 'punsubscribe'))
             assert heard[:2] == heard[2:], heard
         with cluster.nodes[0].client() as client:
-            for words in (['PSUBSCRIBE', '*'], ['PSUBSCRIBE', '+slave', 'news*'], ['SUBSCRIBE', 'news'], ['SUBSCRIBE', '+sdown', 'news']):
+            for words in (['PSUBSCRIBE', 'news*'], ['PSUBSCRIBE', '+slave', 'news*'], ['SUBSCRIBE', 'news'], ['SUBSCRIBE', '+sdown', 'news']):
                 expect_error('ERR', client.cmd, *words)
             assert client.cmd('PING') == 'PONG', 'it is not subscribed'
 

@@ -3,6 +3,7 @@
 #include "nodes/access/accounts.h"
 #include "nodes/doors/access.h"
 #include "nodes/doors/counter.h"
+#include "nodes/doors/sentinel.h"
 #include "nodes/doors/transaction.h"
 
 #include "utils/limits.h"
@@ -104,7 +105,7 @@ static void hello_reply(struct call *c)
     resp_bulk_str(c->reply, "mode");
     resp_bulk_str(c->reply, "standalone");
     resp_bulk_str(c->reply, "role");
-    resp_bulk_str(c->reply, "master");
+    resp_bulk_str(c->reply, sentinel_is_master(c->n) ? "master" : "replica");
     resp_bulk_str(c->reply, "modules");
     resp_array(c->reply, 0);
 }

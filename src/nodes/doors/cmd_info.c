@@ -2,6 +2,7 @@
 #include "nodes/base_node/node_types.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
+#include "nodes/doors/sentinel.h"
 
 #include <stdio.h>
 
@@ -93,8 +94,8 @@ static void info_persistence(struct node *n, struct buf *b)
 
 static void info_replication(struct node *n, struct buf *b)
 {
-    (void)n;
-    buf_append_str(b, "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n");
+    const char *role = sentinel_is_master(n) ? "master" : "slave\r\nmaster_link_status:down";
+    buf_printf(b, "# Replication\r\nrole:%s\r\nconnected_slaves:0\r\n", role);
 }
 
 /* What the kernel did for it is in the same number. */

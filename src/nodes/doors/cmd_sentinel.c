@@ -1,10 +1,10 @@
 /* SENTINEL: drivers that can ask Redis Sentinel find a node that serves, and another when that one dies. The master is whichever ready node they ask. */
 #include "nodes/base_node/members.h"
-#include "nodes/doors/http_door.h"
+#include "nodes/doors/sentinel.h"
 
 #include <stdio.h>
 
-#define MASTER "mymaster" /* as in Redis' own sentinel.conf, and in the examples of most drivers */
+#define NOT_SERVING "this node does not serve now: GET /readyz?verbose says why"
 
 struct facts {
     const char *name, *host, *flags, *node;
@@ -47,8 +47,8 @@ static uint32_t count_others(struct node *n)
 
 static void put_master(struct node *n, struct buf *b)
 {
-    const struct facts f = {.name = MASTER, .host = n->opt.client_host, .port = n->opt.resp_port, .node = node_name_of(n, n->opt.self),
-                            .flags = node_is_ready(n) ? "master" : "s_down,o_down,master"};
+    const struct facts f = {.name = SENTINEL_MASTER, .host = n->opt.client_host, .port = n->opt.resp_port, .node = node_name_of(n, n->opt.self),
+                            .flags = sentinel_serves(n) ? "master" : "s_down,o_down,master"};
     put_facts(b, &f, 3);
     put_count(b, "num-slaves", 0);
     put_count(b, "num-other-sentinels", count_others(n));
@@ -69,7 +69,7 @@ static void sentinel_master(struct call *c)
 static void sentinel_address(struct call *c)
 {
     char port[16];
-    if (!node_is_ready(c->n)) {
+    if (!sentinel_serves(c->n)) {
         resp_null(c->reply); /* the driver asks the next one */
         return;
     }
@@ -82,6 +82,11 @@ static void sentinel_address(struct call *c)
 static void sentinel_sentinels(struct call *c)
 {
     struct node *n = c->n;
+    if (!sentinel_serves(n)) {
+        /* node-redis asks the next sentinel only after an error. A master that is flagged s_down makes it wait. */
+        call_error(c, "NOQUORUM", NOT_SERVING);
+        return;
+    }
     resp_array(c->reply, count_others(n));
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
@@ -98,10 +103,10 @@ static void sentinel_replicas(struct call *c)
 
 static void sentinel_quorum(struct call *c)
 {
-    if (node_is_ready(c->n)) {
+    if (sentinel_serves(c->n)) {
         resp_simple(c->reply, "OK the node serves");
     } else {
-        call_error(c, "NOQUORUM", "this node does not serve now: GET /readyz?verbose says why");
+        call_error(c, "NOQUORUM", NOT_SERVING);
     }
 }
 
@@ -129,15 +134,16 @@ static void handle_sentinel(struct call *c)
         call_error(c, "ERR", "unknown subcommand '%.*s': SENTINEL answers drivers that look for a node, and changes nothing", shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
     } else if (c->argc != SUBS[i].argc) {
         call_error(c, "ERR", "wrong number of arguments for 'sentinel|%s' command", SUBS[i].name);
-    } else if (c->argc == 3 && !slice_eq(c->argv[2], SLICE_LIT(MASTER))) {
-        call_error(c, "ERR", "No such master with that name: it is called " MASTER " here");
+    } else if (c->argc == 3 && !slice_eq(c->argv[2], SLICE_LIT(SENTINEL_MASTER))) {
+        call_error(c, "ERR", "No such master with that name: it is called " SENTINEL_MASTER " here");
     } else {
+        sentinel_note_client(c->n, c->conn);
         SUBS[i].fn(c);
     }
 }
 
 static const struct command ROWS[] = {
-    {"SENTINEL", -2, CMD_READ, handle_sentinel, "cluster", "Answers as Redis Sentinel, so that drivers go on with another node when theirs dies. The master is called " MASTER ".",
+    {"SENTINEL", -2, CMD_READ, handle_sentinel, "cluster", "Answers as Redis Sentinel, so that drivers go on with another node when theirs fails. The master is called " SENTINEL_MASTER ".",
      "<GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID>", "0.4.0", NO_NAMES},
 };
 const struct command_rows cmd_sentinel_rows = COMMAND_ROWS(ROWS);

@@ -1,6 +1,7 @@
 /* The small server commands that clients and tools ask for. */
 #include "nodes/base_node/node_types.h"
 #include "nodes/doors/counter.h"
+#include "nodes/doors/sentinel.h"
 #include "utils/number.h"
 
 #include <stdio.h>
@@ -17,6 +18,15 @@ static void handle_time(struct call *c)
 
 static void handle_role(struct call *c)
 {
+    if (!sentinel_is_master(c->n)) { /* The reply is that of a Redis replica that has lost its master. */
+        resp_array(c->reply, 5);
+        resp_bulk_str(c->reply, "slave");
+        resp_bulk_str(c->reply, "?");
+        resp_int(c->reply, 0);
+        resp_bulk_str(c->reply, "connect");
+        resp_int(c->reply, -1);
+        return;
+    }
     resp_array(c->reply, 3);
     resp_bulk_str(c->reply, "master");
     resp_int(c->reply, 0);
@@ -127,7 +137,7 @@ static void handle_shutdown(struct call *c)
 
 static const struct command ROWS[] = {
     {"TIME", 1, CMD_FAST, handle_time, "server", "Shows this node's wall clock.", "", "0.1.0", NO_NAMES},
-    {"ROLE", 1, CMD_FAST, handle_role, "server", "Answers master: every node takes every command.", "", "0.1.0", NO_NAMES},
+    {"ROLE", 1, CMD_FAST, handle_role, "server", "Answers master on every node that serves, and slave on one that cannot.", "", "0.1.0", NO_NAMES},
     {"WAIT", 3, CMD_FAST, handle_wait, "server", "Answers how many replicas hold what was acknowledged: a majority always does.",
      "numreplicas timeout", "0.1.0", NO_NAMES},
     {"SLOWLOG", -2, CMD_ADMIN, handle_slowlog, "server", "Is answered as by a Redis that has noticed no slow command: nothing is recorded.", "<GET [count] | LEN | RESET | HELP>", "0.1.0", NO_NAMES},

@@ -10,6 +10,7 @@
 #include "nodes/doors/gather.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/overload.h"
+#include "nodes/doors/sentinel.h"
 #include "nodes/doors/transaction.h"
 
 #include "utils/hash.h"
@@ -90,6 +91,7 @@ struct doors *doors_new(struct node *n)
     d->large_min = bound_of(n->opt.bounds, BOUND_LARGE_BYTES);
     d->turn_max = bound_of(n->opt.bounds, BOUND_TURN_BYTES);
     d->next_timer_ms = UINT64_MAX;
+    d->sentinel = sentinel_new();
     commands_build(n, d);
     keep_for_services(d);
     n->doors = d;
@@ -123,6 +125,7 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char 
     metrics_add_at(&n->metrics, METRIC_CONNECTIONS_TOTAL, kind == DOOR_RESP ? METRIC_DOOR_RESP : METRIC_DOOR_HTTP, 1);
     counters_call(conn_opened, c);
     conn_clock_opened(n, c);
+    sentinel_conn_opened(n, c);
 }
 
 static void conn_free(struct node *n, struct conn *c)
@@ -477,6 +480,7 @@ void doors_free(struct node *n)
     map_fini(&d->conns);
     commands_fini(d);
     acl_log_free(d);
+    free(d->sentinel);
     logins_free(d);
     buf_fini(&d->scratch);
     buf_fini(&d->stored_names);

@@ -118,6 +118,7 @@ struct conn {
     size_t words_bytes;  /* the parser's, for a command of many words */
     void *kept[SERVICE_IDS]; /* what each service keeps of it (counter.h), by its id */
     bool subscribed;         /* it hears a channel */
+    bool by_sentinel;        /* its client probably found this node through SENTINEL (sentinel_failover.c) */
     uint32_t n_events;       /* of Redis Sentinel that it hears ... */
     struct buf events;       /* ... with their names (sentinel_events.c) */
     uint8_t db;              /* its database (databases.c) */

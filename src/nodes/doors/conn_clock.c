@@ -6,6 +6,7 @@
  * nobody can lock out others by guessing. */
 #include "nodes/doors/access.h"
 #include "nodes/doors/counter.h"
+#include "nodes/doors/sentinel.h"
 #include "nodes/doors/transaction.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
@@ -48,13 +49,18 @@ void conn_clock_data(struct node *n, struct conn *c)
     doors_wake(n, overdue_ms(c));
 }
 
-static struct failed_logins *failed_logins_of(struct node *n, const struct conn *c)
+uint64_t conn_host_hash(const struct node *n, const struct conn *c)
 {
     slice_t address = slice_str(c->remote);
     while (address.len > 0 && address.ptr[address.len - 1] != ':') {
         address.len--; /* the port is new each time */
     }
-    struct failed_logins *g = &n->doors->failed_logins[hash_bytes(n->hash_key, address) % LOGIN_PLACES];
+    return hash_bytes(n->hash_key, address);
+}
+
+static struct failed_logins *failed_logins_of(struct node *n, const struct conn *c)
+{
+    struct failed_logins *g = &n->doors->failed_logins[conn_host_hash(n, c) % LOGIN_PLACES];
     uint64_t forgiven = (n->now_ms - g->at_ms) / FAILED_MS;
     g->count -= forgiven < g->count ? (uint32_t)forgiven : g->count;
     g->at_ms += forgiven * FAILED_MS;
@@ -121,7 +127,7 @@ static void conn_timers(struct node *n, struct conn *c)
         }
     }
     admission_timers(n, c);
-    events_timers(n, c);
+    sentinel_check_subscriber(n, c);
     counters_call(conn_timers, n, c);
     if (c->login_answer_ms != 0) {
         doors_wake(n, c->login_answer_ms);

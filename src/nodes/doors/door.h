@@ -60,7 +60,7 @@ struct doors {
     uint64_t next_timer_ms;
     struct failed_logins failed_logins[LOGIN_PLACES];
     uint64_t total_conns, total_commands;
-    uint64_t served_ms;        /* when this node was last seen to serve (sentinel_events.c) */
+    struct sentinel *sentinel; /* sentinel_failover.c */
     struct acl_log *acl_log;   /* NULL: nobody was refused */
     struct list logins;        /* passwords that wait for a slow hash (login.c) */
     bool hashing;              /* there is one under way */
@@ -115,6 +115,7 @@ void conn_long_goes_on(struct node *n, struct conn *c, slice_t error); /* its ta
 void doors_wake(struct node *n, uint64_t at_ms);                      /* doors_timers by then */
 void conn_clock_opened(struct node *n, struct conn *c);
 void conn_clock_data(struct node *n, struct conn *c);
+uint64_t conn_host_hash(const struct node *n, const struct conn *c);  /* of the client's address without its port */
 /* A wrong password. True: too many of them came from there, the reply place is filled later. */
 bool conn_login_failed(struct node *n, struct conn *c, uint64_t slot);
 uint32_t conn_failed_logins(struct node *n, const struct conn *c);    /* of late, from its address */
@@ -130,7 +131,6 @@ enum unblock { UNBLOCK_NOT, UNBLOCK_TIMEOUT, UNBLOCK_ERROR };
 bool sentinel_event(slice_t name, bool pattern);                      /* it can be heard */
 void events_subscribe(struct call *c, bool pattern);
 void events_unsubscribe(struct call *c, bool pattern);
-void events_timers(struct node *n, struct conn *c);
 void events_end(struct conn *c);
 
 /* cmd_client.c */

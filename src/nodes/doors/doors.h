@@ -23,6 +23,8 @@ void doors_resume_throttled(struct node *n);                     /* at the end o
 void doors_timers(struct node *n);
 void doors_check(const struct node *n);                          /* asserts what node_check does of them; O(connections) */
 void doors_watchers(struct node *n);                             /* several times a second: what there is to see for who watches (http_events.c) */
+/* Call several times a second: tells Sentinel drivers to leave this node, or a peer, that has failed. */
+void doors_failover(struct node *n);
 uint64_t doors_deadline(const struct node *n);
 
 #endif

@@ -1,8 +1,8 @@
-/* SUBSCRIBE and PSUBSCRIBE to what Redis Sentinel tells its clients. Drivers that look for a node by Sentinel keep such a connection, and look for another node when it ends.
+/* SUBSCRIBE and PSUBSCRIBE for the channels of Redis Sentinel, and the delivery of its events to subscribers.
  *
- * Nothing is ever told there: every node is a master while it serves. When this one has not served for a while, as without a majority, such connections are closed, so that
- * their clients go on elsewhere. What a connection hears is kept for PUNSUBSCRIBE, and for the number in each answer. */
-#include "nodes/doors/http_door.h"
+ * sentinel_failover.c decides what is published and when. Each connection keeps its channels and patterns in
+ * conn.events, as a sequence of (u8 is_pattern, bytes name). */
+#include "nodes/doors/sentinel.h"
 
 #include "utils/glob.h"
 
@@ -10,14 +10,11 @@
 static const char *const EVENTS[] = {"+switch-master", "switch-master", "+sdown", "-sdown", "+odown", "-odown", "+slave", "+replica", "+sentinel", "+slave-reconf-done",
                                      "+replica-reconf-done", "+reset-master", "+reboot", "+tilt", "-tilt"};
 
-enum { EVENTS_BYTES_MAX = 4096, LOOK_MS = 1000, UNREADY_MS = 3000 /* an election takes less */ };
+enum { EVENTS_BYTES_MAX = 4096 };
 
 bool sentinel_event(slice_t name, bool pattern)
 {
     bool is = false;
-    if (pattern && glob_match(name, SLICE_LIT("news"))) {
-        return false; /* it would hear of everything */
-    }
     for (size_t i = 0; i < sizeof EVENTS / sizeof EVENTS[0] && !is; i++) {
         is = pattern ? glob_match(name, slice_str(EVENTS[i])) : slice_eq(name, slice_str(EVENTS[i]));
     }
@@ -65,7 +62,6 @@ void events_subscribe(struct call *c, bool pattern)
             return;
         }
     }
-    doors_wake(c->n, c->n->now_ms + LOOK_MS);
     for (uint32_t i = 1; i < c->argc; i++) {
         struct buf old = {0};
         leave(c->conn, pattern, &c->argv[i], &old);
@@ -75,6 +71,7 @@ void events_subscribe(struct call *c, bool pattern)
         c->conn->n_events++;
         put_answer(c, pattern ? "psubscribe" : "subscribe", &c->argv[i]);
     }
+    sentinel_check_subscriber(c->n, c->conn);
 }
 
 void events_unsubscribe(struct call *c, bool pattern)
@@ -96,17 +93,38 @@ void events_unsubscribe(struct call *c, bool pattern)
     buf_fini(&left);
 }
 
-void events_timers(struct node *n, struct conn *c)
+static void notify_subscriber(struct node *n, struct conn *c, const char *channel, const char *payload)
 {
-    struct doors *d = n->doors;
-    if (c->n_events == 0) {
-        return;
+    struct buf b = {0};
+    struct reader r = reader_of(buf_slice(&c->events));
+    while (reader_left(&r) > 0) {
+        bool pattern = reader_u8(&r);
+        slice_t name = reader_bytes(&r);
+        if (pattern ? !glob_match(name, slice_str(channel)) : !slice_eq(name, slice_str(channel))) {
+            continue;
+        }
+        buf_clear(&b);
+        uint32_t fields = pattern ? 4 : 3;
+        c->proto < 3 ? resp_array(&b, fields) : resp_push(&b, fields);
+        resp_bulk_str(&b, pattern ? "pmessage" : "message");
+        if (pattern) {
+            resp_bulk(&b, name);
+        }
+        resp_bulk_str(&b, channel);
+        resp_bulk_str(&b, payload);
+        conn_notify(n, c, buf_slice(&b));
     }
-    d->served_ms = node_is_ready(n) ? n->now_ms : d->served_ms;
-    if (n->now_ms >= d->served_ms + UNREADY_MS) {
-        conn_close(n, c);
+    buf_fini(&b);
+}
+
+void sentinel_publish(struct node *n, const char *channel, const char *payload)
+{
+    list_each(it, &n->doors->all) {
+        struct conn *c = CONTAINER_OF(it, struct conn, all);
+        if (c->n_events > 0) {
+            notify_subscriber(n, c, channel, payload);
+        }
     }
-    doors_wake(n, n->now_ms + LOOK_MS);
 }
 
 void events_end(struct conn *c)
@@ -126,7 +144,7 @@ static void handle_punsubscribe(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PSUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED, handle_psubscribe, "connection", "Takes the patterns by which drivers hear of Redis Sentinel, as +switch-master; there are no other channels.",
+    {"PSUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED, handle_psubscribe, "connection", "Subscribes to the events of Redis Sentinel, such as +switch-master, by pattern; there are no other channels.",
      "pattern [pattern ...]", "0.4.0", NO_NAMES},
     {"PUNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED, handle_punsubscribe, "connection", "Ends PSUBSCRIBE.", "[pattern [pattern ...]]", "0.4.0", NO_NAMES},
 };

@@ -1,12 +1,21 @@
-// node sentinel.mjs PORT...: ioredis finds a node as it finds the master of Redis Sentinel, and prints what INCR answers, again and again.
-import Redis from 'ioredis5';
+// node sentinel.mjs PACKAGE PORT...: ioredis finds a node as it finds the master of Redis Sentinel, and prints what INCR answers, again and again.
+// The options are those of docs/clients.md.
+const [driver, ...ports] = process.argv.slice(2);
+const { default: Redis } = await import(driver);
 
-const sentinels = process.argv.slice(2).map((port) => ({ host: '127.0.0.1', port: Number(port) }));
-const client = new Redis({ sentinels, name: 'mymaster', sentinelRetryStrategy: () => 50, retryStrategy: () => 50 });
+const client = new Redis({
+  name: 'mymaster',
+  sentinels: ports.map((port) => ({ host: '127.0.0.1', port: Number(port) })),
+  failoverDetector: true,
+  sentinelCommandTimeout: 500,
+  sentinelReconnectStrategy: () => 1000,
+  disconnectTimeout: 200,
+  socketTimeout: 3500,
+});
 client.on('error', () => {});
 for (;;) {
   try {
-    console.log(await client.incr('n'));
+    console.log(await client.incr(process.env.COUNTER));
   } catch (error) {
     console.error(String(error));
   }

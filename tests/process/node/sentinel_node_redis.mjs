@@ -2,12 +2,17 @@
 const [driver, ...ports] = process.argv.slice(2);
 const { createSentinel } = await import(driver);
 
-const client = createSentinel({ name: 'mymaster', sentinelRootNodes: ports.map((port) => ({ host: '127.0.0.1', port: Number(port) })), scanInterval: 1000 });
+console.log = console.error; // node-redis 5 logs failed look-ups, and the standard output is for results only.
+const client = createSentinel({
+  name: 'mymaster',
+  sentinelRootNodes: ports.map((port) => ({ host: '127.0.0.1', port: Number(port) })),
+  sentinelClientOptions: { pingInterval: 250, socket: { connectTimeout: 1000, socketTimeout: 1000 } },
+});
 client.on('error', () => {});
 await client.connect();
 for (;;) {
   try {
-    console.log(await client.incr('n'));
+    process.stdout.write(`${await client.incr(process.env.COUNTER)}\n`);
   } catch (error) {
     console.error(String(error));
   }

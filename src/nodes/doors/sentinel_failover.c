@@ -1,0 +1,212 @@
+/* Moves Sentinel drivers away from a node that has failed.
+ *
+ * Every node is a sentinel that names itself as the master. A node that has not been ready for longer than an election
+ * takes is "down": it reports the role of a replica, and it disconnects Sentinel drivers so that they ask the next
+ * sentinel. A frozen node can do neither, so each node that serves publishes +switch-master when it loses a peer.
+ *
+ * A driver's data connection sends nothing that tells it from a plain client, which is promised error replies instead
+ * of a closed connection. It is recognised by its origin: its host has just used this node as a sentinel. */
+#include "nodes/doors/sentinel.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/peers.h"
+#include "nodes/doors/doors.h"
+#include "nodes/doors/http_door.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    DOWN_AFTER_MIN_MS = 1000,
+    DOWN_AFTER_ELECTIONS = 3,
+    SUBSCRIBER_CHECK_MS = 1000,
+    RESUBSCRIBE_MS = 2000, /* Subscribers that were closed get this long to return before an announcement. */
+    HOST_SLOTS = 1024,
+    HOST_MEMORY_MS = 5000,      /* A driver connects within this time after it has asked for the master. */
+    DISCONNECTS_PER_CALL = 512, /* This bounds the work of one loop iteration. */
+    EVENT_BYTES = 640,          /* An event has at most two host names of 255 bytes. */
+};
+
+enum sentinel_state {
+    SENTINEL_STARTING, /* The node has never been ready. */
+    SENTINEL_UP,
+    SENTINEL_UNREADY, /* The node is not ready, but an election may be the reason. */
+    SENTINEL_DOWN,
+};
+
+/* A host that has used this node as a sentinel. A host with the same slot replaces it. */
+struct sentinel_host {
+    uint64_t hash;
+    uint64_t until_ms;
+};
+
+struct sentinel {
+    enum sentinel_state state;
+    uint64_t unready_since_ms;
+    uint64_t down_since_ms;
+    uint64_t announce_from_ms;
+    bool disconnecting;                /* Data connections from before down_since_ms may still be open. */
+    node_id_t watched[NODE_PEERS_MAX]; /* By index in node.peers: the peer whose loss is to be announced, or 0. */
+    struct sentinel_host hosts[HOST_SLOTS];
+};
+
+struct sentinel *sentinel_new(void)
+{
+    struct sentinel *s = calloc(1, sizeof *s);
+    syn_assert(s != NULL);
+    return s;
+}
+
+/* Returns how long a node may be unready, or a peer silent, before drivers are sent elsewhere. */
+static uint64_t down_after_ms(const struct node *n)
+{
+    uint64_t elections_ms = DOWN_AFTER_ELECTIONS * (uint64_t)n->opt.election_ms_max;
+    return elections_ms > DOWN_AFTER_MIN_MS ? elections_ms : DOWN_AFTER_MIN_MS;
+}
+
+bool sentinel_serves(struct node *n)
+{
+    if (!node_is_ready(n)) {
+        return false;
+    }
+    struct sentinel *s = n->doors->sentinel;
+    if (s->state == SENTINEL_DOWN) {
+        s->announce_from_ms = n->now_ms + RESUBSCRIBE_MS;
+    }
+    s->state = SENTINEL_UP;
+    s->disconnecting = false;
+    return true;
+}
+
+bool sentinel_is_master(struct node *n)
+{
+    enum sentinel_state state = n->doors->sentinel->state;
+    return state == SENTINEL_UP || state == SENTINEL_UNREADY || sentinel_serves(n);
+}
+
+void sentinel_note_client(struct node *n, struct conn *c)
+{
+    uint64_t hash = conn_host_hash(n, c);
+    n->doors->sentinel->hosts[hash % HOST_SLOTS] = (struct sentinel_host){hash, n->now_ms + HOST_MEMORY_MS};
+    c->by_sentinel = false;
+}
+
+void sentinel_conn_opened(struct node *n, struct conn *c)
+{
+    uint64_t hash = conn_host_hash(n, c);
+    const struct sentinel_host *host = &n->doors->sentinel->hosts[hash % HOST_SLOTS];
+    c->by_sentinel = c->kind == DOOR_RESP && host->hash == hash && n->now_ms < host->until_ms;
+}
+
+void sentinel_check_subscriber(struct node *n, struct conn *c)
+{
+    if (c->n_events == 0) {
+        return;
+    }
+    sentinel_note_client(n, c);
+    if (!sentinel_is_master(n)) {
+        conn_close(n, c);
+    }
+    doors_wake(n, n->now_ms + SUBSCRIBER_CHECK_MS);
+}
+
+/* Publishes that drivers should move from one node to another. NULL stands for this node. */
+static void announce_switch(struct node *n, const struct node_peer *from, const struct node_peer *to)
+{
+    char event[EVENT_BYTES];
+    snprintf(event, sizeof event, SENTINEL_MASTER " %s %d %s %d", from != NULL ? from->client_host : n->opt.client_host,
+             from != NULL ? from->resp_port : n->opt.resp_port, to != NULL ? to->client_host : n->opt.client_host,
+             to != NULL ? to->resp_port : n->opt.resp_port);
+    sentinel_publish(n, "+switch-master", event);
+}
+
+/* Returns a member that probably serves although this node does not, or NULL. A node that is in a minority names none,
+ * because the members that it reaches are cut off as well. */
+static const struct node_peer *successor(struct node *n)
+{
+    if (members_linked(n) < members_needed(n)) {
+        return NULL;
+    }
+    const struct node_peer *found = NULL;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        bool leads = p->member.id == group_leader_hint(n, &n->groups[0]);
+        if (peer_linked(p) && node_is_member(n, p->member.id) && (found == NULL || leads)) {
+            found = p;
+        }
+    }
+    return found;
+}
+
+static void go_down(struct node *n, struct sentinel *s)
+{
+    s->state = SENTINEL_DOWN;
+    s->down_since_ms = n->now_ms;
+    s->disconnecting = true;
+
+    /* The peers announce nothing while their links to this node are up, as when only its disk is full. */
+    const struct node_peer *to = successor(n);
+    if (to != NULL) {
+        announce_switch(n, NULL, to);
+    }
+    doors_wake(n, n->now_ms); /* sentinel_check_subscriber closes the subscribers. */
+}
+
+/* An operator keeps a connection that was opened after the node went down, or that is used for administration. */
+static bool must_disconnect(const struct sentinel *s, const struct conn *c)
+{
+    bool administers = c->last_command != NULL && (c->last_command->flags & CMD_ADMIN) != 0;
+    return c->by_sentinel && c->opened_ms <= s->down_since_ms && !administers;
+}
+
+/* Closes data connections without waiting for their replies, since a blocked command might never get one. Returns true
+ * if some are left for the next call. */
+static bool disconnect_drivers(struct node *n, const struct sentinel *s)
+{
+    uint32_t left = DISCONNECTS_PER_CALL;
+    list_each(it, &n->doors->all)
+    {
+        struct conn *c = CONTAINER_OF(it, struct conn, all);
+        if (!must_disconnect(s, c)) {
+            continue;
+        }
+        if (left-- == 0) {
+            return true;
+        }
+        c->by_sentinel = false;
+        conn_end(n, c);
+    }
+    return false;
+}
+
+/* Announces each lost peer once. That waits until this node can take the peer's clients, which a node that has just
+ * woken up in a minority cannot, though it may still look ready. */
+static void watch_peers(struct node *n, struct sentinel *s)
+{
+    bool may_announce =
+        s->state == SENTINEL_UP && n->now_ms >= s->announce_from_ms && members_linked(n) >= members_needed(n);
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        bool watched = s->watched[i] != 0 && s->watched[i] == p->member.id;
+        if (peer_linked(p)) {
+            s->watched[i] = p->member.id;
+        } else if (watched && may_announce && n->now_ms - p->heard_ms >= down_after_ms(n)) {
+            s->watched[i] = 0;
+            announce_switch(n, p, NULL);
+        }
+    }
+}
+
+void doors_failover(struct node *n)
+{
+    struct sentinel *s = n->doors->sentinel;
+    bool serves = sentinel_serves(n);
+    if (!serves && s->state == SENTINEL_UP) {
+        s->state = SENTINEL_UNREADY;
+        s->unready_since_ms = n->now_ms;
+    } else if (s->state == SENTINEL_UNREADY && n->now_ms - s->unready_since_ms >= down_after_ms(n)) {
+        go_down(n, s);
+    }
+    s->disconnecting = s->disconnecting && disconnect_drivers(n, s);
+    watch_peers(n, s);
+}
