@@ -271,12 +271,28 @@ static void exec_done(struct node *n, struct request *r, struct answer a)
 
 /* --- the question */
 
-/* Says nothing of the command itself, which Redis would do. */
-static bool stops_all(slice_t reply)
+/* Returns true for an error that follows from the command's arguments, its user's rights or the data. As in Redis, that
+ * is the command's reply and the others are done. Every other error, also an unknown one, aborts the transaction. */
+static bool is_own_error(slice_t error)
 {
     enum error_word w;
-    return reply.len > 0 && reply.ptr[0] == '-' && error_find(reply, &w) &&
-           (w == ERROR_LOADING || w == ERROR_NOQUORUM || w == ERROR_BUSY || w == ERROR_CROSSGROUP);
+    return error_find(error, &w) && (w == ERROR_ERR || w == ERROR_WRONGTYPE || w == ERROR_NOPERM || w == ERROR_LIMIT ||
+                                     w == ERROR_NOSCRIPT || w == ERROR_NOTBUSY || w == ERROR_NOTOPIC ||
+                                     w == ERROR_NOGROUP);
+}
+
+void transaction_abort(struct transaction *t, slice_t error)
+{
+    enum error_word w;
+    if (t->error.len > 0) {
+        return;
+    }
+    if (error_find(error, &w) && w == ERROR_UNCERTAIN) { /* only a preparation is in doubt: the entry was never sent */
+        resp_error(&t->error, "LOADING", "a leader did not answer in time while the transaction was prepared: "
+                                         "nothing of the transaction was done, retry");
+    } else {
+        buf_append_slice(&t->error, error);
+    }
 }
 
 static uint32_t next_words(struct reader *r, slice_t *argv)
@@ -302,8 +318,9 @@ static bool run_one(struct call *exec, struct transaction *t, const struct bundl
     if (!access_refuses(&c)) { /* as in Redis: what lost its right since MULTI is missing, and the others are done */
         call_run(&c);
     }
-    if (!c.later && stops_all(buf_slice(c.reply)) && t->error.len == 0) {
-        buf_append_slice(&t->error, buf_slice(c.reply));
+    slice_t reply = buf_slice(c.later ? &conn_slot(c.conn, c.slot)->reply : c.reply); /* `later` may be at once */
+    if (reply.len > 0 && reply.ptr[0] == '-' && !is_own_error(reply)) {
+        transaction_abort(t, reply);
     }
     if (!c.later && !c.again) {
         conn_reply(c.n, c.conn, c.slot, buf_slice(c.reply));

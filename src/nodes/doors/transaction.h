@@ -41,6 +41,8 @@ void bundle_end(struct node *n, struct conn *c);       /* its commands and what 
 void exec_begin(struct call *c, struct bundle *m);     /* c->again: not yet */
 void transaction_join(struct transaction *t, const struct transaction_step *s);
 void transaction_take(struct call *c, struct request *r); /* instead of submitting it */
+/* Makes EXEC do nothing and answer with this RESP error, or with an earlier one. */
+void transaction_abort(struct transaction *t, slice_t error);
 void transactions_free(struct doors *d);
 
 /* exec_again.c */

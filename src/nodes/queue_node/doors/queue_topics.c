@@ -5,6 +5,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/rules.h"
+#include "nodes/doors/transaction.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -434,6 +435,13 @@ void topics_looked(struct node *n, struct conn *c)
     buf_fini(looked);
 }
 
+/* Returns true unless the directory has answered that the name is free or belongs to a string. */
+static bool lookup_failed(const struct topic_ref *t)
+{
+    enum error_word w;
+    return !error_find(buf_slice(&t->error), &w) || (w != ERROR_NOTOPIC && w != ERROR_WRONGTYPE);
+}
+
 /* EXEC is begun anew when the row is there. What it has asked for is held until it has all: of two names that no topic has, each would else be forgotten while
  * the other one is asked for, without end. */
 static struct topic_ref *topic_in_transaction(struct call *c, struct topic_ref *t, enum topic_want want)
@@ -442,6 +450,9 @@ static struct topic_ref *topic_in_transaction(struct call *c, struct topic_ref *
         return t;
     }
     if (t->state == TOPIC_MISSING && t->asked_ms >= c->began_ms && (want < WANT_OR_CREATE || t->asked_create)) {
+        if (lookup_failed(t)) {
+            transaction_abort(c->transaction, buf_slice(&t->error));
+        }
         return answer_missing(c, t, want);
     }
     c->again = true;
