@@ -116,6 +116,8 @@ WHAT = {
     'W12-longer': 'a received backlog file takes the place of a longer one',
     'W13': 'a damaged backlog file is taken from a peer',
     'W14': 'what is left of a replica that has ended counts again after a start',
+    'SETTLED_BARRIER': 'locks and messages of a transaction are seen before its keys',
+    'SETTLED_VALUE': 'one key of a transaction is seen before another',
     'SNAPSHOT_STEP': 'a table is written into a snapshot in one step',
     'SNAPSHOT_COPY': 'what changes is in the snapshot as it is later',
     'SNAPSHOT_PIECE': 'all of a state machine is one piece of the snapshot',

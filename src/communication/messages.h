@@ -23,6 +23,7 @@ enum peer_kind {
     PEER_BLOCKS,         /* how far the sender's log is durable; from version 2 on */
     PEER_WATCH,          /* somebody watches the cluster at the sender: tell your part; from version 5 on, as the next */
     PEER_VIEW,           /* the sender's part of what is watched (docs/internals/console.md) */
+    PEER_SETTLED,        /* a group's settled index as the sender knows it; from version 7 on */
     PEER_KIND_MAX
 };
 
@@ -106,6 +107,11 @@ struct peer_view {
     slice_t part;          /* a JSON object */
 };
 
+struct peer_settled {
+    uint32_t group;
+    uint64_t index;
+};
+
 struct peer_msg {
     enum peer_kind kind;
     union {
@@ -120,6 +126,7 @@ struct peer_msg {
         struct peer_blocks blocks;
         struct peer_watch watch;
         struct peer_view view;
+        struct peer_settled settled;
     } u;
 };
 

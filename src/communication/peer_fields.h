@@ -61,6 +61,8 @@
     F(BLOCKS, u.blocks.durable, U64, UINT64_MAX) \
     F(WATCH, u.watch.views, BYTES, 255) \
     F(VIEW, u.view.view, BYTES, 63) \
-    F(VIEW, u.view.part, BYTES, LIMIT_HTTP_BODY_BYTES)
+    F(VIEW, u.view.part, BYTES, LIMIT_HTTP_BODY_BYTES) \
+    F(SETTLED, u.settled.group, U32, UINT32_MAX) \
+    F(SETTLED, u.settled.index, U64, UINT64_MAX)
 
 #endif

@@ -10,6 +10,7 @@ service_files = []
 subdir('lock_manager')
 subdir('queue_node')
 subdir('cache_node')
+service_files += files('doors/order.c')
 service_files += files('transactions/codec.c', 'transactions/machine.c', 'transactions/transactions.c')
 openapi_c = custom_target('openapi', input : '../../share/openapi.json', output : 'openapi_json.c',
   command : [find_program('python3'), files('../../tools/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
@@ -29,7 +30,7 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'base_node/links_out.c', 'base_node/members.c', 'base_node/node_types.c', 'base_node/old_copy.c', 'base_node/own_entry.c', 'base_node/pace.c', 'base_node/peers.c', 'base_node/placement.c', 'base_node/reads.c', 'base_node/rejoin.c',
         'base_node/group_clock.c', 'base_node/wall_clock.c',
         'base_node/requests.c', 'base_node/restore.c', 'base_node/retire.c', 'base_node/rules.c', 'base_node/served.c', 'base_node/snapshot_when.c',
-        'base_node/snapshot_digest.c', 'base_node/snapshots.c', 'base_node/take.c', 'doors/access.c', 'doors/audit.c', 'doors/cmd_args.c', 'doors/cmd_client.c', 'doors/cmd_client_list.c', 'doors/cmd_cluster.c', 'doors/cmd_config.c', 'doors/cmd_conn.c', 'doors/cmd_info.c', 'doors/cmd_sentinel.c', 'doors/cmd_server.c',
+        'base_node/settled.c', 'base_node/snapshot_digest.c', 'base_node/snapshots.c', 'base_node/take.c', 'doors/access.c', 'doors/audit.c', 'doors/cmd_args.c', 'doors/cmd_client.c', 'doors/cmd_client_list.c', 'doors/cmd_cluster.c', 'doors/cmd_config.c', 'doors/cmd_conn.c', 'doors/cmd_info.c', 'doors/cmd_sentinel.c', 'doors/cmd_server.c',
         'doors/client_memory.c', 'doors/throttle.c',
         'doors/command_docs.c', 'doors/command_stats.c', 'doors/commands.c', 'doors/conn.c', 'doors/conn_answers.c', 'doors/conn_clock.c', 'doors/conn_output.c', 'doors/databases.c',
         'doors/door_http.c', 'doors/doors_counter.c', 'doors/gather.c', 'doors/http_metrics.c', 'doors/http_routes.c', 'doors/http_status.c', 'doors/http_long.c', 'doors/long_words.c',

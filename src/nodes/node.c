@@ -229,6 +229,7 @@ static void node_timers(struct node *n)
                 members_duty(n, g);
                 old_copy_duty(n, g);
                 rejoin_ask(n, g);
+                settled_duty(n, g);
                 services_call(duty_of, n, g);
                 damaged_duty(n, g);
                 space_duty(n, g);

@@ -117,7 +117,6 @@ struct transacts {
     void (*apply)(struct node *n, struct node_group *g, const struct applied *e, struct buf *answers);
     bool (*makes_key)(const struct node_group *g, slice_t all, slice_t name); /* doing all may make a key of this name; NULL: never */
     void (*dropped)(struct node *n, struct node_group *g, const struct applied *e); /* instead of apply: nothing is done; NULL: nobody has prepared anything */
-    bool (*settled)(const struct node_group *g, uint64_t index); /* leader: nobody reads any more what was before this entry; NULL: at once */
     bool (*introduce)(struct node *n, struct request *r, slice_t all); /* as that of struct service; NULL: it never says STANDS_UNKNOWN */
     void (*heard)(struct node *n, struct conn *c, slice_t all, uint64_t index); /* at the node that asked: its client has the answers, of that entry; NULL: it does not matter */
     void (*asked)(struct node *n, struct conn *c);        /* at the node that asks: every command has said what it asks for, none has to come again; NULL: nothing is kept until then */
@@ -216,6 +215,11 @@ struct service {
     void (*key_changed)(struct node *n, struct node_group *g, slice_t key, uint64_t index);
     void (*applied)(struct node *n, struct node_group *g, uint64_t index); /* after each entry, when somebody observes the node */
     void (*count)(struct node *n, struct node_group *g, bool ours); /* what its machine counted since the last call; ours: this node led then, and counts it for the cluster */
+    /* For a service whose state is cached on other nodes (base_node/settled.h). On the leader, returns the index up to
+     * which every replaced copy is gone, or 0 if that is not known yet. */
+    uint64_t (*settled)(const struct node_group *g);
+    /* Returns the newest entry that the answer to this query may reveal. NULL: the answer waits for the barrier. */
+    uint64_t (*reveals)(const struct node_group *g, slice_t query);
     void (*deliver)(struct node *n, struct node_group *g); /* answers what was applied since */
     void (*forget)(struct node *n);                       /* or nobody is to be answered: a start replays its log */
     void (*propose_due)(struct node *n, struct node_group *g); /* leader, at a turn's end */

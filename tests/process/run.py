@@ -41,6 +41,7 @@ ON_PBFT += ('test_eval', 'test_client_unblock', 'test_clients', 'test_server_inf
 ON_PBFT += ('test_queue_workers',)
 ON_PBFT += ('test_transactions', 'test_transactions_drivers', 'test_transactions_random')
 ON_PBFT += ('test_combined',)
+ON_PBFT += ('test_pipeline_order',)
 # What writes so much that the flushes of the tests beside it would wait for seconds; so does everything on nodes that may lie.
 WRITES_MUCH = ('test_large_values', 'test_many_keys')
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30

@@ -185,5 +185,6 @@ void group_apply_committed(struct node *n, struct node_group *g)
     if (g->applied > before) {
         metrics_observe(&n->metrics, METRIC_CONSENSUS_BATCH_ENTRIES, g->applied - before);
     }
+    settled_advance(n, g);
     services_call(deliver, n, g);
 }

@@ -41,6 +41,7 @@ void group_init(struct node *n, uint32_t id)
     list_init(&g->pending[0]);
     list_init(&g->pending[1]);
     list_init(&g->reads);
+    settled_init(&g->settled);
 }
 
 void group_host_machines(struct node *n, struct node_group *g)
@@ -97,6 +98,7 @@ void group_host(struct node *n, struct node_group *g, const struct consensus_rec
     g->applied = replayed ? r->applied_index : r->snapshot_index;
     g->applied_term = replayed ? r->applied_term : r->snapshot_term;
     g->term = r->term;
+    settled_raise_barrier(g, r->snapshot_index); /* a snapshot does not say which entries it contains */
 }
 
 void group_unhost(struct node *n, struct node_group *g)
@@ -119,6 +121,7 @@ void group_unhost(struct node *n, struct node_group *g)
     buf_fini(&g->snap.part);
     snapshot_install_reset(n, g);
     proof_free(g);
+    settled_fini(&g->settled);
     list_each_safe(it, &g->reads) {
         struct pending_read *rd = CONTAINER_OF(it, struct pending_read, link);
         buf_fini(&rd->query);
@@ -326,12 +329,7 @@ static bool is_ours(const struct node *n, struct request_id req)
 
 void group_send_answer(struct node *n, struct node_group *g, struct request_id req, struct answer a)
 {
-    struct node_peer *p = is_ours(n, req) ? NULL : asker(n, g, req);
-    if (is_ours(n, req)) {
-        request_answer(n, req.seq, a);
-    } else if (p != NULL) {
-        answer_send(n, p, req.seq, a);
-    }
+    settled_answer(n, g, g->settled.barrier, req, a);
 }
 
 void group_send_result(struct node *n, struct node_group *g, struct request_id req, slice_t result)
@@ -366,6 +364,7 @@ void group_deliver(struct node *n, struct node_group *g)
     group_notice(n, g);
     group_apply_committed(n, g);
     group_notice(n, g);
+    settled_advance(n, g);
     reads_confirmed(g);
     reads_serve(n, g);
     services_each(s) {

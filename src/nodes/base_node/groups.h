@@ -7,6 +7,7 @@
 #include "nodes/base_node/disk_space.h"
 #include "nodes/base_node/group_clock.h"
 #include "nodes/base_node/retire.h"
+#include "nodes/base_node/settled.h"
 #include "nodes/base_node/snapshots.h"
 #include "nodes/service.h"
 #include "nodes/state_machine/dedup.h"
@@ -68,6 +69,7 @@ struct node_group {
     uint64_t applied_at_ms;    /* our clock when log time last moved */
     uint32_t rules;            /* newest that an entry was applied by: part of the replicated state (base_node/rules.h) */
     struct list reads;         /* struct pending_read */
+    struct group_settled settled;
 
     uint64_t untold_bytes;      /* of entries in the log since it said last what is committed */
     uint64_t held_bytes;        /* its part of the node's */
@@ -114,7 +116,8 @@ void group_weigh(struct node *n, struct node_group *g);  /* counts anew what it 
 bool node_memory_above(const struct node *n, uint32_t quarters); /* more is held than so many quarters of held_bytes_max */
 void group_turn(struct node *n, struct node_group *g);   /* persist and messages; then apply, replies, duties */
 void group_deliver(struct node *n, struct node_group *g);
-/* Answers request `req` of whichever node asked: here by every replica, elsewhere by the leader only (G3). */
+/* Answers request `req` of whichever node asked: here by every replica, elsewhere by the leader only (G3).
+ * The answer leaves once the group's barrier is settled (base_node/settled.h). */
 void group_send_result(struct node *n, struct node_group *g, struct request_id req, slice_t result);
 void group_send_answer(struct node *n, struct node_group *g, struct request_id req, struct answer a);
 /* The same: the group does not know something that the request names (service.introduce). */

@@ -401,6 +401,7 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         }
         break;
     case PEER_BLOCKS: old_copy_heard(p, m->u.blocks.durable); break;
+    case PEER_SETTLED: settled_on_peer(n, p, &m->u.settled); break;
     case PEER_WATCH: views_on_watch(n, p, &m->u.watch); break;
     case PEER_VIEW: views_on_part(n, p, &m->u.view); break;
     default: on_service_message(n, p, m); break;

@@ -122,6 +122,17 @@ static bool read_execute(struct node *n, struct node_group *g, const struct pend
     return r != QUERY_LATER;
 }
 
+/* Returns the entry that must be settled before the answer leaves. A service that takes no part in transactions shares
+ * no entry with keys. */
+static uint64_t read_reveals(const struct node_group *g, const struct pending_read *rd)
+{
+    const struct service *s = rd->query.len > 1 ? service_by_id(rd->query.ptr[0]) : NULL;
+    if (s == NULL || s->transacts == NULL) {
+        return 0;
+    }
+    return s->reveals != NULL ? s->reveals(g, buf_slice(&rd->query)) : g->settled.barrier;
+}
+
 void reads_serve(struct node *n, struct node_group *g)
 {
     if (list_empty(&g->reads)) {
@@ -137,7 +148,7 @@ void reads_serve(struct node *n, struct node_group *g)
         buf_clear(&reply);
         enum answer_kind kind;
         if (read_execute(n, g, rd, &reply, &kind)) {
-            reads_answer(n, rd->req, rd->from, (struct answer){kind, buf_slice(&reply)});
+            settled_answer_read(n, g, read_reveals(g, rd), rd->req, rd->from, (struct answer){kind, buf_slice(&reply)});
         }
         read_free(rd);
     }

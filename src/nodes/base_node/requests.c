@@ -138,6 +138,9 @@ static void request_set_state(struct node *n, struct request *r, enum request_st
     if (state == REQUEST_PARKED) {
         n->n_parked++;
     }
+    if (r->kind == REQUEST_WRITE && (state == REQUEST_PARKED || r->tries > 0)) {
+        n->rerouted_ms = n->now_ms;
+    }
     r->state = state;
 }
 

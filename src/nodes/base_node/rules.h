@@ -28,6 +28,7 @@ enum {
     RULES_ACCESS = 5,   /* the cluster has users (nodes/access/) */
     RULES_ACCESS_CONFIRM = 7, /* the leader of group 0 answers ACCESS_CONFIRM */
     RULES_TRANSACTIONS = 5,
+    RULES_SETTLED = 7,       /* PEER_SETTLED; two programs that know it use it, whatever the cluster version */
     RULES_DATABASES = 6,     /* FLUSHDB, SCAN and their like know whose a name is; CACHE_ENTRY_CLEAR of one database */
     RULES_SCRIPTS = 6,       /* CACHE_MULTI_SCRIPT */
     RULES_TRANSACTIONS_DOUBTED = 6, /* ... where replicas may lie */

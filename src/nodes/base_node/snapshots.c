@@ -542,6 +542,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     const struct group_install *in = &g->install;
     install_machines(n, g);
     g->applied = in->index;
+    settled_raise_barrier(g, in->index); /* a snapshot does not say which entries it contains */
     g->applied_term = in->term;
     g->applied_time = in->time_ms;
     g->applied_at_ms = n->now_ms;

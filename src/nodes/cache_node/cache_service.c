@@ -222,6 +222,18 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return cache_query_execute(n, g, operation(buf_slice(&rd->query)), reply, kind) ? QUERY_DONE : QUERY_LATER;
 }
 
+static uint64_t settled(const struct node_group *g)
+{
+    const struct home *h = group_cache(g)->home;
+    return h != NULL ? home_settled_index(h) : 0;
+}
+
+/* CACHE.STATE exists to show the protocol at work, and a part belongs to a value that its reader already has. */
+static uint64_t reveals(const struct node_group *g, slice_t query)
+{
+    return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;
+}
+
 static struct answer_form form(bool query, slice_t asked)
 {
     return cache_answer(query, operation(asked));
@@ -244,6 +256,7 @@ const struct service CACHE_SERVICE = {
     .open = cacher_open, .close = cacher_close, .clock = tell_time, .turn = cache_turn, .flush = flush, .timers = cache_timers, .deadline_ms = cache_deadline, .busy = busy,
     .watched = watched, .check = check, .on_peer = on_peer, .peer_lost = doors_cache_unlinked,
     .host = host, .unhost = unhost, .ended = home_elsewhere, .replace = cache_end_memory, .count = cache_count, .leader_changed = cache_leader_changed, .leader_told = home_elsewhere,
+    .settled = settled, .reveals = reveals,
     .lead = cache_lead, .duty_of = cache_housekeeping,
     .may_ask = may_ask, .apply = cache_apply, .key_changed = cache_key_changed, .has_string = cache_has_string, .propose_due = cache_propose_due, .next_due_ms = cache_next_due_ms, .wake_ms = cache_wake_ms,
     .space = space, .take = take, .proposed = proposed, .query = query, .form = form, .any_first_byte = true, .settles = settles, .inspect = cache_inspect, .renew = cache_renew,

@@ -104,7 +104,7 @@ static void held_send(struct group_cache *q, struct cache_held *h)
         buf_put_u64(&out, 0);
     }
     if (h->req.origin != 0) { /* else it is a part of a transaction, which is answered as one */
-        group_send_result(n, cache_group_of(q), h->req, buf_slice(&out));
+        settled_answer(n, cache_group_of(q), h->ticket, h->req, answer_result(buf_slice(&out)));
     }
     buf_fini(&out);
     held_free(h);
@@ -321,6 +321,7 @@ static void write_applied(struct node *n, struct group_cache *q, uint64_t index,
     list_push_back(&q->held, &h->link);
     home_clock(q->home, n->now_ms);
     if (op.ptr[0] == CACHE_ENTRY_CLEAR && is_cleared(buf_slice(&h->reply))) {
+        q->absence_changed = index;
         home_applied_all(q->home, index);
     }
     struct buf keys = {0};
@@ -412,7 +413,8 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
     case CACHE_ENTRY_PART:
     case CACHE_ENTRY_LEASE:
         right_applied(n, q, op);
-        group_send_result(n, cache_group_of(q), res->req, slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len));
+        settled_answer(n, cache_group_of(q), index, res->req,
+                       answer_result(slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len)));
         break;
     case CACHE_ENTRY_FLUSH: flush_applied(q, index, op, res); break;
     case CACHE_ENTRY_FENCE:
@@ -552,6 +554,7 @@ void cache_home_timers(struct node *n, struct node_group *g)
     for (node_id_t node; (node = home_to_forget(q->home)) != 0;) {
         cache_propose_node(q, CACHE_ENTRY_UNHOLD, node);
     }
+    settled_advance(n, g);
 }
 
 /* Nodes that have left the cluster are no longer waited for, once their leases are over; a bound that the log did not take is proposed again. */

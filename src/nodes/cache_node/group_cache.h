@@ -45,6 +45,7 @@ struct group_cache {
     struct own_entry due, bound, order; /* DUE, BOUND, ORDER */
     struct cache_sm_stats seen; /* as counted when cache_count last looked */
     struct cache_batch *batch;  /* this turn's; NULL: none */
+    uint64_t absence_changed;   /* the newest entry that changed what an absent key reads as, but not its version */
     const struct applied *applying; /* the entry that memory is given; NULL: none */
 };
 

@@ -5,14 +5,37 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "utils/hash.h"
+#include "utils/mutant.h"
+
+enum { HELD_BYTES_MAX = 8 * 1024 * 1024 };
 
 /* Flushes are numbered by the cacher, beside the requests of its node. */
 static const uint64_t FLUSH_ORIGIN = 1ull << 63;
 
+static void send_held_data(struct node *n, uint64_t to, slice_t bytes)
+{
+    struct reader r = reader_of(bytes);
+    struct cache_msg m;
+    bool ok = cache_msg_get(&r, &m);
+    syn_assert(ok);
+    cache_send(n, (node_id_t)to, &m);
+}
+
+/* A value leaves once the entry that wrote it is settled. The protocol tolerates late and lost messages, so when too
+ * much is held the value is dropped, and the cacher asks again. */
 static void home_send(void *arg, node_id_t to, const struct cache_msg *m)
 {
     struct group_cache *q = arg;
-    cache_send(q->n, to, m);
+    struct node_group *g = cache_group_of(q);
+    uint64_t reveals = m->item.exists || m->version > q->absence_changed ? m->version : q->absence_changed;
+    if (m->kind != CACHE_MSG_DATA || settled_covers(q->n, g, reveals) || MUTANT("SETTLED_VALUE")) {
+        cache_send(q->n, to, m);
+    } else if (g->settled.held_bytes < HELD_BYTES_MAX) {
+        struct buf encoded = {0};
+        cache_msg_put(&encoded, m);
+        settled_hold(g, reveals, send_held_data, to, buf_slice(&encoded));
+        buf_fini(&encoded);
+    }
 }
 
 static void home_lookup(void *arg, slice_t key, struct cache_item *item, uint64_t *version)

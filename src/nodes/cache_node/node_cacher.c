@@ -89,7 +89,9 @@ static bool dispatch(struct node *n, node_id_t from, const struct cache_msg *m)
         return cacher_on(cache_here(n)->cacher, m);
     } else if (group_cache(g)->home != NULL) {
         home_clock(group_cache(g)->home, n->now_ms);
-        return home_on(group_cache(g)->home, from, m);
+        bool ok = home_on(group_cache(g)->home, from, m);
+        settled_advance(n, g);
+        return ok;
     } else if (m->kind == CACHE_MSG_LEASE && from != n->opt.self) {
         refer(n, from, g);
     }

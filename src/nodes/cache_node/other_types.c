@@ -16,7 +16,14 @@ const char *cache_other_type(const struct node_group *g, slice_t key, bool named
 
 bool cache_has_string(const struct node_group *g, slice_t name)
 {
-    return cache_machine(g) != NULL && cache_sm_has(cache_machine(g), name, g->applied_time);
+    if (cache_machine(g) == NULL) {
+        return false;
+    }
+    struct cache_item item;
+    uint64_t version;
+    cache_sm_get(cache_machine(g), name, g->applied_time, &item, &version);
+    settled_raise_barrier(cache_group_of(group_cache(g)), version); /* the caller's result reveals this write */
+    return cache_sm_has(cache_machine(g), name, g->applied_time);
 }
 
 const char *cache_sm_other_type(void *arg, slice_t key)
@@ -27,6 +34,8 @@ const char *cache_sm_other_type(void *arg, slice_t key)
 void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index)
 {
     struct home *h = group_cache(g)->home;
+    group_cache(g)->absence_changed = index;
+    settled_raise_barrier(g, index);
     if (h != NULL) {
         home_clock(h, n->now_ms);
         home_applied(h, key, index);

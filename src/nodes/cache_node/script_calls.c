@@ -45,6 +45,9 @@ bool cache_call_other(void *arg, const struct called *c, struct buf *reply)
         resp_error(reply, "ERR", "Write commands are not allowed from read-only scripts.");
     } else {
         syn_assert(q->applying != NULL);
+        if (!of->reads) {
+            settled_raise_barrier(arg, q->applying->index);
+        }
         of->run(q->n, arg, q->applying, c, reply);
     }
     return true;

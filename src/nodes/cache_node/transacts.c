@@ -149,19 +149,6 @@ static void dropped(struct node *n, struct node_group *g, const struct applied *
     cache_dropped(n, g, e->index, e->op);
 }
 
-static bool settled(const struct node_group *g, uint64_t index)
-{
-    const struct group_cache *q = group_cache(g);
-    if (cache_here(q->n)->ordered) {
-        return true; /* nobody has copies */
-    }
-    bool held = q->home == NULL || !home_is_active(q->home);
-    list_each(it, (struct list *)&q->held) {
-        held = held || CONTAINER_OF(it, struct cache_held, link)->ticket == index;
-    }
-    return !held;
-}
-
 static void heard(struct node *n, struct conn *c, slice_t all, uint64_t index)
 {
     struct cache_conn *k = cache_conn(c);
@@ -171,7 +158,7 @@ static void heard(struct node *n, struct conn *c, slice_t all, uint64_t index)
     }
 }
 
-const struct transacts CACHE_TRANSACTS = {.join = join, .may_ask = may_ask, .stands = stands, .apply = apply, .dropped = dropped, .settled = settled, .heard = heard};
+const struct transacts CACHE_TRANSACTS = {.join = join, .may_ask = may_ask, .stands = stands, .apply = apply, .dropped = dropped, .heard = heard};
 
 void cache_put_one(struct buf *out, slice_t key, slice_t op)
 {

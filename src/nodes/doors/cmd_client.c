@@ -112,7 +112,7 @@ static void client_reply(struct call *c)
     }
 }
 
-/* A client of Redis waits with one command at a time; here those behind it in a pipeline have begun, too. */
+/* A client of Redis waits with one command at a time; here several of a pipeline may wait (order.c). */
 bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
 {
     for (uint64_t slot = o->first_slot; slot < o->next_slot; slot++) {

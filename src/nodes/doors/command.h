@@ -23,6 +23,8 @@ enum command_flags { CMD_READ = 1, CMD_WRITE = 2, CMD_BLOCKING = 4, CMD_ADMIN = 
                      CMD_ANY_KEY = 131072 /* about keys, whatever they hold */,
                      CMD_JOINS = 262144 /* may leave together with the one before it (conn.joining) */,
                      CMD_LONG = 524288 /* its value may be longer than LIMIT_VALUE_BYTES (counter.h) */,
+                     CMD_REPEATS = 1 << 22 /* several of it in a pipeline reach the log in order (order.c) */,
+                     CMD_PASSES = 1 << 23 /* it concerns an earlier grant, so a blocked command does not hold it back */,
                      CMD_SECRETS = 32768 /* then: its words may be passwords, as Redis' access rules have them */ };
 /* What it is counted as; without it: OTHER. */
 #define CMD_IS(operation) ((uint32_t)METRIC_OPERATION_##operation << 24)

@@ -5,6 +5,7 @@
 #include "nodes/doors/audit.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
+#include "nodes/doors/order.h"
 #include "nodes/doors/transaction.h"
 
 #include "utils/hash.h"
@@ -282,11 +283,14 @@ bool command_execute(struct call *c)
     conn->commands++;
     if (!command_is_usable(c) || (c->large && refuse_large(c))) {
         conn->multi_refused = true;
-    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !bundle_keeps(c) && (!(c->cmd->flags & CMD_ALONE) || call_alone(c)) && (!(c->cmd->flags & CMD_BULKY) || call_bulk(c))) {
+    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !bundle_keeps(c) && order_may_begin(c) && (!(c->cmd->flags & CMD_BULKY) || call_bulk(c))) {
         begin(c);
         call_run(c);
         if (!c->again) {
             monitors_tell(c, conn->db);
+        }
+        if (c->later && !c->again) {
+            order_begun(c);
         }
         conn->others += !c->again && !(c->cmd->flags & CMD_CLIENT) && !conn->multi; /* what was said before MULTI is about all up to EXEC */
     }

@@ -1,7 +1,7 @@
 /* Client connections: their bytes in, back-pressure, and what ends with them. Answers: conn_answers.c.
  *
- * Invariants: D2 a connection that does not read its replies has no more commands read (I10, L5; conn_output.c says what else). D3 what a connection waits for is cancelled when it closes. D4 commands of one key or one resource meet
- * in its order by themselves; one that is about many, or about the connection, begins when all before it are answered, and none begins before its end. */
+ * Invariants: D2 a connection that does not read its replies has no more commands read (I10, L5; conn_output.c says what else). D3 what a connection waits for is cancelled when it closes. D4 its commands take effect in
+ * their order (order.c). */
 #include "nodes/doors/audit.h"
 #include "nodes/doors/access.h"
 #include "nodes/doors/command_stats.h"
@@ -9,6 +9,7 @@
 #include "nodes/doors/doors.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/http_door.h"
+#include "nodes/doors/order.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/transaction.h"
@@ -20,6 +21,7 @@
 #include <stdlib.h>
 
 enum { CLOSE_MS = 2000, AHEAD = 16 };
+enum { BLOCKED_READ_BYTES = 64 * 1024 };
 
 static bool conn_eq(const struct map_node *m, const void *key)
 {
@@ -199,8 +201,9 @@ void conn_close(struct node *n, struct conn *c)
 
 void conn_pause(struct node *n, struct conn *c)
 {
-    if (!c->paused) {
+    if (!c->paused || c->reads_on) {
         c->paused = true;
+        c->reads_on = false;
         effects_add(n->fx, EF_PAUSE_CONN)->conn = c->id;
     }
 }
@@ -210,6 +213,17 @@ static bool waits_alone(const struct conn *c)
     return c->alone && !c->joining && c->first_slot < c->next_slot;
 }
 
+/* Pauses a connection that has `unread` bytes of commands left. Behind a blocked command the socket is still read for a
+ * while, because a client that hangs up must lose its place in the queue of a lock or topic. */
+static void pause_commands(struct node *n, struct conn *c, size_t unread)
+{
+    if (!waits_alone(c) || !order_is_blocked(c) || unread >= BLOCKED_READ_BYTES) {
+        conn_pause(n, c);
+    } else if (!c->paused) {
+        c->paused = c->reads_on = true;
+    }
+}
+
 void conn_resume(struct node *n, struct conn *c)
 {
     uint64_t most = c->kind == DOOR_RESP ? bound_of(n->opt.bounds, BOUND_PIPELINE) : LIMIT_HTTP_PIPELINE;
@@ -217,7 +231,7 @@ void conn_resume(struct node *n, struct conn *c)
         return;
     }
     if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && c->next_slot - c->first_slot < most && conn_has_room(c)) {
-        c->paused = false;
+        c->paused = c->reads_on = false;
         effects_add(n->fx, EF_RESUME_CONN)->conn = c->id;
     }
 }
@@ -316,7 +330,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
     ahead.over = !resp_parser_is_idle(&c->resp);
     while (at < data.len && !c->closing) {
         if (c->login_answer_ms != 0 || waits_alone(c) || bound_reached(n->opt.bounds, BOUND_PIPELINE, c->next_slot - c->first_slot) || !conn_has_room(c)) {
-            conn_pause(n, c);
+            pause_commands(n, c, data.len - at);
             break;
         }
         c->alone = false;
@@ -359,7 +373,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
         }
         if (again) {
             c->retry = word == LONG_READY && !c->alone;
-            conn_pause(n, c);
+            pause_commands(n, c, data.len - at);
             break;
         }
         if (c->resp.long_at > 0) {

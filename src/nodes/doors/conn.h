@@ -41,9 +41,20 @@ struct door_slot {
     uint8_t db;          /* the connection's when it was taken */
     bool done;
     bool silent;         /* its answer is a part of another one's (exec.c), was taken back, or is not wanted (CLIENT REPLY) */
+    bool blocks;         /* its command has WAIT or BLOCK (order.c) */
     bool bulky;          /* its answer is made later and may be large */
     bool http_close;     /* HTTP: the response says "Connection: close" */
     bool http_head;      /* HTTP: the method was HEAD, the body stays here */
+};
+
+/* The commands of a connection that have begun and are not all answered yet (order.c). */
+struct conn_order {
+    uint64_t end;               /* the slot after the newest of them */
+    uint64_t blocking_end;      /* the slot after the newest one with WAIT or BLOCK */
+    uint64_t turn;              /* in which the first of them began */
+    const struct command *only; /* NULL unless all of them are the same command */
+    uint8_t lane;
+    bool asks_again;            /* the paused command is checked again after each reply */
 };
 
 /* A password that is being looked at, or was (login.c). */
@@ -76,6 +87,7 @@ struct conn {
     struct buf out;      /* leaves at the end of the turn */
     bool closing;        /* nothing more is read; closed after what is owed has left */
     bool paused;         /* the driver was told not to read */
+    bool reads_on;       /* paused, but the driver still reads, to notice that the client hangs up */
     bool retry;          /* the last command was not consumed: it waits for the connection's session, or for room */
     bool alone;          /* no further command begins before all replies that are owed have left (D4), ... */
     bool joining;        /* ... but for those that leave with the last one, at the end of this turn (CMD_JOINS) */
@@ -106,8 +118,7 @@ struct conn {
     bool bulk_known;         /* bulk_bytes comes from answers */
     bool bulk_waits;         /* its next command waits until fewer large answers are being made */
     uint32_t n_deferred;
-    uint64_t keys_end;       /* the slot behind its newest command for keys of any type, ... */
-    uint64_t keys_named;     /* ... and a bit for the name of each that may be on its way */
+    struct conn_order order;
     struct list ready;       /* doors.ready: its oldest answer is a deferred read, and there is room */
     struct list throttled;   /* in throttle.waiting while its next command waits for capacity (throttle.c) */
     uint64_t wanted_work;    /* the cost of that command */

@@ -1,10 +1,11 @@
 /* The answers of a connection: each command takes a slot, and what was asked for first leaves first.
  *
- * Invariant: D1 replies leave in the order of the commands that asked for them; a blocked command holds the replies behind it, not their execution. */
+ * Invariant: D1 replies leave in the order of the commands that asked for them. order.c decides when a command begins. */
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/gather.h"
+#include "nodes/doors/order.h"
 
 #include "utils/limits.h"
 
@@ -149,6 +150,7 @@ void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
     if (slot != c->first_slot) {
         conn_holds(n, c, (int64_t)resp3.len);
         buf_append_slice(&s->reply, resp3);
+        order_answered(n, c);
         return;
     }
     write_reply(n, c, s, resp3);

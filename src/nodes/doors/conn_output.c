@@ -174,17 +174,6 @@ uint32_t name_hash(const struct node *n, slice_t name)
     return (uint32_t)hash_bytes(n->hash_key, name);
 }
 
-void conn_names_key(struct conn *c, uint64_t slot, uint32_t hash)
-{
-    c->keys_named = (c->keys_end > c->first_slot ? c->keys_named : 0) | 1ull << (hash % 64);
-    c->keys_end = slot + 1;
-}
-
-bool conn_names_key_now(const struct conn *c, const uint32_t *hash)
-{
-    return c->keys_end > c->first_slot && (hash == NULL || c->keys_named >> (*hash % 64) & 1);
-}
-
 void conn_note_ready(struct node *n, struct conn *c)
 {
     bool oldest = c->n_deferred > 0 && conn_slot(c, c->first_slot)->deferred != NULL;

@@ -94,8 +94,6 @@ void conn_reads(struct conn *c, uint64_t slot, uint32_t hash);
 bool conn_is_busy(struct conn *c, uint64_t slot, uint32_t hash, bool reads);
 /* Names that commands of several services may mean. A service may have another hash for commands that only its own ones wait for. */
 uint32_t name_hash(const struct node *n, slice_t name);
-void conn_names_key(struct conn *c, uint64_t slot, uint32_t hash);    /* that command is for keys of any type (CMD_ANY_KEY) */
-bool conn_names_key_now(const struct conn *c, const uint32_t *hash);  /* such a one is on its way, which names this one, perhaps. NULL: any */
 bool conn_has_bulk_room(const struct node *n, const struct conn *c);  /* the same if that may be large */
 bool call_bulk(struct call *c);                                       /* of CMD_BULKY. False: it is put off until there is room */
 void conn_bulk_not_begun(struct conn *c, uint64_t slot);              /* the handler put its command off */

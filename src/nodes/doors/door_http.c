@@ -325,6 +325,11 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
             }
             continue;
         }
+        if (c->alone && c->first_slot < c->next_slot) {
+            conn_pause(n, c);
+            break;
+        }
+        c->alone = false;
         if (c->login_answer_ms != 0 || c->next_slot - c->first_slot >= LIMIT_HTTP_PIPELINE || !conn_has_room(c) || !conn_has_bulk_room(n, c)) {
             conn_pause(n, c);
             break;
@@ -348,6 +353,13 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
             refuse_connection(n, c, status, reason);
             break;
         }
+        /* Only safe requests of a pipeline may be processed in parallel (RFC 9112, section 9.3.2). */
+        bool safe = req.method == METHOD_GET || req.method == METHOD_HEAD;
+        if (!safe && c->first_slot < c->next_slot) {
+            c->alone = true;
+            conn_pause(n, c);
+            break;
+        }
         if (!throttle_admit(n, c, command_work(0, used))) {
             break;
         }
@@ -358,6 +370,7 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
         }
         at += used;
         serve(n, c, &req, l);
+        c->alone = !safe && req.long_bytes == 0; /* a long body is still to be read, and the connection ends after it */
     }
     return c->closing ? data.len : at;
 }

@@ -67,7 +67,7 @@ void locks_inspect(const struct node *n, struct inspection *out);
 void locks_renew(struct node *n, struct node_group *g, struct renewal *renewal);
 
 /* doors/watch.c */
-void doors_lock_events(struct node *n, const struct lock_out *out);
+void doors_lock_events(struct node *n, struct node_group *g, const struct lock_out *out);
 bool doors_want_events(const struct node *n);
 void doors_group_ended(struct node *n, struct node_group *g);    /* no events of it come here any more */
 

@@ -213,7 +213,7 @@ static void deliver(struct node *n, struct node_group *g)
         locks_trace(n, g, out);
     }
     if (out->n_events > 0 && doors_want_events(n)) {
-        doors_lock_events(n, out);
+        doors_lock_events(n, g, out);
     }
     forget(n);
 }

@@ -343,7 +343,7 @@ static bool reply_step(struct node *n, struct node_group *g, struct message_repl
         return false;
     }
     if (f->is_query) {
-        reads_answer(n, f->seq, f->from, answer_result(buf_slice(&f->out)));
+        settled_answer_read(n, g, g->settled.barrier, f->seq, f->from, answer_result(buf_slice(&f->out)));
     } else {
         group_send_result(n, g, f->req, buf_slice(&f->out));
     }

@@ -1,7 +1,7 @@
 /* Transactions as a service of the node (service.h): an entry is taken apart, and each service does its part.
  *
  * Invariants: T1 every part may be done, or none is: all are asked (transacts.stands) before the first one changes anything. T2 a request is done once: what it was
- * answered is remembered, also that nothing was done. T3 the leader alone answers, and only when nobody can read any more what was before (transacts.settled). Where replicas may lie the protocol lets nothing come twice and no node
+ * answered is remembered, also that nothing was done. T3 the leader alone answers, and only once the entry is settled (base_node/settled.h). Where replicas may lie the protocol lets nothing come twice and no node
  * has copies, so nothing is remembered, and each node answers its own clients. */
 #include "nodes/transactions/transactions.h"
 
@@ -18,19 +18,6 @@
 
 #include <stdlib.h>
 
-struct waiting_answer {         /* T3 */
-    struct list link;
-    uint32_t group;
-    uint64_t index;
-    struct request_id req;
-    struct buf bytes;
-    bool refused;               /* it is an error */
-    uint32_t services;          /* bits of those that took part */
-};
-
-struct transactions_here { struct list waiting; };
-
-static struct transactions_here *here(const struct node *n) { return n->kept[SERVICE_TRANSACTIONS]; }
 static struct transactions_machine *machine_of(const struct node_group *g) { return g->machine[SERVICE_TRANSACTIONS]; }
 
 /* --- machine */
@@ -113,48 +100,31 @@ static enum standing all_stand(const struct node_group *g, const struct applied 
     return s;
 }
 
-static struct waiting_answer *waiting(const struct node *n, struct request_id req)
+/* Returns true if a part of the transaction belongs to a service whose state is cached on other nodes. */
+static bool has_cached_part(const struct transaction_entry *t)
 {
-    list_each(it, &here(n)->waiting) {
-        struct waiting_answer *w = CONTAINER_OF(it, struct waiting_answer, link);
-        if (w->req.origin == req.origin && w->req.seq == req.seq) {
-            return w;
-        }
-    }
-    return NULL;
-}
-
-static struct waiting_answer *answer_new(struct node *n, const struct node_group *g, uint64_t index, const struct transaction_entry *t)
-{
-    struct waiting_answer *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
-    *w = (struct waiting_answer){.group = g->id, .index = index, .req = t->req};
+    bool any = false;
     for (uint32_t i = 0; i < t->n; i++) {
-        w->services |= 1u << t->parts[i].service->id;
+        any = any || t->parts[i].service->settled != NULL;
     }
-    list_push_back(&here(n)->waiting, &w->link);
-    return w;
+    return any;
 }
 
-static void answer_free(struct waiting_answer *w)
+/* T3 */
+static void answer(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t,
+                   bool refused, slice_t bytes)
 {
-    list_remove(&w->link);
-    buf_fini(&w->bytes);
-    free(w);
-}
-
-/* It was asked twice. The first answer may still wait for copies to go: then that is the answer. */
-static void answer_again(struct node *n, const struct node_group *g, const struct applied *e, const struct transaction_entry *t, const struct record *old)
-{
-    if (waiting(n, t->req) == NULL) {
-        struct waiting_answer *w = answer_new(n, g, e->index, t);
-        w->refused = old->code != 0;
-        buf_append(&w->bytes, old->reply, old->len);
+    if (group_leads(g) || machine_of(g)->forgets) {
+        uint64_t reveals = has_cached_part(t) ? e->index : g->settled.barrier;
+        settled_answer(n, g, reveals, t->req, (struct answer){refused ? ANSWER_REFUSED : ANSWER_RESULT, bytes});
     }
 }
 
 static void do_all(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t, struct buf *answers)
 {
+    if (t->n > 1 && has_cached_part(t)) {
+        settled_raise_barrier(g, e->index);
+    }
     for (uint32_t i = 0; i < t->n; i++) {
         struct applied part = part_of(e, t, i);
         t->parts[i].service->transacts->apply(n, g, &part, answers);
@@ -162,13 +132,14 @@ static void do_all(struct node *n, struct node_group *g, const struct applied *e
 }
 
 /* Services look ahead as far as they can. What still does not fit a frame must not be sent: whoever leads next would be asked for it again. */
-static void say_less(struct waiting_answer *w)
+static bool say_less(struct buf *answers)
 {
-    if (w->bytes.len > LIMIT_FRAME_BYTES) {
-        w->refused = true;
-        buf_fini(&w->bytes);
-        resp_error(&w->bytes, "LIMIT", "all of the transaction was done, but its answers have more than %d MiB and are left out: read less at a time", LIMIT_FRAME_BYTES >> 20);
+    if (answers->len <= LIMIT_FRAME_BYTES) {
+        return false;
     }
+    buf_fini(answers);
+    resp_error(answers, "LIMIT", "all of the transaction was done, but its answers have more than %d MiB and are left out: read less at a time", LIMIT_FRAME_BYTES >> 20);
+    return true;
 }
 
 /* What was proposed of it, and will not be done. */
@@ -195,15 +166,9 @@ static bool was_done(struct node *n, struct node_group *g, const struct applied 
     drop_all(n, g, e, t);
     m->digest = hash_u64(m->digest ^ e->index);
     if (old != NULL) {
-        answer_again(n, g, e, t, old);
+        answer(n, g, e, t, old->code != 0, slice_of(old->reply, old->len));
     }
     return true;
-}
-
-static void answer_now(struct node *n, struct node_group *g, struct waiting_answer *w)
-{
-    group_send_answer(n, g, w->req, (struct answer){w->refused ? ANSWER_REFUSED : ANSWER_RESULT, buf_slice(&w->bytes)});
-    answer_free(w);
 }
 
 static void apply(struct node *n, struct node_group *g, const struct applied *e)
@@ -218,35 +183,35 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
     if (!m->forgets && was_done(n, g, e, &t)) {
         return;
     }
-    struct waiting_answer *w = answer_new(n, g, e->index, &t);
-    enum standing s = all_stand(g, e, &t, &w->bytes);
+    struct buf reply = {0};
+    enum standing s = all_stand(g, e, &t, &reply);
     if (s == STANDS_UNKNOWN) { /* it comes again, and was not here */
-        answer_free(w);
+        buf_fini(&reply);
         drop_all(n, g, e, &t);
         m->digest = hash_u64(m->digest ^ e->index); /* its origin is known now, in snapshots, too */
         group_send_unknown(n, g, t.req);
         return;
     }
-    w->refused = s == STANDS_REFUSED;
+    bool refused = s == STANDS_REFUSED;
     bool says_at = s == STANDS && g->rules >= RULES_DONE_AT;
-    if (!w->refused) {
-        buf_put_u8(&w->bytes, says_at ? TRANSACTION_DONE_AT : s == STANDS ? TRANSACTION_DONE : TRANSACTION_CHANGED);
+    if (!refused) {
+        buf_put_u8(&reply, says_at ? TRANSACTION_DONE_AT : s == STANDS ? TRANSACTION_DONE : TRANSACTION_CHANGED);
     }
     if (says_at) {
-        buf_put_u64(&w->bytes, e->index);
+        buf_put_u64(&reply, e->index);
     }
     if (s == STANDS) {
-        do_all(n, g, e, &t, &w->bytes);
-        say_less(w);
+        do_all(n, g, e, &t, &reply);
+        refused = say_less(&reply);
     } else {
         drop_all(n, g, e, &t);
     }
-    m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&w->bytes)));
-    if (m->forgets) {
-        answer_now(n, g, w);
-    } else {
-        dedup_add(&m->dedup, t.req, e->time_ms, w->refused, buf_slice(&w->bytes));
+    m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
+    if (!m->forgets) {
+        dedup_add(&m->dedup, t.req, e->time_ms, refused, buf_slice(&reply));
     }
+    answer(n, g, e, &t, refused, buf_slice(&reply));
+    buf_fini(&reply);
 }
 
 /* Where replicas may lie: of a node that asks in its own name, by rules that all members know, for what each service would do for it alone. */
@@ -259,52 +224,6 @@ static bool may_ask(const struct node_group *g, const struct applied *e)
         may = t.parts[i].service->transacts->may_ask(g, &part);
     }
     return may;
-}
-
-/* --- answering */
-
-static bool is_settled(const struct node_group *g, const struct waiting_answer *w)
-{
-    bool all = true;
-    services_each(s) {
-        bool in_it = w->services >> (*s)->id & 1;
-        all = all && (!in_it || (*s)->transacts->settled == NULL || (*s)->transacts->settled(g, w->index));
-    }
-    return all;
-}
-
-static void flush(struct node *n)
-{
-    list_each_safe(it, &here(n)->waiting) {
-        struct waiting_answer *w = CONTAINER_OF(it, struct waiting_answer, link);
-        struct node_group *g = &n->groups[w->group];
-        if (group_leads(g) && !is_settled(g, w)) {
-            continue;
-        }
-        if (group_leads(g)) {
-            answer_now(n, g, w);
-        } else {
-            answer_free(w);
-        }
-    }
-}
-
-static void forget(struct node *n)
-{
-    list_each_safe(it, &here(n)->waiting) {
-        answer_free(CONTAINER_OF(it, struct waiting_answer, link));
-    }
-}
-
-/* Who waits asks the next leader. */
-static void leader_changed(struct node *n, struct node_group *g)
-{
-    list_each_safe(it, &here(n)->waiting) {
-        struct waiting_answer *w = CONTAINER_OF(it, struct waiting_answer, link);
-        if (w->group == g->id) {
-            answer_free(w);
-        }
-    }
 }
 
 /* --- asking: each service with something to say of its part says it, as of a request to it alone */
@@ -360,10 +279,7 @@ static struct answer_form form(bool query, slice_t asked)
     return (struct answer_form){.text = "b*"}; /* looked at where it is read (doors/exec.c) */
 }
 
-static void open_transactions(struct node *n) { list_init(&here(n)->waiting); }
-
 const struct service TRANSACTION_SERVICE = {
-    .name = "transactions", .id = SERVICE_TRANSACTIONS, .machine = &MACHINE, .node_bytes = sizeof(struct transactions_here),
-    .open = open_transactions, .close = forget, .flush = flush, .forget = forget, .leader_changed = leader_changed, .unhost = leader_changed,
+    .name = "transactions", .id = SERVICE_TRANSACTIONS, .machine = &MACHINE,
     .may_ask = may_ask, .apply = apply, .take = take, .proposed = proposed, .settles = settles, .introduce = introduce, .form = form,
 };

@@ -71,6 +71,9 @@ void home_proposed(struct home *h, node_id_t writer, slice_t key, bool again);
 /* ticket: io.release is called with it when every key of it that was told of is free of older copies; home_close ends the telling. */
 void home_applied(struct home *h, slice_t key, uint64_t ticket);
 void home_close(struct home *h, uint64_t ticket);
+/* Returns the index below the oldest ticket that is not released, or UINT64_MAX if all are. Returns 0 while copies
+ * that an earlier home granted may still be read. */
+uint64_t home_settled_index(const struct home *h);
 /* After the release of ticket: true: the writer owns the line from now on, as of *seq. Ends what home_proposed began. Tickets of several keys are released in
  * another order than applied: only the last write's value is memory's. */
 bool home_owned(struct home *h, node_id_t writer, slice_t key, uint64_t ticket, uint64_t *seq);

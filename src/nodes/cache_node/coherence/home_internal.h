@@ -31,7 +31,7 @@ struct asking { struct list link; uint64_t txn; uint8_t slot; uint8_t kind; };
 struct reservation { struct list link; struct home_key *key; uint64_t until_ms; };
 
 struct ticket_ref { struct list in_key; struct ticket *ticket; };
-struct ticket { struct map_node by_no; uint64_t no; uint32_t keys; bool closed; };
+struct ticket { struct map_node by_no; struct list link; uint64_t no; uint32_t keys; bool closed; };
 
 struct home_key {
     struct map_node by_key;
@@ -65,6 +65,7 @@ struct home {
     uint64_t seq;
     uint64_t bytes;          /* that the entries of `keys` cost */
     struct map keys, tickets, notices_by_seq;
+    struct list open_tickets; /* struct ticket, by ascending number */
     struct list notices;     /* struct notice, in the order of their writes */
     uint64_t notices_ms;     /* when they are looked at */
     uint32_t n_listeners;    /* holders that listen, whether their leases live or not */

@@ -23,6 +23,7 @@ struct notice {
 void tickets_init(struct home *h)
 {
     map_init(&h->tickets);
+    list_init(&h->open_tickets);
     map_init(&h->notices_by_seq);
     list_init(&h->notices);
 }
@@ -54,6 +55,26 @@ static bool ticket_is(const struct map_node *n, const void *no)
     return CONTAINER_OF(n, struct ticket, by_no)->no == *(const uint64_t *)no;
 }
 
+/* A new ticket is the newest. One that reopens for its notices is usually among the oldest. */
+static void ticket_insert(struct home *h, struct ticket *t)
+{
+    struct list *before = &h->open_tickets;
+    if (!list_empty(before) && CONTAINER_OF(before->prev, struct ticket, link)->no > t->no) {
+        do {
+            before = before->next;
+        } while (CONTAINER_OF(before, struct ticket, link)->no < t->no);
+    }
+    list_push_back(before, &t->link);
+}
+
+uint64_t home_settled_index(const struct home *h)
+{
+    if (!h->active) {
+        return 0;
+    }
+    return list_empty(&h->open_tickets) ? UINT64_MAX : CONTAINER_OF(h->open_tickets.next, struct ticket, link)->no - 1;
+}
+
 static struct ticket *ticket_of(struct home *h, uint64_t no, bool make)
 {
     struct map_node *n = map_find(&h->tickets, hash_u64(no), &no, ticket_is);
@@ -63,6 +84,7 @@ static struct ticket *ticket_of(struct home *h, uint64_t no, bool make)
     struct ticket *t = calloc(1, sizeof *t);
     syn_assert(t != NULL);
     t->no = no;
+    ticket_insert(h, t);
     map_insert(&h->tickets, &t->by_no, hash_u64(no));
     return t;
 }
@@ -81,6 +103,7 @@ void ticket_waits(struct home *h, struct home_key *k, uint64_t ticket)
 static void ticket_free(struct home *h, struct ticket *t)
 {
     map_remove(&h->tickets, &t->by_no);
+    list_remove(&t->link);
     free(t);
 }
 

@@ -351,7 +351,6 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
     }
     bool any_key = c->cmd->flags & CMD_ANY_KEY && c->conn->kind == DOOR_RESP && keys_beside_strings(c->n, 0) != NULL;
     if (any_key) {
-        conn_names_key(c->conn, c->slot, name_hash(c->n, key));
         if (access == CACHE_READS) {
             conn_reads(c->conn, c->slot, at.hash);
         }

@@ -402,7 +402,7 @@ static const struct command ROWS[] = {
     {"CACHE.GET", 2, CMD_READ | CMD_BULKY | CMD_FAST | CMD_IS(CACHE_READ), handle_cache_look, "cache", "Returns a value with its version, and the state of this node's line.", "key",
      "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .shows = "key")},
     {"CACHE.STATE", 2, CMD_READ | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_state, "cache", "Shows memory and directory of a key at its home, and its line on every node.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .shows = "key")},
-    {"CACHE.INVALIDATE", 2, CMD_WRITE | CMD_IS(CACHE_WRITE), handle_cache_invalidate, "cache", "Drops the copies of a key on all nodes; returns how many there were.", "key",
+    {"CACHE.INVALIDATE", 2, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_invalidate, "cache", "Drops the copies of a key on all nodes; returns how many there were.", "key",
      "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
     {"CACHE.STATS", 1, CMD_READ, handle_cache_stats, "cache", "Counts lines, hits, misses, bus transactions and leases of this node.", "", "0.3.0", NO_NAMES},
 };

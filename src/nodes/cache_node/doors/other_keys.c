@@ -222,7 +222,7 @@ static bool has_turn(const struct node *n, struct key_ask *k)
         return false;
     }
     k->looked_at = c->first_slot + 1;
-    return !conn_is_busy(c, k->slot, cache_place(n, k->call.key).hash, changes(n, k)) && !conn_is_busy(c, k->slot, name_hash(n, k->call.key), false);
+    return !conn_is_busy(c, k->slot, cache_place(n, k->call.key).hash, changes(n, k));
 }
 
 static void look(struct node *n, struct key_ask *k)

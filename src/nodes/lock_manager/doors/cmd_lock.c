@@ -388,24 +388,24 @@ static void handle_session_end(struct call *c)
     "[OWNER owner [ONCE]] [SESSION session | CONNECTION] [TTL milliseconds] [MAXHOLD milliseconds] [WAIT milliseconds] [META bytes] [IDEM id] [KEY secret]"
 
 static const struct command ROWS[] = {
-    {"LOCK.ACQUIRE", -3, CMD_WRITE | CMD_BLOCKING | CMD_TOGETHER | CMD_IS(LOCK_ACQUIRE), handle_lock_acquire, "lock",
+    {"LOCK.ACQUIRE", -3, CMD_WRITE | CMD_BLOCKING | CMD_TOGETHER | CMD_REPEATS | CMD_IS(LOCK_ACQUIRE), handle_lock_acquire, "lock",
      "Takes a lock, or waits for it in the order of arrival. Replies with its lock_id and fencing token.",
      "resource <SHARED | EXCLUSIVE> " OPTIONS_ACQUIRE, "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .shows = "resource")},
-    {"LOCK.ACQUIREALL", -4, CMD_WRITE | CMD_WORDS | CMD_BLOCKING | CMD_TOGETHER | CMD_IS(LOCK_ACQUIRE), handle_lock_acquireall, "lock",
+    {"LOCK.ACQUIREALL", -4, CMD_WRITE | CMD_WORDS | CMD_BLOCKING | CMD_TOGETHER | CMD_REPEATS | CMD_IS(LOCK_ACQUIRE), handle_lock_acquireall, "lock",
      "Takes several locks in one step, all or none. The resources must share a group: give them one {tag}, or use a database from 1 to 15.",
      "<SHARED | EXCLUSIVE> numresources resource [resource ...] " OPTIONS_ACQUIRE, "0.1.0", NAMES(3, 3, 1, {.kind = NAME_RESOURCE, .first = 2, .counted = true, .shows = "resource"})},
-    {"LOCK.RELEASE", -3, CMD_WRITE | CMD_TOGETHER | CMD_IS(LOCK_RELEASE), handle_lock_release, "lock", "Releases a lock by its lock_id or token, from any connection.",
+    {"LOCK.RELEASE", -3, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(LOCK_RELEASE), handle_lock_release, "lock", "Releases a lock by its lock_id or token, from any connection.",
      "resource lock_id [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.RENEW", -3, CMD_WRITE | CMD_TOGETHER | CMD_IS(LOCK_RENEW), handle_lock_renew, "lock", "Gives a held lock a new time to live.",
+    {"LOCK.RENEW", -3, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(LOCK_RENEW), handle_lock_renew, "lock", "Gives a held lock a new time to live.",
      "resource lock_id [TTL milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
     {"LOCK.CONVERT", -4, CMD_WRITE | CMD_BLOCKING | CMD_TOGETHER | CMD_IS(LOCK_ACQUIRE), handle_lock_convert, "lock",
      "Upgrades a held lock to EXCLUSIVE (perhaps waiting for the other readers) or downgrades it to SHARED, in place.",
      "resource lock_id <SHARED | EXCLUSIVE> [WAIT milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .shows = "resource")},
     {"LOCK.FORCE", -4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_IS(LOCK_RELEASE), handle_lock_force, "lock", "Frees a resource from its holders by name. The reason is logged.",
      "resource REASON reason [IDEM id]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"SESSION.CREATE", -1, CMD_WRITE | CMD_IS(SESSION), handle_session_create, "session", "Begins a session; what it holds ends with it.",
+    {"SESSION.CREATE", -1, CMD_WRITE | CMD_REPEATS | CMD_IS(SESSION), handle_session_create, "session", "Begins a session; what it holds ends with it.",
      "[TTL milliseconds] [NAME name] [IDEM id]", "0.1.0", NO_NAMES},
-    {"SESSION.KEEPALIVE", 2, CMD_WRITE | CMD_IS(SESSION), handle_session_keepalive, "session", "Renews a session for its time to live.", "session", "0.1.0", NO_NAMES},
-    {"SESSION.END", 2, CMD_WRITE | CMD_IS(SESSION), handle_session_end, "session", "Ends a session and frees everything it holds.", "session", "0.1.0", NO_NAMES},
+    {"SESSION.KEEPALIVE", 2, CMD_WRITE | CMD_REPEATS | CMD_PASSES | CMD_IS(SESSION), handle_session_keepalive, "session", "Renews a session for its time to live.", "session", "0.1.0", NO_NAMES},
+    {"SESSION.END", 2, CMD_WRITE | CMD_REPEATS | CMD_PASSES | CMD_IS(SESSION), handle_session_end, "session", "Ends a session and frees everything it holds.", "session", "0.1.0", NO_NAMES},
 };
 const struct command_rows cmd_lock_rows = COMMAND_ROWS(ROWS);

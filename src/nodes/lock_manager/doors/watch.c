@@ -126,32 +126,54 @@ static void put_push(struct buf *push, slice_t name, const char *event, uint64_t
 }
 
 /* The right to it may have been taken since. */
-static void watch_tell(struct node *n, const struct watch *w, const struct lock_out *out, const struct lock_event *e)
+static void watch_tell(struct node *n, const struct watch *w, enum lock_event_kind kind, uint64_t token, slice_t owner)
 {
     struct conn *c = conn_find(n, w->conn);
     const slice_t name = c != NULL ? name_told(c, slice_of(w->name, w->name_len)) : SLICE_NONE;
     if (c != NULL && access_may_push(n, c, "LOCK.WATCH", &name)) {
         struct buf push = {0};
-        put_push(&push, name, lock_event_name(e->kind), e->token, slice_of(out->names.ptr + e->owner_off, e->owner_len));
+        put_push(&push, name, lock_event_name(kind), token, owner);
         conn_push(n, c, buf_slice(&push));
         buf_fini(&push);
     }
 }
 
-void doors_lock_events(struct node *n, const struct lock_out *out)
+/* `event` holds the kind, the resource and the owner, as doors_lock_events encodes them. */
+static void tell_watchers(struct node *n, uint64_t token, slice_t event)
 {
+    struct reader r = reader_of(event);
+    enum lock_event_kind kind = (enum lock_event_kind)reader_u8(&r);
+    struct watch *first = watch_first(lock_doors(n), n->hash_key, reader_bytes(&r));
+    slice_t owner = reader_bytes(&r);
+    if (first == NULL) {
+        return;
+    }
+    watch_tell(n, first, kind, token, owner);
+    list_each(it, &first->same) {
+        watch_tell(n, CONTAINER_OF(it, struct watch, same), kind, token, owner);
+    }
+}
+
+void doors_lock_events(struct node *n, struct node_group *g, const struct lock_out *out)
+{
+    struct buf event = {0};
     for (uint32_t i = 0; i < out->n_events; i++) {
         const struct lock_event *e = &out->events[i];
         slice_t name = slice_of(out->names.ptr + e->resource_off, e->resource_len);
-        struct watch *first = e->kind >= LOCK_EV_WAITS ? NULL : watch_first(lock_doors(n), n->hash_key, name);
-        if (first == NULL) {
+        if (e->kind >= LOCK_EV_WAITS || watch_first(lock_doors(n), n->hash_key, name) == NULL) {
             continue;
         }
-        watch_tell(n, first, out, e);
-        list_each(it, &first->same) {
-            watch_tell(n, CONTAINER_OF(it, struct watch, same), out, e);
+        buf_clear(&event);
+        buf_put_u8(&event, (uint8_t)e->kind);
+        buf_put_bytes(&event, name);
+        buf_put_bytes(&event, slice_of(out->names.ptr + e->owner_off, e->owner_len));
+        if (settled_covers(n, g, g->settled.barrier)) {
+            tell_watchers(n, e->token, buf_slice(&event));
+        } else {
+            settled_hold(g, g->settled.barrier, tell_watchers, e->token, buf_slice(&event));
         }
     }
+    buf_fini(&event);
 }
 
 /* Whoever watches one of its resources hears it last, and watches no more. */

@@ -328,12 +328,12 @@ static void handle_queue_forget(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.ACK", -5, CMD_WRITE | CMD_WORDS | CMD_TOGETHER | CMD_IS(ACK), handle_queue_ack, "queue", "Acknowledges deliveries: their messages are done for the group. Replies how many; STALERECEIPT when none was left to acknowledge.",
+    {"QUEUE.ACK", -5, CMD_WRITE | CMD_WORDS | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(ACK), handle_queue_ack, "queue", "Acknowledges deliveries: their messages are done for the group. Replies how many; STALERECEIPT when none was left to acknowledge.",
      "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.NACK", -5, CMD_WRITE | CMD_TOGETHER | CMD_IS(NACK), handle_queue_nack, "queue",
+    {"QUEUE.NACK", -5, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_IS(NACK), handle_queue_nack, "queue",
      "Gives a delivery back: after a delay, uncounted (SILENT), or to the dead letters at once (FATAL).",
      "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TOGETHER | CMD_IS(ACK), handle_queue_extend, "queue", "Moves the visibility deadline of a delivery to so long from now.",
+    {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(ACK), handle_queue_extend, "queue", "Moves the visibility deadline of a delivery to so long from now.",
      "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
     {"QUEUE.SEEK", -5, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds).",

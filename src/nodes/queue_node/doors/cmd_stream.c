@@ -7,15 +7,6 @@
 
 enum { RANGE_PAGE = 1000, RANGE_BYTES_MAX = 3 * 1024 * 1024 };
 
-/* A command for keys of any type that came before may be about this stream. */
-static bool key_is_busy(const struct call *c)
-{
-    const struct names *where = &c->cmd->names[0];
-    bool one = where->behind == NULL && where->first < c->argc;
-    uint32_t hash = one ? name_hash(c->n, c->argv[where->first]) : 0;
-    return conn_names_key_now(c->conn, one ? &hash : NULL);
-}
-
 bool stream_in_turn(struct call *c, enum stream_kind kind)
 {
     if (c->transaction != NULL) {
@@ -25,15 +16,12 @@ bool stream_in_turn(struct call *c, enum stream_kind kind)
     if (c->kept != NULL || conn->kind != DOOR_RESP) {
         return true;
     }
-    if ((queue_conn(conn)->stream_end > conn->first_slot && (kind == STREAM_ONE || kind != queue_conn(conn)->stream_kind)) || key_is_busy(c)) {
+    if (queue_conn(conn)->stream_end > conn->first_slot && (kind == STREAM_ONE || kind != queue_conn(conn)->stream_kind)) {
         c->again = conn->alone = true;
         return false;
     }
     queue_conn(conn)->stream_kind = (uint8_t)kind;
     queue_conn(conn)->stream_end = c->slot + 1;
-    if (c->cmd->flags & CMD_WRITE && c->cmd->names[0].behind == NULL && c->cmd->names[0].first < c->argc) {
-        conn_writes(conn, c->slot, name_hash(c->n, c->argv[c->cmd->names[0].first]));
-    }
     return true;
 }
 

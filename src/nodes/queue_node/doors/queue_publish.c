@@ -259,6 +259,7 @@ static bool try_again(struct node *n, const struct publish_target *t, struct rea
         return false;
     }
     topic_refresh(n, t->topic);
+    n->rerouted_ms = n->now_ms;
     struct publish_retry *r = calloc(1, sizeof *r);
     syn_assert(r != NULL);
     r->at_ms = n->now_ms + RETRY_TOPIC_MS;

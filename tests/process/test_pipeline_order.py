@@ -1,0 +1,102 @@
+"""The commands of one connection take effect in order, and independent ones are still in flight together."""
+import json
+import re
+import socket
+
+from harness import SLOW, Cluster, acquire, retry, wait_for, wait_raised
+from resp import RespError, as_map, encode, text
+
+LONG_MS = 600000
+
+
+def send(client, *commands):
+    client.send(b''.join(encode(*command) for command in commands))
+
+
+def pipeline(client, *commands):
+    send(client, *commands)
+    replies = [text(client.read(20 * SLOW)) for _ in commands]
+    assert not any(isinstance(reply, RespError) for reply in replies), replies
+    return replies
+
+
+def lock(client, name):
+    return as_map(retry(client.cmd, 'LOCK.INFO', name))
+
+
+def test_commands_see_the_earlier_ones_of_their_pipeline():
+    with Cluster(3, env={'REQUEST_TIMEOUT': '20000'}) as cluster:
+        wait_raised(cluster)
+        for turn, node in enumerate(cluster.nodes * 2):
+            client, name = node.client(), f'name{turn}'
+            grant, info = pipeline(client, ('LOCK.ACQUIRE', name, 'EXCLUSIVE', 'TTL', LONG_MS), ('LOCK.INFO', name))
+            assert as_map(info)['state'] == 'EXCLUSIVE', info
+            before, _, after, listed = pipeline(client, ('LOCK.INFO', name),
+                                                ('LOCK.RELEASE', name, as_map(grant)['lock_id']),
+                                                ('LOCK.INFO', name), ('LOCK.LIST', 'MATCH', name))
+            assert (as_map(before)['state'], as_map(after)['state']) == ('EXCLUSIVE', 'FREE'), (before, after)
+            assert 'EXCLUSIVE' not in str(listed), listed
+            replies = pipeline(client, ('QUEUE.CREATE', name, 'PARTITIONS', 1), ('QUEUE.PUBLISH', name, 'payload'),
+                               ('QUEUE.PEEK', name, 0, 0), ('QUEUE.CONSUME', name, 'GROUP', 'g', 'CONSUMER', 'c'),
+                               ('QUEUE.DELETE', name), ('QUEUE.LIST',))
+            assert 'payload' in str(replies[2]) and 'payload' in str(replies[3]) and replies[5] == [], replies
+            replies = pipeline(client, ('XADD', f's{turn}', '1-1', 'f', 'v'), ('TYPE', f's{turn}'), ('DEL', f's{turn}'),
+                               ('SET', f's{turn}', 'v'), ('TYPE', f's{turn}'))
+            assert replies == ['1-1', 'stream', 1, 'OK', 'string'], replies
+
+
+def test_a_write_waits_for_the_lock_before_it():
+    with Cluster(1) as cluster:
+        holder, waiter = cluster.nodes[0].client(), cluster.nodes[0].client()
+        held = acquire(holder, 'guard', 'TTL', LONG_MS)
+        holder.cmd('SET', 'value', 'first')
+        send(waiter, ('LOCK.ACQUIRE', 'guard', 'EXCLUSIVE', 'WAIT', LONG_MS), ('APPEND', 'value', ' waiter'))
+        wait_for('the waiter to queue', lambda: lock(holder, 'guard')['waiters'])
+        holder.cmd('APPEND', 'value', ' holder')
+        holder.cmd('LOCK.RELEASE', 'guard', held['lock_id'])
+        waiter.cmd_reply(), waiter.cmd_reply()
+        assert holder.cmd('GET', 'value') == 'first holder waiter'
+
+
+def test_a_client_that_hangs_up_behind_a_blocked_command_leaves_the_queue():
+    with Cluster(1) as cluster:
+        holder, waiter = cluster.nodes[0].client(), cluster.nodes[0].client()
+        acquire(holder, 'guard', 'TTL', LONG_MS)
+        send(waiter, ('LOCK.ACQUIRE', 'guard', 'EXCLUSIVE', 'WAIT', LONG_MS), ('SET', 'value', 'unguarded'))
+        wait_for('the waiter to queue', lambda: lock(holder, 'guard')['waiters'])
+        waiter.close()
+        wait_for('the waiter to leave', lambda: not lock(holder, 'guard')['waiters'])
+        assert holder.cmd('GET', 'value') is None
+
+
+def test_independent_commands_stay_in_flight_together():
+    with Cluster(1, env={'GROUPS': '1', 'REQUEST_TIMEOUT': '20000'}) as cluster:
+        wait_raised(cluster)
+        node = cluster.nodes[0]
+        client, other = node.client(), node.client()
+        retry(client.cmd, 'QUEUE.CREATE', 'topic', 'PARTITIONS', 1)
+        client.cmd('XADD', 'stream', '*', 'f', 'v')
+        for command in (('SET', 'key', 'v'), ('QUEUE.PUBLISH', 'topic', 'v'), ('XADD', 'stream', '*', 'f', 'v')):
+            before = node.metric('synaxis_consensus_proposals_total')
+            pipeline(client, *[command] * 500)
+            assert node.metric('synaxis_consensus_proposals_total') - before < 250, command
+        own = acquire(client, 'own', 'TTL', LONG_MS)
+        acquire(other, 'taken', 'TTL', LONG_MS)
+        send(client, ('LOCK.ACQUIRE', 'taken', 'EXCLUSIVE', 'WAIT', LONG_MS), ('LOCK.RELEASE', 'own', own['lock_id']),
+             ('LOCK.INFO', 'own'), ('LOCK.ACQUIRE', 'free', 'EXCLUSIVE', 'TTL', LONG_MS))
+        wait_for('the commands behind the blocked one',
+                 lambda: (lock(other, 'own')['state'], lock(other, 'free')['state']) == ('FREE', 'EXCLUSIVE'))
+
+
+def test_pipelined_http_requests_see_the_earlier_ones():
+    with Cluster(3, env={'REQUEST_TIMEOUT': '20000'}) as cluster:
+        wait_raised(cluster)
+        for turn, node in enumerate(cluster.nodes * 2):
+            body = json.dumps({'resource_id': f'name{turn}', 'lock_type': 'EXCLUSIVE', 'client_id': 'me', 'ttl': 600})
+            with socket.create_connection(('127.0.0.1', node.http), 20 * SLOW) as sock:
+                sock.sendall(f'POST /lock/acquire HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n'
+                             f'Content-Length: {len(body)}\r\n\r\n{body}'
+                             f'GET /lock/name{turn} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n'.encode())
+                responses = sock.makefile('rb').read().decode()
+            assert re.findall(r'HTTP/1.1 (\d+)', responses) == ['200', '200'], responses
+            assert '"state":"EXCLUSIVE"' in responses, responses
