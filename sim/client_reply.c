@@ -1,6 +1,7 @@
 /* Requests as bytes, and what replies mean for the operation that waited for them.
  *
  * Every reply is read to its end; one that does not parse, comes unasked, or says what no such request can be told fails the seed. */
+#include "marks.h"
 #include "operators.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
@@ -392,6 +393,9 @@ void client_input(struct sim *s, struct sim_client *c, slice_t bytes)
         uint64_t op = c->expect[c->expect_at];
         if (s->ops[op].lead > 0) {
             s->ops[op].lead--;
+            if (marks_own(&s->ops[op])) {
+                marks_on_lead(s, &s->ops[op], slice_of(in.ptr, len));
+            }
             at += len;
             continue;
         }

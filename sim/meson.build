@@ -5,7 +5,7 @@ sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cach
         'operators_copy.c',
         'check_clock.c',
         'queue_client.c', 'queue_work.c',
-        'sim_disk.c', 'typed.c', 'sim_main.c', 'sim_node.c', 'sim_run.c', 'streams.c', 'transactions.c', 'wgl.c', 'workload.c')
+        'sim_disk.c', 'typed.c', 'sim_main.c', 'sim_node.c', 'sim_run.c', 'streams.c', 'transactions.c', 'marks.c', 'wgl.c', 'workload.c')
 if together != []
   sim_files = run_command(together, 'sim', sim_files, check : true).stdout().strip().split('\n')
 endif

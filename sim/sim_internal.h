@@ -181,6 +181,15 @@ struct sim_op {
     uint32_t lead;             /* BANK: replies that come before its own */
 };
 
+/* A write to two keys and a lock (marks.c). */
+enum { SIM_MARKS_MAX = 1024 };
+struct sim_mark {
+    uint64_t seen_us; /* when a client first saw it; 0: none has */
+    bool atomic;      /* it is one entry, not a pipeline */
+    bool written;     /* both writes of its pipeline were acknowledged */
+    bool missed;      /* a GET that began after seen_us did not have it */
+};
+
 /* A delivery that a client of the queue works on. */
 struct sim_held {
     uint32_t topic, group, partition, consumer;
@@ -309,7 +318,11 @@ struct sim {
     struct sim_queue *queue;   /* sim_queue.h */
     struct sim_cache *cache;   /* sim_cache.h */
     struct operators *operators; /* operators.h */
-    struct { uint64_t asked, done, changed; } bank; /* transfers that were sent, acknowledged, stopped by a WATCH (transactions.c) */
+    struct {
+        uint64_t asked, done, changed; /* transfers that were sent, acknowledged, stopped by a WATCH (transactions.c) */
+        struct sim_mark marks[SIM_MARKS_MAX];
+        uint32_t n_marks;
+    } bank;
     bool knows_keys;           /* some node has had streams as keys (streams.c) */
     struct bounds bounds;
     uint64_t slept_us;         /* all machines together */

@@ -2,6 +2,7 @@
  *
  * What must hold of every look: T-sum, nothing is made or lost; T-count, each transfer that was acknowledged before is there, none is there twice, and none that
  * nobody has asked for. Accounts begin with nothing and may go below it. */
+#include "marks.h"
 #include "sim_cache.h"
 
 #include "communication/resp.h"
@@ -89,6 +90,10 @@ static bool moves(const struct sim_op *o)
 void bank_ask_write(const struct sim_op *o, struct buf *out)
 {
     struct transfer t = transfer_of(o);
+    if (marks_own(o)) {
+        marks_write(o, out);
+        return;
+    }
     switch (o->mode) {
     case FORM_WATCH:
         buf_append_str(out, "*3\r\n");
@@ -111,15 +116,18 @@ void bank_ask_write(const struct sim_op *o, struct buf *out)
 /* Replies before the one that matters: OK of MULTI, QUEUED of each command. */
 uint32_t bank_lead(const struct sim_op *o)
 {
+    if (marks_own(o)) {
+        return marks_lead(o);
+    }
     return o->mode == FORM_LOOK ? LEAD_MULTI + ACCOUNTS + 1 : o->mode == FORM_MOVE || o->mode == FORM_SWAP ? LEAD_MULTI + 3 : 0;
 }
 
-static void ask(struct sim *s, struct sim_client *c, enum form form, uint32_t accounts, uint64_t much)
+static void ask(struct sim *s, struct sim_client *c, uint8_t form, uint32_t accounts, uint64_t much)
 {
     uint64_t op = op_new(s, c, OP_BANK, 0);
     struct sim_op *o = &s->ops[op];
     o->accounts = (uint16_t)accounts;
-    o->mode = (uint8_t)form;
+    o->mode = form;
     o->owner = much;
     o->untracked = true;
     o->wait_ms = 0;
@@ -155,6 +163,12 @@ void bank_next(struct sim *s, struct sim_client *c)
     }
     if (c->conn < 0 && !client_connect(s, c, (uint32_t)prng_below(&c->prng, s->n_nodes))) {
         idle(s, c);
+        return;
+    }
+    if (!s->healed && !s->typed && prng_chance(&c->prng, 600000)) { /* typed nodes keep keys and locks in different groups */
+        uint64_t mark = 0;
+        uint8_t form = marks_choose(s, c, &mark);
+        ask(s, c, form, 0, mark);
         return;
     }
     uint64_t r = s->healed ? 100 : prng_below(&c->prng, 100);
@@ -202,7 +216,9 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
     int64_t left, has;
     resp_next(&r, &v);
     o->status = OP_OK;
-    if (v.type == RT_NULL) {
+    if (marks_own(o)) {
+        marks_on_ok(s, o, reply);
+    } else if (v.type == RT_NULL) {
         s->bank.changed++;
     } else if (moves(o)) {
         s->bank.done++;

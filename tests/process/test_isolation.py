@@ -112,7 +112,8 @@ def as_transaction(client, commands):
 
 def as_script(client, commands):
     calls = ' '.join('redis.call(' + ', '.join(f"'{word}'" for word in command) + ')' for command in commands)
-    assert client.cmd('EVAL', calls + ' return 1', 3, 'total', 'other', 'doomed') == 1
+    names = [command[1] for command in commands]
+    assert client.cmd('EVAL', calls + ' return 1', len(names), *names) == 1
 
 
 def test_who_sees_a_transaction_reads_nothing_older():
