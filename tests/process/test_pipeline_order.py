@@ -45,6 +45,17 @@ def test_commands_see_the_earlier_ones_of_their_pipeline():
             assert replies == ['1-1', 'stream', 1, 'OK', 'string'], replies
 
 
+def test_a_request_with_a_new_session_is_not_overtaken():
+    with Cluster(1, env={'GROUPS': '4', 'REQUEST_TIMEOUT': '20000'}) as cluster:
+        client = cluster.nodes[0].client()
+        for tag in 'abcd':
+            session = retry(client.cmd, 'SESSION.CREATE', 'TTL', LONG_MS)
+            command = ('LOCK.ACQUIRE', f'{{{tag}}}name', 'EXCLUSIVE')
+            send(client, (*command, 'SESSION', session), command)
+            assert as_map(client.cmd_reply(20 * SLOW))['token'] > 0
+            assert client.read(20 * SLOW).word == 'LOCKED'
+
+
 def test_a_write_waits_for_the_lock_before_it():
     with Cluster(1) as cluster:
         holder, waiter = cluster.nodes[0].client(), cluster.nodes[0].client()

@@ -400,7 +400,7 @@ def test_a_transaction_that_waits_for_a_topic_keeps_its_words_once():
             answer = node.request('POST', '/txn', {'commands': [['XADD', 'new', '*', 'f', 'x' * 900_000]]}, timeout=30)
         with open(f'/proc/{node.proc.pid}/status', encoding='ascii') as status:
             peak = next(int(line.split()[1]) for line in status if line.startswith('VmHWM'))
-        assert 'UNCERTAIN' in str(answer) and peak < 150_000 * MEMORY_SLACK, (answer, peak)
+        assert answer[1].get('code') == 'LOADING' and peak < 150_000 * MEMORY_SLACK, (answer, peak)
 
 
 def test_transactions_by_http():

@@ -42,6 +42,7 @@ struct door_slot {
     bool done;
     bool silent;         /* its answer is a part of another one's (exec.c), was taken back, or is not wanted (CLIENT REPLY) */
     bool blocks;         /* its command has WAIT or BLOCK (order.c) */
+    bool may_retry;      /* its request may be sent twice even while all is well, so CMD_REPEATS does not apply */
     bool bulky;          /* its answer is made later and may be large */
     bool http_close;     /* HTTP: the response says "Connection: close" */
     bool http_head;      /* HTTP: the method was HEAD, the body stays here */

@@ -19,7 +19,7 @@ enum lane {
     LANE_STREAMS,
     /* The names are compared here. */
     LANE_FILLS,
-    LANE_TOPICS,
+    LANE_MESSAGES,
     LANE_RESOURCES,
 };
 
@@ -29,7 +29,7 @@ static enum lane lane_of(const struct command *cmd)
     case NAME_KEY:
         return cmd->flags & CMD_BLOCKING ? LANE_FILLS : LANE_KEYS;
     case NAME_STREAM:
-        return strcmp(cmd->group, "stream") == 0 ? LANE_STREAMS : LANE_TOPICS;
+        return strcmp(cmd->group, "stream") == 0 ? LANE_STREAMS : LANE_MESSAGES;
     case NAME_RESOURCE:
         return LANE_RESOURCES;
     default:
@@ -80,7 +80,8 @@ static bool depends_on(const struct call *c, struct footprint names, const struc
     }
     bool same_names = names.all || earlier->writes_more || earlier->reads_more || earlier->written == names.hash;
     const struct doors *d = c->n->doors;
-    return same_names && !(c->cmd->flags & CMD_REPEATS && d->table[earlier->counted - d->stats] == c->cmd);
+    bool repeats = c->cmd->flags & CMD_REPEATS && d->table[earlier->counted - d->stats] == c->cmd;
+    return same_names && (!repeats || earlier->may_retry);
 }
 
 static bool is_independent(const struct call *c)
@@ -150,9 +151,9 @@ void order_begun(const struct call *c)
     if (o->end <= conn->first_slot) {
         *o = (struct conn_order){.lane = (uint8_t)lane, .only = c->cmd, .turn = c->n->turn_no};
     }
-    o->only = o->only == c->cmd ? c->cmd : NULL;
-    o->end = conn->next_slot;
     struct door_slot *s = conn_slot(conn, c->slot);
+    o->only = o->only == c->cmd && !s->may_retry ? c->cmd : NULL;
+    o->end = conn->next_slot;
     s->blocks = asks_to_block(c);
     o->blocking_end = s->blocks ? o->end : o->blocking_end;
     if (compares_names(lane)) {

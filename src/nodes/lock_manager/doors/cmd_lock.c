@@ -205,6 +205,8 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
         return;
     }
     struct request *r = call_request(c, lock_home(c->n, names[0]), REQUEST_WRITE, o.wait_ms > 0);
+    /* A group that does not know the session yet refuses the request, which is then sent again. */
+    conn_slot(c->conn, c->slot)->may_retry = o.session != 0 && r->group != 0 && !r->waits;
     struct lock_op op = {
         .kind = LOCK_OP_ACQUIRE,
         .idem = o.idem,
