@@ -2,14 +2,29 @@
 
 Where Lua calls a function of the C library that may take long, or whose result another machine may round differently, the copy calls metered_<name> instead
 (src/nodes/scripts/metered_libc.c). The functions of Lua's own core in CORE are renamed core_<name> where they are defined, so that all other parts of Lua call
-ours of the old name, which count and go on to them (metered_core.c)."""
+ours of the old name, which count and go on to them (metered_core.c).
+
+The build fails if the copy still calls a function that is not listed here."""
 import os
 import subprocess
 import sys
 import tempfile
 
 LIBC = ('memcmp', 'memcpy', 'strcoll', 'strtod', 'strtoul', '__sprintf_chk', '__snprintf_chk', 'malloc', 'realloc', 'free',
-        'pow', 'exp', 'log', 'log10', 'sin', 'cos', 'tan', 'asin', 'acos', 'atan', 'atan2', 'sinh', 'cosh', 'tanh')
+        'pow', 'exp', 'log', 'log10', 'sin', 'cos', 'tan', 'asin', 'acos', 'atan', 'atan2', 'sinh', 'cosh', 'tanh',
+        'floor', 'ceil', 'modf', 'sqrt', 'frexp', 'ldexp', 'fmod',
+        '__ctype_b_loc', '__ctype_tolower_loc', '__ctype_toupper_loc', 'localeconv', 'strncasecmp')
+# The headers of newer C libraries redirect calls to these names.
+ALIASES = {'__isoc23_strtoul': 'strtoul'}
+# These may remain calls of the C library, also in their fortified form __NAME_chk. They copy, compare or search bytes
+# or jump, so they have one possible result.
+PLAIN = {'memchr', 'memcpy', 'memmove', 'memset', 'stpcpy', 'strcat', 'strchr', 'strcmp', 'strcpy', 'strcspn', 'strlen',
+         'strncat', 'strncmp', 'strncpy', 'strpbrk', 'strstr', 'setjmp', 'longjmp', 'stack_chk_fail', 'stack_chk_guard',
+         'GLOBAL_OFFSET_TABLE'}
+# No script reaches these: they belong to functions that the engine removes or replaces, and to fatal errors.
+UNREACHED = {'abort', 'assert_fail', 'errno_location', 'exit', 'fclose', 'feof', 'ferror', 'fopen', 'fprintf', 'fputc',
+             'fputs', 'fread', 'freopen', 'fwrite', 'getc', 'putc', 'rand', 'srand', 'stderr', 'stdin', 'stdout',
+             'strerror', 'ungetc', 'vfprintf', 'vsnprintf'}
 CORE = ('luaH_get', 'luaH_getnum', 'luaH_getstr', 'luaH_set', 'luaH_setnum', 'luaH_setstr', 'luaH_next', 'luaH_getn', 'luaS_newlstr',
         'luaD_precall', 'luaD_throw', 'luaD_poscall', 'luaL_addlstring', 'luaL_prepbuffer', 'lua_pcall', 'lua_resume', 'lua_tointeger', 'lua_checkstack',
         'lua_setmetatable')
@@ -32,6 +47,14 @@ def defined(members: list[str]) -> dict[str, set[str]]:
     return names
 
 
+def unknown_calls(members: list[str]) -> set[str]:
+    """Returns the symbols that the members need from outside and that are not known to be equal on all machines."""
+    own = set(CORE).union(*defined(members).values())
+    needed = {line.split()[-1] for line in run('nm', '--undefined-only', '--print-file-name', *members).splitlines()}
+    return {name for name in needed - own
+            if not name.startswith('metered_') and name.strip('_').removesuffix('_chk') not in PLAIN | UNREACHED}
+
+
 def main() -> None:
     output, archives = os.path.abspath(sys.argv[1]), sys.argv[2:]
     members: list[str] = []
@@ -48,7 +71,12 @@ def main() -> None:
             renames = [f'--redefine-sym={name}=metered_{name.strip("_")}' for name in LIBC] + [f'--redefine-sym={name}=core_{name}' for name in own]
             if os.path.basename(member) == 'lua_cjson.o':
                 renames += [f'--redefine-sym={name}=metered_{name}' for name in JSON]
+            for alias, name in ALIASES.items():
+                run('objcopy', f'--redefine-sym={alias}={name}', member)
             run('objcopy', *renames, member)
+        if unknown := unknown_calls(members):
+            sys.exit(f'metered_lua.py: this Lua calls {", ".join(sorted(unknown))}, whose results may differ between '
+                     'machines: replace each (LIBC), or list it as harmless (PLAIN, UNREACHED)')
         if found != set(CORE):
             sys.exit(f'metered_lua.py: this Lua has no {", ".join(sorted(set(CORE) - found))}')
         if os.path.exists(output):

@@ -3,6 +3,8 @@
  * Aggregates are heads that are followed by their elements, so nesting is a count of elements still owed, per level. */
 #include "communication/resp.h"
 
+#include "utils/decimal.h"
+
 #include <stdlib.h>
 
 enum { DEPTH_MAX = 16, LINE_MAX_BYTES = 64 * 1024 };
@@ -90,8 +92,7 @@ static bool read_double(slice_t line, struct resp_value *v)
     }
     memcpy(text, line.ptr, line.len);
     text[line.len] = '\0';
-    char *end;
-    v->real = strtod(text, &end);
+    const char *end = text + decimal_parse(text, &v->real);
     v->str = line;
     return *end == '\0';
 }

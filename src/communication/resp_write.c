@@ -1,6 +1,7 @@
 /* Writing RESP3; see resp.h. Small integers, the common case on the lock path, are formatted without printf. */
 #include "communication/resp.h"
 
+#include "utils/decimal.h"
 #include "utils/assert.h"
 #include "utils/number.h"
 
@@ -132,7 +133,10 @@ void resp_double(struct buf *out, double v)
         buf_append_str(out, isnan(v) ? ",nan\r\n" : v > 0 ? ",inf\r\n" : ",-inf\r\n");
         return;
     }
-    buf_printf(out, ",%.17g\r\n", v);
+    char text[DECIMAL_TEXT_BYTES];
+    buf_put_u8(out, ',');
+    buf_append(out, text, decimal_print(text, v, 'g', 17, false));
+    buf_append_str(out, "\r\n");
 }
 
 void resp_array(struct buf *out, uint32_t n)

@@ -5,4 +5,5 @@ test('scripts_bounds', executable('test_bounds', 'test_bounds.c', dependencies :
 test('scripts_same', executable('test_same', 'test_same.c', dependencies : [fake_host_dep, cmocka_dep, threads_dep]), suite : 'scripts', env : unfilled, timeout : 120)
 test('scripts_arena', executable('test_arena', 'test_arena.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
 test('scripts_real', executable('test_real', 'test_real.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled)
+test('scripts_no_libc', executable('test_no_libc', 'test_no_libc.c', dependencies : [fake_host_dep, cmocka_dep]), suite : 'scripts', env : unfilled, timeout : 120)
 executable('script_tool', 'script_tool.c', dependencies : fake_host_dep)

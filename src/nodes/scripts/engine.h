@@ -18,6 +18,7 @@ struct scripts {
     lua_State *lua;
     const struct script_host *host;   /* of this run; NULL while a text is only compiled */
     uint64_t host_work;               /* that it says its command was, beyond the usual */
+    uint64_t work_done;               /* in all runs */
     int resp;                         /* what redis.setresp chose */
     uint64_t random;                  /* state of math.random */
     int failed_line;                  /* 0: no error, or none of the script's lines */

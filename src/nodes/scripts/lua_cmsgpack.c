@@ -5,6 +5,7 @@
 #include <math.h>
 
 #include "nodes/scripts/engine.h"
+#include "nodes/scripts/metered_libc.h"
 
 enum { NESTING_MAX = 16 };
 
@@ -66,7 +67,7 @@ static bool is_list(lua_State *L)
     double max = 0, n = 0;
     for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1), n++) {
         double key = lua_type(L, -2) == LUA_TNUMBER ? lua_tonumber(L, -2) : 0;
-        if (key <= 0 || key > INT_MAX || key != floor(key)) {
+        if (key <= 0 || key > INT_MAX || key != metered_floor(key)) {
             lua_pop(L, 2);
             return false;
         }

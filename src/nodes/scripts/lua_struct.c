@@ -1,7 +1,6 @@
 /* struct: numbers and strings in the forms of C, by a format (the library of that name that Redis 7.0 has). Of the machine it has the sizes and the order of bytes
  * of x86-64, wherever it runs. Options: < > order, !n alignment, b B h H l L T i<n> I<n> integers, f d real numbers, x a byte unused, c<n> n bytes, s bytes and a
  * zero; c0 is as long as the number before it says, or as the string is. */
-#include <ctype.h>
 #include <float.h>
 #include <limits.h>
 #include <math.h>
@@ -12,14 +11,17 @@ enum { INTEGER_BYTES_MAX = 32, ALIGN_MAX = 8 };
 
 struct form { lua_State *L; const char *at; bool is_big; size_t align; };
 
+static bool is_decimal_digit(int c) { return c >= '0' && c <= '9'; }
+static bool is_small_letter(int c) { return c >= 'a' && c <= 'z'; }
+
 /* Digits at the format's place, or the usual value. */
 static size_t number_at(struct form *f, size_t usual)
 {
-    if (!isdigit((uint8_t)*f->at)) {
+    if (!is_decimal_digit(*f->at)) {
         return usual;
     }
     int n = 0;
-    while (isdigit((uint8_t)*f->at)) {
+    while (is_decimal_digit(*f->at)) {
         int digit = *f->at++ - '0';
         if (n > INT_MAX / 10 || n * 10 > INT_MAX - digit) {
             luaL_error(f->L, "integral size overflow");
@@ -211,7 +213,7 @@ static size_t take_option(struct form *f, char option, size_t size, slice_t data
 {
     lua_State *L = f->L;
     if (is_integer(option)) {
-        push_integer(L, take_bytes(data.ptr + at, size, f->is_big), size, islower((uint8_t)option));
+        push_integer(L, take_bytes(data.ptr + at, size, f->is_big), size, is_small_letter(option));
     } else if (option == 'f' || option == 'd') {
         push_real(L, take_bytes(data.ptr + at, size, f->is_big), size);
     } else if (option == 'c') {
@@ -266,7 +268,7 @@ static int struct_size(lua_State *L)
         at += padding(&f, option, size, at);
         luaL_argcheck(L, option != 's', 1, "option 's' has no fixed size");
         luaL_argcheck(L, option != 'c' || size > 0, 1, "option 'c0' has no fixed size");
-        if (!isalnum((uint8_t)option)) {
+        if (!is_decimal_digit(option) && !is_small_letter(option | 32)) {
             steer(&f, option);
         }
         at += size;

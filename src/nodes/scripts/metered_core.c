@@ -177,7 +177,7 @@ static uint64_t index_of(const struct lua_table *t, const struct lua_value *key)
     if (key->type == LUA_TNIL) {
         return 0;
     }
-    if (key->type == LUA_TNUMBER && key->as.number >= 1 && key->as.number <= t->array_size && key->as.number == floor(key->as.number)) {
+    if (key->type == LUA_TNUMBER && key->as.number >= 1 && key->as.number <= t->array_size && key->as.number == metered_floor(key->as.number)) {
         return (uint64_t)key->as.number;
     }
     const struct lua_node *n = walk(t, key->as.bits, key->type);

@@ -2,13 +2,12 @@
  * same on every machine. Strings are compared byte by byte, as strcoll does it without a locale; for the functions of real numbers see real.c. */
 #include "nodes/scripts/metered_libc.h"
 
-#include <math.h>
 #include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "nodes/scripts/format.h"
 #include "nodes/scripts/meter.h"
+#include "utils/decimal.h"
 
 enum { WORK_BYTES = 16 /* that are copied or compared for one unit */, WORK_BLOCK = 16, WORK_DIGIT = 12, WORK_OBJECT = 48 /* and what it costs to collect it */ };
 
@@ -31,48 +30,42 @@ int metered_strcoll(const char *a, const char *b)
     return strcmp(a, b);
 }
 
-double metered_strtod(const char *text, char **end)
+double metered_strtod(const char *text, const char **end)
 {
-    double value = strtod(text, end);
-    meter_pay(WORK_NUMBER_TEXT + 8 * (uint64_t)(*end - text));
+    double value;
+    size_t length = decimal_parse(text, &value);
+    *end = text + length;
+    meter_pay(WORK_NUMBER_TEXT + 8 * (uint64_t)length);
     return value;
 }
 
-unsigned long metered_strtoul(const char *text, char **end, int base)
+unsigned long metered_strtoul(const char *text, const char **end, int base)
 {
-    unsigned long value = strtoul(text, end, base);
-    meter_pay(WORK_BLOCK + 4 * (uint64_t)(*end - text));
+    uint64_t value;
+    size_t length = decimal_parse_unsigned(text, base, &value);
+    *end = text + length;
+    meter_pay(WORK_BLOCK + 4 * (uint64_t)length);
     return value;
 }
 
-/* Lua writes numbers, addresses and what string.format is given with it: always one conversion. Of an address the low half is the same everywhere. What is
- * not a number has a sign on some processors; here it always has Redis' usual one. */
-int metered_sprintf_chk(char *out, int flag, size_t room, const char *format, ...)
+/* Lua writes numbers, addresses and the arguments of string.format with it. A NaN always has Redis' usual sign. */
+int metered_sprintf_chk(char *out, int flag __attribute__((unused)), size_t room, const char *format, ...)
 {
     va_list list;
     va_start(list, format);
-    const char *kind = format + strlen(format) - 1;
-    int n = 0;
-    if (*kind == 'p') {
-        const void *address = va_arg(list, void *);
-        n = address == NULL ? snprintf(out, room, "(nil)") : snprintf(out, room, "0x%08x", (unsigned)(uintptr_t)address);
-    } else if (strchr("eEfgG", *kind) != NULL) {
-        double value = va_arg(list, double);
-        n = __builtin___snprintf_chk(out, room, flag, room, format, isnan(value) ? -fabs(value) : value);
-    } else {
-        n = __builtin___vsnprintf_chk(out, room, flag, room, format, list);
-    }
+    int n = script_format(out, room, true, format, list);
     va_end(list);
-    meter_pay(WORK_NUMBER_TEXT + (n > 0 ? (uint64_t)n * WORK_DIGIT : 0));
+    meter_pay(WORK_NUMBER_TEXT + (uint64_t)n * WORK_DIGIT);
     return n;
 }
 
 /* The JSON library's: a number. */
-int metered_snprintf_chk(char *out, size_t room, int flag, size_t has, const char *format, ...)
+int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)), size_t has,
+                         const char *format, ...)
 {
     va_list list;
     va_start(list, format);
-    int n = __builtin___vsnprintf_chk(out, room, flag, has, format, list);
+    int n = script_format(out, room < has ? room : has, false, format, list);
     va_end(list);
     meter_pay(WORK_NUMBER_TEXT);
     return n;

@@ -1,20 +1,39 @@
-/* Functions that Lua's libraries call in the place of the C library's; only they do. tools/metered_lua.py has the list. */
+/* Functions that Lua's libraries call in the place of the C library's. tools/metered_lua.py has the list. */
 #ifndef SYN_NODES_SCRIPTS_METERED_LIBC_H
 #define SYN_NODES_SCRIPTS_METERED_LIBC_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 int metered_memcmp(const void *a, const void *b, size_t n);
 void *metered_memcpy(void *to, const void *from, size_t n);
 int metered_strcoll(const char *a, const char *b);
-double metered_strtod(const char *text, char **end);
-unsigned long metered_strtoul(const char *text, char **end, int base);
+double metered_strtod(const char *text, const char **end);
+unsigned long metered_strtoul(const char *text, const char **end, int base);
 int metered_sprintf_chk(char *out, int flag, size_t room, const char *format, ...);
 int metered_snprintf_chk(char *out, size_t room, int flag, size_t has, const char *format, ...);
 void *metered_malloc(size_t n);
 void *metered_realloc(void *block, size_t n);
 void metered_free(void *block);
 
+/* ascii.c */
+struct lconv;
+const unsigned short *const *metered_ctype_b_loc(void);
+const int32_t *const *metered_ctype_tolower_loc(void);
+const int32_t *const *metered_ctype_toupper_loc(void);
+const struct lconv *metered_localeconv(void);
+int metered_strncasecmp(const char *a, const char *b, size_t n);
+
+/* real_exact.c. These count no work, and the rest of the engine uses them too. */
+double metered_floor(double x);
+double metered_ceil(double x);
+double metered_modf(double x, double *whole);
+double metered_sqrt(double x);
+double metered_frexp(double x, int *power);
+double metered_ldexp(double x, int power);
+double metered_fmod(double x, double y);
+
+/* real.c */
 double metered_pow(double x, double y);
 double metered_exp(double x);
 double metered_log(double x);

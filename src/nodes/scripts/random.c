@@ -1,8 +1,7 @@
 /* math.random and math.randomseed: the numbers that Redis gives, which are those of lrand48 (POSIX): x' = x * 0x5DEECE66D + 11 modulo 2^48, of which the upper 31
  * bits are the number. Every run begins with the same seed. */
-#include <math.h>
-
 #include "nodes/scripts/engine.h"
+#include "nodes/scripts/metered_libc.h"
 
 #define MULTIPLIER 0x5DEECE66DULL
 #define MODULO_MASK ((1ULL << 48) - 1)
@@ -27,7 +26,7 @@ static int math_random(lua_State *L)
     }
     int from = n == 2 ? luaL_checkint(L, 1) : 1, to = luaL_checkint(L, n);
     luaL_argcheck(L, from <= to, n, "interval is empty");
-    lua_pushnumber(L, floor(part * (double)((int64_t)to - from + 1)) + from);
+    lua_pushnumber(L, metered_floor(part * (double)((int64_t)to - from + 1)) + from);
     return 1;
 }
 

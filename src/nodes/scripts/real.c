@@ -66,11 +66,11 @@ static struct pair root(struct pair a)
     if (a.high <= 0) {
         return one(0);
     }
-    double s = sqrt(a.high);
+    double s = metered_sqrt(a.high);
     return exact_sum(s, add(a, negative(exact_product(s, s))).high / (2 * s));
 }
 
-static struct pair scale(struct pair a, int power) { return (struct pair){ldexp(a.high, power), ldexp(a.low, power)}; }
+static struct pair scale(struct pair a, int power) { return (struct pair){metered_ldexp(a.high, power), metered_ldexp(a.low, power)}; }
 
 /* Sum of x^n / n! for every second n from `first` on, with signs that alternate or not: sin, cos, sinh and cosh near 0. */
 static struct pair series(struct pair x, int first, bool alternates)
@@ -88,7 +88,7 @@ static struct pair series(struct pair x, int first, bool alternates)
 static struct pair exponential(struct pair x, int *power)
 {
     enum { HALVED = 8, TERMS = 10 };
-    double k = floor(x.high / LN2.high + 0.5);
+    double k = metered_floor(x.high / LN2.high + 0.5);
     struct pair r = scale(add(x, negative(multiply(one(k), LN2))), -HALVED), sum = one(1);
     for (int n = TERMS; n > 0; n--) {
         sum = add(one(1), part(multiply(sum, r), n));
@@ -104,7 +104,7 @@ static struct pair exponential(struct pair x, int *power)
 static struct pair logarithm(double x)
 {
     int power = 0;
-    double m = frexp(x, &power);
+    double m = metered_frexp(x, &power);
     if (m < 0x1.6a09e667f3bcdp-1) {
         m *= 2;
         power--;
@@ -126,7 +126,7 @@ static unsigned quarter_turns(double x, struct pair *rest)
         0x4f463f669e5fea2d, 0x7527bac7ebe5f17b, 0x3d0739f78a5292ea, 0x6bfb5fb11f8d5d08, 0x56033046fc7b6bab, 0xf0cfbc209af4361d};
     enum { WORDS = 5 };
     int power = 0;
-    uint64_t m = (uint64_t)ldexp(frexp(x, &power), 53), product[WORDS], carry = 0;
+    uint64_t m = (uint64_t)metered_ldexp(metered_frexp(x, &power), 53), product[WORDS], carry = 0;
     power -= 53;
     unsigned skip = power > 2 ? (unsigned)power - 2 : 0, shift = power > 2 ? 0 : (unsigned)(2 - power);
     for (unsigned i = 0; i < WORDS; i++) { /* from the lowest word on */
@@ -148,8 +148,8 @@ static unsigned quarter_turns(double x, struct pair *rest)
     product[3] &= (1ULL << 62) - 1;
     struct pair sum = one(0);
     for (int i = 3; i >= 0; i--) {
-        sum = add(sum, one(ldexp((double)(product[i] >> 32), 34 - 64 * (4 - i))));
-        sum = add(sum, one(ldexp((double)(uint32_t)product[i], 2 - 64 * (4 - i))));
+        sum = add(sum, one(metered_ldexp((double)(product[i] >> 32), 34 - 64 * (4 - i))));
+        sum = add(sum, one(metered_ldexp((double)(uint32_t)product[i], 2 - 64 * (4 - i))));
     }
     *rest = multiply(rounds_up ? negative(sum) : sum, HALF_PI);
     return (whole + rounds_up) & 3;
@@ -185,7 +185,7 @@ static struct pair angle(struct pair y, struct pair x)
 
 static double rounded(struct pair a, int power)
 {
-    return ldexp(a.high + a.low, power);
+    return metered_ldexp(a.high + a.low, power);
 }
 
 double metered_exp(double x)
@@ -241,10 +241,10 @@ double metered_pow(double x, double y)
     if (y == 2 || y == 1) {
         return y == 2 ? x * x : x;
     }
-    if (x == 2 && y == floor(y) && fabs(y) < 1000) {
-        return ldexp(1, (int)y);
+    if (x == 2 && y == metered_floor(y) && fabs(y) < 1000) {
+        return metered_ldexp(1, (int)y);
     }
-    bool is_whole = floor(y) == y, is_odd = is_whole && fabs(fmod(y, 2)) == 1;
+    bool is_whole = metered_floor(y) == y, is_odd = is_whole && fabs(metered_fmod(y, 2)) == 1;
     if (isnan(x) || isnan(y) || isinf(x) || isinf(y) || x == 0) {
         return plain_power(x, y, is_odd);
     }
@@ -324,8 +324,8 @@ double metered_atan2(double y, double x)
         return signed_angle(one(0), y, signbit(x));
     }
     int power = 0;
-    frexp(a > b ? a : b, &power);
-    return signed_angle(angle(one(ldexp(a, -power)), one(ldexp(b, -power))), y, x < 0);
+    metered_frexp(a > b ? a : b, &power);
+    return signed_angle(angle(one(metered_ldexp(a, -power)), one(metered_ldexp(b, -power))), y, x < 0);
 }
 
 double metered_atan(double x)

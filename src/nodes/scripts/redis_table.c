@@ -4,6 +4,7 @@
 
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
+#include "utils/decimal.h"
 #include "utils/assert.h"
 
 /* As INFO says it; who asks for it wants to know which commands there are. */
@@ -32,9 +33,9 @@ static bool take_words(lua_State *L, slice_t *argv, int n)
     uint64_t bytes = 0;
     for (int i = 1; i <= n; i++) {
         if (lua_type(L, i) == LUA_TNUMBER) {
-            char text[64];
+            char text[DECIMAL_TEXT_BYTES];
             meter_pay(WORK_NUMBER_TEXT);
-            lua_pushlstring(L, text, (size_t)snprintf(text, sizeof text, "%.17g", lua_tonumber(L, i)));
+            lua_pushlstring(L, text, decimal_print(text, lua_tonumber(L, i), 'g', 17, false));
             lua_replace(L, i);
         } else if (lua_type(L, i) != LUA_TSTRING) {
             return false;

@@ -65,6 +65,11 @@ void scripts_add_work(struct scripts *s, uint64_t work)
     s->host_work += work < SCRIPT_WORK ? work : SCRIPT_WORK;
 }
 
+uint64_t scripts_work_done(const struct scripts *s)
+{
+    return s->work_done;
+}
+
 void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1])
 {
     unsigned char raw[SHA_DIGEST_LENGTH];
@@ -229,6 +234,7 @@ void scripts_run(struct scripts *s, const struct script_ask *ask, const struct s
         reply->len = from;
         put_end((enum script_end)why, ask->text, reply);
     }
+    s->work_done += (uint64_t)((ask->work != NULL ? *ask->work : SCRIPT_WORK) - s->meter.left);
     if (ask->work != NULL) {
         *ask->work = s->meter.left;
     }
@@ -248,6 +254,7 @@ bool scripts_compile(struct scripts *s, slice_t text, struct buf *error)
     } else {
         put_end((enum script_end)why, text, error);
     }
+    s->work_done += (uint64_t)(SCRIPT_WORK - s->meter.left);
     run_end(s);
     return error->len == from;
 }

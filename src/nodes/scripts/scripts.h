@@ -35,6 +35,13 @@ void scripts_run(struct scripts *s, const struct script_ask *ask, const struct s
 /* At a door, before anything is asked of a group: does the text compile? False: `error` has one RESP error in Redis' words. It changes nothing. */
 bool scripts_compile(struct scripts *s, slice_t text, struct buf *error);
 
+/* Returns a number, never 0, that is equal for two engines that compute the same results and count the same work. It
+ * runs some probe scripts, which takes about a millisecond. */
+uint64_t scripts_fingerprint(struct scripts *s);
+
+/* Returns all the work that this engine has counted so far, for running and for compiling. */
+uint64_t scripts_work_done(const struct scripts *s);
+
 /* Its first line is #!lua with the flag no-writes: the host is to refuse writes, in Redis' words "ERR Write commands are not allowed from read-only scripts." */
 bool scripts_only_reads(slice_t text);
 
