@@ -348,7 +348,7 @@ void agreement_check_restored(struct sim *s, struct sim_node *n, uint32_t group)
     for (int i = 0; i < 2; i++) {
         both[i]->snapshot_index = index > both[i]->snapshot_index ? index : both[i]->snapshot_index;
     }
-    if (node_locks(n->node, group) == NULL || index == 0) {
+    if (node_locks(n->node, group) == NULL || index == 0 || divergence_is_planted(s, n)) {
         return;
     }
     if (index > c->count) {
@@ -440,6 +440,7 @@ void agreement_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t
         now.snapshot = snapshot_of(n, group);
     }
     n->new_entry = index == c->count + 1;
+    now.planted = divergence_is_planted(s, n);
     if (index > c->count + 1) {
         sim_fail(s, "R5: n%u group %u applies index %llu before anybody applied %llu", n->index + 1, group, (unsigned long long)index,
                  (unsigned long long)c->count + 1);
@@ -447,10 +448,13 @@ void agreement_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t
     }
     if (!n->new_entry) {
         struct canon_entry *was = &c->entries[index - 1];
-        was->snapshot = was->snapshot != 0 ? was->snapshot : now.snapshot;
+        was->snapshot = was->snapshot != 0 || now.planted ? was->snapshot : now.snapshot;
         if (was->term != now.term || was->hash != now.hash) {
             sim_fail(s, "R5 state machine safety: n%u group %u applies another entry at index %llu", n->index + 1, group,
                      (unsigned long long)index);
+        } else if (was->planted || now.planted) {
+            now.commit_term = was->commit_term;
+            *was = was->planted ? now : *was;
         } else if (was->digest != now.digest || was->state != now.state) {
             sim_fail(s, "R5/K12: n%u group %u has another state after index %llu", n->index + 1, group, (unsigned long long)index);
         } else if (now.snapshot != 0 && was->snapshot != now.snapshot) {

@@ -17,6 +17,7 @@ static const struct tiny {
     {BOUND_OUTPUT_BYTES, 1, 500},    {BOUND_LARGE_BYTES, 1, 30},    {BOUND_TURN_BYTES, 1, 200},     {BOUND_PORTION_KEYS, 1, 3},
     {BOUND_PART_BYTES, 200, 20000},  {BOUND_CHUNKS, 30, 300},       {BOUND_WAVE, 2, 4},
     {BOUND_TURN_WORK, 1, 40},        {BOUND_PENDING_WORK, 8, 60},
+    {BOUND_COSTLY_WORK, 1, 5000},    {BOUND_SCRIPT_BUDGET, 1, 40000},
 };
 
 /* Those that cut something into parts rather than refuse it: a part was as large as it may be. */

@@ -2,6 +2,7 @@
 git = find_program('git', required : false)
 sim_commit = git.found() ? run_command(git, 'rev-parse', '--short', 'HEAD', check : false).stdout().strip() : ''
 sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cache_history.c', 'check_history.c', 'check_locks.c', 'check_queue.c', 'check_queue_part.c', 'check_queue_seen.c', 'check_agreement.c', 'check_sessions.c', 'client.c', 'client_reply.c', 'cluster_state.c', 'event_heap.c', 'faults.c', 'forger.c', 'keys.c', 'limits.c', 'medium.c', 'network.c', 'operators.c',
+        'check_divergence.c',
         'operators_copy.c',
         'check_clock.c',
         'queue_client.c', 'queue_work.c',

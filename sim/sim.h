@@ -98,6 +98,9 @@ enum sim_canary {
     CANARY_COUNT
 };
 
+/* Which replica of group 0 is given another state than the others (check_divergence.c). */
+enum sim_diverge { DIVERGE_NOBODY, DIVERGE_LEADER, DIVERGE_FOLLOWER };
+
 enum sim_work { SIM_WORK_LOCKS = 1, SIM_WORK_QUEUES, SIM_WORK_BOTH, SIM_WORK_CACHE, SIM_WORK_ALL, SIM_WORK_TRANSACTIONS, SIM_WORK_STREAMS };
 
 struct sim_options {
@@ -118,6 +121,7 @@ struct sim_options {
     bool acts_given;       /* acts is all there is, whatever the seed says */
     uint32_t acts;         /* bit per act */
     enum sim_canary canary;
+    enum sim_diverge diverge;
 };
 
 struct sim_result {

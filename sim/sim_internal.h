@@ -250,7 +250,7 @@ struct sim_resource {
 };
 
 /* commit_term: at most, as who applied it first knew it; state: 0 or node_state_hash; snapshot: 0 or the beginning of node_snapshot_digest. */
-struct canon_entry { uint64_t term, hash, digest, state, snapshot, commit_term; };
+struct canon_entry { uint64_t term, hash, digest, state, snapshot, commit_term; bool planted; /* so far only a replica with a planted state has applied it */ };
 
 struct hash_slot { uint64_t key, chain; };
 
@@ -305,6 +305,7 @@ struct sim {
     uint32_t disk_us_min, disk_us_mean;
     bool healed;
     uint64_t healed_us;
+    struct sim_planted { uint32_t node /* index + 1 */; uint64_t at_us, caught_us; bool restarted, repaired; } planted;
     uint64_t wiped_node;       /* index + 1; at most one node loses its disk */
     uint32_t liar;        /* a node that lies, by its number; 0: none */
     uint32_t removed;          /* member taken out by command, 0: none */
@@ -468,6 +469,12 @@ void agreement_check_records(struct sim *s, struct sim_node *n, slice_t records)
 void agreement_check_recovered(struct sim *s, struct sim_node *n);
 void agreement_check_restored(struct sim *s, struct sim_node *n, uint32_t group);
 void agreement_check_turn(struct sim *s, struct sim_node *n);
+void sim_node_replace_disk(struct sim *s, struct sim_node *n); /* of a node that is down, with an empty one */
+/* check_divergence.c. The check of a turn may end the node. */
+void divergence_shape(struct sim *s);
+bool divergence_is_planted(const struct sim *s, const struct sim_node *n);
+void divergence_check_turn(struct sim *s, struct sim_node *n);
+void divergence_check_end(struct sim *s);
 void agreement_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest);
 void agreement_check_leader(void *arg, uint32_t group, uint64_t term);
 void agreement_check_forget(struct sim_node *n); /* its disk was wiped */

@@ -68,6 +68,7 @@ static void print_usage(FILE *f)
     fputs("usage: synaxis sim [--seed N | --seeds A..B | --minutes M | --replay FILE] [--types] [--lite] [--ample] [--work locks|queues|both|cache|all|transactions|streams] [--consensus raft|pbft] [--nodes N] [--groups N]\n"
           "                   [--clients N] [--seconds S] [--jobs N] [--off fault,...] [--on fault,...] [--only fault,...]\n"
           "                   [--operators act,...]\n"
+          "                   [--diverge leader|follower]\n"
           "                   [--twice] [--canary sync-lie] [--mutant NAME] [--trace] [--verbose] [--quiet] [--summary json] [--list-faults]\n",
           f);
 }
@@ -193,6 +194,9 @@ static const char *take_value(struct command *c, const char *a, const char *v)
     } else if (strcmp(a, "--canary") == 0) {
         c->o.canary = strcmp(v, "sync-lie") == 0 ? CANARY_SYNC_LIE : CANARY_NONE;
         return c->o.canary != CANARY_NONE ? NULL : "--canary takes sync-lie";
+    } else if (strcmp(a, "--diverge") == 0) {
+        c->o.diverge = strcmp(v, "leader") == 0 ? DIVERGE_LEADER : strcmp(v, "follower") == 0 ? DIVERGE_FOLLOWER : DIVERGE_NOBODY;
+        return c->o.diverge != DIVERGE_NOBODY ? NULL : "--diverge takes leader or follower";
     } else if (strcmp(a, "--mutant") == 0) {
         c->mutant = v;
     } else if (strcmp(a, "--replay") == 0) {

@@ -245,6 +245,10 @@ static void turn_end(struct sim *s, struct sim_node *n)
     n->last_turn_ms = n->last_now_ms;
     agreement_check_turn(s, n);
     clock_check_turn(s, n);
+    divergence_check_turn(s, n);
+    if (!n->up) {
+        return;
+    }
     arm_timer(s, n);
     if (n->slow_cpu_us > 0 && !s->healed) {
         sim_node_pause(s, n, prng_below(&s->prng, n->slow_cpu_us));
@@ -536,6 +540,11 @@ static void maybe_wipe(struct sim *s, struct sim_node *n, bool must)
         fire(s, FAULT_WIPE);
         start_wiped(s, n);
     }
+}
+
+void sim_node_replace_disk(struct sim *s, struct sim_node *n)
+{
+    maybe_wipe(s, n, true);
 }
 
 void sim_node_die(struct sim *s, struct sim_node *n, enum death how)

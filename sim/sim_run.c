@@ -151,6 +151,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     s->now_us = 1000;
     s->first_term = draw_first_term(o->seed);
     draw_shape(s);
+    divergence_shape(s);
     shape_for_doubts(s);
     typed_shape(s);
     faults_draw(s);
@@ -281,6 +282,7 @@ void sim_run(const struct sim_options *o, struct sim_result *out)
     if (!s->failed) {
         phase_two(s);
     }
+    divergence_check_end(s);
     if (!s->failed) {
         history_check(s);
     }

@@ -26,7 +26,7 @@ void typed_shape(struct sim *s)
 {
     static const uint32_t acts = 1u << SIM_ACT_SETTINGS | 1u << SIM_ACT_FACTOR | 1u << SIM_ACT_ADD | 1u << SIM_ACT_GROW | 1u << SIM_ACT_OLD_LISTS | 1u << SIM_ACT_SUSPEND |
                                  1u << SIM_ACT_NIGHT | 1u << SIM_ACT_SLEEP;
-    s->typed = !consensus_doubts(s->o.protocol) && s->n_nodes > 1 && (s->o.types || (s->o.seed % TYPED_SEEDS == 5 && s->o.nodes == 0 && s->o.groups == 0 && !s->o.lite));
+    s->typed = !consensus_doubts(s->o.protocol) && s->n_nodes > 1 && s->o.diverge == DIVERGE_NOBODY && (s->o.types || (s->o.seed % TYPED_SEEDS == 5 && s->o.nodes == 0 && s->o.groups == 0 && !s->o.lite));
     if (!s->typed) {
         return;
     }

@@ -171,6 +171,10 @@ def simulator(folder, options, tally):
     simulate(found[0], ['--work', 'transactions', '--seeds', f'1..{seeds // 4}', '--jobs', '2'], seeds // 4, 'simulator, transactions', tally)
     say(f'simulator, {seeds // 8} seeds of streams')
     simulate(found[0], ['--work', 'streams', '--seeds', f'1..{seeds // 8}', '--jobs', '2'], seeds // 8, 'simulator, streams', tally)
+    for replica in ('leader', 'follower'):
+        say(f'simulator, a {replica} whose state differs')
+        words = ['--diverge', replica, '--work', 'locks', '--seeds', '1..10', '--jobs', '2']
+        simulate(found[0], words, 10, f'simulator, diverged {replica}', tally)
     doubted = SEEDS_PBFT if seeds == SEEDS else seeds // 2
     say(f'simulator, {doubted} seeds on nodes of which one may lie')
     simulate(found[0], ['--consensus', 'pbft', '--seeds', f'1..{doubted}', '--jobs', '2'], doubted, 'simulator, pbft', tally)

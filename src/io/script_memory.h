@@ -1,10 +1,20 @@
-/* Memory for the Lua state of scripts (nodes/scripts/arena.h). */
+/* The memory that scripts need. A node makes sure at its start that it has it, because a committed script must run on
+ * every replica, and again after every restart. */
 #ifndef SYN_IO_SCRIPT_MEMORY_H
 #define SYN_IO_SCRIPT_MEMORY_H
 
-#include <stddef.h>
+#include "utils/buf.h"
 
-/* It begins at a multiple of 4 GB and is never given back. bytes: whole pages. */
+/* Maps the memory of the Lua state, and checks that the limits of the process leave room for the stack and the buffers
+ * of the largest script. It raises the soft limit of the stack if that helps. Returns false and appends the reason to
+ * `why` if scripts could not run. Call it on the main thread. */
+bool script_memory_reserve(struct buf *why);
+
+/* Returns the memory of the Lua state (nodes/scripts/arena.h), which begins at a multiple of 4 GB. The process has one
+ * such piece and never unmaps it. It cannot fail after script_memory_reserve has succeeded. */
 void *script_memory(size_t bytes);
+
+/* Returns the fingerprint of this program's script engine (scripts_fingerprint). */
+uint64_t script_engine_fingerprint(void);
 
 #endif

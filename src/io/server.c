@@ -342,7 +342,7 @@ static int server_run(struct server *sv)
     sv->options.log_blocks = sv->recovered.blocks;
     sv->options.fresh = sv->recovered.fresh;
     sv->options.dice = randombytes_buf;
-    sv->options.script_memory = script_memory;
+    sv->options.script_fingerprint = script_engine_fingerprint();
     sv->options.acl_file = config_text(&sv->config, SETTING_ACL_FILE)[0] != '\0' ? &sv->acl_file : NULL;
     sv->options.clients_max = sv->clients_max;
     sv->shell->node = node_new(&sv->options, &sv->recovered, shell_now_ms(sv->shell), shell_wall_ms());
@@ -528,6 +528,14 @@ static int check_directory(struct server *sv)
     return code;
 }
 
+static int check_script_memory(struct server *sv)
+{
+    struct buf error = {0};
+    int code = script_memory_reserve(&error) ? 0 : not_here(sv, &error, EXIT_UNAVAILABLE);
+    buf_fini(&error);
+    return code;
+}
+
 /* All that --check-config says, and the start before it changes anything. 0, or the exit code. */
 static int server_check(struct server *sv, bool loaded, struct buf *faults)
 {
@@ -536,6 +544,7 @@ static int server_check(struct server *sv, bool loaded, struct buf *faults)
     }
     int code = check_host(sv);
     code = code ? code : check_default_user(sv);
+    code = code ? code : check_script_memory(sv);
     code = code || !place_is_directory(&sv->config) ? code : check_directory(sv);
     return code == 0 && (!keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
 }

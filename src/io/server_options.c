@@ -1,6 +1,8 @@
 /* What a node is told of its settings, by `synaxis server` and by those who open its directory without it. */
 #include "io/server.h"
 
+#include "io/script_memory.h"
+
 #include "nodes/node.h"
 #include "utils/config.h"
 #include "utils/hash.h"
@@ -36,6 +38,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     const struct config_member *self = config_self(c);
     o->self = self->id;
     o->seed = server_random();
+    o->script_memory = script_memory;
     o->n_members = c->n_members;
     for (uint32_t i = 0; i < c->n_members; i++) {
         o->members[i].id = c->members[i].id;

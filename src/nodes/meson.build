@@ -22,6 +22,7 @@ endforeach
 pages_c = custom_target('pages', input : manual, output : 'pages.c', command : [find_program('python3'), files('../../tools/embed_pages.py'), '@OUTPUT@', 'pages', '@INPUT@'])
 console_c = custom_target('console', input : console_files, output : 'console.c', command : [find_program('python3'), files('../../tools/embed_pages.py'), '@OUTPUT@', 'console_files', '@INPUT@'])
 service_files += files('doors/http_page.c', 'base_node/trace.c', 'base_node/views.c', 'doors/http_events.c', 'doors/own_views.c')
+service_files += files('base_node/divergence.c', 'base_node/costly.c', 'cache_node/script_budget.c')
 node_files = service_files + files('access/access_service.c', 'access/accounts.c', 'access/catalogue.c', 'access/change.c', 'access/errand.c', 'access/machine.c', 'access/password.c',
         'access/freshness.c', 'doors/admission.c',
         'access/rights.c', 'access/table.c', 'access/user.c', 'doors/acl_log.c', 'doors/cmd_acl.c', 'doors/login.c',

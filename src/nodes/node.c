@@ -176,9 +176,11 @@ static void node_stop_duty(struct node *n)
 static void group_tick(struct node *n, struct node_group *g)
 {
     const struct node_peer *p = node_peer_of(n, g->leader);
-    consensus_read_until(g->consensus, n->read_ms);
+    /* While scripts may make nodes pause, a leader judges its followers' silence later, and a follower its leader's. */
+    uint64_t grace = costly_grace_ms(n);
+    consensus_read_until(g->consensus, g->leads && n->read_ms > grace ? n->read_ms - grace : n->read_ms);
     if (p != NULL && peer_linked(p)) {
-        consensus_node_heard(g->consensus, g->leader, p->heard_ms);
+        consensus_node_heard(g->consensus, g->leader, p->heard_ms + grace < n->now_ms ? p->heard_ms + grace : n->now_ms);
     }
     consensus_tick(g->consensus, n->now_ms);
     group_touch(n, g);
@@ -236,6 +238,7 @@ static void node_timers(struct node *n)
             }
         }
         services_call(duty, n);
+        divergence_duty(n);
         views_duty(n);
         doors_watchers(n);
         doors_failover(n);
@@ -305,6 +308,7 @@ static void node_turn_groups(struct node *n)
 /* Two passes, so that what applying proposes (session hand-overs, due expiries) still rides in this turn's write. */
 static void node_turn_end(struct node *n)
 {
+    costly_turn_begins(n);
     if (n->now_ms >= n->deadline_ms) {
         node_timers(n);
     }
@@ -545,6 +549,11 @@ uint32_t node_group_rules(const struct node *n, uint32_t group)
 uint64_t node_applied(const struct node *n, uint32_t group)
 {
     return n->groups[group].applied;
+}
+
+bool node_has_diverged(const struct node *n)
+{
+    return n->divergence.found;
 }
 
 uint32_t node_rules(const struct node *n)

@@ -203,6 +203,7 @@ struct node_options {
     const struct node_acl_file *acl_file; /* NULL: none. Outlives the node */
     void (*dice)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
     void *(*script_memory)(size_t bytes);  /* see nodes/scripts/scripts.h; NULL: malloc is searched */
+    uint64_t script_fingerprint;      /* scripts_fingerprint; peers with another one are refused */
     char requirepass[256];            /* empty: no password */
     char requirepass_old[256];        /* as good as that one; empty: none */
     char peer_secret[256];
@@ -262,6 +263,7 @@ void node_sentence(struct node *n, char *out, size_t size);
 const struct consensus *node_consensus(const struct node *n, uint32_t group); /* NULL: not a replica of it */
 bool node_awaits_users(const struct node *n); /* the cluster may have none yet, as far as this node's disk knows: it would begin with those of acl_file */
 bool node_is_whole(const struct node *n); /* no replica here waits to join or rejoin its group (P8) */
+bool node_has_diverged(const struct node *n); /* a replica here differs from the majority (base_node/divergence.h) */
 uint64_t node_applied(const struct node *n, uint32_t group);
 uint64_t node_peer_blocks(const struct node *n, node_id_t peer, bool on_disk); /* of its log, as this node heard last */
 uint32_t node_serves(const struct node *n, node_id_t member); /* its NODE_TYPE in the member list; 0: not known there */

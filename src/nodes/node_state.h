@@ -3,7 +3,9 @@
 #ifndef SYN_NODES_NODE_STATE_H
 #define SYN_NODES_NODE_STATE_H
 
+#include "nodes/base_node/costly.h"
 #include "nodes/base_node/created.h"
+#include "nodes/base_node/divergence.h"
 #include "nodes/base_node/factor.h"
 #include "nodes/base_node/founding.h"
 #include "nodes/base_node/groups.h"
@@ -69,6 +71,8 @@ struct node {
     struct node_known known;
     struct founding founding;
     struct factor factor;
+    struct divergence divergence;
+    struct costly_entries costly;
     struct served served;      /* which groups have which services */
     uint64_t types_tell_ms;    /* when peers are told again what this node was started to serve, if it does not count yet */
     uint64_t types_say_ms;     /* when what is odd about NODE_TYPE may be said again */

@@ -72,6 +72,7 @@ struct machine {
      * after a snapshot is restored and whenever it changes. NULL: the machine has no keys. */
     void (*set_downtime)(void *m, uint64_t downtime_ms);
     uint64_t (*digest)(const void *m);                    /* of all that was applied; O(1) */
+    void (*reset_digest)(void *m);                        /* makes it independent of earlier entries; NULL: it always is */
     uint64_t (*state_hash)(const void *m);                /* of the state itself, for checkers; O(n) */
     uint64_t (*weight)(const void *m);                    /* bytes that a snapshot has to write, roughly */
 
@@ -105,7 +106,8 @@ struct callable {
 };
 
 /* What a service does in a transaction (transactions/): its commands of one are one operation here, in an entry with those of other services. */
-enum standing { STANDS, STANDS_NOT /* what a WATCH saw is not there any more */, STANDS_REFUSED /* why: a RESP error */, STANDS_UNKNOWN /* introduce */ };
+enum standing { STANDS, STANDS_NOT /* what a WATCH saw is not there any more */, STANDS_REFUSED /* why: a RESP error */, STANDS_UNKNOWN /* introduce */,
+                STANDS_LATER /* it is skipped now, and its node sends it again */ };
 struct transacts {
     /* One more command joins them; all is empty at first. op: as its request has it behind the first byte. False: it cannot. */
     bool (*join)(const struct node *n, struct buf *all, bool query, slice_t op);
@@ -207,6 +209,8 @@ struct service {
     /* Where replicas may lie, before apply: may that node ask for this, with this content? Looks at e and the replicated state alone. False: it changes nothing. NULL: never. */
     bool (*may_ask)(const struct node_group *g, const struct applied *e);
     void (*apply)(struct node *n, struct node_group *g, const struct applied *e);
+    /* Returns true if applying op now may take long. The service reports the work done (base_node/costly.h). */
+    bool (*is_costly)(const struct node_group *g, slice_t op);
     /* In the replicated state: this fencing token is not that of a holder any more, since a newer one was given. */
     bool (*fenced)(const struct node_group *g, slice_t resource, uint64_t token, uint64_t *newest);
     /* In the replicated state a string has this name: no other key is made of it. */

@@ -41,6 +41,8 @@
     X(TURN_BYTES, "turn_bytes", 1024 * 1024)                         /* of such values copied in one turn: a ms, others are heard in between */ \
     X(TURN_WORK, "turn_work", 32 * 1024)                             /* units of work begun in one loop iteration */ \
     X(PENDING_WORK, "pending_work", 8 * 1024)                        /* units of work that wait for the cluster */ \
+    X(COSTLY_WORK, "costly_work", 16 * 1000 * 1000)                  /* of scripts in one turn, after which no more begin */ \
+    X(SCRIPT_BUDGET, "script_budget", 32 * 1000 * 1000)              /* * work of a group's scripts between two refills */ \
     X(PORTION_KEYS, "portion_keys", 1024)                            /* of one command done in one turn */    \
     X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)                 /* of a value in one piece */            \
     X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024)              /* of a value that is too long for that */ \

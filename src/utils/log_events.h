@@ -20,6 +20,7 @@
     X(CATCH_UP, "catch_up", "A replica takes state from others.")                                                        \
     X(SNAPSHOT_FAILED, "snapshot_failed", "A snapshot could not be written, or was not taken.")                          \
     X(DAMAGED, "damaged", "What is on this node's disk cannot be used.")                                                 \
+    X(DIVERGED, "diverged", "The replicas of a group have different states after the same entry.")                       \
     X(OLD_COPY, "old_copy", "A node runs on an old copy of its data directory.")                                         \
     X(FOUNDING, "founding", "A new cluster begins, or waits for its members.")                                           \
     X(MEMBER, "member", "A member was added, removed or changed.")                                                       \

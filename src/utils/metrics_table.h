@@ -122,6 +122,12 @@
       "PBFT: from a batch's proposal, as this node saw it, until 2f+1 replicas have it for good.")                        \
     X(CONSENSUS_PROPOSALS_TOTAL, COUNTER, "synaxis_consensus_proposals_total", NONE, "Entries proposed as leader.")       \
     X(CONSENSUS_BATCH_ENTRIES, AMOUNT, "synaxis_consensus_batch_entries", NONE, "Entries applied by a group in one turn.") \
+    X(REPLICA_CHECKS_TOTAL, COUNTER, "synaxis_replica_checks_total", NONE,                                                \
+      "Comparisons in which a majority of a group's replicas had the same state as this node.")                           \
+    X(REPLICA_DIVERGED, GAUGE, "synaxis_replica_diverged", NONE,                                                          \
+      "1 if this node has stopped serving because its state differs from the majority's, else 0.")                        \
+    X(REPLICA_DISPUTED_GROUPS, GAUGE, "synaxis_replica_disputed_groups", NONE,                                            \
+      "Groups whose replicas differ while no majority says which is right.")                                              \
     X(SNAPSHOTS_TOTAL, COUNTER, "synaxis_snapshots_total", NONE, "Snapshots written.")                                    \
     X(SNAPSHOT_INSTALLS_TOTAL, COUNTER, "synaxis_snapshot_installs_total", NONE, "Snapshots received and installed.")     \
     X(WAL_FSYNC_SECONDS, SECONDS, "synaxis_wal_fsync_seconds", NONE, "Time to make one batch of the log durable.")        \
@@ -201,6 +207,7 @@
     X(PEER, "peer", "A frame of a peer that is unknown, not authenticated, or malformed.")                                \
     X(PEER_CERTIFICATE, "peer_certificate", "A peer whose certificate does not name the node that it says it is.")        \
     X(PEER_KEY, "peer_key", "A peer without a key in PEER_KEYS, or with another one.")                                    \
+    X(PEER_ENGINE, "peer_engine", "A peer whose script engine computes other results than this node's.")                  \
     X(PEER_CODE, "peer_code", "A frame of a peer that was changed, left out or repeated on its way.")                     \
     X(REPLAY, "replay", "A frame that was seen before.")                                                                  \
     X(FORWARD, "forward", "A forwarded request that is malformed.")                                                       \

@@ -21,6 +21,7 @@ foreach t : [
   'pace',
   'readers',
   'retire',
+  'script_work',
   'served',
   'silence',
   'snapshot_when',

@@ -3,6 +3,7 @@
  * Node 2 is made up: it leads a group in which this node votes, and falls silent. */
 #include "one_node.h"
 
+#include "nodes/base_node/admin.h"
 #include "nodes/base_node/placement.h"
 #include "nodes/node_state.h"
 
@@ -106,12 +107,24 @@ static void test_links_that_nobody_read(void **state)
     assert_false(follows());
 }
 
+/* A script may take longer than an election timeout. The patience for it ends, since the node may also be gone. */
+static void test_a_leader_that_announces_pauses(void **state)
+{
+    (void)state;
+    static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
+    struct peer_msg m = {.kind = PEER_FORWARD};
+    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .number = 1, .payload = slice_of(op, sizeof op)};
+    one_peer_says(&o, &m);
+    assert_in_range(patience_ms(NULL), 1000 + o.options.election_ms_min, 1000 + o.options.election_ms_max + STEP_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_silence, begin, end),
         cmocka_unit_test_setup_teardown(test_bytes_of_an_unfinished_frame, begin, end),
         cmocka_unit_test_setup_teardown(test_links_that_nobody_read, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_leader_that_announces_pauses, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

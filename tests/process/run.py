@@ -37,6 +37,7 @@ ON_PBFT += ('test_can_stop', 'test_large_values', 'test_events', 'test_http_peop
 ON_PBFT += ('test_ids', 'test_reset_fence')
 ON_PBFT += ('test_access_rules',)
 ON_PBFT += ('test_downtime',)
+ON_PBFT += ('test_script_limits',)
 ON_PBFT += ('test_eval', 'test_client_unblock', 'test_clients', 'test_server_info')
 ON_PBFT += ('test_queue_workers',)
 ON_PBFT += ('test_transactions', 'test_transactions_drivers', 'test_transactions_random')

@@ -57,6 +57,23 @@ groups:
           description: One is cut off and should have noticed within seconds; only the other one can write. Look at the network between them, and at their clocks.
           runbook_url: *runbook
 
+      - alert: SynaxisReplicaDiverged
+        expr: synaxis_replica_diverged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: the state of {{ $labels.instance }} differs from the other replicas', and it has stopped serving
+          description: Stop it, move its data directory away, and start it again. Look for faulty memory or a program that differs.
+          runbook_url: *runbook
+
+      - alert: SynaxisReplicasDisagree
+        expr: max by (cluster) (synaxis_replica_disputed_groups) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: replicas of {{ $value }} groups of cluster {{ $labels.cluster }} differ, and no majority says which is right
+          description: They still serve. Start the members that are down, so that a majority can decide.
+          runbook_url: *runbook
+
       - alert: SynaxisLeaderChanges
         expr: max by (cluster) (increase(synaxis_consensus_leader_changes_total[10m])) > 20
         labels: {severity: warning}

@@ -16,6 +16,8 @@ tests:
       - {series: 'synaxis_wal_fsync_seconds_bucket{cluster="a",instance="n1",le="0.01"}', values: 0+600x60}
       - {series: 'synaxis_wal_fsync_seconds_bucket{cluster="a",instance="n1",le="+Inf"}', values: 0+600x60}
       - {series: 'synaxis_wal_space_low{cluster="a",instance="n1"}', values: 0+0x60}
+      - {series: 'synaxis_replica_diverged{cluster="a",instance="n1"}', values: 0+0x60}
+      - {series: 'synaxis_replica_disputed_groups{cluster="a",instance="n1"}', values: 0+0x60}
       - {series: 'synaxis_requests_total{cluster="a",instance="n1",status="ok"}', values: 0+60000x60}
       - {series: 'synaxis_requests_total{cluster="a",instance="n1",status="locked"}', values: 0+60000x60}
       - {series: 'synaxis_requests_total{cluster="a",instance="n1",status="busy"}', values: 0+30x60}
@@ -58,6 +60,24 @@ tests:
               summary: n3 does not answer
               description: Start it. One more may be one too many.
               runbook_url: docs/operating.md#alerts
+
+  - name: replicas differ, and a majority decides later
+    interval: 1m
+    input_series:
+      - {series: 'synaxis_replica_disputed_groups{cluster="a",instance="n1"}', values: 0+0x4 1+0x4 0+0x10}
+      - {series: 'synaxis_replica_disputed_groups{cluster="a",instance="n2"}', values: 0+0x4 1+0x4 0+0x10}
+      - {series: 'synaxis_replica_diverged{cluster="a",instance="n1"}', values: 0+0x20}
+      - {series: 'synaxis_replica_diverged{cluster="a",instance="n2"}', values: 0+0x9 1+0x10}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="SynaxisReplicasDisagree"}', value: 1}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SynaxisReplicaDiverged",instance="n2"}', value: 1}
 
   - name: two nodes of three are lost
     interval: 1m

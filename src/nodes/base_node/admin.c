@@ -18,6 +18,9 @@ bool admin_from_anybody(slice_t op)
 
 bool admin_for_any_node(slice_t op)
 {
+    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES)) {
+        return true;
+    }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH || op.ptr[1] == ADMIN_SPEAKS || op.ptr[1] == ADMIN_FOUND || op.ptr[1] == ADMIN_OLD_COPY);
 }
 
@@ -51,6 +54,12 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         if (p != NULL) {
             rules_told(n, p, &r);
         }
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_DIGESTS && node_peer_of(n, from) != NULL) {
+        divergence_received(n, g, node_peer_of(n, from), &r);
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_PAUSES) {
+        costly_peer_pauses(n);
         resp_simple(reply, "OK");
     } else if (what == ADMIN_MEMBER) {
         retire_answer(g, from, reply);

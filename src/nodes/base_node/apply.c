@@ -134,6 +134,7 @@ static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
     entry_asker(e, &op);
     g->ticket = op.asker == n->opt.self ? op.ticket : g->may.keeps || op.asker != 0 ? g->ticket : e->index;
     uint64_t time = is_operation(e) && e->payload.len >= ENTRY_TIME_BYTES ? le64_get(e->payload.ptr) : 0;
+    divergence_before_entry(n, g, rules, time);
     if (!rules_reached(n, g, rules, time > g->applied_time ? time : g->applied_time)) {
         return false;
     }
@@ -170,11 +171,34 @@ void group_replay(struct node *n, struct node_group *g, uint64_t first, slice_t 
     g->recover.applied_term = g->applied_term;
 }
 
+static bool next_entry_is_costly(const struct node_group *g)
+{
+    struct entry e;
+    struct applied op;
+    if (!consensus_entry_at(g->consensus, g->applied + 1, &e) || !is_operation(&e)) {
+        return false;
+    }
+    entry_rules(&e);
+    entry_asker(&e, &op);
+    struct reader r = reader_of(e.payload);
+    reader_u64(&r);
+    const struct service *s = service_by_id(reader_u8(&r));
+    return r.ok && s != NULL && s->is_costly != NULL && s->is_costly(g, slice_of(r.p, reader_left(&r)));
+}
+
+static bool may_apply_next(struct node *n, struct node_group *g)
+{
+    uint64_t waiting_since_ms = g->waiting_since_ms;
+    g->waiting_since_ms = 0;
+    return !n->too_old && !n->divergence.found && (g->proof == NULL || proof_applies(g->proof)) &&
+           (!next_entry_is_costly(g) || costly_admits(n, g, waiting_since_ms));
+}
+
 void group_apply_committed(struct node *n, struct node_group *g)
 {
     struct entry e;
     uint64_t before = g->applied;
-    while (!n->too_old && (g->proof == NULL || proof_applies(g->proof)) && consensus_take_committed(g->consensus, &e) && apply_entry(n, g, &e)) {
+    while (may_apply_next(n, g) && consensus_take_committed(g->consensus, &e) && apply_entry(n, g, &e)) {
         if (e.type == ENTRY_CONFIG) {
             rejoin_config_seen(n, g);
         }

@@ -122,6 +122,8 @@ void group_unhost(struct node *n, struct node_group *g)
     snapshot_install_reset(n, g);
     proof_free(g);
     settled_fini(&g->settled);
+    free(g->digests);
+    g->digests = NULL;
     list_each_safe(it, &g->reads) {
         struct pending_read *rd = CONTAINER_OF(it, struct pending_read, link);
         buf_fini(&rd->query);
@@ -337,16 +339,30 @@ void group_send_result(struct node *n, struct node_group *g, struct request_id r
     group_send_answer(n, g, req, answer_result(result));
 }
 
-void group_send_unknown(struct node *n, struct node_group *g, struct request_id req)
+static void group_send_refusal(struct node *n, struct node_group *g, struct request_id req, enum forward_status status)
 {
     struct node_peer *p = is_ours(n, req) ? NULL : asker(n, g, req);
     if (is_ours(n, req)) {
-        request_refused(n, req.seq, FORWARD_NEED_ATTACH, 0, n->opt.self);
+        request_refused(n, req.seq, status, 0, n->opt.self);
     } else if (p != NULL) {
         struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
         m.u.forward_reply.req = req.seq;
-        m.u.forward_reply.status = FORWARD_NEED_ATTACH;
+        m.u.forward_reply.status = (uint8_t)status;
         links_send(n, p, &m);
+    }
+}
+
+void group_send_unknown(struct node *n, struct node_group *g, struct request_id req)
+{
+    group_send_refusal(n, g, req, FORWARD_NEED_ATTACH);
+}
+
+/* A refusal must count once for one attempt, so only the leader that proposed the entry sends it. After a change of
+ * leader the request is sent again in any case. */
+void group_send_deferred(struct node *n, struct node_group *g, const struct applied *e, struct request_id req)
+{
+    if (g->may.keeps || (g->leads && e->term == g->term)) {
+        group_send_refusal(n, g, req, FORWARD_NOT_READY);
     }
 }
 
@@ -477,6 +493,7 @@ void group_turn(struct node *n, struct node_group *g)
 uint64_t group_deadline(const struct node *n, const struct node_group *g)
 {
     uint64_t at = g->consensus != NULL ? consensus_deadline_ms(g->consensus) : UINT64_MAX;
+    at = costly_deadline(n, g) < at ? costly_deadline(n, g) : at;
     if (snapshot_has_step(g) && g->snap.next_step_ms < at) {
         at = g->snap.next_step_ms;
     }

@@ -68,6 +68,8 @@ struct node_group {
     uint64_t ticket_proposed;  /* newest that there is */
     uint64_t applied_at_ms;    /* our clock when log time last moved */
     uint32_t rules;            /* newest that an entry was applied by: part of the replicated state (base_node/rules.h) */
+    struct group_digests *digests; /* base_node/divergence.c; NULL until the first comparison */
+    uint64_t waiting_since_ms; /* since when its next entry waits for its turn (base_node/costly.h); 0: it does not */
     struct list reads;         /* struct pending_read */
     struct group_settled settled;
 
@@ -122,6 +124,8 @@ void group_send_result(struct node *n, struct node_group *g, struct request_id r
 void group_send_answer(struct node *n, struct node_group *g, struct request_id req, struct answer a);
 /* The same: the group does not know something that the request names (service.introduce). */
 void group_send_unknown(struct node *n, struct node_group *g, struct request_id req);
+/* Tells the node that asked that every replica has skipped entry e, so that it sends the request again. */
+void group_send_deferred(struct node *n, struct node_group *g, const struct applied *e, struct request_id req);
 uint64_t group_deadline(const struct node *n, const struct node_group *g);
 uint64_t group_digest(const struct node_group *g);
 /* The machines of a group, or those that a snapshot is restored into, go on by these rules. */

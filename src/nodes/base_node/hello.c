@@ -108,6 +108,9 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
 const char *hello_invalid(struct node *n, const struct link *l, const struct peer_hello *h)
 {
     struct node_peer *p = node_peer_of(n, h->node);
+    if (n->divergence.found) {
+        return DIVERGED_TEXT;
+    }
     if (h->version != PEER_WIRE_VERSION) {
         return "it speaks another wire version: upgrade the nodes to versions that overlap";
     }

@@ -16,6 +16,7 @@
 
 /* TYPES: each founder has its NODE_TYPE. Programs that do not divide groups by it must not start here. */
 enum { KNOWN_VERSION = 1, KNOWN_VERSION_TYPES = 2, RETRY_MS = 500, KNOWN_FOUNDED = 1, KNOWN_USERS = 2 };
+enum { KNOWN_DIVERGED = 64 };
 
 static void encode(struct node *n, struct buf *out)
 {
@@ -27,7 +28,8 @@ static void encode(struct node *n, struct buf *out)
     buf_put_u32(out, n->factor.now);
     buf_put_u64(out, n->factor.no);
     buf_put_u64(out, n->known.disk);
-    buf_put_u8(out, (uint8_t)((n->known.founded ? KNOWN_FOUNDED : 0) | (n->users > 0 ? KNOWN_USERS : 0)));
+    buf_put_u8(out, (uint8_t)((n->known.founded ? KNOWN_FOUNDED : 0) | (n->users > 0 ? KNOWN_USERS : 0) |
+                              (n->divergence.found ? KNOWN_DIVERGED : 0)));
     buf_put_u32(out, n->known.replicas);
     buf_put_u32(out, n->known.n_founders);
     for (uint32_t i = 0; i < n->known.n_founders; i++) {
@@ -100,6 +102,7 @@ bool known_load(struct node *n, slice_t bytes)
     n->known.disk = reader_u64(&r);
     uint8_t facts = reader_u8(&r);
     n->known.founded = facts & KNOWN_FOUNDED;
+    n->divergence.found = facts & KNOWN_DIVERGED;
     n->users = facts & KNOWN_USERS ? 1 : 0;
     take_founders(n, &r, version == KNOWN_VERSION_TYPES);
     struct reader members = reader_of(reader_bytes(&r));

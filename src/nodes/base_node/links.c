@@ -46,7 +46,7 @@ bool peer_linked(const struct node_peer *p)
 
 static bool we_dial(const struct node *n, const struct node_peer *p)
 {
-    return n->opt.self < p->member.id;
+    return n->opt.self < p->member.id && !n->divergence.found;
 }
 
 void links_add_peer(struct node *n, const struct node_member *m)
@@ -526,7 +526,7 @@ static void link_timers(struct node *n, struct node_peer *p)
         e->peer = p->member.id;
         buf_printf(&e->data, "%s:%u", p->member.host, p->member.peer_port);
     }
-    if (peer_linked(p) && n->read_ms > p->heard_ms + SILENT_ELECTIONS * (uint64_t)n->opt.election_ms_max) {
+    if (peer_linked(p) && n->read_ms > p->heard_ms + costly_grace_ms(n) + SILENT_ELECTIONS * (uint64_t)n->opt.election_ms_max) {
         link_close(n, link_find(n, p->link), "silent for too long");
     }
     if (p->link == 0 && p->origin != 0 && !p->gone_told && n->now_ms - p->heard_ms > ORIGIN_GONE_MS) {

@@ -384,7 +384,8 @@ static void request_give_up(struct node *n, struct request *r)
         withdraw(n, r);
         request_fail(n, r, ANSWER_UNCERTAIN, "UNCERTAIN", "no answer in time: it may have been done or not. Look first, or repeat it with the same IDEM id (of a message: ID)");
     } else if (is_settling(r) && group_leader_hint(n, &n->groups[r->group]) != 0) {
-        request_fail(n, r, ANSWER_REFUSED, "BUSY", "another node holds unflushed writes of a key and did not give it up in time, or the leader is new: nothing was done, retry");
+        request_fail(n, r, ANSWER_REFUSED, "BUSY", "another node holds unflushed writes of a key and did not give it up in time, the leader is new, "
+                                                   "or long scripts keep the group busy: nothing was done, retry");
     } else {
         struct buf b = {0};
         route_no_leader(n, &b);

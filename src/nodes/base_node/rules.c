@@ -17,6 +17,10 @@
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { ENGINE_RETRY_MS = 2000 };
 enum { EXIT_TOO_OLD = 65 /* EX_DATAERR, as for a directory of a newer version */ };
 
 uint32_t rules_of(const struct node *n, const struct node_group *g)
@@ -96,16 +100,32 @@ void rules_tell(struct node *n, struct node_peer *p)
     buf_put_u64(&op, n->opt.log_blocks);
     size_t types_at = op.len;
     types_tell(n, &op);
-    if (n->users > 0 && op.len == types_at) {
+    bool has_engine = n->opt.rules_max >= RULES_DIGESTS;
+    if ((n->users > 0 || has_engine) && op.len == types_at) {
         buf_put_u32(&op, served_everything());
     }
-    if (n->users > 0) {
+    if (n->users > 0 || has_engine) {
         buf_put_u64(&op, n->users);
+    }
+    if (has_engine) {
+        buf_put_u64(&op, n->opt.script_fingerprint);
     }
     struct peer_msg m = {.kind = PEER_FORWARD};
     m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = 0, .payload = buf_slice(&op)};
     links_send(n, p, &m);
     buf_fini(&op);
+}
+
+/* Both ends notice this in the other's first message, before they have handled any entry of the other. */
+static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
+{
+    char why[200];
+    snprintf(why, sizeof why, "its script engine computes other results (fingerprint %016" PRIx64 ", here %016" PRIx64
+             "): install the same package on all nodes", engine, n->opt.script_fingerprint);
+    metrics_refused(&n->metrics, REFUSED_PEER_ENGINE);
+    links_flush(n); /* the peer needs this node's fingerprint to log the reason too */
+    links_drop(n, p, why);
+    p->dial_at_ms = p->dial_at_ms != UINT64_MAX ? n->now_ms + ENGINE_RETRY_MS : UINT64_MAX;
 }
 
 void rules_told(struct node *n, struct node_peer *p, struct reader *r)
@@ -121,6 +141,12 @@ void rules_told(struct node *n, struct node_peer *p, struct reader *r)
     p->speaks = speaks;
     types_told(p, r);
     uint64_t users = reader_left(r) >= 8 ? reader_u64(r) : 0;
+    uint64_t engine = reader_left(r) >= 8 ? reader_u64(r) : 0;
+    if (speaks >= RULES_DIGESTS && n->opt.rules_max >= RULES_DIGESTS && engine != n->opt.script_fingerprint) {
+        refuse_engine(n, p, engine);
+        return;
+    }
+    n->divergence.repeat_ms = 0; /* the peer has none of this node's digests yet */
     bool other = p->life != 0 && p->life != life; /* two processes, one incarnation */
     if (other || (p->life == 0 && began < p->blocks && !MUTANT("F14"))) {
         links_old_copy(n, p);

@@ -42,6 +42,8 @@ enum {
     RULES_VERIFY = 7,        /* LOCK_Q_VERIFY */
     RULES_RESET_FENCE = 7,   /* CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE */
     RULES_DIRECTORY_COST = 7, /* the directory of cached copies counts against CACHE_MEMORY */
+    RULES_DIGESTS = 7,       /* replicas compare their digests (base_node/divergence.h), and peers their script engines */
+    RULES_SCRIPT_BUDGET = 7, /* scripts are skipped while a group's budget is spent (CACHE_ENTRY_REFILL) */
     RULES_NEWEST = 7,
 };
 

@@ -78,7 +78,9 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
             return;
         }
         if (admin_execute(n, g, p->member.id, f->payload, &reply)) {
-            answer_send(n, p, f->req, answer_resp(buf_slice(&reply)));
+            if (peer_linked(p)) { /* the request may have closed the link */
+                answer_send(n, p, f->req, answer_resp(buf_slice(&reply)));
+            }
             buf_fini(&reply);
             return;
         }

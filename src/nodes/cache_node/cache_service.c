@@ -3,11 +3,13 @@
 
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/reads.h"
+#include "nodes/base_node/rules.h"
 #include "nodes/cache_node/cache_answers.h"
 #include "nodes/cache_node/directory_cost.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/may_ask.h"
 #include "nodes/cache_node/other_types.h"
+#include "nodes/cache_node/script_budget.h"
 #include "nodes/cache_node/script_calls.h"
 #include "nodes/cache_node/transacts.h"
 #include "nodes/scripts/scripts.h"
@@ -57,6 +59,11 @@ static uint64_t digest(const void *sm)
     return cache_sm_digest(sm);
 }
 
+static void reset_digest(void *sm)
+{
+    cache_sm_reset_digest(sm);
+}
+
 static uint64_t weight(const void *sm)
 {
     struct cache_sm_stats s;
@@ -94,6 +101,7 @@ static bool restore_end(void *sm)
 
 static const struct machine MACHINE = {
     .create = create, .free = destroy, .set_rules = set_rules, .set_downtime = set_downtime, .digest = digest, .weight = weight,
+    .reset_digest = reset_digest,
     .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
 };
 
@@ -169,6 +177,19 @@ static void home_elsewhere(struct node *n, struct node_group *g)
     cacher_home_changed(cache_here(n)->cacher, g->id);
 }
 
+static void propose_due(struct node *n, struct node_group *g)
+{
+    script_budget_refill(n, g);
+    cache_propose_due(n, g);
+}
+
+/* A refill that was held back must also be proposed when nothing else happens in the group. */
+static void housekeeping(struct node *n, struct node_group *g)
+{
+    script_budget_refill(n, g);
+    cache_housekeeping(n, g);
+}
+
 /* --- requests */
 
 static slice_t operation(slice_t payload)
@@ -185,6 +206,10 @@ static enum space_need space(slice_t payload)
 /* Without lines nobody has to be asked before, and a home is not there to be told. */
 static bool take(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
 {
+    if (script_budget_defers(g, operation(a->payload))) {
+        *st = FORWARD_NOT_READY;
+        return true;
+    }
     if (cache_here(n)->ordered) {
         cache_say_order(n, g);
         return false;
@@ -247,8 +272,8 @@ static bool settles(slice_t payload)
 
 static bool may_ask(const struct node_group *g, const struct applied *e)
 {
-    (void)g;
-    return cache_may_ask(e->op, e->origin);
+    bool too_new = e->op.len > 0 && e->op.ptr[0] == CACHE_ENTRY_REFILL && g->rules < RULES_SCRIPT_BUDGET;
+    return !too_new && cache_may_ask(e->op, e->origin);
 }
 
 const struct service CACHE_SERVICE = {
@@ -257,7 +282,7 @@ const struct service CACHE_SERVICE = {
     .watched = watched, .check = check, .on_peer = on_peer, .peer_lost = doors_cache_unlinked,
     .host = host, .unhost = unhost, .ended = home_elsewhere, .replace = cache_end_memory, .count = cache_count, .leader_changed = cache_leader_changed, .leader_told = home_elsewhere,
     .settled = settled, .reveals = reveals,
-    .lead = cache_lead, .duty_of = cache_housekeeping,
-    .may_ask = may_ask, .apply = cache_apply, .key_changed = cache_key_changed, .has_string = cache_has_string, .propose_due = cache_propose_due, .next_due_ms = cache_next_due_ms, .wake_ms = cache_wake_ms,
+    .lead = cache_lead, .duty_of = housekeeping, .is_costly = script_budget_is_costly,
+    .may_ask = may_ask, .apply = script_budget_apply, .key_changed = cache_key_changed, .has_string = cache_has_string, .propose_due = propose_due, .next_due_ms = cache_next_due_ms, .wake_ms = cache_wake_ms,
     .space = space, .take = take, .proposed = proposed, .query = query, .form = form, .any_first_byte = true, .settles = settles, .inspect = cache_inspect, .renew = cache_renew,
 };

@@ -12,6 +12,7 @@
 
 #include "communication/resp.h"
 #include "nodes/cache_node/machine/cache_large.h"
+#include "nodes/scripts/scripts.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -36,7 +37,7 @@ void cache_drop_held(struct group_cache *q)
 void cache_leader_changed(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
-    q->due = q->bound = q->order = (struct own_entry){0};
+    q->due = q->bound = q->order = q->refill = (struct own_entry){0};
     buf_clear(&q->proposed);
     buf_clear(&q->rights_asked);
     cache_drop_held(q);
@@ -471,7 +472,9 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied *e)
     struct cache_out *out = &cache_here(n)->out;
     cache_out_clear(out);
     q->applying = e;
+    uint64_t work_before = scripts_work_done(cache_here(n)->scripts);
     cache_sm_apply(cache_machine(cache_group_of(q)), index, g->applied_time, op, out);
+    costly_add_work(n, scripts_work_done(cache_here(n)->scripts) - work_before);
     q->applying = NULL;
     if (n->observer.put_out != NULL) {
         n->observer.put_out(n->observer.arg, g->id, e, out, 0);
@@ -486,6 +489,7 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied *e)
     own_entry_applied(g, &q->due);
     own_entry_applied(g, &q->bound);
     own_entry_applied(g, &q->order);
+    own_entry_applied(g, &q->refill);
     node_discard(n, cache_large_free, cache_sm_gone_larges(cache_machine(g)));
 }
 

@@ -43,6 +43,8 @@ struct group_cache {
     struct buf written;         /* keys of the write that is told of */
     struct buf rights_asked;         /* keys that LEASE entries in our log are about: u64 hash each, in the order of the log */
     struct own_entry due, bound, order; /* DUE, BOUND, ORDER */
+    struct own_entry refill;    /* REFILL (script_budget.c) */
+    uint64_t refill_by_ms;      /* when that is proposed at the latest; 0: none is needed */
     struct cache_sm_stats seen; /* as counted when cache_count last looked */
     struct cache_batch *batch;  /* this turn's; NULL: none */
     uint64_t absence_changed;   /* the newest entry that changed what an absent key reads as, but not its version */

@@ -22,6 +22,7 @@ static const uint8_t KINDS[CACHE_ENTRY_MAX] = {
     [CACHE_ENTRY_ORDER] = CACHE_ASK_BARE,    /* once, before the first key. It is secret to clients; whoever is a member knows it in any case */
     [CACHE_ENTRY_VOTE] = CACHE_ASK_CLIENT,
     [CACHE_ENTRY_PART] = CACHE_ASK_CLIENT,
+    [CACHE_ENTRY_REFILL] = CACHE_ASK_BARE,   /* a lying node can only make other entries wait for scripts */
 };
 
 enum cache_may_ask cache_may_ask_kind(uint32_t kind)

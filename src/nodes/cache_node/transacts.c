@@ -5,6 +5,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/other_types.h"
+#include "nodes/cache_node/script_budget.h"
 #include "nodes/doors/command.h"
 #include "nodes/transactions/transactions.h"
 
@@ -119,6 +120,9 @@ static bool meets_other_key(const struct node_group *g, const struct applied *e,
 
 static enum standing stands(const struct node_group *g, const struct applied *e, struct buf *why)
 {
+    if (script_budget_defers(g, e->op)) {
+        return STANDS_LATER;
+    }
     if (meets_other_key(g, e, why)) {
         return STANDS_REFUSED;
     }

@@ -123,5 +123,9 @@ bool access_refuses(struct call *c)
     if (!conn->authenticated && !(c->cmd->flags & CMD_NO_AUTH)) {
         return refuse_stranger(c);
     }
+    if (c->n->divergence.found && command_operation(c->cmd) != METRIC_OPERATION_OTHER) {
+        call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, ask another node");
+        return true;
+    }
     return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) || (conn_hears(conn) && refuse_subscribed(c));
 }

@@ -120,7 +120,7 @@ static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
         a->deadline_ms = n->now_ms + n->opt.request_timeout_ms;
     }
     access_here(n)->freshness.awaited |= !freshness_is_current(n);
-    a->held = n->now_ms < a->deadline_ms;
+    a->held = n->now_ms < a->deadline_ms && !n->divergence.found;
     if (a->held) {
         a->wake_ms = a->deadline_ms - n->now_ms > poll_ms ? n->now_ms + poll_ms : a->deadline_ms;
         doors_wake(n, a->wake_ms);
@@ -136,7 +136,9 @@ static void release(struct node *n, struct conn *c)
 
 static void refuse_unconfirmed(struct call *c)
 {
-    if (members_linked(c->n) < members_needed(c->n)) {
+    if (c->n->divergence.found) {
+        call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, ask another node");
+    } else if (members_linked(c->n) < members_needed(c->n)) {
         buf_clear(c->reply);
         route_no_leader(c->n, c->reply);
     } else {

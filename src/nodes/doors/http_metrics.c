@@ -56,6 +56,8 @@ static void fill_node(struct node *n)
     metrics_set(m, METRIC_CLIENT_BYTES, client_memory_used(n));
     metrics_set(m, METRIC_REQUESTS_IN_FLIGHT, n->n_requests);
     metrics_set(m, METRIC_REQUESTS_PARKED, n->n_parked);
+    metrics_set(m, METRIC_REPLICA_DIVERGED, n->divergence.found);
+    metrics_set(m, METRIC_REPLICA_DISPUTED_GROUPS, n->divergence.disputed);
     metrics_set(m, METRIC_WAL_SPACE_LOW, n->space_low);
     metrics_set(m, METRIC_READY, node_is_ready(n));
 }

@@ -61,6 +61,9 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
 
 static const char *outside(const struct node *n)
 {
+    if (n->divergence.found) {
+        return DIVERGED_TEXT;
+    }
     if (n->founding.waits || n->founding.sealed != 0) {
         return NEWCOMER;
     }

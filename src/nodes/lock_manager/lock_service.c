@@ -42,6 +42,11 @@ static uint64_t digest(const void *sm)
     return lock_sm_digest(sm);
 }
 
+static void reset_digest(void *sm)
+{
+    lock_sm_reset_digest(sm);
+}
+
 static uint64_t state_hash(const void *sm)
 {
     return lock_sm_state_hash(sm);
@@ -84,6 +89,7 @@ static bool restore_end(void *sm)
 
 static const struct machine MACHINE = {
     .create = create, .free = destroy, .set_rules = set_rules, .digest = digest, .state_hash = state_hash, .weight = weight,
+    .reset_digest = reset_digest,
     .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
 };
 

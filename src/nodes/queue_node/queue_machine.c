@@ -102,6 +102,15 @@ static uint64_t digest(const void *machine)
     return queue_sm_digest(m->sm) ^ (m->topics != NULL ? topics_digest(m->topics) : 0);
 }
 
+static void reset_digest(void *machine)
+{
+    struct queue_machine *m = machine;
+    queue_sm_reset_digest(m->sm);
+    if (m->topics != NULL) {
+        topics_reset_digest(m->topics);
+    }
+}
+
 static uint64_t state_hash(const void *machine)
 {
     const struct queue_machine *m = machine;
@@ -186,6 +195,7 @@ static bool restore_end(void *machine)
 
 const struct machine QUEUE_MACHINE = {
     .create = create, .free = destroy, .set_rules = set_rules, .set_downtime = set_downtime, .digest = digest, .state_hash = state_hash, .weight = weight,
+    .reset_digest = reset_digest,
     .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut,
     .head_parts = HEAD_PARTS, .restore_head = restore_head, .restore_piece = restore_piece, .restore_end = restore_end,
     .chunks = &QUEUE_CHUNKS,

@@ -41,6 +41,13 @@ static uint64_t digest(const void *m) { return ((const struct transactions_machi
 static uint64_t state_hash(const void *m) { return dedup_hash(&((const struct transactions_machine *)m)->dedup); }
 static uint64_t weight(const void *m) { return ((const struct transactions_machine *)m)->dedup.n_records * sizeof(struct record); }
 
+/* A digest of 0 means that the machine is empty. */
+static void reset_digest(void *machine)
+{
+    struct transactions_machine *m = machine;
+    m->digest = m->digest != 0;
+}
+
 static void begin_cut(void *m, uint32_t rules, struct buf *head, struct buf *files)
 {
     (void)rules, (void)head, (void)files;
@@ -65,6 +72,7 @@ static bool restore_end(void *m) { return transactions_restore_end(m); }
 
 static const struct machine MACHINE = {
     .create = create, .free = destroy, .digest = digest, .state_hash = state_hash, .weight = weight,
+    .reset_digest = reset_digest,
     .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
 };
 
@@ -192,6 +200,13 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
         group_send_unknown(n, g, t.req);
         return;
     }
+    if (s == STANDS_LATER) {
+        buf_fini(&reply);
+        drop_all(n, g, e, &t);
+        m->digest = hash_u64(m->digest ^ e->index);
+        group_send_deferred(n, g, e, t.req);
+        return;
+    }
     bool refused = s == STANDS_REFUSED;
     bool says_at = s == STANDS && g->rules >= RULES_DONE_AT;
     if (!refused) {
@@ -262,6 +277,17 @@ static bool settles(slice_t payload)
     return any;
 }
 
+static bool is_costly(const struct node_group *g, slice_t op)
+{
+    struct transaction_entry t;
+    bool any = false, ok = transaction_decode(op, &t);
+    for (uint32_t i = 0; ok && i < t.n; i++) {
+        const struct service *s = t.parts[i].service;
+        any = any || (s->is_costly != NULL && s->is_costly(g, part_operation(&t.parts[i])));
+    }
+    return any;
+}
+
 static bool introduce(struct node *n, struct request *r)
 {
     struct transaction_entry t;
@@ -281,5 +307,6 @@ static struct answer_form form(bool query, slice_t asked)
 
 const struct service TRANSACTION_SERVICE = {
     .name = "transactions", .id = SERVICE_TRANSACTIONS, .machine = &MACHINE,
+    .is_costly = is_costly,
     .may_ask = may_ask, .apply = apply, .take = take, .proposed = proposed, .settles = settles, .introduce = introduce, .form = form,
 };

@@ -10,6 +10,8 @@
 
 #include <stdlib.h>
 
+enum { SHORT_TEXT_BYTES = 4096 };
+
 static bool may_with_all(const struct call *c, const char *command, const struct script_words *w)
 {
     bool may = true;
@@ -127,6 +129,24 @@ static void eval(struct call *c, const struct known_script *known, slice_t text,
     buf_fini(&denied);
 }
 
+/* Compiling counts against what the doors may do in one turn, like copying a large value. */
+static bool compile_here(struct call *c, slice_t text, struct buf *error)
+{
+    enum { WORK_PER_BYTE = 16 };
+    struct scripts *engine = cache_scripts(c->n);
+    uint64_t before = scripts_work_done(engine);
+    bool ok = scripts_compile(engine, text, error);
+    c->n->doors->turn_bytes += (scripts_work_done(engine) - before) / WORK_PER_BYTE;
+    return ok;
+}
+
+/* Returns true if the command has to compile in a later turn. Its connection is resumed then. */
+static bool waits_for_turn(struct call *c)
+{
+    const struct doors *d = c->n->doors;
+    return d->turn_bytes >= d->turn_max && c->transaction == NULL && c->kept == NULL && !call_bulk(c);
+}
+
 /* NULL: the text cannot be run, and takes no other's place. */
 static const struct script_text *learn(struct call *c, slice_t text)
 {
@@ -134,7 +154,10 @@ static const struct script_text *learn(struct call *c, slice_t text)
     struct buf error = {0};
     script_sha(text, sha);
     const struct script_text *s = script_texts_find(&cache_doors(c->n)->scripts, slice_str(sha));
-    if (s == NULL && scripts_compile(cache_scripts(c->n), text, &error)) {
+    /* A transaction cannot wait for its turn. A long text then goes unchecked, and fails when it runs if it is wrong. */
+    const struct doors *d = c->n->doors;
+    bool unchecked = c->transaction != NULL && text.len > SHORT_TEXT_BYTES && text.len <= SCRIPT_TEXT_BYTES && d->turn_bytes >= d->turn_max;
+    if (s == NULL && !waits_for_turn(c) && (unchecked || compile_here(c, text, &error))) {
         s = script_texts_add(&cache_doors(c->n)->scripts, text);
     }
     buf_fini(&error);
@@ -144,7 +167,9 @@ static const struct script_text *learn(struct call *c, slice_t text)
 static void eval_text(struct call *c, bool reads_only)
 {
     const struct script_text *s = learn(c, c->argv[1]);
-    eval(c, s != NULL ? s->known : NULL, c->argv[1], reads_only);
+    if (!c->again) {
+        eval(c, s != NULL ? s->known : NULL, c->argv[1], reads_only);
+    }
 }
 
 static void eval_sha(struct call *c, bool reads_only)
@@ -173,7 +198,7 @@ static void script_exists(struct call *c)
 
 static void script_load(struct call *c)
 {
-    if (scripts_compile(cache_scripts(c->n), c->argv[2], c->reply)) {
+    if (!waits_for_turn(c) && compile_here(c, c->argv[2], c->reply)) {
         resp_bulk_str(c->reply, script_texts_add(&cache_doors(c->n)->scripts, c->argv[2])->sha);
     }
 }

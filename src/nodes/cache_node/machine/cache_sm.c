@@ -429,6 +429,11 @@ uint64_t cache_sm_scan(struct cache_sm *m, uint64_t cursor, uint32_t count, uint
     return cursor;
 }
 
+void cache_sm_reset_digest(struct cache_sm *m)
+{
+    m->history = 0;
+}
+
 uint64_t cache_sm_digest(const struct cache_sm *m)
 {
     uint64_t h = hash_u64(m->history ^ hash_u64(m->sum));

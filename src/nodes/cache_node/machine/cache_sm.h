@@ -25,6 +25,7 @@ enum cache_entry_kind {
     CACHE_ENTRY_ORDER,     /* u64 secret: the order that SCAN goes by from now on; only while there are no keys. Not by RULES_FIRST */
     CACHE_ENTRY_VOTE,      /* request head, u64 bytes: the bound of memory as that member wants it. Only where replicas may lie, instead of BOUND */
     CACHE_ENTRY_PART,      /* request head, u64 number, u64 place, bytes: of a value in parts (cache_large.h). Not before RULES_LARGE */
+    CACHE_ENTRY_REFILL,    /* u64 refills so far: the budget of scripts is whole again. Not before RULES_SCRIPT_BUDGET */
     CACHE_ENTRY_MAX
 };
 /* MSETNX has an op for each key, which writes it; FILL and ABANDON have one; the others have the source and the destination, with empty ops. */
@@ -117,6 +118,11 @@ bool cache_get_item(struct reader *r, struct cache_item *item);
 struct cache_script { slice_t prefix, text; slice_t denied /* commands that it may not call, each with a space behind it */; const slice_t *keys; uint32_t n_keys; const slice_t *args; uint32_t n_args; bool reads_only;
                       uint64_t user; /* who sent it (idem_user), or 0; not before RULES_SCOPED_IDS */ };
 void cache_put_script(struct buf *out, const struct cache_script *s);
+/* The work of scripts since the last CACHE_ENTRY_REFILL, and the number of those. Both are 0 before RULES_SCRIPT_BUDGET. */
+struct script_account { uint64_t spent, refills; };
+struct script_account cache_sm_script_account(const struct cache_sm *m);
+/* Returns true if the budget is spent: the caller must not apply an entry that runs a script. */
+bool cache_sm_scripts_must_wait(const struct cache_sm *m);
 const char *cache_script_command(uint32_t i); /* that a script may call, in upper case; NULL: there are not so many */
 void cache_put_lease(struct buf *out, slice_t key, uint64_t fill_ms, uint64_t stale_ms); /* what follows the head */
 
@@ -127,6 +133,7 @@ void cache_sm_snapshot_abort(struct cache_sm *m);
 bool cache_sm_restore_piece(struct cache_sm *m, slice_t piece);
 bool cache_sm_restore_end(const struct cache_sm *m);
 uint64_t cache_sm_digest(const struct cache_sm *m);                 /* equal on replicas with equal histories; O(1) */
+void cache_sm_reset_digest(struct cache_sm *m);                     /* from now on it covers the state and later entries */
 void cache_sm_check(const struct cache_sm *m);                      /* asserts every invariant; O(everything) */
 
 #endif

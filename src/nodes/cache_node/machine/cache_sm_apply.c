@@ -382,6 +382,7 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_BOUND:
     case CACHE_ENTRY_ORDER: reader_u64(&r); return reader_done(&r);
     case CACHE_ENTRY_CLEAR: return reader_left(&r) == 0 || (reader_u8(&r) == 0 && reader_done(&r));
+    case CACHE_ENTRY_REFILL: reader_u64(&r); return reader_done(&r) && m->rules >= RULES_SCRIPT_BUDGET;
     case CACHE_ENTRY_PART: return sm_part_valid(r);
     case CACHE_ENTRY_VOTE: reader_u64(&r); return reader_done(&r) && m->opt.members > 0;
     case CACHE_ENTRY_MAX: break;
@@ -446,6 +447,10 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         break;
     case CACHE_ENTRY_VOTE:
         sm_vote(m, origin_place(e->req.origin), reader_u64(&r));
+        answer(m, "+OK\r\n", 0, 0, false);
+        break;
+    case CACHE_ENTRY_REFILL:
+        scripts_refill(m, reader_u64(&r));
         answer(m, "+OK\r\n", 0, 0, false);
         break;
     case CACHE_ENTRY_MAX: SYN_UNREACHABLE();

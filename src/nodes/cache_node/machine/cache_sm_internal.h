@@ -37,7 +37,8 @@ struct cell {
 
 /* Records of a snapshot, and its tables in their order (docs/internals/snapshots.md). GRAVES and FILLS are whole tables by rules 1. */
 enum cache_record_kind { REC_HEAD = 1, REC_ORIGIN, REC_RECORD, REC_IDEM, REC_GRAVES, REC_CELL, REC_END, REC_FILLS, REC_CELL_FILLED, REC_BOUND, REC_GRAVE,
-                         REC_FILL, REC_STALE, REC_ORDER, REC_VOTES, REC_CHANGES, REC_LARGE, REC_PART };
+                         REC_FILL, REC_STALE, REC_ORDER, REC_VOTES, REC_CHANGES, REC_LARGE, REC_PART,
+                         REC_SCRIPT_ACCOUNT };
 enum { AT_LARGES, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_GRAVES, AT_FILLS, AT_STALES, AT_CELLS, AT_END };
 
 /* cache_sm_cell.c: pure layout */
@@ -187,6 +188,7 @@ struct cache_sm {
     uint32_t holders[CACHE_HOLDERS_MAX], n_holders;
     uint64_t sum;              /* of all cells' hashes */
     uint64_t key_bytes;        /* the lengths of the keys that exist, summed */
+    struct script_account script_account;
     uint64_t history;          /* of all entries and what they answered */
     struct cache_sm_stats stats;
     struct cache_database others[DATABASES]; /* of stats, what databases 1 to 15 have */
@@ -260,6 +262,9 @@ bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n);
 bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 /* cache_sm_scripts.c */
 bool scripts_op_valid(const struct cache_sm *m, slice_t op);
+void scripts_refill(struct cache_sm *m, uint64_t refills);           /* CACHE_ENTRY_REFILL */
+void scripts_account_save(struct cache_sm *m);                       /* into the snapshot that begins */
+bool scripts_account_restore(struct cache_sm *m, struct reader *r);  /* false: the record is damaged */
 bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* cache_sm_fill.c */

@@ -469,8 +469,10 @@ bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, stru
     m->answers_together = true;
     s.full = !sm_has_room(m, 0, 1);
     m->beyond = BEYOND_BYTES; /* who began finds room to the end, as in Redis: else the bound would part what belongs together */
+    int64_t work_before = m->script_work;
     scripts_run(m->opt.scripts, &(struct script_ask){.text = op.text, .keys = words, .n_keys = n_keys, .args = words + n_keys, .n_args = op.n_args, .work = &m->script_work},
                 &(struct script_host){.arg = &s, .call = call}, out);
+    m->script_account.spent += m->rules >= RULES_SCRIPT_BUDGET ? (uint64_t)(work_before - m->script_work) : 0;
     m->beyond = 0;
     m->has_room = has_room;
     m->answers_together = together;

@@ -5,6 +5,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/scripts/scripts.h"
+#include "utils/bounds.h"
 
 enum { ANSWERS_BYTES = LIMIT_FRAME_BYTES / 2 /* a last one comes on top */ };
 
@@ -31,7 +32,8 @@ bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x,
         }
         buf_put_u32(out, 0);
         size_t at = out->len;
-        if (work < SCRIPT_WORK && at - from < ANSWERS_BYTES) {
+        bool has_work = work == 0 || (work < SCRIPT_WORK && !cache_sm_scripts_must_wait(m));
+        if (has_work && at - from < ANSWERS_BYTES) {
             m->script_work = SCRIPT_WORK;
             changed |= multi_run(m, reader_of(slice_of(o.op.ptr + 1, o.op.len - 1)), out);
             work += SCRIPT_WORK - m->script_work;
@@ -39,4 +41,39 @@ bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x,
         le32_put(out->ptr + at - 4, (uint32_t)(out->len - at));
     }
     return changed;
+}
+
+struct script_account cache_sm_script_account(const struct cache_sm *m)
+{
+    return m->script_account;
+}
+
+bool cache_sm_scripts_must_wait(const struct cache_sm *m)
+{
+    return bound_reached(bounds_or_default(m->opt.bounds), BOUND_SCRIPT_BUDGET, m->script_account.spent);
+}
+
+/* Under PBFT every node proposes the refill. Only the first of them counts. */
+void scripts_refill(struct cache_sm *m, uint64_t refills)
+{
+    if (refills == m->script_account.refills) {
+        m->script_account = (struct script_account){.refills = refills + 1};
+    }
+}
+
+void scripts_account_save(struct cache_sm *m)
+{
+    if (m->script_account.spent > 0 || m->script_account.refills > 0) {
+        size_t at = record_begin(&m->cut.out, REC_SCRIPT_ACCOUNT);
+        buf_put_u64(&m->cut.out, m->script_account.spent);
+        buf_put_u64(&m->cut.out, m->script_account.refills);
+        record_end(&m->cut.out, at);
+    }
+}
+
+bool scripts_account_restore(struct cache_sm *m, struct reader *r)
+{
+    m->script_account.spent = reader_u64(r);
+    m->script_account.refills = reader_u64(r);
+    return reader_done(r);
 }

@@ -41,6 +41,7 @@ static void write_head(struct cache_sm *m, bool whole)
         record_end(out, at);
     }
     sm_votes_save(m);
+    scripts_account_save(m);
     sm_changes_save(m);
     at = record_begin(out, REC_GRAVES);
     graves_save(&m->graves, whole, out);
@@ -261,6 +262,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case REC_FILLS: return sm_fills_restore(m, &r);
     case REC_BOUND: return load_bound(m, &r);
     case REC_ORDER: return load_order(m, &r);
+    case REC_SCRIPT_ACCOUNT: return scripts_account_restore(m, &r);
     case REC_VOTES: return sm_votes_restore(m, &r);
     case REC_CHANGES: return sm_changes_restore(m, &r);
     case REC_GRAVE: return graves_restore_one(&m->graves, &r, m->index) && reader_done(&r);

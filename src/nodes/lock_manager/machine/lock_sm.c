@@ -292,6 +292,11 @@ void lock_sm_stats(const struct lock_sm *sm, struct lock_sm_stats *out)
                  sm->sessions.count * sizeof(struct session) + sm->dedup.n_records * (sizeof(struct record) + 128);
 }
 
+void lock_sm_reset_digest(struct lock_sm *sm)
+{
+    sm->digest = 0;
+}
+
 uint64_t lock_sm_digest(const struct lock_sm *sm)
 {
     return sm->digest;

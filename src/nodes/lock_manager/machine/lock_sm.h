@@ -235,6 +235,7 @@ bool lock_sm_restore_end(struct lock_sm *sm);
  * their results, O(1); and an O(n) hash of the whole state, independent of order, for tests. */
 uint64_t lock_sm_digest(const struct lock_sm *sm);
 uint64_t lock_sm_state_hash(const struct lock_sm *sm);
+void lock_sm_reset_digest(struct lock_sm *sm); /* from now on it covers only later operations */
 /* K1, K6, K7 and structure; asserts. lock_sm_check_resource is the O(1) part, run after applies in the simulator. */
 void lock_sm_check(const struct lock_sm *sm);
 

@@ -314,6 +314,11 @@ bool queue_sm_has_pending(const struct queue_sm *sm)
     return sm->stats.in_flight > 0;
 }
 
+void queue_sm_reset_digest(struct queue_sm *sm)
+{
+    sm->digest = 0;
+}
+
 uint64_t queue_sm_digest(const struct queue_sm *sm)
 {
     return sm->digest;

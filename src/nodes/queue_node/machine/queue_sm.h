@@ -390,6 +390,7 @@ bool queue_sm_restore_piece(struct queue_sm *sm, slice_t piece);
 bool queue_sm_restore_end(struct queue_sm *sm);
 
 uint64_t queue_sm_digest(const struct queue_sm *sm);     /* running, O(1) */
+void queue_sm_reset_digest(struct queue_sm *sm);         /* from now on it covers only later operations */
 uint64_t queue_sm_state_hash(const struct queue_sm *sm); /* O(n), for tests */
 void queue_sm_check(const struct queue_sm *sm);          /* every invariant that holds between applies; asserts */
 

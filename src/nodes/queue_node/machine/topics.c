@@ -458,6 +458,11 @@ void topics_stats(const struct topics *t, struct topics_stats *out)
     out->topics = t->n_topics;
 }
 
+void topics_reset_digest(struct topics *t)
+{
+    t->digest = 0;
+}
+
 uint64_t topics_digest(const struct topics *t)
 {
     return t->digest;

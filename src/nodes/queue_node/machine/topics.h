@@ -152,6 +152,7 @@ bool topics_restore_end(struct topics *t);            /* false: not complete, or
 void topics_save(const struct topics *t, struct buf *out);
 bool topics_restore(struct topics *t, slice_t saved); /* into a new one */
 uint64_t topics_digest(const struct topics *t);
+void topics_reset_digest(struct topics *t); /* from now on it covers only later operations */
 uint64_t topics_state_hash(const struct topics *t);
 void topics_check(const struct topics *t);
 

@@ -1,0 +1,134 @@
+/* Many long scripts at once (docs/internals/scripts.md): what is bounded per turn, and what a lock waits for. */
+#include "one_node.h"
+
+#include "nodes/base_node/rules.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/scripts/scripts.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { CLIENTS = 12, LOCKER = CLIENTS + 1 };
+
+#define ENDLESS "\"redis.call('INCR', KEYS[1]) while true do end\""
+
+static struct one_node o;
+static uint64_t last_turn, scripts_in_turn, most_in_a_turn, scripts_run_so_far, work_seen, scripts_before_lock;
+
+static void entry_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+{
+    (void)arg, (void)group, (void)index, (void)term, (void)digest;
+    uint64_t work = scripts_work_done(cache_here(o.node)->scripts), scripts = (work - work_seen) / SCRIPT_WORK;
+    work_seen = work;
+    scripts_in_turn = scripts + (o.node->turn_no == last_turn ? scripts_in_turn : 0);
+    last_turn = o.node->turn_no;
+    most_in_a_turn = scripts_in_turn > most_in_a_turn ? scripts_in_turn : most_in_a_turn;
+    scripts_run_so_far += scripts;
+    if (memmem(payload.ptr, payload.len, "report", 6) != NULL) {
+        scripts_before_lock = scripts_run_so_far;
+    }
+}
+
+static void begin(void (*options)(struct node_options *n))
+{
+    one_options = options;
+    one_start(&o, 1);
+    one_run(&o, 5000);
+    most_in_a_turn = scripts_run_so_far = work_seen = 0;
+    scripts_before_lock = UINT64_MAX;
+    node_observe(o.node, &(struct node_observer){.applied = entry_applied});
+    for (conn_id_t id = 1; id <= LOCKER; id++) {
+        one_open(&o, id, DOOR_RESP);
+    }
+}
+
+/* The disk holds back all entries, so that they are committed together: the scripts first, and then the lock. */
+static void commit_scripts_then_lock(bool in_transactions)
+{
+    char text[200];
+    o.slow_disk = true;
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        snprintf(text, sizeof text, "%sEVAL " ENDLESS " 1 k%d\r\n%s", in_transactions ? "MULTI\r\n" : "", (int)id,
+                 in_transactions ? "EXEC\r\n" : "");
+        one_send(&o, id, text);
+    }
+    one_run(&o, 10);
+    one_ask(&o, LOCKER, "LOCK.ACQUIRE report EXCLUSIVE");
+    assert_int_equal(scripts_run_so_far, 0);
+    one_disk_catches_up(&o);
+    one_run(&o, 400);
+}
+
+static void assert_each_ran_once(void)
+{
+    char text[32];
+    assert_non_null(strstr(one_take(&o, LOCKER), "token"));
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        assert_non_null(strstr(one_take(&o, id), "the script was ended"));
+        snprintf(text, sizeof text, "GET k%d", (int)id);
+        assert_string_equal(one_ask(&o, id, text), "$1\r\n1\r\n");
+    }
+    assert_int_equal(scripts_run_so_far, CLIENTS);
+    assert_int_equal(most_in_a_turn, 1);
+}
+
+static void test_a_lock_waits_for_one_script_per_group(void **state)
+{
+    (void)state;
+    for (int in_transactions = 0; in_transactions < 2; in_transactions++) {
+        begin(NULL);
+        commit_scripts_then_lock(in_transactions);
+        assert_each_ran_once();
+        assert_in_range(scripts_before_lock, 1, o.options.groups);
+        one_stop(&o);
+    }
+}
+
+static void before_the_budget(struct node_options *n)
+{
+    n->rules_max = RULES_SCRIPT_BUDGET - 1;
+}
+
+/* Released programs skip no entry, so a cluster of their version must not either. Turns are bounded all the same. */
+static void test_an_older_cluster_keeps_the_order(void **state)
+{
+    (void)state;
+    begin(before_the_budget);
+    commit_scripts_then_lock(false);
+    assert_each_ran_once();
+    assert_true(scripts_before_lock > o.options.groups);
+    one_stop(&o);
+}
+
+static void test_compiling_is_spread_over_turns(void **state)
+{
+    (void)state;
+    enum { TEXTS = 6, TEXT_BYTES = 60000 };
+    begin(NULL);
+    struct buf all = {0};
+    for (int i = 0; i < TEXTS; i++) {
+        buf_printf(&all, "*3\r\n$6\r\nSCRIPT\r\n$4\r\nLOAD\r\n$%d\r\nreturn %d%*s\r\n", TEXT_BYTES, i, TEXT_BYTES - 8,
+                   "");
+    }
+    buf_put_u8(&all, 0);
+    uint64_t turn = o.node->turn_no;
+    one_send(&o, 1, (const char *)all.ptr);
+    assert_true(o.node->turn_no - turn >= TEXTS - 1 || o.conns[1].in.len > 0);
+    one_run(&o, 1000);
+    assert_int_equal(strlen(one_take(&o, 1)), TEXTS * (sizeof "$40\r\n\r\n" - 1 + 40));
+    buf_fini(&all);
+    one_stop(&o);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_lock_waits_for_one_script_per_group),
+        cmocka_unit_test(test_an_older_cluster_keeps_the_order),
+        cmocka_unit_test(test_compiling_is_spread_over_turns),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,105 @@
+"""Nodes compare their script engines when they connect, and Raft replicas compare their states while they run."""
+import os
+import re
+import shutil
+import signal
+
+import harness
+from harness import CALM, Cluster, Skip, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
+
+VALUE = 'a value that faulty memory will change'
+SETTINGS = {**CALM, 'GROUPS': '1', 'CORE_DUMPS': 'on'}  # which lets a test without root reach the nodes' memory
+
+
+def damage_memory(node):
+    """Changes one letter in every copy of VALUE that the process has."""
+    node.signal(signal.SIGSTOP)
+    found = 0
+    try:
+        with open(f'/proc/{node.proc.pid}/maps', encoding='utf-8') as maps, \
+                open(f'/proc/{node.proc.pid}/mem', 'r+b', buffering=0) as memory:
+            for first, end in re.findall(r'^(\w+)-(\w+) rw-p \S+ \S+ 0 ', maps.read(), re.M):
+                start, size = int(first, 16), int(end, 16) - int(first, 16)
+                data = os.pread(memory.fileno(), size, start) if size <= 256 << 20 else b''
+                for place in re.finditer(VALUE.encode(), data):
+                    found += os.pwrite(memory.fileno(), b'A', start + place.start())
+    except PermissionError as error:
+        raise Skip("this machine does not let a test write its child's memory") from error
+    finally:
+        node.signal(signal.SIGCONT)
+    assert found, 'the node does not have the value'
+
+
+def wait_compared(nodes):
+    for node in nodes:
+        before = node.metric('synaxis_replica_checks_total')
+        wait_for(f'{node.name} to compare', lambda n=node, b=before: n.metric('synaxis_replica_checks_total') > b)
+        assert node.metric('synaxis_replica_diverged') == 0
+
+
+def diverge(cluster, node):
+    """A script copies the value, which `node` alone has damaged."""
+    client = cluster.nodes[0].client()
+    retry(client.cmd, 'SET', '{a}from', VALUE)
+    commit = cluster.leader().metric('synaxis_consensus_commit_index')
+    live = [each for each in cluster.nodes if each.alive()]
+    wait_for('the value to be applied', lambda: all(n.metric('synaxis_consensus_applied_index') >= commit for n in live))
+    damage_memory(node)
+    retry(client.cmd, 'EVAL', "redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]))", 2, '{a}from', '{a}to')
+
+
+def start_comparing():
+    needs_raft('PBFT compares whole states at its checkpoints')
+    needs_one_program('released programs compare nothing')
+
+
+def test_a_leader_that_differs_stops_until_it_has_an_empty_directory():
+    start_comparing()
+    with Cluster(3, env=SETTINGS) as cluster:
+        wait_raised(cluster)
+        odd = cluster.leader()
+        others = [node for node in cluster.nodes if node is not odd]
+        diverge(cluster, odd)
+        wait_for('the leader to stop serving', lambda: odd.metric('synaxis_replica_diverged') == 1)
+        assert not odd.ready() and 'state differs' in odd.request('GET', '/readyz?verbose')[1]
+        assert 'state differs' in expect_error('NOQUORUM', odd.client().cmd, 'GET', '{a}to')
+        assert 'move its data directory away' in odd.log()
+        assert retry(others[0].client().cmd, 'GET', '{a}to') == VALUE
+        wait_compared(others)
+        odd.terminate()
+        shutil.rmtree(odd.data)
+        cluster.start()
+        assert retry(odd.client().cmd, 'GET', '{a}to') == VALUE
+        wait_compared(cluster.nodes)
+
+
+def test_without_a_majority_nobody_stops():
+    start_comparing()
+    with Cluster(3, env=SETTINGS) as cluster:
+        wait_raised(cluster)
+        first, odd, absent = cluster.nodes
+        absent.terminate()
+        diverge(cluster, odd)
+        for node in (first, odd):
+            wait_for('the dispute', lambda node=node: node.metric('synaxis_replica_disputed_groups') == 1)
+            assert node.metric('synaxis_replica_diverged') == 0
+
+
+def test_a_node_with_another_script_engine_is_refused():
+    needs_one_program('released programs have no fingerprint')
+    with Cluster(3, env=SETTINGS) as cluster:
+        odd = cluster.nodes[2]
+        with open(harness.BINARY, 'rb') as stream:
+            program = stream.read()
+        other = os.path.join(cluster.base, 'other')
+        with open(other, 'wb', opener=lambda path, flags: os.open(path, flags, 0o700)) as stream:
+            stream.write(program.replace(b'%.14g\0', b'%.13g\0'))  # how Lua writes numbers
+        odd.terminate()
+        odd.start(other)
+        for node in cluster.nodes:
+            wait_for(f'{node.name} to refuse', lambda node=node: node.refused('peer_engine') > 0)
+        wait_for('the reason in the log', lambda: 'its script engine computes other results' in odd.log())
+        assert retry(cluster.nodes[0].client().cmd, 'EVAL', 'return tostring(1 / 3)', 0) == '0.33333333333333'
+        assert not odd.ready()
+        odd.terminate()
+        cluster.start()
