@@ -317,6 +317,7 @@ class Node:
 class Cluster:
     """n nodes on loopback; a context manager that ends them all."""
 
+    may_diverge = False  # True: the test plants a difference between replicas
     place = None  # the folder that has their data; None: where temporary files are
 
     def __init__(self, count=3, env=None, names=None, start=True, per_node=None, **options):
@@ -379,6 +380,7 @@ class Cluster:
                 for i, line in enumerate(lines):
                     report = '\n'.join(lines[i:i + 30])
                     assert not any(word in line for word in BAD_LOG_WORDS), f'{node.name}: {report}'
+                    assert self.may_diverge or not re.search(r"state differs|states differ", line), f'{node.name}: {report}'
 
     def start(self):
         if BESIDE and len(self.all) > 1 and not any(node.proc for node in self.all):

@@ -39,6 +39,7 @@ def wait_compared(nodes):
 
 def diverge(cluster, node):
     """A script copies the value, which `node` alone has damaged."""
+    cluster.may_diverge = True
     client = cluster.nodes[0].client()
     retry(client.cmd, 'SET', '{a}from', VALUE)
     commit = cluster.leader().metric('synaxis_consensus_commit_index')
@@ -83,6 +84,33 @@ def test_without_a_majority_nobody_stops():
         for node in (first, odd):
             wait_for('the dispute', lambda node=node: node.metric('synaxis_replica_disputed_groups') == 1)
             assert node.metric('synaxis_replica_diverged') == 0
+
+
+def use_every_service(node, name):
+    client = node.client()
+    retry(client.cmd, 'QUEUE.CREATE', name)
+    for i in range(12):
+        retry(client.cmd, 'SET', f'{name}{i}', i, 'EX', 600)
+        retry(client.cmd, 'QUEUE.PUBLISH', name, f'message {i}')
+        retry(client.cmd, 'LOCK.ACQUIRE', f'{{{name}{i}}}', 'SHARED', 'OWNER', name, 'TTL', 1000)
+
+
+def test_replicas_agree_after_an_upgrade_from_the_first_release():
+    start_comparing()
+    older = harness.released('3d04532')
+    with Cluster(3, env=CALM, start=False) as cluster:
+        for node in cluster.nodes:
+            node.start(older)
+        cluster.wait_ready()
+        for node in cluster.nodes:
+            use_every_service(node, f'before_{node.name}')
+            node.terminate()
+            cluster.start()
+        retry(cluster.nodes[0].client().cmd, 'CLUSTER.UPGRADE')
+        wait_raised(cluster)
+        use_every_service(cluster.nodes[0], 'after')
+        wait_compared(cluster.nodes)
+        wait_compared(cluster.nodes)
 
 
 def test_a_node_with_another_script_engine_is_refused():
