@@ -319,6 +319,10 @@ static enum call_status be_connected(struct resp_client *c, uint64_t deadline_ms
     enum call_status s = greet(c, deadline_ms, reply);
     if (s == CALL_OK && resp_error_word(*reply).len == 0) {
         *reply = SLICE_NONE;
+    } else if (s == CALL_OK) {
+        /* A retry on this connection would run as another user or in another database. */
+        channel_close(&c->wire);
+        c->at = resp_worth_retrying(*reply) ? (c->at + 1) % c->n_endpoints : c->at;
     }
     return s;
 }

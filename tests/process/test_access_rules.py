@@ -5,8 +5,8 @@ import shutil
 import signal
 import subprocess
 
-from harness import (BINARY, CALM, PBFT, Cluster, expect_error, needs_one_program, needs_raft, released, retry,
-                     wait_for, wait_raised)
+from harness import (BINARY, CALM, PBFT, RETRY_WORDS, Cluster, expect_error, needs_one_program, needs_raft, released,
+                     retry, wait_for, wait_raised)
 from proxy import ProxiedCluster
 from resp import Client, RespError, text
 
@@ -16,13 +16,13 @@ PATIENT = {'REQUEST_TIMEOUT': '30000'}
 
 
 def run(node, *words, user=None):
-    """Runs a command on a new connection, and repeats it while the answer says that nothing was done."""
+    """Runs a command on a new connection, and repeats it until the cluster has an answer. It must be idempotent."""
     def once():
         with Client(node.resp, host=node.host, timeout=60) as client:
             if user is not None:
                 client.cmd('AUTH', user, 'pw')
             return client.cmd(*words)
-    return retry(once, timeout=60)
+    return retry(once, timeout=60, words=(*RETRY_WORDS, 'UNCERTAIN'))
 
 
 def words_of(client, count):
@@ -119,17 +119,40 @@ def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
             wait_for('eve to log in', lambda client=client: client.cmd('AUTH', 'eve', 'pw'))
         for node in cut:
             cluster.proxy.isolate(node.name, refuse=True)
-        wait_for('the deletion', lambda: run(leader, 'ACL', 'DELUSER', 'eve') in (0, 1), 60)
+        run(leader, 'ACL', 'DELUSER', 'eve')
         for node, client in zip(cut, clients):
             wait_for(f'{node.name} to refuse eve', lambda node=node: is_refused(node, 'eve'))
             expect_error('LOADING NOQUORUM', client.cmd, 'PING')
             wait_for('the reason', lambda node=node: 'who may do what' in node.request('GET', '/readyz?verbose')[1])
             assert not node.ready() and 'redis_version' in run(node, 'INFO', 'server')
+        nodes = ','.join(f'{node.host}:{node.resp}' for node in (cut[0], leader))
+        run(leader, 'ACL', 'SETUSER', 'admin', *EVERYTHING)
+        login = ['--nodes', nodes, '--user', 'admin', '--password', 'pw', '--timeout', '60s']
+        done = subprocess.run([BINARY, 'lock', 'acquire', 'in-group-0', *login], capture_output=True, check=False)
+        assert done.returncode == 0, f'the command line tool goes on to a node that can log it in: {done}'
         cluster.proxy.heal()
         cluster.wait_ready()
         for node, client in zip(cut, clients):
             assert client.closed_by_server(30)
             expect_error('WRONGPASS', run, node, 'PING', user='eve')
+
+
+def test_a_node_without_a_link_to_the_leader_learns_of_the_first_user():
+    needs_one_program('its peers do not tell it')
+    needs_raft('a replica follows the others without its primary')
+    with ProxiedCluster(3, {**CALM, 'REQUEST_TIMEOUT': '500'}) as cluster:
+        wait_raised(cluster)
+        leader = cluster.leader()
+        node = next(node for node in cluster.nodes if node is not leader)
+        cluster.proxy.set(leader.name, node.name, refuse=True)
+        cluster.proxy.set(node.name, leader.name, refuse=True)
+        run(leader, 'ACL', 'SETUSER', 'admin', *EVERYTHING)
+        with node.client(timeout=60) as client:
+            # If the leader has changed meanwhile, the node has received the user from the new one.
+            def knows():
+                client.send(b'ACL DRYRUN admin PING\r\n')
+                return words_of(client, 1)[0] in ('LOADING', 'OK')
+            wait_for('the node to stop going by its old rules', knows)
 
 
 def test_rules_are_confirmed_beside_the_previous_release():

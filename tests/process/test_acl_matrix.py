@@ -26,9 +26,10 @@ session.keepalive session.list slowlog subscribe swapdb time unsubscribe unwatch
 config fcall fcall_ro""".split())
 # Consumers change their group's position, but need only the right to read the topic.
 CONSUMERS = set('xreadgroup queue.consume queue.ack queue.nack queue.extend queue.join queue.leave cache.lease'.split())
-# These return what the key held, so they need the right to read it as well.
+# These return what the name held, so they need the right to read it as well.
 READ_AND_WRITE = set("""
-incr decr incrby decrby incrbyfloat getdel getex getset setbit eval evalsha rename renamenx move copy""".split())
+incr decr incrby decrby incrbyfloat getdel getex getset setbit eval evalsha rename renamenx move copy
+cache.resetfence queue.resetfence""".split())
 # These reveal little more than whether the name exists. As in Redis, any right to the name is enough.
 EXISTENCE = set('exists touch type strlen xlen object memory'.split())
 # The administrative commands of Redis keep the categories that Redis gives them.

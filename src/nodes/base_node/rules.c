@@ -75,9 +75,10 @@ void rules_users(struct node *n, uint64_t version)
         return;
     }
     known_changed(n);
-    /* A peer that cannot reach the leader of group 0 must learn that its rules are out of date. */
+    /* A peer that cannot reach the leader of group 0 must learn that its rules are out of date. An older program
+     * is not told, because it would log out its clients until it has the users. */
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (peer_linked(&n->peers[i])) {
+        if (peer_linked(&n->peers[i]) && n->peers[i].speaks >= RULES_ACCESS_CONFIRM) {
             rules_tell(n, &n->peers[i]);
         }
     }
