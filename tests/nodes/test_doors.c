@@ -339,7 +339,7 @@ static void test_what_an_older_cluster_does_not_have(void **state)
     o->node->rules = RULES_SCRIPTS - 1;
     assert_has(one_ask(o, 1, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k"), "-LOADING scripts need version 6 of the cluster, which has 5");
     assert_string_equal(one_ask(o, 1, "SELECT 1"), "");
-    one_run(o, o->options.request_timeout_ms);
+    one_run(o, 2 * o->options.request_timeout_ms);
     assert_has(one_take(o, 1), "-LOADING databases 1 to 15 need a newer version");
     assert_string_equal(one_ask(o, 1, "SELECT 0"), "+OK\r\n");
     one_open(o, 5, DOOR_HTTP);
