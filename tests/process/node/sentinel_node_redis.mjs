@@ -6,7 +6,8 @@ console.log = console.error; // node-redis 5 logs failed look-ups, and the stand
 const client = createSentinel({
   name: 'mymaster',
   sentinelRootNodes: ports.map((port) => ({ host: '127.0.0.1', port: Number(port) })),
-  sentinelClientOptions: { pingInterval: 250, socket: { connectTimeout: 1000, socketTimeout: 1000 } },
+  sentinelClientOptions: { disableClientInfo: true, pingInterval: 250, socket: { connectTimeout: 1000, socketTimeout: 1000 } },
+  nodeClientOptions: { disableClientInfo: true, pingInterval: 1000, socket: { socketTimeout: 3500 } },
 });
 client.on('error', () => {});
 await client.connect();
