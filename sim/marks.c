@@ -11,6 +11,8 @@
 #include "sim_cache.h"
 
 #include "communication/resp.h"
+#include "nodes/cache_node/coherence/cacher.h"
+#include "nodes/cache_node/look.h"
 
 #include <stdio.h>
 
@@ -87,21 +89,45 @@ uint32_t marks_lead(const struct sim_op *o)
     }
 }
 
-static void see(struct sim *s, uint64_t mark)
-{
-    if (mark < s->bank.n_marks && s->bank.marks[mark].seen_us == 0) {
-        s->bank.marks[mark].seen_us = s->now_us;
-    }
-}
-
 /* A pipeline promises nothing for a write that failed, and its writer may learn the outcome after the reader does. An
  * older release promises neither property. */
 static void judge(struct sim *s, uint64_t mark)
 {
     const struct sim_mark *m = &s->bank.marks[mark];
     if (m->missed && (m->atomic || m->written) && !s->on[FAULT_OP_UPGRADE]) {
-        sim_fail(s, "%s: mark %llu was seen at %llu us, and a later GET did not have it",
-                 m->atomic ? "T-seen" : "T-order", (unsigned long long)mark, (unsigned long long)m->seen_us);
+        sim_fail(s, "%s: mark %llu was seen at %llu us, but could still be missed", m->atomic ? "T-seen" : "T-order",
+                 (unsigned long long)mark, (unsigned long long)m->seen_us);
+    }
+}
+
+static bool has_bit(slice_t value, uint64_t mark)
+{
+    return mark / 8 < value.len && (value.ptr[mark / 8] & 0x80 >> mark % 8) != 0;
+}
+
+/* Clients rarely read in the short time in which a line could be stale, so the lines are inspected directly. */
+static bool some_line_misses(const struct sim *s, slice_t key, uint64_t mark)
+{
+    for (uint32_t i = 0; i < s->n_nodes; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        struct cacher_view line = {0};
+        if (n->up) {
+            node_cache_line(n->node, key, sim_node_mono_ms(s, n), &line);
+        }
+        if (line.readable && !has_bit(line.value, mark)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void see(struct sim *s, uint64_t mark)
+{
+    if (mark < s->bank.n_marks && s->bank.marks[mark].seen_us == 0) {
+        struct sim_mark *m = &s->bank.marks[mark];
+        m->seen_us = s->now_us;
+        m->missed = some_line_misses(s, SLICE_LIT(KEY_A), mark) || some_line_misses(s, SLICE_LIT(KEY_B), mark);
+        judge(s, mark);
     }
 }
 
@@ -118,7 +144,7 @@ static void on_value(struct sim *s, const struct sim_op *o, slice_t value)
 {
     for (uint32_t mark = 0; mark < s->bank.n_marks && !s->failed; mark++) {
         struct sim_mark *m = &s->bank.marks[mark];
-        bool has = mark / 8 < value.len && (value.ptr[mark / 8] & 0x80 >> mark % 8) != 0;
+        bool has = has_bit(value, mark);
         if (has && m->atomic) {
             see(s, mark);
         } else if (!has && m->seen_us != 0 && m->seen_us < o->call_us) {

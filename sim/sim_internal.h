@@ -187,7 +187,7 @@ struct sim_mark {
     uint64_t seen_us; /* when a client first saw it; 0: none has */
     bool atomic;      /* it is one entry, not a pipeline */
     bool written;     /* both writes of its pipeline were acknowledged */
-    bool missed;      /* a GET that began after seen_us did not have it */
+    bool missed;      /* after seen_us, a GET or a readable line did not have it */
 };
 
 /* A delivery that a client of the queue works on. */

@@ -204,7 +204,7 @@ def failing_seed(mutant, seeds):
     once_failed = os.path.join(ROOT, 'tests/sim/seeds/regression.txt')
     portion = f'1..{max(seeds // 5, 1)}'
     for words in (['--replay', once_failed], ['--work', 'cache', '--seeds', portion], ['--consensus', 'pbft', '--on', 'op_snapshot', '--seeds', portion],
-                  ['--seeds', f'1..{seeds}']):
+                  ['--work', 'transactions', '--seeds', portion], ['--seeds', f'1..{seeds}']):
         try:
             done = subprocess.run([found[0], *words, '--quiet'], cwd=ROOT, env=env, capture_output=True, text=True, errors='replace',
                                   timeout=TIMEOUT_S, check=False)

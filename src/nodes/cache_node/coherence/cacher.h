@@ -99,6 +99,8 @@ struct cacher_view {
     bool dirty;              /* has writes that memory does not have, */
     bool orphan;             /* and its lease is over */
     uint64_t dirty_since_ms, lease_end_ms;
+    bool readable;           /* a GET would be answered from the line */
+    slice_t value;           /* with this value, which is borrowed until the next step */
 };
 void cacher_look(const struct cacher *c, uint32_t group, slice_t key, uint64_t now_ms, struct cacher_view *out);
 /* Dirty lines alone fill the cache beyond its bound, by an eighth or so: who writes should wait. */

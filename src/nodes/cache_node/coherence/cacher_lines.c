@@ -241,4 +241,6 @@ void cacher_look(const struct cacher *c, uint32_t group, slice_t key, uint64_t n
     if (readable && !lives) {
         out->state = MESI_I;
     }
+    out->readable = readable && lives;
+    out->value = out->readable ? lines_item(l).value : SLICE_NONE;
 }
