@@ -32,7 +32,7 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'base_node/group_clock.c', 'base_node/wall_clock.c',
         'base_node/requests.c', 'base_node/restore.c', 'base_node/retire.c', 'base_node/rules.c', 'base_node/served.c', 'base_node/snapshot_when.c',
         'base_node/settled.c', 'base_node/snapshot_digest.c', 'base_node/snapshots.c', 'base_node/take.c', 'doors/access.c', 'doors/audit.c', 'doors/cmd_args.c', 'doors/cmd_client.c', 'doors/cmd_client_list.c', 'doors/cmd_cluster.c', 'doors/cmd_config.c', 'doors/cmd_conn.c', 'doors/cmd_info.c', 'doors/cmd_sentinel.c', 'doors/cmd_server.c',
-        'doors/client_memory.c', 'doors/throttle.c',
+        'doors/client_memory.c', 'doors/input_gate.c', 'doors/throttle.c',
         'doors/command_docs.c', 'doors/command_stats.c', 'doors/commands.c', 'doors/conn.c', 'doors/conn_answers.c', 'doors/conn_clock.c', 'doors/conn_output.c', 'doors/databases.c',
         'doors/door_http.c', 'doors/doors_counter.c', 'doors/gather.c', 'doors/http_metrics.c', 'doors/http_routes.c', 'doors/http_status.c', 'doors/http_long.c', 'doors/long_words.c',
         'doors/sentinel_failover.c',

@@ -173,6 +173,49 @@ static void client_memory_holds_within_a_turn(void **state)
     assert_true(open >= 7);
 }
 
+/* All clients send a long SET in step, a piece every 300 ms as long as the node reads from them. Each leaves out the
+ * last `missing` bytes. Returns how many connections are still open. */
+static unsigned send_long_commands(struct one_node *o, size_t missing)
+{
+    enum { PIECE = 50 * 1000, VALUE = 500 * 1000, TURNS = 150 };
+    struct buf command = {0};
+    buf_printf(&command, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%0*d\r\n", VALUE, VALUE, 0);
+    size_t sent[CLIENTS + 1] = {0}, total = command.len - missing;
+    for (int turn = 0; turn < TURNS; turn++) {
+        for (conn_id_t id = 1; id <= CLIENTS; id++) {
+            size_t piece = total - sent[id] < PIECE ? total - sent[id] : PIECE;
+            if (piece > 0 && o->conns[id].open && !o->conns[id].paused) {
+                buf_append(&o->conns[id].in, command.ptr + sent[id], piece);
+                sent[id] += piece;
+                one_send(o, id, "");
+            }
+        }
+        one_run(o, 300);
+        assert_true(o->node->doors->owed_bytes <= o->options.client_memory_bytes);
+    }
+    buf_fini(&command);
+    unsigned open = 0;
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        assert_true(!o->conns[id].open || sent[id] == total);
+        open += o->conns[id].open;
+    }
+    return open;
+}
+
+/* Together the commands are more than twice CLIENT_MEMORY. */
+static void long_commands_take_turns(void **state)
+{
+    assert_int_equal(send_long_commands(*state, 0), CLIENTS);
+    for (conn_id_t id = 1; id <= CLIENTS; id++) {
+        assert_string_equal(one_take(*state, id), "+OK\r\n");
+    }
+}
+
+static void senders_that_stall_are_closed(void **state)
+{
+    assert_in_range(send_long_commands(*state, 10), 10, 16);
+}
+
 static uint64_t lease_expiries(struct one_node *o)
 {
     static const char field[] = "cache_lease_expiries:";
@@ -210,6 +253,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_throttled_request_is_not_starved, begin, end),
         cmocka_unit_test_setup_teardown(one_turn_begins_a_bounded_number_of_commands, begin, end),
         cmocka_unit_test_setup_teardown(client_memory_holds_within_a_turn, begin, end),
+        cmocka_unit_test_setup_teardown(long_commands_take_turns, begin, end),
+        cmocka_unit_test_setup_teardown(senders_that_stall_are_closed, begin, end),
         cmocka_unit_test_setup_teardown(a_tracked_key_stays_valid_until_it_is_written, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

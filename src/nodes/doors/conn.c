@@ -88,6 +88,8 @@ struct doors *doors_new(struct node *n)
     list_init(&d->ready);
     list_init(&d->parts);
     list_init(&d->throttle.waiting);
+    list_init(&d->gate.waiting);
+    list_init(&d->gate.admitted);
     d->bulk_bytes = 64 * 1024;
     d->output_max = bound_of(n->opt.bounds, BOUND_OUTPUT_BYTES);
     d->large_min = bound_of(n->opt.bounds, BOUND_LARGE_BYTES);
@@ -116,6 +118,7 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char 
     list_init(&c->monitors);
     list_init(&c->stranger);
     list_init(&c->throttled);
+    list_init(&c->at_gate);
     conn_output_opened(n, c);
     resp_parser_init(&c->resp, &(struct resp_limits){0});
     conn_set_authenticated(n, c, false);
@@ -148,6 +151,7 @@ static void conn_free(struct node *n, struct conn *c)
     d->owed_bytes -= conn_held(c);
     d->evicted_bytes -= c->evicted_bytes;
     throttle_remove(n, c);
+    input_gate_leave(n, c);
     for (uint32_t i = 0; i < c->slots_cap; i++) {
         buf_fini(&c->slots[i].reply);
     }
@@ -227,7 +231,7 @@ static void pause_commands(struct node *n, struct conn *c, size_t unread)
 void conn_resume(struct node *n, struct conn *c)
 {
     uint64_t most = c->kind == DOOR_RESP ? bound_of(n->opt.bounds, BOUND_PIPELINE) : LIMIT_HTTP_PIPELINE;
-    if (conn_is_throttled(c)) {
+    if (conn_is_throttled(c) || c->gate_state == GATE_WAITING) {
         return;
     }
     if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && c->next_slot - c->first_slot < most && conn_has_room(c)) {
@@ -398,6 +402,7 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     n->doors->owed_bytes += data.len - used - c->seen_bytes;
     c->seen_bytes = data.len - used;
     conn_holds_words(n, c);
+    input_gate_check(n, c, used > 0);
     conn_clock_data(n, c);
     client_memory_enforce(n);
     return used;

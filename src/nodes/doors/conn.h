@@ -124,6 +124,9 @@ struct conn {
     struct list throttled;   /* in throttle.waiting while its next command waits for capacity (throttle.c) */
     uint64_t wanted_work;    /* the cost of that command */
     uint64_t credit;         /* units of work that it may begin although the node is at capacity */
+    struct list at_gate;     /* in input_gate.waiting or .admitted, as gate_state says (input_gate.c) */
+    enum { GATE_NONE, GATE_WAITING, GATE_ADMITTED, GATE_STALLED } gate_state;
+    uint64_t admitted_ms;
     bool evicted;            /* it is being closed for CLIENT_MEMORY (client_memory.c) */
     uint64_t evicted_bytes;  /* what it held at that time */
     size_t seen_bytes;   /* of the driver's buffer, counted already */

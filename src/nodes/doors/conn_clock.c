@@ -157,6 +157,7 @@ uint64_t doors_deadline(const struct node *n)
         waits = waits || ((*s)->counter != NULL && (*s)->counter->goes_on != NULL && (*s)->counter->goes_on(n));
     }
     uint64_t at = throttle_deadline_ms(n);
+    at = !list_empty(&d->gate.waiting) && d->gate.check_ms < at ? d->gate.check_ms : at;
     at = d->next_timer_ms < at ? d->next_timer_ms : at;
     return waits && d->pause_until_ms < at ? d->pause_until_ms : at; /* 0: at once */
 }

@@ -24,6 +24,15 @@ struct throttle {
     uint64_t progress_ms;   /* when the head of the queue is resumed even if the node is still at capacity */
 };
 
+/* State of the admission of long commands while clients hold much memory (input_gate.c). */
+struct input_gate {
+    struct list waiting;    /* paused connections, the longest waiting first */
+    struct list admitted;   /* connections for which room is reserved to finish their command */
+    uint64_t n_admitted;
+    uint64_t admitted_ms;   /* when the last one was admitted */
+    uint64_t check_ms;      /* when they are next checked for having stalled */
+};
+
 struct doors {
     struct map conns;
     struct conn *recent[RECENT_CONNS]; /* that were looked for, by their numbers; NULL: none */
@@ -39,6 +48,7 @@ struct doors {
     uint64_t owed_bytes;       /* what all connections hold: unsent, held and seen bytes */
     uint64_t evicted_bytes;    /* the part of owed_bytes that connections being evicted are about to free */
     struct throttle throttle;
+    struct input_gate gate;
     uint64_t n_conns;
     size_t conn_bytes;         /* of a connection, with what services keep of it */
     void *kept[SERVICE_IDS];   /* what each service keeps of clients (counter.h), by its id */

@@ -1,5 +1,5 @@
 /* Bounds on all client connections together: the work that they may begin (throttle.c) and the memory that they may
- * hold (client_memory.c). See docs/internals/decisions/033-bounds-on-all-clients-together.md. */
+ * hold (input_gate.c, client_memory.c). See docs/internals/decisions/033-bounds-on-all-clients-together.md. */
 #ifndef SYN_NODES_DOORS_OVERLOAD_H
 #define SYN_NODES_DOORS_OVERLOAD_H
 
@@ -57,6 +57,16 @@ void throttle_remove(struct node *n, struct conn *c);
 
 /* Returns when doors_resume_throttled has something to do: 0 for at once, UINT64_MAX if nobody is throttled. */
 uint64_t throttle_deadline_ms(const struct node *n);
+
+/* Called after input of a connection was parsed; `consumed` says whether any of it was. Pauses the connection if it is
+ * in the middle of a long command and clients already hold much memory. */
+void input_gate_check(struct node *n, struct conn *c, bool consumed);
+
+/* Resumes as many of those connections as have room to finish their commands. */
+void input_gate_turn(struct node *n);
+
+/* Ends the connection's wait or admission, if it has one, without resuming it. */
+void input_gate_leave(struct node *n, struct conn *c);
 
 /* Returns the bytes that clients hold, without the connections that are being evicted. */
 uint64_t client_memory_used(const struct node *n);

@@ -57,7 +57,7 @@ static uint64_t credit_for(const struct conn *c, uint64_t share)
     return credit > c->wanted_work ? credit : c->wanted_work;
 }
 
-void doors_resume_throttled(struct node *n)
+static void throttle_turn(struct node *n)
 {
     struct throttle *t = &n->doors->throttle;
     if (t->queued == 0) {
@@ -79,6 +79,12 @@ void doors_resume_throttled(struct node *n)
         t->progress_ms = n->now_ms + PROGRESS_MS;
         conn_resume(n, c);
     }
+}
+
+void doors_resume_throttled(struct node *n)
+{
+    throttle_turn(n);
+    input_gate_turn(n);
 }
 
 uint64_t throttle_deadline_ms(const struct node *n)

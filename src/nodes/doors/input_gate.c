@@ -1,0 +1,100 @@
+/* Lets clients take turns with long commands while client memory is scarce. If all were read at once, each would hold a
+ * part of its command, none could finish, and most would be closed for CLIENT_MEMORY.
+ *
+ * A connection in the middle of a long command is paused, and admitted when room can be reserved for the rest. If it
+ * then stalls, it loses the reservation and two others are admitted regardless of room. Stalled senders thus reach
+ * CLIENT_MEMORY and are closed, instead of holding up the others. */
+#include "nodes/doors/overload.h"
+
+#include "utils/limits.h"
+
+enum {
+    LONG_INPUT_BYTES = 4096,
+    SCARCE_SHARE = 4, /* Memory is scarce when this fraction of it is used, and as much is kept free for replies. */
+    CHECK_MS = 200,
+    SILENCE_MS = 1000,        /* An admitted connection has stalled if it sends nothing for this long, */
+    ADMISSION_MS = 10 * 1000, /* or if it takes this long in total. */
+};
+
+void input_gate_leave(struct node *n, struct conn *c)
+{
+    n->doors->gate.n_admitted -= c->gate_state == GATE_ADMITTED;
+    c->gate_state = GATE_NONE;
+    list_remove(&c->at_gate);
+}
+
+void input_gate_check(struct node *n, struct conn *c, bool consumed)
+{
+    if (consumed && c->gate_state != GATE_NONE) {
+        input_gate_leave(n, c);
+    }
+    /* A value in parts waits for memory by itself, and unauthenticated clients have tight limits of their own. */
+    if (c->seen_bytes < LONG_INPUT_BYTES || c->gate_state != GATE_NONE || c->paused || c->closing ||
+        c->resp.long_at > 0 || !c->authenticated) {
+        return;
+    }
+    uint64_t bound = n->opt.client_memory_bytes;
+    if (bound != 0 && client_memory_used(n) > bound / SCARCE_SHARE) {
+        c->gate_state = GATE_WAITING;
+        list_push_back(&n->doors->gate.waiting, &c->at_gate);
+        conn_pause(n, c);
+    }
+}
+
+static void admit_first(struct node *n)
+{
+    struct input_gate *g = &n->doors->gate;
+    struct conn *c = CONTAINER_OF(g->waiting.next, struct conn, at_gate);
+    list_remove(&c->at_gate);
+    list_push_back(&g->admitted, &c->at_gate);
+    c->gate_state = GATE_ADMITTED;
+    c->admitted_ms = g->admitted_ms = n->now_ms;
+    g->n_admitted++;
+    conn_resume(n, c);
+}
+
+static bool may_admit(const struct node *n)
+{
+    const struct input_gate *g = &n->doors->gate;
+    uint64_t bound = n->opt.client_memory_bytes;
+    if (g->n_admitted == 0 || n->now_ms >= g->admitted_ms + ADMISSION_MS) {
+        return true; /* The memory is held by others, and waiting may free nothing. */
+    }
+    return client_memory_used(n) + (g->n_admitted + 1) * LIMIT_VALUE_BYTES <= bound - bound / SCARCE_SHARE;
+}
+
+/* A paused connection waits for this node, so its silence is no fault. */
+static bool has_stalled(const struct node *n, const struct conn *c)
+{
+    uint64_t heard_ms = c->last_ms > c->admitted_ms ? c->last_ms : c->admitted_ms;
+    return !c->paused && (n->read_ms >= heard_ms + SILENCE_MS || n->now_ms >= c->admitted_ms + ADMISSION_MS);
+}
+
+/* Cancels the reservations of stalled connections, and returns their number. */
+static uint64_t cancel_stalled(struct node *n)
+{
+    uint64_t count = 0;
+    list_each_safe(it, &n->doors->gate.admitted)
+    {
+        struct conn *c = CONTAINER_OF(it, struct conn, at_gate);
+        if (has_stalled(n, c)) {
+            input_gate_leave(n, c);
+            c->gate_state = GATE_STALLED;
+            count++;
+        }
+    }
+    return count;
+}
+
+void input_gate_turn(struct node *n)
+{
+    struct input_gate *g = &n->doors->gate;
+    uint64_t forced = 0;
+    if (!list_empty(&g->waiting) && n->now_ms >= g->check_ms) {
+        g->check_ms = n->now_ms + CHECK_MS;
+        forced = 2 * cancel_stalled(n);
+    }
+    for (uint64_t i = 0; !list_empty(&g->waiting) && (i < forced || may_admit(n)); i++) {
+        admit_first(n);
+    }
+}
