@@ -328,13 +328,14 @@ def test_each_selector_has_names_of_its_own_in_scripts():
 
 
 def test_a_node_without_a_cluster():
-    with Cluster(3, start=False) as cluster:
+    with Cluster(3, env={'REQUEST_TIMEOUT': '300'}, start=False) as cluster:
         node = cluster.nodes[0].start()
         wait_for('it to listen', lambda: answers(node))
         with node.client() as client:
             for words in (('EVAL', 'return 1', 0), ('EVAL_RO', "return redis.call('GET', KEYS[1])", 1, 'k')):
-                refused('LOADING', client.cmd, *words)
-            assert client.cmd('SCRIPT', 'LOAD', 'return 1') and client.cmd('PING') == 'PONG'
+                refused('NOQUORUM', client.cmd, *words)
+            refused('NOQUORUM', client.cmd, 'SCRIPT', 'LOAD', 'return 1')  # The node does not know the users yet.
+            assert client.cmd('PING') == 'PONG'
 
 
 def test_untagged_names_share_a_database():
