@@ -77,7 +77,9 @@ static void abort_connection(struct lane *l)
 static void publish_trouble(struct redis_link_hiredis *k, struct lane *l, const char *why)
 {
     pthread_mutex_lock(&k->mutex);
-    snprintf(l->trouble, sizeof l->trouble, "%s", why);
+    size_t length = strnlen(why, sizeof l->trouble - 1);
+    memcpy(l->trouble, why, length);
+    l->trouble[length] = '\0';
     pthread_mutex_unlock(&k->mutex);
 }
 
