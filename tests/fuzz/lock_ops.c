@@ -41,7 +41,7 @@ static void apply(struct lock_sm *sm, struct reader *r)
                 lock_op_sign(op, len, SLICE_LIT("secret"));
             }
         }
-        if (locks_may_ask(slice_of(op, len), origin)) {
+        if (locks_may_ask(slice_of(op, len), origin, RULES_NEWEST)) {
             lock_out_clear(&out);
             lock_sm_apply(sm, ++index, 1, now_ms, slice_of(op, len), &out);
             lock_sm_check(sm);

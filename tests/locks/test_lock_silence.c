@@ -130,11 +130,32 @@ static void nobody_leaves_where_leaders_are_believed(void **state)
     world_fini(&w);
 }
 
+/* Under PBFT the answer decides how far log time advances, so a restored replica must give the same one. */
+static void restored_replicas_agree_that_nothing_can_expire(void **state)
+{
+    struct world w;
+    (void)state;
+    begin(&w, true);
+    waits(&w, 0, 1, "r");
+    waits(&w, 1, 1, "r");
+    assert_true(lock_sm_has_deadlines(w.sm));
+    slice_t resource = SLICE_LIT("r");
+    for (uint64_t seq = 1; seq <= 2; seq++) { /* The first removes the holder, the second the former waiter. */
+        apply(&w, (struct lock_op){.kind = LOCK_OP_FORCE, .req = {origin_make(2, 1), seq}, .low = 1, .n = 1, .resources = &resource,
+                                   .reason = SLICE_LIT("test")});
+    }
+    assert_false(lock_sm_has_deadlines(w.sm));
+    world_reincarnate(&w, 1000, 9);
+    assert_false(lock_sm_has_deadlines(w.sm));
+    world_fini(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_silent_leave),
         cmocka_unit_test(restored_replicas_agree),
+        cmocka_unit_test(restored_replicas_agree_that_nothing_can_expire),
         cmocka_unit_test(nobody_leaves_where_leaders_are_believed),
     };
     return cmocka_run_group_tests_name("lock_silence", tests, NULL, NULL);

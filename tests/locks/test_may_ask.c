@@ -21,7 +21,7 @@ static bool may(const struct lock_op *op)
 {
     struct buf b = {0};
     lock_op_encode(&b, op);
-    bool yes = locks_may_ask(buf_slice(&b), liar());
+    bool yes = locks_may_ask(buf_slice(&b), liar(), RULES_NEWEST);
     buf_fini(&b);
     return yes;
 }
@@ -63,7 +63,21 @@ static void every_kind(void **state)
         assert_false(may(&as_other) || may(&as_past) || may(&as_nobody));
         assert_int_equal(may(&bare), m == MAY_ASK_BARE);
     }
-    assert_false(locks_may_ask(SLICE_LIT("\x01garbage"), liar()) || locks_may_ask(SLICE_NONE, liar()));
+    assert_false(locks_may_ask(SLICE_LIT("\x01garbage"), liar(), RULES_NEWEST) || locks_may_ask(SLICE_NONE, liar(), RULES_NEWEST));
+}
+
+/* An older program cannot decode it. A newer one that counted it as applied would have another checkpoint. */
+static void a_user_is_refused_before_its_cluster_version(void **state)
+{
+    (void)state;
+    struct lock_op op = op_of(LOCK_OP_ACQUIRE, liar(), liar());
+    op.idem = SLICE_LIT("id");
+    op.user = 7;
+    struct buf b = {0};
+    lock_op_encode(&b, &op);
+    assert_true(locks_may_ask(buf_slice(&b), liar(), RULES_SCOPED_IDS));
+    assert_false(locks_may_ask(buf_slice(&b), liar(), RULES_SCOPED_IDS - 1));
+    buf_fini(&b);
 }
 
 static void due_ends_what_is_over(void **state)
@@ -78,7 +92,7 @@ static void due_ends_what_is_over(void **state)
     buf_put_u64(&items, 1);
     buf_put_u32(&items, 0);
     lock_op_encode(&forged, &(struct lock_op){.kind = LOCK_OP_DUE, .items = buf_slice(&items)});
-    assert_false(locks_may_ask(buf_slice(&forged), liar()));
+    assert_false(locks_may_ask(buf_slice(&forged), liar(), RULES_NEWEST));
     buf_clear(&forged);
     lock_op_encode(&forged, &(struct lock_op){.kind = LOCK_OP_DUE});
     w.time_ms += 999;
@@ -157,7 +171,7 @@ static void whatever_is_let_through(void **state)
             any_op(&r, &op);
             if (prng_below(&r.g, 3) == 0) {
                 world_do(&w, clients[prng_below(&r.g, sizeof clients / sizeof clients[0])]);
-            } else if (locks_may_ask(buf_slice(&op), liar())) {
+            } else if (locks_may_ask(buf_slice(&op), liar(), RULES_NEWEST)) {
                 world_apply(&w, buf_slice(&op));
                 asked++;
             }
@@ -175,7 +189,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_kind),
-        cmocka_unit_test(due_ends_what_is_over),
+        cmocka_unit_test(a_user_is_refused_before_its_cluster_version), cmocka_unit_test(due_ends_what_is_over),
         cmocka_unit_test(whatever_is_let_through),
     };
     return cmocka_run_group_tests_name("may_ask", tests, NULL, NULL);

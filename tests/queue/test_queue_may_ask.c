@@ -233,10 +233,28 @@ static void no_time_to_come(void **state)
     assert_int_equal(w.id.ms, now + 7);
 }
 
+/* An older program cannot decode these. A newer one that counted them as applied would have another checkpoint. */
+static void what_the_cluster_version_lacks_is_refused(void **state)
+{
+    (void)state;
+    slice_t name = SLICE_LIT("g");
+    struct buf publish = {0};
+    queue_put_publish(&publish, 1);
+    queue_put_item(&publish, &(struct publish_item){.topic = ONE, .trim_maxlen = UINT64_MAX, .body = name, .dedup = name, .user = 7});
+    assert_true(may_say(&publish, QUEUE_OP_PUBLISH) && may(QUEUE_OP_RESET_FENCE, liar(), ONE));
+    queue_sm_free(w.sm);
+    w.sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
+    queue_sm_set_rules(w.sm, RULES_SCOPED_IDS - 1);
+    assert_false(may_say(&publish, QUEUE_OP_PUBLISH));
+    assert_false(may(QUEUE_OP_RESET_FENCE, liar(), ONE));
+    buf_fini(&publish);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(every_kind, setup, teardown),
+        cmocka_unit_test_setup_teardown(what_the_cluster_version_lacks_is_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(streams_alone, setup, teardown),
         cmocka_unit_test(every_kind_of_topics),
         cmocka_unit_test_setup_teardown(no_time_to_come, setup, teardown),

@@ -172,8 +172,7 @@ static void duty_of(struct node *n, struct node_group *g)
 
 static bool may_ask(const struct node_group *g, const struct applied *e)
 {
-    (void)g;
-    return locks_may_ask(e->op, e->origin);
+    return locks_may_ask(e->op, e->origin, g->rules);
 }
 
 struct lock_out *locks_out(struct node *n)
@@ -232,7 +231,7 @@ static uint64_t next_due_ms(const struct node_group *g)
 /* A holder relies on its TTL and MAXHOLD, so no wall clock may bring them forward. */
 static uint64_t idle_limit_ms(const struct node_group *g)
 {
-    return next_due_ms(g) != UINT64_MAX ? 0 : UINT64_MAX;
+    return lock_sm_has_deadlines(lock_machine(g)) ? 0 : UINT64_MAX;
 }
 
 static uint64_t wake_ms(const struct node *n, const struct node_group *g)

@@ -5,6 +5,7 @@
 #include "nodes/lock_manager/may_ask.h"
 
 #include "nodes/base_node/asker.h"
+#include "nodes/base_node/rules.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/limits.h"
 
@@ -42,11 +43,11 @@ static bool door_takes(const struct lock_op *op)
     return op->kind != LOCK_OP_SESSION_CREATE || op->owner.len <= LIMIT_SESSION_NAME_BYTES;
 }
 
-bool locks_may_ask(slice_t bytes, uint64_t origin)
+bool locks_may_ask(slice_t bytes, uint64_t origin, uint32_t rules)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES];
     struct lock_op op;
-    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES)) {
+    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) || (op.user != 0 && rules < RULES_SCOPED_IDS)) {
         return false;
     }
     enum may_ask may = locks_may_ask_kind(op.kind);

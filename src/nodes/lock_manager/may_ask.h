@@ -18,7 +18,8 @@ enum may_ask {
 };
 enum may_ask locks_may_ask_kind(uint32_t kind);
 
-/* op: an operation as the log has it, asked for by the node whose present life is `origin` (base_node/asker.h). */
-bool locks_may_ask(slice_t op, uint64_t origin);
+/* op: an operation as the log has it, asked for by the node whose present life is `origin` (base_node/asker.h).
+ * What cluster version `rules` does not have is refused, as an older program refuses what it cannot decode. */
+bool locks_may_ask(slice_t op, uint64_t origin, uint32_t rules);
 
 #endif

@@ -13,8 +13,7 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
 /* A proof of a lock's key covers the number of its own request, so nobody can put what he has seen of others into a transaction of his. */
 static bool may_ask(const struct node_group *g, const struct applied *e)
 {
-    (void)g;
-    return lock_together_ask(e->op, locks_may_ask, e->origin);
+    return lock_together_ask(e->op, locks_may_ask, e->origin, g->rules);
 }
 
 static enum standing stands(const struct node_group *g, const struct applied *e, struct buf *why)

@@ -143,6 +143,11 @@ uint64_t lock_sm_next_due_ms(const struct lock_sm *sm)
     return at < sm->silence_ms ? at : sm->silence_ms;
 }
 
+bool lock_sm_has_deadlines(const struct lock_sm *sm)
+{
+    return sm->deadlines.n > 0 || (sm->opt.doubts && !list_empty(&sm->waiters_all));
+}
+
 void deadlines_check(const struct lock_sm *sm)
 {
     const struct deadlines *d = &sm->deadlines;

@@ -138,7 +138,8 @@ void lock_sm_apply(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t t
 /* lock_together.c: what a transaction does to locks. all: its operations and queries, put together by _join. */
 void lock_together_join(struct buf *all, bool query, slice_t op);
 void lock_together_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg); /* that it names */
-bool lock_together_ask(slice_t all, bool (*may)(slice_t op, uint64_t origin), uint64_t origin); /* of each operation; false, too, of damaged ones */
+bool lock_together_ask(slice_t all, bool (*may)(slice_t op, uint64_t origin, uint32_t rules), uint64_t origin,
+                       uint32_t rules); /* of each operation; false, too, of damaged ones */
 enum lock_stands { LOCK_STANDS, LOCK_STANDS_NOT /* why */, LOCK_NEEDS_SESSION /* as LOCK_NEED_ATTACH */ };
 /* A LOCK_Q_CHECK that is not true makes the whole impossible. */
 enum lock_stands lock_sm_stands(const struct lock_sm *sm, slice_t all, struct buf *why);
@@ -153,6 +154,8 @@ enum { LOCK_DUE_ITEMS_MAX = 256 };
  * before it is applied is prevented by the caller through a fresh call only after the former one was applied or lost. */
 bool lock_sm_due(struct lock_sm *sm, uint64_t now_log_ms, uint32_t max, struct buf *out);
 uint64_t lock_sm_next_due_ms(const struct lock_sm *sm); /* log time; UINT64_MAX: never */
+/* Returns true if anything can expire. All replicas agree on this, whereas lock_sm_next_due_ms may be early on some. */
+bool lock_sm_has_deadlines(const struct lock_sm *sm);
 
 /* Ended sessions that other groups must still confirm (group 0): calls fn for up to max of them, oldest first. */
 void lock_sm_unconfirmed(const struct lock_sm *sm, uint32_t max, void (*fn)(void *arg, uint64_t session, uint32_t group), void *arg);

@@ -79,14 +79,15 @@ enum lock_stands lock_sm_stands(const struct lock_sm *sm, slice_t all, struct bu
     return st;
 }
 
-bool lock_together_ask(slice_t all, bool (*may)(slice_t op, uint64_t origin), uint64_t origin)
+bool lock_together_ask(slice_t all, bool (*may)(slice_t op, uint64_t origin, uint32_t rules), uint64_t origin,
+                       uint32_t rules)
 {
     struct reader r = reader_of(all);
     bool ok = true;
     while (ok && reader_left(&r) > 0) {
         bool query = reader_u8(&r) != 0;
         slice_t op = reader_bytes(&r);
-        ok = r.ok && (query || may(op, origin));
+        ok = r.ok && (query || may(op, origin, rules));
     }
     return ok;
 }

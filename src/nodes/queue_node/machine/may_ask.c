@@ -64,7 +64,7 @@ static bool may_publish(const struct queue_sm *sm, struct reader r)
     uint32_t n = reader_u32(&r);
     struct publish_item it;
     for (uint32_t i = 0; i < n; i++) {
-        if (!queue_get_item(&r, &it)) {
+        if (!queue_take_item(sm, &r, &it)) {
             return false;
         }
         bool as_stream = (it.flags & (MESSAGE_ID | MESSAGE_ID_AUTO_SEQ)) != 0 || it.trim_maxlen != UINT64_MAX;
@@ -106,7 +106,7 @@ bool queue_may_ask(const struct queue_sm *sm, slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
     struct queue_head h;
-    if (!queue_get_head(&r, &h)) {
+    if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->rules < RULES_RESET_FENCE)) {
         return false;
     }
     enum queue_may may = queue_may_ask_kind(h.kind);
