@@ -129,7 +129,8 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_LATER;
     }
     bool unchanged = what == ACCESS_CONFIRM && version == m->table.version;
-    access_table_encode(unchanged ? &(struct access_table){0} : &m->table, reply);
+    const struct access_table empty = {0};
+    access_table_encode(unchanged ? &empty : &m->table, reply);
     return QUERY_DONE;
 }
 
