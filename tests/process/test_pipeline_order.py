@@ -80,6 +80,19 @@ def test_a_client_that_hangs_up_behind_a_blocked_command_leaves_the_queue():
         assert holder.cmd('GET', 'value') is None
 
 
+def test_a_client_that_half_closes_behind_a_blocked_command_gets_every_reply():
+    with Cluster(1) as cluster:
+        holder, waiter = cluster.nodes[0].client(), cluster.nodes[0].client()
+        held = acquire(holder, 'guard', 'TTL', LONG_MS)
+        send(waiter, ('LOCK.ACQUIRE', 'guard', 'EXCLUSIVE', 'WAIT', LONG_MS), ('SET', 'value', 'guarded'), ('PING',))
+        waiter.sock.shutdown(socket.SHUT_WR)
+        wait_for('the waiter to queue', lambda: lock(holder, 'guard')['waiters'])
+        holder.cmd('LOCK.RELEASE', 'guard', held['lock_id'])
+        assert as_map(waiter.cmd_reply())['token'] > as_map(held)['token']
+        assert (waiter.cmd_reply(), waiter.cmd_reply()) == ('OK', 'PONG')
+        assert waiter.closed_by_server(20 * SLOW)
+
+
 def test_independent_commands_stay_in_flight_together():
     with Cluster(1, env={'GROUPS': '1', 'REQUEST_TIMEOUT': '20000'}) as cluster:
         wait_raised(cluster)

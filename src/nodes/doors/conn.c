@@ -388,6 +388,14 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
     return c->closing ? data.len : at;
 }
 
+/* The client sends nothing more, and all of its complete commands have begun. They are answered, then it is closed. */
+static void end_input(struct node *n, struct conn *c)
+{
+    watcher_end(n, c);
+    http_long_ended(n, c);
+    conn_close(n, c);
+}
+
 size_t doors_data(struct node *n, conn_id_t id, slice_t data)
 {
     struct conn *c = conn_find(n, id);
@@ -404,6 +412,9 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     conn_holds_words(n, c);
     input_gate_check(n, c, used > 0);
     conn_clock_data(n, c);
+    if (c->input_ended && !c->paused) {
+        end_input(n, c);
+    }
     client_memory_enforce(n);
     return used;
 }
@@ -426,9 +437,11 @@ bool doors_ended(struct node *n, conn_id_t id)
     if (c == NULL) {
         return false;
     }
-    watcher_end(n, c);
-    http_long_ended(n, c);
-    conn_close(n, c);
+    if (c->paused && c->seen_bytes > 0 && !c->closing) {
+        c->input_ended = true;
+        return true; /* The commands that have not begun may block. */
+    }
+    end_input(n, c);
     return waits_for_others(n->doors, c);
 }
 

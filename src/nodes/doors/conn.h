@@ -89,6 +89,7 @@ struct conn {
     bool closing;        /* nothing more is read; closed after what is owed has left */
     bool paused;         /* the driver was told not to read */
     bool reads_on;       /* paused, but the driver still reads, to notice that the client hangs up */
+    bool input_ended;    /* The client has closed its side, and commands of it are still paused. */
     bool retry;          /* the last command was not consumed: it waits for the connection's session, or for room */
     bool alone;          /* no further command begins before all replies that are owed have left (D4), ... */
     bool joining;        /* ... but for those that leave with the last one, at the end of this turn (CMD_JOINS) */
