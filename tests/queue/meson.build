@@ -18,6 +18,7 @@ queue_model_test = executable('test_queue_model', 'test_queue_model.c', 'queue_m
 test('queue_model', queue_model_test, suite : 'queue', timeout : 300)
 queue_chaos_test = executable('test_queue_chaos', 'test_queue_chaos.c', dependencies : queue_world_dep)
 test('queue_chaos', queue_chaos_test, suite : 'queue', timeout : 300)
+test('queue_chaos_erased_after_a_gap', queue_chaos_test, args : ['98'], suite : 'queue', timeout : 300)
 queue_full_dep = declare_dependency(link_with : static_library('queue_full', 'queue_full.c', dependencies : [queue_dep]), dependencies : [queue_dep])
 test('queue_snapshot', executable('test_queue_snapshot', 'test_queue_snapshot.c', dependencies : [queue_full_dep, cmocka_dep]), suite : 'queue', timeout : 180)
 topic_world = static_library('topic_world', 'topic_world.c', dependencies : [queue_dep])

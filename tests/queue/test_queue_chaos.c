@@ -218,7 +218,7 @@ static void learn(struct queue_world *w)
         const struct queue_result *res = &w->out.results[i];
         struct reader r = reader_of(slice_of(w->out.replies.ptr + res->reply_off, res->reply_len));
         if (res->kind == QUEUE_OP_CLAIM && reader_u8(&r) == QUEUE_DONE) {
-            for (uint32_t n = reader_u32(&r); n > 0; n--) {
+            for (uint32_t n = reader_u32(&r); n > 0 && r.ok; n--) {
                 uint64_t at = below(64);
                 queue_get_delivery(&r, &seen[at].d);
                 seen[at].topic = res->topic;
@@ -348,7 +348,7 @@ int main(int argc, char **argv)
         memset(seen, 0, sizeof seen);
         last_offset = 0;
         world_init(&w);
-        skips = s % 2 == 0;
+        skips = s % 2 == 0 && test_rules() >= RULES_GAP_ERASED; /* A restore also raises the version. */
         for (int i = 0; i < rounds; i++) {
             one_round(&w);
             if (skips && below(5) == 0) {

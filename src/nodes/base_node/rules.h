@@ -44,6 +44,7 @@ enum {
     RULES_DIRECTORY_COST = 7, /* the directory of cached copies counts against CACHE_MEMORY */
     RULES_DIGESTS = 7,       /* replicas compare their digests (base_node/divergence.h), and peers their script engines */
     RULES_SCRIPT_BUDGET = 7, /* scripts are skipped while a group's budget is spent (CACHE_ENTRY_REFILL) */
+    RULES_GAP_ERASED = 7,    /* The floor of a partition also passes erased messages that follow a gap. */
     RULES_NEWEST = 7,
 };
 

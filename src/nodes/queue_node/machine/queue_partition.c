@@ -262,11 +262,14 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
         part_raise(sm, p, topic_is_log(p->topic) ? retention_floor(sm, p) : next == UINT64_MAX ? p->floor : next);
         age_arm(sm, p);
     }
-    size_t front = 0; /* erased ones at the front go with it */
-    while (front < p->erased.len && *(uint64_t *)vec_at(&p->erased, front, sizeof(uint64_t)) == p->floor + front) {
-        front++;
-    }
-    part_raise(sm, p, p->floor + front);
+    size_t front; /* erased ones at the front go with it */
+    do { /* The floor may jump over a gap that a restore left, and land on another erased message. */
+        front = 0;
+        while (front < p->erased.len && *(uint64_t *)vec_at(&p->erased, front, sizeof(uint64_t)) == p->floor + front) {
+            front++;
+        }
+        part_raise(sm, p, p->floor + front);
+    } while (front > 0 && sm->rules >= RULES_GAP_ERASED);
     uint64_t start = c->stream ? p->floor : part_lowest(p);
     if (start > p->start) {
         p->start = start;
