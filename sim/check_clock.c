@@ -22,13 +22,15 @@ static void compare(struct sim *s, uint32_t group, const struct clock_sample *ol
 {
     int64_t real = (int64_t)(s->now_us - old->at_us) / 1000, margin = real * TTL_MARGIN_PERCENT / 100;
     int64_t log = (int64_t)(now->log_ms - old->log_ms), key = (int64_t)(now->key_ms - old->key_ms);
+    /* A new leader also makes up for what the old one's clock had drifted, for example while it was suspended. */
+    int64_t drift = (int64_t)(s->now_us - old->in_step_us) / 1000 * TTL_MARGIN_PERCENT / 100 + DRIFT_MS_MAX;
     bool measured = s->wrong_clocks == 0 && old->precise && now->precise;
     const char *broken = NULL;
     if ((old->idle_limit_ms == 0 || (old->idle_limit_ms != UINT64_MAX && measured)) && log < -LOST_MS_MAX) {
         broken = "C1: a new leader forgot elapsed log time";
-    } else if (clocks_trusted(s) && log > real + margin + DRIFT_MS_MAX) {
+    } else if (clocks_trusted(s) && log > real + drift) {
         broken = "C2: log time ran ahead";
-    } else if (clocks_trusted(s) && key > real + margin + DRIFT_MS_MAX) {
+    } else if (clocks_trusted(s) && key > real + drift) {
         broken = "C3: key time ran ahead";
     } else if (measured && key < real - margin - LOST_MS_MAX) {
         broken = "C4: key time did not count the downtime";
@@ -58,7 +60,8 @@ void clock_check_turn(struct sim *s, const struct sim_node *n)
         old->term = now.term;
         /* A leader whose tick is stuck on a disk or in the network is as good as gone. */
         if (now.recorded) {
-            *old = (struct clock_sample){now.term, s->now_us, now.log_ms, now.key_ms, now.idle_limit_ms, now.precise};
+            *old = (struct clock_sample){now.term, s->now_us, now.log_ms, now.key_ms, now.idle_limit_ms, now.precise,
+                                         now.in_step ? s->now_us : old->in_step_us};
         }
     }
 }

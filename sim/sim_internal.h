@@ -274,6 +274,7 @@ struct canon_group {
 struct clock_sample {
     uint64_t term, at_us, log_ms, key_ms, idle_limit_ms;
     bool precise;
+    uint64_t in_step_us; /* When key time last agreed with the wall clocks. */
 };
 
 struct sim {

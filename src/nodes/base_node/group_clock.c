@@ -15,6 +15,7 @@ enum {
     TICK_GRID_MS = 300,      /* that is every 900 ms, and the ticks of several groups share one disk write. */
     ORIGIN_SLACK_MS = 50,    /* The origin is corrected when it is off by more than this. */
     RESUME_MARGIN_MS = 100,  /* A new leader counts this much less, to cover the slack and the drift of samples. */
+    CLOCKS_RETRY_MS = 50,    /* How often a new leader that knows no other clock asks for one. */
     CLOCKS_WAIT_MS = 2000,   /* How long a node that has just started waits for the clocks of its peers. */
     PBFT_STEP_MS_MAX = 2000, /* While ticks are due, a longer gap between two entries is an outage. */
 };
@@ -138,8 +139,7 @@ static bool leads_alone(const struct node_group *g)
  * rest is downtime. */
 static void propose_resume(struct node *n, struct node_group *g)
 {
-    bool known = wall_clock_is_confirmed(n) || leads_alone(g);
-    uint64_t elapsed = known ? elapsed_ms(g, wall_low_ms(n)) : 0;
+    uint64_t elapsed = elapsed_ms(g, wall_low_ms(n));
     elapsed -= least(elapsed, RESUME_MARGIN_MS);
     uint64_t idle = least(elapsed, least(idle_limit_ms(g), CLOCK_IDLE_MS_MAX)), before = g->last_time;
     struct group_clock c = g->clock;
@@ -147,7 +147,6 @@ static void propose_resume(struct node *n, struct node_group *g)
     g->last_time += idle;
     int64_t origin = origin_at(&c, g->last_time, wall_high_ms(n));
     c.origin_ms = origin > c.origin_ms ? origin : c.origin_ms;
-    c.anchored = known;
     if (!propose(n, g, &c)) {
         g->last_time = before;
         return;
@@ -168,7 +167,10 @@ bool group_clock_resume(struct node *n, struct node_group *g)
         return true;
     }
     wall_clock_update(n);
-    if (!waits_for_clocks(n)) {
+    if (!wall_clock_is_confirmed(n) && !leads_alone(g)) {
+        /* Going on would lose the downtime for good. The peers that elected this node can also report their clocks. */
+        n->wall.poll_ms = least(n->wall.poll_ms, n->now_ms + CLOCKS_RETRY_MS);
+    } else if (!waits_for_clocks(n)) {
         propose_resume(n, g);
     }
     return false;
@@ -298,6 +300,7 @@ bool group_clock_look(const struct node *n, uint32_t group, struct clock_view *o
         return false;
     }
     const struct own_entry *entry = &g->clock_duty.entry;
+    struct group_clock unused;
     *out = (struct clock_view){
         .term = g->term,
         .log_ms = group_log_now(n, g),
@@ -306,6 +309,7 @@ bool group_clock_look(const struct node *n, uint32_t group, struct clock_view *o
         .recorded =
             g->clock.anchored && entry->index == 0 && entry->retry_ms <= n->now_ms && g->last_time == g->applied_time,
         .precise = wall_clock_is_precise(n),
+        .in_step = wall_clock_is_precise(n) && !needs_origin(n, g, &unused),
         .alone = n->wall.clocks == 1,
     };
     return true;
