@@ -115,7 +115,7 @@ static void test_a_leader_that_announces_pauses(void **state)
     struct peer_msg m = {.kind = PEER_FORWARD};
     m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .number = 1, .payload = slice_of(op, sizeof op)};
     one_peer_says(&o, &m);
-    assert_in_range(patience_ms(NULL), 1000 + o.options.election_ms_min, 1000 + o.options.election_ms_max + STEP_MS);
+    assert_in_range(patience_ms(NULL), 400 + o.options.election_ms_min, 400 + o.options.election_ms_max + STEP_MS);
 }
 
 int main(void)

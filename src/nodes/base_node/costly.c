@@ -9,7 +9,7 @@
 enum {
     REST_SHARE = 4, /* a rest takes this part of the turn before it */
     REST_MS_MAX = 50,
-    GRACE_MS = 1000,
+    GRACE_MS = 400, /* Longer than one script, yet a failover and CACHE_LEASE still fit into REQUEST_TIMEOUT. */
     ANNOUNCE_EVERY_MS = 500,
     ANNOUNCEMENT_COVERS_MS = 1500, /* pauses that begin within this time */
     LENIENT_MS = ANNOUNCEMENT_COVERS_MS + GRACE_MS + 500,
