@@ -93,6 +93,19 @@ def test_a_client_that_half_closes_behind_a_blocked_command_gets_every_reply():
         assert waiter.closed_by_server(20 * SLOW)
 
 
+def test_renewals_and_releases_pass_a_blocked_consumer():
+    with Cluster(1) as cluster:
+        worker, other = cluster.nodes[0].client(), cluster.nodes[0].client()
+        held = acquire(worker, 'guard', 'TTL', LONG_MS)
+        retry(worker.cmd, 'QUEUE.CREATE', 'jobs', 'PARTITIONS', 1)
+        send(worker, ('QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', LONG_MS),
+             ('LOCK.RENEW', 'guard', held['lock_id'], 'TTL', LONG_MS), ('LOCK.RELEASE', 'guard', held['lock_id']))
+        wait_for('the release', lambda: lock(other, 'guard')['state'] == 'FREE')
+        other.cmd('QUEUE.PUBLISH', 'jobs', 'job')
+        assert as_map(worker.cmd_reply()[0])['payload'] == 'job'
+        assert worker.cmd_reply() and worker.cmd_reply()
+
+
 def test_independent_commands_stay_in_flight_together():
     with Cluster(1, env={'GROUPS': '1', 'REQUEST_TIMEOUT': '20000'}) as cluster:
         wait_raised(cluster)

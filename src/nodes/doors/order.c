@@ -117,6 +117,17 @@ static bool may_overlap(const struct call *c, enum lane lane)
     return repeats || is_independent(c);
 }
 
+/* A release, renewal or acknowledgement must not wait for a blocked command, whatever that command waits for. */
+static bool passes_blocked_commands(const struct call *c)
+{
+    bool passes = c->cmd->flags & CMD_PASSES;
+    for (uint64_t slot = c->conn->first_slot; passes && slot < c->slot; slot++) {
+        const struct door_slot *earlier = conn_slot(c->conn, slot);
+        passes = earlier->done || earlier->blocks;
+    }
+    return passes;
+}
+
 bool order_may_begin(struct call *c)
 {
     enum lane lane = lane_of(c->cmd);
@@ -128,7 +139,11 @@ bool order_may_begin(struct call *c)
     if (o->end <= c->conn->first_slot || lane == LANE_NONE || may_overlap(c, lane)) {
         return true;
     }
-    o->asks_again = lane == o->lane && order_is_blocked(c->conn);
+    if (passes_blocked_commands(c)) {
+        o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE; /* No other command overlaps with two lanes. */
+        return true;
+    }
+    o->asks_again = (lane == o->lane || c->cmd->flags & CMD_PASSES) && order_is_blocked(c->conn);
     return call_alone(c);
 }
 
