@@ -182,12 +182,16 @@ class CombinedLoad:
         return outcome == OK
 
     def _pipeline(self, kind, connection, steps):
-        """Sends the steps as separate commands in one write. Returns their transactions."""
-        start, recorded = time.monotonic(), []
+        """Sends the steps as separate commands in one write. Returns their transactions.
+
+        Commands on different keys may overlap (docs/promises.md), so only those on one key are ordered.
+        """
+        start, recorded, latest = time.monotonic(), [], {}
         for step, reply in zip(steps, connection.send([command_of(step) for step in steps])):
             outcome = self._outcome(reply)
             done = with_results([step], [reply]) if outcome == OK else [step]
-            recorded.append(self._record(kind, connection, done, start, outcome, recorded[-1] if recorded else None))
+            latest[step[1]] = self._record(kind, connection, done, start, outcome, latest.get(step[1]))
+            recorded.append(latest[step[1]])
         return recorded
 
     def _script(self, connection, steps):

@@ -25,7 +25,7 @@ class Transaction:
     start: float
     end: float
     outcome: str = OK
-    after: 'Transaction | None' = None  # The command that the same connection sent before this one, in a pipeline.
+    after: 'Transaction | None' = None  # A command that must take effect first, because it was pipelined before this one.
     label: str = ''
 
     def appends(self):

@@ -478,9 +478,9 @@ def test_names_that_no_topic_has_cost_no_memory():
             names = [f'{i:0800}' for i in range(first, first + count)]
             for begin in range(0, count, 250):
                 some = names[begin:begin + 250]
-                client.send(b''.join(encode('XLEN', name) + encode('QUEUE.INFO', name) for name in some))
-                for _ in some:
-                    assert client.read() == 0 and client.read().word == 'NOTOPIC'
+                client.send(b''.join(encode(command, name) for command in ('XLEN', 'QUEUE.INFO') for name in some))
+                assert all(client.read() == 0 for _ in some)
+                assert all(client.read().word == 'NOTOPIC' for _ in some)
         ask(0, 5000)
         before = node.memory_kib()
         ask(5000, 40_000)
