@@ -92,6 +92,12 @@ class Connection:
         self.client = None
 
 
+def requires_login(node):
+    """Uses a new connection, because one that was let in before user default was turned off stays logged in."""
+    with contextlib.closing(Connection(node, None)) as anonymous:
+        return getattr(anonymous.send([['GET', 'any']])[0], 'word', '') == 'NOAUTH'
+
+
 class CombinedLoad:
     """A context manager that runs the clients, each in a thread."""
 
@@ -138,9 +144,7 @@ class CombinedLoad:
             say('ACL', 'DELUSER', 'deleted')
             say('ACL', 'SETUSER', 'default', 'off')
         for node in self.nodes:
-            with contextlib.closing(Connection(node, None)) as anonymous:
-                wait_for(f'{node.name} to require a login',
-                         lambda: getattr(anonymous.send([['GET', 'any']])[0], 'word', '') == 'NOAUTH')
+            wait_for(f'{node.name} to require a login', lambda node=node: requires_login(node))
 
     def _repeat(self, role, home, number):
         chance = random.Random(self.seed * 1000 + number)
