@@ -180,7 +180,9 @@ class CombinedLoad:
         reply = connection.send([['MULTI'], *commands, ['EXEC']])[-1]
         outcome = self._outcome(reply)
         if outcome == OK:
-            self.unexpected += [f'error inside EXEC: {part.text}' for part in reply if isinstance(part, RespError)]
+            # A lock that has expired and has no new holder passes LOCK.CHECK, but cannot be released.
+            self.unexpected += [f'error inside EXEC: {part.text}' for command, part in zip(commands, reply)
+                                if isinstance(part, RespError) and (command[0], part.word) != ('LOCK.RELEASE', 'STALE')]
             steps = with_results(steps, reply)
         self._record(kind, connection, steps, start, outcome)
         return outcome == OK
