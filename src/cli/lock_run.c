@@ -125,7 +125,7 @@ static int granted_and_verified(struct run *r)
     return CLI_OK;
 }
 
-/* The same as take_lock, with --verify. */
+/* Acquires the lock as take_lock does, but believes only f+1 matching answers (--verify). */
 static int take_lock_verified(struct run *r, struct resp_client *client)
 {
     struct cli *c = r->c;

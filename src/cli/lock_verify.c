@@ -1,4 +1,4 @@
-/* Acquiring a lock through nodes that may lie (lock_verify.h). */
+/* Acquires a lock under PBFT without trusting any single node (lock_verify.h). */
 #include "cli/lock_verify.h"
 
 #include "cli/cli.h"
@@ -89,7 +89,7 @@ static uint32_t count_refusal(struct buf *words, slice_t word)
 struct attempts {
     struct buf refusals; /* the first word of each error so far */
     bool denied;         /* f+1 nodes denied a grant that some node reported */
-    int code;            /* the exit code, once the attempts are over */
+    int code;            /* the exit code after the last attempt */
 };
 
 /* Judges one node's reply. Returns true if no further node is to be asked. */

@@ -11,7 +11,7 @@ enum { REDIS_PATIENCE_MS = 10000 };
 /* When a call that gets no useful answer gives up. */
 enum redis_patience {
     PATIENCE_LIMITED,         /* After REDIS_PATIENCE_MS. This is the default. */
-    PATIENCE_WHILE_ANSWERING, /* The same, but not while the server answers with temporary errors. */
+    PATIENCE_WHILE_ANSWERING, /* The time limit does not run while the server answers with temporary errors. */
     PATIENCE_UNLIMITED,
     PATIENCE_NONE,            /* After the attempt in progress. */
 };

@@ -22,7 +22,7 @@
 
 enum { ROUNDS = 100000 };
 
-static struct prng dice;
+static struct prng prng;
 
 static uint64_t bits_of(double x)
 {
@@ -35,17 +35,17 @@ static double any_double(void)
 {
     static const double special[] = {0,    1,    0.5,       2.5,       9.5,    1e-5,     1e-4,
                                      1e15, 1e23, 0x1p-1074, 0x1p-1022, 0x1p53, INFINITY, NAN};
-    uint64_t bits = prng_u64(&dice);
+    uint64_t bits = prng_u64(&prng);
     double x, sign = bits & 1 ? -1 : 1;
-    switch (prng_below(&dice, 5)) {
+    switch (prng_below(&prng, 5)) {
     case 0:
-        return sign * special[prng_below(&dice, sizeof special / sizeof special[0])];
+        return sign * special[prng_below(&prng, sizeof special / sizeof special[0])];
     case 1:
-        return sign * (double)(bits >> prng_below(&dice, 64));
+        return sign * (double)(bits >> prng_below(&prng, 64));
     case 2:
         return sign * (double)(bits % 100000) / 64;
     case 3:
-        bits >>= 11 + prng_below(&dice, 53);
+        bits >>= 11 + prng_below(&prng, 53);
         break;
     default:
         break;
@@ -88,11 +88,11 @@ static void test_reading_reals(void **state)
     char text[1200];
     for (int i = 0; i < ROUNDS; i++) {
         double x = any_double();
-        snprintf(text, sizeof text, i % 4 == 0 ? "%.*a" : "%.*g", (int)prng_below(&dice, 20), x);
+        snprintf(text, sizeof text, i % 4 == 0 ? "%.*a" : "%.*g", (int)prng_below(&prng, 20), x);
         check_parse(text);
-        size_t length = prng_below(&dice, 9);
+        size_t length = prng_below(&prng, 9);
         for (size_t k = 0; k < length; k++) {
-            text[k] = "00019..eEpxx+- af"[prng_below(&dice, 17)];
+            text[k] = "00019..eEpxx+- af"[prng_below(&prng, 17)];
         }
         text[length] = '\0';
         check_parse(text);
@@ -112,10 +112,10 @@ static void test_reading_integers(void **state)
     (void)state;
     for (int i = 0; i < ROUNDS; i++) {
         char text[32] = "", *end;
-        for (size_t k = 0, length = prng_below(&dice, i % 2 ? 6 : 24); k < length; k++) {
-            text[k] = "0011179afZx -+"[prng_below(&dice, k < 3 ? 14 : 10)];
+        for (size_t k = 0, length = prng_below(&prng, i % 2 ? 6 : 24); k < length; k++) {
+            text[k] = "0011179afZx -+"[prng_below(&prng, k < 3 ? 14 : 10)];
         }
-        int base = i % 3 == 0 ? 16 : (int)prng_range(&dice, 2, 36);
+        int base = i % 3 == 0 ? 16 : (int)prng_range(&prng, 2, 36);
         uint64_t ours, theirs = strtoull(text, &end, base);
         size_t length = decimal_parse_unsigned(text, base, &ours);
         if (ours != theirs || length != (size_t)(end - text)) {
@@ -142,16 +142,16 @@ static void test_writing(void **state)
     (void)state;
     static const char *const letters[] = {"e", "E", "f", "g", "G", "g", "ld", "li", "lo", "lu", "lx", "lX", "c", "s"};
     for (int i = 0; i < 3 * ROUNDS; i++) {
-        const char *letter = letters[prng_below(&dice, sizeof letters / sizeof letters[0])];
+        const char *letter = letters[prng_below(&prng, sizeof letters / sizeof letters[0])];
         char format[32] = "%", *p = format + 1;
-        for (uint64_t flags = prng_below(&dice, 4); flags > 0; flags--) {
-            *p++ = "-+ #0"[prng_below(&dice, (letter[0] | 32) == 'g' ? 3 : 5)]; /* for %#g see test_released_results */
+        for (uint64_t flags = prng_below(&prng, 4); flags > 0; flags--) {
+            *p++ = "-+ #0"[prng_below(&prng, (letter[0] | 32) == 'g' ? 3 : 5)]; /* for %#g see test_released_results */
         }
-        p += i % 2 ? snprintf(p, 4, "%d", (int)prng_range(&dice, 1, 30)) : 0;
-        p += i % 3 ? snprintf(p, 4, ".%d", (int)prng_below(&dice, i % 5 ? 18 : 100)) : 0;
+        p += i % 2 ? snprintf(p, 4, "%d", (int)prng_range(&prng, 1, 30)) : 0;
+        p += i % 3 ? snprintf(p, 4, ".%d", (int)prng_below(&prng, i % 5 ? 18 : 100)) : 0;
         strcpy(p, letter);
         if (letter[0] == 'l') {
-            check_format(format, i % 7 ? (long)prng_u64(&dice) >> prng_below(&dice, 64) : 0L);
+            check_format(format, i % 7 ? (long)prng_u64(&prng) >> prng_below(&prng, 64) : 0L);
         } else if (letter[0] == 'c') {
             check_format(format, i % 300);
         } else if (letter[0] == 's') {
@@ -174,7 +174,7 @@ static void test_exact_functions(void **state)
     (void)state;
     for (int i = 0; i < ROUNDS; i++) {
         double x = any_double(), y = any_double(), our_whole, their_whole;
-        int power = i % 100 ? (int)prng_below(&dice, 4400) - 2200 : (int)prng_u64(&dice), our_power, their_power;
+        int power = i % 100 ? (int)prng_below(&prng, 4400) - 2200 : (int)prng_u64(&prng), our_power, their_power;
         check_real("floor", x, metered_floor(x), floor(x));
         check_real("ceil", x, metered_ceil(x), ceil(x));
         check_real("fmod", x, metered_fmod(x, y), fmod(x, y));
@@ -247,7 +247,7 @@ int main(void)
         cmocka_unit_test_prestate(test_released_results, engine),
         cmocka_unit_test_prestate(test_fingerprint, engine),
     };
-    prng_init(&dice, 1);
+    prng_init(&prng, 1);
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     scripts_free(engine);
     return failed;

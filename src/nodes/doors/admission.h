@@ -23,7 +23,7 @@ enum admission { ADMISSION_YES, ADMISSION_LATER, ADMISSION_NO };
  * or the reply holds an error. */
 bool admission_allows(struct call *c);
 
-/* The same decision for an HTTP request. `user` is who its credentials name, or NULL if it has none. After
+/* Decides whether an HTTP request may run. `user` is who its credentials name, or NULL if it has none. After
  * ADMISSION_LATER the caller pauses the connection, and asks again when it is resumed. */
 enum admission admission_of_http(struct node *n, struct conn *c, const struct http_request *r, const slice_t *user);
 

@@ -16,7 +16,7 @@ struct redis_session {
     const struct redis_witness *witness;
     char place[192], token[24];
     struct redis_position taken;         /* The place right after this process took it. */
-    char sha[2][REDIS_SHA_BYTES];        /* Of script_read and script_write. */
+    char sha[2][REDIS_SHA_BYTES];        /* The SHA-1 hashes of script_read and script_write. */
     bool starting;                       /* See redis_files_options.starting. */
     _Atomic uint64_t calls[REDIS_LANES]; /* Counts beginnings and ends of calls, so it is odd during one. */
     _Atomic uint64_t done[REDIS_LANES];  /* The number of the last write that was answered. */

@@ -298,7 +298,8 @@ bool queue_sm_available(const struct queue_sm *sm, const struct queue_claim *c);
 /* Returns an upper bound of the messages that a consumer group could claim at a partition now. Returns UINT64_MAX if
  * the group has no position there: every claim then creates one or is refused. */
 uint64_t queue_sm_backlog(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
-/* Of a claim that is not available: there are messages, but the consumer group gets none until somebody acts. What it has too many of; NULL: it may wait. */
+/* For a claim that is not available, names the limit that keeps existing messages from its consumer group until a
+ * client acts. Returns NULL if no limit is reached, so that the claim may wait. */
 const char *queue_sm_held_up(const struct queue_sm *sm, const struct queue_claim *c);
 /* The largest generation seen at a partition for a consumer group; 0: none. */
 uint64_t queue_sm_generation(const struct queue_sm *sm, uint64_t topic, uint32_t partition, slice_t group);
