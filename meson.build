@@ -2,7 +2,7 @@ project('synaxis', 'c',
   version : '0.5.0',
   license : 'MIT',
   meson_version : '>= 1.0',
-  default_options : ['c_std=gnu17', 'warning_level=2', 'buildtype=release', 'b_ndebug=false', 'werror=true'])
+  default_options : ['c_std=gnu17', 'warning_level=2', 'buildtype=release', 'b_ndebug=false'])
 
 cc = meson.get_compiler('c')
 fs = import('fs')
@@ -24,21 +24,11 @@ endif
 if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language : 'c') # everything that a target reaches must guide it
 endif
-# What takes many files in one run of the compiler (tools/together.py) is for people who want the program: warnings are for those who write it, and few files are
-# passed again and again. Those it optimises for speed itself.
-if get_option('together')
-  add_project_arguments('-w', language : 'c')
-  if get_option('optimization') == '3'
-    add_project_arguments('-Og', '-finline-small-functions', language : 'c')
-  endif
-endif
 if get_option('mutants')
   add_project_arguments('-DSYN_MUTANTS=1', language : 'c')
 endif
 
 src_inc = include_directories('src')
-# The arguments of run_command that joins a library's files; empty: each is compiled by itself.
-together = get_option('together') ? [find_program('python3'), '-SE', files('tools/together.py'), meson.current_build_dir() / 'together'] : []
 threads_dep = dependency('threads')
 
 subdir('src')

@@ -7,9 +7,6 @@ sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cach
         'check_clock.c',
         'queue_client.c', 'queue_work.c',
         'sim_disk.c', 'typed.c', 'sim_main.c', 'sim_node.c', 'sim_run.c', 'streams.c', 'transactions.c', 'marks.c', 'wgl.c', 'workload.c')
-if together != []
-  sim_files = run_command(together, 'sim', sim_files, check : true).stdout().strip().split('\n')
-endif
 sim_lib = static_library('sim',
   sim_files,
   c_args : ['-DSIM_COMMIT="' + (sim_commit != '' ? sim_commit : 'unknown') + '"'],

@@ -67,7 +67,6 @@ IMPURE_CALLS = re.compile(
 # The last words of an assertion go to stderr; a build with planted faults asks the environment which one to play.
 CALLS_EXEMPT = {'src/utils/assert.c', 'src/utils/mutant.c'}
 
-BUSY = 'tools/busy_files.txt'  # what the first build optimises for speed
 MARKER = re.compile(r'\b(' + '|'.join(['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X', 'HA' + 'CK']) + r')\b')
 MACHINE_PATH = re.compile(r'(?<![\w.$}])/(' + '|'.join(['wo' + 'rk/', 'ro' + 'ot/', 'ho' + r'me/\w', 'Us' + r'ers/\w']) + ')')
 CODE = ('.c', '.h', '.py', '.sh')
@@ -252,9 +251,6 @@ def check_tree(root):
         if os.path.basename(name) not in ('package-lock.json', 'LICENSE'):
             check_file(root, name, files, words, findings)
     texts = {name: read_text(root, name) for name in checked}
-    for number, name in enumerate(texts.get(BUSY, '').splitlines(), 1):
-        if not name.startswith('#') and name not in files:
-            findings.append(f'{BUSY}:{number}: busy: {name} is no file of this tree')
     structure_names.check(texts, lambda name, line, rule, text: findings.append(f'{name}:{line}: {rule}: {text}'))
     return len(checked), findings
 

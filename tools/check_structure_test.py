@@ -64,7 +64,6 @@ PLANTED = [
     ('unused', 'src/io/idle.c', HEAD + 'int f(int a)\n{\n    (void)a;\n    return 1;\n}\n'),
     ('constant', 'src/io/spare.c', HEAD + 'enum { WAIT_MS = 5, HERE = 1 };\nint x = HERE;\n'),
     ('label', 'src/io/said.c', HEAD + 'int x; /* as K8 wants it */\n'),
-    ('busy', 'tools/busy_files.txt', 'src/io/loop.c\nsrc/io/ended.c\n'),
     ('marker', 'docs/internals/raft.md', 'later: TO' 'DO\n'),
     ('path', 'docs/internals/disk.md', 'see /ro' 'ot/notes\n'),
 ]

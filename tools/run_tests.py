@@ -71,25 +71,13 @@ def build(variant, tally):
     say(f'build ({variant}, in {folder}/)')
     code = 0
     if not os.path.exists(os.path.join(ROOT, folder, 'build.ninja')):
-        code, _ = run(['meson', 'setup', folder, *options, '-Dtests=enabled'])
+        code, _ = run(['meson', 'setup', folder, *options, '-Dtests=enabled', '-Dwerror=true'])
     elif run(['meson', 'introspect', folder, '--tests'], keep=True)[1].strip() == '[]':
-        code, _ = run(['meson', 'configure', folder, '-Dtests=enabled'])  # ./run made it when the tests' libraries were not here
+        code, _ = run(['meson', 'configure', folder, '-Dtests=enabled', '-Dwerror=true'])  # ./run made it when the tests' libraries were not here
     if code == 0:
         code, _ = run(['ninja', '-C', folder])
     tally.add(int(code == 0), int(code != 0), f'build {variant}')
     return folder if code == 0 else None
-
-
-def first_build(tally):
-    """Many files in one (tools/together.py): names that must not meet would have ./run compile everything twice."""
-    say('the first build of ./run')
-    again = ['--wipe'] if os.path.exists(os.path.join(ROOT, 'build/first')) else []
-    code, output = run(['meson', 'setup', 'build/first', *again, '-Dtogether=true', '-Dtests=disabled', '-Doptimization=0'], keep=True)
-    if code == 0:
-        code, output = run(['ninja', '-C', 'build/first', 'synaxis'], keep=True)
-    if code:
-        print(output)
-    tally.add(int(code == 0), int(code != 0), 'the first build of ./run')
 
 
 def check_sources(name, script, tally):
@@ -275,8 +263,6 @@ def main():
         if wanted.search('structure'):
             check_sources('structure', 'check_structure', tally)
         folder = build(options.variant, tally)
-        if options.variant == 'release' and wanted.search('first build'):
-            first_build(tally)
         if folder:
             if options.variant == 'release' and wanted.search('lint'):
                 check_sources('lint', 'lint', tally)

@@ -17,9 +17,6 @@ if not llhttp_dep.found()
 endif
 communication_files = files('backup_codec.c', 'frame_codes.c', 'http.c', 'http_auth.c', 'http_path.c', 'http_write.c', 'json.c', 'json_join.c', 'json_list.c', 'peer_auth.c', 'peer_codec.c', 'peer_keys.c', 'peer_names.c', 'resp.c', 'resp_json.c', 'resp_short.c', 'resp_read.c',
         'resp_write.c')
-if together != []
-  communication_files = run_command(together, 'communication', communication_files, check : true).stdout().strip().split('\n')
-endif
 communication_lib = static_library('communication',
   communication_files,
   include_directories : src_inc, dependencies : [mpack_dep, sodium_dep, jansson_dep, llhttp_dep])

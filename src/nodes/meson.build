@@ -1,7 +1,4 @@
 dedup_files = files('state_machine/counts.c', 'state_machine/cut.c', 'state_machine/dedup.c', 'state_machine/idem.c', 'state_machine/records.c')
-if together != []
-  dedup_files = run_command(together, 'dedup', dedup_files, check : true).stdout().strip().split('\n')
-endif
 dedup_lib = static_library('dedup', dedup_files, include_directories : src_inc)
 dedup_dep = declare_dependency(link_with : dedup_lib, include_directories : src_inc, dependencies : [utils_dep])
 subdir('scripts')
@@ -39,9 +36,6 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'doors/exec.c', 'doors/exec_again.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/sentinel_events.c', 'doors/strangers.c', 'doors/monitor.c', 'doors/names.c', 'doors/unserved.c', 'base_node/renew.c', 'doors/cmd_backup.c',
         'base_node/proof.c', 'base_node/proof_give.c', 'base_node/proof_snapshot.c', 'base_node/proof_take.c',
         'state_machine/history.c')
-if together != []
-  node_files = run_command(together, 'nodes', node_files, check : true).stdout().strip().split('\n')
-endif
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,
   include_directories : src_inc)
 nodes_dep = declare_dependency(link_with : nodes_lib, include_directories : src_inc,

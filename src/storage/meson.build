@@ -5,9 +5,6 @@ storage_files = files('job.c', 'log_codec.c', 'replay.c', 'store.c', 'verify.c',
         'embedded/known.c', 'embedded/log_read.c', 'embedded/log_write.c', 'embedded/meet.c', 'embedded/open.c', 'embedded/peek.c',
         'embedded/recovery.c', 'embedded/room.c', 'embedded/segments.c', 'embedded/snapshot.c', 'embedded/snapshot_file.c',
         'redis/fitness.c', 'redis/redis_files.c', 'redis/script.c', 'redis/session.c')
-if together != []
-  storage_files = run_command(together, 'storage', storage_files, check : true).stdout().strip().split('\n')
-endif
 storage_lib = static_library('storage',
   storage_files,
   include_directories : src_inc, dependencies : [zstd_dep])

@@ -2,8 +2,5 @@
 ssl_dep = dependency('libssl')
 crypto_dep = dependency('libcrypto')
 tls_files = files('context.c', 'make.c', 'tls.c')
-if together != []
-  tls_files = run_command(together, 'tls', tls_files, check : true).stdout().strip().split('\n')
-endif
 tls_lib = static_library('tls', tls_files, include_directories : src_inc, dependencies : [utils_dep, ssl_dep, crypto_dep])
 tls_dep = declare_dependency(link_with : tls_lib, include_directories : src_inc, dependencies : [utils_dep, ssl_dep, crypto_dep])

@@ -2,9 +2,6 @@ utils_files = files('assert.c', 'bounds.c', 'buf.c', 'config.c', 'config_check.c
         'decimal.c',
         'config_env.c', 'config_file.c', 'config_fixed.c', 'config_pbft.c',
         'hash.c', 'hash_ring.c', 'hist.c', 'list.c', 'log.c', 'map.c', 'metrics.c', 'mutant.c', 'number.c', 'prng.c', 'slab.c', 'text.c', 'timer_wheel.c', 'units.c')
-if together != []
-  utils_files = run_command(together, 'utils', utils_files, check : true).stdout().strip().split('\n')
-endif
 utils_lib = static_library('utils',
   utils_files,
   include_directories : src_inc)

@@ -3,9 +3,6 @@ cache_files = files('machine/cache_sm.c', 'machine/cache_sm_all.c', 'machine/cac
         'machine/cache_sm_table.c', 'machine/cache_sm_votes.c', 'coherence/cache_msg.c', 'coherence/cacher.c', 'coherence/cacher_lease.c', 'coherence/cacher_lines.c',
         'coherence/cacher_listen.c', 'coherence/cacher_on.c', 'coherence/cacher_watch.c', 'coherence/home.c', 'coherence/home_lease.c', 'coherence/home_life.c', 'coherence/home_reserve.c', 'coherence/home_tickets.c',
         'coherence/lines.c', 'coherence/lines_policy.c', 'coherence/mesi_table.c', 'may_ask.c')
-if together != []
-  cache_files = run_command(together, 'cache', cache_files, check : true).stdout().strip().split('\n')
-endif
 cache_lib = static_library('cache',
   cache_files,
   include_directories : src_inc)
@@ -13,9 +10,6 @@ cache_dep = declare_dependency(link_with : cache_lib, include_directories : src_
 # What commands do to a value: apart, so that tests of memory and of the protocol can have simpler ones.
 cache_ops_files = files('ops/cache_lcs.c', 'ops/cache_op.c', 'ops/cache_op_bits.c', 'ops/cache_op_codec.c', 'ops/cache_op_expire.c', 'ops/cache_op_large.c',
         'ops/cache_op_real.c', 'ops/cache_op_set.c', 'ops/cache_op_string.c', 'ops/cache_op_words.c', 'ops/cache_op_words_numbers.c')
-if together != []
-  cache_ops_files = run_command(together, 'cache_ops', cache_ops_files, check : true).stdout().strip().split('\n')
-endif
 cache_ops_lib = static_library('cache_ops',
   cache_ops_files,
   include_directories : src_inc)

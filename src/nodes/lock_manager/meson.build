@@ -1,9 +1,6 @@
 locks_files = files('machine/lock_codec.c', 'machine/lock_crowd.c', 'machine/lock_deadlines.c', 'machine/lock_dedup.c', 'machine/lock_due.c',
         'machine/lock_graph.c', 'machine/lock_key.c', 'machine/lock_owner.c', 'machine/lock_pack.c', 'machine/lock_query.c', 'machine/lock_restore.c', 'machine/lock_session.c', 'machine/lock_show.c',
         'machine/lock_silence.c', 'machine/lock_sm.c', 'machine/lock_snapshot.c', 'machine/lock_table.c', 'machine/lock_together.c', 'machine/lock_wait.c', 'machine/lock_waits.c', 'may_ask.c', 'wait_graph.c')
-if together != []
-  locks_files = run_command(together, 'locks', locks_files, check : true).stdout().strip().split('\n')
-endif
 locks_lib = static_library('locks',
   locks_files,
   include_directories : src_inc)

@@ -1,9 +1,6 @@
 queue_log_files = files('log/message.c', 'log/queue_log.c', 'log/queue_log_check.c', 'log/queue_log_chunk.c', 'log/queue_log_equal.c', 'log/queue_log_fetch.c',
         'log/queue_log_lost.c', 'log/queue_log_part.c', 'log/queue_log_read.c',
         'log/queue_log_save.c', 'log/queue_log_tidy.c', 'log/queue_log_verify.c', 'log/queue_log_write.c')
-if together != []
-  queue_log_files = run_command(together, 'queue_log', queue_log_files, check : true).stdout().strip().split('\n')
-endif
 queue_log_lib = static_library('queue_log',
   queue_log_files,
   include_directories : src_inc)
@@ -13,9 +10,6 @@ queue_files = files('machine/may_ask.c', 'machine/queue_check.c', 'machine/queue
         'machine/queue_restore.c', 'machine/queue_settle.c', 'machine/queue_sm.c', 'machine/queue_size.c', 'machine/queue_snapshot.c', 'machine/queue_stream.c',
         'machine/queue_together.c', 'machine/queue_topic.c', 'machine/queue_tree.c', 'machine/topic_assign.c', 'machine/topics.c', 'machine/topics_codec.c',
         'machine/topics_cut.c', 'machine/topics_keys.c', 'machine/topics_load.c', 'machine/topics_members.c', 'machine/topics_save.c')
-if together != []
-  queue_files = run_command(together, 'queue', queue_files, check : true).stdout().strip().split('\n')
-endif
 queue_lib = static_library('queue',
   queue_files,
   include_directories : src_inc)

@@ -7,9 +7,6 @@ metered_lua = custom_target('metered_lua', output : 'libmetered_lua.a',
   command : [find_program('python3'), files('../../../tools/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
 scripts_files = files('arena.c', 'ascii.c', 'base.c', 'fingerprint.c', 'first_line.c', 'format.c', 'real_exact.c',
   'libraries.c', 'lua_cmsgpack.c', 'lua_struct.c', 'metered_core.c', 'metered_libc.c', 'patterns.c', 'random.c', 'real.c', 'redis_table.c', 'scripts.c', 'strings.c', 'values.c')
-if together != []
-  scripts_files = run_command(together, 'scripts', scripts_files, check : true).stdout().strip().split('\n')
-endif
 scripts_lib = static_library('scripts',
   scripts_files,
   c_args : ['-ffp-contract=off', '-fno-math-errno'], include_directories : src_inc, dependencies : lua_dep.partial_dependency(compile_args : true, includes : true))
