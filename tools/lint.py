@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the linters on the sources of this tree; those that stand in tools/lint_exempt.txt are left out, also when they move.
+"""Runs the linters on the sources of this tree; the files in tools/lint_exempt.txt are skipped.
 
   clang-tidy   C, with the checks of .clang-tidy and the compiler's flags as build/compile_commands.json has them
   cppcheck     C
@@ -18,11 +18,11 @@ import sys
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
-import lint_exempt
 from check_structure import list_files
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # of npm
+EXEMPT = 'tools/lint_exempt.txt'
 TOOLS = ('clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
 JOBS = 2
 BATCH = 8  # files a process, so that every processor has work until the end
@@ -46,6 +46,20 @@ def kind_of(root: str, name: str) -> str:
     with open(os.path.join(root, name), 'rb') as stream:
         first = stream.readline(80)
     return 'shell' if re.match(rb'#!.*\b(ba|da)?sh\b', first) else 'python' if re.match(rb'#!.*\bpython', first) else ''
+
+
+def read_exempt(root: str) -> set[str]:
+    """Returns the paths that no linter reads."""
+    with open(os.path.join(root, EXEMPT), encoding='utf-8') as lines:
+        return {line.strip() for line in lines if line.strip() and not line.startswith('#')}
+
+
+def select(root: str, names: Iterable[str]) -> tuple[list[str], list[str]]:
+    """Returns the files to lint, and a finding for each exempt path that does not exist."""
+    exempt = read_exempt(root)
+    missing = sorted(name for name in exempt if not os.path.exists(os.path.join(root, name)))
+    findings = [f'{EXEMPT}:1: {name} does not exist; give its new path, or remove the line' for name in missing]
+    return [name for name in names if name not in exempt and kind_of(root, name)], findings
 
 
 def is_test(name: str) -> bool:
@@ -135,14 +149,12 @@ def main() -> int:
         print(f"lint: {', '.join(missing)} missing: tools/setup.sh test")
         return 2
     names = [os.path.relpath(name, ROOT) for name in sys.argv[1:]]
-    names = names or lint_exempt.without(ROOT, [name for name in list_files(ROOT) if kind_of(ROOT, name)])
+    names, findings = (names, []) if names else select(ROOT, list_files(ROOT))
     left = [] if has_eslint() else [name for name in names if kind_of(ROOT, name) == 'javascript']
     if left:
         print(f'lint: {len(left)} files of JavaScript are left out: tools/setup.sh test could not fetch eslint')
-    findings = lint(ROOT, os.path.join(ROOT, 'build'), names)
+    findings += lint(ROOT, os.path.join(ROOT, 'build'), names)
     print('\n'.join([*findings, f'lint: {len(names)} files, {len(findings)} findings']))
-    if findings:
-        print(f'lint: a file that moved and changed too much to be known again gets its new path into {lint_exempt.LIST}')
     return 1 if findings else 0
 
 

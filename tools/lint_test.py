@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plants one fault for each linter in a small tree and demands that lint.py names it; moves exempt files and demands that it leaves them out."""
+"""Plants one fault for each linter in a small tree and demands that lint.py names it, and that it skips exempt files."""
 import json
 import os
 import sys
@@ -8,7 +8,6 @@ import unittest
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import lint  # noqa: E402
-import lint_exempt  # noqa: E402
 
 CLEAN = {
     'src/utils/sum.h': '#ifndef SUM_H\n#define SUM_H\nint sum(int a, int b);\n#endif\n',
@@ -77,38 +76,19 @@ for number, (planted, (_, says)) in enumerate(PLANTED.items(), 1):
 
 
 class Exempt(unittest.TestCase):
-    OLD = {'src/node.c': ''.join(f'int node_{i};\n' for i in range(40)), 'src/other.c': ''.join(f'int other_{i};\n' for i in range(40))}
-
-    def left(self, files, by_hand=''):
-        """What is linted in a tree of these files, when those of OLD are exempt."""
+    def select(self, files, exempt):
         with tempfile.TemporaryDirectory() as root:
-            plant(root, self.OLD)
-            exempt = lint_exempt.make_list(root, self.OLD)
-            for name in self.OLD:
-                os.remove(os.path.join(root, name))
-            plant(root, {**files, lint_exempt.LIST: exempt + by_hand})
-            return lint_exempt.without(root, files)
+            plant(root, {**dict.fromkeys(files, 'int a;\n'), lint.EXEMPT: '# A comment.\n' + exempt})
+            return lint.select(root, files)
 
-    def test_files_of_the_list(self):
-        self.assertEqual(self.left({**self.OLD, 'src/new.c': 'int a_new_one;\n'}), ['src/new.c'])
+    def test_a_listed_file_is_skipped(self):
+        self.assertEqual(self.select(['src/old.c', 'src/new.c'], 'src/old.c\n'), (['src/new.c'], []))
 
-    def test_rewritten_in_place(self):
-        self.assertEqual(self.left({'src/node.c': 'int another;\n'}), [])
-
-    def test_moved(self):
-        self.assertEqual(self.left({'src/base/node.c': self.OLD['src/node.c'], 'src/other.c': ''}), [])
-
-    def test_moved_and_half_of_it_changed(self):
-        lines = self.OLD['src/node.c'].splitlines()
-        text = '\n'.join(line if i % 2 else f'  {line} /* changed */' for i, line in enumerate(lines))
-        self.assertEqual(self.left({'src/base/node.c': text + '\nint more;\n' * 50}), [])
-
-    def test_a_copy_is_new(self):
-        self.assertEqual(self.left({**self.OLD, 'src/copy.c': self.OLD['src/node.c']}), ['src/copy.c'])
-
-    def test_moved_and_all_of_it_changed(self):
-        self.assertEqual(self.left({'src/base/node.c': 'int another;\n'}), ['src/base/node.c'])
-        self.assertEqual(self.left({'src/base/node.c': 'int another;\n'}, by_hand='src/base/node.c\n'), [])
+    def test_a_listed_file_that_moved_is_reported(self):
+        names, findings = self.select(['src/moved.c'], 'src/old.c\n')
+        self.assertEqual(names, ['src/moved.c'])
+        self.assertEqual(len(findings), 1)
+        self.assertIn('src/old.c does not exist', findings[0])
 
 
 if __name__ == '__main__':
