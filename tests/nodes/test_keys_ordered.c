@@ -55,15 +55,16 @@ static void assert_has(const char *text, const char *part)
     }
 }
 
-static void test_same_replies(void **state)
-{
-    static const char *const commands[] = {
+static const char *const commands[] = {
         "GET a", "SET a 1", "GET a", "INCR a", "INCRBY a 40", "DECRBY a 2", "INCRBYFLOAT a 0.5", "INCR a", "APPEND a xyz", "STRLEN a", "GETRANGE a 1 3", "SETRANGE a 2 --", "GETSET a 7", "GETDEL a",
         "GETDEL a", "SETNX b 1", "SETNX b 2", "SET b 3 XX GET", "SET b 4 IFEQ 9", "SET b 4 IFEQ 3", "SET b 5 NX", "SET c 1 FENCE lock 7", "SET c 2 FENCE lock 6", "SET c 3 FENCE lock 8", "DELEX b IFEQ 3",
         "DELEX b IFEQ 4", "MSET d 1 e 2 f 3", "MGET d e f g", "EXISTS d e g d", "DEL d g", "TOUCH e", "TYPE e", "TYPE g", "MSETNX {t}1 a {t}2 b", "MSETNX {t}2 x {t}3 c", "RENAME {t}1 {t}4", "RENAME {t}1 {t}4",
         "RENAMENX {t}2 {t}4", "COPY {t}2 {t}4", "COPY {t}2 {t}4 REPLACE", "MGET {t}1 {t}2 {t}3 {t}4", "SETBIT g 7 1", "GETBIT g 7", "BITCOUNT g", "BITPOS g 1", "EXPIRE g 100", "TTL g", "PERSIST g", "TTL g",
         "EXPIRE g 100 XX", "SET h 1 EX 50", "TTL h", "GETEX h PERSIST", "TTL h", "SETEX h 9 x", "EXPIREAT h 1", "GET h", "OBJECT ENCODING g", "MEMORY USAGE g", "LCS {t}2 {t}4", "DBSIZE", "SCAN 0 MATCH {t}2 COUNT 1000",
         "KEYS {t}4", "SCRIPT EXISTS x", "EVALSHA e4612211c9f8f51c257e26e056b0a654b3187242 2 {t}2 g b", "INCR {t}4", "SET", "GET", "CACHE.FLUSH", "CACHE.INVALIDATE none", "FLUSHALL", "DBSIZE", "RANDOMKEY", "GET e"};
+
+static void test_same_replies(void **state)
+{
     (void)state;
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         char was[4096];

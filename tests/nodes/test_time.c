@@ -280,10 +280,9 @@ static void a_distant_queue_deadline_costs_one_entry_a_minute(void **state)
     assert_in_range(entries_while_idle(f, 65000), 1, 2);
 }
 
-#define ON(setup, test)                                                                                                \
-    {                                                                                                                  \
-#test " " #setup, test, setup, stop, NULL                                                                      \
-    }
+/* clang-format off */
+#define ON(setup, test) {#test " " #setup, test, setup, stop, NULL}
+/* clang-format on */
 #define ON_BOTH(test) ON(on_raft, test), ON(on_pbft, test)
 
 int main(void)

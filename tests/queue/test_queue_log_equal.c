@@ -28,7 +28,7 @@ struct equal_replica {
     uint32_t new_at;           /* 0: none waits for the disk */
 };
 
-static struct world {
+struct world {
     struct prng g;
     struct happened events[EVENTS];
     uint32_t n_events;
@@ -38,7 +38,8 @@ static struct world {
     struct buf cuts[EVENTS + 1];   /* tables by event: what the first replica said */
     uint8_t full[EVENTS + 1];      /* likewise queue_log_full, and 1 */
     uint64_t files, restarts, installs, compared, adopted, taken, fulls[2];
-} *W;
+};
+static struct world *W;
 
 static bool is_needed(struct fake_backlog *b, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to)
 {

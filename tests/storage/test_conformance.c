@@ -309,7 +309,7 @@ static void check_the_rest(struct shelf *h)
 
 static void run_all(int kind)
 {
-    static void (*const checks[])(struct shelf *h) = {check_log, check_backlog, check_travel, check_reading, check_the_rest};
+    static void (*const checks[])(struct shelf *) = {check_log, check_backlog, check_travel, check_reading, check_the_rest};
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         struct shelf h = {.kind = kind};
         shelf_take(&h);

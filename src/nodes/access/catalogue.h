@@ -6,11 +6,32 @@
 #include "nodes/doors/command.h"
 
 /* X(NAME, name): Redis' own in its order, then Synaxis'. */
-#define ACCESS_CATEGORIES(X)                                                                                                                             \
-    X(KEYSPACE, "keyspace") X(READ, "read") X(WRITE, "write") X(SET, "set") X(SORTEDSET, "sortedset") X(LIST, "list") X(HASH, "hash") X(STRING, "string") \
-    X(BITMAP, "bitmap") X(HYPERLOGLOG, "hyperloglog") X(GEO, "geo") X(STREAM, "stream") X(PUBSUB, "pubsub") X(ADMIN, "admin") X(FAST, "fast")             \
-    X(SLOW, "slow") X(BLOCKING, "blocking") X(DANGEROUS, "dangerous") X(CONNECTION, "connection") X(TRANSACTION, "transaction") X(SCRIPTING, "scripting") \
-    X(LOCK, "lock") X(QUEUE, "queue") X(CACHE, "cache") X(CLUSTER, "cluster")
+#define ACCESS_CATEGORIES(X) \
+    X(KEYSPACE, "keyspace") \
+    X(READ, "read") \
+    X(WRITE, "write") \
+    X(SET, "set") \
+    X(SORTEDSET, "sortedset") \
+    X(LIST, "list") \
+    X(HASH, "hash") \
+    X(STRING, "string") \
+    X(BITMAP, "bitmap") \
+    X(HYPERLOGLOG, "hyperloglog") \
+    X(GEO, "geo") \
+    X(STREAM, "stream") \
+    X(PUBSUB, "pubsub") \
+    X(ADMIN, "admin") \
+    X(FAST, "fast") \
+    X(SLOW, "slow") \
+    X(BLOCKING, "blocking") \
+    X(DANGEROUS, "dangerous") \
+    X(CONNECTION, "connection") \
+    X(TRANSACTION, "transaction") \
+    X(SCRIPTING, "scripting") \
+    X(LOCK, "lock") \
+    X(QUEUE, "queue") \
+    X(CACHE, "cache") \
+    X(CLUSTER, "cluster")
 
 enum access_category {
 #define X(name, text) CATEGORY_##name,

@@ -177,7 +177,8 @@ static bool decide(struct call *c, bool current)
     bool unconfirmed = !current && !needs_no_current_rules(c);
     if (!unconfirmed && !selects_too_early(c)) {
         /* A repeated SELECT counts only if it succeeds, so conn_select clears its bit. */
-        conn->admission.unmet &= (uint8_t) ~(is_command(c, "SELECT") ? 0 : state_set_by(c));
+        uint8_t met = is_command(c, "SELECT") ? 0 : state_set_by(c);
+        conn->admission.unmet &= (uint8_t)~met;
         return true;
     }
     c->again = hold(c->n, conn, unconfirmed ? UINT64_MAX : SELECT_POLL_MS);

@@ -70,7 +70,9 @@ struct command_rows {
     const struct command *rows;
     uint32_t n;
 };
+/* clang-format off */
 #define COMMAND_ROWS(table) {table, sizeof table / sizeof *table}
+/* clang-format on */
 
 struct name_place { uint32_t group, hash; };
 

@@ -18,7 +18,7 @@
      IN_RANGE(c, ' ', '~') * _ISprint | ((c) == ' ' || IN_RANGE(c, '\t', '\r')) * _ISspace |                           \
      ((c) == ' ' || (c) == '\t') * _ISblank | (IN_RANGE(c, 0, 31) || (c) == 127) * _IScntrl)
 #define TO_LOWER(c) (IS_UPPER(c) ? (c) + 32 : (c))
-#define TO_UPPER(c) (IS_LOWER(c) ? (c)-32 : (c))
+#define TO_UPPER(c) (IS_LOWER(c) ? (c) & ~32 : (c))
 
 #define FOUR_OF(f, c) f(c), f((c) + 1), f((c) + 2), f((c) + 3)
 #define SIXTEEN_OF(f, c) FOUR_OF(f, c), FOUR_OF(f, (c) + 4), FOUR_OF(f, (c) + 8), FOUR_OF(f, (c) + 12)

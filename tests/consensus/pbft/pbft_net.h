@@ -50,6 +50,12 @@ struct net_node {
 struct net_packet { uint32_t from, to, type; struct buf bytes; uint64_t at_ms, no; };
 struct net_said { uint64_t key, what; };
 
+struct decided {
+    bool there;
+    uint64_t view;
+    struct pbft_digest d;
+};
+
 struct net {
     uint32_t n;
     uint64_t seed, now_ms;
@@ -69,7 +75,7 @@ struct net {
     /* Oracles (pbft_oracle.c). */
     uint64_t *ops;            /* by index: what was executed there */
     uint64_t n_ops, cap_ops;
-    struct { bool there; uint64_t view; struct pbft_digest d; } *canon; /* by sequence number: what was decided there, and the first view that did */
+    struct decided *canon; /* by sequence number: what was decided there, and the first view that did */
     uint64_t cap_canon;
     struct { uint64_t seq; struct pbft_digest root; } roots[64];
     struct net_said *said;
