@@ -1,5 +1,5 @@
-/* Jobs of five SETs on keys of one tag, as bench/transactions.sh and bench/scripts.sh ask: each client sends a job at once, and the next when all its answers have come. evals: each SET is
- * made by a script.
+/* Jobs of five SETs on keys of one tag, as bench/transactions.sh and bench/scripts.sh ask: each client sends a job at
+ * once, and the next when all its answers have come. evals: each SET is made by a script.
  *
  *   exec_driver -ports P1[,P2,P3] [-c CLIENTS] [-s SECONDS] [-pids P1,P2,P3] singles|exec|evals
  *
@@ -8,7 +8,15 @@
 
 #include <poll.h>
 
-enum { CLIENTS_MAX = 1024, NODES_MAX = 16, SETS = 5, JOBS = 100000, WARMUP_US = 1000000, LINES_SINGLES = SETS, LINES_EXEC = 1 + SETS + 1 + SETS };
+enum {
+    CLIENTS_MAX = 1024,
+    NODES_MAX = 16,
+    SETS = 5,
+    JOBS = 100000,
+    WARMUP_US = 1000000,
+    LINES_SINGLES = SETS,
+    LINES_EXEC = 1 + SETS + 1 + SETS
+};
 
 #define TEXT "return redis.call('SET', KEYS[1], ARGV[1])"
 #define TEXT_BYTES "42"
@@ -34,7 +42,8 @@ static void send_job(struct client *c, uint32_t job)
     char out[1024];
     size_t n = load.exec ? (size_t)snprintf(out, sizeof out, "*1\r\n$5\r\nMULTI\r\n") : 0;
     for (uint32_t i = 0; i < SETS; i++) {
-        const char *form = load.evals ? "*5\r\n$4\r\nEVAL\r\n$" TEXT_BYTES "\r\n" TEXT "\r\n$1\r\n1\r\n$14\r\n{job%08u}%u\r\n$16\r\n%016u\r\n"
+        const char *form = load.evals ? "*5\r\n$4\r\nEVAL\r\n$" TEXT_BYTES "\r\n" TEXT
+                                        "\r\n$1\r\n1\r\n$14\r\n{job%08u}%u\r\n$16\r\n%016u\r\n"
                                       : "*3\r\n$3\r\nSET\r\n$14\r\n{job%08u}%u\r\n$16\r\n%016u\r\n";
         n += (size_t)snprintf(out + n, sizeof out - n, form, job, i, job);
     }

@@ -1,10 +1,12 @@
-/* GET or SET over many connections by a client that costs less than the servers do: redis-benchmark registers each connection anew for every answer, which takes it
- * longer than a server needs for the command, so that it shows its own speed for both sides.
+/* GET or SET over many connections by a client that costs less than the servers do: redis-benchmark registers each
+ * connection anew for every answer, which takes it longer than a server needs for the command, so that it shows its own
+ * speed for both sides.
  *
  *   rate_driver -port P [-connections C] [-pipeline N] [-keys K] [-bytes B] [-ms T] [-pids PID,...] get|set
  *
- * Closed loop: a connection sends N commands at once, for keys taken at random, and the next N when all are answered. The keys (key:<12 digits>) exist already, with values
- * of B bytes. A line of JSON on stdout; a message is a command, and a latency that of all N. One thread. */
+ * Closed loop: a connection sends N commands at once, for keys taken at random, and the next N when all are answered.
+ * The keys (key:<12 digits>) exist already, with values of B bytes. A line of JSON on stdout; a message is a command,
+ * and a latency that of all N. One thread. */
 #include "driver.h"
 
 #include <sys/epoll.h>
@@ -13,7 +15,7 @@ enum { CONNECTIONS_MAX = 1024, READY_MAX = 256, KEY_BYTES = 16, REQUEST_MAX = 1 
 
 struct lane {
     int fd;
-    size_t due;        /* bytes that are still to come */
+    size_t due; /* bytes that are still to come */
     uint64_t sent_us;
 };
 
@@ -31,8 +33,10 @@ static void prepare(void)
 {
     char value[REQUEST_MAX / 4];
     memset(value, 'x', load.bytes);
-    int n = load.set ? snprintf(load.request, REQUEST_MAX / 2, "*3\r\n$3\r\nSET\r\n$%d\r\nkey:%012u\r\n$%u\r\n%.*s\r\n", KEY_BYTES, 0u, load.bytes, (int)load.bytes, value)
-                     : snprintf(load.request, REQUEST_MAX / 2, "*2\r\n$3\r\nGET\r\n$%d\r\nkey:%012u\r\n", KEY_BYTES, 0u);
+    int n = load.set
+                ? snprintf(load.request, REQUEST_MAX / 2, "*3\r\n$3\r\nSET\r\n$%d\r\nkey:%012u\r\n$%u\r\n%.*s\r\n",
+                           KEY_BYTES, 0u, load.bytes, (int)load.bytes, value)
+                : snprintf(load.request, REQUEST_MAX / 2, "*2\r\n$3\r\nGET\r\n$%d\r\nkey:%012u\r\n", KEY_BYTES, 0u);
     load.command_bytes = (size_t)n;
     load.key_at = (size_t)(strstr(load.request, "key:") - load.request) + 4;
     load.answer_bytes = load.set ? 5 : (size_t)snprintf(NULL, 0, "$%u\r\n", load.bytes) + load.bytes + 2;
@@ -95,8 +99,9 @@ int main(int argc, char **argv)
         pids = strcmp(argv[i], "-pids") == 0 ? argv[i + 1] : pids;
     }
     load.set = strcmp(mode, "set") == 0;
-    if ((!load.set && strcmp(mode, "get") != 0) || port == 0 || connections == 0 || connections > CONNECTIONS_MAX || load.pipeline == 0 || load.keys == 0 ||
-        load.keys > 100000000 || load.bytes == 0 || load.bytes > REQUEST_MAX / 8) {
+    if ((!load.set && strcmp(mode, "get") != 0) || port == 0 || connections == 0 || connections > CONNECTIONS_MAX ||
+        load.pipeline == 0 || load.keys == 0 || load.keys > 100000000 || load.bytes == 0 ||
+        load.bytes > REQUEST_MAX / 8) {
         die("usage: see the head of bench/rate_driver.c");
     }
     prepare();

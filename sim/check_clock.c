@@ -60,7 +60,12 @@ void clock_check_turn(struct sim *s, const struct sim_node *n)
         old->term = now.term;
         /* A leader whose tick is stuck on a disk or in the network is as good as gone. */
         if (now.recorded) {
-            *old = (struct clock_sample){now.term, s->now_us, now.log_ms, now.key_ms, now.idle_limit_ms, now.precise,
+            *old = (struct clock_sample){now.term,
+                                         s->now_us,
+                                         now.log_ms,
+                                         now.key_ms,
+                                         now.idle_limit_ms,
+                                         now.precise,
                                          now.in_step ? s->now_us : old->in_step_us};
         }
     }

@@ -1,7 +1,9 @@
-/* What a session promises (docs/internals/locks.md, "Sessions over groups"), by what clients were told and by the table of group 0 after each of its entries.
+/* What a session promises (docs/internals/locks.md, "Sessions over groups"), by what clients were told and by the table
+ * of group 0 after each of its entries.
  *
- * L1 no session ends by time that was made or renewed in time, by the clock of its client. L2 who leads anew gives each its full TTL: none ends by an entry of
- * a leader that has led for less. L3 no group keeps a holder of a session that has ended. */
+ * L1 no session ends by time that was made or renewed in time, by the clock of its client. L2 who leads anew gives each
+ * its full TTL: none ends by an entry of a leader that has led for less. L3 no group keeps a holder of a session that
+ * has ended. */
 #include "sim_internal.h"
 
 #include "communication/resp.h"
@@ -18,7 +20,8 @@ static bool next_session(struct reader *r, uint64_t *id, uint64_t *ttl_ms)
     bool found = false;
     *ttl_ms = 0;
     while (resp_next(r, &v)) {
-        bool is_id = v.type == RT_BULK && slice_eq(v.str, SLICE_LIT("session")), is_ttl = v.type == RT_BULK && slice_eq(v.str, SLICE_LIT("ttl_ms"));
+        bool is_id = v.type == RT_BULK && slice_eq(v.str, SLICE_LIT("session")),
+             is_ttl = v.type == RT_BULK && slice_eq(v.str, SLICE_LIT("ttl_ms"));
         if ((is_id || is_ttl) && resp_next(r, &v)) {
             uint64_t n = v.type == RT_INT ? (uint64_t)v.num : 0;
             for (size_t i = 0; v.type != RT_INT && i < v.str.len; i++) {
@@ -66,8 +69,8 @@ static void ended(struct sim *s, struct sim_session *x, uint64_t leader_us)
         sim_fail(s, "L1: session %llu ended %llu ms too early for what its client knows", (unsigned long long)x->id,
                  (unsigned long long)(x->safe_until_us - s->now_us) / 1000);
     } else if (!consensus_doubts(s->o.protocol) && s->now_us + 3000 < leader_us + least_us) {
-        sim_fail(s, "L2: session %llu of %llu ms ended %llu ms after its leader began", (unsigned long long)x->id, (unsigned long long)x->ttl_ms,
-                 (unsigned long long)(s->now_us - leader_us) / 1000);
+        sim_fail(s, "L2: session %llu of %llu ms ended %llu ms after its leader began", (unsigned long long)x->id,
+                 (unsigned long long)x->ttl_ms, (unsigned long long)(s->now_us - leader_us) / 1000);
     }
 }
 
@@ -123,7 +126,8 @@ void session_check_told(struct sim *s, const struct sim_op *o)
     uint64_t safe = o->call_us + x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);
     safe = safe > 3000 ? safe - 3000 : 0;
     if (x->ttl_ms == 0) {
-        sim_fail(s, "L1: client %u was told of session %llu, which no applied entry made", o->client, (unsigned long long)o->session);
+        sim_fail(s, "L1: client %u was told of session %llu, which no applied entry made", o->client,
+                 (unsigned long long)o->session);
     } else if (x->over && !x->asked && s->now_us < safe) {
         sim_fail(s, "L1: session %llu ended though it was renewed in time", (unsigned long long)x->id);
     }
@@ -151,7 +155,8 @@ bool sessions_settled(struct sim *s, char *why, size_t size)
         }
         buf_fini(&info);
         if (ghost) {
-            snprintf(why, size, "L3: group %u has a holder of %s whose session %llu has ended", res->group, res->name, (unsigned long long)id);
+            snprintf(why, size, "L3: group %u has a holder of %s whose session %llu has ended", res->group, res->name,
+                     (unsigned long long)id);
             return false;
         }
     }

@@ -1,4 +1,5 @@
-/* What state the simulated cluster is in, as nobody within it can see: who leads, which replicas remember all that they must, and whether everything came to rest (R16). */
+/* What state the simulated cluster is in, as nobody within it can see: who leads, which replicas remember all that they
+ * must, and whether everything came to rest (R16). */
 #include "sim_internal.h"
 
 #include "nodes/base_node/rules.h"
@@ -24,7 +25,8 @@ const struct sim_node *agreement_leader_of(const struct sim *s, uint32_t g, stru
     return leader;
 }
 
-static bool replica_settled(const struct sim_node *n, uint32_t g, const struct consensus_status *lead, uint64_t digest, uint64_t state)
+static bool replica_settled(const struct sim_node *n, uint32_t g, const struct consensus_status *lead, uint64_t digest,
+                            uint64_t state)
 {
     const struct consensus *c = node_consensus(n->node, g);
     return c != NULL && node_applied(n->node, g) == lead->last && node_digest(n->node, g) == digest &&
@@ -39,7 +41,8 @@ static bool is_outside_view(const struct sim_node *n, uint32_t g)
     return consensus_doubts(n->opt.protocol) && !st.lost && (st.leader == 0 || st.overdue);
 }
 
-/* Who was removed from the group, by a cluster that knows how a replica ends, keeps none; unless it is no member any more, and nobody speaks to it. */
+/* Who was removed from the group, by a cluster that knows how a replica ends, keeps none; unless it is no member any
+ * more, and nobody speaks to it. */
 static const struct sim_node *keeper(const struct sim *s, uint32_t g, const struct consensus_config *cfg)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
@@ -56,7 +59,8 @@ static const struct sim_node *keeper(const struct sim *s, uint32_t g, const stru
     return NULL;
 }
 
-/* R16: one leader per group, and every healthy replica of its configuration has applied all of its log, with one digest. */
+/* R16: one leader per group, and every healthy replica of its configuration has applied all of its log, with one
+ * digest. */
 bool agreement_settled(struct sim *s, char *why, size_t size)
 {
     for (uint32_t g = 0; g < s->n_groups; g++) {
@@ -83,7 +87,8 @@ bool agreement_settled(struct sim *s, char *why, size_t size)
                 continue;
             }
             if (!n->up || !replica_settled(n, g, &lead, digest, state)) {
-                snprintf(why, size, "group %u: n%u is %s, applied %llu of %llu", g, n->index + 1, n->up ? "behind" : "down",
+                snprintf(why, size, "group %u: n%u is %s, applied %llu of %llu", g, n->index + 1,
+                         n->up ? "behind" : "down",
                          n->up && node_consensus(n->node, g) ? (unsigned long long)node_applied(n->node, g) : 0,
                          (unsigned long long)lead.last);
                 return false;
@@ -109,13 +114,17 @@ void agreement_trace(struct sim *s)
         const struct consensus_config *cfg = consensus_config_now(c);
         char members[100] = "";
         for (uint32_t k = 0; k < cfg->count; k++) {
-            snprintf(members + strlen(members), sizeof members - strlen(members), " n%u%s", cfg->members[k].id, cfg->members[k].voter ? "" : "?");
+            snprintf(members + strlen(members), sizeof members - strlen(members), " n%u%s", cfg->members[k].id,
+                     cfg->members[k].voter ? "" : "?");
         }
         struct consensus_status st;
         consensus_status(c, &st);
-        TRACE(s, "n%u group %u: role %u term %llu leader %u, log %llu to %llu of term %llu, commit %llu, snapshot %llu, vote %u; configuration%s; %s", n->index + 1, g, st.role,
-              (unsigned long long)st.term, st.leader, (unsigned long long)st.first, (unsigned long long)st.last, (unsigned long long)st.last_term,
-              (unsigned long long)st.commit, (unsigned long long)st.snapshot, n->durable[g].vote, members, st.why_no_leader ? st.why_no_leader : "");
+        TRACE(s,
+              "n%u group %u: role %u term %llu leader %u, log %llu to %llu of term %llu, commit %llu, snapshot %llu, "
+              "vote %u; configuration%s; %s",
+              n->index + 1, g, st.role, (unsigned long long)st.term, st.leader, (unsigned long long)st.first,
+              (unsigned long long)st.last, (unsigned long long)st.last_term, (unsigned long long)st.commit,
+              (unsigned long long)st.snapshot, n->durable[g].vote, members, st.why_no_leader ? st.why_no_leader : "");
     }
 }
 
@@ -145,7 +154,8 @@ bool sim_node_is_whole(const struct sim *s, const struct sim_node *n)
 {
     bool whole = node_is_whole(n->node);
     for (uint32_t g = 0; g < s->n_groups; g++) {
-        whole = whole && n->durable[g].vote != AMNESIAC_VOTE && !is_awaited(s, n, g); /* it may know more than its disk does */
+        whole = whole && n->durable[g].vote != AMNESIAC_VOTE &&
+                !is_awaited(s, n, g); /* it may know more than its disk does */
     }
     return whole;
 }
@@ -154,7 +164,8 @@ bool sim_others_whole(const struct sim *s, const struct sim_node *but)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *n = &s->nodes[i];
-        if (n != but && !(n->off && n->life > 0) && (n->up ? !sim_node_is_whole(s, n) : n->partial_at_death || n->life == 0)) {
+        if (n != but && !(n->off && n->life > 0) &&
+            (n->up ? !sim_node_is_whole(s, n) : n->partial_at_death || n->life == 0)) {
             return false;
         }
     }

@@ -1,8 +1,10 @@
-/* A node that lies, for protocols whose replicas may: beside what its clients ask for it proposes operations that are not its own to make, and what it says to the
- * others is now and then lost, an old message, or another one than it says to the rest.
+/* A node that lies, for protocols whose replicas may: beside what its clients ask for it proposes operations that are
+ * not its own to make, and what it says to the others is now and then lost, an old message, or another one than it says
+ * to the rest.
  *
- * What others asked for comes again under its name: as it was, with another kind, with changed bytes. No service may take any of it (service.h, may_ask), and the
- * checkers of locks, queues and keys see to it that nothing came of it. It signs with its own key, so the protocol itself has nothing to refuse. */
+ * What others asked for comes again under its name: as it was, with another kind, with changed bytes. No service may
+ * take any of it (service.h, may_ask), and the checkers of locks, queues and keys see to it that nothing came of it. It
+ * signs with its own key, so the protocol itself has nothing to refuse. */
 #include "sim_internal.h"
 
 #include "consensus/protocol.h"
@@ -13,7 +15,10 @@ static struct protocol forger;
 static struct prng dice;
 static struct buf heard[KEPT]; /* service byte and operation */
 static uint32_t n_heard;
-static struct { uint32_t type; struct buf bytes; } said[KEPT], lie;
+static struct {
+    uint32_t type;
+    struct buf bytes;
+} said[KEPT], lie;
 static uint32_t n_said;
 static uint64_t forged;
 
@@ -38,15 +43,21 @@ static void forge(struct replica *r, uint64_t now_ms)
     buf_append_slice(&b, buf_slice(from));
     uint8_t *op = b.ptr + 8;
     switch (prng_below(&dice, 3)) {
-    case 0: op[1] = (uint8_t)prng_below(&dice, KINDS); break;
-    case 1: op[prng_below(&dice, from->len)] ^= (uint8_t)(1u << prng_below(&dice, 8)); break;
-    default: break;
+    case 0:
+        op[1] = (uint8_t)prng_below(&dice, KINDS);
+        break;
+    case 1:
+        op[prng_below(&dice, from->len)] ^= (uint8_t)(1u << prng_below(&dice, 8));
+        break;
+    default:
+        break;
     }
     forged += PBFT.propose(r, ENTRY_NORMAL, buf_slice(&b), now_ms, &number) == PROPOSE_OK;
     buf_fini(&b);
 }
 
-static enum propose_result lie_too(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms, uint64_t *number)
+static enum propose_result lie_too(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
+                                   uint64_t *number)
 {
     if (n_heard > 0 && prng_chance(&dice, PER_MILLION)) {
         forge(r, now_ms);

@@ -39,6 +39,7 @@ static bool sim_verify(void *ctx, uint32_t replica, slice_t bytes, const struct 
 const struct pbft_crypto *sim_keys(uint32_t index)
 {
     owners[index] = index;
-    cryptos[index] = (struct pbft_crypto){.ctx = &owners[index], .hash = sim_hash, .sign = sim_sign, .verify = sim_verify};
+    cryptos[index] =
+        (struct pbft_crypto){.ctx = &owners[index], .hash = sim_hash, .sign = sim_sign, .verify = sim_verify};
     return &cryptos[index];
 }

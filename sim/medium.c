@@ -23,8 +23,14 @@ static struct medium *medium_of(struct files_mem *take_mem)
     return m;
 }
 
-struct medium *medium_new(void) { return medium_of(files_mem_new()); }
-struct medium *medium_copy(const struct medium *m) { return medium_of(files_mem_clone(m->mem)); }
+struct medium *medium_new(void)
+{
+    return medium_of(files_mem_new());
+}
+struct medium *medium_copy(const struct medium *m)
+{
+    return medium_of(files_mem_clone(m->mem));
+}
 
 void medium_free(struct medium *m)
 {
@@ -32,7 +38,10 @@ void medium_free(struct medium *m)
     free(m);
 }
 
-struct store_place medium_place(const struct medium *m) { return embedded_place(&m->files); }
+struct store_place medium_place(const struct medium *m)
+{
+    return embedded_place(&m->files);
+}
 
 uint64_t medium_bytes(const struct medium *m)
 {
@@ -44,17 +53,30 @@ uint64_t medium_bytes(const struct medium *m)
     return sum;
 }
 
-bool medium_is_empty(const struct medium *m) { return files_mem_name(m->mem, 0) == NULL; }
-void medium_crash(struct medium *m, struct prng *g) { files_mem_crash(m->mem, g); }
-void medium_kill(struct medium *m) { files_mem_kill(m->mem); }
+bool medium_is_empty(const struct medium *m)
+{
+    return files_mem_name(m->mem, 0) == NULL;
+}
+void medium_crash(struct medium *m, struct prng *g)
+{
+    files_mem_crash(m->mem, g);
+}
+void medium_kill(struct medium *m)
+{
+    files_mem_kill(m->mem);
+}
 
 void medium_fail(struct medium *m, enum medium_fault what, uint64_t nth)
 {
-    static const enum files_mem_op ops[] = {[MEDIUM_READ] = FILES_MEM_PREAD, [MEDIUM_WRITE] = FILES_MEM_PWRITE, [MEDIUM_SYNC] = FILES_MEM_SYNC};
+    static const enum files_mem_op ops[] = {
+        [MEDIUM_READ] = FILES_MEM_PREAD, [MEDIUM_WRITE] = FILES_MEM_PWRITE, [MEDIUM_SYNC] = FILES_MEM_SYNC};
     files_mem_fail(m->mem, ops[what], nth, EIO);
 }
 
-void medium_limit(struct medium *m, uint64_t bytes) { files_mem_quota(m->mem, bytes); }
+void medium_limit(struct medium *m, uint64_t bytes)
+{
+    files_mem_quota(m->mem, bytes);
+}
 
 void medium_heal(struct medium *m)
 {

@@ -1,7 +1,9 @@
-/* Operators' acts: what a cluster lives through between its first start and its last (docs/internals/simulator.md, "Operators").
+/* Operators' acts: what a cluster lives through between its first start and its last (docs/internals/simulator.md,
+ * "Operators").
  *
- * An act is a plan of steps; one is over before the next begins, as the manual asks for (docs/operating.md). Commands go to any member by a client of
- * its own, and are asked again until they are acknowledged. What seeds draw comes from a generator of its own: a seed without acts is the run it always was.
+ * An act is a plan of steps; one is over before the next begins, as the manual asks for (docs/operating.md). Commands
+ * go to any member by a client of its own, and are asked again until they are acknowledged. What seeds draw comes from
+ * a generator of its own: a seed without acts is the run it always was.
  *
  * Invariants: O1 one act at a time. O2 while an act is under way, or its effects are, no other node loses its disk. */
 #include "operators.h"
@@ -62,7 +64,11 @@ void operators_open(struct sim *s)
     }
     bool three = prng_chance(&w->prng, 500000);
     uint32_t most = s->n_nodes < SIM_REPLICAS_MAX ? s->n_nodes : SIM_REPLICAS_MAX;
-    w->now = (struct operator_settings){.factor = s->n_nodes >= 5 && three ? 3 : w->any && most < 3 ? 3 : most, .election_ms = 150, .request_timeout_ms = 2000,
+    w->now = (struct operator_settings){.factor = s->n_nodes >= 5 && three ? 3
+                                                  : w->any && most < 3     ? 3
+                                                                           : most,
+                                        .election_ms = 150,
+                                        .request_timeout_ms = 2000,
                                         .max_retries = 3};
     if (w->any) {
         s->on[FAULT_OP_REMOVE] = false; /* who comes and goes is decided here */
@@ -134,7 +140,8 @@ static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
         voters += c->members[i].voter && c->members[i].id <= s->n_nodes && s->nodes[c->members[i].id - 1].member;
     }
     if (voters != c->count || (voters != replicas_wanted(s, g) && all_speak(s))) {
-        snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; asked for were %u", g, c->count, voters, replicas_wanted(s, g));
+        snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; asked for were %u", g,
+                 c->count, voters, replicas_wanted(s, g));
         return false;
     }
     return true;
@@ -163,7 +170,8 @@ bool operators_settled(struct sim *s, char *why, size_t size)
         return false;
     }
     if (w->at < w->count) {
-        snprintf(why, size, "an operator waits at step %u of %u (kind %u, n%u)", w->at + 1, w->count, w->plan[w->at].kind, w->plan[w->at].node + 1);
+        snprintf(why, size, "an operator waits at step %u of %u (kind %u, n%u)", w->at + 1, w->count,
+                 w->plan[w->at].kind, w->plan[w->at].node + 1);
         return false;
     }
     return true;
@@ -200,7 +208,9 @@ void operators_options(struct sim *s, struct sim_node *n)
     const struct operator_settings *x = &n->settings;
     struct node_options *o = &n->opt;
     uint32_t listed = o->n_members;
-    bool alone = listed == 1 && medium_is_empty(n->disk); /* with an empty disk it would begin a cluster of its own, as operating.md warns */
+    bool alone =
+        listed == 1 &&
+        medium_is_empty(n->disk); /* with an empty disk it would begin a cluster of its own, as operating.md warns */
     if (n->life == 0 || alone || !s->operators->on[SIM_ACT_OLD_LISTS]) {
         list_members(s, n, o);
     } else if (listed != operators_members(s)) {
@@ -288,7 +298,8 @@ static bool plan_replace(struct sim *s, struct operators *w)
     }
     s->wiped_node = i + 1;
     uint32_t to = new_nodes(s, 1);
-    bool first = operators_members(s) <= w->now.factor || prng_chance(&w->prng, 500000); /* a start with fewer members than replicas would lower them */
+    bool first = operators_members(s) <= w->now.factor ||
+                 prng_chance(&w->prng, 500000); /* a start with fewer members than replicas would lower them */
     plan_add(w, STEP_RETIRE, i, 0);
     plan_add(w, first ? STEP_ADD : STEP_REMOVE, first ? to : i, 0);
     plan_add(w, first ? STEP_REMOVE : STEP_ADD, first ? i : to, 0);
@@ -350,28 +361,44 @@ static bool plan_act(struct sim *s, enum sim_act a)
 {
     struct operators *w = s->operators;
     switch (a) {
-    case SIM_ACT_ADD: return plan_grow(s, w, true);
-    case SIM_ACT_GROW: return plan_grow(s, w, false);
-    case SIM_ACT_REMOVE: return plan_shrink(s, w, false);
-    case SIM_ACT_HALVE: return plan_shrink(s, w, true);
-    case SIM_ACT_REPLACE: return plan_replace(s, w);
+    case SIM_ACT_ADD:
+        return plan_grow(s, w, true);
+    case SIM_ACT_GROW:
+        return plan_grow(s, w, false);
+    case SIM_ACT_REMOVE:
+        return plan_shrink(s, w, false);
+    case SIM_ACT_HALVE:
+        return plan_shrink(s, w, true);
+    case SIM_ACT_REPLACE:
+        return plan_replace(s, w);
     case SIM_ACT_SETTINGS:
         draw_settings(s, &w->now);
         plan_rolling(s, w, true);
         return true;
-    case SIM_ACT_FACTOR: return plan_factor(s, w);
-    case SIM_ACT_OLD_COPY: return plan_old_copy(s, w);
-    case SIM_ACT_NAMES: return plan_names(w);
-    case SIM_ACT_SUSPEND: plan_add(w, STEP_SUSPEND, some_member(s, &w->prng), prng_range(&w->prng, 1000000, 20000000)); return true;
+    case SIM_ACT_FACTOR:
+        return plan_factor(s, w);
+    case SIM_ACT_OLD_COPY:
+        return plan_old_copy(s, w);
+    case SIM_ACT_NAMES:
+        return plan_names(w);
+    case SIM_ACT_SUSPEND:
+        plan_add(w, STEP_SUSPEND, some_member(s, &w->prng), prng_range(&w->prng, 1000000, 20000000));
+        return true;
     case SIM_ACT_NIGHT:
         plan_add(w, STEP_QUIET, 0, 0);
         plan_add(w, STEP_WAIT, 0, 5000000);
         plan_add(w, STEP_SLEEP, 0, prng_range(&w->prng, 600, 12 * 3600) * 1000000);
         return true;
-    case SIM_ACT_SLEEP: plan_add(w, STEP_SLEEP, 0, prng_range(&w->prng, 1, 12 * 3600) * 1000000); return true;
-    case SIM_ACT_SMALL_DISK: plan_add(w, STEP_SHRINK, some_member(s, &w->prng), 0); return true;
-    case SIM_ACT_OLD_LISTS: return false; /* it happens at starts */
-    default: SYN_UNREACHABLE();
+    case SIM_ACT_SLEEP:
+        plan_add(w, STEP_SLEEP, 0, prng_range(&w->prng, 1, 12 * 3600) * 1000000);
+        return true;
+    case SIM_ACT_SMALL_DISK:
+        plan_add(w, STEP_SHRINK, some_member(s, &w->prng), 0);
+        return true;
+    case SIM_ACT_OLD_LISTS:
+        return false; /* it happens at starts */
+    default:
+        SYN_UNREACHABLE();
     }
 }
 
@@ -420,7 +447,8 @@ void operators_write(const struct sim_op *o, struct buf *out)
     char text[64];
     bool add = o->token == STEP_ADD;
     int len = snprintf(text, sizeof text, add ? "n%u@h%u:7380" : "n%u", (unsigned)o->newest, (unsigned)o->newest);
-    buf_printf(out, add ? "*2\r\n$11\r\nCLUSTER.ADD\r\n$%d\r\n%s\r\n" : "*2\r\n$14\r\nCLUSTER.REMOVE\r\n$%d\r\n%s\r\n", len, text);
+    buf_printf(out, add ? "*2\r\n$11\r\nCLUSTER.ADD\r\n$%d\r\n%s\r\n" : "*2\r\n$14\r\nCLUSTER.REMOVE\r\n$%d\r\n%s\r\n",
+               len, text);
 }
 
 static void next_step(struct sim *s, struct sim_client *c, uint64_t after_us)
@@ -517,14 +545,30 @@ void operators_step(struct sim *s, struct sim_client *c)
     uint64_t after = 0;
     switch (x->kind) {
     case STEP_ADD:
-    case STEP_REMOVE: ask(s, c, x); return;
-    case STEP_START: start(s, n); break;
-    case STEP_RETIRE: retire(s, n); break;
-    case STEP_RESTART: done = restarted(s, n, x); break;
-    case STEP_WAIT: after = x->arg; break;
-    case STEP_COPY: done = operators_copy(s, n); break;
-    case STEP_RESTORE: done = operators_restore(s, n); break;
-    case STEP_SUSPEND: sim_node_pause(s, n, s->healed ? 0 : x->arg); break;
+    case STEP_REMOVE:
+        ask(s, c, x);
+        return;
+    case STEP_START:
+        start(s, n);
+        break;
+    case STEP_RETIRE:
+        retire(s, n);
+        break;
+    case STEP_RESTART:
+        done = restarted(s, n, x);
+        break;
+    case STEP_WAIT:
+        after = x->arg;
+        break;
+    case STEP_COPY:
+        done = operators_copy(s, n);
+        break;
+    case STEP_RESTORE:
+        done = operators_restore(s, n);
+        break;
+    case STEP_SUSPEND:
+        sim_node_pause(s, n, s->healed ? 0 : x->arg);
+        break;
     case STEP_QUIET:
         w->quiet = !s->healed;
         done = s->healed || !clients_wait(s, false);
@@ -534,9 +578,14 @@ void operators_step(struct sim *s, struct sim_client *c)
         sim_sleep(s, s->healed || !done ? 0 : x->arg);
         w->quiet = false;
         break;
-    case STEP_SHRINK: medium_limit(n->disk, medium_bytes(n->disk) + 600000); break;
-    case STEP_SETTLE: done = all_placed(s, why, sizeof why); break;
-    default: SYN_UNREACHABLE();
+    case STEP_SHRINK:
+        medium_limit(n->disk, medium_bytes(n->disk) + 600000);
+        break;
+    case STEP_SETTLE:
+        done = all_placed(s, why, sizeof why);
+        break;
+    default:
+        SYN_UNREACHABLE();
     }
     if (done) {
         next_step(s, c, after + 1000);

@@ -1,4 +1,5 @@
-/* What operators do to a cluster in its life (docs/internals/simulator.md, "Operators"): plans of small steps, carried out one after the other by a client of their own. */
+/* What operators do to a cluster in its life (docs/internals/simulator.md, "Operators"): plans of small steps, carried
+ * out one after the other by a client of their own. */
 #ifndef SYN_SIM_OPERATORS_H
 #define SYN_SIM_OPERATORS_H
 
@@ -33,30 +34,32 @@ struct operators {
     struct prng prng;
     struct step plan[PLAN_STEPS_MAX];
     uint32_t at, count;
-    uint64_t since_us;         /* when this step began */
+    uint64_t since_us; /* when this step began */
     uint32_t tries;
-    uint64_t life;             /* RESTART: of the process that was asked to stop */
-    bool begun;                /* this step */
-    bool quiet;                /* clients begin nothing new */
-    uint32_t names;            /* that came and went without a node */
+    uint64_t life;  /* RESTART: of the process that was asked to stop */
+    bool begun;     /* this step */
+    bool quiet;     /* clients begin nothing new */
+    uint32_t names; /* that came and went without a node */
     struct operator_settings now;
-    struct medium *copy;    /* owned */
-    uint64_t copy_blocks;      /* of the log, durable there */
+    struct medium *copy;  /* owned */
+    uint64_t copy_blocks; /* of the log, durable there */
 };
 
 void operators_open(struct sim *s);
 void operators_start(struct sim *s);
 void operators_close(struct sim *s);
-void operators_options(struct sim *s, struct sim_node *n);      /* before each start: its settings and list of members */
+void operators_options(struct sim *s, struct sim_node *n); /* before each start: its settings and list of members */
 void operators_step(struct sim *s, struct sim_client *c);
 /* operators_copy.c: the steps COPY and RESTORE; true when they are done. */
 bool operators_copy(struct sim *s, struct sim_node *n);
 bool operators_restore(struct sim *s, struct sim_node *n);
 void operators_answered(struct sim *s, struct sim_client *c, const struct sim_op *o);
 void operators_write(const struct sim_op *o, struct buf *out);
-uint32_t operators_members(const struct sim *s);                /* how many the cluster counts */
-bool operators_busy(const struct sim *s);                       /* a plan is under way, or its effects are */
-bool operators_need_all(const struct sim *s); /* nobody may stay away: another number of replicas waits for each member, and for its newest program */
-bool operators_settled(struct sim *s, char *why, size_t size);  /* every group is where it should be, and nothing is left to do */
+uint32_t operators_members(const struct sim *s); /* how many the cluster counts */
+bool operators_busy(const struct sim *s);        /* a plan is under way, or its effects are */
+bool operators_need_all(const struct sim *s); /* nobody may stay away: another number of replicas waits for each member,
+                                                 and for its newest program */
+bool operators_settled(struct sim *s, char *why,
+                       size_t size); /* every group is where it should be, and nothing is left to do */
 
 #endif

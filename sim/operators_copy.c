@@ -1,6 +1,7 @@
-/* The operator who puts a machine back to an earlier copy of its disk (docs/internals/raft.md, "An old copy"). What nobody has heard of cannot be noticed: he takes
- * the copy when nothing is being written, and puts it back when all the others know, on disk too, that the machine wrote more since: more than it may
- * write in a few starts in which it reaches nobody. */
+/* The operator who puts a machine back to an earlier copy of its disk (docs/internals/raft.md, "An old copy"). What
+ * nobody has heard of cannot be noticed: he takes the copy when nothing is being written, and puts it back when all the
+ * others know, on disk too, that the machine wrote more since: more than it may write in a few starts in which it
+ * reaches nobody. */
 #include "operators.h"
 
 #include "nodes/base_node/rules.h"
@@ -12,8 +13,11 @@ static bool all_know(const struct sim *s, const struct sim_node *n, bool on_disk
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *o = &s->nodes[i];
-        bool raised = o->up && node_rules(o->node) > RULES_FIRST; /* or a link may do without saying how far the log is */
-        if (o != n && !o->off && (!raised || node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {
+        bool raised =
+            o->up && node_rules(o->node) > RULES_FIRST; /* or a link may do without saying how far the log is */
+        if (o != n && !o->off &&
+            (!raised ||
+             node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {
             return false;
         }
     }

@@ -1,8 +1,10 @@
-/* Streams as keys in the simulator (--work streams): clients add to a few streams, read them, and do to them what is done to keys: DEL, PEXPIRE, PERSIST, RENAME,
- * EXISTS, now and then FLUSHALL. After the heal each client reads all of them at every node.
+/* Streams as keys in the simulator (--work streams): clients add to a few streams, read them, and do to them what is
+ * done to keys: DEL, PEXPIRE, PERSIST, RENAME, EXISTS, now and then FLUSHALL. After the heal each client reads all of
+ * them at every node.
  *
- * Streams come in pairs that are renamed into each other. The history of a pair must be linearizable as a whole (wgl.h): what an entry says names the XADD that wrote it, so
- * whoever reads a stream says which entries it had, in their order. */
+ * Streams come in pairs that are renamed into each other. The history of a pair must be linearizable as a whole
+ * (wgl.h): what an entry says names the XADD that wrote it, so whoever reads a stream says which entries it had, in
+ * their order. */
 #include "sim_cache.h"
 
 #include "communication/resp.h"
@@ -12,8 +14,28 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { PAIRS = 3, NAMES = 2 * PAIRS, THINK_US_MEAN = 150000, GIVE_UP_US = 9000000, TTL_MS_MIN = 50, TTL_MS_MAX = 3000, BUDGET = 300000 };
-enum form { FORM_ADD = 1, FORM_ADD_THERE, FORM_RANGE, FORM_LEN, FORM_EXISTS, FORM_DEL, FORM_EXPIRE, FORM_PERSIST, FORM_RENAME, FORM_CLEAR, MODEL_LAPSE };
+enum {
+    PAIRS = 3,
+    NAMES = 2 * PAIRS,
+    THINK_US_MEAN = 150000,
+    GIVE_UP_US = 9000000,
+    TTL_MS_MIN = 50,
+    TTL_MS_MAX = 3000,
+    BUDGET = 300000
+};
+enum form {
+    FORM_ADD = 1,
+    FORM_ADD_THERE,
+    FORM_RANGE,
+    FORM_LEN,
+    FORM_EXISTS,
+    FORM_DEL,
+    FORM_EXPIRE,
+    FORM_PERSIST,
+    FORM_RENAME,
+    FORM_CLEAR,
+    MODEL_LAPSE
+};
 #define ANY UINT64_MAX /* a result that nobody learned */
 
 bool streams_on(const struct sim *s)
@@ -27,7 +49,8 @@ static const char *name_of(uint32_t i)
     return all[i];
 }
 
-/* --- requests. Of an operation: mode is the form, resource the name, ttl_ms a time to live, token what it was answered, newest the id of its entry (XADD). */
+/* --- requests. Of an operation: mode is the form, resource the name, ttl_ms a time to live, token what it was
+ * answered, newest the id of its entry (XADD). */
 
 static void word(struct buf *b, const char *text)
 {
@@ -56,8 +79,9 @@ static void add_write(uint64_t op, bool there, const char *name, struct buf *out
 
 void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out)
 {
-    static const char *const words[] = {[FORM_RANGE] = "XRANGE", [FORM_LEN] = "XLEN", [FORM_EXISTS] = "EXISTS", [FORM_DEL] = "DEL", [FORM_EXPIRE] = "PEXPIRE",
-                                        [FORM_PERSIST] = "PERSIST", [FORM_RENAME] = "RENAME", [FORM_CLEAR] = "FLUSHALL"};
+    static const char *const words[] = {
+        [FORM_RANGE] = "XRANGE",   [FORM_LEN] = "XLEN",        [FORM_EXISTS] = "EXISTS", [FORM_DEL] = "DEL",
+        [FORM_EXPIRE] = "PEXPIRE", [FORM_PERSIST] = "PERSIST", [FORM_RENAME] = "RENAME", [FORM_CLEAR] = "FLUSHALL"};
     const struct sim_op *o = &s->ops[op];
     const char *name = name_of(o->resource);
     char ms[24];
@@ -66,7 +90,11 @@ void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out)
         return;
     }
     snprintf(ms, sizeof ms, "%u", o->ttl_ms);
-    buf_printf(out, "*%d\r\n", o->mode == FORM_RANGE ? 4 : o->mode == FORM_EXPIRE || o->mode == FORM_RENAME ? 3 : o->mode == FORM_CLEAR ? 1 : 2);
+    buf_printf(out, "*%d\r\n",
+               o->mode == FORM_RANGE                              ? 4
+               : o->mode == FORM_EXPIRE || o->mode == FORM_RENAME ? 3
+               : o->mode == FORM_CLEAR                            ? 1
+                                                                  : 2);
     word(out, words[o->mode]);
     if (o->mode == FORM_CLEAR) {
         return;
@@ -98,7 +126,8 @@ static uint64_t ask_new(struct sim *s, struct sim_client *c, enum form form, uin
     o->mode = (uint8_t)form;
     o->untracked = true;
     o->ttl_ms = form == FORM_EXPIRE ? (uint32_t)prng_range(&c->prng, TTL_MS_MIN, TTL_MS_MAX) : 0;
-    TRACE(s, "client %u op %llu asks n%u: form %d of %s", c->index, (unsigned long long)op, c->node + 1, (int)form, name_of(name));
+    TRACE(s, "client %u op %llu asks n%u: form %d of %s", c->index, (unsigned long long)op, c->node + 1, (int)form,
+          name_of(name));
     return op;
 }
 
@@ -116,15 +145,17 @@ static void wait_for(struct sim *s, struct sim_client *c, uint64_t op)
 
 static enum form some_form(struct sim_client *c)
 {
-    static const uint8_t forms[] = {FORM_ADD, FORM_ADD, FORM_ADD, FORM_ADD, FORM_ADD, FORM_ADD_THERE, FORM_RANGE, FORM_RANGE, FORM_RANGE, FORM_RANGE, FORM_LEN,
-                                    FORM_EXISTS, FORM_DEL, FORM_DEL, FORM_EXPIRE, FORM_PERSIST, FORM_RENAME, FORM_RENAME};
+    static const uint8_t forms[] = {FORM_ADD,   FORM_ADD,   FORM_ADD,    FORM_ADD,     FORM_ADD,    FORM_ADD_THERE,
+                                    FORM_RANGE, FORM_RANGE, FORM_RANGE,  FORM_RANGE,   FORM_LEN,    FORM_EXISTS,
+                                    FORM_DEL,   FORM_DEL,   FORM_EXPIRE, FORM_PERSIST, FORM_RENAME, FORM_RENAME};
     return prng_chance(&c->prng, 15000) ? FORM_CLEAR : (enum form)forms[prng_below(&c->prng, sizeof forms)];
 }
 
 /* Sometimes several at once: a pipeline sees its own commands in their order. */
 static void act(struct sim *s, struct sim_client *c)
 {
-    uint32_t pair = (uint32_t)prng_below(&c->prng, PAIRS), n = prng_chance(&c->prng, 150000) ? (uint32_t)prng_range(&c->prng, 2, 3) : 1;
+    uint32_t pair = (uint32_t)prng_below(&c->prng, PAIRS),
+             n = prng_chance(&c->prng, 150000) ? (uint32_t)prng_range(&c->prng, 2, 3) : 1;
     uint64_t op = ask_new(s, c, some_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
     for (uint32_t i = 1; i < n && c->expect_count < SIM_EXPECT_MAX / 2; i++) {
         op_send(s, c, op);
@@ -133,7 +164,8 @@ static void act(struct sim *s, struct sim_client *c)
     wait_for(s, c, op);
 }
 
-/* A new cluster's streams are no keys until all its members have said that they know them, and each node hears of that by itself. */
+/* A new cluster's streams are no keys until all its members have said that they know them, and each node hears of that
+ * by itself. */
 static bool knows_keys(struct sim *s, uint32_t node)
 {
     const struct sim_node *n = &s->nodes[node];
@@ -148,7 +180,8 @@ void streams_next(struct sim *s, struct sim_client *c)
     while (s->healed && c->drain_at < s->n_nodes * NAMES && !cache_serves(s, c->drain_at / NAMES)) {
         c->drain_at += NAMES;
     }
-    if (s->healed && (c->drain_at >= s->n_nodes * NAMES || !s->knows_keys)) { /* one that began with a member away may stay as it was */
+    if (s->healed && (c->drain_at >= s->n_nodes * NAMES ||
+                      !s->knows_keys)) { /* one that began with a member away may stay as it was */
         c->state = CLIENT_STOPPED;
         client_close(s, c);
         return;
@@ -157,7 +190,8 @@ void streams_next(struct sim *s, struct sim_client *c)
     if (c->conn >= 0 && (s->healed ? c->node != node : prng_chance(&c->prng, 15000))) {
         client_close(s, c);
     }
-    if (!knows_keys(s, c->conn < 0 ? node : c->node) || (c->conn < 0 && !client_connect(s, c, node)) || c->expect_count > SIM_EXPECT_MAX / 2) {
+    if (!knows_keys(s, c->conn < 0 ? node : c->node) || (c->conn < 0 && !client_connect(s, c, node)) ||
+        c->expect_count > SIM_EXPECT_MAX / 2) {
         idle(s, c);
     } else if (s->healed) {
         wait_for(s, c, ask_new(s, c, FORM_RANGE, c->drain_at % NAMES));
@@ -211,8 +245,9 @@ static bool entries(struct sim *s, struct reader *r, uint32_t count, uint64_t *h
     struct resp_value v;
     *hash = count > 0 ? CSIM_HASH_NONE : 0;
     for (uint32_t i = 0; i < count; i++) {
-        bool ok = resp_next(r, &v) && v.type == RT_ARRAY && v.count == 2 && resp_next(r, &v) && v.type == RT_BULK && resp_next(r, &v) && v.type == RT_ARRAY && v.count == 2 &&
-                  resp_next(r, &v) && resp_next(r, &v) && v.type == RT_BULK;
+        bool ok = resp_next(r, &v) && v.type == RT_ARRAY && v.count == 2 && resp_next(r, &v) && v.type == RT_BULK &&
+                  resp_next(r, &v) && v.type == RT_ARRAY && v.count == 2 && resp_next(r, &v) && resp_next(r, &v) &&
+                  v.type == RT_BULK;
         uint64_t op = ok ? entry_of(v.str) : 0;
         if (op == 0 || op >= s->n_ops) {
             return false;
@@ -236,13 +271,20 @@ void streams_on_ok(struct sim *s, struct sim_op *o, slice_t reply)
         ok = v.type == RT_BULK || (v.type == RT_NULL && o->mode == FORM_ADD_THERE);
         o->newest = v.type == RT_BULK ? entry_id(v.str) : 0;
         break;
-    case FORM_RANGE: ok = v.type == RT_ARRAY && entries(s, &r, (uint32_t)v.count, &o->token); break;
+    case FORM_RANGE:
+        ok = v.type == RT_ARRAY && entries(s, &r, (uint32_t)v.count, &o->token);
+        break;
     case FORM_CLEAR:
-    case FORM_RENAME: ok = v.type == RT_SIMPLE; break;
-    default: ok = v.type == RT_INT; break;
+    case FORM_RENAME:
+        ok = v.type == RT_SIMPLE;
+        break;
+    default:
+        ok = v.type == RT_INT;
+        break;
     }
     if (!ok) {
-        sim_fail(s, "a client that asked for a stream, form %u, was answered %.*s", o->mode, (int)(reply.len < 160 ? reply.len : 160), (const char *)reply.ptr);
+        sim_fail(s, "a client that asked for a stream, form %u, was answered %.*s", o->mode,
+                 (int)(reply.len < 160 ? reply.len : 160), (const char *)reply.ptr);
     }
 }
 
@@ -250,12 +292,14 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
 {
     enum error_word w = ERROR_ERR;
     bool known = error_find(text, &w);
-    bool slept = s->slept_us > 0 && text.len > 50 && memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
+    bool slept = s->slept_us > 0 && text.len > 50 &&
+                 memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
     if (o->mode == FORM_RENAME && slice_eq(text, SLICE_LIT("ERR no such key"))) {
         o->status = OP_OK;
         o->token = 0;
     } else if (!known || (w == ERROR_ERR && !slept)) {
-        sim_fail(s, "a client that asked for a stream, form %u, was told %.*s", o->mode, (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
+        sim_fail(s, "a client that asked for a stream, form %u, was told %.*s", o->mode,
+                 (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
     } else if (w == ERROR_UNCERTAIN || o->mode == FORM_CLEAR) { /* some of it may be done */
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;
@@ -264,12 +308,13 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
     }
 }
 
-/* --- what must hold: a pair's two streams are one object. W_HASH: of its entries, 0: there is no such key; W_TTL: the earliest end of its time to live, 0: none;
- * W_ID: the greatest id of an entry that a client was told */
+/* --- what must hold: a pair's two streams are one object. W_HASH: of its entries, 0: there is no such key; W_TTL: the
+ * earliest end of its time to live, 0: none; W_ID: the greatest id of an entry that a client was told */
 
 enum { W_HASH, W_LEN, W_TTL, W_ID, W_COUNT };
 
-/* An entry that nobody ever read was in no stream that anybody read: all such streams are alike, and the search need not try every order. */
+/* An entry that nobody ever read was in no stream that anybody read: all such streams are alike, and the search need
+ * not try every order. */
 #define UNSEEN (UINT64_C(1) << 63) /* in arg[2], beside the id */
 enum { HASH_UNSEEN = 1 };
 
@@ -328,18 +373,30 @@ static bool model_step(struct wgl_state *st, const struct wgl_op *op)
     uint64_t *w = &st->w[op->arg[0] * W_COUNT], *other = &st->w[(op->arg[0] ^ 1u) * W_COUNT];
     bool there = w[W_HASH] != 0;
     switch (op->kind) {
-    case FORM_ADD: return add(w, op);
-    case FORM_ADD_THERE: return op->result == 0 || add(w, op); /* what is just being made, ended or renamed may count as there, or not */
-    case FORM_RANGE: return op->result == w[W_HASH];
-    case FORM_LEN: return op->result == w[W_LEN];
-    case FORM_EXISTS: return op->result == there;
-    case FORM_DEL: return fits(op, there) && gone(w);
-    case FORM_EXPIRE: return timed(w, op, op->arg[2]);
-    case FORM_PERSIST: return timed(w, op, 0);
-    case FORM_RENAME: return renamed(w, other, op);
-    case FORM_CLEAR: return gone(w); /* each by itself */
-    case MODEL_LAPSE: return w[W_TTL] == op->arg[2] ? gone(w) : other[W_TTL] == op->arg[2] && gone(other);
-    default: return false;
+    case FORM_ADD:
+        return add(w, op);
+    case FORM_ADD_THERE:
+        return op->result == 0 || add(w, op); /* what is just being made, ended or renamed may count as there, or not */
+    case FORM_RANGE:
+        return op->result == w[W_HASH];
+    case FORM_LEN:
+        return op->result == w[W_LEN];
+    case FORM_EXISTS:
+        return op->result == there;
+    case FORM_DEL:
+        return fits(op, there) && gone(w);
+    case FORM_EXPIRE:
+        return timed(w, op, op->arg[2]);
+    case FORM_PERSIST:
+        return timed(w, op, 0);
+    case FORM_RENAME:
+        return renamed(w, other, op);
+    case FORM_CLEAR:
+        return gone(w); /* each by itself */
+    case MODEL_LAPSE:
+        return w[W_TTL] == op->arg[2] ? gone(w) : other[W_TTL] == op->arg[2] && gone(other);
+    default:
+        return false;
     }
 }
 
@@ -354,7 +411,10 @@ static uint64_t earliest_end(const struct sim_op *o)
 static size_t put_clear(const struct sim_op *o, struct wgl_op *out)
 {
     for (uint32_t i = 0; i < 2; i++) {
-        out[i] = (struct wgl_op){.kind = FORM_CLEAR, .call_at = o->call_us, .return_at = o->status == OP_OK ? o->return_us : WGL_NEVER, .arg = {i, 0, 0}};
+        out[i] = (struct wgl_op){.kind = FORM_CLEAR,
+                                 .call_at = o->call_us,
+                                 .return_at = o->status == OP_OK ? o->return_us : WGL_NEVER,
+                                 .arg = {i, 0, 0}};
     }
     return 2;
 }
@@ -371,7 +431,11 @@ static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
         return put_clear(o, out);
     }
     bool adds = o->mode == FORM_ADD || o->mode == FORM_ADD_THERE;
-    out[0] = (struct wgl_op){.kind = o->mode, .call_at = o->call_us, .return_at = o->return_us, .arg = {o->resource % 2}, .result = o->token};
+    out[0] = (struct wgl_op){.kind = o->mode,
+                             .call_at = o->call_us,
+                             .return_at = o->return_us,
+                             .arg = {o->resource % 2},
+                             .result = o->token};
     if (adds) { /* the others have no number: those that are alike count once */
         out[0].arg[1] = o->grant_us != 0 ? op : 0;
         out[0].arg[2] = (done ? o->newest : 0) | (o->grant_us == 0 ? UNSEEN : 0);
@@ -384,13 +448,14 @@ static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
         return 1;
     }
     out[0].arg[2] = clocks_trusted(s) ? earliest_end(o) : o->call_us;
-    out[1] = (struct wgl_op){.kind = MODEL_LAPSE, .call_at = out[0].arg[2], .return_at = WGL_NEVER, .arg = {0, 0, out[0].arg[2]}};
+    out[1] = (struct wgl_op){
+        .kind = MODEL_LAPSE, .call_at = out[0].arg[2], .return_at = WGL_NEVER, .arg = {0, 0, out[0].arg[2]}};
     return 2;
 }
 
 struct history {
     struct wgl_op *ops;
-    uint64_t *numbers;     /* of the clients' operations */
+    uint64_t *numbers; /* of the clients' operations */
     size_t n;
 };
 
@@ -398,8 +463,9 @@ static void trace_history(struct sim *s, const struct history *h, size_t from)
 {
     for (size_t i = from > 20 ? from - 20 : 0; i < h->n && i < from + 20; i++) {
         const struct wgl_op *o = &h->ops[i];
-        TRACE(s, "op %llu form %u of %llu from %llu to %lld gives %llx", (unsigned long long)h->numbers[i], o->kind, (unsigned long long)o->arg[0],
-              (unsigned long long)o->call_at, (long long)o->return_at, (unsigned long long)o->result);
+        TRACE(s, "op %llu form %u of %llu from %llu to %lld gives %llx", (unsigned long long)h->numbers[i], o->kind,
+              (unsigned long long)o->arg[0], (unsigned long long)o->call_at, (long long)o->return_at,
+              (unsigned long long)o->result);
     }
 }
 
@@ -427,16 +493,21 @@ static void check_pair(struct sim *s, uint32_t pair, struct history *h)
     const struct wgl_op *o = &h->ops[blocked];
     if (v == WGL_UNKNOWN) {
         s->r->undecided++;
-        TRACE(s, "unknown: %s and %s, %zu operations, %zu placed, stuck at op %llu", name_of(2 * pair), name_of(2 * pair + 1), h->n, deepest, (unsigned long long)h->numbers[blocked]);
+        TRACE(s, "unknown: %s and %s, %zu operations, %zu placed, stuck at op %llu", name_of(2 * pair),
+              name_of(2 * pair + 1), h->n, deepest, (unsigned long long)h->numbers[blocked]);
         return;
     }
-    sim_fail(s, "MC3: %s and %s are not linearizable: %zu of %zu placed, stuck at op %llu (form %u, called %llu us, answered %lld us)", name_of(2 * pair), name_of(2 * pair + 1),
-             deepest, h->n, (unsigned long long)h->numbers[blocked], o->kind, (unsigned long long)o->call_at, (long long)o->return_at);
+    sim_fail(s,
+             "MC3: %s and %s are not linearizable: %zu of %zu placed, stuck at op %llu (form %u, called %llu us, "
+             "answered %lld us)",
+             name_of(2 * pair), name_of(2 * pair + 1), deepest, h->n, (unsigned long long)h->numbers[blocked], o->kind,
+             (unsigned long long)o->call_at, (long long)o->return_at);
 }
 
 void streams_history_check(struct sim *s)
 {
-    struct history h = {.ops = malloc(2 * s->n_ops * sizeof *h.ops), .numbers = malloc((2 * s->n_ops + 1) * sizeof *h.numbers)};
+    struct history h = {.ops = malloc(2 * s->n_ops * sizeof *h.ops),
+                        .numbers = malloc((2 * s->n_ops + 1) * sizeof *h.numbers)};
     syn_assert(h.ops != NULL && h.numbers != NULL);
     for (uint32_t pair = 0; pair < PAIRS && streams_on(s) && !s->failed; pair++) {
         check_pair(s, pair, &h);

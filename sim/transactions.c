@@ -1,7 +1,8 @@
-/* Transactions in the simulator (--work transactions): clients move money between accounts of one group, in several ways, and look at all accounts at once.
+/* Transactions in the simulator (--work transactions): clients move money between accounts of one group, in several
+ * ways, and look at all accounts at once.
  *
- * What must hold of every look: T-sum, nothing is made or lost; T-count, each transfer that was acknowledged before is there, none is there twice, and none that
- * nobody has asked for. Accounts begin with nothing and may go below it. */
+ * What must hold of every look: T-sum, nothing is made or lost; T-count, each transfer that was acknowledged before is
+ * there, none is there twice, and none that nobody has asked for. Accounts begin with nothing and may go below it. */
 #include "marks.h"
 #include "sim_cache.h"
 
@@ -13,7 +14,10 @@
 enum { ACCOUNTS = 5, THINK_US_MEAN = 40000, GIVE_UP_US = 9000000, LEAD_MULTI = 1 /* OK */ };
 enum form { FORM_MOVE = 1, FORM_WATCH, FORM_READ, FORM_SWAP, FORM_LOOK, FORM_NOISE, FORM_SCRIPT };
 
-struct transfer { uint32_t from, to; int64_t much; };
+struct transfer {
+    uint32_t from, to;
+    int64_t much;
+};
 
 bool bank_on(const struct sim *s)
 {
@@ -73,8 +77,14 @@ static void script(struct buf *out, const struct transfer *t)
 {
     char much[24];
     snprintf(much, sizeof much, "%lld", (long long)t->much);
-    const char *const words[] = {"EVAL", "redis.call('DECRBY',KEYS[1],ARGV[1]) redis.call('INCRBY',KEYS[2],ARGV[1]) return redis.call('INCR',KEYS[3])", "3", account(t->from),
-                                 account(t->to), "{bank}transfers", much};
+    const char *const words[] = {
+        "EVAL",
+        "redis.call('DECRBY',KEYS[1],ARGV[1]) redis.call('INCRBY',KEYS[2],ARGV[1]) return redis.call('INCR',KEYS[3])",
+        "3",
+        account(t->from),
+        account(t->to),
+        "{bank}transfers",
+        much};
     uint32_t n = sizeof words / sizeof words[0];
     buf_printf(out, "*%u\r\n", n);
     for (uint32_t i = 0; i < n; i++) {
@@ -107,9 +117,15 @@ void bank_ask_write(const struct sim_op *o, struct buf *out)
         word(out, account(t.from));
         word(out, account(t.to));
         break;
-    case FORM_SCRIPT: script(out, &t); break;
-    case FORM_NOISE: command(out, "INCR", "{bank}noise", NULL); break;
-    default: bank_write_all(out, o); break;
+    case FORM_SCRIPT:
+        script(out, &t);
+        break;
+    case FORM_NOISE:
+        command(out, "INCR", "{bank}noise", NULL);
+        break;
+    default:
+        bank_write_all(out, o);
+        break;
     }
 }
 
@@ -119,7 +135,9 @@ uint32_t bank_lead(const struct sim_op *o)
     if (marks_own(o)) {
         return marks_lead(o);
     }
-    return o->mode == FORM_LOOK ? LEAD_MULTI + ACCOUNTS + 1 : o->mode == FORM_MOVE || o->mode == FORM_SWAP ? LEAD_MULTI + 3 : 0;
+    return o->mode == FORM_LOOK                           ? LEAD_MULTI + ACCOUNTS + 1
+           : o->mode == FORM_MOVE || o->mode == FORM_SWAP ? LEAD_MULTI + 3
+                                                          : 0;
 }
 
 static void ask(struct sim *s, struct sim_client *c, uint8_t form, uint32_t accounts, uint64_t much)
@@ -137,7 +155,8 @@ static void ask(struct sim *s, struct sim_client *c, uint8_t form, uint32_t acco
     }
     s->bank.asked += moves(o);
     o->enqueue_index = s->bank.done; /* that were acknowledged when it was asked */
-    TRACE(s, "client %u op %llu asks n%u: form %d, accounts %u", c->index, (unsigned long long)op, c->node + 1, (int)form, accounts);
+    TRACE(s, "client %u op %llu asks n%u: form %d, accounts %u", c->index, (unsigned long long)op, c->node + 1,
+          (int)form, accounts);
     c->op = op;
     c->state = CLIENT_WAITS;
     client_wake(s, c, GIVE_UP_US);
@@ -165,14 +184,16 @@ void bank_next(struct sim *s, struct sim_client *c)
         idle(s, c);
         return;
     }
-    if (!s->healed && !s->typed && prng_chance(&c->prng, 600000)) { /* typed nodes keep keys and locks in different groups */
+    if (!s->healed && !s->typed &&
+        prng_chance(&c->prng, 600000)) { /* typed nodes keep keys and locks in different groups */
         uint64_t mark = 0;
         uint8_t form = marks_choose(s, c, &mark);
         ask(s, c, form, 0, mark);
         return;
     }
     uint64_t r = s->healed ? 100 : prng_below(&c->prng, 100);
-    uint32_t from = (uint32_t)prng_below(&c->prng, ACCOUNTS), to = (from + 1 + (uint32_t)prng_below(&c->prng, ACCOUNTS - 1)) % ACCOUNTS;
+    uint32_t from = (uint32_t)prng_below(&c->prng, ACCOUNTS),
+             to = (from + 1 + (uint32_t)prng_below(&c->prng, ACCOUNTS - 1)) % ACCOUNTS;
     enum form form = r < 20 ? FORM_MOVE : r < 35 ? FORM_SCRIPT : r < 60 ? FORM_WATCH : r < 70 ? FORM_NOISE : FORM_LOOK;
     ask(s, c, form, from * ACCOUNTS + to, prng_range(&c->prng, 1, 20));
 }
@@ -204,8 +225,8 @@ static void look(struct sim *s, const struct sim_op *o, struct reader r)
     } else if (sum != 0) {
         sim_fail(s, "T-sum: all accounts have %lld together", (long long)sum);
     } else if ((uint64_t)transfers < o->enqueue_index || (uint64_t)transfers > s->bank.asked) {
-        sim_fail(s, "T-count: %lld transfers are there, %llu were acknowledged before and %llu asked for", (long long)transfers, (unsigned long long)o->enqueue_index,
-                 (unsigned long long)s->bank.asked);
+        sim_fail(s, "T-count: %lld transfers are there, %llu were acknowledged before and %llu asked for",
+                 (long long)transfers, (unsigned long long)o->enqueue_index, (unsigned long long)s->bank.asked);
     }
 }
 
@@ -233,9 +254,11 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
 void bank_on_error(struct sim *s, struct sim_op *o, slice_t text)
 {
     enum error_word w;
-    bool slept = s->slept_us > 0 && text.len > 50 && memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
+    bool slept = s->slept_us > 0 && text.len > 50 &&
+                 memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
     if (!error_find(text, &w) || (w == ERROR_ERR && !slept)) {
-        sim_fail(s, "a transaction, form %u, was answered %.*s", o->mode, (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
+        sim_fail(s, "a transaction, form %u, was answered %.*s", o->mode, (int)(text.len < 160 ? text.len : 160),
+                 (const char *)text.ptr);
     } else if (w == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;

@@ -24,16 +24,19 @@ static void draw(struct sim *s)
 
 void typed_shape(struct sim *s)
 {
-    static const uint32_t acts = 1u << SIM_ACT_SETTINGS | 1u << SIM_ACT_FACTOR | 1u << SIM_ACT_ADD | 1u << SIM_ACT_GROW | 1u << SIM_ACT_OLD_LISTS | 1u << SIM_ACT_SUSPEND |
+    static const uint32_t acts = 1u << SIM_ACT_SETTINGS | 1u << SIM_ACT_FACTOR | 1u << SIM_ACT_ADD |
+                                 1u << SIM_ACT_GROW | 1u << SIM_ACT_OLD_LISTS | 1u << SIM_ACT_SUSPEND |
                                  1u << SIM_ACT_NIGHT | 1u << SIM_ACT_SLEEP;
-    s->typed = !consensus_doubts(s->o.protocol) && s->n_nodes > 1 && s->o.diverge == DIVERGE_NOBODY && (s->o.types || (s->o.seed % TYPED_SEEDS == 5 && s->o.nodes == 0 && s->o.groups == 0 && !s->o.lite));
+    s->typed = !consensus_doubts(s->o.protocol) && s->n_nodes > 1 && s->o.diverge == DIVERGE_NOBODY &&
+               (s->o.types || (s->o.seed % TYPED_SEEDS == 5 && s->o.nodes == 0 && s->o.groups == 0 && !s->o.lite));
     if (!s->typed) {
         return;
     }
     draw(s);
     s->founders = s->n_nodes;
     s->n_groups = s->n_groups < 3 ? 3 : s->n_groups;
-    s->o.faults_off |= 1ull << FAULT_WIPE | 1ull << FAULT_DISK_FLIP | 1ull << FAULT_OP_REMOVE | 1ull << FAULT_OP_UPGRADE;
+    s->o.faults_off |=
+        1ull << FAULT_WIPE | 1ull << FAULT_DISK_FLIP | 1ull << FAULT_OP_REMOVE | 1ull << FAULT_OP_UPGRADE;
     s->o.acts = s->o.acts_given ? s->o.acts & acts : acts;
     s->o.acts_given = true;
 }
@@ -81,7 +84,8 @@ uint32_t typed_replicas(const struct sim *s, uint32_t group, uint32_t factor)
 }
 
 /* What all members but this one serve. */
-static uint32_t served_without(const struct sim *s, const struct node *knows, const struct served *served, uint32_t node)
+static uint32_t served_without(const struct sim *s, const struct node *knows, const struct served *served,
+                               uint32_t node)
 {
     uint32_t all = 0;
     for (uint32_t i = 0; i < s->n_nodes; i++) {
@@ -98,7 +102,8 @@ bool typed_settled(const struct sim *s, char *why, size_t size)
         uint32_t now = node_serves(knows, i + 1), wish = s->nodes[i].opt.serves;
         uint32_t lost = served_by(&served, now) & ~served_by(&served, wish) & ~served_without(s, knows, &served, i);
         if (s->nodes[i].member && now != wish && lost == 0) {
-            snprintf(why, size, "n%u was started to serve %u, others could do what it did, and it still serves %u", i + 1, wish, now);
+            snprintf(why, size, "n%u was started to serve %u, others could do what it did, and it still serves %u",
+                     i + 1, wish, now);
             return false;
         }
     }

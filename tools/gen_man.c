@@ -1,5 +1,5 @@
-/* Writes manual pages from the tables of settings (config_table.h) and of commands and their options (src/cli). The page of the whole program,
- * docs/man/synaxis.1, is written by hand. */
+/* Writes manual pages from the tables of settings (config_table.h) and of commands and their options (src/cli). The
+ * page of the whole program, docs/man/synaxis.1, is written by hand. */
 #include "gen_man.h"
 
 #include "cli/commands.h"
@@ -31,7 +31,8 @@ static void put_argument(struct buf *out, const char *text)
 
 static void put_head(struct buf *out, const char *name, const char *section, const char *does)
 {
-    buf_append_str(out, ".\\\" Made from the tables in the source by tools/gen_docs.c; change those and run: gen_docs --write docs\n.Dd December 22, 2026\n.Dt ");
+    buf_append_str(out, ".\\\" Made from the tables in the source by tools/gen_docs.c; change those and run: gen_docs "
+                        "--write docs\n.Dd December 22, 2026\n.Dt ");
     for (const char *c = name; *c != '\0'; c++) {
         buf_put_u8(out, (uint8_t)toupper((unsigned char)*c));
     }
@@ -111,7 +112,8 @@ static void print_family(struct buf *out, const char *family, const char *does)
             put_option(out, &CLI_OPTIONS[i]);
         }
     }
-    buf_append_str(out, ".El\n.Pp\nA time is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d.\nExit codes and variables of the environment:\n"
+    buf_append_str(out, ".El\n.Pp\nA time is a number of milliseconds, or has a unit: 500ms, 90s, 5m, 2h, 1d.\nExit "
+                        "codes and variables of the environment:\n"
                         ".Xr synaxis 1 .\n.Sh SEE ALSO\n.Xr synaxis 1\n");
 }
 
@@ -161,26 +163,31 @@ static void put_setting(struct buf *out, const struct setting_info *s)
 void man_settings(struct buf *out)
 {
     put_head(out, "synaxis.conf", "5", "settings of a Synaxis node");
-    buf_append_str(out,
-                   ".Sh SYNOPSIS\n.Nm synaxis\n.Cm server\n.Fl -config\n.Pa /etc/synaxis/synaxis.conf\n"
-                   ".Sh DESCRIPTION\nEach line is\n.Li NAME=value ;\nwhat follows a\n.Li #\nis a comment.\n"
-                   "Of two lines for one setting the later counts.\n"
-                   "An unknown name, or a value that is not accepted, stops the start; all faults are named at once.\n.Pp\n"
-                   "The environment wins over the file\n.Pq Ev SYNAXIS_NAME , No or else Ev NAME ,\nand flags win over both:\n.Fl -name\nin lower case, with dashes for underscores.\n.Pp\n"
-                   "A secret is all that stands behind the\n.Li = ,\nso its comment needs a line of its own.\n"
-                   "A secret can also come from a file:\n.Li REQUIREPASS_FILE=/etc/synaxis/password .\n.Pp\n"
-                   "To see what a start would say, without starting anything:\n"
-                   ".Dl synaxis server --config /etc/synaxis/synaxis.conf --check-config\n"
-                   ".Sh SETTINGS\n.Bl -tag -width indent\n");
+    buf_append_str(
+        out, ".Sh SYNOPSIS\n.Nm synaxis\n.Cm server\n.Fl -config\n.Pa /etc/synaxis/synaxis.conf\n"
+             ".Sh DESCRIPTION\nEach line is\n.Li NAME=value ;\nwhat follows a\n.Li #\nis a comment.\n"
+             "Of two lines for one setting the later counts.\n"
+             "An unknown name, or a value that is not accepted, stops the start; all faults are named at once.\n.Pp\n"
+             "The environment wins over the file\n.Pq Ev SYNAXIS_NAME , No or else Ev NAME ,\nand flags win over "
+             "both:\n.Fl -name\nin lower case, with dashes for underscores.\n.Pp\n"
+             "A secret is all that stands behind the\n.Li = ,\nso its comment needs a line of its own.\n"
+             "A secret can also come from a file:\n.Li REQUIREPASS_FILE=/etc/synaxis/password .\n.Pp\n"
+             "To see what a start would say, without starting anything:\n"
+             ".Dl synaxis server --config /etc/synaxis/synaxis.conf --check-config\n"
+             ".Sh SETTINGS\n.Bl -tag -width indent\n");
     for (int i = 0; i < SETTING_COUNT; i++) {
         if (strncmp(setting_table[i].meaning, "Later: ", strlen("Later: ")) != 0) {
             put_setting(out, &setting_table[i]);
         }
     }
-    buf_append_str(out,
-                   ".El\n.Sh FILES\n.Bl -tag -width indent\n.It Pa /etc/synaxis/synaxis.conf\nWhat the service of the package reads.\n"
-                   ".It Pa /var/lib/synaxis\nThe data of its node.\n.El\n"
-                   ".Sh EXAMPLES\nThe first of three nodes; the others differ in\n.Cm NODE_ID\nand\n.Cm NODE_HOST :\n"
-                   ".Bd -literal -offset indent\nCLUSTER_NODES=n1@10.0.0.1:7380,n2@10.0.0.2:7380,n3@10.0.0.3:7380\nNODE_ID=n1\nNODE_HOST=10.0.0.1\n"
-                   "DATA_DIR=/var/lib/synaxis\nREQUIREPASS=what clients must know\nPEER_KEYS=/etc/synaxis/keys\n.Ed\n.Sh SEE ALSO\n.Xr synaxis 1\n");
+    buf_append_str(
+        out,
+        ".El\n.Sh FILES\n.Bl -tag -width indent\n.It Pa /etc/synaxis/synaxis.conf\nWhat the service of the package "
+        "reads.\n"
+        ".It Pa /var/lib/synaxis\nThe data of its node.\n.El\n"
+        ".Sh EXAMPLES\nThe first of three nodes; the others differ in\n.Cm NODE_ID\nand\n.Cm NODE_HOST :\n"
+        ".Bd -literal -offset "
+        "indent\nCLUSTER_NODES=n1@10.0.0.1:7380,n2@10.0.0.2:7380,n3@10.0.0.3:7380\nNODE_ID=n1\nNODE_HOST=10.0.0.1\n"
+        "DATA_DIR=/var/lib/synaxis\nREQUIREPASS=what clients must know\nPEER_KEYS=/etc/synaxis/keys\n.Ed\n.Sh SEE "
+        "ALSO\n.Xr synaxis 1\n");
 }

@@ -13,7 +13,8 @@ int alarm_fd_new(void)
 
 void alarm_fd_set(int fd, uint64_t at_ms)
 {
-    struct itimerspec when = {.it_value = {.tv_sec = (time_t)(at_ms / 1000), .tv_nsec = (long)(at_ms % 1000 * 1000000)}};
+    struct itimerspec when = {
+        .it_value = {.tv_sec = (time_t)(at_ms / 1000), .tv_nsec = (long)(at_ms % 1000 * 1000000)}};
     int rc = timerfd_settime(fd, TFD_TIMER_ABSTIME, &when, NULL);
     syn_assert(rc == 0);
 }

@@ -1,8 +1,9 @@
 /* synaxis backup: one file with all that a running cluster has (docs/internals/backup.md).
  *
- * Every group is asked for a snapshot of this moment, group 0 last, since the others can be brought to agree with a later state of it and not with an earlier one; where
- * groups are divided by NODE_TYPE, that holds for the first of each kind. Then the snapshots are read, in the same order. One that is gone meanwhile, since its leader
- * changed or made another, is asked for anew, and so are the last ones then. */
+ * Every group is asked for a snapshot of this moment, group 0 last, since the others can be brought to agree with a
+ * later state of it and not with an earlier one; where groups are divided by NODE_TYPE, that holds for the first of
+ * each kind. Then the snapshots are read, in the same order. One that is gone meanwhile, since its leader changed or
+ * made another, is asked for anew, and so are the last ones then. */
 #include "cli/backup_file.h"
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
@@ -17,7 +18,10 @@
 
 enum { PATIENCE_MS = 60000, POLL_MS = 20, SHOW_MS = 200, TRIES_MAX = 50, LAST_MAX = 8 };
 
-struct cut { uint64_t index, source; bool made; };
+struct cut {
+    uint64_t index, source;
+    bool made;
+};
 
 struct backup {
     struct cli *c;
@@ -26,10 +30,10 @@ struct backup {
     struct buf settings, members;
     uint32_t groups, version;
     uint32_t last[LAST_MAX], n_last; /* groups that come behind all others, in their order */
-    struct cut *cuts;         /* owned; by group */
-    uint32_t done;            /* groups that are in the file */
+    struct cut *cuts;                /* owned; by group */
+    uint32_t done;                   /* groups that are in the file */
     uint64_t began_ms, shown_ms;
-    bool again;               /* a group was asked for anew: its state may be later than that of the last ones */
+    bool again; /* a group was asked for anew: its state may be later than that of the last ones */
 };
 
 static uint64_t wall_ms(void)
@@ -71,7 +75,8 @@ static void show(struct backup *b, bool last)
     b->shown_ms = now;
     fputs(terminal ? "\r\033[K" : "", b->c->err);
     if (last) {
-        fprintf(b->c->err, "%s: %u groups, %.1f MB in %.1f s\n", b->file.name, b->groups, (double)b->file.bytes / 1e6, (double)(now - b->began_ms) / 1e3);
+        fprintf(b->c->err, "%s: %u groups, %.1f MB in %.1f s\n", b->file.name, b->groups, (double)b->file.bytes / 1e6,
+                (double)(now - b->began_ms) / 1e3);
     } else {
         fprintf(b->c->err, "group %u of %u, %.1f MB", b->done + 1, b->groups, (double)b->file.bytes / 1e6);
     }
@@ -105,8 +110,9 @@ static int read_settings(struct backup *b)
     if (code != CLI_OK) {
         return code;
     }
-    if (!resp_map_get(reply, "groups", &groups) || !resp_map_get(reply, "version", &version) || !resp_map_get(reply, "settings", &settings) ||
-        !resp_map_get(reply, "members", &members) || groups.num <= 0 || groups.num > 65536 || !read_last(b, reply, groups.num)) {
+    if (!resp_map_get(reply, "groups", &groups) || !resp_map_get(reply, "version", &version) ||
+        !resp_map_get(reply, "settings", &settings) || !resp_map_get(reply, "members", &members) || groups.num <= 0 ||
+        groups.num > 65536 || !read_last(b, reply, groups.num)) {
         return not_understood(b);
     }
     b->groups = (uint32_t)groups.num;
@@ -123,7 +129,9 @@ static bool next_number(struct reader *r, uint64_t *out)
     if (!resp_next(r, &v)) {
         return false;
     }
-    *out = v.type == RT_INT ? (uint64_t)v.num : strtoull((const char *)v.str.ptr, NULL, 10); /* beyond 2^63 it comes as text, and CR ends it */
+    *out = v.type == RT_INT
+               ? (uint64_t)v.num
+               : strtoull((const char *)v.str.ptr, NULL, 10); /* beyond 2^63 it comes as text, and CR ends it */
     return true;
 }
 
@@ -144,7 +152,8 @@ static int ask_cut(struct backup *b, uint32_t group)
     if (code != CLI_OK) {
         return code;
     }
-    if (!resp_next(&r, &v) || v.type != RT_ARRAY || v.count != 3 || !next_number(&r, &made) || !next_number(&r, &cut->index) || !next_number(&r, &cut->source)) {
+    if (!resp_next(&r, &v) || v.type != RT_ARRAY || v.count != 3 || !next_number(&r, &made) ||
+        !next_number(&r, &cut->index) || !next_number(&r, &cut->source)) {
         return not_understood(b);
     }
     cut->made = made != 0;
@@ -201,7 +210,8 @@ static enum piece read_piece(struct backup *b, uint32_t group, uint64_t *offset,
     if (*code != CLI_OK) {
         return PIECE_FAILED;
     }
-    if (!resp_next(&r, &v) || (v.type == RT_ARRAY && (v.count != 2 || !resp_next(&r, &data) || data.type != RT_BULK || !next_number(&r, &last)))) {
+    if (!resp_next(&r, &v) || (v.type == RT_ARRAY && (v.count != 2 || !resp_next(&r, &data) || data.type != RT_BULK ||
+                                                      !next_number(&r, &last)))) {
         *code = not_understood(b);
         return PIECE_FAILED;
     }
@@ -209,7 +219,8 @@ static enum piece read_piece(struct backup *b, uint32_t group, uint64_t *offset,
         return PIECE_GONE;
     }
     *offset += data.str.len;
-    if (data.str.len > 0 && !backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_DATA, .data = data.str})) {
+    if (data.str.len > 0 &&
+        !backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_DATA, .data = data.str})) {
         *code = write_failed(b);
         return PIECE_FAILED;
     }
@@ -222,7 +233,8 @@ static int read_group(struct backup *b, uint32_t group)
     for (int tries = 0; tries < TRIES_MAX; tries++) {
         uint64_t offset = 0;
         enum piece p = PIECE_MORE;
-        if (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_GROUP, .group = group, .index = b->cuts[group].index})) {
+        if (!backup_file_put(&b->file, &(struct backup_record){
+                                           .type = BACKUP_GROUP, .group = group, .index = b->cuts[group].index})) {
             return write_failed(b);
         }
         while (p == PIECE_MORE) {
@@ -239,7 +251,8 @@ static int read_group(struct backup *b, uint32_t group)
             return code;
         }
     }
-    fprintf(b->c->err, "synaxis: backup: the leader of group %" PRIu32 " changes all the time: see synaxis status\n", group);
+    fprintf(b->c->err, "synaxis: backup: the leader of group %" PRIu32 " changes all the time: see synaxis status\n",
+            group);
     return CLI_FAILED;
 }
 
@@ -267,14 +280,20 @@ static int read_all(struct backup *b)
 
 static int write_all(struct backup *b)
 {
-    struct backup_record head = {.type = BACKUP_HEAD, .groups = b->groups, .rules = b->version, .wall_ms = wall_ms(), .created = buf_slice(&b->settings),
+    struct backup_record head = {.type = BACKUP_HEAD,
+                                 .groups = b->groups,
+                                 .rules = b->version,
+                                 .wall_ms = wall_ms(),
+                                 .created = buf_slice(&b->settings),
                                  .cluster = buf_slice(&b->members)};
     int code = make_all_cuts(b);
     if (code == CLI_OK && !backup_file_put(&b->file, &head)) {
         return write_failed(b);
     }
     code = code == CLI_OK ? read_all(b) : code;
-    if (code == CLI_OK && (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_END, .wall_ms = wall_ms()}) || !backup_file_finish(&b->file))) {
+    if (code == CLI_OK &&
+        (!backup_file_put(&b->file, &(struct backup_record){.type = BACKUP_END, .wall_ms = wall_ms()}) ||
+         !backup_file_finish(&b->file))) {
         return write_failed(b);
     }
     return code;

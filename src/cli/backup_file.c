@@ -11,7 +11,8 @@
 static bool failed(struct backup_file *f, const char *what, const char *path)
 {
     int err = errno;
-    snprintf(f->why, sizeof f->why, "cannot %s %s: %s%s", what, path, strerror(err), err == ENOSPC || err == EDQUOT ? "; no half file stays" : "");
+    snprintf(f->why, sizeof f->why, "cannot %s %s: %s%s", what, path, strerror(err),
+             err == ENOSPC || err == EDQUOT ? "; no half file stays" : "");
     return false;
 }
 

@@ -7,13 +7,13 @@
 #include <stdint.h>
 
 struct backup_file {
-    const char *name;         /* "-": standard output */
+    const char *name; /* "-": standard output */
     char temporary[4200];
-    int fd;                   /* -1: not open */
-    uint64_t bytes;           /* written so far */
+    int fd;         /* -1: not open */
+    uint64_t bytes; /* written so far */
     struct backup_digest digest;
     struct buf record;
-    char why[4400];           /* it failed: what, where and why */
+    char why[4400]; /* it failed: what, where and why */
 };
 
 /* False: f->why says why. */

@@ -1,4 +1,5 @@
-/* May this node be stopped now? Each group must keep its quorum of replicas that are up and not behind. Where its leader cannot be asked nobody can tell, and the answer is no. */
+/* May this node be stopped now? Each group must keep its quorum of replicas that are up and not behind. Where its
+ * leader cannot be asked nobody can tell, and the answer is no. */
 #include "cli/status.h"
 
 #include <inttypes.h>
@@ -38,7 +39,8 @@ static void blame(struct view *view, const struct group *g, const struct member 
         } else if (is_changing_view(view, r->id)) {
             snprintf(text, sizeof text, "%s is waiting for a view", r->id);
         } else if (r->lag > 0) {
-            snprintf(text, sizeof text, "%s is still catching up (group %" PRIu64 ": %" PRIu64 " entries)", r->id, g->id, r->lag);
+            snprintf(text, sizeof text, "%s is still catching up (group %" PRIu64 ": %" PRIu64 " entries)", r->id,
+                     g->id, r->lag);
         } else {
             snprintf(text, sizeof text, "%s is still catching up (group %" PRIu64 ")", r->id, g->id);
         }
@@ -92,8 +94,9 @@ bool can_stop(struct view *view, const struct member *m, struct buf *why)
     if (lost == 0 && view->n_groups > 0) {
         buf_printf(why, "yes: all %u groups keep their majority without %s\n", view->n_groups, m->id);
     } else {
-        buf_printf(why, "no: without %s %u of %u groups would have no majority (%.*s%s): %.*s\n", m->id, lost, view->n_groups, (int)groups.len, (const char *)groups.ptr,
-                   lost > 16 ? ", ..." : "", (int)who.len, who.len > 0 ? (const char *)who.ptr : "");
+        buf_printf(why, "no: without %s %u of %u groups would have no majority (%.*s%s): %.*s\n", m->id, lost,
+                   view->n_groups, (int)groups.len, (const char *)groups.ptr, lost > 16 ? ", ..." : "", (int)who.len,
+                   who.len > 0 ? (const char *)who.ptr : "");
         if (who.len == 0) {
             why->len -= 3; /* ": " and the end of the line */
             buf_append_str(why, ": there are too few nodes\n");
@@ -116,7 +119,10 @@ bool is_leaving(const struct view *view, const char *id, struct buf *why)
         groups += has_it;
     }
     if (groups > 0) {
-        buf_printf(why, "no: %s was removed, but still has a replica of %u of %u groups: wait until synaxis status shows it in none\n", id, groups, view->n_groups);
+        buf_printf(why,
+                   "no: %s was removed, but still has a replica of %u of %u groups: wait until synaxis status shows it "
+                   "in none\n",
+                   id, groups, view->n_groups);
     }
     return groups > 0;
 }

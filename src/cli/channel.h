@@ -1,4 +1,5 @@
-/* A connection to a node that never blocks: plain, or by TLS when the nodes speak it. What it takes and gives are always the plain bytes. */
+/* A connection to a node that never blocks: plain, or by TLS when the nodes speak it. What it takes and gives are
+ * always the plain bytes. */
 #ifndef SYN_CLI_CHANNEL_H
 #define SYN_CLI_CHANNEL_H
 
@@ -16,7 +17,8 @@ struct channel {
     struct buf out;  /* sealed, and not sent yet */
 };
 
-/* Connections that are opened from now on speak TLS; NULL: none does. unchecked: with whatever certificate the node has. False: `error` says why not. */
+/* Connections that are opened from now on speak TLS; NULL: none does. unchecked: with whatever certificate the node
+ * has. False: `error` says why not. */
 bool channel_speak_tls(const struct tls_files *f, struct buf *error);
 
 /* False: a sentence in why, which names the address. */
@@ -25,7 +27,10 @@ void channel_close(struct channel *c);
 /* As send(): how many bytes are no longer the caller's, or -1 with errno. */
 ssize_t channel_send(struct channel *c, slice_t bytes);
 /* Something that was taken is still to be sent: call channel_send, if only with nothing. */
-static inline bool channel_is_behind(const struct channel *c) { return c->out.len > 0; }
+static inline bool channel_is_behind(const struct channel *c)
+{
+    return c->out.len > 0;
+}
 /* As recv(), appended to in. */
 ssize_t channel_recv(struct channel *c, struct buf *in);
 

@@ -1,5 +1,5 @@
-/* The settings file of the server on this machine, for whoever may read it: there the command line needs no address, password or certificate.
- * Faults in the file are the server's affair; what can be read of it counts. */
+/* The settings file of the server on this machine, for whoever may read it: there the command line needs no address,
+ * password or certificate. Faults in the file are the server's affair; what can be read of it counts. */
 #include "cli/cli_ask.h"
 
 #include "utils/config.h"
@@ -13,7 +13,10 @@
 #define INSTALLED "/etc/synaxis/synaxis.conf"
 enum { FILE_BYTES_MAX = 1024 * 1024 };
 
-static struct { bool read; struct config config; } installed;
+static struct {
+    bool read;
+    struct config config;
+} installed;
 
 static bool read_file(void *arg, const char *path, struct buf *out, const char **why)
 {

@@ -1,4 +1,5 @@
-/* Whether the nodes speak TLS, and by which files: options, SYNAXIS_TLS_CA, or the settings of the server on this machine. */
+/* Whether the nodes speak TLS, and by which files: options, SYNAXIS_TLS_CA, or the settings of the server on this
+ * machine. */
 #include "cli/cli_ask.h"
 
 #include "cli/cli.h"
@@ -11,7 +12,8 @@
 static bool is_set_here(void)
 {
     const char *ca = getenv("SYNAXIS_TLS_CA");
-    return (ca != NULL && ca[0] != '\0') || (cli_server_setting("TLS_CERT") != NULL && cli_server_setting("TLS_KEY") != NULL);
+    return (ca != NULL && ca[0] != '\0') ||
+           (cli_server_setting("TLS_CERT") != NULL && cli_server_setting("TLS_KEY") != NULL);
 }
 
 int cli_tls(struct cli *c, const char *nodes, bool unchecked)

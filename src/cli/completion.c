@@ -7,12 +7,18 @@
 #include <string.h>
 
 /* First words that stand in no row: src/main.c takes them. */
-static const struct { const char *name, *summary; } OTHERS[] = {
-    {"server", "Runs a node; settings come from the environment or flags."}, {"sim", "Runs the simulator: one seed, one history."}};
+static const struct {
+    const char *name, *summary;
+} OTHERS[] = {{"server", "Runs a node; settings come from the environment or flags."},
+              {"sim", "Runs the simulator: one seed, one history."}};
 enum { OTHER_COUNT = sizeof OTHERS / sizeof *OTHERS };
 
-static const struct { const char *name, *help; } ACTIONS[] = {
-    {"--config", "file with settings"}, {"--check-config", "say whether a start would succeed"}, {"--print-config", "show every setting and its source"}, {"--help", "list all settings"}};
+static const struct {
+    const char *name, *help;
+} ACTIONS[] = {{"--config", "file with settings"},
+               {"--check-config", "say whether a start would succeed"},
+               {"--print-config", "show every setting and its source"},
+               {"--help", "list all settings"}};
 enum { ACTION_COUNT = sizeof ACTIONS / sizeof *ACTIONS };
 
 static size_t first_word(const char *path)
@@ -75,7 +81,8 @@ static void print_bash(FILE *f)
 {
     fputs("# bash completion for synaxis; printed by: synaxis completion bash\n_synaxis() {\n"
           "    local word=${COMP_WORDS[COMP_CWORD]} command=\"${COMP_WORDS[1]} ${COMP_WORDS[2]}\" list=\n"
-          "    if [ \"$COMP_CWORD\" = 1 ]; then\n        list=\"server sim ", f);
+          "    if [ \"$COMP_CWORD\" = 1 ]; then\n        list=\"server sim ",
+          f);
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         if (is_first_of_family(i)) {
             fprintf(f, "%.*s ", (int)first_word(CLI_COMMANDS[i].path), CLI_COMMANDS[i].path);
@@ -101,7 +108,8 @@ static void print_bash(FILE *f)
     }
     for (uint32_t first = 0; first < CLI_COMMAND_COUNT; first++) {
         if (is_family(first) && is_first_of_family(first)) {
-            fprintf(f, "        \"%.*s \"*) list=\"", (int)first_word(CLI_COMMANDS[first].path), CLI_COMMANDS[first].path);
+            fprintf(f, "        \"%.*s \"*) list=\"", (int)first_word(CLI_COMMANDS[first].path),
+                    CLI_COMMANDS[first].path);
             for (uint32_t i = first; i < CLI_COMMAND_COUNT; i++) {
                 if (in_family(i, CLI_COMMANDS[first].path)) {
                     fprintf(f, "%s ", CLI_COMMANDS[i].path + first_word(CLI_COMMANDS[i].path) + 1);
@@ -111,7 +119,8 @@ static void print_bash(FILE *f)
         }
     }
     fputs("        esac\n    fi\n    mapfile -t COMPREPLY < <(compgen -W \"$list\" -- \"$word\")\n}\n"
-          "complete -o default -F _synaxis synaxis\n", f);
+          "complete -o default -F _synaxis synaxis\n",
+          f);
 }
 
 static void zsh_entry(FILE *f, const char *name, size_t len, const char *help)
@@ -137,7 +146,8 @@ static void print_zsh_options(FILE *f)
     fputs("        ) ;;\n", f);
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         size_t n = first_word(CLI_COMMANDS[i].path);
-        fprintf(f, "    %.*s\\ %s)\n        list=(\n", (int)n, CLI_COMMANDS[i].path, is_family(i) ? CLI_COMMANDS[i].path + n + 1 : "*");
+        fprintf(f, "    %.*s\\ %s)\n        list=(\n", (int)n, CLI_COMMANDS[i].path,
+                is_family(i) ? CLI_COMMANDS[i].path + n + 1 : "*");
         for (uint32_t k = 0; k < CLI_OPTION_COUNT; k++) {
             if (cli_takes(&CLI_COMMANDS[i], &CLI_OPTIONS[k])) {
                 fprintf(f, "            '--%s:", CLI_OPTIONS[k].name);
@@ -168,13 +178,17 @@ static void print_zsh_words(FILE *f, const char *family)
 
 static void print_zsh(FILE *f)
 {
-    fputs("#compdef synaxis\n# zsh completion for synaxis; printed by: synaxis completion zsh\n_synaxis() {\n    local -a list\n"
-          "    if (( CURRENT == 2 )); then\n        list=(\n", f);
+    fputs("#compdef synaxis\n# zsh completion for synaxis; printed by: synaxis completion zsh\n_synaxis() {\n    local "
+          "-a list\n"
+          "    if (( CURRENT == 2 )); then\n        list=(\n",
+          f);
     for (uint32_t i = 0; i < OTHER_COUNT; i++) {
         zsh_entry(f, OTHERS[i].name, strlen(OTHERS[i].name), OTHERS[i].summary);
     }
     print_zsh_words(f, NULL);
-    fputs("        )\n        _describe command list\n        return\n    fi\n    if (( CURRENT == 3 )); then\n        case \"$words[2]\" in\n", f);
+    fputs("        )\n        _describe command list\n        return\n    fi\n    if (( CURRENT == 3 )); then\n        "
+          "case \"$words[2]\" in\n",
+          f);
     for (uint32_t first = 0; first < CLI_COMMAND_COUNT; first++) {
         if (is_family(first) && is_first_of_family(first)) {
             fprintf(f, "        %.*s) list=(\n", (int)first_word(CLI_COMMANDS[first].path), CLI_COMMANDS[first].path);
@@ -182,11 +196,15 @@ static void print_zsh(FILE *f)
             fputs("        ) ;;\n", f);
         }
     }
-    fputs("        esac\n        if (( $#list )); then\n            _describe command list\n            return\n        fi\n    fi\n"
-          "    case \"$words[2] $words[3]\" in\n", f);
+    fputs("        esac\n        if (( $#list )); then\n            _describe command list\n            return\n       "
+          " fi\n    fi\n"
+          "    case \"$words[2] $words[3]\" in\n",
+          f);
     print_zsh_options(f);
-    fputs("    esac\n    if [[ \"$PREFIX\" == -* ]]; then\n        _describe -o option list\n    else\n        _files\n    fi\n}\n"
-          "if [ \"$funcstack[1]\" = _synaxis ]; then\n    _synaxis \"$@\"\nelse\n    compdef _synaxis synaxis\nfi\n", f);
+    fputs("    esac\n    if [[ \"$PREFIX\" == -* ]]; then\n        _describe -o option list\n    else\n        "
+          "_files\n    fi\n}\n"
+          "if [ \"$funcstack[1]\" = _synaxis ]; then\n    _synaxis \"$@\"\nelse\n    compdef _synaxis synaxis\nfi\n",
+          f);
 }
 
 static void fish_word(FILE *f, const char *when, size_t when_len, const char *word, size_t len)
@@ -236,18 +254,23 @@ static void print_fish_option(FILE *f, const struct cli_option *o)
 
 static void print_fish(FILE *f)
 {
-    fputs("# fish completion for synaxis; printed by: synaxis completion fish\n"
-          "function __synaxis_begins\n    set -l words (commandline -opc)\n    test \"$words[2..-1]\" = \"$argv\"\nend\n"
-          "function __synaxis_is\n    set -l words (commandline -opc)\n    contains -- \"$words[2]\" $argv; or contains -- \"$words[2] $words[3]\" $argv\nend\n", f);
+    fputs(
+        "# fish completion for synaxis; printed by: synaxis completion fish\n"
+        "function __synaxis_begins\n    set -l words (commandline -opc)\n    test \"$words[2..-1]\" = \"$argv\"\nend\n"
+        "function __synaxis_is\n    set -l words (commandline -opc)\n    contains -- \"$words[2]\" $argv; or contains "
+        "-- \"$words[2] $words[3]\" $argv\nend\n",
+        f);
     print_fish_words(f);
     for (uint32_t i = 0; i < ACTION_COUNT; i++) {
-        fprintf(f, "complete -c synaxis -n '__synaxis_is server' -l %s -d '%s'\n", ACTIONS[i].name + 2, ACTIONS[i].help);
+        fprintf(f, "complete -c synaxis -n '__synaxis_is server' -l %s -d '%s'\n", ACTIONS[i].name + 2,
+                ACTIONS[i].help);
     }
     for (int s = 0; s < SETTING_COUNT; s++) {
         fputs("complete -c synaxis -n '__synaxis_is server' -r -a '' -l ", f);
         struct buf flag = {0};
         config_append_flag(setting_table[s].name, &flag);
-        fprintf(f, "%.*s%s -d '", (int)flag.len - 2, (const char *)flag.ptr + 2, setting_table[s].type == SETTING_TYPE_SECRET ? "-file" : "");
+        fprintf(f, "%.*s%s -d '", (int)flag.len - 2, (const char *)flag.ptr + 2,
+                setting_table[s].type == SETTING_TYPE_SECRET ? "-file" : "");
         buf_fini(&flag);
         put_quoted(f, setting_table[s].meaning);
         fputs("'\n", f);
@@ -259,7 +282,10 @@ static void print_fish(FILE *f)
 
 int cmd_completion(struct cli *c)
 {
-    static const struct { const char *name; void (*print)(FILE *f); } shells[] = {{"bash", print_bash}, {"zsh", print_zsh}, {"fish", print_fish}};
+    static const struct {
+        const char *name;
+        void (*print)(FILE *f);
+    } shells[] = {{"bash", print_bash}, {"zsh", print_zsh}, {"fish", print_fish}};
     for (size_t i = 0; i < sizeof shells / sizeof *shells; i++) {
         if (strcmp(c->argc > 0 ? c->argv[0] : "bash", shells[i].name) == 0) {
             shells[i].print(c->out);

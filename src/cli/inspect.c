@@ -1,4 +1,5 @@
-/* synaxis inspect: what a data directory holds, while its node does not run. Not responsible for reading it (src/io/inspect.c). */
+/* synaxis inspect: what a data directory holds, while its node does not run. Not responsible for reading it
+ * (src/io/inspect.c). */
 #include "cli/cli.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"

@@ -1,5 +1,6 @@
-/* synaxis keygen: key pairs by which nodes know each other (docs/operating.md, "Keys"). NAME.pub is for all nodes, NAME.key for that node alone.
- * Nothing is overwritten unless --rotate says that a new key follows the one that is there. */
+/* synaxis keygen: key pairs by which nodes know each other (docs/operating.md, "Keys"). NAME.pub is for all nodes,
+ * NAME.key for that node alone. Nothing is overwritten unless --rotate says that a new key follows the one that is
+ * there. */
 #include "cli/keygen.h"
 
 #include "cli/commands.h"
@@ -43,7 +44,8 @@ int key_file_put(const struct cli *c, const char *path, const struct buf *text, 
     }
     int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     errno = fd >= 0 ? ENOSPC : errno; /* a write that was cut short sets none */
-    bool ok = fd >= 0 && write(fd, text->ptr, text->len) == (ssize_t)text->len && fsync(fd) == 0 && (!again || (keep_owner(fd, path) && rename(fresh, path) == 0));
+    bool ok = fd >= 0 && write(fd, text->ptr, text->len) == (ssize_t)text->len && fsync(fd) == 0 &&
+              (!again || (keep_owner(fd, path) && rename(fresh, path) == 0));
     int err = errno;
     if (fd >= 0) {
         close(fd);
@@ -78,7 +80,8 @@ static bool may_make(const struct cli *c, const char *name)
     key_path(c->opt.out, name, ".key", private);
     key_path(c->opt.out, name, ".pub", public);
     if (!config_name_ok(slice_str(name))) {
-        fprintf(c->err, "synaxis: keygen: '%s' is not a node's name: it takes letters, digits, - and _, at most 63\n", name);
+        fprintf(c->err, "synaxis: keygen: '%s' is not a node's name: it takes letters, digits, - and _, at most 63\n",
+                name);
         return false;
     }
     const char *there = access(public, F_OK) == 0 ? public : access(private, F_OK) == 0 ? private : NULL;
@@ -116,7 +119,10 @@ static int make(const struct cli *c, const char *name)
     explicit_bzero(seed, sizeof seed);
     explicit_bzero(secret, sizeof secret);
     if (code == CLI_OK) {
-        fprintf(c->out, c->opt.json ? "{\"node\":\"%s\",\"public\":\"%s\",\"private\":\"%s\"}\n" : "%s: %s for all nodes, %s for %s alone\n", name, public, private, name);
+        fprintf(c->out,
+                c->opt.json ? "{\"node\":\"%s\",\"public\":\"%s\",\"private\":\"%s\"}\n"
+                            : "%s: %s for all nodes, %s for %s alone\n",
+                name, public, private, name);
     }
     return code;
 }
@@ -124,11 +130,14 @@ static int make(const struct cli *c, const char *name)
 static void say_what_next(const struct cli *c)
 {
     if (c->opt.rotate) {
-        fprintf(c->err, "Both keys are good now. Copy the .pub file to every node; then give %s its new .key and restart it.\n",
+        fprintf(c->err,
+                "Both keys are good now. Copy the .pub file to every node; then give %s its new .key and restart it.\n",
                 c->argv[0]);
         return;
     }
-    fprintf(c->err, "Each node takes all .pub files and its own .key, no other: scp %s/*.pub %s/%s.key HOST:keys/\nThen start it with PEER_KEYS=keys.\n",
+    fprintf(c->err,
+            "Each node takes all .pub files and its own .key, no other: scp %s/*.pub %s/%s.key HOST:keys/\nThen start "
+            "it with PEER_KEYS=keys.\n",
             c->opt.out, c->opt.out, c->argv[0]);
 }
 

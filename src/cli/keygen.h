@@ -12,7 +12,8 @@ enum { KEY_PATH_ROOM = 4096 };
 
 /* DIR/NAME.ending */
 void key_path(const char *dir, const char *name, const char *ending, char path[KEY_PATH_ROOM]);
-/* A file that is there stays as it is, but with `again`, which replaces it whole. An exit code, with a line on c->err. */
+/* A file that is there stays as it is, but with `again`, which replaces it whole. An exit code, with a line on c->err.
+ */
 int key_file_put(const struct cli *c, const char *path, const struct buf *text, mode_t mode, bool again);
 int key_complain(const struct cli *c, const char *path, const char *why);
 /* Makes the directory if there is none. */

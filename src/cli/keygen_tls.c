@@ -1,5 +1,6 @@
-/* synaxis keygen --tls: an authority, a certificate for each node, and one for clients (docs/tls.md). The authority's key signs later ones, too: its directory
- * belongs on no node. Operands are members as CLUSTER_NODES has them; a node that is named again has that host as well. */
+/* synaxis keygen --tls: an authority, a certificate for each node, and one for clients (docs/tls.md). The authority's
+ * key signs later ones, too: its directory belongs on no node. Operands are members as CLUSTER_NODES has them; a node
+ * that is named again has that host as well. */
 #include "cli/keygen.h"
 
 #include "tls/make.h"
@@ -28,7 +29,8 @@ struct wanted {
 /* Cuts the port off host:port, [address]:port; an address with colons has none without brackets. */
 static slice_t host_of(slice_t s)
 {
-    const uint8_t *colon = s.len > 0 ? memchr(s.ptr, ':', s.len) : NULL, *last = s.len > 0 ? memrchr(s.ptr, ':', s.len) : NULL;
+    const uint8_t *colon = s.len > 0 ? memchr(s.ptr, ':', s.len) : NULL,
+                  *last = s.len > 0 ? memrchr(s.ptr, ':', s.len) : NULL;
     const uint8_t *close = s.len > 0 && s.ptr[0] == '[' ? memchr(s.ptr, ']', s.len) : NULL;
     if (close != NULL) {
         return slice_of(s.ptr + 1, (size_t)(close - s.ptr - 1));
@@ -56,11 +58,18 @@ static struct named *place_of(struct wanted *w, slice_t node)
 static bool take_member(const struct cli *c, struct wanted *w, slice_t text)
 {
     const uint8_t *at = text.len > 0 ? memchr(text.ptr, '@', text.len) : NULL;
-    slice_t host = at != NULL ? host_of(slice_of(at + 1, (size_t)(text.ptr + text.len - at - 1))) : config_name_ok(text) ? SLICE_NONE : host_of(text);
-    slice_t node = at != NULL ? slice_of(text.ptr, (size_t)(at - text.ptr)) : host.len > 0 ? config_host_name(host) : text;
+    slice_t host = at != NULL             ? host_of(slice_of(at + 1, (size_t)(text.ptr + text.len - at - 1)))
+                   : config_name_ok(text) ? SLICE_NONE
+                                          : host_of(text);
+    slice_t node = at != NULL     ? slice_of(text.ptr, (size_t)(at - text.ptr))
+                   : host.len > 0 ? config_host_name(host)
+                                  : text;
     struct named *n = config_name_ok(node) ? place_of(w, node) : NULL;
     if (n == NULL || slice_eq(node, SLICE_LIT("ca"))) {
-        fprintf(c->err, "synaxis: keygen: '%.*s' is no node: it takes NAME or NAME@HOST, at most %d of them, or a whole CLUSTER_NODES\n", (int)text.len, (const char *)text.ptr, NODES_MAX);
+        fprintf(c->err,
+                "synaxis: keygen: '%.*s' is no node: it takes NAME or NAME@HOST, at most %d of them, or a whole "
+                "CLUSTER_NODES\n",
+                (int)text.len, (const char *)text.ptr, NODES_MAX);
         return false;
     }
     size_t len = strlen(n->names);
@@ -136,8 +145,11 @@ static int make(const struct cli *c, const struct tls_made *ca, const char *name
         fprintf(c->err, "synaxis: keygen: %s: %.*s\n", name, (int)why.len, (const char *)why.ptr);
     }
     if (code == CLI_OK) {
-        const char *form = c->opt.json ? "{\"name\":\"%s\",\"certificate\":\"%s/%s.crt\",\"key\":\"%s/%s.key\",\"names\":\"%s\"}\n" : "%s: %s/%s.crt and %s/%s.key, for %s\n";
-        fprintf(c->out, form, name, c->opt.out, name, c->opt.out, name, names != NULL ? names : "a program that dials nodes");
+        const char *form =
+            c->opt.json ? "{\"name\":\"%s\",\"certificate\":\"%s/%s.crt\",\"key\":\"%s/%s.key\",\"names\":\"%s\"}\n"
+                        : "%s: %s/%s.crt and %s/%s.key, for %s\n";
+        fprintf(c->out, form, name, c->opt.out, name, c->opt.out, name,
+                names != NULL ? names : "a program that dials nodes");
     }
     tls_made_wipe(&m);
     buf_fini(&why);
@@ -163,8 +175,10 @@ static void say_what_next(const struct cli *c, const struct wanted *w)
         fprintf(c->err, "Copy the new .crt and .key over the old ones; a running node takes them by itself.\n");
         return;
     }
-    fprintf(c->err, "Each node takes ca.crt and its own two files: scp %s/ca.crt %s/%s.crt %s/%s.key HOST:tls/\n"
-            "Then start it with TLS_CERT=tls/%s.crt TLS_KEY=tls/%s.key TLS_CA=tls/ca.crt. Clients take ca.crt. %s/ca.key signs certificates: keep it on no node.\n",
+    fprintf(c->err,
+            "Each node takes ca.crt and its own two files: scp %s/ca.crt %s/%s.crt %s/%s.key HOST:tls/\n"
+            "Then start it with TLS_CERT=tls/%s.crt TLS_KEY=tls/%s.key TLS_CA=tls/ca.crt. Clients take ca.crt. "
+            "%s/ca.key signs certificates: keep it on no node.\n",
             out, out, node, out, node, node, node, out);
 }
 

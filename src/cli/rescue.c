@@ -1,4 +1,5 @@
-/* synaxis rescue: a cluster from what one node has left. Asks before it does anything; making the directory is src/io/rescue.c's. */
+/* synaxis rescue: a cluster from what one node has left. Asks before it does anything; making the directory is
+ * src/io/rescue.c's. */
 #include "cli/cli.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"
@@ -14,7 +15,8 @@ static bool is_confirmed(const struct cli *c)
         fprintf(c->err, "synaxis: rescue: nothing was done: there is nobody to ask; with --yes it goes on by itself\n");
         return false;
     }
-    fprintf(c->err, "Have the other nodes' disks gone for ever? Whatever of them comes back later cannot join. Type yes to go on: ");
+    fprintf(c->err, "Have the other nodes' disks gone for ever? Whatever of them comes back later cannot join. Type "
+                    "yes to go on: ");
     fflush(c->err);
     bool yes = fgets(line, sizeof line, stdin) != NULL && strcmp(line, "yes\n") == 0;
     fputs(yes ? "" : "nothing was done\n", c->err);

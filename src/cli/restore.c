@@ -1,4 +1,5 @@
-/* synaxis restore: the first data directory of a cluster, from a backup. Not responsible for making it (src/io/restore.c). */
+/* synaxis restore: the first data directory of a cluster, from a backup. Not responsible for making it
+ * (src/io/restore.c). */
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/offline.h"

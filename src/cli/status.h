@@ -36,7 +36,7 @@ struct view {
     struct group *groups;
     uint32_t n_groups, n_led;
     uint64_t worst_lag;
-    bool typed;             /* some node does not serve everything, or some group not */
+    bool typed; /* some node does not serve everything, or some group not */
     char verdict[400];
 };
 

@@ -1,4 +1,5 @@
-/* See backup_codec.h. A record: u8 type, u32 length, as many bytes, u32 CRC32C of all before it. Numbers are little-endian. */
+/* See backup_codec.h. A record: u8 type, u32 length, as many bytes, u32 CRC32C of all before it. Numbers are
+ * little-endian. */
 #include "communication/backup_codec.h"
 
 #include "utils/crc32c.h"
@@ -84,7 +85,8 @@ const char *backup_get(slice_t bytes, struct backup_record *r, struct backup_dig
         crc32c(0, bytes.ptr, bytes.len - BACKUP_TAIL_BYTES) != le32_get(bytes.ptr + bytes.len - BACKUP_TAIL_BYTES)) {
         return "a checksum is wrong";
     }
-    struct reader in = reader_of(slice_of(bytes.ptr + BACKUP_HEAD_BYTES, bytes.len - BACKUP_HEAD_BYTES - BACKUP_TAIL_BYTES));
+    struct reader in =
+        reader_of(slice_of(bytes.ptr + BACKUP_HEAD_BYTES, bytes.len - BACKUP_HEAD_BYTES - BACKUP_TAIL_BYTES));
     uint8_t digest[crypto_hash_sha256_BYTES];
     const char *why = NULL;
     r->type = (enum backup_type)bytes.ptr[0];

@@ -1,15 +1,18 @@
-/* The code of a frame is Poly1305 under a key that is used once: ChaCha20's first block for the frame's number, as in RFC 8439 without the
- * encryption. That takes a fifth of the time of a keyed BLAKE2b, and a frame that comes twice, late or in another place has a wrong code. */
+/* The code of a frame is Poly1305 under a key that is used once: ChaCha20's first block for the frame's number, as in
+ * RFC 8439 without the encryption. That takes a fifth of the time of a keyed BLAKE2b, and a frame that comes twice,
+ * late or in another place has a wrong code. */
 #include "communication/frame_codes.h"
 
 #include "utils/buf.h"
 
 #include <sodium.h>
 
-_Static_assert(FRAME_CODE_BYTES == crypto_onetimeauth_BYTES && FRAME_KEY_BYTES == crypto_stream_chacha20_ietf_KEYBYTES, "Poly1305, ChaCha20");
+_Static_assert(FRAME_CODE_BYTES == crypto_onetimeauth_BYTES && FRAME_KEY_BYTES == crypto_stream_chacha20_ietf_KEYBYTES,
+               "Poly1305, ChaCha20");
 _Static_assert(FRAME_KEY_BYTES == crypto_auth_hmacsha256_BYTES, "the key is an HMAC-SHA-256");
 
-void frame_codes_begin(struct frame_codes *c, slice_t secret, uint32_t from, uint32_t to, uint64_t nonce_from, uint64_t nonce_to)
+void frame_codes_begin(struct frame_codes *c, slice_t secret, uint32_t from, uint32_t to, uint64_t nonce_from,
+                       uint64_t nonce_to)
 {
     struct buf b = {0};
     buf_append_str(&b, "synaxis frames");

@@ -21,7 +21,8 @@ static bool has_list(const json_t *object)
 {
     const char *key;
     json_t *value;
-    json_object_foreach((json_t *)object, key, value) {
+    json_object_foreach((json_t *)object, key, value)
+    {
         if (json_is_array(value)) {
             return true;
         }
@@ -41,10 +42,12 @@ static bool is_same(json_t *a, json_t *b)
 {
     const char *a_key, *b_key;
     json_t *a_first = first_of(a, &a_key), *b_first = first_of(b, &b_key);
-    return a_first != NULL && b_first != NULL && strcmp(a_key, b_key) == 0 && json_equal(a_first, b_first) && has_list(a) && has_list(b);
+    return a_first != NULL && b_first != NULL && strcmp(a_key, b_key) == 0 && json_equal(a_first, b_first) &&
+           has_list(a) && has_list(b);
 }
 
-/* Levels that objects in lists may be merged at: what parts really have, so that no part makes this recurse for long. */
+/* Levels that objects in lists may be merged at: what parts really have, so that no part makes this recurse for long.
+ */
 enum { LEVELS = 4 };
 
 static void merge(json_t *into, json_t *part, int levels);
@@ -72,14 +75,17 @@ static void merge(json_t *into, json_t *part, int levels)
 {
     const char *key, *first;
     json_t *value, *identity = levels < LEVELS ? first_of(into, &first) : NULL;
-    json_object_foreach(part, key, value) {
+    json_object_foreach(part, key, value)
+    {
         json_t *had = json_object_get(into, key);
         if (had == NULL) {
             json_object_set(into, key, value);
         } else if (json_is_array(had) && json_is_array(value)) {
             append(had, value, levels);
         } else if (had != identity && json_is_integer(had) && json_is_integer(value)) {
-            json_object_set_new(into, key, json_integer((json_int_t)((uint64_t)json_integer_value(had) + (uint64_t)json_integer_value(value))));
+            json_object_set_new(
+                into, key,
+                json_integer((json_int_t)((uint64_t)json_integer_value(had) + (uint64_t)json_integer_value(value))));
         }
     }
 }
@@ -133,7 +139,8 @@ static uint64_t rank_of(json_t *item)
     if (json_is_integer(first)) {
         return (uint64_t)json_integer_value(first);
     }
-    json_object_foreach(item, key, value) {
+    json_object_foreach(item, key, value)
+    {
         last = value;
     }
     return json_array_size(last) == 0;
@@ -157,7 +164,8 @@ static json_t *sorted_first(json_t *items, size_t max, int levels)
         r[i] = (struct ranked){rank_of(item), i, item};
         const char *key;
         json_t *value;
-        json_object_foreach(item, key, value) {
+        json_object_foreach(item, key, value)
+        {
             if (levels > 0 && json_is_array(value)) {
                 json_object_set_new(item, key, sorted_first(value, SIZE_MAX, levels - 1));
             }
@@ -186,7 +194,8 @@ bool json_join_has(const struct json_join *j, const char *list, const char *name
 {
     json_t *item;
     size_t i;
-    json_array_foreach(json_object_get(j->root, list), i, item) {
+    json_array_foreach(json_object_get(j->root, list), i, item)
+    {
         const json_t *v = json_object_get(item, name);
         if (json_is_integer(v) && (uint64_t)json_integer_value(v) == number) {
             return true;
@@ -201,11 +210,14 @@ static uint64_t greatest(json_t *in, const char *name)
     const char *key;
     json_t *value;
     size_t i;
-    json_object_foreach(in, key, value) {
-        of = json_is_integer(value) && strcmp(key, name) == 0 ? (uint64_t)json_integer_value(value) : greatest(value, name);
+    json_object_foreach(in, key, value)
+    {
+        of = json_is_integer(value) && strcmp(key, name) == 0 ? (uint64_t)json_integer_value(value)
+                                                              : greatest(value, name);
         most = of > most ? of : most;
     }
-    json_array_foreach(in, i, value) {
+    json_array_foreach(in, i, value)
+    {
         of = greatest(value, name);
         most = of > most ? of : most;
     }
@@ -248,13 +260,15 @@ void json_join_end(struct json_join *j, struct buf *out)
     j->root = NULL;
 }
 
-bool json_each(slice_t text, const char *list, const char *const *without, void (*fn)(void *arg, slice_t object), void *arg)
+bool json_each(slice_t text, const char *list, const char *const *without, void (*fn)(void *arg, slice_t object),
+               void *arg)
 {
     json_t *root = parse(text), *items = json_object_get(root, list), *item;
     bool is_list = json_is_array(items);
     struct buf one = {0};
     size_t i;
-    json_array_foreach(items, i, item) {
+    json_array_foreach(items, i, item)
+    {
         for (const char *const *name = without; json_is_object(item) && *name != NULL; name++) {
             json_object_del(item, *name);
         }

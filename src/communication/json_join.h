@@ -1,6 +1,8 @@
-/* Several JSON objects become one: each node tells its part of what a console shows, and whoever shows it puts the parts together (nodes/base_node/views.h). Pure.
+/* Several JSON objects become one: each node tells its part of what a console shows, and whoever shows it puts the
+ * parts together (nodes/base_node/views.h). Pure.
  *
- * Parts come from other nodes: one that is no object, or nests deeper than LIMIT_JSON_DEPTH, is refused and changes nothing. */
+ * Parts come from other nodes: one that is no object, or nests deeper than LIMIT_JSON_DEPTH, is refused and changes
+ * nothing. */
 #ifndef SYN_COMMUNICATION_JSON_JOIN_H
 #define SYN_COMMUNICATION_JSON_JOIN_H
 
@@ -13,12 +15,14 @@ struct json_join {
     struct json_t *root; /* owned; NULL before the first part */
 };
 
-/* Numbers of the same name are added; lists are put behind each other, equal items once; objects in them that have lists of their own and begin with the same
- * name and value become one by the same rules. What else both have stays as the first part said it. */
+/* Numbers of the same name are added; lists are put behind each other, equal items once; objects in them that have
+ * lists of their own and begin with the same name and value become one by the same rules. What else both have stays as
+ * the first part said it. */
 bool json_join_add(struct json_join *j, slice_t part);
 /* The part as an item of a list, with these names in front. What it says under `name` itself does not count. */
 bool json_join_item(struct json_join *j, const char *list, const char *name, const char *value, slice_t part);
-/* Sorts a list, and those in its objects: by the number that its objects begin with, else those first whose last member is a list with something in it. Beyond max they are left out and added to "more". */
+/* Sorts a list, and those in its objects: by the number that its objects begin with, else those first whose last member
+ * is a list with something in it. Beyond max they are left out and added to "more". */
 void json_join_order(struct json_join *j, const char *list, size_t max);
 /* Has a list an object with this number? */
 bool json_join_has(const struct json_join *j, const char *list, const char *name, uint64_t number);
@@ -29,8 +33,10 @@ void json_join_flag(struct json_join *j, const char *name, bool value);
 /* Appends the object and frees it. */
 void json_join_end(struct json_join *j, struct buf *out);
 
-/* Calls fn for each object of a list in `text`, written anew, without these members (NULL at the end). False: no such list. */
-bool json_each(slice_t text, const char *list, const char *const *without, void (*fn)(void *arg, slice_t object), void *arg);
+/* Calls fn for each object of a list in `text`, written anew, without these members (NULL at the end). False: no such
+ * list. */
+bool json_each(slice_t text, const char *list, const char *const *without, void (*fn)(void *arg, slice_t object),
+               void *arg);
 /* A whole number of an object; 0: it has none. */
 uint64_t json_number_of(slice_t text, const char *name);
 

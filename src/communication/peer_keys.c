@@ -1,5 +1,5 @@
-/* Key files: a line is the kind of key, the key in base64 and the node's name, so that a file that was copied under another name, or a private
- * key where a public one belongs, is noticed; see peer_keys.h. */
+/* Key files: a line is the kind of key, the key in base64 and the node's name, so that a file that was copied under
+ * another name, or a private key where a public one belongs, is noticed; see peer_keys.h. */
 #include "communication/peer_keys.h"
 
 #include <sodium.h>
@@ -12,7 +12,8 @@ _Static_assert(PEER_SECRET_KEY_BYTES == crypto_sign_SECRETKEYBYTES, "Ed25519");
 
 enum { BASE64 = sodium_base64_VARIANT_ORIGINAL, BASE64_ROOM = sodium_base64_ENCODED_LEN(PEER_KEY_BYTES, BASE64) };
 
-void peer_key_pair(const uint8_t seed[PEER_KEY_BYTES], uint8_t public_key[PEER_KEY_BYTES], uint8_t secret[PEER_SECRET_KEY_BYTES])
+void peer_key_pair(const uint8_t seed[PEER_KEY_BYTES], uint8_t public_key[PEER_KEY_BYTES],
+                   uint8_t secret[PEER_SECRET_KEY_BYTES])
 {
     crypto_sign_seed_keypair(public_key, secret, seed);
 }
@@ -73,15 +74,21 @@ static bool read_line(slice_t *rest, const char *kind, const char *name, uint8_t
     size_t len = 0;
     if (!slice_eq(found, slice_str(kind))) {
         bool other = slice_eq(found, SLICE_LIT(PUBLIC_KIND)) || slice_eq(found, SLICE_LIT(PRIVATE_KIND));
-        buf_printf(error, other ? "has a key of the other kind: it takes a line that begins with %s" : "is no key file: it takes a line that begins with %s", kind);
+        buf_printf(error,
+                   other ? "has a key of the other kind: it takes a line that begins with %s"
+                         : "is no key file: it takes a line that begins with %s",
+                   kind);
         return false;
     }
-    if (text.len == 0 || sodium_base642bin(key, PEER_KEY_BYTES, (const char *)text.ptr, text.len, NULL, &len, NULL, BASE64) != 0 || len != PEER_KEY_BYTES) {
+    if (text.len == 0 ||
+        sodium_base642bin(key, PEER_KEY_BYTES, (const char *)text.ptr, text.len, NULL, &len, NULL, BASE64) != 0 ||
+        len != PEER_KEY_BYTES) {
         buf_append_str(error, "has a key that is damaged: copy the file again");
         return false;
     }
     if (!slice_eq(whose, slice_str(name))) {
-        buf_printf(error, "has the key of %.*s: copy the right file", whose.len > 63 ? 63 : (int)whose.len, whose.len > 0 ? (const char *)whose.ptr : "");
+        buf_printf(error, "has the key of %.*s: copy the right file", whose.len > 63 ? 63 : (int)whose.len,
+                   whose.len > 0 ? (const char *)whose.ptr : "");
         return false;
     }
     return true;

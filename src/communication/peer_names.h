@@ -4,8 +4,8 @@
 
 #include "utils/slice.h"
 
-/* names: host names and addresses, separated by spaces; *.example.com stands for each name with one more part (RFC 6125 section 6.4.3). node: its NODE_ID.
- * host: as CLUSTER_NODES has it; empty when it is not this node's alone. */
+/* names: host names and addresses, separated by spaces; *.example.com stands for each name with one more part (RFC 6125
+ * section 6.4.3). node: its NODE_ID. host: as CLUSTER_NODES has it; empty when it is not this node's alone. */
 bool peer_is_named(slice_t names, slice_t node, slice_t host);
 
 #endif

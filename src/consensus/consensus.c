@@ -103,7 +103,8 @@ void consensus_persisted(struct consensus *c, uint64_t persist_no)
     c->protocol->persisted(c->replica, persist_no);
 }
 
-enum propose_result consensus_propose(struct consensus *c, enum entry_type type, slice_t payload, uint64_t now_ms, uint64_t *index)
+enum propose_result consensus_propose(struct consensus *c, enum entry_type type, slice_t payload, uint64_t now_ms,
+                                      uint64_t *index)
 {
     return c->protocol->propose(c->replica, type, payload, now_ms, index);
 }
@@ -206,9 +207,11 @@ bool consensus_take_latency(struct consensus *c, uint64_t *ms)
     return c->protocol->take_latency != NULL && c->protocol->take_latency(c->replica, ms);
 }
 
-enum propose_result consensus_change_config(struct consensus *c, const struct consensus_config *next, uint64_t now_ms, uint64_t *index)
+enum propose_result consensus_change_config(struct consensus *c, const struct consensus_config *next, uint64_t now_ms,
+                                            uint64_t *index)
 {
-    return c->protocol->change_config != NULL ? c->protocol->change_config(c->replica, next, now_ms, index) : PROPOSE_NOT_LEADER;
+    return c->protocol->change_config != NULL ? c->protocol->change_config(c->replica, next, now_ms, index)
+                                              : PROPOSE_NOT_LEADER;
 }
 
 bool consensus_write_config(struct consensus *c, uint64_t now_ms)
@@ -297,7 +300,8 @@ uint64_t consensus_chunk_asked_ms(const struct consensus *c)
     return c->protocol->chunk_asked_ms != NULL ? c->protocol->chunk_asked_ms(c->replica) : 0;
 }
 
-void consensus_chunk(struct consensus *c, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data, bool last)
+void consensus_chunk(struct consensus *c, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data,
+                     bool last)
 {
     if (c->protocol->chunk != NULL) {
         c->protocol->chunk(c->replica, to, snapshot_index, offset, data, last);

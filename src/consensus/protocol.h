@@ -1,7 +1,9 @@
-/* What an agreement protocol has to offer to stand behind consensus.h. For those who write one and for consensus.c; the node knows consensus.h alone.
+/* What an agreement protocol has to offer to stand behind consensus.h. For those who write one and for consensus.c; the
+ * node knows consensus.h alone.
  *
- * A row does what the function of consensus.h with its name promises. One that a protocol has no use for is NULL: then nothing is done, and the answer is
- * false, 0 or nobody. Each protocol defines `struct replica` for itself, in its own folder. */
+ * A row does what the function of consensus.h with its name promises. One that a protocol has no use for is NULL: then
+ * nothing is done, and the answer is false, 0 or nobody. Each protocol defines `struct replica` for itself, in its own
+ * folder. */
 #ifndef SYN_CONSENSUS_PROTOCOL_H
 #define SYN_CONSENSUS_PROTOCOL_H
 
@@ -29,7 +31,8 @@ struct protocol {
     void (*tick)(struct replica *r, uint64_t now_ms);
     uint64_t (*deadline_ms)(const struct replica *r);
     void (*persisted)(struct replica *r, uint64_t persist_no);
-    enum propose_result (*propose)(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms, uint64_t *index);
+    enum propose_result (*propose)(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
+                                   uint64_t *index);
     bool (*read)(struct replica *r, uint64_t ctx, uint64_t now_ms);
 
     /* What it wants done. */
@@ -56,7 +59,8 @@ struct protocol {
     uint32_t (*facts)(const struct replica *r, struct consensus_fact *out, uint32_t max);
     bool (*take_latency)(struct replica *r, uint64_t *ms);
     uint32_t (*peers)(const struct replica *r, struct consensus_peer_status *out, uint32_t max);
-    enum propose_result (*change_config)(struct replica *r, const struct consensus_config *next, uint64_t now_ms, uint64_t *index);
+    enum propose_result (*change_config)(struct replica *r, const struct consensus_config *next, uint64_t now_ms,
+                                         uint64_t *index);
     bool (*write_config)(struct replica *r, uint64_t now_ms);
     void (*set_may_vote)(struct replica *r, bool may_vote);
     void (*read_until)(struct replica *r, uint64_t at_ms);

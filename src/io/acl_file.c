@@ -1,4 +1,5 @@
-/* See acl_file.h. The file has hashes of passwords, or passwords: it is written for its owner alone, and takes the old one's place as a whole. */
+/* See acl_file.h. The file has hashes of passwords, or passwords: it is written for its owner alone, and takes the old
+ * one's place as a whole. */
 #include "io/acl_file.h"
 
 #include "nodes/access/change.h"

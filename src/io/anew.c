@@ -49,7 +49,8 @@ int anew_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *
         *index = index_at(LONG_SCALE, now);
     }
     if (now < made_ms || *index <= highest) {
-        buf_append_str(error, "this machine's clock is behind the time at which these data were written: set it right, since tokens and offsets go on by it");
+        buf_append_str(error, "this machine's clock is behind the time at which these data were written: set it right, "
+                              "since tokens and offsets go on by it");
         return EXIT_USAGE;
     }
     return 0;
@@ -73,10 +74,14 @@ void anew_tell(const struct config *c, struct buf *out)
 int anew_exit(enum store_status st)
 {
     switch (st) {
-    case STORE_OK: return 0;
+    case STORE_OK:
+        return 0;
     case STORE_CORRUPT:
-    case STORE_MISMATCH: return EXIT_DATA;
-    case STORE_LOCKED: return EXIT_UNAVAILABLE;
-    default: return EXIT_IO;
+    case STORE_MISMATCH:
+        return EXIT_DATA;
+    case STORE_LOCKED:
+        return EXIT_UNAVAILABLE;
+    default:
+        return EXIT_IO;
     }
 }

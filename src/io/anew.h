@@ -8,7 +8,8 @@ struct config;
 
 uint64_t anew_wall_ms(void);
 uint64_t anew_cluster_id(void);
-/* Where all groups go on: above all that the old cluster gave, also after made_ms, when what is known of it was written. 0, or an exit code. */
+/* Where all groups go on: above all that the old cluster gave, also after made_ms, when what is known of it was
+ * written. 0, or an exit code. */
 int anew_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error);
 /* What to do next, for people. */
 void anew_tell(const struct config *c, struct buf *out);

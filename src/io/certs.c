@@ -1,5 +1,5 @@
-/* See certs.h. Files are looked at and read on a thread of libuv, since their disk may be slow. A change counts once the files have been the same for two looks:
- * a certificate and its key are copied one after the other. */
+/* See certs.h. Files are looked at and read on a thread of libuv, since their disk may be slow. A change counts once
+ * the files have been the same for two looks: a certificate and its key are copied one after the other. */
 #include "io/certs.h"
 
 #include "communication/peer_names.h"
@@ -19,9 +19,9 @@ static const enum setting FILES[] = {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_
 struct read {
     uv_work_t work;
     struct certs *certs;
-    bool asked, tried;     /* by somebody; it was read */
-    int64_t retry_s;       /* as in struct certs */
-    uint64_t stamp, seen;  /* as in struct certs, then as they are */
+    bool asked, tried;    /* by somebody; it was read */
+    int64_t retry_s;      /* as in struct certs */
+    uint64_t stamp, seen; /* as in struct certs, then as they are */
     struct tls_context *clients, *peers;
     struct tls_facts own;
     struct buf error;
@@ -44,7 +44,8 @@ static uint64_t stamp_of(const struct config *c)
 }
 
 /* The other nodes must believe that certificate, and find this node's name in it: better said here than by them. */
-static bool good_for_peers(const struct config *c, const struct tls_context *peers, const struct tls_facts *own, struct buf *error)
+static bool good_for_peers(const struct config *c, const struct tls_context *peers, const struct tls_facts *own,
+                           struct buf *error)
 {
     const struct config_member *self = config_self(c);
     struct buf why = {0};
@@ -52,21 +53,31 @@ static bool good_for_peers(const struct config *c, const struct tls_context *pee
     for (uint32_t i = 0; i < c->n_members; i++) {
         shared = shared || (i != c->self && strcmp(c->members[i].host, self->host) == 0);
     }
-    bool believed = tls_context_believes_itself(peers, &why), named = peer_is_named(slice_str(own->names), slice_str(self->name), shared ? SLICE_NONE : slice_str(self->host));
+    bool believed = tls_context_believes_itself(peers, &why),
+         named =
+             peer_is_named(slice_str(own->names), slice_str(self->name), shared ? SLICE_NONE : slice_str(self->host));
     if (!believed) {
-        buf_printf(error, "TLS_CERT=%s would not be believed by the other nodes: %.*s; TLS_CA is to be the authority that signed it", config_text(c, SETTING_TLS_CERT), (int)why.len,
-                   (const char *)why.ptr);
+        buf_printf(
+            error,
+            "TLS_CERT=%s would not be believed by the other nodes: %.*s; TLS_CA is to be the authority that signed it",
+            config_text(c, SETTING_TLS_CERT), (int)why.len, (const char *)why.ptr);
     } else if (!named) {
-        buf_printf(error, "TLS_CERT=%s names %s and not this node: the others would refuse it. Make one for %s%s%s (synaxis keygen --tls)", config_text(c, SETTING_TLS_CERT),
-                   own->names[0] != '\0' ? own->names : "nobody", self->name, shared ? "" : " or ", shared ? "" : self->host);
+        buf_printf(error,
+                   "TLS_CERT=%s names %s and not this node: the others would refuse it. Make one for %s%s%s (synaxis "
+                   "keygen --tls)",
+                   config_text(c, SETTING_TLS_CERT), own->names[0] != '\0' ? own->names : "nobody", self->name,
+                   shared ? "" : " or ", shared ? "" : self->host);
     }
     buf_fini(&why);
     return believed && named;
 }
 
-static bool read_files(const struct config *c, struct tls_context **clients, struct tls_context **peers, struct tls_facts *own, struct buf *error)
+static bool read_files(const struct config *c, struct tls_context **clients, struct tls_context **peers,
+                       struct tls_facts *own, struct buf *error)
 {
-    struct tls_files f = {.cert = config_text(c, SETTING_TLS_CERT), .key = config_text(c, SETTING_TLS_KEY), .ca = config_text(c, SETTING_TLS_CA),
+    struct tls_files f = {.cert = config_text(c, SETTING_TLS_CERT),
+                          .key = config_text(c, SETTING_TLS_KEY),
+                          .ca = config_text(c, SETTING_TLS_CA),
                           .ask = (enum tls_ask)config_number(c, SETTING_TLS_AUTH_CLIENTS)};
     *clients = tls_context_new(TLS_ROLE_CLIENTS, &f, error);
     *peers = *clients != NULL ? tls_context_new(TLS_ROLE_PEERS, &f, error) : NULL;
@@ -100,7 +111,8 @@ bool certs_load(struct config *c, struct certs *out, struct buf *error)
         buf_printf(&c->warnings, "TLS_KEY: %s can be read by every user of this machine: chmod 600 it\n", key);
     }
     if (out->plain_peers && c->n_members > 1) {
-        buf_printf(&c->warnings, "TLS_PLAIN lets other nodes do without TLS: take it out once all of them have certificates\n");
+        buf_printf(&c->warnings,
+                   "TLS_PLAIN lets other nodes do without TLS: take it out once all of them have certificates\n");
     }
     return read_files(c, &out->clients, &out->peers, &out->own, error);
 }
@@ -127,9 +139,11 @@ static void look_at_end(struct certs *c)
     }
     c->warned_s = now;
     if (left > 0) {
-        say(c, LOG_WARN, "the certificate of this node expires on ", ": renew it, or clients and peers will refuse this node");
+        say(c, LOG_WARN, "the certificate of this node expires on ",
+            ": renew it, or clients and peers will refuse this node");
     } else {
-        say(c, LOG_ERROR, "the certificate of this node has expired on ", ": clients and peers refuse this node until there is a new one");
+        say(c, LOG_ERROR, "the certificate of this node has expired on ",
+            ": clients and peers refuse this node until there is a new one");
     }
 }
 
@@ -191,7 +205,8 @@ static void start_reading(struct certs *c, bool asked)
 {
     struct read *r = calloc(1, sizeof *r);
     syn_assert(r != NULL && !c->reading);
-    *r = (struct read){.work.data = r, .certs = c, .asked = asked, .retry_s = c->retry_s, .stamp = c->stamp, .seen = c->seen};
+    *r = (struct read){
+        .work.data = r, .certs = c, .asked = asked, .retry_s = c->retry_s, .stamp = c->stamp, .seen = c->seen};
     c->reading = true;
     c->asked = false;
     int rc = uv_queue_work(&c->shell->loop, &r->work, on_read_files, on_files_read);

@@ -1,6 +1,7 @@
-/* Seccomp by a list of what is refused, not of what is allowed: libuv, OpenSSL and the C library choose among system calls by version and machine, and a call that
- * was forgotten in a list of allowed ones would end a node years later. Refused calls fail with EPERM. What the kernel offers of it is used: containers often allow no
- * filter, and a node does not depend on it. */
+/* Seccomp by a list of what is refused, not of what is allowed: libuv, OpenSSL and the C library choose among system
+ * calls by version and machine, and a call that was forgotten in a list of allowed ones would end a node years later.
+ * Refused calls fail with EPERM. What the kernel offers of it is used: containers often allow no filter, and a node
+ * does not depend on it. */
 #include "io/confine.h"
 
 #include "utils/assert.h"
@@ -61,21 +62,67 @@ bool confine_privileges(void)
 #if defined MACHINE && !defined SANITIZED
 
 /* Asked thousands of times a second: older kernels walk the whole filter for each. */
-static const uint32_t OFTEN[] = {__NR_epoll_pwait, __NR_read, __NR_write, __NR_writev, __NR_futex, __NR_fdatasync, __NR_pwrite64, __NR_pwritev, __NR_sendto, __NR_recvfrom};
+static const uint32_t OFTEN[] = {__NR_epoll_pwait, __NR_read,     __NR_write,   __NR_writev, __NR_futex,
+                                 __NR_fdatasync,   __NR_pwrite64, __NR_pwritev, __NR_sendto, __NR_recvfrom};
 
 static const uint32_t REFUSED[] = {
     /* other programs, and other processes' memory */
-    __NR_execve, __NR_execveat, __NR_ptrace, __NR_process_vm_readv, __NR_process_vm_writev, __NR_kcmp, 438 /* pidfd_getfd; from 424 on numbers are alike everywhere */,
+    __NR_execve,
+    __NR_execveat,
+    __NR_ptrace,
+    __NR_process_vm_readv,
+    __NR_process_vm_writev,
+    __NR_kcmp,
+    438 /* pidfd_getfd; from 424 on numbers are alike everywhere */,
     /* what is mounted where, and namespaces */
-    __NR_mount, __NR_umount2, __NR_pivot_root, __NR_chroot, __NR_unshare, __NR_setns, 428 /* open_tree */, 429 /* move_mount */, 430 /* fsopen */, 431 /* fsconfig */,
-    432 /* fsmount */, 433 /* fspick */, 442 /* mount_setattr */, __NR_mknodat, __NR_open_by_handle_at, __NR_fanotify_init, __NR_quotactl, __NR_acct,
+    __NR_mount,
+    __NR_umount2,
+    __NR_pivot_root,
+    __NR_chroot,
+    __NR_unshare,
+    __NR_setns,
+    428 /* open_tree */,
+    429 /* move_mount */,
+    430 /* fsopen */,
+    431 /* fsconfig */,
+    432 /* fsmount */,
+    433 /* fspick */,
+    442 /* mount_setattr */,
+    __NR_mknodat,
+    __NR_open_by_handle_at,
+    __NR_fanotify_init,
+    __NR_quotactl,
+    __NR_acct,
     /* the kernel: its programs, modules, keys, counters and log */
-    __NR_bpf, __NR_perf_event_open, __NR_userfaultfd, __NR_init_module, __NR_finit_module, __NR_delete_module, __NR_kexec_load, __NR_add_key, __NR_request_key,
-    __NR_keyctl, __NR_syslog, __NR_personality,
+    __NR_bpf,
+    __NR_perf_event_open,
+    __NR_userfaultfd,
+    __NR_init_module,
+    __NR_finit_module,
+    __NR_delete_module,
+    __NR_kexec_load,
+    __NR_add_key,
+    __NR_request_key,
+    __NR_keyctl,
+    __NR_syslog,
+    __NR_personality,
     /* the machine */
-    __NR_reboot, __NR_swapon, __NR_swapoff, __NR_settimeofday, __NR_clock_settime, __NR_adjtimex, __NR_clock_adjtime, __NR_sethostname, __NR_setdomainname, __NR_vhangup,
+    __NR_reboot,
+    __NR_swapon,
+    __NR_swapoff,
+    __NR_settimeofday,
+    __NR_clock_settime,
+    __NR_adjtimex,
+    __NR_clock_adjtime,
+    __NR_sethostname,
+    __NR_setdomainname,
+    __NR_vhangup,
 };
-enum { N_OFTEN = sizeof OFTEN / sizeof *OFTEN, N_REFUSED = sizeof REFUSED / sizeof *REFUSED, FILTER_MAX = 8 + 2 * (N_OFTEN + N_REFUSED) };
+enum {
+    N_OFTEN = sizeof OFTEN / sizeof *OFTEN,
+    N_REFUSED = sizeof REFUSED / sizeof *REFUSED,
+    FILTER_MAX = 8 + 2 * (N_OFTEN + N_REFUSED)
+};
 
 struct program {
     struct sock_filter steps[FILTER_MAX];
@@ -129,14 +176,19 @@ static bool take_filter(void)
 bool confine_calls(char *said, size_t size)
 {
     if (!confine_privileges()) {
-        snprintf(said, size, "this system lets no process give up new privileges (%s): the node goes on without it", strerror(errno));
+        snprintf(said, size, "this system lets no process give up new privileges (%s): the node goes on without it",
+                 strerror(errno));
         return false;
     }
     if (!take_filter()) {
-        snprintf(said, size, "no new privileges; this system takes no filter of system calls (%s), and the node goes on without it", strerror(errno));
+        snprintf(said, size,
+                 "no new privileges; this system takes no filter of system calls (%s), and the node goes on without it",
+                 strerror(errno));
         return false;
     }
-    snprintf(said, size, "no new privileges, and %d system calls that a node never needs are refused (SECCOMP=off allows them)", N_REFUSED);
+    snprintf(said, size,
+             "no new privileges, and %d system calls that a node never needs are refused (SECCOMP=off allows them)",
+             N_REFUSED);
     return true;
 }
 
@@ -144,7 +196,8 @@ bool confine_calls(char *said, size_t size)
 
 bool confine_calls(char *said, size_t size)
 {
-    snprintf(said, size, "%s system calls are not filtered in this build", confine_privileges() ? "no new privileges;" : "nothing was given up:");
+    snprintf(said, size, "%s system calls are not filtered in this build",
+             confine_privileges() ? "no new privileges;" : "nothing was given up:");
     return false;
 }
 

@@ -1,7 +1,9 @@
-/* Dialling a peer: its host is looked up, and each of its addresses is tried in turn until one answers; by TLS when this node has a certificate.
+/* Dialling a peer: its host is looked up, and each of its addresses is tried in turn until one answers; by TLS when
+ * this node has a certificate.
  *
- * An address has ATTEMPT_MS. The kernel would ask again ever more rarely, and a link that was cut for a while would come back half a minute after the network
- * did. Invariant: a dial ends with EV_LINK_UP or EV_DIAL_FAILED, but for those that end with the shell. */
+ * An address has ATTEMPT_MS. The kernel would ask again ever more rarely, and a link that was cut for a while would
+ * come back half a minute after the network did. Invariant: a dial ends with EV_LINK_UP or EV_DIAL_FAILED, but for
+ * those that end with the shell. */
 #include "io/certs.h"
 #include "io/shell.h"
 
@@ -13,19 +15,19 @@
 enum { ATTEMPT_MS = 1000 /* more than a round trip anywhere on earth */ };
 
 struct dial {
-    struct list link;          /* in the shell's */
+    struct list link; /* in the shell's */
     struct shell *shell;
     node_id_t peer;
     uv_getaddrinfo_t lookup;
-    bool looking;              /* a lookup cannot be ended: its callback frees the dial */
+    bool looking; /* a lookup cannot be ended: its callback frees the dial */
     bool over;
     uv_timer_t timer;
     bool timer_closed;
     struct peer_link *attempt; /* NULL: none under way */
     struct addrinfo *found;    /* owned by the resolver's library */
     const struct addrinfo *next, *at;
-    bool plain;                /* `at` answered no TLS, and TLS_PLAIN lets it */
-    struct addrinfo one;       /* of a host that is an address */
+    bool plain;          /* `at` answered no TLS, and TLS_PLAIN lets it */
+    struct addrinfo one; /* of a host that is an address */
     struct sockaddr_storage address;
     char host[256];
 };
@@ -89,11 +91,15 @@ static void on_greeted(void *owner, const struct greeted *g)
         return;
     }
     if (g->how == GREETING_NO_TLS && s->certs->plain_peers) {
-        shell_log(s, LOG_INFO, ABOUT_PEER(LINKED, d->peer), "a peer speaks no TLS yet: linking without, as TLS_PLAIN allows");
+        shell_log(s, LOG_INFO, ABOUT_PEER(LINKED, d->peer),
+                  "a peer speaks no TLS yet: linking without, as TLS_PLAIN allows");
         d->plain = true;
         d->next = d->at;
     } else {
-        shell_refused(s, g->how == GREETING_NO_TLS ? REFUSED_TLS_OR_PLAIN : REFUSED_TLS, &l->tcp, true, g->how == GREETING_NO_TLS ? "it speaks no TLS: set its TLS_CERT, or TLS_PLAIN=peers here until it has one" : g->why);
+        shell_refused(s, g->how == GREETING_NO_TLS ? REFUSED_TLS_OR_PLAIN : REFUSED_TLS, &l->tcp, true,
+                      g->how == GREETING_NO_TLS
+                          ? "it speaks no TLS: set its TLS_CERT, or TLS_PLAIN=peers here until it has one"
+                          : g->why);
     }
     dial_next(d);
 }

@@ -19,22 +19,25 @@
 
 enum { NAME_BYTES = 256, COPY_BYTES = 1024 * 1024 };
 
-struct body {             /* what a name stands for; handles are places in over.bodies */
+struct body {              /* what a name stands for; handles are places in over.bodies */
     char path[NAME_BYTES]; /* in the directory, while it is no copy */
-    int fd;               /* -1: not open */
+    int fd;                /* -1: not open */
     bool copy;
     uint32_t opened;
 };
 
-struct name { char text[NAME_BYTES]; uint32_t body; };
+struct name {
+    char text[NAME_BYTES];
+    uint32_t body;
+};
 
 struct over {
     int dir, lock, scratch;
     struct body *bodies;
     uint32_t n_bodies;
-    struct name *names;   /* ascending */
+    struct name *names; /* ascending */
     uint32_t n_names;
-    uint64_t scratches;   /* made so far */
+    uint64_t scratches; /* made so far */
 };
 
 static uint32_t find(const struct over *o, const char *name)
@@ -79,7 +82,8 @@ static int scratch_file(struct over *o)
 {
     char name[64];
     snprintf(name, sizeof name, ".synaxis-%ld-%llu", (long)getpid(), (unsigned long long)o->scratches++);
-    int fd = o->scratch < 0 ? memfd_create(name, MFD_CLOEXEC) : openat(o->scratch, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = o->scratch < 0 ? memfd_create(name, MFD_CLOEXEC)
+                            : openat(o->scratch, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd >= 0 && o->scratch >= 0) {
         unlinkat(o->scratch, name, 0);
     }
@@ -319,8 +323,9 @@ enum store_status files_over_open(const char *dir, int scratch, struct files *ou
         over_free(o);
         return st;
     }
-    *out = (struct files){o,         over_open,     over_close,  over_pread,  over_pwrite,   over_sync,
-                          over_sync, over_size, over_truncate, over_rename, over_unlink, over_sync_dir, over_list, over_room, NULL, NULL, false, false};
+    *out = (struct files){o,         over_open, over_close,    over_pread,  over_pwrite, over_sync,
+                          over_sync, over_size, over_truncate, over_rename, over_unlink, over_sync_dir,
+                          over_list, over_room, NULL,          NULL,        false,       false};
     return STORE_OK;
 }
 

@@ -1,4 +1,5 @@
-/* See fresh_place.h. IDENTITY gets its name last: a start that finds other files without it says that they are damaged, and begins no empty cluster. */
+/* See fresh_place.h. IDENTITY gets its name last: a start that finds other files without it says that they are damaged,
+ * and begins no empty cluster. */
 #include "io/fresh_place.h"
 
 #include "nodes/node.h"
@@ -24,7 +25,10 @@ static const char *other(const char *name, char out[NAME_BYTES])
     return out;
 }
 
-static const struct files *under(void *ctx) { return &((struct fresh_place *)ctx)->under.files; }
+static const struct files *under(void *ctx)
+{
+    return &((struct fresh_place *)ctx)->under.files;
+}
 
 static int fresh_open(void *ctx, const char *path, bool create)
 {
@@ -32,13 +36,34 @@ static int fresh_open(void *ctx, const char *path, bool create)
     return under(ctx)->open(under(ctx)->ctx, other(path, name), create);
 }
 
-static void fresh_close(void *ctx, int fd) { under(ctx)->close(under(ctx)->ctx, fd); }
-static ssize_t fresh_pread(void *ctx, int fd, void *p, size_t n, uint64_t off) { return under(ctx)->pread(under(ctx)->ctx, fd, p, n, off); }
-static ssize_t fresh_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t off) { return under(ctx)->pwrite(under(ctx)->ctx, fd, p, n, off); }
-static int fresh_sync(void *ctx, int fd) { return under(ctx)->sync(under(ctx)->ctx, fd); }
-static int fresh_uncache(void *ctx, int fd) { return under(ctx)->uncache(under(ctx)->ctx, fd); }
-static int64_t fresh_size(void *ctx, int fd) { return under(ctx)->size(under(ctx)->ctx, fd); }
-static int fresh_truncate(void *ctx, int fd, uint64_t size) { return under(ctx)->truncate(under(ctx)->ctx, fd, size); }
+static void fresh_close(void *ctx, int fd)
+{
+    under(ctx)->close(under(ctx)->ctx, fd);
+}
+static ssize_t fresh_pread(void *ctx, int fd, void *p, size_t n, uint64_t off)
+{
+    return under(ctx)->pread(under(ctx)->ctx, fd, p, n, off);
+}
+static ssize_t fresh_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t off)
+{
+    return under(ctx)->pwrite(under(ctx)->ctx, fd, p, n, off);
+}
+static int fresh_sync(void *ctx, int fd)
+{
+    return under(ctx)->sync(under(ctx)->ctx, fd);
+}
+static int fresh_uncache(void *ctx, int fd)
+{
+    return under(ctx)->uncache(under(ctx)->ctx, fd);
+}
+static int64_t fresh_size(void *ctx, int fd)
+{
+    return under(ctx)->size(under(ctx)->ctx, fd);
+}
+static int fresh_truncate(void *ctx, int fd, uint64_t size)
+{
+    return under(ctx)->truncate(under(ctx)->ctx, fd, size);
+}
 
 static int fresh_rename(void *ctx, const char *from, const char *to)
 {
@@ -52,9 +77,15 @@ static int fresh_unlink(void *ctx, const char *path)
     return under(ctx)->unlink(under(ctx)->ctx, other(path, name));
 }
 
-static int fresh_sync_dir(void *ctx) { return under(ctx)->sync_dir(under(ctx)->ctx); }
+static int fresh_sync_dir(void *ctx)
+{
+    return under(ctx)->sync_dir(under(ctx)->ctx);
+}
 
-struct listing { void (*fn)(void *arg, const char *name); void *arg; };
+struct listing {
+    void (*fn)(void *arg, const char *name);
+    void *arg;
+};
 
 static void list_fresh(void *arg, const char *name)
 {
@@ -69,8 +100,14 @@ static int fresh_list(void *ctx, void (*fn)(void *arg, const char *name), void *
     return under(ctx)->list(under(ctx)->ctx, list_fresh, &(struct listing){fn, arg});
 }
 
-static const char *fresh_why(void *ctx, int err) { return under(ctx)->why(under(ctx)->ctx, err); }
-static uint64_t fresh_room(void *ctx) { return under(ctx)->room(under(ctx)->ctx); }
+static const char *fresh_why(void *ctx, int err)
+{
+    return under(ctx)->why(under(ctx)->ctx, err);
+}
+static uint64_t fresh_room(void *ctx)
+{
+    return under(ctx)->room(under(ctx)->ctx);
+}
 
 /* --- the place */
 
@@ -82,7 +119,10 @@ static uint64_t random_u64(void)
     return v;
 }
 
-struct names { char (*v)[NAME_BYTES]; size_t n; };
+struct names {
+    char (*v)[NAME_BYTES];
+    size_t n;
+};
 
 static void collect(void *arg, const char *name)
 {
@@ -105,7 +145,8 @@ static void remove_fresh(struct fresh_place *p)
 
 static void find_data(void *arg, const char *name)
 {
-    bool data = strcmp(name, "IDENTITY") == 0 || strcmp(name, "KNOWN") == 0 || strncmp(name, "log-", 4) == 0 || strncmp(name, "snap-", 5) == 0 || strncmp(name, "back-", 5) == 0;
+    bool data = strcmp(name, "IDENTITY") == 0 || strcmp(name, "KNOWN") == 0 || strncmp(name, "log-", 4) == 0 ||
+                strncmp(name, "snap-", 5) == 0 || strncmp(name, "back-", 5) == 0;
     *(bool *)arg = *(bool *)arg || data;
 }
 
@@ -140,7 +181,8 @@ enum store_status fresh_place_make(struct fresh_place *p, struct config *c, stru
         if (err < 0) {
             buf_printf(error, "cannot read %s: %s", p->under.text, files_why(under(p), err));
         } else {
-            buf_printf(error, "%s has data of a node: nothing was changed. Move it away, or name another place", p->under.text);
+            buf_printf(error, "%s has data of a node: nothing was changed. Move it away, or name another place",
+                       p->under.text);
         }
         place_close(&p->under);
         p->under.files.ctx = NULL;
@@ -150,10 +192,17 @@ enum store_status fresh_place_make(struct fresh_place *p, struct config *c, stru
     return STORE_OK;
 }
 
-enum store_status fresh_place_open(struct fresh_place *p, const struct config *c, const struct node_options *o, struct buf *error)
+enum store_status fresh_place_open(struct fresh_place *p, const struct config *c, const struct node_options *o,
+                                   struct buf *error)
 {
-    struct store_options so = {.node_uuid_seed = random_u64(), .self = o->self, .node_name = slice_str(config_self(c)->name), .cluster_key = o->cluster_key, .groups = o->groups, .segment_bytes = SEGMENT_BYTES,
-                               .hold_bytes = HOLD_BYTES, .backlog_check = queue_log_check_bytes};
+    struct store_options so = {.node_uuid_seed = random_u64(),
+                               .self = o->self,
+                               .node_name = slice_str(config_self(c)->name),
+                               .cluster_key = o->cluster_key,
+                               .groups = o->groups,
+                               .segment_bytes = SEGMENT_BYTES,
+                               .hold_bytes = HOLD_BYTES,
+                               .backlog_check = queue_log_check_bytes};
     return store_open(&p->place, &so, &p->store, &p->recovered, error);
 }
 

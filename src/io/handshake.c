@@ -1,7 +1,8 @@
 /* Connections that have not said yet whether they speak TLS, or whose handshake is under way.
  *
- * A handshake costs a signature, and after a restart a thousand clients may want one at once. So bytes are only kept when they come, and each round of the loop
- * works on handshakes for a bounded time: elections and other clients do not wait for them. Whoever is slow or sends much is refused. */
+ * A handshake costs a signature, and after a restart a thousand clients may want one at once. So bytes are only kept
+ * when they come, and each round of the loop works on handshakes for a bounded time: elections and other clients do not
+ * wait for them. Whoever is slow or sends much is refused. */
 #include "io/certs.h"
 #include "io/shell.h"
 
@@ -21,17 +22,17 @@ enum {
 };
 
 struct handshake {
-    struct list all;      /* in the shell's */
-    struct list ready;    /* in the shell's, while there is something to do */
+    struct list all;   /* in the shell's */
+    struct list ready; /* in the shell's, while there is something to do */
     struct shell *shell;
     struct wire *wire;
     uv_tcp_t *tcp;
-    struct tls *tls;      /* NULL: the first bytes have not come */
+    struct tls *tls; /* NULL: the first bytes have not come */
     struct buf came;
     size_t bytes;
     uint64_t until_ms;
     bool dialled, plain_too, lingers, eof;
-    bool peer;            /* it came to the port for nodes */
+    bool peer; /* it came to the port for nodes */
     void *owner;
     greeted_fn fn;
 };
@@ -111,7 +112,9 @@ static enum tls_first answer_of(const struct handshake *h)
 /* Likewise. */
 static bool step(struct handshake *h)
 {
-    enum tls_first first = h->dialled ? answer_of(h) : h->tls == NULL ? tls_first_bytes(buf_slice(&h->came)) : TLS_FIRST_TLS;
+    enum tls_first first = h->dialled       ? answer_of(h)
+                           : h->tls == NULL ? tls_first_bytes(buf_slice(&h->came))
+                                            : TLS_FIRST_TLS;
     if (first == TLS_FIRST_PLAIN) {
         struct buf came = {0};
         buf_swap(&came, &h->came);
@@ -172,11 +175,13 @@ static void on_look(uv_timer_t *t)
     }
 }
 
-static struct handshake *handshake_new(struct shell *s, struct wire *w, uv_tcp_t *tcp, uint32_t ms, void *owner, greeted_fn fn)
+static struct handshake *handshake_new(struct shell *s, struct wire *w, uv_tcp_t *tcp, uint32_t ms, void *owner,
+                                       greeted_fn fn)
 {
     struct handshake *h = calloc(1, sizeof *h);
     syn_assert(h != NULL && w->handshake == NULL);
-    *h = (struct handshake){.shell = s, .wire = w, .tcp = tcp, .until_ms = shell_now_ms(s) + ms, .owner = owner, .fn = fn};
+    *h = (struct handshake){
+        .shell = s, .wire = w, .tcp = tcp, .until_ms = shell_now_ms(s) + ms, .owner = owner, .fn = fn};
     if (list_empty(&s->handshakes)) {
         uv_timer_start(&s->handshake_timer, on_look, LOOK_MS, LOOK_MS);
     }
@@ -190,7 +195,7 @@ static struct handshake *handshake_new(struct shell *s, struct wire *w, uv_tcp_t
 static void make_room(struct shell *s)
 {
     struct buf none = {0};
-    list_each(it, &s->handshakes) {
+    list_each (it, &s->handshakes) {
         struct handshake *h = CONTAINER_OF(it, struct handshake, all);
         if (h->peer) {
             end(h, GREETING_REFUSED, &none, "too many handshakes are under way");
@@ -210,7 +215,8 @@ void handshake_accept(struct shell *s, struct wire *w, uv_tcp_t *tcp, bool peer,
     h->plain_too = peer ? s->certs->plain_peers : s->certs->plain_clients;
 }
 
-void handshake_dial(struct shell *s, struct wire *w, uv_tcp_t *tcp, struct tls_context *x, const char *host, void *owner, greeted_fn fn)
+void handshake_dial(struct shell *s, struct wire *w, uv_tcp_t *tcp, struct tls_context *x, const char *host,
+                    void *owner, greeted_fn fn)
 {
     struct handshake *h = handshake_new(s, w, tcp, PEER_MS, owner, fn);
     h->dialled = true;
@@ -251,7 +257,11 @@ void handshake_eof(struct wire *w)
         return;
     }
     bool spoke = h->bytes > 0;
-    end(h, h->lingers ? GREETING_OVER : spoke ? GREETING_REFUSED : GREETING_NO_TLS, &none, spoke ? "it closed the connection during the handshake" : "it closed the connection without a word");
+    end(h,
+        h->lingers ? GREETING_OVER
+        : spoke    ? GREETING_REFUSED
+                   : GREETING_NO_TLS,
+        &none, spoke ? "it closed the connection during the handshake" : "it closed the connection without a word");
 }
 
 void handshakes_end(struct shell *s)

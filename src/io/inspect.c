@@ -1,4 +1,5 @@
-/* `synaxis inspect`: opens a data directory without changing it and has the node say what it holds. Not responsible for how that is shown (cli/inspect.c). */
+/* `synaxis inspect`: opens a data directory without changing it and has the node say what it holds. Not responsible for
+ * how that is shown (cli/inspect.c). */
 #include "io/offline.h"
 
 #include "io/restore.h"
@@ -16,7 +17,10 @@ int inspect_directory(const char *dir, struct buf *reply, struct buf *error)
         return inspect_backup(dir, reply, error);
     }
     enum store_status st = offline_open(&o, dir, -1, NULL, error);
-    int code = st == STORE_OK ? 0 : st == STORE_LOCKED ? EXIT_UNAVAILABLE : st == STORE_CORRUPT || st == STORE_MISMATCH ? EXIT_DATA : EXIT_IO;
+    int code = st == STORE_OK                                ? 0
+               : st == STORE_LOCKED                          ? EXIT_UNAVAILABLE
+               : st == STORE_CORRUPT || st == STORE_MISMATCH ? EXIT_DATA
+                                                             : EXIT_IO;
     if (code == 0) {
         node_inspect(o.node, &o.recovered, reply);
         code = o.recovered.damage.len > 0 ? EXIT_DATA : 0;

@@ -1,5 +1,6 @@
-/* Reads the directory PEER_KEYS. A node with a key that is missing, unreadable, open to others or not its own does not start: it would be
- * refused by all others, one link at a time, or prove nothing. Invariant: the private key that was read belongs to this node's public one. */
+/* Reads the directory PEER_KEYS. A node with a key that is missing, unreadable, open to others or not its own does not
+ * start: it would be refused by all others, one link at a time, or prove nothing. Invariant: the private key that was
+ * read belongs to this node's public one. */
 #include "io/keys.h"
 
 #include <dirent.h>
@@ -31,10 +32,12 @@ static int read_file(const char *path, struct buf *out, mode_t *mode)
     return err;
 }
 
-static void say_unread(const struct config *c, const char *path, int err, const char *what, const char *cure, struct buf *error)
+static void say_unread(const struct config *c, const char *path, int err, const char *what, const char *cure,
+                       struct buf *error)
 {
     if (access(config_text(c, SETTING_PEER_KEYS), F_OK) != 0) {
-        buf_printf(error, "PEER_KEYS=%s: there is no such directory; synaxis keygen makes it, with", config_text(c, SETTING_PEER_KEYS));
+        buf_printf(error, "PEER_KEYS=%s: there is no such directory; synaxis keygen makes it, with",
+                   config_text(c, SETTING_PEER_KEYS));
         for (uint32_t i = 0; i < c->n_members; i++) {
             buf_printf(error, " %s", c->members[i].name);
         }
@@ -57,7 +60,10 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
     if (err != 0) {
         say_unread(c, path, err, "this node's private key", "copy it here from where synaxis keygen made it", error);
     } else if (mode & S_IRWXO) {
-        buf_printf(error, "PEER_KEYS: %s can be read by every user of this machine: chmod 600 it; if somebody may have read it, make a new one (synaxis keygen --rotate)", path);
+        buf_printf(error,
+                   "PEER_KEYS: %s can be read by every user of this machine: chmod 600 it; if somebody may have read "
+                   "it, make a new one (synaxis keygen --rotate)",
+                   path);
     } else if (!peer_keys_read_private(buf_slice(&text), config_self(c)->name, seed, &why)) {
         buf_printf(error, "PEER_KEYS: %s %.*s", path, (int)why.len, (const char *)why.ptr);
     } else {
@@ -97,7 +103,8 @@ static bool read_public(const struct config *c, struct node_keys *k, const char 
     return ok;
 }
 
-static bool fits(const struct config *c, const struct node_keys *k, const uint8_t public_key[PEER_KEY_BYTES], struct buf *error)
+static bool fits(const struct config *c, const struct node_keys *k, const uint8_t public_key[PEER_KEY_BYTES],
+                 struct buf *error)
 {
     const char *name = config_self(c)->name;
     const struct peer_public *own = peer_keys_of(&k->peers, config_self(c)->id);
@@ -106,8 +113,10 @@ static bool fits(const struct config *c, const struct node_keys *k, const uint8_
             return true;
         }
     }
-    buf_printf(error, "PEER_KEYS: %s.key and %s.pub in %s are no pair, so the other nodes would not believe this one: copy both again from where they were made", name, name,
-               config_text(c, SETTING_PEER_KEYS));
+    buf_printf(error,
+               "PEER_KEYS: %s.key and %s.pub in %s are no pair, so the other nodes would not believe this one: copy "
+               "both again from where they were made",
+               name, name, config_text(c, SETTING_PEER_KEYS));
     return false;
 }
 
@@ -124,7 +133,8 @@ static void read_others(const struct config *c, struct node_keys *k, struct buf 
         }
         snprintf(name, sizeof name, "%.*s", (int)len - 4, d->d_name);
         struct buf why = {0};
-        if (config_name_ok(slice_str(name)) && peer_keys_of(&k->peers, config_number_of(c, slice_str(name))) == NULL && !read_public(c, k, name, &why)) {
+        if (config_name_ok(slice_str(name)) && peer_keys_of(&k->peers, config_number_of(c, slice_str(name))) == NULL &&
+            !read_public(c, k, name, &why)) {
             buf_printf(warnings, "%.*s\n", (int)why.len, (const char *)why.ptr);
         }
         buf_fini(&why);
@@ -140,7 +150,8 @@ static void warn_of_private_keys(struct config *c)
         char path[PATH_ROOM];
         path_of(c, c->members[i].name, ".key", path);
         if (i != c->self && strcmp(c->members[i].host, config_self(c)->host) != 0 && access(path, F_OK) == 0) {
-            buf_printf(&c->warnings, "PEER_KEYS: %s is the private key of a node on another machine: remove it here\n", path);
+            buf_printf(&c->warnings, "PEER_KEYS: %s is the private key of a node on another machine: remove it here\n",
+                       path);
         }
     }
 }
@@ -201,7 +212,8 @@ bool keys_refresh(const struct config *c, struct node_keys *k)
     k->peers.n = 0;
     for (uint32_t i = 0; i < c->n_members; i++) {
         if (!read_public(c, k, c->members[i].name, &ignored)) { /* it may be half copied */
-            k->peers.of[k->peers.n++] = (struct peer_key_of){.node = c->members[i].id, .key = *peer_keys_of(&before, c->members[i].id)};
+            k->peers.of[k->peers.n++] =
+                (struct peer_key_of){.node = c->members[i].id, .key = *peer_keys_of(&before, c->members[i].id)};
         }
     }
     read_others(c, k, &ignored);

@@ -49,7 +49,8 @@ static void on_measure(uv_work_t *w)
         fclose(f);
     }
     if (getrusage(RUSAGE_SELF, &used) == 0) {
-        p->cpu_us = (uint64_t)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) * 1000000 + (uint64_t)(used.ru_utime.tv_usec + used.ru_stime.tv_usec);
+        p->cpu_us = (uint64_t)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) * 1000000 +
+                    (uint64_t)(used.ru_utime.tv_usec + used.ru_stime.tv_usec);
     }
     p->max_fds = getrlimit(RLIMIT_NOFILE, &files) == 0 ? files.rlim_cur : 0;
     p->open_fds = count_fds();
@@ -72,7 +73,8 @@ static void measure_links(struct shell *s)
         struct tcp_info info = {0};
         socklen_t len = sizeof info;
         uv_os_fd_t fd;
-        if (uv_fileno((const uv_handle_t *)&l->tcp, &fd) == 0 && getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0) {
+        if (uv_fileno((const uv_handle_t *)&l->tcp, &fd) == 0 &&
+            getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0) {
             node_link_measured(s->node, l->id, info.tcpi_rtt);
         }
     }

@@ -1,4 +1,5 @@
-/* sd_notify(3) without its library: one datagram for each word. A lost one is no fault, since the next says it again. */
+/* sd_notify(3) without its library: one datagram for each word. A lost one is no fault, since the next says it again.
+ */
 #include "io/notify.h"
 
 #include <stddef.h>
@@ -76,7 +77,8 @@ static uint64_t work_done(void)
 {
     struct rusage u;
     getrusage(RUSAGE_SELF, &u);
-    return (uint64_t)(u.ru_utime.tv_sec + u.ru_stime.tv_sec) * 1000 + (uint64_t)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1000 + (uint64_t)u.ru_inblock;
+    return (uint64_t)(u.ru_utime.tv_sec + u.ru_stime.tv_sec) * 1000 +
+           (uint64_t)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1000 + (uint64_t)u.ru_inblock;
 }
 
 static void on_work(void *arg)
@@ -84,7 +86,8 @@ static void on_work(void *arg)
     struct notify *w = arg;
     char line[96];
     uint64_t before = work_done();
-    snprintf(line, sizeof line, "EXTEND_TIMEOUT_USEC=%llu\nSTATUS=reading the log and snapshots", (unsigned long long)(w->work_ms * 1000 * EXTEND_FACTOR));
+    snprintf(line, sizeof line, "EXTEND_TIMEOUT_USEC=%llu\nSTATUS=reading the log and snapshots",
+             (unsigned long long)(w->work_ms * 1000 * EXTEND_FACTOR));
     uv_mutex_lock(&w->mutex);
     while (w->working) {
         if (uv_cond_timedwait(&w->wake, &w->mutex, w->work_ms * 1000000) == UV_ETIMEDOUT) {

@@ -1,4 +1,5 @@
-/* What systemd, or whoever started the process with NOTIFY_SOCKET, is told of it (sd_notify(3)). Without that variable nothing is sent. */
+/* What systemd, or whoever started the process with NOTIFY_SOCKET, is told of it (sd_notify(3)). Without that variable
+ * nothing is sent. */
 #ifndef SYN_IO_NOTIFY_H
 #define SYN_IO_NOTIFY_H
 
@@ -11,17 +12,17 @@
 enum { NOTIFY_WORK_MS = 10 * 1000 };
 
 struct notify {
-    int fd;                 /* -1: nobody wants to know */
+    int fd; /* -1: nobody wants to know */
     struct sockaddr_un to;
     socklen_t to_bytes;
-    uint64_t watchdog_ms;   /* a word is due in each; 0: none is */
+    uint64_t watchdog_ms; /* a word is due in each; 0: none is */
     uint64_t work_ms;
     bool working;
-    bool stopping;          /* said */
+    bool stopping; /* said */
     uv_thread_t worker;
     uv_mutex_t mutex;
     uv_cond_t wake;
-    char status[256];       /* said last */
+    char status[256]; /* said last */
 };
 
 void notify_open(struct notify *w);
@@ -29,7 +30,8 @@ void notify_close(struct notify *w);
 void notify_say(const struct notify *w, const char *lines);
 /* STATUS=, if it is another one than before. */
 void notify_status(struct notify *w, const char *sentence);
-/* While the caller reads its log, which may take longer than a start may: asks for more time every so often, as long as the process does something. */
+/* While the caller reads its log, which may take longer than a start may: asks for more time every so often, as long as
+ * the process does something. */
 void notify_work_begins(struct notify *w, uint64_t every_ms);
 void notify_work_ends(struct notify *w);
 

@@ -1,4 +1,5 @@
-/* See offline.h. The directory says itself whose it is and how its cluster was created, so nobody has to know its settings. */
+/* See offline.h. The directory says itself whose it is and how its cluster was created, so nobody has to know its
+ * settings. */
 #include "io/offline.h"
 
 #include "io/files_over.h"
@@ -33,7 +34,8 @@ static void verify_snapshots(struct offline *o)
 {
     for (uint32_t g = 0; g < o->recovered.n_groups; g++) {
         struct store_group *sg = &o->recovered.groups[g];
-        if (sg->snapshot_index > 0 && !store_verify_snapshot(o->store, g, sg->snapshot_index, queue_log_check_bytes, &o->recovered.damage)) {
+        if (sg->snapshot_index > 0 &&
+            !store_verify_snapshot(o->store, g, sg->snapshot_index, queue_log_check_bytes, &o->recovered.damage)) {
             sg->exists = false;
             sg->snapshot_index = sg->first_index = 0;
             sg->n_entries = 0;
@@ -72,8 +74,13 @@ static uint64_t highest_index(const struct store_recovery *r)
 
 static enum store_status restore(struct offline *o, struct offline_as *as, struct buf *error)
 {
-    struct store_options so = {.self = 1, .node_name = SLICE_LIT("-"), .groups = (uint32_t)config_number(&o->config, SETTING_GROUPS), .segment_bytes = SEGMENT_BYTES,
-                               .hold_bytes = HOLD_BYTES, .backlog_check = queue_log_check_bytes, .salvage = true};
+    struct store_options so = {.self = 1,
+                               .node_name = SLICE_LIT("-"),
+                               .groups = (uint32_t)config_number(&o->config, SETTING_GROUPS),
+                               .segment_bytes = SEGMENT_BYTES,
+                               .hold_bytes = HOLD_BYTES,
+                               .backlog_check = queue_log_check_bytes,
+                               .salvage = true};
     enum store_status st = store_open(&o->place, &so, &o->store, &o->recovered, error);
     if (st != STORE_OK) {
         return st;
@@ -94,7 +101,8 @@ static enum store_status restore(struct offline *o, struct offline_as *as, struc
     return st == STORE_OK ? node_restore_rest(o->node, o->store, &o->recovered, error) : st;
 }
 
-enum store_status offline_open(struct offline *o, const char *dir, int scratch, struct offline_as *as, struct buf *error)
+enum store_status offline_open(struct offline *o, const char *dir, int scratch, struct offline_as *as,
+                               struct buf *error)
 {
     struct buf known = {0};
     *o = (struct offline){0};

@@ -16,22 +16,26 @@ struct offline {
     struct config config;            /* what the cluster was created with; else defaults */
     struct node_keys keys;           /* none */
     struct node_options options;
-    struct node *node;               /* between node_restore and its first event */
+    struct node *node; /* between node_restore and its first event */
 };
 
-/* The node is to be another cluster's: these settings count, but for what the old one was created with. index: above `highest`, the last index of all its groups. */
+/* The node is to be another cluster's: these settings count, but for what the old one was created with. index: above
+ * `highest`, the last index of all its groups. */
 struct offline_as {
     struct config *config;
     uint64_t cluster_id;
     int (*choose_index)(uint64_t highest, uint64_t *index, struct buf *error); /* 0, or an exit code */
-    uint64_t index;                  /* out */
+    uint64_t index;                                                            /* out */
 };
 
-/* as: NULL: it is whose it is. scratch: as for files_over_open. Not OK: error says why in one line; damage alone is no reason. offline_close in any case. */
-enum store_status offline_open(struct offline *o, const char *dir, int scratch, struct offline_as *as, struct buf *error);
+/* as: NULL: it is whose it is. scratch: as for files_over_open. Not OK: error says why in one line; damage alone is no
+ * reason. offline_close in any case. */
+enum store_status offline_open(struct offline *o, const char *dir, int scratch, struct offline_as *as,
+                               struct buf *error);
 void offline_close(struct offline *o);
 
-/* `synaxis inspect`, of a data directory or a backup: one RESP map (base_node/inspect.h), or an error. The exit code. */
+/* `synaxis inspect`, of a data directory or a backup: one RESP map (base_node/inspect.h), or an error. The exit code.
+ */
 int inspect_directory(const char *dir, struct buf *reply, struct buf *error);
 
 #endif

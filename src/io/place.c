@@ -16,7 +16,10 @@ static const enum redis_patience PATIENCE_IN_PHASE[] = {
     [PLACE_STOPPING] = PATIENCE_NONE,
 };
 
-bool place_is_directory(const struct config *c) { return strcmp(config_text(c, SETTING_STATE_STORE), "redis") != 0; }
+bool place_is_directory(const struct config *c)
+{
+    return strcmp(config_text(c, SETTING_STATE_STORE), "redis") != 0;
+}
 
 void place_check(const struct config *c, struct buf *error)
 {

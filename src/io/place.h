@@ -17,10 +17,10 @@ enum place_phase {
 
 struct place {
     struct files files;
-    struct redis_link link;  /* ctx NULL: the files are in a directory */
+    struct redis_link link;       /* ctx NULL: the files are in a directory */
     struct redis_witness witness; /* Its ctx is NULL if there is none. */
-    struct store_place store; /* in these files */
-    char text[300];          /* for people */
+    struct store_place store;     /* in these files */
+    char text[300];               /* for people */
     enum place_phase phase;
 };
 

@@ -17,14 +17,14 @@
 enum { CONNECT_MS = 2000, ANSWER_MS = 5000, PAUSE_MS = 20, PAUSE_MS_MAX = 500, WORDS_MAX = 128 };
 
 struct lane {
-    redisContext *c;        /* NULL: not connected */
-    struct tls *tls;        /* NULL: without */
-    redisReply *answer;     /* what the last call was answered */
-    struct buf lines;       /* of an array */
-    uint64_t useful_ms;     /* when this lane had its last useful answer, or its first trouble since */
+    redisContext *c;    /* NULL: not connected */
+    struct tls *tls;    /* NULL: without */
+    redisReply *answer; /* what the last call was answered */
+    struct buf lines;   /* of an array */
+    uint64_t useful_ms; /* when this lane had its last useful answer, or its first trouble since */
     uint32_t pause_ms;
     char why[256];
-    char trouble[256];      /* A copy of `why` for other threads, under the mutex. Empty after a useful answer. */
+    char trouble[256]; /* A copy of `why` for other threads, under the mutex. Empty after a useful answer. */
 };
 
 struct redis_link_hiredis {
@@ -35,7 +35,7 @@ struct redis_link_hiredis {
     struct lane lanes[REDIS_LANES];
     _Atomic enum redis_patience patience;
     pthread_mutex_t mutex;
-    bool wait_announced;     /* A starting node has printed that it waits. */
+    bool wait_announced; /* A starting node has printed that it waits. */
 };
 
 static uint64_t now_ms(void)
@@ -91,7 +91,8 @@ static redisReply *ask(struct lane *l, int n, const char **words, const size_t *
     }
     redisReply *r = redisCommandArgv(l->c, n, words, lens);
     if (r == NULL) {
-        snprintf(l->why, sizeof l->why, "%.250s", l->c->err == REDIS_ERR_IO && errno == EAGAIN ? "no answer within 5 s" : l->c->errstr);
+        snprintf(l->why, sizeof l->why, "%.250s",
+                 l->c->err == REDIS_ERR_IO && errno == EAGAIN ? "no answer within 5 s" : l->c->errstr);
     }
     return r;
 }
@@ -117,9 +118,11 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
         snprintf(l->why, sizeof l->why, "%s", k->why);
         return false;
     }
-    l->c = u->port == 0 ? redisConnectUnixWithTimeout(u->host, time_of(CONNECT_MS)) : redisConnectWithTimeout(u->host, u->port, time_of(CONNECT_MS));
+    l->c = u->port == 0 ? redisConnectUnixWithTimeout(u->host, time_of(CONNECT_MS))
+                        : redisConnectWithTimeout(u->host, u->port, time_of(CONNECT_MS));
     if (l->c == NULL || l->c->err != 0) {
-        snprintf(l->why, sizeof l->why, "%.250s", l->c != NULL ? l->c->errstr : "no memory"); /* whoever tells it names the host */
+        snprintf(l->why, sizeof l->why, "%.250s",
+                 l->c != NULL ? l->c->errstr : "no memory"); /* whoever tells it names the host */
         return false;
     }
     redisSetTimeout(l->c, time_of(ANSWER_MS));
@@ -131,11 +134,12 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
     }
     char database[16];
     snprintf(database, sizeof database, "%u", u->database);
-    const char *with_user[] = {"AUTH", u->user, u->password}, *without[] = {"AUTH", u->password}, *pick[] = {"SELECT", database},
-               *name[] = {"CLIENT", "SETNAME", k->name};
+    const char *with_user[] = {"AUTH", u->user, u->password}, *without[] = {"AUTH", u->password},
+               *pick[] = {"SELECT", database}, *name[] = {"CLIENT", "SETNAME", k->name};
     bool ok = u->password[0] == '\0' || (u->user[0] != '\0' ? greet(l, 3, with_user) : greet(l, 2, without));
     ok = ok && (u->database == 0 || greet(l, 2, pick));
-    return ok && (greet(l, 3, name) || (l->c->err == 0 && (l->tls == NULL || tls_state(l->tls) == TLS_OPEN))); /* nobody needs the name */
+    return ok && (greet(l, 3, name) ||
+                  (l->c->err == 0 && (l->tls == NULL || tls_state(l->tls) == TLS_OPEN))); /* nobody needs the name */
 }
 
 static void put_line(struct buf *out, const redisReply *r)
@@ -160,7 +164,8 @@ static void read_answer(struct lane *l, struct redis_answer *out)
         l->lines.len -= l->lines.len > 0;
         *out = (struct redis_answer){.kind = REDIS_TEXT, .text = buf_slice(&l->lines)};
     } else if (r->type != REDIS_REPLY_NIL) {
-        *out = (struct redis_answer){.kind = r->type == REDIS_REPLY_ERROR ? REDIS_ERROR : REDIS_TEXT, .text = slice_of(r->str, r->len)};
+        *out = (struct redis_answer){.kind = r->type == REDIS_REPLY_ERROR ? REDIS_ERROR : REDIS_TEXT,
+                                     .text = slice_of(r->str, r->len)};
     }
 }
 

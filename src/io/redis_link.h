@@ -1,4 +1,5 @@
-/* The way to a Redis server by hiredis: a connection for each lane, made when it is needed and again when it broke. Calls block: they are the log threads'. */
+/* The way to a Redis server by hiredis: a connection for each lane, made when it is needed and again when it broke.
+ * Calls block: they are the log threads'. */
 #ifndef SYN_IO_REDIS_LINK_H
 #define SYN_IO_REDIS_LINK_H
 
@@ -13,7 +14,7 @@ enum redis_patience {
     PATIENCE_LIMITED,         /* After REDIS_PATIENCE_MS. This is the default. */
     PATIENCE_WHILE_ANSWERING, /* The time limit does not run while the server answers with temporary errors. */
     PATIENCE_UNLIMITED,
-    PATIENCE_NONE,            /* After the attempt in progress. */
+    PATIENCE_NONE, /* After the attempt in progress. */
 };
 
 /* url is copied. node_name: what the server's CLIENT LIST shows. Connects to nothing yet. */

@@ -38,7 +38,10 @@ static bool hear(int fd, struct tls *t, struct buf *plain, struct buf *out, char
     if (wrong == NULL) {
         enum tls_state st = tls_take(t, slice_of(sealed, (size_t)n), plain, out);
         bool sent = send_all(fd, out);
-        wrong = st == TLS_FAILED ? tls_why(t) : st == TLS_ENDED && plain->len == 0 ? "the server closed the connection" : !sent ? trouble() : NULL;
+        wrong = st == TLS_FAILED                     ? tls_why(t)
+                : st == TLS_ENDED && plain->len == 0 ? "the server closed the connection"
+                : !sent                              ? trouble()
+                                                     : NULL;
     }
     if (wrong != NULL) {
         snprintf(why, why_size, "TLS: %s", wrong);
@@ -68,7 +71,8 @@ struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *h
     return t;
 }
 
-redisReply *redis_tls_ask(redisContext *c, struct tls *t, int n, const char **words, const size_t *lens, char *why, size_t why_size)
+redisReply *redis_tls_ask(redisContext *c, struct tls *t, int n, const char **words, const size_t *lens, char *why,
+                          size_t why_size)
 {
     char *command = NULL;
     struct buf plain = {0}, out = {0};
@@ -84,7 +88,8 @@ redisReply *redis_tls_ask(redisContext *c, struct tls *t, int n, const char **wo
     }
     while (ok && reply == NULL) {
         ok = hear(c->fd, t, &plain, &out, why, why_size);
-        if (ok && (redisReaderFeed(c->reader, (const char *)plain.ptr, plain.len) != REDIS_OK || redisReaderGetReply(c->reader, &reply) != REDIS_OK)) {
+        if (ok && (redisReaderFeed(c->reader, (const char *)plain.ptr, plain.len) != REDIS_OK ||
+                   redisReaderGetReply(c->reader, &reply) != REDIS_OK)) {
             snprintf(why, why_size, "%s", c->reader->errstr);
             ok = false;
         }

@@ -69,7 +69,8 @@ static const char *take_query(slice_t query, struct redis_url *out)
                 return "ca, cert and key are files for rediss://, of at most 255 bytes";
             }
         } else if (slice_ieq(name, "prefix")) {
-            if (value.len == 0 || !take(value, out->prefix, sizeof out->prefix) || strpbrk(out->prefix, "{}*?[]\\ ") != NULL) {
+            if (value.len == 0 || !take(value, out->prefix, sizeof out->prefix) ||
+                strpbrk(out->prefix, "{}*?[]\\ ") != NULL) {
                 return "prefix takes 1 to 63 characters without spaces, brackets and wildcards";
             }
         } else if (slice_ieq(name, "db") && number(value, 1000000, &n)) {
@@ -110,7 +111,8 @@ static const char *parse(slice_t s, struct redis_url *out)
         place = host;
         host = before(&place, ':', true, true);
     }
-    if (host.len == 0 || !take(host, out->host, sizeof out->host) || (!is_path && place.len > 0 && (!number(place, 65535, &port) || port == 0))) {
+    if (host.len == 0 || !take(host, out->host, sizeof out->host) ||
+        (!is_path && place.len > 0 && (!number(place, 65535, &port) || port == 0))) {
         return "it needs a host name or address, and a port from 1 to 65535 when one is given";
     }
     out->port = is_path ? 0 : (uint16_t)port;

@@ -1,6 +1,8 @@
-/* `synaxis rescue`: a cluster from the disk of one node, when those of the majority are gone for ever. The old directory is read and stays as it is.
+/* `synaxis rescue`: a cluster from the disk of one node, when those of the majority are gone for ever. The old
+ * directory is read and stays as it is.
  *
- * All entries count that the node has: those that it does not know to be committed may have been acknowledged by the nodes that are lost. */
+ * All entries count that the node has: those that it does not know to be committed may have been acknowledged by the
+ * nodes that are lost. */
 #include "io/restore.h"
 
 #include "io/anew.h"
@@ -26,17 +28,20 @@ static int choose_index(uint64_t highest, uint64_t *index, struct buf *error)
 static void tell_what_is_there(const struct offline *o, struct buf *out)
 {
     uint32_t missing = 0;
-    buf_printf(out, "%.*s was a node of a cluster with %u groups. Of each it has entries up to\n", (int)o->recovered.node_name.len, (const char *)o->recovered.node_name.ptr,
-               o->recovered.n_groups);
+    buf_printf(out, "%.*s was a node of a cluster with %u groups. Of each it has entries up to\n",
+               (int)o->recovered.node_name.len, (const char *)o->recovered.node_name.ptr, o->recovered.n_groups);
     for (uint32_t g = 0; g < o->recovered.n_groups; g++) {
         const struct store_group *sg = &o->recovered.groups[g];
-        uint64_t last = sg->n_entries > 0 ? sg->first_index + sg->n_entries - 1 : sg->first_index > 0 ? sg->first_index - 1 : sg->snapshot_index;
+        uint64_t last = sg->n_entries > 0     ? sg->first_index + sg->n_entries - 1
+                        : sg->first_index > 0 ? sg->first_index - 1
+                                              : sg->snapshot_index;
         uint64_t known = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
         if (!sg->exists) {
             missing++;
             continue;
         }
-        buf_printf(out, "  group %u: %llu, of which it knew %llu to be committed\n", g, (unsigned long long)last, (unsigned long long)(known < last ? known : last));
+        buf_printf(out, "  group %u: %llu, of which it knew %llu to be committed\n", g, (unsigned long long)last,
+                   (unsigned long long)(known < last ? known : last));
     }
     buf_append_str(out, "What may be missing:\n  - whatever the other nodes acknowledged behind these entries\n");
     for (uint32_t g = 0; missing > 0 && g < o->recovered.n_groups; g++) {
@@ -49,10 +54,12 @@ static void tell_what_is_there(const struct offline *o, struct buf *out)
     }
 }
 
-static int write_place(struct offline *o, const struct offline_as *as, struct fresh_place *place, struct buf *told, struct buf *error)
+static int write_place(struct offline *o, const struct offline_as *as, struct fresh_place *place, struct buf *told,
+                       struct buf *error)
 {
     enum store_status st = fresh_place_open(place, as->config, &o->options, error);
-    struct renewal renewal = {.index = as->index, .disk = place->recovered.node_uuid, .from = o->store, .salvage = true};
+    struct renewal renewal = {
+        .index = as->index, .disk = place->recovered.node_uuid, .from = o->store, .salvage = true};
     st = st == STORE_OK ? node_renew(o->node, &renewal, place->store, error) : st;
     if (st == STORE_OK && renewal.lost > 0) {
         buf_printf(told, "%llu messages could not be read and are lost\n", (unsigned long long)renewal.lost);
@@ -73,7 +80,8 @@ static int rescue(const char *old, struct config *c, bool go, struct buf *told, 
     struct fresh_place place = {0};
     struct offline o = {0};
     enum store_status st = go ? fresh_place_make(&place, c, error) : STORE_OK;
-    int scratch = go && st == STORE_OK ? open(config_text(c, SETTING_DATA_DIR), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    int scratch =
+        go && st == STORE_OK ? open(config_text(c, SETTING_DATA_DIR), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     if (st == STORE_OK) {
         st = offline_open(&o, old, scratch, &as, error);
     }
@@ -99,10 +107,13 @@ int rescue_directory(const char *old, int n, char *const *settings, bool go, str
     umask(077);
     int code = server_settings(n, settings, &c, error) ? 0 : EXIT_USAGE;
     if (code == 0 && is_same(old, config_text(&c, SETTING_DATA_DIR))) {
-        buf_printf(error, "%s is DATA_DIR itself, and rescue leaves the old data as they are: mv %s %s.lost, then rescue that", old, old, old);
+        buf_printf(error,
+                   "%s is DATA_DIR itself, and rescue leaves the old data as they are: mv %s %s.lost, then rescue that",
+                   old, old, old);
         code = EXIT_USAGE;
     } else if (code == 0 && strcmp(config_text(&c, SETTING_CONSENSUS_TYPE), "pbft") == 0) {
-        buf_append_str(error, "with CONSENSUS_TYPE=pbft one node alone proves nothing: put back a copy of all data directories (docs/operating.md, \"Backing up\")");
+        buf_append_str(error, "with CONSENSUS_TYPE=pbft one node alone proves nothing: put back a copy of all data "
+                              "directories (docs/operating.md, \"Backing up\")");
         code = EXIT_USAGE;
     }
     code = code == 0 ? rescue(old, &c, go, told, error) : code;

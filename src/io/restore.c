@@ -1,5 +1,5 @@
-/* See restore.h. The file is read twice: all of it is checked before anything is written. Then its snapshots go into a new directory as if another node had sent them, and
- * the node restores itself from there, as at any start. */
+/* See restore.h. The file is read twice: all of it is checked before anything is written. Then its snapshots go into a
+ * new directory as if another node had sent them, and the node restores itself from there, as at any start. */
 #include "io/restore.h"
 
 #include "communication/backup_codec.h"
@@ -20,7 +20,13 @@
 #include <sys/stat.h>
 #include <time.h>
 
-enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_IO = 74, SNAPSHOT_TERM_AT = 24 /* docs/internals/disk.md, "Snapshot files" */, SNAPSHOT_HEAD_BYTES = 40 };
+enum {
+    EXIT_USAGE = 2,
+    EXIT_DATA = 65,
+    EXIT_IO = 74,
+    SNAPSHOT_TERM_AT = 24 /* docs/internals/disk.md, "Snapshot files" */,
+    SNAPSHOT_HEAD_BYTES = 40
+};
 
 struct restoring {
     FILE *in;
@@ -31,11 +37,11 @@ struct restoring {
     struct fresh_place place;
     struct backup_digest digest;
     struct buf record;
-    struct backup_record r;   /* the one that was read last */
-    uint64_t at;              /* of the next one in the file */
+    struct backup_record r; /* the one that was read last */
+    uint64_t at;            /* of the next one in the file */
     uint32_t groups, rules;
     uint64_t wall_ms, highest;
-    uint64_t *newest;         /* owned; by group: where in the file its data begin that count; 0: there are none */
+    uint64_t *newest;            /* owned; by group: where in the file its data begin that count; 0: there are none */
     struct buf created, members; /* of the cluster */
 };
 
@@ -55,13 +61,15 @@ static int next_record(struct restoring *s)
         return EXIT_IO;
     }
     if (size == 0) {
-        return damaged(s, got == sizeof head ? s->at == 0 ? "it is no backup of Synaxis" : "a record is damaged" : "the file ends here, in the middle: it was cut short");
+        return damaged(s, got == sizeof head ? s->at == 0 ? "it is no backup of Synaxis" : "a record is damaged"
+                                             : "the file ends here, in the middle: it was cut short");
     }
     buf_clear(&s->record);
     buf_append(&s->record, head, sizeof head);
     got = fread(buf_reserve(&s->record, size - sizeof head), 1, size - sizeof head, s->in);
     s->record.len += got;
-    const char *why = got == size - sizeof head ? backup_get(buf_slice(&s->record), &s->r, &s->digest) : "the file ends here, in the middle: it was cut short";
+    const char *why = got == size - sizeof head ? backup_get(buf_slice(&s->record), &s->r, &s->digest)
+                                                : "the file ends here, in the middle: it was cut short";
     if (why != NULL) {
         return damaged(s, why);
     }
@@ -112,16 +120,22 @@ static int check_file(struct restoring *s)
     return code == 0 && fgetc(s->in) != EOF ? damaged(s, "something follows the end") : code;
 }
 
-struct piece { uint32_t group; uint64_t index, term, offset; struct buf data; };
+struct piece {
+    uint32_t group;
+    uint64_t index, term, offset;
+    struct buf data;
+};
 
 static enum store_status write_piece(struct restoring *s, struct piece *p, bool last)
 {
     if (p->offset == 0 && p->data.len >= SNAPSHOT_HEAD_BYTES) {
         p->term = le64_get(p->data.ptr + SNAPSHOT_TERM_AT);
     }
-    enum store_status st = store_snapshot_write_raw(s->place.store, p->group, p->index, p->term, p->offset, buf_slice(&p->data), last);
+    enum store_status st =
+        store_snapshot_write_raw(s->place.store, p->group, p->index, p->term, p->offset, buf_slice(&p->data), last);
     if (st != STORE_OK) {
-        buf_printf(s->error, "%s: group %u cannot be written: %s", s->name, p->group, store_error(s->place.store, STORE_UPKEEP));
+        buf_printf(s->error, "%s: group %u cannot be written: %s", s->name, p->group,
+                   store_error(s->place.store, STORE_UPKEEP));
     }
     p->offset += p->data.len;
     buf_clear(&p->data);
@@ -166,7 +180,8 @@ static int begin_cluster(struct restoring *s)
     struct node *n = node_new(&s->options, &s->place.recovered, 1, anew_wall_ms());
     node_renew_begin(n, anew_cluster_id(), index);
     enum store_status st = node_restore(n, s->place.store, &s->place.recovered, s->error);
-    struct renewal renewal = {.index = index, .made_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->place.store};
+    struct renewal renewal = {
+        .index = index, .made_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->place.store};
     st = st == STORE_OK ? node_renew(n, &renewal, s->place.store, s->error) : st;
     node_free(n);
     return st == STORE_OK ? 0 : anew_exit(st);
@@ -245,7 +260,8 @@ int restore_backup(const char *file, int n, char *const *settings, struct buf *t
     if (code == 0) {
         char made[32];
         put_time(s.wall_ms, made);
-        buf_printf(told, "%s begins a cluster with what %.*s had at %s\n", config_self(&s.config)->name, (int)s.members.len, (const char *)s.members.ptr, made);
+        buf_printf(told, "%s begins a cluster with what %.*s had at %s\n", config_self(&s.config)->name,
+                   (int)s.members.len, (const char *)s.members.ptr, made);
         anew_tell(&s.config, told);
     }
     finish(&s);

@@ -1,4 +1,5 @@
-/* `synaxis restore` and `synaxis rescue`: the data directory of a node that begins a cluster with what another one had (docs/internals/backup.md). */
+/* `synaxis restore` and `synaxis rescue`: the data directory of a node that begins a cluster with what another one had
+ * (docs/internals/backup.md). */
 #ifndef SYN_IO_RESTORE_H
 #define SYN_IO_RESTORE_H
 
@@ -6,13 +7,14 @@
 
 #include <stdbool.h>
 
-/* settings: flags of `synaxis server`, n of them; the environment counts, too. told gets lines for people, also when it fails: then error has one that says why.
- * Returns the exit code. */
+/* settings: flags of `synaxis server`, n of them; the environment counts, too. told gets lines for people, also when it
+ * fails: then error has one that says why. Returns the exit code. */
 int restore_backup(const char *file, int n, char *const *settings, struct buf *told, struct buf *error);
 
 /* Checks all of the file; one RESP map about it, or an error. */
 int inspect_backup(const char *file, struct buf *reply, struct buf *error);
-/* From the directory `old` of a node, which stays as it is. go: false: only tells what it has and what may be missing. */
+/* From the directory `old` of a node, which stays as it is. go: false: only tells what it has and what may be missing.
+ */
 int rescue_directory(const char *old, int n, char *const *settings, bool go, struct buf *told, struct buf *error);
 
 #endif

@@ -76,8 +76,10 @@ static bool has_enough_stack(void)
 bool script_memory_reserve(struct buf *why)
 {
     if (!has_enough_stack()) {
-        buf_printf(why, "scripts need a stack of %d MiB, and this process may not have that much: raise `ulimit -s` "
-                        "(LimitSTACK under systemd)", SCRIPT_STACK_MIB);
+        buf_printf(why,
+                   "scripts need a stack of %d MiB, and this process may not have that much: raise `ulimit -s` "
+                   "(LimitSTACK under systemd)",
+                   SCRIPT_STACK_MIB);
         return false;
     }
     if (lua_piece() == NULL || !has_spare_address_space()) {

@@ -12,7 +12,8 @@
 
 static const uint64_t MIB = 1024 * 1024;
 
-/* What must be equal on all nodes of a cluster: GROUPS, CONSENSUS_TYPE and the settings of the ring. Not the members: they change. */
+/* What must be equal on all nodes of a cluster: GROUPS, CONSENSUS_TYPE and the settings of the ring. Not the members:
+ * they change. */
 uint64_t server_cluster_key(const struct config *c)
 {
     uint64_t sum = hash_u64(config_number(c, SETTING_GROUPS));
@@ -22,7 +23,8 @@ uint64_t server_cluster_key(const struct config *c)
     return hash_bytes(sum, slice_str(config_text(c, SETTING_CONSENSUS_TYPE)));
 }
 
-/* Entries since the last snapshot, entries kept behind it and young messages: a share of a quarter each, over all groups. */
+/* Entries since the last snapshot, entries kept behind it and young messages: a share of a quarter each, over all
+ * groups. */
 static void messages_memory(struct node_options *o)
 {
     uint64_t all = (uint64_t)o->groups * MIB > 80 * MIB ? (uint64_t)o->groups * MIB : 80 * MIB;

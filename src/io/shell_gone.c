@@ -1,8 +1,10 @@
-/* Clients that are gone without a word, so that what they hold, and what others would get instead of them, does not wait for them.
+/* Clients that are gone without a word, so that what they hold, and what others would get instead of them, does not
+ * wait for them.
  *
- * A machine that vanished answers nothing: TCP's own probes notice it. A program that ended its side may have closed it altogether: TCP tells the two apart only
- * when something is sent. So a client whose answer waits for others is sent one byte of urgent data (RFC 9293 section 3.8.5), which is not part of what a program
- * reads; if nobody is there to read, a reset comes back. */
+ * A machine that vanished answers nothing: TCP's own probes notice it. A program that ended its side may have closed it
+ * altogether: TCP tells the two apart only when something is sent. So a client whose answer waits for others is sent
+ * one byte of urgent data (RFC 9293 section 3.8.5), which is not part of what a program reads; if nobody is there to
+ * read, a reset comes back. */
 #include "io/shell.h"
 
 #include "utils/assert.h"
@@ -29,11 +31,13 @@ static void set(int fd, int level, int name, uint32_t value)
     setsockopt(fd, level, name, &v, sizeof v);
 }
 
-/* Connections have the options of the socket that accepts them. Half of the time is silence, three probes share the rest. */
+/* Connections have the options of the socket that accepts them. Half of the time is silence, three probes share the
+ * rest. */
 void clients_tune(const struct shell *s, int listener)
 {
     if (s->keepalive_ms > 0) {
-        uint32_t all = s->keepalive_ms < 2000 ? 2 : s->keepalive_ms / 1000, idle = (all + 1) / 2, step = (all - idle + 2) / 3;
+        uint32_t all = s->keepalive_ms < 2000 ? 2 : s->keepalive_ms / 1000, idle = (all + 1) / 2,
+                 step = (all - idle + 2) / 3;
         set(listener, SOL_SOCKET, SO_KEEPALIVE, 1);
         set(listener, IPPROTO_TCP, TCP_KEEPIDLE, idle < 32767 ? idle : 32767);
         set(listener, IPPROTO_TCP, TCP_KEEPINTVL, step < 32767 ? step : 32767);
@@ -92,15 +96,16 @@ void client_watch(struct client *c)
 static bool is_stuck(struct client *c, int fd)
 {
     int waits = 0;
-    uint64_t unsent = uv_stream_get_write_queue_size((const uv_stream_t *)&c->tcp), unread = ioctl(fd, FIONREAD, &waits) == 0 && waits > 0 ? (uint64_t)waits : 0;
+    uint64_t unsent = uv_stream_get_write_queue_size((const uv_stream_t *)&c->tcp),
+             unread = ioctl(fd, FIONREAD, &waits) == 0 && waits > 0 ? (uint64_t)waits : 0;
     bool stuck = unsent > 0 && unread > 0 && unsent == c->unsent && unread == c->unread;
     c->unsent = unsent;
     c->unread = unread;
     return stuck;
 }
 
-/* The loop hears nothing of a client that is not read: one in whose pipeline a command waits for another, say, which waits for others. Nor of one that reads nothing
- * before it has sent all of its pipeline, as most libraries do it. */
+/* The loop hears nothing of a client that is not read: one in whose pipeline a command waits for another, say, which
+ * waits for others. Nor of one that reads nothing before it has sent all of its pipeline, as most libraries do it. */
 void clients_look(struct shell *s)
 {
     struct buf stuck = {0};
@@ -114,8 +119,8 @@ void clients_look(struct shell *s)
         struct tcp_info info = {.tcpi_state = TCP_ESTABLISHED};
         socklen_t len = sizeof info;
         uv_os_fd_t fd;
-        if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
-            info.tcpi_state != TCP_ESTABLISHED) {
+        if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 &&
+            getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 && info.tcpi_state != TCP_ESTABLISHED) {
             if (c->watch == NULL && !ending_postponed(c, ENDING_WATCH)) {
                 client_watch(c);
             }

@@ -1,7 +1,8 @@
 /* The sockets that clients and peers connect to.
  *
- * Not uv_listen: without a free descriptor it gives up a spare one to drop who waits, and when another thread takes that one meanwhile it tries again without
- * end, and the loop never turns again. Here a listener rests instead, and who connects waits in the kernel's queue. */
+ * Not uv_listen: without a free descriptor it gives up a spare one to drop who waits, and when another thread takes
+ * that one meanwhile it tries again without end, and the loop never turns again. Here a listener rests instead, and who
+ * connects waits in the kernel's queue. */
 #include "io/shell.h"
 
 #include "utils/assert.h"
@@ -15,8 +16,9 @@
 
 enum { BACKLOG = 1024, REST_MS = 100, SAY_MS = 10 * 1000 };
 
-/* Small messages that each wake somebody gain nothing from a paced congestion control (BBR arms a timer per segment): Reno for
- * ours, where the kernel has it (docs/internals/decisions/003-congestion-control.md). Accepted sockets inherit it. */
+/* Small messages that each wake somebody gain nothing from a paced congestion control (BBR arms a timer per segment):
+ * Reno for ours, where the kernel has it (docs/internals/decisions/003-congestion-control.md). Accepted sockets inherit
+ * it. */
 void shell_tune(int fd)
 {
     setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
@@ -40,8 +42,8 @@ static void rest(struct listener *l, int err)
     }
     l->say_ms = now_ms + SAY_MS;
     char text[256];
-    snprintf(text, sizeof text, "cannot accept connections on port %u: %s; they wait until there is room%s", l->port, uv_strerror(err),
-             err == UV_EMFILE ? " (raise this process's limit: ulimit -n, LimitNOFILE)" : "");
+    snprintf(text, sizeof text, "cannot accept connections on port %u: %s; they wait until there is room%s", l->port,
+             uv_strerror(err), err == UV_EMFILE ? " (raise this process's limit: ulimit -n, LimitNOFILE)" : "");
     shell_log(l->shell, LOG_WARN, ABOUT(OTHER), text);
 }
 
@@ -81,7 +83,8 @@ static int open_socket(const struct shell *s, const struct sockaddr_storage *add
     if (what != 0) {
         clients_tune(s, fd);
     }
-    if (bind(fd, (const struct sockaddr *)addr, six ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in)) != 0 || listen(fd, BACKLOG) != 0) {
+    if (bind(fd, (const struct sockaddr *)addr, six ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in)) != 0 ||
+        listen(fd, BACKLOG) != 0) {
         int err = uv_translate_sys_error(errno);
         close(fd);
         return err;

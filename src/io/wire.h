@@ -26,8 +26,8 @@ enum greeting {
 
 struct greeted {
     enum greeting how;
-    slice_t first;    /* what it has said since, not sealed; borrowed for the call */
-    bool ended;       /* and that nothing follows */
+    slice_t first; /* what it has said since, not sealed; borrowed for the call */
+    bool ended;    /* and that nothing follows */
     const char *why;
 };
 
@@ -37,7 +37,8 @@ typedef void (*greeted_fn)(void *owner, const struct greeted *g);
 /* A connection that was accepted: its first bytes say what it speaks. peer: it came to the port for nodes. */
 void handshake_accept(struct shell *s, struct wire *w, uv_tcp_t *tcp, bool peer, void *owner, greeted_fn fn);
 /* One that we have dialled. */
-void handshake_dial(struct shell *s, struct wire *w, uv_tcp_t *tcp, struct tls_context *x, const char *host, void *owner, greeted_fn fn);
+void handshake_dial(struct shell *s, struct wire *w, uv_tcp_t *tcp, struct tls_context *x, const char *host,
+                    void *owner, greeted_fn fn);
 /* Nothing is expected any more: GREETING_OVER comes after a while. */
 void handshake_linger(struct shell *s, struct wire *w, uv_tcp_t *tcp, void *owner, greeted_fn fn);
 /* Bytes have come for the handshake. It is worked on soon, since many at once must not hold up the others. */

@@ -3,7 +3,11 @@
 
 #include "utils/assert.h"
 
-static const struct { enum effect_type effect; enum store_job_kind job; enum event_type answer; } JOBS[] = {
+static const struct {
+    enum effect_type effect;
+    enum store_job_kind job;
+    enum event_type answer;
+} JOBS[] = {
     {EF_SNAP_WRITE, JOB_SNAPSHOT_WRITE, EV_SNAP_WRITTEN},
     {EF_SNAP_READ_RAW, JOB_READ_RAW, EV_SNAP_RAW},
     {EF_SNAP_WRITE_RAW, JOB_WRITE_RAW, EV_SNAP_RAW_WRITTEN},
@@ -27,8 +31,16 @@ void disk_job_of(struct effect *e, struct store_job *out)
         i++;
         syn_assert(i < N_JOBS);
     }
-    *out = (struct store_job){.kind = JOBS[i].job, .group = e->group, .index = e->index, .term = e->term, .offset = e->offset, .max = (uint32_t)e->value,
-                              .last = e->last, .seq = e->seq, .peer = e->peer, .given = e->data.len};
+    *out = (struct store_job){.kind = JOBS[i].job,
+                              .group = e->group,
+                              .index = e->index,
+                              .term = e->term,
+                              .offset = e->offset,
+                              .max = (uint32_t)e->value,
+                              .last = e->last,
+                              .seq = e->seq,
+                              .peer = e->peer,
+                              .given = e->data.len};
     buf_swap(&out->data, &e->data);
 }
 
@@ -39,9 +51,16 @@ bool disk_job_event(const struct store_job *j, struct event *out)
         i++;
         syn_assert(i < N_JOBS);
     }
-    *out = (struct event){.type = JOBS[i].answer, .group = j->group, .index = j->index, .offset = j->offset, .seq = j->seq, .peer = j->peer, .last = j->last,
+    *out = (struct event){.type = JOBS[i].answer,
+                          .group = j->group,
+                          .index = j->index,
+                          .offset = j->offset,
+                          .seq = j->seq,
+                          .peer = j->peer,
+                          .last = j->last,
                           .ok = j->status == STORE_OK};
-    if (j->kind == JOB_READ_RAW || j->kind == JOB_SNAPSHOT_READ || j->kind == JOB_LOG_READ || j->kind == JOB_BACKLOG_READ) {
+    if (j->kind == JOB_READ_RAW || j->kind == JOB_SNAPSHOT_READ || j->kind == JOB_LOG_READ ||
+        j->kind == JOB_BACKLOG_READ) {
         out->data = buf_slice(&j->data);
     }
     if (j->kind == JOB_LOG_READ) {

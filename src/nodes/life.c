@@ -30,7 +30,8 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
     r.snapshot_term = sg->snapshot_term;
     r.config = g->placement;
     bool founded = consensus_doubts(n->opt.protocol) || founding_config(sg, &r.config);
-    r.config_computed = !founded && sg->snapshot_index == 0; /* 3d04532 wrote no first configuration: it was the placement */
+    r.config_computed =
+        !founded && sg->snapshot_index == 0; /* 3d04532 wrote no first configuration: it was the placement */
     if (!founded && !placed_here) {
         r.config.count = 0;
     }
@@ -45,7 +46,7 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
 /* What each service keeps of this node, and of every group whether it has a replica here or not. */
 static void keep_for_services(struct node *n)
 {
-    services_each(s) {
+    services_each (s) {
         uint8_t id = (*s)->id;
         syn_assert(id > 0 && id < SERVICE_IDS && n->kept[id] == NULL);
         n->kept[id] = calloc(1, (*s)->node_bytes + 1);
@@ -57,7 +58,8 @@ static void keep_for_services(struct node *n)
     }
 }
 
-struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms, uint64_t wall_ms)
+struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms,
+                      uint64_t wall_ms)
 {
     struct node *n = calloc(1, sizeof *n);
     syn_assert(n != NULL && o->self != 0 && o->groups > 0 && o->groups <= NODE_GROUPS_MAX);
@@ -131,7 +133,7 @@ void node_free(struct node *n)
         group_unhost(n, &n->groups[i]);
     }
     services_call(close, n);
-    services_each(s) { /* only now: what a service still has under way may belong to a group */
+    services_each (s) { /* only now: what a service still has under way may belong to a group */
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             free(n->groups[i].kept[(*s)->id]);
         }

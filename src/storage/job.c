@@ -30,13 +30,17 @@ static enum store_status run_read(struct store *s, struct store_job *j)
 {
     buf_clear(&j->data);
     switch (j->kind) {
-    case JOB_READ_RAW: return store_snapshot_read_raw(s, j->group, j->index, j->offset, j->max, &j->data, &j->last);
-    case JOB_SNAPSHOT_READ: return store_snapshot_read(s, j->group, j->index, j->offset, j->max, &j->data);
-    case JOB_LOAD: return store_snapshot_load(s, j->group, j->index, gather, &j->data);
+    case JOB_READ_RAW:
+        return store_snapshot_read_raw(s, j->group, j->index, j->offset, j->max, &j->data, &j->last);
+    case JOB_SNAPSHOT_READ:
+        return store_snapshot_read(s, j->group, j->index, j->offset, j->max, &j->data);
+    case JOB_LOAD:
+        return store_snapshot_load(s, j->group, j->index, gather, &j->data);
     case JOB_LOG_READ:
         j->max = 0;
         return store_log_read(s, j->group, j->index, j->offset, &j->data, &j->max);
-    default: return store_backlog_read(s, j->group, j->index, j->offset, j->max, &j->data);
+    default:
+        return store_backlog_read(s, j->group, j->index, j->offset, j->max, &j->data);
     }
 }
 
@@ -44,19 +48,27 @@ static enum store_status run(struct store *s, struct store_job *j)
 {
     slice_t data = buf_slice(&j->data);
     switch (j->kind) {
-    case JOB_SNAPSHOT_WRITE: return store_snapshot_write(s, j->group, j->index, j->term, j->offset, data, j->last);
-    case JOB_WRITE_RAW: return store_snapshot_write_raw(s, j->group, j->index, j->term, j->offset, data, j->last);
-    case JOB_ATTACH: return store_snapshot_attach(s, j->group, j->index, data);
-    case JOB_BACKLOG_WRITE: return store_backlog_write(s, j->group, j->index, j->offset, data);
-    case JOB_DROP: return store_drop(s, j->group);
-    case JOB_KNOWN: return store_known_write(s, data, j->last);
+    case JOB_SNAPSHOT_WRITE:
+        return store_snapshot_write(s, j->group, j->index, j->term, j->offset, data, j->last);
+    case JOB_WRITE_RAW:
+        return store_snapshot_write_raw(s, j->group, j->index, j->term, j->offset, data, j->last);
+    case JOB_ATTACH:
+        return store_snapshot_attach(s, j->group, j->index, data);
+    case JOB_BACKLOG_WRITE:
+        return store_backlog_write(s, j->group, j->index, j->offset, data);
+    case JOB_DROP:
+        return store_drop(s, j->group);
+    case JOB_KNOWN:
+        return store_known_write(s, data, j->last);
     case JOB_TRIM:
-    case JOB_BACKLOG_KEEP: return run_numbers(s, j);
+    case JOB_BACKLOG_KEEP:
+        return run_numbers(s, j);
     case JOB_READ_RAW:
     case JOB_SNAPSHOT_READ:
     case JOB_LOAD:
     case JOB_LOG_READ:
-    case JOB_BACKLOG_READ: return run_read(s, j);
+    case JOB_BACKLOG_READ:
+        return run_read(s, j);
     }
     SYN_UNREACHABLE();
 }

@@ -3,7 +3,12 @@
 
 #include <inttypes.h>
 
-enum { PIECE_BYTES = 1024 * 1024, HEADER_BYTES = 40, COUNT_AT = 32, PAIR_BYTES = 16 }; /* docs/internals/disk.md, "A snapshot on its way to a peer" */
+enum {
+    PIECE_BYTES = 1024 * 1024,
+    HEADER_BYTES = 40,
+    COUNT_AT = 32,
+    PAIR_BYTES = 16
+}; /* docs/internals/disk.md, "A snapshot on its way to a peer" */
 
 static bool any_piece(void *arg, slice_t piece)
 {
@@ -11,7 +16,8 @@ static bool any_piece(void *arg, slice_t piece)
     return true;
 }
 
-static void verify_file(struct store *s, uint32_t group, uint64_t file, uint64_t bytes, bool (*check)(struct backlog_check *c, slice_t bytes, bool end), struct buf *damage)
+static void verify_file(struct store *s, uint32_t group, uint64_t file, uint64_t bytes,
+                        bool (*check)(struct backlog_check *c, slice_t bytes, bool end), struct buf *damage)
 {
     struct backlog_check c = {0};
     struct buf piece = {0};
@@ -19,27 +25,33 @@ static void verify_file(struct store *s, uint32_t group, uint64_t file, uint64_t
         uint32_t n = bytes - at < PIECE_BYTES ? (uint32_t)(bytes - at) : PIECE_BYTES;
         buf_clear(&piece);
         if (store_backlog_read(s, group, file, at, n, &piece) != STORE_OK) {
-            buf_printf(damage, "%s: messages of it are lost here; the other nodes have them\n", store_error(s, STORE_UPKEEP));
+            buf_printf(damage, "%s: messages of it are lost here; the other nodes have them\n",
+                       store_error(s, STORE_UPKEEP));
             break;
         }
         at += n;
         if (check != NULL && !check(&c, buf_slice(&piece), at == bytes)) {
-            buf_printf(damage, "back-%08" PRIx32 "-%016" PRIx64 ", before offset %" PRIu64 ": a checksum is wrong: messages are lost here; the other nodes have them\n", group, file,
-                       at);
+            buf_printf(damage,
+                       "back-%08" PRIx32 "-%016" PRIx64 ", before offset %" PRIu64
+                       ": a checksum is wrong: messages are lost here; the other nodes have them\n",
+                       group, file, at);
             break;
         }
     }
     buf_fini(&piece);
 }
 
-bool store_verify_snapshot(struct store *s, uint32_t group, uint64_t index, bool (*check)(struct backlog_check *c, slice_t bytes, bool end), struct buf *damage)
+bool store_verify_snapshot(struct store *s, uint32_t group, uint64_t index,
+                           bool (*check)(struct backlog_check *c, slice_t bytes, bool end), struct buf *damage)
 {
     struct buf head = {0};
     bool last = false;
     enum store_status st = store_snapshot_load(s, group, index, any_piece, NULL);
     if (st != STORE_OK) {
-        buf_printf(damage, "group %" PRIu32 ": %s: its state is lost here; move the data directory away and start the node with an empty one, which the others fill again\n", group,
-                   store_error(s, STORE_UPKEEP));
+        buf_printf(damage,
+                   "group %" PRIu32 ": %s: its state is lost here; move the data directory away and start the node "
+                   "with an empty one, which the others fill again\n",
+                   group, store_error(s, STORE_UPKEEP));
         return false;
     }
     st = store_snapshot_read_raw(s, group, index, 0, HEADER_BYTES, &head, &last);

@@ -1,5 +1,5 @@
-/* Contexts from files. The rules: TLS 1.2 and 1.3 with forward secrecy and authenticated ciphers; no resumption, so that each connection proves itself by the
- * certificates of today; no renegotiation, no compression. */
+/* Contexts from files. The rules: TLS 1.2 and 1.3 with forward secrecy and authenticated ciphers; no resumption, so
+ * that each connection proves itself by the certificates of today; no renegotiation, no compression. */
 #include "tls/context.h"
 
 #include "tls/context_internal.h"
@@ -17,8 +17,9 @@ enum { CHAIN_BYTES_MAX = 32 * 1024 /* of the other side, before it has proven an
 
 static const char CIPHERS_1_2[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
-/* The first that the library knows counts. Whoever dials chooses among them what a handshake costs, before it has proven anything: in the largest of those that the
- * library takes by default, ffdhe8192, that is a hundred times as much. */
+/* The first that the library knows counts. Whoever dials chooses among them what a handshake costs, before it has
+ * proven anything: in the largest of those that the library takes by default, ffdhe8192, that is a hundred times as
+ * much. */
 static const char *const GROUPS[] = {"?X25519MLKEM768:?X25519:P-256:P-384", "X25519:P-256:P-384", "P-256:P-384"};
 
 /* Of an encrypted key; the library's own would ask on the terminal. */
@@ -37,7 +38,8 @@ static bool is_set(const char *path)
 
 enum file { FILE_CERT, FILE_KEY, FILE_CA };
 /* A server knows them by their settings. */
-static const char *const FILE_NAMES[2][3] = {{"TLS_CERT=", "TLS_KEY=", "TLS_CA="}, {"the certificate ", "the key ", "the authority "}};
+static const char *const FILE_NAMES[2][3] = {{"TLS_CERT=", "TLS_KEY=", "TLS_CA="},
+                                             {"the certificate ", "the key ", "the authority "}};
 
 static bool readable(enum tls_role role, enum file file, const char *path, struct buf *error)
 {
@@ -67,8 +69,10 @@ static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
     }
     /* It compares the two as well, and then says so. */
     if (SSL_CTX_use_PrivateKey_file(ctx, f->key, SSL_FILETYPE_PEM) != 1) {
-        bool other = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH || ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
-        return wrong(error, role, FILE_KEY, f->key, other ? "is not the key of that certificate" : "is no private key in PEM without a password");
+        bool other = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
+                     ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
+        return wrong(error, role, FILE_KEY, f->key,
+                     other ? "is not the key of that certificate" : "is no private key in PEM without a password");
     }
     return true;
 }
@@ -81,14 +85,19 @@ static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_
     if (!readable(role, FILE_CA, f->ca, error)) {
         return false;
     }
-    return SSL_CTX_load_verify_file(ctx, f->ca) == 1 || wrong(error, role, FILE_CA, f->ca, "has no certificates in PEM");
+    return SSL_CTX_load_verify_file(ctx, f->ca) == 1 ||
+           wrong(error, role, FILE_CA, f->ca, "has no certificates in PEM");
 }
 
 static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f)
 {
-    bool asks = role != TLS_ROLE_CLIENTS || f->ask != TLS_ASK_NOT, must = role == TLS_ROLE_PEERS || f->ask == TLS_ASK_ALWAYS;
-    SSL_CTX_set_verify(ctx, asks && !f->unchecked ? SSL_VERIFY_PEER | (must ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0) : SSL_VERIFY_NONE, NULL);
-    if (role == TLS_ROLE_PEERS) { /* nodes dial each other: a certificate for servers does for both, and one for clients alone makes no node */
+    bool asks = role != TLS_ROLE_CLIENTS || f->ask != TLS_ASK_NOT,
+         must = role == TLS_ROLE_PEERS || f->ask == TLS_ASK_ALWAYS;
+    SSL_CTX_set_verify(
+        ctx, asks && !f->unchecked ? SSL_VERIFY_PEER | (must ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0) : SSL_VERIFY_NONE,
+        NULL);
+    if (role == TLS_ROLE_PEERS) { /* nodes dial each other: a certificate for servers does for both, and one for clients
+                                     alone makes no node */
         SSL_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER);
     }
     if (role == TLS_ROLE_CLIENTS && asks && is_set(f->ca)) {
@@ -99,7 +108,8 @@ static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files 
 static bool load(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, struct buf *error)
 {
     SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION);
-    SSL_CTX_set_options(ctx, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
+    SSL_CTX_set_options(ctx, SSL_OP_NO_COMPRESSION | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET |
+                                 SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_num_tickets(ctx, 0);
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS);
@@ -122,7 +132,10 @@ struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *
     struct tls_context *x = calloc(1, sizeof *x);
     syn_assert(x != NULL);
     ERR_clear_error();
-    *x = (struct tls_context){.ctx = SSL_CTX_new(TLS_method()), .memory = tls_memory_new(), .refs = 1, .any_host = role == TLS_ROLE_PEERS || f->unchecked};
+    *x = (struct tls_context){.ctx = SSL_CTX_new(TLS_method()),
+                              .memory = tls_memory_new(),
+                              .refs = 1,
+                              .any_host = role == TLS_ROLE_PEERS || f->unchecked};
     syn_assert(x->ctx != NULL);
     if (!load(x->ctx, role, f, error)) {
         tls_context_release(x);
@@ -153,7 +166,8 @@ bool tls_context_facts(const struct tls_context *x, struct tls_facts *out)
     if (own == NULL) {
         return false;
     }
-    *out = (struct tls_facts){.from_s = unix_time(X509_get0_notBefore(own)), .until_s = unix_time(X509_get0_notAfter(own))};
+    *out = (struct tls_facts){.from_s = unix_time(X509_get0_notBefore(own)),
+                              .until_s = unix_time(X509_get0_notAfter(own))};
     tls_names_of(own, &names);
     snprintf(out->names, sizeof out->names, "%.*s", (int)names.len, names.len > 0 ? (const char *)names.ptr : "");
     buf_fini(&names);
@@ -165,7 +179,8 @@ bool tls_context_believes_itself(const struct tls_context *x, struct buf *why)
     STACK_OF(X509) *chain = NULL;
     X509_STORE_CTX *check = X509_STORE_CTX_new();
     SSL_CTX_get0_chain_certs(x->ctx, &chain);
-    syn_assert(check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(x->ctx), SSL_CTX_get0_certificate(x->ctx), chain) == 1);
+    syn_assert(check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(x->ctx),
+                                                    SSL_CTX_get0_certificate(x->ctx), chain) == 1);
     X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER);
     bool is = X509_verify_cert(check) == 1;
     if (!is) {

@@ -18,7 +18,7 @@ struct tls_files {
     const char *cert, *key; /* NULL or empty: none, for TLS_ROLE_DIAL alone */
     const char *ca;         /* NULL or empty: the system's authorities */
     enum tls_ask ask;
-    bool unchecked;         /* TLS_ROLE_DIAL: any certificate will do */
+    bool unchecked; /* TLS_ROLE_DIAL: any certificate will do */
 };
 
 /* What a certificate says of itself. */

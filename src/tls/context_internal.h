@@ -8,9 +8,9 @@
 
 struct tls_context {
     SSL_CTX *ctx;
-    BIO_METHOD *memory; /* how a connection's bytes come and go (tls.c) */
+    BIO_METHOD *memory;    /* how a connection's bytes come and go (tls.c) */
     _Atomic uint32_t refs; /* connections are opened on several threads */
-    bool any_host;      /* whom a certificate names is for others to look at */
+    bool any_host;         /* whom a certificate names is for others to look at */
 };
 
 BIO_METHOD *tls_memory_new(void);

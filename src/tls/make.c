@@ -1,4 +1,5 @@
-/* Certificates with keys on the curve P-256, which every client takes and a node signs with in a tenth of a millisecond. */
+/* Certificates with keys on the curve P-256, which every client takes and a node signs with in a tenth of a
+ * millisecond. */
 #include "tls/make.h"
 
 #include "tls/context_internal.h"
@@ -34,7 +35,8 @@ static X509 *certificate_new(EVP_PKEY *key, const char *common_name, uint32_t da
     X509_gmtime_adj(X509_getm_notBefore(x), -AGO_S);
     X509_gmtime_adj(X509_getm_notAfter(x), (long)days * DAY_S);
     X509_set_pubkey(x, key);
-    X509_NAME_add_entry_by_NID(X509_get_subject_name(x), NID_commonName, MBSTRING_ASC, (const uint8_t *)common_name, -1, -1, 0);
+    X509_NAME_add_entry_by_NID(X509_get_subject_name(x), NID_commonName, MBSTRING_ASC, (const uint8_t *)common_name, -1,
+                               -1, 0);
     return x;
 }
 
@@ -49,7 +51,8 @@ static void take_text(BIO *b, struct buf *out)
 static void write_both(X509 *x, EVP_PKEY *key, struct tls_made *out)
 {
     BIO *cert = BIO_new(BIO_s_mem()), *private = BIO_new(BIO_s_secmem());
-    syn_assert(PEM_write_bio_X509(cert, x) == 1 && PEM_write_bio_PrivateKey(private, key, NULL, NULL, 0, NULL, NULL) == 1);
+    syn_assert(PEM_write_bio_X509(cert, x) == 1 &&
+               PEM_write_bio_PrivateKey(private, key, NULL, NULL, 0, NULL, NULL) == 1);
     take_text(cert, &out->cert);
     take_text(private, &out->key);
     X509_free(x);
@@ -77,7 +80,8 @@ static bool alternative_names(const char *names, struct buf *out, struct buf *wh
         size_t len = strcspn(p, " ");
         ASN1_OCTET_STRING *address;
         char name[256];
-        if (len == 0 || len >= sizeof name || strspn(p, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:*") < len) {
+        if (len == 0 || len >= sizeof name ||
+            strspn(p, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:*") < len) {
             buf_printf(why, "'%.*s' is neither a host's name nor an address", (int)(len < 100 ? len : 100), p);
             return false;
         }
@@ -103,19 +107,24 @@ static bool read_authority(const struct tls_made *m, X509 **x, EVP_PKEY **key, s
     if (*x != NULL && *key != NULL && X509_check_private_key(*x, *key) == 1) {
         return true;
     }
-    buf_printf(why, "the authority there cannot be used: %s", *x == NULL ? "its certificate is none in PEM" : *key == NULL ? "its key is none in PEM without a password" : "its key is another one's");
+    buf_printf(why, "the authority there cannot be used: %s",
+               *x == NULL     ? "its certificate is none in PEM"
+               : *key == NULL ? "its key is none in PEM without a password"
+                              : "its key is another one's");
     X509_free(*x);
     EVP_PKEY_free(*key);
     (void)tls_library_reason();
     return false;
 }
 
-bool tls_make_certificate(const struct tls_made *authority, const char *common_name, const char *names, uint32_t days, struct tls_made *out, struct buf *why)
+bool tls_make_certificate(const struct tls_made *authority, const char *common_name, const char *names, uint32_t days,
+                          struct tls_made *out, struct buf *why)
 {
     struct buf alternatives = {0};
     X509 *issuer;
     EVP_PKEY *issuer_key;
-    if ((names != NULL && !alternative_names(names, &alternatives, why)) || !read_authority(authority, &issuer, &issuer_key, why)) {
+    if ((names != NULL && !alternative_names(names, &alternatives, why)) ||
+        !read_authority(authority, &issuer, &issuer_key, why)) {
         buf_fini(&alternatives);
         return false;
     }

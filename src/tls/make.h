@@ -11,9 +11,10 @@ struct tls_made {
 
 /* A new authority. days: how long it is good. */
 void tls_make_authority(uint32_t days, struct tls_made *out);
-/* A certificate that `authority` signs. names: host names and addresses, separated by spaces; NULL: it is a client's. False: the authority cannot be read, or
- * a name is none; `why` says so. */
-bool tls_make_certificate(const struct tls_made *authority, const char *common_name, const char *names, uint32_t days, struct tls_made *out, struct buf *why);
+/* A certificate that `authority` signs. names: host names and addresses, separated by spaces; NULL: it is a client's.
+ * False: the authority cannot be read, or a name is none; `why` says so. */
+bool tls_make_certificate(const struct tls_made *authority, const char *common_name, const char *names, uint32_t days,
+                          struct tls_made *out, struct buf *why);
 void tls_made_wipe(struct tls_made *m);
 
 #endif

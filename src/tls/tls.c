@@ -1,5 +1,5 @@
-/* One connection by TLS. The library reads from and writes to the buffers of the call that is under way, so nothing is kept twice: a record that came in part is
- * in the library's own buffer. */
+/* One connection by TLS. The library reads from and writes to the buffers of the call that is under way, so nothing is
+ * kept twice: a record that came in part is in the library's own buffer. */
 #include "tls/tls.h"
 
 #include "tls/context.h"
@@ -17,7 +17,7 @@ enum { RECORD_BYTES = 16 * 1024, NAME_BYTES_MAX = 255 };
 struct tls {
     SSL *ssl;
     struct tls_context *x;
-    slice_t in;       /* of the call that is under way */
+    slice_t in; /* of the call that is under way */
     struct buf *out;
     enum tls_state state;
     char why[160];
@@ -58,7 +58,8 @@ static long memory_control(BIO *b, int what, long number, void *pointer)
 BIO_METHOD *tls_memory_new(void)
 {
     BIO_METHOD *m = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "memory of a call");
-    syn_assert(m != NULL && BIO_meth_set_read(m, memory_read) && BIO_meth_set_write(m, memory_write) && BIO_meth_set_ctrl(m, memory_control));
+    syn_assert(m != NULL && BIO_meth_set_read(m, memory_read) && BIO_meth_set_write(m, memory_write) &&
+               BIO_meth_set_ctrl(m, memory_control));
     return m;
 }
 
@@ -66,7 +67,8 @@ BIO_METHOD *tls_memory_new(void)
 
 enum tls_first tls_first_bytes(slice_t in)
 {
-    static const uint8_t handshake[] = {0x16, 0x03}; /* RFC 8446 section 5.1; then 1 to 4. A frame between nodes that begins so has a 0 there */
+    static const uint8_t handshake[] = {
+        0x16, 0x03}; /* RFC 8446 section 5.1; then 1 to 4. A frame between nodes that begins so has a 0 there */
     for (size_t i = 0; i < 2 && i < in.len; i++) {
         if (in.ptr[i] != handshake[i]) {
             return TLS_FIRST_PLAIN;
@@ -149,10 +151,16 @@ static void fail(struct tls *t)
 static bool go_on(struct tls *t, int returned)
 {
     switch (SSL_get_error(t->ssl, returned)) {
-    case SSL_ERROR_NONE: return true;
-    case SSL_ERROR_WANT_READ: return false;
-    case SSL_ERROR_ZERO_RETURN: t->state = TLS_ENDED; return false;
-    default: fail(t); return false;
+    case SSL_ERROR_NONE:
+        return true;
+    case SSL_ERROR_WANT_READ:
+        return false;
+    case SSL_ERROR_ZERO_RETURN:
+        t->state = TLS_ENDED;
+        return false;
+    default:
+        fail(t);
+        return false;
     }
 }
 
@@ -172,7 +180,8 @@ enum tls_state tls_take(struct tls *t, slice_t sealed, struct buf *plain, struct
             break;
         }
     }
-    /* Until the rest comes the library writes nothing either. Nobody sends these few bytes in two records but to see what happens. */
+    /* Until the rest comes the library writes nothing either. Nobody sends these few bytes in two records but to see
+     * what happens. */
     if (t->state == TLS_OPEN && SSL_in_init(t->ssl)) {
         t->state = TLS_FAILED;
         snprintf(t->why, sizeof t->why, "a handshake message in pieces");
@@ -187,7 +196,8 @@ void tls_seal(struct tls *t, slice_t plain, struct buf *out)
     size_t written = 0;
     syn_assert(t->state == TLS_OPEN || t->state == TLS_ENDED);
     if (plain.len > 0) {
-        buf_reserve(out, plain.len + plain.len / 256 + 64); /* a record of 16 KB has 22 bytes more, as has a short one */
+        buf_reserve(out,
+                    plain.len + plain.len / 256 + 64); /* a record of 16 KB has 22 bytes more, as has a short one */
         t->out = out;
         int ok = SSL_write_ex(t->ssl, plain.ptr, plain.len, &written);
         syn_assert(ok == 1 && written == plain.len);
@@ -247,7 +257,8 @@ static void put_other_name(struct buf *out, const GENERAL_NAME *g)
         put_name(out, ASN1_STRING_get0_data(g->d.dNSName), (size_t)ASN1_STRING_length(g->d.dNSName));
     } else if (g->type == GEN_IPADD) {
         int len = ASN1_STRING_length(g->d.iPAddress), family = len == 4 ? AF_INET : AF_INET6;
-        if ((len == 4 || len == 16) && inet_ntop(family, ASN1_STRING_get0_data(g->d.iPAddress), text, sizeof text) != NULL) {
+        if ((len == 4 || len == 16) &&
+            inet_ntop(family, ASN1_STRING_get0_data(g->d.iPAddress), text, sizeof text) != NULL) {
             put_name(out, (const uint8_t *)text, strlen(text));
         }
     }
@@ -262,7 +273,9 @@ void tls_names_of(const X509 *x, struct buf *out)
     }
     GENERAL_NAMES_free(names);
     char common[NAME_BYTES_MAX + 1];
-    int len = out->len == before ? X509_NAME_get_text_by_NID(X509_get_subject_name(x), NID_commonName, common, sizeof common) : 0;
+    int len = out->len == before
+                  ? X509_NAME_get_text_by_NID(X509_get_subject_name(x), NID_commonName, common, sizeof common)
+                  : 0;
     put_name(out, (const uint8_t *)common, len > 0 ? (size_t)len : 0);
 }
 

@@ -1,18 +1,19 @@
-/* TLS over memory: sealed bytes in, plain bytes out, and the other way. One filter for every connection by TLS, of the server and of the command line; it knows
- * no socket. */
+/* TLS over memory: sealed bytes in, plain bytes out, and the other way. One filter for every connection by TLS, of the
+ * server and of the command line; it knows no socket. */
 #ifndef SYN_TLS_TLS_H
 #define SYN_TLS_TLS_H
 
 #include "utils/buf.h"
 
 struct tls;         /* one connection */
-struct tls_context; /* what connections of one kind have alike: certificates, and whom they believe. Counted: connections go on with the one they began with */
+struct tls_context; /* what connections of one kind have alike: certificates, and whom they believe. Counted:
+                       connections go on with the one they began with */
 
 enum tls_state {
     TLS_SHAKING, /* the handshake is under way */
     TLS_OPEN,
-    TLS_ENDED,   /* the other side has said that it sends nothing more */
-    TLS_FAILED,  /* tls_why says why; nothing more may be taken or sealed */
+    TLS_ENDED,  /* the other side has said that it sends nothing more */
+    TLS_FAILED, /* tls_why says why; nothing more may be taken or sealed */
 };
 
 /* What the first bytes of a connection are. */
@@ -20,11 +21,13 @@ enum tls_first { TLS_FIRST_MORE, TLS_FIRST_TLS, TLS_FIRST_PLAIN };
 enum tls_first tls_first_bytes(slice_t in);
 
 struct tls *tls_accept(struct tls_context *x);
-/* host: a name or an address, which the certificate must have; NULL: any will do. Nodes are known by their HELLO: with them host is only told. */
+/* host: a name or an address, which the certificate must have; NULL: any will do. Nodes are known by their HELLO: with
+ * them host is only told. */
 struct tls *tls_dial(struct tls_context *x, const char *host);
 void tls_free(struct tls *t); /* NULL is fine */
 
-/* Takes all of `sealed`: what it says is appended to `plain`, what must be sent to the other side to `out`. Whoever dialled begins with nothing in `sealed`. */
+/* Takes all of `sealed`: what it says is appended to `plain`, what must be sent to the other side to `out`. Whoever
+ * dialled begins with nothing in `sealed`. */
 enum tls_state tls_take(struct tls *t, slice_t sealed, struct buf *plain, struct buf *out);
 /* Appends `plain` as it is sent to `out`. Only while TLS_OPEN or TLS_ENDED. */
 void tls_seal(struct tls *t, slice_t plain, struct buf *out);
@@ -36,7 +39,8 @@ enum tls_state tls_state(const struct tls *t);
 const char *tls_why(const struct tls *t);
 /* The other side has shown a certificate that the context's authorities signed. */
 bool tls_is_proven(const struct tls *t);
-/* Appends whom that certificate names, separated by spaces: host names, addresses, and the common name when there is neither. */
+/* Appends whom that certificate names, separated by spaces: host names, addresses, and the common name when there is
+ * neither. */
 void tls_names(const struct tls *t, struct buf *out);
 
 #endif

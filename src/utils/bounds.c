@@ -3,9 +3,9 @@
 
 const struct bounds BOUNDS_EVERY_DAY = {.max = {
 #define X(name, text, value) [BOUND_##name] = value,
-    BOUNDS(X)
+                                            BOUNDS(X)
 #undef X
-}};
+                                        }};
 
 const char *bound_name(enum bound b)
 {

@@ -1,4 +1,5 @@
-/* How a setting with a fault should have been written: what the refusal ends with. Nothing is proposed that would be refused itself; a secret is never made up. */
+/* How a setting with a fault should have been written: what the refusal ends with. Nothing is proposed that would be
+ * refused itself; a secret is never made up. */
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
@@ -76,18 +77,29 @@ void config_correct(const struct config *c, enum setting s, slice_t given, struc
     const struct setting_info *info = &setting_table[s];
     struct buf value = {0};
     switch (info->type) {
-    case SETTING_TYPE_CHOICE: buf_append_slice(&value, nearest_choice(info, given)); break;
+    case SETTING_TYPE_CHOICE:
+        buf_append_slice(&value, nearest_choice(info, given));
+        break;
     case SETTING_TYPE_ROLES:
-    case SETTING_TYPE_HOST: buf_append_str(&value, info->fallback); break;
+    case SETTING_TYPE_HOST:
+        buf_append_str(&value, info->fallback);
+        break;
     case SETTING_TYPE_NUMBER:
     case SETTING_TYPE_PORT:
     case SETTING_TYPE_MS:
     case SETTING_TYPE_BYTES:
-    case SETTING_TYPE_CAPACITY: correct_number(info, given, &value); break;
-    case SETTING_TYPE_NAME: correct_name(given, &value); break;
-    case SETTING_TYPE_SECRET: buf_append_str(error, "; openssl rand -hex 32 makes one"); break;
+    case SETTING_TYPE_CAPACITY:
+        correct_number(info, given, &value);
+        break;
+    case SETTING_TYPE_NAME:
+        correct_name(given, &value);
+        break;
+    case SETTING_TYPE_SECRET:
+        buf_append_str(error, "; openssl rand -hex 32 makes one");
+        break;
     case SETTING_TYPE_PATH:
-    case SETTING_TYPE_MEMBERS: break;
+    case SETTING_TYPE_MEMBERS:
+        break;
     }
     if (value.len > 0) {
         config_write(c, s, buf_slice(&value), error);

@@ -1,7 +1,7 @@
 /* Settings from the environment: SYNAXIS_NAME, or else NAME.
  *
- * Others write there too: Kubernetes and Docker for each service that is named like us, the command line tool, a file that a whole
- * deployment shares. So only a name that is nearly one of ours stops the start. */
+ * Others write there too: Kubernetes and Docker for each service that is named like us, the command line tool, a file
+ * that a whole deployment shares. So only a name that is nearly one of ours stops the start. */
 #include "utils/config_internal.h"
 
 #include "utils/glob.h"
@@ -28,9 +28,19 @@ static bool is_known_other(slice_t variable)
 {
     static const char *const others[] = {
         /* what the command line tool reads, and what `lock run` hands to its command */
-        "NODES=*", "PASSWORD=*", "TOKEN=*", "LOCK_ID=*", "RESOURCE=*",
+        "NODES=*",
+        "PASSWORD=*",
+        "TOKEN=*",
+        "LOCK_ID=*",
+        "RESOURCE=*",
         /* what Kubernetes and Docker set for a service or container whose name begins with synaxis */
-        "*SERVICE_HOST=*", "*SERVICE_PORT=*", "*SERVICE_PORT_*=*", "*PORT=???://*", "*PORT_[0-9]*=*", "*NAME=/*/*", "*ENV_*=*",
+        "*SERVICE_HOST=*",
+        "*SERVICE_PORT=*",
+        "*SERVICE_PORT_*=*",
+        "*PORT=???://*",
+        "*PORT_[0-9]*=*",
+        "*NAME=/*/*",
+        "*ENV_*=*",
     };
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
         if (glob_match(slice_str(others[i]), variable)) {
@@ -87,7 +97,8 @@ static bool is_overridden(struct loading *l, enum setting s)
     char name[64];
     snprintf(name, sizeof name, "%s%s", prefix, setting_table[s].name);
     const char *value = config_variable(l, name);
-    return value != NULL && config_trim(slice_str(value)).len > 0 && !is_service_address(s, config_trim(slice_str(value)));
+    return value != NULL && config_trim(slice_str(value)).len > 0 &&
+           !is_service_address(s, config_trim(slice_str(value)));
 }
 
 static bool load_setting(struct loading *l, enum setting s, slice_t value, bool prefixed)
@@ -97,7 +108,9 @@ static bool load_setting(struct loading *l, enum setting s, slice_t value, bool 
         return true;
     }
     enum setting_type type = setting_table[s].type;
-    slice_t plain = type == SETTING_TYPE_SECRET || type == SETTING_TYPE_PATH ? value : config_unquoted(value); /* docker run --env-file leaves quotes */
+    slice_t plain = type == SETTING_TYPE_SECRET || type == SETTING_TYPE_PATH
+                        ? value
+                        : config_unquoted(value); /* docker run --env-file leaves quotes */
     return (!prefixed && is_overridden(l, s)) || config_set(l, s, plain, FROM_ENVIRONMENT, "environment");
 }
 

@@ -1,7 +1,8 @@
-/* Settings from the file of --config: lines NAME=value as people write them, and as shells, systemd and Docker read them.
+/* Settings from the file of --config: lines NAME=value as people write them, and as shells, systemd and Docker read
+ * them.
  *
- * I1: a secret is never read otherwise than by an earlier release, not even where that was hardly meant: nodes and clients share it, and
- *     they are upgraded one by one. What looks like a slip is said instead. */
+ * I1: a secret is never read otherwise than by an earlier release, not even where that was hardly meant: nodes and
+ * clients share it, and they are upgraded one by one. What looks like a slip is said instead. */
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
@@ -31,7 +32,8 @@ static slice_t before_comment(slice_t rest)
     slice_t value = config_trim(rest);
     if (value.len > 1 && is_quote(value.ptr[0])) {
         const uint8_t *end = memchr(value.ptr + 1, value.ptr[0], value.len - 1);
-        slice_t behind = end != NULL ? config_trim(slice_of(end + 1, (size_t)(value.ptr + value.len - end - 1))) : SLICE_NONE;
+        slice_t behind =
+            end != NULL ? config_trim(slice_of(end + 1, (size_t)(value.ptr + value.len - end - 1))) : SLICE_NONE;
         if (end != NULL && (behind.len == 0 || (behind.ptr[0] == '#' && behind.ptr > end + 1))) {
             return slice_of(value.ptr, (size_t)(end + 1 - value.ptr));
         }
@@ -52,12 +54,16 @@ static slice_t value_of(struct loading *l, enum setting s, bool is_path, slice_t
         return config_unquoted(whole);
     }
     if (!is_path && setting_table[s].type == SETTING_TYPE_SECRET) {
-        buf_printf(&l->c->warnings, "%s (%s): the # and what follows it belong to the secret. Put a comment on a line of its own, or, if it is "
-                                    "none, the secret in quotes\n", setting_table[s].name, where);
+        buf_printf(
+            &l->c->warnings,
+            "%s (%s): the # and what follows it belong to the secret. Put a comment on a line of its own, or, if it is "
+            "none, the secret in quotes\n",
+            setting_table[s].name, where);
         return config_unquoted(whole);
     }
     if (is_path && config_has_path(l, config_unquoted(whole))) {
-        buf_printf(&l->c->warnings, "%s (%s): the # and what follows it belong to the path, since there is one of that name\n",
+        buf_printf(&l->c->warnings,
+                   "%s (%s): the # and what follows it belong to the path, since there is one of that name\n",
                    setting_table[s].name, where);
         return config_unquoted(whole);
     }
@@ -109,7 +115,8 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
         return false;
     }
     if (setting_find(name, &s)) {
-        return config_set(l, s, value_of(l, s, setting_table[s].type == SETTING_TYPE_PATH, rest, where), FROM_FILE, where);
+        return config_set(l, s, value_of(l, s, setting_table[s].type == SETTING_TYPE_PATH, rest, where), FROM_FILE,
+                          where);
     }
     if (setting_find_file(name, &s)) {
         slice_t path = value_of(l, s, true, rest, where);
@@ -128,7 +135,8 @@ static bool make_lines(struct loading *l, struct buf *text)
         }
         number += text->ptr[i] == '\n';
         if (text->ptr[i] == 0) {
-            buf_printf(l->error, "line %u of the configuration file has a zero byte in it: save the file as UTF-8", number);
+            buf_printf(l->error, "line %u of the configuration file has a zero byte in it: save the file as UTF-8",
+                       number);
             return false;
         }
     }

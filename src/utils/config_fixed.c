@@ -1,10 +1,12 @@
-/* Settings that are fixed when a cluster is created, as the lines NAME=value in which its members keep and tell them. */
+/* Settings that are fixed when a cluster is created, as the lines NAME=value in which its members keep and tell them.
+ */
 #include "utils/config_internal.h"
 
 #include "utils/assert.h"
 #include "utils/mutant.h"
 
-static const enum setting FIXED[] = {SETTING_GROUPS, SETTING_CONSENSUS_TYPE, SETTING_VIRTUAL_NODES, SETTING_CACHE_LEASE, SETTING_CACHE_WRITE_POLICY};
+static const enum setting FIXED[] = {SETTING_GROUPS, SETTING_CONSENSUS_TYPE, SETTING_VIRTUAL_NODES, SETTING_CACHE_LEASE,
+                                     SETTING_CACHE_WRITE_POLICY};
 enum { FIXED_COUNT = sizeof FIXED / sizeof FIXED[0] };
 
 void config_fixed_lines(const struct config *c, struct buf *out)
@@ -40,15 +42,16 @@ static bool take_one(struct config *c, enum setting s, slice_t text, struct buf 
 {
     struct setting_value given = {0}, *v = &c->values[s];
     if (!setting_parse(&setting_table[s], text, &given)) {
-        buf_printf(error, "the cluster was created with a %s that this program does not know: start a newer one", setting_table[s].name);
+        buf_printf(error, "the cluster was created with a %s that this program does not know: start a newer one",
+                   setting_table[s].name);
         return false;
     }
     if (MUTANT("F3")) {
         return true;
     }
     if (was_chosen(c, s) && given.number != v->number) {
-        buf_printf(error, "%s=%s is set, but the cluster was created with %.*s and keeps it: unset it", setting_table[s].name, config_text(c, s),
-                   (int)text.len, (const char *)text.ptr);
+        buf_printf(error, "%s=%s is set, but the cluster was created with %.*s and keeps it: unset it",
+                   setting_table[s].name, config_text(c, s), (int)text.len, (const char *)text.ptr);
         return false;
     }
     v->number = given.number;

@@ -83,7 +83,8 @@ bool setting_nearest(slice_t name, enum setting *out)
             *out = (enum setting)i;
         }
     }
-    return nearest <= 1 + name.len / 5; /* ELECTION_TIMEOUT is ELECTION_TIMEOUT_MIN, PORT and HOME are nothing of ours */
+    return nearest <=
+           1 + name.len / 5; /* ELECTION_TIMEOUT is ELECTION_TIMEOUT_MIN, PORT and HOME are nothing of ours */
 }
 
 bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, const char *where)
@@ -93,6 +94,7 @@ bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, con
     buf_append_str(l->error, prefix);
     log_escape_text(l->error, head_of(name));
     bool file = without_file(name).len < name.len && setting_table[nearest].type == SETTING_TYPE_SECRET;
-    buf_printf(l->error, " (%s) is no setting; the nearest is %s%s", where, setting_table[nearest].name, file ? "_FILE" : "");
+    buf_printf(l->error, " (%s) is no setting; the nearest is %s%s", where, setting_table[nearest].name,
+               file ? "_FILE" : "");
     return false;
 }

@@ -1,4 +1,5 @@
-/* What CONSENSUS_TYPE=pbft asks of the other settings: the number of nodes, one group on all of them, keys. Each refusal says what to set. */
+/* What CONSENSUS_TYPE=pbft asks of the other settings: the number of nodes, one group on all of them, keys. Each
+ * refusal says what to set. */
 #include "utils/config_internal.h"
 
 enum { NODES_LEAST = 4, NODES_MOST = 16 };
@@ -10,13 +11,17 @@ static bool check_nodes(const struct config *c, struct buf *error)
     if (n >= NODES_LEAST && n <= NODES_MOST && n % 3 == 1) {
         return true;
     }
-    buf_printf(error, "CONSENSUS_TYPE=pbft takes n = 3f+1 nodes, of which f may fail or lie, up to n = %d: CLUSTER_NODES has n = %u, ", NODES_MOST, n);
+    buf_printf(error,
+               "CONSENSUS_TYPE=pbft takes n = 3f+1 nodes, of which f may fail or lie, up to n = %d: CLUSTER_NODES has "
+               "n = %u, ",
+               NODES_MOST, n);
     if (n < NODES_LEAST) {
         buf_printf(error, "so f would be 0; take 4 (f = 1) or 7 (f = 2)");
     } else if (n > NODES_MOST) {
         buf_printf(error, "so take 13 (f = 4) or 16 (f = 5)");
     } else {
-        buf_printf(error, "so f would be %u, as with %u; take %u (f = %u) or %u (f = %u)", f, 3 * f + 1, 3 * f + 1, f, 3 * f + 4, f + 1);
+        buf_printf(error, "so f would be %u, as with %u; take %u (f = %u) or %u (f = %u)", f, 3 * f + 1, 3 * f + 1, f,
+                   3 * f + 4, f + 1);
     }
     return false;
 }
@@ -26,12 +31,15 @@ static bool check_groups(struct config *c, struct buf *error)
 {
     struct setting_value *groups = &c->values[SETTING_GROUPS], *replicas = &c->values[SETTING_REPLICATION_FACTOR];
     if (groups->number > 1 && config_is_set(c, SETTING_GROUPS)) {
-        buf_printf(error, "GROUPS=%llu does not go with CONSENSUS_TYPE=pbft, which has one group: unset it", (unsigned long long)groups->number);
+        buf_printf(error, "GROUPS=%llu does not go with CONSENSUS_TYPE=pbft, which has one group: unset it",
+                   (unsigned long long)groups->number);
         return false;
     }
     if (replicas->number < c->n_members && config_is_set(c, SETTING_REPLICATION_FACTOR)) {
-        buf_printf(error, "REPLICATION_FACTOR=%llu does not go with CONSENSUS_TYPE=pbft, where all %u nodes are replicas: unset it",
-                   (unsigned long long)replicas->number, c->n_members);
+        buf_printf(
+            error,
+            "REPLICATION_FACTOR=%llu does not go with CONSENSUS_TYPE=pbft, where all %u nodes are replicas: unset it",
+            (unsigned long long)replicas->number, c->n_members);
         return false;
     }
     groups->number = 1;
@@ -43,7 +51,8 @@ static bool check_quorum(struct config *c, struct buf *error)
 {
     uint64_t least = c->values[SETTING_MIN_QUORUM].number, quorum = c->n_members - (c->n_members - 1) / 3;
     if (least > quorum) {
-        buf_printf(error, "MIN_QUORUM=%llu is more than the quorum, %llu, of %u replicas", (unsigned long long)least, (unsigned long long)quorum, c->n_members);
+        buf_printf(error, "MIN_QUORUM=%llu is more than the quorum, %llu, of %u replicas", (unsigned long long)least,
+                   (unsigned long long)quorum, c->n_members);
         config_write_number(c, SETTING_MIN_QUORUM, quorum, error);
     }
     return least <= quorum;
@@ -53,7 +62,8 @@ static bool check_writes(struct config *c, struct buf *error)
 {
     bool back = strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0;
     if (back) {
-        buf_append_str(error, "CACHE_WRITE_POLICY=back does not go with CONSENSUS_TYPE=pbft, where no node's word alone counts: unset it");
+        buf_append_str(error, "CACHE_WRITE_POLICY=back does not go with CONSENSUS_TYPE=pbft, where no node's word "
+                              "alone counts: unset it");
     }
     return !back;
 }
@@ -63,7 +73,8 @@ static bool check_keys(struct config *c, struct buf *error)
     if (c->values[SETTING_PEER_KEYS].text.len > 0) {
         return true;
     }
-    buf_append_str(error, "CONSENSUS_TYPE=pbft needs PEER_KEYS, the directory of the nodes' keys: make them with synaxis keygen");
+    buf_append_str(
+        error, "CONSENSUS_TYPE=pbft needs PEER_KEYS, the directory of the nodes' keys: make them with synaxis keygen");
     for (uint32_t i = 0; i < c->n_members; i++) {
         buf_printf(error, " %s", c->members[i].name);
     }
@@ -72,7 +83,8 @@ static bool check_keys(struct config *c, struct buf *error)
 
 bool config_check_pbft(struct config *c, struct buf *error)
 {
-    static bool (*const checks[])(struct config *, struct buf *) = {check_groups, check_quorum, check_writes, check_keys};
+    static bool (*const checks[])(struct config *, struct buf *) = {check_groups, check_quorum, check_writes,
+                                                                    check_keys};
     size_t before = error->len;
     if (!check_nodes(c, error)) {
         return false; /* the others go by their number */

@@ -1,9 +1,11 @@
 /* Which member of CLUSTER_NODES this node is, and by which names and numbers the members go.
  *
- * A list without ids can be meant in two ways. A node that is called n1, n2, ... goes by the places in it; one that is called like a host, by NODE_ID or by
- * the name of its machine, gives every member the name of its host. Numbers of the latter come from the whole name, so that lock-1 and queue-1 are two.
+ * A list without ids can be meant in two ways. A node that is called n1, n2, ... goes by the places in it; one that is
+ * called like a host, by NODE_ID or by the name of its machine, gives every member the name of its host. Numbers of the
+ * latter come from the whole name, so that lock-1 and queue-1 are two.
  *
- * I1: what a data directory was made with goes before how the list is written today: config_read_otherwise gives its owner every other reading. */
+ * I1: what a data directory was made with goes before how the list is written today: config_read_otherwise gives its
+ * owner every other reading. */
 #include "utils/config_internal.h"
 
 #include "utils/crc32c.h"
@@ -43,7 +45,8 @@ uint32_t config_number_of(const struct config *c, slice_t name)
             return c->members[i].id;
         }
     }
-    return c->reading == READ_HOSTS || c->reading == READ_IDS_AS_HOSTS ? config_host_number(name) : config_node_number(name);
+    return c->reading == READ_HOSTS || c->reading == READ_IDS_AS_HOSTS ? config_host_number(name)
+                                                                       : config_node_number(name);
 }
 
 static bool is_address(slice_t host)
@@ -52,7 +55,8 @@ static bool is_address(slice_t host)
     for (size_t i = 0; i < host.len; i++) {
         digits = digits && ((host.ptr[i] >= '0' && host.ptr[i] <= '9') || host.ptr[i] == '.');
     }
-    return digits || memchr(host.ptr, ':', host.len) != NULL || slice_ieq(host, "localhost") || slice_ieq(host, "localhost.localdomain");
+    return digits || memchr(host.ptr, ':', host.len) != NULL || slice_ieq(host, "localhost") ||
+           slice_ieq(host, "localhost.localdomain");
 }
 
 slice_t config_host_name(slice_t host)
@@ -67,7 +71,8 @@ static bool same_host(slice_t a, const char *text)
 {
     slice_t b = slice_str(text), shorter = a.len < b.len ? a : b, longer = a.len < b.len ? b : a;
     char head[256];
-    if (shorter.len == 0 || shorter.len >= sizeof head || (longer.len > shorter.len && (longer.ptr[shorter.len] != '.' || is_address(longer)))) {
+    if (shorter.len == 0 || shorter.len >= sizeof head ||
+        (longer.len > shorter.len && (longer.ptr[shorter.len] != '.' || is_address(longer)))) {
         return false;
     }
     snprintf(head, sizeof head, "%.*s", (int)shorter.len, (const char *)shorter.ptr);
@@ -131,7 +136,8 @@ static void read_as(struct config *c, enum reading reading)
             snprintf(m->name, sizeof m->name, "%.*s", (int)name.len, (const char *)name.ptr);
         }
         slice_t name = slice_str(m->name);
-        m->id = reading == READ_HOSTS || reading == READ_IDS_AS_HOSTS ? config_host_number(name) : config_node_number(name);
+        m->id =
+            reading == READ_HOSTS || reading == READ_IDS_AS_HOSTS ? config_host_number(name) : config_node_number(name);
     }
     c->reading = reading;
 }
@@ -159,7 +165,9 @@ static bool find_called(struct config *c, slice_t name)
     uint32_t at_host = 0, hosts = count_at(c, name, &at_host);
     if (find_name(c, name, &c->self)) {
         if (c->reading == READ_PLACES && hosts == 1 && at_host != c->self) {
-            buf_printf(&c->warnings, "NODE_ID=%s is the node at %s:%u, the %u. of CLUSTER_NODES, and not the host of that name: write ids before the addresses (id@host:port)\n",
+            buf_printf(&c->warnings,
+                       "NODE_ID=%s is the node at %s:%u, the %u. of CLUSTER_NODES, and not the host of that name: "
+                       "write ids before the addresses (id@host:port)\n",
                        c->members[c->self].name, c->members[c->self].host, c->members[c->self].port, c->self + 1);
         }
         return true;
@@ -179,7 +187,8 @@ static bool find_called(struct config *c, slice_t name)
 static bool find_machine(struct config *c, const char *machine)
 {
     uint32_t at_host = 0, by_name = 0, hosts = machine != NULL ? count_at(c, slice_str(machine), &at_host) : 0;
-    bool named = machine != NULL && c->reading == READ_IDS && find_name(c, config_host_name(slice_str(machine)), &by_name);
+    bool named =
+        machine != NULL && c->reading == READ_IDS && find_name(c, config_host_name(slice_str(machine)), &by_name);
     if (hosts > 1 || (!named && hosts == 0) || (named && hosts == 1 && by_name != at_host)) {
         return false;
     }
@@ -202,13 +211,16 @@ bool config_find_self(struct loading *l)
     struct config *c = l->c;
     slice_t name = buf_slice(&c->values[SETTING_NODE_ID].text);
     uint32_t place = 0;
-    if (name.len > 0 ? find_called(c, name) : c->n_members == 1 || find_machine(c, config_variable(l, "HOSTNAME")) || find_machine(c, l->in->host_name)) {
+    if (name.len > 0 ? find_called(c, name)
+                     : c->n_members == 1 || find_machine(c, config_variable(l, "HOSTNAME")) ||
+                           find_machine(c, l->in->host_name)) {
         return true;
     }
     if (name.len == 0) {
         buf_append_str(l->error, "NODE_ID is not set: it says which node of CLUSTER_NODES this is; one of");
     } else {
-        buf_printf(l->error, "NODE_ID=%.*s is not in CLUSTER_NODES; it takes one of", (int)name.len, (const char *)name.ptr);
+        buf_printf(l->error, "NODE_ID=%.*s is not in CLUSTER_NODES; it takes one of", (int)name.len,
+                   (const char *)name.ptr);
         place = count_at(c, name, &place) == 1 ? place : 0;
     }
     append_names(c, l->error);

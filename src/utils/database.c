@@ -25,7 +25,10 @@ static size_t prefix_of(slice_t stored, uint32_t *database)
         return 0;
     }
     size_t end = stored.ptr[5] == '}' ? 5 : 6;
-    return end < stored.len && stored.ptr[end] == '}' && database_number(slice_of(stored.ptr + 4, end - 4), database) && *database != 0 ? end + 1 : 0;
+    return end < stored.len && stored.ptr[end] == '}' && database_number(slice_of(stored.ptr + 4, end - 4), database) &&
+                   *database != 0
+               ? end + 1
+               : 0;
 }
 
 uint32_t database_of(slice_t stored)

@@ -1,5 +1,5 @@
-/* Databases (SELECT): a name x of database 3 is the name {db#3}x of database 0, so that its {tag} has all names of a database live in one group
- * (docs/internals/decisions/024-a-database-is-a-tag.md). */
+/* Databases (SELECT): a name x of database 3 is the name {db#3}x of database 0, so that its {tag} has all names of a
+ * database live in one group (docs/internals/decisions/024-a-database-is-a-tag.md). */
 #ifndef SYN_UTILS_DATABASE_H
 #define SYN_UTILS_DATABASE_H
 
@@ -17,8 +17,8 @@ uint32_t database_of(slice_t stored);
 slice_t database_name(slice_t stored);
 /* 0 to 15 in digits alone. */
 bool database_number(slice_t text, uint32_t *out);
-/* Appends the text as clients of that database read it: with its names as they say them, and "database 2's x" for one of another. Database 0 says all
- * names as they are stored. */
+/* Appends the text as clients of that database read it: with its names as they say them, and "database 2's x" for one
+ * of another. Database 0 says all names as they are stored. */
 void database_put_text(struct buf *out, uint32_t database, slice_t text);
 
 #endif

@@ -1,43 +1,47 @@
-/* What lines of the log are about, declared once: with LOG_FORMAT=json each names its event, and docs/log.md lists them. Names never change. */
+/* What lines of the log are about, declared once: with LOG_FORMAT=json each names its event, and docs/log.md lists
+ * them. Names never change. */
 #ifndef SYN_UTILS_LOG_EVENTS_H
 #define SYN_UTILS_LOG_EVENTS_H
 
 #include <stdint.h>
 
 /* X(NAME, name, meaning) */
-#define LOG_EVENTS(X)                                                                                                   \
-    X(OTHER, "other", "Anything without an event of its own.")                                                           \
-    X(START, "start", "The node begins: its version, ports and data directory.")                                         \
-    X(SETTINGS, "settings", "What was set, and what is odd about it.")                                                   \
-    X(STOP, "stop", "It was asked to stop, or has stopped.")                                                             \
-    X(LINKED, "linked", "A link with a peer is up.")                                                                     \
-    X(LINK_LOST, "link_lost", "A link that was up has ended.")                                                           \
-    X(LINK_REFUSED, "link_refused", "A link was closed for what the peer said or is.")                                   \
-    X(LEADING, "leading", "This node leads the group.")                                                                  \
-    X(NOT_LEADING, "not_leading", "It does not any more; `peer` does, when it is known.")                                \
-    X(HANDOVER, "handover", "Leadership is handed to `peer`.")                                                           \
-    X(REPLICA, "replica", "A replica of the group begins, ends, or changes its place among the others.")                 \
-    X(CATCH_UP, "catch_up", "A replica takes state from others.")                                                        \
-    X(SNAPSHOT_FAILED, "snapshot_failed", "A snapshot could not be written, or was not taken.")                          \
-    X(DAMAGED, "damaged", "What is on this node's disk cannot be used.")                                                 \
-    X(DIVERGED, "diverged", "The replicas of a group have different states after the same entry.")                       \
-    X(OLD_COPY, "old_copy", "A node runs on an old copy of its data directory.")                                         \
-    X(FOUNDING, "founding", "A new cluster begins, or waits for its members.")                                           \
-    X(MEMBER, "member", "A member was added, removed or changed.")                                                       \
-    X(VERSION, "version", "The cluster has another version, or a program is too old for it.")                            \
-    X(DISK_SPACE, "disk_space", "The disk is full, or has room again.")                                                  \
-    X(STORE_WAIT, "store_wait", "The Redis of STATE_STORE=redis does not answer, or answers again.")                     \
-    X(CLOCK, "clock", "This node's clock is not like the others'.")                                                      \
-    X(CLIENT_CLOSED, "client_closed", "A client was closed for what it holds, or lost what it held.")                    \
-    X(CLIENT_REFUSED, "client_refused", "A client that has not authenticated gave a wrong password, or was closed. At most one line a second.")          \
-    X(LOCK_FORCED, "lock_forced", "Somebody freed a lock by LOCK.FORCE.")                                                \
-    X(AUDIT, "audit", "Who freed another's lock, changed the members or who may do what, or stopped a node, from where, and what came of it.")
+#define LOG_EVENTS(X)                                                                                                  \
+    X(OTHER, "other", "Anything without an event of its own.")                                                         \
+    X(START, "start", "The node begins: its version, ports and data directory.")                                       \
+    X(SETTINGS, "settings", "What was set, and what is odd about it.")                                                 \
+    X(STOP, "stop", "It was asked to stop, or has stopped.")                                                           \
+    X(LINKED, "linked", "A link with a peer is up.")                                                                   \
+    X(LINK_LOST, "link_lost", "A link that was up has ended.")                                                         \
+    X(LINK_REFUSED, "link_refused", "A link was closed for what the peer said or is.")                                 \
+    X(LEADING, "leading", "This node leads the group.")                                                                \
+    X(NOT_LEADING, "not_leading", "It does not any more; `peer` does, when it is known.")                              \
+    X(HANDOVER, "handover", "Leadership is handed to `peer`.")                                                         \
+    X(REPLICA, "replica", "A replica of the group begins, ends, or changes its place among the others.")               \
+    X(CATCH_UP, "catch_up", "A replica takes state from others.")                                                      \
+    X(SNAPSHOT_FAILED, "snapshot_failed", "A snapshot could not be written, or was not taken.")                        \
+    X(DAMAGED, "damaged", "What is on this node's disk cannot be used.")                                               \
+    X(DIVERGED, "diverged", "The replicas of a group have different states after the same entry.")                     \
+    X(OLD_COPY, "old_copy", "A node runs on an old copy of its data directory.")                                       \
+    X(FOUNDING, "founding", "A new cluster begins, or waits for its members.")                                         \
+    X(MEMBER, "member", "A member was added, removed or changed.")                                                     \
+    X(VERSION, "version", "The cluster has another version, or a program is too old for it.")                          \
+    X(DISK_SPACE, "disk_space", "The disk is full, or has room again.")                                                \
+    X(STORE_WAIT, "store_wait", "The Redis of STATE_STORE=redis does not answer, or answers again.")                   \
+    X(CLOCK, "clock", "This node's clock is not like the others'.")                                                    \
+    X(CLIENT_CLOSED, "client_closed", "A client was closed for what it holds, or lost what it held.")                  \
+    X(CLIENT_REFUSED, "client_refused",                                                                                \
+      "A client that has not authenticated gave a wrong password, or was closed. At most one line a second.")          \
+    X(LOCK_FORCED, "lock_forced", "Somebody freed a lock by LOCK.FORCE.")                                              \
+    X(AUDIT, "audit",                                                                                                  \
+      "Who freed another's lock, changed the members or who may do what, or stopped a node, from where, and what "     \
+      "came of it.")
 
 enum log_event {
 #define X(name, text, meaning) LOG_EVENT_##name,
     LOG_EVENTS(X)
 #undef X
-    LOG_EVENT_COUNT
+        LOG_EVENT_COUNT
 };
 
 /* What a line is about, for programs that read it. */
@@ -51,6 +55,8 @@ struct log_about {
 #define ABOUT_GROUP(event, group) ((struct log_about){LOG_EVENT_##event, (group) + 1, 0})
 #define ABOUT_GROUP_PEER(event, group, peer) ((struct log_about){LOG_EVENT_##event, (group) + 1, (peer)})
 
-extern const struct log_event_info { const char *name, *meaning; } log_event_table[LOG_EVENT_COUNT];
+extern const struct log_event_info {
+    const char *name, *meaning;
+} log_event_table[LOG_EVENT_COUNT];
 
 #endif

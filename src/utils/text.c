@@ -1,4 +1,5 @@
-/* Characters and the forms of text files; see text.h. Not responsible for lines, nor for what a program does with hidden characters. */
+/* Characters and the forms of text files; see text.h. Not responsible for lines, nor for what a program does with
+ * hidden characters. */
 #include "utils/text.h"
 
 size_t utf8_at(slice_t s, size_t i, uint32_t *code)
@@ -30,12 +31,16 @@ void utf8_put(struct buf *out, uint32_t code)
     }
 }
 
-/* Unicode's Default_Ignorable_Code_Point and the separators of lines, but not the variation selectors: every second emoji ends in one. */
+/* Unicode's Default_Ignorable_Code_Point and the separators of lines, but not the variation selectors: every second
+ * emoji ends in one. */
 bool text_is_hidden(uint32_t code)
 {
-    static const struct { uint32_t from, to; } hidden[] = {
-        {0x00, 0x1f},     {0x7f, 0x9f},     {0xad, 0xad},     {0x34f, 0x34f},   {0x61c, 0x61c},     {0x115f, 0x1160},   {0x17b4, 0x17b5},    {0x180b, 0x180f},
-        {0x200b, 0x200f}, {0x2028, 0x202e}, {0x2060, 0x206f}, {0x3164, 0x3164}, {0xfeff, 0xfeff},   {0xffa0, 0xffa0},   {0xfff0, 0xfffb},
+    static const struct {
+        uint32_t from, to;
+    } hidden[] = {
+        {0x00, 0x1f},       {0x7f, 0x9f},       {0xad, 0xad},       {0x34f, 0x34f},   {0x61c, 0x61c},
+        {0x115f, 0x1160},   {0x17b4, 0x17b5},   {0x180b, 0x180f},   {0x200b, 0x200f}, {0x2028, 0x202e},
+        {0x2060, 0x206f},   {0x3164, 0x3164},   {0xfeff, 0xfeff},   {0xffa0, 0xffa0}, {0xfff0, 0xfffb},
         {0x1bca0, 0x1bca3}, {0x1d173, 0x1d17a}, {0xe0000, 0xe0fff},
     };
     for (size_t i = 0; i < sizeof hidden / sizeof *hidden && code >= hidden[i].from; i++) {
@@ -58,7 +63,11 @@ void text_put_json_escape(struct buf *out, uint32_t code)
 /* What the first bytes say, and how many of them say only that. False: more are needed. */
 static bool find_form(struct text_input *t, bool at_end, uint32_t *mark)
 {
-    static const struct { uint8_t bytes[3]; uint32_t n; int form; } marks[] = {
+    static const struct {
+        uint8_t bytes[3];
+        uint32_t n;
+        int form;
+    } marks[] = {
         {{0xef, 0xbb, 0xbf}, 3, TEXT_AS_IS}, {{0xff, 0xfe, 0}, 2, TEXT_UTF16_LE}, {{0xfe, 0xff, 0}, 2, TEXT_UTF16_BE}};
     for (size_t i = 0; i < sizeof marks / sizeof *marks; i++) {
         uint32_t n = t->n_kept < marks[i].n ? t->n_kept : marks[i].n;
@@ -102,7 +111,10 @@ static void read_utf16(struct text_input *t, slice_t piece, bool at_end, struct 
         t->kept[t->n_kept++] = piece.ptr[i];
         if (t->n_kept == 2) {
             t->n_kept = 0;
-            read_unit(t, t->form == TEXT_UTF16_LE ? (uint32_t)(t->kept[0] | t->kept[1] << 8) : (uint32_t)(t->kept[0] << 8 | t->kept[1]), out);
+            read_unit(t,
+                      t->form == TEXT_UTF16_LE ? (uint32_t)(t->kept[0] | t->kept[1] << 8)
+                                               : (uint32_t)(t->kept[0] << 8 | t->kept[1]),
+                      out);
         }
     }
     if (at_end && (t->n_kept > 0 || t->high != 0)) {

@@ -1,14 +1,17 @@
-/* Text that people type and save: UTF-8 character by character, what a screen would hide, and files as Windows writes them. Pure. */
+/* Text that people type and save: UTF-8 character by character, what a screen would hide, and files as Windows writes
+ * them. Pure. */
 #ifndef SYN_UTILS_TEXT_H
 #define SYN_UTILS_TEXT_H
 
 #include "utils/buf.h"
 
-/* Length of the UTF-8 character at s.ptr[i] (RFC 3629: shortest form, no surrogates, up to U+10FFFF), 0 when it is none. */
+/* Length of the UTF-8 character at s.ptr[i] (RFC 3629: shortest form, no surrogates, up to U+10FFFF), 0 when it is
+ * none. */
 size_t utf8_at(slice_t s, size_t i, uint32_t *code);
 void utf8_put(struct buf *out, uint32_t code);
 
-/* Characters that a screen obeys instead of showing, or does not show at all: controls, marks that reorder text, zero width. */
+/* Characters that a screen obeys instead of showing, or does not show at all: controls, marks that reorder text, zero
+ * width. */
 bool text_is_hidden(uint32_t code);
 /* \uNNNN, as JSON has it: two of them beyond U+FFFF. */
 void text_put_json_escape(struct buf *out, uint32_t code);
@@ -20,8 +23,8 @@ struct text_input {
     uint32_t n_kept;
     uint32_t high; /* the first unit of a pair, or 0 */
 };
-/* Appends the text that `piece` continues: without a byte-order mark, and in UTF-8 where one says UTF-16; other bytes as they are.
- * at_end: nothing follows. */
+/* Appends the text that `piece` continues: without a byte-order mark, and in UTF-8 where one says UTF-16; other bytes
+ * as they are. at_end: nothing follows. */
 void text_read(struct text_input *t, slice_t piece, bool at_end, struct buf *out);
 
 #endif

@@ -5,9 +5,11 @@ struct unit {
     const char *name;
     uint64_t factor;
 };
-static const struct unit time_units[] = {{"", 1}, {"ms", 1}, {"s", 1000}, {"sec", 1000}, {"m", 60000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000}, {NULL, 0}};
-static const struct unit byte_units[] = {{"", 1},           {"b", 1},          {"k", 1 << 10},  {"kb", 1 << 10}, {"kib", 1 << 10}, {"m", 1 << 20}, {"mb", 1 << 20},
-                                         {"mib", 1 << 20}, {"g", 1 << 30}, {"gb", 1 << 30}, {"gib", 1 << 30}, {NULL, 0}};
+static const struct unit time_units[] = {{"", 1},        {"ms", 1},      {"s", 1000},     {"sec", 1000}, {"m", 60000},
+                                         {"min", 60000}, {"h", 3600000}, {"d", 86400000}, {NULL, 0}};
+static const struct unit byte_units[] = {{"", 1},          {"b", 1},        {"k", 1 << 10},   {"kb", 1 << 10},
+                                         {"kib", 1 << 10}, {"m", 1 << 20},  {"mb", 1 << 20},  {"mib", 1 << 20},
+                                         {"g", 1 << 30},   {"gb", 1 << 30}, {"gib", 1 << 30}, {NULL, 0}};
 
 bool units_digits(slice_t s, uint64_t *out, slice_t *unit)
 {
@@ -59,7 +61,8 @@ static bool parse_fraction(uint64_t whole, slice_t s, uint64_t *out)
         scale *= 10;
     }
     uint64_t factor = factor_of(time_units, unit.len > 0 ? unit : SLICE_LIT("s"));
-    if (factor == 0 || part * factor % scale != 0 || __builtin_mul_overflow(whole, factor, &ms) || __builtin_add_overflow(ms, part * factor / scale, &ms)) {
+    if (factor == 0 || part * factor % scale != 0 || __builtin_mul_overflow(whole, factor, &ms) ||
+        __builtin_add_overflow(ms, part * factor / scale, &ms)) {
         return false;
     }
     *out = ms;

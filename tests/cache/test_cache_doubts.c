@@ -1,5 +1,6 @@
-/* Memory behind the cache where replicas may lie: what a node may ask for, of every kind; votes on the bound; the order that stays; answers that are neither remembered nor too
- * large; snapshots that are equal however much was written meanwhile. */
+/* Memory behind the cache where replicas may lie: what a node may ask for, of every kind; votes on the bound; the order
+ * that stays; answers that are neither remembered nor too large; snapshots that are equal however much was written
+ * meanwhile. */
 #include "nodes/base_node/asker.h"
 #include "nodes/cache_node/may_ask.h"
 
@@ -13,7 +14,12 @@ static uint64_t at_index;
 
 static struct cache_sm *new_memory(uint64_t own_key)
 {
-    return cache_sm_new(&(struct cache_sm_options){.members = MEMBERS, .hash_key = 7, .own_key = own_key, .memory_bytes = FIRST_BOUND, .dedup_ms = 1000, .dedup_count = 100});
+    return cache_sm_new(&(struct cache_sm_options){.members = MEMBERS,
+                                                   .hash_key = 7,
+                                                   .own_key = own_key,
+                                                   .memory_bytes = FIRST_BOUND,
+                                                   .dedup_ms = 1000,
+                                                   .dedup_count = 100});
 }
 
 static int begin(void **state)
@@ -60,10 +66,14 @@ static void set(const char *key, slice_t value)
 static void test_who_may_ask(void **state)
 {
     static const uint8_t expected[CACHE_ENTRY_MAX] = {
-        [CACHE_ENTRY_BATCH] = CACHE_ASK_CLIENT, [CACHE_ENTRY_ATOMIC] = CACHE_ASK_CLIENT, [CACHE_ENTRY_FLUSH] = CACHE_ASK_NOBODY, [CACHE_ENTRY_FENCE] = CACHE_ASK_NOBODY,
-        [CACHE_ENTRY_HOLD] = CACHE_ASK_NOBODY,  [CACHE_ENTRY_UNHOLD] = CACHE_ASK_NOBODY, [CACHE_ENTRY_DUE] = CACHE_ASK_BARE,     [CACHE_ENTRY_CLEAR] = CACHE_ASK_CLIENT,
-        [CACHE_ENTRY_LEASE] = CACHE_ASK_CLIENT, [CACHE_ENTRY_UNFILL] = CACHE_ASK_CLIENT, [CACHE_ENTRY_BOUND] = CACHE_ASK_NOBODY, [CACHE_ENTRY_ORDER] = CACHE_ASK_BARE,
-        [CACHE_ENTRY_VOTE] = CACHE_ASK_CLIENT,  [CACHE_ENTRY_PART] = CACHE_ASK_CLIENT, [CACHE_ENTRY_REFILL] = CACHE_ASK_BARE};
+        [CACHE_ENTRY_BATCH] = CACHE_ASK_CLIENT, [CACHE_ENTRY_ATOMIC] = CACHE_ASK_CLIENT,
+        [CACHE_ENTRY_FLUSH] = CACHE_ASK_NOBODY, [CACHE_ENTRY_FENCE] = CACHE_ASK_NOBODY,
+        [CACHE_ENTRY_HOLD] = CACHE_ASK_NOBODY,  [CACHE_ENTRY_UNHOLD] = CACHE_ASK_NOBODY,
+        [CACHE_ENTRY_DUE] = CACHE_ASK_BARE,     [CACHE_ENTRY_CLEAR] = CACHE_ASK_CLIENT,
+        [CACHE_ENTRY_LEASE] = CACHE_ASK_CLIENT, [CACHE_ENTRY_UNFILL] = CACHE_ASK_CLIENT,
+        [CACHE_ENTRY_BOUND] = CACHE_ASK_NOBODY, [CACHE_ENTRY_ORDER] = CACHE_ASK_BARE,
+        [CACHE_ENTRY_VOTE] = CACHE_ASK_CLIENT,  [CACHE_ENTRY_PART] = CACHE_ASK_CLIENT,
+        [CACHE_ENTRY_REFILL] = CACHE_ASK_BARE};
     (void)state;
     for (uint32_t kind = 1; kind < CACHE_ENTRY_MAX; kind++) {
         enum cache_may_ask may = cache_may_ask_kind(kind);
@@ -72,8 +82,9 @@ static void test_who_may_ask(void **state)
         put_head((enum cache_entry_kind)kind, 2);
         slice_t op = buf_slice(&mem.entry);
         assert_int_equal(cache_may_ask(op, origin_make(2, LIFE)), may != CACHE_ASK_NOBODY);
-        assert_int_equal(cache_may_ask(op, origin_make(1, LIFE)), may == CACHE_ASK_BARE);     /* in another node's name */
-        assert_int_equal(cache_may_ask(op, origin_make(2, LIFE + 1)), may == CACHE_ASK_BARE); /* in that of a former life */
+        assert_int_equal(cache_may_ask(op, origin_make(1, LIFE)), may == CACHE_ASK_BARE); /* in another node's name */
+        assert_int_equal(cache_may_ask(op, origin_make(2, LIFE + 1)),
+                         may == CACHE_ASK_BARE); /* in that of a former life */
     }
     assert_false(cache_may_ask(SLICE_NONE, origin_make(2, LIFE)));
     assert_false(cache_may_ask(SLICE_LIT("\1"), 0));

@@ -1,5 +1,6 @@
-/* Values in parts, with real commands: they come in any order and are there as a whole or not at all, keys share them, readers and snapshots keep them as they were, and nothing stays that
- * nobody has. Two replicas with different tables are told the same. */
+/* Values in parts, with real commands: they come in any order and are there as a whole or not at all, keys share them,
+ * readers and snapshots keep them as they were, and nothing stays that nobody has. Two replicas with different tables
+ * are told the same. */
 #include "../utils/test.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
@@ -19,7 +20,8 @@ static struct {
 
 static struct cache_sm *memory_new(uint64_t own_key, uint64_t bound)
 {
-    return cache_sm_new(&(struct cache_sm_options){.hash_key = 1, .own_key = own_key, .memory_bytes = bound, .dedup_ms = 1000, .dedup_count = 100});
+    return cache_sm_new(&(struct cache_sm_options){
+        .hash_key = 1, .own_key = own_key, .memory_bytes = bound, .dedup_ms = 1000, .dedup_count = 100});
 }
 
 static void begin_with(uint64_t bound)
@@ -65,7 +67,8 @@ static slice_t apply(void)
         cache_sm_apply(w.memory[i], w.index, w.now_ms, buf_slice(&w.entry), &w.out);
         cache_large_free(cache_sm_gone_larges(w.memory[i]));
         if (w.out.n_results > 0) {
-            struct reader r = reader_of(slice_of(w.out.replies.ptr + w.out.results[0].reply_off, w.out.results[0].reply_len));
+            struct reader r =
+                reader_of(slice_of(w.out.replies.ptr + w.out.results[0].reply_off, w.out.results[0].reply_len));
             reader_u32(&r);
             reply = reader_bytes(&r);
         }
@@ -190,10 +193,24 @@ static void test_whole_or_not_at_all(void **state)
 
 static void test_commands(void **state)
 {
-    static const struct { const char *words, *reply; } rows[] = {
-        {"STRLEN k", ":1200000"}, {"EXISTS k", ":1"}, {"TYPE k", "+string"}, {"TTL k", ":100"}, {"PERSIST k", ":1"}, {"SET k x NX", "_"}, {"SET k x IFEQ x", "_"}, {"DELEX k IFEQ x", ":0"},
-        {"INCR k", "-ERR value is not an integer or out of range"}, {"INCRBYFLOAT k 1", "-ERR value is not a valid float"}, {"APPEND k x", "-LIMIT"},
-        {"SETRANGE k 1 x", "-LIMIT"}, {"GETBIT k 1", "-LIMIT"}, {"SETBIT k 1 1", "-LIMIT"}, {"BITCOUNT k", "-LIMIT"}, {"GETRANGE k 5 1", "$0"}};
+    static const struct {
+        const char *words, *reply;
+    } rows[] = {{"STRLEN k", ":1200000"},
+                {"EXISTS k", ":1"},
+                {"TYPE k", "+string"},
+                {"TTL k", ":100"},
+                {"PERSIST k", ":1"},
+                {"SET k x NX", "_"},
+                {"SET k x IFEQ x", "_"},
+                {"DELEX k IFEQ x", ":0"},
+                {"INCR k", "-ERR value is not an integer or out of range"},
+                {"INCRBYFLOAT k 1", "-ERR value is not a valid float"},
+                {"APPEND k x", "-LIMIT"},
+                {"SETRANGE k 1 x", "-LIMIT"},
+                {"GETBIT k 1", "-LIMIT"},
+                {"SETBIT k 1 1", "-LIMIT"},
+                {"BITCOUNT k", "-LIMIT"},
+                {"GETRANGE k 5 1", "$0"}};
     (void)state;
     send_all(1);
     assert_text(run(1, "SETEX k 100 *"), "+OK");
@@ -373,9 +390,13 @@ static void test_snapshot(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_whole_or_not_at_all, begin, end), cmocka_unit_test_setup_teardown(test_commands, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_refused_command_leaves_nothing, begin, end), cmocka_unit_test_setup_teardown(test_keys_share_it, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_reader_keeps_it, begin, end), cmocka_unit_test_setup_teardown(test_bound, begin, end),
-        cmocka_unit_test_setup_teardown(test_no_part_of_another_answer, begin, end), cmocka_unit_test_setup_teardown(test_snapshot, begin, end)};
+        cmocka_unit_test_setup_teardown(test_whole_or_not_at_all, begin, end),
+        cmocka_unit_test_setup_teardown(test_commands, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_refused_command_leaves_nothing, begin, end),
+        cmocka_unit_test_setup_teardown(test_keys_share_it, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_reader_keeps_it, begin, end),
+        cmocka_unit_test_setup_teardown(test_bound, begin, end),
+        cmocka_unit_test_setup_teardown(test_no_part_of_another_answer, begin, end),
+        cmocka_unit_test_setup_teardown(test_snapshot, begin, end)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* Scripts as entries of memory, with real commands: what they may do, that replicas stay equal, and that damaged ones change nothing. */
+/* Scripts as entries of memory, with real commands: what they may do, that replicas stay equal, and that damaged ones
+ * change nothing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +31,12 @@ static int begin(void **state)
     w.index = 0;
     for (uint64_t i = 0; i < REPLICAS; i++) {
         w.scripts[i] = scripts_new(NULL);
-        w.memory[i] = cache_sm_new(&(struct cache_sm_options){.hash_key = 1, .own_key = i + 7, .scripts = w.scripts[i], .memory_bytes = bound, .dedup_ms = 1000, .dedup_count = 100});
+        w.memory[i] = cache_sm_new(&(struct cache_sm_options){.hash_key = 1,
+                                                              .own_key = i + 7,
+                                                              .scripts = w.scripts[i],
+                                                              .memory_bytes = bound,
+                                                              .dedup_ms = 1000,
+                                                              .dedup_count = 100});
     }
     return 0;
 }
@@ -66,7 +72,8 @@ static slice_t apply(void)
         cache_out_clear(&w.out);
         cache_sm_apply(w.memory[i], w.index, w.index, buf_slice(&w.entry), &w.out);
         if (w.out.n_results > 0) {
-            struct reader r = reader_of(slice_of(w.out.replies.ptr + w.out.results[0].reply_off, w.out.results[0].reply_len));
+            struct reader r =
+                reader_of(slice_of(w.out.replies.ptr + w.out.results[0].reply_off, w.out.results[0].reply_len));
             reader_u32(&r);
             reply = reader_bytes(&r);
         }
@@ -99,8 +106,10 @@ static void test_keys_are_as_the_client_says_them(void **state)
     runs("return redis.call('SET', KEYS[1], ARGV[1])", (struct cache_script){0}, "+OK");
     runs("return KEYS", (struct cache_script){0}, "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
     runs("return redis.call('INCR', 'a')", (struct cache_script){0}, ":8");
-    runs("return redis.call('GET', 'c')", (struct cache_script){0}, "-ERR Script attempted to access a key that is not among its KEYS");
-    runs("return redis.call('GET', '{db:1}a')", (struct cache_script){0}, "-ERR Script attempted to access a key that is not among its KEYS");
+    runs("return redis.call('GET', 'c')", (struct cache_script){0},
+         "-ERR Script attempted to access a key that is not among its KEYS");
+    runs("return redis.call('GET', '{db:1}a')", (struct cache_script){0},
+         "-ERR Script attempted to access a key that is not among its KEYS");
     cache_sm_get(w.memory[0], SLICE_LIT("{db:1}a"), w.index, &item, &version);
     assert_true(item.exists && slice_eq(item.value, SLICE_LIT("8")));
 }
@@ -108,13 +117,19 @@ static void test_keys_are_as_the_client_says_them(void **state)
 static void test_what_a_client_may_not_do_its_scripts_may_not(void **state)
 {
     (void)state;
-    runs("return redis.call('SET', KEYS[1], 1)", (struct cache_script){.denied = SLICE_LIT("SET get ")}, "-ERR The user executing the script can't run this command");
-    runs("return redis.call('GET', KEYS[1])", (struct cache_script){.denied = SLICE_LIT("SET get ")}, "-ERR The user executing the script can't run this command");
+    runs("return redis.call('SET', KEYS[1], 1)", (struct cache_script){.denied = SLICE_LIT("SET get ")},
+         "-ERR The user executing the script can't run this command");
+    runs("return redis.call('GET', KEYS[1])", (struct cache_script){.denied = SLICE_LIT("SET get ")},
+         "-ERR The user executing the script can't run this command");
     runs("return redis.call('GETSET', KEYS[1], 1)", (struct cache_script){.denied = SLICE_LIT("SET get ")}, "_");
-    runs("return redis.call('DEL', KEYS[1])", (struct cache_script){.reads_only = true}, "-ERR Write commands are not allowed");
-    runs("return redis.call('RENAME', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true}, "-ERR Write commands are not allowed");
-    runs("return redis.call('MSET', KEYS[1], 2)", (struct cache_script){.reads_only = true}, "-ERR Write commands are not allowed");
-    runs("return redis.call('MGET', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true}, "*2\r\n$1\r\n1\r\n_");
+    runs("return redis.call('DEL', KEYS[1])", (struct cache_script){.reads_only = true},
+         "-ERR Write commands are not allowed");
+    runs("return redis.call('RENAME', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true},
+         "-ERR Write commands are not allowed");
+    runs("return redis.call('MSET', KEYS[1], 2)", (struct cache_script){.reads_only = true},
+         "-ERR Write commands are not allowed");
+    runs("return redis.call('MGET', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true},
+         "*2\r\n$1\r\n1\r\n_");
 }
 
 static void test_time_is_the_entrys(void **state)
@@ -131,16 +146,19 @@ static void test_commands_are_work(void **state)
         "redis.call('SETRANGE', KEYS[1], 1e6, 'x') for i = 1, 200 do redis.call('BITCOUNT', KEYS[1]) end",
         "redis.call('SETRANGE', KEYS[1], 1e6, 'x') for i = 1, 500 do redis.call('SETBIT', KEYS[1], i, 1) end",
         "local s = ('x'):rep(1e6) for i = 1, 500 do redis.call('SET', KEYS[1], s) end",
-        "local s, t = ('x'):rep(1e6), {} for i = 1, 1000 do t[i] = i % 2 == 1 and KEYS[1] or s end redis.call('MSET', unpack(t))",
-        "redis.call('SET', KEYS[1], ('x'):rep(1e6)) for i = 1, 500 do redis.call('RENAME', KEYS[2 - i % 2], KEYS[i % 2 + 1]) end",
+        "local s, t = ('x'):rep(1e6), {} for i = 1, 1000 do t[i] = i % 2 == 1 and KEYS[1] or s end redis.call('MSET', "
+        "unpack(t))",
+        "redis.call('SET', KEYS[1], ('x'):rep(1e6)) for i = 1, 500 do redis.call('RENAME', KEYS[2 - i % 2], KEYS[i % 2 "
+        "+ 1]) end",
         "local t = {} for i = 1, 1000 do t[i] = KEYS[1] end for i = 1, 1000 do redis.call('EXISTS', unpack(t)) end",
         "redis.call('SET', KEYS[1], '1e4900') for i = 1, 200 do redis.call('INCRBYFLOAT', KEYS[1], 1) end",
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         runs(texts[i], (struct cache_script){0}, "-ERR the script was ended: it did more work");
     }
-    runs("redis.call('SET', KEYS[1], ('x'):rep(1e6)) local t = {} for i = 1, 1000 do t[i] = KEYS[1] end return redis.call('MGET', unpack(t))", (struct cache_script){0},
-         "-ERR these values do not fit");
+    runs("redis.call('SET', KEYS[1], ('x'):rep(1e6)) local t = {} for i = 1, 1000 do t[i] = KEYS[1] end return "
+         "redis.call('MGET', unpack(t))",
+         (struct cache_script){0}, "-ERR these values do not fit");
 }
 
 static void test_many_keys(void **state)
@@ -153,7 +171,11 @@ static void test_many_keys(void **state)
         snprintf(names[i], sizeof names[i], "{db:1}%d", i);
         keys[i] = slice_str(names[i]);
     }
-    put(&(struct cache_script){.prefix = SLICE_LIT("{db:1}"), .text = SLICE_LIT("for i = 1, #KEYS, 2 do redis.call('EXISTS', KEYS[i]) end return #KEYS"), .keys = keys, .n_keys = KEYS});
+    put(&(struct cache_script){.prefix = SLICE_LIT("{db:1}"),
+                               .text =
+                                   SLICE_LIT("for i = 1, #KEYS, 2 do redis.call('EXISTS', KEYS[i]) end return #KEYS"),
+                               .keys = keys,
+                               .n_keys = KEYS});
     slice_t reply = apply();
     assert_true(slice_eq(reply, SLICE_LIT(":100000\r\n")));
     free(names);
@@ -166,7 +188,8 @@ static void put_all(slice_t command, uint32_t n)
     const slice_t key = SLICE_LIT("k"), words[] = {command, key, SLICE_LIT("1")};
     struct buf script = {0}, read = {0};
     enum cache_access access;
-    put(&(struct cache_script){.text = SLICE_LIT("return redis.call('SET', KEYS[1], ('x'):rep(1e6))"), .keys = &key, .n_keys = 1});
+    put(&(struct cache_script){
+        .text = SLICE_LIT("return redis.call('SET', KEYS[1], ('x'):rep(1e6))"), .keys = &key, .n_keys = 1});
     buf_put_u8(&script, CACHE_SEVERAL);
     buf_append(&script, w.entry.ptr + 25, w.entry.len - 25); /* behind its head */
     assert_true(cache_op_encode(words, slice_eq(command, SLICE_LIT("INCRBYFLOAT")) ? 3 : 2, &read, &access, &read));
@@ -183,17 +206,24 @@ static void put_all(slice_t command, uint32_t n)
     buf_fini(&read);
 }
 
-/* A transaction is looked through before it is begun, but nobody knows then how long a script makes a value that is read behind it. */
+/* A transaction is looked through before it is begun, but nobody knows then how long a script makes a value that is
+ * read behind it. */
 static void test_a_long_value_behind_a_script(void **state)
 {
     (void)state;
     put_all(SLICE_LIT("GET"), 2000);
     assert_in_range(apply().len, 4 * 1024 * 1024, 8 * 1024 * 1024);
-    static const struct { const char *command; uint32_t n; enum cache_stands stands; } some[] = {
-        {"GET", 2000, CACHE_STANDS}, {"INCR", 9999, CACHE_STANDS}, {"BITCOUNT", 50, CACHE_STANDS}, {"BITCOUNT", 100, CACHE_DOES_TOO_MUCH},
-        {"INCRBYFLOAT", 20, CACHE_STANDS}, {"INCRBYFLOAT", 1000, CACHE_DOES_TOO_MUCH}};
+    static const struct {
+        const char *command;
+        uint32_t n;
+        enum cache_stands stands;
+    } some[] = {{"GET", 2000, CACHE_STANDS},       {"INCR", 9999, CACHE_STANDS},
+                {"BITCOUNT", 50, CACHE_STANDS},    {"BITCOUNT", 100, CACHE_DOES_TOO_MUCH},
+                {"INCRBYFLOAT", 20, CACHE_STANDS}, {"INCRBYFLOAT", 1000, CACHE_DOES_TOO_MUCH}};
     for (size_t i = 0; i < sizeof some / sizeof some[0]; i++) {
-        put(&(struct cache_script){.text = SLICE_LIT("return redis.call('DEL', KEYS[1])"), .keys = &(slice_t){(const uint8_t *)"k", 1}, .n_keys = 1});
+        put(&(struct cache_script){.text = SLICE_LIT("return redis.call('DEL', KEYS[1])"),
+                                   .keys = &(slice_t){(const uint8_t *)"k", 1},
+                                   .n_keys = 1});
         apply();
         put_all(slice_str(some[i].command), some[i].n);
         assert_int_equal(cache_sm_stands(w.memory[0], w.index, buf_slice(&w.entry)), some[i].stands);
@@ -229,7 +259,9 @@ static void answers_are(slice_t all, const char *const *expected, uint32_t n)
     struct reader r = reader_of(all);
     for (uint32_t i = 0; i < n; i++) {
         slice_t one = reader_bytes(&r);
-        if (strlen(expected[i]) == 0 ? one.len > 0 : one.len < strlen(expected[i]) || memcmp(one.ptr, expected[i], strlen(expected[i])) != 0) {
+        if (strlen(expected[i]) == 0
+                ? one.len > 0
+                : one.len < strlen(expected[i]) || memcmp(one.ptr, expected[i], strlen(expected[i])) != 0) {
             fail_msg("script %u: '%.*s' instead of %s", i, (int)one.len, (const char *)one.ptr, expected[i]);
         }
     }
@@ -238,17 +270,22 @@ static void answers_are(slice_t all, const char *const *expected, uint32_t n)
 
 #define PIPELINE(...) (const char *const[]){__VA_ARGS__}, sizeof((const char *const[]){__VA_ARGS__}) / sizeof(char *)
 
-/* Each sees what the one before it did, and an error is its own. Whoever works much has the work of one script, and those behind it come again. */
+/* Each sees what the one before it did, and an error is its own. Whoever works much has the work of one script, and
+ * those behind it come again. */
 static void test_scripts_of_a_pipeline(void **state)
 {
     (void)state;
-    put_pipeline(PIPELINE("return redis.call('INCR', KEYS[1])", "return redis.call('NOSUCH')", "return redis.call('INCR', KEYS[1])", "return redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]))"));
+    put_pipeline(PIPELINE("return redis.call('INCR', KEYS[1])", "return redis.call('NOSUCH')",
+                          "return redis.call('INCR', KEYS[1])",
+                          "return redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]))"));
     answers_are(apply(), PIPELINE(":1", "-ERR Unknown", ":2", "+OK"));
-    put_pipeline(PIPELINE("return redis.call('INCR', KEYS[2])", "while true do end", "return redis.call('INCR', KEYS[2])"));
+    put_pipeline(
+        PIPELINE("return redis.call('INCR', KEYS[2])", "while true do end", "return redis.call('INCR', KEYS[2])"));
     answers_are(apply(), PIPELINE(":3", "-ERR the script was ended: it did more work", ""));
     put_pipeline(PIPELINE("for i = 1, 3e6 do end return 1", "for i = 1, 3e6 do end return 2"));
     answers_are(apply(), PIPELINE(":1", ":2"));
-    put_pipeline(PIPELINE("return ('x'):rep(1e6)", "return ('x'):rep(1e6)", "return ('x'):rep(1e6)", "return redis.call('INCR', KEYS[2])"));
+    put_pipeline(PIPELINE("return ('x'):rep(1e6)", "return ('x'):rep(1e6)", "return ('x'):rep(1e6)",
+                          "return redis.call('INCR', KEYS[2])"));
     answers_are(apply(), PIPELINE("$1000000", "$1000000", "$1000000", ""));
     put_pipeline(PIPELINE("return redis.call('INCR', KEYS[2])"));
     answers_are(apply(), PIPELINE(":4"));
@@ -261,7 +298,8 @@ static void test_what_is_no_pipeline(void **state)
     put_pipeline(PIPELINE("return 1", "return 2"));
     size_t first = 25 + 1 + 8 + 4 + 4 + 1 + 4; /* head, kind, time, count, key, length: CACHE_SEVERAL, then the kind */
     assert_int_equal(w.entry.ptr[first], CACHE_SEVERAL);
-    static const uint8_t kinds[] = {CACHE_MULTI_ALL, CACHE_MULTI_SCRIPTS, CACHE_MULTI_MSETNX, CACHE_MULTI_RENAME, 0, 255};
+    static const uint8_t kinds[] = {
+        CACHE_MULTI_ALL, CACHE_MULTI_SCRIPTS, CACHE_MULTI_MSETNX, CACHE_MULTI_RENAME, 0, 255};
     for (size_t i = 0; i < sizeof kinds; i++) {
         w.entry.ptr[first + 1] = kinds[i];
         assert_int_equal(apply().len, 0);
@@ -274,20 +312,25 @@ static void test_what_is_no_pipeline(void **state)
 static void test_a_script_that_began_finds_room(void **state)
 {
     (void)state;
-    runs("redis.call('SET', KEYS[1], string.rep('x', 900)) return redis.call('SET', KEYS[2], string.rep('x', 900))", (struct cache_script){0}, "+OK");
+    runs("redis.call('SET', KEYS[1], string.rep('x', 900)) return redis.call('SET', KEYS[2], string.rep('x', 900))",
+         (struct cache_script){0}, "+OK");
     runs("return redis.call('INCR', KEYS[1])", (struct cache_script){0}, "-OOM command not allowed");
-    runs("return redis.call('COPY', KEYS[1], KEYS[2], 'REPLACE')", (struct cache_script){0}, "-OOM command not allowed");
-    runs("return redis.call('STRLEN', KEYS[1]) + redis.call('DEL', KEYS[1], KEYS[2])", (struct cache_script){0}, ":902");
+    runs("return redis.call('COPY', KEYS[1], KEYS[2], 'REPLACE')", (struct cache_script){0},
+         "-OOM command not allowed");
+    runs("return redis.call('STRLEN', KEYS[1]) + redis.call('DEL', KEYS[1], KEYS[2])", (struct cache_script){0},
+         ":902");
     runs("return redis.call('SET', KEYS[1], 1)", (struct cache_script){0}, "+OK");
 }
 
-/* Of any byte that is another one, cut off or too many: the entry is none, or it is another script, on all replicas alike. */
+/* Of any byte that is another one, cut off or too many: the entry is none, or it is another script, on all replicas
+ * alike. */
 static void test_damaged_entries(void **state)
 {
     (void)state;
     struct prng g;
     prng_init(&g, 5);
-    runs("for i, k in ipairs(KEYS) do redis.call('APPEND', k, ARGV[1]) end return redis.call('MGET', unpack(KEYS))", (struct cache_script){.denied = SLICE_LIT("SET ")}, "*2");
+    runs("for i, k in ipairs(KEYS) do redis.call('APPEND', k, ARGV[1]) end return redis.call('MGET', unpack(KEYS))",
+         (struct cache_script){.denied = SLICE_LIT("SET ")}, "*2");
     struct buf whole = {0};
     buf_append_slice(&whole, buf_slice(&w.entry));
     for (int i = 0; i < 3000; i++) {

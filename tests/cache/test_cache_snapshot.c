@@ -1,5 +1,5 @@
-/* Snapshots of the cache's memory: written in steps while entries are applied, they are byte for byte what another replica writes at once that had the same entries until
- * then; and no step is long when every table is full. */
+/* Snapshots of the cache's memory: written in steps while entries are applied, they are byte for byte what another
+ * replica writes at once that had the same entries until then; and no step is long when every table is full. */
 #include "../state_machine/full.h"
 
 #include "memory_world.h"
@@ -29,7 +29,8 @@ static void put_set(slice_t key)
 {
     static const char bytes[600] = {'x'};
     mem_put_batch(1);
-    mem_put_op(key, FAKE_SET, prng_below(&mem.g, 3) == 0 ? mem.now_ms + 1 + prng_below(&mem.g, 400) : 0, slice_of(bytes, prng_below(&mem.g, sizeof bytes)));
+    mem_put_op(key, FAKE_SET, prng_below(&mem.g, 3) == 0 ? mem.now_ms + 1 + prng_below(&mem.g, 400) : 0,
+               slice_of(bytes, prng_below(&mem.g, sizeof bytes)));
 }
 
 /* The next entry, in mem.entry. */
@@ -137,7 +138,14 @@ static void it_is_as_it_was_when_it_began(void **state)
 
 /* --- at the limits */
 
-enum { MANY_KEYS = 400 * 1000, GRAVES = 32768, RIGHTS = 65535, LAST_VALUES = 8000, STEP_BYTES = 256 * 1024, LONG_MS = 1 << 30 };
+enum {
+    MANY_KEYS = 400 * 1000,
+    GRAVES = 32768,
+    RIGHTS = 65535,
+    LAST_VALUES = 8000,
+    STEP_BYTES = 256 * 1024,
+    LONG_MS = 1 << 30
+};
 
 static struct cache_out out;
 

@@ -7,7 +7,14 @@ static void put_all(struct buf *file)
 {
     struct backup_digest d;
     backup_digest_begin(&d);
-    backup_put(file, &(struct backup_record){.type = BACKUP_HEAD, .groups = 2, .rules = 4, .wall_ms = 7, .created = SLICE_LIT("GROUPS=2\n"), .cluster = SLICE_LIT("n1,n2")}, &d);
+    backup_put(file,
+               &(struct backup_record){.type = BACKUP_HEAD,
+                                       .groups = 2,
+                                       .rules = 4,
+                                       .wall_ms = 7,
+                                       .created = SLICE_LIT("GROUPS=2\n"),
+                                       .cluster = SLICE_LIT("n1,n2")},
+               &d);
     backup_put(file, &(struct backup_record){.type = BACKUP_GROUP, .group = 1, .index = 99}, &d);
     backup_put(file, &(struct backup_record){.type = BACKUP_DATA, .data = SLICE_LIT("some bytes")}, &d);
     backup_put(file, &(struct backup_record){.type = BACKUP_DATA, .data = SLICE_LIT("")}, &d);

@@ -1,4 +1,5 @@
-/* The codes of frames: the one that RFC 8439's construction gives, and none fits another frame, place, direction, link or secret. */
+/* The codes of frames: the one that RFC 8439's construction gives, and none fits another frame, place, direction, link
+ * or secret. */
 #include "../utils/test.h"
 
 #include "communication/frame_codes.h"
@@ -28,12 +29,14 @@ static bool takes(struct frame_codes *c, const struct buf *f, const char *text)
     return frame_code_take(c, &body) && slice_eq(body, slice_str(text));
 }
 
-/* Computed with Python's hmac and an independent ChaCha20 and Poly1305 (pyca/cryptography) as docs/internals/wire.md describes it. */
+/* Computed with Python's hmac and an independent ChaCha20 and Poly1305 (pyca/cryptography) as docs/internals/wire.md
+ * describes it. */
 static void the_code_is_the_documented_one(void **state)
 {
     (void)state;
-    static const uint8_t want[2][FRAME_CODE_BYTES] = {{0xae, 0x06, 0x98, 0x74, 0x2c, 0x3a, 0x5b, 0xf0, 0x39, 0x9f, 0x0c, 0x1f, 0x19, 0x57, 0x43, 0x1a},
-                                                       {0x6b, 0xae, 0x66, 0xda, 0xbb, 0x73, 0x14, 0x2e, 0x77, 0x17, 0x69, 0xa1, 0x5d, 0xd9, 0xff, 0xc6}};
+    static const uint8_t want[2][FRAME_CODE_BYTES] = {
+        {0xae, 0x06, 0x98, 0x74, 0x2c, 0x3a, 0x5b, 0xf0, 0x39, 0x9f, 0x0c, 0x1f, 0x19, 0x57, 0x43, 0x1a},
+        {0x6b, 0xae, 0x66, 0xda, 0xbb, 0x73, 0x14, 0x2e, 0x77, 0x17, 0x69, 0xa1, 0x5d, 0xd9, 0xff, 0xc6}};
     struct frame_codes out, in;
     ends(&out, &in);
     for (int i = 0; i < 2; i++) {
@@ -88,10 +91,19 @@ static void another_link_has_other_codes(void **state)
     struct frame_codes out, in;
     ends(&out, &in);
     struct buf f = frame(&out, "one");
-    static const struct { const char *secret; uint32_t from, to; uint64_t nonce_from, nonce_to; } others[] = {
-        {"another secret of all", 1, 2, 10, 20}, {SECRET, 2, 1, 20, 10}, {SECRET, 1, 3, 10, 20}, {SECRET, 3, 2, 10, 20}, {SECRET, 1, 2, 11, 20}, {SECRET, 1, 2, 10, 21}};
+    static const struct {
+        const char *secret;
+        uint32_t from, to;
+        uint64_t nonce_from, nonce_to;
+    } others[] = {{"another secret of all", 1, 2, 10, 20},
+                  {SECRET, 2, 1, 20, 10},
+                  {SECRET, 1, 3, 10, 20},
+                  {SECRET, 3, 2, 10, 20},
+                  {SECRET, 1, 2, 11, 20},
+                  {SECRET, 1, 2, 10, 21}};
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
-        frame_codes_begin(&in, slice_str(others[i].secret), others[i].from, others[i].to, others[i].nonce_from, others[i].nonce_to);
+        frame_codes_begin(&in, slice_str(others[i].secret), others[i].from, others[i].to, others[i].nonce_from,
+                          others[i].nonce_to);
         assert_false(takes(&in, &f, "one"));
     }
     buf_fini(&f);

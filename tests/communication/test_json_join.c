@@ -18,8 +18,10 @@ static void numbers_add_and_lists_join(void **state)
     (void)state;
     struct json_join j = {0};
     assert_true(json_join_add(&j, SLICE_LIT("{\"held\":2,\"by\":\"a\",\"rows\":[{\"name\":\"x\",\"at\":[]}]}")));
-    assert_true(json_join_add(&j, SLICE_LIT("{\"held\":40,\"by\":\"b\",\"rows\":[{\"name\":\"y\",\"at\":[1]}],\"more\":7}")));
-    assert_joins(&j, "{\"held\":42,\"by\":\"a\",\"rows\":[{\"name\":\"x\",\"at\":[]},{\"name\":\"y\",\"at\":[1]}],\"more\":7}");
+    assert_true(
+        json_join_add(&j, SLICE_LIT("{\"held\":40,\"by\":\"b\",\"rows\":[{\"name\":\"y\",\"at\":[1]}],\"more\":7}")));
+    assert_joins(
+        &j, "{\"held\":42,\"by\":\"a\",\"rows\":[{\"name\":\"x\",\"at\":[]},{\"name\":\"y\",\"at\":[1]}],\"more\":7}");
 }
 
 /* A topic has partitions on several nodes, and a number that it is known by is no sum. */
@@ -27,11 +29,14 @@ static void objects_of_one_name_become_one(void **state)
 {
     (void)state;
     struct json_join j = {0};
-    json_join_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":3,\"parts\":[{\"part\":2,\"depth\":3}],\"groups\":[{\"group\":\"g\",\"lag\":1,\"members\":[\"c\"]}]}]}"));
-    json_join_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":4,\"parts\":[{\"part\":1,\"depth\":4}],\"groups\":[{\"group\":\"g\",\"lag\":5,\"members\":[\"c\",\"d\"]}]}]}"));
+    json_join_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":3,\"parts\":[{\"part\":2,\"depth\":3}],"
+                                "\"groups\":[{\"group\":\"g\",\"lag\":1,\"members\":[\"c\"]}]}]}"));
+    json_join_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":4,\"parts\":[{\"part\":1,\"depth\":4}],"
+                                "\"groups\":[{\"group\":\"g\",\"lag\":5,\"members\":[\"c\",\"d\"]}]}]}"));
     json_join_order(&j, "t", 10);
-    assert_joins(&j, "{\"t\":[{\"topic\":\"m\",\"messages\":7,\"parts\":[{\"part\":1,\"depth\":4},{\"part\":2,\"depth\":3}],"
-                     "\"groups\":[{\"group\":\"g\",\"lag\":6,\"members\":[\"c\",\"d\"]}]}]}");
+    assert_joins(
+        &j, "{\"t\":[{\"topic\":\"m\",\"messages\":7,\"parts\":[{\"part\":1,\"depth\":4},{\"part\":2,\"depth\":3}],"
+            "\"groups\":[{\"group\":\"g\",\"lag\":6,\"members\":[\"c\",\"d\"]}]}]}");
     json_join_add(&j, SLICE_LIT("{\"groups\":[{\"group\":3,\"term\":5,\"replicas\":[]}]}"));
     json_join_add(&j, SLICE_LIT("{\"groups\":[{\"group\":3,\"replicas\":[]},{\"group\":1,\"replicas\":[]}]}"));
     assert_true(json_join_has(&j, "groups", "group", 3) && !json_join_has(&j, "groups", "group", 2));

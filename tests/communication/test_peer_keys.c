@@ -48,8 +48,10 @@ static void what_does_not_belong_there_is_named(void **state)
     struct peer_public p = {.n = 1}, read;
     uint8_t seed[PEER_KEY_BYTES];
     peer_keys_write_public(&file, "n2", &p);
-    assert_string_equal(refusal(peer_keys_read_public(buf_slice(&file), "n3", &read, &error)), "has the key of n2: copy the right file");
-    assert_non_null(strstr(refusal(peer_keys_read_private(buf_slice(&file), "n2", seed, &error)), "has a key of the other kind"));
+    assert_string_equal(refusal(peer_keys_read_public(buf_slice(&file), "n3", &read, &error)),
+                        "has the key of n2: copy the right file");
+    assert_non_null(
+        strstr(refusal(peer_keys_read_private(buf_slice(&file), "n2", seed, &error)), "has a key of the other kind"));
     peer_keys_write_public(&file, "n2", &p);
     peer_keys_write_public(&file, "n2", &p);
     assert_non_null(strstr(refusal(peer_keys_read_public(buf_slice(&file), "n2", &read, &error)), "more than 2 keys"));
@@ -69,7 +71,13 @@ static void damage_is_seen(void **state)
     for (size_t n = 0; n + 1 < file.len; n++) {
         assert_false(peer_keys_read_private(slice_of(file.ptr, n), "n2", seed, &error));
     }
-    static const char *const none[] = {"", "\n", "synaxis-public-key", "synaxis-public-key AAAA n2\n", "synaxis-public-key =!? n2", "ssh-ed25519 AAAA n2", "\xff\0\1"};
+    static const char *const none[] = {"",
+                                       "\n",
+                                       "synaxis-public-key",
+                                       "synaxis-public-key AAAA n2\n",
+                                       "synaxis-public-key =!? n2",
+                                       "ssh-ed25519 AAAA n2",
+                                       "\xff\0\1"};
     for (size_t i = 0; i < sizeof none / sizeof *none; i++) {
         assert_false(peer_keys_read_public(slice_str(none[i]), "n2", &read, &error));
     }

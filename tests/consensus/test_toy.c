@@ -1,4 +1,5 @@
-/* A second protocol fits: whole nodes run on the toy in the simulator, whose checkers watch locks, queues and cache. Only the options name it. */
+/* A second protocol fits: whole nodes run on the toy in the simulator, whose checkers watch locks, queues and cache.
+ * Only the options name it. */
 #include "toy.h"
 
 #include "sim.h"
@@ -11,16 +12,24 @@
 
 #define BIT(fault) ((uint64_t)1 << FAULT_##fault)
 
-/* Nodes stop in good order and start again. None dies: what only a group's first member had would be lost. Of two nodes none stays dead in the last phase. */
-static const uint64_t FAULTS = BIT(NET_LOSS) | BIT(NET_DUP) | BIT(NET_REORDER) | BIT(NET_TAIL) | BIT(DISK_SLOW) | BIT(SHUTDOWN) | BIT(CLOCK_WALL) | BIT(CLIENT_RETRY) |
-                               BIT(CLIENT_PAUSE) | BIT(CLIENT_SPLIT);
+/* Nodes stop in good order and start again. None dies: what only a group's first member had would be lost. Of two nodes
+ * none stays dead in the last phase. */
+static const uint64_t FAULTS = BIT(NET_LOSS) | BIT(NET_DUP) | BIT(NET_REORDER) | BIT(NET_TAIL) | BIT(DISK_SLOW) |
+                               BIT(SHUTDOWN) | BIT(CLOCK_WALL) | BIT(CLIENT_RETRY) | BIT(CLIENT_PAUSE) |
+                               BIT(CLIENT_SPLIT);
 enum { SEEDS = 40 };
 
 static struct sim_result run(const struct protocol *p, enum sim_work work)
 {
     struct sim_result all = {0};
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        struct sim_options o = {.protocol = p, .seed = seed, .nodes = 2, .seconds = 10, .work = work, .faults_off = ~FAULTS, .acts_given = true};
+        struct sim_options o = {.protocol = p,
+                                .seed = seed,
+                                .nodes = 2,
+                                .seconds = 10,
+                                .work = work,
+                                .faults_off = ~FAULTS,
+                                .acts_given = true};
         struct sim_result r;
         sim_run(&o, &r);
         if (r.failed) {
@@ -52,6 +61,7 @@ static void test_locks_need_nobodys_word(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_everything_runs_on_it), cmocka_unit_test(test_locks_need_nobodys_word)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_everything_runs_on_it),
+                                       cmocka_unit_test(test_locks_need_nobodys_word)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,17 @@
-/* A second protocol, to show that one fits (toy.h). It has no votes and no elections. What the first member has on its disk is decided; the others ask for what comes next, again and again. A group is lost with
- * the disk of its first member, and has no snapshots. */
+/* A second protocol, to show that one fits (toy.h). It has no votes and no elections. What the first member has on its
+ * disk is decided; the others ask for what comes next, again and again. A group is lost with the disk of its first
+ * member, and has no snapshots. */
 #include "toy.h"
 
 #include "utils/assert.h"
 
 #include <stdlib.h>
 
-enum { ASK = 1, TELL, READS_MAX = 64 }; /* ASK: last index, read round. TELL: index of the entry in data, read round, last decided index */
+enum {
+    ASK = 1,
+    TELL,
+    READS_MAX = 64
+}; /* ASK: last index, read round. TELL: index of the entry in data, read round, last decided index */
 
 struct toy_peer {
     node_id_t id;
@@ -19,14 +24,17 @@ struct toy_peer {
 struct replica {
     struct consensus_options o;
     struct consensus_config config;
-    uint64_t term, base, last, taken, durable, commit, applied, written; /* entries (base, last] are in memory; `written` was the last at the start */
+    uint64_t term, base, last, taken, durable, commit, applied,
+        written; /* entries (base, last] are in memory; `written` was the last at the start */
     struct buf *entries;
     struct toy_peer peers[CONSENSUS_MEMBERS_MAX];
     uint64_t beat_at_ms, round, confirmed, confirmed_at;
-    struct { uint64_t ctx, round; } reads[READS_MAX];
+    struct {
+        uint64_t ctx, round;
+    } reads[READS_MAX];
     uint32_t n_reads;
     bool ask;
-    uint8_t starts; /* noted; numbers its rounds: an answer to an earlier life confirms no read of this one */
+    uint8_t starts;        /* noted; numbers its rounds: an answer to an earlier life confirms no read of this one */
     uint64_t writes, kept; /* the first write is that note, each other one an entry */
 };
 
@@ -51,7 +59,8 @@ static void push(struct replica *r, slice_t encoded)
 
 static bool toy_entry_at(const struct replica *r, uint64_t index, struct entry *out)
 {
-    struct reader in = reader_of(index > r->base && index <= r->last ? buf_slice(&r->entries[index - r->base - 1]) : SLICE_NONE);
+    struct reader in =
+        reader_of(index > r->base && index <= r->last ? buf_slice(&r->entries[index - r->base - 1]) : SLICE_NONE);
     bool there = entry_decode(&in, out);
     out->index = index;
     return there;
@@ -63,7 +72,8 @@ static uint64_t toy_term_at(const struct replica *r, uint64_t index)
     return toy_entry_at(r, index, &e) ? e.term : 0;
 }
 
-static struct replica *toy_create(const struct consensus_options *o, const struct consensus_recovered *rec, uint64_t now_ms)
+static struct replica *toy_create(const struct consensus_options *o, const struct consensus_recovered *rec,
+                                  uint64_t now_ms)
 {
     struct replica *r = calloc(1, sizeof *r);
     syn_assert(r != NULL);
@@ -107,14 +117,24 @@ static void toy_restore_entries(struct replica *r, uint64_t first_index, slice_t
 
 static void toy_status(const struct replica *r, struct consensus_status *out)
 {
-    *out = (struct consensus_status){.leads = decides(r), .ready = decides(r) && r->kept > 0, .role_name = decides(r) ? "LEADER" : "FOLLOWER", .term = r->term,
-                                     .leader = decider(r), .commit = r->commit, .applied = r->applied, .first = r->base + 1, .last = r->last,
-                                     .last_term = r->term, .durable = r->durable, .why_no_leader = decider(r) != 0 ? NULL : "it has no members"};
+    *out = (struct consensus_status){.leads = decides(r),
+                                     .ready = decides(r) && r->kept > 0,
+                                     .role_name = decides(r) ? "LEADER" : "FOLLOWER",
+                                     .term = r->term,
+                                     .leader = decider(r),
+                                     .commit = r->commit,
+                                     .applied = r->applied,
+                                     .first = r->base + 1,
+                                     .last = r->last,
+                                     .last_term = r->term,
+                                     .durable = r->durable,
+                                     .why_no_leader = decider(r) != 0 ? NULL : "it has no members"};
 }
 
 static struct consensus_may toy_may(const struct replica *r)
 {
-    return (struct consensus_may){.answer = decides(r), .believe = true, .read = true, .keep_time = decides(r), .lend = decides(r)};
+    return (struct consensus_may){
+        .answer = decides(r), .believe = true, .read = true, .keep_time = decides(r), .lend = decides(r)};
 }
 
 static struct consensus_may wary_may(const struct replica *r)
@@ -212,7 +232,8 @@ static void toy_persisted(struct replica *r, uint64_t persist_no)
     r->commit = decides(r) ? r->durable : r->commit;
 }
 
-static enum propose_result toy_propose(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms, uint64_t *index)
+static enum propose_result toy_propose(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
+                                       uint64_t *index)
 {
     (void)now_ms;
     if (!decides(r) || r->kept == 0) {
@@ -251,7 +272,11 @@ static bool toy_take_read(struct replica *r, uint64_t *ctx, uint64_t *index)
 
 static bool toy_take_msg(struct replica *r, struct consensus_msg *out)
 {
-    *out = (struct consensus_msg){.type = decides(r) ? TELL : ASK, .group = r->o.group, .from = r->o.self, .to = decider(r), .numbers = {r->last, r->round}};
+    *out = (struct consensus_msg){.type = decides(r) ? TELL : ASK,
+                                  .group = r->o.group,
+                                  .from = r->o.self,
+                                  .to = decider(r),
+                                  .numbers = {r->last, r->round}};
     if (!decides(r)) {
         bool ask = r->ask && r->kept > 0 && out->to != 0;
         r->ask = r->ask && !ask;
@@ -261,7 +286,11 @@ static bool toy_take_msg(struct replica *r, struct consensus_msg *out)
         struct toy_peer *p = &r->peers[i];
         bool old = p->next == p->old_at, more = old || (p->next <= r->commit && p->next > r->base);
         if (p->id != r->o.self && (more || p->asked)) {
-            *out = (struct consensus_msg){.type = TELL, .group = r->o.group, .from = r->o.self, .to = p->id, .numbers = {p->next, p->round, r->commit}};
+            *out = (struct consensus_msg){.type = TELL,
+                                          .group = r->o.group,
+                                          .from = r->o.self,
+                                          .to = p->id,
+                                          .numbers = {p->next, p->round, r->commit}};
             out->data = old ? buf_slice(&p->old) : more ? buf_slice(&r->entries[p->next - r->base - 1]) : SLICE_NONE;
             p->next += more;
             p->asked = false;
@@ -309,9 +338,28 @@ static const struct consensus_config *toy_config(const struct replica *r)
 }
 
 const struct protocol TOY = {
-    .name = "toy", .create = toy_create, .destroy = toy_destroy, .restore_entries = toy_restore_entries, .status = toy_status, .may = toy_may,
-    .msg_invalid = toy_msg_invalid, .msg_facts = toy_msg_facts, .step = toy_step, .tick = toy_tick, .deadline_ms = toy_deadline_ms,
-    .persisted = toy_persisted, .propose = toy_propose, .read = toy_read, .take_persist = toy_take_persist, .take_msg = toy_take_msg,
-    .take_committed = toy_take_committed, .take_read = toy_take_read, .term_at = toy_term_at, .entry_at = toy_entry_at, .config_now = toy_config,
-    .config_applied = toy_config, .wants_entries = toy_wants_entries, .entries = toy_entries,
+    .name = "toy",
+    .create = toy_create,
+    .destroy = toy_destroy,
+    .restore_entries = toy_restore_entries,
+    .status = toy_status,
+    .may = toy_may,
+    .msg_invalid = toy_msg_invalid,
+    .msg_facts = toy_msg_facts,
+    .step = toy_step,
+    .tick = toy_tick,
+    .deadline_ms = toy_deadline_ms,
+    .persisted = toy_persisted,
+    .propose = toy_propose,
+    .read = toy_read,
+    .take_persist = toy_take_persist,
+    .take_msg = toy_take_msg,
+    .take_committed = toy_take_committed,
+    .take_read = toy_take_read,
+    .term_at = toy_term_at,
+    .entry_at = toy_entry_at,
+    .config_now = toy_config,
+    .config_applied = toy_config,
+    .wants_entries = toy_wants_entries,
+    .entries = toy_entries,
 };

@@ -5,7 +5,8 @@
 #include "consensus/protocol.h"
 
 extern const struct protocol TOY;
-/* The same among nodes that do not believe each other: none answers another one's clients, and there is no home for cache lines. */
+/* The same among nodes that do not believe each other: none answers another one's clients, and there is no home for
+ * cache lines. */
 struct protocol toy_wary(void);
 
 #endif

@@ -1,5 +1,6 @@
-/* libFuzzer: the locks' machine where replicas may lie. The first byte chooses: what a lying node has ordered, after which a snapshot must bring an equal machine; or such a
- * snapshot with bytes changed, which restores to something whole or is refused. */
+/* libFuzzer: the locks' machine where replicas may lie. The first byte chooses: what a lying node has ordered, after
+ * which a snapshot must bring an equal machine; or such a snapshot with bytes changed, which restores to something
+ * whole or is refused. */
 #include "nodes/base_node/asker.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
@@ -12,7 +13,8 @@ enum { OP_MAX = 2048, LIFE = 3, PIECE = 61 };
 
 static struct lock_sm *machine_new(void)
 {
-    struct lock_sm_options o = {.hash_key = 5, .default_ttl_ms = 1000, .dedup_ms = 1000, .dedup_count = 8, .retained_count = 4, .doubts = true};
+    struct lock_sm_options o = {
+        .hash_key = 5, .default_ttl_ms = 1000, .dedup_ms = 1000, .dedup_count = 8, .retained_count = 4, .doubts = true};
     struct lock_sm *sm = lock_sm_new(&o);
     lock_sm_set_rules(sm, RULES_NEWEST, 0);
     return sm;
@@ -20,7 +22,8 @@ static struct lock_sm *machine_new(void)
 
 enum { KEY = 2 }; /* in the third byte of the mask */
 
-/* u16 length, u8 time that passes, u8 who asks, the operation without its request's origin (bytes 5 to 12), which only that node could write; again and again. */
+/* u16 length, u8 time that passes, u8 who asks, the operation without its request's origin (bytes 5 to 12), which only
+ * that node could write; again and again. */
 static void apply(struct lock_sm *sm, struct reader *r)
 {
     struct lock_out out;
@@ -37,7 +40,9 @@ static void apply(struct lock_sm *sm, struct reader *r)
         r->p += len;
         if (len >= 13 && (op[1] & 1)) {
             le64_put(op + 5, origin | (who >> 7));
-            if ((op[3] & KEY) && len > 13 + LOCK_KEY_BYTES + LOCK_PROOF_BYTES) { /* the node can also sign with a key that a client told it */
+            if ((op[3] & KEY) &&
+                len > 13 + LOCK_KEY_BYTES +
+                          LOCK_PROOF_BYTES) { /* the node can also sign with a key that a client told it */
                 lock_op_sign(op, len, SLICE_LIT("secret"));
             }
         }

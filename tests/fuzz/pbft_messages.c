@@ -1,5 +1,6 @@
-/* libFuzzer: a PBFT replica that hears messages of any sense, from peers of which more than f lie: any signature that does not begin with 0 is good, and digests are easy to meet.
- * It may halt or execute nonsense then, but nothing reaches an assert. The input is a run of messages: type, sender, u16 length, bytes; type 0 lets time go on. */
+/* libFuzzer: a PBFT replica that hears messages of any sense, from peers of which more than f lie: any signature that
+ * does not begin with 0 is good, and digests are easy to meet. It may halt or execute nonsense then, but nothing
+ * reaches an assert. The input is a run of messages: type, sender, u16 length, bytes; type 0 lets time go on. */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>
@@ -77,8 +78,17 @@ static void turn(struct pbft *r)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct pbft_options o = {.n = N, .self = SELF, .epoch = 1, .interval = 2, .slack_ms = 1000, .request_ms = 100, .view_ms = 200, .resend_ms = 20, .batch_bytes_max = 1000,
-                             .queue_bytes_max = 10000, .crypto = {.hash = weak_hash, .sign = weak_sign, .verify = weak_verify}};
+    struct pbft_options o = {.n = N,
+                             .self = SELF,
+                             .epoch = 1,
+                             .interval = 2,
+                             .slack_ms = 1000,
+                             .request_ms = 100,
+                             .view_ms = 200,
+                             .resend_ms = 20,
+                             .batch_bytes_max = 1000,
+                             .queue_bytes_max = 10000,
+                             .crypto = {.hash = weak_hash, .sign = weak_sign, .verify = weak_verify}};
     struct pbft *r = pbft_new(&o, SLICE_NONE, false, 1, 1000);
     struct reader in = reader_of(slice_of(data, size));
     uint64_t now = 1, number;

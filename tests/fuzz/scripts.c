@@ -1,5 +1,5 @@
-/* libFuzzer: a script of any bytes, with its first words as key and argument. Two engines answer the same, one whole reply, and a door that compiled it says whether
- * it could be run. */
+/* libFuzzer: a script of any bytes, with its first words as key and argument. Two engines answer the same, one whole
+ * reply, and a door that compiled it says whether it could be run. */
 #include "communication/resp.h"
 #include "scripts/fake_host.h"
 #include "utils/assert.h"
@@ -24,7 +24,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     bool compiles = scripts_compile(scripts[0], text, &error);
     syn_assert(compiles == (error.len == 0));
     syn_assert(compiles || slice_eq(buf_slice(&error), buf_slice(&reply[0])));
-    syn_assert(!compiles || reply[0].len < sizeof compiling || memcmp(reply[0].ptr, compiling, sizeof compiling - 1) != 0);
+    syn_assert(!compiles || reply[0].len < sizeof compiling ||
+               memcmp(reply[0].ptr, compiling, sizeof compiling - 1) != 0);
     buf_fini(&reply[0]);
     buf_fini(&reply[1]);
     buf_fini(&error);

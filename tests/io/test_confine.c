@@ -48,7 +48,8 @@ static int nothing_breaks(void)
     pthread_t t;
     int ignored, ok = getaddrinfo("localhost", "1", NULL, &list) == 0;
     freeaddrinfo(list);
-    ok += pthread_barrier_init(&both, NULL, 1) == 0 && pthread_create(&t, NULL, on_thread, &ignored) == 0 && pthread_join(t, NULL) == 0;
+    ok += pthread_barrier_init(&both, NULL, 1) == 0 && pthread_create(&t, NULL, on_thread, &ignored) == 0 &&
+          pthread_join(t, NULL) == 0;
     return ok;
 }
 
@@ -162,6 +163,7 @@ static void test_cores(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_calls), cmocka_unit_test(test_no_filter_is_no_fault), cmocka_unit_test(test_cores)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_calls), cmocka_unit_test(test_no_filter_is_no_fault),
+                                       cmocka_unit_test(test_cores)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* What whoever started the process hears: over a path or an abstract name, and of a long start only while something is done. */
+/* What whoever started the process hears: over a path or an abstract name, and of a long start only while something is
+ * done. */
 #include "io/notify.h"
 
 #include <poll.h>
@@ -22,7 +23,8 @@ static int listen_at(const char *name)
     if (name[0] == '@') {
         a.sun_path[0] = '\0';
     }
-    assert_int_equal(bind(fd, (struct sockaddr *)&a, (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(name))), 0);
+    assert_int_equal(
+        bind(fd, (struct sockaddr *)&a, (socklen_t)(offsetof(struct sockaddr_un, sun_path) + strlen(name))), 0);
     setenv("NOTIFY_SOCKET", name, 1);
     return fd;
 }

@@ -1,4 +1,5 @@
-/* The list of protocols of synaxis-liar: its PBFT is the simulator's lying replica (sim/forger.c). src/consensus/protocols.c stays out of that program. */
+/* The list of protocols of synaxis-liar: its PBFT is the simulator's lying replica (sim/forger.c).
+ * src/consensus/protocols.c stays out of that program. */
 #include "consensus/protocol.h"
 
 #include <time.h>

@@ -34,14 +34,21 @@ static enum lock_code acquire(struct crowd *c, const char *name, enum lock_mode 
     char who[16];
     slice_t resource = slice_str(name);
     snprintf(who, sizeof who, "o%d", owner);
-    return apply(c, &(struct lock_op){.kind = LOCK_OP_ACQUIRE, .n = 1, .resources = &resource, .mode = mode, .owner = slice_str(who), .ttl_ms = 60000,
+    return apply(c, &(struct lock_op){.kind = LOCK_OP_ACQUIRE,
+                                      .n = 1,
+                                      .resources = &resource,
+                                      .mode = mode,
+                                      .owner = slice_str(who),
+                                      .ttl_ms = 60000,
                                       .wait_ms = wait_ms});
 }
 
-/* Writers wait behind readers who all wait as well, and each holds something that others want: so each new one searches. */
+/* Writers wait behind readers who all wait as well, and each holds something that others want: so each new one
+ * searches. */
 static void waiters_behind_holders(void **state)
 {
-    struct lock_sm_options o = {.hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
+    struct lock_sm_options o = {
+        .hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
     struct crowd c = {.sm = lock_sm_new(&o)};
     struct lock_sm_stats st;
     (void)state;
@@ -62,8 +69,10 @@ static void waiters_behind_holders(void **state)
     lock_sm_stats(c.sm, &st);
     assert_int_equal(st.waiters, HOLDERS + 2 * WAITERS);
     assert_int_equal(st.deadlocks, 0);
-    assert_in_range(st.looks, WAITERS * HOLDERS, WAITERS * (HOLDERS + 2 * WAITERS)); /* not WAITERS * WAITERS / 2 * HOLDERS */
-    assert_int_equal(acquire(&c, "read", LOCK_EXCLUSIVE, -1, LOCK_WAIT_FOREVER), LOCK_ERROR); /* whom all wait for in the end */
+    assert_in_range(st.looks, WAITERS * HOLDERS,
+                    WAITERS * (HOLDERS + 2 * WAITERS)); /* not WAITERS * WAITERS / 2 * HOLDERS */
+    assert_int_equal(acquire(&c, "read", LOCK_EXCLUSIVE, -1, LOCK_WAIT_FOREVER),
+                     LOCK_ERROR); /* whom all wait for in the end */
     buf_fini(&c.op);
     lock_out_fini(&c.out);
     lock_sm_free(c.sm);
@@ -78,7 +87,8 @@ static enum lock_code release(struct crowd *c, uint64_t lock_id)
 /* Readers come and go in any order; each is found by its lock_id, and nobody by that of one who has gone. */
 static void readers_end_in_any_order(void **state)
 {
-    struct lock_sm_options o = {.hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
+    struct lock_sm_options o = {
+        .hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
     struct crowd c = {.sm = lock_sm_new(&o)};
     struct prng p;
     uint64_t held[HOLDERS], gone = 0;
@@ -113,6 +123,7 @@ static void readers_end_in_any_order(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(waiters_behind_holders), cmocka_unit_test(readers_end_in_any_order)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(waiters_behind_holders),
+                                       cmocka_unit_test(readers_end_in_any_order)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

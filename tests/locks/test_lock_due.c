@@ -158,10 +158,8 @@ static void no_setting_decides(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(many_end_at_once),
-        cmocka_unit_test(every_ttl_runs_anew),
-        cmocka_unit_test(replicas_agree_once_raised),
-        cmocka_unit_test(the_first_rules_have_no_anew),
+        cmocka_unit_test(many_end_at_once),           cmocka_unit_test(every_ttl_runs_anew),
+        cmocka_unit_test(replicas_agree_once_raised), cmocka_unit_test(the_first_rules_have_no_anew),
         cmocka_unit_test(no_setting_decides),
     };
     return cmocka_run_group_tests_name("lock_due", tests, NULL, NULL);

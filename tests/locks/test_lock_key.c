@@ -1,4 +1,5 @@
-/* Locks taken with KEY: nobody without it releases, renews, converts, forces or takes them again, whatever he has seen of others' requests. */
+/* Locks taken with KEY: nobody without it releases, renews, converts, forces or takes them again, whatever he has seen
+ * of others' requests. */
 #include "lock_world.h"
 
 #include "nodes/base_node/rules.h"
@@ -19,7 +20,9 @@ static void begin(struct world *w)
 
 static void only_with_the_key(void **state)
 {
-    static const char *const without[] = {"b release r 1", "b renew r 1 ttl 9", "b convert r S 1", "b release r 1 key sesam", "b renew r 1 key other", "b convert r S 1 key other"};
+    static const char *const without[] = {"b release r 1",         "b renew r 1 ttl 9",
+                                          "b convert r S 1",       "b release r 1 key sesam",
+                                          "b renew r 1 key other", "b convert r S 1 key other"};
     struct world w;
     (void)state;
     begin(&w);
@@ -69,7 +72,8 @@ static void the_same_name_is_not_the_same_owner(void **state)
     world_fini(&w);
 }
 
-/* A node has seen a request that was signed, and sends it as its own: under an origin of its own, for another lock, or to release what was renewed. It is as if it had not. */
+/* A node has seen a request that was signed, and sends it as its own: under an origin of its own, for another lock, or
+ * to release what was renewed. It is as if it had not. */
 static void a_proof_is_for_one_request(void **state)
 {
     struct world w;
@@ -121,7 +125,8 @@ static void nobody_asks_first_under_its_idem_id(void **state)
     world_fini(&w);
 }
 
-/* By older rules the fields are unknown, as to the programs that wrote those. And a lock without a key costs what it did. */
+/* By older rules the fields are unknown, as to the programs that wrote those. And a lock without a key costs what it
+ * did. */
 static void older_rules_and_sizes(void **state)
 {
     struct world w;

@@ -21,10 +21,25 @@ static void begin(struct world *w, uint32_t loose)
 
 static void those_that_rest_are_packed(void **state)
 {
-    static const struct { const char *line; uint64_t packed; } steps[] = {
-        {"a acquire r X ttl 5000", 1}, {"a renew r ttl 6000", 1}, {"b acquire r X wait", 0}, {"b cancel", 1}, {"a acquire r X", 0 /* twice */}, {"a release r", 1}, {"a convert r S", 1},
-        {"b acquire r S", 0}, {"b release r", 0 /* the resource's token is newer than its holder's */}, {"c acquire p X key secret", 1}, {"c acquire m X meta m", 1},
-        {"c acquire n X maxhold 900", 1}, {"session s ttl 9000", 1}, {"c acquire o X session s", 1}, {"time 7000", 1}, {"time 30000", 0}};
+    static const struct {
+        const char *line;
+        uint64_t packed;
+    } steps[] = {{"a acquire r X ttl 5000", 1},
+                 {"a renew r ttl 6000", 1},
+                 {"b acquire r X wait", 0},
+                 {"b cancel", 1},
+                 {"a acquire r X", 0 /* twice */},
+                 {"a release r", 1},
+                 {"a convert r S", 1},
+                 {"b acquire r S", 0},
+                 {"b release r", 0 /* the resource's token is newer than its holder's */},
+                 {"c acquire p X key secret", 1},
+                 {"c acquire m X meta m", 1},
+                 {"c acquire n X maxhold 900", 1},
+                 {"session s ttl 9000", 1},
+                 {"c acquire o X session s", 1},
+                 {"time 7000", 1},
+                 {"time 30000", 0}};
     struct world w;
     (void)state;
     begin(&w, 0);
@@ -53,7 +68,8 @@ static void a_snapshot_has_who_left_meanwhile(void **state)
     }
     struct lock_sm *copy = lock_sm_new(&w.opt);
     lock_sm_set_rules(copy, RULES_NEWEST, 0);
-    assert_true(lock_sm_restore_piece(copy, buf_slice(&snapshot)) && lock_sm_restore_end(copy) && lock_sm_state_hash(copy) == hash);
+    assert_true(lock_sm_restore_piece(copy, buf_slice(&snapshot)) && lock_sm_restore_end(copy) &&
+                lock_sm_state_hash(copy) == hash);
     lock_sm_free(copy);
     buf_fini(&snapshot);
     world_fini(&w);
@@ -61,8 +77,19 @@ static void a_snapshot_has_who_left_meanwhile(void **state)
 
 static void random_line(struct prng *g, char *line, size_t size)
 {
-    static const char *const forms[] = {"%c acquire r%u X ttl 300", "%c acquire r%u S ttl 900", "%c acquire r%u X", "%c acquire r%u X wait 200", "%c acquire r%u S wait", "%c release r%u",
-                                        "%c release r%u", "%c renew r%u ttl 700", "%c convert r%u S", "%c convert r%u X wait 90", "%c force r%u because", "%c cancel", "%c retry"};
+    static const char *const forms[] = {"%c acquire r%u X ttl 300",
+                                        "%c acquire r%u S ttl 900",
+                                        "%c acquire r%u X",
+                                        "%c acquire r%u X wait 200",
+                                        "%c acquire r%u S wait",
+                                        "%c release r%u",
+                                        "%c release r%u",
+                                        "%c renew r%u ttl 700",
+                                        "%c convert r%u S",
+                                        "%c convert r%u X wait 90",
+                                        "%c force r%u because",
+                                        "%c cancel",
+                                        "%c retry"};
     char owner = (char)('a' + prng_below(g, 6));
     unsigned name = (unsigned)prng_below(g, NAMES);
     if (prng_below(g, 8) == 0) {
@@ -93,7 +120,8 @@ static void nobody_can_tell(void **state)
             snprintf(name, sizeof name, "r%u", (unsigned)prng_below(&g, NAMES));
             struct lock_query q = {.kind = prng_below(&g, 2) ? LOCK_Q_INFO : LOCK_Q_LIST, .resource = slice_str(name)};
             assert_true(slice_eq(world_query(&w[0], &q), world_query(&w[1], &q)));
-            assert_true(lock_sm_digest(w[0].sm) == lock_sm_digest(w[1].sm) && lock_sm_state_hash(w[0].sm) == lock_sm_state_hash(w[1].sm));
+            assert_true(lock_sm_digest(w[0].sm) == lock_sm_digest(w[1].sm) &&
+                        lock_sm_state_hash(w[0].sm) == lock_sm_state_hash(w[1].sm));
             packed += w[0].sm->n_packed;
             assert_true(w[1].sm->n_packed == 0);
         }

@@ -1,4 +1,5 @@
-/* What waits for a node that is gone, where no other node is believed who says so: it leaves by log time, in the same entry on every replica. */
+/* What waits for a node that is gone, where no other node is believed who says so: it leaves by log time, in the same
+ * entry on every replica. */
 #include "lock_world.h"
 
 #include "nodes/base_node/asker.h"
@@ -34,8 +35,15 @@ static void waits(struct world *w, uint32_t place, uint64_t seq, const char *nam
     slice_t resource = slice_str(name);
     char owner[32];
     snprintf(owner, sizeof owner, "n%u/%llu", place, (unsigned long long)seq);
-    apply(w, (struct lock_op){.kind = LOCK_OP_ACQUIRE, .req = {origin_make(place, 1) | 1, seq}, .low = 1, .n = 1, .resources = &resource, .mode = LOCK_EXCLUSIVE,
-                              .owner = slice_str(owner), .ttl_ms = LIMIT_TTL_MS_MAX, .wait_ms = LOCK_WAIT_FOREVER});
+    apply(w, (struct lock_op){.kind = LOCK_OP_ACQUIRE,
+                              .req = {origin_make(place, 1) | 1, seq},
+                              .low = 1,
+                              .n = 1,
+                              .resources = &resource,
+                              .mode = LOCK_EXCLUSIVE,
+                              .owner = slice_str(owner),
+                              .ttl_ms = LIMIT_TTL_MS_MAX,
+                              .wait_ms = LOCK_WAIT_FOREVER});
 }
 
 static void here(struct world *w, uint32_t place, uint64_t seq)
@@ -103,7 +111,8 @@ static void restored_replicas_agree(void **state)
             assert_true(lock_sm_next_due_ms(w[i].sm) <= w[i].time_ms);
             due(&w[i]);
         }
-        assert_true(lock_sm_digest(w[0].sm) == lock_sm_digest(w[1].sm) && lock_sm_state_hash(w[0].sm) == lock_sm_state_hash(w[1].sm));
+        assert_true(lock_sm_digest(w[0].sm) == lock_sm_digest(w[1].sm) &&
+                    lock_sm_state_hash(w[0].sm) == lock_sm_state_hash(w[1].sm));
     }
     assert_int_equal(waiting(&w[0]), 0);
     world_fini(&w[0]);
@@ -141,7 +150,11 @@ static void restored_replicas_agree_that_nothing_can_expire(void **state)
     assert_true(lock_sm_has_deadlines(w.sm));
     slice_t resource = SLICE_LIT("r");
     for (uint64_t seq = 1; seq <= 2; seq++) { /* The first removes the holder, the second the former waiter. */
-        apply(&w, (struct lock_op){.kind = LOCK_OP_FORCE, .req = {origin_make(2, 1), seq}, .low = 1, .n = 1, .resources = &resource,
+        apply(&w, (struct lock_op){.kind = LOCK_OP_FORCE,
+                                   .req = {origin_make(2, 1), seq},
+                                   .low = 1,
+                                   .n = 1,
+                                   .resources = &resource,
                                    .reason = SLICE_LIT("test")});
     }
     assert_false(lock_sm_has_deadlines(w.sm));

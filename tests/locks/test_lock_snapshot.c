@@ -1,5 +1,5 @@
-/* Snapshots of the lock state machine: written in steps while operations go on, they are byte for byte what they would have been at once, restore to
- * the same state, and go on as the machine did that they were taken of. */
+/* Snapshots of the lock state machine: written in steps while operations go on, they are byte for byte what they would
+ * have been at once, restore to the same state, and go on as the machine did that they were taken of. */
 #include "../state_machine/full.h"
 
 #include "communication/resp.h"
@@ -9,9 +9,19 @@
 
 #include <stdlib.h>
 
-enum { RUNS = 120, OPS_BEFORE = 400, OPS_LATER = 200, NAMES = 12, OWNERS = 6, SESSIONS = 8, PIECE_MAX = 300, TTL_MS = 2000 };
+enum {
+    RUNS = 120,
+    OPS_BEFORE = 400,
+    OPS_LATER = 200,
+    NAMES = 12,
+    OWNERS = 6,
+    SESSIONS = 8,
+    PIECE_MAX = 300,
+    TTL_MS = 2000
+};
 
-static const struct lock_sm_options options = {.hash_key = 3, .default_ttl_ms = TTL_MS, .dedup_ms = 3000, .dedup_count = 60, .retained_count = 5};
+static const struct lock_sm_options options = {
+    .hash_key = 3, .default_ttl_ms = TTL_MS, .dedup_ms = 3000, .dedup_count = 60, .retained_count = 5};
 
 /* A machine with the operations that it was given, so that another one can be given them, too. */
 struct run {
@@ -52,9 +62,24 @@ static void random_names(struct run *r, struct lock_op *op, slice_t *names, char
 
 static void random_op(struct run *r, struct buf *out)
 {
-    static const uint8_t kinds[] = {LOCK_OP_ACQUIRE, LOCK_OP_ACQUIRE, LOCK_OP_ACQUIRE, LOCK_OP_ACQUIRE, LOCK_OP_RELEASE, LOCK_OP_RELEASE, LOCK_OP_RENEW,
-                                    LOCK_OP_CONVERT, LOCK_OP_FORCE, LOCK_OP_CANCEL, LOCK_OP_ORIGIN_GONE, LOCK_OP_SESSION_CREATE, LOCK_OP_SESSION_KEEPALIVE,
-                                    LOCK_OP_SESSION_END, LOCK_OP_SESSION_ATTACH, LOCK_OP_SESSION_ADOPT, LOCK_OP_SESSION_DROP, LOCK_OP_SESSION_DETACHED};
+    static const uint8_t kinds[] = {LOCK_OP_ACQUIRE,
+                                    LOCK_OP_ACQUIRE,
+                                    LOCK_OP_ACQUIRE,
+                                    LOCK_OP_ACQUIRE,
+                                    LOCK_OP_RELEASE,
+                                    LOCK_OP_RELEASE,
+                                    LOCK_OP_RENEW,
+                                    LOCK_OP_CONVERT,
+                                    LOCK_OP_FORCE,
+                                    LOCK_OP_CANCEL,
+                                    LOCK_OP_ORIGIN_GONE,
+                                    LOCK_OP_SESSION_CREATE,
+                                    LOCK_OP_SESSION_KEEPALIVE,
+                                    LOCK_OP_SESSION_END,
+                                    LOCK_OP_SESSION_ATTACH,
+                                    LOCK_OP_SESSION_ADOPT,
+                                    LOCK_OP_SESSION_DROP,
+                                    LOCK_OP_SESSION_DETACHED};
     struct lock_op op = {.kind = kinds[below(r, sizeof kinds)], .mode = below(r, 2) ? LOCK_SHARED : LOCK_EXCLUSIVE};
     char text[4][8], owner[8], idem[8];
     slice_t names[4];
@@ -75,7 +100,8 @@ static void random_op(struct run *r, struct buf *out)
     op.reason = SLICE_LIT("reason");
     struct lock_query q = {.kind = LOCK_Q_INFO, .resource = names[0]};
     op.lock_id = 0;
-    if (op.kind == LOCK_OP_RELEASE || op.kind == LOCK_OP_RENEW || op.kind == LOCK_OP_CONVERT) { /* the newest token: somebody's, if anybody has it */
+    if (op.kind == LOCK_OP_RELEASE || op.kind == LOCK_OP_RENEW ||
+        op.kind == LOCK_OP_CONVERT) { /* the newest token: somebody's, if anybody has it */
         struct buf reply = {0};
         lock_sm_query(r->sm, r->time_ms, &q, &reply);
         struct resp_value v;
@@ -121,8 +147,10 @@ static void count(const struct lock_sm *sm)
     struct lock_sm_stats s;
     lock_sm_stats(sm, &s);
     seen_packed += sm->n_packed;
-    uint64_t *sum[] = {&seen.grants, &seen.releases, &seen.timeouts, &seen.deadlocks, &seen.expirations, &seen.forced, &seen.waiters, &seen.refused_malformed};
-    const uint64_t now[] = {s.grants, s.releases, s.timeouts, s.deadlocks, s.expirations, s.forced, s.waiters, s.refused_malformed};
+    uint64_t *sum[] = {&seen.grants,      &seen.releases, &seen.timeouts, &seen.deadlocks,
+                       &seen.expirations, &seen.forced,   &seen.waiters,  &seen.refused_malformed};
+    const uint64_t now[] = {s.grants,      s.releases, s.timeouts, s.deadlocks,
+                            s.expirations, s.forced,   s.waiters,  s.refused_malformed};
     for (size_t i = 0; i < sizeof now / sizeof now[0]; i++) {
         *sum[i] += now[i];
     }
@@ -195,13 +223,19 @@ static void it_is_as_it_was_when_it_began(void **state)
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
         run_once(seed, 1 + (uint32_t)(seed % 2), seed % 3 == 0);
     }
-    assert_true(seen.grants > 1000 && seen.releases > 100 && seen.timeouts > 100 && seen.deadlocks > 10 && seen.expirations > 100 && seen.forced > 100 &&
-                seen.waiters > 10 && seen.refused_malformed == 0 && seen_packed > 10);
+    assert_true(seen.grants > 1000 && seen.releases > 100 && seen.timeouts > 100 && seen.deadlocks > 10 &&
+                seen.expirations > 100 && seen.forced > 100 && seen.waiters > 10 && seen.refused_malformed == 0 &&
+                seen_packed > 10);
 }
 
 /* --- at the limits */
 
-enum { MANY_LOCKS = 500 * 1000, MANY_WAITERS = 4000 /* who waits looks for a cycle through all that wait before it */, STEP_BYTES = 256 * 1024, SNAPSHOT_BYTES = 200 << 20 };
+enum {
+    MANY_LOCKS = 500 * 1000,
+    MANY_WAITERS = 4000 /* who waits looks for a cycle through all that wait before it */,
+    STEP_BYTES = 256 * 1024,
+    SNAPSHOT_BYTES = 200 << 20
+};
 
 static void ask(struct run *r, struct lock_op *op, uint64_t origin)
 {
@@ -227,8 +261,14 @@ static void acquire(struct run *r, const char *resource, uint64_t i, enum lock_m
     char owner[32];
     snprintf(owner, sizeof owner, "owner %llu", (unsigned long long)i);
     slice_t names[] = {slice_str(resource)};
-    struct lock_op op = {.kind = LOCK_OP_ACQUIRE, .n = 1, .resources = names, .mode = mode, .owner = slice_str(owner), .ttl_ms = LIMIT_TTL_MS_MAX,
-                         .wait_ms = LIMIT_WAIT_MS_MAX, .idem = idem ? slice_str(owner) : SLICE_NONE};
+    struct lock_op op = {.kind = LOCK_OP_ACQUIRE,
+                         .n = 1,
+                         .resources = names,
+                         .mode = mode,
+                         .owner = slice_str(owner),
+                         .ttl_ms = LIMIT_TTL_MS_MAX,
+                         .wait_ms = LIMIT_WAIT_MS_MAX,
+                         .idem = idem ? slice_str(owner) : SLICE_NONE};
     ask(r, &op, 2);
 }
 
@@ -240,7 +280,10 @@ static bool full(const struct bounds *b, enum bound which)
 static void fill(struct run *r, const struct bounds *b)
 {
     while (!full(b, BOUND_SESSIONS)) {
-        ask(r, &(struct lock_op){.kind = LOCK_OP_SESSION_CREATE, .owner = SLICE_LIT("a session"), .ttl_ms = LIMIT_TTL_MS_MAX}, 0);
+        ask(r,
+            &(struct lock_op){
+                .kind = LOCK_OP_SESSION_CREATE, .owner = SLICE_LIT("a session"), .ttl_ms = LIMIT_TTL_MS_MAX},
+            0);
     }
     for (uint64_t i = 0; i < 10; i++) { /* those that wait for other groups to hear of their end */
         ask(r, &(struct lock_op){.kind = LOCK_OP_SESSION_ATTACH, .session = i + 1, .group = 1}, 0);
@@ -264,8 +307,13 @@ static void fill(struct run *r, const struct bounds *b)
 
 static struct lock_sm *machine_of(const struct bounds *b)
 {
-    struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){.hash_key = 3 + (uint64_t)rand(), .default_ttl_ms = TTL_MS, .dedup_ms = LIMIT_IDEM_MS, .bounds = b,
-                                                 .dedup_count = (uint32_t)bound_of(b, BOUND_ANSWERS), .retained_count = (uint32_t)bound_of(b, BOUND_FREE_LOCKS)});
+    struct lock_sm *sm =
+        lock_sm_new(&(struct lock_sm_options){.hash_key = 3 + (uint64_t)rand(),
+                                              .default_ttl_ms = TTL_MS,
+                                              .dedup_ms = LIMIT_IDEM_MS,
+                                              .bounds = b,
+                                              .dedup_count = (uint32_t)bound_of(b, BOUND_ANSWERS),
+                                              .retained_count = (uint32_t)bound_of(b, BOUND_FREE_LOCKS)});
     lock_sm_set_rules(sm, RULES_NEWEST, 0);
     return sm;
 }
@@ -285,7 +333,8 @@ static void no_step_is_long_at_the_limits(void **state)
     r.sm = machine_of(&b);
     lock_out_init(&r.out);
     fill(&r, &b);
-    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
+    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0,
+           SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
     uint64_t hash = lock_sm_state_hash(r.sm);
     clock_t began = clock();
     lock_sm_snapshot_begin(r.sm, 2);

@@ -1,4 +1,5 @@
-/* Operations of one transaction (lock_together.c): each meets what those before it have left, before the entry is over. */
+/* Operations of one transaction (lock_together.c): each meets what those before it have left, before the entry is over.
+ */
 #include "lock_world.h"
 
 #include "nodes/base_node/rules.h"
@@ -23,13 +24,19 @@ static void put(struct buf *all, const struct lock_op *op)
 static void put_release(struct world *w, struct buf *all, const char *name, const char *owner)
 {
     slice_t resource = slice_str(name);
-    put(all, &(struct lock_op){.kind = LOCK_OP_RELEASE, .n = 1, .resources = &resource, .lock_id = world_lock_id(w, name, owner)});
+    put(all, &(struct lock_op){
+                 .kind = LOCK_OP_RELEASE, .n = 1, .resources = &resource, .lock_id = world_lock_id(w, name, owner)});
 }
 
 static void put_acquire(struct buf *all, const char *name, const char *owner, enum lock_mode mode)
 {
     slice_t resource = slice_str(name);
-    put(all, &(struct lock_op){.kind = LOCK_OP_ACQUIRE, .n = 1, .resources = &resource, .owner = slice_str(owner), .mode = mode, .ttl_ms = 5000});
+    put(all, &(struct lock_op){.kind = LOCK_OP_ACQUIRE,
+                               .n = 1,
+                               .resources = &resource,
+                               .owner = slice_str(owner),
+                               .mode = mode,
+                               .ttl_ms = 5000});
 }
 
 static void apply(struct world *w, struct buf *all)
@@ -103,7 +110,8 @@ static void any_order_leaves_a_sound_state(void **state)
         w.opt.loose_count = seed % 2 == 0 ? 0 : 1000;
         world_reincarnate(&w, 1000, 11);
         for (int i = 0; i < ENTRIES; i++) {
-            snprintf(line, sizeof line, "%c acquire r%u %s wait 300 ttl 400", (char)('d' + prng_below(&g, 3)), (unsigned)prng_below(&g, NAMES), prng_below(&g, 2) == 0 ? "S" : "X");
+            snprintf(line, sizeof line, "%c acquire r%u %s wait 300 ttl 400", (char)('d' + prng_below(&g, 3)),
+                     (unsigned)prng_below(&g, NAMES), prng_below(&g, 2) == 0 ? "S" : "X");
             world_do(&w, prng_below(&g, 4) == 0 ? line : "time 20");
             put_random(&w, &g, &all);
             uint64_t hash = lock_sm_state_hash(w.sm);
@@ -124,6 +132,7 @@ static void any_order_leaves_a_sound_state(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_given_back_can_be_taken_again), cmocka_unit_test(any_order_leaves_a_sound_state)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_given_back_can_be_taken_again),
+                                       cmocka_unit_test(any_order_leaves_a_sound_state)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

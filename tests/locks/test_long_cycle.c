@@ -1,4 +1,5 @@
-/* The error that names a deadlock of more owners than it has room for: who is refused comes first, and its way back last. */
+/* The error that names a deadlock of more owners than it has room for: who is refused comes first, and its way back
+ * last. */
 #include "lock_world.h"
 
 #include "nodes/base_node/rules.h"

@@ -1,4 +1,5 @@
-/* What a lying node may ask of the locks: every kind of operation is looked at, and whatever is let through leaves a state that a snapshot restores. */
+/* What a lying node may ask of the locks: every kind of operation is looked at, and whatever is let through leaves a
+ * state that a snapshot restores. */
 #include "lock_world.h"
 
 #include "nodes/base_node/asker.h"
@@ -14,8 +15,14 @@
 
 enum { RUNS = 60, OPS = 600, LIAR = 3, OTHER = 1, LIFE = 5 };
 
-static uint64_t liar(void) { return origin_make(LIAR, LIFE); }
-static uint64_t other(void) { return origin_make(OTHER, LIFE); }
+static uint64_t liar(void)
+{
+    return origin_make(LIAR, LIFE);
+}
+static uint64_t other(void)
+{
+    return origin_make(OTHER, LIFE);
+}
 
 static bool may(const struct lock_op *op)
 {
@@ -30,19 +37,42 @@ static bool may(const struct lock_op *op)
 static struct lock_op op_of(uint32_t kind, uint64_t origin, uint64_t target)
 {
     static const slice_t name = {(const uint8_t *)"r", 1};
-    return (struct lock_op){.kind = (enum lock_op_kind)kind, .req = {origin, 7}, .low = 1, .n = 1, .resources = &name, .mode = LOCK_EXCLUSIVE, .owner = SLICE_LIT("o"),
-                            .session = 9, .ttl_ms = 100, .lock_id = 3, .reason = SLICE_LIT("why"), .target = {target, 2}, .group = 1};
+    return (struct lock_op){.kind = (enum lock_op_kind)kind,
+                            .req = {origin, 7},
+                            .low = 1,
+                            .n = 1,
+                            .resources = &name,
+                            .mode = LOCK_EXCLUSIVE,
+                            .owner = SLICE_LIT("o"),
+                            .session = 9,
+                            .ttl_ms = 100,
+                            .lock_id = 3,
+                            .reason = SLICE_LIT("why"),
+                            .target = {target, 2},
+                            .group = 1};
 }
 
 static void every_kind(void **state)
 {
     static const enum may_ask expected[] = {
-        [LOCK_OP_ACQUIRE] = MAY_ASK_CLIENT,        [LOCK_OP_RELEASE] = MAY_ASK_CLIENT,        [LOCK_OP_RENEW] = MAY_ASK_CLIENT,
-        [LOCK_OP_CONVERT] = MAY_ASK_CLIENT,        [LOCK_OP_FORCE] = MAY_ASK_CLIENT,          [LOCK_OP_CANCEL] = MAY_ASK_OWN,
-        [LOCK_OP_ORIGIN_GONE] = MAY_ASK_PAST,      [LOCK_OP_SESSION_CREATE] = MAY_ASK_CLIENT, [LOCK_OP_SESSION_KEEPALIVE] = MAY_ASK_CLIENT,
-        [LOCK_OP_SESSION_END] = MAY_ASK_CLIENT,    [LOCK_OP_SESSION_ATTACH] = MAY_ASK_NOBODY, [LOCK_OP_SESSION_ADOPT] = MAY_ASK_NOBODY,
-        [LOCK_OP_SESSION_DROP] = MAY_ASK_NOBODY,   [LOCK_OP_SESSION_DETACHED] = MAY_ASK_NOBODY, [LOCK_OP_DUE] = MAY_ASK_BARE,
-        [LOCK_OP_VICTIM] = MAY_ASK_NOBODY,         [LOCK_OP_ANEW] = MAY_ASK_NOBODY,         [LOCK_OP_HERE] = MAY_ASK_CLIENT,
+        [LOCK_OP_ACQUIRE] = MAY_ASK_CLIENT,
+        [LOCK_OP_RELEASE] = MAY_ASK_CLIENT,
+        [LOCK_OP_RENEW] = MAY_ASK_CLIENT,
+        [LOCK_OP_CONVERT] = MAY_ASK_CLIENT,
+        [LOCK_OP_FORCE] = MAY_ASK_CLIENT,
+        [LOCK_OP_CANCEL] = MAY_ASK_OWN,
+        [LOCK_OP_ORIGIN_GONE] = MAY_ASK_PAST,
+        [LOCK_OP_SESSION_CREATE] = MAY_ASK_CLIENT,
+        [LOCK_OP_SESSION_KEEPALIVE] = MAY_ASK_CLIENT,
+        [LOCK_OP_SESSION_END] = MAY_ASK_CLIENT,
+        [LOCK_OP_SESSION_ATTACH] = MAY_ASK_NOBODY,
+        [LOCK_OP_SESSION_ADOPT] = MAY_ASK_NOBODY,
+        [LOCK_OP_SESSION_DROP] = MAY_ASK_NOBODY,
+        [LOCK_OP_SESSION_DETACHED] = MAY_ASK_NOBODY,
+        [LOCK_OP_DUE] = MAY_ASK_BARE,
+        [LOCK_OP_VICTIM] = MAY_ASK_NOBODY,
+        [LOCK_OP_ANEW] = MAY_ASK_NOBODY,
+        [LOCK_OP_HERE] = MAY_ASK_CLIENT,
     };
     (void)state;
     assert_int_equal(sizeof expected / sizeof expected[0], LOCK_OP_MAX); /* a new kind: what may a liar do with it? */
@@ -51,9 +81,11 @@ static void every_kind(void **state)
     for (uint32_t kind = 1; kind < LOCK_OP_MAX; kind++) {
         enum may_ask m = expected[kind];
         uint64_t past = origin_make(LIAR, LIFE - 1), later = origin_make(LIAR, LIFE + 1);
-        struct lock_op own = op_of(kind, liar(), liar()), waits = op_of(kind, liar() | 1, liar() | 1), of_past = op_of(kind, liar(), past | 1),
-                       of_later = op_of(kind, liar(), later), of_other = op_of(kind, liar(), other()), as_other = op_of(kind, other(), other()),
-                       as_past = op_of(kind, past, past), as_nobody = op_of(kind, 0, liar()), bare = {.kind = (enum lock_op_kind)kind};
+        struct lock_op own = op_of(kind, liar(), liar()), waits = op_of(kind, liar() | 1, liar() | 1),
+                       of_past = op_of(kind, liar(), past | 1), of_later = op_of(kind, liar(), later),
+                       of_other = op_of(kind, liar(), other()), as_other = op_of(kind, other(), other()),
+                       as_past = op_of(kind, past, past), as_nobody = op_of(kind, 0, liar()),
+                       bare = {.kind = (enum lock_op_kind)kind};
         assert_int_equal(locks_may_ask_kind(kind), m);
         assert_int_equal(may(&own), m == MAY_ASK_CLIENT || m == MAY_ASK_OWN);
         assert_int_equal(may(&waits), m == MAY_ASK_CLIENT || m == MAY_ASK_OWN);
@@ -63,7 +95,8 @@ static void every_kind(void **state)
         assert_false(may(&as_other) || may(&as_past) || may(&as_nobody));
         assert_int_equal(may(&bare), m == MAY_ASK_BARE);
     }
-    assert_false(locks_may_ask(SLICE_LIT("\x01garbage"), liar(), RULES_NEWEST) || locks_may_ask(SLICE_NONE, liar(), RULES_NEWEST));
+    assert_false(locks_may_ask(SLICE_LIT("\x01garbage"), liar(), RULES_NEWEST) ||
+                 locks_may_ask(SLICE_NONE, liar(), RULES_NEWEST));
 }
 
 /* An older program cannot decode it. A newer one that counted it as applied would have another checkpoint. */
@@ -106,11 +139,16 @@ static void due_ends_what_is_over(void **state)
     world_fini(&w);
 }
 
-struct liar_run { struct prng g; uint8_t bytes[LIMIT_META_BYTES]; slice_t names[4]; };
+struct liar_run {
+    struct prng g;
+    uint8_t bytes[LIMIT_META_BYTES];
+    slice_t names[4];
+};
 
 static uint64_t any_number(struct prng *g)
 {
-    static const uint64_t odd[] = {0, 1, 2, 3, 1000, UINT32_MAX, LIMIT_TTL_MS_MAX, (uint64_t)1 << 63, UINT64_MAX - 1, UINT64_MAX};
+    static const uint64_t odd[] = {
+        0, 1, 2, 3, 1000, UINT32_MAX, LIMIT_TTL_MS_MAX, (uint64_t)1 << 63, UINT64_MAX - 1, UINT64_MAX};
     return prng_below(g, 3) == 0 ? odd[prng_below(g, sizeof odd / sizeof odd[0])] : prng_below(g, 60);
 }
 
@@ -124,7 +162,9 @@ static slice_t any_text(struct liar_run *r, size_t max)
 static void any_op(struct liar_run *r, struct buf *out)
 {
     struct prng *g = &r->g;
-    struct lock_op op = {.kind = (enum lock_op_kind)(1 + prng_below(g, LOCK_OP_MAX - 1)), .req = {liar() | prng_below(g, 2), any_number(g)}, .low = any_number(g)};
+    struct lock_op op = {.kind = (enum lock_op_kind)(1 + prng_below(g, LOCK_OP_MAX - 1)),
+                         .req = {liar() | prng_below(g, 2), any_number(g)},
+                         .low = any_number(g)};
     op.kind = prng_below(g, 2) == 0 ? LOCK_OP_ACQUIRE : op.kind;
     op.n = 1 + (op.kind == LOCK_OP_ACQUIRE ? (uint32_t)prng_below(g, 4) : 0);
     op.resources = r->names;
@@ -142,7 +182,8 @@ static void any_op(struct liar_run *r, struct buf *out)
     op.wait_ms = prng_below(g, 2) ? LOCK_WAIT_FOREVER : any_number(g) % (LIMIT_WAIT_MS_MAX + 1);
     op.lock_id = any_number(g);
     op.once = prng_below(g, 4) == 0;
-    op.target = (struct request_id){prng_below(g, 2) ? liar() | prng_below(g, 2) : origin_make(LIAR, LIFE - 1), any_number(g)};
+    op.target =
+        (struct request_id){prng_below(g, 2) ? liar() | prng_below(g, 2) : origin_make(LIAR, LIFE - 1), any_number(g)};
     op.group = (uint32_t)any_number(g);
     if (prng_below(g, 8) == 0) {
         op = (struct lock_op){.kind = LOCK_OP_DUE};
@@ -156,7 +197,8 @@ static void any_op(struct liar_run *r, struct buf *out)
 static void whatever_is_let_through(void **state)
 {
     static struct liar_run r;
-    static const char *const clients[] = {"a acquire aa X wait 500 ttl 1000", "b acquire a S wait ttl 300", "a release aa", "session s ttl 1000", "b acquire aaa X session s"};
+    static const char *const clients[] = {"a acquire aa X wait 500 ttl 1000", "b acquire a S wait ttl 300",
+                                          "a release aa", "session s ttl 1000", "b acquire aaa X session s"};
     uint64_t asked = 0;
     (void)state;
     memset(r.bytes, 'a', sizeof r.bytes);
@@ -189,7 +231,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_kind),
-        cmocka_unit_test(a_user_is_refused_before_its_cluster_version), cmocka_unit_test(due_ends_what_is_over),
+        cmocka_unit_test(a_user_is_refused_before_its_cluster_version),
+        cmocka_unit_test(due_ends_what_is_over),
         cmocka_unit_test(whatever_is_let_through),
     };
     return cmocka_run_group_tests_name("may_ask", tests, NULL, NULL);

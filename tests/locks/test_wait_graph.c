@@ -1,6 +1,7 @@
 /* Deadlocks across groups: three groups in random states, each cycle that is there is found, and nothing else.
  *
- * The judge knows nothing of graphs: whoever does not wait lets go of everything, until nothing changes. Who waits then waits for ever. */
+ * The judge knows nothing of graphs: whoever does not wait lets go of everything, until nothing changes. Who waits then
+ * waits for ever. */
 #include "lock_world.h"
 
 #include "communication/resp.h"
@@ -16,7 +17,13 @@
 
 enum { GROUPS = 3, OWNERS = 4, THREADS = 2, LINES_MAX = 400, ROUNDS = 1500, KEY = 99 };
 
-struct script { struct { uint8_t group; char text[48]; } lines[LINES_MAX]; int n; };
+struct script {
+    struct {
+        uint8_t group;
+        char text[48];
+    } lines[LINES_MAX];
+    int n;
+};
 
 static void worlds_init(struct world *w)
 {
@@ -117,7 +124,8 @@ static uint64_t deadlocks(const struct world *w)
     return n;
 }
 
-/* Who waits now for a lock that nobody asked for before may close a cycle with it only when it is granted: so the search judges what is left. */
+/* Who waits now for a lock that nobody asked for before may close a cycle with it only when it is granted: so the
+ * search judges what is left. */
 static bool stuck(const struct script *s)
 {
     struct world w[GROUPS];
@@ -264,6 +272,7 @@ static void bad_answers_are_refused(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_stuck_is_found), cmocka_unit_test(bad_answers_are_refused)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_stuck_is_found),
+                                       cmocka_unit_test(bad_answers_are_refused)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -16,7 +16,10 @@
 
 enum { CONNS = 4, LINKS_MAX = 256, TURNS_MAX = 64, ANSWER_MS = 3000, WALL_MS = 1700000000 };
 
-struct four_conn { conn_id_t id; struct buf in, out; };
+struct four_conn {
+    conn_id_t id;
+    struct buf in, out;
+};
 
 struct four_node {
     bool up, cut;
@@ -34,7 +37,11 @@ struct four_node {
 };
 
 /* Its ends have the ids 2 * place + 1 and + 2. */
-struct four_link { bool up[2]; int node[2]; struct buf sent[2]; };
+struct four_link {
+    bool up[2];
+    int node[2];
+    struct buf sent[2];
+};
 
 struct four {
     uint64_t now_ms;
@@ -72,7 +79,8 @@ static void link_end(struct four *f, struct four_link *l, int end)
     if (l->up[end]) {
         l->up[end] = false;
         if (f->nodes[l->node[end]].up) {
-            give(f, l->node[end], &(struct event){.type = EV_LINK_DOWN, .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)end});
+            give(f, l->node[end],
+                 &(struct event){.type = EV_LINK_DOWN, .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)end});
         }
     }
 }
@@ -97,7 +105,14 @@ static void read_log(struct four *f, int n, const struct effect *e)
     struct buf run = {0};
     uint32_t entries = 0;
     bool ok = store_log_read(f->nodes[n].store, e->group, e->index, e->offset, &run, &entries) == STORE_OK;
-    give(f, n, &(struct event){.type = EV_LOG_READ, .group = e->group, .index = e->index, .peer = e->peer, .data = buf_slice(&run), .value = entries, .ok = ok});
+    give(f, n,
+         &(struct event){.type = EV_LOG_READ,
+                         .group = e->group,
+                         .index = e->index,
+                         .peer = e->peer,
+                         .data = buf_slice(&run),
+                         .value = entries,
+                         .ok = ok});
     buf_fini(&run);
 }
 
@@ -118,8 +133,12 @@ static void carry_out(struct four *f, int n, struct effect *e)
             give(f, n, &(struct event){.type = EV_CONN_DRAINED, .conn = e->conn});
         }
         break;
-    case EF_RESUME_CONN: offer(f, n, c); break;
-    case EF_DIAL: dial(f, n, e->peer); break;
+    case EF_RESUME_CONN:
+        offer(f, n, c);
+        break;
+    case EF_DIAL:
+        dial(f, n, e->peer);
+        break;
     case EF_LINK_SEND:
         if (l->up[!end]) {
             buf_append_slice(&l->sent[end], buf_slice(&e->data));
@@ -129,17 +148,21 @@ static void carry_out(struct four *f, int n, struct effect *e)
         l->up[end] = false;
         link_end(f, l, !end);
         break;
-    case EF_LOG_READ: read_log(f, n, e); break;
+    case EF_LOG_READ:
+        read_log(f, n, e);
+        break;
     case EF_KNOWN:
         syn_assert(store_known_write(x->store, buf_slice(&e->data), e->last) == STORE_OK);
         give(f, n, &(struct event){.type = EV_KNOWN_WRITTEN, .index = e->index, .ok = true});
         break;
     case EF_LOGLINE:
         if (getenv("FOUR_LOG") != NULL) {
-            fprintf(stderr, "%llu n%d %.*s\n", (unsigned long long)f->now_ms, n + 1, (int)e->data.len, (const char *)e->data.ptr);
+            fprintf(stderr, "%llu n%d %.*s\n", (unsigned long long)f->now_ms, n + 1, (int)e->data.len,
+                    (const char *)e->data.ptr);
         }
         break;
-    default: break;
+    default:
+        break;
     }
 }
 
@@ -162,7 +185,8 @@ static void settle(struct four *f, int n)
         uint64_t done = f->nodes[n].log_seq;
         give(f, n, &(struct event){.type = EV_TURN_END});
         if (f->nodes[n].log_seq != done) {
-            give(f, n, &(struct event){.type = EV_LOG_DONE, .seq = f->nodes[n].log_seq, .value = 100, .index = UINT64_MAX});
+            give(f, n,
+                 &(struct event){.type = EV_LOG_DONE, .seq = f->nodes[n].log_seq, .value = 100, .index = UINT64_MAX});
         } else if (node_deadline_ms(f->nodes[n].node) > f->now_ms) {
             return;
         }
@@ -176,8 +200,11 @@ static void deliver(struct four *f, struct four_link *l, int end)
     slice_t body;
     const char *why = NULL;
     l->sent[end] = (struct buf){0};
-    while (l->up[!end] && f->nodes[l->node[!end]].up && at < all.len && frame_split(slice_of(all.ptr + at, all.len - at), UINT32_MAX, &body, &used, &why) == FRAME_OK) {
-        give(f, l->node[!end], &(struct event){.type = EV_LINK_FRAME, .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)!end, .data = body});
+    while (l->up[!end] && f->nodes[l->node[!end]].up && at < all.len &&
+           frame_split(slice_of(all.ptr + at, all.len - at), UINT32_MAX, &body, &used, &why) == FRAME_OK) {
+        give(f, l->node[!end],
+             &(struct event){
+                 .type = EV_LINK_FRAME, .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)!end, .data = body});
         at += used;
     }
     buf_fini(&all);
@@ -207,7 +234,11 @@ void four_run(struct four *f, uint64_t ms)
 static void begin(struct four *f, int n)
 {
     struct four_node *x = &f->nodes[n];
-    struct store_options so = {.node_uuid_seed = (uint64_t)n + 5, .self = (node_id_t)n + 1, .node_name = slice_str(x->options.members[n].name), .groups = 1, .segment_bytes = 1 << 20};
+    struct store_options so = {.node_uuid_seed = (uint64_t)n + 5,
+                               .self = (node_id_t)n + 1,
+                               .node_name = slice_str(x->options.members[n].name),
+                               .groups = 1,
+                               .segment_bytes = 1 << 20};
     struct store_place place = embedded_place(&x->files);
     struct buf error = {0};
     syn_assert(store_open(&place, &so, &x->store, &x->recovered, &error) == STORE_OK);
@@ -221,7 +252,8 @@ static void begin(struct four *f, int n)
     x->up = true;
     for (int i = 0; i < CONNS; i++) {
         x->conns[i].id = ++f->last_conn;
-        give(f, n, &(struct event){.type = EV_CONN_OPENED, .conn = x->conns[i].id, .door = DOOR_RESP, .text = "127.0.0.1:5"});
+        give(f, n,
+             &(struct event){.type = EV_CONN_OPENED, .conn = x->conns[i].id, .door = DOOR_RESP, .text = "127.0.0.1:5"});
     }
 }
 
@@ -236,11 +268,29 @@ static void make(struct four *f, int n)
         pbft_sodium_pair(seed, x->keys.peers[i], i == n ? x->keys.secret : secret);
     }
     x->crypto = pbft_sodium(&x->keys);
-    x->options = (struct node_options){
-        .protocol = &PBFT, .crypto = &x->crypto, .clock_slack_ms = 1000, .self = (node_id_t)n + 1, .seed = (uint64_t)n + 7, .n_members = FOUR, .groups = 1,
-        .replication_factor = FOUR, .virtual_nodes = 16, .election_ms_min = 150, .election_ms_max = 300, .heartbeat_ms = 50, .request_timeout_ms = 5000,
-        .lock_ttl_ms = 5000, .num_partitions = 6, .max_deliver = 3, .ack_timeout_ms = 5000, .log_bytes_least = 1 << 24, .cache_entries = 1000,
-        .cache_lease_ms = 2000, .cache_flush_ms = 200, .sim_checks = true, .cluster_key = 7};
+    x->options = (struct node_options){.protocol = &PBFT,
+                                       .crypto = &x->crypto,
+                                       .clock_slack_ms = 1000,
+                                       .self = (node_id_t)n + 1,
+                                       .seed = (uint64_t)n + 7,
+                                       .n_members = FOUR,
+                                       .groups = 1,
+                                       .replication_factor = FOUR,
+                                       .virtual_nodes = 16,
+                                       .election_ms_min = 150,
+                                       .election_ms_max = 300,
+                                       .heartbeat_ms = 50,
+                                       .request_timeout_ms = 5000,
+                                       .lock_ttl_ms = 5000,
+                                       .num_partitions = 6,
+                                       .max_deliver = 3,
+                                       .ack_timeout_ms = 5000,
+                                       .log_bytes_least = 1 << 24,
+                                       .cache_entries = 1000,
+                                       .cache_lease_ms = 2000,
+                                       .cache_flush_ms = 200,
+                                       .sim_checks = true,
+                                       .cluster_key = 7};
     for (int i = 0; i < FOUR; i++) {
         struct node_member *m = &x->options.members[i];
         m->id = (node_id_t)i + 1;

@@ -1,5 +1,5 @@
-/* Four nodes on PBFT in virtual time, with real signatures, links that lose nothing, and disks that are durable at once. For tests that say what a client does at
- * which node; faults of the network and of disks are the simulator's. */
+/* Four nodes on PBFT in virtual time, with real signatures, links that lose nothing, and disks that are durable at
+ * once. For tests that say what a client does at which node; faults of the network and of disks are the simulator's. */
 #ifndef SYN_TESTS_NODES_FOUR_NODES_H
 #define SYN_TESTS_NODES_FOUR_NODES_H
 
@@ -9,24 +9,26 @@
 enum { FOUR = 4 };
 
 struct four;
-struct four *four_start(void);                       /* and waits until they take requests */
-struct four *four_start_bounded(const struct bounds *b); /* which outlive them */
-struct four *four_start_raft(void);                  /* the same nodes on Raft */
+struct four *four_start(void);                                /* and waits until they take requests */
+struct four *four_start_bounded(const struct bounds *b);      /* which outlive them */
+struct four *four_start_raft(void);                           /* the same nodes on Raft */
 void four_set_clock(struct four *f, int n, int64_t ahead_ms); /* sets the error of its wall clock */
 void four_stop(struct four *f);
 void four_run(struct four *f, uint64_t ms);
 /* An inline command on connection conn (0 to 3) of node n (0 to 3). */
 void four_send(struct four *f, int n, int conn, const char *command);
-const char *four_take(struct four *f, int n, int conn); /* what was answered since, as text; valid until the next call */
-const char *four_ask(struct four *f, int n, int conn, const char *command); /* both, and at most 3 seconds between them */
-void four_close(struct four *f, int n, int conn);    /* its client hangs up, for good */
-void four_cut(struct four *f, int n, bool off);      /* it reaches no other node, or does again */
+const char *four_take(struct four *f, int n,
+                      int conn); /* what was answered since, as text; valid until the next call */
+const char *four_ask(struct four *f, int n, int conn,
+                     const char *command);        /* both, and at most 3 seconds between them */
+void four_close(struct four *f, int n, int conn); /* its client hangs up, for good */
+void four_cut(struct four *f, int n, bool off);   /* it reaches no other node, or does again */
 void four_kill(struct four *f, int n);
-void four_restart(struct four *f, int n);            /* after four_kill: from its disk */
+void four_restart(struct four *f, int n); /* after four_kill: from its disk */
 /* A node lies: has this operation ordered, service byte and all, as if it were its own. */
 void four_forge(struct four *f, int n, slice_t payload);
 /* ... or says this to another. */
 void four_say(struct four *f, int from, int to, const struct peer_msg *m);
-struct node *four_node(struct four *f, int n);       /* NULL: it is dead */
+struct node *four_node(struct four *f, int n); /* NULL: it is dead */
 
 #endif

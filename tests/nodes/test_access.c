@@ -1,4 +1,5 @@
-/* Users and rights: rules as Redis reads and writes them, what follows from them against a model that is nothing but a walk through the rules, and users that outlive their node's process. */
+/* Users and rights: rules as Redis reads and writes them, what follows from them against a model that is nothing but a
+ * walk through the rules, and users that outlive their node's process. */
 #include "one_node.h"
 
 #include "nodes/access/change.h"
@@ -45,7 +46,8 @@ static void test_rules_become_one_line(void **state)
     static const char *const rows[][2] = {
         {"", "off resetchannels -@all"},
         {"on nopass ~* &* +@all", "on nopass ~* &* +@all"},
-        {"~orders:* %R~price:* +@read +lock.acquire", "off ~orders:* %R~price:* resetchannels -@all +@read +lock.acquire"},
+        {"~orders:* %R~price:* +@read +lock.acquire",
+         "off ~orders:* %R~price:* resetchannels -@all +@read +lock.acquire"},
         {"%R~a %W~a", "off ~a resetchannels -@all"},
         {"%rw~a %R~b", "off ~a %R~b resetchannels -@all"},
         {"~a ~* resetkeys ~b", "off ~b resetchannels -@all"},
@@ -53,11 +55,13 @@ static void test_rules_become_one_line(void **state)
         {"+client|kill +client -client|list +client", "off resetchannels -@all +client"},
         {"+get -get", "off resetchannels -@all -get"},
         {"allkeys allchannels allcommands -@dangerous", "off ~* &* +@all -@dangerous"},
-        {"+get (~a +set) (%R~b +get &x)", "off resetchannels -@all +get (~a resetchannels -@all +set) (%R~b resetchannels &x -@all +get)"},
+        {"+get (~a +set) (%R~b +get &x)",
+         "off resetchannels -@all +get (~a resetchannels -@all +set) (%R~b resetchannels &x -@all +get)"},
         {"(~a) clearselectors", "off resetchannels -@all"},
         {"+select|0 +select|1", "off resetchannels -@all +select|0 +select|1"},
         {"on ~a +get reset", "off resetchannels -@all"},
-        {"nopass #aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", "off #aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa resetchannels -@all"},
+        {"nopass #aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
+         "off #aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa resetchannels -@all"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_string_equal(after(rows[i][0]), rows[i][1]);
@@ -71,7 +75,8 @@ static void test_bad_rules_are_refused(void **state)
 {
     (void)state;
     static const char *const syntax[] = {"foo", "%~a", "%X~a", "%RR~a", "(on)", "(reset)", "(+get", "%", "()x"};
-    static const char *const unknown[] = {"+nothing", "-nothing", "+@nothing", "+", "-", "+config|nothing", "-get|first", "+get|a|b", "+@"};
+    static const char *const unknown[] = {"+nothing",        "-nothing",   "+@nothing", "+", "-",
+                                          "+config|nothing", "-get|first", "+get|a|b",  "+@"};
     for (size_t i = 0; i < sizeof syntax / sizeof syntax[0]; i++) {
         assert_string_equal(after(syntax[i]), access_syntax_error);
     }
@@ -79,7 +84,9 @@ static void test_bad_rules_are_refused(void **state)
         assert_string_equal(after(unknown[i]), access_unknown_command);
     }
     assert_string_equal(after("#1234"), access_bad_hash);
-    assert_string_equal(after("#$argon2id$v=19$m=99999999,t=2,p=1$aaaaaaaaaaaaaaaaaaaaaa$aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"), access_bad_hash);
+    assert_string_equal(
+        after("#$argon2id$v=19$m=99999999,t=2,p=1$aaaaaaaaaaaaaaaaaaaaaa$aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"),
+        access_bad_hash);
     assert_string_equal(after("!aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"), access_no_password);
     assert_non_null(strstr(after("~* ~a"), "after the * pattern"));
     assert_non_null(strstr(after("&* &a"), "after the * pattern"));
@@ -117,14 +124,38 @@ static void test_names_of_all_kinds_need_their_right(void **state)
         const char *words;
         enum access_verdict verdict;
     } rows[] = {
-        {"get both:1", ACCESS_ALLOWED}, {"set both:1 x", ACCESS_ALLOWED}, {"get read:1", ACCESS_ALLOWED}, {"set read:1 x", ACCESS_NO_KEY}, {"get write:1", ACCESS_NO_KEY},
-        {"set write:1 x", ACCESS_ALLOWED}, {"set write:1 x get", ACCESS_NO_KEY}, {"incr write:1", ACCESS_NO_KEY}, {"exists write:1", ACCESS_ALLOWED}, {"get other", ACCESS_NO_KEY},
-        {"mget both:1 other", ACCESS_NO_KEY}, {"copy read:1 write:1", ACCESS_ALLOWED}, {"copy write:1 read:1", ACCESS_NO_KEY}, {"rename both:1 write:1", ACCESS_ALLOWED},
-        {"lock.acquire both:1 exclusive", ACCESS_ALLOWED}, {"lock.acquire read:1 exclusive", ACCESS_NO_KEY}, {"lock.info read:1", ACCESS_ALLOWED},
-        {"lock.acquireall exclusive 2 both:1 other", ACCESS_NO_KEY}, {"queue.publish write:1 x", ACCESS_ALLOWED}, {"queue.publish write:1 x fence other 1", ACCESS_NO_KEY},
-        {"queue.publish write:1 x fence read:1 1", ACCESS_ALLOWED}, {"queue.consume read:1 group g consumer c", ACCESS_ALLOWED}, {"queue.consume write:1 group g consumer c", ACCESS_NO_KEY},
-        {"xreadgroup group g c streams read:1 >", ACCESS_ALLOWED}, {"eval x 1 read:1", ACCESS_NO_KEY}, {"subscribe news", ACCESS_NO_CHANNEL}, {"subscribe chat:1", ACCESS_ALLOWED},
-        {"client id", ACCESS_ALLOWED}, {"client kill x", ACCESS_NO_COMMAND}, {"client", ACCESS_ALLOWED}, {"flushall", ACCESS_NO_COMMAND}, {"auth x", ACCESS_ALLOWED},
+        {"get both:1", ACCESS_ALLOWED},
+        {"set both:1 x", ACCESS_ALLOWED},
+        {"get read:1", ACCESS_ALLOWED},
+        {"set read:1 x", ACCESS_NO_KEY},
+        {"get write:1", ACCESS_NO_KEY},
+        {"set write:1 x", ACCESS_ALLOWED},
+        {"set write:1 x get", ACCESS_NO_KEY},
+        {"incr write:1", ACCESS_NO_KEY},
+        {"exists write:1", ACCESS_ALLOWED},
+        {"get other", ACCESS_NO_KEY},
+        {"mget both:1 other", ACCESS_NO_KEY},
+        {"copy read:1 write:1", ACCESS_ALLOWED},
+        {"copy write:1 read:1", ACCESS_NO_KEY},
+        {"rename both:1 write:1", ACCESS_ALLOWED},
+        {"lock.acquire both:1 exclusive", ACCESS_ALLOWED},
+        {"lock.acquire read:1 exclusive", ACCESS_NO_KEY},
+        {"lock.info read:1", ACCESS_ALLOWED},
+        {"lock.acquireall exclusive 2 both:1 other", ACCESS_NO_KEY},
+        {"queue.publish write:1 x", ACCESS_ALLOWED},
+        {"queue.publish write:1 x fence other 1", ACCESS_NO_KEY},
+        {"queue.publish write:1 x fence read:1 1", ACCESS_ALLOWED},
+        {"queue.consume read:1 group g consumer c", ACCESS_ALLOWED},
+        {"queue.consume write:1 group g consumer c", ACCESS_NO_KEY},
+        {"xreadgroup group g c streams read:1 >", ACCESS_ALLOWED},
+        {"eval x 1 read:1", ACCESS_NO_KEY},
+        {"subscribe news", ACCESS_NO_CHANNEL},
+        {"subscribe chat:1", ACCESS_ALLOWED},
+        {"client id", ACCESS_ALLOWED},
+        {"client kill x", ACCESS_NO_COMMAND},
+        {"client", ACCESS_ALLOWED},
+        {"flushall", ACCESS_NO_COMMAND},
+        {"auth x", ACCESS_ALLOWED},
     };
     struct access_rights r = rights_of("~both:* %R~read:* %W~write:* &chat:* +@all -@dangerous");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -178,22 +209,27 @@ static enum access_verdict model(const char *rules, const struct access_entry *e
 static void test_random_rules_mean_what_their_last_word_says(void **state)
 {
     (void)state;
-    static const char *const words[] = {"+@all", "-@all", "+@read", "-@read", "+@write", "-@write", "+@string", "-@string", "+@lock", "-@dangerous", "+get", "-get", "+strlen", "-strlen",
-                                        "+lock.info", "-lock.info", "+queue.info", "+@queue", "-@slow", "+@fast"};
-    static const char *const keys[] = {"~a*", "~b", "~[cd]", "~?x"}, *const names[] = {"a", "ab", "b", "c", "e", "ex"}, *const asked[] = {"GET", "STRLEN", "LOCK.INFO", "QUEUE.INFO", "TTL"};
+    static const char *const words[] = {"+@all",      "-@all",       "+@read",   "-@read",  "+@write",
+                                        "-@write",    "+@string",    "-@string", "+@lock",  "-@dangerous",
+                                        "+get",       "-get",        "+strlen",  "-strlen", "+lock.info",
+                                        "-lock.info", "+queue.info", "+@queue",  "-@slow",  "+@fast"};
+    static const char *const keys[] = {"~a*", "~b", "~[cd]", "~?x"}, *const names[] = {"a", "ab", "b", "c", "e", "ex"},
+                             *const asked[] = {"GET", "STRLEN", "LOCK.INFO", "QUEUE.INFO", "TTL"};
     struct prng p;
     prng_init(&p, 11);
     for (int round = 0; round < 4000; round++) {
         char rules[512] = "";
         for (uint64_t n = 1 + prng_below(&p, 8); n > 0; n--) {
             bool key = prng_below(&p, 4) == 0;
-            strcat(strcat(rules, " "), key ? keys[prng_below(&p, 4)] : words[prng_below(&p, sizeof words / sizeof words[0])]);
+            strcat(strcat(rules, " "),
+                   key ? keys[prng_below(&p, 4)] : words[prng_below(&p, sizeof words / sizeof words[0])]);
         }
         struct access_rights direct = rights_of(rules), kept = rights_of(after(rules));
         const char *name = names[prng_below(&p, 6)], *command = asked[prng_below(&p, 5)];
         char line[64];
         snprintf(line, sizeof line, "%s %s", command, name);
-        enum access_verdict want = model(rules, &catalogue->entries[access_number(catalogue, slice_str(command))], name);
+        enum access_verdict want =
+            model(rules, &catalogue->entries[access_number(catalogue, slice_str(command))], name);
         if (ask(&direct, line) != want || ask(&kept, line) != want) {
             fail_msg("%s: %s: %d and %d, not %d", rules, line, ask(&direct, line), ask(&kept, line), want);
         }
@@ -206,12 +242,14 @@ static void test_random_rules_mean_what_their_last_word_says(void **state)
 static void test_each_command_has_its_kind(void **state)
 {
     (void)state;
-    const uint32_t manners = 1u << CATEGORY_READ | 1u << CATEGORY_WRITE | 1u << CATEGORY_FAST | 1u << CATEGORY_SLOW | 1u << CATEGORY_BLOCKING;
+    const uint32_t manners = 1u << CATEGORY_READ | 1u << CATEGORY_WRITE | 1u << CATEGORY_FAST | 1u << CATEGORY_SLOW |
+                             1u << CATEGORY_BLOCKING;
     for (uint32_t i = 0; i < catalogue->n; i++) {
         const struct access_entry *e = &catalogue->entries[i];
         bool by_sub = e->subs > 0 || e->sub.len > 0;
         if ((e->categories & ~manners) == 0 && !by_sub && strcmp(e->cmd->group, "server") != 0) {
-            fail_msg("%s is of group \"%s\", which has no category: see GROUPS of catalogue.c", e->cmd->name, e->cmd->group);
+            fail_msg("%s is of group \"%s\", which has no category: see GROUPS of catalogue.c", e->cmd->name,
+                     e->cmd->group);
         }
         if ((e->denied_by & (1u << CATEGORY_FAST | 1u << CATEGORY_SLOW)) == 0) {
             fail_msg("%s is neither fast nor slow", e->cmd->name);
@@ -240,14 +278,16 @@ static void test_passwords_are_known_by_their_hashes(void **state)
     assert_true(password_matches(SLICE_LIT("secret"), buf_slice(&hash)));
     assert_false(password_matches(SLICE_LIT("secret "), buf_slice(&hash)));
     assert_false(password_matches(SLICE_NONE, buf_slice(&hash)));
-    slice_t sha = SLICE_LIT("2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"); /* of "secret", by sha256sum */
+    slice_t sha =
+        SLICE_LIT("2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"); /* of "secret", by sha256sum */
     assert_true(password_matches(SLICE_LIT("secret"), sha) && !password_matches(SLICE_LIT("Secret"), sha));
     buf_fini(&hash);
 }
 
 /* --- the replicated state */
 
-static enum access_result change(struct access_machine *m, uint64_t index, uint64_t seq, uint64_t version, const char *name, const char *line)
+static enum access_result change(struct access_machine *m, uint64_t index, uint64_t seq, uint64_t version,
+                                 const char *name, const char *line)
 {
     struct access_table put = {0};
     struct buf op = {0};
@@ -293,10 +333,13 @@ static void test_users_outlive_the_process(void **state)
     one_start(&o, 1);
     one_open(&o, 1, DOOR_RESP);
     one_open(&o, 2, DOOR_RESP);
-    assert_string_equal(one_ask(&o, 1, "ACL SETUSER alice on >secret ~orders:* %R~price:* +@read +lock.acquire"), "+OK\r\n");
-    assert_string_equal(one_ask(&o, 2, "AUTH alice wrong"), "-WRONGPASS invalid username-password pair or user is disabled.\r\n");
+    assert_string_equal(one_ask(&o, 1, "ACL SETUSER alice on >secret ~orders:* %R~price:* +@read +lock.acquire"),
+                        "+OK\r\n");
+    assert_string_equal(one_ask(&o, 2, "AUTH alice wrong"),
+                        "-WRONGPASS invalid username-password pair or user is disabled.\r\n");
     assert_string_equal(one_ask(&o, 2, "AUTH alice secret"), "+OK\r\n");
-    assert_non_null(strstr(one_ask(&o, 2, "SET orders:1 x"), "-NOPERM this user has no permissions to run the 'set' command"));
+    assert_non_null(
+        strstr(one_ask(&o, 2, "SET orders:1 x"), "-NOPERM this user has no permissions to run the 'set' command"));
     assert_true(one_make_snapshot(&o));
     assert_true(one_restart(&o));
     one_open(&o, 3, DOOR_RESP);
@@ -307,10 +350,15 @@ static void test_users_outlive_the_process(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rules_become_one_line), cmocka_unit_test(test_bad_rules_are_refused), cmocka_unit_test(test_names_of_all_kinds_need_their_right),
-        cmocka_unit_test(test_random_rules_mean_what_their_last_word_says), cmocka_unit_test(test_each_command_has_its_kind), cmocka_unit_test(test_each_view_of_the_console_has_its_right), cmocka_unit_test(test_passwords_are_known_by_their_hashes),
-        cmocka_unit_test(test_a_change_is_for_what_its_sender_saw), cmocka_unit_test(test_users_outlive_the_process)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_rules_become_one_line),
+                                       cmocka_unit_test(test_bad_rules_are_refused),
+                                       cmocka_unit_test(test_names_of_all_kinds_need_their_right),
+                                       cmocka_unit_test(test_random_rules_mean_what_their_last_word_says),
+                                       cmocka_unit_test(test_each_command_has_its_kind),
+                                       cmocka_unit_test(test_each_view_of_the_console_has_its_right),
+                                       cmocka_unit_test(test_passwords_are_known_by_their_hashes),
+                                       cmocka_unit_test(test_a_change_is_for_what_its_sender_saw),
+                                       cmocka_unit_test(test_users_outlive_the_process)};
     catalogue = access_catalogue_new();
     int failed = cmocka_run_group_tests_name("access", tests, NULL, NULL);
     free(catalogue);

@@ -1,6 +1,8 @@
-/* What a peer answers to forwarded commands: whatever it is, this node goes on, and its clients get whole replies (I34).
+/* What a peer answers to forwarded commands: whatever it is, this node goes on, and its clients get whole replies
+ * (I34).
  *
- * The peer is made up: it leads every group, and says anything. Half of its answers have the right form, with contents by chance. */
+ * The peer is made up: it leads every group, and says anything. Half of its answers have the right form, with contents
+ * by chance. */
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
@@ -23,8 +25,8 @@ enum { ROUNDS = 1500, ASKS_MAX = 12 };
 struct liar {
     struct one_node o;
     struct prng g;
-    uint64_t number;        /* of its newest message */
-    uint32_t asked;         /* answers of this round so far */
+    uint64_t number; /* of its newest message */
+    uint32_t asked;  /* answers of this round so far */
 };
 
 static void put_random(struct liar *l, struct buf *out, uint32_t n)
@@ -36,8 +38,18 @@ static void put_random(struct liar *l, struct buf *out, uint32_t n)
 
 static void put_resp(struct liar *l, struct buf *out)
 {
-    static const char *const values[] = {"+OK\r\n", ":1\r\n", "$3\r\nabc\r\n", "_\r\n", "*0\r\n", "*2\r\n:0\r\n*1\r\n%1\r\n$1\r\na\r\n:1\r\n", "%1\r\n$7\r\nlock_id\r\n$1\r\n7\r\n",
-                                         "-ERR no\r\n", "$-1\r\n", "#t\r\n", "$0\r\n\r\n", ":-9223372036854775808\r\n"};
+    static const char *const values[] = {"+OK\r\n",
+                                         ":1\r\n",
+                                         "$3\r\nabc\r\n",
+                                         "_\r\n",
+                                         "*0\r\n",
+                                         "*2\r\n:0\r\n*1\r\n%1\r\n$1\r\na\r\n:1\r\n",
+                                         "%1\r\n$7\r\nlock_id\r\n$1\r\n7\r\n",
+                                         "-ERR no\r\n",
+                                         "$-1\r\n",
+                                         "#t\r\n",
+                                         "$0\r\n\r\n",
+                                         ":-9223372036854775808\r\n"};
     buf_append_str(out, values[prng_below(&l->g, sizeof values / sizeof values[0])]);
 }
 
@@ -47,7 +59,8 @@ static uint64_t some_number(struct liar *l)
 }
 
 /* An answer of this form; returns where its text ends. `times` and `last` as in answers.h. */
-static const char *put_form(struct liar *l, struct buf *out, const char *at, const struct answer_form *form, uint32_t *times, uint8_t *last, bool skip)
+static const char *put_form(struct liar *l, struct buf *out, const char *at, const struct answer_form *form,
+                            uint32_t *times, uint8_t *last, bool skip)
 {
     for (; *at != '\0' && *at != ']' && *at != '}' && *at != ')'; at++) {
         uint32_t n = 1;
@@ -75,15 +88,33 @@ static const char *put_form(struct liar *l, struct buf *out, const char *at, con
         }
         struct buf inner = {0};
         switch (*at) {
-        case '0': buf_put_u8(out, 0); break;
-        case 'b': buf_put_u8(out, *last = prng_chance(&l->g, 800000) ? 0 : (uint8_t)prng_below(&l->g, 9)); break;
-        case 'w': buf_put_u32(out, (uint32_t)some_number(l)); break;
-        case 'q': buf_put_u64(out, some_number(l)); break;
-        case 'g': buf_put_u32(out, (uint32_t)prng_below(&l->g, l->o.options.groups)); break;
-        case 'p': buf_put_u32(out, *times = (uint32_t)prng_range(&l->g, 1, 5)); break;
-        case 's': put_random(l, &inner, (uint32_t)prng_below(&l->g, 20)); break;
-        case 'r': put_resp(l, &inner); break;
-        default: put_random(l, out, (uint32_t)prng_below(&l->g, 20)); break;
+        case '0':
+            buf_put_u8(out, 0);
+            break;
+        case 'b':
+            buf_put_u8(out, *last = prng_chance(&l->g, 800000) ? 0 : (uint8_t)prng_below(&l->g, 9));
+            break;
+        case 'w':
+            buf_put_u32(out, (uint32_t)some_number(l));
+            break;
+        case 'q':
+            buf_put_u64(out, some_number(l));
+            break;
+        case 'g':
+            buf_put_u32(out, (uint32_t)prng_below(&l->g, l->o.options.groups));
+            break;
+        case 'p':
+            buf_put_u32(out, *times = (uint32_t)prng_range(&l->g, 1, 5));
+            break;
+        case 's':
+            put_random(l, &inner, (uint32_t)prng_below(&l->g, 20));
+            break;
+        case 'r':
+            put_resp(l, &inner);
+            break;
+        default:
+            put_random(l, out, (uint32_t)prng_below(&l->g, 20));
+            break;
         }
         if (*at == 's' || *at == 'r') {
             buf_put_bytes(out, buf_slice(&inner));
@@ -101,10 +132,14 @@ static struct answer_form form_of(const struct peer_forward *f)
     slice_t op = slice_of(p.ptr + head, p.len - head);
     switch (p.ptr[0]) {
     case SERVICE_CLAIM:
-    case SERVICE_QUEUE: return queue_answer(query ? QUEUE_ASKED_QUERY : QUEUE_ASKED_OPERATION, op);
-    case SERVICE_TOPICS: return queue_answer(QUEUE_ASKED_TOPICS, op);
-    case SERVICE_CACHE: return cache_answer(query, op);
-    default: return (struct answer_form){0};
+    case SERVICE_QUEUE:
+        return queue_answer(query ? QUEUE_ASKED_QUERY : QUEUE_ASKED_OPERATION, op);
+    case SERVICE_TOPICS:
+        return queue_answer(QUEUE_ASKED_TOPICS, op);
+    case SERVICE_CACHE:
+        return cache_answer(query, op);
+    default:
+        return (struct answer_form){0};
     }
 }
 
@@ -115,7 +150,11 @@ static bool put_row(const struct peer_forward *f, struct buf *out)
     bool create = f->payload.ptr[0] == SERVICE_TOPICS && f->payload.ptr[1] == TOPIC_OP_CREATE;
     const uint32_t groups[] = {1, 0, 1};
     if (query || create) {
-        struct topic_row row = {.id = 5, .version = 5, .name = SLICE_LIT("t"), .config = {.partitions = 3, .visibility_ms = 1000}, .groups = groups};
+        struct topic_row row = {.id = 5,
+                                .version = 5,
+                                .name = SLICE_LIT("t"),
+                                .config = {.partitions = 3, .visibility_ms = 1000},
+                                .groups = groups};
         buf_put_u8(out, 0);
         topic_put_row(out, &row);
         create ? buf_put_u8(out, 0) : (void)0;
@@ -142,7 +181,8 @@ static void answer(struct liar *l, const struct peer_forward *f)
     if (how % 10 == 9 && out.len > 0) {
         out.len = prng_below(&l->g, out.len);
     }
-    m.u.forward_reply = (struct peer_forward_reply){.req = f->req, .payload = buf_slice(&out), .number = ++l->number, .leader = 2};
+    m.u.forward_reply =
+        (struct peer_forward_reply){.req = f->req, .payload = buf_slice(&out), .number = ++l->number, .leader = 2};
     if (how % 12 == 11) {
         m.u.forward_reply.status = (uint8_t)prng_below(&l->g, FORWARD_REFUSED + 1);
     }
@@ -177,16 +217,71 @@ static void answer_all(struct liar *l)
 }
 
 static const char *const COMMANDS[] = {
-    "LOCK.ACQUIRE r EXCLUSIVE", "LOCK.ACQUIRE r SHARED WAIT 50", "LOCK.RELEASE r 1", "LOCK.INFO r", "LOCK.LIST", "SESSION.CREATE", "LOCK.ACQUIRE r EXCLUSIVE SESSION 7",
-    "QUEUE.PUBLISH t m", "QUEUE.PUBLISHBATCH t 3 a b c", "QUEUE.PUBLISH t m FENCE r 3", "QUEUE.CONSUME t GROUP g CONSUMER c", "QUEUE.CONSUME t GROUP g CONSUMER c BLOCK 20",
-    "QUEUE.INFO t", "QUEUE.LIST", "QUEUE.GROUPS t", "QUEUE.GROUPS t MEMBERS g", "QUEUE.LAG t GROUP g", "QUEUE.DLQ t GROUP g", "QUEUE.PEEK t 0 0", "QUEUE.SEEK t GROUP g TIME 5",
-    "QUEUE.SEEK t GROUP g BEGIN", "QUEUE.REDRIVE t GROUP g", "QUEUE.CREATE t PARTITIONS 3", "QUEUE.ALTER t MAXDELIVER 4", "QUEUE.DELETE t", "QUEUE.JOIN t GROUP g CONSUMER c",
-    "QUEUE.LEAVE t GROUP g CONSUMER c", "QUEUE.FORGET t GROUP g",
-    "XADD s * a b", "XLEN s", "XRANGE s - +", "XREVRANGE s + - COUNT 2", "XREAD COUNT 2 STREAMS s 0", "XREAD BLOCK 20 STREAMS s $", "XREADGROUP GROUP g c STREAMS s >",
-    "XGROUP CREATE s g 0 MKSTREAM", "XGROUP SETID s g 0", "XACK s g 1-1 2-1", "XPENDING s g", "XPENDING s g - + 5", "XCLAIM s g c 0 1-1 2-1", "XAUTOCLAIM s g c 0 0",
-    "XINFO STREAM s", "XINFO GROUPS s", "XINFO CONSUMERS s g", "XDEL s 1-1", "XTRIM s MAXLEN 3", "XTRIM s MINID 3", "XSETID s 9-9",
-    "SET k v", "GET k", "INCR k", "DEL k q", "MGET k q", "MSETNX {k}a 1 {k}b 2", "RENAME {k}a {k}b", "CACHE.LEASE k", "CACHE.FILL k 3 v", "FLUSHALL", "SCAN 0", "KEYS *", "DBSIZE",
-    "RANDOMKEY", "CACHE.STATE k", "CACHE.GET k",
+    "LOCK.ACQUIRE r EXCLUSIVE",
+    "LOCK.ACQUIRE r SHARED WAIT 50",
+    "LOCK.RELEASE r 1",
+    "LOCK.INFO r",
+    "LOCK.LIST",
+    "SESSION.CREATE",
+    "LOCK.ACQUIRE r EXCLUSIVE SESSION 7",
+    "QUEUE.PUBLISH t m",
+    "QUEUE.PUBLISHBATCH t 3 a b c",
+    "QUEUE.PUBLISH t m FENCE r 3",
+    "QUEUE.CONSUME t GROUP g CONSUMER c",
+    "QUEUE.CONSUME t GROUP g CONSUMER c BLOCK 20",
+    "QUEUE.INFO t",
+    "QUEUE.LIST",
+    "QUEUE.GROUPS t",
+    "QUEUE.GROUPS t MEMBERS g",
+    "QUEUE.LAG t GROUP g",
+    "QUEUE.DLQ t GROUP g",
+    "QUEUE.PEEK t 0 0",
+    "QUEUE.SEEK t GROUP g TIME 5",
+    "QUEUE.SEEK t GROUP g BEGIN",
+    "QUEUE.REDRIVE t GROUP g",
+    "QUEUE.CREATE t PARTITIONS 3",
+    "QUEUE.ALTER t MAXDELIVER 4",
+    "QUEUE.DELETE t",
+    "QUEUE.JOIN t GROUP g CONSUMER c",
+    "QUEUE.LEAVE t GROUP g CONSUMER c",
+    "QUEUE.FORGET t GROUP g",
+    "XADD s * a b",
+    "XLEN s",
+    "XRANGE s - +",
+    "XREVRANGE s + - COUNT 2",
+    "XREAD COUNT 2 STREAMS s 0",
+    "XREAD BLOCK 20 STREAMS s $",
+    "XREADGROUP GROUP g c STREAMS s >",
+    "XGROUP CREATE s g 0 MKSTREAM",
+    "XGROUP SETID s g 0",
+    "XACK s g 1-1 2-1",
+    "XPENDING s g",
+    "XPENDING s g - + 5",
+    "XCLAIM s g c 0 1-1 2-1",
+    "XAUTOCLAIM s g c 0 0",
+    "XINFO STREAM s",
+    "XINFO GROUPS s",
+    "XINFO CONSUMERS s g",
+    "XDEL s 1-1",
+    "XTRIM s MAXLEN 3",
+    "XTRIM s MINID 3",
+    "XSETID s 9-9",
+    "SET k v",
+    "GET k",
+    "INCR k",
+    "DEL k q",
+    "MGET k q",
+    "MSETNX {k}a 1 {k}b 2",
+    "RENAME {k}a {k}b",
+    "CACHE.LEASE k",
+    "CACHE.FILL k 3 v",
+    "FLUSHALL",
+    "SCAN 0",
+    "KEYS *",
+    "DBSIZE",
+    "RANDOMKEY",
+    "CACHE.STATE k",
+    "CACHE.GET k",
 };
 
 /* A client must be able to read on: whatever the node passes to it is whole. */
@@ -196,7 +291,8 @@ static void assert_whole(struct liar *l, conn_id_t conn, const char *command)
     for (size_t at = 0; at < out->len;) {
         size_t n = resp_reply_size(slice_of(out->ptr + at, out->len - at));
         if (n == 0 || n == SIZE_MAX) {
-            fail_msg("%s: the client was sent '%.*s'", command, (int)(out->len < 200 ? out->len : 200), (const char *)out->ptr);
+            fail_msg("%s: the client was sent '%.*s'", command, (int)(out->len < 200 ? out->len : 200),
+                     (const char *)out->ptr);
         }
         at += n;
     }
@@ -253,7 +349,8 @@ static void test_attach_without_a_session(void **state)
     one_send(&l.o, 1, "DEL k\r\n");
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
     for (uint64_t req = 1; req < 40; req++) {
-        m.u.forward_reply = (struct peer_forward_reply){.req = req, .status = FORWARD_NEED_ATTACH, .number = ++l.number, .leader = 2};
+        m.u.forward_reply =
+            (struct peer_forward_reply){.req = req, .status = FORWARD_NEED_ATTACH, .number = ++l.number, .leader = 2};
         one_peer_says(&l.o, &m);
     }
     one_run(&l.o, 1);

@@ -1,4 +1,5 @@
-/* Audit lines: who, from where, what, and what came of it; nothing that a client chose reads as another line or field. */
+/* Audit lines: who, from where, what, and what came of it; nothing that a client chose reads as another line or field.
+ */
 #include "one_node.h"
 
 #include <setjmp.h>
@@ -45,7 +46,8 @@ static void test_done(void **state)
     one_ask(o, 1, "LOCK.ACQUIRE r EXCLUSIVE OWNER a");
     assert_string_equal(audited(o), "");
     one_ask(o, 1, "LOCK.FORCE r REASON \"holder is gone\"");
-    assert_string_equal(audited(o), "done user=default addr=127.0.0.1:5 name=deploy: LOCK.FORCE r REASON \"holder is gone\"\n");
+    assert_string_equal(audited(o),
+                        "done user=default addr=127.0.0.1:5 name=deploy: LOCK.FORCE r REASON \"holder is gone\"\n");
     one_ask(o, 1, "CLUSTER.REBALANCE");
     assert_string_equal(audited(o), "done user=default addr=127.0.0.1:5 name=deploy: CLUSTER.REBALANCE\n");
 }
@@ -54,21 +56,24 @@ static void test_refused(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "CLUSTER.TRANSFER 0 n9");
-    assert_string_equal(audited(o), "refused user=default addr=127.0.0.1:5 error=\"ERR no such member: see CLUSTER.NODES\": CLUSTER.TRANSFER 0 n9\n");
+    assert_string_equal(audited(o), "refused user=default addr=127.0.0.1:5 error=\"ERR no such member: see "
+                                    "CLUSTER.NODES\": CLUSTER.TRANSFER 0 n9\n");
     one_ask(o, 1, "CLUSTER.TRANSFER 0 n9"); /* no more than one of these in a second */
     assert_string_equal(audited(o), "");
     one_ask(o, 1, "CLUSTER.REBALANCE");
     assert_string_equal(audited(o), "done user=default addr=127.0.0.1:5: CLUSTER.REBALANCE\n");
     one_run(o, 1000);
     one_ask(o, 1, "CLUSTER.REMOVE \"\"");
-    assert_string_equal(audited(o), "refused user=default addr=127.0.0.1:5 error=\"ERR no such member: see CLUSTER.NODES\": CLUSTER.REMOVE \"\" (and 1 refused before it)\n");
+    assert_string_equal(audited(o), "refused user=default addr=127.0.0.1:5 error=\"ERR no such member: see "
+                                    "CLUSTER.NODES\": CLUSTER.REMOVE \"\" (and 1 refused before it)\n");
 }
 
 static void test_words_of_clients(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "LOCK.FORCE \"r: done user=root\" REASON \"say \\\"hi\\\"\"");
-    assert_string_equal(audited(o), "done user=default addr=127.0.0.1:5: LOCK.FORCE \"r: done user=root\" REASON \"say \"\"hi\"\"\"\n");
+    assert_string_equal(
+        audited(o), "done user=default addr=127.0.0.1:5: LOCK.FORCE \"r: done user=root\" REASON \"say \"\"hi\"\"\"\n");
 }
 
 /* Who asks may be gone before the answer comes: it is done all the same, and the line says so. */
@@ -90,7 +95,8 @@ static void test_http(void **state)
     struct one_node *o = *state;
     static const char body[] = "{\"resource_id\":\"web\",\"reason\":\"stuck\"}";
     char request[256];
-    snprintf(request, sizeof request, "POST /lock/force HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", sizeof body - 1, body);
+    snprintf(request, sizeof request, "POST /lock/force HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
+             sizeof body - 1, body);
     one_send(o, 2, request);
     one_run(o, 100);
     assert_string_equal(audited(o), "done user=default addr=127.0.0.1:5: LOCK.FORCE web REASON stuck\n");

@@ -22,7 +22,8 @@ static struct consensus_may believes_nobody(const struct replica *r)
 static void start(struct one_node *o, const struct protocol *p)
 {
     uint32_t members = 4;
-    for (one_start(o, members); config_find(&o->node->groups[0].placement, o->options.self) >= 0; one_start(o, ++members)) {
+    for (one_start(o, members); config_find(&o->node->groups[0].placement, o->options.self) >= 0;
+         one_start(o, ++members)) {
         one_stop(o);
     }
     o->node->opt.protocol = p;

@@ -1,4 +1,5 @@
-/* What ends when nobody wants it any more: questions of clients that have gone, locks while the disk is full, several questions with one answer. */
+/* What ends when nobody wants it any more: questions of clients that have gone, locks while the disk is full, several
+ * questions with one answer. */
 #include "one_node.h"
 
 #include "nodes/doors/gather.h"
@@ -112,7 +113,8 @@ static void end(struct node *n, struct gather *g, struct buf *reply)
 static void test_the_end_comes_again_when_what_it_asks_is_refused_at_once(void **state)
 {
     (void)state;
-    static const struct gather_kind KIND = {.size = sizeof(struct gather), .take = take, .refused = refused, .end = end};
+    static const struct gather_kind KIND = {
+        .size = sizeof(struct gather), .take = take, .refused = refused, .end = end};
     static struct one_node o;
     one_start(&o, 3); /* nobody leads, and nothing may wait for a leader */
     struct bounds none = BOUNDS_EVERY_DAY;

@@ -1,5 +1,5 @@
-/* GET /events at one node: nothing is written while nobody watches, a watcher that falls behind is told how much it missed, and whatever another node says
- * comes out as JSON under that node's name. */
+/* GET /events at one node: nothing is written while nobody watches, a watcher that falls behind is told how much it
+ * missed, and whatever another node says comes out as JSON under that node's name. */
 #include "one_node.h"
 
 #include "communication/json.h"
@@ -162,7 +162,8 @@ static void other_nodes_may_say_anything(void **state)
     one_peer_link(&o, PEER);
     watch("cache,protocol");
     one_take(&o, WATCHES);
-    static const char *const parts[] = {"", "{", "[]", "null", "{\"events\":{}}", "{\"a\":\"\n\"}", "}\n\ndata: {}", "{\"nodes\":7}"};
+    static const char *const parts[] = {
+        "", "{", "[]", "null", "{\"events\":{}}", "{\"a\":\"\n\"}", "}\n\ndata: {}", "{\"nodes\":7}"};
     for (size_t i = 0; i < 2 * sizeof parts / sizeof parts[0]; i++) {
         says("cache", parts[i / 2]);
         says("protocol", parts[i / 2]);

@@ -1,5 +1,5 @@
-/* Who may speak on a link, and what becomes of frames that somebody else has touched. The peer is the test: it dials, proves itself as a node does, and
- * then says what no node would. */
+/* Who may speak on a link, and what becomes of frames that somebody else has touched. The peer is the test: it dials,
+ * proves itself as a node does, and then says what no node would. */
 #include "one_node.h"
 
 #include "communication/peer_auth.h"
@@ -17,8 +17,8 @@ static const char SECRET[] = "a secret of all nodes";
 
 static struct one_node o;
 static struct peer_keys ours, theirs, strangers;
-static struct frame_codes in, out;  /* the peer's */
-static struct peer_hello heard;     /* the node's HELLO */
+static struct frame_codes in, out; /* the peer's */
+static struct peer_hello heard;    /* the node's HELLO */
 static uint8_t heard_proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
 
 static void make_keys(struct peer_keys *k, uint8_t of, uint8_t public_key[PEER_KEY_BYTES])
@@ -32,7 +32,8 @@ static int begin(void **state)
     (void)state;
     uint8_t unknown[PEER_KEY_BYTES];
     one_start(&o, 3);
-    ours = theirs = strangers = (struct peer_keys){.n = 2, .of = {{.node = SELF, .key.n = 1}, {.node = PEER, .key.n = 1}}};
+    ours = theirs = strangers =
+        (struct peer_keys){.n = 2, .of = {{.node = SELF, .key.n = 1}, {.node = PEER, .key.n = 1}}};
     make_keys(&ours, SELF, theirs.of[0].key.keys[0]);
     make_keys(&theirs, PEER, ours.of[1].key.keys[0]);
     make_keys(&strangers, 9, unknown);
@@ -54,8 +55,17 @@ static uint64_t refused(enum refused_reason why)
 
 static struct peer_msg hello(uint64_t nonce)
 {
-    return (struct peer_msg){.kind = PEER_HELLO, .u.hello = {.version = 1, .node = PEER, .to = SELF, .uuid = 77, .incarnation = 1, .name = SLICE_LIT("n2"),
-                                                             .client_host = SLICE_LIT("n2"), .resp_port = 1, .http_port = 2, .nonce = nonce}};
+    return (struct peer_msg){.kind = PEER_HELLO,
+                             .u.hello = {.version = 1,
+                                         .node = PEER,
+                                         .to = SELF,
+                                         .uuid = 77,
+                                         .incarnation = 1,
+                                         .name = SLICE_LIT("n2"),
+                                         .client_host = SLICE_LIT("n2"),
+                                         .resp_port = 1,
+                                         .http_port = 2,
+                                         .nonce = nonce}};
 }
 
 /* What the node has sent: one frame, whose body is the result. */
@@ -64,7 +74,8 @@ static slice_t sent(size_t *at)
     slice_t body = SLICE_NONE;
     size_t used = 0;
     const char *why;
-    if (frame_split(slice_of(o.to_peer.ptr + *at, o.to_peer.len - *at), LIMIT_FRAME_BYTES, &body, &used, &why) != FRAME_OK) {
+    if (frame_split(slice_of(o.to_peer.ptr + *at, o.to_peer.len - *at), LIMIT_FRAME_BYTES, &body, &used, &why) !=
+        FRAME_OK) {
         return SLICE_NONE;
     }
     *at += used;
@@ -91,7 +102,8 @@ static void greet(uint64_t nonce)
 /* The second, with what the test wants to prove. In one frame with `more`, if it is not NULL. */
 static void prove(uint64_t nonce, const char *secret, const struct peer_keys *keys, const struct peer_msg *more)
 {
-    uint8_t proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES], exchange[PEER_EXCHANGE_BYTES] = {1, 2, 3}, shared[PEER_EXCHANGE_BYTES];
+    uint8_t proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES], exchange[PEER_EXCHANGE_BYTES] = {1, 2, 3},
+                                                       shared[PEER_EXCHANGE_BYTES];
     struct peer_msg m = hello(nonce);
     slice_t with = secret != NULL ? slice_str(secret) : SLICE_NONE;
     size_t len = 0;
@@ -212,7 +224,8 @@ static void an_older_program_gets_plain_frames(void **state)
     assert_null(frame_check(sent(&at), NULL));
 }
 
-/* Somebody in between says for the peer that its program is older: the proof that comes back is not over the nonce that the peer has sent. */
+/* Somebody in between says for the peer that its program is older: the proof that comes back is not over the nonce that
+ * the peer has sent. */
 static void nobody_can_make_a_node_look_older(void **state)
 {
     (void)state;

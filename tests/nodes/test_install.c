@@ -1,5 +1,5 @@
-/* A follower that is sent a snapshot of half a million sessions and a million dead letters: it restores them beside what it has, a piece in a turn, and what it had is
- * freed outside of its loop. The longest step is printed. */
+/* A follower that is sent a snapshot of half a million sessions and a million dead letters: it restores them beside
+ * what it has, a piece in a turn, and what it had is freed outside of its loop. The longest step is printed. */
 #include "../queue/queue_full.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "communication/peer_codec.h"
@@ -16,7 +16,14 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-enum { PEER = 2, TERM = 5, SESSIONS = 500 * 1000, BATCH = 1000, PARTS = 3, MACHINES = 5 /* locks, queue, cache, users, transactions */ };
+enum {
+    PEER = 2,
+    TERM = 5,
+    SESSIONS = 500 * 1000,
+    BATCH = 1000,
+    PARTS = 3,
+    MACHINES = 5 /* locks, queue, cache, users, transactions */
+};
 
 static void put_piece(struct buf *out, uint8_t service, struct buf *records)
 {
@@ -27,13 +34,18 @@ static void put_piece(struct buf *out, uint8_t service, struct buf *records)
 
 static void put_sessions(struct buf *out)
 {
-    struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){.default_ttl_ms = 5000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 10});
+    struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){
+        .default_ttl_ms = 5000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 10});
     struct lock_out results;
     struct buf b = {0};
     lock_out_init(&results);
     for (uint64_t i = 1; i <= SESSIONS; i++) {
         buf_clear(&b);
-        lock_op_encode(&b, &(struct lock_op){.kind = LOCK_OP_SESSION_CREATE, .req = {9, i}, .low = i, .ttl_ms = LIMIT_TTL_MS_MAX, .owner = SLICE_LIT("a session")});
+        lock_op_encode(&b, &(struct lock_op){.kind = LOCK_OP_SESSION_CREATE,
+                                             .req = {9, i},
+                                             .low = i,
+                                             .ttl_ms = LIMIT_TTL_MS_MAX,
+                                             .owner = SLICE_LIT("a session")});
         lock_out_clear(&results);
         lock_sm_apply(sm, i, 1, 0, buf_slice(&b), &results);
     }
@@ -111,7 +123,13 @@ static void send_snapshot(struct one_node *o, uint32_t group, uint64_t index)
     one_leader_says(o, (struct raft_msg){.type = MSG_HEARTBEAT, .group = group, .from = PEER, .term = TERM});
     one_run(o, 1);
     o->step_us_max = 0;
-    one_leader_says(o, (struct raft_msg){.type = MSG_SNAPSHOT, .group = group, .from = PEER, .term = TERM, .index = index, .log_term = TERM, .last = true,
+    one_leader_says(o, (struct raft_msg){.type = MSG_SNAPSHOT,
+                                         .group = group,
+                                         .from = PEER,
+                                         .term = TERM,
+                                         .index = index,
+                                         .log_term = TERM,
+                                         .last = true,
                                          .data = SLICE_LIT("a file")});
     one_run(o, 1);
     print_message("installed: the longest step took %.1f ms\n", (double)o->step_us_max / 1000);

@@ -1,5 +1,5 @@
-/* Commands on keys where no node holds lines, since replicas may lie: the same replies as under Raft, the order of a pipeline, rights to fill, and what is
- * refused. The protocol is Raft's of one node, which says that it doubts. */
+/* Commands on keys where no node holds lines, since replicas may lie: the same replies as under Raft, the order of a
+ * pipeline, rights to fill, and what is refused. The protocol is Raft's of one node, which says that it doubts. */
 #include "consensus/protocol.h"
 #include "one_node.h"
 
@@ -55,13 +55,80 @@ static void assert_has(const char *text, const char *part)
     }
 }
 
-static const char *const commands[] = {
-        "GET a", "SET a 1", "GET a", "INCR a", "INCRBY a 40", "DECRBY a 2", "INCRBYFLOAT a 0.5", "INCR a", "APPEND a xyz", "STRLEN a", "GETRANGE a 1 3", "SETRANGE a 2 --", "GETSET a 7", "GETDEL a",
-        "GETDEL a", "SETNX b 1", "SETNX b 2", "SET b 3 XX GET", "SET b 4 IFEQ 9", "SET b 4 IFEQ 3", "SET b 5 NX", "SET c 1 FENCE lock 7", "SET c 2 FENCE lock 6", "SET c 3 FENCE lock 8", "DELEX b IFEQ 3",
-        "DELEX b IFEQ 4", "MSET d 1 e 2 f 3", "MGET d e f g", "EXISTS d e g d", "DEL d g", "TOUCH e", "TYPE e", "TYPE g", "MSETNX {t}1 a {t}2 b", "MSETNX {t}2 x {t}3 c", "RENAME {t}1 {t}4", "RENAME {t}1 {t}4",
-        "RENAMENX {t}2 {t}4", "COPY {t}2 {t}4", "COPY {t}2 {t}4 REPLACE", "MGET {t}1 {t}2 {t}3 {t}4", "SETBIT g 7 1", "GETBIT g 7", "BITCOUNT g", "BITPOS g 1", "EXPIRE g 100", "TTL g", "PERSIST g", "TTL g",
-        "EXPIRE g 100 XX", "SET h 1 EX 50", "TTL h", "GETEX h PERSIST", "TTL h", "SETEX h 9 x", "EXPIREAT h 1", "GET h", "OBJECT ENCODING g", "MEMORY USAGE g", "LCS {t}2 {t}4", "DBSIZE", "SCAN 0 MATCH {t}2 COUNT 1000",
-        "KEYS {t}4", "SCRIPT EXISTS x", "EVALSHA e4612211c9f8f51c257e26e056b0a654b3187242 2 {t}2 g b", "INCR {t}4", "SET", "GET", "CACHE.FLUSH", "CACHE.INVALIDATE none", "FLUSHALL", "DBSIZE", "RANDOMKEY", "GET e"};
+static const char *const commands[] = {"GET a",
+                                       "SET a 1",
+                                       "GET a",
+                                       "INCR a",
+                                       "INCRBY a 40",
+                                       "DECRBY a 2",
+                                       "INCRBYFLOAT a 0.5",
+                                       "INCR a",
+                                       "APPEND a xyz",
+                                       "STRLEN a",
+                                       "GETRANGE a 1 3",
+                                       "SETRANGE a 2 --",
+                                       "GETSET a 7",
+                                       "GETDEL a",
+                                       "GETDEL a",
+                                       "SETNX b 1",
+                                       "SETNX b 2",
+                                       "SET b 3 XX GET",
+                                       "SET b 4 IFEQ 9",
+                                       "SET b 4 IFEQ 3",
+                                       "SET b 5 NX",
+                                       "SET c 1 FENCE lock 7",
+                                       "SET c 2 FENCE lock 6",
+                                       "SET c 3 FENCE lock 8",
+                                       "DELEX b IFEQ 3",
+                                       "DELEX b IFEQ 4",
+                                       "MSET d 1 e 2 f 3",
+                                       "MGET d e f g",
+                                       "EXISTS d e g d",
+                                       "DEL d g",
+                                       "TOUCH e",
+                                       "TYPE e",
+                                       "TYPE g",
+                                       "MSETNX {t}1 a {t}2 b",
+                                       "MSETNX {t}2 x {t}3 c",
+                                       "RENAME {t}1 {t}4",
+                                       "RENAME {t}1 {t}4",
+                                       "RENAMENX {t}2 {t}4",
+                                       "COPY {t}2 {t}4",
+                                       "COPY {t}2 {t}4 REPLACE",
+                                       "MGET {t}1 {t}2 {t}3 {t}4",
+                                       "SETBIT g 7 1",
+                                       "GETBIT g 7",
+                                       "BITCOUNT g",
+                                       "BITPOS g 1",
+                                       "EXPIRE g 100",
+                                       "TTL g",
+                                       "PERSIST g",
+                                       "TTL g",
+                                       "EXPIRE g 100 XX",
+                                       "SET h 1 EX 50",
+                                       "TTL h",
+                                       "GETEX h PERSIST",
+                                       "TTL h",
+                                       "SETEX h 9 x",
+                                       "EXPIREAT h 1",
+                                       "GET h",
+                                       "OBJECT ENCODING g",
+                                       "MEMORY USAGE g",
+                                       "LCS {t}2 {t}4",
+                                       "DBSIZE",
+                                       "SCAN 0 MATCH {t}2 COUNT 1000",
+                                       "KEYS {t}4",
+                                       "SCRIPT EXISTS x",
+                                       "EVALSHA e4612211c9f8f51c257e26e056b0a654b3187242 2 {t}2 g b",
+                                       "INCR {t}4",
+                                       "SET",
+                                       "GET",
+                                       "CACHE.FLUSH",
+                                       "CACHE.INVALIDATE none",
+                                       "FLUSHALL",
+                                       "DBSIZE",
+                                       "RANDOMKEY",
+                                       "GET e"};
 
 static void test_same_replies(void **state)
 {
@@ -80,9 +147,12 @@ static void test_same_replies(void **state)
 static void test_pipeline(void **state)
 {
     struct one_node *o = *state;
-    one_send(o, 1, "GET p\r\nSET p 1\r\nGET p\r\nINCR p\r\nGET p\r\nGET p\r\nDEL p\r\nGET p\r\nSET p 5\r\nSET p 6\r\nGET p\r\n");
+    one_send(
+        o, 1,
+        "GET p\r\nSET p 1\r\nGET p\r\nINCR p\r\nGET p\r\nGET p\r\nDEL p\r\nGET p\r\nSET p 5\r\nSET p 6\r\nGET p\r\n");
     one_run(o, 50);
-    assert_string_equal(one_take(o, 1), "$-1\r\n+OK\r\n$1\r\n1\r\n:2\r\n$1\r\n2\r\n$1\r\n2\r\n:1\r\n$-1\r\n+OK\r\n+OK\r\n$1\r\n6\r\n");
+    assert_string_equal(one_take(o, 1),
+                        "$-1\r\n+OK\r\n$1\r\n1\r\n:2\r\n$1\r\n2\r\n$1\r\n2\r\n:1\r\n$-1\r\n+OK\r\n+OK\r\n$1\r\n6\r\n");
 }
 
 static void test_expiry(void **state)
@@ -161,7 +231,8 @@ static void test_too_early(void **state)
 static void test_refused(void **state)
 {
     struct one_node *o = *state;
-    static const char *const commands[] = {"CLIENT TRACKING ON", "CLIENT TRACKING ON BCAST", "CLIENT TRACKING ON REDIRECT 2", "SUBSCRIBE __redis__:invalidate"};
+    static const char *const commands[] = {"CLIENT TRACKING ON", "CLIENT TRACKING ON BCAST",
+                                           "CLIENT TRACKING ON REDIRECT 2", "SUBSCRIBE __redis__:invalidate"};
     one_ask(o, 1, "HELLO 3");
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         const char *said = one_ask(o, 1, commands[i]);
@@ -174,8 +245,9 @@ static void test_refused(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_same_replies), cmocka_unit_test(test_pipeline), cmocka_unit_test(test_expiry), cmocka_unit_test(test_rights),
-                                       cmocka_unit_test(test_looks),        cmocka_unit_test(test_little_room), cmocka_unit_test(test_refused),
-                                       cmocka_unit_test(test_too_early)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_same_replies), cmocka_unit_test(test_pipeline),
+                                       cmocka_unit_test(test_expiry),       cmocka_unit_test(test_rights),
+                                       cmocka_unit_test(test_looks),        cmocka_unit_test(test_little_room),
+                                       cmocka_unit_test(test_refused),      cmocka_unit_test(test_too_early)};
     return cmocka_run_group_tests(tests, begin, end);
 }

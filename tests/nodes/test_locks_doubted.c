@@ -1,4 +1,5 @@
-/* Locks on four nodes of which one may lie: clients at every node, what ends by time, who dies while he waits, and forged operations. */
+/* Locks on four nodes of which one may lie: clients at every node, what ends by time, who dies while he waits, and
+ * forged operations. */
 #include "four_nodes.h"
 
 #include "nodes/lock_manager/look.h"
@@ -87,7 +88,9 @@ static void who_hangs_up(void **state)
 
 /* --- what is due */
 
-struct seen { uint32_t due, anew; };
+struct seen {
+    uint32_t due, anew;
+};
 
 static void see(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
@@ -257,13 +260,17 @@ static uint64_t sent_by(struct four *f, int n)
     return four_node(f, n)->origin;
 }
 
-struct copied { struct buf op; };
+struct copied {
+    struct buf op;
+};
 
 static void copy_renew(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)index, (void)term, (void)digest;
     struct copied *c = arg;
-    slice_t op = payload.len > ENTRY_TIME_BYTES + 1 ? slice_of(payload.ptr + ENTRY_TIME_BYTES, payload.len - ENTRY_TIME_BYTES) : SLICE_NONE;
+    slice_t op = payload.len > ENTRY_TIME_BYTES + 1
+                     ? slice_of(payload.ptr + ENTRY_TIME_BYTES, payload.len - ENTRY_TIME_BYTES)
+                     : SLICE_NONE;
     if (c->op.len == 0 && op.len > 0 && op.ptr[0] == SERVICE_LOCKS && op.ptr[1] == LOCK_OP_RENEW) {
         buf_append_slice(&c->op, op);
     }
@@ -324,7 +331,8 @@ static void forged_operations(void **state)
     agree(f);
 }
 
-/* What the liar sees is signed for the node that asked; it sends the same bytes again, and then with a request id of its own. */
+/* What the liar sees is signed for the node that asked; it sends the same bytes again, and then with a request id of
+ * its own. */
 static void keys(void **state)
 {
     struct four *f = *state = four_start();

@@ -1,4 +1,5 @@
-/* Which arguments of a command are keys, topics and lock resources: rights are given by them, so none may be overlooked. */
+/* Which arguments of a command are keys, topics and lock resources: rights are given by them, so none may be
+ * overlooked. */
 #include "nodes/doors/door.h"
 
 #include <setjmp.h>
@@ -32,7 +33,8 @@ static void names_of(const char *line, char *out, size_t size)
     while (command_names(c, argv, argc, &run)) {
         for (uint32_t i = 0; i < run.n; i++) {
             slice_t name = argv[run.at + i * run.step];
-            len += (size_t)snprintf(out + len, size - len, "%s%c:%.*s", len > 0 ? " " : "", " ktr"[run.kind], (int)name.len, (const char *)name.ptr);
+            len += (size_t)snprintf(out + len, size - len, "%s%c:%.*s", len > 0 ? " " : "", " ktr"[run.kind],
+                                    (int)name.len, (const char *)name.ptr);
         }
     }
 }
@@ -40,7 +42,9 @@ static void names_of(const char *line, char *out, size_t size)
 static void test_names_of_each_kind(void **state)
 {
     (void)state;
-    static const struct { const char *line, *names; } rows[] = {
+    static const struct {
+        const char *line, *names;
+    } rows[] = {
         {"LOCK.ACQUIRE a EXCLUSIVE OWNER b", "r:a"},
         {"LOCK.ACQUIREALL SHARED 2 a b OWNER c", "r:a r:b"},
         {"LOCK.ACQUIREALL SHARED 5 a b OWNER c", ""},
@@ -83,12 +87,16 @@ static void test_names_of_each_kind(void **state)
 
 /* --- no row forgets its names */
 
-/* What the arguments in syntax lines are called; a new word goes into one of these, and decides whether rights are asked for it. */
+/* What the arguments in syntax lines are called; a new word goes into one of these, and decides whether rights are
+ * asked for it. */
 static const char NAMES_OF_THINGS[] = " destination key key1 key2 newkey resource source topic ";
 static const char OTHER_ARGUMENTS[] =
-    " arg argument bit bits bytes category clientname command consumer count cursor database decrement end event field function group id increment index last-id length lock_id message milliseconds "
-    "min-idle-time name numpayloads numkeys numreplicas numresources offset offset-or-time origin owner partition password pattern payload protover reason receipt rule script seconds secret "
-    "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time username value ";
+    " arg argument bit bits bytes category clientname command consumer count cursor database decrement end event field "
+    "function group id increment index last-id length lock_id message milliseconds "
+    "min-idle-time name numpayloads numkeys numreplicas numresources offset offset-or-time origin owner partition "
+    "password pattern payload protover reason receipt rule script seconds secret "
+    "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
+    "username value ";
 
 /* A command that its syntax allows, and the names in it. */
 struct made {
@@ -141,13 +149,16 @@ static slice_t one_of(slice_t alternatives, uint32_t pick)
 
 static void put_argument(struct made *m, slice_t w)
 {
-    bool is_word = w.len > 0 && w.ptr[0] >= 'a' && w.ptr[0] <= 'z', of_message = slice_eq(m->argv[m->argc - 1], SLICE_LIT("KEY"));
+    bool is_word = w.len > 0 && w.ptr[0] >= 'a' && w.ptr[0] <= 'z',
+         of_message = slice_eq(m->argv[m->argc - 1], SLICE_LIT("KEY"));
     slice_t value = is_word ? SLICE_LIT("1") : w;
     if (is_word && !of_message && is_among(NAMES_OF_THINGS, w)) {
         snprintf(m->names[m->n_names], sizeof m->names[0], "name%u", m->n_names);
         value = slice_str(m->names[m->n_names++]);
     } else if (is_word && !of_message && !is_among(OTHER_ARGUMENTS, w) && strstr(m->cmd->name, "SUBSCRIBE") == NULL) {
-        fail_msg("%s: is its \"%.*s\" the name of a key, topic or resource? Put the word into one of the lists of this test", m->cmd->name, (int)w.len, (const char *)w.ptr);
+        fail_msg(
+            "%s: is its \"%.*s\" the name of a key, topic or resource? Put the word into one of the lists of this test",
+            m->cmd->name, (int)w.len, (const char *)w.ptr);
     }
     m->argv[m->argc++] = value;
 }
@@ -157,7 +168,8 @@ static void make(struct made *m, slice_t syntax)
 {
     while (syntax.len > 0) {
         slice_t w = take_until(&syntax, ' ');
-        bool bracket = w.len > 2 && (w.ptr[0] == '[' || w.ptr[0] == '<') && (w.ptr[w.len - 1] == ']' || w.ptr[w.len - 1] == '>');
+        bool bracket =
+            w.len > 2 && (w.ptr[0] == '[' || w.ptr[0] == '<') && (w.ptr[w.len - 1] == ']' || w.ptr[w.len - 1] == '>');
         if (!bracket) {
             if (w.len > 0) {
                 put_argument(m, w);
@@ -165,7 +177,8 @@ static void make(struct made *m, slice_t syntax)
             continue;
         }
         slice_t in = one_of(slice_of(w.ptr + 1, w.len - 2), m->pick);
-        bool repeats = in.len > 3 && memcmp(in.ptr + in.len - 3, "...", 3) == 0, is_literal = w.ptr[0] == '<' && memchr(in.ptr, ' ', in.len) == NULL;
+        bool repeats = in.len > 3 && memcmp(in.ptr + in.len - 3, "...", 3) == 0,
+             is_literal = w.ptr[0] == '<' && memchr(in.ptr, ' ', in.len) == NULL;
         if (is_literal) {
             m->argv[m->argc++] = in;
         } else if (!repeats) {

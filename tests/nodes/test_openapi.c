@@ -1,4 +1,5 @@
-/* share/openapi.json describes each route of the HTTP door, and no other. That answers are as it says: tests/process/test_openapi.py. */
+/* share/openapi.json describes each route of the HTTP door, and no other. That answers are as it says:
+ * tests/process/test_openapi.py. */
 #include "nodes/doors/counter.h"
 #include "nodes/doors/http_door.h"
 
@@ -9,7 +10,8 @@
 #include <string.h>
 #include <cmocka.h>
 
-static const char *const METHODS[] = {[METHOD_GET] = "get", [METHOD_POST] = "post", [METHOD_PUT] = "put", [METHOD_DELETE] = "delete"};
+static const char *const METHODS[] = {
+    [METHOD_GET] = "get", [METHOD_POST] = "post", [METHOD_PUT] = "put", [METHOD_DELETE] = "delete"};
 
 /* Of a documented path: what a row has, since a row that ends in '/' takes all that follows. */
 static bool is_described_as(const struct route *r, const char *path)
@@ -22,7 +24,8 @@ static bool has_parameter(const json_t *operation, const char *name)
 {
     size_t i;
     const json_t *p;
-    json_array_foreach(json_object_get(operation, "parameters"), i, p) {
+    json_array_foreach(json_object_get(operation, "parameters"), i, p)
+    {
         if (strcmp(json_string_value(json_object_get(p, "name")), name) == 0) {
             return true;
         }
@@ -34,7 +37,8 @@ static const json_t *operation_of(json_t *paths, const struct route *r)
 {
     const char *path;
     json_t *methods;
-    json_object_foreach(paths, path, methods) {
+    json_object_foreach(paths, path, methods)
+    {
         const json_t *found = is_described_as(r, path) ? json_object_get(methods, METHODS[r->method]) : NULL;
         if (found != NULL) {
             return found;
@@ -47,12 +51,15 @@ static uint32_t complain_of_row(json_t *paths, const struct route *r)
 {
     const json_t *operation = operation_of(paths, r);
     if (operation == NULL) {
-        print_error("%s %s has a route, and share/openapi.json does not describe it: add \"%s%s\" to \"paths\" there, with \"%s\", its parameters and its answers\n",
-                    METHODS[r->method], r->path, r->path, r->path[1] != '\0' && r->path[strlen(r->path) - 1] == '/' ? "{name}" : "", METHODS[r->method]);
+        print_error("%s %s has a route, and share/openapi.json does not describe it: add \"%s%s\" to \"paths\" there, "
+                    "with \"%s\", its parameters and its answers\n",
+                    METHODS[r->method], r->path, r->path,
+                    r->path[1] != '\0' && r->path[strlen(r->path) - 1] == '/' ? "{name}" : "", METHODS[r->method]);
         return 1;
     }
     if (r->name != NULL && !has_parameter(operation, r->name)) {
-        print_error("%s %s needs the parameter \"%s\", and share/openapi.json does not describe that\n", METHODS[r->method], r->path, r->name);
+        print_error("%s %s needs the parameter \"%s\", and share/openapi.json does not describe that\n",
+                    METHODS[r->method], r->path, r->name);
         return 1;
     }
     return 0;
@@ -60,7 +67,7 @@ static uint32_t complain_of_row(json_t *paths, const struct route *r)
 
 static bool has_route(const char *path, const char *method)
 {
-    counters_each(k) {
+    counters_each (k) {
         for (const struct route_rows *const *file = k->routes; file != NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++) {
                 const struct route *r = &(*file)->rows[i];
@@ -88,7 +95,7 @@ static void test_each_route_is_described(void **state)
     (void)state;
     json_t *document = described();
     uint32_t rows = 0, complaints = 0;
-    counters_each(k) {
+    counters_each (k) {
         for (const struct route_rows *const *file = k->routes; file != NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++, rows++) {
                 complaints += complain_of_row(json_object_get(document, "paths"), &(*file)->rows[i]);
@@ -106,8 +113,10 @@ static void test_no_other_is_described(void **state)
     json_t *document = described(), *methods, *operation;
     const char *path, *method;
     uint32_t complaints = 0;
-    json_object_foreach(json_object_get(document, "paths"), path, methods) {
-        json_object_foreach(methods, method, operation) {
+    json_object_foreach(json_object_get(document, "paths"), path, methods)
+    {
+        json_object_foreach(methods, method, operation)
+        {
             if (strcmp(method, "parameters") != 0 && !has_route(path, method)) {
                 print_error("share/openapi.json describes %s %s, which has no route\n", method, path);
                 complaints++;

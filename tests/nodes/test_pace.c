@@ -107,8 +107,12 @@ static void load_is_forgotten_after_a_pause(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(few_writers_never_wait), cmocka_unit_test(a_wave_leaves_when_all_are_back),  cmocka_unit_test(newcomers_wait_for_the_wave_before),
-        cmocka_unit_test(nobody_waits_long),      cmocka_unit_test(one_who_stays_soon_waits_no_more), cmocka_unit_test(load_is_forgotten_after_a_pause),
+        cmocka_unit_test(few_writers_never_wait),
+        cmocka_unit_test(a_wave_leaves_when_all_are_back),
+        cmocka_unit_test(newcomers_wait_for_the_wave_before),
+        cmocka_unit_test(nobody_waits_long),
+        cmocka_unit_test(one_who_stays_soon_waits_no_more),
+        cmocka_unit_test(load_is_forgotten_after_a_pause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* Queues and streams on four nodes of which one may lie: clients at every node, who waits, what is due, members that die, and forged operations. */
+/* Queues and streams on four nodes of which one may lie: clients at every node, who waits, what is due, members that
+ * die, and forged operations. */
 #include "four_nodes.h"
 
 #include "nodes/node_state.h"
@@ -140,13 +141,16 @@ static void streams(void **state)
 
 /* --- what is due */
 
-struct seen { uint32_t ticks; };
+struct seen {
+    uint32_t ticks;
+};
 
 static void see(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)index, (void)term, (void)digest;
     struct seen *s = arg;
-    s->ticks += payload.len > ENTRY_TIME_BYTES + 1 && payload.ptr[ENTRY_TIME_BYTES] == SERVICE_QUEUE && payload.ptr[ENTRY_TIME_BYTES + 1] == QUEUE_OP_TICK;
+    s->ticks += payload.len > ENTRY_TIME_BYTES + 1 && payload.ptr[ENTRY_TIME_BYTES] == SERVICE_QUEUE &&
+                payload.ptr[ENTRY_TIME_BYTES + 1] == QUEUE_OP_TICK;
 }
 
 static void what_is_due(void **state)
@@ -225,7 +229,10 @@ static void restart(void **state)
 
 /* --- a node that lies */
 
-static uint64_t refused(struct four *f) { return metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY); }
+static uint64_t refused(struct four *f)
+{
+    return metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY);
+}
 
 static void forge(struct four *f, uint8_t service, const struct buf *op, bool let_through)
 {
@@ -258,7 +265,12 @@ static void put_claim(struct buf *b, uint64_t topic, uint64_t generation)
 {
     uint8_t part[12] = {0};
     le64_put(part + 4, generation);
-    queue_put_claim(b, &(struct queue_claim){.topic = topic, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("liar"), .count = 10, .n_parts = 1, .parts = slice_of(part, 12)});
+    queue_put_claim(b, &(struct queue_claim){.topic = topic,
+                                             .group = SLICE_LIT("g"),
+                                             .consumer = SLICE_LIT("liar"),
+                                             .count = 10,
+                                             .n_parts = 1,
+                                             .parts = slice_of(part, 12)});
 }
 
 static void forged_operations(void **state)
@@ -270,9 +282,12 @@ static void forged_operations(void **state)
     uint64_t topic = topic_id(f), liar = four_node(f, 3)->origin, other = four_node(f, 1)->origin;
     queue_put_drop(head(&b, QUEUE_OP_DROP, liar), topic);
     forge(f, SERVICE_QUEUE, &b, false);
-    queue_put_open(head(&b, QUEUE_OP_OPEN, liar), &(struct queue_open){.topic = 77, .version = 77, .name = SLICE_LIT("u"), .config = {.partitions = 1}});
+    queue_put_open(
+        head(&b, QUEUE_OP_OPEN, liar),
+        &(struct queue_open){.topic = 77, .version = 77, .name = SLICE_LIT("u"), .config = {.partitions = 1}});
     forge(f, SERVICE_QUEUE, &b, false);
-    queue_put_release(head(&b, QUEUE_OP_RELEASE, other), &(struct queue_release){.topic = topic, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("ann")});
+    queue_put_release(head(&b, QUEUE_OP_RELEASE, other),
+                      &(struct queue_release){.topic = topic, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("ann")});
     forge(f, SERVICE_QUEUE, &b, false);
     buf_clear(&b);
     topic_put_head(&b, &(struct topic_head){.kind = TOPIC_OP_CONFIRM, .req = {liar, 1}});
@@ -281,18 +296,22 @@ static void forged_operations(void **state)
     buf_clear(&b);
     topic_put_head(&b, &(struct topic_head){.kind = TOPIC_OP_JOIN, .req = {liar, 2}});
     topic_put_join(&b, 1);
-    topic_put_join_item(&b, &(struct topic_join){.topic = topic, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("bob"), .ttl_ms = 600000, .node = 2});
+    topic_put_join_item(
+        &b, &(struct topic_join){
+                .topic = topic, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("bob"), .ttl_ms = 600000, .node = 2});
     forge(f, SERVICE_TOPICS, &b, false);
     put_claim(head(&b, QUEUE_OP_CLAIM, liar), topic, UINT64_MAX); /* would keep ann out for ever */
     forge(f, SERVICE_QUEUE, &b, true);
     queue_put_publish(head(&b, QUEUE_OP_PUBLISH, liar), 1);
-    queue_put_item(&b, &(struct publish_item){.topic = topic, .trim_maxlen = UINT64_MAX, .body = SLICE_LIT("no message")});
+    queue_put_item(&b,
+                   &(struct publish_item){.topic = topic, .trim_maxlen = UINT64_MAX, .body = SLICE_LIT("no message")});
     forge(f, SERVICE_QUEUE, &b, true);
     buf_fini(&b);
     struct partition_info p;
     assert_true(queue_sm_partition(node_queue(four_node(f, 1), 0), topic, 0, &p));
     assert_true(p.last_id.ms > 0 && p.last_id.ms < UINT64_C(1) << 42); /* not the end of time */
-    has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann"), "payload"); /* what cannot be read is an empty message */
+    has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann"),
+        "payload"); /* what cannot be read is an empty message */
     has(four_ask(f, 2, 0, "QUEUE.PUBLISHBATCH t 2 a b"), "t:");
     has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann COUNT 10"), "payload");
     agree(f);

@@ -52,9 +52,12 @@ static void a_pipeline_is_carried_out_in_its_order(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "XADD s 1-1 f v");
-    one_send(o, 1, "XADD s 2-1 f v\r\nXADD s 3-1 f v\r\nXLEN s\r\nXDEL s 3-1\r\nXGROUP CREATE s g 0\r\nXREADGROUP GROUP g c STREAMS s >\r\nXACK s g 1-1 2-1\r\nXLEN s\r\n");
+    one_send(o, 1,
+             "XADD s 2-1 f v\r\nXADD s 3-1 f v\r\nXLEN s\r\nXDEL s 3-1\r\nXGROUP CREATE s g 0\r\nXREADGROUP GROUP g c "
+             "STREAMS s >\r\nXACK s g 1-1 2-1\r\nXLEN s\r\n");
     one_run(o, 100);
-    assert_string_equal(one_take(o, 1), "$3\r\n2-1\r\n$3\r\n3-1\r\n:3\r\n:1\r\n+OK\r\n*1\r\n*2\r\n$1\r\ns\r\n*2\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n"
+    assert_string_equal(one_take(o, 1), "$3\r\n2-1\r\n$3\r\n3-1\r\n:3\r\n:1\r\n+OK\r\n*1\r\n*2\r\n$1\r\ns\r\n*2\r\n*"
+                                        "2\r\n$3\r\n1-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n"
                                         "*2\r\n$3\r\n2-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n:2\r\n:2\r\n");
 }
 

@@ -1,4 +1,5 @@
-/* A replica that was removed from its group: on whose word it ends, and when the group may have another one here (src/nodes/base_node/retire.c).
+/* A replica that was removed from its group: on whose word it ends, and when the group may have another one here
+ * (src/nodes/base_node/retire.c).
  *
  * Node 2 is made up: it leads every group. */
 #include "one_node.h"
@@ -113,7 +114,9 @@ static uint64_t asked(uint8_t kind, uint8_t service, uint8_t what)
         frame_read(&r, body);
         while (frame_next(&r, &m)) {
             slice_t op = m.kind == PEER_FORWARD ? m.u.forward.payload : SLICE_NONE;
-            req = op.len > 1 && m.u.forward.kind == kind && op.ptr[0] == service && (what == 0 || op.ptr[1] == what) ? m.u.forward.req : req;
+            req = op.len > 1 && m.u.forward.kind == kind && op.ptr[0] == service && (what == 0 || op.ptr[1] == what)
+                      ? m.u.forward.req
+                      : req;
         }
         at += used;
     }
@@ -139,7 +142,8 @@ static void answers(uint64_t req, uint64_t removed_term)
     snprintf(text, sizeof text, ":%llu\r\n", (unsigned long long)removed_term);
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
     number++;
-    m.u.forward_reply = (struct peer_forward_reply){.req = req, .payload = slice_str(text), .number = number, .leader = PEER};
+    m.u.forward_reply =
+        (struct peer_forward_reply){.req = req, .payload = slice_str(text), .number = number, .leader = PEER};
     one_peer_says(&o, &m);
 }
 
@@ -262,7 +266,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_the_next_replica_waits_until_nothing_is_left_of_the_last, begin, end),
         cmocka_unit_test_setup_teardown(test_what_clients_asked_is_sent_on, begin, end),
         cmocka_unit_test_setup_teardown(test_who_watches_hears_that_it_moved, begin, end),
-        cmocka_unit_test_setup_teardown(test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing, begin_first, end),
+        cmocka_unit_test_setup_teardown(test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing, begin_first,
+                                        end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

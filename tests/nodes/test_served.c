@@ -1,4 +1,5 @@
-/* Groups divided among services by NODE_TYPE: the division, its line, where groups go, and a cluster that begins with it. */
+/* Groups divided among services by NODE_TYPE: the division, its line, where groups go, and a cluster that begins with
+ * it. */
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
@@ -57,7 +58,11 @@ static void the_words_are_those_of_the_setting(void **state)
 static void groups_are_divided_in_proportion(void **state)
 {
     (void)state;
-    const struct { uint32_t groups; uint32_t serves[10]; const char *line; } cases[] = {
+    const struct {
+        uint32_t groups;
+        uint32_t serves[10];
+        const char *line;
+    } cases[] = {
         {6, {ALL, ALL, ALL}, ""},
         {18, {1, 1, 1, 2, 2, 2, 4, 4, 4}, "NODE_TYPES=lock_manager:6,queue_node:6,cache_node:6\n"},
         {18, {1, 1, 1, 6, 6, 6, 6, 6, 6}, "NODE_TYPES=lock_manager:6,queue_node+cache_node:12\n"},
@@ -66,7 +71,9 @@ static void groups_are_divided_in_proportion(void **state)
         {2, {1, 2, 4}, "too few groups"},
         {1, {LOCKS | CACHE}, "NODE_TYPES=lock_manager+cache_node:1\n"},
         {8, {ALL, ALL, ALL, CACHE}, "NODE_TYPES=lock_manager+queue_node:4,cache_node:4\n"},
-        {1024, {1, ALL, ALL, ALL, ALL, ALL, ALL, ALL, 4}, "NODE_TYPES=lock_manager:356,queue_node:312,cache_node:356\n"},
+        {1024,
+         {1, ALL, ALL, ALL, ALL, ALL, ALL, ALL, 4},
+         "NODE_TYPES=lock_manager:356,queue_node:312,cache_node:356\n"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         assert_string_equal(divided(cases[i].groups, cases[i].serves), cases[i].line);
@@ -77,14 +84,20 @@ static void a_line_is_read_as_it_was_written(void **state)
 {
     (void)state;
     struct served s;
-    slice_t created = SLICE_LIT("GROUPS=18\nNODE_TYPES=lock_manager:6,queue_node+cache_node:12\nCACHE_LEASE=2000\n"), line = served_line(created);
+    slice_t created = SLICE_LIT("GROUPS=18\nNODE_TYPES=lock_manager:6,queue_node+cache_node:12\nCACHE_LEASE=2000\n"),
+            line = served_line(created);
     assert_true(served_read(line, 18, &s));
     assert_string_equal(line_of(&s), "NODE_TYPES=lock_manager:6,queue_node+cache_node:12\n");
     assert_int_equal(served_in(&s, 5), LOCKS);
     assert_int_equal(served_in(&s, 6), QUEUES | CACHE);
     assert_int_equal(served_by(&s, LOCKS | QUEUES), LOCKS);
-    const char *const bad[] = {"NODE_TYPES=lock_manager:6\n", "NODE_TYPES=brain:18\n", "NODE_TYPES=lock_manager\n", "NODE_TYPES=lock_manager:0,cache_node:18\n",
-                               "NODE_TYPES=lock_manager:9,lock_manager:9\n", "NODE_TYPES=:18\n", "NODE_TYPES=lock_manager:99999999999999999999\n",
+    const char *const bad[] = {"NODE_TYPES=lock_manager:6\n",
+                               "NODE_TYPES=brain:18\n",
+                               "NODE_TYPES=lock_manager\n",
+                               "NODE_TYPES=lock_manager:0,cache_node:18\n",
+                               "NODE_TYPES=lock_manager:9,lock_manager:9\n",
+                               "NODE_TYPES=:18\n",
+                               "NODE_TYPES=lock_manager:99999999999999999999\n",
                                "NODE_TYPES=lock_manager:1x8\n"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         assert_false(served_read(served_line(slice_str(bad[i])), 18, &s));
@@ -102,7 +115,8 @@ static void only_a_division_changes_the_key_and_half_of_it_stays(void **state)
     assert_true(other != served_key(key, SLICE_LIT("NODE_TYPES=queue_node:6\n")));
 }
 
-/* Each group is on nodes that serve all it has, on as many as there may be; where nobody does, somebody has it all the same. */
+/* Each group is on nodes that serve all it has, on as many as there may be; where nobody does, somebody has it all the
+ * same. */
 static void groups_go_to_nodes_that_serve_them(void **state)
 {
     (void)state;
@@ -124,7 +138,10 @@ static void groups_go_to_nodes_that_serve_them(void **state)
     assert_true(rows[11 * 3] != 0 && rows[11 * 3 + 2] != 0);
 }
 
-static void serve_queues(struct node_options *n) { n->serves = QUEUES; }
+static void serve_queues(struct node_options *n)
+{
+    n->serves = QUEUES;
+}
 
 static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
 {
@@ -134,7 +151,8 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     assert_true(o.stopped); /* to begin again, now that it knows them */
     one_begin_again(&o);
     one_open(&o, 1, DOOR_RESP);
-    assert_non_null(strstr(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"), "-NOSERVICE this cluster has no lock_manager, it was created with NODE_TYPE=queue_node"));
+    assert_non_null(strstr(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"),
+                           "-NOSERVICE this cluster has no lock_manager, it was created with NODE_TYPE=queue_node"));
     assert_non_null(strstr(one_ask(&o, 1, "get a"), "NODE_TYPE=cache_node"));
     assert_non_null(strstr(one_ask(&o, 1, "NOSUCH a"), "-ERR unknown command"));
     assert_string_equal(one_ask(&o, 1, "PING"), "+PONG\r\n");

@@ -1,4 +1,5 @@
-/* What a node counts as silence of a leader (docs/internals/raft.md, "Silence"): not what it has not read yet, nor what stands behind other bytes.
+/* What a node counts as silence of a leader (docs/internals/raft.md, "Silence"): not what it has not read yet, nor what
+ * stands behind other bytes.
  *
  * Node 2 is made up: it leads a group in which this node votes, and falls silent. */
 #include "one_node.h"
@@ -29,7 +30,10 @@ static void makes_voter(void)
     struct buf payload = {0}, run = {0};
     consensus_config_encode(&config, &payload);
     entry_encode(&run, TERM, ENTRY_CONFIG, buf_slice(&payload));
-    one_leader_says(&o, (struct raft_msg){.type = MSG_APPEND, .group = group, .from = PEER, .term = TERM, .n_entries = 1, .data = buf_slice(&run)});
+    one_leader_says(
+        &o,
+        (struct raft_msg){
+            .type = MSG_APPEND, .group = group, .from = PEER, .term = TERM, .n_entries = 1, .data = buf_slice(&run)});
     consensus_set_may_vote(o.node->groups[group].consensus, true);
     buf_fini(&payload);
     buf_fini(&run);
@@ -41,7 +45,8 @@ static int begin(void **state)
     (void)state;
     for (uint32_t members = 4; members < 20; members++) {
         one_start(&o, members);
-        for (group = 0; group < o.options.groups && config_find(&o.node->groups[group].placement, o.options.self) >= 0; group++) {
+        for (group = 0; group < o.options.groups && config_find(&o.node->groups[group].placement, o.options.self) >= 0;
+             group++) {
         }
         if (group < o.options.groups) {
             break;

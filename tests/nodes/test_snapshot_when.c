@@ -1,4 +1,5 @@
-/* The rule by which groups are snapshotted, played through with arithmetic alone: states from 1 MB to 100 GB, even and uneven loads, disks that fill. */
+/* The rule by which groups are snapshotted, played through with arithmetic alone: states from 1 MB to 100 GB, even and
+ * uneven loads, disks that fill. */
 #include "nodes/base_node/snapshot_when.h"
 
 #include <setjmp.h>
@@ -15,11 +16,11 @@ enum { GROUPS = 6 };
 
 struct play {
     struct snapshot_disk disk;
-    uint64_t at;                 /* written to the log so far */
-    uint64_t from[GROUPS];       /* UINT64_MAX: nothing since the snapshot */
-    uint64_t live[GROUPS];       /* what a snapshot would write now */
-    uint64_t newest[GROUPS];     /* what the newest wrote */
-    uint64_t disk_bytes;         /* 0: endless */
+    uint64_t at;             /* written to the log so far */
+    uint64_t from[GROUPS];   /* UINT64_MAX: nothing since the snapshot */
+    uint64_t live[GROUPS];   /* what a snapshot would write now */
+    uint64_t newest[GROUPS]; /* what the newest wrote */
+    uint64_t disk_bytes;     /* 0: endless */
     uint64_t snapshots, snapshot_bytes, log_most;
 };
 
@@ -57,7 +58,8 @@ static void write_to(struct play *p, int g, uint64_t bytes, uint64_t grows)
     p->live[g] += grows;
     measure(p);
     for (int i = 0; i < GROUPS; i++) {
-        struct snapshot_group use = {.log = p->from[i] == UINT64_MAX ? 0 : p->at - p->from[i], .state = p->newest[i],
+        struct snapshot_group use = {.log = p->from[i] == UINT64_MAX ? 0 : p->at - p->from[i],
+                                     .state = p->newest[i],
                                      .dead = p->newest[i] > p->live[i] ? p->newest[i] - p->live[i] : 0};
         if (snapshot_is_due(&p->disk, &use)) {
             assert_true(p->live[i] <= p->disk.room); /* beside the older one */
@@ -84,7 +86,10 @@ static const int even[] = {0, 1, 2, 3, 4, 5}, uneven[] = {0, 0, 0, 0, 1, 0, 0, 0
 static void test_snapshots_write_little_at_any_size(void **state)
 {
     (void)state;
-    const struct { const int *share; int n; } loads[] = {{even, 6}, {uneven, 16}, {one, 1}};
+    const struct {
+        const int *share;
+        int n;
+    } loads[] = {{even, 6}, {uneven, 16}, {one, 1}};
     for (uint64_t size = MB; size <= 100 * GB; size *= 10) {
         for (size_t l = 0; l < 3; l++) {
             struct play p;
@@ -113,7 +118,8 @@ static void test_an_idle_group_does_not_hold_the_log(void **state)
     assert_int_equal(p.newest[3], 100);
 }
 
-/* Nearer to full the log is kept short, so that the next snapshot always fits (write_to), at the price of more of them. */
+/* Nearer to full the log is kept short, so that the next snapshot always fits (write_to), at the price of more of them.
+ */
 static void test_the_log_leaves_room_for_snapshots(void **state)
 {
     (void)state;
@@ -142,7 +148,8 @@ static void test_what_is_deleted_gives_its_room_back(void **state)
     struct snapshot_disk d = {.log_least = 64 * MB, .state = 8 * GB, .log = 100 * MB, .room = 100 * GB};
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 100, .state = GB, .dead = GB}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = GB / 2}));
-    assert_false(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = GB / 3})); /* it would write more than it frees */
+    assert_false(snapshot_is_due(
+        &d, &(struct snapshot_group){.state = GB, .dead = GB / 3})); /* it would write more than it frees */
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 5 * MB, .state = 100, .dead = MB}));
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){0}));
 }
@@ -154,7 +161,8 @@ static void test_a_full_disk_takes_what_it_can_get(void **state)
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 100000, .state = 1000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.dead = 100000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = 20 * MB}));
-    assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 100000, .state = GB})); /* a gigabyte for a hundred kilobytes */
+    assert_false(snapshot_is_due(
+        &d, &(struct snapshot_group){.log = 100000, .state = GB})); /* a gigabyte for a hundred kilobytes */
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 1000}));
 }
 

@@ -1,4 +1,5 @@
-/* Snapshots of a group at the limits of what it may hold: none of their pieces is long, and whatever was ever written is read back. */
+/* Snapshots of a group at the limits of what it may hold: none of their pieces is long, and whatever was ever written
+ * is read back. */
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/lock_manager/look.h"
 #include "one_node.h"
@@ -9,7 +10,14 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-enum { SESSIONS = 800000, NAME_BYTES = 60, LOCKS = 1, PIECE_BYTES_MAX = 256 * 1024, OLD_PIECE_BYTES_MAX = 80 * 1024 * 1024, SLICES_MAX = 4 };
+enum {
+    SESSIONS = 800000,
+    NAME_BYTES = 60,
+    LOCKS = 1,
+    PIECE_BYTES_MAX = 256 * 1024,
+    OLD_PIECE_BYTES_MAX = 80 * 1024 * 1024,
+    SLICES_MAX = 4
+};
 
 static int begin(void **state)
 {
@@ -65,14 +73,19 @@ static uint64_t sessions(const struct one_node *o)
 /* Records of a lock table with that many sessions. */
 static void many_sessions(struct buf *out)
 {
-    struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){.default_ttl_ms = 5000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 10});
+    struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){
+        .default_ttl_ms = 5000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 10});
     struct lock_out results;
     struct buf op = {0};
     char name[NAME_BYTES + 1];
     lock_out_init(&results);
     for (uint64_t i = 1; i <= SESSIONS; i++) {
         snprintf(name, sizeof name, "%0*llu", NAME_BYTES, (unsigned long long)i);
-        struct lock_op o = {.kind = LOCK_OP_SESSION_CREATE, .req = {9, i}, .low = i, .ttl_ms = 24 * 60 * 60 * 1000, .owner = slice_str(name)};
+        struct lock_op o = {.kind = LOCK_OP_SESSION_CREATE,
+                            .req = {9, i},
+                            .low = i,
+                            .ttl_ms = 24 * 60 * 60 * 1000,
+                            .owner = slice_str(name)};
         buf_clear(&op);
         lock_op_encode(&op, &o);
         lock_out_clear(&results);

@@ -181,7 +181,7 @@ static void test_bodies_of_those_who_may(void **state)
     buf_put_u8(&rest, 0);
     one_send(o, HTTP, (const char *)rest.ptr);
     buf_fini(&rest);
-    assert_begins(one_take(o, HTTP), "HTTP/1.1 400 "); /* blanks are no JSON */
+    assert_begins(one_take(o, HTTP), "HTTP/1.1 400 ");                     /* blanks are no JSON */
     post(o, "/livez", "", LIMIT_HTTP_BODY_BYTES, LIMIT_PREAUTH_BYTES + 1); /* open to all, but not for this */
     assert_begins(one_take(o, HTTP), "HTTP/1.1 413 ");
     assert_false(is_open(o, HTTP));
@@ -199,7 +199,8 @@ static void test_links(void **state)
     one_peer_opens(o);
     assert_int_equal(metrics_get_at(&o->node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER), before + 1);
     one_run(o, 4000); /* all are gone, not one after the other */
-    assert_int_equal(metrics_get_at(&o->node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER), before + 1 + LIMIT_PREAUTH_LINKS);
+    assert_int_equal(metrics_get_at(&o->node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER),
+                     before + 1 + LIMIT_PREAUTH_LINKS);
 }
 
 int main(void)

@@ -1,4 +1,5 @@
-/* What a node answers does not depend on the term of its groups, whose bytes travel in some answers: the same commands, in every term that a byte can tell apart. */
+/* What a node answers does not depend on the term of its groups, whose bytes travel in some answers: the same commands,
+ * in every term that a byte can tell apart. */
 #include "one_node.h"
 
 #include "utils/buf.h"
@@ -7,13 +8,52 @@
 #include <stdarg.h>
 #include <cmocka.h>
 
-static const char *const COMMANDS[] = {
-    "SET a 1", "GET a", "INCR a", "SET a x XX GET", "SETEX b 100 2", "APPEND b 3", "DEL a", "MSET c 1 d 2", "MGET c d e", "SET big 1 NX", "INCR nothing", "INCRBYFLOAT c 1.5",
-    "MSETNX {t}1 1 {t}2 2", "MSETNX {t}1 1 {t}3 3", "RENAME {t}1 {t}4", "RENAME {t}1 {t}4", "COPY {t}4 {t}5", "RENAMENX {t}4 {t}5", "CACHE.LEASE f", "SET f 1 FILL 1",
-    "CACHE.LEASE {t}5", "CACHE.LEASE f", "CACHE.LEASE f ABANDON 7", "DBSIZE", "KEYS c*", "FLUSHALL", "DBSIZE",
-    "LOCK.ACQUIRE r EXCLUSIVE OWNER a TTL 60000", "LOCK.ACQUIRE r EXCLUSIVE OWNER b", "LOCK.RELEASE r 1", "LOCK.ACQUIREALL EXCLUSIVE 2 {r}1 {r}2 OWNER a", "SESSION.CREATE TTL 60000",
-    "QUEUE.CREATE q PARTITIONS 2", "QUEUE.CREATE q PARTITIONS 3", "QUEUE.PUBLISH q one KEY k", "QUEUE.PUBLISH q two KEY k", "QUEUE.CONSUME q GROUP g CONSUMER c COUNT 1",
-    "QUEUE.PEEK q 0", "QUEUE.LIST", "XADD s 1-1 f v", "XADD s 1-1 f v", "XLEN s", "XRANGE s - +", "XGROUP CREATE s g 0", "XREADGROUP GROUP g c STREAMS s >", "XACK s g 1-1"};
+static const char *const COMMANDS[] = {"SET a 1",
+                                       "GET a",
+                                       "INCR a",
+                                       "SET a x XX GET",
+                                       "SETEX b 100 2",
+                                       "APPEND b 3",
+                                       "DEL a",
+                                       "MSET c 1 d 2",
+                                       "MGET c d e",
+                                       "SET big 1 NX",
+                                       "INCR nothing",
+                                       "INCRBYFLOAT c 1.5",
+                                       "MSETNX {t}1 1 {t}2 2",
+                                       "MSETNX {t}1 1 {t}3 3",
+                                       "RENAME {t}1 {t}4",
+                                       "RENAME {t}1 {t}4",
+                                       "COPY {t}4 {t}5",
+                                       "RENAMENX {t}4 {t}5",
+                                       "CACHE.LEASE f",
+                                       "SET f 1 FILL 1",
+                                       "CACHE.LEASE {t}5",
+                                       "CACHE.LEASE f",
+                                       "CACHE.LEASE f ABANDON 7",
+                                       "DBSIZE",
+                                       "KEYS c*",
+                                       "FLUSHALL",
+                                       "DBSIZE",
+                                       "LOCK.ACQUIRE r EXCLUSIVE OWNER a TTL 60000",
+                                       "LOCK.ACQUIRE r EXCLUSIVE OWNER b",
+                                       "LOCK.RELEASE r 1",
+                                       "LOCK.ACQUIREALL EXCLUSIVE 2 {r}1 {r}2 OWNER a",
+                                       "SESSION.CREATE TTL 60000",
+                                       "QUEUE.CREATE q PARTITIONS 2",
+                                       "QUEUE.CREATE q PARTITIONS 3",
+                                       "QUEUE.PUBLISH q one KEY k",
+                                       "QUEUE.PUBLISH q two KEY k",
+                                       "QUEUE.CONSUME q GROUP g CONSUMER c COUNT 1",
+                                       "QUEUE.PEEK q 0",
+                                       "QUEUE.LIST",
+                                       "XADD s 1-1 f v",
+                                       "XADD s 1-1 f v",
+                                       "XLEN s",
+                                       "XRANGE s - +",
+                                       "XGROUP CREATE s g 0",
+                                       "XREADGROUP GROUP g c STREAMS s >",
+                                       "XACK s g 1-1"};
 
 /* All answers, one after the other. */
 static void play(uint64_t term, struct buf *out)
@@ -36,7 +76,8 @@ static void play(uint64_t term, struct buf *out)
 static void test_answers_in_every_term(void **state)
 {
     (void)state;
-    static const uint64_t later[] = {256 + '-', 512 + '-', (1ull << 16) + '-', 1ull << 32, (1ull << 32) + '-', (1ull << 48) + '-'};
+    static const uint64_t later[] = {256 + '-',  512 + '-',          (1ull << 16) + '-',
+                                     1ull << 32, (1ull << 32) + '-', (1ull << 48) + '-'};
     struct buf first = {0}, now = {0};
     play(1, &first);
     for (uint64_t term = 2; term <= 256; term++) {

@@ -1,4 +1,5 @@
-/* Transactions on four nodes of which one may lie: clients at every node, and what a liar makes of the transactions of others. */
+/* Transactions on four nodes of which one may lie: clients at every node, and what a liar makes of the transactions of
+ * others. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/rules.h"
@@ -14,7 +15,12 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-enum { LIAR = 3, HEAD_BYTES = 1 + 3 * 8 /* of an entry of the cache */, LOCK_REQ_AT = 1 + 4 + 1 + 4 /* query, length, kind, fields */, QUEUE_REQ_AT = 1 + 4 + 1 };
+enum {
+    LIAR = 3,
+    HEAD_BYTES = 1 + 3 * 8 /* of an entry of the cache */,
+    LOCK_REQ_AT = 1 + 4 + 1 + 4 /* query, length, kind, fields */,
+    QUEUE_REQ_AT = 1 + 4 + 1
+};
 
 #define has(text, part) assert_non_null(strstr(text, part))
 #define has_not(text, part) assert_null(strstr(text, part))
@@ -80,7 +86,9 @@ static void clients_at_every_node(void **state)
     has(four_ask(f, 0, 0, "GET k"), "other");
     uint64_t id = lock_id(four_ask(f, 0, 0, "LOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"));
     has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 1"), "+OK");
-    snprintf(line, sizeof line, "QUEUE.PUBLISH t one\r\nLOCK.RELEASE l %llu\r\nLOCK.ACQUIRE m EXCLUSIVE OWNER bob TTL 60000\r\nINCR n", (unsigned long long)id);
+    snprintf(line, sizeof line,
+             "QUEUE.PUBLISH t one\r\nLOCK.RELEASE l %llu\r\nLOCK.ACQUIRE m EXCLUSIVE OWNER bob TTL 60000\r\nINCR n",
+             (unsigned long long)id);
     const char *done = together(f, 2, line);
     has(done, "t:0:0");
     has(done, "bob");
@@ -107,7 +115,9 @@ static void a_node_that_restarts(void **state)
 
 /* --- a node that lies */
 
-struct copied { struct buf op; /* the first one since it was cleared */ };
+struct copied {
+    struct buf op; /* the first one since it was cleared */
+};
 
 static void copy(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
@@ -119,7 +129,12 @@ static void copy(void *arg, uint32_t group, uint64_t index, uint64_t term, slice
 }
 
 /* The transaction that was copied, asked for by `origin`; but of each service's part the number at `at` is another. */
-struct lie { uint64_t origin; uint8_t service; size_t at; uint64_t number; };
+struct lie {
+    uint64_t origin;
+    uint8_t service;
+    size_t at;
+    uint64_t number;
+};
 
 static void forge(struct four *f, const struct copied *c, struct lie lie, bool refused)
 {
@@ -156,7 +171,8 @@ static void forged_transactions(void **state)
     has(together(f, 1, "INCR n"), ":1");
     forge(f, &c, (struct lie){.origin = honest}, true);
     forge(f, &c, (struct lie){.origin = 0}, true);
-    for (uint64_t seq = 0; seq < 40; seq++) { /* the answer to it would go to whoever has asked node 1 for something under that number */
+    for (uint64_t seq = 0; seq < 40;
+         seq++) { /* the answer to it would go to whoever has asked node 1 for something under that number */
         forge(f, &c, (struct lie){liar, SERVICE_CACHE, 1, honest}, true);
         forge(f, &c, (struct lie){liar, SERVICE_CACHE, 1 + 8, seq + 1}, true);
     }

@@ -1,5 +1,5 @@
-/* How links open: the first frame in each direction is the HELLO of wire 1 as 3d04532 sends it, byte for byte, since it refuses any other. What
- * newer nodes have to say to each other comes afterwards. */
+/* How links open: the first frame in each direction is the HELLO of wire 1 as 3d04532 sends it, byte for byte, since it
+ * refuses any other. What newer nodes have to say to each other comes afterwards. */
 #include "one_node.h"
 
 #include "communication/peer_auth.h"
@@ -14,10 +14,14 @@
 
 enum { LINK = 9, THEIR_NONCE = 5, HEAD = 8, NONCE = 8, MAC_AND_NONCE = PEER_MAC_BYTES + 1 + NONCE };
 
-/* Bodies of 3d04532's frames: a msgpack array of one message of 15 fields, up to the mac, which is empty without a secret, and the nonce. */
-#define HELLO_1 "dd000000019f0101cf0102030405060708cf21222324252627280102cf1112131415161718cd012c01c4026e31c40a6e312e6578616d706c65cd1cd350"
+/* Bodies of 3d04532's frames: a msgpack array of one message of 15 fields, up to the mac, which is empty without a
+ * secret, and the nonce. */
+#define HELLO_1                                                                                                        \
+    "dd000000019f0101cf0102030405060708cf21222324252627280102cf1112131415161718cd012c01c4026e31c40a6e312e6578616d706c" \
+    "65cd1cd350"
 static const char PLAIN[] = HELLO_1 "c400cf", PROVEN[] = HELLO_1 "c420";
-static const char PROOF[] = HELLO_1 "c42047d67b39d8f4b5b194e8e33115452b9db9d9b582564b156b4ddb84f44e6372aacf223a45c5da8c03ad";
+static const char PROOF[] =
+    HELLO_1 "c42047d67b39d8f4b5b194e8e33115452b9db9d9b582564b156b4ddb84f44e6372aacf223a45c5da8c03ad";
 static const char SECRET[] = "a secret of all nodes";
 
 static const char *hex(slice_t bytes)
@@ -85,8 +89,17 @@ static slice_t hello_of_n2(struct buf *out, uint32_t to)
 {
     struct frame_builder f;
     struct peer_msg m = {.kind = PEER_HELLO};
-    m.u.hello = (struct peer_hello){.version = 1, .cluster_key = 0x0102030405060708, .node = 2, .to = to, .uuid = 77, .incarnation = 1,
-                                    .name = SLICE_LIT("n2"), .client_host = SLICE_LIT("n2"), .resp_port = 1, .http_port = 2, .nonce = THEIR_NONCE};
+    m.u.hello = (struct peer_hello){.version = 1,
+                                    .cluster_key = 0x0102030405060708,
+                                    .node = 2,
+                                    .to = to,
+                                    .uuid = 77,
+                                    .incarnation = 1,
+                                    .name = SLICE_LIT("n2"),
+                                    .client_host = SLICE_LIT("n2"),
+                                    .resp_port = 1,
+                                    .http_port = 2,
+                                    .nonce = THEIR_NONCE};
     frame_begin(&f, out);
     frame_add(&f, &m);
     frame_end(&f);

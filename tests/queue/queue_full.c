@@ -12,7 +12,8 @@ enum { DROPPED = 10000, FENCES = 100000, VERY_LATE_MS = 1 << 30 };
 static void begin(struct queue_full *q, enum queue_op_kind kind)
 {
     buf_clear(&q->op);
-    queue_put_head(&q->op, &(struct queue_head){.kind = kind, .req = {2, ++q->seq}, .low = 1, .wall_ms = 1700000000000 + q->time_ms});
+    queue_put_head(&q->op, &(struct queue_head){
+                               .kind = kind, .req = {2, ++q->seq}, .low = 1, .wall_ms = 1700000000000 + q->time_ms});
 }
 
 static void apply(struct queue_full *q)
@@ -23,8 +24,10 @@ static void apply(struct queue_full *q)
 
 struct queue_sm *queue_full_machine(const struct bounds *b)
 {
-    return queue_sm_new(&(struct queue_sm_options){.hash_key = 9 + (uint64_t)rand(), .dedup_ms = bound_of(b, BOUND_ANSWERS_MS),
-                                                   .dedup_count = (uint32_t)bound_of(b, BOUND_ANSWERS), .bounds = b});
+    return queue_sm_new(&(struct queue_sm_options){.hash_key = 9 + (uint64_t)rand(),
+                                                   .dedup_ms = bound_of(b, BOUND_ANSWERS_MS),
+                                                   .dedup_count = (uint32_t)bound_of(b, BOUND_ANSWERS),
+                                                   .bounds = b});
 }
 
 void queue_full_init(struct queue_full *q, const struct bounds *b, uint32_t batch)
@@ -50,7 +53,12 @@ static void open_topic(struct queue_full *q, uint64_t id, struct topic_config co
     static const uint8_t part[4];
     config.partitions = 1;
     begin(q, QUEUE_OP_OPEN);
-    queue_put_open(&q->op, &(struct queue_open){.topic = id, .version = id, .name = SLICE_LIT("t"), .config = config, .n_parts = 1, .parts = slice_of(part, 4)});
+    queue_put_open(&q->op, &(struct queue_open){.topic = id,
+                                                .version = id,
+                                                .name = SLICE_LIT("t"),
+                                                .config = config,
+                                                .n_parts = 1,
+                                                .parts = slice_of(part, 4)});
     apply(q);
 }
 
@@ -66,7 +74,8 @@ void queue_full_publish(struct queue_full *q, uint64_t topic, uint32_t n, uint64
     begin(q, QUEUE_OP_PUBLISH);
     queue_put_publish(&q->op, n);
     for (uint32_t i = 0; i < n; i++) {
-        put_item(q, (struct publish_item){.topic = topic, .key_hash = (uint32_t)(q->index * n + i + 1), .delay_ms = delay_ms});
+        put_item(q, (struct publish_item){
+                        .topic = topic, .key_hash = (uint32_t)(q->index * n + i + 1), .delay_ms = delay_ms});
     }
     apply(q);
 }
@@ -75,7 +84,12 @@ uint32_t queue_full_claim(struct queue_full *q, uint64_t topic, const char *cons
 {
     static const uint8_t part[12];
     begin(q, QUEUE_OP_CLAIM);
-    queue_put_claim(&q->op, &(struct queue_claim){.topic = topic, .group = SLICE_LIT("g"), .consumer = slice_str(consumer), .count = n, .n_parts = 1, .parts = slice_of(part, 12)});
+    queue_put_claim(&q->op, &(struct queue_claim){.topic = topic,
+                                                  .group = SLICE_LIT("g"),
+                                                  .consumer = slice_str(consumer),
+                                                  .count = n,
+                                                  .n_parts = 1,
+                                                  .parts = slice_of(part, 12)});
     apply(q);
     struct reader r = reader_of(buf_slice(&q->out.replies));
     uint8_t code = reader_u8(&r);
@@ -88,7 +102,10 @@ uint32_t queue_full_claim(struct queue_full *q, uint64_t topic, const char *cons
         for (uint32_t i = 0; i < came; i++) {
             bool ok = queue_get_delivery(&r, &d);
             syn_assert(ok);
-            queue_put_settle_item(&q->op, &(struct settle_item){.kind = SETTLE_NACK, .mode = NACK_FATAL, .receipt = d.receipt, .reason = SLICE_LIT("cannot be done")});
+            queue_put_settle_item(&q->op, &(struct settle_item){.kind = SETTLE_NACK,
+                                                                .mode = NACK_FATAL,
+                                                                .receipt = d.receipt,
+                                                                .reason = SLICE_LIT("cannot be done")});
         }
         apply(q);
     }
@@ -111,7 +128,8 @@ static void fill_pending(struct queue_full *q)
     while (!full(q, BOUND_ORDERED)) {
         queue_full_publish(q, FULL_ORDERED, q->batch, 0);
     }
-    for (uint32_t i = 0; queue_full_claim(q, FULL_ORDERED, i % 2 ? "one" : "two", (q->batch + 9) / 10, false) > 0; i++) {
+    for (uint32_t i = 0; queue_full_claim(q, FULL_ORDERED, i % 2 ? "one" : "two", (q->batch + 9) / 10, false) > 0;
+         i++) {
     }
     syn_assert(full(q, BOUND_PENDING));
 }
@@ -127,7 +145,8 @@ static void fill_erased(struct queue_full *q)
             le64_put(offsets + (size_t)i * 8, next);
         }
         begin(q, QUEUE_OP_ERASE);
-        queue_put_erase(&q->op, &(struct queue_erase){FULL_STREAM, 0, q->batch, slice_of(offsets, (size_t)q->batch * 8)});
+        queue_put_erase(&q->op,
+                        &(struct queue_erase){FULL_STREAM, 0, q->batch, slice_of(offsets, (size_t)q->batch * 8)});
         apply(q);
     }
     free(offsets);
@@ -140,8 +159,11 @@ static void fill_consumers(struct queue_full *q)
         bool group = !full(q, BOUND_POSITIONS);
         snprintf(name, sizeof name, "number %u", i);
         begin(q, QUEUE_OP_GROUP);
-        queue_put_group(&q->op, &(struct queue_group){.topic = FULL_STREAM, .group = group ? slice_str(name) : SLICE_LIT("number 0"), .consumer = slice_str(name),
-                                                      .action = group ? GROUP_CREATE : GROUP_CREATE_CONSUMER, .start = SEEK_BEGIN});
+        queue_put_group(&q->op, &(struct queue_group){.topic = FULL_STREAM,
+                                                      .group = group ? slice_str(name) : SLICE_LIT("number 0"),
+                                                      .consumer = slice_str(name),
+                                                      .action = group ? GROUP_CREATE : GROUP_CREATE_CONSUMER,
+                                                      .start = SEEK_BEGIN});
         apply(q);
     }
 }

@@ -10,8 +10,8 @@ struct queue_full {
     struct queue_sm *sm;
     struct queue_out out;
     struct buf op;
-    const struct bounds *bounds;     /* they count how often each was reached */
-    uint32_t batch;                  /* messages of one entry */
+    const struct bounds *bounds; /* they count how often each was reached */
+    uint32_t batch;              /* messages of one entry */
     uint64_t index, time_ms, seq;
 };
 

@@ -9,7 +9,8 @@
 
 enum { MANY = 3 * LIMIT_DUE_PER_ENTRY, DAY_MS = 24 * 60 * 60 * 1000 };
 
-static const struct topic_config config = {.max_deliver = 3, .visibility_ms = 30000, .backoff_ms = 10, .backoff_ms_max = 10, .max_age_ms = DAY_MS / 2};
+static const struct topic_config config = {
+    .max_deliver = 3, .visibility_ms = 30000, .backoff_ms = 10, .backoff_ms_max = 10, .max_age_ms = DAY_MS / 2};
 static struct queue_world w;
 
 static int begin(void **state)
@@ -65,13 +66,15 @@ static void no_wall_clock_ends_messages(void **state)
     assert_true(world_part(&w, 0).start > 0); /* by log time it is old now */
 }
 
-/* Under the first rules the clocks decide, as 3d04532 has it; what they did is not undone, and nothing more comes of it. */
+/* Under the first rules the clocks decide, as 3d04532 has it; what they did is not undone, and nothing more comes of
+ * it. */
 static void ages_go_on_when_the_rules_are_raised(void **state)
 {
     (void)state;
     world_fini(&w);
     world_init(&w);
-    struct queue_sm *first = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
+    struct queue_sm *first =
+        queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
     queue_sm_free(w.sm);
     w.sm = first;
     world_open(&w, 1, &config, 1);

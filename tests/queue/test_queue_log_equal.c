@@ -1,5 +1,6 @@
-/* Message stores of replicas that may lie: each applies the same entries at its own pace, on a disk of its own that is slow or refuses, and at each cut all of them have the
- * same table. Some start anew from a cut, some take another's state, and go on equal. */
+/* Message stores of replicas that may lie: each applies the same entries at its own pace, on a disk of its own that is
+ * slow or refuses, and at each cut all of them have the same table. Some start anew from a cut, some take another's
+ * state, and go on equal. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,16 +17,20 @@ enum { REPLICAS = 3, PARTS = 4, OFFSETS = 3000, EVENTS = 8000, BODY_MAX = 300, M
 
 /* What all replicas apply, in this order. */
 enum event_kind { APPEND, GONE /* messages [a, b) are needed no more */, TRIM, CUT };
-struct happened { enum event_kind kind; uint32_t part; uint64_t a, b; };
+struct happened {
+    enum event_kind kind;
+    uint32_t part;
+    uint64_t a, b;
+};
 
 struct equal_replica {
     struct fake_backlog disk;
-    uint32_t at;               /* events applied */
-    struct buf table, places;  /* of its newest cut that is on its disk, and how many were applied then */
+    uint32_t at;              /* events applied */
+    struct buf table, places; /* of its newest cut that is on its disk, and how many were applied then */
     uint32_t cut_at;
     struct buf new_table, new_places;
     uint64_t new_seq, failed;
-    uint32_t new_at;           /* 0: none waits for the disk */
+    uint32_t new_at; /* 0: none waits for the disk */
 };
 
 struct world {
@@ -35,8 +40,8 @@ struct world {
     uint64_t start[PARTS], end[PARTS];
     uint32_t gone_at[PARTS][OFFSETS]; /* the event that made it unneeded; 0: none did */
     struct equal_replica replicas[REPLICAS];
-    struct buf cuts[EVENTS + 1];   /* tables by event: what the first replica said */
-    uint8_t full[EVENTS + 1];      /* likewise queue_log_full, and 1 */
+    struct buf cuts[EVENTS + 1]; /* tables by event: what the first replica said */
+    uint8_t full[EVENTS + 1];    /* likewise queue_log_full, and 1 */
     uint64_t files, restarts, installs, compared, adopted, taken, fulls[2];
 };
 static struct world *W;
@@ -55,8 +60,12 @@ static bool is_needed(struct fake_backlog *b, uint64_t topic, uint32_t partition
 
 static struct queue_log_options sizes(void)
 {
-    return (struct queue_log_options){.file_base = ++W->files * 1000, .chunk_bytes = 900, .young_bytes = 500 + prng_below(&W->g, 9000), .cache_bytes = 4000,
-                                      .file_bytes = 2000 + prng_below(&W->g, 9000), .digest = fake_digest};
+    return (struct queue_log_options){.file_base = ++W->files * 1000,
+                                      .chunk_bytes = 900,
+                                      .young_bytes = 500 + prng_below(&W->g, 9000),
+                                      .cache_bytes = 4000,
+                                      .file_bytes = 2000 + prng_below(&W->g, 9000),
+                                      .digest = fake_digest};
 }
 
 static void happens(enum event_kind kind, uint32_t part, uint64_t a, uint64_t b)
@@ -99,7 +108,11 @@ static void append(struct equal_replica *r, uint32_t part, uint64_t offset)
 {
     uint8_t body[BODY_MAX];
     uint32_t len = body_of(part, offset, body);
-    struct queue_appended m = {.topic = part / 2, .partition = part % 2, .offset = offset, .id = {offset / 3, offset % 3}, .body = slice_of(body, len)};
+    struct queue_appended m = {.topic = part / 2,
+                               .partition = part % 2,
+                               .offset = offset,
+                               .id = {offset / 3, offset % 3},
+                               .body = slice_of(body, len)};
     queue_log_append(r->disk.q, &m);
 }
 
@@ -130,9 +143,14 @@ static void apply(struct equal_replica *r, bool again)
 {
     const struct happened *e = &W->events[r->at++];
     switch (e->kind) {
-    case APPEND: append(r, e->part, e->a); break;
-    case GONE: break;
-    case TRIM: queue_log_trim(r->disk.q, e->part / 2, e->part % 2, e->a); break;
+    case APPEND:
+        append(r, e->part, e->a);
+        break;
+    case GONE:
+        break;
+    case TRIM:
+        queue_log_trim(r->disk.q, e->part / 2, e->part % 2, e->a);
+        break;
     case CUT:
         if (again) {
             queue_log_close(r->disk.q);
@@ -304,8 +322,8 @@ static void run(uint64_t seed)
         }
         assert_readable(&W->replicas[i]);
     }
-    print_message("seed %d: %d cuts compared, %d restarts, %d installs: %d chunks were here, %d came\n", (int)seed, (int)W->compared, (int)W->restarts, (int)W->installs,
-                  (int)W->adopted, (int)W->taken);
+    print_message("seed %d: %d cuts compared, %d restarts, %d installs: %d chunks were here, %d came\n", (int)seed,
+                  (int)W->compared, (int)W->restarts, (int)W->installs, (int)W->adopted, (int)W->taken);
     assert_true(W->fulls[0] > 0 && W->fulls[1] > 0);
     for (uint32_t i = 0; i < REPLICAS; i++) {
         struct equal_replica *r = &W->replicas[i];

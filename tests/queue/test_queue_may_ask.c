@@ -1,5 +1,5 @@
-/* What a lying node may ask of queues, streams and topics: every kind of operation is looked at. That whatever is let through leaves a sound state is shown by the chaos tests, which
- * flip bits in operations. */
+/* What a lying node may ask of queues, streams and topics: every kind of operation is looked at. That whatever is let
+ * through leaves a sound state is shown by the chaos tests, which flip bits in operations. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,14 +16,21 @@ enum { LIAR = 3, OTHER = 1, LIFE = 5, MANY = WORLD_TOPIC, ONE = 8, GONE = 9, NOD
 
 static struct queue_world w;
 
-static uint64_t liar(void) { return origin_make(LIAR, LIFE); }
+static uint64_t liar(void)
+{
+    return origin_make(LIAR, LIFE);
+}
 
 static void open_topic(uint64_t topic, uint32_t partitions)
 {
     uint8_t parts[8] = {0, 0, 0, 0, 1, 0, 0, 0};
     world_begin(&w, QUEUE_OP_OPEN);
-    queue_put_open(&w.op, &(struct queue_open){.topic = topic, .version = 1, .name = SLICE_LIT("t"), .config = {.partitions = partitions, .visibility_ms = 100},
-                                               .n_parts = partitions, .parts = slice_of(parts, partitions * 4UL)});
+    queue_put_open(&w.op, &(struct queue_open){.topic = topic,
+                                               .version = 1,
+                                               .name = SLICE_LIT("t"),
+                                               .config = {.partitions = partitions, .visibility_ms = 100},
+                                               .n_parts = partitions,
+                                               .parts = slice_of(parts, partitions * 4UL)});
     world_apply(&w);
 }
 
@@ -49,38 +56,76 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
     static const uint8_t eight[12] = {0};
     slice_t name = SLICE_LIT("g"), offset = slice_of(eight, 8);
     switch ((enum queue_op_kind)kind) {
-    case QUEUE_OP_OPEN: queue_put_open(b, &(struct queue_open){.topic = topic, .version = 9, .name = name, .config = {.partitions = 1}, .n_parts = 1, .parts = slice_of(eight, 4)}); break;
-    case QUEUE_OP_DROP: queue_put_drop(b, topic); break;
+    case QUEUE_OP_OPEN:
+        queue_put_open(b, &(struct queue_open){.topic = topic,
+                                               .version = 9,
+                                               .name = name,
+                                               .config = {.partitions = 1},
+                                               .n_parts = 1,
+                                               .parts = slice_of(eight, 4)});
+        break;
+    case QUEUE_OP_DROP:
+        queue_put_drop(b, topic);
+        break;
     case QUEUE_OP_PUBLISH:
         queue_put_publish(b, 1);
         queue_put_item(b, &(struct publish_item){.topic = topic, .trim_maxlen = UINT64_MAX, .body = name});
         break;
     case QUEUE_OP_CLAIM:
-        queue_put_claim(b, &(struct queue_claim){.topic = topic, .group = name, .consumer = name, .count = 1, .n_parts = 1, .parts = slice_of(eight, 12)});
+        queue_put_claim(b, &(struct queue_claim){.topic = topic,
+                                                 .group = name,
+                                                 .consumer = name,
+                                                 .count = 1,
+                                                 .n_parts = 1,
+                                                 .parts = slice_of(eight, 12)});
         break;
     case QUEUE_OP_SETTLE:
         queue_put_settle(b, topic, name, 1);
         queue_put_settle_item(b, &(struct settle_item){.kind = SETTLE_ACK, .delay_ms = SETTLE_DELAY_DEFAULT});
         break;
-    case QUEUE_OP_RELEASE: queue_put_release(b, &(struct queue_release){.topic = topic, .group = name, .consumer = name}); break;
-    case QUEUE_OP_GROUP: queue_put_group(b, &(struct queue_group){.topic = topic, .group = name, .action = GROUP_DESTROY}); break;
-    case QUEUE_OP_SEEK: queue_put_seek(b, &(struct queue_seek){.topic = topic, .group = name, .to = SEEK_END}); break;
-    case QUEUE_OP_REDRIVE: queue_put_redrive(b, &(struct queue_redrive){.topic = topic, .group = name, .count = 1}); break;
-    case QUEUE_OP_TRIM: queue_put_trim(b, &(struct queue_trim){.topic = topic}); break;
-    case QUEUE_OP_ERASE: queue_put_erase(b, &(struct queue_erase){.topic = topic, .n = 1, .offsets = offset}); break;
-    case QUEUE_OP_SET_ID: queue_put_set_id(b, &(struct queue_set_id){.topic = topic}); break;
-    case QUEUE_OP_TAKE: queue_put_take(b, &(struct queue_take){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset}); break;
-    case QUEUE_OP_RESET_FENCE: queue_put_reset_fence(b, &(struct queue_reset_fence){.topic = topic, .resource = name}); break;
-    case QUEUE_OP_AGAIN: queue_put_again(b, &(struct queue_again){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset}); break;
+    case QUEUE_OP_RELEASE:
+        queue_put_release(b, &(struct queue_release){.topic = topic, .group = name, .consumer = name});
+        break;
+    case QUEUE_OP_GROUP:
+        queue_put_group(b, &(struct queue_group){.topic = topic, .group = name, .action = GROUP_DESTROY});
+        break;
+    case QUEUE_OP_SEEK:
+        queue_put_seek(b, &(struct queue_seek){.topic = topic, .group = name, .to = SEEK_END});
+        break;
+    case QUEUE_OP_REDRIVE:
+        queue_put_redrive(b, &(struct queue_redrive){.topic = topic, .group = name, .count = 1});
+        break;
+    case QUEUE_OP_TRIM:
+        queue_put_trim(b, &(struct queue_trim){.topic = topic});
+        break;
+    case QUEUE_OP_ERASE:
+        queue_put_erase(b, &(struct queue_erase){.topic = topic, .n = 1, .offsets = offset});
+        break;
+    case QUEUE_OP_SET_ID:
+        queue_put_set_id(b, &(struct queue_set_id){.topic = topic});
+        break;
+    case QUEUE_OP_TAKE:
+        queue_put_take(
+            b, &(struct queue_take){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset});
+        break;
+    case QUEUE_OP_RESET_FENCE:
+        queue_put_reset_fence(b, &(struct queue_reset_fence){.topic = topic, .resource = name});
+        break;
+    case QUEUE_OP_AGAIN:
+        queue_put_again(
+            b, &(struct queue_again){.topic = topic, .group = name, .consumer = name, .n = 1, .offsets = offset});
+        break;
     case QUEUE_OP_TICK:
-    case QUEUE_OP_MAX: break;
+    case QUEUE_OP_MAX:
+        break;
     }
 }
 
 static bool may(uint32_t kind, uint64_t origin, uint64_t topic)
 {
     struct buf b = {0};
-    queue_put_head(&b, &(struct queue_head){.kind = (enum queue_op_kind)kind, .req = {origin, origin != 0 ? 7 : 0}, .low = origin != 0});
+    queue_put_head(&b, &(struct queue_head){
+                           .kind = (enum queue_op_kind)kind, .req = {origin, origin != 0 ? 7 : 0}, .low = origin != 0});
     if (topic != 0) {
         put_body(&b, kind, topic);
     }
@@ -92,11 +137,14 @@ static bool may(uint32_t kind, uint64_t origin, uint64_t topic)
 static void every_kind(void **state)
 {
     static const enum queue_may expected[] = {
-        [QUEUE_OP_OPEN] = QUEUE_MAY_NOBODY,    [QUEUE_OP_DROP] = QUEUE_MAY_NOBODY,    [QUEUE_OP_PUBLISH] = QUEUE_MAY_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_MAY_CLIENT,
-        [QUEUE_OP_SETTLE] = QUEUE_MAY_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_MAY_CLIENT, [QUEUE_OP_TICK] = QUEUE_MAY_BARE,      [QUEUE_OP_GROUP] = QUEUE_MAY_CLIENT,
-        [QUEUE_OP_SEEK] = QUEUE_MAY_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_MAY_CLIENT, [QUEUE_OP_TRIM] = QUEUE_MAY_STREAM,    [QUEUE_OP_ERASE] = QUEUE_MAY_STREAM,
-        [QUEUE_OP_SET_ID] = QUEUE_MAY_STREAM,  [QUEUE_OP_TAKE] = QUEUE_MAY_STREAM,    [QUEUE_OP_AGAIN] = QUEUE_MAY_STREAM,
-        [QUEUE_OP_RESET_FENCE] = QUEUE_MAY_CLIENT,
+        [QUEUE_OP_OPEN] = QUEUE_MAY_NOBODY,    [QUEUE_OP_DROP] = QUEUE_MAY_NOBODY,
+        [QUEUE_OP_PUBLISH] = QUEUE_MAY_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_MAY_CLIENT,
+        [QUEUE_OP_SETTLE] = QUEUE_MAY_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_MAY_CLIENT,
+        [QUEUE_OP_TICK] = QUEUE_MAY_BARE,      [QUEUE_OP_GROUP] = QUEUE_MAY_CLIENT,
+        [QUEUE_OP_SEEK] = QUEUE_MAY_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_MAY_CLIENT,
+        [QUEUE_OP_TRIM] = QUEUE_MAY_STREAM,    [QUEUE_OP_ERASE] = QUEUE_MAY_STREAM,
+        [QUEUE_OP_SET_ID] = QUEUE_MAY_STREAM,  [QUEUE_OP_TAKE] = QUEUE_MAY_STREAM,
+        [QUEUE_OP_AGAIN] = QUEUE_MAY_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_MAY_CLIENT,
     };
     (void)state;
     assert_int_equal(sizeof expected / sizeof expected[0], QUEUE_OP_MAX); /* a new kind: what may a liar do with it? */
@@ -126,10 +174,13 @@ static bool may_say(const struct buf *body, enum queue_op_kind kind)
     return yes;
 }
 
-/* Ids of one's own choice would spoil a queue's timestamps for ever, and X commands do not reach a topic of several partitions. */
+/* Ids of one's own choice would spoil a queue's timestamps for ever, and X commands do not reach a topic of several
+ * partitions. */
 static void streams_alone(void **state)
 {
-    static const struct publish_item items[] = {{.flags = MESSAGE_ID, .trim_maxlen = UINT64_MAX}, {.flags = MESSAGE_ID_AUTO_SEQ, .trim_maxlen = UINT64_MAX}, {.trim_maxlen = 1}};
+    static const struct publish_item items[] = {{.flags = MESSAGE_ID, .trim_maxlen = UINT64_MAX},
+                                                {.flags = MESSAGE_ID_AUTO_SEQ, .trim_maxlen = UINT64_MAX},
+                                                {.trim_maxlen = 1}};
     (void)state;
     for (uint64_t topic = MANY; topic <= GONE; topic++) {
         struct buf b = {0};
@@ -144,10 +195,12 @@ static void streams_alone(void **state)
         }
         buf_clear(&b);
         queue_put_settle(&b, topic, SLICE_LIT("g"), 1);
-        queue_put_settle_item(&b, &(struct settle_item){.kind = SETTLE_ACK, .by_id = true, .delay_ms = SETTLE_DELAY_DEFAULT});
+        queue_put_settle_item(
+            &b, &(struct settle_item){.kind = SETTLE_ACK, .by_id = true, .delay_ms = SETTLE_DELAY_DEFAULT});
         assert_int_equal(may_say(&b, QUEUE_OP_SETTLE), topic != MANY);
         buf_clear(&b);
-        queue_put_group(&b, &(struct queue_group){.topic = topic, .group = SLICE_LIT("g"), .action = GROUP_CREATE, .start = SEEK_BEGIN});
+        queue_put_group(&b, &(struct queue_group){
+                                .topic = topic, .group = SLICE_LIT("g"), .action = GROUP_CREATE, .start = SEEK_BEGIN});
         assert_int_equal(may_say(&b, QUEUE_OP_GROUP), topic != MANY);
         buf_fini(&b);
     }
@@ -159,8 +212,12 @@ static bool topics_may(uint32_t kind, uint64_t origin, bool bare, uint64_t node)
     topic_put_head(&b, &(struct topic_head){.kind = (enum topic_op_kind)kind, .req = {origin, origin != 0 ? 7 : 0}});
     if (!bare) {
         topic_put_join(&b, 2);
-        topic_put_join_item(&b, &(struct topic_join){.topic = 1, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("c"), .ttl_ms = 100, .node = NODE});
-        topic_put_join_item(&b, &(struct topic_join){.topic = 1, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("d"), .ttl_ms = 100, .node = node});
+        topic_put_join_item(
+            &b, &(struct topic_join){
+                    .topic = 1, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("c"), .ttl_ms = 100, .node = NODE});
+        topic_put_join_item(
+            &b, &(struct topic_join){
+                    .topic = 1, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("d"), .ttl_ms = 100, .node = node});
     }
     bool yes = topics_may_ask(buf_slice(&b), liar(), NODE);
     buf_fini(&b);
@@ -170,10 +227,12 @@ static bool topics_may(uint32_t kind, uint64_t origin, bool bare, uint64_t node)
 static void every_kind_of_topics(void **state)
 {
     static const enum queue_may expected[] = {
-        [TOPIC_OP_CREATE] = QUEUE_MAY_CLIENT,  [TOPIC_OP_ALTER] = QUEUE_MAY_CLIENT, [TOPIC_OP_DELETE] = QUEUE_MAY_CLIENT,
-        [TOPIC_OP_CONFIRM] = QUEUE_MAY_NOBODY, [TOPIC_OP_JOIN] = QUEUE_MAY_SELF,    [TOPIC_OP_LEAVE] = QUEUE_MAY_CLIENT,
-        [TOPIC_OP_FORGET] = QUEUE_MAY_CLIENT,  [TOPIC_OP_TICK] = QUEUE_MAY_BARE,    [TOPIC_OP_RENEW] = QUEUE_MAY_SELF,
-        [TOPIC_OP_END] = QUEUE_MAY_CLIENT,     [TOPIC_OP_EXPIRE] = QUEUE_MAY_CLIENT, [TOPIC_OP_RENAME] = QUEUE_MAY_CLIENT,
+        [TOPIC_OP_CREATE] = QUEUE_MAY_CLIENT, [TOPIC_OP_ALTER] = QUEUE_MAY_CLIENT,
+        [TOPIC_OP_DELETE] = QUEUE_MAY_CLIENT, [TOPIC_OP_CONFIRM] = QUEUE_MAY_NOBODY,
+        [TOPIC_OP_JOIN] = QUEUE_MAY_SELF,     [TOPIC_OP_LEAVE] = QUEUE_MAY_CLIENT,
+        [TOPIC_OP_FORGET] = QUEUE_MAY_CLIENT, [TOPIC_OP_TICK] = QUEUE_MAY_BARE,
+        [TOPIC_OP_RENEW] = QUEUE_MAY_SELF,    [TOPIC_OP_END] = QUEUE_MAY_CLIENT,
+        [TOPIC_OP_EXPIRE] = QUEUE_MAY_CLIENT, [TOPIC_OP_RENAME] = QUEUE_MAY_CLIENT,
     };
     (void)state;
     assert_int_equal(sizeof expected / sizeof expected[0], TOPIC_OP_MAX);
@@ -192,11 +251,13 @@ static void every_kind_of_topics(void **state)
 }
 
 /* One member has the partition since generation 3. */
-static bool only_c(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since)
+static bool only_c(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation,
+                   uint64_t *since)
 {
     (void)arg;
     *since = 3;
-    return topic == WORLD_TOPIC && slice_eq(group, SLICE_LIT("g")) && slice_eq(consumer, SLICE_LIT("c")) && partition == 0 && generation == 3;
+    return topic == WORLD_TOPIC && slice_eq(group, SLICE_LIT("g")) && slice_eq(consumer, SLICE_LIT("c")) &&
+           partition == 0 && generation == 3;
 }
 
 /* A generation that nobody gave would keep the members out until theirs are as high. */
@@ -204,7 +265,12 @@ static void claims_as_assigned(void **state)
 {
     (void)state;
     world_fini(&w);
-    w = (struct queue_world){.sm = queue_sm_new(&(struct queue_sm_options){.dedup_ms = 1000, .dedup_count = 10, .assigned = only_c}), .index = 1, .time_ms = 1000, .wall_ms = 1000, .origin = 2};
+    w = (struct queue_world){
+        .sm = queue_sm_new(&(struct queue_sm_options){.dedup_ms = 1000, .dedup_count = 10, .assigned = only_c}),
+        .index = 1,
+        .time_ms = 1000,
+        .wall_ms = 1000,
+        .origin = 2};
     queue_sm_set_rules(w.sm, RULES_DOUBTS);
     open_topic(WORLD_TOPIC, 2);
     world_pub(&w, 0, "m");
@@ -240,7 +306,8 @@ static void what_the_cluster_version_lacks_is_refused(void **state)
     slice_t name = SLICE_LIT("g");
     struct buf publish = {0};
     queue_put_publish(&publish, 1);
-    queue_put_item(&publish, &(struct publish_item){.topic = ONE, .trim_maxlen = UINT64_MAX, .body = name, .dedup = name, .user = 7});
+    queue_put_item(&publish, &(struct publish_item){
+                                 .topic = ONE, .trim_maxlen = UINT64_MAX, .body = name, .dedup = name, .user = 7});
     assert_true(may_say(&publish, QUEUE_OP_PUBLISH) && may(QUEUE_OP_RESET_FENCE, liar(), ONE));
     queue_sm_free(w.sm);
     w.sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});

@@ -17,7 +17,11 @@ static void open_topic(uint64_t id)
     char name[16];
     static const uint8_t parts[8] = {0, 0, 0, 0, 1, 0, 0, 0};
     snprintf(name, sizeof name, "t%d", (int)id);
-    struct queue_open o = {.topic = id, .version = id, .name = slice_str(name), .config = {.partitions = 2, .max_deliver = 5, .visibility_ms = 1000}, .n_parts = 2};
+    struct queue_open o = {.topic = id,
+                           .version = id,
+                           .name = slice_str(name),
+                           .config = {.partitions = 2, .max_deliver = 5, .visibility_ms = 1000},
+                           .n_parts = 2};
     o.parts = slice_of(parts, sizeof parts);
     world_begin(&w, QUEUE_OP_OPEN);
     queue_put_open(&w.op, &o);
@@ -26,7 +30,8 @@ static void open_topic(uint64_t id)
 
 static void publish(uint64_t id)
 {
-    struct publish_item it = {.topic = id, .partition = (uint32_t)prng_below(&g, 2), .trim_maxlen = UINT64_MAX, .body = SLICE_LIT("x")};
+    struct publish_item it = {
+        .topic = id, .partition = (uint32_t)prng_below(&g, 2), .trim_maxlen = UINT64_MAX, .body = SLICE_LIT("x")};
     world_begin(&w, QUEUE_OP_PUBLISH);
     queue_put_publish(&w.op, 1);
     queue_put_item(&w.op, &it);

@@ -1,5 +1,6 @@
-/* Snapshots of the queue state machine with its tables at their limits: no step does much of the work, and what is restored is equal. That a snapshot in steps is that of its
- * beginning whatever happens meanwhile is test_queue_chaos. */
+/* Snapshots of the queue state machine with its tables at their limits: no step does much of the work, and what is
+ * restored is equal. That a snapshot in steps is that of its beginning whatever happens meanwhile is test_queue_chaos.
+ */
 #include "nodes/queue_node/machine/queue_internal.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "queue_full.h"
@@ -24,7 +25,8 @@ static void no_step_is_long_at_the_limits(void **state)
     queue_full_fill(&m);
     struct queue_sm *twin = queue_full_machine(&b);
     uint64_t hash = queue_sm_state_hash(m.sm);
-    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
+    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0,
+           SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
     clock_t began = clock();
     queue_sm_snapshot_begin(m.sm, 2);
     steps_add(&writing, began);

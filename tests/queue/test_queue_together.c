@@ -11,7 +11,9 @@ static enum publish_status publish(struct queue_world *w, const char *id)
     struct buf all = {0}, op = {0}, why = {0}, replies = {0};
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_PUBLISH, .wall_ms = w->wall_ms});
     queue_put_publish(&op, 1);
-    queue_put_item(&op, &(struct publish_item){.topic = WORLD_TOPIC, .trim_maxlen = UINT64_MAX, .dedup = slice_str(id), .body = SLICE_LIT("x")});
+    queue_put_item(
+        &op, &(struct publish_item){
+                 .topic = WORLD_TOPIC, .trim_maxlen = UINT64_MAX, .dedup = slice_str(id), .body = SLICE_LIT("x")});
     queue_together_join(&all, buf_slice(&op));
     queue_out_clear(&w->out);
     assert_true(queue_together_publishes(buf_slice(&all)) && !queue_together_publishes(buf_slice(&op)));

@@ -1,4 +1,5 @@
-/* By which rules the state machines of a test work (nodes/base_node/rules.h): the newest, or those that SYN_RULES names. */
+/* By which rules the state machines of a test work (nodes/base_node/rules.h): the newest, or those that SYN_RULES
+ * names. */
 #ifndef TESTS_QUEUE_TEST_RULES_H
 #define TESTS_QUEUE_TEST_RULES_H
 

@@ -1,4 +1,5 @@
-/* Streams as keys: how the directory of topics ends, times and renames them, and how the group of their partition finds, lists and counts them. */
+/* Streams as keys: how the directory of topics ends, times and renames them, and how the group of their partition
+ * finds, lists and counts them. */
 #include "queue_world.h" /* first: stdio.h has its own SEEK_END */
 #include "topic_world.h"
 
@@ -59,7 +60,8 @@ static uint64_t end_two(uint64_t a, uint64_t b)
 static enum expired expire(uint64_t topic, uint8_t flags, uint64_t ms)
 {
     topic_world_begin(&w, TOPIC_OP_EXPIRE);
-    topic_put_expire(&w.op, &(struct topic_expire){.topic = topic, .flags = flags, .left_ms = ms, .unix_ms = 1000000 + ms});
+    topic_put_expire(&w.op,
+                     &(struct topic_expire){.topic = topic, .flags = flags, .left_ms = ms, .unix_ms = 1000000 + ms});
     topic_world_apply(&w);
     return (enum expired)w.value;
 }
@@ -106,7 +108,11 @@ static void a_stream_goes_when_its_time_is_over(void **state)
 static void conditions_are_those_of_redis(void **state)
 {
     (void)state;
-    static const struct { uint8_t flags; enum expired never, shorter, longer; } rows[] = { /* than 1,000 ms, which it has, or has not */
+    static const struct {
+        uint8_t flags;
+        enum expired never, shorter, longer;
+    } rows[] = {
+        /* than 1,000 ms, which it has, or has not */
         {EXPIRE_NX, EXPIRE_SET, EXPIRE_REFUSED, EXPIRE_REFUSED},
         {EXPIRE_XX, EXPIRE_REFUSED, EXPIRE_SET, EXPIRE_SET},
         {EXPIRE_GT, EXPIRE_REFUSED, EXPIRE_REFUSED, EXPIRE_SET},
@@ -142,7 +148,8 @@ static void a_renamed_stream_has_another_id_and_the_same_root(void **state)
     expire(a, 0, 100);
     assert_int_equal(rename_as(a, "{x}b", false, 0), TOPIC_DONE);
     assert_int_equal(w.value, b);
-    assert_true(w.row.id != a && topic_root(w.row.id) == a && w.row.version == w.index && slice_eq(w.row.name, SLICE_LIT("{x}b")));
+    assert_true(w.row.id != a && topic_root(w.row.id) == a && w.row.version == w.index &&
+                slice_eq(w.row.name, SLICE_LIT("{x}b")));
     assert_true(!exists("{x}a") && exists("{x}b"));
     uint64_t now = w.row.id, left, unix_ms;
     assert_true(topics_expiry(w.t, now, w.time_ms, &left, &unix_ms) && left == 100);
@@ -153,7 +160,9 @@ static void a_renamed_stream_has_another_id_and_the_same_root(void **state)
     topic_world_create(&w, "{x}t", 1);
     assert_int_equal(rename_as(w.row.id, "{x}t", false, 0), TOPIC_UNKNOWN);
     assert_int_equal(rename_as(topic_renamed(now), "{x}t", false, 0), TOPIC_EXISTS);
-    const char *elsewhere = name_group(SLICE_LIT("{y}"), TOPIC_WORLD_GROUPS) != name_group(SLICE_LIT("{x}"), TOPIC_WORLD_GROUPS) ? "{y}" : "{z}";
+    const char *elsewhere =
+        name_group(SLICE_LIT("{y}"), TOPIC_WORLD_GROUPS) != name_group(SLICE_LIT("{x}"), TOPIC_WORLD_GROUPS) ? "{y}"
+                                                                                                             : "{z}";
     assert_int_equal(rename_as(topic_renamed(now), elsewhere, false, 0), TOPIC_BAD_CHANGE);
 }
 
@@ -163,7 +172,12 @@ static void open_named(uint64_t id, uint64_t version, const char *name)
 {
     static const uint8_t parts[4] = {0};
     world_begin(&q, QUEUE_OP_OPEN);
-    queue_put_open(&q.op, &(struct queue_open){.topic = id, .version = version, .name = slice_str(name), .config = STREAM, .n_parts = 1, .parts = slice_of(parts, 4)});
+    queue_put_open(&q.op, &(struct queue_open){.topic = id,
+                                               .version = version,
+                                               .name = slice_str(name),
+                                               .config = STREAM,
+                                               .n_parts = 1,
+                                               .parts = slice_of(parts, 4)});
     world_apply(&q);
 }
 
@@ -196,7 +210,8 @@ static void a_stream_is_a_key_once_it_was_used(void **state)
     assert_int_equal(add(20), PUBLISH_OK);
     assert_true(key("a") == 20 && queue_sm_key_count(q.sm, 0) == 1);
     world_begin(&q, QUEUE_OP_GROUP);
-    queue_put_group(&q.op, &(struct queue_group){.topic = 21, .group = SLICE_LIT("g"), .action = GROUP_CREATE, .start = SEEK_BEGIN});
+    queue_put_group(&q.op, &(struct queue_group){
+                               .topic = 21, .group = SLICE_LIT("g"), .action = GROUP_CREATE, .start = SEEK_BEGIN});
     world_apply(&q);
     assert_true(key("b") == 21 && queue_sm_key_count(q.sm, 0) == 2);
     world_restore(&q, 64);
@@ -226,7 +241,8 @@ static void it_is_told_when_a_name_becomes_a_key_or_is_none(void **state)
     assert_int_equal(q.out.keys.len, 0);
     open_named(now, 30, "b");
     struct reader r = reader_of(buf_slice(&q.out.keys));
-    assert_true(slice_eq(reader_bytes(&r), SLICE_LIT("a")) && slice_eq(reader_bytes(&r), SLICE_LIT("b")) && reader_done(&r));
+    assert_true(slice_eq(reader_bytes(&r), SLICE_LIT("a")) && slice_eq(reader_bytes(&r), SLICE_LIT("b")) &&
+                reader_done(&r));
     world_begin(&q, QUEUE_OP_DROP);
     queue_put_drop(&q.op, now);
     world_apply(&q);
@@ -369,9 +385,18 @@ static void nobody_finds_a_renamed_stream_by_its_former_id(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        T(only_streams_end_as_keys), T(a_stream_goes_when_its_time_is_over), T(conditions_are_those_of_redis), T(a_renamed_stream_has_another_id_and_the_same_root),
-        T(a_stream_is_a_key_once_it_was_used), T(it_is_told_when_a_name_becomes_a_key_or_is_none), T(the_newest_of_a_name_counts), T(what_has_another_id_does_not_end), T(a_former_id_drops_nothing), T(a_rename_changes_no_snapshot_that_has_begun),
-        T(pages_go_on_while_streams_come_and_go), T(nobody_finds_a_renamed_stream_by_its_former_id),
+        T(only_streams_end_as_keys),
+        T(a_stream_goes_when_its_time_is_over),
+        T(conditions_are_those_of_redis),
+        T(a_renamed_stream_has_another_id_and_the_same_root),
+        T(a_stream_is_a_key_once_it_was_used),
+        T(it_is_told_when_a_name_becomes_a_key_or_is_none),
+        T(the_newest_of_a_name_counts),
+        T(what_has_another_id_does_not_end),
+        T(a_former_id_drops_nothing),
+        T(a_rename_changes_no_snapshot_that_has_begun),
+        T(pages_go_on_while_streams_come_and_go),
+        T(nobody_finds_a_renamed_stream_by_its_former_id),
     };
     if (test_rules() < RULES_STREAM_KEYS) {
         return 77; /* there are none */

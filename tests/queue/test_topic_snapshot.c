@@ -1,5 +1,5 @@
-/* Snapshots of the topics with every table at its limit: no step does much of the work, and what is restored writes the same bytes. That a snapshot in steps is
- * that of its beginning whatever happens meanwhile is test_topic_chaos. */
+/* Snapshots of the topics with every table at its limit: no step does much of the work, and what is restored writes the
+ * same bytes. That a snapshot in steps is that of its beginning whatever happens meanwhile is test_topic_chaos. */
 #include "topic_world.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "nodes/queue_node/machine/topics_internal.h"
@@ -10,11 +10,17 @@
 
 enum { STEP_BYTES = 256 * 1024, SNAPSHOT_BYTES = 100 << 20, NODES_GROUPS = 4, JOINS = 100 };
 
-struct table { struct topics *t; struct topics_out out; struct buf op; uint64_t index, seq; };
+struct table {
+    struct topics *t;
+    struct topics_out out;
+    struct buf op;
+    uint64_t index, seq;
+};
 
 static struct topics *empty(uint64_t hash_key)
 {
-    return topics_new(&(struct topics_options){.groups = NODES_GROUPS, .hash_key = hash_key, .dedup_ms = LIMIT_IDEM_MS, .dedup_count = LIMIT_IDEM_ENTRIES});
+    return topics_new(&(struct topics_options){
+        .groups = NODES_GROUPS, .hash_key = hash_key, .dedup_ms = LIMIT_IDEM_MS, .dedup_count = LIMIT_IDEM_ENTRIES});
 }
 
 static void begin(struct table *x, enum topic_op_kind kind)
@@ -49,7 +55,8 @@ static void join(struct table *x, uint64_t topic, uint32_t group, uint32_t first
     topic_put_join(&x->op, n);
     for (uint32_t i = first; i < first + n; i++) {
         snprintf(consumer, sizeof consumer, "consumer %u", i);
-        topic_put_join_item(&x->op, &(struct topic_join){topic, slice_str(name), slice_str(consumer), LIMIT_TTL_MS_MAX, 3});
+        topic_put_join_item(&x->op,
+                            &(struct topic_join){topic, slice_str(name), slice_str(consumer), LIMIT_TTL_MS_MAX, 3});
     }
     apply(x);
 }
@@ -115,8 +122,10 @@ static void no_step_is_long_at_the_limits(void **state)
     uint64_t wide = fill(&x), hash = topics_state_hash(x.t);
     struct topics_stats s;
     topics_stats(x.t, &s);
-    assert_true(s.topics == LIMIT_TOPICS && s.groups == LIMIT_GROUPS_PER_TOPIC && s.members == LIMIT_MEMBERS_PER_GROUP + LIMIT_GROUPS_PER_TOPIC - 1);
-    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
+    assert_true(s.topics == LIMIT_TOPICS && s.groups == LIMIT_GROUPS_PER_TOPIC &&
+                s.members == LIMIT_MEMBERS_PER_GROUP + LIMIT_GROUPS_PER_TOPIC - 1);
+    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0,
+           SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
     memset(buf_reserve(&again, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
     write_all(&x, wide, &snapshot);
     read_all(twin.t, buf_slice(&snapshot));

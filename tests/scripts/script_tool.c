@@ -1,5 +1,5 @@
-/* Runs scripts from standard input and writes what they answer, for a comparison with Redis: script_tool [2|3]. Each is a RESP command: text, number of keys, keys,
- * arguments. After each answer comes +end. */
+/* Runs scripts from standard input and writes what they answer, for a comparison with Redis: script_tool [2|3]. Each is
+ * a RESP command: text, number of keys, keys, arguments. After each answer comes +end. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -8,7 +8,8 @@
 #include "scripts/fake_host.h"
 #include "utils/assert.h"
 
-static const struct resp_limits limits = {.args_max = 1024, .bulk_bytes_max = 32 << 20, .inline_bytes_max = 1024, .command_bytes_max = 64 << 20};
+static const struct resp_limits limits = {
+    .args_max = 1024, .bulk_bytes_max = 32 << 20, .inline_bytes_max = 1024, .command_bytes_max = 64 << 20};
 
 int main(int argc, char **argv)
 {

@@ -1,4 +1,5 @@
-/* Memory of a Lua state: blocks do not overlap, free ones join, and what was kept comes back. Two that are asked the same give the same places. */
+/* Memory of a Lua state: blocks do not overlap, free ones join, and what was kept comes back. Two that are asked the
+ * same give the same places. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,12 +13,19 @@
 
 enum { BYTES = 1 << 20, BLOCKS = 300 };
 
-struct held { uint8_t *at[2]; size_t size; uint8_t mark; };
+struct held {
+    uint8_t *at[2];
+    size_t size;
+    uint8_t mark;
+};
 
 static struct arena_owner owner[2];
 static struct held held[BLOCKS];
 
-static uint32_t place(int which, const void *p) { return (uint32_t)((const uint8_t *)p - (const uint8_t *)owner[which].arena); }
+static uint32_t place(int which, const void *p)
+{
+    return (uint32_t)((const uint8_t *)p - (const uint8_t *)owner[which].arena);
+}
 
 static void check_marks(const struct held *h)
 {

@@ -1,5 +1,5 @@
-/* Scripts that would not end, or not soon: each by another thing that Lua does without an instruction of its own. All of them end by a bound, and what they did
- * before stays. No clock: a bound that fails is a test that hangs. */
+/* Scripts that would not end, or not soon: each by another thing that Lua does without an instruction of its own. All
+ * of them end by a bound, and what they did before stays. No clock: a bound that fails is a test that hangs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +37,8 @@ static const char *const endless[] = {
     "local s = string.rep('a', 1e6) while true do s:find('b', 1, true) end",
     "local s = string.rep('x', 1e6) while true do redis.sha1hex(s) end",
     /* tables: places where a key was, numbers that double, keys of one hash, metatables in a row */
-    "local t = {} for i = 1, 1e5 do t[i .. ''] = i end for i = 1, 1e5 do t[i .. ''] = nil end while true do next(t) end",
+    "local t = {} for i = 1, 1e5 do t[i .. ''] = i end for i = 1, 1e5 do t[i .. ''] = nil end while true do next(t) "
+    "end",
     "local t = {} for i = 1, 1e5 do t[i] = i end for i = 0, 31 do t[2 ^ i] = 1 end while true do local n = #t end",
     "local t = {} for i = 0, 3e5 do t[2 ^ 52 + i * 2 ^ 32 + 1e6 - i] = 1 end",
     "while true do local t = {} for i = 0, 32768 do t[2 ^ 52 + i * 131071] = 1 end end",
@@ -54,11 +55,13 @@ static const char *const endless[] = {
     /* the same table many times, and texts that are all structure */
     "local t = {} for i = 1, 30 do t = {t, t, t, t} end return cjson.encode(t)",
     "local t = {} for i = 1, 13 do t = {t, t, t, t} end return cmsgpack.pack(t)",
-    "local s = string.rep('x', 1000) local t = {} for i = 1, 5000 do t[i] = s end t[5001] = pcall while true do pcall(cjson.encode, t) end",
+    "local s = string.rep('x', 1000) local t = {} for i = 1, 5000 do t[i] = s end t[5001] = pcall while true do "
+    "pcall(cjson.encode, t) end",
     "local s = string.rep('[', 900) .. string.rep(']', 900) while true do cjson.decode(s) end",
     "local s = string.rep('\\145', 3900) .. '\\1' while true do pcall(cmsgpack.unpack, s) end",
     "local s = 'return ' .. string.rep('a and ', 8000) .. 'a' while true do loadstring(s) end",
-    "local t = {} for i = 1, 7000 do t[i] = 1.5 end local f = string.rep('d', 7000) while true do struct.pack(f, unpack(t)) end",
+    "local t = {} for i = 1, 7000 do t[i] = 1.5 end local f = string.rep('d', 7000) while true do struct.pack(f, "
+    "unpack(t)) end",
 };
 
 static bool begins(slice_t s, const char *with)
@@ -90,10 +93,16 @@ static void test_depth(void **state)
 {
     (void)state;
     static const char *const deep[] = {
-        "local function f() return 1 + f() end f()", "local function f() return coroutine.wrap(f)() end f()",
-        "local f f = function() return setmetatable({}, {__index = function(t, k) return f()[k] end}) end return f().x", "return cmsgpack.unpack(string.rep('\\145', 20000))",
-        "return cjson.decode(string.rep('[', 2000))", "return string.find(string.rep('a', 2000), string.rep('a?', 2000))", "return unpack({}, 1, 1e8)",
-        "return unpack({}, -2 ^ 31, 2 ^ 31 - 1)", "local t = {} t[1] = t return cjson.encode(t)", "return loadstring('return ' .. string.rep('(', 1000))()"};
+        "local function f() return 1 + f() end f()",
+        "local function f() return coroutine.wrap(f)() end f()",
+        "local f f = function() return setmetatable({}, {__index = function(t, k) return f()[k] end}) end return f().x",
+        "return cmsgpack.unpack(string.rep('\\145', 20000))",
+        "return cjson.decode(string.rep('[', 2000))",
+        "return string.find(string.rep('a', 2000), string.rep('a?', 2000))",
+        "return unpack({}, 1, 1e8)",
+        "return unpack({}, -2 ^ 31, 2 ^ 31 - 1)",
+        "local t = {} t[1] = t return cjson.encode(t)",
+        "return loadstring('return ' .. string.rep('(', 1000))()"};
     for (size_t i = 0; i < sizeof deep / sizeof deep[0]; i++) {
         slice_t got = fake_run(scripts, &host, slice_str(deep[i]), NULL, 0, 0, &reply);
         if (!begins(got, "-ERR ") || begins(got, "-ERR the script")) {
@@ -107,29 +116,40 @@ static void test_replies(void **state)
     (void)state;
     slice_t got = fake_run(scripts, &host, SLICE_LIT("return string.rep('x', 1024 * 1024 - 100)"), NULL, 0, 0, &reply);
     assert_true(begins(got, "$1048476\r\n"));
-    static const char *const large[] = {"return string.rep('x', 1024 * 1024)", "local t = {} for i = 1, 300000 do t[i] = 1 end return t",
-                                        "local t = {} for i = 1, 15 do t = {t} end return t", "local t = {} t[1] = t return t",
-                                        "local t = {} for i = 1, 12 do t = {t, t, t, t, t} end return t", "local t = {} t.map = {a = t} return t"};
+    static const char *const large[] = {"return string.rep('x', 1024 * 1024)",
+                                        "local t = {} for i = 1, 300000 do t[i] = 1 end return t",
+                                        "local t = {} for i = 1, 15 do t = {t} end return t",
+                                        "local t = {} t[1] = t return t",
+                                        "local t = {} for i = 1, 12 do t = {t, t, t, t, t} end return t",
+                                        "local t = {} t.map = {a = t} return t"};
     for (size_t i = 0; i < sizeof large / sizeof large[0]; i++) {
         got = fake_run(scripts, &host, slice_str(large[i]), NULL, 0, 0, &reply);
         assert_true(begins(got, "-ERR the script's reply is larger than"));
     }
-    assert_true(begins(fake_run(scripts, &host, SLICE_LIT("local t = {} for i = 1, 13 do t = {t} end return t"), NULL, 0, 0, &reply), "*1\r\n*1\r\n"));
+    assert_true(begins(
+        fake_run(scripts, &host, SLICE_LIT("local t = {} for i = 1, 13 do t = {t} end return t"), NULL, 0, 0, &reply),
+        "*1\r\n*1\r\n"));
 }
 
 /* Much of it in all, little at a time: garbage is collected soon enough. */
 static void test_garbage(void **state)
 {
     (void)state;
-    slice_t got = fake_run(scripts, &host, SLICE_LIT("for i = 1, 30 do local s = string.rep(string.rep(i .. ' ', 200), 1000) end return 1"), NULL, 0, 0, &reply);
+    slice_t got =
+        fake_run(scripts, &host,
+                 SLICE_LIT("for i = 1, 30 do local s = string.rep(string.rep(i .. ' ', 200), 1000) end return 1"), NULL,
+                 0, 0, &reply);
     assert_true(slice_eq(got, SLICE_LIT(":1\r\n")));
-    got = fake_run(scripts, &host, SLICE_LIT("for i = 1, 8 do local t = {} for j = 1, 20000 do t[j .. ''] = j end end return 1"), NULL, 0, 0, &reply);
+    got = fake_run(scripts, &host,
+                   SLICE_LIT("for i = 1, 8 do local t = {} for j = 1, 20000 do t[j .. ''] = j end end return 1"), NULL,
+                   0, 0, &reply);
     assert_true(slice_eq(got, SLICE_LIT(":1\r\n")));
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_endless), cmocka_unit_test(test_depth), cmocka_unit_test(test_replies), cmocka_unit_test(test_garbage)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_endless), cmocka_unit_test(test_depth),
+                                       cmocka_unit_test(test_replies), cmocka_unit_test(test_garbage)};
     scripts = scripts_new(NULL);
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     scripts_free(scripts);

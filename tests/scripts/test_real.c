@@ -1,4 +1,5 @@
-/* Functions of real numbers: as near to the true value as the C library's, and the same bits on every machine, which a sum over many results holds. */
+/* Functions of real numbers: as near to the true value as the C library's, and the same bits on every machine, which a
+ * sum over many results holds. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +17,9 @@
 enum { VALUES = 20000, STEPS_MAX = 2 /* to the next double, between two that are not rounded right */ };
 
 /* The last of them is nearer to a multiple of pi / 2 than any other double. */
-static const double special[] = {0.0, -0.0, 1, -1, INFINITY, -INFINITY, NAN, 0.5, 2, 1e308, -1e308, 5e-324, 709.5, 710.2, -745, 3.141592653589793, 1.5707963267948966, 1e22};
+static const double special[] = {
+    0.0,    -0.0,  1,     -1,   INFINITY,          -INFINITY,          NAN, 0.5, 2, 1e308, -1e308,
+    5e-324, 709.5, 710.2, -745, 3.141592653589793, 1.5707963267948966, 1e22};
 enum { SPECIAL = sizeof special / sizeof special[0] };
 
 static uint64_t sum;
@@ -31,7 +34,8 @@ static int64_t order_of(double x)
 
 static void check(const char *name, double x, double y, double ours, double theirs)
 {
-    int64_t steps = isnan(ours) || isnan(theirs) ? (isnan(ours) != isnan(theirs)) * 1000 : llabs(order_of(ours) - order_of(theirs));
+    int64_t steps =
+        isnan(ours) || isnan(theirs) ? (isnan(ours) != isnan(theirs)) * 1000 : llabs(order_of(ours) - order_of(theirs));
     if (steps > STEPS_MAX || (!isnan(ours) && signbit(ours) != signbit(theirs))) {
         fail_msg("%s(%.17g, %.17g) = %.17g, the C library says %.17g", name, x, y, ours, theirs);
     }
@@ -42,16 +46,22 @@ static double any(struct prng *g, uint32_t i)
 {
     double part = (double)(prng_u64(g) >> 11) * 0x1p-53 - 0.5;
     const double sizes[] = {2, 20, 1500, 1e6, 1e17};
-    return i < SPECIAL ? special[i] : i % 7 == 6 ? floor(part * 100) / 4 : i % 7 == 5 ? ldexp(part, (int)prng_below(g, 1800) - 900) : part * sizes[i % 7];
+    return i < SPECIAL  ? special[i]
+           : i % 7 == 6 ? floor(part * 100) / 4
+           : i % 7 == 5 ? ldexp(part, (int)prng_below(g, 1800) - 900)
+                        : part * sizes[i % 7];
 }
 
 static void test_one(void **state)
 {
     (void)state;
-    static const struct { const char *name; double (*ours)(double), (*theirs)(double); } functions[] = {
-        {"exp", metered_exp, exp}, {"log", metered_log, log}, {"log10", metered_log10, log10}, {"sin", metered_sin, sin}, {"cos", metered_cos, cos},
-        {"tan", metered_tan, tan}, {"asin", metered_asin, asin}, {"acos", metered_acos, acos}, {"atan", metered_atan, atan}, {"sinh", metered_sinh, sinh},
-        {"cosh", metered_cosh, cosh}, {"tanh", metered_tanh, tanh}};
+    static const struct {
+        const char *name;
+        double (*ours)(double), (*theirs)(double);
+    } functions[] = {{"exp", metered_exp, exp},    {"log", metered_log, log},    {"log10", metered_log10, log10},
+                     {"sin", metered_sin, sin},    {"cos", metered_cos, cos},    {"tan", metered_tan, tan},
+                     {"asin", metered_asin, asin}, {"acos", metered_acos, acos}, {"atan", metered_atan, atan},
+                     {"sinh", metered_sinh, sinh}, {"cosh", metered_cosh, cosh}, {"tanh", metered_tanh, tanh}};
     struct prng g;
     prng_init(&g, 1);
     for (size_t f = 0; f < sizeof functions / sizeof functions[0]; f++) {
@@ -84,7 +94,8 @@ static void test_same_bits(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_one), cmocka_unit_test(test_two), cmocka_unit_test(test_same_bits)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_one), cmocka_unit_test(test_two),
+                                       cmocka_unit_test(test_same_bits)};
     struct meter enough = {.left = INT64_MAX};
     meter = &enough;
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* Two engines are two replicas: their memory lies at other addresses, they have run other scripts before, and they give the same bytes. */
+/* Two engines are two replicas: their memory lies at other addresses, they have run other scripts before, and they give
+ * the same bytes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,24 +17,34 @@ static struct buf reply[2];
 
 static const char *const texts[] = {
     /* the order of keys that are objects, and of others among them */
-    "local t = {} for i = 1, 40 do t[{}] = i t[function() return i end] = -i t['k' .. i] = 1000 + i t[i * 1.5] = 2000 + i end "
+    "local t = {} for i = 1, 40 do t[{}] = i t[function() return i end] = -i t['k' .. i] = 1000 + i t[i * 1.5] = 2000 "
+    "+ i end "
     "local r = {} for k, v in pairs(t) do r[#r + 1] = v end return r",
-    "local t = {} for i = 1, 20 do t[coroutine.create(function() end)] = i end local r = {} for k, v in pairs(t) do r[#r + 1] = v end return r",
-    "local t = {[redis] = 1, [string] = 2, [tostring] = 3, [math] = 4, [pairs] = 5, [cjson] = 6} local r = {} for k, v in pairs(t) do r[#r + 1] = v end return r",
+    "local t = {} for i = 1, 20 do t[coroutine.create(function() end)] = i end local r = {} for k, v in pairs(t) do "
+    "r[#r + 1] = v end return r",
+    "local t = {[redis] = 1, [string] = 2, [tostring] = 3, [math] = 4, [pairs] = 5, [cjson] = 6} local r = {} for k, v "
+    "in pairs(t) do r[#r + 1] = v end return r",
     "local r = {} for k in pairs(_G) do r[#r + 1] = k end return r",
-    "return {tostring({}), tostring(string), tostring(pairs), tostring(coroutine.create(function() end)), string.format('%s', tostring(redis))}",
+    "return {tostring({}), tostring(string), tostring(pairs), tostring(coroutine.create(function() end)), "
+    "string.format('%s', tostring(redis))}",
     /* when garbage goes: memory, and weak tables */
-    "local t = setmetatable({}, {__mode = 'k'}) for i = 1, 30000 do t[{}] = i end local n = 0 for k in pairs(t) do n = n + 1 end return {n, tostring(collectgarbage('count'))}",
-    "local n = 0 local ok, why = pcall(function() while true do n = n + 1 local s = string.rep('x', n) end end) return {n, why}",
+    "local t = setmetatable({}, {__mode = 'k'}) for i = 1, 30000 do t[{}] = i end local n = 0 for k in pairs(t) do n = "
+    "n + 1 end return {n, tostring(collectgarbage('count'))}",
+    "local n = 0 local ok, why = pcall(function() while true do n = n + 1 local s = string.rep('x', n) end end) return "
+    "{n, why}",
     "redis.call('set', 'n', 0) local t = {} while true do t[#t + 1] = {} redis.call('incr', 'n') end",
     "return redis.call('get', 'n')",
     "redis.call('set', 'n', 0) while true do redis.call('incr', 'n') end",
     "return redis.call('get', 'n')",
     "local t = {} for i = 1, 20 do t[i] = math.random(1000) end return t",
-    "local r = {} for i = -20, 20 do r[#r + 1] = tostring(math.sin(i)) .. math.exp(i / 3) .. (i * i) ^ 0.3 .. math.atan2(i, 3) end return r",
-    "return {tostring(0 / 0), tostring(-(0 / 0)), struct.pack('d', 0 / 0), struct.pack('f', -(0 / 0)), cmsgpack.pack(0 / 0)}",
+    "local r = {} for i = -20, 20 do r[#r + 1] = tostring(math.sin(i)) .. math.exp(i / 3) .. (i * i) ^ 0.3 .. "
+    "math.atan2(i, 3) end return r",
+    "return {tostring(0 / 0), tostring(-(0 / 0)), struct.pack('d', 0 / 0), struct.pack('f', -(0 / 0)), cmsgpack.pack(0 "
+    "/ 0)}",
     "local t = {} for i = 1, 500 do t['key' .. i] = i end return {cjson.encode(t), cmsgpack.pack(t)}",
-    "error(setmetatable({}, {__tostring = function() return 'x' end}))", "return error(function() end)", "error(coroutine.create(pairs))",
+    "error(setmetatable({}, {__tostring = function() return 'x' end}))",
+    "return error(function() end)",
+    "error(coroutine.create(pairs))",
 };
 enum { TEXTS = sizeof texts / sizeof texts[0] };
 
@@ -49,7 +60,8 @@ static void run_both(slice_t text)
     slice_t one = fake_run(scripts[0], &host[0], text, NULL, 0, 0, &reply[0]);
     slice_t other = fake_run(scripts[1], &host[1], text, NULL, 0, 0, &reply[1]);
     if (!slice_eq(one, other)) {
-        fail_msg("%.*s\n  gave %.*s\n  and  %.*s", (int)text.len, (const char *)text.ptr, (int)one.len, (const char *)one.ptr, (int)other.len, (const char *)other.ptr);
+        fail_msg("%.*s\n  gave %.*s\n  and  %.*s", (int)text.len, (const char *)text.ptr, (int)one.len,
+                 (const char *)one.ptr, (int)other.len, (const char *)other.ptr);
     }
 }
 

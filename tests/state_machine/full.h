@@ -1,7 +1,8 @@
-/* A state machine with every table at its limit: what it writes is read back, and is written again by its copy, byte for byte. Pieces go from one to the other as
- * they come, so that no snapshot is held in memory.
+/* A state machine with every table at its limit: what it writes is read back, and is written again by its copy, byte
+ * for byte. Pieces go from one to the other as they come, so that no snapshot is held in memory.
  *
- * The limits are drawn, and so are the pieces, mostly shorter than a record. With SYN_FULL set (./test --long) they are those of every day. */
+ * The limits are drawn, and so are the pieces, mostly shorter than a record. With SYN_FULL set (./test --long) they are
+ * those of every day. */
 #ifndef TESTS_STATE_MACHINE_FULL_H
 #define TESTS_STATE_MACHINE_FULL_H
 

@@ -1,5 +1,5 @@
-/* Steps of a snapshot: none of them does much of what there is to do. What decides is what a step leaves behind, and that is the same on any machine; its processor
- * time is printed. */
+/* Steps of a snapshot: none of them does much of what there is to do. What decides is what a step leaves behind, and
+ * that is the same on any machine; its processor time is printed. */
 #ifndef TESTS_STATE_MACHINE_STEPS_H
 #define TESTS_STATE_MACHINE_STEPS_H
 
@@ -11,7 +11,9 @@
 
 enum { STEPS_WAITING_MAX = 512 * 1024, STEPS_COPIED_MAX = 1024 * 1024 };
 
-struct steps { double all_ms, longest_ms; };
+struct steps {
+    double all_ms, longest_ms;
+};
 
 static inline void steps_add(struct steps *s, clock_t began)
 {

@@ -56,7 +56,11 @@ static void a_refused_record_is_the_last(void **state)
     buf_fini(&out);
 }
 
-struct item { struct cut_item in; uint64_t value; bool there; };
+struct item {
+    struct cut_item in;
+    uint64_t value;
+    bool there;
+};
 
 static void save(const struct cut_item *x, struct buf *out)
 {
@@ -94,7 +98,7 @@ static void change(struct prng *g, struct cut *c, struct list *lists, struct ite
 static void put_all(const struct list *lists, struct buf *out)
 {
     for (unsigned t = 0; t < 2; t++) {
-        list_each(it, (struct list *)&lists[t]) {
+        list_each (it, (struct list *)&lists[t]) {
             size_t at = record_begin(out, tables[t].kind);
             save(CONTAINER_OF(it, struct cut_item, link), out);
             record_end(out, at);

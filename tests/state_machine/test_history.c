@@ -1,4 +1,5 @@
-/* The history of a group on several replicas: all of them, and those that begin with a snapshot, name the same state by the same runs and agree on the same snapshots. */
+/* The history of a group on several replicas: all of them, and those that begin with a snapshot, name the same state by
+ * the same runs and agree on the same snapshots. */
 #include "../utils/test.h"
 
 #include "consensus/pbft/pbft_crypto.h"
@@ -15,7 +16,7 @@ struct group {
     struct history copies[COPIES]; /* [0] has seen everything; the others begin anew with a snapshot, now and then */
     struct history_options o;
     uint64_t index, snapshots, restored;
-    struct buf saved;              /* of the newest cut */
+    struct buf saved; /* of the newest cut */
     uint64_t cut;
 };
 
@@ -24,7 +25,8 @@ static bool equal_snapshot(const struct history_snapshot *a, const struct histor
     return a->index == b->index && a->bytes == b->bytes && memcmp(&a->root, &b->root, sizeof a->root) == 0;
 }
 
-/* What each of them would say of the state now. One that began with a snapshot that is not agreed on yet says nothing. */
+/* What each of them would say of the state now. One that began with a snapshot that is not agreed on yet says nothing.
+ */
 static void compare(const struct group *x)
 {
     uint32_t n, m;
@@ -87,7 +89,8 @@ static void entry(struct group *x)
 {
     static const uint8_t bytes[3 * RUN_BYTES];
     size_t len = prng_chance(&x->g, 20000) ? sizeof bytes : prng_below(&x->g, 120);
-    struct entry e = {.index = ++x->index, .term = 1 + x->index / 100, .type = ENTRY_ASKED, .payload = slice_of(bytes, len)};
+    struct entry e = {
+        .index = ++x->index, .term = 1 + x->index / 100, .type = ENTRY_ASKED, .payload = slice_of(bytes, len)};
     for (uint32_t i = 0; i < COPIES; i++) {
         history_entry(&x->copies[i], &e);
     }
@@ -107,7 +110,8 @@ static void run(uint64_t seed, uint64_t *snapshots, uint64_t *restored)
     struct pbft_keys keys = {.n = 0};
     struct group x = {.crypto = pbft_sodium(&keys)};
     prng_init(&x.g, seed);
-    x.o = (struct history_options){.crypto = &x.crypto, .members = seed % 3 == 0 ? 7 : 4, .log_least = LOG_LEAST, .run_bytes = RUN_BYTES};
+    x.o = (struct history_options){
+        .crypto = &x.crypto, .members = seed % 3 == 0 ? 7 : 4, .log_least = LOG_LEAST, .run_bytes = RUN_BYTES};
     for (uint32_t i = 0; i < COPIES; i++) {
         history_init(&x.copies[i], &x.o);
     }
@@ -163,7 +167,8 @@ static void a_snapshot_comes_early_when_enough_want_it(void **state)
     struct pbft_keys keys = {.n = 0};
     struct pbft_crypto crypto = pbft_sodium(&keys);
     struct history h;
-    history_init(&h, &(struct history_options){.crypto = &crypto, .members = 4, .log_least = LOG_LEAST, .run_bytes = RUN_BYTES});
+    history_init(
+        &h, &(struct history_options){.crypto = &crypto, .members = 4, .log_least = LOG_LEAST, .run_bytes = RUN_BYTES});
     history_entry(&h, &(struct entry){.index = 1, .term = 1, .type = ENTRY_NOOP});
     assert_false(history_mark(&h));
     history_wants(&h, 2);

@@ -1,4 +1,5 @@
-/* See redis_server.h. Debian's redis-tools has the server under another name: what it is depends on how it is called. */
+/* See redis_server.h. Debian's redis-tools has the server under another name: what it is depends on how it is called.
+ */
 #include "redis_server.h"
 
 #include "utils/assert.h"
@@ -15,7 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
-static const char *const PROGRAMS[] = {"/usr/bin/redis-server", "/usr/bin/redis-check-rdb", "/usr/local/bin/redis-server"};
+static const char *const PROGRAMS[] = {"/usr/bin/redis-server", "/usr/bin/redis-check-rdb",
+                                       "/usr/local/bin/redis-server"};
 
 static const char *program(void)
 {
@@ -27,7 +29,10 @@ static const char *program(void)
     return NULL;
 }
 
-bool redis_server_is_here(void) { return program() != NULL; }
+bool redis_server_is_here(void)
+{
+    return program() != NULL;
+}
 
 static void run(const struct redis_server *s)
 {
@@ -37,8 +42,8 @@ static void run(const struct redis_server *s)
     dup2(fd, 1);
     dup2(fd, 2);
     prctl(PR_SET_PDEATHSIG, SIGKILL); /* a test that fails leaves nothing running */
-    execl(program(), "redis-server", "--port", "0", "--unixsocket", s->url.host, "--dir", s->dir, "--appendonly", "yes", "--appendfsync", "always", "--save", "",
-          (char *)NULL);
+    execl(program(), "redis-server", "--port", "0", "--unixsocket", s->url.host, "--dir", s->dir, "--appendonly", "yes",
+          "--appendfsync", "always", "--save", "", (char *)NULL);
     _exit(127);
 }
 

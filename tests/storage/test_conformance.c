@@ -1,5 +1,6 @@
-/* What storage/store.h promises, asked of every store: in memory, in a directory, in a Redis server. Each case sees a store by its table alone, and the process
- * die between any two calls; what each does with lost power and damage is for its own tests. */
+/* What storage/store.h promises, asked of every store: in memory, in a directory, in a Redis server. Each case sees a
+ * store by its table alone, and the process die between any two calls; what each does with lost power and damage is for
+ * its own tests. */
 #include "fixture.h"
 #include "redis_server.h"
 
@@ -40,7 +41,8 @@ static void shelf_take(struct shelf *h)
         if (h->redis.pid == 0) {
             redis_server_start(&h->redis);
         }
-        struct redis_files_options o = {.prefix = SLICE_LIT("test"), .node_name = SLICE_LIT("n1"), .token = ++h->starts};
+        struct redis_files_options o = {
+            .prefix = SLICE_LIT("test"), .node_name = SLICE_LIT("n1"), .token = ++h->starts};
         redis_link_open(&h->redis.url, "n1", &h->link);
         st = redis_files_open(&h->link, &o, &h->files, &text, &text);
     }
@@ -113,7 +115,8 @@ static void expect(struct shelf *h, struct store **s, const struct model *m, boo
     store_recovered_free(&r);
 }
 
-/* Random terms, votes, entries, cuts and snapshots; what was synced is there after each end, all of it and nothing else. */
+/* Random terms, votes, entries, cuts and snapshots; what was synced is there after each end, all of it and nothing
+ * else. */
 static void check_log(struct shelf *h)
 {
     struct model m = {0};
@@ -129,7 +132,8 @@ static void check_log(struct shelf *h)
         uint32_t group = (uint32_t)prng_below(&g, GROUPS);
         struct model_group *of = &m.g[group];
         model_hard_state(&m, &b, group, of->term + 1, (node_id_t)(1 + round % 3), of->commit);
-        uint64_t keep = of->commit > of->base ? of->commit : of->base, first = keep + 1 + prng_below(&g, of->last - keep + 1);
+        uint64_t keep = of->commit > of->base ? of->commit : of->base,
+                 first = keep + 1 + prng_below(&g, of->last - keep + 1);
         if (first + 12 < ENTRIES_MAX) {
             model_entries(&m, &b, group, first, 1 + (uint32_t)prng_below(&g, 8), of->term);
         }
@@ -203,7 +207,8 @@ static void check_backlog(struct shelf *h)
     buf_fini(&pairs);
 }
 
-/* A snapshot travels from one store to another of the same kind and comes to one in memory: all speak the same bytes. */
+/* A snapshot travels from one store to another of the same kind and comes to one in memory: all speak the same bytes.
+ */
 static void check_travel(struct shelf *h)
 {
     struct model m = {0};
@@ -226,7 +231,9 @@ static void check_travel(struct shelf *h)
     shelf_take(h);
     from = up(h, NULL);
     assert_int_equal(store_snapshot_read_raw(from, 1, 8, 0, 777, &b, &(bool){false}), STORE_CORRUPT);
-    assert_int_equal(store_snapshot_write_raw(from, 2, 9, 2, 0, SLICE_LIT("this is no snapshot, but long enough to be looked at"), true), STORE_CORRUPT);
+    assert_int_equal(store_snapshot_write_raw(from, 2, 9, 2, 0,
+                                              SLICE_LIT("this is no snapshot, but long enough to be looked at"), true),
+                     STORE_CORRUPT);
     buf_clear(&b);
     assert_int_equal(store_snapshot_read(from, 1, 9, 8, 8, &b), STORE_OK);
     model_mark(&m, &b, 1, 9, 2, true);
@@ -309,7 +316,8 @@ static void check_the_rest(struct shelf *h)
 
 static void run_all(int kind)
 {
-    static void (*const checks[])(struct shelf *) = {check_log, check_backlog, check_travel, check_reading, check_the_rest};
+    static void (*const checks[])(struct shelf *) = {check_log, check_backlog, check_travel, check_reading,
+                                                     check_the_rest};
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         struct shelf h = {.kind = kind};
         shelf_take(&h);
@@ -318,8 +326,16 @@ static void run_all(int kind)
     }
 }
 
-static void test_in_memory(void **state) { (void)state; run_all(IN_MEMORY); }
-static void test_in_a_directory(void **state) { (void)state; run_all(IN_DIRECTORY); }
+static void test_in_memory(void **state)
+{
+    (void)state;
+    run_all(IN_MEMORY);
+}
+static void test_in_a_directory(void **state)
+{
+    (void)state;
+    run_all(IN_DIRECTORY);
+}
 
 static void test_in_redis(void **state)
 {
@@ -333,6 +349,7 @@ static void test_in_redis(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_in_memory), cmocka_unit_test(test_in_a_directory), cmocka_unit_test(test_in_redis)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_in_memory), cmocka_unit_test(test_in_a_directory),
+                                       cmocka_unit_test(test_in_redis)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

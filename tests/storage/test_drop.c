@@ -1,5 +1,6 @@
-/* A replica that ends: the log says so first, then its files go, then the group may have another one here (docs/internals/disk.md, "The end of a replica").
- * Power is lost before every file operation of that, and the next start finds the old one whole, nothing of it, or the new one. */
+/* A replica that ends: the log says so first, then its files go, then the group may have another one here
+ * (docs/internals/disk.md, "The end of a replica"). Power is lost before every file operation of that, and the next
+ * start finds the old one whole, nothing of it, or the new one. */
 #include "backlog_fixture.h"
 
 #include <stdio.h>
@@ -57,7 +58,9 @@ static void lose_power(void *arg, enum files_mem_op op, const char *path)
             fail_msg("stage %d, crash %lu: %.*s", w->stage, w->crashes, (int)error.len, (const char *)error.ptr);
         }
         enum stage is = found(w, disk, &r);
-        bool expected = w->stage == ENDING ? is == OLD || is == ENDED : w->stage == BEGINNING ? is == ENDED || is == NEXT : is == w->stage;
+        bool expected = w->stage == ENDING      ? is == OLD || is == ENDED
+                        : w->stage == BEGINNING ? is == ENDED || is == NEXT
+                                                : is == w->stage;
         assert_true(expected);
         w->seen[is]++;
         store_recovered_free(&r);

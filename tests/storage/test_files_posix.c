@@ -1,4 +1,5 @@
-/* What the real directory adds to storage/files.h: writes past the page cache, which not every file system, device or piece of memory allows. */
+/* What the real directory adds to storage/files.h: writes past the page cache, which not every file system, device or
+ * piece of memory allows. */
 #include "fixture.h"
 
 #include "io/files_posix.h"

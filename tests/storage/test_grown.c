@@ -1,4 +1,5 @@
-/* A segment that grew while the upkeep side was busy gives back what is beyond a segment's length when the log is done with it. */
+/* A segment that grew while the upkeep side was busy gives back what is beyond a segment's length when the log is done
+ * with it. */
 #include "fixture.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
-/* Entries that are read back from the log are those that were committed, whatever they replaced, however the groups share segments, after restarts
- * that left them there, across snapshots that were installed and replicas that ended. */
+/* Entries that are read back from the log are those that were committed, whatever they replaced, however the groups
+ * share segments, after restarts that left them there, across snapshots that were installed and replicas that ended. */
 #include "fixture.h"
 
 #include "utils/prng.h"
@@ -182,7 +182,9 @@ static void restart(struct play *p)
     for (uint32_t i = 0; i < GROUPS; i++) {
         const struct store_group *f = &r.groups[i];
         assert_int_equal(f->snapshot_index, p->m.g[i].base);
-        assert_true(f->first_index > f->snapshot_index && f->first_index - 1 <= (p->m.g[i].commit > f->snapshot_index ? p->m.g[i].commit : f->snapshot_index));
+        assert_true(f->first_index > f->snapshot_index &&
+                    f->first_index - 1 <=
+                        (p->m.g[i].commit > f->snapshot_index ? p->m.g[i].commit : f->snapshot_index));
         assert_int_equal(f->first_index + f->n_entries - 1, p->m.g[i].last);
         expect(p, i, f->first_index, f->n_entries, buf_slice(&f->run));
     }

@@ -1,4 +1,5 @@
-/* What a protocol notes beside its entries is there again at the next start, however many segments ago it was written. */
+/* What a protocol notes beside its entries is there again at the next start, however many segments ago it was written.
+ */
 #include "fixture.h"
 
 enum { GROUP = 1 };

@@ -1,4 +1,5 @@
-/* A store in a Redis that is slow, restarted, flushed, full, old, or taken by another process (docs/internals/redis-store.md). */
+/* A store in a Redis that is slow, restarted, flushed, full, old, or taken by another process
+ * (docs/internals/redis-store.md). */
 #include "fixture.h"
 #include "redis_server.h"
 
@@ -27,8 +28,14 @@ static bool lossy_call(void *ctx, unsigned lane, const slice_t *words, size_t n,
     struct process *p = ctx;
     return p->real.call(p->real.ctx, lane, words, n, out) && (p->lose_every == 0 || ++p->calls % p->lose_every != 0);
 }
-static bool lossy_again(void *ctx, unsigned lane) { return ((struct process *)ctx)->real.again(((struct process *)ctx)->real.ctx, lane); }
-static const char *lossy_why(void *ctx, unsigned lane) { return ((struct process *)ctx)->real.why(((struct process *)ctx)->real.ctx, lane); }
+static bool lossy_again(void *ctx, unsigned lane)
+{
+    return ((struct process *)ctx)->real.again(((struct process *)ctx)->real.ctx, lane);
+}
+static const char *lossy_why(void *ctx, unsigned lane)
+{
+    return ((struct process *)ctx)->real.why(((struct process *)ctx)->real.ctx, lane);
+}
 
 static enum store_status begin(struct process *p, unsigned lose_every, struct store_recovery *r, struct buf *error)
 {
@@ -196,7 +203,8 @@ static void test_a_flush_is_noticed(void **state)
 static void copy(const char *from, const char *to)
 {
     char command[300];
-    snprintf(command, sizeof command, "rm -rf %s/%s && cp -r %s/%s %s/%s", server.dir, to, server.dir, from, server.dir, to);
+    snprintf(command, sizeof command, "rm -rf %s/%s && cp -r %s/%s %s/%s", server.dir, to, server.dir, from, server.dir,
+             to);
     assert_int_equal(system(command), 0);
 }
 
@@ -362,7 +370,11 @@ static void test_both_sides_at_once(void **state)
 }
 
 /* A server that says anything at all. */
-struct odd { struct redis_answer answer; unsigned good, given; struct redis_link real; };
+struct odd {
+    struct redis_answer answer;
+    unsigned good, given;
+    struct redis_link real;
+};
 static bool odd_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_answer *out)
 {
     struct odd *o = ctx;
@@ -374,17 +386,29 @@ static bool odd_call(void *ctx, unsigned lane, const slice_t *words, size_t n, s
     o->given++;
     return true;
 }
-static bool odd_again(void *ctx, unsigned lane) { (void)ctx, (void)lane; return false; }
-static const char *odd_why(void *ctx, unsigned lane) { (void)ctx, (void)lane; return "odd"; }
+static bool odd_again(void *ctx, unsigned lane)
+{
+    (void)ctx, (void)lane;
+    return false;
+}
+static const char *odd_why(void *ctx, unsigned lane)
+{
+    (void)ctx, (void)lane;
+    return "odd";
+}
 
 static void test_answers_without_sense_stop_the_node(void **state)
 {
     (void)state;
     need_server();
     static const struct redis_answer answers[] = {
-        {.kind = REDIS_NONE}, {.kind = REDIS_NUMBER, .number = -1}, {.kind = REDIS_TEXT, .text = {(const uint8_t *)"", 0}},
-        {.kind = REDIS_TEXT, .text = {(const uint8_t *)"+x", 2}}, {.kind = REDIS_TEXT, .text = {(const uint8_t *)"+99999999999999999999999 ", 25}},
-        {.kind = REDIS_ERROR, .text = {(const uint8_t *)"WRONGTYPE", 9}}, {.kind = REDIS_ERROR, .text = {(const uint8_t *)"LOADING", 7}},
+        {.kind = REDIS_NONE},
+        {.kind = REDIS_NUMBER, .number = -1},
+        {.kind = REDIS_TEXT, .text = {(const uint8_t *)"", 0}},
+        {.kind = REDIS_TEXT, .text = {(const uint8_t *)"+x", 2}},
+        {.kind = REDIS_TEXT, .text = {(const uint8_t *)"+99999999999999999999999 ", 25}},
+        {.kind = REDIS_ERROR, .text = {(const uint8_t *)"WRONGTYPE", 9}},
+        {.kind = REDIS_ERROR, .text = {(const uint8_t *)"LOADING", 7}},
         {.kind = REDIS_ERROR, .text = {(const uint8_t *)"", 0}}};
     struct redis_files_options fo = {.prefix = SLICE_LIT("test"), .node_name = SLICE_LIT("n1"), .token = 1};
     struct store_options so = fixture_options();
@@ -437,7 +461,8 @@ static void test_which_servers_are_fit(void **state)
     expect_fit("redis_version:4.0.9\r\n", "is Redis 4.0.9: version 5 or later");
     expect_fit("", "version 5 or later");
     expect_fit("redis_version:7.2.4\r\nsynaxis_version:0.4.0\r\n", "is a node of Synaxis");
-    expect_fit("redis_version:7.0.15\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n", "address of its master, 10.0.0.9:6379");
+    expect_fit("redis_version:7.0.15\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n",
+               "address of its master, 10.0.0.9:6379");
     expect_fit("redis_version:7.0.15\r\nmaxmemory_policy:allkeys-lru\r\n", "set maxmemory-policy noeviction");
     struct redis_fitness f = {.appends = true};
     struct buf b = {0};
@@ -457,14 +482,31 @@ static void test_addresses(void **state)
     (void)state;
     struct redis_url u;
     struct buf error = {0};
-    assert_true(redis_url_parse("redis://cache.example", &u, &error) && u.port == 6379 && strcmp(u.host, "cache.example") == 0 && strcmp(u.prefix, "synaxis") == 0);
+    assert_true(redis_url_parse("redis://cache.example", &u, &error) && u.port == 6379 &&
+                strcmp(u.host, "cache.example") == 0 && strcmp(u.prefix, "synaxis") == 0);
     assert_true(redis_url_parse("redis://:p%40ss:w/rd@h:7000/3?prefix=orders", &u, &error));
-    assert_true(strcmp(u.password, "p@ss:w/rd") == 0 && u.user[0] == '\0' && u.port == 7000 && u.database == 3 && strcmp(u.prefix, "orders") == 0);
-    assert_true(redis_url_parse("redis://ada:secret@[::1]:6380/", &u, &error) && strcmp(u.user, "ada") == 0 && strcmp(u.host, "::1") == 0 && u.port == 6380);
-    assert_true(redis_url_parse("unix:///run/redis.sock?db=2", &u, &error) && u.port == 0 && strcmp(u.host, "/run/redis.sock") == 0 && u.database == 2);
-    assert_true(redis_url_parse("rediss://h/2?ca=/etc/ca.crt&prefix=a", &u, &error) && u.tls && u.port == 6379 && u.database == 2 && strcmp(u.ca, "/etc/ca.crt") == 0 && u.cert[0] == '\0');
-    static const char *const bad[] = {"", "localhost:6379", "http://h", "redis://h?ca=file", "rediss://h?ca=", "redis://", "redis://h:0", "redis://h:99999", "redis://h/x", "redis://h?x=1",
-                                      "redis://:%zz@h", "redis://h?prefix=", "redis://h?prefix=a{b", "redis://:a%00b@h"};
+    assert_true(strcmp(u.password, "p@ss:w/rd") == 0 && u.user[0] == '\0' && u.port == 7000 && u.database == 3 &&
+                strcmp(u.prefix, "orders") == 0);
+    assert_true(redis_url_parse("redis://ada:secret@[::1]:6380/", &u, &error) && strcmp(u.user, "ada") == 0 &&
+                strcmp(u.host, "::1") == 0 && u.port == 6380);
+    assert_true(redis_url_parse("unix:///run/redis.sock?db=2", &u, &error) && u.port == 0 &&
+                strcmp(u.host, "/run/redis.sock") == 0 && u.database == 2);
+    assert_true(redis_url_parse("rediss://h/2?ca=/etc/ca.crt&prefix=a", &u, &error) && u.tls && u.port == 6379 &&
+                u.database == 2 && strcmp(u.ca, "/etc/ca.crt") == 0 && u.cert[0] == '\0');
+    static const char *const bad[] = {"",
+                                      "localhost:6379",
+                                      "http://h",
+                                      "redis://h?ca=file",
+                                      "rediss://h?ca=",
+                                      "redis://",
+                                      "redis://h:0",
+                                      "redis://h:99999",
+                                      "redis://h/x",
+                                      "redis://h?x=1",
+                                      "redis://:%zz@h",
+                                      "redis://h?prefix=",
+                                      "redis://h?prefix=a{b",
+                                      "redis://:a%00b@h"};
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         buf_clear(&error);
         if (redis_url_parse(bad[i], &u, &error) || error.len == 0) {
@@ -477,11 +519,16 @@ static void test_addresses(void **state)
 int main(void)
 {
 #define WITH_SERVER(f) cmocka_unit_test_setup_teardown(f, fresh_server, end_server)
-    const struct CMUnitTest tests[] = {
-        WITH_SERVER(test_a_write_whose_answer_is_lost_is_done_once), WITH_SERVER(test_who_was_replaced_changes_nothing),
-        WITH_SERVER(test_a_restart_with_all_data_is_waited_for), WITH_SERVER(test_a_flush_is_noticed), WITH_SERVER(test_an_older_copy_is_noticed),
-        WITH_SERVER(test_a_full_server_refuses_and_recovers), WITH_SERVER(test_both_sides_at_once), WITH_SERVER(test_answers_without_sense_stop_the_node),
-        WITH_SERVER(test_a_late_copy_of_a_write_does_not_replace_the_next_write),
-        cmocka_unit_test(test_which_servers_are_fit), cmocka_unit_test(test_addresses)};
+    const struct CMUnitTest tests[] = {WITH_SERVER(test_a_write_whose_answer_is_lost_is_done_once),
+                                       WITH_SERVER(test_who_was_replaced_changes_nothing),
+                                       WITH_SERVER(test_a_restart_with_all_data_is_waited_for),
+                                       WITH_SERVER(test_a_flush_is_noticed),
+                                       WITH_SERVER(test_an_older_copy_is_noticed),
+                                       WITH_SERVER(test_a_full_server_refuses_and_recovers),
+                                       WITH_SERVER(test_both_sides_at_once),
+                                       WITH_SERVER(test_answers_without_sense_stop_the_node),
+                                       WITH_SERVER(test_a_late_copy_of_a_write_does_not_replace_the_next_write),
+                                       cmocka_unit_test(test_which_servers_are_fit),
+                                       cmocka_unit_test(test_addresses)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

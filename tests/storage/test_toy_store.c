@@ -1,5 +1,6 @@
-/* A second store fits: whole clusters live over one of which they know only the table, with crashes and lost messages, and every checker of the simulator holds.
- * This program's medium takes the place of the simulator's own (sim/medium.c). */
+/* A second store fits: whole clusters live over one of which they know only the table, with crashes and lost messages,
+ * and every checker of the simulator holds. This program's medium takes the place of the simulator's own
+ * (sim/medium.c). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +13,9 @@
 
 #include <stdlib.h>
 
-struct medium { struct toy *toy; };
+struct medium {
+    struct toy *toy;
+};
 
 static unsigned crashes;
 
@@ -32,9 +35,18 @@ void medium_free(struct medium *m)
     free(m);
 }
 
-struct store_place medium_place(const struct medium *m) { return (struct store_place){&toy_table, &m->toy}; }
-uint64_t medium_bytes(const struct medium *m) { return m->toy->log.len; }
-bool medium_is_empty(const struct medium *m) { return m->toy->starts == 0; }
+struct store_place medium_place(const struct medium *m)
+{
+    return (struct store_place){&toy_table, &m->toy};
+}
+uint64_t medium_bytes(const struct medium *m)
+{
+    return m->toy->log.len;
+}
+bool medium_is_empty(const struct medium *m)
+{
+    return m->toy->starts == 0;
+}
 
 void medium_crash(struct medium *m, struct prng *g) /* what was not synced went with the process */
 {
@@ -42,12 +54,24 @@ void medium_crash(struct medium *m, struct prng *g) /* what was not synced went 
     crashes += m->toy->starts > 0;
 }
 
-void medium_kill(struct medium *m) { crashes += m->toy->starts > 0; }
+void medium_kill(struct medium *m)
+{
+    crashes += m->toy->starts > 0;
+}
 
 /* It has no faults of a disk. */
-void medium_fail(struct medium *m, enum medium_fault what, uint64_t nth) { (void)m, (void)what, (void)nth; }
-void medium_limit(struct medium *m, uint64_t bytes) { (void)m, (void)bytes; }
-void medium_heal(struct medium *m) { (void)m; }
+void medium_fail(struct medium *m, enum medium_fault what, uint64_t nth)
+{
+    (void)m, (void)what, (void)nth;
+}
+void medium_limit(struct medium *m, uint64_t bytes)
+{
+    (void)m, (void)bytes;
+}
+void medium_heal(struct medium *m)
+{
+    (void)m;
+}
 
 bool medium_flip(struct medium *m, struct prng *g)
 {
@@ -78,7 +102,8 @@ static void test_clusters_live_over_a_second_store(void **state)
         installs += r.installs;
         buf_fini(&r.trace);
     }
-    print_message("%lu locks granted, %u processes died, %lu snapshots written, %lu installed\n", grants, crashes, snapshots, installs);
+    print_message("%lu locks granted, %u processes died, %lu snapshots written, %lu installed\n", grants, crashes,
+                  snapshots, installs);
     assert_true(grants > 100 && crashes > 10 && snapshots > 10 && installs > 0);
 }
 

@@ -14,7 +14,10 @@ struct toy_open { /* what a process has of it */
     struct store_state state;
 };
 
-static struct toy_open *of(struct store *s) { return (struct toy_open *)s; }
+static struct toy_open *of(struct store *s)
+{
+    return (struct toy_open *)s;
+}
 
 static void snapshots_free(struct toy_snapshot *v, uint32_t groups)
 {
@@ -60,13 +63,22 @@ static void recover_group(struct toy *t, uint32_t group, struct store_group *out
     if (n->index > 0) { /* a crash may have come between the snapshot and its mark in the log */
         log_put_snapshot_mark(&t->log, group, n->index, n->term, true);
     }
-    *out = (struct store_group){.exists = r.exists, .term = r.term, .vote = r.vote, .commit = r.commit, .snapshot_index = n->index,
-                                .snapshot_term = n->term, .first_index = r.base + 1, .n_entries = (uint32_t)r.count, .run = r.run, .notes = r.notes};
+    *out = (struct store_group){.exists = r.exists,
+                                .term = r.term,
+                                .vote = r.vote,
+                                .commit = r.commit,
+                                .snapshot_index = n->index,
+                                .snapshot_term = n->term,
+                                .first_index = r.base + 1,
+                                .n_entries = (uint32_t)r.count,
+                                .run = r.run,
+                                .notes = r.notes};
     r.run = r.notes = (struct buf){0};
     replay_fini(&r);
 }
 
-static enum store_status toy_open(const void *at, const struct store_options *o, struct store **out, struct store_recovery *rec, struct buf *error)
+static enum store_status toy_open(const void *at, const struct store_options *o, struct store **out,
+                                  struct store_recovery *rec, struct buf *error)
 {
     struct toy *t = *(struct toy *const *)at;
     *rec = (struct store_recovery){.fresh = t->starts == 0};
@@ -116,7 +128,8 @@ static void toy_close(struct store *s, bool clean)
 static const struct store_state *toy_meet(struct store *s, enum store_side side)
 {
     (void)side;
-    of(s)->state = (struct store_state){.blocks = of(s)->t->blocks, .log_bytes = of(s)->t->log.len, .segments = 1, .room_bytes = UINT64_MAX};
+    of(s)->state = (struct store_state){
+        .blocks = of(s)->t->blocks, .log_bytes = of(s)->t->log.len, .segments = 1, .room_bytes = UINT64_MAX};
     return &of(s)->state;
 }
 
@@ -161,7 +174,8 @@ static enum store_status toy_drop(struct store *s, uint32_t group)
     return STORE_OK;
 }
 
-static enum store_status toy_log_read(struct store *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run, uint32_t *n_entries)
+static enum store_status toy_log_read(struct store *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run,
+                                      uint32_t *n_entries)
 {
     struct replay r = log_of(of(s)->t, group);
     struct buf before = {0};
@@ -175,13 +189,15 @@ static enum store_status toy_log_read(struct store *s, uint32_t group, uint64_t 
     return there ? STORE_OK : STORE_CORRUPT;
 }
 
-static enum store_status toy_log_replay(struct store *s, const uint64_t *from, const uint64_t *upto, const struct log_receiver *to)
+static enum store_status toy_log_replay(struct store *s, const uint64_t *from, const uint64_t *upto,
+                                        const struct log_receiver *to)
 {
     (void)s, (void)from, (void)upto, (void)to;
     return STORE_OK; /* recovery handed out all of them */
 }
 
-static enum store_status toy_write(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset, slice_t piece, bool last)
+static enum store_status toy_write(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset,
+                                   slice_t piece, bool last)
 {
     struct toy_snapshot *w = &of(s)->writing[group], *newest = &of(s)->t->snapshots[group];
     if (offset == 0) {
@@ -206,7 +222,8 @@ static enum store_status toy_attach(struct store *s, uint32_t group, uint64_t in
     return pairs.len == 0 ? STORE_OK : STORE_CORRUPT;
 }
 
-static enum store_status toy_read(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max, struct buf *out, bool *last)
+static enum store_status toy_read(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,
+                                  struct buf *out, bool *last)
 {
     const struct toy_snapshot *n = &of(s)->t->snapshots[group];
     *last = false;
@@ -219,7 +236,8 @@ static enum store_status toy_read(struct store *s, uint32_t group, uint64_t inde
     return STORE_OK;
 }
 
-static enum store_status toy_load(struct store *s, uint32_t group, uint64_t index, bool (*fn)(void *arg, slice_t piece), void *arg)
+static enum store_status toy_load(struct store *s, uint32_t group, uint64_t index, bool (*fn)(void *arg, slice_t piece),
+                                  void *arg)
 {
     const struct toy_snapshot *n = &of(s)->t->snapshots[group];
     if (n->index != index) {
@@ -235,10 +253,25 @@ static enum store_status toy_keep(struct store *s, uint32_t group, const uint64_
     return STORE_OK;
 }
 
-/* Nobody asks before it is opened, two threads never use it, and it has no files of messages: those functions are missing. */
+/* Nobody asks before it is opened, two threads never use it, and it has no files of messages: those functions are
+ * missing. */
 const struct store_table toy_table = {
-    .open = toy_open, .close = toy_close, .meet = toy_meet, .error = toy_error, .append = toy_append, .sync = toy_sync, .prepare = toy_prepare,
-    .trim = toy_trim, .known_write = toy_known, .drop = toy_drop, .log_read = toy_log_read, .log_replay = toy_log_replay, .snapshot_write = toy_write,
-    .snapshot_attach = toy_attach, .snapshot_read_raw = toy_read, .snapshot_write_raw = toy_write, .snapshot_load = toy_load,
+    .open = toy_open,
+    .close = toy_close,
+    .meet = toy_meet,
+    .error = toy_error,
+    .append = toy_append,
+    .sync = toy_sync,
+    .prepare = toy_prepare,
+    .trim = toy_trim,
+    .known_write = toy_known,
+    .drop = toy_drop,
+    .log_read = toy_log_read,
+    .log_replay = toy_log_replay,
+    .snapshot_write = toy_write,
+    .snapshot_attach = toy_attach,
+    .snapshot_read_raw = toy_read,
+    .snapshot_write_raw = toy_write,
+    .snapshot_load = toy_load,
     .backlog_keep = toy_keep,
 };

@@ -1,10 +1,14 @@
-/* A second store, of which the node, the simulator and its checkers know nothing but the table: everything is in memory, the log is never cut. */
+/* A second store, of which the node, the simulator and its checkers know nothing but the table: everything is in
+ * memory, the log is never cut. */
 #ifndef SYN_TESTS_STORAGE_TOY_STORE_H
 #define SYN_TESTS_STORAGE_TOY_STORE_H
 
 #include "storage/store.h"
 
-struct toy_snapshot { uint64_t index, term; struct buf bytes; };
+struct toy_snapshot {
+    uint64_t index, term;
+    struct buf bytes;
+};
 
 struct toy { /* what outlives a process; all zero at first */
     uint32_t groups;

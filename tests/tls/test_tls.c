@@ -80,7 +80,8 @@ static int make_files(void **state)
 static int remove_files(void **state)
 {
     (void)state;
-    static const char *const names[] = {"ca.crt", "other.crt", "n1.crt", "n1.key", "n2.crt", "n2.key", "user.crt", "user.key", "stranger.crt", "stranger.key", "bad.crt"};
+    static const char *const names[] = {"ca.crt",   "other.crt", "n1.crt",       "n1.key",       "n2.crt", "n2.key",
+                                        "user.crt", "user.key",  "stranger.crt", "stranger.key", "bad.crt"};
     char path[128];
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         unlink(path_of(names[i], path));
@@ -165,7 +166,8 @@ static void test_two_ends_talk(void **state)
     (void)state;
     static const size_t steps[] = {0, 1, 7, 5000};
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT), context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "db.example.com", steps[i]);
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT),
+                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "db.example.com", steps[i]);
         settle(&p);
         assert_int_equal(p.client.state, TLS_OPEN);
         assert_int_equal(p.server.state, TLS_OPEN);
@@ -184,9 +186,14 @@ static void test_two_ends_talk(void **state)
 static void test_a_host_must_be_named(void **state)
 {
     (void)state;
-    static const struct { const char *host; bool good; } hosts[] = {{"n1", true}, {"10.0.0.1", true}, {"::1", true}, {"example.com", false}, {"10.0.0.2", false}, {NULL, true}};
+    static const struct {
+        const char *host;
+        bool good;
+    } hosts[] = {{"n1", true},           {"10.0.0.1", true},  {"::1", true},
+                 {"example.com", false}, {"10.0.0.2", false}, {NULL, true}};
     for (size_t i = 0; i < sizeof hosts / sizeof *hosts; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT), context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), hosts[i].host, 0);
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT),
+                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), hosts[i].host, 0);
         settle(&p);
         assert_int_equal(p.client.state, hosts[i].good ? TLS_OPEN : TLS_FAILED);
         assert_int_equal(hosts[i].good, strstr(tls_why(p.client.tls), "mismatch") == NULL);
@@ -198,10 +205,17 @@ static void test_a_host_must_be_named(void **state)
 static void test_peers_show_certificates(void **state)
 {
     (void)state;
-    static const struct { const char *client, *client_ca, *server; bool good; } ends[] = {
-        {"n2", "ca.crt", "n1", true}, {"user", "ca.crt", "n1", false}, {"stranger", "ca.crt", "n1", false}, {"n2", "other.crt", "n1", false}, {NULL, "ca.crt", "n1", false}};
+    static const struct {
+        const char *client, *client_ca, *server;
+        bool good;
+    } ends[] = {{"n2", "ca.crt", "n1", true},
+                {"user", "ca.crt", "n1", false},
+                {"stranger", "ca.crt", "n1", false},
+                {"n2", "other.crt", "n1", false},
+                {NULL, "ca.crt", "n1", false}};
     for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_PEERS, ends[i].client, ends[i].client_ca, TLS_ASK_NOT), context(TLS_ROLE_PEERS, ends[i].server, "ca.crt", TLS_ASK_NOT), "elsewhere", 0);
+        struct pair p = pair_of(context(TLS_ROLE_PEERS, ends[i].client, ends[i].client_ca, TLS_ASK_NOT),
+                                context(TLS_ROLE_PEERS, ends[i].server, "ca.crt", TLS_ASK_NOT), "elsewhere", 0);
         settle(&p);
         assert_int_equal(ends[i].good, p.client.state == TLS_OPEN && p.server.state == TLS_OPEN);
         if (ends[i].good) {
@@ -220,10 +234,18 @@ static void test_peers_show_certificates(void **state)
 static void test_clients_are_asked(void **state)
 {
     (void)state;
-    static const struct { const char *client; enum tls_ask ask; bool good; } asked[] = {
-        {"user", TLS_ASK_ALWAYS, true}, {NULL, TLS_ASK_ALWAYS, false}, {NULL, TLS_ASK_OPTIONAL, true}, {"stranger", TLS_ASK_OPTIONAL, false}, {"stranger", TLS_ASK_NOT, true}};
+    static const struct {
+        const char *client;
+        enum tls_ask ask;
+        bool good;
+    } asked[] = {{"user", TLS_ASK_ALWAYS, true},
+                 {NULL, TLS_ASK_ALWAYS, false},
+                 {NULL, TLS_ASK_OPTIONAL, true},
+                 {"stranger", TLS_ASK_OPTIONAL, false},
+                 {"stranger", TLS_ASK_NOT, true}};
     for (size_t i = 0; i < sizeof asked / sizeof *asked; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, asked[i].client, "ca.crt", TLS_ASK_NOT), context(TLS_ROLE_CLIENTS, "n1", "ca.crt", asked[i].ask), "n1", 0);
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, asked[i].client, "ca.crt", TLS_ASK_NOT),
+                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", asked[i].ask), "n1", 0);
         settle(&p);
         assert_int_equal(p.server.state, asked[i].good ? TLS_OPEN : TLS_FAILED);
         pair_fini(&p);
@@ -233,7 +255,10 @@ static void test_clients_are_asked(void **state)
 static void test_a_client_cannot_choose_a_costly_handshake(void **state)
 {
     (void)state;
-    static const struct { const char *groups; bool good; } offers[] = {{"X25519", true}, {"P-384", true}, {"ffdhe8192:P-256", true}, {"ffdhe8192", false}, {"P-521", false}};
+    static const struct {
+        const char *groups;
+        bool good;
+    } offers[] = {{"X25519", true}, {"P-384", true}, {"ffdhe8192:P-256", true}, {"ffdhe8192", false}, {"P-521", false}};
     for (size_t i = 0; i < sizeof offers / sizeof *offers; i++) {
         struct tls_context *client = context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT);
         assert_int_equal(SSL_CTX_set1_groups_list(client->ctx, offers[i].groups), 1);
@@ -259,7 +284,8 @@ static void test_changed_bytes(void **state)
 {
     (void)state;
     for (size_t at = 0; at < 60; at++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT), context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "n1", 0);
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT),
+                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "n1", 0);
         if (at >= 30) {
             settle(&p);
             tls_seal(p.client.tls, SLICE_LIT("SET secret of a client"), &p.client.out);
@@ -294,11 +320,13 @@ static void derive(const char *label, uint8_t *out, size_t len)
     EVP_KDF *kdf = EVP_KDF_fetch(NULL, "TLS13-KDF", NULL);
     EVP_KDF_CTX *c = EVP_KDF_CTX_new(kdf);
     int mode = EVP_KDF_HKDF_MODE_EXPAND_ONLY;
-    OSSL_PARAM params[] = {OSSL_PARAM_construct_int(OSSL_KDF_PARAM_MODE, &mode),
-                           OSSL_PARAM_construct_utf8_string(OSSL_KDF_PARAM_DIGEST, (char *)(secret_len == 48 ? "SHA384" : "SHA256"), 0),
-                           OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_KEY, secret, secret_len),
-                           OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_PREFIX, (char *)"tls13 ", 6),
-                           OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_LABEL, (char *)label, strlen(label)), OSSL_PARAM_construct_end()};
+    OSSL_PARAM params[] = {
+        OSSL_PARAM_construct_int(OSSL_KDF_PARAM_MODE, &mode),
+        OSSL_PARAM_construct_utf8_string(OSSL_KDF_PARAM_DIGEST, (char *)(secret_len == 48 ? "SHA384" : "SHA256"), 0),
+        OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_KEY, secret, secret_len),
+        OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_PREFIX, (char *)"tls13 ", 6),
+        OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_LABEL, (char *)label, strlen(label)),
+        OSSL_PARAM_construct_end()};
     assert_int_equal(EVP_KDF_derive(c, out, len, params), 1);
     EVP_KDF_CTX_free(c);
     EVP_KDF_free(kdf);
@@ -347,15 +375,21 @@ static void test_a_key_update_in_two_records(void **state)
 static void test_files_that_are_wrong(void **state)
 {
     (void)state;
-    static const struct { const char *cert, *key, *ca, *says; } wrong[] = {
-        {"none", "n1.key", "ca.crt", "none cannot be read: No such file"}, {"bad.crt", "n1.key", "ca.crt", "no certificate in PEM"}, {"n1.crt", "n2.key", "ca.crt", "is not the key of"},
-        {"n1.crt", "bad.crt", "ca.crt", "is no private key"}, {"n1.crt", "n1.key", "n1.key", "has no certificates"}, {"n1.crt", "n1.key", "none", "TLS_CA="}};
+    static const struct {
+        const char *cert, *key, *ca, *says;
+    } wrong[] = {{"none", "n1.key", "ca.crt", "none cannot be read: No such file"},
+                 {"bad.crt", "n1.key", "ca.crt", "no certificate in PEM"},
+                 {"n1.crt", "n2.key", "ca.crt", "is not the key of"},
+                 {"n1.crt", "bad.crt", "ca.crt", "is no private key"},
+                 {"n1.crt", "n1.key", "n1.key", "has no certificates"},
+                 {"n1.crt", "n1.key", "none", "TLS_CA="}};
     struct buf error = {0}, text = {0};
     buf_append_str(&text, "-----BEGIN CERTIFICATE-----\nno\n-----END CERTIFICATE-----\n");
     put("bad.crt", &text);
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         char cert[128], key[128], ca[128];
-        struct tls_files f = {.cert = path_of(wrong[i].cert, cert), .key = path_of(wrong[i].key, key), .ca = path_of(wrong[i].ca, ca)};
+        struct tls_files f = {
+            .cert = path_of(wrong[i].cert, cert), .key = path_of(wrong[i].key, key), .ca = path_of(wrong[i].ca, ca)};
         buf_clear(&error);
         assert_null(tls_context_new(TLS_ROLE_CLIENTS, &f, &error));
         buf_put_u8(&error, 0);
@@ -368,20 +402,39 @@ static void test_files_that_are_wrong(void **state)
 static void test_names(void **state)
 {
     (void)state;
-    static const struct { const char *names, *node, *host; bool is; } cases[] = {
-        {"n1 localhost", "n1", "", true}, {"N1", "n1", "", true}, {"n1", "n10", "", false}, {"n10", "n1", "", false}, {"", "n1", "", false},
-        {"a.example.com", "n1", "A.example.com", true}, {"*.example.com", "n1", "a.example.com", true}, {"*.example.com", "n1", "a.b.example.com", false},
-        {"*.example.com", "n1", "example.com", false}, {"*", "n1", "n1", false}, {"*.", "n1", "a.", false}, {"10.0.0.1", "n1", "10.0.0.1", true}, {"10.0.0.1", "n1", "", false}};
+    static const struct {
+        const char *names, *node, *host;
+        bool is;
+    } cases[] = {{"n1 localhost", "n1", "", true},
+                 {"N1", "n1", "", true},
+                 {"n1", "n10", "", false},
+                 {"n10", "n1", "", false},
+                 {"", "n1", "", false},
+                 {"a.example.com", "n1", "A.example.com", true},
+                 {"*.example.com", "n1", "a.example.com", true},
+                 {"*.example.com", "n1", "a.b.example.com", false},
+                 {"*.example.com", "n1", "example.com", false},
+                 {"*", "n1", "n1", false},
+                 {"*.", "n1", "a.", false},
+                 {"10.0.0.1", "n1", "10.0.0.1", true},
+                 {"10.0.0.1", "n1", "", false}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        assert_int_equal(peer_is_named(slice_str(cases[i].names), slice_str(cases[i].node), slice_str(cases[i].host)), cases[i].is);
+        assert_int_equal(peer_is_named(slice_str(cases[i].names), slice_str(cases[i].node), slice_str(cases[i].host)),
+                         cases[i].is);
     }
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_two_ends_talk), cmocka_unit_test(test_a_host_must_be_named), cmocka_unit_test(test_peers_show_certificates),
-        cmocka_unit_test(test_clients_are_asked), cmocka_unit_test(test_a_client_cannot_choose_a_costly_handshake), cmocka_unit_test(test_first_bytes), cmocka_unit_test(test_changed_bytes), cmocka_unit_test(test_a_key_update_in_two_records),
-        cmocka_unit_test(test_files_that_are_wrong), cmocka_unit_test(test_names)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_two_ends_talk),
+                                       cmocka_unit_test(test_a_host_must_be_named),
+                                       cmocka_unit_test(test_peers_show_certificates),
+                                       cmocka_unit_test(test_clients_are_asked),
+                                       cmocka_unit_test(test_a_client_cannot_choose_a_costly_handshake),
+                                       cmocka_unit_test(test_first_bytes),
+                                       cmocka_unit_test(test_changed_bytes),
+                                       cmocka_unit_test(test_a_key_update_in_two_records),
+                                       cmocka_unit_test(test_files_that_are_wrong),
+                                       cmocka_unit_test(test_names)};
     return cmocka_run_group_tests_name("tls", tests, make_files, remove_files);
 }

@@ -1,4 +1,5 @@
-/* A further service has its place in a node by one line in the list: it is replicated, restored from a snapshot, and asked like the others. */
+/* A further service has its place in a node by one line in the list: it is replicated, restored from a snapshot, and
+ * asked like the others. */
 #include "../nodes/one_node.h"
 
 #include "nodes/service.h"
@@ -46,6 +47,7 @@ static void test_it_is_asked_over_http_and_found_by_the_metrics(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_snapshot_has_it), cmocka_unit_test(test_it_is_asked_over_http_and_found_by_the_metrics)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_snapshot_has_it),
+                                       cmocka_unit_test(test_it_is_asked_over_http_and_found_by_the_metrics)};
     return cmocka_run_group_tests_name("toy", tests, NULL, NULL);
 }

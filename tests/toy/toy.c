@@ -1,5 +1,6 @@
-/* A service in fifty lines: one number that only rises, the same on every node. A request that arrives twice changes nothing the second time;
- * operations for which that is not so remember what they have answered (state_machine/dedup.h). */
+/* A service in fifty lines: one number that only rises, the same on every node. A request that arrives twice changes
+ * nothing the second time; operations for which that is not so remember what they have answered
+ * (state_machine/dedup.h). */
 #include "nodes/base_node/reads.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/http_door.h"
@@ -7,14 +8,40 @@
 #include <stdlib.h>
 
 enum { SERVICE_TOY = 9 };
-struct toy { uint64_t mark, at_cut; };
+struct toy {
+    uint64_t mark, at_cut;
+};
 
-static void *create(struct node *n, uint32_t group) { (void)n, (void)group; return calloc(1, sizeof(struct toy)); }
-static uint64_t mark(const void *toy) { return ((const struct toy *)toy)->mark; }
-static void begin_cut(void *toy, uint32_t rules, struct buf *head, struct buf *files) { (void)rules, (void)head, (void)files; ((struct toy *)toy)->at_cut = mark(toy); }
-static bool step_cut(void *toy, size_t bytes, struct buf *out, uint8_t *id) { (void)bytes; *id = SERVICE_TOY; buf_printf(out, "%llu\n", (unsigned long long)((struct toy *)toy)->at_cut); return true; }
-static void abort_cut(void *toy) { (void)toy; }
-static bool restore_end(void *toy) { (void)toy; return true; }
+static void *create(struct node *n, uint32_t group)
+{
+    (void)n, (void)group;
+    return calloc(1, sizeof(struct toy));
+}
+static uint64_t mark(const void *toy)
+{
+    return ((const struct toy *)toy)->mark;
+}
+static void begin_cut(void *toy, uint32_t rules, struct buf *head, struct buf *files)
+{
+    (void)rules, (void)head, (void)files;
+    ((struct toy *)toy)->at_cut = mark(toy);
+}
+static bool step_cut(void *toy, size_t bytes, struct buf *out, uint8_t *id)
+{
+    (void)bytes;
+    *id = SERVICE_TOY;
+    buf_printf(out, "%llu\n", (unsigned long long)((struct toy *)toy)->at_cut);
+    return true;
+}
+static void abort_cut(void *toy)
+{
+    (void)toy;
+}
+static bool restore_end(void *toy)
+{
+    (void)toy;
+    return true;
+}
 static bool restore_piece(void *toy, uint8_t id, slice_t bytes)
 {
     uint64_t *to = &((struct toy *)toy)->mark;
@@ -23,10 +50,20 @@ static bool restore_piece(void *toy, uint8_t id, slice_t bytes)
     }
     return id == SERVICE_TOY;
 }
-static const struct machine MACHINE = {.create = create, .free = free, .digest = mark, .weight = mark, .cut_begin = begin_cut, .cut_step = step_cut,
-                                       .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end};
+static const struct machine MACHINE = {.create = create,
+                                       .free = free,
+                                       .digest = mark,
+                                       .weight = mark,
+                                       .cut_begin = begin_cut,
+                                       .cut_step = step_cut,
+                                       .cut_abort = abort_cut,
+                                       .restore_piece = restore_piece,
+                                       .restore_end = restore_end};
 
-static void say(struct buf *out, const struct node_group *g) { resp_u64(out, mark(g->machine[SERVICE_TOY])); }
+static void say(struct buf *out, const struct node_group *g)
+{
+    resp_u64(out, mark(g->machine[SERVICE_TOY]));
+}
 static void apply(struct node *n, struct node_group *g, const struct applied *e)
 {
     struct toy *toy = g->machine[SERVICE_TOY];
@@ -39,7 +76,8 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
     group_send_result(n, g, req, buf_slice(&reply));
     buf_fini(&reply);
 }
-static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum answer_kind *kind)
+static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
+                               enum answer_kind *kind)
 {
     (void)n, (void)rd, (void)kind;
     say(reply, g);
@@ -54,18 +92,33 @@ static void handle_toy(struct call *c)
     }
     struct request *r = call_request(c, 0, c->argc > 1 ? REQUEST_WRITE : REQUEST_READ, false);
     struct request_id req = request_id_of(c->n, r);
-    buf_put_u8(&r->payload, SERVICE_TOY), buf_put_u64(&r->payload, req.origin), buf_put_u64(&r->payload, req.seq), buf_put_u64(&r->payload, to);
+    buf_put_u8(&r->payload, SERVICE_TOY), buf_put_u64(&r->payload, req.origin), buf_put_u64(&r->payload, req.seq),
+        buf_put_u64(&r->payload, to);
     call_submit(c, r);
 }
-static void view(struct http_answer *a, slice_t resp3) { buf_append(&a->body, resp3.ptr + 1, resp3.len - 3); }
-static void http_toy(struct http_call *h) { http_command(h, (slice_t[]){SLICE_LIT("TOY")}, 1, view); }
-static void metrics(struct node *n, struct buf *out) { metrics_put(out, "toy_mark", "gauge", "The highest mark.", node_name_of(n, n->opt.self), n->groups[0].hosted ? mark(n->groups[0].machine[SERVICE_TOY]) : 0); }
+static void view(struct http_answer *a, slice_t resp3)
+{
+    buf_append(&a->body, resp3.ptr + 1, resp3.len - 3);
+}
+static void http_toy(struct http_call *h)
+{
+    http_command(h, (slice_t[]){SLICE_LIT("TOY")}, 1, view);
+}
+static void metrics(struct node *n, struct buf *out)
+{
+    metrics_put(out, "toy_mark", "gauge", "The highest mark.", node_name_of(n, n->opt.self),
+                n->groups[0].hosted ? mark(n->groups[0].machine[SERVICE_TOY]) : 0);
+}
 
-static const struct command ROWS[] = {{"TOY", -1, CMD_WRITE, handle_toy, "toy", "Raises the mark, and shows it.", "[mark]", "0.5.0", NO_NAMES}};
+static const struct command ROWS[] = {
+    {"TOY", -1, CMD_WRITE, handle_toy, "toy", "Raises the mark, and shows it.", "[mark]", "0.5.0", NO_NAMES}};
 static const struct command_rows COMMANDS = COMMAND_ROWS(ROWS);
 static const struct route PATHS[] = {{"/toy", METHOD_GET, http_toy, NULL}};
 static const struct route_rows ROUTES = ROUTE_ROWS(PATHS);
-static const struct counter COUNTER = {.commands = (const struct command_rows *const[]){&COMMANDS, NULL}, .routes = (const struct route_rows *const[]){&ROUTES, NULL}, .metrics = metrics};
+static const struct counter COUNTER = {.commands = (const struct command_rows *const[]){&COMMANDS, NULL},
+                                       .routes = (const struct route_rows *const[]){&ROUTES, NULL},
+                                       .metrics = metrics};
 
 extern const struct service TOY_SERVICE;
-const struct service TOY_SERVICE = {.name = "toy", .id = SERVICE_TOY, .machine = &MACHINE, .counter = &COUNTER, .apply = apply, .query = query};
+const struct service TOY_SERVICE = {
+    .name = "toy", .id = SERVICE_TOY, .machine = &MACHINE, .counter = &COUNTER, .apply = apply, .query = query};

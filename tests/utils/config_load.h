@@ -55,7 +55,10 @@ static bool load(const char *words, const struct fake_file *files)
         }
     }
     env[envc] = NULL;
-    union { const struct fake_file *in; void *out; } arg = {.in = files};
+    union {
+        const struct fake_file *in;
+        void *out;
+    } arg = {.in = files};
     struct config_input in = {argc, argv, env, arg.out, read_fake, has_fake, host_name, 0};
     config_fini(&c);
     buf_clear(&error);

@@ -1,12 +1,33 @@
-/* Settings as people write them: units, words of other programs, hosts as names of nodes, and every fault with its correction. */
+/* Settings as people write them: units, words of other programs, hosts as names of nodes, and every fault with its
+ * correction. */
 #include "config_load.h"
 
 static void decimal_points_mean_seconds(void **state)
 {
     (void)state;
-    static const struct { const char *text; uint64_t ms; } cases[] = {
-        {"5.0", 5000}, {"0.25", 250}, {".5", 500}, {"1.500", 1500}, {"2.5s", 2500}, {"0.5m", 30000}, {"10.0ms", 10}, {"5000", 5000}, {"3\tsec", 0},
-        {"1.0005", 0}, {"0.1234567", 0}, {"5.", 0}, {".", 0}, {"1.2.3", 0}, {"5,0", 0}, {"-1.0", 0}, {"1.5x", 0}, {"18446744073709551.0", 0}, {"1.9999999999", 0},
+    static const struct {
+        const char *text;
+        uint64_t ms;
+    } cases[] = {
+        {"5.0", 5000},
+        {"0.25", 250},
+        {".5", 500},
+        {"1.500", 1500},
+        {"2.5s", 2500},
+        {"0.5m", 30000},
+        {"10.0ms", 10},
+        {"5000", 5000},
+        {"3\tsec", 0},
+        {"1.0005", 0},
+        {"0.1234567", 0},
+        {"5.", 0},
+        {".", 0},
+        {"1.2.3", 0},
+        {"5,0", 0},
+        {"-1.0", 0},
+        {"1.5x", 0},
+        {"18446744073709551.0", 0},
+        {"1.9999999999", 0},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char words[64];
@@ -21,8 +42,11 @@ static void decimal_points_mean_seconds(void **state)
     for (int i = 0; i < SETTING_COUNT; i++) { /* every setting that is a duration */
         if (setting_table[i].type == SETTING_TYPE_MS) {
             char words[128];
-            snprintf(words, sizeof words, "%s| %s=1.0", i == SETTING_HEARTBEAT_INTERVAL ? "--election-timeout-min=2.0 --election-timeout-max=3.0 " :
-                     i == SETTING_ELECTION_TIMEOUT_MIN ? "--election-timeout-max=3.0 " : "", setting_table[i].name);
+            snprintf(words, sizeof words, "%s| %s=1.0",
+                     i == SETTING_HEARTBEAT_INTERVAL     ? "--election-timeout-min=2.0 --election-timeout-max=3.0 "
+                     : i == SETTING_ELECTION_TIMEOUT_MIN ? "--election-timeout-max=3.0 "
+                                                         : "",
+                     setting_table[i].name);
             accepts(words);
             assert_int_equal(config_number(&c, (enum setting)i), 1000);
         }
@@ -32,10 +56,19 @@ static void decimal_points_mean_seconds(void **state)
 static void choices_have_the_words_of_others(void **state)
 {
     (void)state;
-    static const struct { const char *words; enum setting s; const char *means; } cases[] = {
-        {"LOG_LEVEL=WARNING", SETTING_LOG_LEVEL, "warn"}, {"LOG_LEVEL=Err", SETTING_LOG_LEVEL, "error"}, {"LOG_LEVEL=CRITICAL", SETTING_LOG_LEVEL, "error"},
-        {"LOG_LEVEL=trace", SETTING_LOG_LEVEL, "debug"}, {"LOG_LEVEL=notice", SETTING_LOG_LEVEL, "info"}, {"LOG_LEVEL=\"warn\"", SETTING_LOG_LEVEL, "warn"},
-        {"CONSENSUS_TYPE=RAFT", SETTING_CONSENSUS_TYPE, "raft"}, {"CACHE_WRITE_POLICY=write-back", SETTING_CACHE_WRITE_POLICY, "back"},
+    static const struct {
+        const char *words;
+        enum setting s;
+        const char *means;
+    } cases[] = {
+        {"LOG_LEVEL=WARNING", SETTING_LOG_LEVEL, "warn"},
+        {"LOG_LEVEL=Err", SETTING_LOG_LEVEL, "error"},
+        {"LOG_LEVEL=CRITICAL", SETTING_LOG_LEVEL, "error"},
+        {"LOG_LEVEL=trace", SETTING_LOG_LEVEL, "debug"},
+        {"LOG_LEVEL=notice", SETTING_LOG_LEVEL, "info"},
+        {"LOG_LEVEL=\"warn\"", SETTING_LOG_LEVEL, "warn"},
+        {"CONSENSUS_TYPE=RAFT", SETTING_CONSENSUS_TYPE, "raft"},
+        {"CACHE_WRITE_POLICY=write-back", SETTING_CACHE_WRITE_POLICY, "back"},
         {"LOG_FORMAT=JSON", SETTING_LOG_FORMAT, "json"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -81,7 +114,8 @@ static void hosts_are_ids(void **state)
     is_member("| " HOSTS, "LOCK-2.example.com", "lock-2", lock_2);
     is_member("| HOSTNAME=lock-2 " HOSTS, "a-laptop", "lock-2", lock_2);
     is_member("| NODE_ID=lock-2.example.com " HOSTS, NULL, "lock-2", lock_2);
-    is_member("| CLUSTER_NODES=s-0.s.default.svc:7380,s-1.s.default.svc:7380,s-2.s.default.svc:7380", "s-1", "s-1", config_node_number(SLICE_LIT("s-1")) == 1 ? config_host_number(SLICE_LIT("s-1")) : 0);
+    is_member("| CLUSTER_NODES=s-0.s.default.svc:7380,s-1.s.default.svc:7380,s-2.s.default.svc:7380", "s-1", "s-1",
+              config_node_number(SLICE_LIT("s-1")) == 1 ? config_host_number(SLICE_LIT("s-1")) : 0);
     is_member("| CLUSTER_NODES=lock-1@10.0.0.1:7380,lock-2@10.0.0.2:7380,lock-3@10.0.0.3:7380", "lock-2", "lock-2", 2);
     is_member("| CLUSTER_NODES=n1@lock-1:7380,n2@lock-2:7380,n3@lock-3:7380", "lock-2", "n2", 2);
     assert_int_equal(config_number_of(&c, SLICE_LIT("n9")), 9);
@@ -101,7 +135,8 @@ static void places_are_ids_as_they_were(void **state)
     assert_string_equal(config_self(&c)->host, "n2");
     assert_true(warns("write ids before the addresses"));
     is_member("| CLUSTER_NODES=n1:7380,n2:7380,n3:7380", "n2", "n2", 2);
-    is_member("| NODE_ID=10.0.0.3 CLUSTER_NODES=10.0.0.1:7380,10.0.0.2:7380,10.0.0.3:7380", NULL, "n3", 3); /* an address is no name */
+    is_member("| NODE_ID=10.0.0.3 CLUSTER_NODES=10.0.0.1:7380,10.0.0.2:7380,10.0.0.3:7380", NULL, "n3",
+              3);                                                              /* an address is no name */
     is_member("| NODE_ID=a.y CLUSTER_NODES=a.x:1,a.y:1,a.z:1", NULL, "n2", 2); /* nor are these different ones */
     host_name = "lock-1";
     refuses("| CLUSTER_NODES=lock-1:7380,lock-1:7390,lock-1:7400", "NODE_ID is not set~n1, n2, n3");
@@ -109,7 +144,8 @@ static void places_are_ids_as_they_were(void **state)
     host_name = "10.0.0";
     refuses("| CLUSTER_NODES=10.0.0.1:7380,10.0.0.2:7380,10.0.0.3:7380", "NODE_ID is not set");
     host_name = NULL;
-    refuses("| NODE_ID=lock-2 CLUSTER_NODES=n1@lock-1:7380,n2@lock-2:7380,n3@lock-3:7380", "NODE_ID=lock-2~write NODE_ID=n2");
+    refuses("| NODE_ID=lock-2 CLUSTER_NODES=n1@lock-1:7380,n2@lock-2:7380,n3@lock-3:7380",
+            "NODE_ID=lock-2~write NODE_ID=n2");
 }
 
 /* A data directory may have been made with another reading: there is a circle of them. */
@@ -117,7 +153,10 @@ static void lists_are_read_in_every_way(void **state)
 {
     (void)state;
     accepts("| NODE_ID=lock-2 " HOSTS);
-    static const struct { const char *name; bool plain; } readings[] = {{"lock-2", true}, {"n2", true}, {"lock-2", false}};
+    static const struct {
+        const char *name;
+        bool plain;
+    } readings[] = {{"lock-2", true}, {"n2", true}, {"lock-2", false}};
     for (int i = 0; i < 3; i++) {
         assert_true(config_read_otherwise(&c));
         assert_string_equal(config_self(&c)->name, readings[i].name);
@@ -132,7 +171,8 @@ static void lists_are_read_in_every_way(void **state)
     assert_false(config_read_otherwise(&c));
 }
 
-/* Applies what a refusal says to the words that were refused: "; write NAME=value" puts that in, "NAME...: unset it" takes it out. */
+/* Applies what a refusal says to the words that were refused: "; write NAME=value" puts that in, "NAME...: unset it"
+ * takes it out. */
 static void apply_corrections(const char *words, const char *faults, char out[8192])
 {
     char text[8192], *save = NULL, *line_save = NULL, *flags = out;
@@ -162,7 +202,10 @@ static void apply_corrections(const char *words, const char *faults, char out[81
 static void all_faults_are_named_with_their_corrections(void **state)
 {
     (void)state;
-    static const struct { const char *words; int faults; } cases[] = {
+    static const struct {
+        const char *words;
+        int faults;
+    } cases[] = {
         {"| NODE_PORT=80a", 1},
         {"| NODE_PORT=80a LOG_LEVEL=wrn CONSENSUS_TYPE=paxos LOCK_TTL=0 GROUPS=2000 CACHE_SIZE=64tb", 6},
         {"| SYNAXIS_LOG_LEVEL=wrong LOG_LEVEL=info", 1},
@@ -174,7 +217,9 @@ static void all_faults_are_named_with_their_corrections(void **state)
         {"| NODE_ID=n1 CLUSTER_NODES=n1@a,n2@b,n3@c RESP_PORT=x", 2},
         {"| NODE_ID=n1 CLUSTER_NODES=n1@a:1,b:1,n3@c:1,", 1},
         {"| NODE_ID=n1 CLUSTER_NODES=http://a:1,http://b:99999,http://c:1", 1},
-        {"| NODE_ID=n1 CONSENSUS_TYPE=pbft PEER_KEYS=k GROUPS=8 CACHE_WRITE_POLICY=back MIN_QUORUM=4 CLUSTER_NODES=a:1,b:1,c:1,d:1", 3},
+        {"| NODE_ID=n1 CONSENSUS_TYPE=pbft PEER_KEYS=k GROUPS=8 CACHE_WRITE_POLICY=back MIN_QUORUM=4 "
+         "CLUSTER_NODES=a:1,b:1,c:1,d:1",
+         3},
         {"| CACHE_MEMORY=1kb CLIENT_MEMORY=9999gb TCP_KEEPALIVE=100d VIRTUAL_NODES=0", 4},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
@@ -190,9 +235,17 @@ static void all_faults_are_named_with_their_corrections(void **state)
         apply_corrections(cases[i].words, (char *)error.ptr, corrected);
         accepts(corrected);
     }
-    static const struct fake_file files[] = {{"f", "RESP_PORT: 7000\nLOGLEVEL=info\n\nLOG_LEVEL=loud\nNODE_PORT=8001\nnonsense\n", 0}, {NULL, NULL, 0}};
+    static const struct fake_file files[] = {
+        {"f", "RESP_PORT: 7000\nLOGLEVEL=info\n\nLOG_LEVEL=loud\nNODE_PORT=8001\nnonsense\n", 0}, {NULL, NULL, 0}};
     assert_false(load("--config f --gruops 3 more | NODE_PORT=x", files));
-    static const char *const all[] = {"line 1 of", "write RESP_PORT=7000", "LOGLEVEL (file, line 2)", "LOG_LEVEL=loud (file, line 4)", "line 6 of", "NODE_PORT=x (environment)", "--gruops", "argument more"};
+    static const char *const all[] = {"line 1 of",
+                                      "write RESP_PORT=7000",
+                                      "LOGLEVEL (file, line 2)",
+                                      "LOG_LEVEL=loud (file, line 4)",
+                                      "line 6 of",
+                                      "NODE_PORT=x (environment)",
+                                      "--gruops",
+                                      "argument more"};
     for (size_t i = 0; i < sizeof all / sizeof *all; i++) {
         assert_non_null(strstr((char *)error.ptr, all[i]));
     }
@@ -206,7 +259,9 @@ static void the_log_has_units(void **state)
     struct buf out = {0};
     accepts("| REQUEST_TIMEOUT=5.0 CACHE_SIZE=64mb LOG_LEVEL=WARNING REQUIREPASS=hunter2 CLIENT_MEMORY=1gb");
     config_log(&c, &out);
-    assert_true(slice_eq(buf_slice(&out), SLICE_LIT("REQUEST_TIMEOUT=5000 ms, CACHE_SIZE=67108864 bytes, CLIENT_MEMORY=1073741824 bytes, LOG_LEVEL=warn, REQUIREPASS=***")));
+    assert_true(
+        slice_eq(buf_slice(&out), SLICE_LIT("REQUEST_TIMEOUT=5000 ms, CACHE_SIZE=67108864 bytes, "
+                                            "CLIENT_MEMORY=1073741824 bytes, LOG_LEVEL=warn, REQUIREPASS=***")));
     buf_fini(&out);
 }
 

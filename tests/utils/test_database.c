@@ -20,7 +20,9 @@ static void test_every_database_has_a_prefix(void **state)
 static void test_other_names_are_database_0s(void **state)
 {
     (void)state;
-    static const char *const names[] = {"", "{", "x", "{db#}x", "{db#0}x", "{db#01}x", "{db#16}x", "{db#99}x", "{db#1", "{db#1x}", "{db#10", "{db#100}", "{DB#1}x", "{db#1 }", "x{db#1}", "{db1}x"};
+    static const char *const names[] = {"",         "{",        "x",       "{db#}x",  "{db#0}x", "{db#01}x",
+                                        "{db#16}x", "{db#99}x", "{db#1",   "{db#1x}", "{db#10",  "{db#100}",
+                                        "{DB#1}x",  "{db#1 }",  "x{db#1}", "{db1}x"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         assert_int_equal(database_of(slice_str(names[i])), 0);
         assert_true(slice_eq(database_name(slice_str(names[i])), slice_str(names[i])));
@@ -64,8 +66,11 @@ static void test_texts(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_database_has_a_prefix), cmocka_unit_test(test_other_names_are_database_0s), cmocka_unit_test(test_only_one_prefix_is_taken_away),
-        cmocka_unit_test(test_numbers),                     cmocka_unit_test(test_texts),
+        cmocka_unit_test(test_every_database_has_a_prefix),
+        cmocka_unit_test(test_other_names_are_database_0s),
+        cmocka_unit_test(test_only_one_prefix_is_taken_away),
+        cmocka_unit_test(test_numbers),
+        cmocka_unit_test(test_texts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

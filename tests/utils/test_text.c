@@ -27,14 +27,25 @@ static void files_come_in_three_forms(void **state)
     assert_reads(SLICE_LIT("a\r\nb"), "a\r\nb");
     assert_reads(SLICE_LIT(""), "");
     assert_reads(SLICE_LIT("\xef\xbb\xbf"), "");
-    assert_reads(SLICE_LIT("\xef\xbb\xbf\xef\xbb\xbf" "a"), "\xef\xbb\xbf" "a");
+    assert_reads(SLICE_LIT("\xef\xbb\xbf\xef\xbb\xbf"
+                           "a"),
+                 "\xef\xbb\xbf"
+                 "a");
     assert_reads(SLICE_LIT("\xef\xbb"), "\xef\xbb");
-    assert_reads(SLICE_LIT("\xef\xbb" "ab"), "\xef\xbb" "ab");
+    assert_reads(SLICE_LIT("\xef\xbb"
+                           "ab"),
+                 "\xef\xbb"
+                 "ab");
     assert_reads(SLICE_LIT("\xff"), "\xff");
-    assert_reads(SLICE_LIT("\xff\xfe" "a\0\xe9\0\x2d\x4e\x3d\xd8\x00\xde"), "a\xc3\xa9\xe4\xb8\xad\xf0\x9f\x98\x80");
+    assert_reads(SLICE_LIT("\xff\xfe"
+                           "a\0\xe9\0\x2d\x4e\x3d\xd8\x00\xde"),
+                 "a\xc3\xa9\xe4\xb8\xad\xf0\x9f\x98\x80");
     assert_reads(SLICE_LIT("\xfe\xff\0a\0\xe9\x4e\x2d\xd8\x3d\xde\x00"), "a\xc3\xa9\xe4\xb8\xad\xf0\x9f\x98\x80");
-    assert_reads(SLICE_LIT("\xfe\xff\xd8\x3d\0a\xde\x00\xd8\x3d"), "\xef\xbf\xbd" "a\xef\xbf\xbd\xef\xbf\xbd");
-    assert_reads(SLICE_LIT("\xff\xfe" "a\0b"), "a\xef\xbf\xbd");
+    assert_reads(SLICE_LIT("\xfe\xff\xd8\x3d\0a\xde\x00\xd8\x3d"), "\xef\xbf\xbd"
+                                                                   "a\xef\xbf\xbd\xef\xbf\xbd");
+    assert_reads(SLICE_LIT("\xff\xfe"
+                           "a\0b"),
+                 "a\xef\xbf\xbd");
 }
 
 static void every_character_is_written_and_read(void **state)
@@ -55,7 +66,8 @@ static void every_character_is_written_and_read(void **state)
 static void some_characters_are_not_seen(void **state)
 {
     (void)state;
-    static const uint32_t hidden[] = {0, 0x1b, 0x7f, 0x9b, 0xad, 0x61c, 0x200b, 0x200d, 0x200f, 0x2028, 0x202e, 0x2066, 0x2069, 0x3164, 0xfeff, 0xe0041};
+    static const uint32_t hidden[] = {0,      0x1b,   0x7f,   0x9b,   0xad,   0x61c,  0x200b, 0x200d,
+                                      0x200f, 0x2028, 0x202e, 0x2066, 0x2069, 0x3164, 0xfeff, 0xe0041};
     static const uint32_t seen[] = {' ', 'a', '~', 0xa0, 0xe9, 0x300, 0x627, 0x4e2d, 0xfe0f, 0xfffd, 0x1f600, 0x10ffff};
     for (size_t i = 0; i < sizeof hidden / sizeof *hidden; i++) {
         assert_true(text_is_hidden(hidden[i]));
@@ -73,9 +85,13 @@ static void some_characters_are_not_seen(void **state)
 static void numbers_have_units(void **state)
 {
     (void)state;
-    static const struct { const char *text; uint64_t ms; } times[] = {
-        {"0", 0}, {"90", 90}, {"90ms", 90}, {"30S", 30000}, {"5m", 300000}, {"2H", 7200000}, {"1d", 86400000}, {"18446744073709551615", UINT64_MAX}};
-    static const char *const none[] = {"", "s", "-1", "+1", "1  s", "1.5x", "1w", "1e3", "18446744073709551616", "18446744073709551615s", " 1"};
+    static const struct {
+        const char *text;
+        uint64_t ms;
+    } times[] = {{"0", 0},       {"90", 90},      {"90ms", 90},     {"30S", 30000},
+                 {"5m", 300000}, {"2H", 7200000}, {"1d", 86400000}, {"18446744073709551615", UINT64_MAX}};
+    static const char *const none[] = {
+        "", "s", "-1", "+1", "1  s", "1.5x", "1w", "1e3", "18446744073709551616", "18446744073709551615s", " 1"};
     uint64_t v;
     for (size_t i = 0; i < sizeof times / sizeof *times; i++) {
         assert_true(units_ms(slice_str(times[i].text), &v) && v == times[i].ms);

@@ -1,4 +1,5 @@
-/* A replica's life: how it starts, what a message or a turn sets off, and what always holds (docs/internals/pbft.md). The rules stand in the other files. */
+/* A replica's life: how it starts, what a message or a turn sets off, and what always holds (docs/internals/pbft.md).
+ * The rules stand in the other files. */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>
@@ -39,7 +40,8 @@ static void begin(struct pbft *r, bool again, bool lost)
 struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, uint64_t now_ms, uint64_t wall_ms)
 {
     syn_assert(o->n >= 4 && o->n <= PBFT_MEMBERS_MAX && o->n % 3 == 1 && o->self < o->n);
-    syn_assert(o->interval > 0 && 2 * o->interval <= PBFT_WINDOW_MAX && o->resend_ms > 0 && o->request_ms > 0 && o->view_ms > 0);
+    syn_assert(o->interval > 0 && 2 * o->interval <= PBFT_WINDOW_MAX && o->resend_ms > 0 && o->request_ms > 0 &&
+               o->view_ms > 0);
     struct pbft *r = calloc(1, sizeof *r);
     syn_assert(r != NULL);
     r->o = *o;
@@ -96,13 +98,20 @@ static const char *on_vote(struct pbft *r, uint32_t from, enum pbft_type type, s
     struct pbft_vote_msg m;
     pbft_vote_get(bytes, type, &m);
     switch (type) {
-    case PBFT_PRE_PREPARE: return pbft_on_pre_prepare(r, &m);
-    case PBFT_PREPARE: return pbft_on_prepare(r, from, &m);
-    case PBFT_COMMIT: return pbft_on_commit(r, from, &m);
-    case PBFT_CHECKPOINT: return pbft_on_checkpoint(r, from, &m);
-    case PBFT_DECIDED: return pbft_on_decided(r, from, &m);
-    case PBFT_FETCH: return pbft_on_fetch(r, from, &m);
-    default: return pbft_on_batch(r, &m);
+    case PBFT_PRE_PREPARE:
+        return pbft_on_pre_prepare(r, &m);
+    case PBFT_PREPARE:
+        return pbft_on_prepare(r, from, &m);
+    case PBFT_COMMIT:
+        return pbft_on_commit(r, from, &m);
+    case PBFT_CHECKPOINT:
+        return pbft_on_checkpoint(r, from, &m);
+    case PBFT_DECIDED:
+        return pbft_on_decided(r, from, &m);
+    case PBFT_FETCH:
+        return pbft_on_fetch(r, from, &m);
+    default:
+        return pbft_on_batch(r, &m);
     }
 }
 
@@ -138,15 +147,31 @@ const char *pbft_step(struct pbft *r, uint32_t from, uint32_t type, slice_t byte
         return "halted";
     }
     switch (type) {
-    case PBFT_RUN: pbft_run_get(bytes, &m.run); return pbft_on_run(r, from, &m.run, bytes);
-    case PBFT_VIEW_CHANGE: pbft_view_change_get(bytes, &m.change); return pbft_on_view_change(r, &m.change, bytes);
-    case PBFT_NEW_VIEW: pbft_new_view_get(bytes, &m.view); return pbft_on_new_view(r, &m.view, bytes);
-    case PBFT_STATUS: pbft_status_get(bytes, &m.status); return pbft_on_status(r, from, &m.status);
-    case PBFT_STABLE: return on_stable(r, bytes);
-    case PBFT_SUSPECT: pbft_on_suspect(r, from, le64_get(bytes.ptr)); return NULL;
-    case PBFT_STATE_ASK: pbft_part_get(bytes, false, &m.part); return pbft_on_state_ask(r, from, &m.part);
-    case PBFT_STATE: pbft_part_get(bytes, true, &m.part); return pbft_on_state(r, from, &m.part);
-    default: return on_vote(r, from, (enum pbft_type)type, bytes);
+    case PBFT_RUN:
+        pbft_run_get(bytes, &m.run);
+        return pbft_on_run(r, from, &m.run, bytes);
+    case PBFT_VIEW_CHANGE:
+        pbft_view_change_get(bytes, &m.change);
+        return pbft_on_view_change(r, &m.change, bytes);
+    case PBFT_NEW_VIEW:
+        pbft_new_view_get(bytes, &m.view);
+        return pbft_on_new_view(r, &m.view, bytes);
+    case PBFT_STATUS:
+        pbft_status_get(bytes, &m.status);
+        return pbft_on_status(r, from, &m.status);
+    case PBFT_STABLE:
+        return on_stable(r, bytes);
+    case PBFT_SUSPECT:
+        pbft_on_suspect(r, from, le64_get(bytes.ptr));
+        return NULL;
+    case PBFT_STATE_ASK:
+        pbft_part_get(bytes, false, &m.part);
+        return pbft_on_state_ask(r, from, &m.part);
+    case PBFT_STATE:
+        pbft_part_get(bytes, true, &m.part);
+        return pbft_on_state(r, from, &m.part);
+    default:
+        return on_vote(r, from, (enum pbft_type)type, bytes);
     }
 }
 
@@ -165,7 +190,8 @@ void pbft_turn(struct pbft *r)
 static void check_slot(const struct pbft *r, const struct pbft_slot *s)
 {
     syn_assert(s->seq > r->h && s->seq <= r->h + r->window); /* A8 */
-    syn_assert(s->cert.signers == 0 || (s->cert.seq == s->seq && (uint32_t)__builtin_popcount(s->cert.signers) == pbft_quorum(r)));
+    syn_assert(s->cert.signers == 0 ||
+               (s->cert.seq == s->seq && (uint32_t)__builtin_popcount(s->cert.signers) == pbft_quorum(r)));
     syn_assert(s->cert.signers == 0 || pbft_body_here(s, &s->cert.digest)); /* D4 */
     syn_assert(!s->decided || s->final_body == NULL || pbft_digest_eq(&s->final_body->digest, &s->final));
     syn_assert(!s->votes[r->o.self].there || s->votes[r->o.self].view <= r->view);
@@ -190,6 +216,7 @@ void pbft_check(const struct pbft *r)
             last = e->last;
             bytes += e->len;
         }
-        syn_assert(bytes == r->queues[i].bytes && bytes <= (size_t)r->o.queue_bytes_max + 2 * PBFT_RUN_BYTES_MAX); /* A10 */
+        syn_assert(bytes == r->queues[i].bytes &&
+                   bytes <= (size_t)r->o.queue_bytes_max + 2 * PBFT_RUN_BYTES_MAX); /* A10 */
     }
 }

@@ -1,4 +1,5 @@
-/* What replicas sign, and quorums of such signatures (docs/internals/pbft.md, "Who proves what"). Invariant: nothing is believed here because of who handed it in. */
+/* What replicas sign, and quorums of such signatures (docs/internals/pbft.md, "Who proves what"). Invariant: nothing is
+ * believed here because of who handed it in. */
 #include "consensus/pbft/pbft.h"
 
 enum { STATEMENT_BYTES = 1 + 8 + 4 + 8 + 8 + PBFT_DIGEST_BYTES };
@@ -8,7 +9,8 @@ void pbft_hash(const struct pbft *r, slice_t bytes, struct pbft_digest *out)
     r->o.crypto.hash(r->o.crypto.ctx, bytes, out);
 }
 
-static slice_t statement(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d, uint8_t out[STATEMENT_BYTES])
+static slice_t statement(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d,
+                         uint8_t out[STATEMENT_BYTES])
 {
     out[0] = (uint8_t)kind;
     le64_put(out + 1, r->o.cluster);
@@ -19,13 +21,15 @@ static slice_t statement(const struct pbft *r, enum pbft_kind kind, uint64_t a, 
     return slice_of(out, STATEMENT_BYTES);
 }
 
-void pbft_sign(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d, struct pbft_sig *out)
+void pbft_sign(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d,
+               struct pbft_sig *out)
 {
     uint8_t bytes[STATEMENT_BYTES];
     r->o.crypto.sign(r->o.crypto.ctx, statement(r, kind, a, b, d, bytes), out);
 }
 
-bool pbft_signed(const struct pbft *r, uint32_t by, enum pbft_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d, const struct pbft_sig *sig)
+bool pbft_signed(const struct pbft *r, uint32_t by, enum pbft_kind kind, uint64_t a, uint64_t b,
+                 const struct pbft_digest *d, const struct pbft_sig *sig)
 {
     uint8_t bytes[STATEMENT_BYTES];
     return by < r->o.n && r->o.crypto.verify(r->o.crypto.ctx, by, statement(r, kind, a, b, d, bytes), sig);
@@ -37,7 +41,8 @@ static bool run_known(const struct pbft *r, const struct pbft_run *run)
     struct pbft_run own;
     for (const struct pbft_queued *e = r->queues[run->origin].head; e != NULL && e->first <= run->first; e = e->next) {
         if (e->first == run->first && pbft_run_get(slice_of(e->bytes, e->len), &own)) {
-            return own.count == run->count && memcmp(&own.sig, &run->sig, sizeof own.sig) == 0 && slice_eq(own.requests, run->requests);
+            return own.count == run->count && memcmp(&own.sig, &run->sig, sizeof own.sig) == 0 &&
+                   slice_eq(own.requests, run->requests);
         }
     }
     return false;
@@ -53,13 +58,16 @@ bool pbft_run_signed(const struct pbft *r, const struct pbft_run *run)
     return MUTANT("PB6") || pbft_signed(r, run->origin, PBFT_SIGN_RUN, run->first, run->count, &d, &run->sig);
 }
 
-/* Most of what a certificate shows has been checked when it came as a vote: then it stands in the slot, or among the checkpoints. */
-static bool known(const struct pbft *r, enum pbft_kind kind, const struct pbft_cert *c, uint32_t by, const struct pbft_sig *sig)
+/* Most of what a certificate shows has been checked when it came as a vote: then it stands in the slot, or among the
+ * checkpoints. */
+static bool known(const struct pbft *r, enum pbft_kind kind, const struct pbft_cert *c, uint32_t by,
+                  const struct pbft_sig *sig)
 {
     if (kind == PBFT_SIGN_VOTE) {
         const struct pbft_slot *s = &r->slots[c->seq % r->window];
         const struct pbft_said *v = &s->votes[by];
-        return s->seq == c->seq && v->there && v->view == c->view && pbft_digest_eq(&v->digest, &c->digest) && memcmp(&v->sig, sig, sizeof *sig) == 0;
+        return s->seq == c->seq && v->there && v->view == c->view && pbft_digest_eq(&v->digest, &c->digest) &&
+               memcmp(&v->sig, sig, sizeof *sig) == 0;
     }
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
         const struct pbft_check_vote *v = &r->peers[by].checks[i];
@@ -107,7 +115,12 @@ void pbft_cert_compare(struct pbft *r, const struct pbft_cert *c)
             continue;
         }
         if (v->there && v->view == c->view && !pbft_digest_eq(&v->digest, &c->digest)) {
-            pbft_blame(r, &(struct pbft_proof){.replica = i, .type = PBFT_PREPARE, .view = c->view, .seq = c->seq, .digest = {v->digest, c->digest}, .sig = {v->sig, c->sigs[at]}});
+            pbft_blame(r, &(struct pbft_proof){.replica = i,
+                                               .type = PBFT_PREPARE,
+                                               .view = c->view,
+                                               .seq = c->seq,
+                                               .digest = {v->digest, c->digest},
+                                               .sig = {v->sig, c->sigs[at]}});
         }
         at++;
     }

@@ -15,7 +15,11 @@ void pbft_base_put(const struct pbft *r, const struct pbft_base *b, struct buf *
 bool pbft_base_get(const struct pbft *r, struct reader *in, struct pbft_base *out)
 {
     memset(out, 0, sizeof *out);
-    *out = (struct pbft_base){.seq = reader_u64(in), .index = reader_u64(in), .log_ms = reader_u64(in), .time_ms = reader_u64(in), .made_view = reader_u64(in),
+    *out = (struct pbft_base){.seq = reader_u64(in),
+                              .index = reader_u64(in),
+                              .log_ms = reader_u64(in),
+                              .time_ms = reader_u64(in),
+                              .made_view = reader_u64(in),
                               .term = reader_u64(in)};
     for (uint32_t i = 0; i < r->o.n; i++) {
         out->done[i] = reader_u64(in);

@@ -1,10 +1,14 @@
-/* What a replica writes down, and what it knows when it starts from that (docs/internals/pbft.md, "Disk"). A record is a u32 length, a type, and its fields. */
+/* What a replica writes down, and what it knows when it starts from that (docs/internals/pbft.md, "Disk"). A record is
+ * a u32 length, a type, and its fields. */
 #include "consensus/pbft/pbft.h"
 
 enum record { RECORD_VIEW = 1, RECORD_CERT, RECORD_STABLE, RECORD_LOST, RECORD_EPOCH };
 
 /* The number of the write that will carry what is put into records now. */
-static uint64_t next_no(const struct pbft *r) { return r->taken_no + 1; }
+static uint64_t next_no(const struct pbft *r)
+{
+    return r->taken_no + 1;
+}
 
 static size_t begin(struct pbft *r, enum record type)
 {
@@ -103,8 +107,9 @@ static bool restore_cert(struct pbft *r, struct reader *in)
 static bool restore_stable(struct pbft *r, struct reader *in)
 {
     uint64_t from = r->h;
-    if (!pbft_cert_get(in, &r->stable) || !pbft_base_get(r, in, &r->base) || r->stable.seq < from || r->stable.seq != r->base.seq ||
-        r->stable.seq % r->o.interval != 0 || !pbft_cert_valid(r, PBFT_SIGN_CHECKPOINT, &r->stable)) {
+    if (!pbft_cert_get(in, &r->stable) || !pbft_base_get(r, in, &r->base) || r->stable.seq < from ||
+        r->stable.seq != r->base.seq || r->stable.seq % r->o.interval != 0 ||
+        !pbft_cert_valid(r, PBFT_SIGN_CHECKPOINT, &r->stable)) {
         return false;
     }
     r->h = r->stable.seq;
@@ -119,7 +124,8 @@ static bool restore_view(struct pbft *r, struct reader *in)
     r->active = reader_u8(in) != 0 || MUTANT("S36");
     r->min = reader_u64(in);
     r->max = reader_u64(in);
-    if (!in->ok || r->view > PBFT_NUMBER_MAX || r->max > PBFT_NUMBER_MAX || r->max < r->min || r->max - r->min > r->window) {
+    if (!in->ok || r->view > PBFT_NUMBER_MAX || r->max > PBFT_NUMBER_MAX || r->max < r->min ||
+        r->max - r->min > r->window) {
         return false;
     }
     r->n_chosen = (uint32_t)(r->max - r->min);
@@ -137,15 +143,21 @@ static bool restore_record(struct pbft *r, slice_t record)
 {
     struct reader in = reader_of(record);
     switch (reader_u8(&in)) {
-    case RECORD_VIEW: return restore_view(r, &in);
-    case RECORD_CERT: return restore_cert(r, &in);
-    case RECORD_STABLE: return restore_stable(r, &in) && reader_done(&in);
+    case RECORD_VIEW:
+        return restore_view(r, &in);
+    case RECORD_CERT:
+        return restore_cert(r, &in);
+    case RECORD_STABLE:
+        return restore_stable(r, &in) && reader_done(&in);
     case RECORD_LOST:
         r->lost = reader_u8(&in) != 0;
         r->lost_until = reader_u64(&in);
         return reader_done(&in);
-    case RECORD_EPOCH: r->epoch = reader_u32(&in); return reader_done(&in);
-    default: return false;
+    case RECORD_EPOCH:
+        r->epoch = reader_u32(&in);
+        return reader_done(&in);
+    default:
+        return false;
     }
 }
 

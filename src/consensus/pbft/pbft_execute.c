@@ -1,5 +1,5 @@
-/* Hands decided batches to the node, operation by operation, and keeps the protocol's own part of the replicated state (docs/internals/pbft.md, rules Q1 and T1).
- * Deterministic: nothing here depends on more than the batches. */
+/* Hands decided batches to the node, operation by operation, and keeps the protocol's own part of the replicated state
+ * (docs/internals/pbft.md, rules Q1 and T1). Deterministic: nothing here depends on more than the batches. */
 #include "consensus/pbft/pbft.h"
 
 static void log_time(struct pbft_base *b, const struct pbft_batch *batch)
@@ -69,14 +69,21 @@ bool pbft_take_committed(struct pbft *r, struct pbft_applied *out)
     slice_t request;
     if (r->name_h) {
         r->name_h = false;
-        *out = (struct pbft_applied){.kind = PBFT_NAME_STATE, .seq = r->h, .index = r->base.index, .log_ms = r->base.log_ms};
+        *out = (struct pbft_applied){
+            .kind = PBFT_NAME_STATE, .seq = r->h, .index = r->base.index, .log_ms = r->base.log_ms};
         return true;
     }
     while (!r->halted && !r->transfer.installing && !r->state_wrong) {
         if (r->at.in_run && pbft_request_next(&r->at.requests, &request)) {
             r->base.index++;
-            *out = (struct pbft_applied){.kind = PBFT_OPERATION, .seq = r->at.seq, .index = r->base.index, .term = r->base.term, .log_ms = r->base.log_ms, .origin = r->at.origin,
-                                         .number = r->at.number++, .payload = request};
+            *out = (struct pbft_applied){.kind = PBFT_OPERATION,
+                                         .seq = r->at.seq,
+                                         .index = r->base.index,
+                                         .term = r->base.term,
+                                         .log_ms = r->base.log_ms,
+                                         .origin = r->at.origin,
+                                         .number = r->at.number++,
+                                         .payload = request};
             return true;
         }
         r->at.in_run = false;
@@ -88,7 +95,8 @@ bool pbft_take_committed(struct pbft *r, struct pbft_applied *out)
             end_batch(r);
             if (r->base.seq % r->o.interval == 0) {
                 pbft_mark_new(r);
-                *out = (struct pbft_applied){.kind = PBFT_NAME_STATE, .seq = r->base.seq, .index = r->base.index, .log_ms = r->base.log_ms};
+                *out = (struct pbft_applied){
+                    .kind = PBFT_NAME_STATE, .seq = r->base.seq, .index = r->base.index, .log_ms = r->base.log_ms};
                 return true;
             }
         }

@@ -1,4 +1,5 @@
-/* The numbers between the watermarks, and the batches that stand at them. A8: nothing is kept for a number outside (h, H]. */
+/* The numbers between the watermarks, and the batches that stand at them. A8: nothing is kept for a number outside (h,
+ * H]. */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>
@@ -99,7 +100,8 @@ const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_
         return NULL; /* another one has it, or it is asked for again */
     }
     struct buf b = {0};
-    pbft_vote_put(&b, PBFT_BATCH, &(struct pbft_vote_msg){.view = m->view, .seq = m->seq, .batch = slice_of(body->bytes, body->len)});
+    pbft_vote_put(&b, PBFT_BATCH,
+                  &(struct pbft_vote_msg){.view = m->view, .seq = m->seq, .batch = slice_of(body->bytes, body->len)});
     pbft_send(r, 1u << from, PBFT_BATCH, &b, 0);
     return NULL;
 }

@@ -1,4 +1,5 @@
-/* Encodes and decodes PBFT's messages. Stateless: whoever takes a message still has to check its signatures and its place. */
+/* Encodes and decodes PBFT's messages. Stateless: whoever takes a message still has to check its signatures and its
+ * place. */
 #include "consensus/pbft/pbft_msg.h"
 
 const struct pbft_digest PBFT_NULL;
@@ -21,7 +22,10 @@ static void sig_get(struct reader *r, struct pbft_sig *out)
     }
 }
 
-static bool number_ok(uint64_t v) { return v <= PBFT_NUMBER_MAX; }
+static bool number_ok(uint64_t v)
+{
+    return v <= PBFT_NUMBER_MAX;
+}
 
 void pbft_cert_put(struct buf *out, const struct pbft_cert *c)
 {
@@ -70,8 +74,9 @@ bool pbft_run_get(slice_t bytes, struct pbft_run *out)
     struct reader r = reader_of(bytes);
     *out = (struct pbft_run){.origin = reader_u8(&r), .first = reader_u64(&r), .count = reader_u32(&r)};
     sig_get(&r, &out->sig);
-    if (!r.ok || bytes.len > PBFT_RUN_BYTES_MAX || out->origin >= PBFT_MEMBERS_MAX || out->count == 0 || out->count > PBFT_RUN_REQUESTS_MAX ||
-        (uint32_t)out->first == 0 || (uint32_t)out->first > UINT32_MAX - out->count) {
+    if (!r.ok || bytes.len > PBFT_RUN_BYTES_MAX || out->origin >= PBFT_MEMBERS_MAX || out->count == 0 ||
+        out->count > PBFT_RUN_REQUESTS_MAX || (uint32_t)out->first == 0 ||
+        (uint32_t)out->first > UINT32_MAX - out->count) {
         return false;
     }
     out->requests = slice_of(r.p, reader_left(&r));
@@ -100,7 +105,8 @@ bool pbft_batch_get(slice_t bytes, struct pbft_batch *out)
 {
     struct reader r = reader_of(bytes);
     *out = (struct pbft_batch){.made_view = reader_u64(&r), .time_ms = reader_u64(&r), .n_runs = reader_u16(&r)};
-    if (!r.ok || bytes.len > PBFT_BATCH_BYTES_MAX || !number_ok(out->made_view) || !number_ok(out->time_ms) || out->n_runs > PBFT_BATCH_RUNS_MAX) {
+    if (!r.ok || bytes.len > PBFT_BATCH_BYTES_MAX || !number_ok(out->made_view) || !number_ok(out->time_ms) ||
+        out->n_runs > PBFT_BATCH_RUNS_MAX) {
         return false;
     }
     out->runs = slice_of(r.p, reader_left(&r));
@@ -112,8 +118,14 @@ bool pbft_batch_get(slice_t bytes, struct pbft_batch *out)
     return reader_done(&r) && n == out->n_runs;
 }
 
-static bool is_signed(enum pbft_type t) { return t == PBFT_PRE_PREPARE || t == PBFT_PREPARE || t == PBFT_CHECKPOINT; }
-static bool has_batch(enum pbft_type t) { return t == PBFT_PRE_PREPARE || t == PBFT_BATCH; }
+static bool is_signed(enum pbft_type t)
+{
+    return t == PBFT_PRE_PREPARE || t == PBFT_PREPARE || t == PBFT_CHECKPOINT;
+}
+static bool has_batch(enum pbft_type t)
+{
+    return t == PBFT_PRE_PREPARE || t == PBFT_BATCH;
+}
 
 void pbft_vote_put(struct buf *out, enum pbft_type type, const struct pbft_vote_msg *m)
 {
@@ -217,7 +229,11 @@ void pbft_status_put(struct buf *out, const struct pbft_status_msg *m)
 bool pbft_status_get(slice_t bytes, struct pbft_status_msg *out)
 {
     struct reader r = reader_of(bytes);
-    *out = (struct pbft_status_msg){.view = reader_u64(&r), .h = reader_u64(&r), .executed = reader_u64(&r), .nonce = reader_u64(&r), .echo = reader_u64(&r)};
+    *out = (struct pbft_status_msg){.view = reader_u64(&r),
+                                    .h = reader_u64(&r),
+                                    .executed = reader_u64(&r),
+                                    .nonce = reader_u64(&r),
+                                    .echo = reader_u64(&r)};
     uint8_t flags = reader_u8(&r);
     out->active = (flags & 1) != 0;
     out->lost = (flags & 2) != 0;
@@ -254,21 +270,37 @@ const char *pbft_msg_invalid(uint32_t type, slice_t bytes)
     } m;
     struct reader r = reader_of(bytes);
     switch (type) {
-    case PBFT_RUN: return pbft_run_get(bytes, &m.run) ? NULL : "run";
-    case PBFT_PRE_PREPARE: return pbft_vote_get(bytes, PBFT_PRE_PREPARE, &m.vote) ? NULL : "pre_prepare";
-    case PBFT_PREPARE: return pbft_vote_get(bytes, PBFT_PREPARE, &m.vote) ? NULL : "prepare";
-    case PBFT_COMMIT: return pbft_vote_get(bytes, PBFT_COMMIT, &m.vote) ? NULL : "commit";
-    case PBFT_CHECKPOINT: return pbft_vote_get(bytes, PBFT_CHECKPOINT, &m.vote) && m.vote.view == 0 ? NULL : "checkpoint";
-    case PBFT_VIEW_CHANGE: return pbft_view_change_get(bytes, &m.change) ? NULL : "view_change";
-    case PBFT_NEW_VIEW: return pbft_new_view_get(bytes, &m.view) ? NULL : "new_view";
-    case PBFT_STATUS: return pbft_status_get(bytes, &m.status) ? NULL : "status";
-    case PBFT_STABLE: return pbft_cert_get(&r, &m.cert) && reader_done(&r) && m.cert.view == 0 && m.cert.seq > 0 ? NULL : "stable";
-    case PBFT_FETCH: return pbft_vote_get(bytes, PBFT_FETCH, &m.vote) ? NULL : "fetch";
-    case PBFT_DECIDED: return pbft_vote_get(bytes, PBFT_DECIDED, &m.vote) ? NULL : "decided";
-    case PBFT_SUSPECT: return number_ok(reader_u64(&r)) && reader_done(&r) ? NULL : "suspect";
-    case PBFT_BATCH: return pbft_vote_get(bytes, PBFT_BATCH, &m.vote) ? NULL : "batch";
-    case PBFT_STATE_ASK: return pbft_part_get(bytes, false, &m.part) ? NULL : "state_ask";
-    case PBFT_STATE: return pbft_part_get(bytes, true, &m.part) ? NULL : "state";
-    default: return "type";
+    case PBFT_RUN:
+        return pbft_run_get(bytes, &m.run) ? NULL : "run";
+    case PBFT_PRE_PREPARE:
+        return pbft_vote_get(bytes, PBFT_PRE_PREPARE, &m.vote) ? NULL : "pre_prepare";
+    case PBFT_PREPARE:
+        return pbft_vote_get(bytes, PBFT_PREPARE, &m.vote) ? NULL : "prepare";
+    case PBFT_COMMIT:
+        return pbft_vote_get(bytes, PBFT_COMMIT, &m.vote) ? NULL : "commit";
+    case PBFT_CHECKPOINT:
+        return pbft_vote_get(bytes, PBFT_CHECKPOINT, &m.vote) && m.vote.view == 0 ? NULL : "checkpoint";
+    case PBFT_VIEW_CHANGE:
+        return pbft_view_change_get(bytes, &m.change) ? NULL : "view_change";
+    case PBFT_NEW_VIEW:
+        return pbft_new_view_get(bytes, &m.view) ? NULL : "new_view";
+    case PBFT_STATUS:
+        return pbft_status_get(bytes, &m.status) ? NULL : "status";
+    case PBFT_STABLE:
+        return pbft_cert_get(&r, &m.cert) && reader_done(&r) && m.cert.view == 0 && m.cert.seq > 0 ? NULL : "stable";
+    case PBFT_FETCH:
+        return pbft_vote_get(bytes, PBFT_FETCH, &m.vote) ? NULL : "fetch";
+    case PBFT_DECIDED:
+        return pbft_vote_get(bytes, PBFT_DECIDED, &m.vote) ? NULL : "decided";
+    case PBFT_SUSPECT:
+        return number_ok(reader_u64(&r)) && reader_done(&r) ? NULL : "suspect";
+    case PBFT_BATCH:
+        return pbft_vote_get(bytes, PBFT_BATCH, &m.vote) ? NULL : "batch";
+    case PBFT_STATE_ASK:
+        return pbft_part_get(bytes, false, &m.part) ? NULL : "state_ask";
+    case PBFT_STATE:
+        return pbft_part_get(bytes, true, &m.part) ? NULL : "state";
+    default:
+        return "type";
     }
 }

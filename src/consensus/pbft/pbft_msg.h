@@ -1,6 +1,7 @@
 /* PBFT's messages as bytes, and the parts that several of them share (docs/internals/pbft.md, "Messages").
  *
- * Decoders check what needs no state: lengths, counts, order, nothing left over. What they fill in borrows from the bytes. */
+ * Decoders check what needs no state: lengths, counts, order, nothing left over. What they fill in borrows from the
+ * bytes. */
 #ifndef SYN_CONSENSUS_PBFT_MSG_H
 #define SYN_CONSENSUS_PBFT_MSG_H
 
@@ -9,8 +10,8 @@
 
 enum {
     PBFT_MEMBERS_MAX = 16,
-    PBFT_QUORUM_MAX = 11,              /* of 16 */
-    PBFT_WINDOW_MAX = 256,             /* numbers between the watermarks: a NEW-VIEW of 16 replicas then still fits a frame */
+    PBFT_QUORUM_MAX = 11,  /* of 16 */
+    PBFT_WINDOW_MAX = 256, /* numbers between the watermarks: a NEW-VIEW of 16 replicas then still fits a frame */
     PBFT_REQUEST_BYTES_MAX = 33 << 16, /* LIMIT_COMMAND_BYTES and what an operation has around it, ... */
     PBFT_RUN_BYTES_MAX = 5 << 19,      /* ... with what else came in that turn */
     PBFT_BATCH_BYTES_MAX = 3 << 20,    /* fits a frame with its vote */
@@ -23,21 +24,42 @@ enum {
 #define PBFT_NUMBER_MAX (UINT64_C(1) << 56)
 
 enum pbft_type {
-    PBFT_RUN = 1, PBFT_PRE_PREPARE, PBFT_PREPARE, PBFT_COMMIT, PBFT_CHECKPOINT, PBFT_VIEW_CHANGE, PBFT_NEW_VIEW, PBFT_STATUS, PBFT_STABLE, PBFT_FETCH, PBFT_BATCH,
-    PBFT_STATE_ASK, PBFT_STATE, PBFT_DECIDED, PBFT_SUSPECT, PBFT_TYPES
+    PBFT_RUN = 1,
+    PBFT_PRE_PREPARE,
+    PBFT_PREPARE,
+    PBFT_COMMIT,
+    PBFT_CHECKPOINT,
+    PBFT_VIEW_CHANGE,
+    PBFT_NEW_VIEW,
+    PBFT_STATUS,
+    PBFT_STABLE,
+    PBFT_FETCH,
+    PBFT_BATCH,
+    PBFT_STATE_ASK,
+    PBFT_STATE,
+    PBFT_DECIDED,
+    PBFT_SUSPECT,
+    PBFT_TYPES
 };
 
 /* Request numbers: the epoch in the upper half, then 1, 2, 3... */
-static inline uint64_t pbft_epoch(uint64_t number) { return number >> 32; }
+static inline uint64_t pbft_epoch(uint64_t number)
+{
+    return number >> 32;
+}
 static inline bool pbft_follows(uint64_t done, uint64_t first) /* Q1 */
 {
     return first == done + 1 || (pbft_epoch(first) > pbft_epoch(done) && (uint32_t)first == 1);
 }
 
-static inline bool pbft_digest_eq(const struct pbft_digest *a, const struct pbft_digest *b) { return memcmp(a, b, sizeof *a) == 0; }
+static inline bool pbft_digest_eq(const struct pbft_digest *a, const struct pbft_digest *b)
+{
+    return memcmp(a, b, sizeof *a) == 0;
+}
 extern const struct pbft_digest PBFT_NULL; /* of the null batch */
 
-/* A quorum's signatures under one statement: a vote, or a checkpoint (view 0). signers has a bit for each replica; sigs stand in their order. */
+/* A quorum's signatures under one statement: a vote, or a checkpoint (view 0). signers has a bit for each replica; sigs
+ * stand in their order. */
 struct pbft_cert {
     uint64_t view, seq;
     struct pbft_digest digest;
@@ -59,7 +81,8 @@ struct pbft_batch {
     slice_t runs; /* each with its u32 length in front */
 };
 
-struct pbft_vote_msg { /* PREPARE, COMMIT, CHECKPOINT (view 0), DECIDED, FETCH; PRE-PREPARE and BATCH with the batch instead of its digest */
+struct pbft_vote_msg { /* PREPARE, COMMIT, CHECKPOINT (view 0), DECIDED, FETCH; PRE-PREPARE and BATCH with the batch
+                          instead of its digest */
     uint64_t view, seq;
     struct pbft_digest digest;
     struct pbft_sig sig;
@@ -89,7 +112,11 @@ struct pbft_status_msg {
     bool active, lost;
 };
 
-struct pbft_part { uint64_t seq; uint32_t part; slice_t bytes; }; /* STATE-ASK without bytes */
+struct pbft_part {
+    uint64_t seq;
+    uint32_t part;
+    slice_t bytes;
+}; /* STATE-ASK without bytes */
 
 void pbft_cert_put(struct buf *out, const struct pbft_cert *c);
 bool pbft_cert_get(struct reader *r, struct pbft_cert *out);

@@ -1,4 +1,5 @@
-/* What a new view begins with: its primary collects the proof, and each replica selects from it for itself (docs/internals/pbft.md, "View change", steps 4 to 6). */
+/* What a new view begins with: its primary collects the proof, and each replica selects from it for itself
+ * (docs/internals/pbft.md, "View change", steps 4 to 6). */
 #include "consensus/pbft/pbft.h"
 
 /* The highest view that certifies something at each number above h, of all VIEW-CHANGEs in use. */
@@ -18,7 +19,8 @@ static void highest(const struct pbft *r, const bool *use, uint64_t *view)
     }
 }
 
-/* Whoever begins a view must be able to give others its batches: those that this VIEW-CHANGE would have selected are here. Else they are asked for. */
+/* Whoever begins a view must be able to give others its batches: those that this VIEW-CHANGE would have selected are
+ * here. Else they are asked for. */
 static bool complete(struct pbft *r, uint32_t replica, const uint64_t *view)
 {
     struct pbft_view_change c;
@@ -26,7 +28,8 @@ static bool complete(struct pbft *r, uint32_t replica, const uint64_t *view)
     bool all = pbft_view_change_get(buf_slice(&r->peers[replica].change), &c);
     for (struct reader in = reader_of(c.certs); all && reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
         struct pbft_slot *s = pbft_slot(r, cert.seq);
-        if (cert.seq <= r->h || (s != NULL && (cert.view < view[cert.seq % r->window] || pbft_body_here(s, &cert.digest)))) {
+        if (cert.seq <= r->h ||
+            (s != NULL && (cert.view < view[cert.seq % r->window] || pbft_body_here(s, &cert.digest)))) {
             continue;
         }
         all = false;
@@ -37,7 +40,8 @@ static bool complete(struct pbft *r, uint32_t replica, const uint64_t *view)
     return all;
 }
 
-/* Which VIEW-CHANGEs may begin the view: of this view, and complete. Without one of them another certificate may be the highest. */
+/* Which VIEW-CHANGEs may begin the view: of this view, and complete. Without one of them another certificate may be the
+ * highest. */
 static uint32_t usable(struct pbft *r, bool *use)
 {
     uint64_t view[PBFT_WINDOW_MAX];

@@ -1,4 +1,5 @@
-/* The normal case: a batch is proposed, voted for, certified, committed and decided (docs/internals/pbft.md, rules N2 to N8). */
+/* The normal case: a batch is proposed, voted for, certified, committed and decided (docs/internals/pbft.md, rules N2
+ * to N8). */
 #include "consensus/pbft/pbft.h"
 
 static bool in_view(const struct pbft *r, const struct pbft_slot *s)
@@ -29,7 +30,8 @@ static bool barred(const struct pbft *r, uint64_t view, uint64_t seq)
 void pbft_vote(struct pbft *r, struct pbft_slot *s)
 {
     struct pbft_said *own = &s->votes[r->o.self];
-    if (!pbft_may_speak(r) || !in_view(r, s) || s->seq <= r->min || barred(r, r->view, s->seq) || (own->there && own->view >= r->view && !MUTANT("N4"))) {
+    if (!pbft_may_speak(r) || !in_view(r, s) || s->seq <= r->min || barred(r, r->view, s->seq) ||
+        (own->there && own->view >= r->view && !MUTANT("N4"))) {
         return;
     }
     *own = (struct pbft_said){.there = true, .view = r->view, .digest = s->digest};
@@ -110,7 +112,9 @@ static void decide(struct pbft *r, struct pbft_slot *s)
     uint32_t who = 0;
     for (uint32_t i = 0; i < r->o.n && !s->decided; i++) {
         const struct pbft_said *c = &s->commits[i];
-        who = c->there && (!MUTANT("S37") || (r->active && c->view == r->view)) ? equal(r, s->commits, c->view, &c->digest) : 0;
+        who = c->there && (!MUTANT("S37") || (r->active && c->view == r->view))
+                  ? equal(r, s->commits, c->view, &c->digest)
+                  : 0;
         if (enough(r, who)) {
             s->decided = true;
             s->final = c->digest;
@@ -139,11 +143,17 @@ void pbft_review(struct pbft *r, struct pbft_slot *s)
 }
 
 /* Keeps the newest vote of a replica, whose signature is good. False: it had voted for something else. */
-static bool heard(struct pbft *r, struct pbft_slot *s, uint32_t by, const struct pbft_vote_msg *m, const struct pbft_digest *d)
+static bool heard(struct pbft *r, struct pbft_slot *s, uint32_t by, const struct pbft_vote_msg *m,
+                  const struct pbft_digest *d)
 {
     struct pbft_said *v = &s->votes[by];
     if (v->there && v->view == m->view && !pbft_digest_eq(&v->digest, d)) {
-        pbft_blame(r, &(struct pbft_proof){.replica = by, .type = PBFT_PREPARE, .view = m->view, .seq = m->seq, .digest = {v->digest, *d}, .sig = {v->sig, m->sig}});
+        pbft_blame(r, &(struct pbft_proof){.replica = by,
+                                           .type = PBFT_PREPARE,
+                                           .view = m->view,
+                                           .seq = m->seq,
+                                           .digest = {v->digest, *d},
+                                           .sig = {v->sig, m->sig}});
         if (!MUTANT("N4")) {
             return false;
         }
@@ -280,7 +290,8 @@ void pbft_commits_written(struct pbft *r)
         if (s->seq != 0 && s->cert_no != 0 && s->cert_no <= r->written_no) {
             s->cert_no = 0;
             if (pbft_may_speak(r)) {
-                s->commits[r->o.self] = (struct pbft_said){.there = true, .view = s->cert.view, .digest = s->cert.digest};
+                s->commits[r->o.self] =
+                    (struct pbft_said){.there = true, .view = s->cert.view, .digest = s->cert.digest};
             }
             pbft_review(r, s);
         }

@@ -1,9 +1,13 @@
-/* Messages on their way out, and what comes again because it may have been lost: each replica tells how far it is, and gets what it lacks (docs/internals/pbft.md, rules C4, D1 and "Lost disk"). */
+/* Messages on their way out, and what comes again because it may have been lost: each replica tells how far it is, and
+ * gets what it lacks (docs/internals/pbft.md, rules C4, D1 and "Lost disk"). */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>
 
-bool pbft_may_speak(const struct pbft *r) { return !r->halted && !r->lost; }
+bool pbft_may_speak(const struct pbft *r)
+{
+    return !r->halted && !r->lost;
+}
 
 bool pbft_may_give(struct pbft *r, uint32_t to, size_t bytes)
 {
@@ -49,7 +53,8 @@ bool pbft_take_msg(struct pbft *r, struct pbft_out *out)
     for (uint32_t i = 0; i < r->n_held; i++) {
         struct pbft_held *h = &r->held[i];
         if (h->to != 0 && h->need <= r->written_no) {
-            *out = (struct pbft_out){.to = (uint32_t)__builtin_ctz(h->to), .type = h->type, .bytes = buf_slice(&h->bytes)};
+            *out =
+                (struct pbft_out){.to = (uint32_t)__builtin_ctz(h->to), .type = h->type, .bytes = buf_slice(&h->bytes)};
             h->to &= h->to - 1;
             return true;
         }
@@ -61,14 +66,20 @@ bool pbft_take_msg(struct pbft *r, struct pbft_out *out)
 static void tell(struct pbft *r, uint32_t to, uint64_t echo)
 {
     struct buf b = {0};
-    pbft_status_put(&b, &(struct pbft_status_msg){.view = r->view, .h = r->h, .executed = r->base.seq, .nonce = r->lost && r->lost_until == 0 ? r->nonce : 0, .echo = echo,
-                                                  .active = r->active, .lost = r->lost});
+    pbft_status_put(&b, &(struct pbft_status_msg){.view = r->view,
+                                                  .h = r->h,
+                                                  .executed = r->base.seq,
+                                                  .nonce = r->lost && r->lost_until == 0 ? r->nonce : 0,
+                                                  .echo = echo,
+                                                  .active = r->active,
+                                                  .lost = r->lost});
     pbft_send(r, to, PBFT_STATUS, &b, 0);
 }
 
 static bool open_business(const struct pbft *r)
 {
-    bool open = !r->active || r->lost || r->next_h.no != 0 || r->target.signers != 0 || pbft_waits_since(r) != UINT64_MAX;
+    bool open =
+        !r->active || r->lost || r->next_h.no != 0 || r->target.signers != 0 || pbft_waits_since(r) != UINT64_MAX;
     for (uint32_t i = 0; i < r->o.n; i++) {
         open = open || r->peers[i].status.executed > r->base.seq;
     }
@@ -120,7 +131,8 @@ static void repeat_slot(struct pbft *r, const struct pbft_slot *s, uint32_t to)
     }
     if (s->decided) {
         struct buf b = {0};
-        pbft_vote_put(&b, PBFT_DECIDED, &(struct pbft_vote_msg){.view = s->final_view, .seq = s->seq, .digest = s->final});
+        pbft_vote_put(&b, PBFT_DECIDED,
+                      &(struct pbft_vote_msg){.view = s->final_view, .seq = s->seq, .digest = s->final});
         pbft_send(r, to, PBFT_DECIDED, &b, 0);
     }
 }
@@ -128,8 +140,10 @@ static void repeat_slot(struct pbft *r, const struct pbft_slot *s, uint32_t to)
 /* It may still be on its way. */
 static bool is_recent(const struct pbft *r, const struct pbft_slot *s, uint32_t to)
 {
-    uint64_t last = s->repeated_ms[to] > s->proposed_ms ? s->repeated_ms[to] : s->proposed_ms, bytes = s->body != NULL ? s->body->len : 0;
-    uint64_t wait = pbft_lost_ms(r, r->o.resend_ms, bytes), most = r->o.slack_ms / 4; /* a batch that comes late has a time that nobody votes for (N3) */
+    uint64_t last = s->repeated_ms[to] > s->proposed_ms ? s->repeated_ms[to] : s->proposed_ms,
+             bytes = s->body != NULL ? s->body->len : 0;
+    uint64_t wait = pbft_lost_ms(r, r->o.resend_ms, bytes),
+             most = r->o.slack_ms / 4; /* a batch that comes late has a time that nobody votes for (N3) */
     return r->now_ms < last + (wait < most ? wait : most);
 }
 
@@ -144,13 +158,15 @@ static void repeat_checkpoints(struct pbft *r, uint64_t h, uint32_t to)
         const struct pbft_check_vote *v = &r->peers[r->o.self].checks[i];
         if (v->seq > h && v->seq > r->h) {
             struct buf b = {0};
-            pbft_vote_put(&b, PBFT_CHECKPOINT, &(struct pbft_vote_msg){.seq = v->seq, .digest = v->root, .sig = v->sig});
+            pbft_vote_put(&b, PBFT_CHECKPOINT,
+                          &(struct pbft_vote_msg){.seq = v->seq, .digest = v->root, .sig = v->sig});
             pbft_send(r, to, PBFT_CHECKPOINT, &b, 0);
         }
     }
 }
 
-/* A lost disk: a quorum of the others has said how far they are, after they were asked. Whoever says more than a certificate shows is not counted: it could silence this replica for ever. */
+/* A lost disk: a quorum of the others has said how far they are, after they were asked. Whoever says more than a
+ * certificate shows is not counted: it could silence this replica for ever. */
 static void measure_loss(struct pbft *r)
 {
     uint32_t n = 0;
@@ -193,7 +209,8 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
         buf_append_slice(&b, buf_slice(&r->new_view));
         pbft_send(r, to, PBFT_NEW_VIEW, &b, r->view_no);
     }
-    for (uint64_t seq = m->executed + 1; seq <= m->executed + PBFT_RESEND_SLOTS && pbft_may_speak(r) && !MUTANT("S34"); seq++) {
+    for (uint64_t seq = m->executed + 1; seq <= m->executed + PBFT_RESEND_SLOTS && pbft_may_speak(r) && !MUTANT("S34");
+         seq++) {
         struct pbft_slot *s = &r->slots[seq % r->window];
         if (s->seq == seq && !is_recent(r, s, from)) {
             s->repeated_ms[from] = r->now_ms;

@@ -1,4 +1,5 @@
-/* PBFT behind protocol.h: a replica's life, its messages and what it says of itself (pbft_replica.h). What the protocol does is in the core. */
+/* PBFT behind protocol.h: a replica's life, its messages and what it says of itself (pbft_replica.h). What the protocol
+ * does is in the core. */
 #include "consensus/pbft/pbft_replica.h"
 
 #include <stdlib.h>
@@ -28,10 +29,22 @@ static void number_members(struct replica *r)
 static struct pbft_options core_options(const struct replica *r)
 {
     const struct consensus_options *o = &r->o;
-    return (struct pbft_options){.n = r->config.count, .self = replica_number(r, o->self), .cluster = o->cluster, .group = o->group, .seed = o->seed,
-                                 .epoch = (uint32_t)(o->wall_ms / 1000), .crypto = *o->crypto, .interval = REPLICA_INTERVAL, .slack_ms = o->slack_ms,
-                                 .request_ms = o->election_ms_min, .view_ms = 2 * o->election_ms_max, .resend_ms = o->heartbeat_ms,
-                                 .batch_bytes_max = BATCH_BYTES, .early_bytes = EARLY_BYTES, .interval_bytes = INTERVAL_BYTES, .queue_bytes_max = (uint32_t)o->uncommitted_bytes_max};
+    return (struct pbft_options){.n = r->config.count,
+                                 .self = replica_number(r, o->self),
+                                 .cluster = o->cluster,
+                                 .group = o->group,
+                                 .seed = o->seed,
+                                 .epoch = (uint32_t)(o->wall_ms / 1000),
+                                 .crypto = *o->crypto,
+                                 .interval = REPLICA_INTERVAL,
+                                 .slack_ms = o->slack_ms,
+                                 .request_ms = o->election_ms_min,
+                                 .view_ms = 2 * o->election_ms_max,
+                                 .resend_ms = o->heartbeat_ms,
+                                 .batch_bytes_max = BATCH_BYTES,
+                                 .early_bytes = EARLY_BYTES,
+                                 .interval_bytes = INTERVAL_BYTES,
+                                 .queue_bytes_max = (uint32_t)o->uncommitted_bytes_max};
 }
 
 static struct replica *create(const struct consensus_options *o, const struct consensus_recovered *rec, uint64_t now_ms)
@@ -85,9 +98,11 @@ static void wall(struct replica *r, uint64_t wall_ms)
 static const char *why_none(const struct replica *r)
 {
     const struct pbft *c = r->core;
-    return c->halted  ? "this replica and the others contradict each other: it takes no part any more (see the log)"
-           : c->lost  ? "this replica has lost its disk: it follows, and may vote once the others have gone on for a while"
-           : c->active ? NULL : "the replicas are choosing the next primary";
+    return c->halted ? "this replica and the others contradict each other: it takes no part any more (see the log)"
+           : c->lost
+               ? "this replica has lost its disk: it follows, and may vote once the others have gone on for a while"
+           : c->active ? NULL
+                       : "the replicas are choosing the next primary";
 }
 
 /* A replica that waits for a view alone does not vote, so it is not ready. The exception is a cluster that may still
@@ -108,13 +123,28 @@ static void status(const struct replica *r, struct consensus_status *out)
 {
     const struct pbft *c = r->core;
     bool primary = pbft_leads(c);
-    *out = (struct consensus_status){
-        .leads = !c->halted, .ready = !c->halted && !c->transfer.installing && r->begun, .role = primary ? 3 : 0,
-        .role_name = c->lost ? "LOST" : !c->active ? "VIEW_CHANGE" : primary ? "PRIMARY" : "BACKUP", .term = c->view + 1,
-        .leader = c->active ? r->ids[pbft_primary(c, c->view)] : 0, .commit = entry_log_last(&r->log), .applied = r->applied, .first = r->log.prev_index + 1,
-        .last = entry_log_last(&r->log), .last_term = entry_log_last_term(&r->log), .durable = r->durable, .proven = r->proven, .elections = c->view_changes,
-        .lost = c->lost, .clock_off_ms = c->clock_off_ms, .why_no_leader = why_none(r), .follows = follows(c),
-        .overdue = pbft_overdue(c)};
+    *out = (struct consensus_status){.leads = !c->halted,
+                                     .ready = !c->halted && !c->transfer.installing && r->begun,
+                                     .role = primary ? 3 : 0,
+                                     .role_name = c->lost      ? "LOST"
+                                                  : !c->active ? "VIEW_CHANGE"
+                                                  : primary    ? "PRIMARY"
+                                                               : "BACKUP",
+                                     .term = c->view + 1,
+                                     .leader = c->active ? r->ids[pbft_primary(c, c->view)] : 0,
+                                     .commit = entry_log_last(&r->log),
+                                     .applied = r->applied,
+                                     .first = r->log.prev_index + 1,
+                                     .last = entry_log_last(&r->log),
+                                     .last_term = entry_log_last_term(&r->log),
+                                     .durable = r->durable,
+                                     .proven = r->proven,
+                                     .elections = c->view_changes,
+                                     .lost = c->lost,
+                                     .clock_off_ms = c->clock_off_ms,
+                                     .why_no_leader = why_none(r),
+                                     .follows = follows(c),
+                                     .overdue = pbft_overdue(c)};
     memcpy(out->refused, r->refused, sizeof out->refused);
 }
 
@@ -124,7 +154,10 @@ static struct consensus_may may(const struct replica *r)
     return (struct consensus_may){.read = true, .keeps = true, .turn = (r->core->o.self + n - primary) % n};
 }
 
-static const char *msg_invalid(const struct consensus_msg *m) { return pbft_msg_invalid(m->type, m->data); }
+static const char *msg_invalid(const struct consensus_msg *m)
+{
+    return pbft_msg_invalid(m->type, m->data);
+}
 
 static void msg_facts(const struct consensus_msg *m, struct consensus_msg_facts *out)
 {
@@ -134,10 +167,21 @@ static void msg_facts(const struct consensus_msg *m, struct consensus_msg_facts 
 
 static enum consensus_refusal refusal_of(const char *why)
 {
-    static const struct { const char *end; enum consensus_refusal refusal; } ends[] = {
-        {"signature", REFUSAL_SIGNATURE}, {"twice", REFUSAL_CONTRADICTION}, {"other", REFUSAL_CONTRADICTION}, {"certificate", REFUSAL_CERTIFICATE},
-        {"change_checkpoint", REFUSAL_CERTIFICATE}, {"view_change", REFUSAL_CERTIFICATE}, {"view_quorum", REFUSAL_CERTIFICATE}, {"view_stale", REFUSAL_CERTIFICATE},
-        {"time", REFUSAL_TIME}, {"head", REFUSAL_STATE}, {"part", REFUSAL_STATE}, {"digest", REFUSAL_STATE}};
+    static const struct {
+        const char *end;
+        enum consensus_refusal refusal;
+    } ends[] = {{"signature", REFUSAL_SIGNATURE},
+                {"twice", REFUSAL_CONTRADICTION},
+                {"other", REFUSAL_CONTRADICTION},
+                {"certificate", REFUSAL_CERTIFICATE},
+                {"change_checkpoint", REFUSAL_CERTIFICATE},
+                {"view_change", REFUSAL_CERTIFICATE},
+                {"view_quorum", REFUSAL_CERTIFICATE},
+                {"view_stale", REFUSAL_CERTIFICATE},
+                {"time", REFUSAL_TIME},
+                {"head", REFUSAL_STATE},
+                {"part", REFUSAL_STATE},
+                {"digest", REFUSAL_STATE}};
     size_t len = strlen(why);
     for (size_t i = 0; i < sizeof ends / sizeof ends[0]; i++) {
         size_t n = strlen(ends[i].end);
@@ -148,7 +192,10 @@ static enum consensus_refusal refusal_of(const char *why)
     return REFUSAL_FORM;
 }
 
-static bool is_primary(const struct replica *r, node_id_t id) { return r->ids[pbft_primary(r->core, r->core->view)] == id; }
+static bool is_primary(const struct replica *r, node_id_t id)
+{
+    return r->ids[pbft_primary(r->core, r->core->view)] == id;
+}
 
 /* A process that died is replaced sooner than one that is slow. Its link may come again. */
 static void peer_lost(struct replica *r, node_id_t peer, uint64_t now_ms)
@@ -162,14 +209,18 @@ static bool step(struct replica *r, const struct consensus_msg *m, bool short_of
     bool heavy = m->type == PBFT_RUN || m->type == PBFT_PRE_PREPARE;
     replica_clock(r, now_ms);
     r->primary_lost_ms = is_primary(r, m->from) ? 0 : r->primary_lost_ms;
-    const char *why = short_of_memory && heavy ? NULL : pbft_step(r->core, replica_number(r, m->from), m->type, m->data);
+    const char *why =
+        short_of_memory && heavy ? NULL : pbft_step(r->core, replica_number(r, m->from), m->type, m->data);
     if (why != NULL) {
         r->refused[refusal_of(why)]++;
     }
     return true; /* counted by its reason: old messages come after each restart */
 }
 
-static void tick(struct replica *r, uint64_t now_ms) { replica_clock(r, now_ms); }
+static void tick(struct replica *r, uint64_t now_ms)
+{
+    replica_clock(r, now_ms);
+}
 
 static bool has_messages(const struct pbft *c)
 {
@@ -183,12 +234,14 @@ static bool has_messages(const struct pbft *c)
 
 static uint64_t deadline_ms(const struct replica *r)
 {
-    uint64_t at = pbft_deadline_ms(r->core), lost = r->primary_lost_ms != 0 ? r->primary_lost_ms + r->o.election_ms_min : UINT64_MAX;
+    uint64_t at = pbft_deadline_ms(r->core),
+             lost = r->primary_lost_ms != 0 ? r->primary_lost_ms + r->o.election_ms_min : UINT64_MAX;
     return r->dirty || r->core->records.len > 0 || has_messages(r->core) ? r->now_ms : lost < at ? lost : at;
 }
 
 /* The node puts log time and rules in front: here all replicas make them (pbft_replica_log.c). */
-static enum propose_result propose(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms, uint64_t *number)
+static enum propose_result propose(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
+                                   uint64_t *number)
 {
     size_t head = 8 + (type == ENTRY_RULES);
     syn_assert(payload.len > head && (type == ENTRY_NORMAL || type == ENTRY_RULES));
@@ -210,20 +263,30 @@ static bool take_msg(struct replica *r, struct consensus_msg *out)
     if (!pbft_take_msg(r->core, &m)) {
         return false;
     }
-    *out = (struct consensus_msg){.type = m.type, .group = r->o.group, .from = r->o.self, .to = r->ids[m.to], .data = m.bytes};
+    *out = (struct consensus_msg){
+        .type = m.type, .group = r->o.group, .from = r->o.self, .to = r->ids[m.to], .data = m.bytes};
     return true;
 }
 
-static uint64_t term_at(const struct replica *r, uint64_t index) { return entry_log_term(&r->log, index); }
+static uint64_t term_at(const struct replica *r, uint64_t index)
+{
+    return entry_log_term(&r->log, index);
+}
 
 static bool entry_at(const struct replica *r, uint64_t index, struct entry *out)
 {
     return entry_log_has(&r->log, index) && entry_log_entry(&r->log, index, out);
 }
 
-static const struct consensus_config *members(const struct replica *r) { return &r->config; }
+static const struct consensus_config *members(const struct replica *r)
+{
+    return &r->config;
+}
 
-static uint64_t log_bytes(const struct replica *r) { return entry_log_bytes(&r->log, r->log.prev_index, entry_log_last(&r->log)); }
+static uint64_t log_bytes(const struct replica *r)
+{
+    return entry_log_bytes(&r->log, r->log.prev_index, entry_log_last(&r->log));
+}
 
 static uint64_t keep_from(const struct replica *r, uint64_t index, uint64_t entries_max, uint64_t bytes_max)
 {
@@ -244,7 +307,8 @@ static void check(const struct replica *r)
 {
     pbft_check(r->core);
     entry_log_check(&r->log, false);
-    syn_assert(r->applied <= entry_log_last(&r->log) && r->unstable <= entry_log_last(&r->log) + 1 && r->durable < r->unstable);
+    syn_assert(r->applied <= entry_log_last(&r->log) && r->unstable <= entry_log_last(&r->log) + 1 &&
+               r->durable < r->unstable);
 }
 
 /* How far another replica is, in entries: by the batches that it speaks of. */
@@ -267,8 +331,15 @@ static uint32_t peers(const struct replica *r, struct consensus_peer_status *out
         const struct pbft_status_msg *s = &r->core->peers[i].status;
         if (i != r->core->o.self) {
             uint64_t match = match_of(r, i);
-            out[n++] = (struct consensus_peer_status){.id = r->ids[i], .voter = true, .active = s->active, .amnesiac = s->lost, .match = match, .next = match + 1,
-                                                      .state = s->lost ? "LOST" : s->active ? "ACTIVE" : "VIEW_CHANGE"};
+            out[n++] = (struct consensus_peer_status){.id = r->ids[i],
+                                                      .voter = true,
+                                                      .active = s->active,
+                                                      .amnesiac = s->lost,
+                                                      .match = match,
+                                                      .next = match + 1,
+                                                      .state = s->lost     ? "LOST"
+                                                               : s->active ? "ACTIVE"
+                                                                           : "VIEW_CHANGE"};
         }
     }
     return n;
@@ -277,8 +348,15 @@ static uint32_t peers(const struct replica *r, struct consensus_peer_status *out
 static uint32_t facts(const struct replica *r, struct consensus_fact *out, uint32_t max)
 {
     const struct pbft *c = r->core;
-    const struct consensus_fact all[] = {{"view", c->view}, {"active", c->active}, {"low_watermark", c->h}, {"high_watermark", c->h + c->window}, {"checkpoint", c->stable.seq},
-                                         {"executed", c->base.seq}, {"view_changes", c->view_changes}, {"lost_disk", c->lost}, {"contradictions", c->proofs}};
+    const struct consensus_fact all[] = {{"view", c->view},
+                                         {"active", c->active},
+                                         {"low_watermark", c->h},
+                                         {"high_watermark", c->h + c->window},
+                                         {"checkpoint", c->stable.seq},
+                                         {"executed", c->base.seq},
+                                         {"view_changes", c->view_changes},
+                                         {"lost_disk", c->lost},
+                                         {"contradictions", c->proofs}};
     uint32_t n = sizeof all / sizeof all[0] < max ? (uint32_t)(sizeof all / sizeof all[0]) : max;
     memcpy(out, all, n * sizeof *out);
     return n;
@@ -311,12 +389,48 @@ static bool transfer(struct replica *r, node_id_t to, uint64_t now_ms)
 }
 
 const struct protocol PBFT = {
-    .name = "pbft", .doubts = true, .create = create, .destroy = destroy, .restore_entries = replica_restore_entries, .status = status, .may = may,
-    .msg_invalid = msg_invalid, .msg_facts = msg_facts, .step = step, .tick = tick, .deadline_ms = deadline_ms, .persisted = replica_persisted,
-    .propose = propose, .read = replica_read, .take_persist = replica_take_persist, .take_msg = take_msg, .take_committed = replica_take_committed,
-    .take_read = replica_take_read, .term_at = term_at, .entry_at = entry_at, .config_now = members, .config_applied = members, .log_bytes = log_bytes,
-    .keep_from = keep_from, .forget = forget, .check = check, .peer_lost = peer_lost, .peers = peers, .facts = facts, .take_latency = take_latency, .transfer = transfer, .transfer_target = transfer_target, .installed = replica_installed,
-    .wall = wall, .origin = origin, .checkpoint = replica_checkpoint, .wants_part = replica_wants_part, .part = replica_part, .take_part = replica_take_part,
+    .name = "pbft",
+    .doubts = true,
+    .create = create,
+    .destroy = destroy,
+    .restore_entries = replica_restore_entries,
+    .status = status,
+    .may = may,
+    .msg_invalid = msg_invalid,
+    .msg_facts = msg_facts,
+    .step = step,
+    .tick = tick,
+    .deadline_ms = deadline_ms,
+    .persisted = replica_persisted,
+    .propose = propose,
+    .read = replica_read,
+    .take_persist = replica_take_persist,
+    .take_msg = take_msg,
+    .take_committed = replica_take_committed,
+    .take_read = replica_take_read,
+    .term_at = term_at,
+    .entry_at = entry_at,
+    .config_now = members,
+    .config_applied = members,
+    .log_bytes = log_bytes,
+    .keep_from = keep_from,
+    .forget = forget,
+    .check = check,
+    .peer_lost = peer_lost,
+    .peers = peers,
+    .facts = facts,
+    .take_latency = take_latency,
+    .transfer = transfer,
+    .transfer_target = transfer_target,
+    .installed = replica_installed,
+    .wall = wall,
+    .origin = origin,
+    .checkpoint = replica_checkpoint,
+    .wants_part = replica_wants_part,
+    .part = replica_part,
+    .take_part = replica_take_part,
     .enable_pre_vote = enable_pre_vote,
-    .want = replica_want, .proven = replica_proven, .parts_taken = replica_parts_taken,
+    .want = replica_want,
+    .proven = replica_proven,
+    .parts_taken = replica_parts_taken,
 };

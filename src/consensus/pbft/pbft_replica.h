@@ -1,7 +1,8 @@
 /* PBFT's core as a replica behind protocol.h: shared by pbft_replica*.c, and included by nobody else.
  *
- * The core counts batches and requests. The node counts log entries: each request that was executed is one, and each checkpoint one more, an ENTRY_MARK, at
- * the same place on all replicas. They are written to the log once they are executed; what makes them safe before that are the core's own records. */
+ * The core counts batches and requests. The node counts log entries: each request that was executed is one, and each
+ * checkpoint one more, an ENTRY_MARK, at the same place on all replicas. They are written to the log once they are
+ * executed; what makes them safe before that are the core's own records. */
 #ifndef SYN_CONSENSUS_PBFT_REPLICA_H
 #define SYN_CONSENSUS_PBFT_REPLICA_H
 
@@ -16,9 +17,17 @@ enum {
     REPLICA_LAZY_BYTES = 1 << 20 /* of executed entries that wait for another reason to write; then they are one */
 };
 
-struct replica_write { uint64_t no, core_no, last; }; /* core_no 0: nothing of the core's; last: entry */
-struct replica_read { uint64_t ctx, number, index; bool done; };
-struct replica_list { uint64_t seq, index; struct buf digests; }; /* of a mark; until this disk can rebuild that state */
+struct replica_write {
+    uint64_t no, core_no, last;
+}; /* core_no 0: nothing of the core's; last: entry */
+struct replica_read {
+    uint64_t ctx, number, index;
+    bool done;
+};
+struct replica_list {
+    uint64_t seq, index;
+    struct buf digests;
+}; /* of a mark; until this disk can rebuild that state */
 
 struct replica {
     struct consensus_options o;
@@ -26,17 +35,19 @@ struct replica {
     node_id_t ids[PBFT_MEMBERS_MAX]; /* by the core's numbers: ascending */
     struct pbft *core;
     uint64_t now_ms, wall_ms;
-    bool begun;            /* what a start found is here */
+    bool begun;               /* what a start found is here */
     uint64_t primary_lost_ms; /* the link to it ended then, and it has said nothing since; 0: it has */
-    bool dirty;            /* the core has not had its turn since something happened */
+    bool dirty;               /* the core has not had its turn since something happened */
 
-    struct entry_log log;  /* executed, restored or proven */
-    uint64_t applied;      /* handed out */
-    uint64_t unstable;     /* the next to be written */
+    struct entry_log log; /* executed, restored or proven */
+    uint64_t applied;     /* handed out */
+    uint64_t unstable;    /* the next to be written */
     uint64_t durable, proven;
-    struct { uint64_t seq, index; } marks[REPLICA_MARKS]; /* the newest */
-    uint32_t n_marks;      /* ever */
-    struct buf payload;    /* of the entry in the making */
+    struct {
+        uint64_t seq, index;
+    } marks[REPLICA_MARKS]; /* the newest */
+    uint32_t n_marks;       /* ever */
+    struct buf payload;     /* of the entry in the making */
 
     uint64_t taken_no;
     struct replica_write *writes; /* owned; [first, first + n) of cap, a ring */
@@ -51,7 +62,10 @@ struct replica {
 };
 
 /* Index of the mark behind batch seq, when so many requests were executed by then. */
-static inline uint64_t replica_mark_index(const struct replica *r, uint64_t seq, uint64_t requests) { return requests + seq / r->core->o.interval; }
+static inline uint64_t replica_mark_index(const struct replica *r, uint64_t seq, uint64_t requests)
+{
+    return requests + seq / r->core->o.interval;
+}
 uint32_t replica_number(const struct replica *r, node_id_t id); /* config.count: it is no member */
 void replica_clock(struct replica *r, uint64_t now_ms);
 
@@ -64,7 +78,7 @@ bool replica_take_committed(struct replica *r, struct entry *out);
 bool replica_read(struct replica *r, uint64_t ctx, uint64_t now_ms);
 bool replica_take_read(struct replica *r, uint64_t *ctx, uint64_t *index);
 void replica_reads_done(struct replica *r, uint64_t number, uint64_t index); /* up to that number */
-uint64_t replica_mark_of(const struct replica *r, uint64_t seq); /* index; 0: not known any more */
+uint64_t replica_mark_of(const struct replica *r, uint64_t seq);             /* index; 0: not known any more */
 void replica_marked(struct replica *r, uint64_t seq, uint64_t index);
 
 /* pbft_replica_parts.c: checkpoints and state transfer. */

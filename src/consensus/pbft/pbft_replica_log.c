@@ -1,6 +1,8 @@
-/* From executed batches to the node's log entries, their way to the disk, and ordered reads (pbft_replica.h; docs/internals/pbft.md, "What the node is asked and told").
+/* From executed batches to the node's log entries, their way to the disk, and ordered reads (pbft_replica.h;
+ * docs/internals/pbft.md, "What the node is asked and told").
  *
- * Invariant: when a stable checkpoint is on this disk, so are all entries up to its mark: they stand in front of it in the same write, or in an earlier one (D5). */
+ * Invariant: when a stable checkpoint is on this disk, so are all entries up to its mark: they stand in front of it in
+ * the same write, or in an earlier one (D5). */
 #include "consensus/pbft/pbft_replica.h"
 
 #include <stdlib.h>
@@ -50,7 +52,8 @@ void replica_begin(struct replica *r)
     struct pbft *c = r->core;
     uint64_t there = replica_mark_index(r, c->h, c->base.index);
     r->begun = true;
-    if (entry_log_last(&r->log) != there) { /* the disk has another state than its records say: a proven one takes its place */
+    if (entry_log_last(&r->log) !=
+        there) { /* the disk has another state than its records say: a proven one takes its place */
         c->state_wrong = true;
         c->target = c->stable;
     }
@@ -77,7 +80,8 @@ static struct replica_write *push_write(struct replica *r)
     return &r->writes[(r->writes_first + r->n_writes++) % r->cap_writes];
 }
 
-/* Executed entries are safe by the core's records. They need no write of their own unless a checkpoint waits for them, or too many do. */
+/* Executed entries are safe by the core's records. They need no write of their own unless a checkpoint waits for them,
+ * or too many do. */
 static bool entries_press(const struct replica *r)
 {
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
@@ -85,15 +89,18 @@ static bool entries_press(const struct replica *r)
             return true;
         }
     }
-    return r->core->records.len > 0 || entry_log_bytes(&r->log, r->unstable - 1, entry_log_last(&r->log)) > REPLICA_LAZY_BYTES;
+    return r->core->records.len > 0 ||
+           entry_log_bytes(&r->log, r->unstable - 1, entry_log_last(&r->log)) > REPLICA_LAZY_BYTES;
 }
 
-/* Of a life that had a later epoch than this one, since the clock was set back: what it asked for says nothing of these reads, which are asked anew. */
+/* Of a life that had a later epoch than this one, since the clock was set back: what it asked for says nothing of these
+ * reads, which are asked anew. */
 static void ask_reads_again(struct replica *r)
 {
     for (uint32_t i = 0; i < r->n_reads; i++) {
         struct replica_read *rd = &r->reads[i];
-        if (!rd->done && pbft_epoch(rd->number) != pbft_epoch(r->core->next_number) && !pbft_propose(r->core, SLICE_NONE, &rd->number)) {
+        if (!rd->done && pbft_epoch(rd->number) != pbft_epoch(r->core->next_number) &&
+            !pbft_propose(r->core, SLICE_NONE, &rd->number)) {
             return;
         }
     }
@@ -200,7 +207,8 @@ bool replica_take_committed(struct replica *r, struct entry *out)
         if (!pbft_take_committed(r->core, &a)) {
             return false;
         }
-        if (a.kind == PBFT_OPERATION || replica_mark_of(r, a.seq) == 0) { /* after a start the core asks once more for what the log has already */
+        if (a.kind == PBFT_OPERATION ||
+            replica_mark_of(r, a.seq) == 0) { /* after a start the core asks once more for what the log has already */
             note_latency(r, a.seq);
             execute(r, &a);
         } else {
@@ -229,7 +237,8 @@ bool replica_read(struct replica *r, uint64_t ctx, uint64_t now_ms)
 
 void replica_reads_done(struct replica *r, uint64_t number, uint64_t index)
 {
-    for (uint32_t i = 0; i < r->n_reads && r->reads[i].number <= number && pbft_epoch(r->reads[i].number) == pbft_epoch(number); i++) {
+    for (uint32_t i = 0;
+         i < r->n_reads && r->reads[i].number <= number && pbft_epoch(r->reads[i].number) == pbft_epoch(number); i++) {
         r->reads[i].index = r->reads[i].done ? r->reads[i].index : index;
         r->reads[i].done = true;
     }

@@ -1,4 +1,5 @@
-/* Checkpoints and state transfer between the core, which proves parts, and the node, which has them (pbft_replica.h). */
+/* Checkpoints and state transfer between the core, which proves parts, and the node, which has them (pbft_replica.h).
+ */
 #include "consensus/pbft/pbft_replica.h"
 
 void replica_checkpoint(struct replica *r, uint64_t seq, slice_t digests)
@@ -55,8 +56,12 @@ bool replica_take_part(struct replica *r, struct consensus_part_in *out)
         return false;
     }
     r->dirty = true;
-    *out = (struct consensus_part_in){.kind = in.kind == PBFT_INSTALL_HEAD ? CONSENSUS_LIST : in.kind == PBFT_INSTALL_PART ? CONSENSUS_PART : CONSENSUS_PARTS_END,
-                                      .seq = in.seq, .part = in.part, .bytes = in.bytes};
+    *out = (struct consensus_part_in){.kind = in.kind == PBFT_INSTALL_HEAD   ? CONSENSUS_LIST
+                                              : in.kind == PBFT_INSTALL_PART ? CONSENSUS_PART
+                                                                             : CONSENSUS_PARTS_END,
+                                      .seq = in.seq,
+                                      .part = in.part,
+                                      .bytes = in.bytes};
     return true;
 }
 

@@ -1,5 +1,5 @@
-/* Requests on their way into batches: this node's own, those that others made here, and what the primary does with them (docs/internals/pbft.md, rules Q1 to Q4 and N1).
- * A10: each origin has its own bounded queue. */
+/* Requests on their way into batches: this node's own, those that others made here, and what the primary does with them
+ * (docs/internals/pbft.md, rules Q1 to Q4 and N1). A10: each origin has its own bounded queue. */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>
@@ -15,11 +15,13 @@ static void queue_pop(struct pbft_queue *q)
 
 uint64_t pbft_lost_ms(const struct pbft *r, uint64_t least_ms, size_t bytes)
 {
-    uint64_t wait = least_ms + bytes / PBFT_SLOW_BYTES_MS, usual = 2 * r->usual_ms < 8 * wait ? 2 * r->usual_ms : 8 * wait;
+    uint64_t wait = least_ms + bytes / PBFT_SLOW_BYTES_MS,
+             usual = 2 * r->usual_ms < 8 * wait ? 2 * r->usual_ms : 8 * wait;
     return wait > usual ? wait : usual;
 }
 
-/* When a request that was sent now is sent again. Where elections are to be rare, a lost message must not wait for so long. */
+/* When a request that was sent now is sent again. Where elections are to be rare, a lost message must not wait for so
+ * long. */
 static uint64_t again_ms(const struct pbft *r, size_t bytes)
 {
     uint32_t few = 3 * r->o.resend_ms;
@@ -31,8 +33,11 @@ static void queue_push(struct pbft *r, const struct pbft_run *run, slice_t bytes
     struct pbft_queue *q = &r->queues[run->origin];
     struct pbft_queued *e = malloc(sizeof *e + bytes.len);
     syn_assert(e != NULL);
-    *e = (struct pbft_queued){.first = run->first, .last = run->first + run->count - 1, .since_ms = r->now_ms,
-                              .again_ms = again_ms(r, bytes.len), .len = bytes.len};
+    *e = (struct pbft_queued){.first = run->first,
+                              .last = run->first + run->count - 1,
+                              .since_ms = r->now_ms,
+                              .again_ms = again_ms(r, bytes.len),
+                              .len = bytes.len};
     memcpy(e->bytes, bytes.ptr, bytes.len);
     if (q->tail != NULL) {
         q->tail->next = e;
@@ -61,13 +66,15 @@ void pbft_requests_executed(struct pbft *r, uint32_t origin)
         r->usual_ms = (7 * r->usual_ms + r->now_ms - q->head->since_ms) / 8;
         queue_pop(q);
     }
-    /* An origin that signed other runs with the same numbers: what is left of these can never be executed, and nobody may wait for it. */
+    /* An origin that signed other runs with the same numbers: what is left of these can never be executed, and nobody
+     * may wait for it. */
     while (q->head != NULL && !pbft_follows(done, q->head->first) && !MUTANT("Q1")) {
         queue_pop(q);
     }
 }
 
-/* After 4 billion requests an epoch ends; the next one may begin when nothing of it is under way, since that could not be executed any more. */
+/* After 4 billion requests an epoch ends; the next one may begin when nothing of it is under way, since that could not
+ * be executed any more. */
 static bool numbers_left(struct pbft *r)
 {
     if ((uint32_t)r->next_number <= UINT32_MAX - 2 * PBFT_RUN_REQUESTS_MAX) {
@@ -91,7 +98,8 @@ static uint32_t ordering_primary(const struct pbft *r)
 /* One signature for all that came while the last run was under way: it is what a request costs. */
 static void seal(struct pbft *r)
 {
-    struct pbft_run run = {.origin = r->o.self, .first = r->next_number, .count = r->n_open, .requests = buf_slice(&r->open)};
+    struct pbft_run run = {
+        .origin = r->o.self, .first = r->next_number, .count = r->n_open, .requests = buf_slice(&r->open)};
     struct pbft_digest d;
     pbft_hash(r, run.requests, &d);
     pbft_sign(r, PBFT_SIGN_RUN, run.first, run.count, &d, &run.sig);
@@ -107,7 +115,8 @@ static void seal(struct pbft *r)
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number)
 {
     syn_assert(payload.len <= PBFT_REQUEST_BYTES_MAX);
-    if (r->halted || !numbers_left(r) || r->queues[r->o.self].bytes + r->open.len + payload.len > r->o.queue_bytes_max) {
+    if (r->halted || !numbers_left(r) ||
+        r->queues[r->o.self].bytes + r->open.len + payload.len > r->o.queue_bytes_max) {
         return false;
     }
     if (r->n_open == PBFT_RUN_REQUESTS_MAX || (r->n_open > 0 && r->open.len + payload.len > PBFT_REQUEST_BYTES_MAX)) {
@@ -202,7 +211,8 @@ static bool fills(const struct pbft *r)
     return r->o.interval_bytes != 0 && r->interval_bytes >= r->o.interval_bytes && r->next_seq % r->o.interval != 1;
 }
 
-/* Nobody else waits for the empty batches of such a peer: a liar that says so to some could have any primary replaced. */
+/* Nobody else waits for the empty batches of such a peer: a liar that says so to some could have any primary replaced.
+ */
 static bool somebody_lost(const struct pbft *r)
 {
     bool lost = r->lost;
@@ -235,14 +245,16 @@ static uint32_t waiting(const struct pbft *r, size_t *bytes, uint64_t *since_ms)
     return whose;
 }
 
-/* A batch costs some ten signatures, whatever is in it. So it waits for the one before it, and a moment for those whose requests were in that: they are about to ask again. */
+/* A batch costs some ten signatures, whatever is in it. So it waits for the one before it, and a moment for those whose
+ * requests were in that: they are about to ask again. */
 static bool batch_waits(const struct pbft *r)
 {
     size_t bytes;
     uint64_t since_ms;
     uint32_t whose = waiting(r, &bytes, &since_ms);
     bool first = r->next_seq == r->base.seq + 1, all = (r->expected & ~whose) == 0;
-    return !fills(r) && bytes < r->o.early_bytes && (!first || (whose != 0 && !all && r->now_ms <= since_ms + PBFT_LINGER_MS));
+    return !fills(r) && bytes < r->o.early_bytes &&
+           (!first || (whose != 0 && !all && r->now_ms <= since_ms + PBFT_LINGER_MS));
 }
 
 uint64_t pbft_batch_at_ms(const struct pbft *r)
@@ -259,7 +271,8 @@ uint64_t pbft_batch_at_ms(const struct pbft *r)
 /* N1. */
 static bool propose_batch(struct pbft *r)
 {
-    if (!pbft_leads(r) || !pbft_may_speak(r) || r->next_seq > r->h + r->window || (r->next_seq > r->base.seq + PBFT_PIPELINE && !fills(r)) || batch_waits(r)) {
+    if (!pbft_leads(r) || !pbft_may_speak(r) || r->next_seq > r->h + r->window ||
+        (r->next_seq > r->base.seq + PBFT_PIPELINE && !fills(r)) || batch_waits(r)) {
         return false;
     }
     r->expected = 0;
@@ -281,7 +294,8 @@ static bool propose_batch(struct pbft *r)
     return wanted;
 }
 
-/* A former life had a later epoch: the clock was set back while the disk was lost. Nothing that bears the present one will ever be executed. */
+/* A former life had a later epoch: the clock was set back while the disk was lost. Nothing that bears the present one
+ * will ever be executed. */
 static void raise_epoch(struct pbft *r)
 {
     uint64_t done = pbft_epoch(r->base.done[r->o.self]);
@@ -302,7 +316,9 @@ void pbft_requests_turn(struct pbft *r)
         for (struct pbft_queued *e = r->queues[i].head; e != NULL; e = e->next) {
             if (r->now_ms >= e->again_ms) {
                 e->again_ms = again_ms(r, 2 * e->len);
-                send_run(r, e, i == r->o.self || !r->active ? pbft_all(r) : 1u << pbft_primary(r, r->view)); /* nobody else may have it */
+                send_run(r, e,
+                         i == r->o.self || !r->active ? pbft_all(r)
+                                                      : 1u << pbft_primary(r, r->view)); /* nobody else may have it */
             }
         }
     }
@@ -315,7 +331,9 @@ uint64_t pbft_waits_since(const struct pbft *r)
     uint64_t since = !r->due ? UINT64_MAX : r->due_since_ms > r->moved_ms ? r->due_since_ms : r->moved_ms;
     for (uint32_t i = 0; i < r->o.n; i++) {
         const struct pbft_queue *q = &r->queues[i];
-        uint64_t own = q->head == NULL ? UINT64_MAX : q->head->since_ms > q->served_ms ? q->head->since_ms : q->served_ms;
+        uint64_t own = q->head == NULL                    ? UINT64_MAX
+                       : q->head->since_ms > q->served_ms ? q->head->since_ms
+                                                          : q->served_ms;
         since = own < since ? own : since;
     }
     return since;

@@ -1,5 +1,6 @@
-/* The product's cryptography for PBFT: libsodium's Ed25519 signatures, and OpenSSL's SHA-256, for which most processors have instructions. All that replicas agree on is hashed
- * some four times by each of them, which was half their work with libsodium's BLAKE2b. */
+/* The product's cryptography for PBFT: libsodium's Ed25519 signatures, and OpenSSL's SHA-256, for which most processors
+ * have instructions. All that replicas agree on is hashed some four times by each of them, which was half their work
+ * with libsodium's BLAKE2b. */
 #include "consensus/pbft/pbft_crypto.h"
 
 #include "utils/assert.h"
@@ -7,7 +8,9 @@
 #include <openssl/evp.h>
 #include <sodium.h>
 
-_Static_assert(PBFT_SIG_BYTES == crypto_sign_BYTES && PBFT_KEY_BYTES == crypto_sign_PUBLICKEYBYTES && PBFT_SECRET_BYTES == crypto_sign_SECRETKEYBYTES, "Ed25519");
+_Static_assert(PBFT_SIG_BYTES == crypto_sign_BYTES && PBFT_KEY_BYTES == crypto_sign_PUBLICKEYBYTES &&
+                   PBFT_SECRET_BYTES == crypto_sign_SECRETKEYBYTES,
+               "Ed25519");
 _Static_assert(PBFT_DIGEST_BYTES == crypto_hash_sha256_BYTES && PBFT_KEY_BYTES == crypto_sign_SEEDBYTES, "SHA-256");
 
 static void sodium_hash(void *ctx, slice_t bytes, struct pbft_digest *out)
@@ -39,7 +42,8 @@ struct pbft_crypto pbft_sodium(struct pbft_keys *keys)
     return (struct pbft_crypto){.ctx = keys, .hash = sodium_hash, .sign = sodium_sign, .verify = sodium_verify};
 }
 
-void pbft_sodium_pair(const uint8_t seed[PBFT_KEY_BYTES], uint8_t public_key[PBFT_KEY_BYTES], uint8_t secret[PBFT_SECRET_BYTES])
+void pbft_sodium_pair(const uint8_t seed[PBFT_KEY_BYTES], uint8_t public_key[PBFT_KEY_BYTES],
+                      uint8_t secret[PBFT_SECRET_BYTES])
 {
     crypto_sign_seed_keypair(public_key, secret, seed);
 }

@@ -1,5 +1,6 @@
-/* A replica that cannot catch up by executing takes over the state that a stable checkpoint proves, part by part, from anybody (docs/internals/pbft.md, "State transfer").
- * Invariant: no part leaves here before its digest was compared with what 2f+1 replicas have signed. */
+/* A replica that cannot catch up by executing takes over the state that a stable checkpoint proves, part by part, from
+ * anybody (docs/internals/pbft.md, "State transfer"). Invariant: no part leaves here before its digest was compared
+ * with what 2f+1 replicas have signed. */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>
@@ -31,7 +32,8 @@ void pbft_transfer_end(struct pbft *r)
 
 static bool stuck(const struct pbft *r)
 {
-    return r->state_wrong || r->target.seq > r->h + r->window || r->now_ms >= r->moved_ms + 4 * (uint64_t)r->o.resend_ms;
+    return r->state_wrong || r->target.seq > r->h + r->window ||
+           r->now_ms >= r->moved_ms + 4 * (uint64_t)r->o.resend_ms;
 }
 
 void pbft_transfer_turn(struct pbft *r)
@@ -46,7 +48,8 @@ void pbft_transfer_turn(struct pbft *r)
         r->transfer.cert = r->target;
         next_peer(r);
         ask(r);
-    } else if (running && !r->transfer.deliver && !r->transfer.done && r->now_ms >= r->transfer.asked_ms + r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_MS) {
+    } else if (running && !r->transfer.deliver && !r->transfer.done &&
+               r->now_ms >= r->transfer.asked_ms + r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_MS) {
         if (r->target.seq > r->transfer.cert.seq) { /* nobody has this one any more */
             pbft_transfer_end(r);
             r->state_wrong = true;
@@ -112,7 +115,8 @@ static const char *on_head(struct pbft *r, slice_t bytes)
     if (!pbft_digest_eq(&d, &r->transfer.cert.digest) && !MUTANT("B6")) {
         return "state_head";
     }
-    if (!pbft_base_get(r, &in, &r->transfer.base) || reader_left(&in) % PBFT_DIGEST_BYTES != 0 || r->transfer.base.seq != r->transfer.cert.seq) {
+    if (!pbft_base_get(r, &in, &r->transfer.base) || reader_left(&in) % PBFT_DIGEST_BYTES != 0 ||
+        r->transfer.base.seq != r->transfer.cert.seq) {
         return "state_head"; /* more than f replicas have signed nonsense */
     }
     r->transfer.n_parts = (uint32_t)(reader_left(&in) / PBFT_DIGEST_BYTES);
@@ -125,7 +129,8 @@ static const char *on_head(struct pbft *r, slice_t bytes)
 /* Also from one that was asked before: an answer may take longer than this replica waited, from each of them. */
 const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part *m)
 {
-    if (r->transfer.cert.signers == 0 || m->seq != r->transfer.cert.seq || m->part != r->transfer.part || r->transfer.deliver || r->transfer.done) {
+    if (r->transfer.cert.signers == 0 || m->seq != r->transfer.cert.seq || m->part != r->transfer.part ||
+        r->transfer.deliver || r->transfer.done) {
         return NULL;
     }
     const char *bad = NULL;
@@ -134,7 +139,11 @@ const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part 
     } else {
         struct pbft_digest d;
         pbft_hash(r, m->bytes, &d);
-        bad = memcmp(d.b, r->transfer.digests.ptr + (size_t)(m->part - 1) * PBFT_DIGEST_BYTES, PBFT_DIGEST_BYTES) == 0 || MUTANT("B6") ? NULL : "state_part";
+        bad =
+            memcmp(d.b, r->transfer.digests.ptr + (size_t)(m->part - 1) * PBFT_DIGEST_BYTES, PBFT_DIGEST_BYTES) == 0 ||
+                    MUTANT("B6")
+                ? NULL
+                : "state_part";
         if (bad == NULL) {
             r->transfer.deliver = true;
             buf_clear(&r->transfer.bytes);

@@ -1,4 +1,5 @@
-/* When a replica asks for another view, and what it shows then (docs/internals/pbft.md, "View change", steps 1 to 3 and 7). */
+/* When a replica asks for another view, and what it shows then (docs/internals/pbft.md, "View change", steps 1 to 3 and
+ * 7). */
 #include "consensus/pbft/pbft.h"
 
 uint64_t pbft_patience_ms(const struct pbft *r)
@@ -71,7 +72,8 @@ const char *pbft_change_check(struct pbft *r, const struct pbft_view_change *c, 
         return "view_change_signature";
     }
     bool first = c->stable.seq == 0 && c->stable.signers == 0;
-    if (!first && (c->stable.view != 0 || c->stable.seq % r->o.interval != 0 || !pbft_cert_valid(r, PBFT_SIGN_CHECKPOINT, &c->stable))) {
+    if (!first && (c->stable.view != 0 || c->stable.seq % r->o.interval != 0 ||
+                   !pbft_cert_valid(r, PBFT_SIGN_CHECKPOINT, &c->stable))) {
         return "view_change_checkpoint";
     }
     struct reader in = reader_of(c->certs);

@@ -1,6 +1,7 @@
 /* Raft's messages as the node carries them, and the check of one that came from outside.
  *
- * Stateless: whatever needs the replica's state is refused in the handlers. The order of the numbers is that of the wire since format 1. */
+ * Stateless: whatever needs the replica's state is refused in the handlers. The order of the numbers is that of the
+ * wire since format 1. */
 #include "consensus/raft/raft_msg.h"
 
 enum { AT_TERM, AT_INDEX, AT_LOG_TERM, AT_COMMIT, AT_CTX, AT_HINT, AT_REJECT, AT_FLAG, AT_N_ENTRIES };
@@ -11,27 +12,56 @@ static const uint64_t NUMBER_MAX = UINT64_C(1) << 62;
 
 void raft_msg_put(const struct raft_msg *m, struct consensus_msg *out)
 {
-    *out = (struct consensus_msg){.type = m->type, .group = m->group, .from = m->from, .to = m->to, .data = m->data,
-                                  .numbers = {[AT_TERM] = m->term, [AT_INDEX] = m->index, [AT_LOG_TERM] = m->log_term, [AT_COMMIT] = m->commit,
-                                              [AT_CTX] = m->ctx, [AT_HINT] = m->hint, [AT_REJECT] = m->reject,
-                                              [AT_FLAG] = m->sleep || m->last || m->no_answer || m->amnesiac, [AT_N_ENTRIES] = m->n_entries}};
+    *out = (struct consensus_msg){.type = m->type,
+                                  .group = m->group,
+                                  .from = m->from,
+                                  .to = m->to,
+                                  .data = m->data,
+                                  .numbers = {[AT_TERM] = m->term,
+                                              [AT_INDEX] = m->index,
+                                              [AT_LOG_TERM] = m->log_term,
+                                              [AT_COMMIT] = m->commit,
+                                              [AT_CTX] = m->ctx,
+                                              [AT_HINT] = m->hint,
+                                              [AT_REJECT] = m->reject,
+                                              [AT_FLAG] = m->sleep || m->last || m->no_answer || m->amnesiac,
+                                              [AT_N_ENTRIES] = m->n_entries}};
 }
 
 void raft_msg_get(const struct consensus_msg *msg, struct raft_msg *out)
 {
     const uint64_t *n = msg->numbers;
     bool flag = n[AT_FLAG] != 0;
-    *out = (struct raft_msg){.type = (enum msg_type)msg->type, .group = msg->group, .from = msg->from, .to = msg->to, .term = n[AT_TERM], .index = n[AT_INDEX],
-                             .log_term = n[AT_LOG_TERM], .commit = n[AT_COMMIT], .ctx = n[AT_CTX], .hint = n[AT_HINT], .reject = n[AT_REJECT] != 0,
-                             .n_entries = (uint32_t)n[AT_N_ENTRIES], .data = msg->data};
+    *out = (struct raft_msg){.type = (enum msg_type)msg->type,
+                             .group = msg->group,
+                             .from = msg->from,
+                             .to = msg->to,
+                             .term = n[AT_TERM],
+                             .index = n[AT_INDEX],
+                             .log_term = n[AT_LOG_TERM],
+                             .commit = n[AT_COMMIT],
+                             .ctx = n[AT_CTX],
+                             .hint = n[AT_HINT],
+                             .reject = n[AT_REJECT] != 0,
+                             .n_entries = (uint32_t)n[AT_N_ENTRIES],
+                             .data = msg->data};
     switch (out->type) {
-    case MSG_HEARTBEAT: out->sleep = flag; break;
-    case MSG_SNAPSHOT: out->last = flag; break;
-    case MSG_APPEND: out->no_answer = flag; break;
+    case MSG_HEARTBEAT:
+        out->sleep = flag;
+        break;
+    case MSG_SNAPSHOT:
+        out->last = flag;
+        break;
+    case MSG_APPEND:
+        out->no_answer = flag;
+        break;
     case MSG_APPEND_REPLY:
     case MSG_HEARTBEAT_REPLY:
-    case MSG_SNAPSHOT_REPLY: out->amnesiac = flag; break;
-    default: break;
+    case MSG_SNAPSHOT_REPLY:
+        out->amnesiac = flag;
+        break;
+    default:
+        break;
     }
 }
 
@@ -117,7 +147,8 @@ void raft_msg_facts(const struct consensus_msg *msg, struct consensus_msg_facts 
 {
     const uint64_t *n = msg->numbers;
     bool granted = n[AT_REJECT] == 0;
-    *out = (struct consensus_msg_facts){.entries = msg->type == MSG_APPEND, .chunk = msg->type == MSG_SNAPSHOT, .term = n[AT_TERM]};
+    *out = (struct consensus_msg_facts){
+        .entries = msg->type == MSG_APPEND, .chunk = msg->type == MSG_SNAPSHOT, .term = n[AT_TERM]};
     out->to_member = out->entries || out->chunk || msg->type == MSG_HEARTBEAT;
     if (msg->type == MSG_VOTE) {
         out->promise = "its own candidacy";

@@ -6,12 +6,17 @@
 
 enum msg_type {
     MSG_NONE = 0,
-    MSG_PRE_VOTE, MSG_PRE_VOTE_REPLY,
-    MSG_VOTE, MSG_VOTE_REPLY,
-    MSG_APPEND, MSG_APPEND_REPLY,         /* without entries: a probe, or only the commit index */
-    MSG_HEARTBEAT, MSG_HEARTBEAT_REPLY,   /* liveness, commit index and read rounds; never carries entries */
-    MSG_SNAPSHOT, MSG_SNAPSHOT_REPLY,     /* one chunk of a snapshot, and how far it was received */
-    MSG_TIMEOUT_NOW,                      /* leadership transfer: start an election at once, without PreVote */
+    MSG_PRE_VOTE,
+    MSG_PRE_VOTE_REPLY,
+    MSG_VOTE,
+    MSG_VOTE_REPLY,
+    MSG_APPEND,
+    MSG_APPEND_REPLY, /* without entries: a probe, or only the commit index */
+    MSG_HEARTBEAT,
+    MSG_HEARTBEAT_REPLY, /* liveness, commit index and read rounds; never carries entries */
+    MSG_SNAPSHOT,
+    MSG_SNAPSHOT_REPLY, /* one chunk of a snapshot, and how far it was received */
+    MSG_TIMEOUT_NOW,    /* leadership transfer: start an election at once, without PreVote */
     MSG_TYPES
 };
 
@@ -20,13 +25,13 @@ struct raft_msg {
     uint32_t group;
     node_id_t from;
     node_id_t to;
-    uint64_t term;      /* sender's term (for PreVote: the term it would campaign in) */
-    uint64_t index;     /* last or previous index; match index in replies; snapshot's last index */
-    uint64_t log_term;  /* term of the entry at index */
+    uint64_t term;     /* sender's term (for PreVote: the term it would campaign in) */
+    uint64_t index;    /* last or previous index; match index in replies; snapshot's last index */
+    uint64_t log_term; /* term of the entry at index */
     uint64_t commit;
-    uint64_t ctx;       /* read round (heartbeat), probe number (append), campaign (votes): echoed in the reply */
-    uint64_t hint;      /* conflict index, byte offset of a snapshot chunk, or the verified index (heartbeat reply) */
-    bool reject;        /* replies: refused */
+    uint64_t ctx;  /* read round (heartbeat), probe number (append), campaign (votes): echoed in the reply */
+    uint64_t hint; /* conflict index, byte offset of a snapshot chunk, or the verified index (heartbeat reply) */
+    bool reject;   /* replies: refused */
     /* One flag on the wire: a type has one of them at most. */
     bool sleep;         /* heartbeat: nothing more comes until there is something to do */
     bool last;          /* snapshot: the last chunk */

@@ -1,8 +1,10 @@
-/* Entries for followers that need what has left memory but not the node's log on disk: between the newest snapshot and prev_index.
+/* Entries for followers that need what has left memory but not the node's log on disk: between the newest snapshot and
+ * prev_index.
  *
- * The node reads them for one follower at a time (raft_wants_entries), so many as lie together, and they leave as appends. The next are asked for
- * when these are acknowledged; a lost message, or an answer that never comes, is made up for by probing again. Not responsible for finding entries on the
- * disk: the node does that. Keeps R13: there is no gap between the newest snapshot and memory. */
+ * The node reads them for one follower at a time (raft_wants_entries), so many as lie together, and they leave as
+ * appends. The next are asked for when these are acknowledged; a lost message, or an answer that never comes, is made
+ * up for by probing again. Not responsible for finding entries on the disk: the node does that. Keeps R13: there is no
+ * gap between the newest snapshot and memory. */
 #include "consensus/raft/raft.h"
 
 void raft_peer_behind(struct replica *c, struct raft_peer *p)
@@ -54,7 +56,8 @@ static void know_back(struct raft_peer *p, uint64_t index, uint64_t term)
 void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, uint32_t n_entries)
 {
     struct raft_peer *p = raft_peer(c, to);
-    bool awaited = raft_disk_answered(p) && c->role == ROLE_LEADER && p->state == PEER_READBACK && p->chunk_asked && !p->chunk_ready && from == read_from(c, p);
+    bool awaited = raft_disk_answered(p) && c->role == ROLE_LEADER && p->state == PEER_READBACK && p->chunk_asked &&
+                   !p->chunk_ready && from == read_from(c, p);
     if (awaited) {
         p->chunk_ms = c->now_ms;
     }
@@ -84,8 +87,15 @@ bool raft_take_readback(struct replica *c, struct raft_peer *p, struct raft_msg 
     struct reader r = reader_of(slice_of(p->chunk.ptr + p->chunk_at, p->chunk.len - p->chunk_at));
     const uint8_t *first = r.p, *end = r.p;
     struct entry e;
-    *out = (struct raft_msg){.type = MSG_APPEND, .group = out->group, .from = out->from, .to = p->id, .term = c->term, .index = p->back_index,
-                             .log_term = p->back_term, .commit = c->commit, .ctx = p->probe_no};
+    *out = (struct raft_msg){.type = MSG_APPEND,
+                             .group = out->group,
+                             .from = out->from,
+                             .to = p->id,
+                             .term = c->term,
+                             .index = p->back_index,
+                             .log_term = p->back_term,
+                             .commit = c->commit,
+                             .ctx = p->probe_no};
     while (entry_decode(&r, &e) && (out->n_entries == 0 || (uint64_t)(r.p - first) <= c->o.append_bytes_max)) {
         end = r.p;
         out->n_entries++;

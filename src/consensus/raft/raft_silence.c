@@ -1,5 +1,5 @@
-/* When silence means that somebody is gone (docs/internals/raft.md, "Silence"): for elections, for stickiness and for CheckQuorum.
- * Keeps R17. Not for closed sockets: raft_peer_lost waits for none of this. */
+/* When silence means that somebody is gone (docs/internals/raft.md, "Silence"): for elections, for stickiness and for
+ * CheckQuorum. Keeps R17. Not for closed sockets: raft_peer_lost waits for none of this. */
 #include "consensus/raft/raft.h"
 
 enum {

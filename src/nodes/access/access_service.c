@@ -1,6 +1,8 @@
-/* Users as a service of the node (service.h): their state is group 0's, and nodes without a replica of it are told by its leader.
+/* Users as a service of the node (service.h): their state is group 0's, and nodes without a replica of it are told by
+ * its leader.
  *
- * Such a node asks for the table with the version that it has, and the answer comes when there is another one: a change reaches all nodes at once, and nobody polls. */
+ * Such a node asks for the table with the version that it has, and the answer comes when there is another one: a change
+ * reaches all nodes at once, and nobody polls. */
 #include "nodes/access/errand.h"
 
 #include "communication/resp.h"
@@ -72,8 +74,16 @@ static bool restore_end(void *m)
 }
 
 static const struct machine MACHINE = {
-    .create = create, .free = destroy, .digest = digest, .state_hash = digest, .weight = weight,
-    .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
+    .create = create,
+    .free = destroy,
+    .digest = digest,
+    .state_hash = digest,
+    .weight = weight,
+    .cut_begin = begin_cut,
+    .cut_step = step_cut,
+    .cut_abort = abort_cut,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
 };
 
 /* --- requests */
@@ -90,10 +100,20 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
     struct request_id req;
     struct buf reply = {0};
     switch (access_machine_apply(g->machine[SERVICE_ACCESS], e->index, e->op, &req)) {
-    case ACCESS_DONE: resp_int(&reply, 1); break;
-    case ACCESS_TOO_LATE: resp_int(&reply, 0); break;
-    case ACCESS_TOO_MUCH: resp_error(&reply, "LIMIT", "all users together may have %d bytes of names and rules: nothing was done, delete some", LIMIT_USERS_BYTES); break;
-    case ACCESS_BAD: metrics_refused(&n->metrics, REFUSED_ENTRY); return;
+    case ACCESS_DONE:
+        resp_int(&reply, 1);
+        break;
+    case ACCESS_TOO_LATE:
+        resp_int(&reply, 0);
+        break;
+    case ACCESS_TOO_MUCH:
+        resp_error(&reply, "LIMIT",
+                   "all users together may have %d bytes of names and rules: nothing was done, delete some",
+                   LIMIT_USERS_BYTES);
+        break;
+    case ACCESS_BAD:
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
     }
     group_send_result(n, g, req, buf_slice(&reply));
     buf_fini(&reply);
@@ -113,7 +133,8 @@ static void wait_for_next(struct access_here *h, node_id_t from, uint64_t req)
     }
 }
 
-static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum answer_kind *kind)
+static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
+                               enum answer_kind *kind)
 {
     const struct access_machine *m = g->machine[SERVICE_ACCESS];
     struct reader r = reader_of(buf_slice(&rd->query));
@@ -202,7 +223,8 @@ static void ask_for_next(struct node *n)
 static void filled(struct node *n, struct access_errand *e, slice_t error)
 {
     if (error.len > 0) {
-        node_log(n, LOG_ERROR, ABOUT(AUDIT), "ACL_FILE was not taken, and clients are refused until it is: %.*s", (int)error.len - 2, (const char *)error.ptr);
+        node_log(n, LOG_ERROR, ABOUT(AUDIT), "ACL_FILE was not taken, and clients are refused until it is: %.*s",
+                 (int)error.len - 2, (const char *)error.ptr);
     } else if (e->change.puts.n > 0) {
         node_log(n, LOG_INFO, ABOUT(AUDIT), "the cluster begins with the %u users of ACL_FILE", e->change.puts.n);
     }
@@ -262,7 +284,19 @@ static void closed(struct node *n)
 
 extern const struct service ACCESS_SERVICE;
 const struct service ACCESS_SERVICE = {
-    .name = "access", .id = SERVICE_ACCESS, .machine = &MACHINE, .node_bytes = sizeof(struct access_here),
-    .open = accounts_open, .close = closed, .turn = turn, .duty = duty, .peer_lost = peer_gone, .peer_ended = peer_gone,
-    .leader_changed = leader_changed, .may_ask = may_ask, .apply = apply, .query = query, .form = form,
+    .name = "access",
+    .id = SERVICE_ACCESS,
+    .machine = &MACHINE,
+    .node_bytes = sizeof(struct access_here),
+    .open = accounts_open,
+    .close = closed,
+    .turn = turn,
+    .duty = duty,
+    .peer_lost = peer_gone,
+    .peer_ended = peer_gone,
+    .leader_changed = leader_changed,
+    .may_ask = may_ask,
+    .apply = apply,
+    .query = query,
+    .form = form,
 };

@@ -1,4 +1,5 @@
-/* See accounts.h. A user changes seldom and is asked with each command: its rights are worked out when the table changes, in place, so that all its connections have them.
+/* See accounts.h. A user changes seldom and is asked with each command: its rights are worked out when the table
+ * changes, in place, so that all its connections have them.
  *
  * A right password costs a slow hash once for each node and user; from then on its keyed hash is looked up. */
 #include "nodes/access/accounts.h"
@@ -57,7 +58,7 @@ bool node_awaits_users(const struct node *n)
 
 struct access_account *access_account(const struct node *n, slice_t name)
 {
-    list_each(it, &access_here(n)->accounts) {
+    list_each (it, &access_here(n)->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
         if (slice_eq(buf_slice(&a->name), name)) {
             return a;
@@ -118,7 +119,7 @@ static struct access_account *account_put(struct node *n, slice_t name, slice_t 
 static void take_table(struct node *n, const struct access_table *t)
 {
     struct access_here *h = access_here(n);
-    list_each(it, &h->accounts) {
+    list_each (it, &h->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
         a->gone = a != h->of_default && access_table_find(t, buf_slice(&a->name)) == NULL;
     }
@@ -163,7 +164,7 @@ void access_refresh(struct node *n)
     }
     h->known = known;
     doors_users_changed(n);
-    list_each_safe(it, &h->accounts) {
+    list_each_safe (it, &h->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
         if (a->gone) {
             account_free(a);
@@ -173,7 +174,8 @@ void access_refresh(struct node *n)
 
 void account_mac(const struct node *n, slice_t password, uint8_t mac[ACCOUNT_MAC_BYTES])
 {
-    crypto_generichash(mac, ACCOUNT_MAC_BYTES, password.ptr, password.len, access_here(n)->mac_key, sizeof access_here(n)->mac_key);
+    crypto_generichash(mac, ACCOUNT_MAC_BYTES, password.ptr, password.len, access_here(n)->mac_key,
+                       sizeof access_here(n)->mac_key);
 }
 
 bool account_has_proven(const struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES])
@@ -218,7 +220,7 @@ void accounts_open(struct node *n)
 void accounts_close(struct node *n)
 {
     struct access_here *h = access_here(n);
-    list_each_safe(it, &h->accounts) {
+    list_each_safe (it, &h->accounts) {
         account_free(CONTAINER_OF(it, struct access_account, link));
     }
     access_table_fini(&h->heard);

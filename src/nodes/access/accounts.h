@@ -20,12 +20,13 @@ enum { ACCESS_READ = 1, ACCESS_NEXT = 2, ACCESS_CONFIRM = 3 };
 
 struct access_account {
     struct list link;
-    struct buf name, line;       /* as in the table */
+    struct buf name, line; /* as in the table */
     bool on, nopass;
-    struct buf passwords;        /* #hash, each with a blank behind it */
+    struct buf passwords; /* #hash, each with a blank behind it */
     struct access_rights rights;
-    bool gone;                   /* the user was deleted: its connections end */
-    uint8_t proven[ACCOUNT_PROVEN][ACCOUNT_MAC_BYTES]; /* passwords that were checked the slow way (account_mac), newest last; zero: none */
+    bool gone;                                         /* the user was deleted: its connections end */
+    uint8_t proven[ACCOUNT_PROVEN][ACCOUNT_MAC_BYTES]; /* passwords that were checked the slow way (account_mac), newest
+                                                          last; zero: none */
 };
 
 /* What a node keeps of users beside the replicated state. */
@@ -33,18 +34,21 @@ struct access_here {
     struct access_catalogue *catalogue;
     struct list accounts;
     struct access_account *of_default;
-    uint64_t version;            /* of the table that the accounts are made of */
-    bool known;                  /* access_is_known, as it was last */
-    bool default_locked;         /* this node ignores that user default has nopass (node_acl_file.sole_guard) */
+    uint64_t version;    /* of the table that the accounts are made of */
+    bool known;          /* access_is_known, as it was last */
+    bool default_locked; /* this node ignores that user default has nopass (node_acl_file.sole_guard) */
     struct freshness freshness;
-    struct access_table heard;   /* from the leader, where group 0 has no replica here or that is behind */
+    struct access_table heard; /* from the leader, where group 0 has no replica here or that is behind */
     bool has_heard;
-    uint64_t asking;             /* the request that waits for the next table; 0: none */
-    struct { node_id_t from; uint64_t req; } waiting[NODE_PEERS_MAX]; /* leader: nodes that do */
+    uint64_t asking; /* the request that waits for the next table; 0: none */
+    struct {
+        node_id_t from;
+        uint64_t req;
+    } waiting[NODE_PEERS_MAX]; /* leader: nodes that do */
     uint32_t n_waiting;
-    bool fills;                  /* ACL_FILE is on its way into the state, ... */
-    uint64_t fills_ms;           /* ... and if that failed, not again before then */
-    struct list errands;         /* errand.h */
+    bool fills;          /* ACL_FILE is on its way into the state, ... */
+    uint64_t fills_ms;   /* ... and if that failed, not again before then */
+    struct list errands; /* errand.h */
     uint64_t n_errands;
     uint8_t mac_key[32];
 };

@@ -1,4 +1,5 @@
-/* See catalogue.h. Most categories follow from a command's flags and its group; the tables have what does not, and the subcommands. */
+/* See catalogue.h. Most categories follow from a command's flags and its group; the tables have what does not, and the
+ * subcommands. */
 #include "nodes/access/catalogue.h"
 
 #include "communication/resp.h"
@@ -22,8 +23,10 @@ const char *const access_category_names[CATEGORY_COUNT] = {
 static const struct {
     const char *group;
     uint32_t categories;
-} GROUPS[] = {{"string", C(STRING)}, {"bitmap", C(BITMAP)}, {"generic", C(KEYSPACE)}, {"stream", C(STREAM)}, {"connection", C(CONNECTION)}, {"script", C(SCRIPTING)},
-              {"lock", C(LOCK)}, {"session", C(LOCK)}, {"queue", C(QUEUE)}, {"cache", C(CACHE)}, {"cluster", C(CLUSTER)}, {"transactions", C(TRANSACTION)},
+} GROUPS[] = {{"string", C(STRING)}, {"bitmap", C(BITMAP)},         {"generic", C(KEYSPACE)},
+              {"stream", C(STREAM)}, {"connection", C(CONNECTION)}, {"script", C(SCRIPTING)},
+              {"lock", C(LOCK)},     {"session", C(LOCK)},          {"queue", C(QUEUE)},
+              {"cache", C(CACHE)},   {"cluster", C(CLUSTER)},       {"transactions", C(TRANSACTION)},
               {"server", 0}};
 
 /* All categories of these commands. A command with subcommands has its rights by them. */
@@ -31,15 +34,50 @@ static const struct {
     const char *name;
     uint32_t categories;
 } ODD[] = {
-    {"ACL", C(SLOW)}, {"CLIENT", C(SLOW)}, {"CLUSTER", C(SLOW)}, {"COMMAND", C(SLOW) | C(CONNECTION)}, {"CONFIG", C(SLOW)}, {"LATENCY", C(SLOW)}, {"MEMORY", C(SLOW)}, {"MODULE", C(SLOW)},
-    {"OBJECT", C(SLOW)}, {"SCRIPT", C(SLOW)}, {"SENTINEL", C(SLOW)}, {"SLOWLOG", C(SLOW)}, {"XGROUP", C(SLOW)}, {"XINFO", C(SLOW)},
-    {"DBSIZE", C(FAST) | C(KEYSPACE) | C(READ)}, {"FLUSHALL", C(DANGEROUS) | C(KEYSPACE) | C(SLOW) | C(WRITE)}, {"FLUSHDB", C(DANGEROUS) | C(KEYSPACE) | C(SLOW) | C(WRITE)},
-    {"SWAPDB", C(DANGEROUS) | C(FAST) | C(KEYSPACE) | C(WRITE)}, {"INFO", C(DANGEROUS) | C(SLOW)}, {"KEYS", C(DANGEROUS) | C(KEYSPACE) | C(READ) | C(SLOW)}, {"ROLE", C(ADMIN) | C(DANGEROUS) | C(FAST)},
-    {"EXPIRETIME", C(FAST) | C(KEYSPACE) | C(READ)}, {"PEXPIRETIME", C(FAST) | C(KEYSPACE) | C(READ)}, {"RENAMENX", C(FAST) | C(KEYSPACE) | C(WRITE)},
-    {"MULTI", C(FAST) | C(TRANSACTION)}, {"DISCARD", C(FAST) | C(TRANSACTION)}, {"EXEC", C(SLOW) | C(TRANSACTION)}, {"WATCH", C(FAST) | C(TRANSACTION)}, {"UNWATCH", C(FAST) | C(TRANSACTION)},
-    {"EVAL", SCRIPTS}, {"EVALSHA", SCRIPTS}, {"EVAL_RO", SCRIPTS}, {"EVALSHA_RO", SCRIPTS}, {"FCALL", SCRIPTS}, {"FCALL_RO", SCRIPTS}, {"FUNCTION", C(SLOW)},
-    {"SUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"UNSUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"PSUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"PUNSUBSCRIBE", C(PUBSUB) | C(SLOW)}, {"WAIT", C(CONNECTION) | C(SLOW)},
-    {"CACHE.FLUSH", C(CACHE) | C(WRITE) | DANGER}, {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)} /* anybody's, with all that it holds */, {"QUEUE.DELETE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
+    {"ACL", C(SLOW)},
+    {"CLIENT", C(SLOW)},
+    {"CLUSTER", C(SLOW)},
+    {"COMMAND", C(SLOW) | C(CONNECTION)},
+    {"CONFIG", C(SLOW)},
+    {"LATENCY", C(SLOW)},
+    {"MEMORY", C(SLOW)},
+    {"MODULE", C(SLOW)},
+    {"OBJECT", C(SLOW)},
+    {"SCRIPT", C(SLOW)},
+    {"SENTINEL", C(SLOW)},
+    {"SLOWLOG", C(SLOW)},
+    {"XGROUP", C(SLOW)},
+    {"XINFO", C(SLOW)},
+    {"DBSIZE", C(FAST) | C(KEYSPACE) | C(READ)},
+    {"FLUSHALL", C(DANGEROUS) | C(KEYSPACE) | C(SLOW) | C(WRITE)},
+    {"FLUSHDB", C(DANGEROUS) | C(KEYSPACE) | C(SLOW) | C(WRITE)},
+    {"SWAPDB", C(DANGEROUS) | C(FAST) | C(KEYSPACE) | C(WRITE)},
+    {"INFO", C(DANGEROUS) | C(SLOW)},
+    {"KEYS", C(DANGEROUS) | C(KEYSPACE) | C(READ) | C(SLOW)},
+    {"ROLE", C(ADMIN) | C(DANGEROUS) | C(FAST)},
+    {"EXPIRETIME", C(FAST) | C(KEYSPACE) | C(READ)},
+    {"PEXPIRETIME", C(FAST) | C(KEYSPACE) | C(READ)},
+    {"RENAMENX", C(FAST) | C(KEYSPACE) | C(WRITE)},
+    {"MULTI", C(FAST) | C(TRANSACTION)},
+    {"DISCARD", C(FAST) | C(TRANSACTION)},
+    {"EXEC", C(SLOW) | C(TRANSACTION)},
+    {"WATCH", C(FAST) | C(TRANSACTION)},
+    {"UNWATCH", C(FAST) | C(TRANSACTION)},
+    {"EVAL", SCRIPTS},
+    {"EVALSHA", SCRIPTS},
+    {"EVAL_RO", SCRIPTS},
+    {"EVALSHA_RO", SCRIPTS},
+    {"FCALL", SCRIPTS},
+    {"FCALL_RO", SCRIPTS},
+    {"FUNCTION", C(SLOW)},
+    {"SUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"UNSUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"PSUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"PUNSUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"WAIT", C(CONNECTION) | C(SLOW)},
+    {"CACHE.FLUSH", C(CACHE) | C(WRITE) | DANGER},
+    {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)} /* anybody's, with all that it holds */,
+    {"QUEUE.DELETE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
 };
 
 static const struct {
@@ -48,7 +86,8 @@ static const struct {
 } SUBS[] = {
     {"ACL", "cat genpass help whoami", C(SLOW)},
     {"ACL", "deluser dryrun getuser list load log save setuser users", DANGER},
-    {"CLIENT", "caching getname getredir help id info no-touch reply setinfo setname tracking trackinginfo", C(CONNECTION) | C(SLOW)},
+    {"CLIENT", "caching getname getredir help id info no-touch reply setinfo setname tracking trackinginfo",
+     C(CONNECTION) | C(SLOW)},
     {"CLIENT", "kill list no-evict pause unblock unpause", C(CONNECTION) | DANGER},
     {"CLUSTER", "info keyslot myid nodes shards slots help", C(SLOW)},
     {"COMMAND", "count docs getkeys help info list", C(CONNECTION) | C(SLOW)},
@@ -65,7 +104,8 @@ static const struct {
     {"OBJECT", "encoding freq idletime refcount", C(KEYSPACE) | C(READ) | C(SLOW)},
     {"OBJECT", "help", C(KEYSPACE) | C(SLOW)},
     {"SCRIPT", "debug exists flush help kill load", C(SCRIPTING) | C(SLOW)},
-    {"SENTINEL", "ckquorum get-master-addr-by-name master masters myid replicas sentinels slaves", C(CONNECTION) | C(SLOW)},
+    {"SENTINEL", "ckquorum get-master-addr-by-name master masters myid replicas sentinels slaves",
+     C(CONNECTION) | C(SLOW)},
     {"SLOWLOG", "get len reset", DANGER},
     {"SLOWLOG", "help", C(SLOW)},
     {"XGROUP", "create createconsumer delconsumer destroy setid", C(SLOW) | C(STREAM) | C(WRITE)},
@@ -76,8 +116,8 @@ static const struct {
 
 enum { NONE = 0, R = NEED_READ, W = NEED_WRITE, RW = R | W };
 
-/* Where it is not "reads" for a command that reads, and "writes" for one that writes. A consumer needs to read its topic, whatever that changes in its group. SET reads with GET alone
- * (rights.c). */
+/* Where it is not "reads" for a command that reads, and "writes" for one that writes. A consumer needs to read its
+ * topic, whatever that changes in its group. SET reads with GET alone (rights.c). */
 static const struct {
     const char *names;
     uint8_t first, rest;

@@ -26,8 +26,10 @@ static slice_t find_password(const struct buf *list, slice_t password)
     return w;
 }
 
-/* >password as #hash, <password as !hash. One that the user has, or had before the file was read, stays what it is: salts differ. */
-static const char *apply_password(struct access_change *x, struct access_user *u, const struct buf *before, slice_t word, const struct access_known *known)
+/* >password as #hash, <password as !hash. One that the user has, or had before the file was read, stays what it is:
+ * salts differ. */
+static const char *apply_password(struct access_change *x, struct access_user *u, const struct buf *before,
+                                  slice_t word, const struct access_known *known)
 {
     if (x->checks) {
         u->nopass = u->nopass && word.ptr[0] != '>';
@@ -125,7 +127,8 @@ static void refuse_open_selector(struct access_change *x, struct reader r)
 {
     for (slice_t word; (word = reader_bytes(&r)).len > 0 || r.ok;) {
         if (word.len > 0 && word.ptr[0] == '(' && word.ptr[word.len - 1] != ')') {
-            buf_printf(&x->error, "Unmatched parenthesis in acl selector starting at '%.*s'.", (int)(word.len < 128 ? word.len : 128), (const char *)word.ptr);
+            buf_printf(&x->error, "Unmatched parenthesis in acl selector starting at '%.*s'.",
+                       (int)(word.len < 128 ? word.len : 128), (const char *)word.ptr);
             return;
         }
     }
@@ -136,7 +139,9 @@ static void set_user(struct access_change *x)
     struct reader r = reader_of(buf_slice(&x->words));
     slice_t name = reader_bytes(&r);
     if (!name_is_valid(name)) {
-        buf_append_str(&x->error, name.len > LIMIT_USER_NAME_BYTES ? "a username has 128 bytes at most" : "Usernames can't contain spaces or null characters");
+        buf_append_str(&x->error, name.len > LIMIT_USER_NAME_BYTES
+                                      ? "a username has 128 bytes at most"
+                                      : "Usernames can't contain spaces or null characters");
         return;
     }
     struct reader rules = r;
@@ -187,7 +192,8 @@ static void apply_line(struct access_change *x, uint32_t number, slice_t name, s
     for (slice_t w; (w = access_next_word(&rest)).len > 0;) {
         const char *why = apply(x, &u, &before.passwords, w);
         if (why == access_unknown_command) {
-            buf_printf(&x->error, "%.*s:%u: Error in applying operation '%.*s': %s. ", (int)x->file.len, (const char *)x->file.ptr, number, (int)w.len, (const char *)w.ptr, why);
+            buf_printf(&x->error, "%.*s:%u: Error in applying operation '%.*s': %s. ", (int)x->file.len,
+                       (const char *)x->file.ptr, number, (int)w.len, (const char *)w.ptr, why);
         } else if (why != NULL && !refused) {
             buf_printf(&x->error, "%.*s:%u: %s. ", (int)x->file.len, (const char *)x->file.ptr, number, why);
             refused = true;
@@ -204,7 +210,8 @@ static slice_t next_line(slice_t *text)
     size_t n = end != NULL ? (size_t)(end - text->ptr) : text->len;
     slice_t line = slice_of(text->ptr, n);
     *text = slice_of(text->ptr + n + (end != NULL), text->len - n - (end != NULL));
-    while (line.len > 0 && (line.ptr[line.len - 1] == '\r' || line.ptr[line.len - 1] == ' ' || line.ptr[line.len - 1] == '\t')) {
+    while (line.len > 0 &&
+           (line.ptr[line.len - 1] == '\r' || line.ptr[line.len - 1] == ' ' || line.ptr[line.len - 1] == '\t')) {
         line.len--;
     }
     return line;
@@ -225,9 +232,11 @@ static void take_file(struct access_change *x)
         }
         slice_t word = access_next_word(&rest), name = access_next_word(&rest);
         if (!slice_eq(word, SLICE_LIT("user")) || !name_is_valid(name)) {
-            buf_printf(&x->error, "%.*s:%u should start with user keyword followed by the username. ", (int)x->file.len, (const char *)x->file.ptr, number);
+            buf_printf(&x->error, "%.*s:%u should start with user keyword followed by the username. ", (int)x->file.len,
+                       (const char *)x->file.ptr, number);
         } else if (access_table_find(&seen, name) != NULL) {
-            buf_printf(&x->error, "WARNING: Duplicate user '%.*s' found on line %u. ", (int)name.len, (const char *)name.ptr, number);
+            buf_printf(&x->error, "WARNING: Duplicate user '%.*s' found on line %u. ", (int)name.len,
+                       (const char *)name.ptr, number);
         } else {
             access_table_put(&seen, name, SLICE_LIT("-"));
             apply_line(x, number, name, rest);
@@ -244,7 +253,8 @@ static void take_file(struct access_change *x)
     }
     access_table_fini(&seen);
     if (x->error.len > 0) {
-        buf_append_str(&x->error, "WARNING: ACL errors detected, no change to the previously active ACL rules was performed");
+        buf_append_str(&x->error,
+                       "WARNING: ACL errors detected, no change to the previously active ACL rules was performed");
     }
 }
 

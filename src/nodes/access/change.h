@@ -1,4 +1,5 @@
-/* Works out what ACL SETUSER, ACL DELUSER and an ACL file make of the users there are. Pure, but slow where a password is named: on a thread of its own then. */
+/* Works out what ACL SETUSER, ACL DELUSER and an ACL file make of the users there are. Pure, but slow where a password
+ * is named: on a thread of its own then. */
 #ifndef SYN_NODES_ACCESS_CHANGE_H
 #define SYN_NODES_ACCESS_CHANGE_H
 
@@ -9,18 +10,18 @@ enum change_kind { CHANGE_SET /* name, rules */, CHANGE_DELETE /* names */, CHAN
 
 struct access_change {
     enum change_kind kind;
-    struct buf words;                  /* each with its length (buf_put_bytes) */
-    struct buf file;                   /* its name, for errors */
-    bool first;                        /* likewise: it counts only while nobody has changed anything, and then in any case */
-    bool checks;                       /* nothing is to come of it: passwords are not hashed */
-    uint8_t dice[32];                  /* salts are made of it */
+    struct buf words; /* each with its length (buf_put_bytes) */
+    struct buf file;  /* its name, for errors */
+    bool first;       /* likewise: it counts only while nobody has changed anything, and then in any case */
+    bool checks;      /* nothing is to come of it: passwords are not hashed */
+    uint8_t dice[32]; /* salts are made of it */
     uint32_t salts;
     const struct access_catalogue *catalogue; /* the node's, which outlives all threads */
-    struct access_table table;         /* as it is now */
+    struct access_table table;                /* as it is now */
     /* What comes of it: */
-    struct access_table puts, drops;   /* users with their new lines, and those that go; neither: nothing changes */
+    struct access_table puts, drops; /* users with their new lines, and those that go; neither: nothing changes */
     uint32_t dropped;
-    struct buf error;                  /* behind -ERR; empty: none */
+    struct buf error; /* behind -ERR; empty: none */
 };
 
 /* Nobody has to wait long for it. */

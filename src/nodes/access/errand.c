@@ -25,7 +25,7 @@ struct access_errand *errand_new(struct node *n, errand_done_fn done)
 
 static struct access_errand *errand_find(const struct node *n, uint64_t id)
 {
-    list_each(it, &access_here(n)->errands) {
+    list_each (it, &access_here(n)->errands) {
         struct access_errand *e = CONTAINER_OF(it, struct access_errand, link);
         if (e->id == id) {
             return e;
@@ -36,7 +36,7 @@ static struct access_errand *errand_find(const struct node *n, uint64_t id)
 
 bool errand_is_of(const struct node *n, conn_id_t conn)
 {
-    list_each(it, &access_here(n)->errands) {
+    list_each (it, &access_here(n)->errands) {
         if (CONTAINER_OF(it, struct access_errand, link)->conn == conn) {
             return true;
         }
@@ -166,7 +166,9 @@ static void on_read(struct node *n, struct request *r, struct answer a)
     if (a.kind != ANSWER_RESULT) {
         finish(n, e, a.bytes);
     } else if (!access_table_decode(&e->change.table, &in)) {
-        fail(n, e, "ERR", SLICE_LIT("the leader's users cannot be read: do the nodes run different versions? CLUSTER.NODES shows them"));
+        fail(n, e, "ERR",
+             SLICE_LIT(
+                 "the leader's users cannot be read: do the nodes run different versions? CLUSTER.NODES shows them"));
     } else if (e->reads) {
         finish(n, e, SLICE_NONE);
     } else {
@@ -178,7 +180,8 @@ void errand_start(struct node *n, struct access_errand *e)
 {
     if (n->rules < RULES_ACCESS && !e->reads) {
         struct buf text = {0};
-        buf_printf(&text, "the cluster has version %u, and users need %d: upgrade all nodes, then send CLUSTER.UPGRADE", n->rules, RULES_ACCESS);
+        buf_printf(&text, "the cluster has version %u, and users need %d: upgrade all nodes, then send CLUSTER.UPGRADE",
+                   n->rules, RULES_ACCESS);
         fail(n, e, "ERR", buf_slice(&text));
         buf_fini(&text);
         return;
@@ -197,7 +200,7 @@ void errand_start(struct node *n, struct access_errand *e)
 
 void errands_look(struct node *n)
 {
-    list_each_safe(it, &access_here(n)->errands) {
+    list_each_safe (it, &access_here(n)->errands) {
         struct access_errand *e = CONTAINER_OF(it, struct access_errand, link);
         if (e->until_ms != 0 && (access_here(n)->version > e->change.table.version || n->now_ms >= e->until_ms)) {
             finish(n, e, SLICE_NONE);
@@ -207,7 +210,7 @@ void errands_look(struct node *n)
 
 void errands_free(struct node *n)
 {
-    list_each_safe(it, &access_here(n)->errands) {
+    list_each_safe (it, &access_here(n)->errands) {
         errand_free(CONTAINER_OF(it, struct access_errand, link));
     }
 }

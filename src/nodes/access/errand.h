@@ -1,4 +1,5 @@
-/* What a command does with the cluster's users: reads them where they are certain, works out what becomes of them, and writes it; from the beginning if somebody else was faster. */
+/* What a command does with the cluster's users: reads them where they are certain, works out what becomes of them, and
+ * writes it; from the beginning if somebody else was faster. */
 #ifndef SYN_NODES_ACCESS_ERRAND_H
 #define SYN_NODES_ACCESS_ERRAND_H
 
@@ -17,11 +18,11 @@ struct access_errand {
     struct access_change change; /* kind and words are the caller's */
     errand_done_fn done;
     uint32_t tries;
-    uint64_t until_ms;           /* it is done, and waits until then for this node to know of it; 0: not yet */
-    conn_id_t conn;              /* the caller's, as all that follows */
+    uint64_t until_ms; /* it is done, and waits until then for this node to know of it; 0: not yet */
+    conn_id_t conn;    /* the caller's, as all that follows */
     uint64_t slot;
     int what;
-    struct buf who, told;        /* for the audit line */
+    struct buf who, told; /* for the audit line */
 };
 
 struct access_errand *errand_new(struct node *n, errand_done_fn done);

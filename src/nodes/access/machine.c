@@ -13,7 +13,8 @@ static uint32_t put_rows(const struct access_table *t, bool lines, struct buf *o
     return t != NULL ? t->n : 0;
 }
 
-void access_operation(struct request_id req, uint64_t version, const struct access_table *puts, const struct access_table *drops, struct buf *out)
+void access_operation(struct request_id req, uint64_t version, const struct access_table *puts,
+                      const struct access_table *drops, struct buf *out)
 {
     buf_put_u64(out, req.origin);
     buf_put_u64(out, req.seq);

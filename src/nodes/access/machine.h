@@ -1,7 +1,9 @@
-/* The users as a replicated state: whoever changes them read them before, says what was there, and what is to be there instead. Pure and deterministic.
+/* The users as a replicated state: whoever changes them read them before, says what was there, and what is to be there
+ * instead. Pure and deterministic.
  *
- * An operation is for one moment of the table: if somebody else was faster it does nothing, and its sender begins anew with what there is by then. So all that a change takes (names of
- * commands, slow hashes) is done by one node, once, and programs that know other commands apply the same entry alike. */
+ * An operation is for one moment of the table: if somebody else was faster it does nothing, and its sender begins anew
+ * with what there is by then. So all that a change takes (names of commands, slow hashes) is done by one node, once,
+ * and programs that know other commands apply the same entry alike. */
 #ifndef SYN_NODES_ACCESS_MACHINE_H
 #define SYN_NODES_ACCESS_MACHINE_H
 
@@ -20,13 +22,16 @@ struct access_machine {
     struct buf restored;
 };
 
-/* An operation: u64 origin, u64 sequence, u64 version of the table that it is for, u32 count, names and lines (empty: the user goes). */
-void access_operation(struct request_id req, uint64_t version, const struct access_table *puts, const struct access_table *drops, struct buf *out);
+/* An operation: u64 origin, u64 sequence, u64 version of the table that it is for, u32 count, names and lines (empty:
+ * the user goes). */
+void access_operation(struct request_id req, uint64_t version, const struct access_table *puts,
+                      const struct access_table *drops, struct buf *out);
 enum access_result { ACCESS_DONE, ACCESS_TOO_LATE /* somebody else was faster */, ACCESS_TOO_MUCH, ACCESS_BAD };
 enum access_result access_machine_apply(struct access_machine *m, uint64_t index, slice_t op, struct request_id *req);
 
 void access_machine_cut(struct access_machine *m);
-bool access_machine_cut_step(struct access_machine *m, size_t bytes, struct buf *out); /* true: that was the last piece; the first may be */
+bool access_machine_cut_step(struct access_machine *m, size_t bytes,
+                             struct buf *out); /* true: that was the last piece; the first may be */
 void access_machine_cut_abort(struct access_machine *m);
 bool access_machine_restore_end(struct access_machine *m); /* of the pieces in `restored`; false: malformed */
 void access_machine_fini(struct access_machine *m);

@@ -55,7 +55,8 @@ static void put_base64(struct buf *out, const uint8_t *bytes, size_t n)
 void password_hash(slice_t password, const uint8_t salt[PASSWORD_SALT_BYTES], struct buf *out)
 {
     uint8_t key[KEY_BYTES];
-    int rc = crypto_pwhash(key, sizeof key, (const char *)password.ptr, password.len, salt, PASSES, (size_t)MEMORY_KIB * 1024, crypto_pwhash_ALG_ARGON2ID13);
+    int rc = crypto_pwhash(key, sizeof key, (const char *)password.ptr, password.len, salt, PASSES,
+                           (size_t)MEMORY_KIB * 1024, crypto_pwhash_ALG_ARGON2ID13);
     syn_assert(rc == 0); /* out of memory */
     buf_append_str(out, SLOW);
     put_base64(out, salt, PASSWORD_SALT_BYTES);

@@ -1,7 +1,8 @@
 /* Passwords of users: never kept, only a hash of each. Pure.
  *
- * A hash is Argon2id with a salt, in the form of the PHC string format ($argon2id$v=19$m=...), or SHA-256 as 64 hexadecimal digits, which is what Redis' ACL files have.
- * Argon2id takes some 20 ms and 19 MiB: whoever makes or checks one does it on a thread of its own (EF_WORK). */
+ * A hash is Argon2id with a salt, in the form of the PHC string format ($argon2id$v=19$m=...), or SHA-256 as 64
+ * hexadecimal digits, which is what Redis' ACL files have. Argon2id takes some 20 ms and 19 MiB: whoever makes or
+ * checks one does it on a thread of its own (EF_WORK). */
 #ifndef SYN_NODES_ACCESS_PASSWORD_H
 #define SYN_NODES_ACCESS_PASSWORD_H
 

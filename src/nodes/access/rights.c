@@ -1,4 +1,5 @@
-/* See rights.h. What a rule means for which command follows Redis: rules count in their order, a category has the subcommands that are in it, a command all of its own. */
+/* See rights.h. What a rule means for which command follows Redis: rules count in their order, a category has the
+ * subcommands that are in it, a command all of its own. */
 #include "nodes/access/rights.h"
 
 #include "utils/assert.h"
@@ -8,8 +9,14 @@
 #include <stdlib.h>
 #include <strings.h>
 
-struct pattern { slice_t text; uint8_t may; /* access_need */ };
-struct first_argument { uint32_t command; slice_t word; };
+struct pattern {
+    slice_t text;
+    uint8_t may; /* access_need */
+};
+struct first_argument {
+    uint32_t command;
+    slice_t word;
+};
 
 struct rights_selector {
     uint64_t commands[RIGHTS_WORDS];
@@ -116,14 +123,16 @@ static slice_t keep(struct buf *text, const struct buf *list)
     return slice_of(at, list->len);
 }
 
-static void compile_selector(struct access_rights *r, struct rights_selector *to, const struct access_selector *s, const struct access_catalogue *c)
+static void compile_selector(struct access_rights *r, struct rights_selector *to, const struct access_selector *s,
+                             const struct access_catalogue *c)
 {
     to->all_keys = s->all_keys;
     to->all_channels = s->all_channels;
     to->keys = room(count_words(&s->keys), sizeof *to->keys);
     to->channels = room(count_words(&s->channels), sizeof *to->channels);
     to->firsts = room(count_words(&s->rules), sizeof *to->firsts);
-    slice_t keys = keep(&r->text, &s->keys), channels = keep(&r->text, &s->channels), rules = keep(&r->text, &s->rules), w;
+    slice_t keys = keep(&r->text, &s->keys), channels = keep(&r->text, &s->channels), rules = keep(&r->text, &s->rules),
+            w;
     compile_names(to, keys, channels);
     memset(to->commands, s->all_commands ? 0xff : 0, sizeof to->commands);
     while ((w = access_next_word(&rules)).len > 1) {
@@ -139,7 +148,8 @@ void access_rights_compile(struct access_rights *r, const struct access_user *u,
     size_t bytes = 0;
     for (uint32_t i = 0; i < u->n; i++) {
         bytes += u->selectors[i].keys.len + u->selectors[i].channels.len + u->selectors[i].rules.len;
-        r->all = r->all || (u->selectors[i].all_keys && u->selectors[i].all_channels && u->selectors[i].all_commands && u->selectors[i].rules.len == 0);
+        r->all = r->all || (u->selectors[i].all_keys && u->selectors[i].all_channels && u->selectors[i].all_commands &&
+                            u->selectors[i].rules.len == 0);
     }
     buf_reserve(&r->text, bytes + 1); /* so that it stays where it is */
     for (uint32_t i = 0; i < u->n; i++) {
@@ -205,7 +215,8 @@ static bool allows_first(const struct rights_selector *s, uint32_t command, cons
 {
     for (uint32_t i = 0; i < s->n_firsts && argc > 1; i++) {
         const struct first_argument *f = &s->firsts[i];
-        if (f->command == command && f->word.len == argv[1].len && strncasecmp((const char *)f->word.ptr, (const char *)argv[1].ptr, f->word.len) == 0) {
+        if (f->command == command && f->word.len == argv[1].len &&
+            strncasecmp((const char *)f->word.ptr, (const char *)argv[1].ptr, f->word.len) == 0) {
             return true;
         }
     }
@@ -226,12 +237,15 @@ static bool reads_too(const struct command *cmd, const slice_t *argv, uint32_t a
 struct asking {
     const struct access_entry *entry; /* of the command, or of its subcommand */
     uint32_t number, command;
-    const struct command *cmd;        /* what is run */
+    const struct command *cmd; /* what is run */
     const slice_t *argv;
     uint32_t argc;
 };
 
-struct refused { enum access_verdict why; uint32_t at; /* argument */ };
+struct refused {
+    enum access_verdict why;
+    uint32_t at; /* argument */
+};
 
 /* As in Redis the selector that got farthest says what is missing. */
 static bool is_farther(struct refused a, struct refused b)
@@ -271,7 +285,8 @@ static struct refused ask(const struct rights_selector *s, const struct asking *
             }
         }
     }
-    bool pattern = strcmp(a->cmd->name, "PSUBSCRIBE") == 0, channels = !s->all_channels && (pattern || strcmp(a->cmd->name, "SUBSCRIBE") == 0);
+    bool pattern = strcmp(a->cmd->name, "PSUBSCRIBE") == 0,
+         channels = !s->all_channels && (pattern || strcmp(a->cmd->name, "SUBSCRIBE") == 0);
     for (uint32_t i = 1; channels && i < a->argc; i++) {
         if (!allows_channel(s, a->argv[i], pattern)) {
             return (struct refused){ACCESS_NO_CHANNEL, i};
@@ -280,8 +295,8 @@ static struct refused ask(const struct rights_selector *s, const struct asking *
     return (struct refused){ACCESS_ALLOWED, 0};
 }
 
-bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd, const slice_t *argv, uint32_t argc,
-                         struct access_refusal *out)
+bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd,
+                         const slice_t *argv, uint32_t argc, struct access_refusal *out)
 {
     out->verdict = ACCESS_ALLOWED;
     if (r->all) {

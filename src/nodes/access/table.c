@@ -106,7 +106,8 @@ bool access_table_decode(struct access_table *t, struct reader *r)
     slice_t last = SLICE_NONE;
     for (uint32_t i = 0; i < n && r->ok; i++) {
         slice_t name = reader_bytes(r), line = reader_bytes(r);
-        if (!r->ok || name.len == 0 || line.len == 0 || (i > 0 && compare(last, name) >= 0) || t->bytes > LIMIT_USERS_BYTES) {
+        if (!r->ok || name.len == 0 || line.len == 0 || (i > 0 && compare(last, name) >= 0) ||
+            t->bytes > LIMIT_USERS_BYTES) {
             return false;
         }
         access_table_put(t, name, line);

@@ -9,10 +9,10 @@ struct access_row {
 };
 
 struct access_table {
-    uint64_t version;  /* index of the entry that changed it last; 0: none did */
+    uint64_t version; /* index of the entry that changed it last; 0: none did */
     uint32_t n;
     struct access_row *rows;
-    size_t bytes;      /* of all names and lines */
+    size_t bytes; /* of all names and lines */
 };
 
 void access_table_fini(struct access_table *t);

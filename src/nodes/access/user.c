@@ -1,4 +1,5 @@
-/* See user.h. The text of rules follows Redis: a rule takes the place of an earlier one about the same command, and of those about its subcommands. */
+/* See user.h. The text of rules follows Redis: a rule takes the place of an earlier one about the same command, and of
+ * those about its subcommands. */
 #include "nodes/access/user.h"
 
 #include "nodes/access/password.h"
@@ -9,11 +10,14 @@
 const char access_syntax_error[] = "Syntax error";
 const char access_no_password[] = "The password you are trying to remove from the user does not exist";
 const char access_unknown_command[] = "Unknown command or category name in ACL";
-const char access_bad_hash[] = "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
-static const char KEYS_ARE_ALL[] = "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. "
-                                   "Try 'resetkeys' to start with an empty list of patterns";
-static const char CHANNELS_ARE_ALL[] = "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. "
-                                       "Try 'resetchannels' to start with an empty list of channels";
+const char access_bad_hash[] =
+    "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
+static const char KEYS_ARE_ALL[] =
+    "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. "
+    "Try 'resetkeys' to start with an empty list of patterns";
+static const char CHANNELS_ARE_ALL[] =
+    "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. "
+    "Try 'resetchannels' to start with an empty list of channels";
 
 static const char NO_FIRST_ARGUMENT[] = "Allowing first-arg of a subcommand is not supported";
 
@@ -160,7 +164,8 @@ static const char *add_channel(struct access_selector *s, slice_t word)
 
 static bool is_about(slice_t rule, slice_t name)
 {
-    return rule.len >= name.len && memcmp(rule.ptr, name.ptr, name.len) == 0 && (rule.len == name.len || rule.ptr[name.len] == '|');
+    return rule.len >= name.len && memcmp(rule.ptr, name.ptr, name.len) == 0 &&
+           (rule.len == name.len || rule.ptr[name.len] == '|');
 }
 
 static void put_rule(struct access_selector *s, slice_t rule)
@@ -186,7 +191,9 @@ static const char *why_unknown(const struct access_known *known, slice_t name, b
     if (!adds || command.len == 0 || !known->fn(known->arg, command, false)) {
         return access_unknown_command;
     }
-    return memchr(command.ptr, '|', command.len) != NULL ? NO_FIRST_ARGUMENT : bar == name.len ? access_syntax_error : access_unknown_command;
+    return memchr(command.ptr, '|', command.len) != NULL ? NO_FIRST_ARGUMENT
+           : bar == name.len                             ? access_syntax_error
+                                                         : access_unknown_command;
 }
 
 static const char *add_rule(struct access_selector *s, slice_t word, const struct access_known *known)
@@ -196,7 +203,8 @@ static const char *add_rule(struct access_selector *s, slice_t word, const struc
         buf_put_u8(&lower, (uint8_t)(word.ptr[i] >= 'A' && word.ptr[i] <= 'Z' ? word.ptr[i] + 32 : word.ptr[i]));
     }
     slice_t name = behind(buf_slice(&lower), 1);
-    bool ok = !access_has_blanks(name) && name.len > 0 && (known == NULL || known->fn(known->arg, name, word.ptr[0] == '+'));
+    bool ok =
+        !access_has_blanks(name) && name.len > 0 && (known == NULL || known->fn(known->arg, name, word.ptr[0] == '+'));
     const char *why = ok ? NULL : known != NULL ? why_unknown(known, name, word.ptr[0] == '+') : access_unknown_command;
     if (ok) {
         put_rule(s, buf_slice(&lower));
@@ -229,9 +237,11 @@ static const char *selector_apply(struct access_selector *s, slice_t word, const
         const char *word;
         void (*set)(struct access_selector *s, bool all);
         bool all;
-    } whole[] = {{"allkeys", set_keys, true},         {"~*", set_keys, true},         {"resetkeys", set_keys, false},
-                 {"allchannels", set_channels, true}, {"&*", set_channels, true},     {"resetchannels", set_channels, false},
-                 {"allcommands", set_commands, true}, {"+@all", set_commands, true},  {"nocommands", set_commands, false}, {"-@all", set_commands, false}};
+    } whole[] = {{"allkeys", set_keys, true},         {"~*", set_keys, true},
+                 {"resetkeys", set_keys, false},      {"allchannels", set_channels, true},
+                 {"&*", set_channels, true},          {"resetchannels", set_channels, false},
+                 {"allcommands", set_commands, true}, {"+@all", set_commands, true},
+                 {"nocommands", set_commands, false}, {"-@all", set_commands, false}};
     for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++) {
         if (slice_ieq(word, whole[i].word)) {
             whole[i].set(s, whole[i].all);
@@ -240,11 +250,15 @@ static const char *selector_apply(struct access_selector *s, slice_t word, const
     }
     switch (word.len > 0 ? word.ptr[0] : 0) {
     case '~':
-    case '%': return add_key(s, word);
-    case '&': return add_channel(s, word);
+    case '%':
+        return add_key(s, word);
+    case '&':
+        return add_channel(s, word);
     case '+':
-    case '-': return add_rule(s, word, known);
-    default: return access_syntax_error;
+    case '-':
+        return add_rule(s, word, known);
+    default:
+        return access_syntax_error;
     }
 }
 

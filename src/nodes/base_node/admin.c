@@ -21,7 +21,8 @@ bool admin_for_any_node(slice_t op)
     if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES)) {
         return true;
     }
-    return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH || op.ptr[1] == ADMIN_SPEAKS || op.ptr[1] == ADMIN_FOUND || op.ptr[1] == ADMIN_OLD_COPY);
+    return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
+                          op.ptr[1] == ADMIN_SPEAKS || op.ptr[1] == ADMIN_FOUND || op.ptr[1] == ADMIN_OLD_COPY);
 }
 
 bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t op, struct buf *reply)

@@ -10,9 +10,21 @@
 struct node;
 struct node_group;
 
-enum { ADMIN_REJOIN = 1, ADMIN_TRANSFER = 2, ADMIN_MEMBERS = 3, ADMIN_FRESH = 4, ADMIN_DAMAGED = 5, ADMIN_SPEAKS = 6, ADMIN_UPGRADE = 7, ADMIN_MEMBER = 8,
-       ADMIN_CLOCK_ASK = 12, ADMIN_CLOCK_ANSWER = 13, /* u64 the asker's monotonic time, u64 the sender's Unix time */
-       ADMIN_FOUND = 9, ADMIN_OLD_COPY = 10, ADMIN_CREATED = 11 };
+enum {
+    ADMIN_REJOIN = 1,
+    ADMIN_TRANSFER = 2,
+    ADMIN_MEMBERS = 3,
+    ADMIN_FRESH = 4,
+    ADMIN_DAMAGED = 5,
+    ADMIN_SPEAKS = 6,
+    ADMIN_UPGRADE = 7,
+    ADMIN_MEMBER = 8,
+    ADMIN_CLOCK_ASK = 12,
+    ADMIN_CLOCK_ANSWER = 13, /* u64 the asker's monotonic time, u64 the sender's Unix time */
+    ADMIN_FOUND = 9,
+    ADMIN_OLD_COPY = 10,
+    ADMIN_CREATED = 11
+};
 enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly.h */ };
 
 bool admin_for_any_node(slice_t op); /* not only for the one that leads */

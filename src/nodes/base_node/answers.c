@@ -19,7 +19,8 @@ struct answer answer_resp(slice_t reply)
 
 struct answer answer_not_understood(void)
 {
-    return (struct answer){ANSWER_UNCERTAIN, SLICE_LIT("-UNCERTAIN the leader's answer cannot be read, so it may have been done or not: do the nodes run different versions?\r\n")};
+    return (struct answer){ANSWER_UNCERTAIN, SLICE_LIT("-UNCERTAIN the leader's answer cannot be read, so it may have "
+                                                       "been done or not: do the nodes run different versions?\r\n")};
 }
 
 bool answer_tells_kind(const struct node *n, const struct node_peer *to)
@@ -32,13 +33,15 @@ void answer_send(struct node *n, struct node_peer *to, uint64_t req, struct answ
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
     syn_assert(a.kind != ANSWER_UNCERTAIN);
     m.u.forward_reply.req = req;
-    m.u.forward_reply.status = !answer_tells_kind(n, to) ? FORWARD_OK : a.kind == ANSWER_RESULT ? FORWARD_RESULT : FORWARD_REFUSED;
+    m.u.forward_reply.status = !answer_tells_kind(n, to) ? FORWARD_OK
+                               : a.kind == ANSWER_RESULT ? FORWARD_RESULT
+                                                         : FORWARD_REFUSED;
     m.u.forward_reply.payload = a.bytes;
     links_send(n, to, &m);
 }
 
-/* Results of writes of services with any_first_byte are never errors. All others begin with the type of a RESP3 value, or with a code below '-'. A program of
- * version 1 takes every '-' for an error. */
+/* Results of writes of services with any_first_byte are never errors. All others begin with the type of a RESP3 value,
+ * or with a code below '-'. A program of version 1 takes every '-' for an error. */
 static struct answer answer_untold(const struct node *n, const struct request *r, slice_t bytes)
 {
     syn_assert(r->payload.len > 0);
@@ -50,9 +53,12 @@ static struct answer answer_untold(const struct node *n, const struct request *r
 struct answer answer_received(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes)
 {
     switch (status) {
-    case FORWARD_RESULT: return answer_result(bytes);
-    case FORWARD_REFUSED: return (struct answer){ANSWER_REFUSED, bytes};
-    default: return answer_untold(n, r, bytes);
+    case FORWARD_RESULT:
+        return answer_result(bytes);
+    case FORWARD_REFUSED:
+        return (struct answer){ANSWER_REFUSED, bytes};
+    default:
+        return answer_untold(n, r, bytes);
     }
 }
 
@@ -61,8 +67,8 @@ struct answer answer_received(const struct node *n, const struct request *r, enu
 struct fitting {
     struct reader r;
     uint32_t groups, asked;
-    uint32_t times;  /* of (...) */
-    uint8_t last;    /* the newest u8 */
+    uint32_t times; /* of (...) */
+    uint8_t last;   /* the newest u8 */
 };
 
 static bool is_resp(slice_t s)
@@ -108,23 +114,46 @@ static void fit(struct fitting *f, const char *from, const char *to)
     for (const char *at = from; at < to && f->r.ok; at++) {
         const char *end = *at == '[' || *at == '{' || *at == '(' ? closing(at) : at;
         switch (*at) {
-        case '0': f->r.ok = reader_u8(&f->r) == 0 && f->r.ok; break;
-        case 'b': f->last = reader_u8(&f->r); break;
-        case 'w': reader_u32(&f->r); break;
-        case 'q': reader_u64(&f->r); break;
-        case 's': reader_bytes(&f->r); break;
-        case 'r': f->r.ok = is_resp(reader_bytes(&f->r)); break;
-        case 'g': f->r.ok = reader_u32(&f->r) < f->groups && f->r.ok; break;
-        case 'p': f->times = reader_u32(&f->r); break;
-        case '(': fit_times(f, f->times, at + 1, end); break;
-        case '[': fit_list(f, at + 1, end); break;
+        case '0':
+            f->r.ok = reader_u8(&f->r) == 0 && f->r.ok;
+            break;
+        case 'b':
+            f->last = reader_u8(&f->r);
+            break;
+        case 'w':
+            reader_u32(&f->r);
+            break;
+        case 'q':
+            reader_u64(&f->r);
+            break;
+        case 's':
+            reader_bytes(&f->r);
+            break;
+        case 'r':
+            f->r.ok = is_resp(reader_bytes(&f->r));
+            break;
+        case 'g':
+            f->r.ok = reader_u32(&f->r) < f->groups && f->r.ok;
+            break;
+        case 'p':
+            f->times = reader_u32(&f->r);
+            break;
+        case '(':
+            fit_times(f, f->times, at + 1, end);
+            break;
+        case '[':
+            fit_list(f, at + 1, end);
+            break;
         case '{':
             if (f->last == 0) {
                 fit(f, at + 1, end);
             }
             break;
-        case '*': reader_take(&f->r, reader_left(&f->r)); break;
-        default: SYN_UNREACHABLE();
+        case '*':
+            reader_take(&f->r, reader_left(&f->r));
+            break;
+        default:
+            SYN_UNREACHABLE();
         }
         at = end;
     }

@@ -1,11 +1,13 @@
-/* What became of a request, as its `done` callback hears it; and the forms of answers of other nodes, which are looked at before anybody reads them: whoever does
- * may take the form for granted.
+/* What became of a request, as its `done` callback hears it; and the forms of answers of other nodes, which are looked
+ * at before anybody reads them: whoever does may take the form for granted.
  *
- * Whether an answer is a result or an error stands in its kind, never in its bytes: results of the queue and of the cache may begin with any byte, '-' too.
+ * Whether an answer is a result or an error stands in its kind, never in its bytes: results of the queue and of the
+ * cache may begin with any byte, '-' too.
  *
- * A form is text, read from left to right: 0 a byte that is 0, b u8, w u32, q u64, s u32 length and bytes, r the same with one whole RESP value in it, g u32 number of
- * a group, p u32 that (...) is repeated by, [...] u32 count and so many, [=...] where the count is that of what was asked, {...} only when the
- * byte before it was 0, * whatever is left. */
+ * A form is text, read from left to right: 0 a byte that is 0, b u8, w u32, q u64, s u32 length and bytes, r the same
+ * with one whole RESP value in it, g u32 number of a group, p u32 that (...) is repeated by, [...] u32 count and so
+ * many, [=...] where the count is that of what was asked, {...} only when the byte before it was 0, * whatever is left.
+ */
 #ifndef SYN_NODES_BASE_NODE_ANSWERS_H
 #define SYN_NODES_BASE_NODE_ANSWERS_H
 
@@ -27,7 +29,7 @@ enum answer_kind {
 
 struct answer {
     enum answer_kind kind;
-    slice_t bytes;    /* borrowed for the call */
+    slice_t bytes; /* borrowed for the call */
 };
 
 static inline struct answer answer_result(slice_t bytes)
@@ -42,14 +44,15 @@ struct answer answer_not_understood(void);
 
 /* To the node that asked; `req` is its number of the request. */
 void answer_send(struct node *n, struct node_peer *to, uint64_t req, struct answer a);
-/* False: a program of version 1 is at one end. It gets errors and results alike, and takes for an error what begins with '-'. */
+/* False: a program of version 1 is at one end. It gets errors and results alike, and takes for an error what begins
+ * with '-'. */
 bool answer_tells_kind(const struct node *n, const struct node_peer *to);
 /* status: OK, RESULT or REFUSED. */
 struct answer answer_received(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes);
 
 struct answer_form {
-    const char *text;  /* NULL: one RESP value */
-    uint32_t asked;    /* for [= */
+    const char *text; /* NULL: one RESP value */
+    uint32_t asked;   /* for [= */
 };
 /* An error, which is one RESP value, may stand for any form. */
 bool answer_fits(const struct answer_form *form, uint32_t groups, struct answer a);

@@ -48,8 +48,8 @@ static uint64_t entry_time(struct entry e)
     return is_operation(&e) && e.payload.len >= ENTRY_TIME_BYTES ? le64_get(e.payload.ptr) : 0;
 }
 
-/* G2: the newest time anywhere in our log, committed or not; all of it will be committed before what we propose. What we proposed in an earlier term and is not
- * there counts for nothing: hours may have passed for that leader alone. */
+/* G2: the newest time anywhere in our log, committed or not; all of it will be committed before what we propose. What
+ * we proposed in an earlier term and is not there counts for nothing: hours may have passed for that leader alone. */
 uint64_t group_newest_time(const struct node_group *g, const struct consensus_status *st)
 {
     for (uint64_t i = st->last; i > g->applied; i--) {
@@ -109,7 +109,7 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
     if (n->observer.applied != NULL) {
         n->observer.applied(n->observer.arg, g->id, e->index, e->term, e->payload, group_digest(g));
     }
-    services_each(s) {
+    services_each (s) {
         if ((*s)->applied != NULL && n->observer.put_out != NULL) {
             (*s)->applied(n, g, e->index);
         }

@@ -1,5 +1,6 @@
-/* Whose request an entry is, where replicas may lie (service.h, may_ask): a node's requests bear an origin that its protocol makes of the node's place among the members
- * and the number of its life, which rises with each start. Elsewhere an origin is a random number, and nobody looks. */
+/* Whose request an entry is, where replicas may lie (service.h, may_ask): a node's requests bear an origin that its
+ * protocol makes of the node's place among the members and the number of its life, which rises with each start.
+ * Elsewhere an origin is a random number, and nobody looks. */
 #ifndef SYN_NODES_BASE_NODE_ASKER_H
 #define SYN_NODES_BASE_NODE_ASKER_H
 
@@ -9,11 +10,20 @@
 enum { ORIGIN_LIFE_BITS = 33 };
 
 /* place counts from 0. Bit 0 stays free: waiting requests set it. */
-static inline uint64_t origin_make(uint32_t place, uint32_t life) { return (uint64_t)(place + 1) << ORIGIN_LIFE_BITS | (uint64_t)life << 1; }
+static inline uint64_t origin_make(uint32_t place, uint32_t life)
+{
+    return (uint64_t)(place + 1) << ORIGIN_LIFE_BITS | (uint64_t)life << 1;
+}
 /* Of the member that bears it, counted from 0. */
-static inline uint32_t origin_place(uint64_t origin) { return (uint32_t)(origin >> ORIGIN_LIFE_BITS) - 1; }
+static inline uint32_t origin_place(uint64_t origin)
+{
+    return (uint32_t)(origin >> ORIGIN_LIFE_BITS) - 1;
+}
 /* Does a request that bears `origin` come from the life `of`? */
-static inline bool origin_is(uint64_t origin, uint64_t of) { return (origin & ~(uint64_t)1) == of; }
+static inline bool origin_is(uint64_t origin, uint64_t of)
+{
+    return (origin & ~(uint64_t)1) == of;
+}
 /* Has that life of the same node ended, since `of` is a later one? */
 static inline bool origin_ended_by(uint64_t origin, uint64_t of)
 {

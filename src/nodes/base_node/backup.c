@@ -1,6 +1,8 @@
-/* See backup.h. The node remembers nothing of a backup: who makes one says each time what it wants, and a slow reader holds one piece at most.
+/* See backup.h. The node remembers nothing of a backup: who makes one says each time what it wants, and a slow reader
+ * holds one piece at most.
  *
- * Invariant: all pieces of a snapshot come from one node. Two replicas may have snapshots of one index whose files of messages differ. */
+ * Invariant: all pieces of a snapshot come from one node. Two replicas may have snapshots of one index whose files of
+ * messages differ. */
 #include "nodes/base_node/backup.h"
 
 #include "communication/resp.h"
@@ -16,13 +18,15 @@ static void put_cut(const struct node *n, bool made, uint64_t index, struct buf 
 }
 
 /* The read was confirmed: what is applied has all that was committed when it was asked. */
-static enum query_result cut(struct node *n, struct node_group *g, uint64_t index, struct buf *reply, enum answer_kind *kind)
+static enum query_result cut(struct node *n, struct node_group *g, uint64_t index, struct buf *reply,
+                             enum answer_kind *kind)
 {
     index = index != 0 ? index : g->applied;
     bool made = g->snapshot_index >= index && g->snapshot_index > 0;
     if (!made && !g->snap.making && n->now_ms < g->space.retry_ms) { /* it has just failed */
         *kind = ANSWER_REFUSED;
-        resp_error(reply, "FULL", "the disk of %s has no room for a snapshot of group %u: make room there and retry", n->name, g->id);
+        resp_error(reply, "FULL", "the disk of %s has no room for a snapshot of group %u: make room there and retry",
+                   n->name, g->id);
         return QUERY_DONE;
     }
     if (!made) {
@@ -34,7 +38,8 @@ static enum query_result cut(struct node *n, struct node_group *g, uint64_t inde
     return QUERY_DONE;
 }
 
-static enum query_result read_piece(struct node *n, struct node_group *g, const struct pending_read *rd, struct reader *r, struct buf *reply)
+static enum query_result read_piece(struct node *n, struct node_group *g, const struct pending_read *rd,
+                                    struct reader *r, struct buf *reply)
 {
     uint64_t source = reader_u64(r), index = reader_u64(r), offset = reader_u64(r);
     uint32_t bytes = reader_u32(r);
@@ -56,7 +61,8 @@ static enum query_result read_piece(struct node *n, struct node_group *g, const 
     return QUERY_LATER;
 }
 
-enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum answer_kind *kind)
+enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
+                               enum answer_kind *kind)
 {
     struct reader r = reader_of(buf_slice(&rd->query));
     reader_u8(&r);
@@ -82,7 +88,9 @@ void backup_read(struct node *n, struct node_group *g, const struct event *ev)
     } else {
         kind = ANSWER_REFUSED;
         g->damaged = true;
-        resp_error(&reply, "BUSY", "the snapshot of group %u on the disk of %s is damaged: another node shall lead it, ask again", g->id, n->name);
+        resp_error(&reply, "BUSY",
+                   "the snapshot of group %u on the disk of %s is damaged: another node shall lead it, ask again",
+                   g->id, n->name);
     }
     reads_answer(n, ev->seq, ev->peer, (struct answer){kind, buf_slice(&reply)});
     buf_fini(&reply);

@@ -28,7 +28,8 @@ static void done_tell(struct node *n, struct request *r, struct answer a)
         leave(n, kind);
         return;
     }
-    struct request *confirm = request_new(n, node_groups_of(n, kind->service).first, REQUEST_WRITE, false, done_confirm);
+    struct request *confirm =
+        request_new(n, node_groups_of(n, kind->service).first, REQUEST_WRITE, false, done_confirm);
     confirm->arg = r->arg;
     kind->confirm(n, confirm, &kind->state(n)->items[r->arg2]);
     request_submit(n, confirm);
@@ -37,7 +38,8 @@ static void done_tell(struct node *n, struct request *r, struct answer a)
 bool carry_begins(struct node *n, const struct node_group *g, const struct carry_kind *kind)
 {
     struct carry *c = kind->state(n);
-    if (g->id != node_groups_of(n, kind->service).first || !group_leads(g) || !g->ready || c->on_their_way > 0 || n->now_ms < c->next_ms) {
+    if (g->id != node_groups_of(n, kind->service).first || !group_leads(g) || !g->ready || c->on_their_way > 0 ||
+        n->now_ms < c->next_ms) {
         return false;
     }
     c->next_ms = n->now_ms + kind->pause_ms;

@@ -1,7 +1,8 @@
-/* GROUPS and its like decide where everything lies, so a cluster keeps those that it was created with. A node that joins would have to be
- * given the same ones; their defaults may differ, since GROUPS follows the number of members. So members tell them to a node that has nothing yet,
- * as the lines NAME=value that their own driver gave them, and it begins again with these. Where replicas may lie nobody is believed so much: one
- * could make the node another protocol's. */
+/* GROUPS and its like decide where everything lies, so a cluster keeps those that it was created with. A node that
+ * joins would have to be given the same ones; their defaults may differ, since GROUPS follows the number of members. So
+ * members tell them to a node that has nothing yet, as the lines NAME=value that their own driver gave them, and it
+ * begins again with these. Where replicas may lie nobody is believed so much: one could make the node another
+ * protocol's. */
 #include "nodes/base_node/created.h"
 
 #include "nodes/base_node/admin.h"
@@ -22,7 +23,8 @@ bool created_is_divided(const struct node *n, const struct peer_hello *h)
 
 bool created_may_learn(const struct node *n, const struct peer_hello *h)
 {
-    return !consensus_doubts(n->opt.protocol) && (n->opt.created[0] != '\0' || created_is_divided(n, h)) && n->founding.waits != h->fresh;
+    return !consensus_doubts(n->opt.protocol) && (n->opt.created[0] != '\0' || created_is_divided(n, h)) &&
+           n->founding.waits != h->fresh;
 }
 
 void created_teach(struct node *n, struct link *l)
@@ -41,8 +43,8 @@ void created_teach(struct node *n, struct link *l)
 bool created_told(struct node *n, const struct link *l, const struct peer_msg *m)
 {
     slice_t op = m->u.forward.payload;
-    if (m->kind != PEER_FORWARD || m->u.forward.kind != FORWARD_ADMIN || op.len < 3 || op.ptr[1] != ADMIN_CREATED || !n->founding.waits ||
-        op.len - 2 >= sizeof n->opt.created || n->stop_sent) {
+    if (m->kind != PEER_FORWARD || m->u.forward.kind != FORWARD_ADMIN || op.len < 3 || op.ptr[1] != ADMIN_CREATED ||
+        !n->founding.waits || op.len - 2 >= sizeof n->opt.created || n->stop_sent) {
         return false;
     }
     if (l->divided) {

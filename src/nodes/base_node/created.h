@@ -15,7 +15,8 @@ bool created_is_divided(const struct node *n, const struct peer_hello *h);
 bool created_may_learn(const struct node *n, const struct peer_hello *h);
 /* Over a link that is proven and not accepted: tells an empty node how the cluster was created. */
 void created_teach(struct node *n, struct link *l);
-/* An empty node hears it. True: it was that message; the process starts again with these settings (EF_STOP, NODE_EXIT_LEARNED). */
+/* An empty node hears it. True: it was that message; the process starts again with these settings (EF_STOP,
+ * NODE_EXIT_LEARNED). */
 bool created_told(struct node *n, const struct link *l, const struct peer_msg *m);
 
 #endif

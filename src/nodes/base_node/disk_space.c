@@ -1,7 +1,9 @@
-/* Keeps the numbers that say when a group is snapshotted (snapshot_when.h), and has backlog files removed that nobody needs.
+/* Keeps the numbers that say when a group is snapshotted (snapshot_when.h), and has backlog files removed that nobody
+ * needs.
  *
- * Not responsible for making snapshots (base_node/snapshots.c). Idle groups are looked at, too: one old entry is enough to keep the whole log. Places in
- * the log are counted in bytes that were given to it since the node began; they are a block's header or so off, which does not matter. */
+ * Not responsible for making snapshots (base_node/snapshots.c). Idle groups are looked at, too: one old entry is enough
+ * to keep the whole log. Places in the log are counted in bytes that were given to it since the node began; they are a
+ * block's header or so off, which does not matter. */
 #include "nodes/base_node/disk_space.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/old_copy.h"
@@ -15,18 +17,18 @@
 #define LOG_BEGINS (UINT64_C(1) << 50) /* what was in the log before the node began lies before it */
 
 enum {
-    BLOCK_BYTES = 512,                    /* the least that a write takes */
+    BLOCK_BYTES = 512, /* the least that a write takes */
     LOOK_MS = 1000,
     LOW_RETRY_MS = 250,
     FAILED_RETRY_MS = 1000,
-    GONE_BYTES_MIN = 16 * 1024 * 1024,    /* files that can go at once are worth a look at the directory */
+    GONE_BYTES_MIN = 16 * 1024 * 1024, /* files that can go at once are worth a look at the directory */
 };
 
 /* Only its changes matter. */
 static uint64_t state_weight(const struct node_group *g)
 {
     uint64_t sum = 0;
-    services_each(s) {
+    services_each (s) {
         sum += (*s)->machine->weight(g->machine[(*s)->id]);
     }
     return sum;

@@ -67,8 +67,7 @@ void divergence_before_entry(struct node *n, struct node_group *g, uint32_t rule
 {
     if (g->rules < RULES_DIGESTS && rules >= RULES_DIGESTS) {
         /* The digests cover every reply so far, and earlier programs may have worded some of them differently. */
-        services_each(s)
-        {
+        services_each (s) {
             if ((*s)->machine->reset_digest != NULL) {
                 (*s)->machine->reset_digest(g->machine[(*s)->id]);
             }

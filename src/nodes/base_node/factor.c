@@ -1,6 +1,7 @@
-/* REPLICATION_FACTOR over a rolling restart. While some leaders have the new setting and others the old one, each would move its groups to its own
- * number, and hand them to nodes that move them back. So a new number is in force when every member is there and was started with it; until
- * then the old one stays. Who joins takes the number that is in force. */
+/* REPLICATION_FACTOR over a rolling restart. While some leaders have the new setting and others the old one, each would
+ * move its groups to its own number, and hand them to nodes that move them back. So a new number is in force when every
+ * member is there and was started with it; until then the old one stays. Who joins takes the number that is in force.
+ */
 #include "nodes/base_node/factor.h"
 
 #include "nodes/base_node/members.h"

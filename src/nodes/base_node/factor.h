@@ -8,8 +8,8 @@ struct node;
 struct node_peer;
 
 struct factor {
-    uint32_t now;   /* in force */
-    uint64_t no;    /* of the agreement on it; 0: none, it is this node's setting */
+    uint32_t now; /* in force */
+    uint64_t no;  /* of the agreement on it; 0: none, it is this node's setting */
 };
 
 /* At most as many as there are members. */

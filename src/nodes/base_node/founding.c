@@ -1,13 +1,15 @@
-/* A new cluster begins as a whole, and once: by an agreement of all members of CLUSTER_NODES before any group of theirs exists.
+/* A new cluster begins as a whole, and once: by an agreement of all members of CLUSTER_NODES before any group of theirs
+ * exists.
  *
- * A node with an empty directory hosts nothing. It tells the others what it would begin (its key) and whose directories it has heard so from
- * (its set). When all tell the same key and the same set, that set is sealed: written to KNOWN, and then every group's log begins with the
- * configuration that follows from it. Whoever has sealed a set never tells another one, and answers with it: a founder that has not heard
- * everybody in time finds its own directory in there and begins as well. Who does not is a newcomer, or has lost its disk, and waits
- * until a leader takes it in (base_node/rejoin.c).
+ * A node with an empty directory hosts nothing. It tells the others what it would begin (its key) and whose directories
+ * it has heard so from (its set). When all tell the same key and the same set, that set is sealed: written to KNOWN,
+ * and then every group's log begins with the configuration that follows from it. Whoever has sealed a set never tells
+ * another one, and answers with it: a founder that has not heard everybody in time finds its own directory in there and
+ * begins as well. Who does not is a newcomer, or has lost its disk, and waits until a leader takes it in
+ * (base_node/rejoin.c).
  *
- * Invariants: F1 of two sets that share a living directory at most one is sealed. F2 a group's first entry is the same everywhere: it follows
- * from the key alone. F3 no member begins whose directory may have held a promise. */
+ * Invariants: F1 of two sets that share a living directory at most one is sealed. F2 a group's first entry is the same
+ * everywhere: it follows from the key alone. F3 no member begins whose directory may have held a promise. */
 #include "nodes/base_node/founding.h"
 
 #include "nodes/base_node/admin.h"
@@ -50,7 +52,8 @@ static uint32_t gather(struct node *n, uint64_t key, struct known_disk out[NODE_
         if (id == n->opt.self) {
             out[count++] = (struct known_disk){.node = id, .disk = own_disk(n), .serves = types_own(n)};
         } else if (p != NULL && peer_linked(p) && p->founding.key == key) {
-            out[count++] = (struct known_disk){.node = id, .disk = p->uuid, .serves = p->serves != 0 ? p->serves : served_everything()};
+            out[count++] = (struct known_disk){
+                .node = id, .disk = p->uuid, .serves = p->serves != 0 ? p->serves : served_everything()};
         }
     }
     qsort(out, count, sizeof *out, by_node);
@@ -136,7 +139,8 @@ static void begin_group(struct node *n, struct node_group *g, const struct conse
     struct consensus_recovered r = {.term = n->opt.first_term > 1 ? n->opt.first_term : 1, .config = *first};
     struct buf config = {0}, run = {0};
     consensus_config_encode(first, &config);
-    entry_encode(&run, r.term, MUTANT("F4") ? ENTRY_NOOP : ENTRY_CONFIG, MUTANT("F4") ? SLICE_NONE : buf_slice(&config));
+    entry_encode(&run, r.term, MUTANT("F4") ? ENTRY_NOOP : ENTRY_CONFIG,
+                 MUTANT("F4") ? SLICE_NONE : buf_slice(&config));
     group_host(n, g, &r);
     consensus_restore_entries(g->consensus, 1, buf_slice(&run), 1);
     if (n->log_buf.len == 0) {
@@ -161,7 +165,9 @@ static void begin_doubting(struct node *n, bool lost)
     if (lost) {
         n->known.founded = true;
         known_changed(n);
-        node_log(n, LOG_WARN, ABOUT(FOUNDING), "this node's disk is empty, and the cluster has one: it takes over the state, and votes again once the others have gone on for a while");
+        node_log(n, LOG_WARN, ABOUT(FOUNDING),
+                 "this node's disk is empty, and the cluster has one: it takes over the state, and votes again once "
+                 "the others have gone on for a while");
     }
 }
 
@@ -204,8 +210,10 @@ static void begin(struct node *n)
     n->factor = (struct factor){n->opt.replication_factor, 1};
     n->fresh = false;
     types_founded(n);
-    node_log(n, LOG_INFO, ABOUT(FOUNDING), "a new cluster of %u: this node holds %u of its %u groups, each on %u nodes, which survive the loss of %u",
-             n->known.n_founders, mine, n->opt.groups, replicas, consensus_doubts(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
+    node_log(n, LOG_INFO, ABOUT(FOUNDING),
+             "a new cluster of %u: this node holds %u of its %u groups, each on %u nodes, which survive the loss of %u",
+             n->known.n_founders, mine, n->opt.groups, replicas,
+             consensus_doubts(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
 }
 
 /* The next start finds in KNOWN how the groups are divided, and goes on from there. */
@@ -213,7 +221,8 @@ static void start_again(struct node *n)
 {
     if (!n->stop_sent && known_durable(n, n->founding.again)) {
         n->stop_sent = true;
-        node_log(n, LOG_INFO, ABOUT(FOUNDING), "the cluster's nodes serve their NODE_TYPE each: starting again with that");
+        node_log(n, LOG_INFO, ABOUT(FOUNDING),
+                 "the cluster's nodes serve their NODE_TYPE each: starting again with that");
         effects_add(n->fx, EF_STOP)->value = NODE_EXIT_LEARNED;
     }
 }
@@ -226,11 +235,13 @@ void founding_learn(struct node *n, slice_t created)
     if (types_learn(n, created)) {
         n->founding.again = known_changed(n);
     } else {
-        node_log(n, LOG_ERROR, ABOUT(VERSION), "the cluster has services that this program does not know: start a newer one");
+        node_log(n, LOG_ERROR, ABOUT(VERSION),
+                 "the cluster has services that this program does not know: start a newer one");
     }
 }
 
-/* Where groups are divided every program answers FOUND_NEW, and a group may have begun on this node alone: it waits for the answer however long that takes. */
+/* Where groups are divided every program answers FOUND_NEW, and a group may have begun on this node alone: it waits for
+ * the answer however long that takes. */
 static bool will_be_answered(const struct node *n)
 {
     return n->served.n_classes > 0 && !consensus_doubts(n->opt.protocol);
@@ -240,7 +251,8 @@ void founding_start(struct node *n, bool remembers)
 {
     bool sealed = n->known.n_founders > 0 && !n->known.founded;
     bool unanswered = n->known.n_founders == 0 && will_be_answered(n);
-    n->founding = (struct founding){.waits = !remembers && !sealed && (n->cluster_id == 0 || unanswered), .said_ms = n->now_ms};
+    n->founding =
+        (struct founding){.waits = !remembers && !sealed && (n->cluster_id == 0 || unanswered), .said_ms = n->now_ms};
     if (sealed && !remembers) { /* it ended between the two */
         n->founding.sealed = known_changed(n);
     }
@@ -260,15 +272,21 @@ static void say_who_is_missing(struct node *n, uint32_t there)
             snprintf(names + len, sizeof names - len, "%s%s", len > 0 ? ", " : "", p->member.name);
         }
     }
-    node_log(n, LOG_WARN, ABOUT(FOUNDING), "%u of %u members are here: a new cluster begins when all are, an existing one takes this node in; waiting for %s", there,
-             n->opt.n_members, names[0] != '\0' ? names : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR");
+    node_log(n, LOG_WARN, ABOUT(FOUNDING),
+             "%u of %u members are here: a new cluster begins when all are, an existing one takes this node in; "
+             "waiting for %s",
+             there, n->opt.n_members,
+             names[0] != '\0' ? names : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR");
 }
 
 static void say_too_few_groups(struct node *n)
 {
     if (n->now_ms - n->founding.said_ms >= FOUND_SAY_MS) {
         n->founding.said_ms = n->now_ms;
-        node_log(n, LOG_ERROR, ABOUT(FOUNDING), "the nodes have several kinds of NODE_TYPE, and each kind needs a group of its own: GROUPS=%u is too few, unset it on every node", n->opt.groups);
+        node_log(n, LOG_ERROR, ABOUT(FOUNDING),
+                 "the nodes have several kinds of NODE_TYPE, and each kind needs a group of its own: GROUPS=%u is too "
+                 "few, unset it on every node",
+                 n->opt.groups);
     }
 }
 
@@ -308,7 +326,8 @@ bool founding_expects(const struct node *n, const struct node_peer *p)
     return (n->founding.waits && p->founding.key == key_of(n)) || n->founding.sealed != 0;
 }
 
-/* Is somebody there who would begin, or has begun, the same cluster as this node, and has not said that it did so without it? */
+/* Is somebody there who would begin, or has begun, the same cluster as this node, and has not said that it did so
+ * without it? */
 static bool is_begun_with(const struct node *n)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
@@ -326,7 +345,8 @@ void founding_duty(struct node *n)
         start_again(n);
         return;
     }
-    if (f->waits && n->cluster_id != 0 && !will_be_answered(n) && !MUTANT("F2")) { /* a cluster is there; did it begin with this node? */
+    if (f->waits && n->cluster_id != 0 && !will_be_answered(n) &&
+        !MUTANT("F2")) { /* a cluster is there; did it begin with this node? */
         f->joined_ms = f->joined_ms != 0 ? f->joined_ms : n->now_ms + JOIN_MS;
         f->waits = is_begun_with(n) && n->now_ms < f->joined_ms;
     }
@@ -361,7 +381,8 @@ static bool take_founders(struct reader *r, struct known_disk out[NODE_MEMBERS_M
     return r->ok;
 }
 
-static void digest_founders(const struct node *n, const struct known_disk *founders, uint32_t count, uint32_t replicas, uint8_t out[CONSENSUS_DIGEST_BYTES])
+static void digest_founders(const struct node *n, const struct known_disk *founders, uint32_t count, uint32_t replicas,
+                            uint8_t out[CONSENSUS_DIGEST_BYTES])
 {
     struct buf b = {0};
     buf_put_u32(&b, replicas);
@@ -373,22 +394,29 @@ static void digest_founders(const struct node *n, const struct known_disk *found
     buf_fini(&b);
 }
 
-/* How many others have said the same of a cluster that exists: that it began without this directory, or with it and these others. */
+/* How many others have said the same of a cluster that exists: that it began without this directory, or with it and
+ * these others. */
 static uint32_t agreeing(const struct node *n, const struct peer_founding *with)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct peer_founding *f = &n->peers[i].founding;
-        count += peer_linked(&n->peers[i]) && f->begun && f->with_us == with->with_us && (!f->with_us || memcmp(f->told, with->told, sizeof f->told) == 0);
+        count += peer_linked(&n->peers[i]) && f->begun && f->with_us == with->with_us &&
+                 (!f->with_us || memcmp(f->told, with->told, sizeof f->told) == 0);
     }
     return count;
 }
 
-/* One of f+1 tells the truth. Who began with us goes on saying which set it sealed: the others may not have heard it before. */
-static void told_by_one(struct node *n, struct node_peer *p, bool with_us, const struct known_disk *founders, uint32_t count, uint32_t replicas)
+/* One of f+1 tells the truth. Who began with us goes on saying which set it sealed: the others may not have heard it
+ * before. */
+static void told_by_one(struct node *n, struct node_peer *p, bool with_us, const struct known_disk *founders,
+                        uint32_t count, uint32_t replicas)
 {
     uint32_t faulty = (n->opt.n_members - 1) / 3;
-    p->founding = (struct peer_founding){.begun = true, .with_us = with_us, .key = with_us ? key_of(n) : 0, .set = with_us ? set_of(founders, count) : 0};
+    p->founding = (struct peer_founding){.begun = true,
+                                         .with_us = with_us,
+                                         .key = with_us ? key_of(n) : 0,
+                                         .set = with_us ? set_of(founders, count) : 0};
     digest_founders(n, founders, count, replicas, p->founding.told);
     if (!n->founding.waits || agreeing(n, &p->founding) <= faulty) {
         return;
@@ -411,7 +439,9 @@ void founding_told(struct node *n, struct node_peer *p, struct reader *r)
     if (what == FOUND_NEW) {
         types_told(p, r);
     }
-    if (!whole || !reader_done(r) || (count > 0 && (replicas == 0 || replicas > count || !types_may_found(n, founders, count))) || (what != FOUND_NEW && what != FOUND_BEGUN)) {
+    if (!whole || !reader_done(r) ||
+        (count > 0 && (replicas == 0 || replicas > count || !types_may_found(n, founders, count))) ||
+        (what != FOUND_NEW && what != FOUND_BEGUN)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
@@ -442,6 +472,6 @@ bool founding_config(const struct store_group *sg, struct consensus_config *out)
 {
     struct reader r = reader_of(buf_slice(&sg->run));
     struct entry e;
-    return !MUTANT("F4") && sg->snapshot_index == 0 && sg->first_index == 1 && sg->n_entries > 0 && entry_decode(&r, &e) && e.type == ENTRY_CONFIG &&
-           consensus_config_decode(e.payload, out);
+    return !MUTANT("F4") && sg->snapshot_index == 0 && sg->first_index == 1 && sg->n_entries > 0 &&
+           entry_decode(&r, &e) && e.type == ENTRY_CONFIG && consensus_config_decode(e.payload, out);
 }

@@ -1,4 +1,5 @@
-/* How a cluster begins, and how a node with an empty directory tells that it does not (docs/internals/raft.md, "A new cluster"). */
+/* How a cluster begins, and how a node with an empty directory tells that it does not (docs/internals/raft.md, "A new
+ * cluster"). */
 #ifndef SYN_NODES_BASE_NODE_FOUNDING_H
 #define SYN_NODES_BASE_NODE_FOUNDING_H
 
@@ -13,28 +14,31 @@ struct store_group;
 struct consensus_config;
 
 struct founding {
-    bool waits;          /* this node remembers nothing, and belongs to no cluster yet */
-    uint64_t set;        /* the founders' directories as last told to them; 0: somebody is missing */
-    uint64_t again;      /* state of KNOWN that says how the groups are divided among services: the node starts again with it. 0: it does not */
-    uint64_t sealed;     /* state of KNOWN that names them; the groups begin once it is durable. 0: not yet */
-    uint64_t in_log;     /* the log write that holds the groups' first entries; 0: known */
+    bool waits;      /* this node remembers nothing, and belongs to no cluster yet */
+    uint64_t set;    /* the founders' directories as last told to them; 0: somebody is missing */
+    uint64_t again;  /* state of KNOWN that says how the groups are divided among services: the node starts again with
+                        it. 0: it does not */
+    uint64_t sealed; /* state of KNOWN that names them; the groups begin once it is durable. 0: not yet */
+    uint64_t in_log; /* the log write that holds the groups' first entries; 0: known */
     uint64_t retry_ms, said_ms;
-    uint64_t joined_ms;  /* when it counts as taken in at the latest; 0: it has heard of no cluster */
+    uint64_t joined_ms; /* when it counts as taken in at the latest; 0: it has heard of no cluster */
 };
 
 /* What a peer has told of itself over the link that it has now. */
 struct peer_founding {
-    uint64_t key;        /* of the cluster that it would begin: members and replicas; 0: nothing */
+    uint64_t key; /* of the cluster that it would begin: members and replicas; 0: nothing */
     uint64_t set;
-    bool begun, with_us; /* it belongs to a cluster that began, ... with this node's directory. Where replicas may lie */
-    uint8_t told[32];    /* digest of the founders that it names then */
+    bool begun,
+        with_us;      /* it belongs to a cluster that began, ... with this node's directory. Where replicas may lie */
+    uint8_t told[32]; /* digest of the founders that it names then */
 };
 
 void founding_start(struct node *n, bool remembers);
-void founding_duty(struct node *n);                                    /* each turn */
+void founding_duty(struct node *n); /* each turn */
 uint64_t founding_deadline(const struct node *n);
 void founding_told(struct node *n, struct node_peer *p, struct reader *r);
-/* This node begins the same cluster as the peer, which is ahead: replicas are made by that, not by the peer's leaders. */
+/* This node begins the same cluster as the peer, which is ahead: replicas are made by that, not by the peer's leaders.
+ */
 bool founding_expects(const struct node *n, const struct node_peer *p);
 /* A cluster that is there divides its groups otherwise than this node knows: `created` of it. */
 void founding_learn(struct node *n, slice_t created);

@@ -53,8 +53,7 @@ bool group_clock_load(struct group_clock *c, uint32_t rules, struct reader *r)
 void group_clock_set(struct node_group *g, const struct group_clock *c)
 {
     g->clock = *c;
-    services_each(s)
-    {
+    services_each (s) {
         if ((*s)->machine->set_downtime != NULL) {
             (*s)->machine->set_downtime(g->machine[(*s)->id], c->downtime_ms);
         }
@@ -65,8 +64,7 @@ void group_clock_set(struct node_group *g, const struct group_clock *c)
 static uint64_t idle_limit_ms(const struct node_group *g)
 {
     uint64_t limit = UINT64_MAX;
-    services_each(s)
-    {
+    services_each (s) {
         limit = (*s)->idle_limit_ms != NULL ? least(limit, (*s)->idle_limit_ms(g)) : limit;
     }
     return limit;

@@ -65,7 +65,7 @@ struct clock_view {
     uint64_t idle_limit_ms; /* as in struct service */
     bool recorded;          /* the group has an origin, and no clock entry is due or in flight */
     bool precise;           /* wall_clock_is_precise */
-    bool in_step; /* Key time agrees with the wall clocks. */
+    bool in_step;           /* Key time agrees with the wall clocks. */
     bool alone;             /* no other node's wall clock is known */
 };
 

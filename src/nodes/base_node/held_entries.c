@@ -1,5 +1,5 @@
-/* A leader sends from memory to those that are up to date, or a little behind; for others the log on disk has everything since the group's snapshot. So
- * memory does not depend on how rarely snapshots are made. */
+/* A leader sends from memory to those that are up to date, or a little behind; for others the log on disk has
+ * everything since the group's snapshot. So memory does not depend on how rarely snapshots are made. */
 #include "nodes/base_node/held_entries.h"
 
 #include "nodes/base_node/members.h"
@@ -12,8 +12,8 @@
 #include "nodes/node_state.h"
 
 enum {
-    KEEPS = 16,                   /* bytes: this part of the least log, and all groups together a quarter of what may be held */
-    TELLS = 64,                   /* a start holds this part of the least log, of each group, and reads the rest as it applies it */
+    KEEPS = 16, /* bytes: this part of the least log, and all groups together a quarter of what may be held */
+    TELLS = 64, /* a start holds this part of the least log, of each group, and reads the rest as it applies it */
 };
 
 bool entries_tell_commit(const struct node *n, struct node_group *g, uint64_t bytes)
@@ -34,8 +34,10 @@ static uint64_t keep_bytes(const struct node *n)
 void entries_forget(const struct node *n, struct node_group *g)
 {
     uint64_t durable = consensus_durable(g->consensus), upto = g->applied < durable ? g->applied : durable;
-    uint64_t keep = keep_bytes(n), most = bound_of(n->opt.bounds, BOUND_KEEP_ENTRIES), held = consensus_log_entries(g->consensus);
-    if (consensus_log_bytes(g->consensus) > keep + keep / 4 || (held > most + most / 4 && bound_reached(n->opt.bounds, BOUND_KEEP_ENTRIES, held))) {
+    uint64_t keep = keep_bytes(n), most = bound_of(n->opt.bounds, BOUND_KEEP_ENTRIES),
+             held = consensus_log_entries(g->consensus);
+    if (consensus_log_bytes(g->consensus) > keep + keep / 4 ||
+        (held > most + most / 4 && bound_reached(n->opt.bounds, BOUND_KEEP_ENTRIES, held))) {
         consensus_forget(g->consensus, consensus_keep_from(g->consensus, upto, most, keep));
     }
 }

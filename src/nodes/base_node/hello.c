@@ -1,7 +1,9 @@
-/* HELLO, the first message on every link in both directions: who speaks, and the proof of it (docs/internals/wire.md, "Links and HELLO").
+/* HELLO, the first message on every link in both directions: who speaks, and the proof of it (docs/internals/wire.md,
+ * "Links and HELLO").
  *
- * Its bytes are those of 3d04532, which refuses any other. So a program says by its nonce, which is even, that it knows frame codes and signatures;
- * the proofs are over both nonces, so that nobody between two nodes can make either believe that the other is older. */
+ * Its bytes are those of 3d04532, which refuses any other. So a program says by its nonce, which is even, that it knows
+ * frame codes and signatures; the proofs are over both nonces, so that nobody between two nodes can make either believe
+ * that the other is older. */
 #include "nodes/base_node/hello.h"
 
 #include "nodes/base_node/created.h"
@@ -36,8 +38,9 @@ uint64_t hello_nonce(struct node *n)
     return n->opt.peer_secret[0] != '\0' ? peer_nonce_hint(slice_str(n->opt.peer_secret), nonce) : nonce;
 }
 
-/* While the secret is changed some nodes have the old one alone, some the new one, and some both. Who has both takes what the other shows to have: in its proof,
- * or, when that is still to come, in its nonce. Older programs say nothing there: with them each is tried in turn. */
+/* While the secret is changed some nodes have the old one alone, some the new one, and some both. Who has both takes
+ * what the other shows to have: in its proof, or, when that is still to come, in its nonce. Older programs say nothing
+ * there: with them each is tried in turn. */
 static void choose_secret(struct node *n, struct link *l, const struct peer_hello *theirs)
 {
     slice_t now = slice_str(n->opt.peer_secret), old = slice_str(n->opt.peer_secret_old);
@@ -59,7 +62,8 @@ static void exchange_secret(const struct node *n, const struct link *l, uint8_t 
 }
 
 /* What h owes to a peer that has shown its nonce. */
-static slice_t prove(const struct node *n, const struct link *l, const struct peer_hello *h, uint64_t peer_nonce, uint8_t out[PEER_MAC_BYTES + PEER_SIGNED_BYTES])
+static slice_t prove(const struct node *n, const struct link *l, const struct peer_hello *h, uint64_t peer_nonce,
+                     uint8_t out[PEER_MAC_BYTES + PEER_SIGNED_BYTES])
 {
     size_t len = 0;
     if (n->opt.peer_secret[0] != '\0') {
@@ -115,8 +119,10 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
         return "it speaks another wire version: upgrade the nodes to versions that overlap";
     }
     if (created_is_divided(n, h) && !created_may_learn(n, h)) {
-        return consensus_doubts(n->opt.protocol) ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft all nodes serve the same"
-                                                 : "it does not know yet which nodes of a new cluster serve what, or this one does not; if this goes on, check CLUSTER_NODES";
+        return consensus_doubts(n->opt.protocol)
+                   ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft all nodes serve the same"
+                   : "it does not know yet which nodes of a new cluster serve what, or this one does not; if this goes "
+                     "on, check CLUSTER_NODES";
     }
     if (h->cluster_key != n->opt.cluster_key && !created_may_learn(n, h)) {
         return "its GROUPS, CONSENSUS_TYPE, VIRTUAL_NODES, CACHE_LEASE or CACHE_WRITE_POLICY differ: make them equal";
@@ -128,7 +134,8 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
         return "it has this node's own NODE_ID: give each node its own";
     }
     if (p == NULL) {
-        return "its NODE_ID is not a member of this cluster: CLUSTER.ADD it first; or some nodes go by n1, n2, ... and others by the names of their hosts: let NODE_ID be of one kind";
+        return "its NODE_ID is not a member of this cluster: CLUSTER.ADD it first; or some nodes go by n1, n2, ... and "
+               "others by the names of their hosts: let NODE_ID be of one kind";
     }
     if (l->peer != 0 && l->peer != h->node) {
         return "another node answers at this address: check CLUSTER_NODES";
@@ -136,7 +143,8 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
     if (h->to != 0 && h->to != n->opt.self) {
         return "it means to talk to another node: check its CLUSTER_NODES";
     }
-    if (p->uuid != 0 && p->uuid != h->uuid && peer_linked(p) && p->link != l->id && n->now_ms - p->heard_ms < n->opt.election_ms_max) {
+    if (p->uuid != 0 && p->uuid != h->uuid && peer_linked(p) && p->link != l->id &&
+        n->now_ms - p->heard_ms < n->opt.election_ms_max) {
         return "two processes with different data directories use this NODE_ID";
     }
     return NULL;
@@ -159,7 +167,8 @@ bool hello_is_named(struct node *n, const struct link *l, const struct peer_hell
     if (l->names == NULL || peer_is_named(slice_str(l->names), slice_str(p->member.name), host)) {
         return true;
     }
-    snprintf(why, 400, "it says that it is %s, but its certificate names %.200s: its TLS_CERT must name its NODE_ID%s", p->member.name, l->names[0] != '\0' ? l->names : "nobody",
+    snprintf(why, 400, "it says that it is %s, but its certificate names %.200s: its TLS_CERT must name its NODE_ID%s",
+             p->member.name, l->names[0] != '\0' ? l->names : "nobody",
              host.len > 0 ? " or its host in CLUSTER_NODES" : "");
     return false;
 }
@@ -210,8 +219,8 @@ static const char *unproven_by_secret(struct node *n, struct link *l, const stru
     return NULL;
 }
 
-/* With both settings a peer that has no key yet may still prove itself by the secret: so a cluster changes from one to the other node by node.
- * Where replicas may lie that is not enough, since any of them could speak as another. */
+/* With both settings a peer that has no key yet may still prove itself by the secret: so a cluster changes from one to
+ * the other node by node. Where replicas may lie that is not enough, since any of them could speak as another. */
 const char *hello_unproven(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count)
 {
     bool secret_does = n->opt.peer_secret[0] != '\0' && !consensus_doubts(n->opt.protocol);

@@ -1,4 +1,5 @@
-/* Puts together what a restored node says of its groups and what its services say of theirs. Not responsible for opening the directory (io/inspect.c). */
+/* Puts together what a restored node says of its groups and what its services say of theirs. Not responsible for
+ * opening the directory (io/inspect.c). */
 #include "nodes/base_node/inspect.h"
 
 #include "communication/resp.h"
@@ -39,22 +40,26 @@ static void put_members(const struct node *n, const struct consensus_config *c, 
         const char *name = node_name_of(n, c->members[i].id);
         char number[16];
         snprintf(number, sizeof number, "%u", c->members[i].id); /* a directory of 3d04532 does not know their names */
-        buf_printf(out, "%s%s%s", i > 0 ? " " : "", name[0] == '?' ? number : name, c->members[i].voter ? "" : " (learner)");
+        buf_printf(out, "%s%s%s", i > 0 ? " " : "", name[0] == '?' ? number : name,
+                   c->members[i].voter ? "" : " (learner)");
     }
 }
 
-static void put_group(const struct node *n, const struct node_group *g, const struct store_group *sg, struct inspection *in)
+static void put_group(const struct node *n, const struct node_group *g, const struct store_group *sg,
+                      struct inspection *in)
 {
     struct buf *row = inspection_row(in, "groups"), members = {0};
     uint64_t committed = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
-    if (!g->recover.config_computed) { /* else CLUSTER_NODES of the first start says who they are, and that is not here */
+    if (!g->recover
+             .config_computed) { /* else CLUSTER_NODES of the first start says who they are, and that is not here */
         put_members(n, &g->recover.config, &members);
     }
     resp_map(row, 7);
     inspection_number(row, "group", g->id);
     inspection_number(row, "term", sg->term);
     inspection_number(row, "snapshot_index", sg->snapshot_index);
-    inspection_number(row, "committed_index", committed < g->applied ? committed : g->applied); /* as far as this disk knows */
+    inspection_number(row, "committed_index",
+                      committed < g->applied ? committed : g->applied); /* as far as this disk knows */
     inspection_number(row, "last_index", g->applied);
     inspection_number(row, "log_time_ms", g->applied_time);
     inspection_text(row, "members", buf_slice(&members));
@@ -85,13 +90,14 @@ void node_inspect(struct node *n, const struct store_recovery *r, struct buf *ou
             put_group(n, &n->groups[i], &r->groups[i], &in);
         }
     }
-    services_each(s) {
+    services_each (s) {
         if ((*s)->inspect != NULL) {
             (*s)->inspect(n, &in);
         }
     }
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        buf_printf(&members, "%s%s@%s:%u", i > 0 ? "," : "", n->opt.members[i].name, n->opt.members[i].host, n->opt.members[i].peer_port);
+        buf_printf(&members, "%s%s@%s:%u", i > 0 ? "," : "", n->opt.members[i].name, n->opt.members[i].host,
+                   n->opt.members[i].peer_port);
     }
     resp_map(out, 6 + in.n);
     inspection_text(out, "node", slice_str(n->name));

@@ -10,7 +10,11 @@ struct store_recovery;
 enum { INSPECTION_LISTS_MAX = 12 };
 
 struct inspection {
-    struct { const char *name; struct buf rows; uint32_t n; } lists[INSPECTION_LISTS_MAX];
+    struct {
+        const char *name;
+        struct buf rows;
+        uint32_t n;
+    } lists[INSPECTION_LISTS_MAX];
     uint32_t n;
 };
 

@@ -107,7 +107,8 @@ bool known_load(struct node *n, slice_t bytes)
     take_founders(n, &r, version == KNOWN_VERSION_TYPES);
     struct reader members = reader_of(reader_bytes(&r));
     r.ok = r.ok && members_restore(n, &members);
-    if (n->cluster_id != 0 && factor.now > 0 && !MUTANT("F4")) { /* one that has not begun goes by today's REPLICATION_FACTOR */
+    if (n->cluster_id != 0 && factor.now > 0 &&
+        !MUTANT("F4")) { /* one that has not begun goes by today's REPLICATION_FACTOR */
         n->factor = factor;
         placement_make(n);
     }

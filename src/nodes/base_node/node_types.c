@@ -1,9 +1,10 @@
 /* How NODE_TYPE gets into a cluster: with its founders, with who joins, and with a restart.
  *
- * What a node was started with is its wish. What counts is written in the member list, by entries of group 0: so all leaders place their groups alike.
+ * What a node was started with is its wish. What counts is written in the member list, by entries of group 0: so all
+ * leaders place their groups alike.
  *
- * Invariants: T1 where names go is known before a node's first step and never changes in its life, and nodes that know it differently do not talk
- * (served_key). T2 what the cluster began with always has a member that serves it. */
+ * Invariants: T1 where names go is known before a node's first step and never changes in its life, and nodes that know
+ * it differently do not talk (served_key). T2 what the cluster began with always has a member that serves it. */
 #include "nodes/base_node/node_types.h"
 
 #include "nodes/base_node/members.h"
@@ -29,7 +30,8 @@ static bool add_to_created(struct node *n, slice_t line)
     if (len + line.len >= sizeof n->opt.created) {
         return false;
     }
-    snprintf(n->opt.created + len, sizeof n->opt.created - len, "%.*s", (int)line.len, line.len > 0 ? (const char *)line.ptr : "");
+    snprintf(n->opt.created + len, sizeof n->opt.created - len, "%.*s", (int)line.len,
+             line.len > 0 ? (const char *)line.ptr : "");
     return true;
 }
 
@@ -42,7 +44,8 @@ static bool put_in_created(struct node *n, const struct served *s)
     return fits;
 }
 
-/* Where replicas may lie no node is believed to say what it serves: all have one setting, as they have one group, or do not talk. */
+/* Where replicas may lie no node is believed to say what it serves: all have one setting, as they have one group, or do
+ * not talk. */
 static void divide_alone(struct node *n)
 {
     struct serving_node all = {.id = n->opt.self, .serves = types_own(n)};
@@ -110,7 +113,8 @@ bool types_may_found(const struct node *n, const struct known_disk *founders, ui
 bool types_found(struct node *n, const struct known_disk *founders, uint32_t count)
 {
     struct served s;
-    if (n->served.n_classes > 0 || consensus_doubts(n->opt.protocol) || !divide(n, founders, count, &s) || s.n_classes == 0) {
+    if (n->served.n_classes > 0 || consensus_doubts(n->opt.protocol) || !divide(n, founders, count, &s) ||
+        s.n_classes == 0) {
         return false;
     }
     bool fits = put_in_created(n, &s);
@@ -199,7 +203,8 @@ static void say(struct node *n, const struct node_member *m, uint32_t wanted, co
     }
     n->types_say_ms = n->now_ms + SAY_MS;
     served_names(wanted, ',', &names);
-    node_log(n, LOG_WARN, ABOUT_PEER(MEMBER, m->id), "%s was started with NODE_TYPE=%.*s, %s", m->name, (int)names.len, (const char *)names.ptr, what);
+    node_log(n, LOG_WARN, ABOUT_PEER(MEMBER, m->id), "%s was started with NODE_TYPE=%.*s, %s", m->name, (int)names.len,
+             (const char *)names.ptr, what);
     buf_fini(&names);
 }
 
@@ -243,9 +248,12 @@ static void look_at_own(struct node *n)
         return;
     }
     if (n->served.n_classes == 0) {
-        say(n, m, own, "which changes nothing: this cluster was created with nodes that all serve everything, and goes on so");
+        say(n, m, own,
+            "which changes nothing: this cluster was created with nodes that all serve everything, and goes on so");
     } else if (m->serves == own && types_of(n, m) != own) {
-        say(n, m, own, "and cannot serve all of that: in this cluster some of it is served together with more, or not at all (CLUSTER.GROUPS)");
+        say(n, m, own,
+            "and cannot serve all of that: in this cluster some of it is served together with more, or not at all "
+            "(CLUSTER.GROUPS)");
     }
 }
 
@@ -272,7 +280,8 @@ void types_duty(struct node *n)
     }
     look_at_own(n);
     remind(n);
-    for (uint32_t i = 0; i < n->opt.n_members && n->served.n_classes > 0 && group_leads(g) && g->ready && !n->stopping; i++) {
+    for (uint32_t i = 0; i < n->opt.n_members && n->served.n_classes > 0 && group_leads(g) && g->ready && !n->stopping;
+         i++) {
         look_at(n, g, &n->opt.members[i]);
     }
 }
@@ -287,6 +296,7 @@ void types_apply(struct node *n, struct reader *r)
     struct buf names = {0};
     m->serves = serves;
     served_names(types_of(n, m), ',', &names);
-    node_log(n, LOG_INFO, ABOUT_PEER(MEMBER, m->id), "member %s serves %.*s", m->name, (int)names.len, names.len > 0 ? (const char *)names.ptr : "");
+    node_log(n, LOG_INFO, ABOUT_PEER(MEMBER, m->id), "member %s serves %.*s", m->name, (int)names.len,
+             names.len > 0 ? (const char *)names.ptr : "");
     buf_fini(&names);
 }

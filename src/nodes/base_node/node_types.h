@@ -9,7 +9,8 @@ struct known_disk;
 struct node_group;
 struct node_peer;
 
-/* In node_new, before anything that depends on where names go. known: `created` as this node's directory has it. False: a newer program wrote that. */
+/* In node_new, before anything that depends on where names go. known: `created` as this node's directory has it. False:
+ * a newer program wrote that. */
 bool types_begin(struct node *n, slice_t known);
 /* Where replicas may lie a directory keeps its NODE_TYPE: false, and why, when this one is another. */
 bool types_fit(slice_t created, uint32_t serves, struct buf *why);
@@ -27,7 +28,8 @@ bool types_learn(struct node *n, slice_t created);
 void types_founded(struct node *n);
 /* May the member have this type, or leave (0)? False: nobody else would serve what it does. */
 bool types_may_be(const struct node *n, node_id_t id, uint32_t serves);
-/* Now and then. The leader of group 0 writes down who was started with another NODE_TYPE; each node says in its log what its own does not do. */
+/* Now and then. The leader of group 0 writes down who was started with another NODE_TYPE; each node says in its log
+ * what its own does not do. */
 void types_duty(struct node *n);
 void types_apply(struct node *n, struct reader *r); /* META_SERVES; members.c does the rest */
 /* What the member has part in. */

@@ -1,9 +1,10 @@
 /* A restored data directory is a lost disk that looks whole (docs/internals/raft.md, "A replica that lost its disk").
  *
- * Three signs give it away, and each member watches for them: its start has a number that was counted before, by this directory or by another
- * process; its log began this start with fewer blocks than it had said were durable (the newest of each member is in KNOWN); or it ends before
- * what it has acknowledged to a leader. Told so, the node forgets its
- * votes in every group and calls its directory by a new name, so that leaders take it in again as learner; its entries stay as far as they agree. */
+ * Three signs give it away, and each member watches for them: its start has a number that was counted before, by this
+ * directory or by another process; its log began this start with fewer blocks than it had said were durable (the newest
+ * of each member is in KNOWN); or it ends before what it has acknowledged to a leader. Told so, the node forgets its
+ * votes in every group and calls its directory by a new name, so that leaders take it in again as learner; its entries
+ * stay as far as they agree. */
 #include "nodes/base_node/old_copy.h"
 
 #include "nodes/base_node/admin.h"
@@ -69,7 +70,9 @@ static void put(const struct node_peer *p, struct buf *op)
 
 static void log_it(struct node *n, const struct node_peer *p)
 {
-    node_log(n, LOG_ERROR, ABOUT_PEER(OLD_COPY, p->member.id), "%s runs on an old copy of its data directory, or a second process does: it is told to rejoin as after the loss of its disk",
+    node_log(n, LOG_ERROR, ABOUT_PEER(OLD_COPY, p->member.id),
+             "%s runs on an old copy of its data directory, or a second process does: it is told to rejoin as after "
+             "the loss of its disk",
              p->member.name);
 }
 
@@ -115,7 +118,9 @@ void old_copy_told(struct node *n, struct reader *r)
     if (!r->ok || disk != n->opt.node_uuid) {
         return; /* it was said of the name that this directory had before */
     }
-    node_log(n, LOG_ERROR, ABOUT(OLD_COPY), "DATA_DIR is an old copy: this node has forgotten votes and writes that it had acknowledged. It rejoins as after the loss of its disk");
+    node_log(n, LOG_ERROR, ABOUT(OLD_COPY),
+             "DATA_DIR is an old copy: this node has forgotten votes and writes that it had acknowledged. It rejoins "
+             "as after the loss of its disk");
     n->known.disk = prng_u64(&n->prng) | 1;
     n->opt.node_uuid = n->known.disk;
     n->origin = node_origin(n->opt.node_uuid, n->opt.incarnation);

@@ -1,7 +1,9 @@
-/* When the writes that a node's clients have brought leave for their leaders (docs/internals/decisions/028-writes-leave-in-waves.md).
+/* When the writes that a node's clients have brought leave for their leaders
+ * (docs/internals/decisions/028-writes-leave-in-waves.md).
  *
- * Sent turn by turn, those of many clients are many small entries in all groups, and each costs flushes and frames on every node. So they leave in waves: the next one
- * when as many clients are in it as were in the last ones. Those of a few clients leave at once, however many writes these are. */
+ * Sent turn by turn, those of many clients are many small entries in all groups, and each costs flushes and frames on
+ * every node. So they leave in waves: the next one when as many clients are in it as were in the last ones. Those of a
+ * few clients leave at once, however many writes these are. */
 #ifndef SYN_NODES_BASE_NODE_PACE_H
 #define SYN_NODES_BASE_NODE_PACE_H
 
@@ -22,9 +24,11 @@ struct pace {
     uint32_t expected; /* clients that wrote of late */
 };
 
-/* One more write waits; clients are numbered in a row. Returns the number of the wave that it will leave with, from 1 on. */
+/* One more write waits; clients are numbered in a row. Returns the number of the wave that it will leave with, from 1
+ * on. */
 uint64_t pace_add(struct pace *p, uint64_t client, uint64_t now_ms);
-/* At the end of a turn. True: all that wait are to be sent now, and count as sent. Always so with fewer clients than BOUND_WAVE. */
+/* At the end of a turn. True: all that wait are to be sent now, and count as sent. Always so with fewer clients than
+ * BOUND_WAVE. */
 bool pace_leaves(struct pace *p, const struct bounds *bounds, uint64_t now_ms);
 /* So many writes of that wave were answered or given up; 0: of none. */
 void pace_answered(struct pace *p, uint64_t wave, uint32_t writes);

@@ -1,8 +1,9 @@
 /* The table of peers over the life of a cluster: members come and go, places are few.
  *
- * A place keeps its number while it is taken: frames of a turn are gathered by it. A removed member stays a peer until no group here has it
- * in its configuration, since its vote and its entries may be needed to let it go, and for a while more so that it hears what became of it. Nor does it go while a replica here
- * remembers nothing: it may lead that group. */
+ * A place keeps its number while it is taken: frames of a turn are gathered by it. A removed member stays a peer until
+ * no group here has it in its configuration, since its vote and its entries may be needed to let it go, and for a while
+ * more so that it hears what became of it. Nor does it go while a replica here remembers nothing: it may lead that
+ * group. */
 #include "nodes/base_node/peers.h"
 
 #include "nodes/base_node/members.h"
@@ -48,7 +49,8 @@ static bool is_needed(const struct node *n, const struct node_peer *p)
     bool needed = node_is_member(n, p->member.id);
     for (uint32_t i = 0; i < n->opt.groups && !needed; i++) {
         const struct node_group *g = &n->groups[i];
-        needed = g->hosted && g->consensus != NULL && (g->amnesiac || config_find(consensus_config_now(g->consensus), p->member.id) >= 0);
+        needed = g->hosted && g->consensus != NULL &&
+                 (g->amnesiac || config_find(consensus_config_now(g->consensus), p->member.id) >= 0);
     }
     return needed;
 }

@@ -1,7 +1,8 @@
 /* Which nodes hold which group, and how a group moves one server at a time.
  *
- * The hash ring over the members gives each group its replica set. The group's leader walks its configuration towards that set by learners: add a learner, wait
- * until it has caught up, promote it, then demote and remove what is too much (docs/internals/raft.md, "Membership"). */
+ * The hash ring over the members gives each group its replica set. The group's leader walks its configuration towards
+ * that set by learners: add a learner, wait until it has caught up, promote it, then demote and remove what is too much
+ * (docs/internals/raft.md, "Membership"). */
 #include "nodes/base_node/placement.h"
 
 #include "nodes/base_node/admin.h"
@@ -71,7 +72,8 @@ static bool caught_up(const struct node_group *g, node_id_t id)
     return replica_state(g, id, &ps) && ps.active && ps.match > 0 && ps.match + CAUGHT_UP_ENTRIES >= st.last;
 }
 
-bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *what, node_id_t who)
+bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *what,
+                     node_id_t who)
 {
     uint64_t index;
     if (consensus_change_config(g->consensus, next, n->now_ms, &index) != PROPOSE_OK) {
@@ -82,7 +84,8 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
     return true;
 }
 
-/* Would a majority of these voters carry the group now? A configuration that waits for who is down, or has lost its disk, stops it. */
+/* Would a majority of these voters carry the group now? A configuration that waits for who is down, or has lost its
+ * disk, stops it. */
 bool replicas_would_carry(const struct node *n, const struct node_group *g, const struct consensus_config *c)
 {
     uint32_t voters = 0, there = 0;
@@ -90,7 +93,8 @@ bool replicas_would_carry(const struct node *n, const struct node_group *g, cons
         struct consensus_peer_status ps;
         node_id_t id = c->members[i].id;
         voters += c->members[i].voter;
-        there += c->members[i].voter && (id == n->opt.self || (replica_state(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
+        there += c->members[i].voter &&
+                 (id == n->opt.self || (replica_state(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
     }
     return there > voters / 2;
 }
@@ -136,7 +140,8 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
     }
     for (uint32_t i = 0; i < next.count; i++) {
         node_id_t id = next.members[i].id;
-        if (config_find(want, id) >= 0 || (growing && next.members[i].voter)) { /* a learner counts for nothing, and takes room */
+        if (config_find(want, id) >= 0 ||
+            (growing && next.members[i].voter)) { /* a learner counts for nothing, and takes room */
             continue;
         }
         if (id == n->opt.self) {
@@ -177,9 +182,11 @@ static void lead_where_placed(struct node *n, struct node_group *g)
     struct consensus_peer_status ps;
     struct consensus_status st;
     consensus_status(g->consensus, &st);
-    if (replica_state(g, preferred, &ps) && ps.active && ps.voter && ps.match + 100 >= st.last && st.transferring_to == 0) {
+    if (replica_state(g, preferred, &ps) && ps.active && ps.voter && ps.match + 100 >= st.last &&
+        st.transferring_to == 0) {
         g->transfer_retry_ms = n->now_ms + SETTLED_MS;
-        node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, preferred), "group %u: handing leadership to %s, its place on the ring", g->id, node_name_of(n, preferred));
+        node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, preferred),
+                 "group %u: handing leadership to %s, its place on the ring", g->id, node_name_of(n, preferred));
         group_transfer(n, g, preferred);
         group_touch(n, g);
     }
@@ -202,7 +209,8 @@ bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, stru
     } else if (at < 0 || !consensus_config_now(g->consensus)->members[at].voter) {
         resp_error(reply, "ERR", "node %s is not a voter of group %u: see CLUSTER.GROUPS", node_name_of(n, to), g->id);
     } else if (!group_transfer(n, g, to)) {
-        resp_error(reply, "BUSY", "a transfer is on its way, or %s cannot be reached: retry later", node_name_of(n, to));
+        resp_error(reply, "BUSY", "a transfer is on its way, or %s cannot be reached: retry later",
+                   node_name_of(n, to));
     } else {
         g->transfer_retry_ms = n->now_ms + 10 * SETTLED_MS;
         group_touch(n, g);

@@ -1,7 +1,9 @@
-/* Names the state behind each mark, and has the members agree on snapshots and on the rules that all of them know (proof.h).
+/* Names the state behind each mark, and has the members agree on snapshots and on the rules that all of them know
+ * (proof.h).
  *
- * The list for a mark: a row of 32 bytes that says what the others are, the digests of the agreed snapshot's chunks and pieces, and those of the runs of
- * entries since. A mark is named once this node knows the snapshot: it may still be at making its own, which the others have agreed on. */
+ * The list for a mark: a row of 32 bytes that says what the others are, the digests of the agreed snapshot's chunks and
+ * pieces, and those of the runs of entries since. A mark is named once this node knows the snapshot: it may still be at
+ * making its own, which the others have agreed on. */
 #include "nodes/base_node/proof.h"
 
 #include "nodes/base_node/members.h"
@@ -19,7 +21,9 @@ void proof_new(struct node *n, struct node_group *g)
     }
     g->proof = calloc(1, sizeof *g->proof);
     syn_assert(g->proof != NULL);
-    struct history_options o = {.crypto = n->opt.crypto, .members = g->placement.count, .log_least = n->opt.log_bytes_least,
+    struct history_options o = {.crypto = n->opt.crypto,
+                                .members = g->placement.count,
+                                .log_least = n->opt.log_bytes_least,
                                 .run_bytes = (uint32_t)bound_of(n->opt.bounds, BOUND_PART_BYTES)};
     history_init(&g->proof->history, &o);
 }
@@ -45,7 +49,8 @@ void proof_free(struct node_group *g)
     }
     snapshot_forget(&p->snapshots[0]);
     snapshot_forget(&p->snapshots[1]);
-    struct buf *all[] = {&p->stream.frame, &p->stream.out, &p->local, &p->restored, &p->give.bytes, &p->take.piece, &p->take.wanted};
+    struct buf *all[] = {&p->stream.frame, &p->stream.out, &p->local,      &p->restored,
+                         &p->give.bytes,   &p->take.piece, &p->take.wanted};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         buf_fini(all[i]);
     }
@@ -87,8 +92,13 @@ void proof_list_begin(struct buf *out, const struct proof_list *l)
 bool proof_list_read(slice_t list, struct proof_list *out)
 {
     struct reader r = reader_of(list);
-    *out = (struct proof_list){.index = reader_u64(&r), .term = reader_u64(&r), .upto = reader_u64(&r), .chunks = reader_u32(&r), .pieces = reader_u32(&r)};
-    return r.ok && (uint64_t)out->chunks + out->pieces <= reader_left(&r) / CONSENSUS_DIGEST_BYTES && (out->index != 0) == (out->pieces != 0) && out->upto >= out->index;
+    *out = (struct proof_list){.index = reader_u64(&r),
+                               .term = reader_u64(&r),
+                               .upto = reader_u64(&r),
+                               .chunks = reader_u32(&r),
+                               .pieces = reader_u32(&r)};
+    return r.ok && (uint64_t)out->chunks + out->pieces <= reader_left(&r) / CONSENSUS_DIGEST_BYTES &&
+           (out->index != 0) == (out->pieces != 0) && out->upto >= out->index;
 }
 
 const struct proof_mark *proof_mark(const struct group_proof *p, uint64_t seq)
@@ -108,8 +118,13 @@ static void name(struct node_group *g, struct proof_mark *m)
         return;
     }
     struct buf list = {0};
-    proof_list_begin(&list, &(struct proof_list){.index = m->snapshot, .term = s != NULL ? s->term : 0, .upto = m->index, .chunks = s != NULL ? s->chunks : 0,
-                                                 .pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) - s->chunks : 0});
+    proof_list_begin(&list,
+                     &(struct proof_list){
+                         .index = m->snapshot,
+                         .term = s != NULL ? s->term : 0,
+                         .upto = m->index,
+                         .chunks = s != NULL ? s->chunks : 0,
+                         .pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) - s->chunks : 0});
     if (s != NULL) {
         buf_append_slice(&list, buf_slice(&s->digests));
     }
@@ -236,7 +251,8 @@ static void say(struct node *n, struct node_group *g)
         buf_append(&op, root.b, sizeof root.b);
         p->said = propose(n, g, &op) ? s->index : p->said;
     }
-    if (p->history.cutting == 0 && n->now_ms >= p->wants_ms && space_wants_snapshot(n, g)) { /* again and again: marks come with batches */
+    if (p->history.cutting == 0 && n->now_ms >= p->wants_ms &&
+        space_wants_snapshot(n, g)) { /* again and again: marks come with batches */
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
         buf_put_u8(&op, META_WANTS);

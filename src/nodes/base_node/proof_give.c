@@ -1,4 +1,5 @@
-/* Parts of this node's state for replicas that are behind (proof.h): read from the disk, one at a time. Whoever asked asks another replica when nothing comes. */
+/* Parts of this node's state for replicas that are behind (proof.h): read from the disk, one at a time. Whoever asked
+ * asks another replica when nothing comes. */
 #include "nodes/base_node/proof.h"
 
 #include "nodes/node_state.h"
@@ -29,7 +30,7 @@ static void on_chunk(struct node *n, struct node_group *g, uint64_t no, slice_t 
 /* Chunks are numbered through all services that have some. */
 static void read_chunk(struct node *n, struct node_group *g, const struct proof_snapshot *s, uint32_t number)
 {
-    services_each(of) {
+    services_each (of) {
         const struct machine_chunks *c = (*of)->machine->chunks;
         if (c != NULL) { /* one service has chunks so far */
             c->read(n, g, buf_slice(&s->places[(*of)->id]), number, on_chunk, g->proof->give.no);
@@ -64,8 +65,10 @@ static bool begin(struct node *n, struct node_group *g)
     struct proof_give *v = &g->proof->give;
     const struct proof_mark *m = proof_mark(g->proof, v->seq);
     const struct proof_snapshot *s = m != NULL ? proof_snapshot(g->proof, m->snapshot) : NULL;
-    uint32_t number = v->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) : 0; /* part 1 is the row that tells what the others are */
-    if (m == NULL || v->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) || number >= pieces + m->n_runs) {
+    uint32_t number = v->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES)
+                                                      : 0; /* part 1 is the row that tells what the others are */
+    if (m == NULL || v->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
+        number >= pieces + m->n_runs) {
         return false;
     }
     if (number >= pieces) {

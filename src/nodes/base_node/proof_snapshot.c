@@ -1,11 +1,12 @@
 /* Snapshots that are equal on all replicas, byte for byte, and known by the digests of their pieces (proof.h).
  *
- * Content: u32 length and the head (u32 version, u64 log time, u32 rules, history_save), what services have before their machines' bytes, then those in frames (u8 id, u32 length, bytes) of
- * FRAME_BYTES each, but for the last of an id. Last stands a frame of SERVICE_META that is no part of what is compared: u64 bytes of all before it, u32 chunks, digests of chunks and
- * pieces, and for each service that has chunks u8 id and where this node has them.
+ * Content: u32 length and the head (u32 version, u64 log time, u32 rules, history_save), what services have before
+ * their machines' bytes, then those in frames (u8 id, u32 length, bytes) of FRAME_BYTES each, but for the last of an
+ * id. Last stands a frame of SERVICE_META that is no part of what is compared: u64 bytes of all before it, u32 chunks,
+ * digests of chunks and pieces, and for each service that has chunks u8 id and where this node has them.
  *
- * P1: the last piece is written, and so the snapshot before it goes, only when a start would find a state behind the entry by which it was agreed on: that state, and no
- * earlier one, is named by this snapshot. */
+ * P1: the last piece is written, and so the snapshot before it goes, only when a start would find a state behind the
+ * entry by which it was agreed on: that state, and no earlier one, is named by this snapshot. */
 #include "nodes/base_node/proof.h"
 
 #include "nodes/base_node/rules.h"
@@ -32,7 +33,7 @@ static void put_head(const struct node_group *g, struct buf *out)
 
 static void take_chunks(struct node_group *g, struct proof_snapshot *s)
 {
-    services_each(of) {
+    services_each (of) {
         const struct machine_chunks *c = (*of)->machine->chunks;
         if (c != NULL) {
             c->take_named(g->machine[(*of)->id], &s->digests, &s->places[(*of)->id]);
@@ -44,11 +45,15 @@ static void take_chunks(struct node_group *g, struct proof_snapshot *s)
 static void begin(struct node *n, struct node_group *g)
 {
     struct group_proof *p = g->proof;
-    g->snap = (struct group_snapshot){.making = true, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .next_step_ms = n->now_ms};
+    g->snap = (struct group_snapshot){.making = true,
+                                      .attempt = g->snap.attempt + 1,
+                                      .index = g->applied,
+                                      .term = g->applied_term,
+                                      .next_step_ms = n->now_ms};
     p->stream = (struct proof_stream){0};
     space_snapshot_begins(n, g);
     put_head(g, &p->stream.out);
-    services_each(s) {
+    services_each (s) {
         (*s)->machine->cut_begin(g->machine[(*s)->id], g->rules, &p->stream.out, &g->snap.files);
     }
     take_chunks(g, proof_snapshot_new(p, g->applied, g->applied_term));
@@ -155,7 +160,7 @@ void proof_put_local(struct node_group *g, struct buf *out)
     buf_put_u64(&local, s->bytes);
     buf_put_u32(&local, s->chunks);
     buf_put_bytes(&local, buf_slice(&s->digests));
-    services_each(of) {
+    services_each (of) {
         if ((*of)->machine->chunks != NULL) {
             buf_put_u8(&local, (*of)->id);
             buf_put_bytes(&local, buf_slice(&s->places[(*of)->id]));
@@ -195,7 +200,9 @@ static bool is_useless(struct node *n, const struct node_group *g)
     struct history_digest root = proof_root(n, proof_snapshot(g->proof, g->snap.index));
     bool wrong = memcmp(&root, &g->proof->history.agreed.root, sizeof root) != 0;
     if (wrong) {
-        node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id), "group %u: this node's state at index %llu is not what the others have: it takes theirs", g->id, (unsigned long long)g->snap.index);
+        node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id),
+                 "group %u: this node's state at index %llu is not what the others have: it takes theirs", g->id,
+                 (unsigned long long)g->snap.index);
     }
     return wrong || g->proof->stream.unwritten;
 }
@@ -217,7 +224,9 @@ void proof_finish(struct node *n, struct node_group *g)
 
 void proof_cut(struct node *n, struct node_group *g)
 {
-    if (g->snap.making && g->consensus == NULL) { /* nobody waits for a start: its answers from the disk come before the next snapshot's */
+    if (g->snap.making &&
+        g->consensus ==
+            NULL) { /* nobody waits for a start: its answers from the disk come before the next snapshot's */
         proof_all_now(n, g);
         proof_finish(n, g);
         g->snap.making = false;
@@ -242,7 +251,9 @@ void proof_refused(struct node *n, struct node_group *g)
 {
     struct proof_stream *s = &g->proof->stream;
     if (!s->unwritten) {
-        node_log(n, LOG_WARN, ABOUT_GROUP(SNAPSHOT_FAILED, g->id), "group %u: the snapshot at index %llu could not be written: the log stays until the next one", g->id, (unsigned long long)g->snap.index);
+        node_log(n, LOG_WARN, ABOUT_GROUP(SNAPSHOT_FAILED, g->id),
+                 "group %u: the snapshot at index %llu could not be written: the log stays until the next one", g->id,
+                 (unsigned long long)g->snap.index);
     }
     s->unwritten = true;
     if (g->snap.all_written && !s->complete) { /* it was the last piece */
@@ -266,10 +277,12 @@ bool proof_head(const struct node *n, struct node_group *g, slice_t part)
     buf_clear(&g->proof->local);
     buf_clear(&g->proof->restored);
     buf_append_slice(&g->proof->restored, history);
-    if (version != SNAPSHOT_VERSION_PROVEN || !group_clock_load(&in->clock, in->rules, &r) || !reader_done(&r) || in->rules < RULES_DOUBTS || in->rules > n->opt.rules_max) {
+    if (version != SNAPSHOT_VERSION_PROVEN || !group_clock_load(&in->clock, in->rules, &r) || !reader_done(&r) ||
+        in->rules < RULES_DOUBTS || in->rules > n->opt.rules_max) {
         return false;
     }
-    group_set_rules(in->loading ? in->machine : g->machine, in->rules, in->time_ms); /* while they are empty: what follows is written by them */
+    group_set_rules(in->loading ? in->machine : g->machine, in->rules,
+                    in->time_ms); /* while they are empty: what follows is written by them */
     return true;
 }
 

@@ -1,10 +1,13 @@
-/* Takes over a state that a quorum has signed, when this replica cannot catch up by executing (proof.h; docs/internals/pbft.md, "State transfer").
+/* Takes over a state that a quorum has signed, when this replica cannot catch up by executing (proof.h;
+ * docs/internals/pbft.md, "State transfer").
  *
- * One whose own history is the beginning of what the others have needs runs of entries alone. Any other takes the agreed snapshot too: chunks first, then its pieces, which go to this
- * disk and into new machines at once, while the old ones still answer; then the runs. Each part was compared with its digest before it comes here. What fails is
+ * One whose own history is the beginning of what the others have needs runs of entries alone. Any other takes the
+ * agreed snapshot too: chunks first, then its pieces, which go to this disk and into new machines at once, while the
+ * old ones still answer; then the runs. Each part was compared with its digest before it comes here. What fails is
  * taken to its end without being looked at, and begins anew.
  *
- * Memory: a piece, what the disk has not taken of others (PIECES_AWAY_MAX, CHUNKS_BYTES_MAX), and entries that are not applied yet (ENTRIES_BYTES_MAX). */
+ * Memory: a piece, what the disk has not taken of others (PIECES_AWAY_MAX, CHUNKS_BYTES_MAX), and entries that are not
+ * applied yet (ENTRIES_BYTES_MAX). */
 #include "nodes/base_node/proof.h"
 
 #include "nodes/base_node/rules.h"
@@ -30,7 +33,9 @@ static void drop(struct node *n, struct node_group *g)
 static void fail(struct node *n, struct node_group *g, const char *why)
 {
     struct proof_take *t = &g->proof->take;
-    node_log(n, LOG_WARN, ABOUT_GROUP(CATCH_UP, g->id), "group %u: the state that others have at index %llu was not taken: %s", g->id, (unsigned long long)t->index, why);
+    node_log(n, LOG_WARN, ABOUT_GROUP(CATCH_UP, g->id),
+             "group %u: the state that others have at index %llu was not taken: %s", g->id,
+             (unsigned long long)t->index, why);
     drop(n, g);
     t->phase = TAKE_FAILED;
 }
@@ -45,8 +50,11 @@ static bool is_beginning(const struct node_group *g, const struct proof_list *l,
 {
     const struct history *h = &g->proof->history;
     const struct proof_snapshot *s = proof_snapshot(g->proof, l->index);
-    uint32_t first = 1 + l->chunks + l->pieces, n = (uint32_t)(list.len / CONSENSUS_DIGEST_BYTES) - first, at = history_run_behind(h, l->index);
-    if (s != NULL && s->whole && (s->digests.len != (size_t)(first - 1) * sizeof(struct history_digest) || memcmp(s->digests.ptr, digests_of(list, 1), s->digests.len) != 0)) {
+    uint32_t first = 1 + l->chunks + l->pieces, n = (uint32_t)(list.len / CONSENSUS_DIGEST_BYTES) - first,
+             at = history_run_behind(h, l->index);
+    if (s != NULL && s->whole &&
+        (s->digests.len != (size_t)(first - 1) * sizeof(struct history_digest) ||
+         memcmp(s->digests.ptr, digests_of(list, 1), s->digests.len) != 0)) {
         return false;
     }
     if (at == UINT32_MAX || g->applied < l->index || g->applied >= l->upto || h->n_runs - at > n) {
@@ -92,7 +100,7 @@ static void install(struct node *n, struct node_group *g)
 /* The chunks that the old machines have need not come. */
 static void adopt(struct node_group *g, slice_t digests, uint8_t *here)
 {
-    services_each(s) {
+    services_each (s) {
         const struct machine_chunks *c = (*s)->machine->chunks;
         if (c != NULL) {
             c->adopt(g->install.machine[(*s)->id], g->machine[(*s)->id], digests, here);
@@ -103,7 +111,8 @@ static void adopt(struct node_group *g, slice_t digests, uint8_t *here)
 static void take_all(struct node *n, struct node_group *g, const struct proof_list *l, slice_t list, uint8_t *want)
 {
     struct proof_take *t = &g->proof->take;
-    slice_t digests = slice_of(list.ptr + CONSENSUS_DIGEST_BYTES, (size_t)(l->chunks + l->pieces) * CONSENSUS_DIGEST_BYTES);
+    slice_t digests =
+        slice_of(list.ptr + CONSENSUS_DIGEST_BYTES, (size_t)(l->chunks + l->pieces) * CONSENSUS_DIGEST_BYTES);
     forget_making(g);
     snapshot_install_begin(n, g, l->index, l->term);
     uint8_t *here = calloc(l->chunks + 1, 1);
@@ -124,16 +133,18 @@ static void take_all(struct node *n, struct node_group *g, const struct proof_li
     }
 }
 
-/* Others keep a list for some seconds at most while they are busy, and a large snapshot takes longer: as long as it is the agreed one, what came of it stays. */
+/* Others keep a list for some seconds at most while they are busy, and a large snapshot takes longer: as long as it is
+ * the agreed one, what came of it stays. */
 static bool goes_on(const struct node_group *g, const struct proof_list *l, slice_t list)
 {
     const struct proof_take *t = &g->proof->take;
     const struct proof_snapshot *s = proof_snapshot(g->proof, l->index);
-    return (t->phase == TAKE_CHUNKS || t->phase == TAKE_PIECES) && t->index == l->index && t->chunks == l->chunks && t->pieces == l->pieces && s != NULL &&
-           memcmp(s->digests.ptr, digests_of(list, 1), s->digests.len) == 0;
+    return (t->phase == TAKE_CHUNKS || t->phase == TAKE_PIECES) && t->index == l->index && t->chunks == l->chunks &&
+           t->pieces == l->pieces && s != NULL && memcmp(s->digests.ptr, digests_of(list, 1), s->digests.len) == 0;
 }
 
-static void take_anew(struct node *n, struct node_group *g, const struct proof_list *l, slice_t list, uint8_t *want, uint32_t count)
+static void take_anew(struct node *n, struct node_group *g, const struct proof_list *l, slice_t list, uint8_t *want,
+                      uint32_t count)
 {
     struct proof_take *t = &g->proof->take;
     uint32_t snapshot = 1 + l->chunks + l->pieces, known = 0;
@@ -145,8 +156,9 @@ static void take_anew(struct node *n, struct node_group *g, const struct proof_l
     bool begins = is_beginning(g, l, list, &known);
     uint32_t from = begins ? snapshot + known : 1;
     memset(want + from, 1, count - from);
-    node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id), "group %u: takes %s from others, up to index %llu; their snapshot is at %llu", g->id, begins ? "entries" : "the state", (unsigned long long)l->upto,
-             (unsigned long long)l->index);
+    node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id),
+             "group %u: takes %s from others, up to index %llu; their snapshot is at %llu", g->id,
+             begins ? "entries" : "the state", (unsigned long long)l->upto, (unsigned long long)l->index);
     if (!begins) {
         take_all(n, g, l, list, want);
         buf_append(&t->wanted, want, snapshot);
@@ -177,7 +189,7 @@ static void on_list(struct node *n, struct node_group *g, slice_t list)
 
 static void take_chunk(struct node *n, struct node_group *g, slice_t chunk)
 {
-    services_each(s) {
+    services_each (s) {
         const struct machine_chunks *c = (*s)->machine->chunks;
         if (c != NULL && !c->take(g->install.machine[(*s)->id], chunk)) {
             fail(n, g, "a chunk is malformed");
@@ -193,13 +205,14 @@ static void attach(struct node *n, struct node_group *g)
     struct effect *e = effects_add(n->fx, EF_SNAP_ATTACH);
     e->group = g->id;
     e->index = s->index;
-    services_each(of) {
+    services_each (of) {
         const struct machine_chunks *c = (*of)->machine->chunks;
         if (c != NULL) {
             c->place(g->install.machine[(*of)->id], &s->places[(*of)->id], &e->data);
         }
     }
-    g->snap = (struct group_snapshot){.making = true, .all_written = true, .attempt = g->snap.attempt + 1, .index = s->index, .term = s->term};
+    g->snap = (struct group_snapshot){
+        .making = true, .all_written = true, .attempt = g->snap.attempt + 1, .index = s->index, .term = s->term};
 }
 
 static void write_piece(struct node *n, struct node_group *g, bool last)
@@ -212,7 +225,10 @@ static void write_piece(struct node *n, struct node_group *g, bool last)
     snapshot_put(n, g, &data, last);
 }
 
-static bool is_last_piece(const struct proof_take *t) { return t->part == 1 + t->chunks + t->pieces; }
+static bool is_last_piece(const struct proof_take *t)
+{
+    return t->part == 1 + t->chunks + t->pieces;
+}
 
 static void take_piece(struct node *n, struct node_group *g, slice_t piece)
 {
@@ -282,10 +298,12 @@ static void read_on(struct node *n, struct node_group *g)
 static bool is_busy(const struct node_group *g)
 {
     const struct proof_take *t = &g->proof->take;
-    bool busy = t->phase == TAKE_WRITES || (t->phase == TAKE_PIECES && g->snap.slices_away >= PIECES_AWAY_MAX) || (t->phase == TAKE_RUNS && consensus_log_bytes(g->consensus) > ENTRIES_BYTES_MAX);
-    services_each(s) {
+    bool busy = t->phase == TAKE_WRITES || (t->phase == TAKE_PIECES && g->snap.slices_away >= PIECES_AWAY_MAX) ||
+                (t->phase == TAKE_RUNS && consensus_log_bytes(g->consensus) > ENTRIES_BYTES_MAX);
+    services_each (s) {
         const struct machine_chunks *c = (*s)->machine->chunks;
-        busy = busy || (t->phase == TAKE_CHUNKS && c != NULL && c->taking_bytes(g->install.machine[(*s)->id]) > CHUNKS_BYTES_MAX);
+        busy = busy || (t->phase == TAKE_CHUNKS && c != NULL &&
+                        c->taking_bytes(g->install.machine[(*s)->id]) > CHUNKS_BYTES_MAX);
     }
     return busy;
 }
@@ -300,9 +318,15 @@ void proof_fetch(struct node *n, struct node_group *g)
     }
     while (!is_busy(g) && t->at == t->piece.len && consensus_take_part(g->consensus, &in)) {
         switch (in.kind) {
-        case CONSENSUS_LIST: on_list(n, g, in.bytes); break;
-        case CONSENSUS_PART: on_part(n, g, &in); break;
-        case CONSENSUS_PARTS_END: on_end(n, g); break;
+        case CONSENSUS_LIST:
+            on_list(n, g, in.bytes);
+            break;
+        case CONSENSUS_PART:
+            on_part(n, g, &in);
+            break;
+        case CONSENSUS_PARTS_END:
+            on_end(n, g);
+            break;
         }
         group_touch(n, g);
     }

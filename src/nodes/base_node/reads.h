@@ -14,19 +14,20 @@ struct pending_read {
     uint64_t ctx;
     bool confirmed;
     uint64_t index;
-    uint64_t req;              /* request number, ours or the peer's */
-    node_id_t from;            /* 0: our own request */
-    struct buf query;          /* service byte and query */
+    uint64_t req;     /* request number, ours or the peer's */
+    node_id_t from;   /* 0: our own request */
+    struct buf query; /* service byte and query */
 };
 
 void reads_answer(struct node *n, uint64_t req, node_id_t from, struct answer a);
 void reads_not_taken(struct node *n, uint64_t req, node_id_t from); /* it is asked again, of whoever leads */
-void reads_come_again(struct node *n, const struct pending_read *rd); /* the same, of our own too: not now, ask again soon */
+void reads_come_again(struct node *n,
+                      const struct pending_read *rd); /* the same, of our own too: not now, ask again soon */
 bool reads_add(struct node *n, struct node_group *g, uint64_t req, node_id_t from, slice_t query);
-bool reads_ask(struct node *n, struct node_group *g);    /* one round for all that have none; false: nobody had none */
+bool reads_ask(struct node *n, struct node_group *g); /* one round for all that have none; false: nobody had none */
 void reads_confirmed(struct node_group *g);
-void reads_forget(struct node *n, node_id_t from);       /* that process is gone */
-void reads_drop(struct node *n, struct node_group *g);   /* leadership lost: everyone asks again */
+void reads_forget(struct node *n, node_id_t from);     /* that process is gone */
+void reads_drop(struct node *n, struct node_group *g); /* leadership lost: everyone asks again */
 void reads_serve(struct node *n, struct node_group *g);
 
 #endif

@@ -1,7 +1,8 @@
 /* See renew.h.
  *
- * The groups' states are of different moments, group 0's of the last (docs/internals/backup.md): so each service makes the others agree with it, by operations
- * that they know anyhow. Then all groups jump to one index, and everything that is numbered by it is above what the old cluster gave.
+ * The groups' states are of different moments, group 0's of the last (docs/internals/backup.md): so each service makes
+ * the others agree with it, by operations that they know anyhow. Then all groups jump to one index, and everything that
+ * is numbered by it is above what the old cluster gave.
  *
  * Invariant: KNOWN is written last. Without it, and the terms before it, nothing here looks like a cluster. */
 #include "nodes/base_node/renew.h"
@@ -50,7 +51,9 @@ void renew_apply(struct node *n, struct node_group *g, uint8_t id, slice_t op)
 {
     const struct service *s = service_by_id(id);
     g->applied++;
-    s->apply(n, g, &(struct applied){.index = g->applied, .term = g->applied_term, .time_ms = g->applied_time, .id = id, .op = op});
+    s->apply(n, g,
+             &(struct applied){
+                 .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time, .id = id, .op = op});
     services_call(forget, n);
 }
 
@@ -95,7 +98,8 @@ static void write_snapshot(struct renewing *r, struct effect *e)
     buf_fini(&job.data);
 }
 
-/* Messages that were in memory go to files of the old store, which are copied with the others: an answer may lead to the next write. */
+/* Messages that were in memory go to files of the old store, which are copied with the others: an answer may lead to
+ * the next write. */
 static void carry_out(struct renewing *r)
 {
     for (uint32_t i = 0; i < r->fx.count && r->st == STORE_OK; i++) {
@@ -106,7 +110,8 @@ static void carry_out(struct renewing *r)
             uint64_t file = e->index, offset = e->offset;
             uint32_t group = e->group;
             enum store_status st = store_backlog_write(r->from, group, file, offset, buf_slice(&e->data));
-            struct event ev = {.type = EV_BACKLOG_WRITTEN, .group = group, .index = file, .offset = offset, .ok = st == STORE_OK};
+            struct event ev = {
+                .type = EV_BACKLOG_WRITTEN, .group = group, .index = file, .offset = offset, .ok = st == STORE_OK};
             failed(r, st, r->from);
             services_call(on_disk, r->n, &r->n->groups[group], &ev);
         }
@@ -139,7 +144,8 @@ static void anchor_clock(struct node_group *g, uint64_t made_ms)
 static void begin_group(struct renewing *r, struct node_group *g, uint64_t index, struct buf *records)
 {
     struct node *n = r->n;
-    struct consensus_recovered c = {.term = g->recover.term + 1, .snapshot_index = index, .snapshot_term = g->recover.term + 1};
+    struct consensus_recovered c = {
+        .term = g->recover.term + 1, .snapshot_index = index, .snapshot_term = g->recover.term + 1};
     c.config = (struct consensus_config){.count = 1, .members = {{.id = n->opt.self, .voter = true}}};
     g->recover = c;
     group_host(n, g, &c);
@@ -158,7 +164,8 @@ static void put_known(struct renewing *r)
 {
     struct node *n = r->n;
     n->known.n_founders = n->known.replicas = 1;
-    n->known.founders[0] = (struct known_disk){.node = n->opt.self, .disk = n->opt.node_uuid, .serves = served_everything()};
+    n->known.founders[0] =
+        (struct known_disk){.node = n->opt.self, .disk = n->opt.node_uuid, .serves = served_everything()};
     n->known.founded = true;
     n->factor = (struct factor){n->opt.replication_factor, 1};
     known_changed(n);

@@ -1,7 +1,9 @@
-/* Not responsible for what is not known to be committed: consensus gets it from recovery and applies it when a leader says so.
+/* Not responsible for what is not known to be committed: consensus gets it from recovery and applies it when a leader
+ * says so.
  *
- * Nobody waits for an answer yet, so what entries put out is dropped. But messages that are published again may be more than memory takes: what the
- * message store wants written is written at once. Other effects (lines of the log, a program that is too old) wait for the first step. */
+ * Nobody waits for an answer yet, so what entries put out is dropped. But messages that are published again may be more
+ * than memory takes: what the message store wants written is written at once. Other effects (lines of the log, a
+ * program that is too old) wait for the first step. */
 #include "nodes/base_node/restore.h"
 #include "nodes/base_node/apply.h"
 
@@ -66,7 +68,8 @@ static enum store_status carry_out(struct restoring *r)
         }
         uint64_t file = e->index, offset = e->offset;
         st = store_backlog_write(r->s, r->g->id, file, offset, buf_slice(&e->data));
-        struct event ev = {.type = EV_BACKLOG_WRITTEN, .group = r->g->id, .index = file, .offset = offset, .ok = st == STORE_OK};
+        struct event ev = {
+            .type = EV_BACKLOG_WRITTEN, .group = r->g->id, .index = file, .offset = offset, .ok = st == STORE_OK};
         services_call(on_disk, r->n, r->g, &ev);
     }
     effects_clear(&r->fx);
@@ -104,7 +107,8 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
     free(from);
     free(upto);
     if (r->st != STORE_OK) {
-        buf_printf(r->error, "what the log has behind the snapshots cannot be replayed: %s", store_error(r->s, STORE_UPKEEP));
+        buf_printf(r->error, "what the log has behind the snapshots cannot be replayed: %s",
+                   store_error(r->s, STORE_UPKEEP));
     }
 }
 
@@ -117,7 +121,8 @@ static void restore_snapshot(struct restoring *r, uint64_t index)
         why = "its content is malformed";
     }
     if (r->st != STORE_OK) {
-        buf_printf(r->error, "the snapshot of group %" PRIu32 " at index %" PRIu64 " cannot be restored: %s", r->g->id, index, why);
+        buf_printf(r->error, "the snapshot of group %" PRIu32 " at index %" PRIu64 " cannot be restored: %s", r->g->id,
+                   index, why);
     }
 }
 
@@ -140,7 +145,8 @@ enum store_status node_restore(struct node *n, struct store *s, const struct sto
     return r.st;
 }
 
-enum store_status node_restore_rest(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error)
+enum store_status node_restore_rest(struct node *n, struct store *s, const struct store_recovery *rec,
+                                    struct buf *error)
 {
     struct restoring r = {.n = n, .s = s, .error = error};
     n->fx = &r.fx;

@@ -1,12 +1,14 @@
 /* The end of a replica that was removed from its group, and its return.
  *
- * A removed replica does not get the entry that removes it: from when that is in the leader's log nothing is sent to it any more. So it asks, as
- * soon as the ring places the group elsewhere. The leader's word counts when its term is not behind ours and no leader has written to us since we asked: whoever
- * made us a member again, and counts what we have, would have. Then everything goes but the term: first the log says so, durably, then the
- * files are removed, and only then may the group have a replica here again. It begins as one that remembers nothing (base_node/rejoin.c).
+ * A removed replica does not get the entry that removes it: from when that is in the leader's log nothing is sent to it
+ * any more. So it asks, as soon as the ring places the group elsewhere. The leader's word counts when its term is not
+ * behind ours and no leader has written to us since we asked: whoever made us a member again, and counts what we have,
+ * would have. Then everything goes but the term: first the log says so, durably, then the files are removed, and only
+ * then may the group have a replica here again. It begins as one that remembers nothing (base_node/rejoin.c).
  *
- * Invariants: E1 what a leader may still count is never dropped. E2 nothing is written of the group between its end and the removal of its
- * files. E3 nobody waits for the replica's answer for ever: what its clients asked is sent to the leader anew. E4 a removed replica ends. */
+ * Invariants: E1 what a leader may still count is never dropped. E2 nothing is written of the group between its end and
+ * the removal of its files. E3 nobody waits for the replica's answer for ever: what its clients asked is sent to the
+ * leader anew. E4 a removed replica ends. */
 #include "nodes/base_node/retire.h"
 
 #include "communication/resp.h"
@@ -47,7 +49,8 @@ static void ask(struct node *n, struct node_group *g)
 
 void retire_answer(struct node_group *g, uint32_t who, struct buf *reply)
 {
-    bool is_in = config_find(consensus_config_now(g->consensus), who) >= 0 || config_find(consensus_config_applied(g->consensus), who) >= 0;
+    bool is_in = config_find(consensus_config_now(g->consensus), who) >= 0 ||
+                 config_find(consensus_config_applied(g->consensus), who) >= 0;
     resp_u64(reply, g->ready && !is_in ? g->term : 0);
 }
 

@@ -1,8 +1,9 @@
 /* Raising a cluster to newer rules, and keeping programs out that do not know them.
  *
- * Invariants: a group's rules never fall. Only an entry of group 0 that every member could apply when it was written raises the cluster; the
- * other groups' leaders follow when they hear of it. An entry of newer rules has a type of its own (ENTRY_RULES), which 3d04532 takes
- * neither from a link nor from a disk: it can refuse such an entry, but never apply it by the old rules. */
+ * Invariants: a group's rules never fall. Only an entry of group 0 that every member could apply when it was written
+ * raises the cluster; the other groups' leaders follow when they hear of it. An entry of newer rules has a type of its
+ * own (ENTRY_RULES), which 3d04532 takes neither from a link nor from a disk: it can refuse such an entry, but never
+ * apply it by the old rules. */
 #include "nodes/base_node/rules.h"
 
 #include "communication/resp.h"
@@ -36,7 +37,8 @@ void rules_raised(struct node *n, uint32_t rules)
     }
     n->rules = rules;
     known_changed(n);
-    node_log(n, LOG_INFO, ABOUT(VERSION), "the cluster has version %u now: older programs cannot join it any more", rules);
+    node_log(n, LOG_INFO, ABOUT(VERSION), "the cluster has version %u now: older programs cannot join it any more",
+             rules);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i])) {
             rules_tell(n, &n->peers[i]);
@@ -121,8 +123,10 @@ void rules_tell(struct node *n, struct node_peer *p)
 static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
 {
     char why[200];
-    snprintf(why, sizeof why, "its script engine computes other results (fingerprint %016" PRIx64 ", here %016" PRIx64
-             "): install the same package on all nodes", engine, n->opt.script_fingerprint);
+    snprintf(why, sizeof why,
+             "its script engine computes other results (fingerprint %016" PRIx64 ", here %016" PRIx64
+             "): install the same package on all nodes",
+             engine, n->opt.script_fingerprint);
     metrics_refused(&n->metrics, REFUSED_PEER_ENGINE);
     links_flush(n); /* the peer needs this node's fingerprint to log the reason too */
     links_drop(n, p, why);
@@ -147,7 +151,7 @@ void rules_told(struct node *n, struct node_peer *p, struct reader *r)
         refuse_engine(n, p, engine);
         return;
     }
-    n->divergence.repeat_ms = 0; /* the peer has none of this node's digests yet */
+    n->divergence.repeat_ms = 0;                  /* the peer has none of this node's digests yet */
     bool other = p->life != 0 && p->life != life; /* two processes, one incarnation */
     if (other || (p->life == 0 && began < p->blocks && !MUTANT("F14"))) {
         links_old_copy(n, p);
@@ -233,7 +237,9 @@ bool rules_upgrade(struct node *n, struct node_group *g, struct buf *reply)
         return false;
     }
     if (who != NULL && away) {
-        resp_error(reply, "BUSY", "%s cannot be reached, and every member must know version %u: start it or remove it, then ask again", who, rules);
+        resp_error(reply, "BUSY",
+                   "%s cannot be reached, and every member must know version %u: start it or remove it, then ask again",
+                   who, rules);
         return true;
     }
     if (who != NULL) {

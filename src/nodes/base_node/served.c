@@ -14,7 +14,7 @@
 /* Only services that some nodes may be without have a bit. */
 static const struct service *typed_service(uint32_t number)
 {
-    services_each(s) {
+    services_each (s) {
         if ((*s)->node_type != NULL && number-- == 0) {
             return *s;
         }
@@ -60,12 +60,12 @@ void served_names(uint32_t services, char separator, struct buf *out)
 static void spread(struct served *s, uint32_t groups)
 {
     s->all = s->n_classes == 0 ? served_everything() : 0;
-    services_each(v) {
+    services_each (v) {
         s->of[(*v)->id] = (struct group_span){0, groups};
     }
     for (uint32_t i = 0; i < s->n_classes; i++) {
         s->all |= s->classes[i].services;
-        services_each(v) {
+        services_each (v) {
             if (s->classes[i].services & served_bit(*v)) {
                 s->of[(*v)->id] = s->classes[i].groups;
             }
@@ -93,7 +93,8 @@ static void share_out(struct served *s, const uint64_t *sets, uint32_t groups)
     for (uint32_t left = groups - s->n_classes; left > 0 && s->n_classes > 0; left--) {
         uint32_t most = 0;
         for (uint32_t i = 1; i < s->n_classes; i++) {
-            bool more = count_of(sets[i]) * s->classes[most].groups.count > count_of(sets[most]) * s->classes[i].groups.count;
+            bool more =
+                count_of(sets[i]) * s->classes[most].groups.count > count_of(sets[most]) * s->classes[i].groups.count;
             most = more ? i : most;
         }
         s->classes[most].groups.count++;
@@ -170,7 +171,7 @@ static slice_t take_word(slice_t *text, const char *ends)
 
 static uint32_t bit_of_name(slice_t name)
 {
-    services_each(s) {
+    services_each (s) {
         if ((*s)->node_type != NULL && slice_eq(name, slice_str((*s)->node_type))) {
             return served_bit(*s);
         }
@@ -244,7 +245,8 @@ uint32_t served_by(const struct served *s, uint32_t serves)
     return has;
 }
 
-static void place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, struct group_span groups, uint32_t replicas, uint32_t *rows)
+static void place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, struct group_span groups, uint32_t replicas,
+                  uint32_t *rows)
 {
     uint32_t most = replicas < n ? replicas : n;
     uint32_t *placed = calloc((size_t)groups.count * most, sizeof *placed);
@@ -267,7 +269,8 @@ static uint32_t nodes_for(uint32_t services, const struct serving_node *nodes, u
     return count;
 }
 
-void served_place(const struct served *s, const struct serving_node *nodes, uint32_t n, uint32_t virtual_nodes, uint32_t groups, uint32_t replicas, uint32_t *rows)
+void served_place(const struct served *s, const struct serving_node *nodes, uint32_t n, uint32_t virtual_nodes,
+                  uint32_t groups, uint32_t replicas, uint32_t *rows)
 {
     const struct served_class all = {.groups = {0, groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
     uint32_t ids[NODE_MEMBERS_MAX] = {0};

@@ -33,8 +33,7 @@ void settled_init(struct group_settled *s)
 
 void settled_fini(struct group_settled *s)
 {
-    list_each_safe(it, &s->held)
-    {
+    list_each_safe (it, &s->held) {
         free(CONTAINER_OF(it, struct held_output, link));
     }
     settled_init(s);
@@ -136,8 +135,7 @@ static void release(struct node *n, struct node_group *g)
 {
     struct list due;
     list_init(&due);
-    list_each_safe(it, &g->settled.held)
-    {
+    list_each_safe (it, &g->settled.held) {
         struct held_output *h = CONTAINER_OF(it, struct held_output, link);
         if (settled_covers(n, g, h->index)) {
             g->settled.held_bytes -= h->len;
@@ -145,8 +143,7 @@ static void release(struct node *n, struct node_group *g)
             list_push_back(&due, it);
         }
     }
-    list_each_safe(it, &due)
-    {
+    list_each_safe (it, &due) {
         struct held_output *h = CONTAINER_OF(it, struct held_output, link);
         slice_t bytes = slice_of(h->bytes, h->len);
         if (h->send != NULL) {
@@ -190,8 +187,7 @@ void settled_advance(struct node *n, struct node_group *g)
         return;
     }
     uint64_t index = g->applied;
-    services_each(service)
-    {
+    services_each (service) {
         uint64_t of_service = (*service)->settled != NULL ? (*service)->settled(g) : UINT64_MAX;
         index = of_service < index ? of_service : index;
     }

@@ -1,5 +1,5 @@
-/* What a snapshot would say of a group's state now, as one digest: replicas that applied the same entries have the same (docs/internals/snapshots.md, "Order").
- * For checkers: the whole cut is made at once. */
+/* What a snapshot would say of a group's state now, as one digest: replicas that applied the same entries have the same
+ * (docs/internals/snapshots.md, "Order"). For checkers: the whole cut is made at once. */
 #include "nodes/base_node/proof.h"
 #include "nodes/node_state.h"
 
@@ -31,13 +31,13 @@ bool node_snapshot_digest(struct node *n, uint32_t group, uint8_t out[NODE_DIGES
         buf_put_u64(&head, g->proof->history.cutting);
         buf_put_u64(&head, g->proof->history.logged);
     }
-    services_each(s) {
+    services_each (s) {
         (*s)->machine->cut_begin(g->machine[(*s)->id], g->rules, &head, NULL);
     }
     crypto_generichash_state state;
     crypto_generichash_init(&state, NULL, 0, NODE_DIGEST_BYTES);
     crypto_generichash_update(&state, head.ptr, head.len);
-    services_each(s) {
+    services_each (s) {
         hash_cut(g->machine[(*s)->id], (*s)->machine, &state);
     }
     crypto_generichash_final(&state, out, NODE_DIGEST_BYTES);

@@ -1,19 +1,27 @@
-/* The log of a node is one queue of all groups' entries: it can only be cut as far as every group has a snapshot. So the group to snapshot is the
- * one that holds its end, busy or idle, and only once the log is as long as the state is large. Then each group is written once while
- * that much is logged: snapshots write at most one byte for a byte of the log, two while the state grows, at any size. */
+/* The log of a node is one queue of all groups' entries: it can only be cut as far as every group has a snapshot. So
+ * the group to snapshot is the one that holds its end, busy or idle, and only once the log is as long as the state is
+ * large. Then each group is written once while that much is logged: snapshots write at most one byte for a byte of the
+ * log, two while the state grows, at any size. */
 #include "nodes/base_node/snapshot_when.h"
 
 #include "utils/mutant.h"
 
 enum {
-    ROOM_SHARE = 4,                     /* the log takes at most this part of what it and the free room are together: snapshots need room, too */
-    DEAD_BYTES_MIN = 16 * 1024 * 1024,  /* less is not worth a snapshot while the disk has room */
-    LOW_BYTES_MIN = 64 * 1024,          /* less is not worth one even when it has none */
-    LOW_SHARE = 64,                     /* nor is less than this part of what the snapshot writes */
+    ROOM_SHARE =
+        4, /* the log takes at most this part of what it and the free room are together: snapshots need room, too */
+    DEAD_BYTES_MIN = 16 * 1024 * 1024, /* less is not worth a snapshot while the disk has room */
+    LOW_BYTES_MIN = 64 * 1024,         /* less is not worth one even when it has none */
+    LOW_SHARE = 64,                    /* nor is less than this part of what the snapshot writes */
 };
 
-static uint64_t more_of(uint64_t a, uint64_t b) { return a > b ? a : b; }
-static uint64_t less_of(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static uint64_t more_of(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+static uint64_t less_of(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
 
 uint64_t snapshot_log_bound(const struct snapshot_disk *d)
 {

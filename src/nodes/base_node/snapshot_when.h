@@ -1,5 +1,5 @@
-/* When a group is snapshotted: one rule for every size of state, log and disk (docs/internals/disk.md, "When a group is snapshotted"). Pure arithmetic. All
- * fields are bytes. */
+/* When a group is snapshotted: one rule for every size of state, log and disk (docs/internals/disk.md, "When a group is
+ * snapshotted"). Pure arithmetic. All fields are bytes. */
 #ifndef SYN_NODES_BASE_NODE_SNAPSHOT_WHEN_H
 #define SYN_NODES_BASE_NODE_SNAPSHOT_WHEN_H
 
@@ -16,9 +16,10 @@ struct snapshot_disk {
 };
 
 struct snapshot_group {
-    uint64_t log;       /* from its first entry that no snapshot covers to the end of the log, entries of other groups included; 0: it has none */
-    uint64_t state;     /* of its newest snapshot */
-    uint64_t dead;      /* on the disk only because its newest snapshot has or names it */
+    uint64_t log;   /* from its first entry that no snapshot covers to the end of the log, entries of other groups
+                       included; 0: it has none */
+    uint64_t state; /* of its newest snapshot */
+    uint64_t dead;  /* on the disk only because its newest snapshot has or names it */
 };
 
 /* How long the log may become before the groups that hold its oldest entries are snapshotted. */

@@ -1,4 +1,5 @@
-/* What this node takes as a group's leader, of its own requests and of those that others forward: a write goes into the log, unless its service has another place for it.
+/* What this node takes as a group's leader, of its own requests and of those that others forward: a write goes into the
+ * log, unless its service has another place for it.
  *
  * Not responsible for: requests on their way to a leader, nor for their answers (base_node/requests.c). */
 #include "nodes/base_node/take.h"
@@ -46,9 +47,12 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
             s->proposed(n, g, &a);
         }
         return FORWARD_OK;
-    case PROPOSE_BUSY: return FORWARD_BUSY;
-    case PROPOSE_NOT_LEADER: return FORWARD_NOT_LEADER;
-    default: return FORWARD_NOT_READY;
+    case PROPOSE_BUSY:
+        return FORWARD_BUSY;
+    case PROPOSE_NOT_LEADER:
+        return FORWARD_NOT_LEADER;
+    default:
+        return FORWARD_NOT_READY;
     }
 }
 

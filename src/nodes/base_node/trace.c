@@ -1,4 +1,5 @@
-/* See trace.h. Events of other nodes are parsed and written anew: whatever a node says, a watcher gets JSON, and the name of the node that said it. */
+/* See trace.h. Events of other nodes are parsed and written anew: whatever a node says, a watcher gets JSON, and the
+ * name of the node that said it. */
 #include "nodes/base_node/trace.h"
 
 #include "communication/json_join.h"
@@ -72,7 +73,10 @@ void trace_end(struct node *n)
     }
 }
 
-struct heard { struct node *n; const char *node; };
+struct heard {
+    struct node *n;
+    const char *node;
+};
 
 static void take_event(void *arg, slice_t object)
 {

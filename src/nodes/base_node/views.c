@@ -1,7 +1,8 @@
 /* See views.h. Not responsible for watchers and what they are sent (doors/http_events.c).
  *
- * The node where somebody watches asks all others once a second (PEER_WATCH) and has their parts a round trip later (PEER_VIEW). Whoever was asked goes on
- * telling events until WATCH_MS after the last question, so that nobody has to say goodbye. Nodes of older programs are not asked. */
+ * The node where somebody watches asks all others once a second (PEER_WATCH) and has their parts a round trip later
+ * (PEER_VIEW). Whoever was asked goes on telling events until WATCH_MS after the last question, so that nobody has to
+ * say goodbye. Nodes of older programs are not asked. */
 #include "nodes/base_node/views.h"
 
 #include "communication/json_join.h"
@@ -14,7 +15,7 @@ enum { ROUND_MS = 1000, WAIT_MS = 500, FRESH_MS = 400, WATCH_MS = 3500, ROWS_JOI
 
 const struct view *view_at(uint32_t i)
 {
-    services_each(s) {
+    services_each (s) {
         if ((*s)->view != NULL && i-- == 0) {
             return (*s)->view;
         }
@@ -98,11 +99,14 @@ static void join(struct node *n, uint32_t i)
     for (uint32_t at = 0; at < n->opt.n_members; at++) { /* in the order of members, so that nothing jumps */
         const struct node_member *m = &n->opt.members[at];
         const struct node_peer *p = m->id == n->opt.self ? NULL : node_peer_of(n, m->id);
-        const struct view_part *part = m->id == n->opt.self ? &w->own[i] : p != NULL && peer_linked(p) ? &w->parts[(p - n->peers) * VIEWS_MAX + i] : NULL;
+        const struct view_part *part = m->id == n->opt.self          ? &w->own[i]
+                                       : p != NULL && peer_linked(p) ? &w->parts[(p - n->peers) * VIEWS_MAX + i]
+                                                                     : NULL;
         if (part == NULL || part->at_ms == 0 || n->now_ms - part->at_ms > WATCH_MS) {
             continue;
         }
-        bool taken = v->kind == VIEW_EACH ? json_join_item(&j, "nodes", "node", m->name, buf_slice(&part->text)) : json_join_add(&j, buf_slice(&part->text));
+        bool taken = v->kind == VIEW_EACH ? json_join_item(&j, "nodes", "node", m->name, buf_slice(&part->text))
+                                          : json_join_add(&j, buf_slice(&part->text));
         if (!taken) {
             metrics_refused(&n->metrics, REFUSED_PEER);
         }
@@ -127,7 +131,8 @@ static void join_complete(struct node *n)
         bool complete = (w->waits & 1u << i) != 0;
         for (uint32_t at = 0; complete && at < n->n_peers; at++) {
             bool comes = is_asked(&n->peers[at]) && (views_of_others(n, w->waits) & 1u << i) != 0;
-            complete = !comes || w->parts[at * VIEWS_MAX + i].at_ms >= w->asked_ms || n->now_ms - w->asked_ms >= WAIT_MS;
+            complete =
+                !comes || w->parts[at * VIEWS_MAX + i].at_ms >= w->asked_ms || n->now_ms - w->asked_ms >= WAIT_MS;
         }
         if (complete) {
             w->waits &= ~(1u << i);

@@ -1,4 +1,5 @@
-/* The cache as a service of the node (service.h): the memory of its keys, what begins and ends with a replica, and which requests go where. */
+/* The cache as a service of the node (service.h): the memory of its keys, what begins and ends with a replica, and
+ * which requests go where. */
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/base_node/links.h"
@@ -31,9 +32,18 @@ struct scripts *cache_scripts(struct node *n)
 static void *create(struct node *n, uint32_t group)
 {
     uint32_t members = consensus_doubts(n->opt.protocol) ? n->opt.n_members : 0;
-    struct cache_sm_options o = {.members = members, .group = group, .hash_key = n->opt.cluster_key, .own_key = n->hash_key, .scripts = cache_scripts(n),
-                                 .memory_bytes = MEMORY_AT_FIRST / node_groups_of(n, SERVICE_CACHE).count, .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
-                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS), .bounds = n->opt.bounds, .other = cache_call_other, .other_type = cache_sm_other_type, .other_arg = &n->groups[group]};
+    struct cache_sm_options o = {.members = members,
+                                 .group = group,
+                                 .hash_key = n->opt.cluster_key,
+                                 .own_key = n->hash_key,
+                                 .scripts = cache_scripts(n),
+                                 .memory_bytes = MEMORY_AT_FIRST / node_groups_of(n, SERVICE_CACHE).count,
+                                 .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
+                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS),
+                                 .bounds = n->opt.bounds,
+                                 .other = cache_call_other,
+                                 .other_type = cache_sm_other_type,
+                                 .other_arg = &n->groups[group]};
     o.directory_keys = members == 0 ? DIRECTORY_KEYS / node_groups_of(n, SERVICE_CACHE).count : 0; /* PBFT has none. */
     return cache_sm_new(&o);
 }
@@ -100,9 +110,18 @@ static bool restore_end(void *sm)
 }
 
 static const struct machine MACHINE = {
-    .create = create, .free = destroy, .set_rules = set_rules, .set_downtime = set_downtime, .digest = digest, .weight = weight,
+    .create = create,
+    .free = destroy,
+    .set_rules = set_rules,
+    .set_downtime = set_downtime,
+    .digest = digest,
+    .weight = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
+    .cut_begin = begin_cut,
+    .cut_step = step_cut,
+    .cut_abort = abort_cut,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
 };
 
 /* --- node */
@@ -118,7 +137,8 @@ static void flush(struct node *n)
     cache_flush_links(n);
 }
 
-/* With write-back: dirty lines go to memory while their homes can take them. Nodes that stop in the same moment wait for one another's. */
+/* With write-back: dirty lines go to memory while their homes can take them. Nodes that stop in the same moment wait
+ * for one another's. */
 static bool busy(struct node *n, uint64_t since_ms)
 {
     return n->opt.cache_back && (!cacher_flush_all(cache_here(n)->cacher) || since_ms < FLUSH_MS_MIN);
@@ -225,8 +245,9 @@ static void proposed(struct node *n, struct node_group *g, const struct asked *a
     }
 }
 
-/* Who writes behind memory's back could make a WATCH of it worthless: with write-back the key has no owner then. And who watches reads next: where an older copy is left,
- * for want of a link say, that would be taken for what was watched. */
+/* Who writes behind memory's back could make a WATCH of it worthless: with write-back the key has no owner then. And
+ * who watches reads next: where an older copy is left, for want of a link say, that would be taken for what was
+ * watched. */
 static bool must_settle(const struct node *n, const struct node_group *g, slice_t query)
 {
     struct reader r = reader_of(query);
@@ -238,7 +259,8 @@ static bool must_settle(const struct node *n, const struct node_group *g, slice_
     return h == NULL || (n->opt.cache_back && !home_settle(h, key)) || !home_is_read_anew(h, key);
 }
 
-static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum answer_kind *kind)
+static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
+                               enum answer_kind *kind)
 {
     if (must_settle(n, g, operation(buf_slice(&rd->query)))) {
         reads_come_again(n, rd);
@@ -264,7 +286,8 @@ static struct answer_form form(bool query, slice_t asked)
     return cache_answer(query, operation(asked));
 }
 
-/* Was it told to come again when the owners of its keys have given them up? Also said by a leader that has just begun. */
+/* Was it told to come again when the owners of its keys have given them up? Also said by a leader that has just begun.
+ */
 static bool settles(slice_t payload)
 {
     return payload.ptr[1] != CACHE_ENTRY_BATCH;
@@ -277,12 +300,53 @@ static bool may_ask(const struct node_group *g, const struct applied *e)
 }
 
 const struct service CACHE_SERVICE = {
-    .name = "cache", .node_type = "cache_node", .id = SERVICE_CACHE, .machine = &MACHINE, .counter = &cache_counter, .view = &CACHE_VIEW, .transacts = &CACHE_TRANSACTS, .node_bytes = sizeof(struct node_cache), .group_bytes = sizeof(struct group_cache),
-    .open = cacher_open, .close = cacher_close, .clock = tell_time, .turn = cache_turn, .flush = flush, .timers = cache_timers, .deadline_ms = cache_deadline, .busy = busy,
-    .watched = watched, .check = check, .on_peer = on_peer, .peer_lost = doors_cache_unlinked,
-    .host = host, .unhost = unhost, .ended = home_elsewhere, .replace = cache_end_memory, .count = cache_count, .leader_changed = cache_leader_changed, .leader_told = home_elsewhere,
-    .settled = settled, .reveals = reveals,
-    .lead = cache_lead, .duty_of = housekeeping, .is_costly = script_budget_is_costly,
-    .may_ask = may_ask, .apply = script_budget_apply, .key_changed = cache_key_changed, .has_string = cache_has_string, .propose_due = propose_due, .next_due_ms = cache_next_due_ms, .wake_ms = cache_wake_ms,
-    .space = space, .take = take, .proposed = proposed, .query = query, .form = form, .any_first_byte = true, .settles = settles, .inspect = cache_inspect, .renew = cache_renew,
+    .name = "cache",
+    .node_type = "cache_node",
+    .id = SERVICE_CACHE,
+    .machine = &MACHINE,
+    .counter = &cache_counter,
+    .view = &CACHE_VIEW,
+    .transacts = &CACHE_TRANSACTS,
+    .node_bytes = sizeof(struct node_cache),
+    .group_bytes = sizeof(struct group_cache),
+    .open = cacher_open,
+    .close = cacher_close,
+    .clock = tell_time,
+    .turn = cache_turn,
+    .flush = flush,
+    .timers = cache_timers,
+    .deadline_ms = cache_deadline,
+    .busy = busy,
+    .watched = watched,
+    .check = check,
+    .on_peer = on_peer,
+    .peer_lost = doors_cache_unlinked,
+    .host = host,
+    .unhost = unhost,
+    .ended = home_elsewhere,
+    .replace = cache_end_memory,
+    .count = cache_count,
+    .leader_changed = cache_leader_changed,
+    .leader_told = home_elsewhere,
+    .settled = settled,
+    .reveals = reveals,
+    .lead = cache_lead,
+    .duty_of = housekeeping,
+    .is_costly = script_budget_is_costly,
+    .may_ask = may_ask,
+    .apply = script_budget_apply,
+    .key_changed = cache_key_changed,
+    .has_string = cache_has_string,
+    .propose_due = propose_due,
+    .next_due_ms = cache_next_due_ms,
+    .wake_ms = cache_wake_ms,
+    .space = space,
+    .take = take,
+    .proposed = proposed,
+    .query = query,
+    .form = form,
+    .any_first_byte = true,
+    .settles = settles,
+    .inspect = cache_inspect,
+    .renew = cache_renew,
 };

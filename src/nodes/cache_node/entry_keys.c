@@ -1,4 +1,5 @@
-/* What can be read from an entry of the cache before it is applied: which keys it writes, and whether memory is smaller behind it. */
+/* What can be read from an entry of the cache before it is applied: which keys it writes, and whether memory is smaller
+ * behind it. */
 #include "nodes/cache_node/group_cache.h"
 
 enum { KEYS_FIRST_BYTES = 1000 }; /* room for those of most batches, so that it need not grow in steps */
@@ -33,7 +34,8 @@ bool cache_shrinks(slice_t op)
     struct reader r = reader_of(op);
     uint8_t kind = reader_u8(&r);
     if (kind != CACHE_ENTRY_BATCH) {
-        return kind == CACHE_ENTRY_CLEAR || kind == CACHE_ENTRY_DUE || kind == CACHE_ENTRY_UNHOLD || kind == CACHE_ENTRY_UNFILL;
+        return kind == CACHE_ENTRY_CLEAR || kind == CACHE_ENTRY_DUE || kind == CACHE_ENTRY_UNHOLD ||
+               kind == CACHE_ENTRY_UNFILL;
     }
     reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r); /* the request's head, the wall time */
     uint32_t n = reader_u32(&r);

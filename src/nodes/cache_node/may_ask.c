@@ -1,28 +1,26 @@
-/* What a node may ask of keys where replicas may lie. A lying one can then do what one of its clients could, and no more.
+/* What a node may ask of keys where replicas may lie. A lying one can then do what one of its clients could, and no
+ * more.
  *
- * Every entry of a client bears the origin of the node that asks. Whether the rest of it is well formed, memory looks itself (cache_sm_apply); what a command does is computed
- * from the state and log time there. The wall time in an entry matters for EXPIREAT and its like alone: by another one the key goes when a client could have said. */
+ * Every entry of a client bears the origin of the node that asks. Whether the rest of it is well formed, memory looks
+ * itself (cache_sm_apply); what a command does is computed from the state and log time there. The wall time in an entry
+ * matters for EXPIREAT and its like alone: by another one the key goes when a client could have said. */
 #include "nodes/cache_node/may_ask.h"
 
 #include "nodes/base_node/asker.h"
 #include "nodes/cache_node/machine/cache_sm.h"
 
 static const uint8_t KINDS[CACHE_ENTRY_MAX] = {
-    [CACHE_ENTRY_BATCH] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_ATOMIC] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_FLUSH] = CACHE_ASK_NOBODY,  /* any value, acknowledged long ago */
-    [CACHE_ENTRY_FENCE] = CACHE_ASK_NOBODY,
-    [CACHE_ENTRY_HOLD] = CACHE_ASK_NOBODY,
-    [CACHE_ENTRY_UNHOLD] = CACHE_ASK_NOBODY,
-    [CACHE_ENTRY_DUE] = CACHE_ASK_BARE,      /* takes what is over by log time */
-    [CACHE_ENTRY_CLEAR] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_LEASE] = CACHE_ASK_CLIENT,
+    [CACHE_ENTRY_BATCH] = CACHE_ASK_CLIENT,  [CACHE_ENTRY_ATOMIC] = CACHE_ASK_CLIENT,
+    [CACHE_ENTRY_FLUSH] = CACHE_ASK_NOBODY, /* any value, acknowledged long ago */
+    [CACHE_ENTRY_FENCE] = CACHE_ASK_NOBODY,  [CACHE_ENTRY_HOLD] = CACHE_ASK_NOBODY,
+    [CACHE_ENTRY_UNHOLD] = CACHE_ASK_NOBODY, [CACHE_ENTRY_DUE] = CACHE_ASK_BARE, /* takes what is over by log time */
+    [CACHE_ENTRY_CLEAR] = CACHE_ASK_CLIENT,  [CACHE_ENTRY_LEASE] = CACHE_ASK_CLIENT,
     [CACHE_ENTRY_UNFILL] = CACHE_ASK_CLIENT, /* as DEL does */
     [CACHE_ENTRY_BOUND] = CACHE_ASK_NOBODY,  /* VOTE takes its place */
-    [CACHE_ENTRY_ORDER] = CACHE_ASK_BARE,    /* once, before the first key. It is secret to clients; whoever is a member knows it in any case */
-    [CACHE_ENTRY_VOTE] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_PART] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_REFILL] = CACHE_ASK_BARE,   /* a lying node can only make other entries wait for scripts */
+    [CACHE_ENTRY_ORDER] = CACHE_ASK_BARE,    /* once, before the first key. It is secret to clients; whoever is a member
+                                                knows it in any case */
+    [CACHE_ENTRY_VOTE] = CACHE_ASK_CLIENT,   [CACHE_ENTRY_PART] = CACHE_ASK_CLIENT,
+    [CACHE_ENTRY_REFILL] = CACHE_ASK_BARE, /* a lying node can only make other entries wait for scripts */
 };
 
 enum cache_may_ask cache_may_ask_kind(uint32_t kind)
@@ -41,5 +39,6 @@ bool cache_may_ask(slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
     enum cache_may_ask may = cache_may_ask_kind(reader_u8(&r));
-    return !is_transaction(op) && (may == CACHE_ASK_BARE || (may == CACHE_ASK_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
+    return !is_transaction(op) &&
+           (may == CACHE_ASK_BARE || (may == CACHE_ASK_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
 }

@@ -1,10 +1,12 @@
-/* Keys in a cluster whose replicas may lie: no node holds lines, and whoever is asked answers from its own replica (docs/internals/cache.md, "Without lines").
+/* Keys in a cluster whose replicas may lie: no node holds lines, and whoever is asked answers from its own replica
+ * (docs/internals/cache.md, "Without lines").
  *
- * What a node's clients ask of a group in one turn is one entry of its log. Writes are in it. Reads are not: they look at this replica right after the entry was applied,
- * before the next one is. So nothing that was acknowledged before they came is missing, wherever it was written.
+ * What a node's clients ask of a group in one turn is one entry of its log. Writes are in it. Reads are not: they look
+ * at this replica right after the entry was applied, before the next one is. So nothing that was acknowledged before
+ * they came is missing, wherever it was written.
  *
- * Invariant: W1 a client reads what it wrote before in its pipeline, and nothing of what it writes after: a write goes into a later entry than a read of the same
- * client and key, and a node's entries are applied in its order. */
+ * Invariant: W1 a client reads what it wrote before in its pipeline, and nothing of what it writes after: a write goes
+ * into a later entry than a read of the same client and key, and a node's entries are applied in its order. */
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/base_node/asker.h"
@@ -20,7 +22,8 @@ static uint32_t reader_bit(struct cache_place at, uint64_t who)
     return (uint32_t)(hash_u64(who ^ (uint64_t)at.hash << 32) % READERS);
 }
 
-void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, enum cache_access access, uint64_t cookie, uint64_t who)
+void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, enum cache_access access,
+               uint64_t cookie, uint64_t who)
 {
     if (!cache_here(n)->ordered) {
         cacher_op_at(cache_here(n)->cacher, at, key, op, access, cookie);
@@ -71,7 +74,8 @@ static void read_here(struct node *n, struct node_group *g, uint64_t cookie, sli
     struct cache_item item;
     uint64_t version;
     cache_sm_get(cache_machine(g), key, g->applied_time, &item, &version);
-    if (item.value.len < bound_of(n->opt.bounds, BOUND_LARGE_BYTES) || doors_cache_takes(n, cookie, g->id, key, op, item.value.len)) {
+    if (item.value.len < bound_of(n->opt.bounds, BOUND_LARGE_BYTES) ||
+        doors_cache_takes(n, cookie, g->id, key, op, item.value.len)) {
         buf_clear(&c->reply);
         cache_op_run(op, &item, (struct cache_clock){g->applied_time, n->wall_ms}, &c->change, &c->reply);
         doors_cache_reply(n, cookie, buf_slice(&c->reply));
@@ -155,12 +159,14 @@ void cache_ordered_applied(struct node *n, struct node_group *g, slice_t op, con
     }
 }
 
-/* Where no leader is believed each node says what its own setting says, and the bound is the one in the middle (cache_sm_votes.c). */
+/* Where no leader is believed each node says what its own setting says, and the bound is the one in the middle
+ * (cache_sm_votes.c). */
 void cache_vote_bound(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
     uint64_t want = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
-    if (want == 0 || !own_entry_may(n, g, &q->bound) || cache_sm_vote(cache_machine(g), origin_place(n->origin)) == want) {
+    if (want == 0 || !own_entry_may(n, g, &q->bound) ||
+        cache_sm_vote(cache_machine(g), origin_place(n->origin)) == want) {
         return;
     }
     struct buf e = {0};

@@ -5,7 +5,7 @@
 
 const char *cache_other_type(const struct node_group *g, slice_t key, bool named)
 {
-    services_each(s) {
+    services_each (s) {
         const struct keys *k = (*s)->keys;
         if (k != NULL && g->rules >= k->rules && k->has(g, key) >= (named ? KEY_NAMED : KEY_THERE)) {
             return k->type;

@@ -1,4 +1,5 @@
-/* Keys of a cluster that goes on from a backup. No node of the old one has a lease any more that a home would have to wait for. */
+/* Keys of a cluster that goes on from a backup. No node of the old one has a lease any more that a home would have to
+ * wait for. */
 #include "nodes/base_node/renew.h"
 
 #include "nodes/cache_node/group_cache.h"

@@ -1,4 +1,5 @@
-/* Commands that scripts call and that are another service's: found by the tables of the services (service.h, struct callable). */
+/* Commands that scripts call and that are another service's: found by the tables of the services (service.h, struct
+ * callable). */
 #include "nodes/cache_node/script_calls.h"
 
 #include "nodes/cache_node/group_cache.h"
@@ -8,7 +9,7 @@
 
 static const struct callable *find(slice_t name)
 {
-    services_each(s) {
+    services_each (s) {
         const struct callable *c = (*s)->transacts != NULL ? (*s)->transacts->callables : NULL;
         for (; c != NULL && c->name != NULL; c++) {
             if (slice_ieq(name, c->name)) {
@@ -21,7 +22,7 @@ static const struct callable *find(slice_t name)
 
 const char *cache_callable_name(uint32_t i)
 {
-    services_each(s) {
+    services_each (s) {
         const struct callable *c = (*s)->transacts != NULL ? (*s)->transacts->callables : NULL;
         for (; c != NULL && c->name != NULL; c++) {
             if (i-- == 0) {

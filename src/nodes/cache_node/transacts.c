@@ -30,7 +30,8 @@ void cache_together_begin(struct buf *all, enum cache_multi kind, uint64_t wall_
 void cache_together_add(struct buf *all, slice_t atomic)
 {
     static const uint8_t named = CACHE_NAMED;
-    struct reader r = reader_of(slice_of(atomic.ptr + HEAD_BYTES, atomic.len - HEAD_BYTES)), keys = reader_of(slice_of(atomic.ptr + COUNT_AT, atomic.len - COUNT_AT));
+    struct reader r = reader_of(slice_of(atomic.ptr + HEAD_BYTES, atomic.len - HEAD_BYTES)),
+                  keys = reader_of(slice_of(atomic.ptr + COUNT_AT, atomic.len - COUNT_AT));
     uint32_t n = reader_u32(&keys);
     buf_put_bytes(all, reader_bytes(&keys));
     reader_bytes(&keys);
@@ -60,12 +61,14 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
     return op.ptr[0] == CACHE_ENTRY_ATOMIC || op.ptr[0] == CACHE_ENTRY_BATCH;
 }
 
-/* Its head names nobody: the transaction is answered, not this part. One with another node's number would answer a request of that node. */
+/* Its head names nobody: the transaction is answered, not this part. One with another node's number would answer a
+ * request of that node. */
 static bool may_ask(const struct node_group *g, const struct applied *e)
 {
     static const uint8_t nobody[HEAD_BYTES - 1];
     (void)g;
-    return e->op.len > HEAD_BYTES && e->op.ptr[0] == CACHE_ENTRY_ATOMIC && memcmp(e->op.ptr + 1, nobody, sizeof nobody) == 0;
+    return e->op.len > HEAD_BYTES && e->op.ptr[0] == CACHE_ENTRY_ATOMIC &&
+           memcmp(e->op.ptr + 1, nobody, sizeof nobody) == 0;
 }
 
 static bool is_any_key(slice_t op)
@@ -85,11 +88,13 @@ static bool is_named(struct reader r, uint32_t n, slice_t key)
     return is;
 }
 
-/* What has the name may be no key yet, and become one in the same entry, before or after the command: by another service's part of the transaction. */
+/* What has the name may be no key yet, and become one in the same entry, before or after the command: by another
+ * service's part of the transaction. */
 static bool is_or_becomes_other(const struct node_group *g, const struct applied *e, slice_t key, slice_t op)
 {
     bool is = cache_other_type(g, key, false) != NULL;
-    return is ? !cache_op_asks_other(op) : cache_other_type(g, key, true) != NULL && transaction_makes_key(e->together, g, key);
+    return is ? !cache_op_asks_other(op)
+              : cache_other_type(g, key, true) != NULL && transaction_makes_key(e->together, g, key);
 }
 
 /* A command for keys of any type would change nothing where another service has the key. */
@@ -110,7 +115,9 @@ static bool meets_other_key(const struct node_group *g, const struct applied *e,
         uint64_t version;
         cache_sm_get(cache_machine(g), key, e->time_ms, &string, &version);
         if (!string.exists && !is_named(all, i, key)) {
-            resp_error(why, "ERR", "'%.*s' is a %s: in a transaction DEL, EXPIRE, TTL, RENAME and the like take strings alone. Nothing was done: send them before it or behind it",
+            resp_error(why, "ERR",
+                       "'%.*s' is a %s: in a transaction DEL, EXPIRE, TTL, RENAME and the like take strings alone. "
+                       "Nothing was done: send them before it or behind it",
                        shown_length(key), (const char *)key.ptr, cache_other_type(g, key, true));
             return true;
         }
@@ -127,13 +134,30 @@ static enum standing stands(const struct node_group *g, const struct applied *e,
         return STANDS_REFUSED;
     }
     switch (cache_sm_stands(cache_machine(g), e->time_ms, e->op)) {
-    case CACHE_STANDS: return STANDS;
-    case CACHE_HAS_CHANGED: return STANDS_NOT;
-    case CACHE_IS_FENCED: resp_error(why, "FENCED", "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction was done"); return STANDS_REFUSED;
-    case CACHE_HAS_NO_ROOM: resp_error(why, "OOM", "command not allowed when used memory > 'maxmemory': nothing of the transaction was done"); return STANDS_REFUSED;
-    case CACHE_SAYS_TOO_MUCH: resp_error(why, "LIMIT", "the answers of the transaction would have more than 3 MiB: nothing was done, read less at a time"); return STANDS_REFUSED;
-    case CACHE_DOES_TOO_MUCH: resp_error(why, "LIMIT", "the transaction would go through more than 64 MiB of values: nothing was done, do it in parts"); return STANDS_REFUSED;
-    case CACHE_IS_NONE: resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done"); return STANDS_REFUSED;
+    case CACHE_STANDS:
+        return STANDS;
+    case CACHE_HAS_CHANGED:
+        return STANDS_NOT;
+    case CACHE_IS_FENCED:
+        resp_error(
+            why, "FENCED",
+            "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction was done");
+        return STANDS_REFUSED;
+    case CACHE_HAS_NO_ROOM:
+        resp_error(why, "OOM",
+                   "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
+        return STANDS_REFUSED;
+    case CACHE_SAYS_TOO_MUCH:
+        resp_error(why, "LIMIT",
+                   "the answers of the transaction would have more than 3 MiB: nothing was done, read less at a time");
+        return STANDS_REFUSED;
+    case CACHE_DOES_TOO_MUCH:
+        resp_error(why, "LIMIT",
+                   "the transaction would go through more than 64 MiB of values: nothing was done, do it in parts");
+        return STANDS_REFUSED;
+    case CACHE_IS_NONE:
+        resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
+        return STANDS_REFUSED;
     }
     SYN_UNREACHABLE();
 }
@@ -162,7 +186,8 @@ static void heard(struct node *n, struct conn *c, slice_t all, uint64_t index)
     }
 }
 
-const struct transacts CACHE_TRANSACTS = {.join = join, .may_ask = may_ask, .stands = stands, .apply = apply, .dropped = dropped, .heard = heard};
+const struct transacts CACHE_TRANSACTS = {
+    .join = join, .may_ask = may_ask, .stands = stands, .apply = apply, .dropped = dropped, .heard = heard};
 
 void cache_put_one(struct buf *out, slice_t key, slice_t op)
 {

@@ -6,7 +6,8 @@
 #include "nodes/service.h"
 
 extern const struct transacts CACHE_TRANSACTS;
-/* An ATOMIC entry of several commands over several keys each, which are ATOMIC entries themselves. kind: ALL or SCRIPTS. */
+/* An ATOMIC entry of several commands over several keys each, which are ATOMIC entries themselves. kind: ALL or
+ * SCRIPTS. */
 void cache_together_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms);
 void cache_together_add(struct buf *all, slice_t atomic);
 void cache_put_one(struct buf *out, slice_t key, slice_t op);

@@ -1,5 +1,5 @@
-/* Writes through: all of a turn for one group, under load of a wave (base_node/pace.h), are one request and one entry of its log.
- * Where no node holds lines, reads go with them (cache_node/ordered.c).
+/* Writes through: all of a turn for one group, under load of a wave (base_node/pace.h), are one request and one entry
+ * of its log. Where no node holds lines, reads go with them (cache_node/ordered.c).
  *
  * Invariant: C2 every write that the cacher handed out is answered, and the cacher hears of its end, exactly once. */
 #include "nodes/base_node/requests.h"
@@ -26,11 +26,13 @@ void cache_batch_free(struct node *n, struct cache_batch *b)
 static bool refused_by_memory(slice_t resp, uint64_t before, uint64_t version)
 {
     static const char oom[] = "-OOM ", busy[] = "-BUSY "; /* parts of a value are not there */
-    bool refused = resp.len >= sizeof busy - 1 && (memcmp(resp.ptr, oom, sizeof oom - 1) == 0 || memcmp(resp.ptr, busy, sizeof busy - 1) == 0);
+    bool refused = resp.len >= sizeof busy - 1 &&
+                   (memcmp(resp.ptr, oom, sizeof oom - 1) == 0 || memcmp(resp.ptr, busy, sizeof busy - 1) == 0);
     return before == version && (refused || reply_refuses_other(resp));
 }
 
-static void write_failed(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op, struct answer a)
+static void write_failed(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op,
+                         struct answer a)
 {
     bool unsure = a.kind == ANSWER_UNCERTAIN;
     if (unsure) {
@@ -42,9 +44,10 @@ static void write_failed(struct node *n, const struct cache_batch *b, uint64_t c
     }
 }
 
-/* The answer to one write: its client's, then the cacher's. Who sent it again does not own the line: its home takes the second one for a new write, and the line
- * from its writer. */
-static void write_done(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op, uint64_t epoch, bool sent_again, struct reader *r)
+/* The answer to one write: its client's, then the cacher's. Who sent it again does not own the line: its home takes the
+ * second one for a new write, and the line from its writer. */
+static void write_done(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op,
+                       uint64_t epoch, bool sent_again, struct reader *r)
 {
     slice_t resp = reader_bytes(r);
     uint64_t before = reader_u64(r), version = reader_u64(r);
@@ -59,7 +62,8 @@ static void write_done(struct node *n, const struct cache_batch *b, uint64_t coo
         return;
     }
     enum cacher_outcome done = owned ? CACHER_DONE_OWNED : CACHER_DONE;
-    cacher_wrote(cache_here(n)->cacher, b->group, key, op, refused_by_memory(resp, before, version) ? CACHER_UNSURE : done, epoch, before, version, seq);
+    cacher_wrote(cache_here(n)->cacher, b->group, key, op,
+                 refused_by_memory(resp, before, version) ? CACHER_UNSURE : done, epoch, before, version, seq);
 }
 
 /* Their lines have left the processor's caches while the writes were on their way. */
@@ -148,7 +152,8 @@ void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64
     cache_put_op(&b->ops, key, op);
     buf_put_u64(&b->cookies, cookie);
     b->n++;
-    b->wave = cache_here(n)->ordered ? 0 : pace_add(&cache_here(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
+    b->wave =
+        cache_here(n)->ordered ? 0 : pace_add(&cache_here(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
     if (b->ops.len > BATCH_BYTES_MAX) {
         group_cache(&n->groups[group])->batch = NULL; /* the next begins another; both leave together */
     }

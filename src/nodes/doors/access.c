@@ -1,7 +1,8 @@
 /* Who may do what: the one place that is asked, for RESP and HTTP alike.
  *
- * A connection is a user's (nodes/access/), and a user has rights by command, by category and by name: names.c finds the keys, topics and resources among the arguments. Paths of HTTP that run
- * no command name one that shows the same (http_lacks_right). */
+ * A connection is a user's (nodes/access/), and a user has rights by command, by category and by name: names.c finds
+ * the keys, topics and resources among the arguments. Paths of HTTP that run no command name one that shows the same
+ * (http_lacks_right). */
 #include "nodes/doors/access.h"
 
 #include "nodes/access/accounts.h"
@@ -28,7 +29,8 @@ uint64_t access_id_user(const struct call *c)
 bool access_path_is_open(const struct http_request *r)
 {
     static const char manual[] = "/docs/", console[] = "/console/";
-    return slice_eq(r->path, SLICE_LIT("/readyz")) || slice_eq(r->path, SLICE_LIT("/livez")) || slice_eq(r->path, SLICE_LIT("/metrics")) ||
+    return slice_eq(r->path, SLICE_LIT("/readyz")) || slice_eq(r->path, SLICE_LIT("/livez")) ||
+           slice_eq(r->path, SLICE_LIT("/metrics")) ||
            (r->path.len >= sizeof manual && memcmp(r->path.ptr, manual, sizeof manual - 1) == 0) ||
            (r->path.len >= sizeof console && memcmp(r->path.ptr, console, sizeof console - 1) == 0);
 }
@@ -36,7 +38,8 @@ bool access_path_is_open(const struct http_request *r)
 bool access_has_outside(const struct http_request *r)
 {
     slice_t details;
-    return slice_eq(r->path, SLICE_LIT("/health")) || (slice_eq(r->path, SLICE_LIT("/")) && !http_query(r, "cluster", &details));
+    return slice_eq(r->path, SLICE_LIT("/health")) ||
+           (slice_eq(r->path, SLICE_LIT("/")) && !http_query(r, "cluster", &details));
 }
 
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name)
@@ -47,7 +50,8 @@ bool access_may(const struct node *n, const struct conn *c, const char *command,
     const slice_t argv[] = {slice_str(command), name != NULL ? *name : SLICE_NONE};
     const struct access_catalogue *k = access_here(n)->catalogue;
     struct access_refusal no;
-    return access_rights_allow(&c->account->rights, k, k->entries[access_number(k, argv[0])].cmd, argv, name != NULL ? 2 : 1, &no);
+    return access_rights_allow(&c->account->rights, k, k->entries[access_number(k, argv[0])].cmd, argv,
+                               name != NULL ? 2 : 1, &no);
 }
 
 bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name)
@@ -78,7 +82,10 @@ static bool refuse_subscribed(struct call *c)
     }
     char name[COMMAND_NAME_MAX + 1];
     command_lower(c->cmd, name);
-    call_error(c, "ERR", "Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", name);
+    call_error(
+        c, "ERR",
+        "Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+        name);
     return true;
 }
 
@@ -95,7 +102,9 @@ static bool refuse_stranger(struct call *c)
 /* Redis' words. */
 static bool refuse_by_rights(struct call *c)
 {
-    static const enum acl_reason reasons[] = {[ACCESS_NO_COMMAND] = ACL_REASON_COMMAND, [ACCESS_NO_KEY] = ACL_REASON_KEY, [ACCESS_NO_CHANNEL] = ACL_REASON_CHANNEL};
+    static const enum acl_reason reasons[] = {[ACCESS_NO_COMMAND] = ACL_REASON_COMMAND,
+                                              [ACCESS_NO_KEY] = ACL_REASON_KEY,
+                                              [ACCESS_NO_CHANNEL] = ACL_REASON_CHANNEL};
     const struct access_account *a = c->conn->account;
     struct access_refusal no;
     if (access_rights_allow(&a->rights, access_here(c->n)->catalogue, c->cmd, c->argv, c->argc, &no)) {
@@ -104,12 +113,14 @@ static bool refuse_by_rights(struct call *c)
     c->conn->multi_refused = true;
     acl_log_add(c->n, c->conn, reasons[no.verdict], buf_slice(&a->name), no.object);
     if (no.verdict == ACCESS_NO_COMMAND) {
-        call_error(c, "NOPERM", "this user has no permissions to run the '%.*s' command", (int)no.object.len, (const char *)no.object.ptr);
+        call_error(c, "NOPERM", "this user has no permissions to run the '%.*s' command", (int)no.object.len,
+                   (const char *)no.object.ptr);
     } else if (no.verdict == ACCESS_NO_KEY && no.object.ptr == c->argv[0].ptr) {
         call_error(c, "NOPERM", "this user has no permissions to read every name, which %s needs: add %%R~*",
                    c->cmd->name);
     } else {
-        call_error(c, "NOPERM", "this user has no permissions to access one of the %s used as arguments", no.verdict == ACCESS_NO_KEY ? "keys" : "channels");
+        call_error(c, "NOPERM", "this user has no permissions to access one of the %s used as arguments",
+                   no.verdict == ACCESS_NO_KEY ? "keys" : "channels");
     }
     return true;
 }
@@ -127,5 +138,6 @@ bool access_refuses(struct call *c)
         call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, ask another node");
         return true;
     }
-    return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) || (conn_hears(conn) && refuse_subscribed(c));
+    return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) ||
+           (conn_hears(conn) && refuse_subscribed(c));
 }

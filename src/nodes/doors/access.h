@@ -20,7 +20,8 @@ bool access_is_open(const struct node *n);
 bool access_path_is_open(const struct http_request *r);
 /* One that says a little without the password, and the rest with it. */
 bool access_has_outside(const struct http_request *r);
-/* May it run this command, with this name if there is one? For what shows the same without a command: pages, and what is pushed. */
+/* May it run this command, with this name if there is one? For what shows the same without a command: pages, and what
+ * is pushed. */
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name);
 /* Like access_may, for a notification. Closes the connection if the rules have lapsed (admission.h). */
 bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name);
@@ -30,15 +31,16 @@ bool access_reads_all(const struct conn *c);
 bool access_depends_on_names(const struct conn *c);
 /* Is there nothing that it may not do? */
 bool access_does_all(const struct conn *c);
-/* Asked before each command, whatever the door: may c's client have c->cmd done with these arguments, as its connection is now? True: no, and the error is in the
- * reply. */
+/* Asked before each command, whatever the door: may c's client have c->cmd done with these arguments, as its connection
+ * is now? True: no, and the error is in the reply. */
 bool access_refuses(struct call *c);
 
 /* login.c: do these let a client in? Who fails is slowed down by conn_login_failed. */
 enum login {
     LOGIN_NO,
-    LOGIN_YES,     /* the connection is that user's from now on */
-    LOGIN_LATER,   /* it takes a while: the connection is not read meanwhile, and the same is to be asked again when it is */
+    LOGIN_YES,   /* the connection is that user's from now on */
+    LOGIN_LATER, /* it takes a while: the connection is not read meanwhile, and the same is to be asked again when it is
+                  */
     LOGIN_UNKNOWN, /* this node does not know the users yet */
 };
 void logins_free(struct doors *d);

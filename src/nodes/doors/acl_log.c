@@ -1,4 +1,5 @@
-/* What ACL LOG shows: refusals of this node, newest first, a bounded number of them. As in Redis one that comes again within a minute is counted, not listed. */
+/* What ACL LOG shows: refusals of this node, newest first, a bounded number of them. As in Redis one that comes again
+ * within a minute is counted, not listed. */
 #include "nodes/doors/access.h"
 
 #include "utils/limits.h"
@@ -41,11 +42,13 @@ static struct acl_log *log_of(struct doors *d)
 }
 
 /* The entry that says the same, or a new one; in front either way. */
-static struct acl_entry *entry_for(struct acl_log *l, uint64_t now_ms, enum acl_reason why, slice_t user, slice_t object)
+static struct acl_entry *entry_for(struct acl_log *l, uint64_t now_ms, enum acl_reason why, slice_t user,
+                                   slice_t object)
 {
     uint32_t at = 0;
-    while (at < l->n && !(l->entries[at].why == why && now_ms - l->entries[at].last_ms < SAME_MS && slice_eq(buf_slice(&l->entries[at].user), user) &&
-                          slice_eq(buf_slice(&l->entries[at].object), object))) {
+    while (at < l->n &&
+           !(l->entries[at].why == why && now_ms - l->entries[at].last_ms < SAME_MS &&
+             slice_eq(buf_slice(&l->entries[at].user), user) && slice_eq(buf_slice(&l->entries[at].object), object))) {
         at++;
     }
     struct acl_entry e = {.why = why, .id = l->ids, .first_ms = now_ms};

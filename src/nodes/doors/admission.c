@@ -276,8 +276,7 @@ static void check_provisional_login(struct node *n, struct conn *c)
 
 void admission_rules_confirmed(struct node *n)
 {
-    list_each(it, &n->doors->all)
-    {
+    list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->admission.provisional) {
             check_provisional_login(n, c);
@@ -294,8 +293,7 @@ void admission_rules_lapsed(struct node *n)
     if (access_here(n)->freshness.confirmed && access_is_known(n)) {
         node_log(n, LOG_WARN, ABOUT(AUDIT), "clients are refused: %s", ADMISSION_UNCONFIRMED);
     }
-    list_each_safe(it, &n->doors->all)
-    {
+    list_each_safe (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->watcher != NULL) {
             watcher_end(n, c);

@@ -3,8 +3,9 @@
  *   done user=default addr=10.0.0.7:40312 name=deploy: LOCK.FORCE report REASON "holder is gone"
  *   refused user=default addr=10.0.0.7:40312 error="ERR no such member: see CLUSTER.NODES": CLUSTER.REMOVE n9
  *
- * What clients chose stands in quotes wherever it could be taken for something else; the logger escapes control characters. Passwords of access rules are left
- * out. Refusals are no more than one line a second, so that nobody buries the lines of what was done. */
+ * What clients chose stands in quotes wherever it could be taken for something else; the logger escapes control
+ * characters. Passwords of access rules are left out. Refusals are no more than one line a second, so that nobody
+ * buries the lines of what was done. */
 #include "nodes/doors/audit.h"
 
 #include "nodes/doors/access.h"
@@ -15,15 +16,17 @@
 enum { WORD_BYTES = 256, LINE_BYTES = 1536 }; /* of a word, of a line: beyond it stands "..." */
 
 struct audit {
-    struct list link;  /* doors.audits */
-    uint64_t seq;      /* of its request */
+    struct list link; /* doors.audits */
+    uint64_t seq;     /* of its request */
     struct buf who, what;
 };
 
-/* As it is, or in quotes with its own quotes doubled: nobody can write a word that reads as two, or as another field. */
+/* As it is, or in quotes with its own quotes doubled: nobody can write a word that reads as two, or as another field.
+ */
 static void put_word(struct buf *b, slice_t s)
 {
-    static const char plain[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.,:;@/{}[]+*-_%~&#!<>()$|^";
+    static const char plain[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.,:;@/{}[]+*-_%~&#!<>()$|^";
     size_t n = s.len < WORD_BYTES ? s.len : WORD_BYTES;
     bool quoted = n == 0 || s.ptr[n - 1] == ':';
     for (size_t i = 0; i < n && !quoted; i++) {
@@ -117,7 +120,7 @@ static void audit_forget(struct audit *a)
 
 void audit_done(struct node *n, struct request *r, struct answer answer)
 {
-    list_each_safe(it, &n->doors->audits) {
+    list_each_safe (it, &n->doors->audits) {
         struct audit *a = CONTAINER_OF(it, struct audit, link);
         if (a->seq == r->seq) {
             audit_write(n, answer.bytes, buf_slice(&a->who), buf_slice(&a->what));
@@ -154,7 +157,7 @@ void audit_call(struct call *c)
 
 void audit_free(struct doors *d)
 {
-    list_each_safe(it, &d->audits) {
+    list_each_safe (it, &d->audits) {
         audit_forget(CONTAINER_OF(it, struct audit, link));
     }
 }

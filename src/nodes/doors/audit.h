@@ -4,7 +4,8 @@
 
 #include "nodes/doors/door.h"
 
-/* Of a command with CMD_AUDITED whose request is on its way: its line is written with the answer, also when the client has left by then. */
+/* Of a command with CMD_AUDITED whose request is on its way: its line is written with the answer, also when the client
+ * has left by then. */
 void audit_asked(struct call *c, struct request *r);
 /* The `done` that audit_asked sets: writes the line and answers the client. A handler with its own `done` calls it. */
 void audit_done(struct node *n, struct request *r, struct answer answer);

@@ -74,8 +74,7 @@ void client_memory_enforce(struct node *n)
     syn_assert(all != NULL);
     size_t count = 0, closed = 0;
     uint64_t held = 0;
-    list_each(it, &d->all)
-    {
+    list_each (it, &d->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (!c->evicted && conn_held(c) > 0) {
             all[count++] = (struct candidate){weight_of(c), conn_held(c), c};

@@ -1,4 +1,5 @@
-/* ACL: the cluster's users and what they may do, by Redis' own commands and words (docs/users.md). What reads or changes users asks the leader of group 0 (nodes/access/errand.h). */
+/* ACL: the cluster's users and what they may do, by Redis' own commands and words (docs/users.md). What reads or
+ * changes users asks the leader of group 0 (nodes/access/errand.h). */
 #include "nodes/doors/access.h"
 
 #include "nodes/access/errand.h"
@@ -140,7 +141,8 @@ struct filing {
 static void file_work(void *what)
 {
     struct filing *f = what;
-    f->ok = f->writes ? f->file->write(f->file->path, buf_slice(&f->text), &f->why) : f->file->read(f->file->path, &f->text, &f->why);
+    f->ok = f->writes ? f->file->write(f->file->path, buf_slice(&f->text), &f->why)
+                      : f->file->read(f->file->path, &f->text, &f->why);
 }
 
 static void file_discard(void *what)
@@ -176,9 +178,11 @@ static void filed(struct node *n, void *what)
     struct conn *c = conn_find(n, f->conn);
     struct buf out = {0};
     if (!f->ok && f->writes) {
-        resp_error(&out, "ERR", "There was an error trying to save the ACLs: %.*s", (int)f->why.len, (const char *)f->why.ptr);
+        resp_error(&out, "ERR", "There was an error trying to save the ACLs: %.*s", (int)f->why.len,
+                   (const char *)f->why.ptr);
     } else if (!f->ok) {
-        resp_error(&out, "ERR", "Error loading ACLs, opening file '%s': %.*s", f->file->path, (int)f->why.len, (const char *)f->why.ptr);
+        resp_error(&out, "ERR", "Error loading ACLs, opening file '%s': %.*s", f->file->path, (int)f->why.len,
+                   (const char *)f->why.ptr);
     } else if (f->writes) {
         resp_simple(&out, "OK");
     } else {
@@ -252,16 +256,33 @@ static void begin(struct call *c, int what, enum change_kind kind)
     errand_start(c->n, e);
 }
 
-static void acl_getuser(struct call *c) { begin(c, SHOW_USER, CHANGE_SET); }
-static void acl_users(struct call *c) { begin(c, SHOW_USERS, CHANGE_SET); }
-static void acl_list(struct call *c) { begin(c, SHOW_LIST, CHANGE_SET); }
-static void acl_setuser(struct call *c) { begin(c, SET_USER, CHANGE_SET); }
-static void acl_deluser(struct call *c) { begin(c, DELETE_USERS, CHANGE_DELETE); }
+static void acl_getuser(struct call *c)
+{
+    begin(c, SHOW_USER, CHANGE_SET);
+}
+static void acl_users(struct call *c)
+{
+    begin(c, SHOW_USERS, CHANGE_SET);
+}
+static void acl_list(struct call *c)
+{
+    begin(c, SHOW_LIST, CHANGE_SET);
+}
+static void acl_setuser(struct call *c)
+{
+    begin(c, SET_USER, CHANGE_SET);
+}
+static void acl_deluser(struct call *c)
+{
+    begin(c, DELETE_USERS, CHANGE_DELETE);
+}
 
 static bool lacks_file(struct call *c)
 {
     if (c->n->opt.acl_file == NULL) {
-        call_error(c, "ERR", "This node is not configured to use an ACL file: set ACL_FILE. Users are kept by the cluster in any case");
+        call_error(
+            c, "ERR",
+            "This node is not configured to use an ACL file: set ACL_FILE. Users are kept by the cluster in any case");
     }
     return c->n->opt.acl_file == NULL;
 }
@@ -310,7 +331,9 @@ static void acl_genpass(struct call *c)
 {
     uint64_t bits = 256;
     if (c->argc == 3 && (!digits_u64(c->argv[2], &bits) || bits == 0 || bits > 4096)) {
-        call_error(c, "ERR", "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096");
+        call_error(
+            c, "ERR",
+            "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096");
         return;
     }
     uint8_t dice[64];
@@ -333,7 +356,8 @@ static void refuse_dryrun(struct call *c, const struct access_refusal *no)
     } else if (no->verdict == ACCESS_NO_KEY && o.ptr == c->argv[3].ptr) {
         buf_append_str(&text, "This user has no permissions to read every name");
     } else {
-        buf_printf(&text, "This user has no permissions to access the '%.*s' %s", shown_length(o), (const char *)o.ptr, things[no->verdict]);
+        buf_printf(&text, "This user has no permissions to access the '%.*s' %s", shown_length(o), (const char *)o.ptr,
+                   things[no->verdict]);
     }
     resp_bulk(c->reply, buf_slice(&text));
     buf_fini(&text);
@@ -364,8 +388,9 @@ static void acl_dryrun(struct call *c)
 static void acl_log(struct call *c)
 {
     uint64_t most = 10;
-    bool digits = c->argc == 3 && digits_u64(c->argv[2], &most), below = c->argc == 3 && !digits && c->argv[2].len > 1 && c->argv[2].ptr[0] == '-' &&
-                                                                        digits_u64(slice_of(c->argv[2].ptr + 1, c->argv[2].len - 1), &most);
+    bool digits = c->argc == 3 && digits_u64(c->argv[2], &most),
+         below = c->argc == 3 && !digits && c->argv[2].len > 1 && c->argv[2].ptr[0] == '-' &&
+                 digits_u64(slice_of(c->argv[2].ptr + 1, c->argv[2].len - 1), &most);
     if (c->argc == 3 && slice_ieq(c->argv[2], "RESET")) {
         acl_log_free(c->n->doors);
         resp_simple(c->reply, "OK");
@@ -384,16 +409,21 @@ static const struct sub {
     command_fn fn;
     const char *words, *help;
 } SUBS[] = {
-    {"CAT", 2, 3, acl_cat, "[<category>]", "List all commands that belong to <category>, or all command categories\n    when no category is specified."},
+    {"CAT", 2, 3, acl_cat, "[<category>]",
+     "List all commands that belong to <category>, or all command categories\n    when no category is specified."},
     {"DELUSER", 3, 0, acl_deluser, "<username> [<username> ...]", "Delete a list of users."},
-    {"DRYRUN", 4, 0, acl_dryrun, "<username> <command> [<arg> ...]", "Returns whether the user can execute the given command without executing the command."},
+    {"DRYRUN", 4, 0, acl_dryrun, "<username> <command> [<arg> ...]",
+     "Returns whether the user can execute the given command without executing the command."},
     {"GETUSER", 3, 3, acl_getuser, "<username>", "Get the user's details."},
-    {"GENPASS", 2, 3, acl_genpass, "[<bits>]", "Generate a secure 256-bit user password. The optional `bits` argument can\n    be used to specify a different size."},
+    {"GENPASS", 2, 3, acl_genpass, "[<bits>]",
+     "Generate a secure 256-bit user password. The optional `bits` argument can\n    be used to specify a different "
+     "size."},
     {"LIST", 2, 2, acl_list, "", "Show users details in config file format."},
     {"LOAD", 2, 2, acl_load, "", "Reload users from the ACL file."},
     {"LOG", 2, 3, acl_log, "[<count> | RESET]", "Show the ACL log entries."},
     {"SAVE", 2, 2, acl_save, "", "Save the current config to the ACL file."},
-    {"SETUSER", 3, 0, acl_setuser, "<username> <attribute> [<attribute> ...]", "Create or modify a user with the specified attributes."},
+    {"SETUSER", 3, 0, acl_setuser, "<username> <attribute> [<attribute> ...]",
+     "Create or modify a user with the specified attributes."},
     {"USERS", 2, 2, acl_users, "", "List all the registered usernames."},
     {"WHOAMI", 2, 2, acl_whoami, "", "Return the current connection username."},
     {"HELP", 2, 2, acl_help, "", "Prints this help."},
@@ -417,7 +447,8 @@ static void acl_help(struct call *c)
     uint32_t n = 1 + N_SUBS;
     for (uint32_t i = 0; i < N_SUBS; i++) {
         char line[256];
-        snprintf(line, sizeof line, "%s%s%s\n    %s", SUBS[i].name, SUBS[i].words[0] != '\0' ? " " : "", SUBS[i].words, SUBS[i].help);
+        snprintf(line, sizeof line, "%s%s%s\n    %s", SUBS[i].name, SUBS[i].words[0] != '\0' ? " " : "", SUBS[i].words,
+                 SUBS[i].help);
         n += 1 + (strchr(SUBS[i].help, '\n') != NULL);
         put_help(&lines, line);
     }
@@ -435,7 +466,8 @@ static void handle_acl(struct call *c)
         s++;
     }
     if (s == SUBS + N_SUBS) {
-        call_error(c, "ERR", "unknown subcommand '%.*s'. Try ACL HELP.", shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+        call_error(c, "ERR", "unknown subcommand '%.*s'. Try ACL HELP.", shown_length(c->argv[1]),
+                   (const char *)c->argv[1].ptr);
     } else if (c->argc < s->argc_min || (s->argc_max != 0 && c->argc > s->argc_max)) {
         char name[16] = "";
         for (size_t i = 0; s->name[i] != '\0'; i++) {
@@ -449,8 +481,10 @@ static void handle_acl(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"ACL", -2, CMD_ADMIN | CMD_AUDITED | CMD_SECRETS, handle_acl, "server", "Shows and changes the cluster's users and what they may do.",
-     "<SETUSER username [rule ...] | GETUSER username | DELUSER username ... | LIST | USERS | WHOAMI | CAT [category] | DRYRUN username command [argument ...] | LOG [count | RESET] | "
+    {"ACL", -2, CMD_ADMIN | CMD_AUDITED | CMD_SECRETS, handle_acl, "server",
+     "Shows and changes the cluster's users and what they may do.",
+     "<SETUSER username [rule ...] | GETUSER username | DELUSER username ... | LIST | USERS | WHOAMI | CAT [category] "
+     "| DRYRUN username command [argument ...] | LOG [count | RESET] | "
      "GENPASS [bits] | LOAD | SAVE | HELP>",
      "0.4.0", NO_NAMES},
 };

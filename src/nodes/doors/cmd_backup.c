@@ -9,7 +9,8 @@ static void put_members(const struct node *n, struct buf *out)
     }
 }
 
-/* Groups that others are made to agree with, in the order in which they are to be cut, behind all others: the first of each class. */
+/* Groups that others are made to agree with, in the order in which they are to be cut, behind all others: the first of
+ * each class. */
 static void put_last(const struct served *s, struct buf *out)
 {
     resp_array(out, s->n_classes > 0 ? s->n_classes : 1);
@@ -40,7 +41,8 @@ static void put_settings(struct call *c)
 static void ask_cut(struct call *c)
 {
     uint64_t group, index;
-    if (arg_u64(c, c->argv[2], "the group", 0, c->n->opt.groups - 1, &group) && arg_u64(c, c->argv[3], "the index", 0, UINT64_MAX, &index)) {
+    if (arg_u64(c, c->argv[2], "the group", 0, c->n->opt.groups - 1, &group) &&
+        arg_u64(c, c->argv[3], "the index", 0, UINT64_MAX, &index)) {
         struct request *r = call_request(c, (uint32_t)group, REQUEST_READ, false);
         buf_put_u8(&r->payload, SERVICE_ADMIN);
         buf_put_u8(&r->payload, BACKUP_CUT);
@@ -52,8 +54,10 @@ static void ask_cut(struct call *c)
 static void ask_read(struct call *c)
 {
     uint64_t group, source, index, offset;
-    if (arg_u64(c, c->argv[2], "the group", 0, c->n->opt.groups - 1, &group) && arg_u64(c, c->argv[3], "the origin", 0, UINT64_MAX, &source) &&
-        arg_u64(c, c->argv[4], "the index", 0, UINT64_MAX, &index) && arg_u64(c, c->argv[5], "the offset", 0, UINT64_MAX, &offset)) {
+    if (arg_u64(c, c->argv[2], "the group", 0, c->n->opt.groups - 1, &group) &&
+        arg_u64(c, c->argv[3], "the origin", 0, UINT64_MAX, &source) &&
+        arg_u64(c, c->argv[4], "the index", 0, UINT64_MAX, &index) &&
+        arg_u64(c, c->argv[5], "the offset", 0, UINT64_MAX, &offset)) {
         struct request *r = call_request(c, (uint32_t)group, REQUEST_READ, false);
         buf_put_u8(&r->payload, SERVICE_ADMIN);
         buf_put_u8(&r->payload, BACKUP_READ);
@@ -68,7 +72,9 @@ static void ask_read(struct call *c)
 static void handle_backup(struct call *c)
 {
     if (consensus_doubts(c->n->opt.protocol)) {
-        call_error(c, "ERR", "with CONSENSUS_TYPE=pbft a backup is a copy of all data directories, made while no node runs: see \"Backing up\" in docs/operating.md");
+        call_error(c, "ERR",
+                   "with CONSENSUS_TYPE=pbft a backup is a copy of all data directories, made while no node runs: see "
+                   "\"Backing up\" in docs/operating.md");
     } else if (slice_ieq(c->argv[1], "SETTINGS") && c->argc == 2) {
         put_settings(c);
     } else if (slice_ieq(c->argv[1], "CUT") && c->argc == 4) {
@@ -76,7 +82,8 @@ static void handle_backup(struct call *c)
     } else if (slice_ieq(c->argv[1], "READ") && c->argc == 6) {
         ask_read(c);
     } else {
-        call_error(c, "ERR", "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, or READ group origin index offset");
+        call_error(c, "ERR",
+                   "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, or READ group origin index offset");
     }
 }
 

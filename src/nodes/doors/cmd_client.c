@@ -1,5 +1,5 @@
-/* CLIENT: what a connection says of itself, and asks about others; its subcommands stand in one table with those that services add.
- * Replies and error texts are Redis' own. */
+/* CLIENT: what a connection says of itself, and asks about others; its subcommands stand in one table with those that
+ * services add. Replies and error texts are Redis' own. */
 #include "nodes/doors/counter.h"
 
 #include <stdio.h>
@@ -18,7 +18,9 @@ static bool name_ok(slice_t s)
 bool client_takes_name(struct call *c, slice_t s)
 {
     if (!name_ok(s) || s.len >= sizeof c->conn->name) {
-        call_error(c, "ERR", name_ok(s) ? "Client names have at most 63 bytes." : "Client names cannot contain spaces, newlines or special characters.");
+        call_error(c, "ERR",
+                   name_ok(s) ? "Client names have at most 63 bytes."
+                              : "Client names cannot contain spaces, newlines or special characters.");
         return false;
     }
     snprintf(c->conn->name, sizeof c->conn->name, "%.*s", (int)s.len, (const char *)s.ptr);
@@ -32,9 +34,11 @@ static void client_setinfo(struct call *c)
     if (!name && !slice_ieq(what, "LIB-VER")) {
         call_error(c, "ERR", "Unrecognized option '%.*s'", shown_length(what), (const char *)what.ptr);
     } else if (!name_ok(v)) {
-        call_error(c, "ERR", "%.*s cannot contain spaces, newlines or special characters.", shown_length(what), (const char *)what.ptr);
+        call_error(c, "ERR", "%.*s cannot contain spaces, newlines or special characters.", shown_length(what),
+                   (const char *)what.ptr);
     } else {
-        snprintf(name ? c->conn->lib_name : c->conn->lib_ver, name ? sizeof c->conn->lib_name : sizeof c->conn->lib_ver, "%.*s", (int)v.len, (const char *)v.ptr);
+        snprintf(name ? c->conn->lib_name : c->conn->lib_ver, name ? sizeof c->conn->lib_name : sizeof c->conn->lib_ver,
+                 "%.*s", (int)v.len, (const char *)v.ptr);
         resp_simple(c->reply, "OK");
     }
 }
@@ -82,7 +86,9 @@ static void client_no_touch(struct call *c)
 
 static void client_pause(struct call *c)
 {
-    call_error(c, "ERR", "there is no CLIENT PAUSE: it would stop the clients of this node alone, while others write by other nodes. To move clients away, stop the node: SHUTDOWN");
+    call_error(c, "ERR",
+               "there is no CLIENT PAUSE: it would stop the clients of this node alone, while others write by other "
+               "nodes. To move clients away, stop the node: SHUTDOWN");
 }
 
 static void client_unpause(struct call *c)
@@ -117,7 +123,7 @@ bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
 {
     for (uint64_t slot = o->first_slot; slot < o->next_slot; slot++) {
         bool done = o->slots[slot & (o->slots_cap - 1)].done;
-        counters_each(k) {
+        counters_each (k) {
             if (!done && k->unblock != NULL && k->unblock(n, o, slot, how)) {
                 return true;
             }
@@ -156,7 +162,10 @@ static const struct client_word own_words[] = {
     {"help", "", 2, 2, client_help},
     {"id", "", 2, 2, client_id},
     {"info", "", 2, 2, client_info},
-    {"kill", "<address | [ID client-id] [TYPE type] [ADDR address] [LADDR address] [USER user] [MAXAGE seconds] [SKIPME <YES | NO>]>", 3, 0, client_kill},
+    {"kill",
+     "<address | [ID client-id] [TYPE type] [ADDR address] [LADDR address] [USER user] [MAXAGE seconds] [SKIPME <YES | "
+     "NO>]>",
+     3, 0, client_kill},
     {"list", "[TYPE type | ID client-id ...]", 2, 0, client_list},
     {"no-evict", "<ON | OFF>", 3, 3, client_no_evict},
     {"no-touch", "<ON | OFF>", 3, 3, client_no_touch},
@@ -211,13 +220,15 @@ static void handle_client(struct call *c)
     } else if (c->argc < w->argc_min || (c->argc > w->argc_max && w->argc_max == w->argc_min)) {
         call_error(c, "ERR", "wrong number of arguments for 'client|%s' command", w->name);
     } else if (c->argc > w->argc_max && w->argc_max != 0) {
-        call_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try CLIENT HELP.", shown_length(sub), (const char *)sub.ptr);
+        call_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try CLIENT HELP.",
+                   shown_length(sub), (const char *)sub.ptr);
     } else {
         w->fn(c);
     }
 }
 
 static const struct command ROWS[] = {
-    {"CLIENT", -2, CMD_READ | CMD_CLIENT, handle_client, "connection", "Names, lists and closes client connections.", "subcommand [argument ...]", "0.1.0", NO_NAMES},
+    {"CLIENT", -2, CMD_READ | CMD_CLIENT, handle_client, "connection", "Names, lists and closes client connections.",
+     "subcommand [argument ...]", "0.1.0", NO_NAMES},
 };
 const struct command_rows cmd_client_rows = COMMAND_ROWS(ROWS);

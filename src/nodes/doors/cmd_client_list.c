@@ -12,7 +12,7 @@ enum client_type { ANY_TYPE, NORMAL, PUBSUB, NONE_HERE /* master, replica: no cl
 /* What a client must be; what is not set fits all. */
 struct filter {
     enum client_type type;
-    uint64_t id; /* 0: any */
+    uint64_t id;     /* 0: any */
     uint64_t age_ms; /* at least */
     slice_t addr, laddr;
     const struct access_account *user; /* NULL: any */
@@ -24,19 +24,27 @@ void client_describe(struct node *n, const struct conn *c, struct buf *out)
 {
     slice_t user = c->account != NULL ? buf_slice(&c->account->name) : SLICE_LIT("default");
     struct client_view v = {.redirect = -1};
-    snprintf(v.flags, sizeof v.flags, "%s%s%s%s", !list_empty(&c->monitors) ? "O" : conn_hears(c) ? "P" : "", c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_NOT) ? "b" : "", c->kept_last ? "e" : "");
+    snprintf(v.flags, sizeof v.flags, "%s%s%s%s",
+             !list_empty(&c->monitors) ? "O"
+             : conn_hears(c)           ? "P"
+                                       : "",
+             c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_NOT) ? "b" : "", c->kept_last ? "e" : "");
     counters_call(client_view, c, &v);
     char cmd[COMMAND_NAME_MAX + 1] = "NULL";
     if (c->last_command != NULL) {
         command_lower(c->last_command, cmd);
     }
     int queued = !c->multi ? -1 : c->bundle != NULL ? (int)c->bundle->n : 0;
-    buf_printf(out, "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s db=%u sub=%d psub=%u ssub=0 multi=%d qbuf=%zu "
-                    "qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%llu tot-mem=%llu events=r cmd=%s user=%.*s "
-                    "redir=%lld resp=%d lib-name=%s lib-ver=%s",
-               (unsigned long long)c->id, c->remote, c->local, c->name, (unsigned long long)(n->now_ms - c->opened_ms) / 1000,
-               (unsigned long long)(n->now_ms - c->last_ms) / 1000, v.flags[0] != '\0' ? v.flags : "N", c->db, c->subscribed, c->n_events, queued, c->seen_bytes, (unsigned long long)conn_owed(c), (unsigned long long)conn_held(c),
-               cmd, (int)user.len, (const char *)user.ptr, (long long)v.redirect, c->proto, c->lib_name, c->lib_ver);
+    buf_printf(
+        out,
+        "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s db=%u sub=%d psub=%u ssub=0 multi=%d "
+        "qbuf=%zu "
+        "qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=%llu tot-mem=%llu events=r cmd=%s user=%.*s "
+        "redir=%lld resp=%d lib-name=%s lib-ver=%s",
+        (unsigned long long)c->id, c->remote, c->local, c->name, (unsigned long long)(n->now_ms - c->opened_ms) / 1000,
+        (unsigned long long)(n->now_ms - c->last_ms) / 1000, v.flags[0] != '\0' ? v.flags : "N", c->db, c->subscribed,
+        c->n_events, queued, c->seen_bytes, (unsigned long long)conn_owed(c), (unsigned long long)conn_held(c), cmd,
+        (int)user.len, (const char *)user.ptr, (long long)v.redirect, c->proto, c->lib_name, c->lib_ver);
 }
 
 static void client_line(struct node *n, const struct conn *c, struct buf *out)
@@ -57,13 +65,17 @@ static bool fits(const struct call *c, const struct conn *o, const struct filter
 {
     bool type = f->type == ANY_TYPE || f->type == (conn_hears(o) ? PUBSUB : NORMAL);
     return type && (f->id == 0 || f->id == o->id) && (f->addr.ptr == NULL || slice_eq(f->addr, slice_str(o->remote))) &&
-           (f->laddr.ptr == NULL || slice_eq(f->laddr, slice_str(o->local))) && c->n->now_ms - o->opened_ms >= f->age_ms &&
-           (f->user == NULL || f->user == o->account) && !(f->skip_me && o == c->conn);
+           (f->laddr.ptr == NULL || slice_eq(f->laddr, slice_str(o->local))) &&
+           c->n->now_ms - o->opened_ms >= f->age_ms && (f->user == NULL || f->user == o->account) &&
+           !(f->skip_me && o == c->conn);
 }
 
 static bool take_type(struct call *c, slice_t word, enum client_type *out)
 {
-    static const struct { const char *name; enum client_type type; } types[] = {
+    static const struct {
+        const char *name;
+        enum client_type type;
+    } types[] = {
         {"normal", NORMAL}, {"pubsub", PUBSUB}, {"master", NONE_HERE}, {"replica", NONE_HERE}, {"slave", NONE_HERE}};
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         if (slice_ieq(word, types[i].name)) {
@@ -77,7 +89,7 @@ static bool take_type(struct call *c, slice_t word, enum client_type *out)
 
 static void list_all(struct call *c, const struct filter *f, struct buf *out)
 {
-    list_each(it, &c->n->doors->all) {
+    list_each (it, &c->n->doors->all) {
         const struct conn *o = CONTAINER_OF(it, struct conn, all);
         if (fits(c, o, f)) {
             client_line(c->n, o, out);
@@ -106,7 +118,8 @@ void client_list(struct call *c)
 {
     struct buf b = {0};
     struct filter f = {0};
-    bool by_type = c->argc == 4 && slice_ieq(c->argv[2], "TYPE"), by_id = c->argc > 3 && slice_ieq(c->argv[2], "ID"), ok = true;
+    bool by_type = c->argc == 4 && slice_ieq(c->argv[2], "TYPE"), by_id = c->argc > 3 && slice_ieq(c->argv[2], "ID"),
+         ok = true;
     if (by_id) {
         ok = list_ids(c, &b);
     } else if (c->argc != 2 && !by_type) {
@@ -128,10 +141,13 @@ static bool take_option(struct call *c, slice_t name, slice_t value, struct filt
     if (slice_ieq(name, "ID") || slice_ieq(name, "MAXAGE")) {
         bool id = slice_ieq(name, "ID"), is_number = client_number(value, &number);
         if (!is_number || number <= 0) {
-            call_error(c, "ERR", is_number || id ? "%s should be greater than 0" : "%s is not an integer or out of range", id ? "client-id" : "maxage");
+            call_error(c, "ERR",
+                       is_number || id ? "%s should be greater than 0" : "%s is not an integer or out of range",
+                       id ? "client-id" : "maxage");
             return false;
         }
-        *(id ? &f->id : &f->age_ms) = id ? (uint64_t)number : (uint64_t)(number < INT64_MAX / 1000 ? number * 1000 : INT64_MAX);
+        *(id ? &f->id : &f->age_ms) =
+            id ? (uint64_t)number : (uint64_t)(number < INT64_MAX / 1000 ? number * 1000 : INT64_MAX);
         return true;
     }
     if (slice_ieq(name, "TYPE")) {
@@ -159,7 +175,7 @@ static bool take_option(struct call *c, slice_t name, slice_t value, struct filt
 static uint64_t kill_all(struct call *c, const struct filter *f)
 {
     uint64_t killed = 0;
-    list_each(it, &c->n->doors->all) {
+    list_each (it, &c->n->doors->all) {
         struct conn *o = CONTAINER_OF(it, struct conn, all);
         if (fits(c, o, f)) {
             o == c->conn ? conn_close(c->n, o) : conn_end(c->n, o);

@@ -1,6 +1,8 @@
-/* CONFIG: settings under the names that Redis' tools ask for, with what is true here, and our own. What cannot change while a node runs is refused by its name.
+/* CONFIG: settings under the names that Redis' tools ask for, with what is true here, and our own. What cannot change
+ * while a node runs is refused by its name.
  *
- * Nobody drops a key but its clients and its own time to live: a policy of eviction would take what was acknowledged. */
+ * Nobody drops a key but its clients and its own time to live: a policy of eviction would take what was acknowledged.
+ */
 #include "nodes/base_node/rules.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
@@ -34,7 +36,8 @@ static const struct {
     {"latency-monitor-threshold", "0", NOT_RECORDED},
 };
 
-static const char *const EVICTION[] = {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random"};
+static const char *const EVICTION[] = {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
+                                       "allkeys-lru",  "allkeys-lfu",  "allkeys-random"};
 
 uint64_t clients_most(const struct node *n)
 {
@@ -43,11 +46,11 @@ uint64_t clients_most(const struct node *n)
 
 struct looked {
     const struct call *call;
-    struct buf out;      /* of CONFIG GET */
+    struct buf out; /* of CONFIG GET */
     uint32_t count;
-    slice_t name;        /* of CONFIG SET: it is looked for */
+    slice_t name; /* of CONFIG SET: it is looked for */
     char value[64];
-    const char *why;     /* NULL: there is no such setting */
+    const char *why; /* NULL: there is no such setting */
 };
 typedef void (*setting_fn)(struct looked *l, const char *name, const char *value, const char *why);
 
@@ -79,7 +82,7 @@ static void settings_each(const struct node *n, struct looked *l, setting_fn tak
     for (size_t i = 0; i < sizeof live / sizeof live[0]; i++) {
         number(l, take, live[i].name, live[i].value);
     }
-    counters_each(k) {
+    counters_each (k) {
         for (const struct live_setting *s = k->config; s != NULL && s->name != NULL; s++) {
             uint64_t value;
             memcpy(&value, (const char *)&n->opt + s->at, sizeof value);
@@ -136,7 +139,8 @@ static void take_named(struct looked *l, const char *name, const char *value, co
 
 static void refuse(struct call *c, slice_t name, const char *why)
 {
-    call_error(c, "ERR", "CONFIG SET failed (possibly related to argument '%.*s') - %s", shown_length(name), (const char *)name.ptr, why);
+    call_error(c, "ERR", "CONFIG SET failed (possibly related to argument '%.*s') - %s", shown_length(name),
+               (const char *)name.ptr, why);
 }
 
 static void refuse_policy(struct call *c, slice_t name, slice_t policy)
@@ -144,7 +148,10 @@ static void refuse_policy(struct call *c, slice_t name, slice_t policy)
     char why[320] = "argument(s) must be one of the following: noeviction";
     for (size_t i = 0; i < sizeof EVICTION / sizeof EVICTION[0]; i++) {
         if (slice_ieq(policy, EVICTION[i])) {
-            snprintf(why, sizeof why, "%s would drop keys whose writes were acknowledged, which no node does: give keys a time to live, or raise CACHE_MEMORY. Writes beyond it are refused (OOM)", EVICTION[i]);
+            snprintf(why, sizeof why,
+                     "%s would drop keys whose writes were acknowledged, which no node does: give keys a time to live, "
+                     "or raise CACHE_MEMORY. Writes beyond it are refused (OOM)",
+                     EVICTION[i]);
         }
     }
     refuse(c, name, why);
@@ -155,7 +162,8 @@ static bool is_same(const struct looked *l, slice_t value)
 {
     uint64_t bytes;
     bool is_number = l->value[0] >= '0' && l->value[0] <= '9';
-    return slice_ieq(value, l->value) || (is_number && units_bytes(value, &bytes) && bytes == strtoull(l->value, NULL, 10));
+    return slice_ieq(value, l->value) ||
+           (is_number && units_bytes(value, &bytes) && bytes == strtoull(l->value, NULL, 10));
 }
 
 static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout)
@@ -169,7 +177,8 @@ static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout)
         }
     }
     if (l.why == NULL) {
-        call_error(c, "ERR", "Unknown option or number of arguments for CONFIG SET - '%.*s'", shown_length(l.name), (const char *)l.name.ptr);
+        call_error(c, "ERR", "Unknown option or number of arguments for CONFIG SET - '%.*s'", shown_length(l.name),
+                   (const char *)l.name.ptr);
     } else if (slice_ieq(l.name, "request-timeout")) {
         return arg_u64(c, c->argv[i + 1], "request-timeout", 10, 600000, request_timeout);
     } else if (is_same(&l, c->argv[i + 1])) {
@@ -212,7 +221,9 @@ static void config_rewrite(struct call *c)
 
 static void config_help(struct call *c)
 {
-    static const char *const lines[] = {"CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", "GET <pattern> [<pattern> ...]", "SET request-timeout <milliseconds>", "RESETSTAT"};
+    static const char *const lines[] = {
+        "CONFIG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", "GET <pattern> [<pattern> ...]",
+        "SET request-timeout <milliseconds>", "RESETSTAT"};
     resp_array(c->reply, sizeof lines / sizeof lines[0]);
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         resp_simple(c->reply, lines[i]);
@@ -226,13 +237,18 @@ static void handle_config(struct call *c)
         uint32_t argc_min;
         bool more;
         command_fn fn;
-    } subs[] = {{"get", 3, true, config_get}, {"set", 4, true, config_set}, {"resetstat", 2, false, config_resetstat}, {"rewrite", 2, false, config_rewrite}, {"help", 2, false, config_help}};
+    } subs[] = {{"get", 3, true, config_get},
+                {"set", 4, true, config_set},
+                {"resetstat", 2, false, config_resetstat},
+                {"rewrite", 2, false, config_rewrite},
+                {"help", 2, false, config_help}};
     size_t i = 0;
     while (i < sizeof subs / sizeof subs[0] && !slice_ieq(c->argv[1], subs[i].name)) {
         i++;
     }
     if (i == sizeof subs / sizeof subs[0]) {
-        call_error(c, "ERR", "unknown subcommand '%.*s'. Try CONFIG HELP.", shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+        call_error(c, "ERR", "unknown subcommand '%.*s'. Try CONFIG HELP.", shown_length(c->argv[1]),
+                   (const char *)c->argv[1].ptr);
     } else if (c->argc < subs[i].argc_min || (c->argc > subs[i].argc_min && !subs[i].more)) {
         call_error(c, "ERR", "wrong number of arguments for 'config|%s' command", subs[i].name);
     } else {
@@ -241,7 +257,9 @@ static void handle_config(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"CONFIG", -2, CMD_ADMIN, handle_config, "server", "Shows settings, and changes request-timeout, which is the only one that can be changed while a node runs. RESETSTAT begins to count commands and errors anew.",
+    {"CONFIG", -2, CMD_ADMIN, handle_config, "server",
+     "Shows settings, and changes request-timeout, which is the only one that can be changed while a node runs. "
+     "RESETSTAT begins to count commands and errors anew.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},
 };
 const struct command_rows cmd_config_rows = COMMAND_ROWS(ROWS);

@@ -1,4 +1,5 @@
-/* INFO: facts and counters of this node, under the names that Redis' tools look for; the services' own sections stand between them. */
+/* INFO: facts and counters of this node, under the names that Redis' tools look for; the services' own sections stand
+ * between them. */
 #include "nodes/base_node/node_types.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
@@ -11,8 +12,8 @@ static bool wants(const struct call *c, const char *section)
     bool usual = strcmp(section, "commandstats") != 0; /* as in Redis, which leaves out what is long */
     bool wanted = c->argc == 1 && usual;
     for (uint32_t i = 1; i < c->argc; i++) {
-        wanted = wanted || slice_ieq(c->argv[i], section) || slice_ieq(c->argv[i], "all") || slice_ieq(c->argv[i], "everything") ||
-                 (slice_ieq(c->argv[i], "default") && usual);
+        wanted = wanted || slice_ieq(c->argv[i], section) || slice_ieq(c->argv[i], "all") ||
+                 slice_ieq(c->argv[i], "everything") || (slice_ieq(c->argv[i], "default") && usual);
     }
     return wanted;
 }
@@ -20,32 +21,39 @@ static bool wants(const struct call *c, const char *section)
 static void info_server(struct node *n, struct buf *b)
 {
     uint64_t up = (n->now_ms - n->started_ms) / 1000;
-    buf_printf(b, "# Server\r\nredis_version:%s\r\nsynaxis_version:%s\r\nredis_mode:standalone\r\nserver_name:synaxis\r\n", REDIS_VERSION,
-               SYNAXIS_VERSION);
+    buf_printf(b,
+               "# Server\r\nredis_version:%s\r\nsynaxis_version:%s\r\nredis_mode:standalone\r\nserver_name:synaxis\r\n",
+               REDIS_VERSION, SYNAXIS_VERSION);
     buf_printf(b, "cluster_version:%u\r\n", n->rules);
     buf_append_str(b, "node_type:");
     served_names(types_here(n), ',', b);
     buf_append_str(b, "\r\n");
-    buf_printf(b, "node_id:%s\r\nrun_id:%016llx%016llx\r\ntcp_port:%u\r\nhttp_port:%u\r\nuptime_in_seconds:%llu\r\nuptime_in_days:%llu\r\n",
-               node_name_of(n, n->opt.self), (unsigned long long)n->opt.node_uuid, (unsigned long long)n->opt.incarnation,
-               n->opt.resp_port, n->opt.http_port, (unsigned long long)up, (unsigned long long)up / 86400);
+    buf_printf(b,
+               "node_id:%s\r\nrun_id:%016llx%016llx\r\ntcp_port:%u\r\nhttp_port:%u\r\nuptime_in_seconds:%llu\r\nuptime_"
+               "in_days:%llu\r\n",
+               node_name_of(n, n->opt.self), (unsigned long long)n->opt.node_uuid,
+               (unsigned long long)n->opt.incarnation, n->opt.resp_port, n->opt.http_port, (unsigned long long)up,
+               (unsigned long long)up / 86400);
 }
 
 static void info_clients(struct node *n, struct buf *b)
 {
     buf_printf(b, "# Clients\r\nconnected_clients:%llu\r\nblocked_clients:%llu\r\nmaxclients:%llu\r\n",
-               (unsigned long long)n->doors->n_conns, (unsigned long long)n->n_requests, (unsigned long long)clients_most(n));
+               (unsigned long long)n->doors->n_conns, (unsigned long long)n->n_requests,
+               (unsigned long long)clients_most(n));
 }
 
 static void info_stats(struct node *n, struct buf *b)
 {
     buf_printf(b, "# Stats\r\ntotal_connections_received:%llu\r\ntotal_commands_processed:%llu\r\n",
                (unsigned long long)n->doors->total_conns, (unsigned long long)n->doors->total_commands);
-    buf_printf(b, "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\nrequests_in_flight:%llu\r\nrequests_parked:%llu\r\n",
+    buf_printf(b,
+               "total_net_input_bytes:%llu\r\ntotal_net_output_bytes:%llu\r\nrequests_in_flight:%llu\r\nrequests_"
+               "parked:%llu\r\n",
                (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_IN_TOTAL),
                (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_OUT_TOTAL), (unsigned long long)n->n_requests,
                (unsigned long long)n->n_parked);
-    counters_each(k) {
+    counters_each (k) {
         if (k->stats != NULL) {
             k->stats(n, b);
         }
@@ -62,7 +70,10 @@ static void info_synaxis(struct node *n, struct buf *b)
     for (uint32_t i = 0; i < n->n_peers; i++) {
         linked += peer_linked(&n->peers[i]);
     }
-    buf_printf(b, "# Synaxis\r\ncluster_members:%u\r\npeers_linked:%u\r\ngroups:%u\r\ngroups_led:%u\r\ngroups_without_leader:%u\r\nspace_low:%d\r\n",
+    buf_printf(b,
+               "# "
+               "Synaxis\r\ncluster_members:%u\r\npeers_linked:%u\r\ngroups:%u\r\ngroups_led:%u\r\ngroups_without_"
+               "leader:%u\r\nspace_low:%d\r\n",
                n->opt.n_members, linked, n->opt.groups, led, without, n->space_low);
 }
 
@@ -75,7 +86,8 @@ static void put_bytes(struct buf *b, const char *name, uint64_t bytes)
     for (; shown >= 1024 && units[u + 1] != '\0'; u++) {
         shown /= 1024;
     }
-    buf_printf(b, "%s:%llu\r\n%s_human:%.*f%c\r\n", name, (unsigned long long)bytes, name, u > 0 ? 2 : 0, shown, units[u]);
+    buf_printf(b, "%s:%llu\r\n%s_human:%.*f%c\r\n", name, (unsigned long long)bytes, name, u > 0 ? 2 : 0, shown,
+               units[u]);
 }
 
 static void info_memory(struct node *n, struct buf *b)
@@ -114,7 +126,7 @@ static void info_cluster(struct node *n, struct buf *b)
 static void info_keyspace(struct node *n, struct buf *b)
 {
     buf_append_str(b, "# Keyspace\r\n");
-    counters_each(k) {
+    counters_each (k) {
         if (k->keyspace != NULL) {
             k->keyspace(n, b);
         }
@@ -133,12 +145,15 @@ static void put_sections(const struct call *c, const struct info_section *s, siz
 
 static void handle_info(struct call *c)
 {
-    static const struct info_section before[] = {{"server", info_server}, {"clients", info_clients}, {"memory", info_memory}, {"stats", info_stats}};
-    static const struct info_section behind[] = {{"synaxis", info_synaxis}, {"persistence", info_persistence}, {"replication", info_replication}, {"cpu", info_cpu},
-                                                 {"commandstats", info_commandstats}, {"errorstats", info_errorstats}, {"cluster", info_cluster}, {"keyspace", info_keyspace}};
+    static const struct info_section before[] = {
+        {"server", info_server}, {"clients", info_clients}, {"memory", info_memory}, {"stats", info_stats}};
+    static const struct info_section behind[] = {{"synaxis", info_synaxis},           {"persistence", info_persistence},
+                                                 {"replication", info_replication},   {"cpu", info_cpu},
+                                                 {"commandstats", info_commandstats}, {"errorstats", info_errorstats},
+                                                 {"cluster", info_cluster},           {"keyspace", info_keyspace}};
     struct buf b = {0};
     put_sections(c, before, sizeof before / sizeof before[0], &b);
-    counters_each(k) {
+    counters_each (k) {
         put_sections(c, &k->info, 1, &b);
     }
     put_sections(c, behind, sizeof behind / sizeof behind[0], &b);
@@ -147,6 +162,9 @@ static void handle_info(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"INFO", -1, CMD_READ, handle_info, "server", "Shows facts and counters of this node. In commandstats `usec` is the time from each command to its answer, waits with it, in steps of a millisecond.", "[section ...]", "0.1.0", NO_NAMES},
+    {"INFO", -1, CMD_READ, handle_info, "server",
+     "Shows facts and counters of this node. In commandstats `usec` is the time from each command to its answer, waits "
+     "with it, in steps of a millisecond.",
+     "[section ...]", "0.1.0", NO_NAMES},
 };
 const struct command_rows cmd_info_rows = COMMAND_ROWS(ROWS);

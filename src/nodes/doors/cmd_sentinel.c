@@ -1,4 +1,5 @@
-/* SENTINEL: drivers that can ask Redis Sentinel find a node that serves, and another when that one dies. The master is whichever ready node they ask. */
+/* SENTINEL: drivers that can ask Redis Sentinel find a node that serves, and another when that one dies. The master is
+ * whichever ready node they ask. */
 #include "nodes/base_node/members.h"
 #include "nodes/doors/sentinel.h"
 
@@ -47,7 +48,10 @@ static uint32_t count_others(struct node *n)
 
 static void put_master(struct node *n, struct buf *b)
 {
-    const struct facts f = {.name = SENTINEL_MASTER, .host = n->opt.client_host, .port = n->opt.resp_port, .node = node_name_of(n, n->opt.self),
+    const struct facts f = {.name = SENTINEL_MASTER,
+                            .host = n->opt.client_host,
+                            .port = n->opt.resp_port,
+                            .node = node_name_of(n, n->opt.self),
                             .flags = sentinel_serves(n) ? "master" : "s_down,o_down,master"};
     put_facts(b, &f, 3);
     put_count(b, "num-slaves", 0);
@@ -91,7 +95,13 @@ static void sentinel_sentinels(struct call *c)
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
         if (p != NULL && peer_linked(p)) {
-            put_facts(c->reply, &(struct facts){.name = p->member.name, .host = p->client_host, .port = p->resp_port, .node = p->member.name, .flags = "sentinel"}, 0);
+            put_facts(c->reply,
+                      &(struct facts){.name = p->member.name,
+                                      .host = p->client_host,
+                                      .port = p->resp_port,
+                                      .node = p->member.name,
+                                      .flags = "sentinel"},
+                      0);
         }
     }
 }
@@ -117,11 +127,17 @@ static void sentinel_myid(struct call *c)
 
 static const struct {
     const char *name;
-    uint32_t argc;      /* 3: the name of the master follows */
+    uint32_t argc; /* 3: the name of the master follows */
     command_fn fn;
 } SUBS[] = {
-    {"GET-MASTER-ADDR-BY-NAME", 3, sentinel_address}, {"MASTER", 3, sentinel_master}, {"MASTERS", 2, sentinel_masters}, {"SENTINELS", 3, sentinel_sentinels},
-    {"REPLICAS", 3, sentinel_replicas}, {"SLAVES", 3, sentinel_replicas}, {"CKQUORUM", 3, sentinel_quorum}, {"MYID", 2, sentinel_myid},
+    {"GET-MASTER-ADDR-BY-NAME", 3, sentinel_address},
+    {"MASTER", 3, sentinel_master},
+    {"MASTERS", 2, sentinel_masters},
+    {"SENTINELS", 3, sentinel_sentinels},
+    {"REPLICAS", 3, sentinel_replicas},
+    {"SLAVES", 3, sentinel_replicas},
+    {"CKQUORUM", 3, sentinel_quorum},
+    {"MYID", 2, sentinel_myid},
 };
 
 static void handle_sentinel(struct call *c)
@@ -131,7 +147,9 @@ static void handle_sentinel(struct call *c)
         i++;
     }
     if (i == sizeof SUBS / sizeof SUBS[0]) {
-        call_error(c, "ERR", "unknown subcommand '%.*s': SENTINEL answers drivers that look for a node, and changes nothing", shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+        call_error(c, "ERR",
+                   "unknown subcommand '%.*s': SENTINEL answers drivers that look for a node, and changes nothing",
+                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
     } else if (c->argc != SUBS[i].argc) {
         call_error(c, "ERR", "wrong number of arguments for 'sentinel|%s' command", SUBS[i].name);
     } else if (c->argc == 3 && !slice_eq(c->argv[2], SLICE_LIT(SENTINEL_MASTER))) {
@@ -143,7 +161,10 @@ static void handle_sentinel(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"SENTINEL", -2, CMD_READ, handle_sentinel, "cluster", "Answers as Redis Sentinel, so that drivers go on with another node when theirs fails. The master is called " SENTINEL_MASTER ".",
-     "<GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID>", "0.4.0", NO_NAMES},
+    {"SENTINEL", -2, CMD_READ, handle_sentinel, "cluster",
+     "Answers as Redis Sentinel, so that drivers go on with another node when theirs fails. The master is "
+     "called " SENTINEL_MASTER ".",
+     "<GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID>",
+     "0.4.0", NO_NAMES},
 };
 const struct command_rows cmd_sentinel_rows = COMMAND_ROWS(ROWS);

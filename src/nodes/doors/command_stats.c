@@ -1,6 +1,8 @@
-/* How often each command was sent, and what came of it: INFO commandstats and errorstats, as Redis' tools read them. GET /metrics has histograms.
+/* How often each command was sent, and what came of it: INFO commandstats and errorstats, as Redis' tools read them.
+ * GET /metrics has histograms.
  *
- * A command is counted when it is answered, by the reply place that it has; what was refused before it began (no such right, a wrong number of arguments) is counted apart. */
+ * A command is counted when it is answered, by the reply place that it has; what was refused before it began (no such
+ * right, a wrong number of arguments) is counted apart. */
 #include "nodes/doors/command_stats.h"
 
 #include <string.h>
@@ -25,8 +27,10 @@ void info_commandstats(struct node *n, struct buf *b)
             continue;
         }
         command_lower(d->table[i], name);
-        buf_printf(b, "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu\r\n", name, (unsigned long long)s->calls,
-                   (unsigned long long)s->ms * 1000, s->calls > 0 ? (double)s->ms * 1000 / (double)s->calls : 0, (unsigned long long)s->rejected, (unsigned long long)s->failed);
+        buf_printf(b, "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu\r\n",
+                   name, (unsigned long long)s->calls, (unsigned long long)s->ms * 1000,
+                   s->calls > 0 ? (double)s->ms * 1000 / (double)s->calls : 0, (unsigned long long)s->rejected,
+                   (unsigned long long)s->failed);
     }
 }
 
@@ -35,7 +39,8 @@ void info_errorstats(struct node *n, struct buf *b)
     buf_append_str(b, "# Errorstats\r\n");
     for (uint32_t i = 0; i < ERROR_WORD_COUNT; i++) {
         if (n->doors->errors[i] > 0) {
-            buf_printf(b, "errorstat_%s:count=%llu\r\n", error_word((enum error_word)i), (unsigned long long)n->doors->errors[i]);
+            buf_printf(b, "errorstat_%s:count=%llu\r\n", error_word((enum error_word)i),
+                       (unsigned long long)n->doors->errors[i]);
         }
     }
 }

@@ -1,6 +1,7 @@
 /* The answers of a connection: each command takes a slot, and what was asked for first leaves first.
  *
- * Invariant: D1 replies leave in the order of the commands that asked for them. order.c decides when a command begins. */
+ * Invariant: D1 replies leave in the order of the commands that asked for them. order.c decides when a command begins.
+ */
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/doors.h"
@@ -11,7 +12,10 @@
 
 #include <stdlib.h>
 
-enum { SLOTS_FIRST = 4, KEEP_BYTES = 1024 /* by each of a thousand places of a connection, for as long as that lives */ };
+enum {
+    SLOTS_FIRST = 4,
+    KEEP_BYTES = 1024 /* by each of a thousand places of a connection, for as long as that lives */
+};
 
 static void reply_used(struct door_slot *s)
 {
@@ -38,7 +42,8 @@ uint64_t conn_take_slot(struct conn *c)
     struct door_slot *s = &c->slots[c->next_slot & (c->slots_cap - 1)];
     struct buf keep = s->reply;
     buf_clear(&keep);
-    *s = (struct door_slot){.reply = keep, .db = c->db, .silent = c->mute || (c->skipped_slot != 0 && c->skipped_slot == c->next_slot)};
+    *s = (struct door_slot){
+        .reply = keep, .db = c->db, .silent = c->mute || (c->skipped_slot != 0 && c->skipped_slot == c->next_slot)};
     return c->next_slot++;
 }
 
@@ -65,14 +70,18 @@ static void write_reply(struct node *n, struct conn *c, const struct door_slot *
     }
 }
 
-/* Input that was understood and not taken, by the word of its error. Bytes that were not understood are counted where they came. */
+/* Input that was understood and not taken, by the word of its error. Bytes that were not understood are counted where
+ * they came. */
 static void count_refusal(struct node *n, slice_t error)
 {
     static const struct {
         enum error_word word;
         enum refused_reason reason;
-    } rows[] = {{ERROR_ERR, REFUSED_ARGUMENT}, {ERROR_NOPROTO, REFUSED_ARGUMENT}, {ERROR_LIMIT, REFUSED_LIMIT},
-                {ERROR_NOAUTH, REFUSED_NOAUTH}, {ERROR_BUSY, REFUSED_BUSY}};
+    } rows[] = {{ERROR_ERR, REFUSED_ARGUMENT},
+                {ERROR_NOPROTO, REFUSED_ARGUMENT},
+                {ERROR_LIMIT, REFUSED_LIMIT},
+                {ERROR_NOAUTH, REFUSED_NOAUTH},
+                {ERROR_BUSY, REFUSED_BUSY}};
     enum error_word word;
     if (!error_find(error, &word)) {
         return;
@@ -140,7 +149,9 @@ static uint64_t answer_bytes(const struct conn *c, uint64_t slot, slice_t resp3)
     if (resp3.len == 0 || resp3.ptr[0] != '-') {
         return resp3.len;
     }
-    return resp3.len > 6 && memcmp(resp3.ptr, "-LIMIT", 6) == 0 && c->slots[slot & (c->slots_cap - 1)].bulky ? LIMIT_FRAME_BYTES : 0;
+    return resp3.len > 6 && memcmp(resp3.ptr, "-LIMIT", 6) == 0 && c->slots[slot & (c->slots_cap - 1)].bulky
+               ? LIMIT_FRAME_BYTES
+               : 0;
 }
 
 void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)

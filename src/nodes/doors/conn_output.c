@@ -1,12 +1,15 @@
 /* What clients are owed and have not read: how much that may be, for one connection and for all of them.
  *
- * Invariants: D7 a connection that is owed OUTPUT_BYTES (bounds.h) or more has no further command begun, and none whose answer may be large (CMD_BULKY) while such
- * answers are being made that might together be more. How large they are is learned from the last ones, and so is how many begin in one turn. What waits for others (BLOCK) holds nobody up. D8 a large value that a client has no room for yet is not copied: its answer is deferred, and made when its turn comes (deferred_turn). So all
- * that clients hold of a node's memory is what they are owed, whatever they asked for. D9 is in client_memory.c.
- * D14 who has sent a part of its pipeline, and reads nothing before the rest is sent, is owed OWED_TIMES as much, and so on until it reads: most libraries work like that.
+ * Invariants: D7 a connection that is owed OUTPUT_BYTES (bounds.h) or more has no further command begun, and none whose
+ * answer may be large (CMD_BULKY) while such answers are being made that might together be more. How large they are is
+ * learned from the last ones, and so is how many begin in one turn. What waits for others (BLOCK) holds nobody up. D8 a
+ * large value that a client has no room for yet is not copied: its answer is deferred, and made when its turn comes
+ * (deferred_turn). So all that clients hold of a node's memory is what they are owed, whatever they asked for. D9 is in
+ * client_memory.c. D14 who has sent a part of its pipeline, and reads nothing before the rest is sent, is owed
+ * OWED_TIMES as much, and so on until it reads: most libraries work like that.
  *
- * A deferred read sees what is there when it is done, which is still between question and answer. What the same client wrote to the key after it in its pipeline
- * must not be among that: such a read is not deferred. */
+ * A deferred read sees what is there when it is done, which is still between question and answer. What the same client
+ * wrote to the key after it in its pipeline must not be among that: such a read is not deferred. */
 #include "nodes/doors/counter.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
@@ -15,11 +18,11 @@
 #include "utils/limits.h"
 
 enum {
-    BULK_BYTES_LEAST = 1024,      /* expected of any such answer: LIMIT_PIPELINE of them are OUTPUT_BYTES */
+    BULK_BYTES_LEAST = 1024, /* expected of any such answer: LIMIT_PIPELINE of them are OUTPUT_BYTES */
     OWED_TIMES = 8,
-    KEEP_BYTES = 128 * 1024,      /* a buffer that was larger is given back */
-    PAUSE_MS = 10,                /* between turns that copy as much as they may, while entries are on their way to a majority ... */
-    ENTRY_MS = 4,                 /* ... which takes them about as long */
+    KEEP_BYTES = 128 * 1024, /* a buffer that was larger is given back */
+    PAUSE_MS = 10, /* between turns that copy as much as they may, while entries are on their way to a majority ... */
+    ENTRY_MS = 4,  /* ... which takes them about as long */
 };
 
 void conn_output_opened(const struct node *n, struct conn *c)
@@ -164,7 +167,8 @@ bool conn_is_busy(struct conn *c, uint64_t slot, uint32_t hash, bool reads)
     bool busy = false;
     for (uint64_t i = c->first_slot; i < slot && !busy; i++) {
         const struct door_slot *s = conn_slot(c, i);
-        busy = !s->done && ((s->writes && (s->writes_more || s->written == hash)) || (reads && s->reads && (s->reads_more || s->written == hash)));
+        busy = !s->done && ((s->writes && (s->writes_more || s->written == hash)) ||
+                            (reads && s->reads && (s->reads_more || s->written == hash)));
     }
     return busy;
 }
@@ -286,7 +290,7 @@ uint64_t conn_held(const struct conn *c)
 void doors_check(const struct node *n)
 {
     uint64_t held = 0;
-    list_each(it, &n->doors->all) {
+    list_each (it, &n->doors->all) {
         held += conn_held(CONTAINER_OF(it, struct conn, all));
     }
     syn_assert(held == n->doors->owed_bytes); /* else clients are refused for what nobody holds */

@@ -7,13 +7,13 @@
 struct route_rows;
 
 struct info_section {
-    const char *name; /* lower case; NULL: none */
+    const char *name;                             /* lower case; NULL: none */
     void (*put)(struct node *n, struct buf *out); /* with its heading */
 };
 
 struct live_setting {
     const char *name;
-    size_t at;                   /* a uint64_t of struct node_options */
+    size_t at; /* a uint64_t of struct node_options */
 };
 
 struct client_word {
@@ -30,17 +30,21 @@ struct client_view {
 
 struct ahead_command {
     struct resp_short words;
-    bool placed;              /* as in struct call */
+    bool placed; /* as in struct call */
     struct name_place place;
 };
 
 /* Arguments beyond LIMIT_VALUE_BYTES, of commands with CMD_LONG (long_words.c): one at a time for each connection. */
 struct long_taker {
-    bool (*wants)(struct call *c, uint64_t bytes);       /* argv: the words before it. False: it is skipped, and refused as too long */
+    bool (*wants)(struct call *c,
+                  uint64_t bytes); /* argv: the words before it. False: it is skipped, and refused as too long */
     void (*begin)(struct call *c, uint64_t bytes);
-    size_t (*take)(struct node *n, struct conn *c, slice_t part); /* how much of it; 0: nothing now, and conn_long_goes_on will be called */
-    bool (*ready)(struct node *n, struct conn *c, slice_t *word); /* all was taken, and this is what the command is given instead. False: likewise, later */
-    void (*end)(struct node *n, struct conn *c);         /* the command is done with, or its client is gone */
+    size_t (*take)(struct node *n, struct conn *c,
+                   slice_t part); /* how much of it; 0: nothing now, and conn_long_goes_on will be called */
+    bool (*ready)(
+        struct node *n, struct conn *c,
+        slice_t *word); /* all was taken, and this is what the command is given instead. False: likewise, later */
+    void (*end)(struct node *n, struct conn *c); /* the command is done with, or its client is gone */
 };
 
 struct counter {
@@ -50,40 +54,45 @@ struct counter {
 
     /* NULL: it has nothing to say. */
     struct info_section info;
-    void (*stats)(struct node *n, struct buf *out);  /* lines of INFO's section stats, under Redis' own names */
+    void (*stats)(struct node *n, struct buf *out);    /* lines of INFO's section stats, under Redis' own names */
     void (*keyspace)(struct node *n, struct buf *out); /* the same, of its section keyspace */
-    void (*metrics)(struct node *n, struct buf *out); /* sets the gauges that are taken when somebody looks; out: metrics_put, for those without a row in metrics_table.h */
-    void (*error_fields)(struct buf *json, enum error_word word, slice_t text); /* more fields of an error in JSON, each begun with json_key */
+    void (*metrics)(struct node *n, struct buf *out);  /* sets the gauges that are taken when somebody looks; out:
+                                                          metrics_put, for those without a row in metrics_table.h */
+    void (*error_fields)(struct buf *json, enum error_word word,
+                         slice_t text); /* more fields of an error in JSON, each begun with json_key */
 
-    const struct live_setting *config;                   /* what CONFIG GET shows of it; the last has no name */
-    const struct client_word *client;                    /* further subcommands of CLIENT; the last has no name */
+    const struct live_setting *config; /* what CONFIG GET shows of it; the last has no name */
+    const struct client_word *client;  /* further subcommands of CLIENT; the last has no name */
     void (*client_view)(const struct conn *c, struct client_view *v);
-    bool (*unblock)(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* false: nothing of this service waits there */
+    bool (*unblock)(struct node *n, const struct conn *c, uint64_t slot,
+                    enum unblock how); /* false: nothing of this service waits there */
 
-    /* What it keeps beside the doors, and beside each connection: kept[] of struct doors and struct conn, by the service's id; zeroed at first. */
+    /* What it keeps beside the doors, and beside each connection: kept[] of struct doors and struct conn, by the
+     * service's id; zeroed at first. */
     size_t doors_bytes, conn_bytes;
-    void (*open)(struct node *n);                        /* there is no connection yet */
-    void (*close)(struct node *n);                       /* the node is freed: connections are still there, and are told nothing */
+    void (*open)(struct node *n);  /* there is no connection yet */
+    void (*close)(struct node *n); /* the node is freed: connections are still there, and are told nothing */
     void (*conn_opened)(struct conn *c);
     void (*conn_reset)(struct node *n, struct conn *c);  /* RESET: as if it had just been opened */
     void (*conn_closed)(struct node *n, struct conn *c); /* its client is gone */
     void (*conn_timers)(struct node *n, struct conn *c); /* both by the time that doors_wake was told, or earlier */
     void (*timers)(struct node *n);
-    bool (*goes_on)(const struct node *n);               /* it has something to do in the next turn: turn is to be called soon */
+    bool (*goes_on)(const struct node *n); /* it has something to do in the next turn: turn is to be called soon */
     const struct long_taker *long_words;
-    void (*flush)(struct node *n);                       /* answers are about to leave */
-    void (*ahead)(struct node *n, struct ahead_command *commands, uint32_t count); /* these come next: it may say where their first argument is */
-    void (*turn)(struct node *n);                        /* a turn ends: what its clients asked for goes on its way, together */
+    void (*flush)(struct node *n); /* answers are about to leave */
+    void (*ahead)(struct node *n, struct ahead_command *commands,
+                  uint32_t count); /* these come next: it may say where their first argument is */
+    void (*turn)(struct node *n);  /* a turn ends: what its clients asked for goes on its way, together */
 };
 
 /* Calls it in every service that has it. */
-#define counters_call(hook, ...)                                          \
-    do {                                                                  \
-        services_each(s_) {                                               \
-            if ((*s_)->counter != NULL && (*s_)->counter->hook != NULL) { \
-                (*s_)->counter->hook(__VA_ARGS__);                        \
-            }                                                             \
-        }                                                                 \
+#define counters_call(hook, ...)                                                                                       \
+    do {                                                                                                               \
+        services_each (s_) {                                                                                           \
+            if ((*s_)->counter != NULL && (*s_)->counter->hook != NULL) {                                              \
+                (*s_)->counter->hook(__VA_ARGS__);                                                                     \
+            }                                                                                                          \
+        }                                                                                                              \
     } while (0)
 
 /* Those of the services in their order, then the doors' own. */

@@ -1,5 +1,6 @@
-/* SELECT: a connection's database. Its names are stored with what utils/database.h puts before them: it is put there before a handler sees its arguments, and taken away from what is answered
- * and pushed. What users store is not looked at: each row says where its answer has names. */
+/* SELECT: a connection's database. Its names are stored with what utils/database.h puts before them: it is put there
+ * before a handler sees its arguments, and taken away from what is answered and pushed. What users store is not looked
+ * at: each row says where its answer has names. */
 #include "nodes/doors/door.h"
 
 #include "communication/resp.h"
@@ -103,7 +104,8 @@ static bool say_fields(struct saying *s, uint32_t fields, const char *name)
     struct resp_value key, value;
     bool ok = true;
     for (uint32_t i = 0; i < fields && ok; i++) {
-        ok = say_next(s, false, &key) && (slice_eq(key.str, slice_str(name)) ? say_next(s, true, &value) : say_whole(s));
+        ok =
+            say_next(s, false, &key) && (slice_eq(key.str, slice_str(name)) ? say_next(s, true, &value) : say_whole(s));
     }
     return ok;
 }
@@ -184,7 +186,9 @@ static void handle_select(struct call *c)
         digits = digits && s.ptr[i] >= '0' && s.ptr[i] <= '9';
     }
     if (!database_number(s, &database)) {
-        call_error(c, "ERR", digits && (s.len == 1 || s.ptr[0] != '0') ? "DB index is out of range" : "value is not an integer or out of range");
+        call_error(c, "ERR",
+                   digits && (s.len == 1 || s.ptr[0] != '0') ? "DB index is out of range"
+                                                             : "value is not an integer or out of range");
     } else if (!conn_select(c->n, c->conn, database)) {
         call_error(c, "LOADING", DATABASES_LATER);
     } else {
@@ -201,12 +205,17 @@ static void handle_swapdb(struct call *c)
             return;
         }
     }
-    call_error(c, "ERR", "there is no SWAPDB: a key's stored name says whose it is, so all keys of both databases would have to be written anew. Nothing was done. Have clients SELECT the other "
-                         "database, under a number that they read from a key, or MOVE single keys");
+    call_error(c, "ERR",
+               "there is no SWAPDB: a key's stored name says whose it is, so all keys of both databases would have to "
+               "be written anew. Nothing was done. Have clients SELECT the other "
+               "database, under a number that they read from a key, or MOVE single keys");
 }
 
 static const struct command ROWS[] = {
-    {"SELECT", 2, CMD_TOGETHER | CMD_FAST, handle_select, "connection", "Chooses a database: each has names of its own. All names of one from 1 to 15 live in one group.", "index", "0.1.0", NO_NAMES},
-    {"SWAPDB", 3, CMD_WRITE | CMD_FAST, handle_swapdb, "server", "Is refused: clients SELECT the other database instead.", "database database", "0.4.0", NO_NAMES},
+    {"SELECT", 2, CMD_TOGETHER | CMD_FAST, handle_select, "connection",
+     "Chooses a database: each has names of its own. All names of one from 1 to 15 live in one group.", "index",
+     "0.1.0", NO_NAMES},
+    {"SWAPDB", 3, CMD_WRITE | CMD_FAST, handle_swapdb, "server",
+     "Is refused: clients SELECT the other database instead.", "database database", "0.4.0", NO_NAMES},
 };
 const struct command_rows databases_rows = COMMAND_ROWS(ROWS);

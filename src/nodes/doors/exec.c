@@ -1,7 +1,8 @@
-/* EXEC: runs the commands that were kept since MULTI, in a way that nothing is sent yet; what they ask for joins one request, and its answer is taken apart again.
+/* EXEC: runs the commands that were kept since MULTI, in a way that nothing is sent yet; what they ask for joins one
+ * request, and its answer is taken apart again.
  *
- * The reply of EXEC is the head of an array in its own reply place; its commands have the places behind it. Until the head is written none of them leaves, so a
- * transaction that was not done takes their replies back. */
+ * The reply of EXEC is the head of an array in its own reply place; its commands have the places behind it. Until the
+ * head is written none of them leaves, so a transaction that was not done takes their replies back. */
 #include "nodes/doors/transaction.h"
 
 #include "nodes/doors/access.h"
@@ -20,11 +21,11 @@ struct part {
 };
 
 struct transaction {
-    struct list link;            /* doors.transactions */
+    struct list link; /* doors.transactions */
     struct node *n;
     conn_id_t conn;
-    uint64_t slot;               /* of EXEC */
-    uint64_t first;              /* of its first command; the others follow */
+    uint64_t slot;  /* of EXEC */
+    uint64_t first; /* of its first command; the others follow */
     uint32_t commands;
     uint32_t group;              /* of all parts, once there are some */
     uint8_t db;                  /* the connection's before it: SELECT counts as done when the rest is */
@@ -34,7 +35,7 @@ struct transaction {
     struct buf all[SERVICE_IDS]; /* what the services are asked for, by first byte */
     struct part *parts;
     uint32_t n_parts, cap_parts;
-    struct bundle bundle;        /* of one that may have to begin anew; else empty */
+    struct bundle bundle; /* of one that may have to begin anew; else empty */
 };
 
 static void transaction_free(struct transaction *t)
@@ -79,7 +80,8 @@ void transaction_join(struct transaction *t, const struct transaction_step *s)
         syn_assert(t->parts != NULL);
     }
     struct part *p = &t->parts[t->n_parts++];
-    *p = (struct part){.slot = s->slot, .join = s->join, .number = s->number, .service = s->service, .request = s->request};
+    *p = (struct part){
+        .slot = s->slot, .join = s->join, .number = s->number, .service = s->service, .request = s->request};
     const struct transacts *of = service_by_id(s->service)->transacts;
     if (s->request != NULL && of->form != NULL) {
         p->form = of->form(s->query, buf_slice(&s->request->payload));
@@ -93,8 +95,12 @@ void transaction_take(struct call *c, struct request *r)
     r->slot = c->slot;
     request_set_aside(c->n, r);
     r->done = service_by_id(payload.ptr[0])->transacts->form == NULL ? door_done : r->done;
-    transaction_join(c->transaction, &(struct transaction_step){.service = payload.ptr[0], .query = r->kind == REQUEST_READ, .group = r->group, .anywhere = c->anywhere,
-                                                                .op = slice_of(payload.ptr + 1, payload.len - 1), .request = r});
+    transaction_join(c->transaction, &(struct transaction_step){.service = payload.ptr[0],
+                                                                .query = r->kind == REQUEST_READ,
+                                                                .group = r->group,
+                                                                .anywhere = c->anywhere,
+                                                                .op = slice_of(payload.ptr + 1, payload.len - 1),
+                                                                .request = r});
 }
 
 /* --- the answer */
@@ -209,11 +215,13 @@ static bool is_whole(const struct transaction *t, slice_t answers)
     return reader_done(&r);
 }
 
-/* A topic that it names was deleted, made again, or is still being made: nobody has done anything wrong, and nothing was done. */
+/* A topic that it names was deleted, made again, or is still being made: nobody has done anything wrong, and nothing
+ * was done. */
 static bool begins_anew(const struct transaction *t, struct answer a)
 {
     enum error_word w;
-    return a.kind == ANSWER_REFUSED && t->bundle.n > 0 && t->n->now_ms < t->bundle.until_ms && error_find(a.bytes, &w) && w == ERROR_NOTOPIC;
+    return a.kind == ANSWER_REFUSED && t->bundle.n > 0 && t->n->now_ms < t->bundle.until_ms &&
+           error_find(a.bytes, &w) && w == ERROR_NOTOPIC;
 }
 
 static void begin_anew(struct node *n, struct conn *c, struct transaction *t)
@@ -242,14 +250,16 @@ static void exec_done(struct node *n, struct request *r, struct answer a)
     struct conn *c = conn_find(n, t->conn);
     struct reader in = reader_of(a.bytes);
     uint8_t outcome = a.kind == ANSWER_RESULT ? reader_u8(&in) : TRANSACTION_CHANGED;
-    bool changed = a.kind == ANSWER_RESULT && outcome == TRANSACTION_CHANGED, done = outcome == TRANSACTION_DONE || outcome == TRANSACTION_DONE_AT;
+    bool changed = a.kind == ANSWER_RESULT && outcome == TRANSACTION_CHANGED,
+         done = outcome == TRANSACTION_DONE || outcome == TRANSACTION_DONE_AT;
     uint64_t index = outcome == TRANSACTION_DONE_AT ? reader_u64(&in) : 0;
     slice_t answers = slice_of(in.p, reader_left(&in));
     if (a.kind == ANSWER_RESULT && !changed && (!done || !is_whole(t, answers))) {
         a = answer_not_understood();
         done = false;
     }
-    metrics_request(&n->metrics, r->metric, r->operation, a.kind == ANSWER_RESULT ? SLICE_LIT("+") : a.bytes, n->now_ms - r->began_ms);
+    metrics_request(&n->metrics, r->metric, r->operation, a.kind == ANSWER_RESULT ? SLICE_LIT("+") : a.bytes,
+                    n->now_ms - r->began_ms);
     if (done) {
         answer_all(n, c, t, answers);
         if (c != NULL && index != 0) {
@@ -276,9 +286,9 @@ static void exec_done(struct node *n, struct request *r, struct answer a)
 static bool is_own_error(slice_t error)
 {
     enum error_word w;
-    return error_find(error, &w) && (w == ERROR_ERR || w == ERROR_WRONGTYPE || w == ERROR_NOPERM || w == ERROR_LIMIT ||
-                                     w == ERROR_NOSCRIPT || w == ERROR_NOTBUSY || w == ERROR_NOTOPIC ||
-                                     w == ERROR_NOGROUP);
+    return error_find(error, &w) &&
+           (w == ERROR_ERR || w == ERROR_WRONGTYPE || w == ERROR_NOPERM || w == ERROR_LIMIT || w == ERROR_NOSCRIPT ||
+            w == ERROR_NOTBUSY || w == ERROR_NOTOPIC || w == ERROR_NOGROUP);
 }
 
 void transaction_abort(struct transaction *t, slice_t error)
@@ -288,8 +298,9 @@ void transaction_abort(struct transaction *t, slice_t error)
         return;
     }
     if (error_find(error, &w) && w == ERROR_UNCERTAIN) { /* only a preparation is in doubt: the entry was never sent */
-        resp_error(&t->error, "LOADING", "a leader did not answer in time while the transaction was prepared: "
-                                         "nothing of the transaction was done, retry");
+        resp_error(&t->error, "LOADING",
+                   "a leader did not answer in time while the transaction was prepared: "
+                   "nothing of the transaction was done, retry");
     } else {
         buf_append_slice(&t->error, error);
     }
@@ -307,8 +318,13 @@ static uint32_t next_words(struct reader *r, slice_t *argv)
 /* False: it cannot be run yet. */
 static bool run_one(struct call *exec, struct transaction *t, const struct bundle *m, struct reader *r, slice_t *argv)
 {
-    struct call c = {.n = exec->n, .conn = exec->conn, .argv = argv, .argc = next_words(r, argv), .reply = &exec->n->doors->scratch,
-                     .transaction = t, .began_ms = m->exec_ms};
+    struct call c = {.n = exec->n,
+                     .conn = exec->conn,
+                     .argv = argv,
+                     .argc = next_words(r, argv),
+                     .reply = &exec->n->doors->scratch,
+                     .transaction = t,
+                     .began_ms = m->exec_ms};
     c.cmd = command_find(c.n->doors, argv[0]);
     c.slot = conn_take_slot(c.conn);
     conn_slot(c.conn, c.slot)->counted = command_stats_of(c.n->doors, argv[0]);
@@ -362,7 +378,7 @@ static bool run_all(struct call *c, struct transaction *t, const struct bundle *
 
 static void tell_asked(const struct call *exec)
 {
-    services_each(s) {
+    services_each (s) {
         if ((*s)->transacts != NULL && (*s)->transacts->asked != NULL) {
             (*s)->transacts->asked(exec->n, exec->conn);
         }
@@ -411,7 +427,8 @@ static void refuse(struct call *c, const struct transaction *t)
     } else if (t->unfit) {
         call_error(c, "ERR", "a command has an option that cannot be part of a transaction: nothing was done");
     } else {
-        call_error(c, "CROSSGROUP", "the names of this transaction live in different groups: nothing was done. " CROSSGROUP_TODO);
+        call_error(c, "CROSSGROUP",
+                   "the names of this transaction live in different groups: nothing was done. " CROSSGROUP_TODO);
     }
 }
 
@@ -420,7 +437,8 @@ void exec_begin(struct call *c, struct bundle *m)
     m->exec_ms = m->exec_ms != 0 ? m->exec_ms : c->n->now_ms;
     struct transaction *t = calloc(1, sizeof *t);
     syn_assert(t != NULL);
-    *t = (struct transaction){.n = c->n, .conn = c->conn->id, .slot = c->slot, .first = c->conn->next_slot, .db = c->conn->db};
+    *t = (struct transaction){
+        .n = c->n, .conn = c->conn->id, .slot = c->slot, .first = c->conn->next_slot, .db = c->conn->db};
     list_push_back(&c->n->doors->transactions, &t->link);
     if (!run_all(c, t, m)) {
         take_back(c->n, c->conn, t);

@@ -1,4 +1,5 @@
-/* Transactions that are begun by no command of their connection: those of HTTP, and those that begin anew, since a topic is not what this node took it for. */
+/* Transactions that are begun by no command of their connection: those of HTTP, and those that begin anew, since a
+ * topic is not what this node took it for. */
 #include "nodes/doors/transaction.h"
 
 #include <stdlib.h>
@@ -6,7 +7,7 @@
 enum { AGAIN_MS = 5 };
 
 struct put_off {
-    struct list link;           /* doors.put_off */
+    struct list link; /* doors.put_off */
     conn_id_t conn;
     uint64_t slot;
     struct bundle bundle;
@@ -21,7 +22,11 @@ void bundle_fini(struct bundle *m)
 /* False: it must come again; m is still needed. */
 static bool run(struct node *n, struct conn *conn, uint64_t slot, struct bundle *m)
 {
-    struct call c = {.n = n, .conn = conn, .cmd = command_find(n->doors, SLICE_LIT("EXEC")), .slot = slot, .reply = &n->doors->scratch};
+    struct call c = {.n = n,
+                     .conn = conn,
+                     .cmd = command_find(n->doors, SLICE_LIT("EXEC")),
+                     .slot = slot,
+                     .reply = &n->doors->scratch};
     buf_clear(c.reply);
     conn->db = conn_slot(conn, slot)->db; /* it may have been put off */
     exec_begin(&c, m);

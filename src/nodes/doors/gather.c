@@ -73,7 +73,8 @@ static void gather_took(struct node *n, struct gather *g)
 {
     struct buf reply = {0};
     syn_assert(g->awaited > 0);
-    for (uint32_t asked = g->asked - 1; g->awaited == 1 && g->asked != asked && g->error.len == 0 && gather_is_wanted(n, g);) {
+    for (uint32_t asked = g->asked - 1;
+         g->awaited == 1 && g->asked != asked && g->error.len == 0 && gather_is_wanted(n, g);) {
         asked = g->asked; /* what it asks now may be answered at once */
         buf_clear(&reply);
         g->kind->end(n, g, &reply);

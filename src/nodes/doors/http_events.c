@@ -1,7 +1,9 @@
-/* GET /events: what a console shows, as server-sent events (HTML standard, section 9.2), for as long as its client reads.
+/* GET /events: what a console shows, as server-sent events (HTML standard, section 9.2), for as long as its client
+ * reads.
  *
- * Views and the protocol's events are made once for all watchers (base_node/views.h, trace.h); here each is sent what it has not seen. Invariant: a watcher gets
- * nothing more before all that was sent has left, so one that reads slowly costs what was sent at once, and what it misses is counted ("lost").
+ * Views and the protocol's events are made once for all watchers (base_node/views.h, trace.h); here each is sent what
+ * it has not seen. Invariant: a watcher gets nothing more before all that was sent has left, so one that reads slowly
+ * costs what was sent at once, and what it misses is counted ("lost").
  *
  * The response ends with its connection: that holds for HTTP/1.0 and 1.1 alike. */
 #include "nodes/base_node/views.h"
@@ -17,21 +19,21 @@
 enum { COMMENT_MS = 10 * 1000, EVENTS_BYTES = 128 * 1024 };
 
 struct watcher {
-    struct list link;          /* doors.watchers */
+    struct list link; /* doors.watchers */
     struct conn *conn;
-    uint64_t slot;             /* its reply place: it is filled when the stream ends */
-    uint32_t views;            /* bits, as views_watch takes them */
-    uint64_t seen[VIEWS_MAX];  /* version */
-    uint64_t next;             /* number of the protocol's next event */
-    uint64_t lost;             /* as trace.lost_before when it was told last */
-    uint64_t wrote_ms;         /* when something was sent last */
-    bool begun;                /* the response's head has left */
+    uint64_t slot;            /* its reply place: it is filled when the stream ends */
+    uint32_t views;           /* bits, as views_watch takes them */
+    uint64_t seen[VIEWS_MAX]; /* version */
+    uint64_t next;            /* number of the protocol's next event */
+    uint64_t lost;            /* as trace.lost_before when it was told last */
+    uint64_t wrote_ms;        /* when something was sent last */
+    bool begun;               /* the response's head has left */
 };
 
 static void watch_for_all(struct node *n)
 {
     uint32_t views = 0;
-    list_each(it, &n->doors->watchers) {
+    list_each (it, &n->doors->watchers) {
         views |= CONTAINER_OF(it, struct watcher, link)->views;
     }
     views_watch(n, views);
@@ -123,7 +125,7 @@ static void watcher_go_on(struct node *n, struct watcher *w)
 
 void doors_watchers(struct node *n)
 {
-    list_each_safe(it, &n->doors->watchers) {
+    list_each_safe (it, &n->doors->watchers) {
         struct watcher *w = CONTAINER_OF(it, struct watcher, link);
         if (n->stopping) {
             watcher_end(n, w->conn);
@@ -173,7 +175,8 @@ static uint32_t wanted_views(struct http_call *h)
         if (bit == 0) {
             struct buf known = {0};
             put_known_names(&known);
-            http_refuse(h, 400, "ERR", NULL, "views takes some of %.*s, with commas between them", (int)known.len, (const char *)known.ptr);
+            http_refuse(h, 400, "ERR", NULL, "views takes some of %.*s, with commas between them", (int)known.len,
+                        (const char *)known.ptr);
             buf_fini(&known);
             return 0;
         }
@@ -210,7 +213,8 @@ static uint32_t views_for(struct http_call *h, uint32_t wanted)
     }
     uint32_t first = (uint32_t)__builtin_ctz(there & ~views);
     const char *command = first < VIEWS_MAX ? view_at(first)->command : "INFO";
-    http_refuse(h, 403, "NOPERM", NULL, "this user may not watch %s: it needs the right to %s%s", first < VIEWS_MAX ? view_at(first)->name : VIEW_PROTOCOL, command,
+    http_refuse(h, 403, "NOPERM", NULL, "this user may not watch %s: it needs the right to %s%s",
+                first < VIEWS_MAX ? view_at(first)->name : VIEW_PROTOCOL, command,
                 first < VIEWS_MAX ? "" : " and to read all names");
     return 0;
 }
@@ -240,7 +244,9 @@ static void http_events(struct http_call *h)
         return;
     }
     if (n->doors->n_watchers >= LIMIT_WATCHERS || n->stopping) {
-        http_refuse(h, 503, "BUSY", "Retry-After: 5\r\n", n->stopping ? "this node is shutting down: watch another one" : "%u clients watch this node already: watch another one, or ask /cluster now and then",
+        http_refuse(h, 503, "BUSY", "Retry-After: 5\r\n",
+                    n->stopping ? "this node is shutting down: watch another one"
+                                : "%u clients watch this node already: watch another one, or ask /cluster now and then",
                     n->doors->n_watchers);
         return;
     }

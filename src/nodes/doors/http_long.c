@@ -1,5 +1,6 @@
-/* PUT with a body of more than LIMIT_HTTP_BODY_BYTES: it is the long argument of a command (long_words.c), as if that had come over RESP. The connection closes behind the answer: whatever goes
- * wrong on the way, nobody has to know where the next request begins. */
+/* PUT with a body of more than LIMIT_HTTP_BODY_BYTES: it is the long argument of a command (long_words.c), as if that
+ * had come over RESP. The connection closes behind the answer: whatever goes wrong on the way, nobody has to know where
+ * the next request begins. */
 #include "nodes/doors/http_door.h"
 
 static void put_bulk(struct buf *out, slice_t word)
@@ -31,7 +32,9 @@ void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, 
     }
     buf_fini(&head);
     if (c->resp.long_at == 0) {
-        http_refuse(h, 413, "LIMIT", NULL, "a value has at most 512 MiB, and 1 MiB before the cluster has its newest version (CLUSTER.UPGRADE)");
+        http_refuse(
+            h, 413, "LIMIT", NULL,
+            "a value has at most 512 MiB, and 1 MiB before the cluster has its newest version (CLUSTER.UPGRADE)");
         return;
     }
     conn_slot(c, h->slot)->view = view; /* of the command's reply alone: a refusal is whole */
@@ -84,7 +87,8 @@ size_t http_long_data(struct node *n, struct conn *c, slice_t data)
 void http_long_ended(struct node *n, struct conn *c)
 {
     if (c->kind == DOOR_HTTP && c->resp.long_left > 0) {
-        conn_reply(n, c, c->next_slot - 1, SLICE_LIT("-ERR the client ended before its whole body had come: nothing was done\r\n"));
+        conn_reply(n, c, c->next_slot - 1,
+                   SLICE_LIT("-ERR the client ended before its whole body had come: nothing was done\r\n"));
         long_word_end(n, c);
     }
 }

@@ -1,5 +1,6 @@
-/* What a browser shows that was pointed at a node: the console (src/console), and for readers without scripts, as curl is one, how the cluster is and where
- * everything else is, in plain HTML. Not here: what programs read (http_status.c). */
+/* What a browser shows that was pointed at a node: the console (src/console), and for readers without scripts, as curl
+ * is one, how the cluster is and where everything else is, in plain HTML. Not here: what programs read (http_status.c).
+ */
 #include "nodes/doors/http_page.h"
 
 #include "nodes/base_node/groups.h"
@@ -12,8 +13,9 @@
 
 #define HTTP_HTML "text/html; charset=utf-8"
 /* Names of other nodes and what users store are on the page: whatever they are, nothing of it runs. */
-#define HTML_POLICY                                                                                                                                       \
-    "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; frame-ancestors 'none'; " \
+#define HTML_POLICY                                                                                                    \
+    "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src "   \
+    "'self' data:; frame-ancestors 'none'; "                                                                           \
     "base-uri 'none'; form-action 'none'\r\n"
 /* Stands in index.html where the plain page goes. */
 #define PLAIN_MARK "<!-- plain page -->"
@@ -48,7 +50,12 @@ static void put_member(struct node *n, struct buf *b, const struct node_member *
     const struct node_peer *p = self ? NULL : node_peer_of(n, m->id);
     bool linked = self || (p != NULL && peer_linked(p));
     const char *host = self ? n->opt.client_host : linked ? p->client_host : "";
-    unsigned http = self ? n->opt.http_port : linked ? p->http_port : 0, resp = self ? n->opt.resp_port : linked ? p->resp_port : 0;
+    unsigned http = self     ? n->opt.http_port
+                    : linked ? p->http_port
+                             : 0,
+             resp = self     ? n->opt.resp_port
+                    : linked ? p->resp_port
+                             : 0;
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups && linked; i++) {
         led += group_leader_hint(n, &n->groups[i]) == m->id;
@@ -76,9 +83,12 @@ static void put_cluster(struct node *n, struct buf *b)
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         led += group_leader_hint(n, &n->groups[i]) != 0;
     }
-    buf_printf(b, "<p>%u of %u nodes up, %u of %u groups have a leader. This node: ", members_linked(n), n->opt.n_members, led, n->opt.groups);
+    buf_printf(b, "<p>%u of %u nodes up, %u of %u groups have a leader. This node: ", members_linked(n),
+               n->opt.n_members, led, n->opt.groups);
     put_text(b, node_name_of(n, n->opt.self));
-    buf_printf(b, ", Synaxis %s, %s.</p>\n<table><tr><th>node</th><th>state</th><th>groups led</th><th>clients</th></tr>\n", SYNAXIS_VERSION, consensus_name(n->opt.protocol));
+    buf_printf(
+        b, ", Synaxis %s, %s.</p>\n<table><tr><th>node</th><th>state</th><th>groups led</th><th>clients</th></tr>\n",
+        SYNAXIS_VERSION, consensus_name(n->opt.protocol));
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         put_member(n, b, &n->opt.members[i]);
     }
@@ -87,11 +97,13 @@ static void put_cluster(struct node *n, struct buf *b)
 
 static void put_plain_page(struct http_call *h, struct buf *b)
 {
-    buf_printf(b, "<h1>Synaxis</h1>\n<p>This node is <strong>%s</strong>.</p>\n", node_is_ready(h->n) ? "ready" : "not ready");
+    buf_printf(b, "<h1>Synaxis</h1>\n<p>This node is <strong>%s</strong>.</p>\n",
+               node_is_ready(h->n) ? "ready" : "not ready");
     if (access_may(h->n, h->conn, "CLUSTER.NODES", NULL)) {
         put_cluster(h->n, b);
     } else {
-        buf_append_str(b, "<p><a href=\"/?cluster\">Show the cluster</a>: it asks for the password (user default).</p>\n");
+        buf_append_str(b,
+                       "<p><a href=\"/?cluster\">Show the cluster</a>: it asks for the password (user default).</p>\n");
     }
     buf_append_str(b, "<ul>\n");
     put_link(b, "/health", "the state of this node, <a href=\"/readyz?verbose\">check by check</a>");
@@ -131,8 +143,11 @@ static void http_front(struct http_call *h)
 
 static const char *type_of(const char *name)
 {
-    static const char *const types[][2] = {{".html", HTTP_HTML}, {".js", "text/javascript; charset=utf-8"}, {".css", "text/css; charset=utf-8"},
-                                           {".svg", "image/svg+xml"}, {".json", HTTP_JSON}};
+    static const char *const types[][2] = {{".html", HTTP_HTML},
+                                           {".js", "text/javascript; charset=utf-8"},
+                                           {".css", "text/css; charset=utf-8"},
+                                           {".svg", "image/svg+xml"},
+                                           {".json", HTTP_JSON}};
     const char *dot = strrchr(name, '.');
     for (size_t i = 0; i < sizeof types / sizeof types[0] && dot != NULL; i++) {
         if (strcmp(dot, types[i][0]) == 0) {

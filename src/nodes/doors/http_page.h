@@ -4,7 +4,11 @@
 
 #include <stddef.h>
 
-struct page { const char *name; const unsigned char *text; size_t bytes; };
+struct page {
+    const char *name;
+    const unsigned char *text;
+    size_t bytes;
+};
 /* A name that is empty ends them. */
 extern const struct page pages[], console_files[];
 

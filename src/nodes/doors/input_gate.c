@@ -74,8 +74,7 @@ static bool has_stalled(const struct node *n, const struct conn *c)
 static uint64_t cancel_stalled(struct node *n)
 {
     uint64_t count = 0;
-    list_each_safe(it, &n->doors->gate.admitted)
-    {
+    list_each_safe (it, &n->doors->gate.admitted) {
         struct conn *c = CONTAINER_OF(it, struct conn, at_gate);
         if (has_stalled(n, c)) {
             input_gate_leave(n, c);

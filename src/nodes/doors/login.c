@@ -1,9 +1,10 @@
 /* Who a client says that it is, and whether its password shows it.
  *
- * REQUIREPASS is a password of user default wherever it is set, whatever the cluster's state says of that user. Other passwords may cost a slow hash, on another thread: the
- * connection is not read meanwhile, and its command, which was not consumed, comes again. There is one such hash at a time, so that guessing takes no more than one processor, and addresses
- * with the fewest wrong passwords come first. What failed by the users that this node knows is looked up at the leader of group 0 once: somebody may
- * have made the user on another node a moment ago. */
+ * REQUIREPASS is a password of user default wherever it is set, whatever the cluster's state says of that user. Other
+ * passwords may cost a slow hash, on another thread: the connection is not read meanwhile, and its command, which was
+ * not consumed, comes again. There is one such hash at a time, so that guessing takes no more than one processor, and
+ * addresses with the fewest wrong passwords come first. What failed by the users that this node knows is looked up at
+ * the leader of group 0 once: somebody may have made the user on another node a moment ago. */
 #include "nodes/doors/access.h"
 
 #include "communication/peer_auth.h"
@@ -20,7 +21,7 @@
 #include <stdlib.h>
 
 struct login_work {
-    struct list link;    /* doors.logins */
+    struct list link; /* doors.logins */
     conn_id_t conn;
     struct buf user, password, hashes;
     uint8_t mac[ACCOUNT_MAC_BYTES];
@@ -169,7 +170,7 @@ static struct login_work *take_next(struct node *n)
 {
     struct login_work *next = NULL;
     uint32_t fewest = UINT32_MAX;
-    list_each_safe(it, &n->doors->logins) {
+    list_each_safe (it, &n->doors->logins) {
         struct login_work *w = CONTAINER_OF(it, struct login_work, link);
         const struct conn *c = conn_find(n, w->conn);
         uint32_t failed = c != NULL ? conn_failed_logins(n, c) : UINT32_MAX;
@@ -196,13 +197,14 @@ static void hash_next(struct node *n)
 
 void logins_free(struct doors *d)
 {
-    list_each_safe(it, &d->logins) {
+    list_each_safe (it, &d->logins) {
         list_remove(it);
         forget(CONTAINER_OF(it, struct login_work, link));
     }
 }
 
-static enum login begin(struct node *n, struct conn *c, const struct access_account *a, slice_t user, slice_t password, const uint8_t mac[ACCOUNT_MAC_BYTES])
+static enum login begin(struct node *n, struct conn *c, const struct access_account *a, slice_t user, slice_t password,
+                        const uint8_t mac[ACCOUNT_MAC_BYTES])
 {
     struct login_work *w = calloc(1, sizeof *w);
     syn_assert(w != NULL);
@@ -271,7 +273,7 @@ static void user_gone(struct node *n, struct conn *c)
 
 void doors_users_changed(struct node *n)
 {
-    list_each_safe(it, &n->doors->all) {
+    list_each_safe (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->account != NULL && c->account->gone) {
             user_gone(n, c);

@@ -1,14 +1,15 @@
-/* Arguments that are longer than LIMIT_VALUE_BYTES: a service takes them as they come (counter.h), and the connection is not read while it has no room. One that nobody takes is skipped
- * (communication/resp.h).
+/* Arguments that are longer than LIMIT_VALUE_BYTES: a service takes them as they come (counter.h), and the connection
+ * is not read while it has no room. One that nobody takes is skipped (communication/resp.h).
  *
- * What is wrong with the command is known early, mostly. The rest of it is still read, and its error is the answer: the next command begins behind it. */
+ * What is wrong with the command is known early, mostly. The rest of it is still read, and its error is the answer: the
+ * next command begins behind it. */
 #include "nodes/doors/access.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/doors.h"
 
 static const struct long_taker *taker_of(const struct command *cmd)
 {
-    counters_each(k) {
+    counters_each (k) {
         if (k->long_words != NULL && cmd != NULL && cmd->flags & CMD_LONG) {
             return k->long_words;
         }
@@ -37,7 +38,9 @@ size_t long_word_begin(struct call *c, size_t used)
         return used;
     }
     if (conn->multi) {
-        call_error(c, "LIMIT", "not done: a value of more than %d bytes cannot be part of a transaction; send it without MULTI", LIMIT_VALUE_BYTES);
+        call_error(c, "LIMIT",
+                   "not done: a value of more than %d bytes cannot be part of a transaction; send it without MULTI",
+                   LIMIT_VALUE_BYTES);
         fail(conn, buf_slice(c->reply));
     } else if (access_refuses(c)) {
         fail(conn, buf_slice(c->reply));

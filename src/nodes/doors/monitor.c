@@ -1,5 +1,5 @@
-/* MONITOR: every command that clients of this node send, as it is begun, in Redis' format. Who can see it sees every name and value, so that it needs the right to read all. Passwords and
- * what administrators say is left out. */
+/* MONITOR: every command that clients of this node send, as it is begun, in Redis' format. Who can see it sees every
+ * name and value, so that it needs the right to read all. Passwords and what administrators say is left out. */
 #include "nodes/doors/access.h"
 #include "nodes/doors/door.h"
 
@@ -36,12 +36,13 @@ void monitors_tell(const struct call *c, uint32_t database)
         return;
     }
     struct buf line = {0};
-    buf_printf(&line, "+%llu.%06llu [%u %s]", (unsigned long long)c->n->wall_ms / 1000, (unsigned long long)(c->n->wall_ms % 1000) * 1000, database, c->conn->remote);
+    buf_printf(&line, "+%llu.%06llu [%u %s]", (unsigned long long)c->n->wall_ms / 1000,
+               (unsigned long long)(c->n->wall_ms % 1000) * 1000, database, c->conn->remote);
     for (uint32_t i = 0; i < c->argc; i++) {
         put_word(&line, is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
     }
     buf_append_str(&line, "\r\n");
-    list_each_safe(it, &d->monitors) {
+    list_each_safe (it, &d->monitors) {
         struct conn *to = CONTAINER_OF(it, struct conn, monitors);
         if (!to->mute && access_may_push(c->n, to, "MONITOR", NULL)) { /* its rights may have changed */
             conn_notify(c->n, to, buf_slice(&line));
@@ -58,6 +59,8 @@ static void handle_monitor(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"MONITOR", 1, CMD_ADMIN, handle_monitor, "server", "Shows every command that clients of this node send from now on, until RESET or the end of the connection.", "", "0.4.0", NO_NAMES},
+    {"MONITOR", 1, CMD_ADMIN, handle_monitor, "server",
+     "Shows every command that clients of this node send from now on, until RESET or the end of the connection.", "",
+     "0.4.0", NO_NAMES},
 };
 const struct command_rows monitor_rows = COMMAND_ROWS(ROWS);

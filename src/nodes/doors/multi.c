@@ -1,6 +1,8 @@
-/* MULTI, DISCARD, EXEC and UNWATCH: what a connection keeps until it says what is to become of it. WATCH is the cache's, since it is about keys.
+/* MULTI, DISCARD, EXEC and UNWATCH: what a connection keeps until it says what is to become of it. WATCH is the
+ * cache's, since it is about keys.
  *
- * A command is looked at when it comes: what cannot be part of a transaction is refused there, and EXEC then does nothing, as in Redis. */
+ * A command is looked at when it comes: what cannot be part of a transaction is refused there, and EXEC then does
+ * nothing, as in Redis. */
 #include "nodes/doors/transaction.h"
 
 #include "nodes/base_node/rules.h"
@@ -59,11 +61,15 @@ static bool refuse(struct call *c, const struct bundle *m, size_t bytes)
     command_lower(c->cmd, name);
     uint32_t rules = consensus_doubts(c->n->opt.protocol) ? RULES_TRANSACTIONS_DOUBTED : RULES_TRANSACTIONS;
     if (c->n->rules < rules) {
-        call_error(c, "LOADING", "not done: transactions need version %u of the cluster, which has %u: retry if it was started just now, else upgrade every node and send CLUSTER.UPGRADE", rules, c->n->rules);
+        call_error(c, "LOADING",
+                   "not done: transactions need version %u of the cluster, which has %u: retry if it was started just "
+                   "now, else upgrade every node and send CLUSTER.UPGRADE",
+                   rules, c->n->rules);
     } else if (!(c->cmd->flags & CMD_TOGETHER)) {
         call_error(c, "ERR", "not done: '%s' cannot be part of a transaction; send it without MULTI", name);
     } else if (m->n == LIMIT_TRANSACTION_COMMANDS || bytes > LIMIT_COMMAND_BYTES) {
-        call_error(c, "LIMIT", "not done: a transaction has at most %d commands and %d MiB", LIMIT_TRANSACTION_COMMANDS, LIMIT_COMMAND_BYTES >> 20);
+        call_error(c, "LIMIT", "not done: a transaction has at most %d commands and %d MiB", LIMIT_TRANSACTION_COMMANDS,
+                   LIMIT_COMMAND_BYTES >> 20);
     } else {
         return false;
     }
@@ -152,11 +158,16 @@ static void handle_unwatch(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"MULTI", 1, CMD_FAST | CMD_IN_MULTI, handle_multi, "transactions", "Begins a transaction: the commands up to EXEC are done together or not at all. Their names must share a group.", "",
-     "0.4.0", NO_NAMES},
-    {"EXEC", 1, CMD_IN_MULTI | CMD_ALONE, handle_exec, "transactions", "Does what came since MULTI, as one entry of the log, and returns all replies; nothing and null if a watched key has changed.", "",
-     "0.4.0", NO_NAMES},
-    {"DISCARD", 1, CMD_FAST | CMD_IN_MULTI, handle_discard, "transactions", "Forgets what came since MULTI, and what was watched.", "", "0.4.0", NO_NAMES},
-    {"UNWATCH", 1, CMD_FAST | CMD_TOGETHER, handle_unwatch, "transactions", "Watches no keys any more.", "", "0.4.0", NO_NAMES},
+    {"MULTI", 1, CMD_FAST | CMD_IN_MULTI, handle_multi, "transactions",
+     "Begins a transaction: the commands up to EXEC are done together or not at all. Their names must share a group.",
+     "", "0.4.0", NO_NAMES},
+    {"EXEC", 1, CMD_IN_MULTI | CMD_ALONE, handle_exec, "transactions",
+     "Does what came since MULTI, as one entry of the log, and returns all replies; nothing and null if a watched key "
+     "has changed.",
+     "", "0.4.0", NO_NAMES},
+    {"DISCARD", 1, CMD_FAST | CMD_IN_MULTI, handle_discard, "transactions",
+     "Forgets what came since MULTI, and what was watched.", "", "0.4.0", NO_NAMES},
+    {"UNWATCH", 1, CMD_FAST | CMD_TOGETHER, handle_unwatch, "transactions", "Watches no keys any more.", "", "0.4.0",
+     NO_NAMES},
 };
 const struct command_rows multi_rows = COMMAND_ROWS(ROWS);

@@ -1,7 +1,8 @@
 /* Finds the keys, topics and resources among a command's arguments, by what its row says of them.
  *
- * Rights are given by them, and in a database other than 0 they are stored otherwise than they are said (databases.c): none may be overlooked, and no value taken for one. So a row
- * whose names are announced by a word (FENCE resource) has all options that a value follows. */
+ * Rights are given by them, and in a database other than 0 they are stored otherwise than they are said (databases.c):
+ * none may be overlooked, and no value taken for one. So a row whose names are announced by a word (FENCE resource) has
+ * all options that a value follows. */
 #include "nodes/doors/door.h"
 
 #include "utils/units.h"
@@ -22,7 +23,8 @@ static bool counted(const struct names *s, const slice_t *argv, uint32_t argc, s
     uint64_t n;
     slice_t behind;
     run->at = s->first + 1u;
-    bool fits = s->first < argc && units_digits(argv[s->first], &n, &behind) && behind.len == 0 && n < argc && run->at + n <= argc;
+    bool fits = s->first < argc && units_digits(argv[s->first], &n, &behind) && behind.len == 0 && n < argc &&
+                run->at + n <= argc;
     run->n = fits ? (uint32_t)n : 0;
     return false;
 }
@@ -44,7 +46,8 @@ static uint32_t behind_counted(const slice_t *argv, uint32_t argc, uint32_t at)
 {
     uint64_t n;
     slice_t unit;
-    return at < argc && units_digits(argv[at], &n, &unit) && unit.len == 0 && n < argc - at ? at + 1 + (uint32_t)n : argc;
+    return at < argc && units_digits(argv[at], &n, &unit) && unit.len == 0 && n < argc - at ? at + 1 + (uint32_t)n
+                                                                                            : argc;
 }
 
 /* True: the word may come again. */
@@ -78,7 +81,9 @@ bool command_names(const struct command *cmd, const slice_t *argv, uint32_t argc
         run->kind = s->kind;
         run->as_said = s->as_said;
         run->step = 1;
-        bool again = s->behind != NULL ? announced(s, argv, argc, run) : s->counted ? counted(s, argv, argc, run) : plain(s, argc, run);
+        bool again = s->behind != NULL ? announced(s, argv, argc, run)
+                     : s->counted      ? counted(s, argv, argc, run)
+                                       : plain(s, argc, run);
         run->of += !again;
         run->next = again ? run->next : 0;
     }

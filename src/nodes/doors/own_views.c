@@ -48,7 +48,13 @@ static void put_node(struct node *n, struct buf *b, const struct node_member *m)
     json_put_str(b, m->name);
     buf_printf(b, ",\"state\":\"%s\",\"self\":%s,\"host\":", up ? "up" : "down", self ? "true" : "false");
     json_put_str(b, self ? n->opt.client_host : p != NULL ? p->client_host : "");
-    buf_printf(b, ",\"http_port\":%u,\"resp_port\":%u,\"leads\":%u", self ? n->opt.http_port : p != NULL ? p->http_port : 0, self ? n->opt.resp_port : p != NULL ? p->resp_port : 0,
+    buf_printf(b, ",\"http_port\":%u,\"resp_port\":%u,\"leads\":%u",
+               self        ? n->opt.http_port
+               : p != NULL ? p->http_port
+                           : 0,
+               self        ? n->opt.resp_port
+               : p != NULL ? p->resp_port
+                           : 0,
                up ? led_by(n, m->id) : 0);
     put_serves(n, b, m);
     buf_printf(b, ",\"silent_ms\":%llu}", (unsigned long long)(self || up || p == NULL ? 0 : n->now_ms - p->heard_ms));
@@ -58,7 +64,8 @@ static void put_here(struct node *n, struct buf *b)
 {
     buf_append_str(b, "{\"self\":");
     json_put_str(b, node_name_of(n, n->opt.self));
-    buf_printf(b, ",\"version\":\"%s\",\"consensus\":\"%s\",\"nodes\":[", SYNAXIS_VERSION, consensus_name(n->opt.protocol));
+    buf_printf(b, ",\"version\":\"%s\",\"consensus\":\"%s\",\"nodes\":[", SYNAXIS_VERSION,
+               consensus_name(n->opt.protocol));
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         buf_append_str(b, i > 0 ? "," : "");
         put_node(n, b, &n->opt.members[i]);
@@ -67,7 +74,8 @@ static void put_here(struct node *n, struct buf *b)
 }
 
 /* How far a replica is behind what is committed, where this node can know it. */
-static void put_lag(struct node *n, struct buf *b, const struct node_group *g, node_id_t id, const struct consensus_status *st)
+static void put_lag(struct node *n, struct buf *b, const struct node_group *g, node_id_t id,
+                    const struct consensus_status *st)
 {
     struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
     uint32_t count = g->hosted && group_is_led(g) ? consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX) : 0;
@@ -82,7 +90,8 @@ static void put_lag(struct node *n, struct buf *b, const struct node_group *g, n
     }
 }
 
-static const char *role_of(const struct node *n, const struct node_group *g, const struct consensus_member *m, const struct consensus_status *st)
+static const char *role_of(const struct node *n, const struct node_group *g, const struct consensus_member *m,
+                           const struct consensus_status *st)
 {
     if (st->leader == 0) {
         return m->id == n->opt.self && st->stands ? "candidate" : "unknown";
@@ -103,7 +112,8 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     } else {
         buf_append_str(b, "null");
     }
-    buf_printf(b, ",\"term\":%llu,\"commit\":%llu,\"replicas\":[", (unsigned long long)st.term, (unsigned long long)st.commit);
+    buf_printf(b, ",\"term\":%llu,\"commit\":%llu,\"replicas\":[", (unsigned long long)st.term,
+               (unsigned long long)st.commit);
     for (uint32_t i = 0; i < c->count; i++) {
         buf_append_str(b, i > 0 ? ",{\"node\":" : "{\"node\":");
         json_put_str(b, node_name_of(n, c->members[i].id));
@@ -126,7 +136,8 @@ static void put_led(struct node *n, struct buf *b)
     buf_append_str(b, "]}");
 }
 
-/* Groups whose leader told nothing, or which have none, as they look from here; and the state of it all in a sentence. */
+/* Groups whose leader told nothing, or which have none, as they look from here; and the state of it all in a sentence.
+ */
 static void joined(struct node *n, struct json_join *all)
 {
     uint32_t led = 0, missing = 0;
@@ -145,12 +156,18 @@ static void joined(struct node *n, struct json_join *all)
     json_join_order(all, "groups", NODE_GROUPS_MAX);
     uint64_t lag = json_join_greatest(all, "lag");
     char sentence[128];
-    snprintf(sentence, sizeof sentence, "%u of %u nodes up, %u of %u groups have a leader, largest lag %llu", members_linked(n), n->opt.n_members, led, n->opt.groups, (unsigned long long)lag);
+    snprintf(sentence, sizeof sentence, "%u of %u nodes up, %u of %u groups have a leader, largest lag %llu",
+             members_linked(n), n->opt.n_members, led, n->opt.groups, (unsigned long long)lag);
     json_join_text(all, "sentence", sentence);
     json_join_flag(all, "ok", members_linked(n) == n->opt.n_members && led == n->opt.groups && lag < LAG_OK);
 }
 
-static const struct view CLUSTER = {.name = "cluster", .command = "CLUSTER.NODES", .kind = VIEW_JOINED, .put = put_led, .put_here = put_here, .joined = joined};
+static const struct view CLUSTER = {.name = "cluster",
+                                    .command = "CLUSTER.NODES",
+                                    .kind = VIEW_JOINED,
+                                    .put = put_led,
+                                    .put_here = put_here,
+                                    .joined = joined};
 
 /* --- metrics */
 
@@ -176,7 +193,8 @@ static void put_sample(struct buf *b, slice_t line, uint32_t *count, uint32_t *l
     struct buf name = {0};
     slice_t key = slice_of(line.ptr, (size_t)(value - 1 - line.ptr));
     const uint8_t *at = memchr(key.ptr, '{', key.len), *stop = at;
-    if (at != NULL && (size_t)(key.ptr + key.len - at) > sizeof node_label && memcmp(at, node_label, sizeof node_label - 1) == 0) {
+    if (at != NULL && (size_t)(key.ptr + key.len - at) > sizeof node_label &&
+        memcmp(at, node_label, sizeof node_label - 1) == 0) {
         for (stop = at + sizeof node_label - 1; *stop != '"' && stop < key.ptr + key.len; stop++) {
             stop += *stop == '\\';
         }

@@ -7,8 +7,21 @@
 #include "utils/glob.h"
 
 /* `switch-master` is how node-redis writes it. */
-static const char *const EVENTS[] = {"+switch-master", "switch-master", "+sdown", "-sdown", "+odown", "-odown", "+slave", "+replica", "+sentinel", "+slave-reconf-done",
-                                     "+replica-reconf-done", "+reset-master", "+reboot", "+tilt", "-tilt"};
+static const char *const EVENTS[] = {"+switch-master",
+                                     "switch-master",
+                                     "+sdown",
+                                     "-sdown",
+                                     "+odown",
+                                     "-odown",
+                                     "+slave",
+                                     "+replica",
+                                     "+sentinel",
+                                     "+slave-reconf-done",
+                                     "+replica-reconf-done",
+                                     "+reset-master",
+                                     "+reboot",
+                                     "+tilt",
+                                     "-tilt"};
 
 enum { EVENTS_BYTES_MAX = 4096 };
 
@@ -58,7 +71,9 @@ void events_subscribe(struct call *c, bool pattern)
     for (uint32_t i = 1; i < c->argc; i++) {
         if (!sentinel_event(c->argv[i], pattern) || c->conn->events.len + c->argv[i].len > EVENTS_BYTES_MAX) {
             buf_clear(c->reply);
-            call_error(c, "ERR", "there are no channels but those of Redis Sentinel, as +switch-master, and __redis__:invalidate; messages have queues and streams: QUEUE.CONSUME, XREAD");
+            call_error(c, "ERR",
+                       "there are no channels but those of Redis Sentinel, as +switch-master, and "
+                       "__redis__:invalidate; messages have queues and streams: QUEUE.CONSUME, XREAD");
             return;
         }
     }
@@ -119,7 +134,7 @@ static void notify_subscriber(struct node *n, struct conn *c, const char *channe
 
 void sentinel_publish(struct node *n, const char *channel, const char *payload)
 {
-    list_each(it, &n->doors->all) {
+    list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->n_events > 0) {
             notify_subscriber(n, c, channel, payload);
@@ -144,8 +159,10 @@ static void handle_punsubscribe(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PSUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED, handle_psubscribe, "connection", "Subscribes to the events of Redis Sentinel, such as +switch-master, by pattern; there are no other channels.",
+    {"PSUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED, handle_psubscribe, "connection",
+     "Subscribes to the events of Redis Sentinel, such as +switch-master, by pattern; there are no other channels.",
      "pattern [pattern ...]", "0.4.0", NO_NAMES},
-    {"PUNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED, handle_punsubscribe, "connection", "Ends PSUBSCRIBE.", "[pattern [pattern ...]]", "0.4.0", NO_NAMES},
+    {"PUNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED, handle_punsubscribe, "connection", "Ends PSUBSCRIBE.",
+     "[pattern [pattern ...]]", "0.4.0", NO_NAMES},
 };
 const struct command_rows sentinel_events_rows = COMMAND_ROWS(ROWS);

@@ -164,8 +164,7 @@ static bool must_disconnect(const struct sentinel *s, const struct conn *c)
 static bool disconnect_drivers(struct node *n, const struct sentinel *s)
 {
     uint32_t left = DISCONNECTS_PER_CALL;
-    list_each(it, &n->doors->all)
-    {
+    list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (!must_disconnect(s, c)) {
             continue;

@@ -1,7 +1,9 @@
-/* Clients that have not authenticated: who they are, and what they may cost (S: doors.strangers, the longest unknown first).
+/* Clients that have not authenticated: who they are, and what they may cost (S: doors.strangers, the longest unknown
+ * first).
  *
- * Invariants: D12 a connection is in S exactly while its client is not authenticated. D13 when all places are taken, one that is in S makes room for whoever
- * comes: strangers cannot keep out those who know the password. What they may send and hold is in set_limits, their time in conn_clock.c. */
+ * Invariants: D12 a connection is in S exactly while its client is not authenticated. D13 when all places are taken,
+ * one that is in S makes room for whoever comes: strangers cannot keep out those who know the password. What they may
+ * send and hold is in set_limits, their time in conn_clock.c. */
 #include "nodes/doors/door.h"
 #include "nodes/doors/doors.h"
 
@@ -42,7 +44,8 @@ void stranger_log(struct node *n, const struct conn *c, const char *what)
     if (!log_limit_pass(&n->doors->strangers_log, n->now_ms, &before)) {
         metrics_add(&n->metrics, METRIC_LOG_LINES_HELD_BACK_TOTAL, 1);
     } else if (before > 0) {
-        node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s (and %llu others before it)", c->remote, what, (unsigned long long)before);
+        node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s (and %llu others before it)", c->remote, what,
+                 (unsigned long long)before);
     } else {
         node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s", c->remote, what);
     }

@@ -1,5 +1,5 @@
-/* Between a client's MULTI and what it reads behind EXEC: its commands are kept (multi.c), run to learn what they ask for, and sent as one request (exec.c;
- * transactions/transactions.h). */
+/* Between a client's MULTI and what it reads behind EXEC: its commands are kept (multi.c), run to learn what they ask
+ * for, and sent as one request (exec.c; transactions/transactions.h). */
 #ifndef SYN_NODES_DOORS_TRANSACTION_H
 #define SYN_NODES_DOORS_TRANSACTION_H
 
@@ -10,11 +10,11 @@ struct gather;
 
 /* Of a connection that has sent MULTI or WATCH. */
 struct bundle {
-    struct buf words;           /* of the commands since MULTI: u32 how many, then each with its length */
+    struct buf words; /* of the commands since MULTI: u32 how many, then each with its length */
     uint32_t n;
-    uint64_t exec_ms;           /* when EXEC came, or began anew; 0: not yet */
-    uint64_t until_ms;          /* it begins anew no later; 0: it has not asked for anything yet */
-    struct buf watched;         /* u32 group, u8 service, bytes: what joins the transaction before its commands do */
+    uint64_t exec_ms;   /* when EXEC came, or began anew; 0: not yet */
+    uint64_t until_ms;  /* it begins anew no later; 0: it has not asked for anything yet */
+    struct buf watched; /* u32 group, u8 service, bytes: what joins the transaction before its commands do */
 };
 
 /* One operation of one service. Its answer fills a reply place, or is a part of what `join` gathers. */
@@ -22,23 +22,25 @@ struct transaction_step {
     uint8_t service;
     bool query;
     uint32_t group;
-    bool anywhere;              /* or the group of any other operation */
-    slice_t op;                 /* as transacts.join takes it */
+    bool anywhere; /* or the group of any other operation */
+    slice_t op;    /* as transacts.join takes it */
     uint64_t slot;
-    struct gather *join;        /* NULL: none */
+    struct gather *join; /* NULL: none */
     uint32_t number;
-    struct request *request;    /* or it is the answer of this one, which was set aside; else NULL */
+    struct request *request; /* or it is the answer of this one, which was set aside; else NULL */
 };
 
 /* multi.c */
-bool bundle_add(struct call *c, struct bundle *m);    /* one more command; false: it cannot be part of a transaction, and the error is in the reply */
-bool bundle_keeps(struct call *c);                     /* true: it stands behind MULTI, and was answered */
-bool bundle_watches_much(const struct conn *c);        /* more would not fit an entry of the log */
+bool bundle_add(
+    struct call *c,
+    struct bundle *m); /* one more command; false: it cannot be part of a transaction, and the error is in the reply */
+bool bundle_keeps(struct call *c);              /* true: it stands behind MULTI, and was answered */
+bool bundle_watches_much(const struct conn *c); /* more would not fit an entry of the log */
 void bundle_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op);
-void bundle_end(struct node *n, struct conn *c);       /* its commands and what it watched are forgotten */
+void bundle_end(struct node *n, struct conn *c); /* its commands and what it watched are forgotten */
 
 /* exec.c */
-void exec_begin(struct call *c, struct bundle *m);     /* c->again: not yet */
+void exec_begin(struct call *c, struct bundle *m); /* c->again: not yet */
 void transaction_join(struct transaction *t, const struct transaction_step *s);
 void transaction_take(struct call *c, struct request *r); /* instead of submitting it */
 /* Makes EXEC do nothing and answer with this RESP error, or with an earlier one. */
@@ -46,8 +48,9 @@ void transaction_abort(struct transaction *t, slice_t error);
 void transactions_free(struct doors *d);
 
 /* exec_again.c */
-void exec_run(struct node *n, struct conn *c, uint64_t slot, struct bundle *take_m);        /* EXEC, whose answer is that of this place */
-void exec_put_off(struct node *n, conn_id_t conn, uint64_t slot, struct bundle *take_m);    /* the same, in a moment */
+void exec_run(struct node *n, struct conn *c, uint64_t slot,
+              struct bundle *take_m); /* EXEC, whose answer is that of this place */
+void exec_put_off(struct node *n, conn_id_t conn, uint64_t slot, struct bundle *take_m); /* the same, in a moment */
 void bundle_fini(struct bundle *m);
 void transactions_put_off_timers(struct node *n);
 void transactions_put_off_free(struct doors *d);

@@ -1,11 +1,12 @@
-/* What a cluster has nobody for, since no node had the NODE_TYPE when it began: its commands and paths are refused, and say so.
+/* What a cluster has nobody for, since no node had the NODE_TYPE when it began: its commands and paths are refused, and
+ * say so.
  *
  * The table of commands has none of them, so that those that are served cost nothing more. */
 #include "nodes/doors/counter.h"
 
 static const struct service *service_of(const struct counter *k)
 {
-    services_each(s) {
+    services_each (s) {
         if ((*s)->counter == k) {
             return *s;
         }
@@ -21,8 +22,9 @@ const struct service *counter_unserved(const struct node *n, const struct counte
 
 static const struct service *by_command(const struct node *n, slice_t name)
 {
-    counters_each(k) {
-        for (const struct command_rows *const *file = k->commands; counter_unserved(n, k) != NULL && *file != NULL; file++) {
+    counters_each (k) {
+        for (const struct command_rows *const *file = k->commands; counter_unserved(n, k) != NULL && *file != NULL;
+             file++) {
             for (uint32_t i = 0; i < (*file)->n; i++) {
                 if (slice_ieq(name, (*file)->rows[i].name)) {
                     return counter_unserved(n, k);

@@ -1,11 +1,14 @@
-/* Looks for deadlocks across groups: every group's leader is asked who waits for whom there, and the graph is searched here (wait_graph.h).
+/* Looks for deadlocks across groups: every group's leader is asked who waits for whom there, and the graph is searched
+ * here (wait_graph.h).
  *
- * Inside a group the graph is exact, and a cycle is refused by the entry that would close it. One that crosses groups is closed by a change in one of
- * them, and the leader of that one searches: once the change is CALM_MS old, or BUSY_MS after the first when there is always another. So nothing is
- * sent while nothing changes, and what is sent grows with the holders and waiters.
+ * Inside a group the graph is exact, and a cycle is refused by the entry that would close it. One that crosses groups
+ * is closed by a change in one of them, and the leader of that one searches: once the change is CALM_MS old, or BUSY_MS
+ * after the first when there is always another. So nothing is sent while nothing changes, and what is sent grows with
+ * the holders and waiters.
  *
- * The groups answered at different instants, so what was found may never have been at once. Each step of it is asked about again: one
- * that still is has been all the time, since a request waits once and nobody comes to stand in its way. Then the newest request is refused. */
+ * The groups answered at different instants, so what was found may never have been at once. Each step of it is asked
+ * about again: one that still is has been all the time, since a request waits once and nobody comes to stand in its
+ * way. Then the newest request is refused. */
 #include "nodes/lock_manager/deadlocks.h"
 
 #include "communication/resp.h"
@@ -26,13 +29,13 @@ enum {
 
 struct deadlock_search {
     struct gather g;
-    uint64_t key;          /* of the owners' hashes: another one each time, so that no names collide for ever */
+    uint64_t key; /* of the owners' hashes: another one each time, so that no names collide for ever */
     uint64_t bytes;
     bool partial;
     struct wait_graph *graph;
     struct wait_step *steps;
     uint32_t n_steps;
-    struct buf *said;      /* of each step; NULL: the groups are still asked who waits */
+    struct buf *said; /* of each step; NULL: the groups are still asked who waits */
 };
 
 static void search_fini(struct gather *g)
@@ -73,7 +76,8 @@ static slice_t bulk_of(slice_t reply)
     return resp_next(&r, &v) && v.type == RT_BULK ? v.str : SLICE_NONE;
 }
 
-/* "a waits r held by b, b waits s behind c, c waits t held by a"; false: some step is over, or names were taken for each other. */
+/* "a waits r held by b, b waits s behind c, c waits t held by a"; false: some step is over, or names were taken for
+ * each other. */
 static bool cycle_text(const struct deadlock_search *s, struct buf *text)
 {
     slice_t last = SLICE_NONE;
@@ -85,8 +89,9 @@ static bool cycle_text(const struct deadlock_search *s, struct buf *text)
         }
         last = other;
         if (i < s->n_steps && text->len < CYCLE_TEXT_BYTES) {
-            buf_printf(text, "%s%.*s waits %.*s %s %.*s", i > 0 ? ", " : "", (int)owner.len, (const char *)owner.ptr, (int)resource.len,
-                       (const char *)resource.ptr, s->steps[i].ahead.origin != 0 ? "behind" : "held by", (int)other.len, (const char *)other.ptr);
+            buf_printf(text, "%s%.*s waits %.*s %s %.*s", i > 0 ? ", " : "", (int)owner.len, (const char *)owner.ptr,
+                       (int)resource.len, (const char *)resource.ptr,
+                       s->steps[i].ahead.origin != 0 ? "behind" : "held by", (int)other.len, (const char *)other.ptr);
         }
     }
     return true;
@@ -160,7 +165,11 @@ static void no_leader(struct node *n, struct gather *g, uint32_t number, slice_t
     s->partial |= s->said == NULL;
 }
 
-static const struct gather_kind SEARCH = {.size = sizeof(struct deadlock_search), .take = take, .refused = no_leader, .end = all_answered, .fini = search_fini};
+static const struct gather_kind SEARCH = {.size = sizeof(struct deadlock_search),
+                                          .take = take,
+                                          .refused = no_leader,
+                                          .end = all_answered,
+                                          .fini = search_fini};
 
 static void search_begin(struct node *n)
 {
@@ -177,7 +186,8 @@ static void search_begin(struct node *n)
     gather_go(n, &s->g);
 }
 
-/* Has somebody begun to wait in a group that is led here, since the last search? *calm: not just now. *waits_here: somebody does at all. */
+/* Has somebody begun to wait in a group that is led here, since the last search? *calm: not just now. *waits_here:
+ * somebody does at all. */
 static bool waits_are_new(struct node *n, bool *calm, bool *waits_here)
 {
     bool any = false;

@@ -4,7 +4,10 @@
 #include "communication/resp.h"
 #include "nodes/lock_manager/group_locks.h"
 
-struct rows { struct inspection *out; uint32_t group; };
+struct rows {
+    struct inspection *out;
+    uint32_t group;
+};
 
 static void put_lock(void *arg, const struct lock_held *h)
 {

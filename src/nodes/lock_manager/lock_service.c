@@ -88,9 +88,18 @@ static bool restore_end(void *sm)
 }
 
 static const struct machine MACHINE = {
-    .create = create, .free = destroy, .set_rules = set_rules, .digest = digest, .state_hash = state_hash, .weight = weight,
+    .create = create,
+    .free = destroy,
+    .set_rules = set_rules,
+    .digest = digest,
+    .state_hash = state_hash,
+    .weight = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
+    .cut_begin = begin_cut,
+    .cut_step = step_cut,
+    .cut_abort = abort_cut,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
 };
 
 /* --- counts */
@@ -192,7 +201,8 @@ static void applied(struct node *n, struct node_group *g, uint64_t index)
 {
     struct node_locks *l = locks_here(n);
     if (l->out.n_events > l->observed_events) {
-        n->observer.put_out(n->observer.arg, g->id, &(struct applied){.index = index, .id = SERVICE_LOCKS}, &l->out, l->observed_events);
+        n->observer.put_out(n->observer.arg, g->id, &(struct applied){.index = index, .id = SERVICE_LOCKS}, &l->out,
+                            l->observed_events);
         l->observed_events = l->out.n_events;
     }
 }
@@ -211,7 +221,9 @@ static void deliver(struct node *n, struct node_group *g)
         if (r->code == LOCK_NEED_ATTACH) {
             group_send_unknown(n, g, r->req);
         } else {
-            group_send_answer(n, g, r->req, (struct answer){r->code == LOCK_ERROR ? ANSWER_REFUSED : ANSWER_RESULT, lock_out_reply(out, r)});
+            group_send_answer(
+                n, g, r->req,
+                (struct answer){r->code == LOCK_ERROR ? ANSWER_REFUSED : ANSWER_RESULT, lock_out_reply(out, r)});
         }
     }
     if (out->n_events > 0 && n->trace.on) {
@@ -250,11 +262,13 @@ static bool fenced(const struct node_group *g, slice_t resource, uint64_t token,
 static enum space_need space(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
-    bool gives = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END || kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HERE;
+    bool gives = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
+                 kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HERE;
     return gives ? SPACE_GIVES : SPACE_TAKES;
 }
 
-static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum answer_kind *kind)
+static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
+                               enum answer_kind *kind)
 {
     struct lock_query q;
     if (!lock_query_decode(slice_of(rd->query.ptr + 1, rd->query.len - 1), &q)) {
@@ -281,10 +295,42 @@ static void abandoned(struct node *n, struct request *r)
 }
 
 const struct service LOCK_SERVICE = {
-    .name = "locks", .node_type = "lock_manager", .id = SERVICE_LOCKS, .machine = &MACHINE, .counter = &lock_counter, .view = &LOCK_VIEW, .transacts = &LOCK_TRANSACTS, .node_bytes = sizeof(struct node_locks), .group_bytes = sizeof(struct group_locks),
-    .open = open_locks, .close = close_locks, .duty = deadlocks_duty, .origin_ended = route_origin_gone,
-    .unhost = unhost, .count = locks_count, .ended = doors_group_ended, .leader_changed = leader_changed, .lead = begin_anew, .woke = begin_anew, .duty_of = duty_of,
-    .inspect = locks_inspect, .renew = locks_renew, .may_ask = may_ask, .apply = apply, .fenced = fenced, .applied = applied, .deliver = deliver, .forget = forget, .propose_due = locks_propose_due, .next_due_ms = next_due_ms, .wake_ms = wake_ms,
-    .idle_limit_ms = idle_limit_ms, .view_changed = view_changed,
-    .space = space, .query = query, .introduce = route_attach, .given_up = given_up, .abandoned = abandoned,
+    .name = "locks",
+    .node_type = "lock_manager",
+    .id = SERVICE_LOCKS,
+    .machine = &MACHINE,
+    .counter = &lock_counter,
+    .view = &LOCK_VIEW,
+    .transacts = &LOCK_TRANSACTS,
+    .node_bytes = sizeof(struct node_locks),
+    .group_bytes = sizeof(struct group_locks),
+    .open = open_locks,
+    .close = close_locks,
+    .duty = deadlocks_duty,
+    .origin_ended = route_origin_gone,
+    .unhost = unhost,
+    .count = locks_count,
+    .ended = doors_group_ended,
+    .leader_changed = leader_changed,
+    .lead = begin_anew,
+    .woke = begin_anew,
+    .duty_of = duty_of,
+    .inspect = locks_inspect,
+    .renew = locks_renew,
+    .may_ask = may_ask,
+    .apply = apply,
+    .fenced = fenced,
+    .applied = applied,
+    .deliver = deliver,
+    .forget = forget,
+    .propose_due = locks_propose_due,
+    .next_due_ms = next_due_ms,
+    .wake_ms = wake_ms,
+    .idle_limit_ms = idle_limit_ms,
+    .view_changed = view_changed,
+    .space = space,
+    .query = query,
+    .introduce = route_attach,
+    .given_up = given_up,
+    .abandoned = abandoned,
 };

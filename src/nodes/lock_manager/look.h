@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-enum { SERVICE_LOCKS = 1 };   /* service.h; its machine puts out struct lock_out */
+enum { SERVICE_LOCKS = 1 }; /* service.h; its machine puts out struct lock_out */
 
 struct lock_sm;
 struct node;

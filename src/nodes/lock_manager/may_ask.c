@@ -1,7 +1,9 @@
-/* What a node may ask of the locks where replicas may lie. A lying one can then do what one of its clients could, and no more.
+/* What a node may ask of the locks where replicas may lie. A lying one can then do what one of its clients could, and
+ * no more.
  *
- * Each request bears the origin of the node that asks, so nobody answers, withdraws or repeats another node's. What leaders say under Raft because they are believed
- * is refused, but for DUE: it ends only what the state itself says is over. Every replica comes to the same answer, since it looks at the operation alone. */
+ * Each request bears the origin of the node that asks, so nobody answers, withdraws or repeats another node's. What
+ * leaders say under Raft because they are believed is refused, but for DUE: it ends only what the state itself says is
+ * over. Every replica comes to the same answer, since it looks at the operation alone. */
 #include "nodes/lock_manager/may_ask.h"
 
 #include "nodes/base_node/asker.h"
@@ -52,7 +54,7 @@ bool locks_may_ask(slice_t bytes, uint64_t origin, uint32_t rules)
     }
     enum may_ask may = locks_may_ask_kind(op.kind);
     bool own = origin_is(op.req.origin, origin);
-    return may == MAY_ASK_BARE    ? bytes.len == BARE_BYTES
+    return may == MAY_ASK_BARE     ? bytes.len == BARE_BYTES
            : may == MAY_ASK_CLIENT ? own && door_takes(&op)
            : may == MAY_ASK_OWN    ? own && origin_is(op.target.origin, origin)
            : may == MAY_ASK_PAST   ? own && origin_ended_by(op.target.origin, origin)

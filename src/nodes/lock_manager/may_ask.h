@@ -10,11 +10,11 @@
 /* Of each kind of operation. A kind that the table leaves out is asked for by nobody, and test_may_ask says so. */
 enum may_ask {
     MAY_ASK_UNSAID,
-    MAY_ASK_NOBODY,   /* what only a leader says, or one group to another */
-    MAY_ASK_CLIENT,   /* what its clients may ask for, or what is about nobody else */
-    MAY_ASK_OWN,      /* about a request of its present life */
-    MAY_ASK_PAST,     /* about an earlier life of its own */
-    MAY_ASK_BARE,     /* with nothing in it: the replicated state says what follows */
+    MAY_ASK_NOBODY, /* what only a leader says, or one group to another */
+    MAY_ASK_CLIENT, /* what its clients may ask for, or what is about nobody else */
+    MAY_ASK_OWN,    /* about a request of its present life */
+    MAY_ASK_PAST,   /* about an earlier life of its own */
+    MAY_ASK_BARE,   /* with nothing in it: the replicated state says what follows */
 };
 enum may_ask locks_may_ask_kind(uint32_t kind);
 

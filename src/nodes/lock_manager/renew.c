@@ -1,10 +1,14 @@
-/* Locks and sessions of a cluster that goes on from a backup: who held a lock holds it still, for its time to live from the start on. But what ended in group 0 since this group's
- * moment ends here, too, and nobody waits any more: who did was a client of the old cluster. */
+/* Locks and sessions of a cluster that goes on from a backup: who held a lock holds it still, for its time to live from
+ * the start on. But what ended in group 0 since this group's moment ends here, too, and nobody waits any more: who did
+ * was a client of the old cluster. */
 #include "nodes/base_node/renew.h"
 
 #include "nodes/lock_manager/group_locks.h"
 
-struct ids { struct buf v; const struct lock_sm *sessions; };
+struct ids {
+    struct buf v;
+    const struct lock_sm *sessions;
+};
 
 static void take_origin(void *arg, uint64_t origin, uint64_t heard_ms)
 {
@@ -26,7 +30,8 @@ static void apply_each(struct node *n, struct node_group *g, struct ids *ids, en
     for (size_t at = 0; at < ids->v.len; at += 8) {
         uint64_t id = le64_get(ids->v.ptr + at);
         buf_clear(&op);
-        lock_op_encode(&op, kind == LOCK_OP_ORIGIN_GONE ? &(struct lock_op){.kind = kind, .target = {.origin = id}} : &(struct lock_op){.kind = kind, .session = id});
+        lock_op_encode(&op, kind == LOCK_OP_ORIGIN_GONE ? &(struct lock_op){.kind = kind, .target = {.origin = id}}
+                                                        : &(struct lock_op){.kind = kind, .session = id});
         renew_apply(n, g, SERVICE_LOCKS, buf_slice(&op));
     }
     buf_clear(&ids->v);

@@ -1,5 +1,6 @@
-/* See unheard.h. What was granted is released again as soon as the answer comes here; a request that still waits leaves its queue. When it did not wait
- * any more it was granted just now: then its number is asked about again, and the answer comes from memory. */
+/* See unheard.h. What was granted is released again as soon as the answer comes here; a request that still waits leaves
+ * its queue. When it did not wait any more it was granted just now: then its number is asked about again, and the
+ * answer comes from memory. */
 #include "nodes/lock_manager/unheard.h"
 
 #include "communication/resp.h"
@@ -12,11 +13,13 @@ static void release(struct node *n, uint32_t group, slice_t grant)
 {
     struct resp_value resource, id;
     char text[24] = "";
-    if (!resp_map_get(grant, "resource", &resource) || !resp_map_get(grant, "lock_id", &id) || id.str.len >= sizeof text) {
+    if (!resp_map_get(grant, "resource", &resource) || !resp_map_get(grant, "lock_id", &id) ||
+        id.str.len >= sizeof text) {
         return;
     }
     memcpy(text, id.str.ptr, id.str.len);
-    struct lock_op op = {.kind = LOCK_OP_RELEASE, .n = 1, .resources = &resource.str, .lock_id = strtoull(text, NULL, 10)};
+    struct lock_op op = {
+        .kind = LOCK_OP_RELEASE, .n = 1, .resources = &resource.str, .lock_id = strtoull(text, NULL, 10)};
     route_internal(n, group, &op);
 }
 
@@ -55,7 +58,8 @@ bool unheard_request(struct node *n, struct request *r)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES], bytes = buf_slice(&r->payload);
     struct lock_op op;
-    if (bytes.len < 2 || bytes.ptr[0] != SERVICE_LOCKS || !lock_op_decode(slice_of(bytes.ptr + 1, bytes.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES) ||
+    if (bytes.len < 2 || bytes.ptr[0] != SERVICE_LOCKS ||
+        !lock_op_decode(slice_of(bytes.ptr + 1, bytes.len - 1), &op, names, LIMIT_ACQUIREALL_NAMES) ||
         op.kind != LOCK_OP_ACQUIRE || op.idem.len > 0 || op.key.len > 0) {
         return false;
     }

@@ -1,4 +1,5 @@
-/* Locks that were granted to a client that had gone by then. Nobody knows their lock_id, and their owner, who asks again, would have them twice. */
+/* Locks that were granted to a client that had gone by then. Nobody knows their lock_id, and their owner, who asks
+ * again, would have them twice. */
 #ifndef SYN_NODES_LOCK_MANAGER_UNHEARD_H
 #define SYN_NODES_LOCK_MANAGER_UNHEARD_H
 
@@ -7,8 +8,8 @@
 struct node;
 struct request;
 
-/* The client of r is gone. True: r asked for a lock and is taken care of; it may have been freed. Not with an IDEM id: who has one asks again under it,
- * and is given the answer. */
+/* The client of r is gone. True: r asked for a lock and is taken care of; it may have been freed. Not with an IDEM id:
+ * who has one asks again under it, and is given the answer. */
 bool unheard_request(struct node *n, struct request *r);
 
 #endif

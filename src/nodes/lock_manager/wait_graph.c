@@ -1,8 +1,10 @@
-/* See wait_graph.h. Nodes are owners, requests, and "whoever holds this resource"; the last one makes W waiters behind H holders W + H edges
- * instead of W * H. As inside a group (lock_manager/machine/lock_graph.c), an owner that waits at all waits for each of its requests, and a request for the
- * one right ahead of it and for those holders that exclude it.
+/* See wait_graph.h. Nodes are owners, requests, and "whoever holds this resource"; the last one makes W waiters behind
+ * H holders W + H edges instead of W * H. As inside a group (lock_manager/machine/lock_graph.c), an owner that waits at
+ * all waits for each of its requests, and a request for the one right ahead of it and for those holders that exclude
+ * it.
  *
- * A cycle over several groups passes an owner that holds something in one group and waits in another. Mostly there is none, and nothing is searched. */
+ * A cycle over several groups passes an owner that holds something in one group and waits in another. Mostly there is
+ * none, and nothing is searched. */
 #include "nodes/lock_manager/wait_graph.h"
 
 #include "utils/assert.h"
@@ -24,14 +26,16 @@ struct wait_node {
     uint8_t colour;
 };
 
-struct wait_edge { uint32_t to, next; };
+struct wait_edge {
+    uint32_t to, next;
+};
 
 struct wait_graph {
     struct wait_node *nodes;
     uint32_t n_nodes, cap_nodes;
     struct wait_edge *edges;
     uint32_t n_edges, cap_edges;
-    uint32_t *table;       /* of owners and requests, by key: open addressing */
+    uint32_t *table; /* of owners and requests, by key: open addressing */
     uint32_t mask;
 };
 
@@ -154,7 +158,7 @@ struct told { /* a resource, while it is taken */
     bool exclusive;
     const uint8_t *holders;
     uint32_t n_holders;
-    uint32_t all;    /* the node that leads to each holder; NO_NODE: not needed yet */
+    uint32_t all; /* the node that leads to each holder; NO_NODE: not needed yet */
 };
 
 static uint64_t holder_key(const struct told *t, uint32_t i)
@@ -172,7 +176,8 @@ static void edges_to_holders(struct wait_graph *g, const struct told *t, uint32_
     }
 }
 
-/* Two owners that hold a resource and wait for the other's part are refused inside their group: few waiters have edges of their own. */
+/* Two owners that hold a resource and wait for the other's part are refused inside their group: few waiters have edges
+ * of their own. */
 static void edges_of_place(struct wait_graph *g, struct told *t, uint32_t request, uint32_t owner, uint8_t flags)
 {
     if (t->n_holders == 0 || (!t->exclusive && !(flags & WAIT_EXCLUSIVE))) {
@@ -266,7 +271,8 @@ static uint32_t cycle_nodes(const struct wait_graph *g, uint32_t first, uint32_t
     return n;
 }
 
-/* The node whose request is to go, or NO_NODE when all of the cycle lies in one group: that one has judged it already. */
+/* The node whose request is to go, or NO_NODE when all of the cycle lies in one group: that one has judged it already.
+ */
 static uint32_t victim_of(const struct wait_graph *g, const uint32_t *nodes, uint32_t n)
 {
     uint32_t victim = NO_NODE, where = NO_GROUP;
@@ -280,7 +286,8 @@ static uint32_t victim_of(const struct wait_graph *g, const uint32_t *nodes, uin
     return where == MANY_GROUPS ? victim : NO_NODE;
 }
 
-static uint32_t steps_of(const struct wait_graph *g, const uint32_t *nodes, uint32_t n, uint32_t victim, struct wait_step **steps)
+static uint32_t steps_of(const struct wait_graph *g, const uint32_t *nodes, uint32_t n, uint32_t victim,
+                         struct wait_step **steps)
 {
     uint32_t count = 0;
     *steps = calloc(n, sizeof **steps);
@@ -293,7 +300,8 @@ static uint32_t steps_of(const struct wait_graph *g, const uint32_t *nodes, uint
         if (next->req.origin == 0 && next->key == 0) {
             next = &g->nodes[nodes[(victim + i + 2) % n]];
         }
-        (*steps)[count++] = (struct wait_step){.group = at->group, .req = at->req, .ahead = next->req, .holder = next->key};
+        (*steps)[count++] =
+            (struct wait_step){.group = at->group, .req = at->req, .ahead = next->req, .holder = next->key};
     }
     return count;
 }

@@ -1,4 +1,5 @@
-/* The wait-for graph of several groups, put together from what their leaders tell (machine/lock_waits.h), and cycles in it that cross groups.
+/* The wait-for graph of several groups, put together from what their leaders tell (machine/lock_waits.h), and cycles in
+ * it that cross groups.
  *
  * Pure. Memory and time grow with the holders and waiters that were told, not with the paths between them. */
 #ifndef SYN_NODES_LOCK_MANAGER_WAIT_GRAPH_H
@@ -11,8 +12,8 @@ struct wait_graph *wait_graph_new(void);
 void wait_graph_free(struct wait_graph *g);
 /* Takes a page of one group's waits; *next is the cursor of the next one, 0 when that was all. False: malformed. */
 bool wait_graph_add(struct wait_graph *g, uint32_t group, slice_t waits, uint64_t *next);
-/* Once, when all was added. The steps of a cycle over two groups or more, beginning with the one whose request should be refused: its newest. Returns how
- * many, 0 when there is no such cycle. The caller frees *steps. */
+/* Once, when all was added. The steps of a cycle over two groups or more, beginning with the one whose request should
+ * be refused: its newest. Returns how many, 0 when there is no such cycle. The caller frees *steps. */
 uint32_t wait_graph_cycle(struct wait_graph *g, struct wait_step **steps);
 
 #endif

@@ -8,7 +8,7 @@
 struct sum {
     const struct node *n;
     struct inspection *out;
-    uint32_t group;       /* whose topics are looked at */
+    uint32_t group; /* whose topics are looked at */
     const struct queue_sm *sm;
     uint64_t topic;
     uint64_t messages, bytes, partitions, pending, dead;

@@ -17,6 +17,6 @@ struct queue_sm;
 struct topics;
 
 const struct queue_sm *node_queue(const struct node *n, uint32_t group); /* NULL: not a replica of it */
-const struct topics *node_topics(const struct node *n); /* NULL: not a replica of group 0 */
+const struct topics *node_topics(const struct node *n);                  /* NULL: not a replica of group 0 */
 
 #endif

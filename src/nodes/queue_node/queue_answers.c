@@ -1,4 +1,5 @@
-/* The forms of what groups answer to operations and queries of the queue: queue_sm.h, topics.h and queue_node/group_queue.h say what stands in them. */
+/* The forms of what groups answer to operations and queries of the queue: queue_sm.h, topics.h and
+ * queue_node/group_queue.h say what stands in them. */
 #include "nodes/queue_node/queue_answers.h"
 
 #include "nodes/queue_node/group_queue.h"
@@ -10,7 +11,8 @@
 
 static struct answer_form operation_answer(slice_t asked)
 {
-    static const char *const forms[QUEUE_OP_MAX] = { /* *: what a refusal says beside its code, too */
+    static const char *const forms[QUEUE_OP_MAX] = {
+        /* *: what a refusal says beside its code, too */
         [QUEUE_OP_OPEN] = "b",
         [QUEUE_OP_DROP] = "b",
         [QUEUE_OP_PUBLISH] = "0[=bqqq]",
@@ -42,9 +44,17 @@ static struct answer_form operation_answer(slice_t asked)
 static struct answer_form topics_answer(slice_t asked)
 {
     static const char *const forms[TOPIC_OP_MAX] = {
-        [TOPIC_OP_CREATE] = "b{" ROW "b}", [TOPIC_OP_ALTER] = "b{" ROW "b}", [TOPIC_OP_DELETE] = "b", [TOPIC_OP_CONFIRM] = "b",
-        [TOPIC_OP_JOIN] = "b{[=b{" ASSIGNMENT "}]}", [TOPIC_OP_RENEW] = "b{[=b{" ASSIGNMENT "}]}", [TOPIC_OP_LEAVE] = "b{" ASSIGNMENT "}", [TOPIC_OP_FORGET] = "b",
-        [TOPIC_OP_END] = "b{[q]}", [TOPIC_OP_EXPIRE] = "b{b}", [TOPIC_OP_RENAME] = "b{q" ROW "}",
+        [TOPIC_OP_CREATE] = "b{" ROW "b}",
+        [TOPIC_OP_ALTER] = "b{" ROW "b}",
+        [TOPIC_OP_DELETE] = "b",
+        [TOPIC_OP_CONFIRM] = "b",
+        [TOPIC_OP_JOIN] = "b{[=b{" ASSIGNMENT "}]}",
+        [TOPIC_OP_RENEW] = "b{[=b{" ASSIGNMENT "}]}",
+        [TOPIC_OP_LEAVE] = "b{" ASSIGNMENT "}",
+        [TOPIC_OP_FORGET] = "b",
+        [TOPIC_OP_END] = "b{[q]}",
+        [TOPIC_OP_EXPIRE] = "b{b}",
+        [TOPIC_OP_RENAME] = "b{q" ROW "}",
     };
     struct reader r = reader_of(asked);
     struct topic_head h;
@@ -83,5 +93,7 @@ static struct answer_form query_answer(slice_t asked)
 
 struct answer_form queue_answer(enum queue_asked what, slice_t asked)
 {
-    return what == QUEUE_ASKED_OPERATION ? operation_answer(asked) : what == QUEUE_ASKED_TOPICS ? topics_answer(asked) : query_answer(asked);
+    return what == QUEUE_ASKED_OPERATION ? operation_answer(asked)
+           : what == QUEUE_ASKED_TOPICS  ? topics_answer(asked)
+                                         : query_answer(asked);
 }

@@ -1,4 +1,5 @@
-/* Messages as a part of the replicated state that can be proven (service.h, machine_chunks): what queue_log_equal.h has, for whoever makes and fetches snapshots. */
+/* Messages as a part of the replicated state that can be proven (service.h, machine_chunks): what queue_log_equal.h
+ * has, for whoever makes and fetches snapshots. */
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/queue_log_equal.h"
 
@@ -88,7 +89,8 @@ static void place(void *machine, struct buf *places, struct buf *files)
     buf_fini(&table);
 }
 
-static void read_chunk(struct node *n, struct node_group *g, slice_t places, uint32_t number, chunk_read_fn done, uint64_t arg)
+static void read_chunk(struct node *n, struct node_group *g, slice_t places, uint32_t number, chunk_read_fn done,
+                       uint64_t arg)
 {
     struct chunk_read *r = calloc(1, sizeof *r);
     syn_assert(r != NULL);
@@ -105,7 +107,7 @@ static void read_chunk(struct node *n, struct node_group *g, slice_t places, uin
 
 void chunks_loaded(struct node *n, struct node_group *g, const struct event *ev)
 {
-    list_each_safe(it, &group_queue(g)->chunk_reads) {
+    list_each_safe (it, &group_queue(g)->chunk_reads) {
         struct chunk_read r = *CONTAINER_OF(it, struct chunk_read, link);
         if (r.file == ev->index && r.at == ev->offset) {
             list_remove(it);
@@ -117,12 +119,19 @@ void chunks_loaded(struct node *n, struct node_group *g, const struct event *ev)
 
 void chunks_free(struct group_queue *q)
 {
-    list_each_safe(it, &q->chunk_reads) {
+    list_each_safe (it, &q->chunk_reads) {
         list_remove(it);
         free(CONTAINER_OF(it, struct chunk_read, link));
     }
 }
 
 const struct machine_chunks QUEUE_CHUNKS = {
-    .take_named = take_named, .cut_passed = cut_passed, .restore = restore, .adopt = adopt, .take = take, .taking_bytes = taking_bytes, .place = place, .read = read_chunk,
+    .take_named = take_named,
+    .cut_passed = cut_passed,
+    .restore = restore,
+    .adopt = adopt,
+    .take = take,
+    .taking_bytes = taking_bytes,
+    .place = place,
+    .read = read_chunk,
 };

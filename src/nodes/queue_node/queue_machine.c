@@ -1,6 +1,8 @@
-/* The replicated state of the queue in one group (service.h): its partitions, in group 0 the directory of topics, and the table of this replica's messages.
+/* The replicated state of the queue in one group (service.h): its partitions, in group 0 the directory of topics, and
+ * the table of this replica's messages.
  *
- * In a snapshot's head stand two parts: the directory, if RULES_FIRST wrote it, else nothing, and the table of message chunks. */
+ * In a snapshot's head stand two parts: the directory, if RULES_FIRST wrote it, else nothing, and the table of message
+ * chunks. */
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/rules.h"
@@ -22,7 +24,8 @@ static bool has_string(void *arg, slice_t name)
     return g->rules >= RULES_STREAM_KEYS && services_have_string(g, name);
 }
 
-static bool topic_assigned(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation, uint64_t *since)
+static bool topic_assigned(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition,
+                           uint64_t generation, uint64_t *since)
 {
     return topics_assigned(queue_machine(arg)->topics, topic, group, consumer, partition, generation, since);
 }
@@ -37,9 +40,15 @@ static bool chunks_full(void *arg, uint32_t more)
 
 static struct queue_sm *new_sm(struct node *n, uint32_t group)
 {
-    struct queue_sm_options o = {.group = group, .hash_key = n->hash_key, .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
-                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS), .bounds = n->opt.bounds, .lock_fence = lock_fence, .has_string = has_string,
-                                 .lock_arg = &n->groups[group], .assigned_arg = &n->groups[group]};
+    struct queue_sm_options o = {.group = group,
+                                 .hash_key = n->hash_key,
+                                 .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
+                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS),
+                                 .bounds = n->opt.bounds,
+                                 .lock_fence = lock_fence,
+                                 .has_string = has_string,
+                                 .lock_arg = &n->groups[group],
+                                 .assigned_arg = &n->groups[group]};
     o.assigned = consensus_doubts(n->opt.protocol) ? topic_assigned : NULL;
     o.full = consensus_doubts(n->opt.protocol) ? chunks_full : NULL;
     return queue_sm_new(&o);
@@ -48,8 +57,13 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
 static struct topics *new_topics(const struct node *n)
 {
     struct group_span of = node_groups_of(n, SERVICE_QUEUE);
-    struct topics_options o = {.groups = n->opt.groups, .first = of.first, .count = of.count, .hash_key = n->hash_key, .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
-                               .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS), .bounds = n->opt.bounds};
+    struct topics_options o = {.groups = n->opt.groups,
+                               .first = of.first,
+                               .count = of.count,
+                               .hash_key = n->hash_key,
+                               .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
+                               .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS),
+                               .bounds = n->opt.bounds};
     return topics_new(&o);
 }
 
@@ -178,13 +192,15 @@ static bool restore_head(void *machine, uint32_t part, slice_t bytes)
         buf_append_slice(&m->table, bytes);
         return true;
     }
-    return part == HEAD_TABLE ? queue_log_restore(m->log, bytes) : bytes.len == 0 || (m->topics != NULL && topics_restore(m->topics, bytes));
+    return part == HEAD_TABLE ? queue_log_restore(m->log, bytes)
+                              : bytes.len == 0 || (m->topics != NULL && topics_restore(m->topics, bytes));
 }
 
 static bool restore_piece(void *machine, uint8_t id, slice_t bytes)
 {
     struct queue_machine *m = machine;
-    return id == SERVICE_QUEUE ? queue_sm_restore_piece(m->sm, bytes) : id == SERVICE_TOPICS && m->topics != NULL && topics_restore_piece(m->topics, bytes);
+    return id == SERVICE_QUEUE ? queue_sm_restore_piece(m->sm, bytes)
+                               : id == SERVICE_TOPICS && m->topics != NULL && topics_restore_piece(m->topics, bytes);
 }
 
 static bool restore_end(void *machine)
@@ -194,9 +210,20 @@ static bool restore_end(void *machine)
 }
 
 const struct machine QUEUE_MACHINE = {
-    .create = create, .free = destroy, .set_rules = set_rules, .set_downtime = set_downtime, .digest = digest, .state_hash = state_hash, .weight = weight,
+    .create = create,
+    .free = destroy,
+    .set_rules = set_rules,
+    .set_downtime = set_downtime,
+    .digest = digest,
+    .state_hash = state_hash,
+    .weight = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut,
-    .head_parts = HEAD_PARTS, .restore_head = restore_head, .restore_piece = restore_piece, .restore_end = restore_end,
+    .cut_begin = begin_cut,
+    .cut_step = step_cut,
+    .cut_abort = abort_cut,
+    .head_parts = HEAD_PARTS,
+    .restore_head = restore_head,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
     .chunks = &QUEUE_CHUNKS,
 };

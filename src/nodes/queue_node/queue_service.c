@@ -91,7 +91,8 @@ static void timers(struct node *n)
 static bool on_peer(struct node *n, struct node_peer *p, const struct peer_msg *m)
 {
     (void)p;
-    if (m->kind == PEER_QUEUE_CHANGED && !consensus_doubts(n->opt.protocol)) { /* else this node's own replica says it */
+    if (m->kind == PEER_QUEUE_CHANGED &&
+        !consensus_doubts(n->opt.protocol)) { /* else this node's own replica says it */
         doors_group_changed(n, m->u.queue_changed.topic, m->u.queue_changed.group, m->u.queue_changed.generation);
     }
     return m->kind == PEER_QUEUE_CHANGED;
@@ -110,7 +111,8 @@ static void peer_ended(struct node *n, node_id_t peer)
 static void check(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = queue_machine(g);
-    if ((n->turn_no + g->id) % CHECK_TURNS == 0) { /* looking at everything after every event would be all that a checked run does */
+    if ((n->turn_no + g->id) % CHECK_TURNS ==
+        0) { /* looking at everything after every event would be all that a checked run does */
         queue_sm_check(m->sm);
         queue_log_check(m->log);
         if (m->topics != NULL) {
@@ -200,7 +202,8 @@ static uint64_t wake_ms(const struct node *n, const struct node_group *g)
     const struct queue_machine *m = queue_machine(g);
     const struct group_queue *q = group_queue(g);
     uint64_t at = own_entry_wake_ms(n, g, &q->due, queue_sm_next_due_ms(m->sm)), fills = replies_deadline(q);
-    uint64_t topics = m->topics != NULL ? own_entry_wake_ms(n, g, &q->topics_due, topics_next_due_ms(m->topics)) : UINT64_MAX;
+    uint64_t topics =
+        m->topics != NULL ? own_entry_wake_ms(n, g, &q->topics_due, topics_next_due_ms(m->topics)) : UINT64_MAX;
     at = topics < at ? topics : at;
     return fills < at ? fills : at;
 }
@@ -225,15 +228,18 @@ static enum space_need space(slice_t payload)
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
     bool gives = true; /* a claim, too */
     switch (payload.ptr[0]) {
-    case SERVICE_CLAIM_CANCEL: return SPACE_NONE;
+    case SERVICE_CLAIM_CANCEL:
+        return SPACE_NONE;
     case SERVICE_QUEUE: /* the directory has decided OPEN: without it a stream that was renamed would be nowhere */
-        gives = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM || kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN;
+        gives = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
+                kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN;
         break;
     case SERVICE_TOPICS:
-        gives = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_DELETE || kind == TOPIC_OP_CONFIRM ||
-                kind == TOPIC_OP_END || kind == TOPIC_OP_EXPIRE;
+        gives = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_DELETE ||
+                kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END || kind == TOPIC_OP_EXPIRE;
         break;
-    default: break;
+    default:
+        break;
     }
     return gives ? SPACE_GIVES : SPACE_TAKES;
 }
@@ -241,7 +247,8 @@ static enum space_need space(slice_t payload)
 static bool is_publish(slice_t payload)
 {
     bool queue = payload.len > 1 && payload.ptr[0] == SERVICE_QUEUE;
-    return queue && (payload.ptr[1] == QUEUE_OP_PUBLISH || queue_together_publishes(slice_of(payload.ptr + 1, payload.len - 1)));
+    return queue &&
+           (payload.ptr[1] == QUEUE_OP_PUBLISH || queue_together_publishes(slice_of(payload.ptr + 1, payload.len - 1)));
 }
 
 static bool take(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
@@ -266,7 +273,8 @@ static void proposed(struct node *n, struct node_group *g, const struct asked *a
     }
 }
 
-static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum answer_kind *kind)
+static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
+                               enum answer_kind *kind)
 {
     struct queue_query q;
     (void)kind;
@@ -285,7 +293,10 @@ struct answer_form queue_form(bool query, slice_t asked)
     uint8_t id = asked.ptr[0];
     size_t head = id == SERVICE_CLAIM ? CLAIM_OP_AT : 1;
     slice_t op = asked.len > head ? slice_of(asked.ptr + head, asked.len - head) : SLICE_NONE;
-    return queue_answer(id == SERVICE_TOPICS ? QUEUE_ASKED_TOPICS : query ? QUEUE_ASKED_QUERY : QUEUE_ASKED_OPERATION, op);
+    return queue_answer(id == SERVICE_TOPICS ? QUEUE_ASKED_TOPICS
+                        : query              ? QUEUE_ASKED_QUERY
+                                             : QUEUE_ASKED_OPERATION,
+                        op);
 }
 
 static bool may_ask(const struct node_group *g, const struct applied *e)
@@ -295,12 +306,47 @@ static bool may_ask(const struct node_group *g, const struct applied *e)
 }
 
 const struct service QUEUE_SERVICE = {
-    .name = "queue", .node_type = "queue_node", .id = SERVICE_QUEUE, .more_ids = {SERVICE_TOPICS, SERVICE_CLAIM, SERVICE_CLAIM_CANCEL}, .machine = &QUEUE_MACHINE, .counter = &queue_counter, .view = &QUEUE_VIEW, .transacts = &QUEUE_TRANSACTS, .keys = &STREAM_KEYS,
-    .node_bytes = sizeof(struct node_queue), .group_bytes = sizeof(struct group_queue),
-    .open = open_queue, .close = close_queue, .timers = timers, .deadline_ms = doors_queue_deadline, .on_peer = on_peer, .peer_ended = peer_ended, .check = check,
-    .host = host, .unhost = unhost, .count = count, .replace = replace, .leader_changed = leader_changed, .duty_of = duty_of,
-    .may_ask = may_ask, .apply = queue_apply, .deliver = queue_deliver, .forget = forget, .propose_due = queue_propose_due, .next_due_ms = queue_next_due_ms, .wake_ms = wake_ms,
+    .name = "queue",
+    .node_type = "queue_node",
+    .id = SERVICE_QUEUE,
+    .more_ids = {SERVICE_TOPICS, SERVICE_CLAIM, SERVICE_CLAIM_CANCEL},
+    .machine = &QUEUE_MACHINE,
+    .counter = &queue_counter,
+    .view = &QUEUE_VIEW,
+    .transacts = &QUEUE_TRANSACTS,
+    .keys = &STREAM_KEYS,
+    .node_bytes = sizeof(struct node_queue),
+    .group_bytes = sizeof(struct group_queue),
+    .open = open_queue,
+    .close = close_queue,
+    .timers = timers,
+    .deadline_ms = doors_queue_deadline,
+    .on_peer = on_peer,
+    .peer_ended = peer_ended,
+    .check = check,
+    .host = host,
+    .unhost = unhost,
+    .count = count,
+    .replace = replace,
+    .leader_changed = leader_changed,
+    .duty_of = duty_of,
+    .may_ask = may_ask,
+    .apply = queue_apply,
+    .deliver = queue_deliver,
+    .forget = forget,
+    .propose_due = queue_propose_due,
+    .next_due_ms = queue_next_due_ms,
+    .wake_ms = wake_ms,
     .idle_limit_ms = idle_limit_ms,
-    .held_bytes = held_bytes, .on_disk = queue_on_disk, .waste = waste, .keep_files = queue_keep_files, .inspect = queue_inspect, .renew = queue_renew,
-    .space = space, .take = take, .proposed = proposed, .query = query, .form = queue_form,
+    .held_bytes = held_bytes,
+    .on_disk = queue_on_disk,
+    .waste = waste,
+    .keep_files = queue_keep_files,
+    .inspect = queue_inspect,
+    .renew = queue_renew,
+    .space = space,
+    .take = take,
+    .proposed = proposed,
+    .query = query,
+    .form = queue_form,
 };

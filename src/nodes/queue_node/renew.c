@@ -1,6 +1,7 @@
-/* Topics of a cluster that goes on from a backup. The queue's first group says which there are, and each group gets or loses its partitions; offsets and receipts go on far above those that the old
- * cluster gave. Without it the partitions say which topics there were. The members of consumer groups were clients of the old cluster: they leave, and keep what they have in
- * hand until its time is over. */
+/* Topics of a cluster that goes on from a backup. The queue's first group says which there are, and each group gets or
+ * loses its partitions; offsets and receipts go on far above those that the old cluster gave. Without it the partitions
+ * say which topics there were. The members of consumer groups were clients of the old cluster: they leave, and keep
+ * what they have in hand until its time is over. */
 #include "nodes/base_node/renew.h"
 
 #include "nodes/queue_node/group_queue.h"
@@ -13,7 +14,7 @@ struct renewing {
     struct node *n;
     struct node_group *g;
     const struct topics *topics;
-    struct buf ops;            /* u32 length and bytes of each */
+    struct buf ops; /* u32 length and bytes of each */
 };
 
 static void add_op(struct renewing *r, const struct buf *op)
@@ -60,7 +61,11 @@ static void apply_all(struct renewing *r, uint8_t id)
     buf_fini(&r->ops);
 }
 
-struct leaving { struct renewing *r; uint64_t topic; slice_t group; };
+struct leaving {
+    struct renewing *r;
+    uint64_t topic;
+    slice_t group;
+};
 
 static void member_leaves(void *arg, const struct topic_member_info *m)
 {
@@ -81,12 +86,19 @@ static void group_leaves(void *arg, const struct topic_group_info *g)
 
 static bool members_leave(void *arg, const struct topic_row *row)
 {
-    topics_groups(((struct renewing *)arg)->topics, row->id, group_leaves, &(struct leaving){.r = arg, .topic = row->id});
+    topics_groups(((struct renewing *)arg)->topics, row->id, group_leaves,
+                  &(struct leaving){.r = arg, .topic = row->id});
     return true;
 }
 
-struct found { uint64_t topic; const struct queue_sm *sm; };
-struct finding { struct buf all; const struct queue_sm *sm; };
+struct found {
+    uint64_t topic;
+    const struct queue_sm *sm;
+};
+struct finding {
+    struct buf all;
+    const struct queue_sm *sm;
+};
 
 static void find(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
 {
@@ -128,7 +140,10 @@ static void adopt_topics(const struct node *n, struct topics *t)
     buf_fini(&f.all);
 }
 
-struct losing { struct renewing *r; struct renewal *renewal; };
+struct losing {
+    struct renewing *r;
+    struct renewal *renewal;
+};
 
 static bool read_chunk(void *arg, uint64_t file, uint32_t at, uint32_t bytes, struct buf *out)
 {
@@ -144,7 +159,8 @@ static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t f
     for (uint64_t offset = first; offset <= last; offset++) {
         buf_put_u64(&offsets, offset);
     }
-    struct queue_erase o = {queue_sm_topic_now(queue_machine(l->r->g)->sm, topic), partition, (uint32_t)(last - first + 1), buf_slice(&offsets)};
+    struct queue_erase o = {queue_sm_topic_now(queue_machine(l->r->g)->sm, topic), partition,
+                            (uint32_t)(last - first + 1), buf_slice(&offsets)};
     l->renewal->lost += o.n;
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_ERASE});
     queue_put_erase(&op, &o);

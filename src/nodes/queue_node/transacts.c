@@ -22,7 +22,11 @@ static enum standing stands(const struct node_group *g, const struct applied *e,
     return queue_sm_stands(queue_machine(g)->sm, e->op, why) ? STANDS : STANDS_REFUSED;
 }
 
-struct named_topic { const struct queue_sm *sm; slice_t name; bool is; };
+struct named_topic {
+    const struct queue_sm *sm;
+    slice_t name;
+    bool is;
+};
 
 static void look_for_name(void *arg, uint64_t topic)
 {
@@ -54,4 +58,12 @@ static void refused(struct node *n, slice_t all)
     queue_together_topics(all, doubt, n);
 }
 
-const struct transacts QUEUE_TRANSACTS = {.join = join, .may_ask = may_ask, .stands = stands, .makes_key = makes_key, .apply = queue_apply_all, .asked = topics_looked, .refused = refused, .form = queue_form, .callables = queue_callables};
+const struct transacts QUEUE_TRANSACTS = {.join = join,
+                                          .may_ask = may_ask,
+                                          .stands = stands,
+                                          .makes_key = makes_key,
+                                          .apply = queue_apply_all,
+                                          .asked = topics_looked,
+                                          .refused = refused,
+                                          .form = queue_form,
+                                          .callables = queue_callables};

@@ -1,5 +1,6 @@
-/* Memory of one Lua state: blocks with their size and that of the one before them, so that free neighbours are joined at once. Free ones hang in lists by size;
- * what lies behind the last block in use belongs to no list. Positions are offsets from the start, in bytes. */
+/* Memory of one Lua state: blocks with their size and that of the one before them, so that free neighbours are joined
+ * at once. Free ones hang in lists by size; what lies behind the last block in use belongs to no list. Positions are
+ * offsets from the start, in bytes. */
 #include "nodes/scripts/arena.h"
 
 #include <stdlib.h>
@@ -10,8 +11,14 @@
 enum { GRAIN = 16, SMALL = 32, PARTS = 8, LISTS = 192, FREE = 1, HEAD = sizeof(uint64_t) };
 
 /* size: with its head, and FREE as its lowest bit. before: size of the block that ends here; 0: this is the first. */
-struct block { uint32_t size, before, next, previous; };
-struct arena { uint32_t bytes, fixed, end, last /* size of the block before `end` */, used; uint64_t filled[LISTS / 64]; uint32_t lists[LISTS]; };
+struct block {
+    uint32_t size, before, next, previous;
+};
+struct arena {
+    uint32_t bytes, fixed, end, last /* size of the block before `end` */, used;
+    uint64_t filled[LISTS / 64];
+    uint32_t lists[LISTS];
+};
 
 static struct block *block_at(const struct arena *a, uint32_t at)
 {
@@ -236,8 +243,9 @@ void arena_check(const struct arena *a)
     syn_assert(listed == free_blocks);
 }
 
-/* Address space is taken piece by piece, untouched but for a link to the piece before, until one of them has the wanted place: the system gives large pieces next to
- * each other, downwards. All others go back. One piece of 4 GB would do as well, but systems refuse what is larger than their memory. */
+/* Address space is taken piece by piece, untouched but for a link to the piece before, until one of them has the wanted
+ * place: the system gives large pieces next to each other, downwards. All others go back. One piece of 4 GB would do as
+ * well, but systems refuse what is larger than their memory. */
 static uint8_t *find_place(size_t bytes, void **piece)
 {
     enum { PIECE = 80 << 20 };

@@ -1,4 +1,5 @@
-/* Functions of Lua's base library that are not Lua's own here: as Redis changed them, or because Lua's would do what it cannot be stopped in. */
+/* Functions of Lua's base library that are not Lua's own here: as Redis changed them, or because Lua's would do what it
+ * cannot be stopped in. */
 #include <limits.h>
 
 #include "nodes/scripts/engine.h"
@@ -6,7 +7,10 @@
 
 enum { VALUES_MAX = 8000 /* on the stack of one C function: Lua's own bound */ };
 
-struct source { slice_t text; bool is_code, is_read; };
+struct source {
+    slice_t text;
+    bool is_code, is_read;
+};
 
 static const char *read_source(lua_State *L, void *arg, size_t *size)
 {
@@ -22,8 +26,8 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
     return *size > 0 ? (const char *)source->text.ptr : NULL;
 }
 
-/* Lua's compiler has lists that it walks from end to end for each new part. And it keeps the name of the text where the garbage collector does not look, so that
- * this must wait (CVE-2025-49844). */
+/* Lua's compiler has lists that it walks from end to end for each new part. And it keeps the name of the text where the
+ * garbage collector does not look, so that this must wait (CVE-2025-49844). */
 bool script_load(lua_State *L, slice_t text, const char *name)
 {
     enum { WORK_LETTER = 16, SQUARE_SHARE = 128 };
@@ -113,7 +117,8 @@ static int base_pcall(lua_State *L)
     return lua_gettop(L);
 }
 
-/* All of Lua comes through these two where an error can be caught (tools/metered_lua.py): what the functions that it left had of a text goes with them. */
+/* All of Lua comes through these two where an error can be caught (tools/metered_lua.py): what the functions that it
+ * left had of a text goes with them. */
 int lua_pcall(lua_State *L, int arguments, int results, int handler)
 {
     size_t had = script_running()->text.len;
@@ -148,7 +153,8 @@ static int base_unpack(lua_State *L)
     return (int)n;
 }
 
-/* Memory is collected when Lua finds it time; how it goes about that is not for a script to change, as it could make it do nothing else. */
+/* Memory is collected when Lua finds it time; how it goes about that is not for a script to change, as it could make it
+ * do nothing else. */
 static int base_collectgarbage(lua_State *L)
 {
     static const char *const words[] = {"collect", "count", "step", "stop", "restart", "setpause", "setstepmul", NULL};
@@ -170,7 +176,8 @@ static int base_collectgarbage(lua_State *L)
     }
 }
 
-/* Upvalue: the library's own, which takes the smallest number of digits for a length (CVE-2024-31449). It adds what moves an integer to a number's low half. */
+/* Upvalue: the library's own, which takes the smallest number of digits for a length (CVE-2024-31449). It adds what
+ * moves an integer to a number's low half. */
 static int bit_tohex(lua_State *L)
 {
     double moved = lua_tonumber(L, 2) + 6755399441055744.0;
@@ -192,8 +199,9 @@ void bit_open(lua_State *L)
 
 void base_open(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"load", base_load}, {"loadstring", base_loadstring}, {"pcall", base_pcall}, {"unpack", base_unpack},
-                                         {"collectgarbage", base_collectgarbage}, {NULL, NULL}};
+    static const luaL_Reg functions[] = {
+        {"load", base_load},     {"loadstring", base_loadstring},         {"pcall", base_pcall},
+        {"unpack", base_unpack}, {"collectgarbage", base_collectgarbage}, {NULL, NULL}};
     for (const luaL_Reg *f = functions; f->name != NULL; f++) {
         lua_pushcfunction(L, f->func);
         lua_setglobal(L, f->name);

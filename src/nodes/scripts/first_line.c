@@ -1,4 +1,5 @@
-/* The first line of a script that begins with #!lua, as Redis 7.0 reads it: flags that say what the script will not do. */
+/* The first line of a script that begins with #!lua, as Redis 7.0 reads it: flags that say what the script will not do.
+ */
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
 

@@ -1,5 +1,6 @@
-/* Everything that a script finds: Lua's libraries without what reaches beyond the state, and ours. It is made once; every run begins with a copy of it, so that
- * nothing of another run is seen, and memory is counted alike everywhere. */
+/* Everything that a script finds: Lua's libraries without what reaches beyond the state, and ours. It is made once;
+ * every run begins with a copy of it, so that nothing of another run is seen, and memory is counted alike everywhere.
+ */
 #include <lualib.h>
 
 #include <string.h>
@@ -19,10 +20,12 @@ static const char *const NO_GLOBALS[] = {"dofile", "getfenv", "loadfile", "newpr
 
 static int no_such_global(lua_State *L)
 {
-    return luaL_error(L, "Script attempted to access nonexistent global variable '%s'", lua_isstring(L, 2) ? lua_tostring(L, 2) : luaL_typename(L, 2));
+    return luaL_error(L, "Script attempted to access nonexistent global variable '%s'",
+                      lua_isstring(L, 2) ? lua_tostring(L, 2) : luaL_typename(L, 2));
 }
 
-/* Lua collects garbage bit by bit, and with large objects too slowly for the memory that there is; then it is done at once. */
+/* Lua collects garbage bit by bit, and with large objects too slowly for the memory that there is; then it is done at
+ * once. */
 static void collect(lua_State *L, struct meter *m)
 {
     if (!m->collects) {
@@ -69,8 +72,9 @@ static void change_one(lua_State *L, const char *name, void (*change)(lua_State 
 
 static int open_all(lua_State *L)
 {
-    static const luaL_Reg libraries[] = {{"", luaopen_base}, {"table", luaopen_table}, {"string", luaopen_string}, {"math", luaopen_math},
-                                         {"bit", luaopen_bit}, {"cjson", luaopen_cjson}, {"cmsgpack", luaopen_cmsgpack}, {"struct", luaopen_struct}};
+    static const luaL_Reg libraries[] = {
+        {"", luaopen_base},   {"table", luaopen_table}, {"string", luaopen_string},     {"math", luaopen_math},
+        {"bit", luaopen_bit}, {"cjson", luaopen_cjson}, {"cmsgpack", luaopen_cmsgpack}, {"struct", luaopen_struct}};
     for (size_t i = 0; i < sizeof libraries / sizeof libraries[0]; i++) {
         open_one(L, libraries[i].name, libraries[i].func);
     }

@@ -1,5 +1,6 @@
-/* cmsgpack: values of Lua as MessagePack (github.com/msgpack/msgpack, spec.md) and back, with the choices that Redis 7.0's library makes: the shortest form of a
- * number, a table whose keys are 1..n as an array, tables deeper than NESTING_MAX as nil. */
+/* cmsgpack: values of Lua as MessagePack (github.com/msgpack/msgpack, spec.md) and back, with the choices that
+ * Redis 7.0's library makes: the shortest form of a number, a table whose keys are 1..n as an array, tables deeper than
+ * NESTING_MAX as nil. */
 #include <float.h>
 #include <limits.h>
 #include <math.h>
@@ -18,7 +19,8 @@ static void put(struct buf *out, uint8_t head, uint64_t value, int bytes)
     text_add(out, raw, (size_t)bytes + 1);
 }
 
-/* A head with a count: in itself below `small`, else in the first of the forms that has room. first8 is 0 where there is no form of one byte. */
+/* A head with a count: in itself below `small`, else in the first of the forms that has room. first8 is 0 where there
+ * is no form of one byte. */
 static void put_count(struct buf *out, uint8_t fixed, uint64_t small, uint8_t first8, uint8_t first16, uint64_t n)
 {
     if (n < small) {
@@ -113,15 +115,21 @@ static void put_any(lua_State *L, struct buf *out, int level)
         text_add(out, text, size);
         break;
     }
-    case LUA_TNUMBER: put_number(out, lua_tonumber(L, -1)); break;
-    case LUA_TBOOLEAN: put(out, lua_toboolean(L, -1) ? 0xc3 : 0xc2, 0, 0); break;
+    case LUA_TNUMBER:
+        put_number(out, lua_tonumber(L, -1));
+        break;
+    case LUA_TBOOLEAN:
+        put(out, lua_toboolean(L, -1) ? 0xc3 : 0xc2, 0, 0);
+        break;
     case LUA_TTABLE:
         if (level < NESTING_MAX) {
             put_table(L, out, level);
             break;
         }
         __attribute__((fallthrough));
-    default: put(out, 0xc0, 0, 0); break;
+    default:
+        put(out, 0xc0, 0, 0);
+        break;
     }
     lua_pop(L, 1);
 }
@@ -212,27 +220,49 @@ static void take_signed(lua_State *L, slice_t *in, size_t bytes)
 static void take_long_form(lua_State *L, slice_t *in, uint8_t head)
 {
     switch (head) {
-    case 0xc0: lua_pushnil(L); break;
-    case 0xc2: lua_pushboolean(L, 0); break;
-    case 0xc3: lua_pushboolean(L, 1); break;
-    case 0xca: take_real(L, in, 4); break;
-    case 0xcb: take_real(L, in, 8); break;
+    case 0xc0:
+        lua_pushnil(L);
+        break;
+    case 0xc2:
+        lua_pushboolean(L, 0);
+        break;
+    case 0xc3:
+        lua_pushboolean(L, 1);
+        break;
+    case 0xca:
+        take_real(L, in, 4);
+        break;
+    case 0xcb:
+        take_real(L, in, 8);
+        break;
     case 0xcc:
     case 0xcd:
     case 0xce:
-    case 0xcf: lua_pushnumber(L, (double)take(L, in, (size_t)1 << (head - 0xcc))); break;
+    case 0xcf:
+        lua_pushnumber(L, (double)take(L, in, (size_t)1 << (head - 0xcc)));
+        break;
     case 0xd0:
     case 0xd1:
     case 0xd2:
-    case 0xd3: take_signed(L, in, (size_t)1 << (head - 0xd0)); break;
+    case 0xd3:
+        take_signed(L, in, (size_t)1 << (head - 0xd0));
+        break;
     case 0xd9:
     case 0xda:
-    case 0xdb: take_text(L, in, take(L, in, (size_t)1 << (head - 0xd9))); break;
+    case 0xdb:
+        take_text(L, in, take(L, in, (size_t)1 << (head - 0xd9)));
+        break;
     case 0xdc:
-    case 0xdd: take_list(L, in, take(L, in, (size_t)2 << (head - 0xdc))); break;
+    case 0xdd:
+        take_list(L, in, take(L, in, (size_t)2 << (head - 0xdc)));
+        break;
     case 0xde:
-    case 0xdf: take_map(L, in, take(L, in, (size_t)2 << (head - 0xde))); break;
-    default: luaL_error(L, "Bad data format in input."); /* binary strings and extensions, which this library has never had */
+    case 0xdf:
+        take_map(L, in, take(L, in, (size_t)2 << (head - 0xde)));
+        break;
+    default:
+        luaL_error(L,
+                   "Bad data format in input."); /* binary strings and extensions, which this library has never had */
     }
 }
 
@@ -281,8 +311,14 @@ static int unpack(lua_State *L, int max, int from)
     return n + 1;
 }
 
-static int cmsgpack_unpack(lua_State *L) { return unpack(L, 0, 0); }
-static int cmsgpack_unpack_one(lua_State *L) { return unpack(L, 1, luaL_optint(L, 2, 0)); }
+static int cmsgpack_unpack(lua_State *L)
+{
+    return unpack(L, 0, 0);
+}
+static int cmsgpack_unpack_one(lua_State *L)
+{
+    return unpack(L, 1, luaL_optint(L, 2, 0));
+}
 
 static int cmsgpack_unpack_limit(lua_State *L)
 {
@@ -292,8 +328,11 @@ static int cmsgpack_unpack_limit(lua_State *L)
 
 int luaopen_cmsgpack(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"pack", cmsgpack_pack}, {"unpack", cmsgpack_unpack}, {"unpack_one", cmsgpack_unpack_one},
-                                         {"unpack_limit", cmsgpack_unpack_limit}, {NULL, NULL}};
+    static const luaL_Reg functions[] = {{"pack", cmsgpack_pack},
+                                         {"unpack", cmsgpack_unpack},
+                                         {"unpack_one", cmsgpack_unpack_one},
+                                         {"unpack_limit", cmsgpack_unpack_limit},
+                                         {NULL, NULL}};
     lua_newtable(L);
     luaL_register(L, NULL, functions);
     lua_pushliteral(L, "cmsgpack");

@@ -1,6 +1,7 @@
-/* struct: numbers and strings in the forms of C, by a format (the library of that name that Redis 7.0 has). Of the machine it has the sizes and the order of bytes
- * of x86-64, wherever it runs. Options: < > order, !n alignment, b B h H l L T i<n> I<n> integers, f d real numbers, x a byte unused, c<n> n bytes, s bytes and a
- * zero; c0 is as long as the number before it says, or as the string is. */
+/* struct: numbers and strings in the forms of C, by a format (the library of that name that Redis 7.0 has). Of the
+ * machine it has the sizes and the order of bytes of x86-64, wherever it runs. Options: < > order, !n alignment, b B h
+ * H l L T i<n> I<n> integers, f d real numbers, x a byte unused, c<n> n bytes, s bytes and a zero; c0 is as long as the
+ * number before it says, or as the string is. */
 #include <float.h>
 #include <limits.h>
 #include <math.h>
@@ -9,10 +10,21 @@
 
 enum { INTEGER_BYTES_MAX = 32, ALIGN_MAX = 8 };
 
-struct form { lua_State *L; const char *at; bool is_big; size_t align; };
+struct form {
+    lua_State *L;
+    const char *at;
+    bool is_big;
+    size_t align;
+};
 
-static bool is_decimal_digit(int c) { return c >= '0' && c <= '9'; }
-static bool is_small_letter(int c) { return c >= 'a' && c <= 'z'; }
+static bool is_decimal_digit(int c)
+{
+    return c >= '0' && c <= '9';
+}
+static bool is_small_letter(int c)
+{
+    return c >= 'a' && c <= 'z';
+}
 
 /* Digits at the format's place, or the usual value. */
 static size_t number_at(struct form *f, size_t usual)
@@ -36,15 +48,20 @@ static size_t size_of(struct form *f, char option)
     switch (option) {
     case 'b':
     case 'B':
-    case 'x': return 1;
+    case 'x':
+        return 1;
     case 'h':
-    case 'H': return 2;
-    case 'f': return 4;
+    case 'H':
+        return 2;
+    case 'f':
+        return 4;
     case 'l':
     case 'L':
     case 'T':
-    case 'd': return 8;
-    case 'c': return number_at(f, 1);
+    case 'd':
+        return 8;
+    case 'c':
+        return number_at(f, 1);
     case 'i':
     case 'I': {
         size_t size = number_at(f, 4);
@@ -53,7 +70,8 @@ static size_t size_of(struct form *f, char option)
         }
         return size;
     }
-    default: return 0;
+    default:
+        return 0;
     }
 }
 
@@ -279,7 +297,8 @@ static int struct_size(lua_State *L)
 
 int luaopen_struct(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"pack", struct_pack}, {"unpack", struct_unpack}, {"size", struct_size}, {NULL, NULL}};
+    static const luaL_Reg functions[] = {
+        {"pack", struct_pack}, {"unpack", struct_unpack}, {"size", struct_size}, {NULL, NULL}};
     lua_newtable(L);
     luaL_register(L, NULL, functions);
     return 1;

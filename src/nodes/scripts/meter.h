@@ -1,8 +1,9 @@
-/* Work that a script has left. Everything in Lua that can take longer than an instruction pays here for what it does, in units of about a nanosecond; a count and
- * never a clock, so that a script that does too much ends at the same point on every replica.
+/* Work that a script has left. Everything in Lua that can take longer than an instruction pays here for what it does,
+ * in units of about a nanosecond; a count and never a clock, so that a script that does too much ends at the same point
+ * on every replica.
  *
- * Such an end leaves Lua by a jump: no pcall of the script sees it, and the whole state is thrown away. So whatever a library holds between two calls of Lua
- * must lie in the arena or belong to struct scripts. */
+ * Such an end leaves Lua by a jump: no pcall of the script sees it, and the whole state is thrown away. So whatever a
+ * library holds between two calls of Lua must lie in the arena or belong to struct scripts. */
 #ifndef SYN_NODES_SCRIPTS_METER_H
 #define SYN_NODES_SCRIPTS_METER_H
 
@@ -13,20 +14,26 @@
 
 struct lua_table;
 
-enum script_end { SCRIPT_ENDS_WELL, SCRIPT_HAS_WORKED, SCRIPT_HAS_NO_MEMORY, SCRIPT_HAS_FAILED /* an error that no call protects against: a bug of ours */ };
+enum script_end {
+    SCRIPT_ENDS_WELL,
+    SCRIPT_HAS_WORKED,
+    SCRIPT_HAS_NO_MEMORY,
+    SCRIPT_HAS_FAILED /* an error that no call protects against: a bug of ours */
+};
 
 struct meter {
     int64_t left;
     struct arena *arena;
-    bool guards;         /* tables of the libraries may not be changed */
-    bool collects;       /* garbage: most runs end before there is enough of it */
-    size_t collect_at;   /* bytes in use */
-    uint64_t text_bytes; /* of all that was compiled in this run */
+    bool guards;                     /* tables of the libraries may not be changed */
+    bool collects;                   /* garbage: most runs end before there is enough of it */
+    size_t collect_at;               /* bytes in use */
+    uint64_t text_bytes;             /* of all that was compiled in this run */
     const struct lua_table *growing; /* Lua adds a key to it, and may need more nodes */
     jmp_buf out;
 };
 
-/* Lua's functions for memory, strings and tables are told no more than what they are to do, so the run of a thread is known by this alone. */
+/* Lua's functions for memory, strings and tables are told no more than what they are to do, so the run of a thread is
+ * known by this alone. */
 extern _Thread_local struct meter *meter;
 
 __attribute__((noreturn, cold)) void meter_end(enum script_end why);

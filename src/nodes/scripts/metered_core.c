@@ -1,8 +1,10 @@
-/* What Lua's core and libraries call instead of some functions of the core itself (tools/metered_lua.py renames those to core_...). Each pays for what the
- * function will do and goes on to it: hops along chains of keys with one hash, which anybody can make long, and steps over places where a key was. A function that
- * changes a table also refuses to when the table belongs to the libraries.
+/* What Lua's core and libraries call instead of some functions of the core itself (tools/metered_lua.py renames those
+ * to core_...). Each pays for what the function will do and goes on to it: hops along chains of keys with one hash,
+ * which anybody can make long, and steps over places where a key was. A function that changes a table also refuses to
+ * when the table belongs to the libraries.
  *
- * An error in how work is counted here can make a script end early or late, but the same on all replicas, and never a result wrong. */
+ * An error in how work is counted here can make a script end early or late, but the same on all replicas, and never a
+ * result wrong. */
 #include "nodes/scripts/metered_core.h"
 
 #include <limits.h>
@@ -13,7 +15,12 @@
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/metered_libc.h"
 
-enum { CHAINS_FROM = 4, GROWS_FROM = 8, WORK_HOP = 2, WORK_LETTER = 4 }; /* the first two: log2 of the nodes of a table. In a smaller one no chain is long, no growth slow */
+enum {
+    CHAINS_FROM = 4,
+    GROWS_FROM = 8,
+    WORK_HOP = 2,
+    WORK_LETTER = 4
+}; /* the first two: log2 of the nodes of a table. In a smaller one no chain is long, no growth slow */
 
 static uint32_t place_of(uint32_t log2_nodes, uint64_t key, int32_t type)
 {
@@ -90,8 +97,8 @@ const struct lua_value *luaH_get(struct lua_table *t, const struct lua_value *ke
     return core_luaH_get(t, key);
 }
 
-/* Keys that lie apart in a table of one size may all come together in the next, where each is compared with all before it. So this is paid when Lua has memory for
- * the new nodes and has not moved the keys yet. */
+/* Keys that lie apart in a table of one size may all come together in the next, where each is compared with all before
+ * it. So this is paid when Lua has memory for the new nodes and has not moved the keys yet. */
 static void pay_for_growth(const struct lua_table *t, uint32_t log2_nodes)
 {
     enum { BUCKETS = 4096 };
@@ -103,7 +110,8 @@ static void pay_for_growth(const struct lua_table *t, uint32_t log2_nodes)
             keys++;
         }
     }
-    uint64_t fair = keys * keys / BUCKETS; /* in a table with more nodes than buckets, each of these has keys of several places */
+    uint64_t fair =
+        keys * keys / BUCKETS; /* in a table with more nodes than buckets, each of these has keys of several places */
     meter_pay(nodes + (pairs > fair ? (pairs - fair) * WORK_HOP : 0));
 }
 
@@ -122,7 +130,8 @@ void *lua_memory(void *unused, void *block, size_t had, size_t bytes)
     return metered_realloc(block, bytes);
 }
 
-/* A new key in a large table: Lua may have to make it larger. No error of Lua comes out of that, so `growing` is always cleared. */
+/* A new key in a large table: Lua may have to make it larger. No error of Lua comes out of that, so `growing` is always
+ * cleared. */
 static void begin_key(const struct lua_table *t, uint64_t key, int32_t type)
 {
     if (t->log2_nodes >= CHAINS_FROM && walk(t, key, type) == NULL) {
@@ -177,7 +186,8 @@ static uint64_t index_of(const struct lua_table *t, const struct lua_value *key)
     if (key->type == LUA_TNIL) {
         return 0;
     }
-    if (key->type == LUA_TNUMBER && key->as.number >= 1 && key->as.number <= t->array_size && key->as.number == metered_floor(key->as.number)) {
+    if (key->type == LUA_TNUMBER && key->as.number >= 1 && key->as.number <= t->array_size &&
+        key->as.number == metered_floor(key->as.number)) {
         return (uint64_t)key->as.number;
     }
     const struct lua_node *n = walk(t, key->as.bits, key->type);

@@ -1,5 +1,6 @@
-/* What Lua's libraries call instead of the C library's functions (tools/metered_lua.py). Each pays for the bytes it looks at, has its memory in the arena, and gives the
- * same on every machine. Strings are compared byte by byte, as strcoll does it without a locale; for the functions of real numbers see real.c. */
+/* What Lua's libraries call instead of the C library's functions (tools/metered_lua.py). Each pays for the bytes it
+ * looks at, has its memory in the arena, and gives the same on every machine. Strings are compared byte by byte, as
+ * strcoll does it without a locale; for the functions of real numbers see real.c. */
 #include "nodes/scripts/metered_libc.h"
 
 #include <stdarg.h>
@@ -9,7 +10,12 @@
 #include "nodes/scripts/meter.h"
 #include "utils/decimal.h"
 
-enum { WORK_BYTES = 16 /* that are copied or compared for one unit */, WORK_BLOCK = 16, WORK_DIGIT = 12, WORK_OBJECT = 48 /* and what it costs to collect it */ };
+enum {
+    WORK_BYTES = 16 /* that are copied or compared for one unit */,
+    WORK_BLOCK = 16,
+    WORK_DIGIT = 12,
+    WORK_OBJECT = 48 /* and what it costs to collect it */
+};
 
 int metered_memcmp(const void *a, const void *b, size_t n)
 {
@@ -60,8 +66,7 @@ int metered_sprintf_chk(char *out, int flag __attribute__((unused)), size_t room
 }
 
 /* The JSON library's: a number. */
-int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)), size_t has,
-                         const char *format, ...)
+int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)), size_t has, const char *format, ...)
 {
     va_list list;
     va_start(list, format);

@@ -1,5 +1,5 @@
-/* Matching patterns: see patterns.h. A pattern is read item by item while it matches; where it has a choice (*, +, -, ?, captures) the rest is tried by a call of
- * its own, at most PATTERN_DEPTH_MAX deep. */
+/* Matching patterns: see patterns.h. A pattern is read item by item while it matches; where it has a choice (*, +, -,
+ * ?, captures) the rest is tried by a call of its own, at most PATTERN_DEPTH_MAX deep. */
 #include "nodes/scripts/patterns.h"
 
 #include <lauxlib.h>
@@ -13,25 +13,52 @@ static bool between(uint8_t c, char low, char high)
     return c >= (uint8_t)low && c <= (uint8_t)high;
 }
 
-static bool is_letter(uint8_t c) { return between(c, 'a', 'z') || between(c, 'A', 'Z'); }
-static bool is_mark(uint8_t c) { return between(c, '!', '~') && !is_letter(c) && !between(c, '0', '9'); }
+static bool is_letter(uint8_t c)
+{
+    return between(c, 'a', 'z') || between(c, 'A', 'Z');
+}
+static bool is_mark(uint8_t c)
+{
+    return between(c, '!', '~') && !is_letter(c) && !between(c, '0', '9');
+}
 
 /* The class after a %; a capital letter is its opposite, and what is no class is itself. */
 static bool is_of_class(uint8_t c, uint8_t class)
 {
     bool is_in = false;
     switch (class | 32) {
-    case 'a': is_in = is_letter(c); break;
-    case 'c': is_in = c < 32 || c == 127; break;
-    case 'd': is_in = between(c, '0', '9'); break;
-    case 'l': is_in = between(c, 'a', 'z'); break;
-    case 'p': is_in = is_mark(c); break;
-    case 's': is_in = c == ' ' || between(c, '\t', '\r'); break;
-    case 'u': is_in = between(c, 'A', 'Z'); break;
-    case 'w': is_in = is_letter(c) || between(c, '0', '9'); break;
-    case 'x': is_in = between(c, '0', '9') || between(c, 'a', 'f') || between(c, 'A', 'F'); break;
-    case 'z': is_in = c == 0; break;
-    default: return c == class;
+    case 'a':
+        is_in = is_letter(c);
+        break;
+    case 'c':
+        is_in = c < 32 || c == 127;
+        break;
+    case 'd':
+        is_in = between(c, '0', '9');
+        break;
+    case 'l':
+        is_in = between(c, 'a', 'z');
+        break;
+    case 'p':
+        is_in = is_mark(c);
+        break;
+    case 's':
+        is_in = c == ' ' || between(c, '\t', '\r');
+        break;
+    case 'u':
+        is_in = between(c, 'A', 'Z');
+        break;
+    case 'w':
+        is_in = is_letter(c) || between(c, '0', '9');
+        break;
+    case 'x':
+        is_in = between(c, '0', '9') || between(c, 'a', 'f') || between(c, 'A', 'F');
+        break;
+    case 'z':
+        is_in = c == 0;
+        break;
+    default:
+        return c == class;
     }
     return is_letter(class) ? is_in == between(class, 'a', 'z') : c == class;
 }
@@ -89,10 +116,14 @@ static bool takes(const struct matcher *m, const uint8_t *s, const uint8_t *item
         return false;
     }
     switch (*item) {
-    case '.': return true;
-    case '%': return is_of_class(*s, item[1]);
-    case '[': return is_in_set(*s, item, end);
-    default: return *item == *s;
+    case '.':
+        return true;
+    case '%':
+        return is_of_class(*s, item[1]);
+    case '[':
+        return is_in_set(*s, item, end);
+    default:
+        return *item == *s;
     }
 }
 
@@ -193,15 +224,22 @@ static bool is_frontier(const struct matcher *m, const uint8_t *s, const uint8_t
     return !is_in_set(before, set, end) && is_in_set(behind, set, end);
 }
 
-/* An item and what says how often it may come. True: it came once, and the pattern goes on at *p; else *found is the end of it all. */
+/* An item and what says how often it may come. True: it came once, and the pattern goes on at *p; else *found is the
+ * end of it all. */
 static bool match_item(struct matcher *m, const uint8_t **s, const uint8_t **p, const uint8_t **found)
 {
     const uint8_t *item = *p, *end = item_end(m, item);
     *found = NULL;
     switch (*end) {
-    case '*': *found = most_first(m, *s, item, end); return false;
-    case '-': *found = least_first(m, *s, item, end); return false;
-    case '+': *found = takes(m, *s, item, end) ? most_first(m, *s + 1, item, end) : NULL; return false;
+    case '*':
+        *found = most_first(m, *s, item, end);
+        return false;
+    case '-':
+        *found = least_first(m, *s, item, end);
+        return false;
+    case '+':
+        *found = takes(m, *s, item, end) ? most_first(m, *s + 1, item, end) : NULL;
+        return false;
     case '?':
         if (takes(m, *s, item, end)) {
             *found = pattern_match(m, *s + 1, end + 1);

@@ -1,5 +1,5 @@
-/* math.random and math.randomseed: the numbers that Redis gives, which are those of lrand48 (POSIX): x' = x * 0x5DEECE66D + 11 modulo 2^48, of which the upper 31
- * bits are the number. Every run begins with the same seed. */
+/* math.random and math.randomseed: the numbers that Redis gives, which are those of lrand48 (POSIX): x' = x *
+ * 0x5DEECE66D + 11 modulo 2^48, of which the upper 31 bits are the number. Every run begins with the same seed. */
 #include "nodes/scripts/engine.h"
 #include "nodes/scripts/metered_libc.h"
 

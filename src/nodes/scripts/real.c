@@ -1,6 +1,8 @@
-/* Functions of real numbers that give the same on every machine. Those of the C library may differ in the last bit from one version or processor to the next, and
- * replicas would differ with them. IEEE 754 says exactly what +, -, *, / and sqrt give; so everything here is made of these alone (and compiled without fusing a
- * product with a sum). A number is kept as the sum of two doubles, some 100 bits, so that what is rounded at the end is nearly always the nearest double. */
+/* Functions of real numbers that give the same on every machine. Those of the C library may differ in the last bit from
+ * one version or processor to the next, and replicas would differ with them. IEEE 754 says exactly what +, -, *, / and
+ * sqrt give; so everything here is made of these alone (and compiled without fusing a product with a sum). A number is
+ * kept as the sum of two doubles, some 100 bits, so that what is rounded at the end is nearly always the nearest
+ * double. */
 #include <math.h>
 #include <stdint.h>
 
@@ -9,9 +11,12 @@
 
 enum { WORK_REAL = 500 };
 
-struct pair { double high, low; };
+struct pair {
+    double high, low;
+};
 
-static const struct pair LN2 = {0x1.62e42fefa39efp-1, 0x1.abc9e3b39803fp-56}, INVERSE_LN10 = {0x1.bcb7b1526e50ep-2, 0x1.95355baaafad3p-57};
+static const struct pair LN2 = {0x1.62e42fefa39efp-1, 0x1.abc9e3b39803fp-56},
+                         INVERSE_LN10 = {0x1.bcb7b1526e50ep-2, 0x1.95355baaafad3p-57};
 static const struct pair HALF_PI = {0x1.921fb54442d18p+0, 0x1.1a62633145c07p-54};
 
 static struct pair exact_sum(double a, double b)
@@ -28,8 +33,14 @@ static struct pair exact_product(double a, double b)
     return (struct pair){p, ((ah * bh - p) + ah * bl + al * bh) + al * bl};
 }
 
-static struct pair one(double a) { return (struct pair){a, 0}; }
-static struct pair negative(struct pair a) { return (struct pair){-a.high, -a.low}; }
+static struct pair one(double a)
+{
+    return (struct pair){a, 0};
+}
+static struct pair negative(struct pair a)
+{
+    return (struct pair){-a.high, -a.low};
+}
 
 static struct pair add(struct pair a, struct pair b)
 {
@@ -70,9 +81,13 @@ static struct pair root(struct pair a)
     return exact_sum(s, add(a, negative(exact_product(s, s))).high / (2 * s));
 }
 
-static struct pair scale(struct pair a, int power) { return (struct pair){metered_ldexp(a.high, power), metered_ldexp(a.low, power)}; }
+static struct pair scale(struct pair a, int power)
+{
+    return (struct pair){metered_ldexp(a.high, power), metered_ldexp(a.low, power)};
+}
 
-/* Sum of x^n / n! for every second n from `first` on, with signs that alternate or not: sin, cos, sinh and cosh near 0. */
+/* Sum of x^n / n! for every second n from `first` on, with signs that alternate or not: sin, cos, sinh and cosh near 0.
+ */
 static struct pair series(struct pair x, int first, bool alternates)
 {
     struct pair term = first == 0 ? one(1) : x, sum = term, square = multiply(x, x);
@@ -116,14 +131,15 @@ static struct pair logarithm(double x)
     return add(multiply(one(power), LN2), scale(multiply(sum, s), 1));
 }
 
-/* x / (pi / 2) by its whole part modulo 4, which is returned, and the rest times pi / 2. The digits of 2 / pi that x needs are those that its size does not
- * make a multiple of 4. */
+/* x / (pi / 2) by its whole part modulo 4, which is returned, and the rest times pi / 2. The digits of 2 / pi that x
+ * needs are those that its size does not make a multiple of 4. */
 static unsigned quarter_turns(double x, struct pair *rest)
 {
     static const uint64_t two_by_pi[] = {
-        0xa2f9836e4e441529, 0xfc2757d1f534ddc0, 0xdb6295993c439041, 0xfe5163abdebbc561, 0xb7246e3a424dd2e0, 0x06492eea09d1921c, 0xfe1deb1cb129a73e,
-        0xe88235f52ebb4484, 0xe99c7026b45f7e41, 0x3991d639835339f4, 0x9c845f8bbdf9283b, 0x1ff897ffde05980f, 0xef2f118b5a0a6d1f, 0x6d367ecf27cb09b7,
-        0x4f463f669e5fea2d, 0x7527bac7ebe5f17b, 0x3d0739f78a5292ea, 0x6bfb5fb11f8d5d08, 0x56033046fc7b6bab, 0xf0cfbc209af4361d};
+        0xa2f9836e4e441529, 0xfc2757d1f534ddc0, 0xdb6295993c439041, 0xfe5163abdebbc561, 0xb7246e3a424dd2e0,
+        0x06492eea09d1921c, 0xfe1deb1cb129a73e, 0xe88235f52ebb4484, 0xe99c7026b45f7e41, 0x3991d639835339f4,
+        0x9c845f8bbdf9283b, 0x1ff897ffde05980f, 0xef2f118b5a0a6d1f, 0x6d367ecf27cb09b7, 0x4f463f669e5fea2d,
+        0x7527bac7ebe5f17b, 0x3d0739f78a5292ea, 0x6bfb5fb11f8d5d08, 0x56033046fc7b6bab, 0xf0cfbc209af4361d};
     enum { WORDS = 5 };
     int power = 0;
     uint64_t m = (uint64_t)metered_ldexp(metered_frexp(x, &power), 53), product[WORDS], carry = 0;
@@ -131,7 +147,9 @@ static unsigned quarter_turns(double x, struct pair *rest)
     unsigned skip = power > 2 ? (unsigned)power - 2 : 0, shift = power > 2 ? 0 : (unsigned)(2 - power);
     for (unsigned i = 0; i < WORDS; i++) { /* from the lowest word on */
         unsigned at = skip / 64 + WORDS - 2 - i, bits = skip % 64;
-        uint64_t word = i == WORDS - 1 ? 0 : bits == 0 ? two_by_pi[at] : two_by_pi[at] << bits | two_by_pi[at + 1] >> (64 - bits);
+        uint64_t word = i == WORDS - 1 ? 0
+                        : bits == 0    ? two_by_pi[at]
+                                       : two_by_pi[at] << bits | two_by_pi[at + 1] >> (64 - bits);
         unsigned __int128 p = (unsigned __int128)word * m + carry;
         product[i] = (uint64_t)p;
         carry = (uint64_t)(p >> 64);
@@ -141,7 +159,8 @@ static unsigned quarter_turns(double x, struct pair *rest)
     }
     unsigned whole = (unsigned)(product[3] >> 62);
     bool rounds_up = (product[3] >> 61 & 1) != 0;
-    for (unsigned i = 0, carries = 1; rounds_up && i < 4; i++) { /* what is missing to the next whole: its bits turned, and 1 */
+    for (unsigned i = 0, carries = 1; rounds_up && i < 4;
+         i++) { /* what is missing to the next whole: its bits turned, and 1 */
         product[i] = ~product[i] + carries;
         carries = carries && product[i] == 0;
     }

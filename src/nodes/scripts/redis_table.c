@@ -1,5 +1,6 @@
-/* The table `redis` of a script: call, pcall and the helpers of redis.io/docs/interact/programmability/lua-api. What steers logs, replication and the debugger of
- * Redis is there, checks what it is given, and does nothing. Words of errors are Redis 7.0's. */
+/* The table `redis` of a script: call, pcall and the helpers of redis.io/docs/interact/programmability/lua-api. What
+ * steers logs, replication and the debugger of Redis is there, checks what it is given, and does nothing. Words of
+ * errors are Redis 7.0's. */
 #include <openssl/sha.h>
 
 #include "communication/resp.h"
@@ -26,8 +27,8 @@ static int fail(lua_State *L, const char *text)
     return lua_error(L);
 }
 
-/* Arguments as strings. Numbers are written so that they can be read back exactly, as Redis does it, and replace what was on the stack, where they live until the
- * command is done. */
+/* Arguments as strings. Numbers are written so that they can be read back exactly, as Redis does it, and replace what
+ * was on the stack, where they live until the command is done. */
 static bool take_words(lua_State *L, slice_t *argv, int n)
 {
     uint64_t bytes = 0;
@@ -71,8 +72,14 @@ static int ask(lua_State *L, bool raises)
     return raises && s->answer.ptr[0] == '-' ? lua_error(L) : 1;
 }
 
-static int redis_call(lua_State *L) { return ask(L, true); }
-static int redis_pcall(lua_State *L) { return ask(L, false); }
+static int redis_call(lua_State *L)
+{
+    return ask(L, true);
+}
+static int redis_pcall(lua_State *L)
+{
+    return ask(L, false);
+}
 
 static int reply_of(lua_State *L, const char *field)
 {
@@ -85,9 +92,13 @@ static int reply_of(lua_State *L, const char *field)
     return 1;
 }
 
-static int redis_status_reply(lua_State *L) { return reply_of(L, "ok"); }
+static int redis_status_reply(lua_State *L)
+{
+    return reply_of(L, "ok");
+}
 
-/* The first word is the error's code, also with a '-' before it. A single word is no code. Ends of lines go where the text ends. */
+/* The first word is the error's code, also with a '-' before it. A single word is no code. Ends of lines go where the
+ * text ends. */
 static int redis_error_reply(lua_State *L)
 {
     if (lua_gettop(L) == 1 && lua_type(L, 1) == LUA_TSTRING) {
@@ -150,7 +161,9 @@ static int redis_set_repl(lua_State *L)
         return fail(L, "ERR redis.set_repl() requires two arguments.");
     }
     lua_Integer flags = lua_tointeger(L, 1);
-    return (flags & ~(lua_Integer)(REPL_AOF | REPL_REPLICA)) != 0 ? fail(L, "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.") : 0;
+    return (flags & ~(lua_Integer)(REPL_AOF | REPL_REPLICA)) != 0
+               ? fail(L, "ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
+               : 0;
 }
 
 static int redis_replicate_commands(lua_State *L)
@@ -173,13 +186,31 @@ static int redis_debug(lua_State *L)
 
 void redis_open(lua_State *L)
 {
-    static const luaL_Reg functions[] = {
-        {"call", redis_call}, {"pcall", redis_pcall}, {"error_reply", redis_error_reply}, {"status_reply", redis_status_reply}, {"sha1hex", redis_sha1hex},
-        {"log", redis_log}, {"setresp", redis_setresp}, {"set_repl", redis_set_repl}, {"replicate_commands", redis_replicate_commands},
-        {"breakpoint", redis_breakpoint}, {"debug", redis_debug}, {NULL, NULL}};
-    static const struct { const char *name; int value; } numbers[] = {
-        {"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}, {"REPL_NONE", 0}, {"REPL_AOF", REPL_AOF}, {"REPL_SLAVE", REPL_REPLICA},
-        {"REPL_REPLICA", REPL_REPLICA}, {"REPL_ALL", REPL_AOF | REPL_REPLICA}, {"REDIS_VERSION_NUM", REDIS_VERSION_NUMBER}};
+    static const luaL_Reg functions[] = {{"call", redis_call},
+                                         {"pcall", redis_pcall},
+                                         {"error_reply", redis_error_reply},
+                                         {"status_reply", redis_status_reply},
+                                         {"sha1hex", redis_sha1hex},
+                                         {"log", redis_log},
+                                         {"setresp", redis_setresp},
+                                         {"set_repl", redis_set_repl},
+                                         {"replicate_commands", redis_replicate_commands},
+                                         {"breakpoint", redis_breakpoint},
+                                         {"debug", redis_debug},
+                                         {NULL, NULL}};
+    static const struct {
+        const char *name;
+        int value;
+    } numbers[] = {{"LOG_DEBUG", 0},
+                   {"LOG_VERBOSE", 1},
+                   {"LOG_NOTICE", 2},
+                   {"LOG_WARNING", 3},
+                   {"REPL_NONE", 0},
+                   {"REPL_AOF", REPL_AOF},
+                   {"REPL_SLAVE", REPL_REPLICA},
+                   {"REPL_REPLICA", REPL_REPLICA},
+                   {"REPL_ALL", REPL_AOF | REPL_REPLICA},
+                   {"REDIS_VERSION_NUM", REDIS_VERSION_NUMBER}};
     luaL_register(L, "redis", functions);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         lua_pushinteger(L, numbers[i].value);

@@ -1,4 +1,5 @@
-/* One run of a script: a fresh state, the text, its result or its error in Redis' words. See scripts.h and docs/internals/scripts.md. */
+/* One run of a script: a fresh state, the text, its result or its error in Redis' words. See scripts.h and
+ * docs/internals/scripts.md. */
 #include <openssl/sha.h>
 #include <stdlib.h>
 
@@ -198,7 +199,9 @@ static void run(struct scripts *s, const struct script_ask *ask, struct buf *rep
     size_t from = reply->len;
     if (!put_value(L, reply, SCRIPT_REPLY_BYTES, s->resp)) {
         reply->len = from;
-        resp_error(reply, "ERR", "the script's reply is larger than %d bytes, or deeper than %d tables; what it wrote stays", SCRIPT_REPLY_BYTES, SCRIPT_REPLY_DEPTH);
+        resp_error(reply, "ERR",
+                   "the script's reply is larger than %d bytes, or deeper than %d tables; what it wrote stays",
+                   SCRIPT_REPLY_BYTES, SCRIPT_REPLY_DEPTH);
     }
 }
 
@@ -206,8 +209,9 @@ static void put_end(enum script_end why, slice_t text, struct buf *reply)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
     script_sha(text, sha);
-    const char *words = why == SCRIPT_HAS_WORKED ? "it did more work than a script may do" : why == SCRIPT_HAS_NO_MEMORY ? "it needs more memory than a script may have"
-                                                                                                          : "Lua has failed";
+    const char *words = why == SCRIPT_HAS_WORKED      ? "it did more work than a script may do"
+                        : why == SCRIPT_HAS_NO_MEMORY ? "it needs more memory than a script may have"
+                                                      : "Lua has failed";
     resp_error(reply, "ERR", "the script was ended: %s. What it wrote stays. script: %s", words, sha);
 }
 

@@ -36,7 +36,8 @@ static size_t start_arg(lua_State *L, size_t size)
 static int find_plain(lua_State *L, slice_t text, slice_t wanted, size_t start)
 {
     meter_pay(WORK_CALL + (text.len - start) / 2 + wanted.len);
-    const uint8_t *found = wanted.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, wanted.ptr, wanted.len);
+    const uint8_t *found =
+        wanted.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, wanted.ptr, wanted.len);
     if (found == NULL) {
         lua_pushnil(L);
         return 1;
@@ -74,8 +75,14 @@ static int search(lua_State *L, bool finds)
     return 1;
 }
 
-static int string_find(lua_State *L) { return search(L, true); }
-static int string_match(lua_State *L) { return search(L, false); }
+static int string_find(lua_State *L)
+{
+    return search(L, true);
+}
+static int string_match(lua_State *L)
+{
+    return search(L, false);
+}
 
 /* Upvalues: text, pattern, where to go on. */
 static int gmatch_next(lua_State *L)
@@ -159,7 +166,8 @@ static int string_gsub(lua_State *L)
 {
     slice_t text = text_arg(L, 1), wanted = text_arg(L, 2);
     int type = lua_type(L, 3), max = luaL_optint(L, 4, text.len < INT_MAX ? (int)text.len + 1 : INT_MAX), n = 0;
-    luaL_argcheck(L, type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TFUNCTION || type == LUA_TTABLE, 3, "string/function/table expected");
+    luaL_argcheck(L, type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TFUNCTION || type == LUA_TTABLE, 3,
+                  "string/function/table expected");
     struct matcher m = matcher_of(L, text);
     struct buf *out = &script_running()->text;
     size_t start = out->len;
@@ -205,8 +213,8 @@ void text_push(lua_State *L, struct buf *out, size_t from)
 
 void strings_open(lua_State *L)
 {
-    static const luaL_Reg functions[] = {{"find", string_find}, {"match", string_match}, {"gmatch", string_gmatch}, {"gfind", string_gmatch}, {"gsub", string_gsub},
-                                         {NULL, NULL}};
+    static const luaL_Reg functions[] = {{"find", string_find},    {"match", string_match}, {"gmatch", string_gmatch},
+                                         {"gfind", string_gmatch}, {"gsub", string_gsub},   {NULL, NULL}};
     for (const luaL_Reg *f = functions; f->name != NULL; f++) {
         lua_pushcfunction(L, f->func);
         lua_setfield(L, -2, f->name);

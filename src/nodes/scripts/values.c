@@ -1,5 +1,6 @@
-/* Values between Lua and RESP3, by the tables of redis.io/docs/interact/programmability/lua-api ("Data type conversion") and as Redis 7.0 does it where they say
- * nothing. The host's answers are RESP3 always; a script that has not chosen it sees them as RESP2 would have them. */
+/* Values between Lua and RESP3, by the tables of redis.io/docs/interact/programmability/lua-api ("Data type
+ * conversion") and as Redis 7.0 does it where they say nothing. The host's answers are RESP3 always; a script that has
+ * not chosen it sees them as RESP2 would have them. */
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
 #include "utils/assert.h"
@@ -85,25 +86,49 @@ void push_value(lua_State *L, struct reader *r, int resp)
     syn_assert(resp_next(r, &v));
     luaL_checkstack(L, 6, "in an answer");
     switch (v.type) {
-    case RT_INT: lua_pushnumber(L, (double)v.num); break;
-    case RT_SIMPLE: push_in_table(L, "ok", v.str); break;
-    case RT_ERROR: push_in_table(L, "err", v.str); break;
-    case RT_NULL: resp == 2 ? lua_pushboolean(L, 0) : lua_pushnil(L); break;
-    case RT_BOOL: resp == 2 ? lua_pushnumber(L, (double)v.num) : lua_pushboolean(L, (int)v.num); break;
+    case RT_INT:
+        lua_pushnumber(L, (double)v.num);
+        break;
+    case RT_SIMPLE:
+        push_in_table(L, "ok", v.str);
+        break;
+    case RT_ERROR:
+        push_in_table(L, "err", v.str);
+        break;
+    case RT_NULL:
+        resp == 2 ? lua_pushboolean(L, 0) : lua_pushnil(L);
+        break;
+    case RT_BOOL:
+        resp == 2 ? lua_pushnumber(L, (double)v.num) : lua_pushboolean(L, (int)v.num);
+        break;
     case RT_BULK:
     case RT_DOUBLE:
     case RT_VERBATIM:
-    case RT_BIG: push_text(L, &v, resp); break;
+    case RT_BIG:
+        push_text(L, &v, resp);
+        break;
     case RT_ARRAY:
-    case RT_PUSH: push_list(L, r, v.count, resp); break;
-    case RT_SET: resp == 2 ? push_list(L, r, v.count, resp) : push_map(L, r, v.count, true); break;
-    case RT_MAP: resp == 2 ? push_list(L, r, v.count * 2, resp) : push_map(L, r, v.count, false); break;
-    case RT_NONE: SYN_UNREACHABLE();
+    case RT_PUSH:
+        push_list(L, r, v.count, resp);
+        break;
+    case RT_SET:
+        resp == 2 ? push_list(L, r, v.count, resp) : push_map(L, r, v.count, true);
+        break;
+    case RT_MAP:
+        resp == 2 ? push_list(L, r, v.count * 2, resp) : push_map(L, r, v.count, false);
+        break;
+    case RT_NONE:
+        SYN_UNREACHABLE();
     }
 }
 
 /* What is being written. */
-struct writer { lua_State *L; struct buf *out; size_t end; int resp, depth; };
+struct writer {
+    lua_State *L;
+    struct buf *out;
+    size_t end;
+    int resp, depth;
+};
 
 static bool put_any(struct writer *w);
 
@@ -270,8 +295,12 @@ static bool put_any(struct writer *w)
     bool ok = fits(w, 0) && lua_checkstack(L, 8);
     if (ok) {
         switch (lua_type(L, -1)) {
-        case LUA_TSTRING: ok = put_text(w); break;
-        case LUA_TNUMBER: resp_int(w->out, (int64_t)lua_tointeger(L, -1)); break;
+        case LUA_TSTRING:
+            ok = put_text(w);
+            break;
+        case LUA_TNUMBER:
+            resp_int(w->out, (int64_t)lua_tointeger(L, -1));
+            break;
         case LUA_TBOOLEAN:
             if (w->resp == 3) {
                 resp_bool(w->out, lua_toboolean(L, -1));
@@ -287,7 +316,9 @@ static bool put_any(struct writer *w)
             ok = ok && put_table(w);
             w->depth--;
             break;
-        default: resp_null(w->out); break;
+        default:
+            resp_null(w->out);
+            break;
         }
     }
     lua_settop(L, top);

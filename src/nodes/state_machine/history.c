@@ -1,7 +1,9 @@
-/* The history of a group since its agreed snapshot (history.h). Not responsible for making snapshots, nor for where entries are kept.
+/* The history of a group since its agreed snapshot (history.h). Not responsible for making snapshots, nor for where
+ * entries are kept.
  *
- * H1: runs and open have each entry from `from` to `last` once. H2: a run ends where a snapshot is cut, so that it begins right behind the one that is agreed on later.
- * H3: no snapshot is due before the last one is agreed on: the log has whatever a slower replica still needs. */
+ * H1: runs and open have each entry from `from` to `last` once. H2: a run ends where a snapshot is cut, so that it
+ * begins right behind the one that is agreed on later. H3: no snapshot is due before the last one is agreed on: the log
+ * has whatever a slower replica still needs. */
 #include "nodes/state_machine/history.h"
 
 #include "utils/assert.h"
@@ -10,8 +12,9 @@
 #include <stdlib.h>
 
 enum {
-    MARK_SHARE = 4,      /* a mark closes the open run from this part of its greatest length on: short ones are named anew by the next mark, and do not pile up */
-    RUNS_MAX = 1 << 13,  /* a snapshot is due, however little was logged: a twelfth of what a list may have */
+    MARK_SHARE = 4, /* a mark closes the open run from this part of its greatest length on: short ones are named anew by
+                       the next mark, and do not pile up */
+    RUNS_MAX = 1 << 13, /* a snapshot is due, however little was logged: a twelfth of what a list may have */
 };
 
 void history_init(struct history *h, const struct history_options *o)
@@ -68,7 +71,10 @@ static uint32_t runs_since(const struct history *h, uint64_t index)
     return at == UINT32_MAX ? 0 : h->n_runs - at;
 }
 
-static uint32_t faulty(const struct history *h) { return (h->o.members - 1) / 3; }
+static uint32_t faulty(const struct history *h)
+{
+    return (h->o.members - 1) / 3;
+}
 
 static bool is_wanted(const struct history *h)
 {
@@ -209,7 +215,8 @@ struct history_run *history_runs(const struct history *h, uint32_t *n)
     return runs;
 }
 
-/* What came before the snapshot counts no more once it is agreed on, and a start finds it agreed on (base_node/proof.c): only what members speak is left. */
+/* What came before the snapshot counts no more once it is agreed on, and a start finds it agreed on
+ * (base_node/proof.c): only what members speak is left. */
 void history_save(const struct history *h, struct buf *out)
 {
     syn_assert(h->cutting == h->last && h->open.len == 0);

@@ -1,6 +1,7 @@
 /* Records: what the state machines' part of a snapshot is made of (docs/internals/snapshots.md).
  *
- * u8 kind, u32 length, body. A stream of them is cut into pieces anywhere: a record may begin in one and end many pieces later. */
+ * u8 kind, u32 length, body. A stream of them is cut into pieces anywhere: a record may begin in one and end many
+ * pieces later. */
 #ifndef SYN_NODES_STATE_MACHINE_RECORDS_H
 #define SYN_NODES_STATE_MACHINE_RECORDS_H
 
@@ -12,7 +13,7 @@ void record_end(struct buf *out, size_t body);
 
 /* A reader of pieces. Zeroed: nothing was read yet. It holds no more than one unfinished record. */
 struct records {
-    struct buf part;   /* of a record that goes on in the next piece */
+    struct buf part; /* of a record that goes on in the next piece */
     bool refused;
 };
 /* One whole record; the body is borrowed for the call. False: it is refused, and so is all that follows. */

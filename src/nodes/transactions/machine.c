@@ -3,7 +3,8 @@
 
 enum { REC_HEAD = 1, REC_ORIGIN, REC_END = REC_ORIGIN + DEDUP_TABLES };
 
-void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds, bool forgets)
+void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds,
+                               bool forgets)
 {
     *m = (struct transactions_machine){.forgets = forgets};
     dedup_init(&m->dedup, hash_key, bound_of(bounds, BOUND_ANSWERS_MS), (uint32_t)bound_of(bounds, BOUND_ANSWERS));

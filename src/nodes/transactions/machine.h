@@ -1,4 +1,5 @@
-/* What a group remembers of its transactions: who was answered what, for nodes that ask again after a change of leader (state_machine/dedup.h). */
+/* What a group remembers of its transactions: who was answered what, for nodes that ask again after a change of leader
+ * (state_machine/dedup.h). */
 #ifndef SYN_NODES_TRANSACTIONS_MACHINE_H
 #define SYN_NODES_TRANSACTIONS_MACHINE_H
 
@@ -9,15 +10,16 @@
 struct transactions_machine {
     struct dedup dedup;
     struct cut cut;
-    uint8_t table;              /* of the dedup's, that the cut is at */
-    bool empty;                 /* the cut: nothing was done before it */
-    uint64_t now_ms, digest;    /* log time of the newest transaction; of all of them and what they were answered */
+    uint8_t table;           /* of the dedup's, that the cut is at */
+    bool empty;              /* the cut: nothing was done before it */
+    uint64_t now_ms, digest; /* log time of the newest transaction; of all of them and what they were answered */
     struct records in;
-    bool head, end;             /* of what is restored */
-    bool forgets;               /* the protocol lets nothing come twice: what is remembered would be memory for a liar to fill */
+    bool head, end; /* of what is restored */
+    bool forgets;   /* the protocol lets nothing come twice: what is remembered would be memory for a liar to fill */
 };
 
-void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds, bool forgets);
+void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds,
+                               bool forgets);
 void transactions_machine_fini(struct transactions_machine *m);
 /* A group without transactions writes nothing: programs that know none read its snapshot, too. */
 void transactions_cut(struct transactions_machine *m);

@@ -1,8 +1,9 @@
 /* Transactions as a service of the node (service.h): an entry is taken apart, and each service does its part.
  *
- * Invariants: T1 every part may be done, or none is: all are asked (transacts.stands) before the first one changes anything. T2 a request is done once: what it was
- * answered is remembered, also that nothing was done. T3 the leader alone answers, and only once the entry is settled (base_node/settled.h). Where replicas may lie the protocol lets nothing come twice and no node
- * has copies, so nothing is remembered, and each node answers its own clients. */
+ * Invariants: T1 every part may be done, or none is: all are asked (transacts.stands) before the first one changes
+ * anything. T2 a request is done once: what it was answered is remembered, also that nothing was done. T3 the leader
+ * alone answers, and only once the entry is settled (base_node/settled.h). Where replicas may lie the protocol lets
+ * nothing come twice and no node has copies, so nothing is remembered, and each node answers its own clients. */
 #include "nodes/transactions/transactions.h"
 
 #include "nodes/base_node/asker.h"
@@ -18,7 +19,10 @@
 
 #include <stdlib.h>
 
-static struct transactions_machine *machine_of(const struct node_group *g) { return g->machine[SERVICE_TRANSACTIONS]; }
+static struct transactions_machine *machine_of(const struct node_group *g)
+{
+    return g->machine[SERVICE_TRANSACTIONS];
+}
 
 /* --- machine */
 
@@ -37,9 +41,18 @@ static void destroy(void *m)
     free(m);
 }
 
-static uint64_t digest(const void *m) { return ((const struct transactions_machine *)m)->digest; }
-static uint64_t state_hash(const void *m) { return dedup_hash(&((const struct transactions_machine *)m)->dedup); }
-static uint64_t weight(const void *m) { return ((const struct transactions_machine *)m)->dedup.n_records * sizeof(struct record); }
+static uint64_t digest(const void *m)
+{
+    return ((const struct transactions_machine *)m)->digest;
+}
+static uint64_t state_hash(const void *m)
+{
+    return dedup_hash(&((const struct transactions_machine *)m)->dedup);
+}
+static uint64_t weight(const void *m)
+{
+    return ((const struct transactions_machine *)m)->dedup.n_records * sizeof(struct record);
+}
 
 /* A digest of 0 means that the machine is empty. */
 static void reset_digest(void *machine)
@@ -60,7 +73,10 @@ static bool step_cut(void *m, size_t bytes, struct buf *out, uint8_t *id)
     return transactions_cut_step(m, bytes, out);
 }
 
-static void abort_cut(void *m) { cut_abort(&((struct transactions_machine *)m)->cut); }
+static void abort_cut(void *m)
+{
+    cut_abort(&((struct transactions_machine *)m)->cut);
+}
 
 static bool restore_piece(void *m, uint8_t id, slice_t bytes)
 {
@@ -68,12 +84,23 @@ static bool restore_piece(void *m, uint8_t id, slice_t bytes)
     return transactions_restore(m, bytes);
 }
 
-static bool restore_end(void *m) { return transactions_restore_end(m); }
+static bool restore_end(void *m)
+{
+    return transactions_restore_end(m);
+}
 
 static const struct machine MACHINE = {
-    .create = create, .free = destroy, .digest = digest, .state_hash = state_hash, .weight = weight,
+    .create = create,
+    .free = destroy,
+    .digest = digest,
+    .state_hash = state_hash,
+    .weight = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut, .cut_step = step_cut, .cut_abort = abort_cut, .restore_piece = restore_piece, .restore_end = restore_end,
+    .cut_begin = begin_cut,
+    .cut_step = step_cut,
+    .cut_abort = abort_cut,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
 };
 
 /* --- applying */
@@ -98,7 +125,8 @@ bool transaction_makes_key(const struct transaction_entry *t, const struct node_
     return makes;
 }
 
-static enum standing all_stand(const struct node_group *g, const struct applied *e, const struct transaction_entry *t, struct buf *why)
+static enum standing all_stand(const struct node_group *g, const struct applied *e, const struct transaction_entry *t,
+                               struct buf *why)
 {
     enum standing s = STANDS;
     for (uint32_t i = 0; i < t->n && s == STANDS; i++) {
@@ -128,7 +156,8 @@ static void answer(struct node *n, struct node_group *g, const struct applied *e
     }
 }
 
-static void do_all(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t, struct buf *answers)
+static void do_all(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t,
+                   struct buf *answers)
 {
     if (t->n > 1 && has_cached_part(t)) {
         settled_raise_barrier(g, e->index);
@@ -139,14 +168,18 @@ static void do_all(struct node *n, struct node_group *g, const struct applied *e
     }
 }
 
-/* Services look ahead as far as they can. What still does not fit a frame must not be sent: whoever leads next would be asked for it again. */
+/* Services look ahead as far as they can. What still does not fit a frame must not be sent: whoever leads next would be
+ * asked for it again. */
 static bool say_less(struct buf *answers)
 {
     if (answers->len <= LIMIT_FRAME_BYTES) {
         return false;
     }
     buf_fini(answers);
-    resp_error(answers, "LIMIT", "all of the transaction was done, but its answers have more than %d MiB and are left out: read less at a time", LIMIT_FRAME_BYTES >> 20);
+    resp_error(
+        answers, "LIMIT",
+        "all of the transaction was done, but its answers have more than %d MiB and are left out: read less at a time",
+        LIMIT_FRAME_BYTES >> 20);
     return true;
 }
 
@@ -229,11 +262,13 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
     buf_fini(&reply);
 }
 
-/* Where replicas may lie: of a node that asks in its own name, by rules that all members know, for what each service would do for it alone. */
+/* Where replicas may lie: of a node that asks in its own name, by rules that all members know, for what each service
+ * would do for it alone. */
 static bool may_ask(const struct node_group *g, const struct applied *e)
 {
     struct transaction_entry t;
-    bool may = g->rules >= RULES_TRANSACTIONS_DOUBTED && transaction_decode(e->op, &t) && origin_is(t.req.origin, e->origin);
+    bool may =
+        g->rules >= RULES_TRANSACTIONS_DOUBTED && transaction_decode(e->op, &t) && origin_is(t.req.origin, e->origin);
     for (uint32_t i = 0; may && i < t.n; i++) {
         struct applied part = part_of(e, &t, i);
         may = t.parts[i].service->transacts->may_ask(g, &part);
@@ -250,7 +285,8 @@ static bool take(struct node *n, struct node_group *g, const struct asked *a, en
     *st = FORWARD_NOT_READY;
     for (uint32_t i = 0; i < t.n && !taken; i++) {
         const struct service *s = t.parts[i].service;
-        taken = s->take != NULL && s->take(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload}, st);
+        taken = s->take != NULL &&
+                s->take(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload}, st);
     }
     return taken;
 }
@@ -306,7 +342,15 @@ static struct answer_form form(bool query, slice_t asked)
 }
 
 const struct service TRANSACTION_SERVICE = {
-    .name = "transactions", .id = SERVICE_TRANSACTIONS, .machine = &MACHINE,
+    .name = "transactions",
+    .id = SERVICE_TRANSACTIONS,
+    .machine = &MACHINE,
     .is_costly = is_costly,
-    .may_ask = may_ask, .apply = apply, .take = take, .proposed = proposed, .settles = settles, .introduce = introduce, .form = form,
+    .may_ask = may_ask,
+    .apply = apply,
+    .take = take,
+    .proposed = proposed,
+    .settles = settles,
+    .introduce = introduce,
+    .form = form,
 };

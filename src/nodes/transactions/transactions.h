@@ -1,7 +1,9 @@
-/* Transactions: commands of several services in one entry of a group's log, all done or none (docs/internals/transactions.md).
+/* Transactions: commands of several services in one entry of a group's log, all done or none
+ * (docs/internals/transactions.md).
  *
- * The operation, behind the first byte: u64 origin, u64 seq, u64 low of the request; then for each service that has commands in it u32 length, its first byte and
- * what its `join` made of them (service.h), ascending by first byte. The result: u8 outcome; of TRANSACTION_DONE the answers, service by service. */
+ * The operation, behind the first byte: u64 origin, u64 seq, u64 low of the request; then for each service that has
+ * commands in it u32 length, its first byte and what its `join` made of them (service.h), ascending by first byte. The
+ * result: u8 outcome; of TRANSACTION_DONE the answers, service by service. */
 #ifndef SYN_NODES_TRANSACTIONS_H
 #define SYN_NODES_TRANSACTIONS_H
 
@@ -9,13 +11,20 @@
 #include "nodes/state_machine/dedup.h"
 
 enum { SERVICE_TRANSACTIONS = 11 }; /* service.h */
-enum transaction_outcome { TRANSACTION_DONE, TRANSACTION_CHANGED /* since WATCH: nothing was done */, TRANSACTION_DONE_AT /* u64 index of its entry; instead of DONE from RULES_DONE_AT on */ };
+enum transaction_outcome {
+    TRANSACTION_DONE,
+    TRANSACTION_CHANGED /* since WATCH: nothing was done */,
+    TRANSACTION_DONE_AT /* u64 index of its entry; instead of DONE from RULES_DONE_AT on */
+};
 
 struct transaction_part {
     const struct service *service;
-    slice_t payload;                /* its first byte and operation, as a request to that service alone */
+    slice_t payload; /* its first byte and operation, as a request to that service alone */
 };
-static inline slice_t part_operation(const struct transaction_part *p) { return slice_of(p->payload.ptr + 1, p->payload.len - 1); }
+static inline slice_t part_operation(const struct transaction_part *p)
+{
+    return slice_of(p->payload.ptr + 1, p->payload.len - 1);
+}
 
 struct transaction_entry {
     struct request_id req;
@@ -27,6 +36,7 @@ struct transaction_entry {
 bool transaction_decode(slice_t op, struct transaction_entry *e);
 /* all: by first byte, the empty ones are left out. */
 void transaction_encode(struct buf *out, struct request_id req, uint64_t low, const struct buf all[SERVICE_IDS]);
-bool transaction_makes_key(const struct transaction_entry *t, const struct node_group *g, slice_t name); /* some part of it may */
+bool transaction_makes_key(const struct transaction_entry *t, const struct node_group *g,
+                           slice_t name); /* some part of it may */
 
 #endif

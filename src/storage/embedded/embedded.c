@@ -13,8 +13,14 @@ static struct embedded *enter(struct store *base)
     return s;
 }
 
-static struct log_side *log_of(struct store *s) { return &enter(s)->log; }
-static struct upkeep_side *upkeep_of(struct store *s) { return &enter(s)->upkeep; }
+static struct log_side *log_of(struct store *s)
+{
+    return &enter(s)->log;
+}
+static struct upkeep_side *upkeep_of(struct store *s)
+{
+    return &enter(s)->upkeep;
+}
 
 static void apart(struct store *s, bool apart)
 {
@@ -35,57 +41,83 @@ static const char *error(const struct store *base, enum store_side side)
     return side == STORE_LOG ? s->log.trouble.text : s->upkeep.trouble.text;
 }
 
-static enum store_status append(struct store *s, slice_t records) { return log_append(log_of(s), records); }
-static enum store_status sync(struct store *s) { return log_sync(log_of(s)); }
+static enum store_status append(struct store *s, slice_t records)
+{
+    return log_append(log_of(s), records);
+}
+static enum store_status sync(struct store *s)
+{
+    return log_sync(log_of(s));
+}
 
 static enum store_status prepare(struct store *s, bool *low)
 {
     struct upkeep_side *u = upkeep_of(s);
     int gone = u->files.shared && !u->trouble.failed ? u->files.sync_dir(u->files.ctx) : 0;
-    enum store_status st = gone == 0 ? segments_prepare(u) : io_error(&u->trouble, false, "rely on", "what was written", gone);
+    enum store_status st =
+        gone == 0 ? segments_prepare(u) : io_error(&u->trouble, false, "rely on", "what was written", gone);
     if (low != NULL && st != STORE_FAILED) {
         *low = room_is_low(u) || st == STORE_FULL;
     }
     return st;
 }
 
-static enum store_status trim(struct store *s, const uint64_t *indexes) { return segments_trim(upkeep_of(s), indexes); }
-static enum store_status set_known(struct store *s, slice_t known, bool sealed) { return write_known(upkeep_of(s), known, sealed); }
-static enum store_status drop(struct store *s, uint32_t group) { return snapshot_drop(upkeep_of(s), group); }
+static enum store_status trim(struct store *s, const uint64_t *indexes)
+{
+    return segments_trim(upkeep_of(s), indexes);
+}
+static enum store_status set_known(struct store *s, slice_t known, bool sealed)
+{
+    return write_known(upkeep_of(s), known, sealed);
+}
+static enum store_status drop(struct store *s, uint32_t group)
+{
+    return snapshot_drop(upkeep_of(s), group);
+}
 
-static enum store_status read_log(struct store *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run, uint32_t *n_entries)
+static enum store_status read_log(struct store *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run,
+                                  uint32_t *n_entries)
 {
     return log_read(upkeep_of(s), group, from, upto, run, n_entries);
 }
 
-static enum store_status replay(struct store *s, const uint64_t *from, const uint64_t *upto, const struct log_receiver *to)
+static enum store_status replay(struct store *s, const uint64_t *from, const uint64_t *upto,
+                                const struct log_receiver *to)
 {
     return log_replay(upkeep_of(s), from, upto, to);
 }
 
-static enum store_status write_snapshot(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset, slice_t piece, bool last)
+static enum store_status write_snapshot(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset,
+                                        slice_t piece, bool last)
 {
     return snapshot_write(upkeep_of(s), group, index, term, offset, piece, last);
 }
 
-static enum store_status attach(struct store *s, uint32_t group, uint64_t index, slice_t pairs) { return snapshot_attach(upkeep_of(s), group, index, pairs); }
+static enum store_status attach(struct store *s, uint32_t group, uint64_t index, slice_t pairs)
+{
+    return snapshot_attach(upkeep_of(s), group, index, pairs);
+}
 
-static enum store_status read_raw(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max, struct buf *out, bool *last)
+static enum store_status read_raw(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,
+                                  struct buf *out, bool *last)
 {
     return snapshot_read_raw(upkeep_of(s), group, index, offset, max, out, last);
 }
 
-static enum store_status write_raw(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset, slice_t piece, bool last)
+static enum store_status write_raw(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset,
+                                   slice_t piece, bool last)
 {
     return snapshot_write_raw(upkeep_of(s), group, index, term, offset, piece, last);
 }
 
-static enum store_status read_snapshot(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max, struct buf *out)
+static enum store_status read_snapshot(struct store *s, uint32_t group, uint64_t index, uint64_t offset, uint32_t max,
+                                       struct buf *out)
 {
     return snapshot_read(upkeep_of(s), group, index, offset, max, out);
 }
 
-static enum store_status load(struct store *s, uint32_t group, uint64_t index, bool (*fn)(void *arg, slice_t piece), void *arg)
+static enum store_status load(struct store *s, uint32_t group, uint64_t index, bool (*fn)(void *arg, slice_t piece),
+                              void *arg)
 {
     return snapshot_load(upkeep_of(s), group, index, fn, arg);
 }
@@ -95,21 +127,42 @@ static enum store_status write_backlog(struct store *s, uint32_t group, uint64_t
     return backlog_write(upkeep_of(s), group, file, offset, data);
 }
 
-static enum store_status read_backlog(struct store *s, uint32_t group, uint64_t file, uint64_t offset, uint32_t bytes, struct buf *out)
+static enum store_status read_backlog(struct store *s, uint32_t group, uint64_t file, uint64_t offset, uint32_t bytes,
+                                      struct buf *out)
 {
     return backlog_read(upkeep_of(s), group, file, offset, bytes, out);
 }
 
-static enum store_status keep_backlog(struct store *s, uint32_t group, const uint64_t *files, size_t n) { return backlog_keep(upkeep_of(s), group, files, n); }
+static enum store_status keep_backlog(struct store *s, uint32_t group, const uint64_t *files, size_t n)
+{
+    return backlog_keep(upkeep_of(s), group, files, n);
+}
 
 const struct store_table embedded_table = {
-    .peek = embedded_peek, .remake = embedded_remake, .open = embedded_open, .close = embedded_close,
-    .apart = apart, .meet = meet, .error = error,
-    .append = append, .sync = sync,
-    .prepare = prepare, .trim = trim, .known_write = set_known, .drop = drop, .log_read = read_log, .log_replay = replay,
-    .snapshot_write = write_snapshot, .snapshot_attach = attach, .snapshot_read_raw = read_raw, .snapshot_write_raw = write_raw,
-    .snapshot_load = load, .snapshot_read = read_snapshot,
-    .backlog_write = write_backlog, .backlog_read = read_backlog, .backlog_keep = keep_backlog,
+    .peek = embedded_peek,
+    .remake = embedded_remake,
+    .open = embedded_open,
+    .close = embedded_close,
+    .apart = apart,
+    .meet = meet,
+    .error = error,
+    .append = append,
+    .sync = sync,
+    .prepare = prepare,
+    .trim = trim,
+    .known_write = set_known,
+    .drop = drop,
+    .log_read = read_log,
+    .log_replay = replay,
+    .snapshot_write = write_snapshot,
+    .snapshot_attach = attach,
+    .snapshot_read_raw = read_raw,
+    .snapshot_write_raw = write_raw,
+    .snapshot_load = load,
+    .snapshot_read = read_snapshot,
+    .backlog_write = write_backlog,
+    .backlog_read = read_backlog,
+    .backlog_keep = keep_backlog,
 };
 
 struct store_place embedded_place(const struct files *files)

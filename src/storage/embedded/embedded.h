@@ -1,4 +1,5 @@
-/* The embedded store: log, snapshots and backlog files in one directory of this node (docs/internals/disk.md; W1-W13). */
+/* The embedded store: log, snapshots and backlog files in one directory of this node (docs/internals/disk.md; W1-W13).
+ */
 #ifndef SYN_STORAGE_EMBEDDED_H
 #define SYN_STORAGE_EMBEDDED_H
 
@@ -7,7 +8,8 @@
 
 /* The directory that these file operations reach. */
 struct store_place embedded_place(const struct files *files);
-/* Whether store_open would take the directory for these options', without a change to it. Otherwise *error says why not. */
+/* Whether store_open would take the directory for these options', without a change to it. Otherwise *error says why
+ * not. */
 enum store_status embedded_look(const struct files *f, const struct store_options *options, struct buf *error);
 
 #endif

@@ -1,9 +1,10 @@
-/* Entries read back from the log: for a start that replays what its snapshot does not cover, and for followers that need what has left memory
- * (docs/internals/disk.md, "Entries that are read back").
+/* Entries read back from the log: for a start that replays what its snapshot does not cover, and for followers that
+ * need what has left memory (docs/internals/disk.md, "Entries that are read back").
  *
- * Only committed entries are asked for, but the log may also have entries that they replaced: one is given out when a later hard state says that its index is
- * committed, or when the durable log ends. Runs on the upkeep side, beside the log side: what is not synced is not looked at. A few places are
- * remembered with what was read ahead there, so that reading on costs each block once. */
+ * Only committed entries are asked for, but the log may also have entries that they replaced: one is given out when a
+ * later hard state says that its index is committed, or when the durable log ends. Runs on the upkeep side, beside the
+ * log side: what is not synced is not looked at. A few places are remembered with what was read ahead there, so that
+ * reading on costs each block once. */
 #include "storage/embedded/embedded_private.h"
 
 #include "utils/assert.h"
@@ -47,7 +48,8 @@ static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group,
     uint64_t life = s->ended[group].block;
     for (size_t i = 0; i < LOG_READERS; i++) {
         struct log_reader *r = &s->readers[i];
-        if (r->at.segment > 0 && r->group == group && r->life == life && r->held.base + 1 == from && find_segment(s, group, 0, r->at.segment, &g)) {
+        if (r->at.segment > 0 && r->group == group && r->life == life && r->held.base + 1 == from &&
+            find_segment(s, group, 0, r->at.segment, &g)) {
             return r;
         }
         oldest = r->used < oldest->used ? r : oldest;
@@ -66,7 +68,8 @@ static bool take_record(struct log_reader *r, const struct log_record *rec, uint
         r->begun = r->begun || block == r->life;
         return true;
     }
-    bool ours = block > r->life || (block == r->life && r->begun), old = rec->type == LOG_SNAPSHOT_MARK && rec->index <= r->held.mark_index;
+    bool ours = block > r->life || (block == r->life && r->begun),
+         old = rec->type == LOG_SNAPSHOT_MARK && rec->index <= r->held.mark_index;
     return !ours || old || rec->type == LOG_NOTES || replay_apply(&r->held, rec, false) == NULL;
 }
 
@@ -98,7 +101,8 @@ static enum next next_block(struct upkeep_side *s, struct log_place *at, int fd,
         return NEXT_BAD;
     }
     enum block_check check = block_header_decode(header, &h);
-    if (check != BLOCK_OK || h.number > s->synced || h.segment != at->segment || block_span(h.body_len) > size - at->off) {
+    if (check != BLOCK_OK || h.number > s->synced || h.segment != at->segment ||
+        block_span(h.body_len) > size - at->off) {
         return NEXT_END;
     }
     buf_clear(&s->read_body);
@@ -152,11 +156,13 @@ static enum next read_segment(struct upkeep_side *s, struct log_reader *r, uint6
 
 static enum store_status not_there(struct upkeep_side *s, uint32_t group, uint64_t from)
 {
-    snprintf(s->trouble.text, ERROR_BYTES, "entries of group %" PRIu32 " from %" PRIu64 " on cannot be read back from the log", group, from);
+    snprintf(s->trouble.text, ERROR_BYTES,
+             "entries of group %" PRIu32 " from %" PRIu64 " on cannot be read back from the log", group, from);
     return STORE_CORRUPT;
 }
 
-enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run, uint32_t *n_entries)
+enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run,
+                           uint32_t *n_entries)
 {
     syn_assert(group < s->options.groups && from > 0 && from <= upto);
     if (s->trouble.failed) {
@@ -202,10 +208,10 @@ static bool give(struct upkeep_side *s, struct log_reader *r, uint64_t upto, boo
 
 struct walk {
     struct upkeep_side *s;
-    struct log_reader *readers;  /* per group */
+    struct log_reader *readers; /* per group */
     const uint64_t *upto;
     const struct log_receiver *to;
-    uint64_t segment;            /* the oldest that is needed */
+    uint64_t segment; /* the oldest that is needed */
     bool enough;
 };
 
@@ -247,7 +253,8 @@ static enum next walk(struct walk *w)
     return st;
 }
 
-enum store_status log_replay(struct upkeep_side *s, const uint64_t *from, const uint64_t *upto, const struct log_receiver *to)
+enum store_status log_replay(struct upkeep_side *s, const uint64_t *from, const uint64_t *upto,
+                             const struct log_receiver *to)
 {
     struct walk w = {.s = s, .readers = calloc(s->options.groups, sizeof *w.readers), .upto = upto, .to = to};
     syn_assert(w.readers != NULL);

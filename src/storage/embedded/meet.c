@@ -1,7 +1,8 @@
 /* What the two sides of the store tell each other (docs/internals/disk.md, "Threads").
  *
- * Each owns its struct and works without looking at the other's. Here, and only here, `struct between` is touched: a side puts there what the other must know, and
- * takes what the other has put. Their driver sees to it that only one is here at a time. No file operations: nobody waits long. */
+ * Each owns its struct and works without looking at the other's. Here, and only here, `struct between` is touched: a
+ * side puts there what the other must know, and takes what the other has put. Their driver sees to it that only one is
+ * here at a time. No file operations: nobody waits long. */
 #include "storage/embedded/embedded_private.h"
 
 #include "utils/assert.h"

@@ -22,14 +22,18 @@ slice_t redis_info(slice_t info, const char *name)
     return SLICE_NONE;
 }
 
-static bool is(slice_t v, const char *word) { return slice_eq(v, slice_str(word)); }
+static bool is(slice_t v, const char *word)
+{
+    return slice_eq(v, slice_str(word));
+}
 
 bool redis_is_fit(slice_t info, struct redis_fitness *out, struct buf *error)
 {
     slice_t version = redis_info(info, "redis_version"), policy = redis_info(info, "maxmemory_policy"), rest;
     uint64_t major = 0;
     if (!units_digits(version, &major, &rest) || major < OLDEST_VERSION) {
-        buf_printf(error, "the server at REDIS_URL is Redis %.*s: version %d or later is needed", (int)version.len, (const char *)version.ptr, OLDEST_VERSION);
+        buf_printf(error, "the server at REDIS_URL is Redis %.*s: version %d or later is needed", (int)version.len,
+                   (const char *)version.ptr, OLDEST_VERSION);
         return false;
     }
     if (redis_info(info, "synaxis_version").len > 0) {
@@ -37,13 +41,16 @@ bool redis_is_fit(slice_t info, struct redis_fitness *out, struct buf *error)
         return false;
     }
     if (is(redis_info(info, "role"), "slave")) {
-        buf_printf(error, "the server at REDIS_URL is a replica: give the address of its master, %.*s:%.*s", (int)redis_info(info, "master_host").len,
-                   (const char *)redis_info(info, "master_host").ptr, (int)redis_info(info, "master_port").len, (const char *)redis_info(info, "master_port").ptr);
+        buf_printf(error, "the server at REDIS_URL is a replica: give the address of its master, %.*s:%.*s",
+                   (int)redis_info(info, "master_host").len, (const char *)redis_info(info, "master_host").ptr,
+                   (int)redis_info(info, "master_port").len, (const char *)redis_info(info, "master_port").ptr);
         return false;
     }
     if (policy.len >= 7 && memcmp(policy.ptr, "allkeys", 7) == 0) {
-        buf_printf(error, "Redis may delete any key when its memory is full (maxmemory-policy %.*s): set maxmemory-policy noeviction there", (int)policy.len,
-                   (const char *)policy.ptr);
+        buf_printf(error,
+                   "Redis may delete any key when its memory is full (maxmemory-policy %.*s): set maxmemory-policy "
+                   "noeviction there",
+                   (int)policy.len, (const char *)policy.ptr);
         return false;
     }
     out->appends = is(redis_info(info, "aof_enabled"), "1");
@@ -64,12 +71,15 @@ void redis_note_flushes(slice_t answer, struct redis_fitness *out)
 void redis_fitness_warnings(const struct redis_fitness *f, struct buf *out)
 {
     if (!f->appends) {
-        buf_append_str(out, "Redis keeps no log of its writes (appendonly no): when it restarts, what this node was told is durable is gone. "
+        buf_append_str(out, "Redis keeps no log of its writes (appendonly no): when it restarts, what this node was "
+                            "told is durable is gone. "
                             "Set appendonly yes and appendfsync always there\n");
     } else if (f->told && !f->every_write) {
-        buf_append_str(out, "Redis does not flush each write (appendfsync is not always): when its machine loses power, the last second of what was "
+        buf_append_str(out, "Redis does not flush each write (appendfsync is not always): when its machine loses "
+                            "power, the last second of what was "
                             "acknowledged may be gone. Set appendfsync always there\n");
     } else if (!f->told) {
-        buf_append_str(out, "Redis does not say how often it flushes its log: only with appendfsync always is what was acknowledged on its disk\n");
+        buf_append_str(out, "Redis does not say how often it flushes its log: only with appendfsync always is what was "
+                            "acknowledged on its disk\n");
     }
 }

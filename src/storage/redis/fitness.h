@@ -1,10 +1,13 @@
-/* Which Redis servers a store can be in, and what their settings do not promise: from what the server says of itself. */
+/* Which Redis servers a store can be in, and what their settings do not promise: from what the server says of itself.
+ */
 #ifndef SYN_STORAGE_REDIS_FITNESS_H
 #define SYN_STORAGE_REDIS_FITNESS_H
 
 #include "utils/buf.h"
 
-struct redis_fitness { bool appends, every_write, told; };
+struct redis_fitness {
+    bool appends, every_write, told;
+};
 
 /* What stands behind `name:` in the text that INFO answers; empty: nothing. */
 slice_t redis_info(slice_t info, const char *name);

@@ -1,4 +1,5 @@
-/* See redis_files.h. A file is a name that leads to an id, and pages under that id; a handle is what this process knows of one that it has open.
+/* See redis_files.h. A file is a name that leads to an id, and pages under that id; a handle is what this process knows
+ * of one that it has open.
  *
  * This file turns file operations into commands. session.c runs them, and script.c is what Redis does with them. */
 #include "storage/redis/redis_files.h"
@@ -18,16 +19,16 @@ enum { PAGE_BYTES = 256 * 1024, HANDLES_MAX = 4096, AHEAD_BYTES = 16 * 1024, ID_
 
 struct handle {
     char id[ID_BYTES];
-    uint64_t at;          /* where `ahead` begins */
-    struct buf ahead;     /* what was read, perhaps more than was asked for; ends with its page */
-    uint64_t next;        /* where the last read ended */
-    uint64_t size;        /* as of the last read */
-    size_t step;          /* how much the next read asks for at least */
+    uint64_t at;      /* where `ahead` begins */
+    struct buf ahead; /* what was read, perhaps more than was asked for; ends with its page */
+    uint64_t next;    /* where the last read ended */
+    uint64_t size;    /* as of the last read */
+    size_t step;      /* how much the next read asks for at least */
 };
 
 struct redis_files {
     struct redis_session session;
-    _Atomic uint64_t made;               /* files, for their ids */
+    _Atomic uint64_t made; /* files, for their ids */
     _Atomic(struct handle *) handles[HANDLES_MAX];
 };
 
@@ -300,12 +301,27 @@ static const char *reason(void *ctx, int err)
 
 static void set_table(struct redis_files *f, struct files *out)
 {
-    *out = (struct files){.ctx = f, .open = files_open, .close = files_close, .pread = files_pread, .pwrite = files_pwrite, .sync = files_sync,
-                          .uncache = files_uncache, .size = files_size, .truncate = files_truncate, .rename = files_rename, .unlink = files_unlink,
-                          .sync_dir = files_sync_dir, .list = files_list, .room = files_room, .why = reason, .shared = true, .zeroed = true};
+    *out = (struct files){.ctx = f,
+                          .open = files_open,
+                          .close = files_close,
+                          .pread = files_pread,
+                          .pwrite = files_pwrite,
+                          .sync = files_sync,
+                          .uncache = files_uncache,
+                          .size = files_size,
+                          .truncate = files_truncate,
+                          .rename = files_rename,
+                          .unlink = files_unlink,
+                          .sync_dir = files_sync_dir,
+                          .list = files_list,
+                          .room = files_room,
+                          .why = reason,
+                          .shared = true,
+                          .zeroed = true};
 }
 
-enum store_status redis_files_open(const struct redis_link *link, const struct redis_files_options *o, struct files *out, struct buf *warnings, struct buf *error)
+enum store_status redis_files_open(const struct redis_link *link, const struct redis_files_options *o,
+                                   struct files *out, struct buf *warnings, struct buf *error)
 {
     struct redis_files *f = calloc(1, sizeof *f);
     syn_assert(f != NULL);

@@ -33,8 +33,7 @@
     "if done > number then return 'S' end\n"                                                                           \
     "local what, a, b, c = ARGV[6], ARGV[7], ARGV[8], ARGV[9]\n"
 
-const char script_read[] =
-    STATE CHECK
+const char script_read[] = STATE CHECK
     "if done ~= number then return lost() end\n"
     "if what == 'find' then\n"
     "  local id = redis.call('HGET', place, 'f:' .. a)\n"
@@ -55,17 +54,16 @@ const char script_read[] =
     "if not size then return lost() end\n"
     "return '+' .. size .. ' ' .. redis.call('GETRANGE', place .. ':' .. a .. ':' .. page, from, upto - 1)\n";
 
-/* The first change is one that Redis refuses when it has no memory left, unless the whole gives some back: after the first it refuses none. */
-const char script_write[] =
-    STATE CHECK
+/* The first change is one that Redis refuses when it has no memory left, unless the whole gives some back: after the
+ * first it refuses none. */
+const char script_write[] = STATE CHECK
     "if done == number then\n" /* The answer was lost, not the write. */
     "  return redis.call('HGET', place, 'absent' .. lane) == ARGV[3] and '0' or '+'\n"
     "end\n"
     "if done ~= number - 1 then return lost() end\n"
     "if ARGV[5] == '1' then " IGNORE_MEMORY_LIMIT "end\n"
     "local function absent()\n" /* It uses up its number, so that a late copy cannot find a newer file of that name. */
-    IGNORE_MEMORY_LIMIT
-    "  redis.call('HSET', place, 'write' .. lane, ARGV[3], 'absent' .. lane, ARGV[3])\n"
+    IGNORE_MEMORY_LIMIT "  redis.call('HSET', place, 'write' .. lane, ARGV[3], 'absent' .. lane, ARGV[3])\n"
     "  return '0'\n"
     "end\n"
     "local function page(id, n) return place .. ':' .. id .. ':' .. n end\n"
@@ -74,7 +72,8 @@ const char script_write[] =
     "end\n"
     "if what == 'put' then\n" /* id, new length, then page, offset, bytes ... */
     "  for i = 9, #ARGV, 3 do redis.call('SETRANGE', page(a, ARGV[i]), ARGV[i + 1], ARGV[i + 2]) end\n"
-    "  if tonumber(b) > tonumber(redis.call('HGET', place, 's:' .. a) or 0) then redis.call('HSET', place, 's:' .. a, b) end\n"
+    "  if tonumber(b) > tonumber(redis.call('HGET', place, 's:' .. a) or 0) then redis.call('HSET', place, 's:' .. a, "
+    "b) end\n"
     "elseif what == 'make' then\n" /* name, id */
     "  redis.call('HSET', place, 'f:' .. a, b, 's:' .. b, 0)\n"
     "elseif what == 'cut' then\n" /* id, length, page size */
@@ -109,8 +108,7 @@ const char script_write[] =
 const char script_look[] = STATE "return '+' .. state()\n";
 
 /* The previous owner may still be writing, so more writes than were seen are fine. Fewer mean a failover. */
-const char script_take[] =
-    STATE
+const char script_take[] = STATE
     "local fields = '^%S+ (%S+) (%d+) (%d+) (%d)$'\n"
     "local owner, write1, write2, lost = string.match(state(), fields)\n"
     "local seen, seen1, seen2 = string.match(ARGV[1], fields)\n"
@@ -118,14 +116,10 @@ const char script_take[] =
     "if owner == ARGV[2] then return '+' end\n"
     "if owner ~= seen or tonumber(write1) < tonumber(seen1) or tonumber(write2) < tonumber(seen2) then\n"
     "  return 'S'\n"
-    "end\n"
-    IGNORE_MEMORY_LIMIT
+    "end\n" IGNORE_MEMORY_LIMIT
     "redis.call('HSET', place, 'id', ARGV[3], 'owner', ARGV[2], 'write1', 0, 'write2', 0, 'absent1', 0, 'absent2', 0)\n"
     "return '+'\n";
 
-const char script_mark[] =
-    STATE
-    "if state() ~= ARGV[1] then return 'S' end\n"
-    IGNORE_MEMORY_LIMIT
-    "redis.call('HSET', place, 'lost', ARGV[2])\n"
-    "return '+'\n";
+const char script_mark[] = STATE "if state() ~= ARGV[1] then return 'S' end\n" IGNORE_MEMORY_LIMIT
+                                 "redis.call('HSET', place, 'lost', ARGV[2])\n"
+                                 "return '+'\n";

@@ -1,4 +1,5 @@
-/* What liars say: their replica runs the real code, and this changes its messages on their way out, with its real key (enum lie). */
+/* What liars say: their replica runs the real code, and this changes its messages on their way out, with its real key
+ * (enum lie). */
 #include "pbft_net.h"
 
 static void sign(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, slice_t bytes, struct buf *out)

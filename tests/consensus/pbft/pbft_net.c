@@ -59,8 +59,16 @@ void net_init(struct net *k, uint32_t n, uint32_t interval, uint64_t seed)
     k->seed = seed;
     k->now_ms = 1;
     prng_init(&k->prng, seed);
-    k->options = (struct pbft_options){.n = n, .cluster = seed, .group = 0, .interval = interval, .slack_ms = SLACK_MS, .request_ms = REQUEST_MS, .view_ms = VIEW_MS,
-                                       .resend_ms = RESEND_MS, .batch_bytes_max = 400, .queue_bytes_max = 1 << 16};
+    k->options = (struct pbft_options){.n = n,
+                                       .cluster = seed,
+                                       .group = 0,
+                                       .interval = interval,
+                                       .slack_ms = SLACK_MS,
+                                       .request_ms = REQUEST_MS,
+                                       .view_ms = VIEW_MS,
+                                       .resend_ms = RESEND_MS,
+                                       .batch_bytes_max = 400,
+                                       .queue_bytes_max = 1 << 16};
     for (uint32_t i = 0; i < n; i++) {
         k->nodes[i].key = (struct net_key){.net = k, .id = i};
     }
@@ -94,7 +102,10 @@ void net_fini(struct net *k)
     free(k->said);
 }
 
-static uint64_t wall(const struct net *k, uint32_t id) { return (uint64_t)((int64_t)(WALL_MS + k->now_ms) + k->nodes[id].clock_off_ms); }
+static uint64_t wall(const struct net *k, uint32_t id)
+{
+    return (uint64_t)((int64_t)(WALL_MS + k->now_ms) + k->nodes[id].clock_off_ms);
+}
 
 void net_enable_pre_vote(struct net *k, uint32_t id)
 {
@@ -288,7 +299,11 @@ void net_send(struct net *k, uint32_t from, uint32_t to, uint32_t type, slice_t 
             k->packets = realloc(k->packets, k->cap_packets * sizeof *k->packets);
         }
         struct net_packet *p = &k->packets[k->n_packets++];
-        *p = (struct net_packet){.from = from, .to = to, .type = type, .no = ++k->packet_no, .at_ms = k->now_ms + late_ms + prng_below(&k->prng, k->delay_ms_max + 1)};
+        *p = (struct net_packet){.from = from,
+                                 .to = to,
+                                 .type = type,
+                                 .no = ++k->packet_no,
+                                 .at_ms = k->now_ms + late_ms + prng_below(&k->prng, k->delay_ms_max + 1)};
         buf_append_slice(&p->bytes, bytes);
     }
 }
@@ -350,8 +365,9 @@ static bool take_all(struct net *k, uint32_t id)
         oracle_applied(k, id, &a);
         apply(k, id, &a);
         if (k->trace != NULL) {
-            buf_printf(k->trace, "  %u executes %llu/%llu: request %u.%llu at %llu\n", id, (unsigned long long)a.seq, (unsigned long long)a.index, a.origin,
-                       (unsigned long long)(a.number & 0xffffff), (unsigned long long)a.log_ms);
+            buf_printf(k->trace, "  %u executes %llu/%llu: request %u.%llu at %llu\n", id, (unsigned long long)a.seq,
+                       (unsigned long long)a.index, a.origin, (unsigned long long)(a.number & 0xffffff),
+                       (unsigned long long)a.log_ms);
         }
     }
     for (; pbft_take_install(r, &in); any = true) {
@@ -366,8 +382,10 @@ static bool take_all(struct net *k, uint32_t id)
 static void show_view(struct net *k, struct net_node *d, uint32_t id)
 {
     if (k->trace != NULL && (d->view_seen != d->r->view || d->trace_active != d->r->active)) {
-        buf_printf(k->trace, "  %u %s view %llu", id, d->r->active ? "is in" : "asks for", (unsigned long long)d->r->view);
-        buf_printf(k->trace, d->r->active && d->r->view > 0 ? ", which carries over (%llu, %llu]\n" : "\n", (unsigned long long)d->r->min, (unsigned long long)d->r->max);
+        buf_printf(k->trace, "  %u %s view %llu", id, d->r->active ? "is in" : "asks for",
+                   (unsigned long long)d->r->view);
+        buf_printf(k->trace, d->r->active && d->r->view > 0 ? ", which carries over (%llu, %llu]\n" : "\n",
+                   (unsigned long long)d->r->min, (unsigned long long)d->r->max);
     }
     k->views += d->r->active && d->view_seen != d->r->view;
     d->view_seen = d->r->view;
@@ -435,7 +453,8 @@ void net_run(struct net *k, uint64_t ms)
         for (size_t i = 0; i < k->n_packets;) {
             if (k->packets[i].at_ms <= k->now_ms) {
                 if (++storm > STORM_PACKETS) {
-                    net_fail(k, "A10: %u and %u answer each other without end, with %s", k->packets[i].from, k->packets[i].to, net_type(k->packets[i].type));
+                    net_fail(k, "A10: %u and %u answer each other without end, with %s", k->packets[i].from,
+                             k->packets[i].to, net_type(k->packets[i].type));
                 }
                 net_deliver(k, i);
             } else {

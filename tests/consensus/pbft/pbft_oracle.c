@@ -5,7 +5,10 @@
 
 #include "utils/hash.h"
 
-static uint64_t short_of(const struct pbft_digest *d) { return le64_get(d->b); }
+static uint64_t short_of(const struct pbft_digest *d)
+{
+    return le64_get(d->b);
+}
 
 /* A1, A4. */
 void oracle_applied(struct net *k, uint32_t id, const struct pbft_applied *a)
@@ -30,9 +33,10 @@ void oracle_applied(struct net *k, uint32_t id, const struct pbft_applied *a)
     k->ops[k->n_ops++] = what;
     if (k->nodes[a->origin].lies == 0) {
         uint64_t counter = a->payload.len >= 9 ? le64_get(a->payload.ptr + 1) : 0;
-        if (counter == 0 || a->payload.ptr[0] != a->origin || counter > k->counter[a->origin] || counter <= k->last_done[a->origin]) {
-            net_fail(k, "A4: request %llu of %u was executed behind %llu, of %llu", (unsigned long long)counter, a->origin, (unsigned long long)k->last_done[a->origin],
-                     (unsigned long long)k->counter[a->origin]);
+        if (counter == 0 || a->payload.ptr[0] != a->origin || counter > k->counter[a->origin] ||
+            counter <= k->last_done[a->origin]) {
+            net_fail(k, "A4: request %llu of %u was executed behind %llu, of %llu", (unsigned long long)counter,
+                     a->origin, (unsigned long long)k->last_done[a->origin], (unsigned long long)k->counter[a->origin]);
         }
         k->last_done[a->origin] = counter;
     }
@@ -77,7 +81,8 @@ static void one_word(struct net *k, uint32_t id, uint32_t type, uint64_t a, uint
         at = (at + 1) % k->cap_said;
     }
     if (k->said[at].key == key && k->said[at].what != what) {
-        net_fail(k, "A5: %u says two things as %s %llu/%llu", id, net_type(type), (unsigned long long)a, (unsigned long long)b);
+        net_fail(k, "A5: %u says two things as %s %llu/%llu", id, net_type(type), (unsigned long long)a,
+                 (unsigned long long)b);
     }
     k->n_said += k->said[at].key == 0;
     k->said[at] = (struct net_said){key, what};
@@ -94,7 +99,8 @@ static bool on_disk(const struct net *k, uint32_t id, uint64_t view, const struc
         if (type == 1 && m == NULL && reader_u64(&one) >= view) {
             return true;
         }
-        if (m != NULL && type == 2 && pbft_cert_get(&one, &c) && c.seq == m->seq && c.view >= m->view && pbft_digest_eq(&c.digest, &m->digest)) {
+        if (m != NULL && type == 2 && pbft_cert_get(&one, &c) && c.seq == m->seq && c.view >= m->view &&
+            pbft_digest_eq(&c.digest, &m->digest)) {
             return true;
         }
         if (m != NULL && type == 3 && pbft_cert_get(&one, &c) && c.seq >= m->seq) {
@@ -144,7 +150,8 @@ void oracle_sent(struct net *k, uint32_t id, uint32_t type, slice_t bytes)
             net_fail(k, "A6: %u asks for view %llu before it is on its disk", id, (unsigned long long)c.view);
         }
         break;
-    default: break;
+    default:
+        break;
     }
 }
 
@@ -162,7 +169,8 @@ static void decided(struct net *k, uint32_t id, const struct pbft_slot *s)
     for (uint32_t i = 0; i < k->n; i++) {
         uint32_t n = 0;
         for (uint32_t j = 0; j < k->n; j++) {
-            n += s->commits[j].there && s->commits[j].view == s->commits[i].view && pbft_digest_eq(&s->commits[j].digest, &s->final);
+            n += s->commits[j].there && s->commits[j].view == s->commits[i].view &&
+                 pbft_digest_eq(&s->commits[j].digest, &s->final);
         }
         if (n >= 2 * ((k->n - 1) / 3) + 1 && (!k->canon[s->seq].there || s->commits[i].view < k->canon[s->seq].view)) {
             k->canon[s->seq].there = true;
@@ -175,8 +183,10 @@ static void decided(struct net *k, uint32_t id, const struct pbft_slot *s)
 static void carried(struct net *k, uint32_t id, const struct pbft *r)
 {
     for (uint64_t seq = r->min + 1; seq < k->cap_canon && seq <= r->min + r->window; seq++) {
-        if (k->canon[seq].there && k->canon[seq].view < r->view && (seq > r->max || !pbft_digest_eq(&r->chosen[seq - r->min - 1].digest, &k->canon[seq].d))) {
-            net_fail(k, "A3: view %llu of %u does not carry over %llu", (unsigned long long)r->view, id, (unsigned long long)seq);
+        if (k->canon[seq].there && k->canon[seq].view < r->view &&
+            (seq > r->max || !pbft_digest_eq(&r->chosen[seq - r->min - 1].digest, &k->canon[seq].d))) {
+            net_fail(k, "A3: view %llu of %u does not carry over %llu", (unsigned long long)r->view, id,
+                     (unsigned long long)seq);
         }
     }
 }
@@ -191,7 +201,8 @@ void oracle_view(struct net *k, uint32_t id)
         return;
     }
     if (r->new_view.len > 0) {
-        if (!pbft_new_view_get(buf_slice(&r->new_view), &m) || m.n_changes != 2 * ((k->n - 1) / 3) + 1 || m.view != r->view) {
+        if (!pbft_new_view_get(buf_slice(&r->new_view), &m) || m.n_changes != 2 * ((k->n - 1) / 3) + 1 ||
+            m.view != r->view) {
             net_fail(k, "A7: %u entered view %llu with %u VIEW-CHANGEs", id, (unsigned long long)r->view, m.n_changes);
         }
         d->proven = r->view > d->proven ? r->view : d->proven;

@@ -3,8 +3,9 @@
 
 const char *net_type(uint32_t type)
 {
-    static const char *const names[PBFT_TYPES] = {"?", "RUN", "PRE-PREPARE", "PREPARE", "COMMIT", "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW", "STATUS", "STABLE", "FETCH", "BATCH",
-                                                  "STATE-ASK", "STATE", "DECIDED", "SUSPECT"};
+    static const char *const names[PBFT_TYPES] = {
+        "?",      "RUN",    "PRE-PREPARE", "PREPARE", "COMMIT",    "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW",
+        "STATUS", "STABLE", "FETCH",       "BATCH",   "STATE-ASK", "STATE",      "DECIDED",     "SUSPECT"};
     return type < PBFT_TYPES ? names[type] : "?";
 }
 
@@ -29,7 +30,8 @@ static void print_vote(struct buf *out, enum pbft_type type, slice_t bytes)
 static void print_change(struct buf *out, const struct pbft_view_change *c)
 {
     struct pbft_cert cert;
-    buf_printf(out, " %u: view %llu h %llu prepared", c->replica, (unsigned long long)c->view, (unsigned long long)c->stable.seq);
+    buf_printf(out, " %u: view %llu h %llu prepared", c->replica, (unsigned long long)c->view,
+               (unsigned long long)c->stable.seq);
     for (struct reader in = reader_of(c->certs); reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
         buf_printf(out, " %llu/%llu", (unsigned long long)cert.view, (unsigned long long)cert.seq);
     }
@@ -44,12 +46,14 @@ void net_print_msg(struct buf *out, uint32_t type, slice_t bytes)
     struct pbft_part part;
     buf_append_str(out, net_type(type));
     if (type == PBFT_RUN && pbft_run_get(bytes, &run)) {
-        buf_printf(out, " of %u: requests %llu to %llu", run.origin, (unsigned long long)(run.first & 0xffffff), (unsigned long long)(run.first & 0xffffff) + run.count - 1);
+        buf_printf(out, " of %u: requests %llu to %llu", run.origin, (unsigned long long)(run.first & 0xffffff),
+                   (unsigned long long)(run.first & 0xffffff) + run.count - 1);
     } else if (type == PBFT_VIEW_CHANGE && pbft_view_change_get(bytes, &c)) {
         print_change(out, &c);
     } else if (type == PBFT_NEW_VIEW && pbft_new_view_get(bytes, &v)) {
         buf_printf(out, " %llu by", (unsigned long long)v.view);
-        for (struct reader in = reader_of(v.changes); reader_left(&in) > 0 && pbft_view_change_get(reader_bytes(&in), &c);) {
+        for (struct reader in = reader_of(v.changes);
+             reader_left(&in) > 0 && pbft_view_change_get(reader_bytes(&in), &c);) {
             buf_printf(out, " %u", c.replica);
         }
     } else if ((type == PBFT_STATE || type == PBFT_STATE_ASK) && pbft_part_get(bytes, type == PBFT_STATE, &part)) {

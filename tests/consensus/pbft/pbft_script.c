@@ -1,16 +1,15 @@
-/* The script language of the transcripts in tests/transcripts/pbft (../transcript.h). Commands stand at the left margin, what happens follows indented.
+/* The script language of the transcripts in tests/transcripts/pbft (../transcript.h). Commands stand at the left
+ * margin, what happens follows indented.
  *
- *   replicas N [INTERVAL [MS]]    N replicas, 0 to N-1; nothing moves unless told. A checkpoint each INTERVAL batches, 4 unless told; views change after MS
- *   propose ID [COUNT]            requests of one turn
- *   deliver [A->B|to ID|from ID] [TYPE]   what is under way now, in order; of that message type only
- *   drop ...                      loses it instead
+ *   replicas N [INTERVAL [MS]]    N replicas, 0 to N-1; nothing moves unless told. A checkpoint each INTERVAL batches,
+ * 4 unless told; views change after MS propose ID [COUNT]            requests of one turn deliver [A->B|to ID|from ID]
+ * [TYPE]   what is under way now, in order; of that message type only drop ...                      loses it instead
  *   persist ID|all                the disk finishes all writes in flight
- *   run [MS]                      delivers and persists until nothing moves; with MS also lets time go on for so long, in steps of 10 ms
- *   tick MS [ID...]               time goes on by MS; all (or those) notice
- *   crash ID [KEPT], restart ID, lose ID   KEPT writes in flight reach the disk; lose: restart with an empty disk
- *   cut ID..., heal               these replicas hear and are heard by nobody; all are connected again
- *   lie ID LIES, clock ID MS      bits of enum lie; its wall clock is off by so much
- *   due ID..., resign ID          something waits for the time of a further batch; the primary leaves
+ *   run [MS]                      delivers and persists until nothing moves; with MS also lets time go on for so long,
+ * in steps of 10 ms tick MS [ID...]               time goes on by MS; all (or those) notice crash ID [KEPT], restart
+ * ID, lose ID   KEPT writes in flight reach the disk; lose: restart with an empty disk cut ID..., heal these replicas
+ * hear and are heard by nobody; all are connected again lie ID LIES, clock ID MS      bits of enum lie; its wall clock
+ * is off by so much due ID..., resign ID          something waits for the time of a further batch; the primary leaves
  *   pre-vote                      all replicas send SUSPECT before they leave a view, as from cluster version 7 on
  *   leave ID                      the replica sends VIEW-CHANGE for the next view without a reason
  *   quiet on|off, print */
@@ -30,8 +29,14 @@ struct script {
     int n;
 };
 
-static uint64_t number(const struct script *s, int i, uint64_t otherwise) { return i < s->n ? strtoull(s->words[i], NULL, 0) : otherwise; }
-static bool is(const struct script *s, int i, const char *word) { return i < s->n && strcmp(s->words[i], word) == 0; }
+static uint64_t number(const struct script *s, int i, uint64_t otherwise)
+{
+    return i < s->n ? strtoull(s->words[i], NULL, 0) : otherwise;
+}
+static bool is(const struct script *s, int i, const char *word)
+{
+    return i < s->n && strcmp(s->words[i], word) == 0;
+}
 
 static uint32_t id_at(const struct script *s, int i)
 {
@@ -143,10 +148,11 @@ static void print(struct script *s)
             buf_printf(&s->trace, "  %u is down\n", i);
             continue;
         }
-        buf_printf(&s->trace, "  %u %s view %llu h %llu executed %llu operations %llu log time %llu%s%s%s\n", i, r->active ? "in" : "waits for", (unsigned long long)r->view,
-                   (unsigned long long)r->h, (unsigned long long)r->base.seq, (unsigned long long)r->base.index, (unsigned long long)r->base.log_ms,
-                   r->lost ? ", says nothing: lost its disk" : "", r->proofs > 0 ? ", has proof of a lie" : "",
-                   pbft_overdue(r) ? ", overdue" : "");
+        buf_printf(&s->trace, "  %u %s view %llu h %llu executed %llu operations %llu log time %llu%s%s%s\n", i,
+                   r->active ? "in" : "waits for", (unsigned long long)r->view, (unsigned long long)r->h,
+                   (unsigned long long)r->base.seq, (unsigned long long)r->base.index,
+                   (unsigned long long)r->base.log_ms, r->lost ? ", says nothing: lost its disk" : "",
+                   r->proofs > 0 ? ", has proof of a lie" : "", pbft_overdue(r) ? ", overdue" : "");
     }
 }
 

@@ -7,7 +7,11 @@
 
 enum { ROUNDS = 60, PEACE_MS = 60000 };
 
-struct plan { uint32_t liars, lost; bool crashes, cuts; uint32_t requests_ppm; };
+struct plan {
+    uint32_t liars, lost;
+    bool crashes, cuts;
+    uint32_t requests_ppm;
+};
 
 static void choose(struct net *k, uint32_t lies, struct plan *p)
 {
@@ -16,13 +20,18 @@ static void choose(struct net *k, uint32_t lies, struct plan *p)
     k->dup_ppm = prng_chance(g, 500000) ? (uint32_t)prng_below(g, 200000) : 0;
     k->delay_ms_max = (uint32_t)prng_range(g, 1, prng_chance(g, 300000) ? 150 : 20);
     k->disk_ms_max = (uint32_t)prng_range(g, 0, prng_chance(g, 300000) ? 80 : 5);
-    *p = (struct plan){.crashes = prng_chance(g, 500000), .cuts = prng_chance(g, 500000), .requests_ppm = (uint32_t)prng_range(g, 50000, 900000)};
+    *p = (struct plan){.crashes = prng_chance(g, 500000),
+                       .cuts = prng_chance(g, 500000),
+                       .requests_ppm = (uint32_t)prng_range(g, 50000, 900000)};
     uint32_t f = (k->n - 1) / 3;
     p->liars = (uint32_t)prng_below(g, f + 1);
     p->liars = lies != UINT32_MAX ? f - (f > 1 && prng_chance(g, 300000)) : p->liars;
     p->lost = p->crashes && p->liars < f && prng_chance(g, 500000);
     for (uint32_t i = 0; i < p->liars; i++) {
-        uint32_t at = (uint32_t)prng_below(g, k->n), what = lies != UINT32_MAX ? lies : 1u << prng_below(g, LIE_KINDS) | 1u << prng_below(g, LIE_KINDS) | 1u << prng_below(g, LIE_KINDS);
+        uint32_t at = (uint32_t)prng_below(g, k->n), what = lies != UINT32_MAX ? lies
+                                                                               : 1u << prng_below(g, LIE_KINDS) |
+                                                                                     1u << prng_below(g, LIE_KINDS) |
+                                                                                     1u << prng_below(g, LIE_KINDS);
         k->nodes[at].lies = what & ~(lies == UINT32_MAX && prng_chance(g, 800000) ? (uint32_t)LIE_SILENT : 0);
         k->nodes[at].lies |= k->nodes[at].lies == 0 ? LIE_TWO_FACED : 0;
     }
@@ -71,7 +80,8 @@ static void heal(struct net *k)
 static bool settled(const struct net *k, const uint64_t *wanted)
 {
     for (uint32_t i = 0; i < k->n; i++) {
-        if (k->nodes[i].lies == 0 && (k->last_done[i] < wanted[i] || k->nodes[i].r->base.index < k->n_ops || k->nodes[i].r->state_wrong)) {
+        if (k->nodes[i].lies == 0 &&
+            (k->last_done[i] < wanted[i] || k->nodes[i].r->base.index < k->n_ops || k->nodes[i].r->state_wrong)) {
             return false;
         }
     }
@@ -82,11 +92,15 @@ static void print_state(const struct net *k)
 {
     for (uint32_t i = 0; i < k->n; i++) {
         const struct pbft *r = k->nodes[i].r;
-        fprintf(stderr, "  %u lies %x view %llu %s h %llu executed %llu/%llu target %llu next %llu max %llu lost %d until %llu bar %llu/%llu wrong %d done %llu of %llu attempts %u\n", i,
-                k->nodes[i].lies, (unsigned long long)r->view, r->active ? "active" : "waits", (unsigned long long)r->h, (unsigned long long)r->base.seq,
-                (unsigned long long)r->base.index, (unsigned long long)(r->target.signers ? r->target.seq : 0), (unsigned long long)r->next_seq, (unsigned long long)r->max,
-                r->lost, (unsigned long long)r->lost_until, (unsigned long long)r->bar_view, (unsigned long long)r->bar_seq, r->state_wrong,
-                (unsigned long long)k->last_done[i], (unsigned long long)k->counter[i], r->attempts);
+        fprintf(stderr,
+                "  %u lies %x view %llu %s h %llu executed %llu/%llu target %llu next %llu max %llu lost %d until %llu "
+                "bar %llu/%llu wrong %d done %llu of %llu attempts %u\n",
+                i, k->nodes[i].lies, (unsigned long long)r->view, r->active ? "active" : "waits",
+                (unsigned long long)r->h, (unsigned long long)r->base.seq, (unsigned long long)r->base.index,
+                (unsigned long long)(r->target.signers ? r->target.seq : 0), (unsigned long long)r->next_seq,
+                (unsigned long long)r->max, r->lost, (unsigned long long)r->lost_until, (unsigned long long)r->bar_view,
+                (unsigned long long)r->bar_seq, r->state_wrong, (unsigned long long)k->last_done[i],
+                (unsigned long long)k->counter[i], r->attempts);
     }
 }
 
@@ -125,7 +139,8 @@ static uint32_t next_correct(const struct net *k, uint32_t id)
     return id;
 }
 
-/* When the liars fall silent, nobody waits for something that they have begun, and who had lost its disk takes part again. */
+/* When the liars fall silent, nobody waits for something that they have begun, and who had lost its disk takes part
+ * again. */
 static void quiet(struct net *k)
 {
     for (uint32_t i = 0; i < k->n; i++) {
@@ -135,7 +150,8 @@ static void quiet(struct net *k)
         bool waits = false;
         uint64_t number;
         for (uint32_t i = 0; i < k->n; i++) {
-            waits = waits || (k->nodes[i].lies == 0 && (k->nodes[i].r->lost || pbft_waits_since(k->nodes[i].r) != UINT64_MAX));
+            waits = waits ||
+                    (k->nodes[i].lies == 0 && (k->nodes[i].r->lost || pbft_waits_since(k->nodes[i].r) != UINT64_MAX));
             uint32_t by = next_correct(k, i);
             if (k->nodes[i].r->lost && net_propose(k, by, &number)) {
                 net_pump(k, by); /* the primary may be a liar, and is replaced for a request only */

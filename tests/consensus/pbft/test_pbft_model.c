@@ -1,8 +1,11 @@
-/* The rules by which a batch is decided, as a small model that is explored to its end: three correct replicas and a liar that is always the primary, one sequence number, two batches and the null batch,
- * three views (docs/internals/pbft.md, "View change"). In each state that can be reached no two batches are decided. With one rule taken away the same search finds two.
+/* The rules by which a batch is decided, as a small model that is explored to its end: three correct replicas and a
+ * liar that is always the primary, one sequence number, two batches and the null batch, three views
+ * (docs/internals/pbft.md, "View change"). In each state that can be reached no two batches are decided. With one rule
+ * taken away the same search finds two.
  *
- * What was said stays said, so a state is what each correct replica has said and knows; the liar may show or withhold anything that it can sign for, to each replica another thing.
- * A COMMIT forbids nothing to anybody, so each replica is taken to send it with its certificate. */
+ * What was said stays said, so a state is what each correct replica has said and knows; the liar may show or withhold
+ * anything that it can sign for, to each replica another thing. A COMMIT forbids nothing to anybody, so each replica is
+ * taken to send it with its certificate. */
 #include "../../utils/test.h"
 
 #include "utils/hash.h"
@@ -10,16 +13,20 @@
 enum { VIEWS = 3, CORRECT = 3, NONE = 0, A = 1, B = 2, EMPTY = 3, ANY = 0, NO_VIEW = 3 };
 enum rule { ALL_RULES, HALF_QUORUM, LOWEST_VIEW, HIDES_CERTIFICATES, VOTES_TWICE, PROOF_WITHOUT_QUORUM };
 
-struct cert { uint32_t view, batch; }; /* view NO_VIEW: none */
+struct cert {
+    uint32_t view, batch;
+}; /* view NO_VIEW: none */
 
 struct one {
     uint32_t view, active, stands; /* what the view carried over: ANY, or a batch */
     uint32_t vote[VIEWS], commit[VIEWS];
-    struct cert cert;              /* the highest */
+    struct cert cert; /* the highest */
     uint32_t asked[VIEWS];
-    struct cert shown[VIEWS];      /* in its VIEW-CHANGE */
+    struct cert shown[VIEWS]; /* in its VIEW-CHANGE */
 };
-struct state { struct one r[CORRECT]; };
+struct state {
+    struct one r[CORRECT];
+};
 
 static enum rule broken;
 static uint64_t (*seen)[CORRECT]; /* open hash */
@@ -51,7 +58,10 @@ static void unpack(uint64_t v, struct one *o)
 }
 
 /* How many correct replicas are needed with the liar's help. */
-static uint32_t needed(void) { return broken == HALF_QUORUM ? 1 : 2; }
+static uint32_t needed(void)
+{
+    return broken == HALF_QUORUM ? 1 : 2;
+}
 
 static bool certified(const struct state *s, uint32_t view, uint32_t batch)
 {
@@ -97,7 +107,7 @@ static bool known(const uint64_t *key)
 
 static void grow(void)
 {
-    uint64_t (*old)[CORRECT] = seen;
+    uint64_t(*old)[CORRECT] = seen;
     size_t n = cap_seen;
     cap_seen = n == 0 ? 1 << 16 : 2 * n;
     seen = calloc(cap_seen, sizeof *seen);
@@ -110,7 +120,10 @@ static void grow(void)
     free(old);
 }
 
-static uint32_t swapped(uint32_t batch) { return batch == A ? B : batch == B ? A : batch; }
+static uint32_t swapped(uint32_t batch)
+{
+    return batch == A ? B : batch == B ? A : batch;
+}
 
 /* With A for B, and without what has no consequences any more. */
 static struct one other_names(const struct one *o, bool swap)
@@ -184,7 +197,8 @@ static struct cert better(struct cert a, struct cert b)
     return (a.view > b.view) != (broken == LOWEST_VIEW) ? a : b;
 }
 
-/* Each proof that can be made for the view: of the correct replicas in `who`, and if that is one too few, of the liar, which shows any certificate that exists, or none. */
+/* Each proof that can be made for the view: of the correct replicas in `who`, and if that is one too few, of the liar,
+ * which shows any certificate that exists, or none. */
 static void new_views(const struct state *s, uint32_t i, uint32_t view)
 {
     for (uint32_t who = 1; who < 1u << CORRECT; who++) {
@@ -298,6 +312,7 @@ static void test_each_rule_is_needed(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_one_batch_is_decided), cmocka_unit_test(test_each_rule_is_needed)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_one_batch_is_decided),
+                                       cmocka_unit_test(test_each_rule_is_needed)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

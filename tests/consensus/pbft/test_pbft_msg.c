@@ -5,7 +5,9 @@
 
 enum { GARBAGE = 20000 };
 
-struct heard { struct buf bytes[PBFT_TYPES]; };
+struct heard {
+    struct buf bytes[PBFT_TYPES];
+};
 
 /* One message of most types, as a small cluster says them. */
 static void collect(struct net *k, struct heard *h)
@@ -87,7 +89,8 @@ static void test_garbage(void **state)
         for (uint64_t n = prng_below(&g, 4); n > 0 && b.len > 0; n--) {
             b.ptr[prng_below(&g, prng_chance(&g, 500000) && b.len > 40 ? 40 : b.len)] = (uint8_t)prng_u64(&g);
         }
-        pbft_step(k.nodes[1].r, (uint32_t)prng_below(&g, 5), prng_chance(&g, 100000) ? (uint32_t)prng_below(&g, 20) : type, buf_slice(&b));
+        pbft_step(k.nodes[1].r, (uint32_t)prng_below(&g, 5),
+                  prng_chance(&g, 100000) ? (uint32_t)prng_below(&g, 20) : type, buf_slice(&b));
         pbft_check(k.nodes[1].r);
         buf_fini(&b);
     }
@@ -248,7 +251,13 @@ static void test_sodium(void **state)
             memcpy(keys[i].secret, secret, sizeof secret);
         }
     }
-    struct pbft_options o = {.n = 4, .cluster = 7, .interval = 4, .request_ms = 1, .view_ms = 1, .resend_ms = 1, .crypto = pbft_sodium(&keys[0])};
+    struct pbft_options o = {.n = 4,
+                             .cluster = 7,
+                             .interval = 4,
+                             .request_ms = 1,
+                             .view_ms = 1,
+                             .resend_ms = 1,
+                             .crypto = pbft_sodium(&keys[0])};
     struct pbft *a = pbft_new(&o, SLICE_NONE, false, 1, 1);
     o.self = 1;
     o.crypto = pbft_sodium(&keys[1]);
@@ -274,14 +283,9 @@ static void test_sodium(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_cut_short),
-        cmocka_unit_test(test_garbage),
-        cmocka_unit_test(test_damaged_disk),
-        cmocka_unit_test(test_flood),
-        cmocka_unit_test(test_parts_in_turn),
-        cmocka_unit_test(test_lost_at_once),
-        cmocka_unit_test(test_epoch_ends),
-        cmocka_unit_test(test_sodium),
+        cmocka_unit_test(test_cut_short),  cmocka_unit_test(test_garbage),       cmocka_unit_test(test_damaged_disk),
+        cmocka_unit_test(test_flood),      cmocka_unit_test(test_parts_in_turn), cmocka_unit_test(test_lost_at_once),
+        cmocka_unit_test(test_epoch_ends), cmocka_unit_test(test_sodium),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

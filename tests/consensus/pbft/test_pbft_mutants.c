@@ -1,5 +1,5 @@
-/* Shows that the tests would catch each planted fault: test_pbft_mutants FOLDER [NAME...]. A child process runs the transcripts with that fault, then others run random seeds until one fails.
- * Needs a build with -Dmutants=true. */
+/* Shows that the tests would catch each planted fault: test_pbft_mutants FOLDER [NAME...]. A child process runs the
+ * transcripts with that fault, then others run random seeds until one fails. Needs a build with -Dmutants=true. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -113,7 +113,8 @@ int main(int argc, char **argv)
         bool script = !passes(mutants[i].name, argv[1], 0, 0);
         uint64_t seed = seed_that_kills(mutants[i].name, mutants[i].lies, script ? SEEDS_AT_ONCE : SEEDS_PER_MUTANT);
         bool killed = script || seed != 0;
-        printf("%-5s %-8s %-10s %-6s %s\n", mutants[i].name, killed ? "killed" : "SURVIVED", script ? "transcript" : "", seed != 0 ? "seeds" : "", mutants[i].what);
+        printf("%-5s %-8s %-10s %-6s %s\n", mutants[i].name, killed ? "killed" : "SURVIVED", script ? "transcript" : "",
+               seed != 0 ? "seeds" : "", mutants[i].what);
         alive += !killed;
     }
     return alive > 0;

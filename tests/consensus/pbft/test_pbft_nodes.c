@@ -1,4 +1,5 @@
-/* Whole nodes run on PBFT in the simulator, whose checkers watch locks, keys and queues: test_pbft_nodes [FIRST [COUNT]]. */
+/* Whole nodes run on PBFT in the simulator, whose checkers watch locks, keys and queues: test_pbft_nodes [FIRST
+ * [COUNT]]. */
 #include "consensus/protocol.h"
 
 #include "sim.h"
@@ -8,16 +9,25 @@
 
 #define BIT(fault) ((uint64_t)1 << FAULT_##fault)
 
-static const uint64_t FAULTS = BIT(NET_LOSS) | BIT(NET_DUP) | BIT(NET_REORDER) | BIT(NET_TAIL) | BIT(DISK_SLOW) | BIT(CLIENT_RETRY) | BIT(CLIENT_PAUSE) | BIT(CLIENT_SPLIT);
+static const uint64_t FAULTS = BIT(NET_LOSS) | BIT(NET_DUP) | BIT(NET_REORDER) | BIT(NET_TAIL) | BIT(DISK_SLOW) |
+                               BIT(CLIENT_RETRY) | BIT(CLIENT_PAUSE) | BIT(CLIENT_SPLIT);
 
 /* So short that whoever fell behind can catch up from the others' batches. */
 enum { SECONDS = 2, QUEUE_SECONDS = 5 /* the first messages come after two */ };
 
-static const char *const WORKS[] = {[SIM_WORK_LOCKS] = "locks", [SIM_WORK_CACHE] = "keys", [SIM_WORK_QUEUES] = "queues"};
+static const char *const WORKS[] = {
+    [SIM_WORK_LOCKS] = "locks", [SIM_WORK_CACHE] = "keys", [SIM_WORK_QUEUES] = "queues"};
 
 static bool run(uint64_t seed, enum sim_work work, bool verbose, uint64_t *done)
 {
-    struct sim_options o = {.protocol = &PBFT, .seed = seed, .nodes = 4, .seconds = work == SIM_WORK_QUEUES ? QUEUE_SECONDS : SECONDS, .work = work, .faults_off = ~FAULTS, .acts_given = true, .lite = true,
+    struct sim_options o = {.protocol = &PBFT,
+                            .seed = seed,
+                            .nodes = 4,
+                            .seconds = work == SIM_WORK_QUEUES ? QUEUE_SECONDS : SECONDS,
+                            .work = work,
+                            .faults_off = ~FAULTS,
+                            .acts_given = true,
+                            .lite = true,
                             .verbose = verbose};
     struct sim_result r;
     sim_run(&o, &r);
@@ -31,14 +41,16 @@ static bool run(uint64_t seed, enum sim_work work, bool verbose, uint64_t *done)
 
 int main(int argc, char **argv)
 {
-    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1, count = argc > 2 ? strtoull(argv[2], NULL, 10) : 20, grants = 0, answers = 0, deliveries = 0;
+    uint64_t first = argc > 1 ? strtoull(argv[1], NULL, 10) : 1, count = argc > 2 ? strtoull(argv[2], NULL, 10) : 20,
+             grants = 0, answers = 0, deliveries = 0;
     int failed = 0;
     for (uint64_t seed = first; seed < first + count; seed++) {
         failed += !run(seed, SIM_WORK_LOCKS, argc > 3, &grants);
         failed += !run(seed, SIM_WORK_CACHE, argc > 3, &answers);
         failed += !run(seed, SIM_WORK_QUEUES, argc > 3, &deliveries);
     }
-    printf("%llu seeds, %llu locks granted, %llu commands on keys done, %llu messages delivered, %d failed\n", (unsigned long long)count, (unsigned long long)grants,
-           (unsigned long long)answers, (unsigned long long)deliveries, failed);
+    printf("%llu seeds, %llu locks granted, %llu commands on keys done, %llu messages delivered, %d failed\n",
+           (unsigned long long)count, (unsigned long long)grants, (unsigned long long)answers,
+           (unsigned long long)deliveries, failed);
     return failed > 0 || grants == 0 || answers == 0 || deliveries == 0;
 }

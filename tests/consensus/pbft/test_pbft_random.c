@@ -1,4 +1,5 @@
-/* Runs a range of random seeds: test_pbft_random [FIRST [COUNT [LIES]]]. LIES: what liars do, as bits of enum lie, all runs the same. A failing seed prints itself and aborts. */
+/* Runs a range of random seeds: test_pbft_random [FIRST [COUNT [LIES]]]. LIES: what liars do, as bits of enum lie, all
+ * runs the same. A failing seed prints itself and aborts. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -13,8 +14,11 @@ int main(int argc, char **argv)
     for (unsigned long long i = 0; i < count; i++) {
         pbft_seed(first + i, lies, &t);
     }
-    printf("%llu seeds, %.1f virtual minutes, %llu operations, %llu views entered, %llu crashes, %llu lost disks, %llu states transferred, %llu messages refused, "
-           "liars proven in %llu seeds\n", count, (double)t.virtual_ms / 60000.0, (unsigned long long)t.ops, (unsigned long long)t.views, (unsigned long long)t.crashes,
-           (unsigned long long)t.lost, (unsigned long long)t.transfers, (unsigned long long)t.refused, (unsigned long long)t.proofs);
+    printf("%llu seeds, %.1f virtual minutes, %llu operations, %llu views entered, %llu crashes, %llu lost disks, %llu "
+           "states transferred, %llu messages refused, "
+           "liars proven in %llu seeds\n",
+           count, (double)t.virtual_ms / 60000.0, (unsigned long long)t.ops, (unsigned long long)t.views,
+           (unsigned long long)t.crashes, (unsigned long long)t.lost, (unsigned long long)t.transfers,
+           (unsigned long long)t.refused, (unsigned long long)t.proofs);
     return 0;
 }

@@ -5,7 +5,8 @@
 
 #include <stdlib.h>
 
-struct home *home_new(const struct home_options *o, const struct home_io *io, uint64_t now_ms, const node_id_t *holders, uint32_t n)
+struct home *home_new(const struct home_options *o, const struct home_io *io, uint64_t now_ms, const node_id_t *holders,
+                      uint32_t n)
 {
     struct home *h = calloc(1, sizeof *h);
     syn_assert(h != NULL && n <= HOME_HOLDERS_MAX);
@@ -26,7 +27,7 @@ struct home *home_new(const struct home_options *o, const struct home_io *io, ui
 
 static void asking_free(struct home_key *k)
 {
-    list_each_safe(it, &k->asking) {
+    list_each_safe (it, &k->asking) {
         list_remove(it);
         free(CONTAINER_OF(it, struct asking, link));
     }
@@ -34,10 +35,10 @@ static void asking_free(struct home_key *k)
 
 void home_free(struct home *h)
 {
-    list_each_safe(it, &h->order) {
+    list_each_safe (it, &h->order) {
         struct home_key *k = CONTAINER_OF(it, struct home_key, order);
         asking_free(k);
-        list_each_safe(ref, &k->tickets) {
+        list_each_safe (ref, &k->tickets) {
             free(CONTAINER_OF(ref, struct ticket_ref, in_key));
         }
         free(k->reserved);

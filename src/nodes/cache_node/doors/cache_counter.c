@@ -1,14 +1,16 @@
 /* What clients may ask of the cache. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-static const struct command_rows *const COMMANDS[] = {&cmd_cache_lease_rows, &cmd_cache_rows, &cmd_cache_when_rows, &cmd_cache_watch_rows, &cmd_cache_look_rows, &cmd_cache_keys_rows,
-                                                      &cmd_cache_fence_rows, &cmd_cache_flush_rows, &cmd_cache_clear_rows, &cmd_script_rows, &cmd_tracking_rows, NULL};
+static const struct command_rows *const COMMANDS[] = {
+    &cmd_cache_lease_rows, &cmd_cache_rows,      &cmd_cache_when_rows,  &cmd_cache_watch_rows,
+    &cmd_cache_look_rows,  &cmd_cache_keys_rows, &cmd_cache_fence_rows, &cmd_cache_flush_rows,
+    &cmd_cache_clear_rows, &cmd_script_rows,     &cmd_tracking_rows,    NULL};
 
 static const struct route_rows *const ROUTES[] = {&http_cache_routes, NULL};
 
 static void close_doors(struct node *n)
 {
-    list_each(it, &n->doors->all) {
+    list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         track_forget(n, c);
         large_out_closed(n, c);
@@ -65,7 +67,8 @@ static bool goes_on(const struct node *n)
     return cache_manys_wait(n) || key_asks_wait(n);
 }
 
-static const struct live_setting CONFIG[] = {{"maxmemory", offsetof(struct node_options, cache_memory_bytes)}, {NULL, 0}};
+static const struct live_setting CONFIG[] = {{"maxmemory", offsetof(struct node_options, cache_memory_bytes)},
+                                             {NULL, 0}};
 
 const struct counter cache_counter = {
     .commands = COMMANDS,

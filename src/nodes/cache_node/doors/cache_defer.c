@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 struct deferred_read {
-    struct deferred answer;     /* the first: it is what the doors know of it */
+    struct deferred answer; /* the first: it is what the doors know of it */
     uint64_t cookie;
     uint32_t group, key_len, op_len;
-    uint8_t text[];             /* the key, then the operation */
+    uint8_t text[]; /* the key, then the operation */
 };
 
 /* Even if its line is gone again and must be asked for. */
@@ -29,14 +29,18 @@ bool doors_cache_takes(struct node *n, uint64_t cookie, uint32_t group, slice_t 
 {
     struct cache_ask *a = cache_ask_find(cache_doors(n), cookie);
     struct conn *c = a != NULL ? conn_find(n, a->conn) : NULL;
-    if (c == NULL || a->right != NULL || a->deferred || !a->large || conn_writes_behind(c, a->slot, cacher_place(cache_here(n)->cacher, group, key).hash) ||
+    if (c == NULL || a->right != NULL || a->deferred || !a->large ||
+        conn_writes_behind(c, a->slot, cacher_place(cache_here(n)->cacher, group, key).hash) ||
         conn_takes(n, c, a->slot, a->join != NULL, bytes)) {
         return true;
     }
     bound_reached(n->opt.bounds, BOUND_LARGE_BYTES, bytes);
     struct deferred_read *r = malloc(sizeof *r + key.len + op.len);
     syn_assert(r != NULL);
-    *r = (struct deferred_read){.answer = {.make = read_now, .forget = forget}, .cookie = cookie, .group = group, .key_len = (uint32_t)key.len,
+    *r = (struct deferred_read){.answer = {.make = read_now, .forget = forget},
+                                .cookie = cookie,
+                                .group = group,
+                                .key_len = (uint32_t)key.len,
                                 .op_len = (uint32_t)op.len};
     memcpy(r->text, key.ptr, key.len);
     memcpy(r->text + key.len, op.ptr, op.len);

@@ -50,7 +50,7 @@ void cache_metrics(struct node *n, struct buf *out)
     struct cache_sm_stats led;
     struct metrics *m = &n->metrics;
     uint64_t tracking = 0;
-    list_each(it, &n->doors->all) {
+    list_each (it, &n->doors->all) {
         tracking += cache_conn(CONTAINER_OF(it, struct conn, all))->tracking;
     }
     cache_line_counts(n, &s);
@@ -74,11 +74,25 @@ void cache_info(struct node *n, struct buf *b)
     struct cache_counts k;
     cache_line_counts(n, &s);
     cache_counts(n, &k);
-    const struct { const char *name; uint64_t value; } rows[] = {
-        {"cache_lines", s.lines}, {"cache_bytes", s.bytes}, {"cache_dirty", s.dirty}, {"cache_hits", s.hits}, {"cache_misses", s.misses},
-        {"cache_invalidations", s.invalidated}, {"cache_downgrades", s.downgraded}, {"cache_flushes", s.flushes}, {"cache_evictions", s.evicted},
-        {"cache_writes_lost", s.lost}, {"cache_lease_expiries", s.lease_ends}, {"cache_homes", k.homes}, {"cache_directory_keys", k.home.keys},
-        {"cache_memory_keys", k.memory.keys}, {"cache_memory_bytes", k.memory.bytes}, {"cache_memory_bound", k.memory.bound}};
+    const struct {
+        const char *name;
+        uint64_t value;
+    } rows[] = {{"cache_lines", s.lines},
+                {"cache_bytes", s.bytes},
+                {"cache_dirty", s.dirty},
+                {"cache_hits", s.hits},
+                {"cache_misses", s.misses},
+                {"cache_invalidations", s.invalidated},
+                {"cache_downgrades", s.downgraded},
+                {"cache_flushes", s.flushes},
+                {"cache_evictions", s.evicted},
+                {"cache_writes_lost", s.lost},
+                {"cache_lease_expiries", s.lease_ends},
+                {"cache_homes", k.homes},
+                {"cache_directory_keys", k.home.keys},
+                {"cache_memory_keys", k.memory.keys},
+                {"cache_memory_bytes", k.memory.bytes},
+                {"cache_memory_bound", k.memory.bound}};
     buf_printf(b, "# Cache\r\ncache_write_policy:%s\r\n", n->opt.cache_back ? "back" : "through");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         buf_printf(b, "%s:%llu\r\n", rows[i].name, (unsigned long long)rows[i].value);
@@ -91,9 +105,11 @@ void cache_info_stats(struct node *n, struct buf *b)
     struct cache_counts k;
     cache_line_counts(n, &s);
     cache_counts(n, &k);
-    buf_printf(b, "expired_keys:%llu\r\nevicted_keys:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\ntracking_total_keys:%llu\r\n",
-               (unsigned long long)k.memory.expired, (unsigned long long)s.evicted, (unsigned long long)s.hits, (unsigned long long)s.misses,
-               (unsigned long long)cache_doors(n)->tracked.count);
+    buf_printf(b,
+               "expired_keys:%llu\r\nevicted_keys:%llu\r\nkeyspace_hits:%llu\r\nkeyspace_misses:%llu\r\ntracking_total_"
+               "keys:%llu\r\n",
+               (unsigned long long)k.memory.expired, (unsigned long long)s.evicted, (unsigned long long)s.hits,
+               (unsigned long long)s.misses, (unsigned long long)cache_doors(n)->tracked.count);
 }
 
 void cache_info_keyspace(struct node *n, struct buf *b)
@@ -104,12 +120,13 @@ void cache_info_keyspace(struct node *n, struct buf *b)
             const struct cache_sm *m = cache_machine(&n->groups[i]);
             of = m != NULL ? cache_sm_database(m, database) : (struct cache_database){0};
             counts_add(&sum, &of, sizeof of);
-            services_each(s) {
+            services_each (s) {
                 sum.keys += (*s)->keys != NULL ? (*s)->keys->count(&n->groups[i], database) : 0;
             }
         }
         if (sum.keys > 0) {
-            buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=0\r\n", database, (unsigned long long)sum.keys, (unsigned long long)sum.with_expiry);
+            buf_printf(b, "db%u:keys=%llu,expires=%llu,avg_ttl=0\r\n", database, (unsigned long long)sum.keys,
+                       (unsigned long long)sum.with_expiry);
         }
     }
 }

@@ -1,9 +1,11 @@
-/* MGET, MSET, DEL, UNLINK, EXISTS and TOUCH of more keys than one turn should see: in portions, one after the other, others are served in between. So are the keys of a database that FLUSHDB
- * deletes: pages of them are asked for as they are needed.
+/* MGET, MSET, DEL, UNLINK, EXISTS and TOUCH of more keys than one turn should see: in portions, one after the other,
+ * others are served in between. So are the keys of a database that FLUSHDB deletes: pages of them are asked for as they
+ * are needed.
  *
- * Each key is by itself, as always (docs/commands.md, "What differs from Redis"). The command begins when all before it are answered, and what its client sent behind
- * it waits for its end, so the keys' order in the pipeline holds. It ends at the first portion that has an error: the keys before it are done. Writes of a client
- * that is gone go on, reads do not. */
+ * Each key is by itself, as always (docs/commands.md, "What differs from Redis"). The command begins when all before it
+ * are answered, and what its client sent behind it waits for its end, so the keys' order in the pipeline holds. It ends
+ * at the first portion that has an error: the keys before it are done. Writes of a client that is gone go on, reads do
+ * not. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "utils/limits.h"
@@ -13,26 +15,26 @@
 enum { PORTION_BYTES = 1024 * 1024, PORTIONS_AT_ONCE = 8 /* of all commands of a node */ };
 
 struct cache_many {
-    struct list link;           /* cache_doors.manys */
+    struct list link; /* cache_doors.manys */
     conn_id_t conn;
     uint64_t slot;
     const struct command *cmd;
     enum cache_join_kind kind;
-    const char *each;           /* the command of one key */
-    bool values;                /* each key has one behind it */
-    uint8_t caching;            /* CLIENT CACHING, said before it */
-    struct buf words;           /* buf_put_bytes each, ... */
-    size_t at;                  /* ... done up to here */
+    const char *each; /* the command of one key */
+    bool values;      /* each key has one behind it */
+    uint8_t caching;  /* CLIENT CACHING, said before it */
+    struct buf words; /* buf_put_bytes each, ... */
+    size_t at;        /* ... done up to here */
     uint32_t keys, left, portion;
-    uint64_t crowded_ms;        /* since when its writes wait for room; 0: they do not */
-    bool busy;                  /* a portion is on its way */
+    uint64_t crowded_ms; /* since when its writes wait for room; 0: they do not */
+    bool busy;           /* a portion is on its way */
     int64_t sum;
     struct buf replies, error;
-    bool large;                 /* some of the replies are values in parts */
-    struct buf groups;          /* FLUSHDB: u32 each, whose keys of `database` are still to be deleted, ... */
+    bool large;        /* some of the replies are values in parts */
+    struct buf groups; /* FLUSHDB: u32 each, whose keys of `database` are still to be deleted, ... */
     uint8_t database;
-    uint64_t cursor;            /* ... in the first of them from here on */
-    uint64_t flush_mark;        /* not before this node's own writes are in memory; 0: they are */
+    uint64_t cursor;     /* ... in the first of them from here on */
+    uint64_t flush_mark; /* not before this node's own writes are in memory; 0: they are */
 };
 
 static void many_free(struct cache_many *m)
@@ -61,8 +63,16 @@ bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, boo
     }
     struct cache_many *m = calloc(1, sizeof *m);
     syn_assert(m != NULL);
-    *m = (struct cache_many){.conn = c->conn->id, .slot = c->slot, .cmd = c->cmd, .kind = kind, .each = each, .values = values, .caching = track_caching(cache_conn(c->conn)),
-                             .keys = keys, .left = keys, .portion = most};
+    *m = (struct cache_many){.conn = c->conn->id,
+                             .slot = c->slot,
+                             .cmd = c->cmd,
+                             .kind = kind,
+                             .each = each,
+                             .values = values,
+                             .caching = track_caching(cache_conn(c->conn)),
+                             .keys = keys,
+                             .left = keys,
+                             .portion = most};
     bound_reached(c->n->opt.bounds, BOUND_PORTION_KEYS, keys);
     size_t bytes = 0;
     for (uint32_t i = 1; i < c->argc; i++) {
@@ -96,7 +106,8 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
     struct conn nobody = {.kind = DOOR_RESP};
     struct cache_conn none = {.conn = &nobody};
     nobody.kept[SERVICE_CACHE] = &none;
-    struct call call = {.n = n, .conn = conn != NULL ? conn : &nobody, .cmd = m->cmd, .slot = m->slot, .reply = &n->doors->scratch};
+    struct call call = {
+        .n = n, .conn = conn != NULL ? conn : &nobody, .cmd = m->cmd, .slot = m->slot, .reply = &n->doors->scratch};
     struct cache_conn *k = cache_conn(call.conn);
     uint8_t caching = k->caching;
     uint64_t caching_at = k->caching_at;
@@ -142,7 +153,8 @@ void cache_many_joined(struct node *n, struct cache_join *j, uint64_t bytes)
     }
     conn_holds(n, conn, (int64_t)(m->replies.len - before));
     if (m->replies.len > LIMIT_ANSWER_BYTES) {
-        resp_error(&m->error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time", LIMIT_ANSWER_BYTES >> 20);
+        resp_error(&m->error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time",
+                   LIMIT_ANSWER_BYTES >> 20);
     }
 }
 
@@ -187,7 +199,9 @@ static bool is_crowded(struct node *n, struct cache_many *m)
     }
     m->crowded_ms = m->crowded_ms == 0 ? n->now_ms : m->crowded_ms;
     if (n->now_ms - m->crowded_ms >= n->opt.request_timeout_ms) {
-        resp_error(&m->error, "BUSY", "too many writes of this node are not flushed yet: only the first %u of %u keys are done, repeat the command later",
+        resp_error(&m->error, "BUSY",
+                   "too many writes of this node are not flushed yet: only the first %u of %u keys are done, repeat "
+                   "the command later",
                    m->keys - m->left, m->keys);
         return false;
     }
@@ -198,7 +212,8 @@ static bool is_crowded(struct node *n, struct cache_many *m)
 static bool has_turn(const struct node *n, const struct cache_many *m)
 {
     const struct conn *conn = conn_find(n, m->conn);
-    return !m->busy && (conn == NULL || conn->first_slot == m->slot) && (m->flush_mark == 0 || cacher_flushed(cache_here(n)->cacher, m->flush_mark));
+    return !m->busy && (conn == NULL || conn->first_slot == m->slot) &&
+           (m->flush_mark == 0 || cacher_flushed(cache_here(n)->cacher, m->flush_mark));
 }
 
 /* --- FLUSHDB */
@@ -208,7 +223,12 @@ void cache_many_clear(struct node *n, struct conn *c, const struct cache_clear *
     struct cacher *lines = cache_here(n)->cacher;
     struct cache_many *m = calloc(1, sizeof *m);
     syn_assert(m != NULL);
-    *m = (struct cache_many){.conn = c->id, .slot = what->slot, .cmd = what->cmd, .kind = JOIN_OK, .each = "DEL", .portion = (uint32_t)bound_of(n->opt.bounds, BOUND_PORTION_KEYS),
+    *m = (struct cache_many){.conn = c->id,
+                             .slot = what->slot,
+                             .cmd = what->cmd,
+                             .kind = JOIN_OK,
+                             .each = "DEL",
+                             .portion = (uint32_t)bound_of(n->opt.bounds, BOUND_PORTION_KEYS),
                              .database = what->database};
     buf_append_slice(&m->groups, what->groups);
     m->flush_mark = n->opt.cache_back && !cacher_flush_all(lines) ? cacher_flush_mark(lines) : 0;
@@ -257,7 +277,7 @@ static void ask_page(struct node *n, struct cache_many *m)
 static bool may_begin_portion(const struct node *n)
 {
     uint32_t busy = 0;
-    list_each(it, &cache_doors(n)->manys) {
+    list_each (it, &cache_doors(n)->manys) {
         busy += CONTAINER_OF(it, struct cache_many, link)->busy;
     }
     return busy < PORTIONS_AT_ONCE;
@@ -268,7 +288,7 @@ void cache_manys_turn(struct node *n)
 {
     struct list *all = &cache_doors(n)->manys;
     bool may_begin = may_begin_portion(n);
-    list_each_safe(it, all) {
+    list_each_safe (it, all) {
         struct cache_many *m = CONTAINER_OF(it, struct cache_many, link);
         if (!has_turn(n, m) || (m->error.len == 0 && m->left > 0 && is_crowded(n, m))) {
             continue;
@@ -295,7 +315,7 @@ void cache_manys_turn(struct node *n)
 bool cache_manys_wait(const struct node *n)
 {
     bool may_begin = may_begin_portion(n);
-    list_each(it, &cache_doors(n)->manys) {
+    list_each (it, &cache_doors(n)->manys) {
         const struct cache_many *m = CONTAINER_OF(it, struct cache_many, link);
         if (has_turn(n, m) && (m->error.len > 0 || (m->crowded_ms == 0 && (may_begin || m->left == 0)))) {
             return true;

@@ -1,4 +1,5 @@
-/* This node's part of the cache in a console: its lines by state, what became of reads; and each step of a line, as it happens. */
+/* This node's part of the cache in a console: its lines by state, what became of reads; and each step of a line, as it
+ * happens. */
 #include "nodes/base_node/views.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
@@ -9,13 +10,17 @@ static void put_cache(struct node *n, struct buf *b)
     struct cacher_stats s;
     cache_line_counts(n, &s);
     uint64_t looks = s.hits + s.misses, by_bytes = n->opt.cache_bytes;
-    buf_printf(b, "{\"hits\":%llu,\"misses\":%llu,\"hit_rate\":%.4f,\"invalidations\":%llu,\"flushes\":%llu,\"evictions\":%llu,", (unsigned long long)s.hits, (unsigned long long)s.misses,
-               looks > 0 ? (double)s.hits / (double)looks : 0.0, (unsigned long long)s.invalidated, (unsigned long long)s.flushes, (unsigned long long)s.evicted);
+    buf_printf(
+        b,
+        "{\"hits\":%llu,\"misses\":%llu,\"hit_rate\":%.4f,\"invalidations\":%llu,\"flushes\":%llu,\"evictions\":%llu,",
+        (unsigned long long)s.hits, (unsigned long long)s.misses, looks > 0 ? (double)s.hits / (double)looks : 0.0,
+        (unsigned long long)s.invalidated, (unsigned long long)s.flushes, (unsigned long long)s.evicted);
     uint64_t m = s.by_state[MESI_M] + s.by_state[MESI_EM] + s.by_state[MESI_MF];
     uint64_t shared = s.by_state[MESI_S] + s.by_state[MESI_SM] + s.by_state[MESI_MS];
-    buf_printf(b, "\"lines\":{\"M\":%llu,\"E\":%llu,\"S\":%llu},\"bytes\":%llu,", (unsigned long long)m, (unsigned long long)s.by_state[MESI_E], (unsigned long long)shared,
-               (unsigned long long)s.bytes);
-    buf_printf(b, "\"limit\":%llu,\"limit_of\":\"%s\"}", (unsigned long long)(by_bytes > 0 ? by_bytes : n->opt.cache_entries), by_bytes > 0 ? "bytes" : "lines");
+    buf_printf(b, "\"lines\":{\"M\":%llu,\"E\":%llu,\"S\":%llu},\"bytes\":%llu,", (unsigned long long)m,
+               (unsigned long long)s.by_state[MESI_E], (unsigned long long)shared, (unsigned long long)s.bytes);
+    buf_printf(b, "\"limit\":%llu,\"limit_of\":\"%s\"}",
+               (unsigned long long)(by_bytes > 0 ? by_bytes : n->opt.cache_entries), by_bytes > 0 ? "bytes" : "lines");
 }
 
 const struct view CACHE_VIEW = {.name = "cache", .command = "CACHE.STATS", .kind = VIEW_EACH, .put = put_cache};

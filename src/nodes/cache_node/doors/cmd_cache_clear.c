@@ -1,5 +1,6 @@
-/* FLUSHALL and FLUSHDB. All strings of a group go in one step, which is also how database 0 goes while it has the group for itself; else a database's are deleted in portions
- * (cache_many.c). Services that have other keys delete them by themselves (struct keys of service.h). */
+/* FLUSHALL and FLUSHDB. All strings of a group go in one step, which is also how database 0 goes while it has the group
+ * for itself; else a database's are deleted in portions (cache_many.c). Services that have other keys delete them by
+ * themselves (struct keys of service.h). */
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/database.h"
@@ -8,9 +9,9 @@ enum { OTHER_KEYS = 1 << 20 }; /* above any group: numbers of questions */
 
 struct clear {
     struct gather g;
-    struct buf shared;          /* u32 each: groups that other databases have keys in */
+    struct buf shared; /* u32 each: groups that other databases have keys in */
     const struct command *cmd;
-    uint32_t database;          /* DATABASES: all */
+    uint32_t database; /* DATABASES: all */
 };
 
 static void clear_fini(struct gather *g)
@@ -45,12 +46,15 @@ static void clear_end(struct node *n, struct gather *g, struct buf *reply)
         resp_simple(reply, "OK");
     } else if (c != NULL) {
         uint8_t database = x->database < DATABASES ? (uint8_t)x->database : 0;
-        cache_many_clear(n, c, &(struct cache_clear){.cmd = x->cmd, .slot = g->slot, .database = database, .groups = buf_slice(&x->shared)});
+        cache_many_clear(n, c,
+                         &(struct cache_clear){
+                             .cmd = x->cmd, .slot = g->slot, .database = database, .groups = buf_slice(&x->shared)});
         gather_leave(g);
     }
 }
 
-static const struct gather_kind CLEAR = {.size = sizeof(struct clear), .take = clear_take, .end = clear_end, .fini = clear_fini};
+static const struct gather_kind CLEAR = {
+    .size = sizeof(struct clear), .take = clear_take, .end = clear_end, .fini = clear_fini};
 
 static void clear_group(struct node *n, struct clear *x, uint32_t group, bool one)
 {
@@ -110,7 +114,9 @@ static void handle_cache_flushdb(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"FLUSHALL", -1, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_flushall, "server", "Deletes all keys of all databases.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
-    {"FLUSHDB", -1, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_flushdb, "server", "Deletes all keys of this database.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
+    {"FLUSHALL", -1, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_flushall, "server",
+     "Deletes all keys of all databases.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
+    {"FLUSHDB", -1, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_flushdb, "server",
+     "Deletes all keys of this database.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
 };
 const struct command_rows cmd_cache_clear_rows = COMMAND_ROWS(ROWS);

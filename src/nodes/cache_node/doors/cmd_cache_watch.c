@@ -1,4 +1,5 @@
-/* WATCH: what a key is like now, for a transaction that is done only if that is so still (nodes/doors/transaction.h). */
+/* WATCH: what a key is like now, for a transaction that is done only if that is so still (nodes/doors/transaction.h).
+ */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/transacts.h"
@@ -29,7 +30,8 @@ static void take(struct node *n, struct gather *g, uint32_t number, slice_t resu
         slice_t key = key_at(w, number);
         struct buf op = {0};
         bool owned = n->opt.cache_back && n->rules >= RULES_CHANGES;
-        cache_put_still(&op, key, index, (uint8_t)((reader_u8(&r) != 0 ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0)));
+        cache_put_still(&op, key, index,
+                        (uint8_t)((reader_u8(&r) != 0 ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0)));
         bundle_watch(n, c, cache_group(n, key), SERVICE_CACHE, buf_slice(&op));
         buf_fini(&op);
     }
@@ -46,7 +48,8 @@ static void fini(struct gather *g)
     buf_fini(&((struct watch *)g)->keys);
 }
 
-static const struct gather_kind WATCH = {.size = sizeof(struct watch), .take = take, .end = end, .fini = fini, .counted = true};
+static const struct gather_kind WATCH = {
+    .size = sizeof(struct watch), .take = take, .end = end, .fini = fini, .counted = true};
 
 static void handle_watch(struct call *c)
 {
@@ -79,6 +82,7 @@ static void handle_watch(struct call *c)
 
 static const struct command ROWS[] = {
     {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_IN_MULTI | CMD_IS(CACHE_READ), handle_watch, "transactions",
-     "Has the next transaction done only if these keys are still as they are now.", "key [key ...]", "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+     "Has the next transaction done only if these keys are still as they are now.", "key [key ...]", "0.4.0",
+     PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
 };
 const struct command_rows cmd_cache_watch_rows = COMMAND_ROWS(ROWS);

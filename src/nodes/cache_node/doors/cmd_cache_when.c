@@ -1,9 +1,10 @@
 /* EXPIRETIME and PEXPIRETIME: when a key goes, in Unix time.
  *
- * A line has time that is left, counted from before its home counted it: what two lines make of that differs by the time that messages take. So a
- * line only says whether there is an expiry, in its turn behind earlier writes, and the key's home says when: the same to every node, as long as it
- * leads. The line has the last word where memory may not know the expiry yet (CACHE_WRITE_POLICY back), and where an older program may lead; without lines each node
- * says what its own clock makes of the expiry. */
+ * A line has time that is left, counted from before its home counted it: what two lines make of that differs by the
+ * time that messages take. So a line only says whether there is an expiry, in its turn behind earlier writes, and the
+ * key's home says when: the same to every node, as long as it leads. The line has the last word where memory may not
+ * know the expiry yet (CACHE_WRITE_POLICY back), and where an older program may lead; without lines each node says what
+ * its own clock makes of the expiry. */
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
@@ -51,7 +52,9 @@ void cache_when_ask(struct node *n, struct cache_join *j)
 }
 
 static const struct command ROWS[] = {
-    {"EXPIRETIME", 2, CMD_READ | CMD_ANY_KEY | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_when, "generic", "Returns when a key goes, in Unix seconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PEXPIRETIME", 2, CMD_READ | CMD_ANY_KEY | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_when, "generic", "Returns when a key goes, in Unix milliseconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"EXPIRETIME", 2, CMD_READ | CMD_ANY_KEY | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_when, "generic",
+     "Returns when a key goes, in Unix seconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"PEXPIRETIME", 2, CMD_READ | CMD_ANY_KEY | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_when, "generic",
+     "Returns when a key goes, in Unix milliseconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
 };
 const struct command_rows cmd_cache_when_rows = COMMAND_ROWS(ROWS);

@@ -1,8 +1,9 @@
-/* Values of more than LIMIT_VALUE_BYTES on their way into memory: part by part, each an entry of its group that changes no key. The command itself follows when all are in memory, with a
- * stand-in (docs/internals/large-values.md).
+/* Values of more than LIMIT_VALUE_BYTES on their way into memory: part by part, each an entry of its group that changes
+ * no key. The command itself follows when all are in memory, with a stand-in (docs/internals/large-values.md).
  *
- * Invariants: B1 a node has at most PARTS_AT_ONCE parts on their way, whoever sends them: entries of others wait for so many at most. B2 a part counts as held by its connection as a
- * whole, from its first byte on; none is begun with which all clients would hold more than half of CLIENT_MEMORY. */
+ * Invariants: B1 a node has at most PARTS_AT_ONCE parts on their way, whoever sends them: entries of others wait for so
+ * many at most. B2 a part counts as held by its connection as a whole, from its first byte on; none is begun with which
+ * all clients would hold more than half of CLIENT_MEMORY. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/peers.h"
@@ -15,16 +16,16 @@
 enum { PARTS_AT_ONCE = 4, LOOK_MS = 50 };
 
 struct large_in {
-    struct list link;        /* cache_doors.coming */
+    struct list link; /* cache_doors.coming */
     conn_id_t conn;
     uint32_t group, on_way;
     uint64_t on_way_bytes;
-    bool blocked;            /* its client is not read until there is room */
-    bool sent;               /* the command is on its way, and has the value */
+    bool blocked; /* its client is not read until there is room */
+    bool sent;    /* the command is on its way, and has the value */
     struct cache_stand_in value;
     uint64_t taken;
-    struct buf part;         /* what has come of the next one, ... */
-    uint64_t part_bytes;     /* ... and how long that will be; 0: it has not begun */
+    struct buf part;     /* what has come of the next one, ... */
+    uint64_t part_bytes; /* ... and how long that will be; 0: it has not begun */
     uint8_t word[CACHE_STAND_IN_BYTES];
     uint64_t waits_since_ms; /* for room among all clients; 0: it does not */
 };
@@ -36,7 +37,7 @@ static struct large_in *of_conn(const struct conn *c)
 
 static struct large_in *find(struct node *n, uint64_t number)
 {
-    list_each(it, &cache_doors(n)->coming) {
+    list_each (it, &cache_doors(n)->coming) {
         struct large_in *l = CONTAINER_OF(it, struct large_in, link);
         if (l->value.number == number) {
             return l;
@@ -85,8 +86,10 @@ static void blocked_go_on(struct node *n)
 static void say_error(const struct node *n, uint32_t group, struct answer a, struct buf *out)
 {
     struct reader in = reader_of(a.bytes);
-    if (a.kind == ANSWER_UNCERTAIN && group_leader_hint(n, &n->groups[group]) != 0 && members_linked(n) >= members_needed(n)) {
-        resp_error(out, "BUSY", "the disks take a value of this size too slowly: nothing was done, send it again later");
+    if (a.kind == ANSWER_UNCERTAIN && group_leader_hint(n, &n->groups[group]) != 0 &&
+        members_linked(n) >= members_needed(n)) {
+        resp_error(out, "BUSY",
+                   "the disks take a value of this size too slowly: nothing was done, send it again later");
     } else if (a.kind == ANSWER_UNCERTAIN) {
         route_no_leader(n, out);
     } else if (a.kind == ANSWER_REFUSED) {
@@ -187,7 +190,8 @@ static size_t take(struct node *n, struct conn *c, slice_t bytes)
 {
     struct large_in *l = of_conn(c);
     if (l->part_bytes == 0) {
-        uint64_t most = bound_of(n->opt.bounds, BOUND_VALUE_PART_BYTES), left = l->value.bytes - l->taken, next = left < most ? left : most;
+        uint64_t most = bound_of(n->opt.bounds, BOUND_VALUE_PART_BYTES), left = l->value.bytes - l->taken,
+                 next = left < most ? left : most;
         if (!has_room(n, l, next)) {
             return 0;
         }
@@ -241,11 +245,13 @@ const struct long_taker large_taker = {.wants = wants, .begin = begin, .take = t
 
 void large_in_timers(struct node *n)
 {
-    list_each_safe(it, &cache_doors(n)->coming) {
+    list_each_safe (it, &cache_doors(n)->coming) {
         struct large_in *l = CONTAINER_OF(it, struct large_in, link);
         if (l->waits_since_ms != 0 && n->now_ms >= l->waits_since_ms + n->opt.request_timeout_ms) {
             l->waits_since_ms = 0;
-            goes_on(n, l, SLICE_LIT("-BUSY clients of this node hold too much memory for a value of this size (CLIENT_MEMORY): nothing was done, send it again later\r\n"));
+            goes_on(n, l,
+                    SLICE_LIT("-BUSY clients of this node hold too much memory for a value of this size "
+                              "(CLIENT_MEMORY): nothing was done, send it again later\r\n"));
         }
     }
     blocked_go_on(n);
@@ -253,7 +259,7 @@ void large_in_timers(struct node *n)
 
 void large_in_free(struct cache_doors *d)
 {
-    list_each_safe(it, &d->coming) {
+    list_each_safe (it, &d->coming) {
         in_free(CONTAINER_OF(it, struct large_in, link));
     }
 }

@@ -1,7 +1,9 @@
-/* Answers with a value in parts, or with some of it: written as their client reads, from this node's replica or, where that has none, from the leader's.
+/* Answers with a value in parts, or with some of it: written as their client reads, from this node's replica or, where
+ * that has none, from the leader's.
  *
- * Invariants: B3 a client costs what it has not read, at most OUTPUT_BYTES and a part, however long the value is. B4 a value that is being read stays as it was. When no key has it any more
- * its holders here count it as held by their connections. */
+ * Invariants: B3 a client costs what it has not read, at most OUTPUT_BYTES and a part, however long the value is. B4 a
+ * value that is being read stays as it was. When no key has it any more its holders here count it as held by their
+ * connections. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
@@ -12,18 +14,19 @@
 enum { LOOK_MS = 1000 };
 
 struct large_out {
-    struct deferred answer;  /* the first: it is what the doors know of it */
-    struct list link;        /* cache_doors.leaving */
+    struct deferred answer; /* the first: it is what the doors know of it */
+    struct list link;       /* cache_doors.leaving */
     conn_id_t conn;
-    uint64_t slot, number;   /* a request finds it by that */
+    uint64_t slot, number; /* a request finds it by that */
     struct cache_extract left;
-    uint64_t from;           /* where it began */
+    uint64_t from;            /* where it began */
     struct cache_large *held; /* in this node's replica; NULL: not found there yet */
-    uint64_t counted;        /* of its bytes, as held by the connection */
-    bool begun;              /* some of the answer was written: now all of it must come */
+    uint64_t counted;         /* of its bytes, as held by the connection */
+    bool begun;               /* some of the answer was written: now all of it must come */
     /* Of an array that has such values, as MGET answers: */
-    struct buf before, behind; /* elements between this value and the one before; behind the last one. As the client gets them */
-    struct large_out *next;  /* the next value; NULL: this is the last */
+    struct buf before,
+        behind; /* elements between this value and the one before; behind the last one. As the client gets them */
+    struct large_out *next; /* the next value; NULL: this is the last */
 };
 
 static uint64_t held_by_client(const struct large_out *o)
@@ -100,9 +103,13 @@ static void fail(struct node *n, struct conn *c, struct large_out *o, slice_t er
 {
     if (!o->begun) {
         bool done = conn_slot(c, o->slot)->writes;
-        conn_reply(n, c, o->slot, done ? SLICE_LIT("-UNCERTAIN it was done, but the former value, which is the answer, could not be read any more\r\n") : error);
+        conn_reply(n, c, o->slot,
+                   done ? SLICE_LIT("-UNCERTAIN it was done, but the former value, which is the answer, could not be "
+                                    "read any more\r\n")
+                        : error);
     } else {
-        node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED), "closing client %s: the rest of a large value cannot be read: %.*s", c->remote, (int)error.len, (const char *)error.ptr);
+        node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED), "closing client %s: the rest of a large value cannot be read: %.*s",
+                 c->remote, (int)error.len, (const char *)error.ptr);
         conn_end(n, c);
     }
     for (struct large_out *next; o != NULL; o = next) {
@@ -114,7 +121,7 @@ static void fail(struct node *n, struct conn *c, struct large_out *o, slice_t er
 static void bytes_came(struct node *n, struct request *r, struct answer a)
 {
     struct large_out *o = NULL;
-    list_each(it, &cache_doors(n)->leaving) {
+    list_each (it, &cache_doors(n)->leaving) {
         o = CONTAINER_OF(it, struct large_out, link);
         if (o->number == r->arg) {
             break;
@@ -131,7 +138,9 @@ static void bytes_came(struct node *n, struct request *r, struct answer a)
     if (a.kind != ANSWER_RESULT) {
         fail(n, c, o, a.bytes);
     } else if (bytes.len == 0) {
-        fail(n, c, o, SLICE_LIT("-BUSY the value was replaced while it was read, and memory has no room for both: read it again\r\n"));
+        fail(n, c, o,
+             SLICE_LIT(
+                 "-BUSY the value was replaced while it was read, and memory has no room for both: read it again\r\n"));
     } else {
         write_bytes(n, c, o, bytes);
     }
@@ -170,10 +179,16 @@ static struct large_out *out_new(struct node *n, const struct conn *c, uint64_t 
     struct cache_doors *d = cache_doors(n);
     struct large_out *o = calloc(1, sizeof *o);
     syn_assert(o != NULL);
-    *o = (struct large_out){.answer = {.make = make, .forget = forget}, .conn = c->id, .slot = slot, .number = ++d->answers_begun, .left = *x, .from = x->from};
+    *o = (struct large_out){.answer = {.make = make, .forget = forget},
+                            .conn = c->id,
+                            .slot = slot,
+                            .number = ++d->answers_begun,
+                            .left = *x,
+                            .from = x->from};
     list_push_back(&d->leaving, &o->link);
     const struct node_group *g = &n->groups[cache_stand_in_group(&x->of)];
-    o->held = cache_machine(g) != NULL ? cache_sm_hold_large(cache_machine(g), &x->of) : NULL; /* before the key's next value */
+    o->held = cache_machine(g) != NULL ? cache_sm_hold_large(cache_machine(g), &x->of)
+                                       : NULL; /* before the key's next value */
     return o;
 }
 
@@ -190,7 +205,8 @@ void large_out_begin(struct node *n, struct conn *c, uint64_t slot, const struct
     struct buf head = {0};
     bool http = c->kind == DOOR_HTTP && http_value_head(n, conn_slot(c, slot), 0, &head);
     buf_fini(&head);
-    if ((c->kind != DOOR_RESP && !http) || conn_slot(c, slot)->silent || cache_stand_in_group(&x->of) >= n->opt.groups) {
+    if ((c->kind != DOOR_RESP && !http) || conn_slot(c, slot)->silent ||
+        cache_stand_in_group(&x->of) >= n->opt.groups) {
         refuse(n, c, slot);
         return;
     }
@@ -236,12 +252,15 @@ void large_out_array(struct node *n, struct conn *c, uint64_t slot, uint32_t cou
 
 void cache_say_large(struct buf *out)
 {
-    resp_error(out, "LIMIT", "the value has more than %d bytes: read it by GET, MGET or GETRANGE of its own, or GET /value/KEY by HTTP", LIMIT_VALUE_BYTES);
+    resp_error(
+        out, "LIMIT",
+        "the value has more than %d bytes: read it by GET, MGET or GETRANGE of its own, or GET /value/KEY by HTTP",
+        LIMIT_VALUE_BYTES);
 }
 
 void large_out_timers(struct node *n)
 {
-    list_each(it, &cache_doors(n)->leaving) {
+    list_each (it, &cache_doors(n)->leaving) {
         struct large_out *o = CONTAINER_OF(it, struct large_out, link);
         if (o->held != NULL && o->counted == 0 && cache_large_is_gone(o->held)) {
             o->counted = o->left.of.bytes;
@@ -253,7 +272,7 @@ void large_out_timers(struct node *n)
 
 void large_out_closed(struct node *n, const struct conn *c)
 {
-    list_each_safe(it, &cache_doors(n)->leaving) {
+    list_each_safe (it, &cache_doors(n)->leaving) {
         struct large_out *o = CONTAINER_OF(it, struct large_out, link);
         if (o->conn == c->id) {
             out_free(n, o);

@@ -1,6 +1,8 @@
-/* Commands for keys of any type whose key no string has: services that have other keys are asked (struct keys of service.h).
+/* Commands for keys of any type whose key no string has: services that have other keys are asked (struct keys of
+ * service.h).
  *
- * Each waits until what its client did to that name before is answered, so a pipeline sees its own commands in their order. */
+ * Each waits until what its client did to that name before is answered, so a pipeline sees its own commands in their
+ * order. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "utils/assert.h"
@@ -18,18 +20,18 @@ struct key_words {
 
 struct key_ask {
     struct key_call call;
-    struct list link;           /* cache_doors.key_asks, ... */
-    bool waits;                 /* ... for its turn; else it is asked */
-    uint64_t looked_at;         /* conn.first_slot when its turn had not come */
+    struct list link;            /* cache_doors.key_asks, ... */
+    bool waits;                  /* ... for its turn; else it is asked */
+    uint64_t looked_at;          /* conn.first_slot when its turn had not come */
     uint64_t again_ms, until_ms; /* key_call.again: not before, and not after */
     conn_id_t conn;
     uint64_t slot;
-    struct cache_join *join;    /* whose part `part` it is; NULL: it is the command */
+    struct cache_join *join; /* whose part `part` it is; NULL: it is the command */
     uint32_t part;
-    struct key_words *words;    /* owned */
-    struct buf absent;          /* what is answered when nobody has the key */
-    uint32_t asked;             /* services that do not have it */
-    request_done_fn strings;    /* RENAME and its like: how the strings' answer is answered */
+    struct key_words *words; /* owned */
+    struct buf absent;       /* what is answered when nobody has the key */
+    uint32_t asked;          /* services that do not have it */
+    request_done_fn strings; /* RENAME and its like: how the strings' answer is answered */
 };
 
 struct key_words *key_words_new(const slice_t *argv, uint32_t argc)
@@ -54,7 +56,7 @@ struct key_words *key_words_new(const slice_t *argv, uint32_t argc)
 
 const struct service *keys_beside_strings(const struct node *n, uint32_t i)
 {
-    services_each(s) {
+    services_each (s) {
         if ((*s)->keys == NULL || n->rules < (*s)->keys->rules) {
             continue;
         }
@@ -141,8 +143,11 @@ static void ask_next(struct node *n, struct key_ask *k)
 
 void key_string_gone(struct node *n, struct key_ask *k, slice_t reply)
 {
-    answer(n, k, reply.len > 0 && reply.ptr[0] == '-' ? SLICE_LIT("-UNCERTAIN the key has its new name, but a string may have it, too, and hide the key: DEL deletes the string first\r\n")
-                                                      : SLICE_LIT("+OK\r\n"));
+    answer(n, k,
+           reply.len > 0 && reply.ptr[0] == '-'
+               ? SLICE_LIT("-UNCERTAIN the key has its new name, but a string may have it, too, and hide the key: DEL "
+                           "deletes the string first\r\n")
+               : SLICE_LIT("+OK\r\n"));
 }
 
 static void look_again(struct node *n, struct key_call *call)
@@ -150,7 +155,9 @@ static void look_again(struct node *n, struct key_call *call)
     struct key_ask *k = CONTAINER_OF(call, struct key_ask, call);
     k->until_ms = k->until_ms != 0 ? k->until_ms : n->now_ms + n->opt.request_timeout_ms;
     if (n->now_ms >= k->until_ms) {
-        answer(n, k, SLICE_LIT("-BUSY somebody else renames or deletes this key, and its group has not heard of it yet: nothing was done, try again\r\n"));
+        answer(n, k,
+               SLICE_LIT("-BUSY somebody else renames or deletes this key, and its group has not heard of it yet: "
+                         "nothing was done, try again\r\n"));
         return;
     }
     k->waits = true;
@@ -237,7 +244,8 @@ static void look(struct node *n, struct key_ask *k)
     }
     if (only_new(k)) {
         ask_for_string(n, k, k->call.argv[2]);
-    } else if (is(k, "PERSIST") || (k->call.argc > 3 && changes(n, k))) { /* a string that refuses answers as if there were none */
+    } else if (is(k, "PERSIST") ||
+               (k->call.argc > 3 && changes(n, k))) { /* a string that refuses answers as if there were none */
         ask_for_string(n, k, k->call.key);
     } else {
         ask_next(n, k);
@@ -248,7 +256,11 @@ static struct key_ask *ask_new(struct node *n, struct key_words *take_words, con
 {
     struct key_ask *k = calloc(1, sizeof *k);
     syn_assert(k != NULL);
-    *k = (struct key_ask){.conn = conn, .slot = slot, .words = take_words, .call = {.argv = take_words->argv, .argc = take_words->argc, .done = answered, .again = look_again}};
+    *k = (struct key_ask){
+        .conn = conn,
+        .slot = slot,
+        .words = take_words,
+        .call = {.argv = take_words->argv, .argc = take_words->argc, .done = answered, .again = look_again}};
     k->call.key = take_words->argv[cache_op_is_object(take_words->argv[0]) ? 2 : 1];
     list_push_back(&cache_doors(n)->key_asks, &k->link);
     return k;
@@ -270,7 +282,8 @@ static void strings_answered(struct node *n, struct request *r, struct answer a)
     struct reader in = reader_of(a.bytes);
     reader_u64(&in), reader_u32(&in);
     slice_t reply = a.kind == ANSWER_RESULT ? reader_bytes(&in) : SLICE_NONE;
-    bool absent = is(k, "COPY") ? slice_eq(reply, SLICE_LIT(":0\r\n")) : reply.len >= sizeof no_key - 1 && memcmp(reply.ptr, no_key, sizeof no_key - 1) == 0;
+    bool absent = is(k, "COPY") ? slice_eq(reply, SLICE_LIT(":0\r\n"))
+                                : reply.len >= sizeof no_key - 1 && memcmp(reply.ptr, no_key, sizeof no_key - 1) == 0;
     if (!absent) {
         request_done_fn done = k->strings;
         ask_free(k);
@@ -293,7 +306,7 @@ void key_ask_behind(struct call *c, struct request *r, slice_t to)
 
 bool key_asks_wait(const struct node *n)
 {
-    list_each(it, &cache_doors(n)->key_asks) {
+    list_each (it, &cache_doors(n)->key_asks) {
         const struct key_ask *k = CONTAINER_OF(it, struct key_ask, link);
         const struct conn *c = k->waits ? conn_find(n, k->conn) : NULL;
         if (k->waits && n->now_ms >= k->again_ms && (c == NULL || k->looked_at != c->first_slot + 1)) {
@@ -305,7 +318,7 @@ bool key_asks_wait(const struct node *n)
 
 void key_asks_turn(struct node *n)
 {
-    list_each_safe(it, &cache_doors(n)->key_asks) {
+    list_each_safe (it, &cache_doors(n)->key_asks) {
         struct key_ask *k = CONTAINER_OF(it, struct key_ask, link);
         if (k->waits) {
             look(n, k);

@@ -1,8 +1,9 @@
-/* Scripts that a client sends without waiting for the answers: those that have come one behind the other by the end of a turn are one request and one entry, done in their order
- * (machine/cache_sm_scripts.c). What comes meanwhile is the next one.
+/* Scripts that a client sends without waiting for the answers: those that have come one behind the other by the end of
+ * a turn are one request and one entry, done in their order (machine/cache_sm_scripts.c). What comes meanwhile is the
+ * next one.
  *
- * A script may touch what any other command of its client is about, so nothing else is on its way with them: who sends another command behind them waits for their answers
- * (conn.joining). */
+ * A script may touch what any other command of its client is about, so nothing else is on its way with them: who sends
+ * another command behind them waits for their answers (conn.joining). */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/cache_node/transacts.h"
@@ -10,16 +11,20 @@
 
 #include <stdlib.h>
 
-enum { RUN_BYTES = 256 * 1024 /* unless the first has more */, HEAD_BYTES = 1 + 3 * 8, OPS_AT = HEAD_BYTES + 1 + 8 + 4 };
+enum {
+    RUN_BYTES = 256 * 1024 /* unless the first has more */,
+    HEAD_BYTES = 1 + 3 * 8,
+    OPS_AT = HEAD_BYTES + 1 + 8 + 4
+};
 
 struct script_run {
-    struct list link;       /* cache_doors.script_runs, until it leaves */
+    struct list link; /* cache_doors.script_runs, until it leaves */
     conn_id_t conn;
-    uint64_t slot;          /* of the first; the others follow */
+    uint64_t slot; /* of the first; the others follow */
     uint32_t group, n, flags;
-    bool tracks;            /* its client wants to hear of what they read */
-    struct buf one;         /* the first, as an entry of its own */
-    struct buf all;         /* all of them, when there are more, or they are tracked */
+    bool tracks;    /* its client wants to hear of what they read */
+    struct buf one; /* the first, as an entry of its own */
+    struct buf all; /* all of them, when there are more, or they are tracked */
 };
 
 static void run_free(struct script_run *s)
@@ -53,7 +58,8 @@ static struct script_run *run_begin(struct call *c, uint32_t group)
 {
     struct script_run *s = calloc(1, sizeof *s);
     syn_assert(s != NULL);
-    *s = (struct script_run){.conn = c->conn->id, .slot = c->slot, .group = group, .flags = c->cmd->flags, .tracks = track_wants(c->conn)};
+    *s = (struct script_run){
+        .conn = c->conn->id, .slot = c->slot, .group = group, .flags = c->cmd->flags, .tracks = track_wants(c->conn)};
     list_push_back(&cache_doors(c->n)->script_runs, &s->link);
     cache_conn(c->conn)->scripts = s;
     return s;
@@ -67,7 +73,8 @@ static void put_atomic(const struct node *n, const struct cache_script *script, 
     cache_put_script(out, script);
 }
 
-/* Alone it is an entry as it ever was, unless its client is to hear of its keys: the answer to several says at which entry they were read. */
+/* Alone it is an entry as it ever was, unless its client is to hear of its keys: the answer to several says at which
+ * entry they were read. */
 static void run_add(const struct node *n, struct script_run *s, const struct cache_script *script)
 {
     if (s->n++ == 0 && !s->tracks) {
@@ -89,8 +96,11 @@ static void run_add(const struct node *n, struct script_run *s, const struct cac
 void script_pipeline(struct call *c, uint32_t group, const struct cache_script *script)
 {
     struct script_run *s = c->conn->joining ? cache_conn(c->conn)->scripts : NULL;
-    bool next = s != NULL && c->slot == s->slot + s->n; /* else a command between them was refused at once, and has its place there */
-    bool joins = next && (s->group == group || script->n_keys == 0) && s->flags == c->cmd->flags && s->tracks == track_wants(c->conn) && s->one.len + s->all.len + script_bytes(script) <= RUN_BYTES;
+    bool next =
+        s != NULL &&
+        c->slot == s->slot + s->n; /* else a command between them was refused at once, and has its place there */
+    bool joins = next && (s->group == group || script->n_keys == 0) && s->flags == c->cmd->flags &&
+                 s->tracks == track_wants(c->conn) && s->one.len + s->all.len + script_bytes(script) <= RUN_BYTES;
     if (!joins && !call_alone(c)) {
         return;
     }

@@ -1,4 +1,5 @@
-/* Texts of scripts by the SHA-1 that EVALSHA names them with: this node's own, as a Redis has its own. A client that another node does not understand sends the text again.
+/* Texts of scripts by the SHA-1 that EVALSHA names them with: this node's own, as a Redis has its own. A client that
+ * another node does not understand sends the text again.
  *
  * There are at most TEXTS_MAX of them, with TEXTS_BYTES; beyond, the one that was not used for longest goes. */
 #include "nodes/cache_node/doors/scripts_door.h"

@@ -20,18 +20,27 @@ struct script_text {
     uint32_t len;
     uint8_t text[];
 };
-struct script_texts { struct map by_sha; struct list all; uint64_t bytes; };
+struct script_texts {
+    struct map by_sha;
+    struct list all;
+    uint64_t bytes;
+};
 void script_texts_init(struct script_texts *t);
 void script_texts_fini(struct script_texts *t);
 void script_texts_clear(struct script_texts *t);
-struct script_text *script_texts_find(struct script_texts *t, slice_t sha); /* in any case; NULL: it was not sent to this node, or is forgotten */
+struct script_text *
+script_texts_find(struct script_texts *t,
+                  slice_t sha); /* in any case; NULL: it was not sent to this node, or is forgotten */
 struct script_text *script_texts_add(struct script_texts *t, slice_t text);
 void script_sha(slice_t text, char out[SCRIPT_SHA_BYTES + 1]);
 
 /* known_scripts.c */
-struct script_words { const slice_t *keys, *args; uint32_t n_keys, n_args; };
-const struct known_script *known_script_of(slice_t text);                   /* NULL: it is none */
-const struct known_script *known_script_by_sha(slice_t sha);                /* of the text that the library sends */
+struct script_words {
+    const slice_t *keys, *args;
+    uint32_t n_keys, n_args;
+};
+const struct known_script *known_script_of(slice_t text);    /* NULL: it is none */
+const struct known_script *known_script_by_sha(slice_t sha); /* of the text that the library sends */
 /* True: the call is answered, or will be. False: it is to run as any other script does. */
 bool known_script_run(struct call *c, const struct known_script *k, const struct script_words *w);
 

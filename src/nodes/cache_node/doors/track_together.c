@@ -1,5 +1,6 @@
-/* CLIENT TRACKING of keys that a client has read in a transaction or a script. The group's memory was asked there, whatever lines have, so this node may have no line of them, whose end
- * would tell the client. It gets one now. What is newer than what the client has seen is pushed at once.
+/* CLIENT TRACKING of keys that a client has read in a transaction or a script. The group's memory was asked there,
+ * whatever lines have, so this node may have no line of them, whose end would tell the client. It gets one now. What is
+ * newer than what the client has seen is pushed at once.
  *
  * Scripts read among the keys that they are given: their client is told of all of these. */
 #include "nodes/cache_node/doors/cache_door.h"
@@ -39,8 +40,10 @@ void track_together(struct node *n, struct conn *c, slice_t ops, uint64_t index)
     while (r.ok && reader_left(&r) > 0 && cache_conn(c)->tracking) {
         slice_t key = reader_bytes(&r), op = reader_bytes(&r);
         uint8_t first = op.len > 0 ? op.ptr[0] : 0;
-        script = first == CACHE_NAMED ? script : first == CACHE_SEVERAL && op.len > 1 && op.ptr[1] == CACHE_MULTI_SCRIPT;
-        if (r.ok && (script || (first != CACHE_NAMED && first != CACHE_SEVERAL && first != CACHE_STILL && op.len > 0 && cache_op_reads(op)))) {
+        script =
+            first == CACHE_NAMED ? script : first == CACHE_SEVERAL && op.len > 1 && op.ptr[1] == CACHE_MULTI_SCRIPT;
+        if (r.ok && (script || (first != CACHE_NAMED && first != CACHE_SEVERAL && first != CACHE_STILL && op.len > 0 &&
+                                cache_op_reads(op)))) {
             track(n, c, key, index);
         }
     }

@@ -1,8 +1,18 @@
-/* What a transaction does to keys (CACHE_MULTI_ALL): one op after the other, all of them or none. Whether there is room, also for the answers, is looked at before the first. */
+/* What a transaction does to keys (CACHE_MULTI_ALL): one op after the other, all of them or none. Whether there is
+ * room, also for the answers, is looked at before the first. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-enum { HEAD_BYTES = 1 + 3 * 8, STILL_BYTES = 1 + 8 + 1, ITEM_MORE_BYTES = 256 /* expiry, guard, what the table has of it */ };
-enum { ANSWERS_BYTES = LIMIT_FRAME_BYTES / 4 * 3 /* of values; errors and other services have the rest */, ANSWER_MORE_BYTES = 16, PLACES = 4096, REACHED_PLACES = 512 };
+enum {
+    HEAD_BYTES = 1 + 3 * 8,
+    STILL_BYTES = 1 + 8 + 1,
+    ITEM_MORE_BYTES = 256 /* expiry, guard, what the table has of it */
+};
+enum {
+    ANSWERS_BYTES = LIMIT_FRAME_BYTES / 4 * 3 /* of values; errors and other services have the rest */,
+    ANSWER_MORE_BYTES = 16,
+    PLACES = 4096,
+    REACHED_PLACES = 512
+};
 enum { PASSED_BYTES = 64 * 1024 * 1024 /* of values: nobody else is served meanwhile, on any replica */ };
 
 static uint8_t first_of(slice_t op)
@@ -19,10 +29,15 @@ static struct reader several(slice_t op)
 bool all_op_valid(const struct cache_sm *m, slice_t op)
 {
     switch (first_of(op)) {
-    case CACHE_STILL: return op.len == STILL_BYTES;
-    case CACHE_NAMED: return op.len == 1;
-    case CACHE_SEVERAL: return op.len > 1 && op.ptr[1] != CACHE_MULTI_ALL && op.ptr[1] != CACHE_MULTI_SCRIPTS && multi_valid(m, several(op));
-    default: return cache_op_valid(op);
+    case CACHE_STILL:
+        return op.len == STILL_BYTES;
+    case CACHE_NAMED:
+        return op.len == 1;
+    case CACHE_SEVERAL:
+        return op.len > 1 && op.ptr[1] != CACHE_MULTI_ALL && op.ptr[1] != CACHE_MULTI_SCRIPTS &&
+               multi_valid(m, several(op));
+    default:
+        return cache_op_valid(op);
     }
 }
 
@@ -34,7 +49,8 @@ static bool has_changed(struct cache_sm *m, const struct batch_op *o)
     const struct cell *c = sm_cell(m, o->key);
     uint8_t was = reader_u8(&r);
     bool existed = was & CACHE_WAS_THERE, exists = c != NULL && cell_lives(c, m->now_ms);
-    return existed != exists || (exists || was & CACHE_WAS_OWNED ? sm_version(m, o->key, c) > index : sm_changed_after(m, o->key, index));
+    return existed != exists ||
+           (exists || was & CACHE_WAS_OWNED ? sm_version(m, o->key, c) > index : sm_changed_after(m, o->key, index));
 }
 
 static bool is_fenced(const struct cache_sm *m, const struct batch_op *o)
@@ -49,9 +65,14 @@ static uint64_t growth(const struct batch_op *o)
 {
     switch (first_of(o->op)) {
     case CACHE_STILL:
-    case CACHE_NAMED: return 0;
-    case CACHE_SEVERAL: return o->op.len + (o->op.ptr[1] == CACHE_MULTI_COPY || o->op.ptr[1] == CACHE_MULTI_COPY_REPLACE ? LIMIT_VALUE_BYTES : ITEM_MORE_BYTES);
-    default: break;
+    case CACHE_NAMED:
+        return 0;
+    case CACHE_SEVERAL:
+        return o->op.len + (o->op.ptr[1] == CACHE_MULTI_COPY || o->op.ptr[1] == CACHE_MULTI_COPY_REPLACE
+                                ? LIMIT_VALUE_BYTES
+                                : ITEM_MORE_BYTES);
+    default:
+        break;
     }
     size_t value = cache_op_growth(o->op);
     return value > 0 ? value + o->key.len + ITEM_MORE_BYTES : 0;
@@ -68,9 +89,13 @@ static bool moves_values(struct reader r, const struct multi *x)
 }
 
 /* How long the value of a key may be after what came before in the transaction. */
-struct reached { slice_t key; size_t bytes; };
+struct reached {
+    slice_t key;
+    size_t bytes;
+};
 
-/* The same where no value leaves its key: what a key had, or was given before, is there already. A thousand SETBITs of one bitmap need it once. */
+/* The same where no value leaves its key: what a key had, or was given before, is there already. A thousand SETBITs of
+ * one bitmap need it once. */
 static uint64_t more(const struct cache_sm *m, struct reached *places, const struct batch_op *o)
 {
     uint64_t most = growth(o);
@@ -99,8 +124,13 @@ static bool has_room_for_all(struct cache_sm *m, struct reader r, const struct m
     return bytes == 0 || sm_has_room(m, 0, bytes);
 }
 
-/* How long values may have become by now, by hash of their keys. Keys that share a place are thought to be as long as the longest. */
-struct lengths { const struct cache_sm *m; uint32_t longest[PLACES]; bool scripted[PLACES]; /* a script may have made it as long as values get */ };
+/* How long values may have become by now, by hash of their keys. Keys that share a place are thought to be as long as
+ * the longest. */
+struct lengths {
+    const struct cache_sm *m;
+    uint32_t longest[PLACES];
+    bool scripted[PLACES]; /* a script may have made it as long as values get */
+};
 
 static uint32_t *longest(struct lengths *l, slice_t key)
 {
@@ -114,7 +144,8 @@ static size_t length(struct lengths *l, slice_t key)
     return now > then ? now : then;
 }
 
-/* What the op looks through, or copies. INCRBYFLOAT takes long for each digit, but what has more than these is no number. */
+/* What the op looks through, or copies. INCRBYFLOAT takes long for each digit, but what has more than these is no
+ * number. */
 static uint64_t passes(struct lengths *l, const struct batch_op *o, size_t before)
 {
     if (!l->scripted[grave_hash(o->key) % PLACES]) {
@@ -133,7 +164,8 @@ static uint64_t several_leave(struct lengths *l, slice_t op)
     bool ok = get_multi(&r, &x);
     size_t before = 0;
     uint64_t passed = 0;
-    for (uint32_t i = 0; ok && x.kind == CACHE_MULTI_SCRIPT && i < x.n && next_op(&r, &o); i++) { /* its own work is bounded */
+    for (uint32_t i = 0; ok && x.kind == CACHE_MULTI_SCRIPT && i < x.n && next_op(&r, &o);
+         i++) { /* its own work is bounded */
         l->scripted[grave_hash(o.key) % PLACES] = true;
     }
     ok = ok && x.kind != CACHE_MULTI_SCRIPT;
@@ -171,7 +203,8 @@ enum cache_stands cache_sm_stands(struct cache_sm *m, uint64_t now_ms, slice_t e
     struct reader r = reader_of(entry);
     struct multi x;
     struct batch_op o;
-    bool atomic = reader_take(&r, HEAD_BYTES).len == HEAD_BYTES && entry.ptr[0] == CACHE_ENTRY_ATOMIC && multi_valid(m, r);
+    bool atomic =
+        reader_take(&r, HEAD_BYTES).len == HEAD_BYTES && entry.ptr[0] == CACHE_ENTRY_ATOMIC && multi_valid(m, r);
     if (!atomic || !get_multi(&r, &x) || x.kind != CACHE_MULTI_ALL) {
         return CACHE_IS_NONE;
     }

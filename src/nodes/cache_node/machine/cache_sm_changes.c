@@ -1,5 +1,6 @@
-/* When keys last changed, by a hash that a few may share: for a WATCH of a key that is not there. The version of an absent key says less: after FLUSHALL, and when many keys were
- * deleted, all absent keys have a new one (cache_sm_graves.c).
+/* When keys last changed, by a hash that a few may share: for a WATCH of a key that is not there. The version of an
+ * absent key says less: after FLUSHALL, and when many keys were deleted, all absent keys have a new one
+ * (cache_sm_graves.c).
  *
  * From RULES_CHANGES on. What changed before is taken for a change of all keys. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"

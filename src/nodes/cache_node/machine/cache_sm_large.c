@@ -1,7 +1,9 @@
 /* Values in parts, in the cache's memory (cache_large.h; docs/internals/large-values.md).
  *
- * Invariants: G1 a value is in one list: `kept` while keys have it, `coming` before the first, `left` after the last. G2 what no key has goes BOUND_VALUE_IDLE_MS after it was last
- * touched, by log time. Where room is wanted, what has left goes at once, the oldest first; what is still coming stays. G3 no part changes: who holds a value can read it on any thread's time. */
+ * Invariants: G1 a value is in one list: `kept` while keys have it, `coming` before the first, `left` after the last.
+ * G2 what no key has goes BOUND_VALUE_IDLE_MS after it was last touched, by log time. Where room is wanted, what has
+ * left goes at once, the oldest first; what is still coming stays. G3 no part changes: who holds a value can read it on
+ * any thread's time. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
@@ -13,21 +15,27 @@
 enum { PART_COST = 64, PARTS_MAX = 64 * 1024 };
 enum where { KEPT, COMING, LEFT };
 
-struct part { uint32_t len; uint8_t bytes[]; };
-struct placed_part { uint64_t at, index /* of its entry */; struct part *part; };
+struct part {
+    uint32_t len;
+    uint8_t bytes[];
+};
+struct placed_part {
+    uint64_t at, index /* of its entry */;
+    struct part *part;
+};
 
 struct cache_large {
     struct map_node by_id;
     struct list link;
-    struct cache_stand_in id;    /* bytes: as many as have come */
+    struct cache_stand_in id; /* bytes: as many as have come */
     enum where where;
-    uint64_t keys;               /* that have it */
-    uint64_t due_ms;             /* while none has: then it goes */
-    struct placed_part *parts;   /* by their places */
+    uint64_t keys;             /* that have it */
+    uint64_t due_ms;           /* while none has: then it goes */
+    struct placed_part *parts; /* by their places */
     uint32_t n, cap;
-    atomic_uint holders;         /* memory, a snapshot, readers */
+    atomic_uint holders; /* memory, a snapshot, readers */
     atomic_bool gone;
-    struct cache_large *next;    /* among those that are to be freed */
+    struct cache_large *next; /* among those that are to be freed */
 };
 
 static uint64_t id_hash(const struct cache_sm *m, const struct cache_stand_in *id)
@@ -136,7 +144,10 @@ void cache_put_part(struct buf *out, uint64_t number, uint64_t at, slice_t bytes
     buf_put_bytes(out, bytes);
 }
 
-struct part_ask { uint64_t number, at; slice_t bytes; };
+struct part_ask {
+    uint64_t number, at;
+    slice_t bytes;
+};
 
 static bool get_part(struct reader r, struct part_ask *a)
 {
@@ -247,7 +258,8 @@ void sm_large_taken(struct cache_sm *m, slice_t value)
     bool ok = cache_get_stand_in(value, &s);
     syn_assert(ok);
     struct cache_large *l = find(m, &s);
-    bool follows = l == NULL && m->restore.head && !m->restore.done; /* a key that changed during the snapshot may stand before it */
+    bool follows = l == NULL && m->restore.head &&
+                   !m->restore.done; /* a key that changed during the snapshot may stand before it */
     syn_assert(l != NULL || follows);
     l = follows ? make(m, &s, KEPT) : l;
     if (l->where != KEPT) {
@@ -339,7 +351,7 @@ uint64_t cache_sm_idle_larges(const struct cache_sm *m)
 {
     uint64_t n = 0;
     for (enum where w = COMING; w <= LEFT; w++) {
-        list_each(it, &m->larges.lists[w]) {
+        list_each (it, &m->larges.lists[w]) {
             n++;
         }
     }
@@ -353,7 +365,7 @@ void sm_larges_cut_begin(struct cache_sm *m)
     struct larges_cut *s = &m->snap.larges;
     *s = (struct larges_cut){.index = m->index, .all = m->larges.n > 0 ? malloc(m->larges.n * sizeof *s->all) : NULL};
     for (enum where w = KEPT; w <= LEFT; w++) {
-        list_each(it, &m->larges.lists[w]) {
+        list_each (it, &m->larges.lists[w]) {
             struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
             syn_assert(s->all != NULL);
             atomic_fetch_add(&l->holders, 1);
@@ -438,7 +450,8 @@ bool sm_part_restore(struct cache_sm *m, struct reader *r)
     uint64_t at = reader_u64(r);
     slice_t bytes = reader_bytes(r);
     struct cache_large *l = m->restore.large;
-    if (!reader_done(r) || l == NULL || l->n == PARTS_MAX || bytes.len == 0 || bytes.len > LIMIT_VALUE_BYTES || at > LIMIT_LARGE_BYTES - bytes.len) {
+    if (!reader_done(r) || l == NULL || l->n == PARTS_MAX || bytes.len == 0 || bytes.len > LIMIT_VALUE_BYTES ||
+        at > LIMIT_LARGE_BYTES - bytes.len) {
         return false;
     }
     uint32_t had = l->n;
@@ -448,7 +461,7 @@ bool sm_part_restore(struct cache_sm *m, struct reader *r)
 
 bool sm_larges_restored(const struct cache_sm *m)
 {
-    list_each(it, &m->larges.lists[KEPT]) {
+    list_each (it, &m->larges.lists[KEPT]) {
         const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
         if (l->keys == 0 || !is_whole(l)) {
             return false;
@@ -484,7 +497,7 @@ void sm_larges_check(const struct cache_sm *m, uint64_t keys)
     uint64_t n = 0, bytes = 0, had = 0;
     for (enum where w = KEPT; w <= LEFT; w++) {
         uint64_t due_ms = 0;
-        list_each(it, &m->larges.lists[w]) {
+        list_each (it, &m->larges.lists[w]) {
             const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
             syn_assert(l->where == w && (l->keys > 0) == (w == KEPT) && l->due_ms >= due_ms); /* G1, G2 */
             due_ms = l->due_ms;

@@ -1,4 +1,5 @@
-/* A script on keys (CACHE_MULTI_SCRIPT): what redis.call does to them. Every replica runs it, when its entry is applied (docs/internals/scripts.md).
+/* A script on keys (CACHE_MULTI_SCRIPT): what redis.call does to them. Every replica runs it, when its entry is applied
+ * (docs/internals/scripts.md).
  *
  * Nothing is read or written but the keys that were named with the script: copies of those alone were called back. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
@@ -16,28 +17,44 @@
 #include <stdlib.h>
 #include <strings.h>
 
-enum { KEYED = 1, READS_ONLY = 2, HAS_USER = 4, FLAGS = 7, WORDS_MAX = 1024, FEW_WORDS = 16, WORK_KEY = 100, WORK_OTHER = 3000 };
+enum {
+    KEYED = 1,
+    READS_ONLY = 2,
+    HAS_USER = 4,
+    FLAGS = 7,
+    WORDS_MAX = 1024,
+    FEW_WORDS = 16,
+    WORK_KEY = 100,
+    WORK_OTHER = 3000
+};
 enum { BEYOND_BYTES = 16 * 1024 * 1024 };
 
 /* What follows the first key of the entry. */
-struct script_op { uint8_t flags; slice_t prefix, text, denied; struct reader args; uint32_t n_args; uint64_t user; };
+struct script_op {
+    uint8_t flags;
+    slice_t prefix, text, denied;
+    struct reader args;
+    uint32_t n_args;
+    uint64_t user;
+};
 
 struct script_run {
     struct cache_sm *m;
     const struct multi *x;
     const struct script_op *op;
-    const slice_t *keys;         /* as the script has them; in the entry the prefix stands before each */
+    const slice_t *keys; /* as the script has them; in the entry the prefix stands before each */
     uint32_t n_keys;
     uint32_t *places, last_place; /* of keys, by hash: their numbers from 1 on */
-    struct buf code;             /* of the op that is run */
-    bool full;                   /* there was no room when it began: it writes nothing that needs any */
+    struct buf code;              /* of the op that is run */
+    bool full;                    /* there was no room when it began: it writes nothing that needs any */
     bool changed;
 };
 
 void cache_put_script(struct buf *out, const struct cache_script *s)
 {
     struct buf op = {0};
-    buf_put_u8(&op, (uint8_t)((s->n_keys > 0 ? KEYED : 0) | (s->reads_only ? READS_ONLY : 0) | (s->user ? HAS_USER : 0)));
+    buf_put_u8(&op,
+               (uint8_t)((s->n_keys > 0 ? KEYED : 0) | (s->reads_only ? READS_ONLY : 0) | (s->user ? HAS_USER : 0)));
     if (s->user != 0) {
         buf_put_u64(&op, s->user);
     }
@@ -125,7 +142,9 @@ static bool stored_key(const struct script_run *s, slice_t *key, struct buf *rep
         *key = slice_of(s->keys[found - 1].ptr - before, s->keys[found - 1].len + before);
         return true;
     }
-    resp_error(reply, "ERR", "Script attempted to access a key that is not among its KEYS: name all keys that it reads or writes when you call it");
+    resp_error(reply, "ERR",
+               "Script attempted to access a key that is not among its KEYS: name all keys that it reads or writes "
+               "when you call it");
     return false;
 }
 
@@ -145,7 +164,8 @@ static void wrong_number(struct buf *reply)
     resp_error(reply, "ERR", "Wrong number of args calling Redis command from script");
 }
 
-/* Whatever a command looks through or copies beyond its own words. For the digest a write has the old value looked through, too. */
+/* Whatever a command looks through or copies beyond its own words. For the digest a write has the old value looked
+ * through, too. */
 static void count_work(struct script_run *s, slice_t key, enum cache_access access)
 {
     const struct cell *c = sm_cell(s->m, key);
@@ -161,7 +181,8 @@ static void run_one(struct script_run *s, const slice_t *argv, uint32_t argc, st
     size_t at = reply->len;
     buf_clear(&s->code);
     if (!cache_op_encode(argv, argc, &s->code, &access, reply)) {
-        if (access == CACHE_WRITES && s->op->flags & READS_ONLY) { /* that comes first, whatever else is wrong with it */
+        if (access == CACHE_WRITES &&
+            s->op->flags & READS_ONLY) { /* that comes first, whatever else is wrong with it */
             reply->len = at;
             may_write(s, false, reply);
         } else if (reply->len - at >= sizeof arity && memcmp(reply->ptr + at, arity, sizeof arity - 1) == 0) {
@@ -176,11 +197,13 @@ static void run_one(struct script_run *s, const slice_t *argv, uint32_t argc, st
 }
 
 /* The commands that are one step over several keys here, too. */
-static void run_multi(struct script_run *s, enum cache_multi kind, const slice_t *argv, uint32_t argc, struct buf *reply)
+static void run_multi(struct script_run *s, enum cache_multi kind, const slice_t *argv, uint32_t argc,
+                      struct buf *reply)
 {
     struct buf body = {0};
     enum cache_access access;
-    bool sets = kind == CACHE_MULTI_MSETNX, ok = may_write(s, sets || kind == CACHE_MULTI_COPY || kind == CACHE_MULTI_COPY_REPLACE, reply);
+    bool sets = kind == CACHE_MULTI_MSETNX,
+         ok = may_write(s, sets || kind == CACHE_MULTI_COPY || kind == CACHE_MULTI_COPY_REPLACE, reply);
     buf_put_u8(&body, (uint8_t)kind);
     buf_put_u64(&body, s->x->wall_ms);
     buf_put_u32(&body, sets ? argc / 2 : 2);
@@ -274,7 +297,8 @@ static void run_ping(struct script_run *s, const slice_t *argv, uint32_t argc, s
     }
 }
 
-/* Commands that are no op of one key. last: the last word that is a key, counted from the end when it is below 0; 0: there are none. */
+/* Commands that are no op of one key. last: the last word that is a key, counted from the end when it is below 0; 0:
+ * there are none. */
 static const struct script_command {
     const char *name;
     uint32_t argc_min, argc_max, step;
@@ -282,11 +306,19 @@ static const struct script_command {
     enum cache_multi multi;
     void (*run)(struct script_run *s, const slice_t *argv, uint32_t argc, struct buf *reply);
 } COMMANDS[] = {
-    {"DEL", 2, WORDS_MAX, 1, -1, 0, run_sum}, {"UNLINK", 2, WORDS_MAX, 1, -1, 0, run_sum}, {"EXISTS", 2, WORDS_MAX, 1, -1, 0, run_sum},
-    {"TOUCH", 2, WORDS_MAX, 1, -1, 0, run_sum}, {"MGET", 2, WORDS_MAX, 1, -1, 0, run_mget}, {"MSET", 3, WORDS_MAX, 2, -2, 0, run_mset},
-    {"MSETNX", 3, WORDS_MAX, 2, -2, CACHE_MULTI_MSETNX, NULL}, {"RENAME", 3, 3, 1, 2, CACHE_MULTI_RENAME, NULL},
-    {"RENAMENX", 3, 3, 1, 2, CACHE_MULTI_RENAMENX, NULL}, {"COPY", 3, WORDS_MAX, 1, 2, CACHE_MULTI_COPY, NULL},
-    {"TIME", 1, 1, 1, 0, 0, run_time}, {"PING", 1, 2, 1, 0, 0, run_ping}, {"ECHO", 2, 2, 1, 0, 0, run_ping},
+    {"DEL", 2, WORDS_MAX, 1, -1, 0, run_sum},
+    {"UNLINK", 2, WORDS_MAX, 1, -1, 0, run_sum},
+    {"EXISTS", 2, WORDS_MAX, 1, -1, 0, run_sum},
+    {"TOUCH", 2, WORDS_MAX, 1, -1, 0, run_sum},
+    {"MGET", 2, WORDS_MAX, 1, -1, 0, run_mget},
+    {"MSET", 3, WORDS_MAX, 2, -2, 0, run_mset},
+    {"MSETNX", 3, WORDS_MAX, 2, -2, CACHE_MULTI_MSETNX, NULL},
+    {"RENAME", 3, 3, 1, 2, CACHE_MULTI_RENAME, NULL},
+    {"RENAMENX", 3, 3, 1, 2, CACHE_MULTI_RENAMENX, NULL},
+    {"COPY", 3, WORDS_MAX, 1, 2, CACHE_MULTI_COPY, NULL},
+    {"TIME", 1, 1, 1, 0, 0, run_time},
+    {"PING", 1, 2, 1, 0, 0, run_ping},
+    {"ECHO", 2, 2, 1, 0, 0, run_ping},
 };
 
 static const struct script_command *find(slice_t name)
@@ -327,13 +359,15 @@ static bool takes(const struct script_command *c, uint32_t argc, struct buf *rep
         return false;
     }
     if (c->step == 2 && argc % 2 == 0) {
-        resp_error(reply, "ERR", "wrong number of arguments for '%s' command", c->multi == CACHE_MULTI_MSETNX ? "msetnx" : "mset");
+        resp_error(reply, "ERR", "wrong number of arguments for '%s' command",
+                   c->multi == CACHE_MULTI_MSETNX ? "msetnx" : "mset");
         return false;
     }
     return true;
 }
 
-/* Returns what COPY is to do; 0: something else, and the reply says why. Keys of another database cannot be among those of the script. */
+/* Returns what COPY is to do; 0: something else, and the reply says why. Keys of another database cannot be among those
+ * of the script. */
 static enum cache_multi copy_options(const struct script_run *s, const slice_t *argv, uint32_t argc, struct buf *reply)
 {
     enum cache_multi copy = may_write(s, false, reply) ? CACHE_MULTI_COPY : 0;
@@ -350,14 +384,18 @@ static enum cache_multi copy_options(const struct script_run *s, const slice_t *
             }
             i++;
         } else {
-            resp_error(reply, "ERR", !database ? "syntax error" : number_parse(argv[i + 1], &number) ? "DB index is out of range" : "value is not an integer or out of range");
+            resp_error(reply, "ERR",
+                       !database                            ? "syntax error"
+                       : number_parse(argv[i + 1], &number) ? "DB index is out of range"
+                                                            : "value is not an integer or out of range");
             return 0;
         }
     }
     return copy;
 }
 
-static void run_several(struct script_run *s, const struct script_command *c, slice_t *argv, uint32_t argc, struct buf *reply)
+static void run_several(struct script_run *s, const struct script_command *c, slice_t *argv, uint32_t argc,
+                        struct buf *reply)
 {
     uint32_t last = c->last < 0 ? argc - (uint32_t)-c->last : (uint32_t)c->last;
     bool ok = takes(c, argc, reply);
@@ -373,11 +411,15 @@ static void run_several(struct script_run *s, const struct script_command *c, sl
     }
 }
 
-/* Redis has them, or this cluster does, but they are about more than a group's state, or about a connection. Whoever changes this list changes what scripts are answered. */
+/* Redis has them, or this cluster does, but they are about more than a group's state, or about a connection. Whoever
+ * changes this list changes what scripts are answered. */
 static const char *why_not(slice_t name)
 {
-    static const char *const whole[] = {"SCAN", "KEYS", "RANDOMKEY", "DBSIZE", "FLUSHALL", "FLUSHDB", "SWAPDB", "LCS", "EXPIRETIME", "PEXPIRETIME", "MEMORY", "INFO", "CONFIG", "CLIENT", "CLUSTER", "SELECT",
-                                        "MULTI", "EXEC", "WATCH", "UNWATCH", "DISCARD", "EVAL", "EVALSHA", "EVAL_RO", "EVALSHA_RO", "SCRIPT", "SUBSCRIBE", "PUBLISH", "AUTH", "HELLO", "MONITOR", "RESET", "QUIT"};
+    static const char *const whole[] = {
+        "SCAN",        "KEYS",    "RANDOMKEY", "DBSIZE",  "FLUSHALL", "FLUSHDB", "SWAPDB",     "LCS",    "EXPIRETIME",
+        "PEXPIRETIME", "MEMORY",  "INFO",      "CONFIG",  "CLIENT",   "CLUSTER", "SELECT",     "MULTI",  "EXEC",
+        "WATCH",       "UNWATCH", "DISCARD",   "EVAL",    "EVALSHA",  "EVAL_RO", "EVALSHA_RO", "SCRIPT", "SUBSCRIBE",
+        "PUBLISH",     "AUTH",    "HELLO",     "MONITOR", "RESET",    "QUIT"};
     static const char *const begins[] = {"LOCK.", "SESSION.", "QUEUE.", "CACHE.", "CLUSTER.", "X", "ACL"};
     bool any = false;
     for (size_t i = 0; i < sizeof whole / sizeof whole[0] && !any; i++) {
@@ -386,7 +428,9 @@ static const char *why_not(slice_t name)
     for (size_t i = 0; i < sizeof begins / sizeof begins[0] && !any; i++) {
         any = name.len >= strlen(begins[i]) && slice_ieq(slice_of(name.ptr, strlen(begins[i])), begins[i]);
     }
-    return any ? "This Redis command is not allowed from script: it waits, concerns a connection or more than the script's keys; send it outside of the script" : "Unknown Redis command called from script";
+    return any ? "This Redis command is not allowed from script: it waits, concerns a connection or more than the "
+                 "script's keys; send it outside of the script"
+               : "Unknown Redis command called from script";
 }
 
 static bool stored_name(void *arg, slice_t *name, struct buf *reply)
@@ -397,8 +441,15 @@ static bool stored_name(void *arg, slice_t *name, struct buf *reply)
 /* A command that is about no key's value. */
 static void run_other(struct script_run *s, const slice_t *argv, uint32_t argc, struct buf *reply)
 {
-    const struct called c = {.argv = argv, .argc = argc, .wall_ms = s->x->wall_ms, .number = ++s->m->calls, .database = database_of(s->op->prefix), .reads_only = s->op->flags & READS_ONLY,
-                             .user = s->op->user, .stored = stored_name, .arg = s};
+    const struct called c = {.argv = argv,
+                             .argc = argc,
+                             .wall_ms = s->x->wall_ms,
+                             .number = ++s->m->calls,
+                             .database = database_of(s->op->prefix),
+                             .reads_only = s->op->flags & READS_ONLY,
+                             .user = s->op->user,
+                             .stored = stored_name,
+                             .arg = s};
     scripts_add_work(s->m->opt.scripts, WORK_OTHER);
     if (s->m->opt.other == NULL || !s->m->opt.other(s->m->opt.other_arg, &c, reply)) {
         resp_error(reply, "ERR", "%s", why_not(argv[0]));
@@ -468,9 +519,16 @@ bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, stru
     m->has_room = false;
     m->answers_together = true;
     s.full = !sm_has_room(m, 0, 1);
-    m->beyond = BEYOND_BYTES; /* who began finds room to the end, as in Redis: else the bound would part what belongs together */
+    m->beyond = BEYOND_BYTES; /* who began finds room to the end, as in Redis: else the bound would part what belongs
+                                 together */
     int64_t work_before = m->script_work;
-    scripts_run(m->opt.scripts, &(struct script_ask){.text = op.text, .keys = words, .n_keys = n_keys, .args = words + n_keys, .n_args = op.n_args, .work = &m->script_work},
+    scripts_run(m->opt.scripts,
+                &(struct script_ask){.text = op.text,
+                                     .keys = words,
+                                     .n_keys = n_keys,
+                                     .args = words + n_keys,
+                                     .n_args = op.n_args,
+                                     .work = &m->script_work},
                 &(struct script_host){.arg = &s, .call = call}, out);
     m->script_account.spent += m->rules >= RULES_SCRIPT_BUDGET ? (uint64_t)(work_before - m->script_work) : 0;
     m->beyond = 0;

@@ -1,7 +1,8 @@
-/* Scripts that one client sent one behind the other (CACHE_MULTI_SCRIPTS): done in their order, each by itself, as if each were an entry.
+/* Scripts that one client sent one behind the other (CACHE_MULTI_SCRIPTS): done in their order, each by itself, as if
+ * each were an entry.
  *
- * An entry of them keeps the replicas hardly longer than one script may: once they have had the work of one, or long answers, the rest is not run. Its answers are
- * empty then, and whoever asked sends it again. */
+ * An entry of them keeps the replicas hardly longer than one script may: once they have had the work of one, or long
+ * answers, the rest is not run. Its answers are empty then, and whoever asked sends it again. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/scripts/scripts.h"
@@ -17,7 +18,8 @@ static bool is_named(const struct batch_op *o)
 bool scripts_op_valid(const struct cache_sm *m, slice_t op)
 {
     bool script = op.len > 2 && op.ptr[0] == CACHE_SEVERAL && op.ptr[1] == CACHE_MULTI_SCRIPT;
-    return script ? multi_valid(m, reader_of(slice_of(op.ptr + 1, op.len - 1))) : op.len == 1 && op.ptr[0] == CACHE_NAMED;
+    return script ? multi_valid(m, reader_of(slice_of(op.ptr + 1, op.len - 1)))
+                  : op.len == 1 && op.ptr[0] == CACHE_NAMED;
 }
 
 bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out)

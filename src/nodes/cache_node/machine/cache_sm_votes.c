@@ -1,5 +1,7 @@
-/* The bound of memory where replicas may lie: no node's word makes it. Each says what its own setting says, and the bound is the one in the middle: f words of 3f+1 may be lies, so the
- * word in place f, counted from the smallest, lies between those of honest nodes, and is theirs when they agree. Who has said nothing is counted with the first bound. */
+/* The bound of memory where replicas may lie: no node's word makes it. Each says what its own setting says, and the
+ * bound is the one in the middle: f words of 3f+1 may be lies, so the word in place f, counted from the smallest, lies
+ * between those of honest nodes, and is theirs when they agree. Who has said nothing is counted with the first bound.
+ */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 static uint64_t rank(uint64_t bytes)

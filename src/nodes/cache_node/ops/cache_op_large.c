@@ -1,5 +1,5 @@
-/* Values that lie in memory in parts: their stand-ins, and what commands do to a key that has one. Most go by length, or take the value as a whole; what would have to
- * look into it, or change it, refuses. See cache_ops.h. */
+/* Values that lie in memory in parts: their stand-ins, and what commands do to a key that has one. Most go by length,
+ * or take the value as a whole; what would have to look into it, or change it, refuses. See cache_ops.h. */
 #include "nodes/cache_node/ops/cache_op_internal.h"
 
 #include "communication/resp.h"
@@ -22,13 +22,15 @@ void cache_put_extract(struct buf *reply, const struct cache_extract *x)
 bool cache_get_extract(slice_t reply, struct cache_extract *x)
 {
     enum { HEAD = sizeof "=44\r\n" - 1, TEXT_AT = HEAD + sizeof FORMAT - 1 };
-    if (reply.len != TEXT_AT + EXTRACT_BYTES + 2 || reply.ptr[0] != '=' || memcmp(reply.ptr + HEAD, FORMAT, sizeof FORMAT - 1) != 0) {
+    if (reply.len != TEXT_AT + EXTRACT_BYTES + 2 || reply.ptr[0] != '=' ||
+        memcmp(reply.ptr + HEAD, FORMAT, sizeof FORMAT - 1) != 0) {
         return false;
     }
     const uint8_t *at = reply.ptr + TEXT_AT;
     x->from = le64_get(at + CACHE_STAND_IN_BYTES);
     x->bytes = le64_get(at + CACHE_STAND_IN_BYTES + 8);
-    return cache_get_stand_in(slice_of(at, CACHE_STAND_IN_BYTES), &x->of) && x->from < x->of.bytes && x->bytes > 0 && x->bytes <= x->of.bytes - x->from;
+    return cache_get_stand_in(slice_of(at, CACHE_STAND_IN_BYTES), &x->of) && x->from < x->of.bytes && x->bytes > 0 &&
+           x->bytes <= x->of.bytes - x->from;
 }
 
 bool cache_op_make_large(struct buf *op)
@@ -81,13 +83,23 @@ bool run_on_large(struct op_run *r)
     case OP_SETBIT:
     case OP_GETBIT:
     case OP_BITCOUNT:
-    case OP_BITPOS: break;
-    case OP_INCRBY: resp_error(r->reply, "ERR", "value is not an integer or out of range"); return true;
-    case OP_INCRBYFLOAT: resp_error(r->reply, "ERR", "value is not a valid float"); return true;
-    case OP_ENCODING: resp_bulk_str(r->reply, "raw"); return true;
-    default: return false;
+    case OP_BITPOS:
+        break;
+    case OP_INCRBY:
+        resp_error(r->reply, "ERR", "value is not an integer or out of range");
+        return true;
+    case OP_INCRBYFLOAT:
+        resp_error(r->reply, "ERR", "value is not a valid float");
+        return true;
+    case OP_ENCODING:
+        resp_bulk_str(r->reply, "raw");
+        return true;
+    default:
+        return false;
     }
-    resp_error(r->reply, "LIMIT", "the value has %llu bytes, and beyond %d it can be read and replaced, but not changed or searched in place: do that in the client",
+    resp_error(r->reply, "LIMIT",
+               "the value has %llu bytes, and beyond %d it can be read and replaced, but not changed or searched in "
+               "place: do that in the client",
                (unsigned long long)run_length(r), LIMIT_VALUE_BYTES);
     return true;
 }

@@ -1,7 +1,9 @@
-/* The session that a connection's own locks live by (CONNECTION): this node keeps it alive for as long as the connection is open.
+/* The session that a connection's own locks live by (CONNECTION): this node keeps it alive for as long as the
+ * connection is open.
  *
- * Invariant: D10 when its locks may have gone to others the connection ends. A RESP2 client cannot be told otherwise, and one that is not told goes on
- * as if it held them. That is so once the session has ended, or once nothing was heard of it for as long as it lives. */
+ * Invariant: D10 when its locks may have gone to others the connection ends. A RESP2 client cannot be told otherwise,
+ * and one that is not told goes on as if it held them. That is so once the session has ended, or once nothing was heard
+ * of it for as long as it lives. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "communication/resp.h"
@@ -15,10 +17,14 @@ static struct conn_session *session_of(const struct conn *c)
 
 static void lost(struct node *n, struct conn *c)
 {
-    node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED), "connection %llu from %s ends: the cluster was out of reach for %d s, and its CONNECTION locks may be held by others",
+    node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED),
+             "connection %llu from %s ends: the cluster was out of reach for %d s, and its CONNECTION locks may be "
+             "held by others",
              (unsigned long long)c->id, c->remote, TTL_MS / 1000);
     bool waits = c->first_slot != c->next_slot;
-    conn_refuse(n, c, REFUSED_SESSION, "NOSESSION", "this node was cut off from the cluster for 10 s, so the CONNECTION locks of this connection have ended: connect again and take them anew");
+    conn_refuse(n, c, REFUSED_SESSION, "NOSESSION",
+                "this node was cut off from the cluster for 10 s, so the CONNECTION locks of this connection have "
+                "ended: connect again and take them anew");
     if (waits) {
         conn_close_now(n, c); /* not behind the answer to a command that may take minutes */
     }

@@ -12,7 +12,7 @@ static void open_doors(struct node *n)
 
 static void close_doors(struct node *n)
 {
-    list_each(it, &n->doors->all) {
+    list_each (it, &n->doors->all) {
         watch_drop_all(n, CONTAINER_OF(it, struct conn, all));
     }
     map_fini(&lock_doors(n)->watches);

@@ -15,19 +15,25 @@ struct lock_doors {
     struct map watches;
     uint64_t n_watches;
 };
-static inline struct lock_doors *lock_doors(const struct node *n) { return n->doors->kept[SERVICE_LOCKS]; }
+static inline struct lock_doors *lock_doors(const struct node *n)
+{
+    return n->doors->kept[SERVICE_LOCKS];
+}
 
 /* ... and of a connection. */
 struct lock_conn {
     struct list watches;
-    struct conn_session {    /* for locks taken with CONNECTION (conn_session.c) */
-        uint64_t id;         /* 0: none yet */
+    struct conn_session { /* for locks taken with CONNECTION (conn_session.c) */
+        uint64_t id;      /* 0: none yet */
         bool asked, failed;
         uint64_t renew_ms;
-        uint64_t sure_ms;    /* until then nobody else can have its locks */
+        uint64_t sure_ms; /* until then nobody else can have its locks */
     } session;
 };
-static inline struct lock_conn *lock_conn(const struct conn *c) { return c->kept[SERVICE_LOCKS]; }
+static inline struct lock_conn *lock_conn(const struct conn *c)
+{
+    return c->kept[SERVICE_LOCKS];
+}
 
 static inline uint32_t lock_home(const struct node *n, slice_t resource)
 {
@@ -43,13 +49,13 @@ bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
 bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
 /* conn_session.c */
-void session_ask(struct node *n, struct conn *c);      /* the connection is resumed when it is there */
+void session_ask(struct node *n, struct conn *c); /* the connection is resumed when it is there */
 void session_timers(struct node *n, struct conn *c);
 void session_closed(struct node *n, struct conn *c);
 
 /* cmd_walk.c */
-/* Asks group after group, beginning with q's cursor, and fills the call's reply place with their answers as one (LIST until
- * its count is full). only >= 0: that group alone. q->match is copied. */
+/* Asks group after group, beginning with q's cursor, and fills the call's reply place with their answers as one (LIST
+ * until its count is full). only >= 0: that group alone. q->match is copied. */
 void call_walk(struct call *c, const struct lock_query *q, int64_t only);
 
 /* watch.c */

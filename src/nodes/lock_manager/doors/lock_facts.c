@@ -1,5 +1,5 @@
-/* What INFO and /metrics say of locks. INFO: sums over the groups replicated here; /metrics: over those that this node leads, so that a sum over all nodes has
- * each lock once. */
+/* What INFO and /metrics say of locks. INFO: sums over the groups replicated here; /metrics: over those that this node
+ * leads, so that a sum over all nodes has each lock once. */
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/state_machine/counts.h"
 
@@ -48,9 +48,12 @@ void lock_info(struct node *n, struct buf *b)
 {
     struct lock_sm_stats sum;
     sum_locks(n, &sum);
-    buf_printf(b, "# Locks\r\nlocks_shared:%llu\r\nlocks_exclusive:%llu\r\nlock_waiters:%llu\r\nsessions:%llu\r\nlock_grants:%llu\r\n"
-                  "lock_deadlocks:%llu\r\nlock_expirations:%llu\r\n",
-               (unsigned long long)sum.held_shared, (unsigned long long)sum.held_exclusive, (unsigned long long)sum.waiters,
-               (unsigned long long)sum.sessions, (unsigned long long)sum.grants, (unsigned long long)sum.deadlocks,
-               (unsigned long long)sum.expirations);
+    buf_printf(b,
+               "# "
+               "Locks\r\nlocks_shared:%llu\r\nlocks_exclusive:%llu\r\nlock_waiters:%llu\r\nsessions:%llu\r\nlock_"
+               "grants:%llu\r\n"
+               "lock_deadlocks:%llu\r\nlock_expirations:%llu\r\n",
+               (unsigned long long)sum.held_shared, (unsigned long long)sum.held_exclusive,
+               (unsigned long long)sum.waiters, (unsigned long long)sum.sessions, (unsigned long long)sum.grants,
+               (unsigned long long)sum.deadlocks, (unsigned long long)sum.expirations);
 }

@@ -14,7 +14,8 @@ static void put_locks(struct node *n, struct buf *b)
             lock_sm_show(lock_machine(g), group_log_now(n, g), &s);
         }
     }
-    buf_printf(b, "{\"held\":%llu,\"waiting\":%llu,\"resources\":[", (unsigned long long)s.held, (unsigned long long)s.waiting);
+    buf_printf(b, "{\"held\":%llu,\"waiting\":%llu,\"resources\":[", (unsigned long long)s.held,
+               (unsigned long long)s.waiting);
     buf_append_slice(b, buf_slice(&s.resources));
     buf_printf(b, "],\"more\":%llu,\"graph\":[", (unsigned long long)s.more);
     buf_append_slice(b, buf_slice(&s.graph));
@@ -29,7 +30,8 @@ static void joined(struct node *n, struct json_join *all)
     views_put_unseen(n, all, SERVICE_LOCKS);
 }
 
-const struct view LOCK_VIEW = {.name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .joined = joined};
+const struct view LOCK_VIEW = {
+    .name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .joined = joined};
 
 /* What stands before `word` in the text; the text goes on behind it. Without the word that is all of it. */
 static slice_t part_before(slice_t *text, slice_t word)
@@ -41,13 +43,14 @@ static slice_t part_before(slice_t *text, slice_t word)
     return part;
 }
 
-/* "a waits x held by b, b waits y behind a": each edge as the view's graph has it. Text is what groups tell each other of a cycle; names with these words in them
- * come apart in the wrong place, and are still JSON. */
+/* "a waits x held by b, b waits y behind a": each edge as the view's graph has it. Text is what groups tell each other
+ * of a cycle; names with these words in them come apart in the wrong place, and are still JSON. */
 static void put_cycle(struct buf *b, slice_t cycle)
 {
     buf_append_str(b, ",\"cycle\":[");
     for (uint32_t count = 0; cycle.len > 0; count++) {
-        slice_t edge = part_before(&cycle, SLICE_LIT(", ")), owner = part_before(&edge, SLICE_LIT(" waits ")), left = edge;
+        slice_t edge = part_before(&cycle, SLICE_LIT(", ")), owner = part_before(&edge, SLICE_LIT(" waits ")),
+                left = edge;
         slice_t resource = part_before(&edge, SLICE_LIT(" held by "));
         if (resource.len == left.len) {
             edge = left;
@@ -72,7 +75,8 @@ void locks_trace(struct node *n, const struct node_group *g, const struct lock_o
         if (b == NULL) {
             continue;
         }
-        buf_printf(b, ",\"what\":\"%s\",\"resource\":", e->kind == LOCK_EV_GRANTED && e->waited ? "handed_over" : lock_event_name(e->kind));
+        buf_printf(b, ",\"what\":\"%s\",\"resource\":",
+                   e->kind == LOCK_EV_GRANTED && e->waited ? "handed_over" : lock_event_name(e->kind));
         json_put_string(b, slice_of(out->names.ptr + e->resource_off, e->resource_len));
         buf_append_str(b, ",\"owner\":");
         json_put_string(b, slice_of(out->names.ptr + e->owner_off, e->owner_len));

@@ -1,4 +1,5 @@
-/* What scripts do with locks: each call is done when the script's entry is applied, on every replica alike, as in a transaction (machine/lock_together.c).
+/* What scripts do with locks: each call is done when the script's entry is applied, on every replica alike, as in a
+ * transaction (machine/lock_together.c).
  *
  * Nothing here may look at what replicas have otherwise: this node's clients, clock, settings and version. */
 #include "nodes/lock_manager/doors/lock_door.h"
@@ -18,7 +19,8 @@ static bool bad(struct buf *reply, const char *text)
 }
 
 /* argv[1]; *name as it is stored. */
-static bool resource(struct node *n, const struct node_group *g, const struct called *c, slice_t *name, struct buf *reply)
+static bool resource(struct node *n, const struct node_group *g, const struct called *c, slice_t *name,
+                     struct buf *reply)
 {
     *name = c->argv[1];
     if (!c->stored(c->arg, name, reply)) {
@@ -28,13 +30,16 @@ static bool resource(struct node *n, const struct node_group *g, const struct ca
         return bad(reply, "the resource must not be empty");
     }
     if (lock_home(n, *name) != g->id) {
-        resp_error(reply, "CROSSGROUP", "the lock '%.*s' lives in another group than the keys of this script. " CROSSGROUP_TODO, shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
+        resp_error(reply, "CROSSGROUP",
+                   "the lock '%.*s' lives in another group than the keys of this script. " CROSSGROUP_TODO,
+                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
         return false;
     }
     return true;
 }
 
-static void run(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, bool query, slice_t op, struct buf *reply)
+static void run(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, bool query,
+                slice_t op, struct buf *reply)
 {
     struct buf all = {0}, answers = {0};
     const struct door_slot slot = {.db = (uint8_t)c->database, .shows = "resource"};
@@ -47,7 +52,8 @@ static void run(struct node *n, struct node_group *g, const struct applied *e, c
     buf_fini(&answers);
 }
 
-static void run_op(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, const struct lock_op *op, struct buf *reply)
+static void run_op(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                   const struct lock_op *op, struct buf *reply)
 {
     struct buf b = {0};
     lock_op_encode(&b, op);
@@ -55,7 +61,8 @@ static void run_op(struct node *n, struct node_group *g, const struct applied *e
     buf_fini(&b);
 }
 
-static void run_query(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, const struct lock_query *q, struct buf *reply)
+static void run_query(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                      const struct lock_query *q, struct buf *reply)
 {
     struct buf b = {0};
     lock_query_encode(&b, q);
@@ -63,7 +70,8 @@ static void run_query(struct node *n, struct node_group *g, const struct applied
     buf_fini(&b);
 }
 
-static void call_check(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_check(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                       struct buf *reply)
 {
     struct lock_query q = {.kind = LOCK_Q_CHECK};
     if (!digits_u64(c->argv[2], &q.token)) {
@@ -73,7 +81,8 @@ static void call_check(struct node *n, struct node_group *g, const struct applie
     }
 }
 
-static void call_info(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_info(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                      struct buf *reply)
 {
     struct lock_query q = {.kind = LOCK_Q_INFO};
     if (resource(n, g, c, &q.resource, reply)) {
@@ -99,8 +108,10 @@ static bool acquire_option(const struct called *c, uint32_t *i, struct lock_op *
     if (slice_ieq(word, "WAIT")) {
         return bad(reply, "a script does not wait for a lock: leave WAIT out, and try again when it is LOCKED");
     }
-    if (slice_ieq(word, "SESSION") || slice_ieq(word, "CONNECTION") || slice_ieq(word, "KEY") || slice_ieq(word, "IDEM")) {
-        return bad(reply, "a lock that a script takes has OWNER, ONCE, TTL, MAXHOLD and META: take one with a session, a KEY or an IDEM outside of it");
+    if (slice_ieq(word, "SESSION") || slice_ieq(word, "CONNECTION") || slice_ieq(word, "KEY") ||
+        slice_ieq(word, "IDEM")) {
+        return bad(reply, "a lock that a script takes has OWNER, ONCE, TTL, MAXHOLD and META: take one with a session, "
+                          "a KEY or an IDEM outside of it");
     }
     if (!value) {
         return bad(reply, "syntax error");
@@ -124,13 +135,15 @@ static bool mode_of(slice_t word, enum lock_mode *mode, struct buf *reply)
     return *mode == LOCK_SHARED || slice_ieq(word, "EXCLUSIVE") || bad(reply, "the mode must be SHARED or EXCLUSIVE");
 }
 
-static void call_acquire(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_acquire(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                         struct buf *reply)
 {
     char owner[64];
     slice_t name;
     struct lock_op op = {.kind = LOCK_OP_ACQUIRE, .n = 1, .resources = &name};
     bool ok = mode_of(c->argv[2], &op.mode, reply);
-    op.owner = slice_of((const uint8_t *)owner, (size_t)snprintf(owner, sizeof owner, "script:%llu/%u", (unsigned long long)e->index, c->number));
+    op.owner = slice_of((const uint8_t *)owner, (size_t)snprintf(owner, sizeof owner, "script:%llu/%u",
+                                                                 (unsigned long long)e->index, c->number));
     for (uint32_t i = 3; i < c->argc && ok;) {
         ok = acquire_option(c, &i, &op, reply);
     }
@@ -140,42 +153,54 @@ static void call_acquire(struct node *n, struct node_group *g, const struct appl
 }
 
 /* RELEASE and RENEW: the lock_id, then TTL perhaps. */
-static void change_held(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, enum lock_op_kind kind, struct buf *reply)
+static void change_held(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                        enum lock_op_kind kind, struct buf *reply)
 {
     slice_t name;
     struct lock_op op = {.kind = kind, .n = 1, .resources = &name};
     bool ok = digits_u64(c->argv[2], &op.lock_id) || bad(reply, NO_LOCK_ID);
     if (ok && c->argc > 3) {
-        ok = kind == LOCK_OP_RENEW && c->argc == 5 && slice_ieq(c->argv[3], "TTL") ? option_ms(c->argv[4], &op.ttl_ms, reply) : bad(reply, "syntax error");
+        ok = kind == LOCK_OP_RENEW && c->argc == 5 && slice_ieq(c->argv[3], "TTL")
+                 ? option_ms(c->argv[4], &op.ttl_ms, reply)
+                 : bad(reply, "syntax error");
     }
     if (ok && resource(n, g, c, &name, reply)) {
         run_op(n, g, e, c, &op, reply);
     }
 }
 
-static void call_release(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_release(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                         struct buf *reply)
 {
     change_held(n, g, e, c, LOCK_OP_RELEASE, reply);
 }
 
-static void call_renew(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_renew(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                       struct buf *reply)
 {
     change_held(n, g, e, c, LOCK_OP_RENEW, reply);
 }
 
-static void call_convert(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_convert(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                         struct buf *reply)
 {
     slice_t name;
     struct lock_op op = {.kind = LOCK_OP_CONVERT, .n = 1, .resources = &name};
     bool ok = digits_u64(c->argv[2], &op.lock_id) || bad(reply, NO_LOCK_ID);
-    ok = ok && mode_of(c->argv[3], &op.mode, reply) && (c->argc == 4 || bad(reply, "a script does not wait for a lock: LOCK.CONVERT resource lock_id <SHARED | EXCLUSIVE>"));
+    ok = ok && mode_of(c->argv[3], &op.mode, reply) &&
+         (c->argc == 4 ||
+          bad(reply, "a script does not wait for a lock: LOCK.CONVERT resource lock_id <SHARED | EXCLUSIVE>"));
     if (ok && resource(n, g, c, &name, reply)) {
         run_op(n, g, e, c, &op, reply);
     }
 }
 
 const struct callable lock_callables[] = {
-    {"LOCK.CHECK", 3, true, call_check},     {"LOCK.INFO", 2, true, call_info},    {"LOCK.ACQUIRE", 3, false, call_acquire},
-    {"LOCK.RELEASE", 3, false, call_release}, {"LOCK.RENEW", 3, false, call_renew},   {"LOCK.CONVERT", 4, false, call_convert},
+    {"LOCK.CHECK", 3, true, call_check},
+    {"LOCK.INFO", 2, true, call_info},
+    {"LOCK.ACQUIRE", 3, false, call_acquire},
+    {"LOCK.RELEASE", 3, false, call_release},
+    {"LOCK.RENEW", 3, false, call_renew},
+    {"LOCK.CONVERT", 4, false, call_convert},
     {NULL, 0, false, NULL},
 };

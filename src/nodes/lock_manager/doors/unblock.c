@@ -1,5 +1,6 @@
-/* CLIENT UNBLOCK of a client that waits for a lock. The log decides: the request is withdrawn there and then asked about once more. What was granted just before is its
- * client's, as if nothing had been said; else the machine remembers that the request was withdrawn (lock_withdraw), and the client is told. */
+/* CLIENT UNBLOCK of a client that waits for a lock. The log decides: the request is withdrawn there and then asked
+ * about once more. What was granted just before is its client's, as if nothing had been said; else the machine
+ * remembers that the request was withdrawn (lock_withdraw), and the client is told. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/errors.h"
@@ -7,14 +8,17 @@
 static void done_unblocked(struct node *n, struct request *r, struct answer a)
 {
     enum error_word word;
-    door_done(n, r, error_find(a.bytes, &word) && word == ERROR_UNBLOCKED ? (struct answer){a.kind, UNBLOCKED_REPLY} : a);
+    door_done(n, r,
+              error_find(a.bytes, &word) && word == ERROR_UNBLOCKED ? (struct answer){a.kind, UNBLOCKED_REPLY} : a);
 }
 
 static void done_over(struct node *n, struct request *r, struct answer a)
 {
     enum error_word word;
     bool over = error_find(a.bytes, &word) && word == ERROR_UNBLOCKED;
-    door_done(n, r, over ? (struct answer){a.kind, SLICE_LIT("-TIMEOUT not granted before CLIENT UNBLOCK ended the wait\r\n")} : a);
+    door_done(n, r,
+              over ? (struct answer){a.kind, SLICE_LIT("-TIMEOUT not granted before CLIENT UNBLOCK ended the wait\r\n")}
+                   : a);
 }
 
 static void done_withdrawn(struct node *n, struct request *cancel, struct answer a)

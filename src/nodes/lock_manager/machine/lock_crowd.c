@@ -1,7 +1,9 @@
-/* Holders by lock_id, for resources that many share: thousands of readers end in any order, and each is looked for among all.
+/* Holders by lock_id, for resources that many share: thousands of readers end in any order, and each is looked for
+ * among all.
  *
- * Later holders have greater tokens, and none changes while others hold the resource, so a list in the order of granting is sorted. Made when it is first
- * needed, dropped when the crowd has gone; no part of the replicated state. */
+ * Later holders have greater tokens, and none changes while others hold the resource, so a list in the order of
+ * granting is sorted. Made when it is first needed, dropped when the crowd has gone; no part of the replicated state.
+ */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "utils/hash.h"
@@ -10,7 +12,10 @@
 
 enum { CROWD = 64 };
 
-struct crowd_row { uint64_t token; struct holder *holder; /* NULL: it has gone */ };
+struct crowd_row {
+    uint64_t token;
+    struct holder *holder; /* NULL: it has gone */
+};
 
 struct crowd {
     struct map_node by_resource;

@@ -1,8 +1,8 @@
 /* What ends by time, the next one first: a heap with four children to a node.
  *
- * Its order is total and made of replicated state alone: by time, then kind, then what names the holder, the waiter or the session. So a few
- * deadlines can be done with each entry, and every replica does the same ones, restored from a snapshot or not (K12). What decides the
- * order of something never changes while it is armed. */
+ * Its order is total and made of replicated state alone: by time, then kind, then what names the holder, the waiter or
+ * the session. So a few deadlines can be done with each entry, and every replica does the same ones, restored from a
+ * snapshot or not (K12). What decides the order of something never changes while it is armed. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include <stdlib.h>
@@ -15,7 +15,9 @@ static int compare(uint64_t a, uint64_t b)
 }
 
 /* What names a holder: ACQUIREALL has one lock_id for several resources. */
-struct holder_order { uint64_t lock_id, serial; };
+struct holder_order {
+    uint64_t lock_id, serial;
+};
 
 static struct holder_order holder_order(const struct due_mark *m)
 {
@@ -34,7 +36,8 @@ static int compare_same_kind(const struct due_mark *a, const struct due_mark *b)
         return x.lock_id != y.lock_id ? compare(x.lock_id, y.lock_id) : compare(x.serial, y.serial);
     }
     if (a->kind == DUE_WAITER) {
-        return compare(CONTAINER_OF(a, struct waiter, due.mark)->serial, CONTAINER_OF(b, struct waiter, due.mark)->serial);
+        return compare(CONTAINER_OF(a, struct waiter, due.mark)->serial,
+                       CONTAINER_OF(b, struct waiter, due.mark)->serial);
     }
     return compare(CONTAINER_OF(a, struct session, due.mark)->id, CONTAINER_OF(b, struct session, due.mark)->id);
 }
@@ -65,7 +68,8 @@ static void sift_up(struct deadlines *d, uint32_t at, struct deadline x)
 static void sift_down(struct deadlines *d, uint32_t at, struct deadline x)
 {
     for (;;) {
-        uint64_t child = (uint64_t)at * CHILDREN + 1, end = child + CHILDREN < d->n ? child + CHILDREN : d->n, first = child;
+        uint64_t child = (uint64_t)at * CHILDREN + 1, end = child + CHILDREN < d->n ? child + CHILDREN : d->n,
+                 first = child;
         for (uint64_t i = child + 1; i < end; i++) {
             first = comes_before(&d->items[i], &d->items[first]) ? i : first;
         }
@@ -153,7 +157,8 @@ void deadlines_check(const struct lock_sm *sm)
     const struct deadlines *d = &sm->deadlines;
     for (uint32_t i = 0; i < d->n; i++) {
         const struct due_mark *m = d->items[i].mark;
-        uint64_t at_ms = m->packed ? packed_due_ms(CONTAINER_OF(m, struct packed, due)) : CONTAINER_OF(m, struct due, mark)->at_ms;
+        uint64_t at_ms =
+            m->packed ? packed_due_ms(CONTAINER_OF(m, struct packed, due)) : CONTAINER_OF(m, struct due, mark)->at_ms;
         syn_assert(m->place == i + 1 && at_ms == d->items[i].at_ms);
         syn_assert(i == 0 || comes_before(&d->items[(i - 1) / CHILDREN], &d->items[i]));
     }

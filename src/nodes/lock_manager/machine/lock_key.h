@@ -1,7 +1,9 @@
-/* Locks that are taken with KEY: whoever changes one must show that he knows its secret, and no node that sees the log learns it (docs/internals/locks.md, "Keys").
+/* Locks that are taken with KEY: whoever changes one must show that he knows its secret, and no node that sees the log
+ * learns it (docs/internals/locks.md, "Keys").
  *
- * The state has the public half of a key pair that the secret gives. A request is signed by the node that was told the secret: all of the operation but the
- * signature, so also its origin and number. These are one node's, and executed once: no other can use the signature again. */
+ * The state has the public half of a key pair that the secret gives. A request is signed by the node that was told the
+ * secret: all of the operation but the signature, so also its origin and number. These are one node's, and executed
+ * once: no other can use the signature again. */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_KEY_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_KEY_H
 
@@ -20,7 +22,8 @@ void lock_op_encode_signed(struct buf *out, const struct lock_op *op, slice_t se
 void lock_op_sign(uint8_t *op, size_t len, slice_t secret);
 /* Requires that it has a key. */
 bool lock_op_is_proven(const struct lock_op *op);
-/* The IDEM id under which its answer is remembered. With a key it is longer than any id without one, so that nobody else can ask under it first. */
+/* The IDEM id under which its answer is remembered. With a key it is longer than any id without one, so that nobody
+ * else can ask under it first. */
 slice_t lock_op_idem(const struct lock_op *op, uint8_t room[LOCK_KEYED_IDEM_BYTES]);
 
 #endif

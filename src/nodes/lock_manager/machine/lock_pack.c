@@ -1,24 +1,26 @@
 /* Packed locks: of a million that are held, most have one owner, and nobody waits for them.
  *
- * A resource, its holder and its owner are three records with a list for everything that may become of them. While nothing does, one block has all that is
- * known of such a lock (struct packed), in a third of the memory. Whatever is about to change it, or to wait for it, unpacks it first; who only looks at it
- * gets a copy (resource_seen). The newest are left loose, so that locks which come and go are never packed.
+ * A resource, its holder and its owner are three records with a list for everything that may become of them. While
+ * nothing does, one block has all that is known of such a lock (struct packed), in a third of the memory. Whatever is
+ * about to change it, or to wait for it, unpacks it first; who only looks at it gets a copy (resource_seen). The newest
+ * are left loose, so that locks which come and go are never packed.
  *
- * A packed lock is in the map, in the list of all resources, among the deadlines and in snapshots exactly as it was loose: which ones are packed is each
- * replica's own affair, and shows in no answer and no digest.
+ * A packed lock is in the map, in the list of all resources, among the deadlines and in snapshots exactly as it was
+ * loose: which ones are packed is each replica's own affair, and shows in no answer and no digest.
  *
- * Its owner's record may go. No index leads from an owner to packed locks: who looks for a deadlock starts from resources that somebody waits for, and
- * those are loose.
+ * Its owner's record may go. No index leads from an owner to packed locks: who looks for a deadlock starts from
+ * resources that somebody waits for, and those are loose.
  *
- * While a snapshot is made, what it does not have yet stays as it is: one that was packed before has no holders that left meanwhile, whose records would stand
- * between its two. */
+ * While a snapshot is made, what it does not have yet stays as it is: one that was packed before has no holders that
+ * left meanwhile, whose records would stand between its two. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include <stdlib.h>
 
 enum { LOOKS = 4 };
 
-_Static_assert(offsetof(struct packed, by_name) == offsetof(struct resource, by_name) && offsetof(struct packed, all) == offsetof(struct resource, all),
+_Static_assert(offsetof(struct packed, by_name) == offsetof(struct resource, by_name) &&
+                   offsetof(struct packed, all) == offsetof(struct resource, all),
                "both are found by the same map and list");
 
 static struct packed *packed_of(const struct cut_item *x)
@@ -34,15 +36,17 @@ static size_t packed_bytes(const struct packed *p)
 
 slice_t item_name(const struct cut_item *x)
 {
-    return is_packed(x) ? slice_of(packed_of(x)->names, x->own[0]) : resource_name(CONTAINER_OF(x, struct resource, all));
+    return is_packed(x) ? slice_of(packed_of(x)->names, x->own[0])
+                        : resource_name(CONTAINER_OF(x, struct resource, all));
 }
 
 /* Whether a struct packed can say all that is known of it. */
 static bool is_plain(const struct resource *r, const struct holder *h)
 {
     uint64_t began_ms = h->due.at_ms - h->ttl_ms;
-    return h->session == NULL && h->meta == NULL && h->count == 1 && h->maxhold_ms == 0 && h->ttl_ms != 0 && h->due.mark.place != 0 && h->lock_id == h->token &&
-           h->token == r->token && h->renewals <= UINT16_MAX && h->granted_ms >> 48 == 0 && began_ms >= h->granted_ms && began_ms - h->granted_ms <= UINT32_MAX;
+    return h->session == NULL && h->meta == NULL && h->count == 1 && h->maxhold_ms == 0 && h->ttl_ms != 0 &&
+           h->due.mark.place != 0 && h->lock_id == h->token && h->token == r->token && h->renewals <= UINT16_MAX &&
+           h->granted_ms >> 48 == 0 && began_ms >= h->granted_ms && began_ms - h->granted_ms <= UINT32_MAX;
 }
 
 static bool may_pack(const struct lock_sm *sm, const struct resource *r)
@@ -68,8 +72,14 @@ static void lock_pack(struct lock_sm *sm, struct resource *r)
     size_t owner_len = o->name_len + owner_key(o).len;
     struct packed *p = malloc(sizeof *p + r->name_len + owner_len);
     syn_assert(p != NULL && owner_len <= PACKED_OWNER_BYTES_MAX);
-    *p = (struct packed){.all = r->all, .due = h->due.mark, .ttl_ms = h->ttl_ms, .renewed_ms = (uint32_t)(h->due.at_ms - h->ttl_ms - h->granted_ms),
-                         .lock_id = h->lock_id, .granted_ms = h->granted_ms & UINT64_MAX >> 16, .mode = h->mode, .has_key = o->has_key};
+    *p = (struct packed){.all = r->all,
+                         .due = h->due.mark,
+                         .ttl_ms = h->ttl_ms,
+                         .renewed_ms = (uint32_t)(h->due.at_ms - h->ttl_ms - h->granted_ms),
+                         .lock_id = h->lock_id,
+                         .granted_ms = h->granted_ms & UINT64_MAX >> 16,
+                         .mode = h->mode,
+                         .has_key = o->has_key};
     p->all.own[0] = r->name_len;
     p->all.own[1] = (uint16_t)owner_len;
     p->due.packed = true;
@@ -106,7 +116,8 @@ void lock_pack_some(struct lock_sm *sm)
 /* Without what links it to others, and without its name. */
 static void fill_resource(struct resource *r, const struct packed *p)
 {
-    *r = (struct resource){.all = p->all, .token = p->lock_id, .n_holders = 1, .name_len = p->all.own[0], .mode = p->mode};
+    *r = (struct resource){
+        .all = p->all, .token = p->lock_id, .n_holders = 1, .name_len = p->all.own[0], .mode = p->mode};
     r->all.own[0] = r->all.own[1] = 0;
     memcpy(r->name, p->names, r->name_len);
     list_init(&r->holders);
@@ -116,8 +127,17 @@ static void fill_resource(struct resource *r, const struct packed *p)
 
 static void fill_holder(struct holder *h, struct resource *r, struct owner *o, const struct packed *p)
 {
-    *h = (struct holder){.due = {packed_due_ms(p), p->due}, .resource = r, .owner = o, .lock_id = p->lock_id, .token = p->lock_id, .granted_ms = p->granted_ms,
-                         .ttl_ms = p->ttl_ms, .renewals = p->due.renewals, .count = 1, .mode = p->mode, .saved = p->all.saved};
+    *h = (struct holder){.due = {packed_due_ms(p), p->due},
+                         .resource = r,
+                         .owner = o,
+                         .lock_id = p->lock_id,
+                         .token = p->lock_id,
+                         .granted_ms = p->granted_ms,
+                         .ttl_ms = p->ttl_ms,
+                         .renewals = p->due.renewals,
+                         .count = 1,
+                         .mode = p->mode,
+                         .saved = p->all.saved};
     h->due.mark.packed = false;
     list_push_back(&r->holders, &h->in_resource);
     list_init(&h->in_owner);
@@ -159,7 +179,8 @@ const struct resource *resource_seen(const struct cut_item *x, struct lock_view 
     const struct packed *p = packed_of(x);
     size_t all = x->own[1];
     fill_resource(&v->resource, p);
-    v->owner = (struct owner){.n_holds = 1, .name_len = (uint16_t)(all - (p->has_key ? LOCK_KEY_BYTES : 0)), .has_key = p->has_key};
+    v->owner = (struct owner){
+        .n_holds = 1, .name_len = (uint16_t)(all - (p->has_key ? LOCK_KEY_BYTES : 0)), .has_key = p->has_key};
     memcpy(v->owner.name, p->names + x->own[0], all);
     fill_holder(&v->holder, &v->resource, &v->owner, p);
     return &v->resource;

@@ -1,4 +1,5 @@
-/* What a console shows of a group's locks (lock_sm_show): what is waited for stands first, in the order in which waiting began.
+/* What a console shows of a group's locks (lock_sm_show): what is waited for stands first, in the order in which
+ * waiting began.
  *
  * A node may have millions of locks, and is asked once a second: nothing here looks at more than a few hundred. */
 #include "nodes/lock_manager/machine/lock_internal.h"
@@ -20,7 +21,8 @@ static void put_holders(struct buf *b, const struct resource *r, uint64_t now)
     for (const struct list *it = r->holders.next; it != &r->holders && n < PEOPLE_MAX; it = it->next, n++) {
         const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
         put_name(b, n > 0 ? ",{\"owner\":" : "{\"owner\":", owner_name(h->owner));
-        buf_printf(b, ",\"lock_id\":\"%llu\",\"ttl_ms\":%llu}", (unsigned long long)h->lock_id, (unsigned long long)holder_ttl_left(h, now));
+        buf_printf(b, ",\"lock_id\":\"%llu\",\"ttl_ms\":%llu}", (unsigned long long)h->lock_id,
+                   (unsigned long long)holder_ttl_left(h, now));
     }
     buf_put_u8(b, ']');
 }
@@ -32,7 +34,8 @@ static void put_waiters(struct buf *b, const struct resource *r, uint64_t now)
     for (const struct list *it = r->places.next; it != &r->places && n < PEOPLE_MAX; it = it->next, n++) {
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
         put_name(b, n > 0 ? ",{\"owner\":" : "{\"owner\":", owner_name(w->owner));
-        buf_printf(b, ",\"mode\":\"%s\",\"waited_ms\":%llu}", mode_name(w->mode), (unsigned long long)(now > w->began_ms ? now - w->began_ms : 0));
+        buf_printf(b, ",\"mode\":\"%s\",\"waited_ms\":%llu}", mode_name(w->mode),
+                   (unsigned long long)(now > w->began_ms ? now - w->began_ms : 0));
     }
     buf_put_u8(b, ']');
 }
@@ -41,8 +44,8 @@ static void put_resource(struct lock_shown *out, const struct resource *r, uint6
 {
     struct buf *b = &out->resources;
     put_name(b, b->len > 0 ? ",{\"resource\":" : "{\"resource\":", resource_name(r));
-    buf_printf(b, ",\"mode\":\"%s\",\"token\":\"%llu\",\"n_holders\":%u,\"n_waiters\":%u", r->n_holders > 0 ? mode_name(r->mode) : "FREE", (unsigned long long)r->token, r->n_holders,
-               r->n_places);
+    buf_printf(b, ",\"mode\":\"%s\",\"token\":\"%llu\",\"n_holders\":%u,\"n_waiters\":%u",
+               r->n_holders > 0 ? mode_name(r->mode) : "FREE", (unsigned long long)r->token, r->n_holders, r->n_places);
     put_holders(b, r, now);
     put_waiters(b, r, now);
     buf_put_u8(b, '}');
@@ -66,7 +69,8 @@ static void put_edges(struct buf *b, const struct resource *r)
     for (const struct list *it = r->places.next; it != &r->places && n < PEOPLE_MAX; it = it->next, n++) {
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
         uint32_t holders = 0;
-        for (const struct list *at = r->holders.next; at != &r->holders && holders < PEOPLE_MAX; at = at->next, holders++) {
+        for (const struct list *at = r->holders.next; at != &r->holders && holders < PEOPLE_MAX;
+             at = at->next, holders++) {
             const struct holder *h = CONTAINER_OF(at, struct holder, in_resource);
             if (holder_blocks(h, w)) {
                 put_edge(b, w->owner, r, h->owner);
@@ -89,7 +93,8 @@ void lock_sm_show(const struct lock_sm *sm, uint64_t now, struct lock_shown *out
     struct lock_view v;
     uint32_t looks = 0, before = out->rows;
     lock_sm_stats(sm, &s);
-    for (const struct list *it = sm->waiters_all.next; it != &sm->waiters_all && has_room(out) && looks < LOOKS_MAX; it = it->next, looks++) {
+    for (const struct list *it = sm->waiters_all.next; it != &sm->waiters_all && has_room(out) && looks < LOOKS_MAX;
+         it = it->next, looks++) {
         const struct waiter *w = CONTAINER_OF(it, struct waiter, all);
         for (uint32_t i = 0; i < w->n && has_room(out); i++) {
             const struct place *p = &w->places[i];
@@ -100,7 +105,8 @@ void lock_sm_show(const struct lock_sm *sm, uint64_t now, struct lock_shown *out
         }
     }
     looks = 0;
-    for (const struct list *it = sm->resources_all.next; it != &sm->resources_all && has_room(out) && looks < LOOKS_MAX; it = it->next, looks++) {
+    for (const struct list *it = sm->resources_all.next; it != &sm->resources_all && has_room(out) && looks < LOOKS_MAX;
+         it = it->next, looks++) {
         const struct resource *r = resource_seen(CONTAINER_OF(it, struct cut_item, link), &v);
         if (r->n_places == 0) {
             put_resource(out, r, now);

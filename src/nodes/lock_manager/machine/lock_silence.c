@@ -1,8 +1,9 @@
 /* Whose requests wait, and what becomes of them when that node is gone.
  *
- * Under Raft the leader says who is (LOCK_OP_ORIGIN_GONE). Where replicas may lie a node is believed about itself alone, and silence speaks of the others: what a node
- * asked for waits no longer once no operation of it was applied for LOCK_SILENT_MS. Log time stands still while there is no primary, and a lying one can hold a node's
- * requests back only until it is replaced, so a node that lives keeps its places. */
+ * Under Raft the leader says who is (LOCK_OP_ORIGIN_GONE). Where replicas may lie a node is believed about itself
+ * alone, and silence speaks of the others: what a node asked for waits no longer once no operation of it was applied
+ * for LOCK_SILENT_MS. Log time stands still while there is no primary, and a lying one can hold a node's requests back
+ * only until it is replaced, so a node that lives keeps its places. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 /* Requests that wait are numbered apart: its others count as well. */
@@ -24,11 +25,12 @@ void lock_end_silent(struct lock_sm *sm, uint32_t max)
         return;
     }
     sm->silence_ms = UINT64_MAX;
-    list_each(it, &sm->dedup.origins_all) {
+    list_each (it, &sm->dedup.origins_all) {
         struct origin *o = CONTAINER_OF(it, struct origin, all);
         uint64_t at = list_empty(&o->waiters) ? UINT64_MAX : heard_ms(sm, o) + LOCK_SILENT_MS;
         for (; at <= sm->time_ms && max > 0 && !list_empty(&o->waiters); max--) {
-            waiter_refuse(sm, CONTAINER_OF(o->waiters.next, struct waiter, in_origin), "UNBLOCKED", "the cluster heard nothing of this node for 15 s, and gave its place away: ask again");
+            waiter_refuse(sm, CONTAINER_OF(o->waiters.next, struct waiter, in_origin), "UNBLOCKED",
+                          "the cluster heard nothing of this node for 15 s, and gave its place away: ask again");
         }
         if (!list_empty(&o->waiters) && at < sm->silence_ms) {
             sm->silence_ms = at;
@@ -38,7 +40,7 @@ void lock_end_silent(struct lock_sm *sm, uint32_t max)
 
 void lock_sm_waiting(const struct lock_sm *sm, void (*fn)(void *arg, uint64_t origin, uint64_t heard_ms), void *arg)
 {
-    list_each(it, (struct list *)(uintptr_t)&sm->dedup.origins_all) {
+    list_each (it, (struct list *)(uintptr_t)&sm->dedup.origins_all) {
         const struct origin *o = CONTAINER_OF(it, struct origin, all);
         if (!list_empty(&o->waiters)) {
             fn(arg, o->id, heard_ms(sm, o));

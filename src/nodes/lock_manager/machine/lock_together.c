@@ -1,4 +1,5 @@
-/* Operations and queries of a transaction, one after the other in one entry; who waits for what they free is served after the last (lock_sm.h). */
+/* Operations and queries of a transaction, one after the other in one entry; who waits for what they free is served
+ * after the last (lock_sm.h). */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
@@ -13,7 +14,12 @@ void lock_together_join(struct buf *all, bool query, slice_t op)
 
 enum { SHOWN_BYTES = LIMIT_FRAME_BYTES / 8 }; /* by LOCK.INFO, which may name one lock again and again */
 
-struct step { bool query; struct lock_query q; struct lock_op op; slice_t names[LIMIT_ACQUIREALL_NAMES]; };
+struct step {
+    bool query;
+    struct lock_query q;
+    struct lock_op op;
+    slice_t names[LIMIT_ACQUIREALL_NAMES];
+};
 
 /* What may be part of a transaction, in the form that it comes in. */
 static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s)
@@ -23,7 +29,8 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
     if (s->query) {
         return r->ok && lock_query_decode(bytes, &s->q) && (s->q.kind == LOCK_Q_CHECK || s->q.kind == LOCK_Q_INFO);
     }
-    bool known = r->ok && lock_op_decode(bytes, &s->op, s->names, LIMIT_ACQUIREALL_NAMES) && s->op.kind >= LOCK_OP_ACQUIRE && s->op.kind <= LOCK_OP_CONVERT;
+    bool known = r->ok && lock_op_decode(bytes, &s->op, s->names, LIMIT_ACQUIREALL_NAMES) &&
+                 s->op.kind >= LOCK_OP_ACQUIRE && s->op.kind <= LOCK_OP_CONVERT;
     s->op.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
     s->op.wait_ms = 0;
     known = known && (s->op.user == 0 || sm->rules >= RULES_SCOPED_IDS);
@@ -53,14 +60,16 @@ static enum lock_stands step_stands(const struct lock_sm *sm, const struct step 
 {
     uint64_t newest;
     if (!s->query) {
-        bool unknown = s->op.session != 0 && sm->opt.group != 0 && session_find((struct lock_sm *)sm, s->op.session) == NULL;
+        bool unknown =
+            s->op.session != 0 && sm->opt.group != 0 && session_find((struct lock_sm *)sm, s->op.session) == NULL;
         return unknown ? LOCK_NEEDS_SESSION : LOCK_STANDS;
     }
     if (s->q.kind != LOCK_Q_CHECK || lock_sm_is_current(sm, s->q.resource, s->q.token, &newest)) {
         return LOCK_STANDS;
     }
-    resp_error(why, "FENCED", "the newest token of %.*s is %llu, and the transaction checks %llu: nothing was done", (int)(s->q.resource.len < 128 ? s->q.resource.len : 128),
-               (const char *)s->q.resource.ptr, (unsigned long long)newest, (unsigned long long)s->q.token);
+    resp_error(why, "FENCED", "the newest token of %.*s is %llu, and the transaction checks %llu: nothing was done",
+               (int)(s->q.resource.len < 128 ? s->q.resource.len : 128), (const char *)s->q.resource.ptr,
+               (unsigned long long)newest, (unsigned long long)s->q.token);
     return LOCK_STANDS_NOT;
 }
 
@@ -126,7 +135,8 @@ void lock_together_sessions(slice_t all, void (*fn)(void *arg, uint64_t session)
     buf_fini(&found);
 }
 
-void lock_sm_apply_all(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct lock_out *out, struct buf *answers)
+void lock_sm_apply_all(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
+                       struct lock_out *out, struct buf *answers)
 {
     struct reader r = reader_of(all);
     struct step s;

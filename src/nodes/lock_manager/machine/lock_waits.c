@@ -1,4 +1,5 @@
-/* See lock_waits.h. Everything is written once for each resource: what a thousand wait for, and a thousand hold, takes two thousand rows. */
+/* See lock_waits.h. Everything is written once for each resource: what a thousand wait for, and a thousand hold, takes
+ * two thousand rows. */
 #include "nodes/lock_manager/machine/lock_waits.h"
 
 #include "communication/resp.h"
@@ -18,11 +19,11 @@ static void put_resource(struct resource *r, uint64_t key, struct buf *out)
 {
     buf_put_u8(out, r->mode == LOCK_EXCLUSIVE);
     buf_put_u32(out, r->n_holders);
-    list_each(it, &r->holders) {
+    list_each (it, &r->holders) {
         buf_put_u64(out, owner_hash(key, CONTAINER_OF(it, struct holder, in_resource)->owner));
     }
     buf_put_u32(out, r->n_places);
-    list_each(it, &r->places) {
+    list_each (it, &r->places) {
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
         buf_put_u64(out, w->req.origin);
         buf_put_u64(out, w->req.seq);
@@ -36,7 +37,7 @@ void query_waits(const struct lock_sm *sm, const struct lock_query *q, struct bu
     struct buf out = {0};
     uint64_t next = 0;
     buf_put_u64(&out, 0);
-    list_each(it, (struct list *)&sm->waiters_all) {
+    list_each (it, (struct list *)&sm->waiters_all) {
         struct waiter *w = CONTAINER_OF(it, struct waiter, all);
         if (w->serial < q->cursor) {
             continue;
@@ -80,7 +81,7 @@ static const struct owner *blocker(const struct waiter *w, struct place *p, cons
         const struct waiter *ahead = CONTAINER_OF(p->in_resource.prev, struct place, in_resource)->waiter;
         return ahead->req.origin == s->ahead.origin && ahead->req.seq == s->ahead.seq ? ahead->owner : NULL;
     }
-    list_each(it, &p->resource->holders) {
+    list_each (it, &p->resource->holders) {
         const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
         if (holder_blocks(h, w) && owner_hash(key, h->owner) == s->holder) {
             return h->owner;

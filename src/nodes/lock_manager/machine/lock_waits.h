@@ -1,8 +1,9 @@
-/* Who waits for whom in one group, as its leader tells others who look for deadlocks across groups (lock_manager/deadlocks.c).
+/* Who waits for whom in one group, as its leader tells others who look for deadlocks across groups
+ * (lock_manager/deadlocks.c).
  *
- * The answer to LOCK_Q_WAITS is a bulk string: u64 cursor (0: that was all), then for each resource that somebody waits for
- *   u8 1 when it is held EXCLUSIVE; u32 n, n times u64 holder; u32 n, n times (u64 origin, u64 seq, u64 owner, u8 wait flags), first come first.
- * Owners are hashes of their names, with the key that the query gave. */
+ * The answer to LOCK_Q_WAITS is a bulk string: u64 cursor (0: that was all), then for each resource that somebody waits
+ * for u8 1 when it is held EXCLUSIVE; u32 n, n times u64 holder; u32 n, n times (u64 origin, u64 seq, u64 owner, u8
+ * wait flags), first come first. Owners are hashes of their names, with the key that the query gave. */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_WAITS_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_WAITS_H
 

@@ -1,8 +1,9 @@
 /* XREADGROUP of several streams: a command for each of them, whose answers are put together.
  *
- * At first none of these waits. When there is nothing anywhere and BLOCK allows it, all wait, and the first that has something ends the others. What a stream gave is
- * answered whatever became of the others: a consumer has it pending, or with NOACK it is gone from the stream. Streams that are slow, or whose group has no leader,
- * are left out after LATE_MS; what still comes from them is given back, and comes with the next command. */
+ * At first none of these waits. When there is nothing anywhere and BLOCK allows it, all wait, and the first that has
+ * something ends the others. What a stream gave is answered whatever became of the others: a consumer has it pending,
+ * or with NOACK it is gone from the stream. Streams that are slow, or whose group has no leader, are left out after
+ * LATE_MS; what still comes from them is given back, and comes with the next command. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -14,18 +15,18 @@ enum { LATE_MS = 100, WORDS_MAX = 12 };
 
 struct several {
     struct gather g;
-    struct list link;          /* queue_doors.several */
-    struct kept_call *words;   /* owned: what `o` points to */
+    struct list link;        /* queue_doors.several */
+    struct kept_call *words; /* owned: what `o` points to */
     struct read_options o;
-    uint64_t until_ms;         /* BLOCK; UINT64_MAX: for ever */
-    uint64_t late_ms;          /* something is here, and the others are not waited for beyond this; 0: nothing is here */
-    bool waits;                /* the second time: all wait */
-    bool over, unblocked;      /* no further time */
+    uint64_t until_ms;    /* BLOCK; UINT64_MAX: for ever */
+    uint64_t late_ms;     /* something is here, and the others are not waited for beyond this; 0: nothing is here */
+    bool waits;           /* the second time: all wait */
+    bool over, unblocked; /* no further time */
     uint32_t found;
-    struct buf error;          /* of the first stream that has one: the answer when none has anything */
+    struct buf error; /* of the first stream that has one: the answer when none has anything */
     uint32_t error_of;
-    uint64_t *slots;           /* owned; of each stream's command, 0: it is answered */
-    struct buf *replies;       /* owned */
+    uint64_t *slots;     /* owned; of each stream's command, 0: it is answered */
+    struct buf *replies; /* owned */
 };
 
 static void several_fini(struct gather *g)
@@ -61,7 +62,14 @@ static void read_one(struct node *n, struct several *x, struct conn *conn, uint3
     argv[argc++] = x->words->argv[x->o.keys_at + x->o.n_keys + i];
     struct buf reply = {0};
     struct kept_call begins = {.since_ms = n->now_ms}; /* it waits for no other command of its connection */
-    struct call c = {.n = n, .conn = conn, .cmd = x->words->cmd, .argc = argc, .argv = argv, .reply = &reply, .kept = &begins, .began_ms = n->now_ms};
+    struct call c = {.n = n,
+                     .conn = conn,
+                     .cmd = x->words->cmd,
+                     .argc = argc,
+                     .argv = argv,
+                     .reply = &reply,
+                     .kept = &begins,
+                     .began_ms = n->now_ms};
     c.slot = x->slots[i] = conn_take_part(conn, &x->g, i);
     c.cmd->fn(&c);
     if (!c.later) {
@@ -149,7 +157,8 @@ static void several_end(struct node *n, struct gather *g, struct buf *reply)
     }
 }
 
-static const struct gather_kind SEVERAL = {.size = sizeof(struct several), .take = several_take, .end = several_end, .fini = several_fini};
+static const struct gather_kind SEVERAL = {
+    .size = sizeof(struct several), .take = several_take, .end = several_end, .fini = several_fini};
 
 void read_several(struct call *c, const struct read_options *o)
 {
@@ -181,7 +190,7 @@ bool read_is_late(const struct call *c)
 
 void several_timers(struct node *n)
 {
-    list_each_safe(it, &queue_doors(n)->several) {
+    list_each_safe (it, &queue_doors(n)->several) {
         struct several *x = CONTAINER_OF(it, struct several, link);
         if (x->late_ms == 0 || x->g.over) {
             continue;
@@ -192,7 +201,7 @@ void several_timers(struct node *n)
         }
         x->late_ms = n->now_ms + LATE_MS;
         doors_wake(n, x->late_ms);
-        gather_expect(&x->g, 1); /* it lives until this is done */
+        gather_expect(&x->g, 1);               /* it lives until this is done */
         if (hurry(n, x) && x->g.awaited > 1) { /* what is left has taken nothing, and will not (read_is_late) */
             struct buf reply = {0};
             put_all(n, x, &reply);
@@ -206,7 +215,7 @@ void several_timers(struct node *n)
 bool several_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
 {
     struct several *x = NULL;
-    list_each(it, &queue_doors(n)->several) {
+    list_each (it, &queue_doors(n)->several) {
         struct several *of = CONTAINER_OF(it, struct several, link);
         x = of->g.conn == c->id && of->g.slot == slot && of->waits && !of->over ? of : x;
     }

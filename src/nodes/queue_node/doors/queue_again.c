@@ -1,5 +1,5 @@
-/* Calls that are kept, with their arguments and their reply place, and run again from the start: when the row of their topic has come, at a time, or
- * because what this node knew of the topic was old.
+/* Calls that are kept, with their arguments and their reply place, and run again from the start: when the row of their
+ * topic has come, at a time, or because what this node knew of the topic was old.
  *
  * A call is run again only where it has done nothing yet, or nothing that still is: its topic was deleted. */
 #include "nodes/queue_node/doors/queue_door.h"
@@ -14,7 +14,8 @@ struct kept_call *call_keep(const struct call *c)
     }
     struct kept_call *k = malloc(sizeof *k + c->argc * sizeof k->argv[0] + bytes);
     syn_assert(k != NULL);
-    *k = (struct kept_call){.conn = c->conn->id, .slot = c->slot, .cmd = c->cmd, .argc = c->argc, .since_ms = c->n->now_ms};
+    *k = (struct kept_call){
+        .conn = c->conn->id, .slot = c->slot, .cmd = c->cmd, .argc = c->argc, .since_ms = c->n->now_ms};
     if (c->kept != NULL) {
         k->row_is_new = c->kept->row_is_new;
         k->topic_gone = c->kept->topic_gone;
@@ -53,7 +54,8 @@ void kept_call_reply(struct node *n, struct kept_call *take_k, slice_t reply)
 {
     struct conn *conn = conn_find(n, take_k->conn);
     if (conn != NULL) {
-        metrics_request(&n->metrics, METRIC_REQUEST_LOCAL, command_operation(take_k->cmd), reply, n->now_ms - take_k->began_ms);
+        metrics_request(&n->metrics, METRIC_REQUEST_LOCAL, command_operation(take_k->cmd), reply,
+                        n->now_ms - take_k->began_ms);
         conn_reply(n, conn, take_k->slot, reply);
     }
     kept_call_free(take_k);
@@ -73,7 +75,15 @@ void kept_call_run(struct node *n, struct kept_call *take_k)
         return;
     }
     struct buf reply = {0};
-    struct call c = {.n = n, .conn = conn, .cmd = k->cmd, .slot = k->slot, .argc = k->argc, .argv = k->argv, .reply = &reply, .kept = k, .began_ms = k->began_ms};
+    struct call c = {.n = n,
+                     .conn = conn,
+                     .cmd = k->cmd,
+                     .slot = k->slot,
+                     .argc = k->argc,
+                     .argv = k->argv,
+                     .reply = &reply,
+                     .kept = k,
+                     .began_ms = k->began_ms};
     k->cmd->fn(&c);
     if (c.later) {
         kept_call_free(k);
@@ -125,7 +135,8 @@ void call_defer(struct call *c, struct topic_ref *t)
     }
 }
 
-/* Its words stand behind MULTI: a transaction that is begun every few milliseconds until the row has come keeps no further copies of them. */
+/* Its words stand behind MULTI: a transaction that is begun every few milliseconds until the row has come keeps no
+ * further copies of them. */
 void conn_resume_with(const struct call *c, struct topic_ref *t)
 {
     struct call bare = *c;
@@ -139,7 +150,7 @@ void put_off_timers(struct node *n)
 {
     struct list now;
     list_init(&now);
-    list_each_safe(it, &queue_doors(n)->put_off) {
+    list_each_safe (it, &queue_doors(n)->put_off) {
         struct kept_call *k = CONTAINER_OF(it, struct kept_call, link);
         if (k->at_ms <= n->now_ms) {
             list_remove(it);

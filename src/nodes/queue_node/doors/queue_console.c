@@ -1,6 +1,7 @@
 /* The queues in a console: the largest topics, with what this node leads of them, and what happens to messages.
  *
- * A topic has partitions in several groups, so several nodes tell of it: the numbers that they say are added where somebody watches (base_node/views.h). */
+ * A topic has partitions in several groups, so several nodes tell of it: the numbers that they say are added where
+ * somebody watches (base_node/views.h). */
 #include "nodes/base_node/views.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -9,17 +10,25 @@
 
 #include <stdlib.h>
 
-enum { LOOKS = 5000 /* at partitions and positions, for all topics together */, PARTITIONS_SHOWN = 64, MEMBERS_SHOWN = 20 };
+enum {
+    LOOKS = 5000 /* at partitions and positions, for all topics together */,
+    PARTITIONS_SHOWN = 64,
+    MEMBERS_SHOWN = 20
+};
 
-struct at_part { slice_t group; uint32_t partition; uint64_t lag, in_flight, dead; };
+struct at_part {
+    slice_t group;
+    uint32_t partition;
+    uint64_t lag, in_flight, dead;
+};
 
 struct showing {
     struct node *n;
     struct buf *b;
-    uint32_t looks;              /* that are left */
+    uint32_t looks; /* that are left */
     const struct queue_sm *sm;
     uint64_t topic;
-    uint32_t group;              /* whose partitions are looked at */
+    uint32_t group; /* whose partitions are looked at */
     uint32_t count;
     struct at_part *rows;
     uint32_t n_rows;
@@ -35,7 +44,8 @@ static void put_partition(void *arg, uint32_t number)
 {
     struct showing *s = arg;
     if (s->count < PARTITIONS_SHOWN) {
-        buf_printf(s->b, "%s{\"partition\":%u,\"group\":%u,\"depth\":%llu}", s->count++ > 0 ? "," : "", number, s->group, (unsigned long long)queue_sm_depth(s->sm, s->topic, number));
+        buf_printf(s->b, "%s{\"partition\":%u,\"group\":%u,\"depth\":%llu}", s->count++ > 0 ? "," : "", number,
+                   s->group, (unsigned long long)queue_sm_depth(s->sm, s->topic, number));
     }
 }
 
@@ -86,12 +96,14 @@ static uint32_t put_group(struct showing *s, const struct at_part *rows, uint32_
         sum.dead += rows[n].dead;
     }
     put_name(s->b, "{\"group\":", rows[0].group);
-    buf_printf(s->b, ",\"lag\":%llu,\"in_flight\":%llu,\"dead\":%llu", (unsigned long long)sum.lag, (unsigned long long)sum.in_flight, (unsigned long long)sum.dead);
+    buf_printf(s->b, ",\"lag\":%llu,\"in_flight\":%llu,\"dead\":%llu", (unsigned long long)sum.lag,
+               (unsigned long long)sum.in_flight, (unsigned long long)sum.dead);
     put_members(s, rows[0].group);
     buf_append_str(s->b, ",\"partitions\":[");
     for (uint32_t i = 0; i < n && i < PARTITIONS_SHOWN; i++) {
-        buf_printf(s->b, "%s{\"partition\":%u,\"lag\":%llu,\"in_flight\":%llu,\"dead\":%llu}", i > 0 ? "," : "", rows[i].partition, (unsigned long long)rows[i].lag,
-                   (unsigned long long)rows[i].in_flight, (unsigned long long)rows[i].dead);
+        buf_printf(s->b, "%s{\"partition\":%u,\"lag\":%llu,\"in_flight\":%llu,\"dead\":%llu}", i > 0 ? "," : "",
+                   rows[i].partition, (unsigned long long)rows[i].lag, (unsigned long long)rows[i].in_flight,
+                   (unsigned long long)rows[i].dead);
     }
     buf_append_str(s->b, "]}");
     return n;
@@ -162,7 +174,8 @@ static void joined(struct node *n, struct json_join *all)
     views_put_unseen(n, all, SERVICE_QUEUE);
 }
 
-const struct view QUEUE_VIEW = {.name = "queues", .command = "QUEUE.LIST", .kind = VIEW_JOINED, .put = put_queues, .joined = joined};
+const struct view QUEUE_VIEW = {
+    .name = "queues", .command = "QUEUE.LIST", .kind = VIEW_JOINED, .put = put_queues, .joined = joined};
 
 void queue_trace(struct node *n, const struct node_group *g, const struct queue_out *out)
 {

@@ -1,16 +1,18 @@
 /* What clients may ask of the queue. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-static const struct command_rows *const COMMANDS[] = {&cmd_queue_rows, &cmd_queue_settle_rows, &cmd_queue_fence_rows, &cmd_queue_query_rows, &cmd_stream_rows, &cmd_stream_read_rows,
-                                                      &cmd_stream_group_rows, &cmd_stream_claim_rows, &cmd_stream_info_rows, NULL};
+static const struct command_rows *const COMMANDS[] = {
+    &cmd_queue_rows,       &cmd_queue_settle_rows, &cmd_queue_fence_rows,  &cmd_queue_query_rows, &cmd_stream_rows,
+    &cmd_stream_read_rows, &cmd_stream_group_rows, &cmd_stream_claim_rows, &cmd_stream_info_rows, NULL};
 
 static const struct route_rows *const ROUTES[] = {&http_queue_routes, NULL};
 
 static void open_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    struct list *lists[] = {&d->put_off, &d->put_off_fresh, &d->batches, &d->batches_sent, &d->publish_retries, &d->members_all, &d->joins,
-                            &d->consumes, &d->hands, &d->topics_all, &d->several};
+    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches, &d->batches_sent,
+                            &d->publish_retries, &d->members_all,   &d->joins,   &d->consumes,
+                            &d->hands,           &d->topics_all,    &d->several};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }

@@ -1,5 +1,5 @@
-/* What INFO and /metrics say of queues. INFO: sums over the groups replicated here; /metrics: over those that this node leads, so that a sum over all nodes has
- * each message once. */
+/* What INFO and /metrics say of queues. INFO: sums over the groups replicated here; /metrics: over those that this node
+ * leads, so that a sum over all nodes has each message once. */
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/state_machine/counts.h"
 
@@ -98,12 +98,26 @@ void queue_info(struct node *n, struct buf *b)
     struct topics_stats t;
     uint64_t young;
     sum_queues(n, &s, &t, &young);
-    const struct { const char *name; uint64_t value; } rows[] = {
-        {"topics", t.topics}, {"queue_partitions", s.partitions}, {"queue_messages", s.messages}, {"queue_bytes", s.bytes},
-        {"queue_young_bytes", young}, {"queue_in_flight", s.in_flight}, {"queue_dead", s.dead}, {"queue_published", s.published},
-        {"queue_duplicates", s.duplicates}, {"queue_deliveries", s.delivered}, {"queue_redeliveries", s.redelivered},
-        {"queue_acked", s.acked}, {"queue_dead_letters", s.dead_lettered}, {"queue_expired", s.expired},
-        {"consumer_groups", t.groups}, {"consumer_group_members", t.members}, {"queue_rebalances", t.rebalances}};
+    const struct {
+        const char *name;
+        uint64_t value;
+    } rows[] = {{"topics", t.topics},
+                {"queue_partitions", s.partitions},
+                {"queue_messages", s.messages},
+                {"queue_bytes", s.bytes},
+                {"queue_young_bytes", young},
+                {"queue_in_flight", s.in_flight},
+                {"queue_dead", s.dead},
+                {"queue_published", s.published},
+                {"queue_duplicates", s.duplicates},
+                {"queue_deliveries", s.delivered},
+                {"queue_redeliveries", s.redelivered},
+                {"queue_acked", s.acked},
+                {"queue_dead_letters", s.dead_lettered},
+                {"queue_expired", s.expired},
+                {"consumer_groups", t.groups},
+                {"consumer_group_members", t.members},
+                {"queue_rebalances", t.rebalances}};
     buf_append_str(b, "# Queues\r\n");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         buf_printf(b, "%s:%llu\r\n", rows[i].name, (unsigned long long)rows[i].value);

@@ -1,25 +1,32 @@
 /* Messages that came for a CONSUME which another group had answered already (docs/internals/queue.md, "Claims").
  *
- * They are kept for a moment: the next CONSUME of that consumer gets them, once their groups have said that they are still its own. Else they are given back,
- * uncounted. Invariant: what lies here is in flight for the member that has it, and in no answer. */
+ * They are kept for a moment: the next CONSUME of that consumer gets them, once their groups have said that they are
+ * still its own. Else they are given back, uncounted. Invariant: what lies here is in flight for the member that has
+ * it, and in no answer. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/base_node/rules.h"
 
 #include <stdlib.h>
 
-enum { HAND_MS = 100, HAND_PART_OF_VISIBILITY = 20, HAND_BYTES_MAX = 16 << 20, LOOKS_MAX = 64, TOGETHER_BYTES_MAX = 2 << 20 /* in one answer, as of a group */ };
+enum {
+    HAND_MS = 100,
+    HAND_PART_OF_VISIBILITY = 20,
+    HAND_BYTES_MAX = 16 << 20,
+    LOOKS_MAX = 64,
+    TOGETHER_BYTES_MAX = 2 << 20 /* in one answer, as of a group */
+};
 
 /* A claim's answer. */
 struct hand {
-    struct list link;          /* local_member.hands, or consume.hands while its group is asked */
-    struct list all;           /* queue_doors.hands while it is a member's: they are due in this order */
+    struct list link; /* local_member.hands, or consume.hands while its group is asked */
+    struct list all;  /* queue_doors.hands while it is a member's: they are due in this order */
     struct local_member *member;
     uint64_t due_ms;
     uint32_t group, count;
-    struct consume_options o;  /* of the consume that asked for them */
-    uint64_t seq;              /* of the request to its group */
-    bool held;                 /* it said so */
+    struct consume_options o; /* of the consume that asked for them */
+    uint64_t seq;             /* of the request to its group */
+    bool held;                /* it said so */
     struct buf reply;
 };
 
@@ -57,7 +64,7 @@ static bool answer_of(struct node *n, struct consume *x)
 {
     struct claimed of[LOOKS_MAX];
     uint32_t count = 0;
-    list_each(it, &x->hands) {
+    list_each (it, &x->hands) {
         const struct hand *h = CONTAINER_OF(it, struct hand, link);
         if (h->held && x->state != CONSUME_ENDED) {
             of[count++] = (struct claimed){h->group, buf_slice(&h->reply)};
@@ -77,19 +84,21 @@ static void look_done(struct node *n, struct request *r, struct answer a)
     struct consume *x = (struct consume *)(uintptr_t)r->arg;
     struct reader rd = reader_of(a.bytes);
     bool held = a.kind == ANSWER_RESULT && reader_u8(&rd) == QUEUE_DONE && reader_u8(&rd) == 1;
-    list_each(it, &x->hands) {
+    list_each (it, &x->hands) {
         struct hand *h = CONTAINER_OF(it, struct hand, link);
         h->held |= held && h->seq == r->seq;
     }
     consume_heard(x, r->seq);
     x->busy++;
-    if (--x->looks == 0 && !answer_of(n, x) && (x->state == CONSUME_TRYING || (x->state == CONSUME_WAITING && x->n_sent == 0))) {
+    if (--x->looks == 0 && !answer_of(n, x) &&
+        (x->state == CONSUME_TRYING || (x->state == CONSUME_WAITING && x->n_sent == 0))) {
         consume_start(n, x);
     }
     consume_leave(n, x);
 }
 
-/* Whether all of it is still in flight to this consumer: a SEEK, or the deadline of a delivery, may have come between. */
+/* Whether all of it is still in flight to this consumer: a SEEK, or the deadline of a delivery, may have come between.
+ */
 static struct request *look(struct node *n, struct consume *x, struct hand *h)
 {
     struct buf ids = {0};
@@ -105,7 +114,11 @@ static struct request *look(struct node *n, struct consume *x, struct hand *h)
     struct request *q = request_new(n, h->group, REQUEST_READ, false, look_done);
     q->arg = (uintptr_t)x;
     buf_put_u8(&q->payload, SERVICE_QUEUE);
-    queue_query_encode(&q->payload, &(struct queue_query){.kind = QQ_HELD, .topic = x->topic_id, .name = buf_slice(&x->group), .count = h->count, .ids = buf_slice(&ids)});
+    queue_query_encode(&q->payload, &(struct queue_query){.kind = QQ_HELD,
+                                                          .topic = x->topic_id,
+                                                          .name = buf_slice(&x->group),
+                                                          .count = h->count,
+                                                          .ids = buf_slice(&ids)});
     buf_fini(&ids);
     h->seq = q->seq;
     consume_sent(x, q, true);
@@ -124,11 +137,12 @@ bool hand_take(struct node *n, struct consume *x)
     struct request *looks[LOOKS_MAX];
     uint32_t n_looks = 0, left = x->o.count;
     size_t bytes = 0;
-    list_each_safe(it, &x->member->hands) {
+    list_each_safe (it, &x->member->hands) {
         struct hand *h = CONTAINER_OF(it, struct hand, link);
         if (!fits(h, &x->o)) {
             hand_give_back(n, h);
-        } else if (h->count <= left && n_looks < LOOKS_MAX && (bytes == 0 || bytes + h->reply.len <= TOGETHER_BYTES_MAX)) {
+        } else if (h->count <= left && n_looks < LOOKS_MAX &&
+                   (bytes == 0 || bytes + h->reply.len <= TOGETHER_BYTES_MAX)) {
             left -= h->count;
             bytes += h->reply.len;
             list_remove(&h->link);
@@ -146,7 +160,7 @@ bool hand_take(struct node *n, struct consume *x)
 /* One that waits beside the consume that they came for. */
 static void wake_another(struct node *n, struct local_member *m)
 {
-    list_each(it, &m->consumes) {
+    list_each (it, &m->consumes) {
         struct consume *x = CONTAINER_OF(it, struct consume, of_member);
         if (x->state == CONSUME_WAITING && x->looks == 0) {
             x->busy++;
@@ -157,7 +171,8 @@ static void wake_another(struct node *n, struct local_member *m)
     }
 }
 
-bool hand_keep(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group, uint32_t count, slice_t reply)
+bool hand_keep(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group, uint32_t count,
+               slice_t reply)
 {
     struct queue_doors *d = queue_doors(n);
     if (n->rules < RULES_HELD || o->no_ack || d->hand_bytes + reply.len > HAND_BYTES_MAX || !has_time(m, o)) {

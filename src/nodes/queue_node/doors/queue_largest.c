@@ -1,14 +1,23 @@
-/* What /metrics says of single topics and consumer groups: of the largest hundred, since a series for each of a hundred thousand helps nobody and costs everybody.
+/* What /metrics says of single topics and consumer groups: of the largest hundred, since a series for each of a hundred
+ * thousand helps nobody and costs everybody.
  *
- * All replicas rank the same topics, so their nodes name the same ones; what there is in a partition is said by the node that leads it. */
+ * All replicas rank the same topics, so their nodes name the same ones; what there is in a partition is said by the
+ * node that leads it. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include <stdlib.h>
 
 enum { LOOKS = 20000 /* at positions; consumer groups of topics that have more are left out */ };
 
-struct lag_row { uint32_t topic; slice_t name; uint64_t lag, in_flight, dead; }; /* topic: its place among the largest */
-struct lag_rows { struct lag_row *rows; uint32_t n, topic; };
+struct lag_row {
+    uint32_t topic;
+    slice_t name;
+    uint64_t lag, in_flight, dead;
+}; /* topic: its place among the largest */
+struct lag_rows {
+    struct lag_row *rows;
+    uint32_t n, topic;
+};
 
 static int by_id(const void *a, const void *b)
 {
@@ -30,7 +39,10 @@ static int by_name(const void *a, const void *b)
     const struct lag_row *x = a, *y = b;
     size_t least = x->name.len < y->name.len ? x->name.len : y->name.len;
     int order = memcmp(x->name.ptr, y->name.ptr, least);
-    return x->topic != y->topic ? (x->topic < y->topic ? -1 : 1) : order != 0 ? order : x->name.len < y->name.len ? -1 : x->name.len > y->name.len;
+    return x->topic != y->topic        ? (x->topic < y->topic ? -1 : 1)
+           : order != 0                ? order
+           : x->name.len < y->name.len ? -1
+                                       : x->name.len > y->name.len;
 }
 
 static int by_lag(const void *a, const void *b)
@@ -102,7 +114,9 @@ static void collect_lags(const struct node *n, const struct topic_sizes *topics,
     for (r->topic = 0; r->topic < count; r->topic++) {
         uint32_t positions = 0;
         for (uint32_t i = 0; i < n->opt.groups; i++) {
-            positions += group_is_led(&n->groups[i]) ? queue_sm_positions(queue_machine(&n->groups[i])->sm, topics[r->topic].id) : 0;
+            positions += group_is_led(&n->groups[i])
+                             ? queue_sm_positions(queue_machine(&n->groups[i])->sm, topics[r->topic].id)
+                             : 0;
         }
         for (uint32_t i = 0; i < n->opt.groups && positions <= LOOKS - r->n; i++) {
             if (group_is_led(&n->groups[i])) {
@@ -142,7 +156,8 @@ static void put_groups(struct node *n, const struct topic_sizes *topics, uint32_
 void queue_largest_metrics(struct node *n, uint64_t messages)
 {
     struct topic_sizes topics[QUEUE_LARGEST_MAX];
-    static const enum metric_id named[] = {METRIC_QUEUE_SIZE, METRIC_QUEUE_TOPIC_PUBLISHED_TOTAL, METRIC_QUEUE_GROUP_LAG, METRIC_QUEUE_GROUP_IN_FLIGHT,
+    static const enum metric_id named[] = {METRIC_QUEUE_SIZE, METRIC_QUEUE_TOPIC_PUBLISHED_TOTAL,
+                                           METRIC_QUEUE_GROUP_LAG, METRIC_QUEUE_GROUP_IN_FLIGHT,
                                            METRIC_QUEUE_GROUP_DEAD};
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         metrics_forget_named(&n->metrics, named[i]);

@@ -1,7 +1,8 @@
 /* ACK, NACK and EXTEND of a delivery that is named by its message alone, as HTTP has them.
  *
- * A message may be in flight for several consumer groups, so the leader of its partition is asked first who has it. When that is one group, the command runs
- * again with the group and the receipt of that delivery: should it end in between, the receipt is stale and nothing is done. */
+ * A message may be in flight for several consumer groups, so the leader of its partition is asked first who has it.
+ * When that is one group, the command runs again with the group and the receipt of that delivery: should it end in
+ * between, the receipt is stale and nothing is done. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "utils/units.h"
@@ -20,7 +21,9 @@ bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *o
     for (int i = 1; i >= 0; i--) {
         const uint8_t *colon = rest.len > 0 ? memrchr(rest.ptr, ':', rest.len) : NULL;
         slice_t unit = SLICE_NONE;
-        if (colon == NULL || !units_digits(slice_of(colon + 1, (size_t)(rest.ptr + rest.len - colon - 1)), &numbers[i], &unit) || unit.len > 0) {
+        if (colon == NULL ||
+            !units_digits(slice_of(colon + 1, (size_t)(rest.ptr + rest.len - colon - 1)), &numbers[i], &unit) ||
+            unit.len > 0) {
             return false;
         }
         rest.len = (size_t)(colon - rest.ptr);
@@ -31,12 +34,19 @@ bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *o
     return rest.len > 0 && numbers[0] < LIMIT_PARTITIONS;
 }
 
-/* m->args: the partition, the offset. m->name: the groups that were asked, each with its length before it; a step is where one begins. */
+/* m->args: the partition, the offset. m->name: the groups that were asked, each with its length before it; a step is
+ * where one begins. */
 static void ask_group(struct multi *m, slice_t group)
 {
     uint32_t at = (uint32_t)m->name.len;
     buf_put_bytes(&m->name, group);
-    struct queue_query q = {.kind = QQ_PENDING, .topic = m->topic->id, .partition = (uint32_t)m->args[0], .name = group, .first = {m->args[1], 0}, .count = 1, .by_id = true};
+    struct queue_query q = {.kind = QQ_PENDING,
+                            .topic = m->topic->id,
+                            .partition = (uint32_t)m->args[0],
+                            .name = group,
+                            .first = {m->args[1], 0},
+                            .count = 1,
+                            .by_id = true};
     request_submit(m->n, multi_query(m, m->topic->groups[m->args[0]], at, &q));
 }
 
@@ -82,7 +92,14 @@ static void settle_this(struct multi *m, slice_t group, const struct receipt *re
     argv[ARG_GROUP] = group;
     argv[ARG_ID] = v.str;
     memcpy(&argv[ARG_RECEIPT], &k->argv[ARGS_LEAST], (k->argc - ARGS_LEAST) * sizeof *argv);
-    struct call c = {.n = m->n, .conn = conn, .cmd = command_find(m->n->doors, argv[0]), .argc = k->argc - 1, .argv = argv, .slot = k->slot, .kept = k, .began_ms = k->began_ms};
+    struct call c = {.n = m->n,
+                     .conn = conn,
+                     .cmd = command_find(m->n->doors, argv[0]),
+                     .argc = k->argc - 1,
+                     .argv = argv,
+                     .slot = k->slot,
+                     .kept = k,
+                     .began_ms = k->began_ms};
     m->kept = call_keep(&c);
     m->again = true;
     kept_call_free(k);
@@ -105,9 +122,14 @@ static void take_named(struct multi *m, uint32_t step, slice_t reply)
     reader_bytes(&r);
     uint64_t offset = reader_u64(&r);
     reader_take(&r, 4 * sizeof(uint64_t)); /* id, idle, deliveries */
-    struct receipt found = {.partition = (uint32_t)m->args[0], .generation = reader_u64(&r), .offset = offset, .delivery = reader_u64(&r)}, asked;
+    struct receipt found = {.partition = (uint32_t)m->args[0],
+                            .generation = reader_u64(&r),
+                            .offset = offset,
+                            .delivery = reader_u64(&r)},
+                   asked;
     slice_t given = m->sum == 0 ? m->kept->argv[ARG_RECEIPT] : SLICE_NONE;
-    bool other = given.len > 0 && get_receipt(given, &asked) && (asked.generation != found.generation || asked.delivery != found.delivery);
+    bool other = given.len > 0 && get_receipt(given, &asked) &&
+                 (asked.generation != found.generation || asked.delivery != found.delivery);
     if (!r.ok || offset != m->args[1] || other) {
         return;
     }
@@ -123,13 +145,19 @@ static void take_named(struct multi *m, uint32_t step, slice_t reply)
 static void end_named(struct multi *m, struct buf *reply)
 {
     slice_t topic = topic_name(m->topic), groups = buf_slice(&m->out);
-    int shown = (int)(topic.len < LIMIT_ERROR_ECHO_BYTES ? topic.len : LIMIT_ERROR_ECHO_BYTES), listed = (int)(groups.len < LIMIT_ERROR_ECHO_BYTES ? groups.len : LIMIT_ERROR_ECHO_BYTES);
+    int shown = (int)(topic.len < LIMIT_ERROR_ECHO_BYTES ? topic.len : LIMIT_ERROR_ECHO_BYTES),
+        listed = (int)(groups.len < LIMIT_ERROR_ECHO_BYTES ? groups.len : LIMIT_ERROR_ECHO_BYTES);
     unsigned long long partition = m->args[0], offset = m->args[1];
     if (m->sum > 1) {
-        resp_error(reply, "ERR", "message %.*s:%llu:%llu is in flight for %llu consumer groups (%.*s): add consumer_group; nothing was done", shown, (const char *)topic.ptr, partition,
-                   offset, (unsigned long long)m->sum, listed, (const char *)groups.ptr);
+        resp_error(
+            reply, "ERR",
+            "message %.*s:%llu:%llu is in flight for %llu consumer groups (%.*s): add consumer_group; nothing was done",
+            shown, (const char *)topic.ptr, partition, offset, (unsigned long long)m->sum, listed,
+            (const char *)groups.ptr);
     } else {
-        resp_error(reply, "STALERECEIPT", "message %.*s:%llu:%llu is in flight for no consumer group that was meant: it was acknowledged, timed out, or was not delivered; nothing was done",
+        resp_error(reply, "STALERECEIPT",
+                   "message %.*s:%llu:%llu is in flight for no consumer group that was meant: it was acknowledged, "
+                   "timed out, or was not delivered; nothing was done",
                    shown, (const char *)topic.ptr, partition, offset);
     }
 }
@@ -145,7 +173,8 @@ static void handle_settle_named(struct call *c)
         return;
     }
     if (partition >= t->config.partitions) {
-        call_error(c, "ERR", "topic '%.*s' has partitions 0 to %u", shown_length(topic), t->name, t->config.partitions - 1);
+        call_error(c, "ERR", "topic '%.*s' has partitions 0 to %u", shown_length(topic), t->name,
+                   t->config.partitions - 1);
         return;
     }
     struct multi *m = multi_new(c, t, take_named, end_named);
@@ -160,4 +189,5 @@ static void handle_settle_named(struct call *c)
     multi_begin(m);
 }
 
-const struct command queue_settle_named = {.name = "QUEUE.ACK", .flags = CMD_WRITE, .fn = handle_settle_named, .names = {{.kind = NAME_STREAM, .first = 1}}};
+const struct command queue_settle_named = {
+    .name = "QUEUE.ACK", .flags = CMD_WRITE, .fn = handle_settle_named, .names = {{.kind = NAME_STREAM, .first = 1}}};

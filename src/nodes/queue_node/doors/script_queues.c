@@ -1,7 +1,8 @@
-/* What scripts do with messages: each call is done when the script's entry is applied, on every replica alike, as in a transaction (machine/queue_together.c).
+/* What scripts do with messages: each call is done when the script's entry is applied, on every replica alike, as in a
+ * transaction (machine/queue_together.c).
  *
- * Nothing here may look at what replicas have otherwise: this node's clients, clock, settings and version. A topic is found by its name in the group's own state, so it must be
- * there before the script runs. */
+ * Nothing here may look at what replicas have otherwise: this node's clients, clock, settings and version. A topic is
+ * found by its name in the group's own state, so it must be there before the script runs. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/group_queue.h"
 
@@ -19,7 +20,8 @@ static bool bad(struct buf *reply, const char *text)
 }
 
 /* argv[1]; NULL: there is none, or the answer is false, and the error is in the reply. */
-static bool find(const struct node_group *g, const struct called *c, bool stream, const struct topic **t, struct buf *reply)
+static bool find(const struct node_group *g, const struct called *c, bool stream, const struct topic **t,
+                 struct buf *reply)
 {
     slice_t name = c->argv[1];
     if (!c->stored(c->arg, &name, reply)) {
@@ -27,7 +29,9 @@ static bool find(const struct node_group *g, const struct called *c, bool stream
     }
     *t = queue_topic_named(queue_machine(g)->sm, name);
     if (*t != NULL && stream && queue_topic_partitions(*t) != 1) {
-        resp_error(reply, "WRONGTYPE", "Operation against a key holding the wrong kind of value: a topic of several partitions is no stream");
+        resp_error(
+            reply, "WRONGTYPE",
+            "Operation against a key holding the wrong kind of value: a topic of several partitions is no stream");
         *t = NULL;
         return false;
     }
@@ -35,11 +39,14 @@ static bool find(const struct node_group *g, const struct called *c, bool stream
 }
 
 /* The same; NULL: the error is in the reply, also when there is none. */
-static const struct topic *find_or_refuse(const struct node_group *g, const struct called *c, bool stream, struct buf *reply)
+static const struct topic *find_or_refuse(const struct node_group *g, const struct called *c, bool stream,
+                                          struct buf *reply)
 {
     const struct topic *t = NULL;
     if (find(g, c, stream, &t, reply) && t == NULL) {
-        resp_error(reply, "NOTOPIC", "'%.*s' is no topic or stream of this script's group, and a script makes none: send %s before", shown_length(c->argv[1]), (const char *)c->argv[1].ptr,
+        resp_error(reply, "NOTOPIC",
+                   "'%.*s' is no topic or stream of this script's group, and a script makes none: send %s before",
+                   shown_length(c->argv[1]), (const char *)c->argv[1].ptr,
                    stream ? "XGROUP CREATE key group $ MKSTREAM, or an XADD," : "QUEUE.CREATE");
     }
     return t;
@@ -58,7 +65,8 @@ static void run(struct node *n, struct node_group *g, const struct applied *e, s
 
 /* --- publishing */
 
-static void put_id(const struct called *c, const struct publish_item *it, bool stream, struct reader r, struct buf *reply)
+static void put_id(const struct called *c, const struct publish_item *it, bool stream, struct reader r,
+                   struct buf *reply)
 {
     char text[64];
     uint64_t offset = reader_u64(&r), ms = reader_u64(&r), seq = reader_u64(&r);
@@ -77,16 +85,31 @@ static void put_id(const struct called *c, const struct publish_item *it, bool s
 static void put_refusal(enum publish_status st, struct buf *reply)
 {
     switch (st) {
-    case PUBLISH_SMALL_ID: resp_error(reply, "ERR", "The ID specified in XADD is equal or smaller than the target stream top item"); break;
-    case PUBLISH_LIMIT: resp_error(reply, "BUSY", "the partition has too many delayed messages: it was not published"); break;
-    case PUBLISH_FULL: resp_error(reply, "BUSY", "the nodes keep as many messages as they can prove to each other: consume or delete some"); break;
-    case PUBLISH_FENCED: resp_error(reply, "FENCED", "a newer token than that of FENCE was seen: the lock was lost, and it was not published"); break;
-    case PUBLISH_IS_STRING: buf_append_str(reply, "-" IS_STRING "\r\n"); break;
-    default: resp_error(reply, "NOTOPIC", "the topic has no such partition in this group"); break;
+    case PUBLISH_SMALL_ID:
+        resp_error(reply, "ERR", "The ID specified in XADD is equal or smaller than the target stream top item");
+        break;
+    case PUBLISH_LIMIT:
+        resp_error(reply, "BUSY", "the partition has too many delayed messages: it was not published");
+        break;
+    case PUBLISH_FULL:
+        resp_error(reply, "BUSY",
+                   "the nodes keep as many messages as they can prove to each other: consume or delete some");
+        break;
+    case PUBLISH_FENCED:
+        resp_error(reply, "FENCED",
+                   "a newer token than that of FENCE was seen: the lock was lost, and it was not published");
+        break;
+    case PUBLISH_IS_STRING:
+        buf_append_str(reply, "-" IS_STRING "\r\n");
+        break;
+    default:
+        resp_error(reply, "NOTOPIC", "the topic has no such partition in this group");
+        break;
     }
 }
 
-static void publish(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, const struct publish_item *it, bool stream, struct buf *reply)
+static void publish(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                    const struct publish_item *it, bool stream, struct buf *reply)
 {
     struct buf op = {0}, answers = {0};
     queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_PUBLISH, .wall_ms = c->wall_ms});
@@ -105,10 +128,15 @@ static void publish(struct node *n, struct node_group *g, const struct applied *
     buf_fini(&answers);
 }
 
-struct publish_words { slice_t key; bool has_key; struct buf headers; /* slice_t each */ };
+struct publish_words {
+    slice_t key;
+    bool has_key;
+    struct buf headers; /* slice_t each */
+};
 
 /* One option and what follows it. */
-static bool publish_option(const struct called *c, uint32_t *i, struct publish_item *it, struct publish_words *w, struct buf *reply)
+static bool publish_option(const struct called *c, uint32_t *i, struct publish_item *it, struct publish_words *w,
+                           struct buf *reply)
 {
     slice_t word = c->argv[*i], v = *i + 1 < c->argc ? c->argv[*i + 1] : SLICE_NONE;
     uint32_t left = c->argc - *i - 1;
@@ -129,18 +157,22 @@ static bool publish_option(const struct called *c, uint32_t *i, struct publish_i
     if (slice_ieq(word, "FENCE") && left > 1 && digits_u64(c->argv[*i], &it->token)) {
         *i += 1;
         it->guard = v;
-        return c->stored(c->arg, &it->guard, reply) && (it->guard.len > 0 || bad(reply, "the resource of FENCE must not be empty"));
+        return c->stored(c->arg, &it->guard, reply) &&
+               (it->guard.len > 0 || bad(reply, "the resource of FENCE must not be empty"));
     }
-    if (slice_ieq(word, "HEADER") && left > 1 && v.len > 0 && v.len <= LIMIT_KEY_BYTES && w->headers.len < 2 * HEADERS_MAX * sizeof(slice_t)) {
+    if (slice_ieq(word, "HEADER") && left > 1 && v.len > 0 && v.len <= LIMIT_KEY_BYTES &&
+        w->headers.len < 2 * HEADERS_MAX * sizeof(slice_t)) {
         buf_append(&w->headers, &c->argv[*i - 1], 2 * sizeof(slice_t));
         *i += 1;
         return true;
     }
-    return bad(reply, "syntax error: QUEUE.PUBLISH topic payload [KEY key] [ID id] [DELAY milliseconds] [FENCE resource token] [HEADER name value ...]");
+    return bad(reply, "syntax error: QUEUE.PUBLISH topic payload [KEY key] [ID id] [DELAY milliseconds] [FENCE "
+                      "resource token] [HEADER name value ...]");
 }
 
 /* As a door chooses it, but that without a key it is one of this group. */
-static uint32_t partition_of(struct node *n, const struct topic *t, const struct applied *e, const struct called *c, const struct publish_item *it, const struct publish_words *w)
+static uint32_t partition_of(struct node *n, const struct topic *t, const struct applied *e, const struct called *c,
+                             const struct publish_item *it, const struct publish_words *w)
 {
     uint32_t partitions = queue_topic_partitions(t);
     if (partitions > 1 && (w->has_key || it->dedup.len > 0)) {
@@ -149,7 +181,8 @@ static uint32_t partition_of(struct node *n, const struct topic *t, const struct
     return queue_topic_part_here(t, e->index + c->number);
 }
 
-static void call_publish(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_publish(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                         struct buf *reply)
 {
     struct publish_item it = {.trim_maxlen = UINT64_MAX};
     struct publish_words w = {0};
@@ -164,7 +197,8 @@ static void call_publish(struct node *n, struct node_group *g, const struct appl
         it.key_hash = w.has_key ? (uint32_t)(h ^ h >> 32) | 1u : 0;
         it.topic = queue_topic_id(t);
         it.partition = partition_of(n, t, e, c, &it, &w);
-        message_put(&body, c->wall_ms, w.has_key ? &w.key : NULL, (uint32_t)(w.headers.len / (2 * sizeof(slice_t))), (const slice_t *)(const void *)w.headers.ptr, c->argv[2]);
+        message_put(&body, c->wall_ms, w.has_key ? &w.key : NULL, (uint32_t)(w.headers.len / (2 * sizeof(slice_t))),
+                    (const slice_t *)(const void *)w.headers.ptr, c->argv[2]);
         it.body = buf_slice(&body);
         publish(n, g, e, c, &it, false, reply);
     }
@@ -198,7 +232,8 @@ static bool add_words(const struct called *c, uint32_t *i, struct publish_item *
     return part || it->id.ms != 0 || it->id.seq != 0 || bad(reply, "The ID specified in XADD must be greater than 0-0");
 }
 
-static void call_xadd(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_xadd(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                      struct buf *reply)
 {
     struct publish_item it = {.flags = MESSAGE_FIELDS, .trim_maxlen = UINT64_MAX};
     struct buf body = {0};
@@ -230,7 +265,8 @@ static void call_xadd(struct node *n, struct node_group *g, const struct applied
 /* --- settling */
 
 /* How many of them were open. */
-static uint32_t settle(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, const struct topic *t, slice_t group, uint32_t count, const struct buf *items)
+static uint32_t settle(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                       const struct topic *t, slice_t group, uint32_t count, const struct buf *items)
 {
     struct buf op = {0}, answers = {0};
     uint32_t done = 0;
@@ -247,7 +283,8 @@ static uint32_t settle(struct node *n, struct node_group *g, const struct applie
 }
 
 /* argv: name, topic, GROUP, group, receipts up to `to`, of which each is settled like this one. */
-static void settle_receipts(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, uint32_t to, struct settle_item it, struct buf *reply)
+static void settle_receipts(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                            uint32_t to, struct settle_item it, struct buf *reply)
 {
     struct buf items = {0};
     bool ok = slice_ieq(c->argv[2], "GROUP") || bad(reply, "syntax error: GROUP name must follow the topic");
@@ -262,19 +299,23 @@ static void settle_receipts(struct node *n, struct node_group *g, const struct a
     }
     uint32_t done = t != NULL ? settle(n, g, e, c, t, c->argv[3], to - 4, &items) : 0;
     if (t != NULL && done == 0) {
-        resp_error(reply, "STALERECEIPT", "the delivery is over: it was acknowledged, timed out, or the message was given to another consumer; nothing was done");
+        resp_error(reply, "STALERECEIPT",
+                   "the delivery is over: it was acknowledged, timed out, or the message was given to another "
+                   "consumer; nothing was done");
     } else if (t != NULL) {
         resp_int(reply, done);
     }
     buf_fini(&items);
 }
 
-static void call_ack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_ack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                     struct buf *reply)
 {
     settle_receipts(n, g, e, c, c->argc, (struct settle_item){.kind = SETTLE_ACK}, reply);
 }
 
-static void call_extend(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_extend(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                        struct buf *reply)
 {
     struct settle_item it = {.kind = SETTLE_EXTEND};
     if (c->argc != 6 || !digits_u64(c->argv[5], &it.delay_ms) || it.delay_ms > LIMIT_TTL_MS) {
@@ -284,7 +325,8 @@ static void call_extend(struct node *n, struct node_group *g, const struct appli
     settle_receipts(n, g, e, c, 5, it, reply);
 }
 
-static void call_nack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_nack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                      struct buf *reply)
 {
     struct settle_item it = {.kind = SETTLE_NACK, .mode = NACK_FAIL, .delay_ms = SETTLE_DELAY_DEFAULT};
     bool ok = true;
@@ -302,13 +344,15 @@ static void call_nack(struct node *n, struct node_group *g, const struct applied
         }
     }
     if (!ok) {
-        bad(reply, "syntax error: QUEUE.NACK topic GROUP group receipt [SILENT | FAIL | FATAL] [DELAY milliseconds] [REASON text]");
+        bad(reply, "syntax error: QUEUE.NACK topic GROUP group receipt [SILENT | FAIL | FATAL] [DELAY milliseconds] "
+                   "[REASON text]");
         return;
     }
     settle_receipts(n, g, e, c, 5, it, reply);
 }
 
-static void call_xack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, struct buf *reply)
+static void call_xack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+                      struct buf *reply)
 {
     struct buf items = {0};
     const struct topic *t = NULL;
@@ -325,6 +369,11 @@ static void call_xack(struct node *n, struct node_group *g, const struct applied
 }
 
 const struct callable queue_callables[] = {
-    {"QUEUE.PUBLISH", 3, false, call_publish}, {"QUEUE.ACK", 5, false, call_ack}, {"QUEUE.NACK", 5, false, call_nack}, {"QUEUE.EXTEND", 6, false, call_extend},
-    {"XADD", 5, false, call_xadd}, {"XACK", 4, false, call_xack}, {NULL, 0, false, NULL},
+    {"QUEUE.PUBLISH", 3, false, call_publish},
+    {"QUEUE.ACK", 5, false, call_ack},
+    {"QUEUE.NACK", 5, false, call_nack},
+    {"QUEUE.EXTEND", 6, false, call_extend},
+    {"XADD", 5, false, call_xadd},
+    {"XACK", 4, false, call_xack},
+    {NULL, 0, false, NULL},
 };

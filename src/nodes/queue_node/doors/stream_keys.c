@@ -1,21 +1,26 @@
-/* What commands for keys of any type do with a stream (struct keys of service.h; docs/internals/queue.md, "Streams are keys").
+/* What commands for keys of any type do with a stream (struct keys of service.h; docs/internals/queue.md, "Streams are
+ * keys").
  *
- * The group of the stream's partition says whether it is there, and only of one that is there the directory of topics is asked. */
+ * The group of the stream's partition says whether it is there, and only of one that is there the directory of topics
+ * is asked. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/rules.h"
 #include "utils/number.h"
 
 enum { /* of key_call.kept */
-    TOPIC,
-    BYTES,
-    INSTEAD, /* RENAMENX: a stream of the new name that is no key yet */
-    HOW,     /* IN_MS, IN_UNIX_TIME; ONLY_NEW */
+       TOPIC,
+       BYTES,
+       INSTEAD, /* RENAMENX: a stream of the new name that is no key yet */
+       HOW,     /* IN_MS, IN_UNIX_TIME; ONLY_NEW */
 };
 enum { IN_MS = 1, IN_UNIX_TIME = 2 };
 enum { ONLY_NEW = 1 };
 
-static struct key_call *call_of(const struct request *r) { return (struct key_call *)(uintptr_t)r->arg; }
+static struct key_call *call_of(const struct request *r)
+{
+    return (struct key_call *)(uintptr_t)r->arg;
+}
 
 static void answer_int(struct node *n, struct key_call *k, int64_t v)
 {
@@ -38,7 +43,9 @@ static bool heard(struct node *n, struct key_call *k, struct answer a)
 /* The directory has done it, and tells the stream's group until it has heard. */
 static void answer_half_done(struct node *n, struct key_call *k)
 {
-    k->done(n, k, SLICE_LIT("-UNCERTAIN it was done, but the stream's group could not be told yet: for a while others may see it as it was\r\n"));
+    k->done(n, k,
+            SLICE_LIT("-UNCERTAIN it was done, but the stream's group could not be told yet: for a while others may "
+                      "see it as it was\r\n"));
 }
 
 static void submit(struct node *n, struct request *r, struct key_call *k)
@@ -159,10 +166,22 @@ static void ask_for_expiry(struct node *n, struct key_call *k, uint64_t how)
     query(n, k, topics_group(n), &(struct queue_query){.kind = QQ_EXPIRY, .topic = k->kept[TOPIC]}, expiry_known);
 }
 
-static void ttl(struct node *n, struct key_call *k) { ask_for_expiry(n, k, 0); }
-static void pttl(struct node *n, struct key_call *k) { ask_for_expiry(n, k, IN_MS); }
-static void expiretime(struct node *n, struct key_call *k) { ask_for_expiry(n, k, IN_UNIX_TIME); }
-static void pexpiretime(struct node *n, struct key_call *k) { ask_for_expiry(n, k, IN_UNIX_TIME | IN_MS); }
+static void ttl(struct node *n, struct key_call *k)
+{
+    ask_for_expiry(n, k, 0);
+}
+static void pttl(struct node *n, struct key_call *k)
+{
+    ask_for_expiry(n, k, IN_MS);
+}
+static void expiretime(struct node *n, struct key_call *k)
+{
+    ask_for_expiry(n, k, IN_UNIX_TIME);
+}
+static void pexpiretime(struct node *n, struct key_call *k)
+{
+    ask_for_expiry(n, k, IN_UNIX_TIME | IN_MS);
+}
 
 static void expire_done(struct node *n, struct request *r, struct answer a)
 {
@@ -196,7 +215,10 @@ static int64_t clamp(__int128 v)
 /* NX, XX, GT and LT. False: a condition that no stream meets. The words were looked at when no string had the key. */
 static bool expire_flags(const struct key_call *k, uint8_t *flags)
 {
-    static const struct { const char *word; uint8_t flag; } conditions[] = {{"NX", EXPIRE_NX}, {"XX", EXPIRE_XX}, {"GT", EXPIRE_GT}, {"LT", EXPIRE_LT}};
+    static const struct {
+        const char *word;
+        uint8_t flag;
+    } conditions[] = {{"NX", EXPIRE_NX}, {"XX", EXPIRE_XX}, {"GT", EXPIRE_GT}, {"LT", EXPIRE_LT}};
     bool ok = true;
     for (uint32_t i = 3; i < k->argc && ok; i++) {
         uint8_t flag = 0;
@@ -223,10 +245,22 @@ static void expire_by(struct node *n, struct key_call *k, uint64_t how)
     submit_expire(n, k, &e);
 }
 
-static void expire(struct node *n, struct key_call *k) { expire_by(n, k, 0); }
-static void pexpire(struct node *n, struct key_call *k) { expire_by(n, k, IN_MS); }
-static void expireat(struct node *n, struct key_call *k) { expire_by(n, k, IN_UNIX_TIME); }
-static void pexpireat(struct node *n, struct key_call *k) { expire_by(n, k, IN_UNIX_TIME | IN_MS); }
+static void expire(struct node *n, struct key_call *k)
+{
+    expire_by(n, k, 0);
+}
+static void pexpire(struct node *n, struct key_call *k)
+{
+    expire_by(n, k, IN_MS);
+}
+static void expireat(struct node *n, struct key_call *k)
+{
+    expire_by(n, k, IN_UNIX_TIME);
+}
+static void pexpireat(struct node *n, struct key_call *k)
+{
+    expire_by(n, k, IN_UNIX_TIME | IN_MS);
+}
 
 static void persist(struct node *n, struct key_call *k)
 {
@@ -273,7 +307,8 @@ static void open_renamed(struct node *n, struct key_call *k, const struct topic_
 {
     struct request *r = request_new(n, group, REQUEST_WRITE, false, opened);
     buf_put_u8(&r->payload, SERVICE_QUEUE);
-    struct queue_head h = {.kind = QUEUE_OP_OPEN, .req = request_id_of(n, r), .low = request_low(n, group, false), .wall_ms = n->wall_ms};
+    struct queue_head h = {
+        .kind = QUEUE_OP_OPEN, .req = request_id_of(n, r), .low = request_low(n, group, false), .wall_ms = n->wall_ms};
     queue_put_carried(&r->payload, &h, row, group);
     submit(n, r, k);
 }
@@ -341,7 +376,8 @@ static void renamenx(struct node *n, struct key_call *k)
 static void copy(struct node *n, struct key_call *k)
 {
     struct buf b = {0};
-    resp_error(&b, "ERR", "COPY takes strings, and this is a stream: read it with XRANGE and write its entries with XADD");
+    resp_error(&b, "ERR",
+               "COPY takes strings, and this is a stream: read it with XRANGE and write its entries with XADD");
     k->done(n, k, buf_slice(&b));
     buf_fini(&b);
 }
@@ -349,10 +385,24 @@ static void copy(struct node *n, struct key_call *k)
 /* --- which they are, and where */
 
 static const struct key_command COMMANDS[] = {
-    {"EXISTS", false, exists}, {"TYPE", false, type}, {"OBJECT", false, object}, {"MEMORY", false, memory}, {"DEL", true, del},
-    {"TTL", false, ttl}, {"PTTL", false, pttl}, {"EXPIRETIME", false, expiretime}, {"PEXPIRETIME", false, pexpiretime},
-    {"EXPIRE", true, expire}, {"PEXPIRE", true, pexpire}, {"EXPIREAT", true, expireat}, {"PEXPIREAT", true, pexpireat}, {"PERSIST", true, persist},
-    {"RENAME", false, rename_it}, {"RENAMENX", false, renamenx}, {"MOVE", false, renamenx}, {"COPY", false, copy},
+    {"EXISTS", false, exists},
+    {"TYPE", false, type},
+    {"OBJECT", false, object},
+    {"MEMORY", false, memory},
+    {"DEL", true, del},
+    {"TTL", false, ttl},
+    {"PTTL", false, pttl},
+    {"EXPIRETIME", false, expiretime},
+    {"PEXPIRETIME", false, pexpiretime},
+    {"EXPIRE", true, expire},
+    {"PEXPIRE", true, pexpire},
+    {"EXPIREAT", true, expireat},
+    {"PEXPIREAT", true, pexpireat},
+    {"PERSIST", true, persist},
+    {"RENAME", false, rename_it},
+    {"RENAMENX", false, renamenx},
+    {"MOVE", false, renamenx},
+    {"COPY", false, copy},
     {NULL, false, NULL},
 };
 
@@ -382,7 +432,8 @@ static void find(struct node *n, struct key_call *k)
 static void ask_page(struct buf *out, uint32_t database, uint64_t cursor, uint32_t count)
 {
     buf_put_u8(out, SERVICE_QUEUE);
-    queue_query_encode(out, &(struct queue_query){.kind = QQ_KEYS, .first = {cursor, 0}, .count = count, .partition = database});
+    queue_query_encode(
+        out, &(struct queue_query){.kind = QQ_KEYS, .first = {cursor, 0}, .count = count, .partition = database});
 }
 
 static void ask_count(struct buf *out, uint32_t database)
@@ -411,5 +462,13 @@ static enum key_there has(const struct node_group *g, slice_t key)
     return m == NULL ? KEY_NONE : queue_sm_key(m->sm, key, &stream) ? KEY_THERE : stream.id != 0 ? KEY_NAMED : KEY_NONE;
 }
 
-const struct keys STREAM_KEYS = {.type = "stream", .rules = RULES_STREAM_KEYS, .commands = COMMANDS, .find = find, .ask_page = ask_page, .ask_count = ask_count, .take = take_key,
-                                 .clear = streams_clear, .count = count_keys, .has = has};
+const struct keys STREAM_KEYS = {.type = "stream",
+                                 .rules = RULES_STREAM_KEYS,
+                                 .commands = COMMANDS,
+                                 .find = find,
+                                 .ask_page = ask_page,
+                                 .ask_count = ask_count,
+                                 .take = take_key,
+                                 .clear = streams_clear,
+                                 .count = count_keys,
+                                 .has = has};

@@ -1,5 +1,5 @@
-/* FLUSHALL and FLUSHDB of streams: a page at a time, one of their groups after the other. Those that are no keys go, too: each has a row in the directory, and no
- * other command for keys finds it. */
+/* FLUSHALL and FLUSHDB of streams: a page at a time, one of their groups after the other. Those that are no keys go,
+ * too: each has a row in the directory, and no other command for keys finds it. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "utils/database.h"
@@ -8,20 +8,23 @@ enum { KNOWN, ENDED, DROPPED /* answers to what is asked of a group, in this ord
 
 struct clear {
     struct gather g;
-    struct gather *of;          /* whose question this is, ... */
-    uint32_t number;            /* ... and which */
-    uint32_t database;          /* DATABASES: all */
-    uint32_t group, end;        /* whose turn it is, and the one behind the last */
+    struct gather *of;   /* whose question this is, ... */
+    uint32_t number;     /* ... and which */
+    uint32_t database;   /* DATABASES: all */
+    uint32_t group, end; /* whose turn it is, and the one behind the last */
     uint64_t cursor;
-    struct buf page;            /* u64 each: streams that are to end */
-    bool renamed;               /* one of them, or ended, by somebody else: the group is asked again until it has heard of that */
+    struct buf page; /* u64 each: streams that are to end */
+    bool renamed;    /* one of them, or ended, by somebody else: the group is asked again until it has heard of that */
 };
 
 static void ask(struct node *n, struct clear *x)
 {
     struct request *r = gather_ask(n, &x->g, x->group, KNOWN);
     buf_put_u8(&r->payload, SERVICE_QUEUE);
-    queue_query_encode(&r->payload, &(struct queue_query){.kind = QQ_KEYS, .first = {x->cursor, 0}, .count = PAGE, .partition = x->database, .by_id = true});
+    queue_query_encode(
+        &r->payload,
+        &(struct queue_query){
+            .kind = QQ_KEYS, .first = {x->cursor, 0}, .count = PAGE, .partition = x->database, .by_id = true});
     request_submit(n, r);
 }
 
@@ -104,7 +107,8 @@ static void fini(struct gather *g)
     buf_fini(&((struct clear *)g)->page);
 }
 
-static const struct gather_kind CLEAR = {.size = sizeof(struct clear), .take = take, .refused = refused, .end = end, .fini = fini};
+static const struct gather_kind CLEAR = {
+    .size = sizeof(struct clear), .take = take, .refused = refused, .end = end, .fini = fini};
 
 void streams_clear(struct node *n, uint32_t database, struct gather *g, uint32_t number)
 {

@@ -1,15 +1,21 @@
 /* Chunks that are the same on all replicas (queue_log_equal.h): where they end, and their table at a cut.
  *
- * The table: u32 magic, u32 partitions, then each: u64 topic, u32 partition, u32 chunks, then each: u64 base, u32 span, u32 count, u32 bytes, first id and last id
- * (u64 ms, u64 seq each), digest. The places: u64 file, u32 at, u32 bytes for each chunk.
+ * The table: u32 magic, u32 partitions, then each: u64 topic, u32 partition, u32 chunks, then each: u64 base, u32 span,
+ * u32 count, u32 bytes, first id and last id (u64 ms, u64 seq each), digest. The places: u64 file, u32 at, u32 bytes
+ * for each chunk.
  *
- * What goes early, since nobody needs it, is another matter on each node: so an OPEN chunk goes only when the state machine trims it away, and the table is made of what
- * is needed at the cut. */
+ * What goes early, since nobody needs it, is another matter on each node: so an OPEN chunk goes only when the state
+ * machine trims it away, and the table is made of what is needed at the cut. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 #include <stdlib.h>
 
-enum { EQUAL_MAGIC = 0x31455153 /* "SQE1" */, PART_ROW_BYTES = 16, CHUNK_ROW_BYTES = 52 + QUEUE_DIGEST_BYTES, PLACE_BYTES = 16 };
+enum {
+    EQUAL_MAGIC = 0x31455153 /* "SQE1" */,
+    PART_ROW_BYTES = 16,
+    CHUNK_ROW_BYTES = 52 + QUEUE_DIGEST_BYTES,
+    PLACE_BYTES = 16
+};
 
 void equal_close(struct queue_log *q)
 {
@@ -30,7 +36,7 @@ void equal_trim(struct queue_log *q, struct part *p, uint64_t start)
 static void count_chunks(struct queue_log *q)
 {
     q->equal_chunks = 0;
-    list_each(it, &q->parts) {
+    list_each (it, &q->parts) {
         const struct part *p = CONTAINER_OF(it, struct part, all);
         for (uint32_t i = 0; i < p->n; i++) {
             const struct chunk *c = part_chunk(p, i);
@@ -66,7 +72,7 @@ void queue_log_close(struct queue_log *q)
 
 static void drop_unneeded(struct queue_log *q)
 {
-    list_each(it, &q->parts) {
+    list_each (it, &q->parts) {
         struct part *p = CONTAINER_OF(it, struct part, all);
         for (uint32_t i = 0; i < p->n; i++) {
             struct chunk *c = part_chunk(p, i);
@@ -93,7 +99,7 @@ static struct part **parts_sorted(const struct queue_log *q, uint32_t *n)
     struct part **all = malloc((q->parts_by_id.count + 1) * sizeof *all);
     syn_assert(all != NULL);
     *n = 0;
-    list_each(it, &q->parts) {
+    list_each (it, &q->parts) {
         struct part *p = CONTAINER_OF(it, struct part, all);
         all[*n] = p;
         *n += p->n > 0;
@@ -149,7 +155,13 @@ void queue_log_cut(struct queue_log *q, struct buf *table, struct buf *places, s
 
 /* --- what comes from a disk, or from another replica */
 
-struct row { uint64_t topic; uint32_t partition; struct chunk c; uint32_t bytes; const uint8_t *digest; };
+struct row {
+    uint64_t topic;
+    uint32_t partition;
+    struct chunk c;
+    uint32_t bytes;
+    const uint8_t *digest;
+};
 /* False ends it. */
 typedef bool (*row_fn)(void *arg, const struct row *row);
 
@@ -199,7 +211,10 @@ bool queue_table_digests(slice_t table, struct buf *out)
     return table_read(table, add_digest, out);
 }
 
-struct restoring { struct queue_log *q; struct reader places; };
+struct restoring {
+    struct queue_log *q;
+    struct reader places;
+};
 
 static bool restore_row(void *arg, const struct row *row)
 {

@@ -1,12 +1,14 @@
-/* Chunks of another replica's state, where replicas may lie (queue_log_equal.h): those that are on this node already, and those that were sent.
+/* Chunks of another replica's state, where replicas may lie (queue_log_equal.h): those that are on this node already,
+ * and those that were sent.
  *
- * A quorum has signed what is taken here, and still nothing is believed that could break an invariant. No more is in memory than what the disk has not taken yet: whoever
- * hands in the chunks looks at that. */
+ * A quorum has signed what is taken here, and still nothing is believed that could break an invariant. No more is in
+ * memory than what the disk has not taken yet: whoever hands in the chunks looks at that. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 #include <stdlib.h>
 
-/* Where a chunk that begins and ends there belongs among those of p. False: it has offsets in common with one of them. */
+/* Where a chunk that begins and ends there belongs among those of p. False: it has offsets in common with one of them.
+ */
 static bool room_for(const struct part *p, const struct chunk *c, uint32_t *i)
 {
     *i = part_search(p, c->base);
@@ -39,7 +41,11 @@ bool queue_log_take(struct queue_log *q, slice_t bytes)
     return true;
 }
 
-struct known { const uint8_t *digest; const struct part *part; const struct chunk *chunk; };
+struct known {
+    const uint8_t *digest;
+    const struct part *part;
+    const struct chunk *chunk;
+};
 
 static int by_digest(const void *a, const void *b)
 {
@@ -50,13 +56,13 @@ static int by_digest(const void *a, const void *b)
 static struct known *known_chunks(const struct queue_log *q, size_t *n)
 {
     size_t max = 0;
-    list_each(it, &q->parts) {
+    list_each (it, &q->parts) {
         max += CONTAINER_OF(it, struct part, all)->n;
     }
     struct known *all = malloc((max + 1) * sizeof *all);
     syn_assert(all != NULL);
     *n = 0;
-    list_each(it, &q->parts) {
+    list_each (it, &q->parts) {
         const struct part *p = CONTAINER_OF(it, struct part, all);
         for (uint32_t i = 0; i < p->n; i++) {
             const struct chunk *c = part_chunk(p, i);

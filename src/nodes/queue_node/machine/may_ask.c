@@ -1,45 +1,31 @@
-/* What a node may ask of queues, streams and topics where replicas may lie. A lying one can then do what one of its clients could, and no more.
+/* What a node may ask of queues, streams and topics where replicas may lie. A lying one can then do what one of its
+ * clients could, and no more.
  *
- * Each request bears the origin of the node that asks, so nobody answers or repeats another node's. Nobody opens or drops partitions by a word of his own: with one group they
- * come and go with the entry that changes the topic (group_queue.c). Whether a claim's partitions are assigned to its consumer is looked at when it is applied, since an honest one may
- * come too late and then needs an answer. */
+ * Each request bears the origin of the node that asks, so nobody answers or repeats another node's. Nobody opens or
+ * drops partitions by a word of his own: with one group they come and go with the entry that changes the topic
+ * (group_queue.c). Whether a claim's partitions are assigned to its consumer is looked at when it is applied, since an
+ * honest one may come too late and then needs an answer. */
 #include "nodes/queue_node/machine/may_ask.h"
 
 #include "nodes/base_node/asker.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {
-    [QUEUE_OP_OPEN] = QUEUE_MAY_NOBODY,
-    [QUEUE_OP_DROP] = QUEUE_MAY_NOBODY,
-    [QUEUE_OP_PUBLISH] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_CLAIM] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_SETTLE] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_RELEASE] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_TICK] = QUEUE_MAY_BARE,
-    [QUEUE_OP_GROUP] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_SEEK] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_REDRIVE] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_TRIM] = QUEUE_MAY_STREAM,
-    [QUEUE_OP_ERASE] = QUEUE_MAY_STREAM,
-    [QUEUE_OP_SET_ID] = QUEUE_MAY_STREAM,
-    [QUEUE_OP_TAKE] = QUEUE_MAY_STREAM,
-    [QUEUE_OP_AGAIN] = QUEUE_MAY_STREAM,
-    [QUEUE_OP_RESET_FENCE] = QUEUE_MAY_CLIENT,
+    [QUEUE_OP_OPEN] = QUEUE_MAY_NOBODY,    [QUEUE_OP_DROP] = QUEUE_MAY_NOBODY,
+    [QUEUE_OP_PUBLISH] = QUEUE_MAY_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_MAY_CLIENT,
+    [QUEUE_OP_SETTLE] = QUEUE_MAY_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_MAY_CLIENT,
+    [QUEUE_OP_TICK] = QUEUE_MAY_BARE,      [QUEUE_OP_GROUP] = QUEUE_MAY_CLIENT,
+    [QUEUE_OP_SEEK] = QUEUE_MAY_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_MAY_CLIENT,
+    [QUEUE_OP_TRIM] = QUEUE_MAY_STREAM,    [QUEUE_OP_ERASE] = QUEUE_MAY_STREAM,
+    [QUEUE_OP_SET_ID] = QUEUE_MAY_STREAM,  [QUEUE_OP_TAKE] = QUEUE_MAY_STREAM,
+    [QUEUE_OP_AGAIN] = QUEUE_MAY_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_MAY_CLIENT,
 };
 
 static const uint8_t TOPIC_KINDS[TOPIC_OP_MAX] = {
-    [TOPIC_OP_CREATE] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_ALTER] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_DELETE] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_CONFIRM] = QUEUE_MAY_NOBODY,
-    [TOPIC_OP_JOIN] = QUEUE_MAY_SELF,
-    [TOPIC_OP_LEAVE] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_FORGET] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_TICK] = QUEUE_MAY_BARE,
-    [TOPIC_OP_RENEW] = QUEUE_MAY_SELF,
-    [TOPIC_OP_END] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_EXPIRE] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_RENAME] = QUEUE_MAY_CLIENT,
+    [TOPIC_OP_CREATE] = QUEUE_MAY_CLIENT,  [TOPIC_OP_ALTER] = QUEUE_MAY_CLIENT,  [TOPIC_OP_DELETE] = QUEUE_MAY_CLIENT,
+    [TOPIC_OP_CONFIRM] = QUEUE_MAY_NOBODY, [TOPIC_OP_JOIN] = QUEUE_MAY_SELF,     [TOPIC_OP_LEAVE] = QUEUE_MAY_CLIENT,
+    [TOPIC_OP_FORGET] = QUEUE_MAY_CLIENT,  [TOPIC_OP_TICK] = QUEUE_MAY_BARE,     [TOPIC_OP_RENEW] = QUEUE_MAY_SELF,
+    [TOPIC_OP_END] = QUEUE_MAY_CLIENT,     [TOPIC_OP_EXPIRE] = QUEUE_MAY_CLIENT, [TOPIC_OP_RENAME] = QUEUE_MAY_CLIENT,
 };
 
 enum queue_may queue_may_ask_kind(uint32_t kind)

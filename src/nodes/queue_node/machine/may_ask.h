@@ -1,10 +1,12 @@
-/* What a node may ask of queues, streams and topics where replicas may lie (docs/internals/queue.md, "Where replicas may lie"). */
+/* What a node may ask of queues, streams and topics where replicas may lie (docs/internals/queue.md, "Where replicas
+ * may lie"). */
 #ifndef SYN_NODES_QUEUE_MAY_ASK_H
 #define SYN_NODES_QUEUE_MAY_ASK_H
 
 #include "nodes/queue_node/machine/topics.h"
 
-/* Of each kind of operation. A kind that the table leaves out is asked for by nobody, and test_queue_may_ask says so. */
+/* Of each kind of operation. A kind that the table leaves out is asked for by nobody, and test_queue_may_ask says so.
+ */
 enum queue_may {
     QUEUE_MAY_UNSAID,
     QUEUE_MAY_NOBODY, /* one group says it to another */

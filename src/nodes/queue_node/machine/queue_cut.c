@@ -1,11 +1,14 @@
-/* Partitions in snapshots: as they were when the snapshot began, written in steps, while they go on (docs/internals/snapshots.md).
+/* Partitions in snapshots: as they were when the snapshot began, written in steps, while they go on
+ * (docs/internals/snapshots.md).
  *
- * A partition that is about to change before it was written gets a view: the records of what is small (itself, its consumer groups' positions), and how many items
- * each of its arrays had. The arrays keep what is taken out at their front until the view is closed; only what changes in place is copied: the last mark, the
- * last block of ids, and the erased offsets when one comes between them. Consumers and pends are objects of their own, copied one by one when they change (state_machine/cut.h).
+ * A partition that is about to change before it was written gets a view: the records of what is small (itself, its
+ * consumer groups' positions), and how many items each of its arrays had. The arrays keep what is taken out at their
+ * front until the view is closed; only what changes in place is copied: the last mark, the last block of ids, and the
+ * erased offsets when one comes between them. Consumers and pends are objects of their own, copied one by one when they
+ * change (state_machine/cut.h).
  *
- * V1: a partition has a view exactly while something of it is to be written that may have changed. V2: consumers and pends of a partition without one are
- * never copied: they are as they were, or all were written. */
+ * V1: a partition has a view exactly while something of it is to be written that may have changed. V2: consumers and
+ * pends of a partition without one are never copied: they are as they were, or all were written. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
 #include <stdlib.h>
@@ -18,22 +21,22 @@ enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, LOOKS_PER_STEP = 4096 };
 #define OF_PEND (2ull << 62)
 
 struct view_position {
-    struct position *pos;      /* NULL: it is gone, all of it was copied */
-    size_t record, len;        /* in heads */
+    struct position *pos; /* NULL: it is gone, all of it was copied */
+    size_t record, len;   /* in heads */
 };
 
 struct part_view {
-    struct buf heads;          /* record of the partition, then of each position */
-    size_t own;                /* bytes of the partition's */
-    bool begun;                /* that is written */
-    uint8_t section;           /* the one that is being written */
-    size_t done;               /* items of it that are */
-    size_t n[SECTIONS];        /* items that there were */
+    struct buf heads;   /* record of the partition, then of each position */
+    size_t own;         /* bytes of the partition's */
+    bool begun;         /* that is written */
+    uint8_t section;    /* the one that is being written */
+    size_t done;        /* items of it that are */
+    size_t n[SECTIONS]; /* items that there were */
     struct mark last_mark;
-    struct id_block *last_ids; /* owned; NULL: there were none */
-    uint64_t *erased;          /* owned; as they were, once one came between them */
+    struct id_block *last_ids;       /* owned; NULL: there were none */
+    uint64_t *erased;                /* owned; as they were, once one came between them */
     struct view_position *positions; /* owned */
-    uint32_t n_positions, position; /* the one that is being written */
+    uint32_t n_positions, position;  /* the one that is being written */
     bool position_begun;
 };
 
@@ -53,7 +56,8 @@ static void put_part(const struct partition *p, struct buf *out)
     size_t at = record_begin(out, QREC_PART);
     buf_put_u64(out, topic_root(p->topic->id)); /* which no RENAME changes, whenever this is written */
     buf_put_u32(out, p->number);
-    const uint64_t fields[] = {p->serial, p->start, p->floor, p->end, p->deliveries, p->entries_added, p->published, p->expired, p->bytes_total};
+    const uint64_t fields[] = {p->serial,        p->start,     p->floor,   p->end,        p->deliveries,
+                               p->entries_added, p->published, p->expired, p->bytes_total};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         buf_put_u64(out, fields[i]);
     }
@@ -123,7 +127,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
     p->saved = sm->cut.number;
     put_part(p, &v->heads);
     v->own = v->heads.len;
-    list_each(it, &p->positions_all) {
+    list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         size_t at = v->heads.len;
         put_position(pos, &v->heads);
@@ -195,11 +199,15 @@ static void put_item(const struct queue_sm *sm, struct partition *p, unsigned se
             buf_put_u64(out, d->due.timer.at_ms);
         }
     } else {
-        ids_save_block(i + 1 < v->n[IDS] ? *(struct id_block **)vec_at_held(&p->ids.blocks, i, sizeof(struct id_block *)) : v->last_ids, out);
+        ids_save_block(i + 1 < v->n[IDS]
+                           ? *(struct id_block **)vec_at_held(&p->ids.blocks, i, sizeof(struct id_block *))
+                           : v->last_ids,
+                       out);
     }
 }
 
-/* The next items of the section that is being written, as one record; then the next section's turn comes. False: there is none. */
+/* The next items of the section that is being written, as one record; then the next section's turn comes. False: there
+ * is none. */
 static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf *out)
 {
     struct part_view *v = p->view;
@@ -210,7 +218,8 @@ static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf
     if (v->section == SECTIONS) {
         return false;
     }
-    size_t most = v->section == IDS ? BLOCKS_PER_RECORD : ITEMS_PER_RECORD, left = v->n[v->section] - v->done, n = left < most ? left : most;
+    size_t most = v->section == IDS ? BLOCKS_PER_RECORD : ITEMS_PER_RECORD, left = v->n[v->section] - v->done,
+           n = left < most ? left : most;
     size_t at = record_begin(out, (uint8_t)(QREC_MARKS + v->section));
     for (size_t i = 0; i < n; i++) {
         put_item(sm, p, v->section, v->done++, out);
@@ -241,7 +250,8 @@ void queue_view_leave(struct queue_sm *sm, struct partition *p)
             cut_keep(&sm->cut, place_of(p, i + 1, 0));
         }
         struct position *pos = at->pos;
-        for (struct list *it = pos != NULL ? pos->consumers.next : NULL; it != NULL && it != &pos->consumers; it = it->next) {
+        for (struct list *it = pos != NULL ? pos->consumers.next : NULL; it != NULL && it != &pos->consumers;
+             it = it->next) {
             queue_snap_consumer(sm, pos, CONTAINER_OF(it, struct consumer, all));
         }
         for (struct list *it = pos != NULL ? pos->pends.next : NULL; it != NULL && it != &pos->pends; it = it->next) {
@@ -253,7 +263,7 @@ void queue_view_leave(struct queue_sm *sm, struct partition *p)
 
 void queue_views_close(struct queue_sm *sm)
 {
-    list_each(it, &sm->partitions) {
+    list_each (it, &sm->partitions) {
         struct partition *p = CONTAINER_OF(it, struct partition, all);
         if (p->view != NULL) {
             view_close(p);
@@ -303,7 +313,8 @@ void queue_snap_leave_position(struct position *pos)
 static bool write_members(struct queue_sm *sm, struct position *pos, size_t max, int *looks)
 {
     struct queue_snap *s = &sm->snap;
-    for (s->consumer = s->consumer != NULL ? s->consumer : pos->consumers.next; s->consumer != &pos->consumers; s->consumer = s->consumer->next) {
+    for (s->consumer = s->consumer != NULL ? s->consumer : pos->consumers.next; s->consumer != &pos->consumers;
+         s->consumer = s->consumer->next) {
         struct consumer *c = CONTAINER_OF(s->consumer, struct consumer, all);
         if (--*looks < 0 || cut_waits(&sm->cut, max)) {
             return false;
@@ -352,7 +363,8 @@ static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max
     return true;
 }
 
-/* Of the partition that is being written as much as fits. True: it is complete, but for copies that wait for their turn. */
+/* Of the partition that is being written as much as fits. True: it is complete, but for copies that wait for their
+ * turn. */
 static bool write_part(struct queue_sm *sm, size_t max, int *looks)
 {
     struct partition *p = sm->snap.part;

@@ -1,6 +1,8 @@
-/* Gaps between the offsets of a partition. A cluster that begins from a backup must not give an offset that the old one may have given since: it goes on far above.
+/* Gaps between the offsets of a partition. A cluster that begins from a backup must not give an offset that the old one
+ * may have given since: it goes on far above.
  *
- * Nothing is in a gap: no id, key, pend or position. A floor that reaches one is at its end at once. Snapshots do not name them: they are where no ids are. */
+ * Nothing is in a gap: no id, key, pend or position. A floor that reaches one is at its end at once. Snapshots do not
+ * name them: they are where no ids are. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const struct gap *gap_at(const struct partition *p, size_t i)
@@ -67,7 +69,7 @@ static void part_skip(struct queue_sm *sm, struct partition *p, uint64_t to)
         return;
     }
     queue_sizes_touch(sm, p);
-    list_each(it, &p->positions_all) {
+    list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         pos->next = pos->next == end ? to : pos->next;
     }
@@ -79,7 +81,8 @@ static void part_skip(struct queue_sm *sm, struct partition *p, uint64_t to)
         ids_trim(&p->ids, to);
     } else {
         struct mark *m = vec_push(&p->marks, sizeof *m), *before = vec_at(&p->marks, p->marks.len - 2, sizeof *m);
-        *m = (struct mark){.first = end, .bytes = p->bytes_total, .first_ms = before->last_ms, .last_ms = before->last_ms};
+        *m = (struct mark){
+            .first = end, .bytes = p->bytes_total, .first_ms = before->last_ms, .last_ms = before->last_ms};
         *(struct gap *)vec_push(&p->gaps, sizeof(struct gap)) = (struct gap){end, to};
     }
     p->end = to;
@@ -90,7 +93,7 @@ static void part_skip(struct queue_sm *sm, struct partition *p, uint64_t to)
 void queue_sm_skip(struct queue_sm *sm, uint64_t to, struct queue_out *out)
 {
     sm->out = out;
-    list_each(it, &sm->partitions) {
+    list_each (it, &sm->partitions) {
         part_skip(sm, CONTAINER_OF(it, struct partition, all), to);
     }
     parts_settle(sm);

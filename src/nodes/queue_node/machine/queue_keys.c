@@ -1,5 +1,5 @@
-/* Streams as keys: found by name, listed, counted (docs/internals/queue.md, "Streams are keys"). What ends them is decided in the directory of topics
- * (topics_keys.c).
+/* Streams as keys: found by name, listed, counted (docs/internals/queue.md, "Streams are keys"). What ends them is
+ * decided in the directory of topics (topics_keys.c).
  *
  * The tables here follow from the topics: nothing of them is in a snapshot, nor in a digest. */
 #include "nodes/queue_node/machine/queue_internal.h"
@@ -15,7 +15,8 @@ static bool name_eq(const struct map_node *m, const void *key)
 
 static struct topic *stream_named(const struct queue_sm *sm, slice_t name)
 {
-    struct map_node *m = map_find((struct map *)&sm->streams_by_name, hash_bytes(sm->opt.hash_key, name), &name, name_eq);
+    struct map_node *m =
+        map_find((struct map *)&sm->streams_by_name, hash_bytes(sm->opt.hash_key, name), &name, name_eq);
     return m != NULL ? CONTAINER_OF(m, struct topic, by_name) : NULL;
 }
 
@@ -38,7 +39,8 @@ void queue_keys_tell(struct queue_sm *sm, struct topic *t)
 
 bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t)
 {
-    return t->config.stream && !is_key(t) && sm->opt.has_string != NULL && sm->opt.has_string(sm->opt.lock_arg, topic_name(t));
+    return t->config.stream && !is_key(t) && sm->opt.has_string != NULL &&
+           sm->opt.has_string(sm->opt.lock_arg, topic_name(t));
 }
 
 /* A stream that was deleted may still be here when the next of its name comes: the newer one counts. */
@@ -134,13 +136,16 @@ static const struct list *behind(const struct queue_sm *sm, uint64_t cursor)
     return it;
 }
 
-uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty, void (*fn)(void *arg, const struct stream_key *k), void *arg)
+uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uint32_t database, bool empty,
+                       void (*fn)(void *arg, const struct stream_key *k), void *arg)
 {
     const struct list *it = behind(sm, cursor);
     const struct topic *last = NULL;
-    for (uint32_t found = 0, looks = 0; it != &sm->streams && found < count && looks < LOOKS_MAX; it = it->next, looks++) {
+    for (uint32_t found = 0, looks = 0; it != &sm->streams && found < count && looks < LOOKS_MAX;
+         it = it->next, looks++) {
         last = CONTAINER_OF(it, struct topic, of_streams);
-        if ((is_key(last) || (empty && last->is_named && last->n_parts > 0)) && (database == DATABASES || database_of(topic_name(last)) == database)) {
+        if ((is_key(last) || (empty && last->is_named && last->n_parts > 0)) &&
+            (database == DATABASES || database_of(topic_name(last)) == database)) {
             struct stream_key k = key_of(last);
             fn(arg, &k);
             found++;
@@ -153,7 +158,7 @@ uint64_t queue_sm_keys(struct queue_sm *sm, uint64_t cursor, uint32_t count, uin
 void queue_keys_check(const struct queue_sm *sm)
 {
     uint64_t keys[DATABASES] = {0}, named = 0;
-    list_each(it, (struct list *)&sm->streams) {
+    list_each (it, (struct list *)&sm->streams) {
         const struct topic *t = CONTAINER_OF(it, struct topic, of_streams);
         syn_assert(t->config.stream && (stream_named(sm, topic_name(t)) == t) == t->is_named);
         syn_assert(t->n_parts == 0 || !list_empty(&t->parts[0]->changed) || t->is_key == is_key(t));

@@ -1,5 +1,6 @@
-/* Reading what queue_cut.c writes of partitions. What is malformed is refused and never asserts: each number is checked against the invariants before anything
- * relies on it, and what only all records together can show before something new begins (queue_load_complete). */
+/* Reading what queue_cut.c writes of partitions. What is malformed is refused and never asserts: each number is checked
+ * against the invariants before anything relies on it, and what only all records together can show before something new
+ * begins (queue_load_complete). */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
 #include <stdlib.h>
@@ -24,11 +25,11 @@ static bool position_complete(struct queue_restore *re)
     if (pos == NULL) {
         return true;
     }
-    list_each(it, &pos->consumers) {
+    list_each (it, &pos->consumers) {
         struct consumer *c = CONTAINER_OF(it, struct consumer, all);
         uint64_t before = 0;
         list_sort(&c->pends, by_delivery);
-        list_each(in, &c->pends) {
+        list_each (in, &c->pends) {
             const struct pend *r = CONTAINER_OF(in, struct pend, in_consumer);
             if (r->delivery <= before) {
                 return false;
@@ -42,7 +43,8 @@ static bool position_complete(struct queue_restore *re)
 /* Its arrays, once they are followed by something else. */
 static bool arrays_complete(struct partition *p)
 {
-    return marks_whole(p) && part_find_gaps(p) && p->keys.len == (p->topic->config.ordered ? p->end - p->floor - part_gaps(p, p->floor, p->end) : 0);
+    return marks_whole(p) && part_find_gaps(p) &&
+           p->keys.len == (p->topic->config.ordered ? p->end - p->floor - part_gaps(p, p->floor, p->end) : 0);
 }
 
 bool queue_load_complete(struct queue_sm *sm)
@@ -95,7 +97,8 @@ static bool load_key(struct partition *p, struct reader *r)
 
 static bool load_erased(struct partition *p, struct reader *r)
 {
-    uint64_t offset = reader_u64(r), least = p->erased.len > 0 ? *(uint64_t *)vec_last(&p->erased, sizeof offset) + 1 : p->floor;
+    uint64_t offset = reader_u64(r),
+             least = p->erased.len > 0 ? *(uint64_t *)vec_last(&p->erased, sizeof offset) + 1 : p->floor;
     if (!r->ok || offset < least || offset >= p->end) {
         return false;
     }
@@ -106,7 +109,9 @@ static bool load_erased(struct partition *p, struct reader *r)
 static bool load_delayed(struct queue_sm *sm, struct partition *p, struct reader *r)
 {
     uint64_t offset = reader_u64(r), at = reader_u64(r);
-    uint64_t least = p->delayed.len > 0 ? (*(struct delayed **)vec_last(&p->delayed, sizeof(struct delayed *)))->offset + 1 : p->floor;
+    uint64_t least = p->delayed.len > 0
+                         ? (*(struct delayed **)vec_last(&p->delayed, sizeof(struct delayed *)))->offset + 1
+                         : p->floor;
     if (!r->ok || offset < least || offset >= p->end) {
         return false;
     }
@@ -118,11 +123,16 @@ static bool load_item(struct queue_sm *sm, uint8_t kind, struct reader *r)
 {
     struct partition *p = sm->restore->part;
     switch (kind) {
-    case QREC_MARKS: return load_mark(p, r);
-    case QREC_KEYS: return load_key(p, r);
-    case QREC_ERASED: return load_erased(p, r);
-    case QREC_DELAYED: return load_delayed(sm, p, r);
-    default: return ids_load_block(&p->ids, r);
+    case QREC_MARKS:
+        return load_mark(p, r);
+    case QREC_KEYS:
+        return load_key(p, r);
+    case QREC_ERASED:
+        return load_erased(p, r);
+    case QREC_DELAYED:
+        return load_delayed(sm, p, r);
+    default:
+        return ids_load_block(&p->ids, r);
     }
 }
 
@@ -144,7 +154,8 @@ static bool load_group(struct queue_sm *sm, struct reader *r)
     struct queue_restore *re = sm->restore;
     struct partition *p = re->part;
     slice_t name = reader_bytes(r);
-    if (!r->ok || p == NULL || !queue_load_complete(sm) || name.len == 0 || name.len > LIMIT_KEY_BYTES || position_find(sm, p, name) != NULL) {
+    if (!r->ok || p == NULL || !queue_load_complete(sm) || name.len == 0 || name.len > LIMIT_KEY_BYTES ||
+        position_find(sm, p, name) != NULL) {
         return false;
     }
     uint64_t serial = sm->next_serial;
@@ -167,7 +178,8 @@ static bool load_consumer(struct queue_sm *sm, struct reader *r)
 {
     struct queue_restore *re = sm->restore;
     slice_t name = reader_bytes(r);
-    if (!r->ok || re->pos == NULL || name.len == 0 || name.len > LIMIT_KEY_BYTES || consumer_find(sm, re->pos, name) != NULL) {
+    if (!r->ok || re->pos == NULL || name.len == 0 || name.len > LIMIT_KEY_BYTES ||
+        consumer_find(sm, re->pos, name) != NULL) {
         return false;
     }
     struct consumer *c = consumer_get(sm, re->pos, name);
@@ -205,7 +217,8 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     struct reader behind = *in;
     reader_u64(&behind);
     struct consumer *c = state == PEND_IN_FLIGHT ? consumer_find(sm, pos, reader_bytes(&behind)) : NULL;
-    bool ok = in->ok && r->delivery <= pos->part->deliveries && r->generation <= pos->generation && (r->key == 0 || pos->part->topic->config.ordered) &&
+    bool ok = in->ok && r->delivery <= pos->part->deliveries && r->generation <= pos->generation &&
+              (r->key == 0 || pos->part->topic->config.ordered) &&
               (state != PEND_IN_FLIGHT || (c != NULL && r->delivery > 0)) && load_state(sm, r, state, c, in);
     if (state == PEND_IN_FLIGHT) {
         reader_bytes(in);
@@ -216,11 +229,17 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
 bool queue_load_later(struct queue_sm *sm, uint8_t kind, struct reader *r)
 {
     switch (kind) {
-    case QREC_FENCE: return queue_fence_load(sm, r) && reader_done(r);
-    case QREC_PART: return load_part(sm, r);
-    case QREC_GROUP: return load_group(sm, r);
-    case QREC_CONSUMER: return load_consumer(sm, r);
-    case QREC_PEND: return load_pend(sm, r);
-    default: return kind >= QREC_MARKS && kind <= QREC_IDS && load_items(sm, kind, r);
+    case QREC_FENCE:
+        return queue_fence_load(sm, r) && reader_done(r);
+    case QREC_PART:
+        return load_part(sm, r);
+    case QREC_GROUP:
+        return load_group(sm, r);
+    case QREC_CONSUMER:
+        return load_consumer(sm, r);
+    case QREC_PEND:
+        return load_pend(sm, r);
+    default:
+        return kind >= QREC_MARKS && kind <= QREC_IDS && load_items(sm, kind, r);
     }
 }

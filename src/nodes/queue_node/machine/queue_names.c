@@ -1,4 +1,5 @@
-/* Topics of a group by their names, for scripts. One that was deleted and made again may be there twice for a while, and in any order: the newest has the name. */
+/* Topics of a group by their names, for scripts. One that was deleted and made again may be there twice for a while,
+ * and in any order: the newest has the name. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 #include "utils/hash.h"

@@ -1,5 +1,6 @@
-/* How much there is in partitions and topics, for /metrics and INFO, which ask every few seconds: only partitions that have changed since are looked at again, and
- * the largest topics are on top of a heap. Costs nothing but a list entry when a message comes.
+/* How much there is in partitions and topics, for /metrics and INFO, which ask every few seconds: only partitions that
+ * have changed since are looked at again, and the largest topics are on top of a heap. Costs nothing but a list entry
+ * when a message comes.
  *
  * No part of the replicated state: nothing here is in a snapshot, nor in a digest. */
 #include "nodes/queue_node/machine/queue_internal.h"
@@ -15,12 +16,15 @@ void queue_sizes_fini(struct queue_sm *sm)
     free(sm->sizes.heap);
 }
 
-/* --- the heap: the largest topic first; equal ones in the order of their creation, so that all replicas name the same */
+/* --- the heap: the largest topic first; equal ones in the order of their creation, so that all replicas name the same
+ */
 
 static bool larger(const struct topic *a, const struct topic *b)
 {
     const struct topic_size *x = &a->size, *y = &b->size;
-    return x->messages != y->messages ? x->messages > y->messages : x->unsettled != y->unsettled ? x->unsettled > y->unsettled : topic_root(a->id) < topic_root(b->id);
+    return x->messages != y->messages     ? x->messages > y->messages
+           : x->unsettled != y->unsettled ? x->unsettled > y->unsettled
+                                          : topic_root(a->id) < topic_root(b->id);
 }
 
 static void heap_put(struct queue_sm *sm, uint32_t at, struct topic *t)
@@ -72,9 +76,11 @@ void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 static struct topic_size size_of(const struct partition *p)
 {
     struct topic_size s = {.messages = part_live(p), .bytes = part_bytes(p), .published = p->published};
-    s.memory = p->ids.blocks.len * sizeof(struct id_block) + p->marks.cap * sizeof(struct mark) + p->keys.cap * sizeof(uint32_t) +
-               p->erased.cap * sizeof(uint64_t) + p->delayed.len * (sizeof(struct delayed) + sizeof(struct delayed *)) + p->n_positions * sizeof(struct position);
-    list_each(it, (struct list *)&p->positions_all) {
+    s.memory = p->ids.blocks.len * sizeof(struct id_block) + p->marks.cap * sizeof(struct mark) +
+               p->keys.cap * sizeof(uint32_t) + p->erased.cap * sizeof(uint64_t) +
+               p->delayed.len * (sizeof(struct delayed) + sizeof(struct delayed *)) +
+               p->n_positions * sizeof(struct position);
+    list_each (it, (struct list *)&p->positions_all) {
         const struct position *pos = CONTAINER_OF(it, struct position, all);
         s.unsettled += position_unsettled(pos) + pos->n_dead;
     }
@@ -130,7 +136,11 @@ void queue_sm_count_published(struct queue_sm *sm, bool ours)
 
 static struct topic_sizes sizes_of(const struct topic *t)
 {
-    return (struct topic_sizes){.id = t->id, .name = topic_name(t), .messages = t->size.messages, .unsettled = t->size.unsettled, .published = t->size.published};
+    return (struct topic_sizes){.id = t->id,
+                                .name = topic_name(t),
+                                .messages = t->size.messages,
+                                .unsettled = t->size.unsettled,
+                                .published = t->size.published};
 }
 
 bool queue_sm_sizes(const struct queue_sm *sm, uint64_t topic, struct topic_sizes *out)
@@ -163,13 +173,18 @@ uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_
     return n;
 }
 
-void queue_sm_lags(const struct queue_sm *sm, uint64_t topic, void (*fn)(void *arg, const struct group_lag *l), void *arg)
+void queue_sm_lags(const struct queue_sm *sm, uint64_t topic, void (*fn)(void *arg, const struct group_lag *l),
+                   void *arg)
 {
     const struct topic *t = topic_find(sm, topic);
     for (uint32_t i = 0; t != NULL && i < t->n_parts; i++) {
-        list_each(it, &t->parts[i]->positions_all) {
+        list_each (it, &t->parts[i]->positions_all) {
             const struct position *pos = CONTAINER_OF(it, struct position, all);
-            struct group_lag l = {.name = position_name(pos), .partition = t->parts[i]->number, .lag = position_lag(pos), .in_flight = pos->n_in_flight, .dead = pos->n_dead};
+            struct group_lag l = {.name = position_name(pos),
+                                  .partition = t->parts[i]->number,
+                                  .lag = position_lag(pos),
+                                  .in_flight = pos->n_in_flight,
+                                  .dead = pos->n_dead};
             fn(arg, &l);
         }
     }
@@ -203,11 +218,13 @@ void queue_sizes_check(const struct queue_sm *sm)
         for (uint32_t k = 0; k < t->n_parts; k++) {
             const struct partition *p = t->parts[k];
             struct topic_size now = list_empty(&p->changed) ? size_of(p) : p->size;
-            syn_assert(now.messages == p->size.messages && now.unsettled == p->size.unsettled && now.bytes == p->size.bytes && now.published == p->size.published);
+            syn_assert(now.messages == p->size.messages && now.unsettled == p->size.unsettled &&
+                       now.bytes == p->size.bytes && now.published == p->size.published);
             replace(&of, &none, &p->size);
         }
         syn_assert(of.messages == t->size.messages && of.unsettled == t->size.unsettled && of.bytes == t->size.bytes);
         replace(&sum, &none, &t->size);
     }
-    syn_assert(sum.messages == sm->sizes.sum.messages && sum.bytes == sm->sizes.sum.bytes && sum.memory == sm->sizes.sum.memory);
+    syn_assert(sum.messages == sm->sizes.sum.messages && sum.bytes == sm->sizes.sum.bytes &&
+               sum.memory == sm->sizes.sum.memory);
 }

@@ -1,4 +1,5 @@
-/* What a transaction does to the queue: messages that are published and deliveries that are settled, one after the other in one entry (queue_sm.h). */
+/* What a transaction does to the queue: messages that are published and deliveries that are settled, one after the
+ * other in one entry (queue_sm.h). */
 #include "nodes/queue_node/machine/may_ask.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 
@@ -32,13 +33,17 @@ bool queue_together_may_ask(const struct queue_sm *sm, slice_t all, uint64_t ori
     return ok;
 }
 
-struct step { struct queue_head head; struct reader body; };
+struct step {
+    struct queue_head head;
+    struct reader body;
+};
 
 static bool next_step(struct reader *r, struct step *s)
 {
     slice_t op = reader_bytes(r);
     s->body = reader_of(op);
-    bool known = r->ok && queue_get_head(&s->body, &s->head) && (s->head.kind == QUEUE_OP_PUBLISH || s->head.kind == QUEUE_OP_SETTLE);
+    bool known = r->ok && queue_get_head(&s->body, &s->head) &&
+                 (s->head.kind == QUEUE_OP_PUBLISH || s->head.kind == QUEUE_OP_SETTLE);
     s->head.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
     return known;
 }
@@ -90,17 +95,22 @@ static bool publish_stands(struct queue_sm *sm, struct reader r, uint32_t *befor
             return say_no_topic(why);
         }
         if (part_is_full(sm, topic_part(t, it.partition), &it, *before)) {
-            resp_error(why, "BUSY", "a partition of the transaction has too many delayed messages: nothing was done, retry later");
+            resp_error(why, "BUSY",
+                       "a partition of the transaction has too many delayed messages: nothing was done, retry later");
             return false;
         }
         if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, *before)) {
-            resp_error(why, "BUSY", "the nodes keep as many messages as they can prove to each other: nothing of the transaction was done, consume or delete some and retry");
+            resp_error(why, "BUSY",
+                       "the nodes keep as many messages as they can prove to each other: nothing of the transaction "
+                       "was done, consume or delete some and retry");
             return false;
         }
         (*before)++;
         if (it.guard.len > 0 && queue_is_fenced(sm, &it, &newest)) {
-            resp_error(why, "FENCED", "token %llu of '%.*s' is old, %llu was seen: nothing of the transaction was done", (unsigned long long)it.token,
-                       it.guard.len < LIMIT_ERROR_ECHO_BYTES ? (int)it.guard.len : LIMIT_ERROR_ECHO_BYTES, (const char *)it.guard.ptr, (unsigned long long)newest);
+            resp_error(why, "FENCED", "token %llu of '%.*s' is old, %llu was seen: nothing of the transaction was done",
+                       (unsigned long long)it.token,
+                       it.guard.len < LIMIT_ERROR_ECHO_BYTES ? (int)it.guard.len : LIMIT_ERROR_ECHO_BYTES,
+                       (const char *)it.guard.ptr, (unsigned long long)newest);
             return false;
         }
     }
@@ -124,7 +134,9 @@ static bool settle_stands(struct queue_sm *sm, struct reader r, struct buf *why)
             return false;
         }
         if (!it.by_id && !queue_settles(sm, t, o.group, &it)) { /* XACK says how many there were, as in Redis */
-            resp_error(why, "STALERECEIPT", "the delivery is over: it was acknowledged, timed out, or the message was given to another consumer; nothing of the transaction was done");
+            resp_error(why, "STALERECEIPT",
+                       "the delivery is over: it was acknowledged, timed out, or the message was given to another "
+                       "consumer; nothing of the transaction was done");
             return false;
         }
     }
@@ -138,7 +150,8 @@ bool queue_sm_stands(struct queue_sm *sm, slice_t all, struct buf *why)
     bool stands = r.ok;
     uint32_t before = 0;
     while (stands && reader_left(&r) > 0) {
-        stands = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? publish_stands(sm, s.body, &before, why) : settle_stands(sm, s.body, why));
+        stands = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? publish_stands(sm, s.body, &before, why)
+                                                                       : settle_stands(sm, s.body, why));
     }
     if (!stands && why->len == 0) {
         resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
@@ -146,7 +159,8 @@ bool queue_sm_stands(struct queue_sm *sm, slice_t all, struct buf *why)
     return stands;
 }
 
-void queue_sm_apply_all(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct queue_out *out, struct buf *replies)
+void queue_sm_apply_all(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
+                        struct queue_out *out, struct buf *replies)
 {
     struct reader r = steps_of(all);
     struct step s;

@@ -1,13 +1,22 @@
-/* The topics of group 0 in snapshots: as they were when the snapshot began, written in steps, while they go on (docs/internals/snapshots.md, state_machine/cut.h).
+/* The topics of group 0 in snapshots: as they were when the snapshot began, written in steps, while they go on
+ * (docs/internals/snapshots.md, state_machine/cut.h).
  *
- * A consumer group and each of its members are objects of their own: who is heard of again changes one member. The partitions name their members by serial,
- * which does not change when another one leaves. */
+ * A consumer group and each of its members are objects of their own: who is heard of again changes one member. The
+ * partitions name their members by serial, which does not change when another one leaves. */
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_records.h"
 #include "nodes/state_machine/records.h"
 
 enum { LOOKS_PER_STEP = 4096 };
-enum { TAT_TOPICS = 1, TAT_DELETED, TAT_ORIGINS, TAT_RECORDS, TAT_IDEMS, TAT_GROUPS, TAT_END }; /* tables in their order */
+enum {
+    TAT_TOPICS = 1,
+    TAT_DELETED,
+    TAT_ORIGINS,
+    TAT_RECORDS,
+    TAT_IDEMS,
+    TAT_GROUPS,
+    TAT_END
+}; /* tables in their order */
 
 static void save_topic(const struct cut_item *x, struct buf *out)
 {
@@ -37,8 +46,10 @@ static void save_member(const struct cut_item *x, struct buf *out)
     buf_put_u64(out, m->serial);
 }
 
-static const struct cut_table live = {TAT_TOPICS, TREC_TOPIC, save_topic}, deleted = {TAT_DELETED, TREC_TOPIC, save_topic},
-                              groups = {TAT_GROUPS, TREC_GROUP, save_group}, members = {TAT_GROUPS, TREC_MEMBER, save_member};
+static const struct cut_table live = {TAT_TOPICS, TREC_TOPIC, save_topic},
+                              deleted = {TAT_DELETED, TREC_TOPIC, save_topic},
+                              groups = {TAT_GROUPS, TREC_GROUP, save_group},
+                              members = {TAT_GROUPS, TREC_MEMBER, save_member};
 
 /* By topic, then by consumer group, which comes before its members. */
 static struct cut_place place_of(const struct consumer_group *g, uint64_t member)
@@ -104,7 +115,8 @@ void topics_snapshot_begin(struct topics *t)
     cut_begin(&t->cut, 0);
     t->snap = (struct topics_snap){.table = TAT_TOPICS, .count = t->n_topics + t->stats.groups + t->stats.members};
     size_t at = record_begin(&t->cut.out, TREC_HEAD);
-    const uint64_t head[] = {t->index, t->term, t->time_ms, t->digest, t->next_serial, t->stats.rebalances, t->stats.expired_members};
+    const uint64_t head[] = {
+        t->index, t->term, t->time_ms, t->digest, t->next_serial, t->stats.rebalances, t->stats.expired_members};
     for (size_t i = 0; i < sizeof head / sizeof head[0]; i++) {
         buf_put_u64(&t->cut.out, head[i]);
     }
@@ -124,7 +136,8 @@ static bool write_group(struct topics *t, size_t max, int *looks)
     }
     for (; s->member != &g->members; s->member = s->member->next) {
         struct member_row *m = CONTAINER_OF(s->member, struct member_row, of_group);
-        if (--*looks < 0 || cut_waits(&t->cut, max) || !cut_write_at(&t->cut, &members, &m->of_group, place_of(g, m->of_group.order), max)) {
+        if (--*looks < 0 || cut_waits(&t->cut, max) ||
+            !cut_write_at(&t->cut, &members, &m->of_group, place_of(g, m->of_group.order), max)) {
             return false;
         }
     }
@@ -136,9 +149,11 @@ static bool write_groups(struct topics *t, size_t max)
 {
     struct topics_snap *s = &t->snap;
     int looks = LOOKS_PER_STEP;
-    for (s->topic = s->topic != NULL ? s->topic : t->all.next; s->topic != &t->all; s->topic = s->topic->next, s->group = NULL) {
+    for (s->topic = s->topic != NULL ? s->topic : t->all.next; s->topic != &t->all;
+         s->topic = s->topic->next, s->group = NULL) {
         const struct topic *x = CONTAINER_OF(s->topic, struct topic, all);
-        for (s->group = s->group != NULL ? s->group : x->consumer_groups.next; s->group != &x->consumer_groups; s->group = s->group->next) {
+        for (s->group = s->group != NULL ? s->group : x->consumer_groups.next; s->group != &x->consumer_groups;
+             s->group = s->group->next) {
             if (--looks < 0 || !write_group(t, max, &looks)) {
                 return false;
             }
@@ -154,10 +169,14 @@ static bool write_groups(struct topics *t, size_t max)
 static bool write_table(struct topics *t, size_t max)
 {
     switch (t->snap.table) {
-    case TAT_TOPICS: return cut_write(&t->cut, &live, &t->all, max);
-    case TAT_DELETED: return cut_write(&t->cut, &deleted, &t->deleted, max);
-    case TAT_GROUPS: return write_groups(t, max);
-    default: return dedup_write(&t->dedup, t->snap.table - TAT_ORIGINS, max);
+    case TAT_TOPICS:
+        return cut_write(&t->cut, &live, &t->all, max);
+    case TAT_DELETED:
+        return cut_write(&t->cut, &deleted, &t->deleted, max);
+    case TAT_GROUPS:
+        return write_groups(t, max);
+    default:
+        return dedup_write(&t->dedup, t->snap.table - TAT_ORIGINS, max);
     }
 }
 

@@ -1,5 +1,5 @@
-/* Streams as keys (docs/internals/queue.md, "Streams are keys"): what DEL, FLUSHALL and EXPIRE do in the directory of topics. Whether a stream is there as a
- * key its partition says (queue_keys.c). */
+/* Streams as keys (docs/internals/queue.md, "Streams are keys"): what DEL, FLUSHALL and EXPIRE do in the directory of
+ * topics. Whether a stream is there as a key its partition says (queue_keys.c). */
 #include "nodes/queue_node/machine/topics_internal.h"
 
 #include "utils/hash.h"
@@ -49,7 +49,8 @@ void stream_ends_at(struct topics *t, struct topic *x, uint64_t end_ms, uint64_t
 static bool allowed(const struct topic *x, const struct topic_expire *e, uint64_t end_ms)
 {
     bool has = x->end_ms != 0, later = has && end_ms > x->end_ms, sooner = !has || end_ms < x->end_ms;
-    return !((e->flags & EXPIRE_NX && has) || (e->flags & (EXPIRE_XX | EXPIRE_NEVER) && !has) || (e->flags & EXPIRE_GT && !later) || (e->flags & EXPIRE_LT && !sooner));
+    return !((e->flags & EXPIRE_NX && has) || (e->flags & (EXPIRE_XX | EXPIRE_NEVER) && !has) ||
+             (e->flags & EXPIRE_GT && !later) || (e->flags & EXPIRE_LT && !sooner));
 }
 
 void topic_op_expire(struct topics *t, struct reader *r, struct buf *reply)
@@ -137,7 +138,8 @@ void streams_expire(struct topics *t, uint32_t max)
     struct list due;
     struct buf all = {0}; /* struct topic * */
     list_init(&due);
-    for (uint64_t at; all.len / sizeof(struct topic *) < max && (at = wheel_next_ms(&t->ends)) <= t->time_ms + t->downtime_ms;) {
+    for (uint64_t at;
+         all.len / sizeof(struct topic *) < max && (at = wheel_next_ms(&t->ends)) <= t->time_ms + t->downtime_ms;) {
         wheel_advance(&t->ends, at, &due);
         while (!list_empty(&due)) {
             struct topic *x = CONTAINER_OF(due.next, struct topic, end.link);

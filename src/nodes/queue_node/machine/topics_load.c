@@ -1,4 +1,5 @@
-/* Restoring the topics of group 0 from the records that topics_cut.c writes. What is malformed is refused whole and never asserts. */
+/* Restoring the topics of group 0 from the records that topics_cut.c writes. What is malformed is refused whole and
+ * never asserts. */
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_records.h"
 #include "nodes/state_machine/records.h"
@@ -7,15 +8,16 @@
 
 struct topics_load {
     struct records in;
-    struct consumer_group *group;       /* the members that come are of this one */
-    uint64_t owner[LIMIT_PARTITIONS];   /* of its partitions: serials of members, 0: nobody */
-    uint64_t serial;                    /* of its last member */
-    bool head, done;                    /* were read */
+    struct consumer_group *group;     /* the members that come are of this one */
+    uint64_t owner[LIMIT_PARTITIONS]; /* of its partitions: serials of members, 0: nobody */
+    uint64_t serial;                  /* of its last member */
+    bool head, done;                  /* were read */
 };
 
 static bool load_head(struct topics *t, struct reader *r)
 {
-    uint64_t *const head[] = {&t->index, &t->term, &t->time_ms, &t->digest, &t->next_serial, &t->stats.rebalances, &t->stats.expired_members};
+    uint64_t *const head[] = {
+        &t->index, &t->term, &t->time_ms, &t->digest, &t->next_serial, &t->stats.rebalances, &t->stats.expired_members};
     for (size_t i = 0; i < sizeof head / sizeof head[0]; i++) {
         *head[i] = reader_u64(r);
     }
@@ -38,7 +40,8 @@ static bool load_group(struct topics *t, struct reader *r)
     struct topics_load *l = t->load;
     struct topic *x = group_complete(l) ? topic_get(t, reader_u64(r)) : NULL;
     slice_t name = reader_bytes(r);
-    if (!r->ok || x == NULL || name.len == 0 || name.len > LIMIT_CONSUMER_BYTES || consumer_group_find(t, x, name) != NULL) {
+    if (!r->ok || x == NULL || name.len == 0 || name.len > LIMIT_CONSUMER_BYTES ||
+        consumer_group_find(t, x, name) != NULL) {
         return false;
     }
     struct consumer_group *g = consumer_group_new(t, x, name);
@@ -59,8 +62,9 @@ static bool load_member(struct topics *t, struct reader *r)
     struct consumer_group *g = l->group;
     slice_t name = reader_bytes(r);
     uint64_t node = reader_u64(r), ttl = reader_u64(r), heard = reader_u64(r), serial = reader_u64(r);
-    if (!reader_done(r) || g == NULL || name.len == 0 || name.len > LIMIT_CONSUMER_BYTES || ttl == 0 || ttl > LIMIT_TTL_MS || heard > t->time_ms ||
-        serial <= l->serial || serial >= t->next_serial || member_row_find(t, g, name) != NULL) {
+    if (!reader_done(r) || g == NULL || name.len == 0 || name.len > LIMIT_CONSUMER_BYTES || ttl == 0 ||
+        ttl > LIMIT_TTL_MS || heard > t->time_ms || serial <= l->serial || serial >= t->next_serial ||
+        member_row_find(t, g, name) != NULL) {
         return false;
     }
     struct member_row *m = member_row_new(t, g, name);
@@ -78,7 +82,8 @@ static bool load_member(struct topics *t, struct reader *r)
 static bool load_end(struct topics *t, struct reader *r)
 {
     uint64_t count = reader_u64(r);
-    t->load->done = group_complete(t->load) && reader_done(r) && count == t->n_topics + t->stats.groups + t->stats.members;
+    t->load->done =
+        group_complete(t->load) && reader_done(r) && count == t->n_topics + t->stats.groups + t->stats.members;
     return t->load->done;
 }
 
@@ -91,12 +96,18 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
         return false;
     }
     switch (kind) {
-    case TREC_HEAD: return load_head(t, &r);
-    case TREC_TOPIC: return t->stats.groups == 0 && topic_get_saved(t, body);
-    case TREC_GROUP: return load_group(t, &r);
-    case TREC_MEMBER: return load_member(t, &r);
-    case TREC_END: return load_end(t, &r);
-    default: return dedup_restore(&t->dedup, (uint8_t)(kind - TREC_ORIGIN), body, t->time_ms);
+    case TREC_HEAD:
+        return load_head(t, &r);
+    case TREC_TOPIC:
+        return t->stats.groups == 0 && topic_get_saved(t, body);
+    case TREC_GROUP:
+        return load_group(t, &r);
+    case TREC_MEMBER:
+        return load_member(t, &r);
+    case TREC_END:
+        return load_end(t, &r);
+    default:
+        return dedup_restore(&t->dedup, (uint8_t)(kind - TREC_ORIGIN), body, t->time_ms);
     }
 }
 
