@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs the linters on the sources of this tree; the files in tools/lint_exempt.txt are skipped.
 
+  clang-format C, as .clang-format says; `clang-format -i FILE` corrects what it finds
   clang-tidy   C, with the checks of .clang-tidy and the compiler's flags as build/compile_commands.json has them
   cppcheck     C
   shellcheck   shell scripts, known by their name or first line
@@ -23,7 +24,7 @@ from check_structure import list_files
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # of npm
 EXEMPT = 'tools/lint_exempt.txt'
-TOOLS = ('clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
+TOOLS = ('clang-format', 'clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
 JOBS = 2
 BATCH = 8  # files a process, so that every processor has work until the end
 FINDING = re.compile(r'^(?P<file>[^\s:]+):(?P<line>\d+):(?:\d+:)? (?P<text>.*)')
@@ -64,6 +65,10 @@ def select(root: str, names: Iterable[str]) -> tuple[list[str], list[str]]:
 
 def is_test(name: str) -> bool:
     return name.startswith('tests/') or re.search(r'(^|/)test_|_test\.', name) is not None
+
+
+def clang_format(root: str, build: str, names: list[str]) -> list[str]:
+    return ['clang-format', '--dry-run', '--Werror', '--ferror-limit=1', f'--style=file:{ROOT}/.clang-format', *names]
 
 
 def clang_tidy(root: str, build: str, names: list[str]) -> list[str]:
@@ -123,6 +128,7 @@ def batches(root: str, build: str, names: Iterable[str]) -> list[tuple[list[str]
         for start in range(0, len(some), size):
             part = some[start:start + size]
             out.append((tool(root, build, part), part))
+    add(clang_format, kinds['c'], len(kinds['c']) or 1)
     add(clang_tidy, kinds['c'], BATCH)
     add(cppcheck, kinds['c'], BATCH)
     add(shellcheck, kinds['shell'], BATCH)

@@ -23,8 +23,9 @@ CLEAN = {
 PLANTED = {
     'src/utils/loop.c': ('void f(int n);\nvoid f(int n)\n{\n    for (char i = 0; i < n; i++) {\n    }\n}\n', 'too-small-loop-variable'),
     'src/utils/names.h': ('#include "utils/sum.h"\nint f(int a);\nint f(int b);\n', 'inconsistent-declaration-parameter-name|redundant-declaration'),
-    'src/utils/broken.h': ('struct s { missing_t m; };\n', 'clang-diagnostic-error'),
+    'src/utils/broken.h': ('extern missing_t m;\n', 'clang-diagnostic-error'),
     'tests/utils/leak.c': ('#include <stdlib.h>\nint f(void);\nint f(void)\n{\n    char *p = malloc(3);\n    return p != NULL;\n}\n', 'memleak'),
+    'src/utils/ragged.h': ('int  f(int a);\n', 'clang-format-violations'),
     'tools/unquoted.sh': ('#!/bin/sh\nrm $1\n', 'SC2086'),
     'start': ('#!/usr/bin/env bash\nrm $1\n', 'SC2086'),
     'tests/process/test_unused.py': ('import os\n', 'F401'),

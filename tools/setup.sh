@@ -24,7 +24,7 @@ run_packages="gcc libc6-dev meson ninja-build pkg-config python3 libuv1-dev libj
 libssl-dev libsodium-dev libhiredis-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package redis-tools curl ca-certificates"
 test_libraries="libcmocka-dev libmsgpack-dev"
 test_packages="$test_libraries python3-redis golang-github-gomodule-redigo-dev iproute2 util-linux procps
-clang-tidy cppcheck shellcheck flake8 mypy python3-jsonschema ccache lintian"
+clang-format clang-tidy cppcheck shellcheck flake8 mypy python3-jsonschema ccache lintian"
 libraries_of_redis="python3-django-redis python3-flask-limiter golang-gopkg-redis.v5-dev"
 package_packages="build-essential debhelper dpkg-dev git"
 fuzz_packages="clang llvm"
