@@ -9,6 +9,7 @@
 #include "communication/resp.h"
 #include "nodes/lock_manager/look.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
+#include "utils/array.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -45,12 +46,7 @@ static struct sim_session *session_of(struct sim *s, uint64_t id)
             return &s->sessions[i];
         }
     }
-    if (s->n_sessions == s->cap_sessions) {
-        s->cap_sessions = s->cap_sessions ? s->cap_sessions * 2 : 64;
-        s->sessions = realloc(s->sessions, s->cap_sessions * sizeof *s->sessions);
-        syn_assert(s->sessions != NULL);
-    }
-    struct sim_session *x = &s->sessions[s->n_sessions++];
+    struct sim_session *x = array_push(s->sessions, s->n_sessions, s->cap_sessions);
     *x = (struct sim_session){.id = id};
     return x;
 }

@@ -3,6 +3,7 @@
 
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/files_mem.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <errno.h>
@@ -17,8 +18,7 @@ struct medium {
 
 static struct medium *medium_of(struct files_mem *take_mem)
 {
-    struct medium *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct medium *m = xcalloc(1, sizeof *m);
     *m = (struct medium){take_mem, files_mem_table(take_mem)};
     return m;
 }

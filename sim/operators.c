@@ -11,6 +11,7 @@
 #include "nodes/base_node/rules.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
+#include "utils/alloc.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -51,8 +52,7 @@ static void draw_settings(struct sim *s, struct operator_settings *x)
 
 void operators_open(struct sim *s)
 {
-    struct operators *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
+    struct operators *w = xcalloc(1, sizeof *w);
     s->operators = w;
     prng_init(&w->prng, s->o.seed ^ 0x2545f4914f6cdd1dull);
     bool lives = prng_chance(&w->prng, 400000);

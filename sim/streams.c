@@ -9,6 +9,7 @@
 
 #include "communication/resp.h"
 #include "nodes/base_node/rules.h"
+#include "utils/alloc.h"
 #include "utils/errors.h"
 
 #include <stdio.h>
@@ -506,9 +507,8 @@ static void check_pair(struct sim *s, uint32_t pair, struct history *h)
 
 void streams_history_check(struct sim *s)
 {
-    struct history h = {.ops = malloc(2 * s->n_ops * sizeof *h.ops),
-                        .numbers = malloc((2 * s->n_ops + 1) * sizeof *h.numbers)};
-    syn_assert(h.ops != NULL && h.numbers != NULL);
+    struct history h = {.ops = xmalloc(2 * s->n_ops * sizeof *h.ops),
+                        .numbers = xmalloc((2 * s->n_ops + 1) * sizeof *h.numbers)};
     for (uint32_t pair = 0; pair < PAIRS && streams_on(s) && !s->failed; pair++) {
         check_pair(s, pair, &h);
     }

@@ -9,6 +9,7 @@
 #include "cli/cli_ask.h"
 #include "cli/commands.h"
 #include "communication/resp.h"
+#include "utils/alloc.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -119,8 +120,8 @@ static int read_settings(struct backup *b)
     b->version = (uint32_t)version.num;
     buf_append_slice(&b->settings, settings.str);
     buf_append_slice(&b->members, members.str);
-    b->cuts = calloc(b->groups, sizeof *b->cuts);
-    return b->cuts != NULL ? CLI_OK : CLI_FAILED;
+    b->cuts = xcalloc(b->groups, sizeof *b->cuts);
+    return CLI_OK;
 }
 
 static bool next_number(struct reader *r, uint64_t *out)

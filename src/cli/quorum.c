@@ -2,6 +2,7 @@
 #include "cli/quorum.h"
 
 #include "cli/cli.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <pthread.h>
@@ -111,8 +112,7 @@ int quorum_open(struct cli *c, const struct resp_client *client, struct quorum *
                 c->command->path, NODES_MIN, client->n_endpoints);
         return CLI_USAGE;
     }
-    struct quorum *q = calloc(1, sizeof *q + client->n_endpoints * sizeof q->members[0]);
-    syn_assert(q != NULL);
+    struct quorum *q = xcalloc(1, sizeof *q + client->n_endpoints * sizeof q->members[0]);
     pthread_mutex_init(&q->mutex, NULL);
     pthread_cond_init(&q->changed, NULL);
     if (!start_members(q, client)) {

@@ -2,6 +2,7 @@
 #include "communication/json_join.h"
 
 #include "communication/json.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <jansson.h>
@@ -157,8 +158,7 @@ static json_t *sorted_first(json_t *items, size_t max, int levels)
 {
     json_t *sorted = json_array();
     size_t n = json_array_size(items);
-    struct ranked *r = calloc(n + 1, sizeof *r);
-    syn_assert(r != NULL);
+    struct ranked *r = xcalloc(n + 1, sizeof *r);
     for (size_t i = 0; i < n; i++) {
         json_t *item = json_array_get(items, i);
         r[i] = (struct ranked){rank_of(item), i, item};

@@ -2,6 +2,7 @@
 #include "consensus/pbft/pbft_crypto.h"
 #include "consensus/protocol.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -38,8 +39,7 @@ bool consensus_doubts(const struct protocol *p)
 
 struct consensus *consensus_new(const struct consensus_options *o, const struct consensus_recovered *r, uint64_t now_ms)
 {
-    struct consensus *c = calloc(1, sizeof *c);
-    syn_assert(c != NULL);
+    struct consensus *c = xcalloc(1, sizeof *c);
     c->protocol = or_raft(o->protocol);
     c->replica = c->protocol->create(o, r, now_ms);
     return c;

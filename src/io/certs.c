@@ -4,6 +4,7 @@
 
 #include "communication/peer_names.h"
 #include "io/shell.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 
@@ -203,8 +204,8 @@ static void on_files_read(uv_work_t *w, int status)
 
 static void start_reading(struct certs *c, bool asked)
 {
-    struct read *r = calloc(1, sizeof *r);
-    syn_assert(r != NULL && !c->reading);
+    struct read *r = xcalloc(1, sizeof *r);
+    syn_assert(!c->reading);
     *r = (struct read){
         .work.data = r, .certs = c, .asked = asked, .retry_s = c->retry_s, .stamp = c->stamp, .seen = c->seen};
     c->reading = true;

@@ -7,6 +7,7 @@
 #include "io/certs.h"
 #include "io/shell.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <netdb.h>
@@ -164,8 +165,8 @@ static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *res)
 /* The colon before the port, as in 10.0.0.1:7380 or a name: what the configuration takes. */
 void peers_dial(struct shell *s, node_id_t peer, slice_t address)
 {
-    struct dial *d = calloc(1, sizeof *d);
-    syn_assert(d != NULL && address.len < sizeof d->host);
+    struct dial *d = xcalloc(1, sizeof *d);
+    syn_assert(address.len < sizeof d->host);
     memcpy(d->host, address.ptr, address.len);
     char *port = strrchr(d->host, ':');
     syn_assert(port != NULL);

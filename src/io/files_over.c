@@ -3,6 +3,7 @@
  * Not responsible for what the files mean. Nothing is synced, since nothing is to last. */
 #include "io/files_over.h"
 
+#include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/buf.h"
 
@@ -34,9 +35,9 @@ struct name {
 struct over {
     int dir, lock, scratch;
     struct body *bodies;
-    uint32_t n_bodies;
+    uint32_t n_bodies, cap_bodies;
     struct name *names; /* ascending */
-    uint32_t n_names;
+    uint32_t n_names, cap_names;
     uint64_t scratches; /* made so far */
 };
 
@@ -56,8 +57,7 @@ static bool is_there(const struct over *o, uint32_t i, const char *name)
 
 static uint32_t add_body(struct over *o, const char *path, int fd, bool copy)
 {
-    o->bodies = realloc(o->bodies, (o->n_bodies + 1) * sizeof *o->bodies);
-    syn_assert(o->bodies != NULL);
+    array_reserve(o->bodies, o->cap_bodies, o->n_bodies + 1);
     struct body *b = &o->bodies[o->n_bodies];
     *b = (struct body){.fd = fd, .copy = copy};
     snprintf(b->path, sizeof b->path, "%s", path);
@@ -68,10 +68,7 @@ static void add_name(struct over *o, const char *text, uint32_t body)
 {
     uint32_t i = find(o, text);
     if (!is_there(o, i, text)) {
-        o->names = realloc(o->names, (o->n_names + 1) * sizeof *o->names);
-        syn_assert(o->names != NULL);
-        memmove(o->names + i + 1, o->names + i, (o->n_names - i) * sizeof *o->names);
-        o->n_names++;
+        (void)array_insert(o->names, o->n_names, o->cap_names, i);
         snprintf(o->names[i].text, NAME_BYTES, "%s", text);
     }
     o->names[i].body = body;
@@ -100,8 +97,7 @@ static int body_open(const struct over *o, struct body *b)
 
 static int copy_all(int from, int to)
 {
-    uint8_t *p = malloc(COPY_BYTES);
-    syn_assert(p != NULL);
+    uint8_t *p = xmalloc(COPY_BYTES);
     off_t at = 0;
     ssize_t n = 0, done = 0;
     do {
@@ -302,8 +298,7 @@ static int read_names(struct over *o)
 
 enum store_status files_over_open(const char *dir, int scratch, struct files *out, struct buf *error)
 {
-    struct over *o = malloc(sizeof *o);
-    syn_assert(o != NULL);
+    struct over *o = xmalloc(sizeof *o);
     *o = (struct over){.dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), .lock = -1, .scratch = scratch};
     int err = o->dir < 0 ? -errno : read_names(o);
     enum store_status st = err == 0 ? STORE_OK : STORE_FAILED;

@@ -4,6 +4,7 @@
 
 #include "nodes/node.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
+#include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/config.h"
 
@@ -121,14 +122,13 @@ static uint64_t random_u64(void)
 
 struct names {
     char (*v)[NAME_BYTES];
-    size_t n;
+    size_t n, cap;
 };
 
 static void collect(void *arg, const char *name)
 {
     struct names *l = arg;
-    l->v = realloc(l->v, (l->n + 1) * sizeof *l->v);
-    syn_assert(l->v != NULL);
+    array_reserve(l->v, l->cap, l->n + 1);
     snprintf(l->v[l->n++], NAME_BYTES, "%s", name);
 }
 

@@ -6,6 +6,7 @@
 #include "io/certs.h"
 #include "io/shell.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 
@@ -178,8 +179,8 @@ static void on_look(uv_timer_t *t)
 static struct handshake *handshake_new(struct shell *s, struct wire *w, uv_tcp_t *tcp, uint32_t ms, void *owner,
                                        greeted_fn fn)
 {
-    struct handshake *h = calloc(1, sizeof *h);
-    syn_assert(h != NULL && w->handshake == NULL);
+    struct handshake *h = xcalloc(1, sizeof *h);
+    syn_assert(w->handshake == NULL);
     *h = (struct handshake){
         .shell = s, .wire = w, .tcp = tcp, .until_ms = shell_now_ms(s) + ms, .owner = owner, .fn = fn};
     if (list_empty(&s->handshakes)) {

@@ -3,6 +3,7 @@
  * /proc is read on a thread of libuv: a process with ten thousand connections has as many descriptors to count. */
 #include "io/certs.h"
 #include "io/shell.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/metrics.h"
 
@@ -88,8 +89,7 @@ void shell_measure(struct shell *s)
     }
     s->measured_ms = now;
     measure_links(s);
-    struct measuring *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct measuring *m = xcalloc(1, sizeof *m);
     m->work.data = m;
     m->shell = s;
     int rc = uv_queue_work(&s->loop, &m->work, on_measure, on_measured);

@@ -3,6 +3,7 @@
 
 #include "io/redis_tls.h"
 #include "tls/context.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <errno.h>
@@ -242,8 +243,7 @@ static const char *why(void *ctx, unsigned lane)
 
 void redis_link_open(const struct redis_url *url, const char *node_name, struct redis_link *out)
 {
-    struct redis_link_hiredis *k = calloc(1, sizeof *k);
-    syn_assert(k != NULL);
+    struct redis_link_hiredis *k = xcalloc(1, sizeof *k);
     k->url = *url;
     pthread_mutex_init(&k->mutex, NULL);
     if (url->tls) {

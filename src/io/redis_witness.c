@@ -4,6 +4,7 @@
  * hide a loss but never report a false one. */
 #include "io/redis_witness.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/crc32c.h"
 #include "utils/units.h"
@@ -72,8 +73,7 @@ int redis_witness_open(const char *dir, const char *node_name, struct redis_witn
     if (fd < 0) {
         return -errno;
     }
-    struct witness_file *file = malloc(sizeof *file);
-    syn_assert(file != NULL);
+    struct witness_file *file = xmalloc(sizeof *file);
     file->fd = fd;
     *out = (struct redis_witness){.ctx = file, .save = witness_save, .clear = witness_clear};
     for (unsigned lane = 0; lane < REDIS_LANES; lane++) {

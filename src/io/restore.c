@@ -11,6 +11,7 @@
 #include "nodes/base_node/renew.h"
 #include "nodes/base_node/restore.h"
 #include "nodes/node.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/config.h"
 
@@ -97,8 +98,7 @@ static int check_file(struct restoring *s)
     if (s->groups == 0 || s->groups > NODE_GROUPS_MAX) {
         return damaged(s, "it has an impossible number of groups");
     }
-    s->newest = calloc(s->groups, sizeof *s->newest);
-    syn_assert(s->newest != NULL);
+    s->newest = xcalloc(s->groups, sizeof *s->newest);
     buf_append_slice(&s->created, s->r.created);
     buf_append_slice(&s->members, s->r.cluster);
     s->rules = s->r.rules;

@@ -7,6 +7,7 @@
  * read, a reset comes back. */
 #include "io/shell.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <netinet/in.h>
@@ -78,8 +79,7 @@ void client_watch(struct client *c)
     if (twin < 0) {
         return;
     }
-    struct client_watch *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
+    struct client_watch *w = xcalloc(1, sizeof *w);
     *w = (struct client_watch){.fd = twin, .client = c};
     if (uv_poll_init(&c->shell->loop, &w->poll, twin) != 0) {
         close(twin);

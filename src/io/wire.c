@@ -2,6 +2,7 @@
 #include "io/wire.h"
 
 #include "io/shell.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdio.h>
@@ -30,8 +31,7 @@ void wire_write(uv_tcp_t *tcp, slice_t bytes)
     if (sent == bytes.len || (n < 0 && n != UV_EAGAIN)) {
         return;
     }
-    struct wire_writing *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
+    struct wire_writing *w = xcalloc(1, sizeof *w);
     buf_append(&w->data, bytes.ptr + sent, bytes.len - sent);
     b = uv_buf_init((char *)w->data.ptr, (unsigned)w->data.len);
     uv_write(&w->req, (uv_stream_t *)tcp, &b, 1, on_written);

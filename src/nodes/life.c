@@ -6,6 +6,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -49,11 +50,9 @@ static void keep_for_services(struct node *n)
     services_each (s) {
         uint8_t id = (*s)->id;
         syn_assert(id > 0 && id < SERVICE_IDS && n->kept[id] == NULL);
-        n->kept[id] = calloc(1, (*s)->node_bytes + 1);
-        syn_assert(n->kept[id] != NULL);
+        n->kept[id] = xcalloc(1, (*s)->node_bytes + 1);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
-            n->groups[i].kept[id] = calloc(1, (*s)->group_bytes + 1);
-            syn_assert(n->groups[i].kept[id] != NULL);
+            n->groups[i].kept[id] = xcalloc(1, (*s)->group_bytes + 1);
         }
     }
 }
@@ -61,8 +60,8 @@ static void keep_for_services(struct node *n)
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms,
                       uint64_t wall_ms)
 {
-    struct node *n = calloc(1, sizeof *n);
-    syn_assert(n != NULL && o->self != 0 && o->groups > 0 && o->groups <= NODE_GROUPS_MAX);
+    struct node *n = xcalloc(1, sizeof *n);
+    syn_assert(o->self != 0 && o->groups > 0 && o->groups <= NODE_GROUPS_MAX);
     n->opt = *o;
     n->opt.bounds = bounds_or_default(o->bounds);
     for (uint32_t i = 0; i < o->n_members; i++) {
@@ -87,10 +86,9 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     metrics_init(&n->metrics);
     n->too_old = !types_begin(n, node_known_created(buf_slice(&recovered->known)));
     n->doors = doors_new(n);
-    n->dirty = calloc(o->groups, sizeof *n->dirty);
-    n->dirty_next = calloc(o->groups, sizeof *n->dirty_next);
-    n->groups = calloc(o->groups, sizeof *n->groups);
-    syn_assert(n->groups != NULL && n->dirty != NULL && n->dirty_next != NULL);
+    n->dirty = xcalloc(o->groups, sizeof *n->dirty);
+    n->dirty_next = xcalloc(o->groups, sizeof *n->dirty_next);
+    n->groups = xcalloc(o->groups, sizeof *n->groups);
     n->fresh = true;
     space_begin(n);
     keep_for_services(n);

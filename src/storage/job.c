@@ -1,6 +1,7 @@
 /* See job.h. */
 #include "storage/job.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -15,8 +16,7 @@ static bool gather(void *arg, slice_t piece)
 static enum store_status run_numbers(struct store *s, const struct store_job *j)
 {
     size_t n = j->data.len / 8;
-    uint64_t *v = calloc(n + 1, sizeof *v);
-    syn_assert(v != NULL);
+    uint64_t *v = xcalloc(n + 1, sizeof *v);
     for (size_t i = 0; i < n; i++) {
         v[i] = le64_get(j->data.ptr + 8 * i);
     }

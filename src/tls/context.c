@@ -3,6 +3,7 @@
 #include "tls/context.h"
 
 #include "tls/context_internal.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <errno.h>
@@ -129,8 +130,7 @@ static bool load(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f, st
 
 struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *f, struct buf *error)
 {
-    struct tls_context *x = calloc(1, sizeof *x);
-    syn_assert(x != NULL);
+    struct tls_context *x = xcalloc(1, sizeof *x);
     ERR_clear_error();
     *x = (struct tls_context){.ctx = SSL_CTX_new(TLS_method()),
                               .memory = tls_memory_new(),

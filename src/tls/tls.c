@@ -4,6 +4,7 @@
 
 #include "tls/context.h"
 #include "tls/context_internal.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <arpa/inet.h>
@@ -79,9 +80,9 @@ enum tls_first tls_first_bytes(slice_t in)
 
 static struct tls *tls_new(struct tls_context *x)
 {
-    struct tls *t = calloc(1, sizeof *t);
+    struct tls *t = xcalloc(1, sizeof *t);
     BIO *b = BIO_new(x->memory);
-    syn_assert(t != NULL && b != NULL);
+    syn_assert(b != NULL);
     t->ssl = SSL_new(x->ctx);
     syn_assert(t->ssl != NULL);
     t->x = x;

@@ -2,6 +2,8 @@
  * The rules stand in the other files. */
 #include "consensus/pbft/pbft.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 /* D1, D2: what it may have said before is not on its disk, but where it may have said it is. */
@@ -42,14 +44,12 @@ struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, 
     syn_assert(o->n >= 4 && o->n <= PBFT_MEMBERS_MAX && o->n % 3 == 1 && o->self < o->n);
     syn_assert(o->interval > 0 && 2 * o->interval <= PBFT_WINDOW_MAX && o->resend_ms > 0 && o->request_ms > 0 &&
                o->view_ms > 0);
-    struct pbft *r = calloc(1, sizeof *r);
-    syn_assert(r != NULL);
+    struct pbft *r = xcalloc(1, sizeof *r);
     r->o = *o;
     prng_init(&r->prng, o->seed);
     r->active = true;
     r->window = 2 * o->interval;
-    r->slots = calloc(r->window, sizeof *r->slots);
-    syn_assert(r->slots != NULL);
+    r->slots = xcalloc(r->window, sizeof *r->slots);
     pbft_clock(r, now_ms, wall_ms);
     r->view_since_ms = r->moved_ms = r->resend_at_ms = now_ms;
     if (!pbft_restore(r, records)) {

@@ -2,6 +2,8 @@
  * H]. */
 #include "consensus/pbft/pbft.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 struct pbft_slot *pbft_slot(struct pbft *r, uint64_t seq)
@@ -17,8 +19,7 @@ struct pbft_slot *pbft_slot(struct pbft *r, uint64_t seq)
 
 struct pbft_body *pbft_body_of(slice_t bytes, const struct pbft_digest *digest)
 {
-    struct pbft_body *b = malloc(sizeof *b + bytes.len);
-    syn_assert(b != NULL);
+    struct pbft_body *b = xmalloc(sizeof *b + bytes.len);
     b->refs = 0;
     b->len = bytes.len;
     memcpy(b->bytes, bytes.ptr, bytes.len);

@@ -2,6 +2,8 @@
  * gets what it lacks (docs/internals/pbft.md, rules C4, D1 and "Lost disk"). */
 #include "consensus/pbft/pbft.h"
 
+#include "utils/array.h"
+
 #include <stdlib.h>
 
 bool pbft_may_speak(const struct pbft *r)
@@ -26,12 +28,8 @@ void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf
         buf_fini(take_bytes);
         return;
     }
-    if (r->n_held == r->cap_held) {
-        r->cap_held = r->cap_held == 0 ? 64 : 2 * r->cap_held;
-        r->held = realloc(r->held, r->cap_held * sizeof *r->held);
-        syn_assert(r->held != NULL);
-    }
-    r->held[r->n_held++] = (struct pbft_held){.to = to_mask, .type = type, .need = need, .bytes = *take_bytes};
+    *array_push(r->held, r->n_held, r->cap_held) =
+        (struct pbft_held){.to = to_mask, .type = type, .need = need, .bytes = *take_bytes};
     *take_bytes = (struct buf){0};
 }
 

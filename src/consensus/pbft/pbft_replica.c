@@ -2,6 +2,8 @@
  * does is in the core. */
 #include "consensus/pbft/pbft_replica.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 enum { BATCH_BYTES = 1 << 20, EARLY_BYTES = 64 << 10, INTERVAL_BYTES = 4 << 20 };
@@ -49,8 +51,8 @@ static struct pbft_options core_options(const struct replica *r)
 
 static struct replica *create(const struct consensus_options *o, const struct consensus_recovered *rec, uint64_t now_ms)
 {
-    struct replica *r = calloc(1, sizeof *r);
-    syn_assert(r != NULL && o->crypto != NULL && rec->config.count >= 4 && rec->config.count % 3 == 1);
+    struct replica *r = xcalloc(1, sizeof *r);
+    syn_assert(o->crypto != NULL && rec->config.count >= 4 && rec->config.count % 3 == 1);
     r->o = *o;
     r->config = rec->config;
     r->now_ms = now_ms;

@@ -5,6 +5,8 @@
  * the same write, or in an earlier one (D5). */
 #include "consensus/pbft/pbft_replica.h"
 
+#include "utils/array.h"
+
 #include <stdlib.h>
 
 uint64_t replica_mark_of(const struct replica *r, uint64_t seq)
@@ -67,8 +69,7 @@ static struct replica_write *push_write(struct replica *r)
 {
     if (r->n_writes == r->cap_writes) {
         uint32_t cap = r->cap_writes == 0 ? 64 : 2 * r->cap_writes;
-        struct replica_write *w = malloc(cap * sizeof *w);
-        syn_assert(w != NULL);
+        struct replica_write *w = xmalloc(cap * sizeof *w);
         for (uint32_t i = 0; i < r->n_writes; i++) {
             w[i] = r->writes[(r->writes_first + i) % r->cap_writes];
         }
@@ -226,12 +227,7 @@ bool replica_read(struct replica *r, uint64_t ctx, uint64_t now_ms)
     if (!pbft_propose(r->core, SLICE_NONE, &number)) {
         return false;
     }
-    if (r->n_reads == r->cap_reads) {
-        r->cap_reads = r->cap_reads == 0 ? 16 : 2 * r->cap_reads;
-        r->reads = realloc(r->reads, r->cap_reads * sizeof *r->reads);
-        syn_assert(r->reads != NULL);
-    }
-    r->reads[r->n_reads++] = (struct replica_read){.ctx = ctx, .number = number};
+    *array_push(r->reads, r->n_reads, r->cap_reads) = (struct replica_read){.ctx = ctx, .number = number};
     return true;
 }
 

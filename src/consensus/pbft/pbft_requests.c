@@ -2,6 +2,8 @@
  * (docs/internals/pbft.md, rules Q1 to Q4 and N1). A10: each origin has its own bounded queue. */
 #include "consensus/pbft/pbft.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 static void queue_pop(struct pbft_queue *q)
@@ -31,8 +33,7 @@ static uint64_t again_ms(const struct pbft *r, size_t bytes)
 static void queue_push(struct pbft *r, const struct pbft_run *run, slice_t bytes)
 {
     struct pbft_queue *q = &r->queues[run->origin];
-    struct pbft_queued *e = malloc(sizeof *e + bytes.len);
-    syn_assert(e != NULL);
+    struct pbft_queued *e = xmalloc(sizeof *e + bytes.len);
     *e = (struct pbft_queued){.first = run->first,
                               .last = run->first + run->count - 1,
                               .since_ms = r->now_ms,

@@ -3,6 +3,8 @@
  * with what 2f+1 replicas have signed. */
 #include "consensus/pbft/pbft.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 static void next_peer(struct pbft *r)
@@ -172,8 +174,7 @@ static void next_part(struct pbft *r)
 void pbft_want(struct pbft *r, const uint8_t *want, uint32_t n)
 {
     syn_assert(r->transfer.installing && n == r->transfer.n_parts && r->transfer.want == NULL);
-    r->transfer.want = malloc(n + 1);
-    syn_assert(r->transfer.want != NULL);
+    r->transfer.want = xmalloc(n + 1);
     if (n > 0) {
         memcpy(r->transfer.want, want, n);
     }

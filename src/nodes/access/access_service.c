@@ -12,6 +12,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -23,8 +24,7 @@ enum { NEXT_TABLE_MS = 10000 };
 static void *create(struct node *n, uint32_t group)
 {
     (void)n, (void)group;
-    struct access_machine *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct access_machine *m = xcalloc(1, sizeof *m);
     return m;
 }
 

@@ -9,6 +9,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <sodium.h>
 #include <stdlib.h>
@@ -105,8 +106,7 @@ static struct access_account *account_put(struct node *n, slice_t name, slice_t 
 {
     struct access_account *a = access_account(n, name);
     if (a == NULL) {
-        a = calloc(1, sizeof *a);
-        syn_assert(a != NULL);
+        a = xcalloc(1, sizeof *a);
         buf_append_slice(&a->name, name);
         list_push_back(&access_here(n)->accounts, &a->link);
     }

@@ -3,6 +3,7 @@
 #include "nodes/access/catalogue.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 
@@ -217,8 +218,7 @@ static void add_subs(struct access_catalogue *c, uint32_t of)
 
 struct access_catalogue *access_catalogue_new(void)
 {
-    struct access_catalogue *c = calloc(1, sizeof *c);
-    syn_assert(c != NULL);
+    struct access_catalogue *c = xcalloc(1, sizeof *c);
     uint32_t commands = command_count();
     for (uint32_t i = 0; i < commands; i++) {
         add(c, command_at(i), categories_of(command_at(i)));

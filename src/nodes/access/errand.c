@@ -5,6 +5,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -13,8 +14,7 @@ enum { TRIES = 32 };
 struct access_errand *errand_new(struct node *n, errand_done_fn done)
 {
     struct access_here *h = access_here(n);
-    struct access_errand *e = calloc(1, sizeof *e);
-    syn_assert(e != NULL);
+    struct access_errand *e = xcalloc(1, sizeof *e);
     e->id = ++h->n_errands;
     e->done = done;
     e->change.catalogue = h->catalogue;
@@ -147,8 +147,7 @@ static void work_out(struct node *n, struct access_errand *e)
         worked_out(n, e);
         return;
     }
-    struct working *w = malloc(sizeof *w);
-    syn_assert(w != NULL);
+    struct working *w = xmalloc(sizeof *w);
     *w = (struct working){e->id, e->change};
     e->change = (struct access_change){0};
     node_work(n, &(struct node_work){work, on_worked, discard}, w);

@@ -2,6 +2,7 @@
  * subcommands that are in it, a command all of its own. */
 #include "nodes/access/rights.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 #include "utils/glob.h"
@@ -98,8 +99,7 @@ static uint32_t count_words(const struct buf *list)
 
 static void *room(size_t n, size_t size)
 {
-    void *p = calloc(n + 1, size);
-    syn_assert(p != NULL);
+    void *p = xcalloc(n + 1, size);
     return p;
 }
 

@@ -1,6 +1,7 @@
 /* See table.h. There are few users, and they change seldom: a sorted row of them. */
 #include "nodes/access/table.h"
 
+#include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 
@@ -61,8 +62,7 @@ static void take_out(struct access_table *t, uint32_t at)
 
 static void make_room(struct access_table *t, uint32_t at, slice_t name)
 {
-    t->rows = realloc(t->rows, (t->n + 1) * sizeof *t->rows);
-    syn_assert(t->rows != NULL);
+    array_reserve(t->rows, t->cap, t->n + 1);
     memmove(&t->rows[at + 1], &t->rows[at], (t->n - at) * sizeof *t->rows);
     t->rows[at] = (struct access_row){0};
     buf_append_slice(&t->rows[at].name, name);

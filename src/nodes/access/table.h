@@ -10,7 +10,7 @@ struct access_row {
 
 struct access_table {
     uint64_t version; /* index of the entry that changed it last; 0: none did */
-    uint32_t n;
+    uint32_t n, cap;
     struct access_row *rows;
     size_t bytes; /* of all names and lines */
 };

@@ -3,6 +3,7 @@
 #include "nodes/access/user.h"
 
 #include "nodes/access/password.h"
+#include "utils/array.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -266,8 +267,7 @@ static const char *selector_apply(struct access_selector *s, slice_t word, const
 
 static struct access_selector *add_selector(struct access_user *u)
 {
-    u->selectors = realloc(u->selectors, (u->n + 1) * sizeof *u->selectors);
-    syn_assert(u->selectors != NULL);
+    array_reserve(u->selectors, u->cap, u->n + 1);
     u->selectors[u->n] = (struct access_selector){0};
     return &u->selectors[u->n++];
 }

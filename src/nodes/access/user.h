@@ -20,7 +20,7 @@ struct access_selector {
 struct access_user {
     bool on, nopass;
     struct buf passwords; /* #hash: password.h */
-    uint32_t n;           /* selectors; the first is the user's own */
+    uint32_t n, cap;      /* selectors; the first is the user's own */
     struct access_selector *selectors;
 };
 

@@ -9,6 +9,7 @@
 #include "nodes/base_node/placement.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -52,8 +53,7 @@ static bool compares_digests(const struct node *n, const struct node_group *g)
 static struct group_digests *digests_of(struct node_group *g)
 {
     if (g->digests == NULL) {
-        g->digests = calloc(1, sizeof *g->digests);
-        syn_assert(g->digests != NULL);
+        g->digests = xcalloc(1, sizeof *g->digests);
     }
     return g->digests;
 }

@@ -23,6 +23,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
 
@@ -179,8 +180,7 @@ static void first_configs(const struct node *n, struct consensus_config *out)
     for (uint32_t i = 0; i < n->known.n_founders; i++) {
         nodes[i] = (struct serving_node){.id = n->known.founders[i].node, .serves = n->known.founders[i].serves};
     }
-    uint32_t *rows = calloc((size_t)n->opt.groups * replicas, sizeof *rows);
-    syn_assert(rows != NULL);
+    uint32_t *rows = xcalloc((size_t)n->opt.groups * replicas, sizeof *rows);
     served_place(&n->served, nodes, n->known.n_founders, n->opt.virtual_nodes, n->opt.groups, replicas, rows);
     for (uint32_t g = 0; g < n->opt.groups; g++) {
         config_of_row(&rows[(size_t)g * replicas], replicas, &out[g]);
@@ -191,8 +191,7 @@ static void first_configs(const struct node *n, struct consensus_config *out)
 static void begin(struct node *n)
 {
     uint32_t mine = 0, replicas = n->known.replicas;
-    struct consensus_config *first = calloc(n->opt.groups, sizeof *first);
-    syn_assert(first != NULL);
+    struct consensus_config *first = xcalloc(n->opt.groups, sizeof *first);
     first_configs(n, first);
     if (consensus_doubts(n->opt.protocol)) {
         begin_doubting(n, false);

@@ -11,6 +11,7 @@
 #include "nodes/node_state.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -32,8 +33,7 @@ void placement_make(struct node *n)
         nodes[i] = (struct serving_node){.id = n->opt.members[i].id, .serves = n->opt.members[i].serves};
     }
     uint32_t rf = factor_of(n);
-    uint32_t *rows = calloc((size_t)n->opt.groups * rf, sizeof *rows);
-    syn_assert(rows != NULL);
+    uint32_t *rows = xcalloc((size_t)n->opt.groups * rf, sizeof *rows);
     served_place(&n->served, nodes, n->opt.n_members, n->opt.virtual_nodes, n->opt.groups, rf, rows);
     for (uint32_t g = 0; g < n->opt.groups; g++) {
         config_of_row(&rows[(size_t)g * rf], rf, &n->groups[g].placement);

@@ -9,6 +9,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -19,8 +20,7 @@ void proof_new(struct node *n, struct node_group *g)
     if (!consensus_doubts(n->opt.protocol) || g->proof != NULL) {
         return;
     }
-    g->proof = calloc(1, sizeof *g->proof);
-    syn_assert(g->proof != NULL);
+    g->proof = xcalloc(1, sizeof *g->proof);
     struct history_options o = {.crypto = n->opt.crypto,
                                 .members = g->placement.count,
                                 .log_least = n->opt.log_bytes_least,

@@ -12,6 +12,7 @@
 
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -115,8 +116,7 @@ static void take_all(struct node *n, struct node_group *g, const struct proof_li
         slice_of(list.ptr + CONSENSUS_DIGEST_BYTES, (size_t)(l->chunks + l->pieces) * CONSENSUS_DIGEST_BYTES);
     forget_making(g);
     snapshot_install_begin(n, g, l->index, l->term);
-    uint8_t *here = calloc(l->chunks + 1, 1);
-    syn_assert(here != NULL);
+    uint8_t *here = xcalloc(l->chunks + 1, 1);
     adopt(g, slice_of(digests.ptr, (size_t)l->chunks * CONSENSUS_DIGEST_BYTES), here);
     t->phase = TAKE_CHUNKS;
     for (uint32_t i = 0; i < l->chunks; i++) {
@@ -170,8 +170,7 @@ static void on_list(struct node *n, struct node_group *g, slice_t list)
     struct proof_take *t = &g->proof->take;
     struct proof_list l;
     uint32_t count = (uint32_t)(list.len / CONSENSUS_DIGEST_BYTES);
-    uint8_t *want = calloc(count + 1, 1);
-    syn_assert(want != NULL);
+    uint8_t *want = xcalloc(count + 1, 1);
     if (!proof_list_read(list, &l)) {
         fail(n, g, "its list is malformed");
     } else if (goes_on(g, &l, list)) {

@@ -18,6 +18,7 @@
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #include <inttypes.h>
@@ -94,8 +95,7 @@ static bool take_run(void *arg, uint32_t group, uint64_t first, uint32_t n_entri
 static void replay(struct restoring *r, const struct store_recovery *rec)
 {
     uint32_t groups = r->n->opt.groups;
-    uint64_t *from = calloc(groups, sizeof *from), *upto = calloc(groups, sizeof *upto);
-    syn_assert(from != NULL && upto != NULL);
+    uint64_t *from = xcalloc(groups, sizeof *from), *upto = xcalloc(groups, sizeof *upto);
     for (uint32_t i = 0; i < groups; i++) {
         const struct store_group *sg = &rec->groups[i];
         from[i] = sg->snapshot_index + 1;

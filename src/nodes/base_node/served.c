@@ -3,6 +3,7 @@
  * Not responsible for who has which NODE_TYPE, nor for changes of it (base_node/node_types.c). */
 #include "nodes/base_node/served.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/hash_ring.h"
@@ -249,8 +250,7 @@ static void place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, struc
                   uint32_t *rows)
 {
     uint32_t most = replicas < n ? replicas : n;
-    uint32_t *placed = calloc((size_t)groups.count * most, sizeof *placed);
-    syn_assert(placed != NULL);
+    uint32_t *placed = xcalloc((size_t)groups.count * most, sizeof *placed);
     ring_place(ids, n, virtual_nodes, groups.count, most, placed);
     for (uint32_t g = 0; g < groups.count; g++) {
         memcpy(&rows[(size_t)(groups.first + g) * replicas], &placed[(size_t)g * most], most * sizeof *rows);

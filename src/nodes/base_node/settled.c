@@ -10,6 +10,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 #include "utils/mutant.h"
 
 #include <stdlib.h>
@@ -66,8 +67,8 @@ void settled_raise_barrier(struct node_group *g, uint64_t index)
 
 static struct held_output *hold(struct node_group *g, uint64_t index, uint64_t to, slice_t bytes)
 {
-    struct held_output *h = malloc(sizeof *h + bytes.len);
-    syn_assert(h != NULL && bytes.len > 0);
+    struct held_output *h = xmalloc(sizeof *h + bytes.len);
+    syn_assert(bytes.len > 0);
     *h = (struct held_output){.index = index, .to = to, .len = bytes.len};
     memcpy(h->bytes, bytes.ptr, bytes.len);
     list_push_back(&g->settled.held, &h->link);

@@ -6,6 +6,7 @@
 #include "communication/json.h"
 #include "nodes/base_node/views.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -130,8 +131,7 @@ void trace_watched(struct node *n, bool here, bool there)
     struct trace *t = &n->trace;
     if (here && t->ring == NULL) {
         t->next = t->first = t->next > 0 ? t->next : 1;
-        t->ring = calloc(TRACE_RING, sizeof *t->ring);
-        syn_assert(t->ring != NULL);
+        t->ring = xcalloc(TRACE_RING, sizeof *t->ring);
     } else if (!here) {
         ring_free(t);
     }

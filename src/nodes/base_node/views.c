@@ -8,6 +8,7 @@
 #include "communication/json_join.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -214,8 +215,7 @@ void views_watch(struct node *n, uint32_t views)
         return;
     }
     if (w->parts == NULL) {
-        w->parts = calloc((size_t)NODE_PEERS_MAX * VIEWS_MAX, sizeof *w->parts);
-        syn_assert(w->parts != NULL);
+        w->parts = xcalloc((size_t)NODE_PEERS_MAX * VIEWS_MAX, sizeof *w->parts);
     }
     if (more != 0) {
         ask(n);
@@ -289,9 +289,8 @@ void views_on_watch(struct node *n, struct node_peer *p, const struct peer_watch
     slice_t names = m->views, name;
     uint32_t wanted = 0, at = (uint32_t)(p - n->peers);
     if (w->wanted == NULL) {
-        w->wanted = calloc(NODE_PEERS_MAX, sizeof *w->wanted);
-        w->until_ms = calloc(NODE_PEERS_MAX, sizeof *w->until_ms);
-        syn_assert(w->wanted != NULL && w->until_ms != NULL);
+        w->wanted = xcalloc(NODE_PEERS_MAX, sizeof *w->wanted);
+        w->until_ms = xcalloc(NODE_PEERS_MAX, sizeof *w->until_ms);
     }
     while (views_next_name(&names, &name)) { /* newer programs may want what this one does not know */
         const struct view *v;

@@ -5,6 +5,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -138,8 +139,7 @@ struct cache_batch *cache_batch_of(struct node *n, uint32_t group)
 {
     struct group_cache *q = group_cache(&n->groups[group]);
     if (q->batch == NULL) {
-        q->batch = calloc(1, sizeof *q->batch);
-        syn_assert(q->batch != NULL);
+        q->batch = xcalloc(1, sizeof *q->batch);
         q->batch->group = group;
         list_push_back(&cache_here(n)->filling, &q->batch->link);
     }

@@ -2,6 +2,7 @@
  * within a minute is counted, not listed. */
 #include "nodes/doors/access.h"
 
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -35,8 +36,7 @@ static slice_t shown(slice_t s)
 static struct acl_log *log_of(struct doors *d)
 {
     if (d->acl_log == NULL) {
-        d->acl_log = calloc(1, sizeof *d->acl_log);
-        syn_assert(d->acl_log != NULL);
+        d->acl_log = xcalloc(1, sizeof *d->acl_log);
     }
     return d->acl_log;
 }

@@ -9,6 +9,7 @@
 #include "nodes/doors/audit.h"
 
 #include "nodes/doors/access.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -133,8 +134,7 @@ void audit_done(struct node *n, struct request *r, struct answer answer)
 
 void audit_asked(struct call *c, struct request *r)
 {
-    struct audit *a = calloc(1, sizeof *a);
-    syn_assert(a != NULL);
+    struct audit *a = xcalloc(1, sizeof *a);
     a->seq = r->seq;
     audit_who(&a->who, c->conn);
     audit_what(&a->what, c);

@@ -4,6 +4,7 @@
  * hold at most CLIENT_MEMORY. */
 #include "nodes/doors/overload.h"
 
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -70,8 +71,7 @@ void client_memory_enforce(struct node *n)
     if (bound == 0 || client_memory_used(n) <= bound) {
         return;
     }
-    struct candidate *all = malloc(d->n_conns * sizeof *all);
-    syn_assert(all != NULL);
+    struct candidate *all = xmalloc(d->n_conns * sizeof *all);
     size_t count = 0, closed = 0;
     uint64_t held = 0;
     list_each (it, &d->all) {

@@ -4,6 +4,7 @@
 
 #include "nodes/access/errand.h"
 #include "nodes/doors/audit.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <sodium.h>
@@ -199,8 +200,7 @@ static void filed(struct node *n, void *what)
 
 static struct filing *file_begin(struct node *n, conn_id_t conn, uint64_t slot)
 {
-    struct filing *f = calloc(1, sizeof *f);
-    syn_assert(f != NULL);
+    struct filing *f = xcalloc(1, sizeof *f);
     *f = (struct filing){.conn = conn, .slot = slot, .file = n->opt.acl_file};
     node_work(n, &(struct node_work){file_work, filed, file_discard}, f);
     return f;

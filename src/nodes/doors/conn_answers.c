@@ -8,6 +8,7 @@
 #include "nodes/doors/gather.h"
 #include "nodes/doors/order.h"
 
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -30,8 +31,7 @@ uint64_t conn_take_slot(struct conn *c)
     uint64_t used = c->next_slot - c->first_slot;
     if (used == c->slots_cap) {
         uint32_t cap = c->slots_cap ? c->slots_cap * 2 : SLOTS_FIRST;
-        struct door_slot *s = calloc(cap, sizeof *s);
-        syn_assert(s != NULL);
+        struct door_slot *s = xcalloc(cap, sizeof *s);
         for (uint64_t i = c->first_slot; i < c->next_slot; i++) {
             s[i & (cap - 1)] = c->slots[i & (c->slots_cap - 1)];
         }

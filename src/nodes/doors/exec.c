@@ -7,6 +7,7 @@
 
 #include "nodes/doors/access.h"
 #include "nodes/doors/gather.h"
+#include "utils/array.h"
 #include "utils/errors.h"
 
 #include <stdlib.h>
@@ -74,12 +75,7 @@ static void joins(struct transaction *t, uint32_t group, bool anywhere, uint8_t 
 void transaction_join(struct transaction *t, const struct transaction_step *s)
 {
     joins(t, s->group, s->anywhere, s->service, s->query, s->op);
-    if (t->n_parts == t->cap_parts) {
-        t->cap_parts = t->cap_parts != 0 ? t->cap_parts * 2 : 16;
-        t->parts = realloc(t->parts, t->cap_parts * sizeof *t->parts);
-        syn_assert(t->parts != NULL);
-    }
-    struct part *p = &t->parts[t->n_parts++];
+    struct part *p = array_push(t->parts, t->n_parts, t->cap_parts);
     *p = (struct part){
         .slot = s->slot, .join = s->join, .number = s->number, .service = s->service, .request = s->request};
     const struct transacts *of = service_by_id(s->service)->transacts;
@@ -366,8 +362,7 @@ static bool run_all(struct call *c, struct transaction *t, const struct bundle *
         uint8_t service = reader_u8(&watched);
         joins(t, group, false, service, false, reader_bytes(&watched));
     }
-    slice_t *argv = malloc((most_words(m) + 1) * sizeof *argv);
-    syn_assert(argv != NULL);
+    slice_t *argv = xmalloc((most_words(m) + 1) * sizeof *argv);
     bool all = true;
     for (uint32_t i = 0; i < m->n && all; i++) {
         all = run_one(c, t, m, &r, argv);
@@ -389,8 +384,7 @@ static void tell_asked(const struct call *exec)
 static void tell_monitors(const struct call *exec, const struct transaction *t, const struct bundle *m)
 {
     struct reader r = reader_of(buf_slice(&m->words));
-    slice_t *argv = malloc((most_words(m) + 1) * sizeof *argv);
-    syn_assert(argv != NULL);
+    slice_t *argv = xmalloc((most_words(m) + 1) * sizeof *argv);
     for (uint32_t i = 0; i < m->n; i++) {
         struct call c = {.n = exec->n, .conn = exec->conn, .argv = argv, .argc = next_words(&r, argv)};
         c.cmd = command_find(c.n->doors, argv[0]);
@@ -435,8 +429,7 @@ static void refuse(struct call *c, const struct transaction *t)
 void exec_begin(struct call *c, struct bundle *m)
 {
     m->exec_ms = m->exec_ms != 0 ? m->exec_ms : c->n->now_ms;
-    struct transaction *t = calloc(1, sizeof *t);
-    syn_assert(t != NULL);
+    struct transaction *t = xcalloc(1, sizeof *t);
     *t = (struct transaction){
         .n = c->n, .conn = c->conn->id, .slot = c->slot, .first = c->conn->next_slot, .db = c->conn->db};
     list_push_back(&c->n->doors->transactions, &t->link);

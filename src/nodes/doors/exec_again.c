@@ -2,6 +2,8 @@
  * topic is not what this node took it for. */
 #include "nodes/doors/transaction.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 enum { AGAIN_MS = 5 };
@@ -44,8 +46,7 @@ static void keep(struct node *n, struct put_off *p)
 
 void exec_put_off(struct node *n, conn_id_t conn, uint64_t slot, struct bundle *take_m)
 {
-    struct put_off *p = calloc(1, sizeof *p);
-    syn_assert(p != NULL);
+    struct put_off *p = xcalloc(1, sizeof *p);
     *p = (struct put_off){.conn = conn, .slot = slot, .bundle = *take_m};
     *take_m = (struct bundle){0};
     keep(n, p);

@@ -2,13 +2,14 @@
 #include "nodes/doors/gather.h"
 
 #include "nodes/doors/door.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
 void *gather_new(struct node *n, const struct gather_kind *kind, struct call *c)
 {
-    struct gather *g = calloc(1, kind->size);
-    syn_assert(g != NULL && kind->size >= sizeof *g);
+    struct gather *g = xcalloc(1, kind->size);
+    syn_assert(kind->size >= sizeof *g);
     *g = (struct gather){.kind = kind, .began_ms = n->now_ms, .awaited = 1};
     list_push_back(&n->doors->gathers, &g->link);
     if (c != NULL) {

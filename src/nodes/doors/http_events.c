@@ -12,6 +12,7 @@
 #include "nodes/doors/doors.h"
 #include "nodes/doors/http_door.h"
 
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -250,8 +251,7 @@ static void http_events(struct http_call *h)
                     n->doors->n_watchers);
         return;
     }
-    struct watcher *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
+    struct watcher *w = xcalloc(1, sizeof *w);
     *w = (struct watcher){.conn = h->conn, .slot = h->slot, .views = views, .wrote_ms = n->now_ms};
     h->conn->watcher = w;
     list_push_back(&n->doors->watchers, &w->link);

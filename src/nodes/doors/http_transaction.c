@@ -3,6 +3,7 @@
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/transaction.h"
 
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -18,8 +19,7 @@ static void view_results(struct http_answer *a, slice_t reply)
 static bool add(struct http_call *h, struct bundle *m, slice_t words, uint32_t n)
 {
     struct call c = {.n = h->n, .conn = h->conn, .argc = n, .slot = h->slot, .reply = &h->n->doors->scratch};
-    slice_t *argv = malloc(n * sizeof *argv);
-    syn_assert(argv != NULL);
+    slice_t *argv = xmalloc(n * sizeof *argv);
     struct reader r = reader_of(words);
     for (uint32_t i = 0; i < n; i++) {
         argv[i] = reader_bytes(&r);

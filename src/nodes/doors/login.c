@@ -15,6 +15,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/doors/doors.h"
 
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <sodium.h>
@@ -206,8 +207,7 @@ void logins_free(struct doors *d)
 static enum login begin(struct node *n, struct conn *c, const struct access_account *a, slice_t user, slice_t password,
                         const uint8_t mac[ACCOUNT_MAC_BYTES])
 {
-    struct login_work *w = calloc(1, sizeof *w);
-    syn_assert(w != NULL);
+    struct login_work *w = xcalloc(1, sizeof *w);
     w->conn = c->id;
     buf_append_slice(&w->user, user);
     buf_append_slice(&w->password, password);

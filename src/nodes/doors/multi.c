@@ -6,6 +6,7 @@
 #include "nodes/doors/transaction.h"
 
 #include "nodes/base_node/rules.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -13,8 +14,7 @@
 static struct bundle *bundle_of(struct conn *c)
 {
     if (c->bundle == NULL) {
-        c->bundle = calloc(1, sizeof *c->bundle);
-        syn_assert(c->bundle != NULL);
+        c->bundle = xcalloc(1, sizeof *c->bundle);
     }
     return c->bundle;
 }

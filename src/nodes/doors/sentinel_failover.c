@@ -12,6 +12,7 @@
 #include "nodes/base_node/peers.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/http_door.h"
+#include "utils/alloc.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,8 +53,7 @@ struct sentinel {
 
 struct sentinel *sentinel_new(void)
 {
-    struct sentinel *s = calloc(1, sizeof *s);
-    syn_assert(s != NULL);
+    struct sentinel *s = xcalloc(1, sizeof *s);
     return s;
 }
 

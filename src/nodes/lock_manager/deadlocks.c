@@ -15,6 +15,7 @@
 #include "nodes/doors/gather.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/wait_graph.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -115,8 +116,7 @@ static void look(struct node *n, struct deadlock_search *s)
         search_end(n, false);
         return;
     }
-    s->said = calloc(s->n_steps, sizeof *s->said);
-    syn_assert(s->said != NULL);
+    s->said = xcalloc(s->n_steps, sizeof *s->said);
     struct buf scratch = {0};
     for (uint32_t i = 0; i < s->n_steps; i++) {
         struct lock_query q;

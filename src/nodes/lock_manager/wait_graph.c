@@ -7,6 +7,7 @@
  * none, and nothing is searched. */
 #include "nodes/lock_manager/wait_graph.h"
 
+#include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/mutant.h"
@@ -39,18 +40,9 @@ struct wait_graph {
     uint32_t mask;
 };
 
-static void *grown(void *items, uint32_t *cap, size_t each)
-{
-    *cap = *cap == 0 ? TABLE_FIRST : *cap * 2;
-    void *p = realloc(items, *cap * each);
-    syn_assert(p != NULL);
-    return p;
-}
-
 struct wait_graph *wait_graph_new(void)
 {
-    struct wait_graph *g = calloc(1, sizeof *g);
-    syn_assert(g != NULL);
+    struct wait_graph *g = xcalloc(1, sizeof *g);
     return g;
 }
 
@@ -66,9 +58,7 @@ void wait_graph_free(struct wait_graph *g)
 
 static uint32_t node_add(struct wait_graph *g, struct wait_node node)
 {
-    if (g->n_nodes == g->cap_nodes) {
-        g->nodes = grown(g->nodes, &g->cap_nodes, sizeof *g->nodes);
-    }
+    array_reserve(g->nodes, g->cap_nodes, g->n_nodes + 1);
     node.holds = node.waits = NO_GROUP;
     node.edge = node.from = NO_NODE;
     g->nodes[g->n_nodes] = node;
@@ -93,8 +83,7 @@ static void table_grow(struct wait_graph *g)
 {
     uint32_t size = g->table == NULL ? TABLE_FIRST : (g->mask + 1) * 2, old = g->table == NULL ? 0 : g->mask + 1;
     uint32_t *was = g->table;
-    g->table = malloc(size * sizeof *g->table);
-    syn_assert(g->table != NULL);
+    g->table = xmalloc(size * sizeof *g->table);
     g->mask = size - 1;
     for (uint32_t i = 0; i < size; i++) {
         g->table[i] = NO_NODE;
@@ -141,9 +130,7 @@ static uint32_t owner_get(struct wait_graph *g, uint64_t key)
 
 static void edge_add(struct wait_graph *g, uint32_t from, uint32_t to)
 {
-    if (g->n_edges == g->cap_edges) {
-        g->edges = grown(g->edges, &g->cap_edges, sizeof *g->edges);
-    }
+    array_reserve(g->edges, g->cap_edges, g->n_edges + 1);
     g->edges[g->n_edges] = (struct wait_edge){to, g->nodes[from].edge};
     g->nodes[from].edge = g->n_edges++;
 }
@@ -263,8 +250,7 @@ static uint32_t cycle_nodes(const struct wait_graph *g, uint32_t first, uint32_t
     for (uint32_t at = last; at != first; at = g->nodes[at].from) {
         n++;
     }
-    *nodes = malloc(n * sizeof **nodes);
-    syn_assert(*nodes != NULL);
+    *nodes = xmalloc(n * sizeof **nodes);
     for (uint32_t at = last, i = n; i > 0; at = g->nodes[at].from) {
         (*nodes)[--i] = at;
     }
@@ -290,8 +276,7 @@ static uint32_t steps_of(const struct wait_graph *g, const uint32_t *nodes, uint
                          struct wait_step **steps)
 {
     uint32_t count = 0;
-    *steps = calloc(n, sizeof **steps);
-    syn_assert(*steps != NULL);
+    *steps = xcalloc(n, sizeof **steps);
     for (uint32_t i = 0; i < n; i++) {
         const struct wait_node *at = &g->nodes[nodes[(victim + i) % n]], *next = &g->nodes[nodes[(victim + i + 1) % n]];
         if (at->req.origin == 0) {

@@ -2,6 +2,7 @@
  * has, for whoever makes and fetches snapshots. */
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/queue_log_equal.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -92,8 +93,7 @@ static void place(void *machine, struct buf *places, struct buf *files)
 static void read_chunk(struct node *n, struct node_group *g, slice_t places, uint32_t number, chunk_read_fn done,
                        uint64_t arg)
 {
-    struct chunk_read *r = calloc(1, sizeof *r);
-    syn_assert(r != NULL);
+    struct chunk_read *r = xcalloc(1, sizeof *r);
     *r = (struct chunk_read){.done = done, .arg = arg};
     bool there = queue_place_at(places, number, &r->file, &r->at, &r->bytes);
     syn_assert(there);

@@ -7,6 +7,7 @@
 
 #include "nodes/base_node/rules.h"
 #include "nodes/queue_node/log/queue_log_equal.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -69,8 +70,7 @@ static struct topics *new_topics(const struct node *n)
 
 static void *create(struct node *n, uint32_t group)
 {
-    struct queue_machine *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct queue_machine *m = xcalloc(1, sizeof *m);
     m->n = n;
     m->group = group;
     m->sm = new_sm(n, group);

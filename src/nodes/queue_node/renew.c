@@ -7,6 +7,7 @@
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/look.h"
 #include "storage/store.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -122,8 +123,7 @@ static void adopt_topics(const struct node *n, struct topics *t)
         queue_sm_topics(f.sm, find, &f);
     }
     size_t count = f.all.len / sizeof(struct found);
-    struct found *all = malloc((count + 1) * sizeof *all);
-    syn_assert(all != NULL);
+    struct found *all = xmalloc((count + 1) * sizeof *all);
     if (count > 0) {
         memcpy(all, f.all.ptr, f.all.len);
         qsort(all, count, sizeof *all, by_topic);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 enum { GRAIN = 16, SMALL = 32, PARTS = 8, LISTS = 192, FREE = 1, HEAD = sizeof(uint64_t) };
@@ -254,8 +255,7 @@ static uint8_t *find_place(size_t bytes, void **piece)
     for (;;) {
         /* A shorter one where the place would else lie across two. */
         size_t size = last != NULL && (uintptr_t)last % half - PIECE < 2 * bytes ? PIECE / 2 : PIECE;
-        void **next = malloc(size);
-        syn_assert(next != NULL);
+        void **next = xmalloc(size);
         *next = last;
         last = next;
         uintptr_t from = (uintptr_t)next, first = (from + half - 1) / half * half;
@@ -296,8 +296,7 @@ void arena_keep(struct arena_owner *o)
     a->fixed = a->end;
     free(o->kept);
     o->kept_bytes = a->end;
-    o->kept = malloc(o->kept_bytes);
-    syn_assert(o->kept != NULL);
+    o->kept = xmalloc(o->kept_bytes);
     memcpy(o->kept, a, o->kept_bytes);
 }
 

@@ -5,6 +5,7 @@
 
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
+#include "utils/alloc.h"
 #include "utils/assert.h"
 
 #define CHUNK_NAME "@user_script"
@@ -20,8 +21,7 @@ void meter_end(enum script_end why)
 
 struct scripts *scripts_new(void *(*memory)(size_t bytes))
 {
-    struct scripts *s = calloc(1, sizeof *s);
-    syn_assert(s != NULL);
+    struct scripts *s = xcalloc(1, sizeof *s);
     s->find_memory = memory;
     return s;
 }
@@ -29,8 +29,7 @@ struct scripts *scripts_new(void *(*memory)(size_t bytes))
 static void take_memory(struct scripts *s)
 {
     if (shared == NULL) {
-        shared = calloc(1, sizeof *shared);
-        syn_assert(shared != NULL);
+        shared = xcalloc(1, sizeof *shared);
         arena_init(&shared->arena, SCRIPT_MEMORY_BYTES, s->find_memory);
         s->meter.arena = shared->arena.arena;
         shared->lua = libraries_open(&s->meter);

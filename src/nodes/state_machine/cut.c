@@ -2,6 +2,7 @@
 #include "nodes/state_machine/cut.h"
 
 #include "nodes/state_machine/records.h"
+#include "utils/array.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
@@ -56,13 +57,9 @@ struct buf *cut_scratch(struct cut *c)
 
 void cut_keep(struct cut *c, struct cut_place place)
 {
-    if (c->n_copies == c->cap_copies) {
-        c->cap_copies = c->cap_copies ? c->cap_copies * 2 : 64;
-        c->copies = realloc(c->copies, c->cap_copies * sizeof(struct cut_copy *));
-        syn_assert(c->copies != NULL);
-    }
-    struct cut_copy *x = malloc(sizeof *x + c->scratch.len);
-    syn_assert(x != NULL && c->scratch.len > 0);
+    array_reserve(c->copies, c->cap_copies, c->n_copies + 1);
+    struct cut_copy *x = xmalloc(sizeof *x + c->scratch.len);
+    syn_assert(c->scratch.len > 0);
     x->place = place;
     x->len = c->scratch.len;
     c->copied += x->len;

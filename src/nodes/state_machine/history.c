@@ -6,6 +6,7 @@
  * has whatever a slower replica still needs. */
 #include "nodes/state_machine/history.h"
 
+#include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/mutant.h"
 
@@ -41,12 +42,7 @@ static void close_run(struct history *h)
     if (h->open.len == 0) {
         return;
     }
-    if (h->n_runs == h->cap_runs) {
-        h->cap_runs = h->cap_runs ? h->cap_runs * 2 : 16;
-        h->runs = realloc(h->runs, h->cap_runs * sizeof *h->runs);
-        syn_assert(h->runs != NULL);
-    }
-    h->runs[h->n_runs++] = open_run(h);
+    *array_push(h->runs, h->n_runs, h->cap_runs) = open_run(h);
     buf_clear(&h->open);
 }
 
@@ -204,8 +200,7 @@ struct history_run *history_runs(const struct history *h, uint32_t *n)
         return NULL;
     }
     *n = h->n_runs - at;
-    struct history_run *runs = malloc((*n + 1) * sizeof *runs);
-    syn_assert(runs != NULL);
+    struct history_run *runs = xmalloc((*n + 1) * sizeof *runs);
     for (uint32_t i = 0; i < *n; i++) {
         runs[i] = h->runs[at + i];
     }

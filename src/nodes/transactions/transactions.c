@@ -14,6 +14,7 @@
 #include "nodes/transactions/machine.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
 
@@ -29,8 +30,7 @@ static struct transactions_machine *machine_of(const struct node_group *g)
 static void *create(struct node *n, uint32_t group)
 {
     (void)group;
-    struct transactions_machine *m = malloc(sizeof *m);
-    syn_assert(m != NULL);
+    struct transactions_machine *m = xmalloc(sizeof *m);
     transactions_machine_init(m, n->hash_key, n->opt.bounds, consensus_doubts(n->opt.protocol));
     return m;
 }

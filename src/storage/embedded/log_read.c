@@ -7,6 +7,7 @@
  * reading on costs each block once. */
 #include "storage/embedded/embedded_private.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/crc32c.h"
 
@@ -256,8 +257,7 @@ static enum next walk(struct walk *w)
 enum store_status log_replay(struct upkeep_side *s, const uint64_t *from, const uint64_t *upto,
                              const struct log_receiver *to)
 {
-    struct walk w = {.s = s, .readers = calloc(s->options.groups, sizeof *w.readers), .upto = upto, .to = to};
-    syn_assert(w.readers != NULL);
+    struct walk w = {.s = s, .readers = xcalloc(s->options.groups, sizeof *w.readers), .upto = upto, .to = to};
     for (uint32_t g = 0; g < s->options.groups; g++) {
         struct segment first;
         if (from[g] <= upto[g] && find_segment(s, g, from[g], 0, &first)) {

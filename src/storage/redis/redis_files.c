@@ -5,6 +5,7 @@
 #include "storage/redis/redis_files.h"
 
 #include "storage/redis/session.h"
+#include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/buf.h"
 #include "utils/units.h"
@@ -53,8 +54,8 @@ static struct handle *handle_of(struct redis_files *f, int fd)
 
 static int new_handle(struct redis_files *f, slice_t id)
 {
-    struct handle *h = calloc(1, sizeof *h);
-    syn_assert(h != NULL && id.len < sizeof h->id);
+    struct handle *h = xcalloc(1, sizeof *h);
+    syn_assert(id.len < sizeof h->id);
     memcpy(h->id, id.ptr, id.len);
     for (int fd = 0; fd < HANDLES_MAX; fd++) {
         struct handle *none = NULL;
@@ -266,16 +267,13 @@ static int files_list(void *ctx, void (*fn)(void *arg, const char *name), void *
     redis_command_begin(&c, false, "list");
     int err = run(ctx, &c, &text);
     char **names = NULL;
-    size_t n = 0;
+    size_t n = 0, cap = 0;
     buf_put_u8(&text, '\n');
     for (char *p = (char *)text.ptr, *end; err == 0 && p < (char *)text.ptr + text.len; p = end + 1) {
         end = memchr(p, '\n', (size_t)((char *)text.ptr + text.len - p));
         *end = '\0';
         if (end > p) {
-            char **more = realloc(names, (n + 1) * sizeof *names);
-            syn_assert(more != NULL);
-            names = more;
-            names[n++] = p;
+            *array_push(names, n, cap) = p;
         }
     }
     if (n > 0) {
@@ -323,8 +321,7 @@ static void set_table(struct redis_files *f, struct files *out)
 enum store_status redis_files_open(const struct redis_link *link, const struct redis_files_options *o,
                                    struct files *out, struct buf *warnings, struct buf *error)
 {
-    struct redis_files *f = calloc(1, sizeof *f);
-    syn_assert(f != NULL);
+    struct redis_files *f = xcalloc(1, sizeof *f);
     enum store_status st = redis_session_open(&f->session, link, o, warnings, error);
     if (st == STORE_OK) {
         set_table(f, out);

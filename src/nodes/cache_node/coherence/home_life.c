@@ -1,6 +1,7 @@
 /* A home's beginning and end, and what it says of itself. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
+#include "utils/alloc.h"
 #include "utils/mutant.h"
 
 #include <stdlib.h>
@@ -8,8 +9,8 @@
 struct home *home_new(const struct home_options *o, const struct home_io *io, uint64_t now_ms, const node_id_t *holders,
                       uint32_t n)
 {
-    struct home *h = calloc(1, sizeof *h);
-    syn_assert(h != NULL && n <= HOME_HOLDERS_MAX);
+    struct home *h = xcalloc(1, sizeof *h);
+    syn_assert(n <= HOME_HOLDERS_MAX);
     h->o = *o;
     h->io = *io;
     h->now_ms = h->began_ms = now_ms;

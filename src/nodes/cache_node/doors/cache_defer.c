@@ -1,6 +1,8 @@
 /* Reads of large values that wait until their client has room for them (nodes/doors/conn_output.c says when). */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 struct deferred_read {
@@ -35,8 +37,7 @@ bool doors_cache_takes(struct node *n, uint64_t cookie, uint32_t group, slice_t 
         return true;
     }
     bound_reached(n->opt.bounds, BOUND_LARGE_BYTES, bytes);
-    struct deferred_read *r = malloc(sizeof *r + key.len + op.len);
-    syn_assert(r != NULL);
+    struct deferred_read *r = xmalloc(sizeof *r + key.len + op.len);
     *r = (struct deferred_read){.answer = {.make = read_now, .forget = forget},
                                 .cookie = cookie,
                                 .group = group,

@@ -8,6 +8,7 @@
  * not. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -61,8 +62,7 @@ bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, boo
     if (c->transaction != NULL || c->conn->kind != DOOR_RESP || (keys <= most && !c->large)) {
         return false;
     }
-    struct cache_many *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct cache_many *m = xcalloc(1, sizeof *m);
     *m = (struct cache_many){.conn = c->conn->id,
                              .slot = c->slot,
                              .cmd = c->cmd,
@@ -221,8 +221,7 @@ static bool has_turn(const struct node *n, const struct cache_many *m)
 void cache_many_clear(struct node *n, struct conn *c, const struct cache_clear *what)
 {
     struct cacher *lines = cache_here(n)->cacher;
-    struct cache_many *m = calloc(1, sizeof *m);
-    syn_assert(m != NULL);
+    struct cache_many *m = xcalloc(1, sizeof *m);
     *m = (struct cache_many){.conn = c->id,
                              .slot = what->slot,
                              .cmd = what->cmd,

@@ -9,6 +9,7 @@
 #include "nodes/base_node/peers.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/machine/cache_large.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -161,8 +162,7 @@ static bool wants(struct call *c, uint64_t bytes)
 static void begin(struct call *c, uint64_t bytes)
 {
     struct node *n = c->n;
-    struct large_in *l = calloc(1, sizeof *l);
-    syn_assert(l != NULL);
+    struct large_in *l = xcalloc(1, sizeof *l);
     bound_reached(n->opt.bounds, BOUND_VALUE_BYTES, bytes);
     l->conn = c->conn->id;
     l->group = c->conn->db != 0 ? database_groups(n, SERVICE_CACHE, c->conn->db).first : cache_group(n, c->argv[1]);

@@ -7,6 +7,7 @@
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
+#include "utils/alloc.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -177,8 +178,7 @@ static void make(struct node *n, struct deferred *take_d)
 static struct large_out *out_new(struct node *n, const struct conn *c, uint64_t slot, const struct cache_extract *x)
 {
     struct cache_doors *d = cache_doors(n);
-    struct large_out *o = calloc(1, sizeof *o);
-    syn_assert(o != NULL);
+    struct large_out *o = xcalloc(1, sizeof *o);
     *o = (struct large_out){.answer = {.make = make, .forget = forget},
                             .conn = c->id,
                             .slot = slot,

@@ -5,6 +5,7 @@
  * order. */
 #include "nodes/cache_node/doors/cache_door.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 
@@ -40,8 +41,7 @@ struct key_words *key_words_new(const slice_t *argv, uint32_t argc)
     for (uint32_t i = 0; i < argc; i++) {
         bytes += argv[i].len;
     }
-    struct key_words *w = malloc(sizeof *w + argc * sizeof *argv + bytes);
-    syn_assert(w != NULL);
+    struct key_words *w = xmalloc(sizeof *w + argc * sizeof *argv + bytes);
     w->argc = argc;
     uint8_t *at = (uint8_t *)&w->argv[argc];
     for (uint32_t i = 0; i < argc; i++) {
@@ -254,8 +254,7 @@ static void look(struct node *n, struct key_ask *k)
 
 static struct key_ask *ask_new(struct node *n, struct key_words *take_words, conn_id_t conn, uint64_t slot)
 {
-    struct key_ask *k = calloc(1, sizeof *k);
-    syn_assert(k != NULL);
+    struct key_ask *k = xcalloc(1, sizeof *k);
     *k = (struct key_ask){
         .conn = conn,
         .slot = slot,

@@ -8,6 +8,7 @@
 
 #include "nodes/cache_node/transacts.h"
 #include "nodes/doors/access.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -56,8 +57,7 @@ static size_t script_bytes(const struct cache_script *s)
 
 static struct script_run *run_begin(struct call *c, uint32_t group)
 {
-    struct script_run *s = calloc(1, sizeof *s);
-    syn_assert(s != NULL);
+    struct script_run *s = xcalloc(1, sizeof *s);
     *s = (struct script_run){
         .conn = c->conn->id, .slot = c->slot, .group = group, .flags = c->cmd->flags, .tracks = track_wants(c->conn)};
     list_push_back(&cache_doors(c->n)->script_runs, &s->link);

@@ -4,6 +4,7 @@
  * There are at most TEXTS_MAX of them, with TEXTS_BYTES; beyond, the one that was not used for longest goes. */
 #include "nodes/cache_node/doors/scripts_door.h"
 
+#include "utils/alloc.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 
@@ -74,8 +75,7 @@ struct script_text *script_texts_add(struct script_texts *t, slice_t text)
     while (!list_empty(&t->all) && (t->by_sha.count >= TEXTS_MAX || t->bytes + text.len > TEXTS_BYTES)) {
         forget(t, CONTAINER_OF(t->all.next, struct script_text, link));
     }
-    s = malloc(sizeof *s + text.len);
-    syn_assert(s != NULL);
+    s = xmalloc(sizeof *s + text.len);
     memcpy(s->sha, sha, sizeof sha);
     s->len = (uint32_t)text.len;
     s->known = known_script_of(text);

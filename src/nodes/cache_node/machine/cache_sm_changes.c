@@ -6,6 +6,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/rules.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -22,8 +23,7 @@ void cache_sm_set_rules(struct cache_sm *m, uint32_t rules)
     if (rules < RULES_CHANGES || m->changes != NULL) {
         return;
     }
-    m->changes = calloc(PLACES + 1, sizeof *m->changes);
-    syn_assert(m->changes != NULL);
+    m->changes = xcalloc(PLACES + 1, sizeof *m->changes);
     m->changes[FLOOR] = m->index;
 }
 

@@ -7,6 +7,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
+#include "utils/array.h"
 #include "utils/hash.h"
 
 #include <stdatomic.h>
@@ -71,8 +72,7 @@ static void move(struct cache_sm *m, struct cache_large *l, enum where to)
 
 static struct cache_large *make(struct cache_sm *m, const struct cache_stand_in *id, enum where where)
 {
-    struct cache_large *l = calloc(1, sizeof *l);
-    syn_assert(l != NULL);
+    struct cache_large *l = xcalloc(1, sizeof *l);
     l->id = (struct cache_stand_in){id->origin, id->number, 0};
     atomic_init(&l->holders, 1);
     atomic_init(&l->gone, false);
@@ -190,13 +190,8 @@ static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t 
     if (i > 0 && l->parts[i - 1].at == at) {
         return;
     }
-    if (l->n == l->cap) {
-        l->cap = l->cap != 0 ? l->cap * 2 : 16;
-        l->parts = realloc(l->parts, l->cap * sizeof *l->parts);
-        syn_assert(l->parts != NULL);
-    }
-    struct part *p = malloc(sizeof *p + bytes.len);
-    syn_assert(p != NULL);
+    array_reserve(l->parts, l->cap, l->n + 1);
+    struct part *p = xmalloc(sizeof *p + bytes.len);
     p->len = (uint32_t)bytes.len;
     memcpy(p->bytes, bytes.ptr, bytes.len);
     memmove(&l->parts[i + 1], &l->parts[i], (l->n - i) * sizeof *l->parts);
@@ -363,7 +358,7 @@ uint64_t cache_sm_idle_larges(const struct cache_sm *m)
 void sm_larges_cut_begin(struct cache_sm *m)
 {
     struct larges_cut *s = &m->snap.larges;
-    *s = (struct larges_cut){.index = m->index, .all = m->larges.n > 0 ? malloc(m->larges.n * sizeof *s->all) : NULL};
+    *s = (struct larges_cut){.index = m->index, .all = m->larges.n > 0 ? xmalloc(m->larges.n * sizeof *s->all) : NULL};
     for (enum where w = KEPT; w <= LEFT; w++) {
         list_each (it, &m->larges.lists[w]) {
             struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);

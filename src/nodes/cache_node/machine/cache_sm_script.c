@@ -8,6 +8,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/scripts/called.h"
 #include "nodes/scripts/scripts.h"
+#include "utils/alloc.h"
 #include "utils/database.h"
 #include "utils/hash.h"
 #include "utils/number.h"
@@ -126,8 +127,7 @@ static void place_keys(struct script_run *s)
         n *= 2;
     }
     s->last_place = n - 1;
-    s->places = calloc(n, sizeof *s->places);
-    syn_assert(s->places != NULL);
+    s->places = xcalloc(n, sizeof *s->places);
     for (uint32_t i = 0; i < s->n_keys; i++) {
         *place_of(s, s->keys[i]) = i + 1;
     }
@@ -475,8 +475,7 @@ static void run_op(struct script_run *s, slice_t *argv, uint32_t argc, struct bu
 static void call(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply)
 {
     struct script_run *s = arg;
-    slice_t few[FEW_WORDS], *words = argc <= FEW_WORDS ? few : malloc(argc * sizeof *words);
-    syn_assert(words != NULL);
+    slice_t few[FEW_WORDS], *words = argc <= FEW_WORDS ? few : xmalloc(argc * sizeof *words);
     memcpy(words, argv, argc * sizeof *words); /* keys among them become those of the entry */
     const struct script_command *c = find(words[0]);
     if (is_denied(s->op->denied, words[0])) {
@@ -503,8 +502,7 @@ bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, stru
         return false;
     }
     uint32_t n_keys = op.flags & KEYED ? x->n : 0;
-    slice_t *words = malloc((n_keys + op.n_args + 1) * sizeof *words);
-    syn_assert(words != NULL);
+    slice_t *words = xmalloc((n_keys + op.n_args + 1) * sizeof *words);
     for (uint32_t i = 0; i < n_keys; i++) {
         words[i] = slice_of(o.key.ptr + op.prefix.len, o.key.len - op.prefix.len);
         next_op(&r, &o);

@@ -6,6 +6,7 @@
  */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
+#include "utils/array.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>
@@ -44,19 +45,14 @@ static void crowd_drop(struct lock_sm *sm, struct crowd *c)
 
 static void crowd_add(struct crowd *c, struct holder *h)
 {
-    if (c->n == c->cap) {
-        c->cap = c->cap == 0 ? 2 * CROWD : c->cap * 2;
-        c->rows = realloc(c->rows, c->cap * sizeof *c->rows);
-        syn_assert(c->rows != NULL);
-    }
+    array_reserve(c->rows, c->cap, c->n + 1);
     syn_assert(c->n == 0 || c->rows[c->n - 1].token < h->token);
     c->rows[c->n++] = (struct crowd_row){h->token, h};
 }
 
 static struct crowd *crowd_new(struct lock_sm *sm, const struct resource *r)
 {
-    struct crowd *c = calloc(1, sizeof *c);
-    syn_assert(c != NULL);
+    struct crowd *c = xcalloc(1, sizeof *c);
     c->resource = r;
     map_insert(&sm->crowds, &c->by_resource, hash_u64((uintptr_t)r));
     for (const struct list *it = r->holders.next; it != &r->holders; it = it->next) {

@@ -5,9 +5,12 @@
  * snapshot or not (K12). What decides the order of something never changes while it is armed. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
+#include "utils/array.h"
+#include "utils/heap.h"
+
 #include <stdlib.h>
 
-enum { CHILDREN = 4, CAP_MIN = 64 };
+enum { CAP_MIN = 64 };
 
 static int compare(uint64_t a, uint64_t b)
 {
@@ -42,52 +45,21 @@ static int compare_same_kind(const struct due_mark *a, const struct due_mark *b)
     return compare(CONTAINER_OF(a, struct session, due.mark)->id, CONTAINER_OF(b, struct session, due.mark)->id);
 }
 
-static bool comes_before(const struct deadline *a, const struct deadline *b)
+static bool comes_before(const void *first, const void *second)
 {
+    const struct deadline *a = first, *b = second;
     if (a->at_ms != b->at_ms) {
         return a->at_ms < b->at_ms;
     }
     return a->mark->kind != b->mark->kind ? a->mark->kind < b->mark->kind : compare_same_kind(a->mark, b->mark) < 0;
 }
 
-static void put(struct deadlines *d, uint32_t at, struct deadline x)
+static void deadline_moved(void *item, uint32_t index)
 {
-    d->items[at] = x;
-    x.mark->place = at + 1;
+    ((struct deadline *)item)->mark->place = index + 1;
 }
 
-static void sift_up(struct deadlines *d, uint32_t at, struct deadline x)
-{
-    while (at > 0 && comes_before(&x, &d->items[(at - 1) / CHILDREN])) {
-        put(d, at, d->items[(at - 1) / CHILDREN]);
-        at = (at - 1) / CHILDREN;
-    }
-    put(d, at, x);
-}
-
-static void sift_down(struct deadlines *d, uint32_t at, struct deadline x)
-{
-    for (;;) {
-        uint64_t child = (uint64_t)at * CHILDREN + 1, end = child + CHILDREN < d->n ? child + CHILDREN : d->n,
-                 first = child;
-        for (uint64_t i = child + 1; i < end; i++) {
-            first = comes_before(&d->items[i], &d->items[first]) ? i : first;
-        }
-        if (child >= d->n || !comes_before(&d->items[first], &x)) {
-            break;
-        }
-        put(d, at, d->items[first]);
-        at = (uint32_t)first;
-    }
-    put(d, at, x);
-}
-
-static void set_cap(struct deadlines *d, uint32_t cap)
-{
-    d->items = realloc(d->items, cap * sizeof *d->items);
-    syn_assert(d->items != NULL);
-    d->cap = cap;
-}
+static const struct heap_type DEADLINE_HEAP = {sizeof(struct deadline), comes_before, deadline_moved};
 
 void due_clear(struct lock_sm *sm, struct due *due)
 {
@@ -99,13 +71,10 @@ void due_clear(struct lock_sm *sm, struct due *due)
     uint32_t at = due->mark.place - 1;
     syn_assert(at < d->n && d->items[at].mark == &due->mark);
     due->mark.place = 0;
-    struct deadline last = d->items[--d->n];
-    if (at < d->n) {
-        bool up = at > 0 && comes_before(&last, &d->items[(at - 1) / CHILDREN]);
-        up ? sift_up(d, at, last) : sift_down(d, at, last);
-    }
+    heap_remove(&DEADLINE_HEAP, d->items, &d->n, at);
     if (d->cap > CAP_MIN && d->n < d->cap / 4) {
-        set_cap(d, d->cap / 2);
+        d->cap /= 2;
+        d->items = xreallocarray(d->items, d->cap, sizeof *d->items);
     }
 }
 
@@ -114,12 +83,9 @@ void due_set(struct lock_sm *sm, struct due *due, uint64_t at_ms)
     struct deadlines *d = &sm->deadlines;
     snap_due(sm, due);
     due_clear(sm, due);
-    if (d->n == d->cap) {
-        syn_assert(d->cap < UINT32_MAX / 2);
-        set_cap(d, d->cap ? d->cap * 2 : CAP_MIN);
-    }
     due->at_ms = at_ms;
-    sift_up(d, d->n++, (struct deadline){at_ms, &due->mark});
+    *array_push(d->items, d->n, d->cap) = (struct deadline){at_ms, &due->mark};
+    heap_fix(&DEADLINE_HEAP, d->items, d->n, d->n - 1);
 }
 
 void due_moved(struct lock_sm *sm, struct due_mark *mark)
@@ -160,6 +126,6 @@ void deadlines_check(const struct lock_sm *sm)
         uint64_t at_ms =
             m->packed ? packed_due_ms(CONTAINER_OF(m, struct packed, due)) : CONTAINER_OF(m, struct due, mark)->at_ms;
         syn_assert(m->place == i + 1 && at_ms == d->items[i].at_ms);
-        syn_assert(i == 0 || comes_before(&d->items[(i - 1) / CHILDREN], &d->items[i]));
+        syn_assert(i == 0 || comes_before(&d->items[heap_parent(i)], &d->items[i]));
     }
 }

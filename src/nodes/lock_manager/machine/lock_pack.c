@@ -15,6 +15,8 @@
  * left meanwhile, whose records would stand between its two. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 enum { LOOKS = 4 };
@@ -70,8 +72,8 @@ static void lock_pack(struct lock_sm *sm, struct resource *r)
     struct holder *h = CONTAINER_OF(r->holders.next, struct holder, in_resource);
     struct owner *o = h->owner;
     size_t owner_len = o->name_len + owner_key(o).len;
-    struct packed *p = malloc(sizeof *p + r->name_len + owner_len);
-    syn_assert(p != NULL && owner_len <= PACKED_OWNER_BYTES_MAX);
+    struct packed *p = xmalloc(sizeof *p + r->name_len + owner_len);
+    syn_assert(owner_len <= PACKED_OWNER_BYTES_MAX);
     *p = (struct packed){.all = r->all,
                          .due = h->due.mark,
                          .ttl_ms = h->ttl_ms,
@@ -153,9 +155,8 @@ struct resource *lock_unpack(struct lock_sm *sm, struct packed *p)
 {
     size_t all = p->all.own[1], name_len = all - (p->has_key ? LOCK_KEY_BYTES : 0);
     struct owner *o = owner_get(sm, owner_part(p, 0, name_len), owner_part(p, name_len, all));
-    struct resource *r = malloc(sizeof *r + p->all.own[0]);
-    struct holder *h = malloc(sizeof *h);
-    syn_assert(r != NULL && h != NULL);
+    struct resource *r = xmalloc(sizeof *r + p->all.own[0]);
+    struct holder *h = xmalloc(sizeof *h);
     fill_resource(r, p);
     fill_holder(h, r, o, p);
     list_push_back(&o->holds, &h->in_owner);

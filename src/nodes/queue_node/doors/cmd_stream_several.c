@@ -8,6 +8,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/resp.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -173,9 +174,8 @@ void read_several(struct call *c, const struct read_options *o)
     x->o.group = x->words->argv[group];
     x->o.consumer = x->words->argv[consumer];
     x->until_ms = o->block && o->block_ms > 0 ? x->g.began_ms + o->block_ms : UINT64_MAX;
-    x->slots = calloc(o->n_keys, sizeof *x->slots);
-    x->replies = calloc(o->n_keys, sizeof *x->replies);
-    syn_assert(x->slots != NULL && x->replies != NULL);
+    x->slots = xcalloc(o->n_keys, sizeof *x->slots);
+    x->replies = xcalloc(o->n_keys, sizeof *x->replies);
     list_push_back(&queue_doors(c->n)->several, &x->link);
     c->conn->alone = true; /* its streams have reply places behind its own */
     read_all(c->n, x, c->conn);

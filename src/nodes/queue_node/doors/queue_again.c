@@ -4,6 +4,8 @@
  * A call is run again only where it has done nothing yet, or nothing that still is: its topic was deleted. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 struct kept_call *call_keep(const struct call *c)
@@ -12,8 +14,7 @@ struct kept_call *call_keep(const struct call *c)
     for (uint32_t i = 0; i < c->argc; i++) {
         bytes += c->argv[i].len;
     }
-    struct kept_call *k = malloc(sizeof *k + c->argc * sizeof k->argv[0] + bytes);
-    syn_assert(k != NULL);
+    struct kept_call *k = xmalloc(sizeof *k + c->argc * sizeof k->argv[0] + bytes);
     *k = (struct kept_call){
         .conn = c->conn->id, .slot = c->slot, .cmd = c->cmd, .argc = c->argc, .since_ms = c->n->now_ms};
     if (c->kept != NULL) {

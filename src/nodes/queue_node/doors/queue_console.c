@@ -7,6 +7,7 @@
 
 #include "communication/json.h"
 #include "communication/json_join.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -128,7 +129,7 @@ static void put_topic(struct showing *s, const struct topic_sizes *t)
     put_name(b, "{\"topic\":", t->name);
     buf_printf(b, ",\"messages\":%llu,\"partitions\":[", (unsigned long long)messages);
     bool within = positions < s->looks;
-    s->rows = within ? calloc(positions + 1, sizeof *s->rows) : NULL;
+    s->rows = within ? xcalloc(positions + 1, sizeof *s->rows) : NULL;
     for (uint32_t i = 0; within && i < s->n->opt.groups; i++) {
         if (views_tell_of(s->n, &s->n->groups[i])) {
             s->sm = queue_machine(&s->n->groups[i])->sm;

@@ -6,6 +6,7 @@
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/base_node/rules.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -178,8 +179,7 @@ bool hand_keep(struct node *n, struct local_member *m, const struct consume_opti
     if (n->rules < RULES_HELD || o->no_ack || d->hand_bytes + reply.len > HAND_BYTES_MAX || !has_time(m, o)) {
         return false;
     }
-    struct hand *h = calloc(1, sizeof *h);
-    syn_assert(h != NULL);
+    struct hand *h = xcalloc(1, sizeof *h);
     *h = (struct hand){.member = m, .due_ms = n->now_ms + HAND_MS, .group = group, .count = count, .o = *o};
     buf_append_slice(&h->reply, reply);
     d->hand_bytes += h->reply.len;

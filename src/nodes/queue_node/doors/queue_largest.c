@@ -5,6 +5,8 @@
  * node that leads it. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 enum { LOOKS = 20000 /* at positions; consumer groups of topics that have more are left out */ };
@@ -55,9 +57,8 @@ static int by_lag(const void *a, const void *b)
 /* Those of each group are put together; a topic has partitions in several. */
 uint32_t queue_largest(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX])
 {
-    struct topic_sizes *all = calloc((size_t)n->opt.groups * QUEUE_LARGEST_MAX, sizeof *all);
+    struct topic_sizes *all = xcalloc((size_t)n->opt.groups * QUEUE_LARGEST_MAX, sizeof *all);
     uint32_t found = 0, kept = 0;
-    syn_assert(all != NULL);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct queue_machine *q = queue_machine(&n->groups[i]);
         found += q != NULL ? queue_sm_largest(q->sm, QUEUE_LARGEST_MAX, all + found) : 0;
@@ -140,8 +141,7 @@ static void collect_lags(const struct node *n, const struct topic_sizes *topics,
 
 static void put_groups(struct node *n, const struct topic_sizes *topics, uint32_t count)
 {
-    struct lag_rows r = {.rows = calloc(LOOKS, sizeof(struct lag_row))};
-    syn_assert(r.rows != NULL);
+    struct lag_rows r = {.rows = xcalloc(LOOKS, sizeof(struct lag_row))};
     collect_lags(n, topics, count, &r);
     qsort(r.rows, r.n, sizeof *r.rows, by_lag);
     for (uint32_t i = 0; i < r.n && i < QUEUE_LARGEST_MAX; i++) {

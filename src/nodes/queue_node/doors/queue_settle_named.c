@@ -5,6 +5,7 @@
  * between, the receipt is stale and nothing is done. */
 #include "nodes/queue_node/doors/queue_door.h"
 
+#include "utils/alloc.h"
 #include "utils/units.h"
 
 #include <stdlib.h>
@@ -86,8 +87,7 @@ static void settle_this(struct multi *m, slice_t group, const struct receipt *re
     put_receipt(&text, receipt);
     struct reader r = reader_of(buf_slice(&text));
     resp_next(&r, &v);
-    slice_t *argv = calloc(k->argc, sizeof *argv);
-    syn_assert(argv != NULL);
+    slice_t *argv = xcalloc(k->argc, sizeof *argv);
     memcpy(argv, k->argv, ARG_ID * sizeof *argv);
     argv[ARG_GROUP] = group;
     argv[ARG_ID] = v.str;

@@ -8,6 +8,8 @@
  * machine trims it away, and the table is made of what is needed at the cut. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 enum {
@@ -96,8 +98,7 @@ static int by_name(const void *a, const void *b)
 /* Those that have chunks; to be freed. */
 static struct part **parts_sorted(const struct queue_log *q, uint32_t *n)
 {
-    struct part **all = malloc((q->parts_by_id.count + 1) * sizeof *all);
-    syn_assert(all != NULL);
+    struct part **all = xmalloc((q->parts_by_id.count + 1) * sizeof *all);
     *n = 0;
     list_each (it, &q->parts) {
         struct part *p = CONTAINER_OF(it, struct part, all);

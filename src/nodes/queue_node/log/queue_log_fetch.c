@@ -5,6 +5,8 @@
  * memory than what the disk has not taken yet: whoever hands in the chunks looks at that. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 /* Where a chunk that begins and ends there belongs among those of p. False: it has offsets in common with one of them.
@@ -29,8 +31,7 @@ bool queue_log_take(struct queue_log *q, slice_t bytes)
         chunk_data_fini(&d);
         return false;
     }
-    struct young *y = calloc(1, sizeof *y);
-    syn_assert(y != NULL);
+    struct young *y = xcalloc(1, sizeof *y);
     *y = (struct young){.part = p, .base = c.base, .serial = q->next_serial++, .data = d};
     list_push_back(&q->closed, &y->link);
     q->young_bytes += c.bytes;
@@ -59,8 +60,7 @@ static struct known *known_chunks(const struct queue_log *q, size_t *n)
     list_each (it, &q->parts) {
         max += CONTAINER_OF(it, struct part, all)->n;
     }
-    struct known *all = malloc((max + 1) * sizeof *all);
-    syn_assert(all != NULL);
+    struct known *all = xmalloc((max + 1) * sizeof *all);
     *n = 0;
     list_each (it, &q->parts) {
         const struct part *p = CONTAINER_OF(it, struct part, all);

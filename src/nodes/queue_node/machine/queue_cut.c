@@ -11,6 +11,8 @@
  * pends of a partition without one are never copied: they are as they were, or all were written. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
+#include "utils/alloc.h"
+
 #include <stdlib.h>
 
 /* Arrays of a partition in their order; then come its positions. */
@@ -120,9 +122,9 @@ static struct vec *array_of(struct partition *p, unsigned section)
 
 void queue_view_open(struct queue_sm *sm, struct partition *p)
 {
-    struct part_view *v = calloc(1, sizeof *v);
-    v->positions = calloc(p->n_positions + 1u, sizeof *v->positions);
-    syn_assert(v->positions != NULL && p->view == NULL && p->saved != sm->cut.number);
+    struct part_view *v = xcalloc(1, sizeof *v);
+    v->positions = xcalloc(p->n_positions + 1u, sizeof *v->positions);
+    syn_assert(p->view == NULL && p->saved != sm->cut.number);
     p->view = v;
     p->saved = sm->cut.number;
     put_part(p, &v->heads);
@@ -142,8 +144,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
         v->last_mark = *(struct mark *)vec_last(&p->marks, sizeof(struct mark));
     }
     if (p->ids.blocks.len > 0) {
-        v->last_ids = malloc(sizeof *v->last_ids);
-        syn_assert(v->last_ids != NULL);
+        v->last_ids = xmalloc(sizeof *v->last_ids);
         *v->last_ids = **(struct id_block **)vec_last(&p->ids.blocks, sizeof(struct id_block *));
     }
 }
@@ -154,8 +155,7 @@ void queue_view_erase(struct partition *p, size_t at)
     if (v == NULL || v->erased != NULL || v->section > ERASED || p->erased.held + at >= v->n[ERASED]) {
         return;
     }
-    v->erased = malloc(v->n[ERASED] * sizeof *v->erased);
-    syn_assert(v->erased != NULL);
+    v->erased = xmalloc(v->n[ERASED] * sizeof *v->erased);
     memcpy(v->erased, vec_at_held(&p->erased, 0, sizeof(uint64_t)), v->n[ERASED] * sizeof *v->erased);
 }
 

@@ -5,6 +5,9 @@
  * No part of the replicated state: nothing here is in a snapshot, nor in a digest. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
+#include "utils/array.h"
+#include "utils/heap.h"
+
 void queue_sizes_init(struct queue_sm *sm)
 {
     list_init(&sm->sizes.changed);
@@ -27,48 +30,27 @@ static bool larger(const struct topic *a, const struct topic *b)
                                           : topic_root(a->id) < topic_root(b->id);
 }
 
-static void heap_put(struct queue_sm *sm, uint32_t at, struct topic *t)
+static bool topic_before(const void *a, const void *b)
 {
-    sm->sizes.heap[at] = t;
-    t->heap_at = at;
+    return larger(*(struct topic *const *)a, *(struct topic *const *)b);
 }
 
-/* t has another size than before, or comes from another place: it goes where it belongs. */
-static void heap_settle(struct queue_sm *sm, struct topic *t)
+static void topic_moved(void *item, uint32_t index)
 {
-    struct topic **heap = sm->sizes.heap;
-    uint32_t at = t->heap_at, n = sm->sizes.n;
-    for (; at > 0 && larger(t, heap[(at - 1) / 2]); at = (at - 1) / 2) {
-        heap_put(sm, at, heap[(at - 1) / 2]);
-    }
-    for (uint32_t child; (child = 2 * at + 1) < n; at = child) {
-        child += child + 1 < n && larger(heap[child + 1], heap[child]);
-        if (!larger(heap[child], t)) {
-            break;
-        }
-        heap_put(sm, at, heap[child]);
-    }
-    heap_put(sm, at, t);
+    (*(struct topic **)item)->heap_at = index;
 }
+
+static const struct heap_type TOPIC_HEAP = {sizeof(struct topic *), topic_before, topic_moved};
 
 void queue_sizes_add(struct queue_sm *sm, struct topic *t)
 {
-    if (sm->sizes.n == sm->sizes.cap) {
-        sm->sizes.cap = sm->sizes.cap ? sm->sizes.cap * 2 : 16;
-        sm->sizes.heap = realloc(sm->sizes.heap, sm->sizes.cap * sizeof(struct topic *));
-        syn_assert(sm->sizes.heap != NULL);
-    }
-    heap_put(sm, sm->sizes.n++, t);
-    heap_settle(sm, t);
+    *array_push(sm->sizes.heap, sm->sizes.n, sm->sizes.cap) = t;
+    heap_fix(&TOPIC_HEAP, sm->sizes.heap, sm->sizes.n, sm->sizes.n - 1);
 }
 
 void queue_sizes_leave(struct queue_sm *sm, struct topic *t)
 {
-    struct topic *last = sm->sizes.heap[--sm->sizes.n];
-    if (last != t) {
-        heap_put(sm, t->heap_at, last);
-        heap_settle(sm, last);
-    }
+    heap_remove(&TOPIC_HEAP, sm->sizes.heap, &sm->sizes.n, t->heap_at);
 }
 
 /* --- sums */
@@ -121,7 +103,7 @@ void queue_sm_measure(struct queue_sm *sm)
         replace(&sm->sizes.sum, &p->size, &now);
         p->topic->size.published += sm->sizes.ours ? now.published - p->size.published : 0;
         p->size = now;
-        heap_settle(sm, p->topic);
+        heap_fix(&TOPIC_HEAP, sm->sizes.heap, sm->sizes.n, p->topic->heap_at);
         queue_keys_count(sm, p->topic);
     }
 }
@@ -156,18 +138,19 @@ bool queue_sm_sizes(const struct queue_sm *sm, uint64_t topic, struct topic_size
 uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out)
 {
     struct topic *const *heap = sm->sizes.heap;
-    uint32_t open[QUEUE_LARGEST_MAX + 1], n_open = sm->sizes.n > 0, n = 0;
+    uint32_t open[QUEUE_LARGEST_MAX * (HEAP_CHILDREN - 1) + 1], n_open = sm->sizes.n > 0, n = 0;
     syn_assert(max <= QUEUE_LARGEST_MAX);
     open[0] = 0;
     while (n < max && n_open > 0) {
         uint32_t at = open[--n_open];
         out[n++] = sizes_of(heap[at]);
-        for (uint32_t child = 2 * at + 1; child <= 2 * at + 2 && child < sm->sizes.n; child++) {
+        uint64_t first = heap_first_child(at);
+        for (uint64_t child = first; child < first + HEAP_CHILDREN && child < sm->sizes.n; child++) {
             uint32_t i = n_open++;
             for (; i > 0 && larger(heap[open[i - 1]], heap[child]); i--) {
                 open[i] = open[i - 1];
             }
-            open[i] = child;
+            open[i] = (uint32_t)child;
         }
     }
     return n;
@@ -214,7 +197,7 @@ void queue_sizes_check(const struct queue_sm *sm)
     for (uint32_t i = 0; i < sm->sizes.n; i++) {
         const struct topic *t = sm->sizes.heap[i];
         struct topic_size of = {0};
-        syn_assert(t->heap_at == i && (i == 0 || !larger(t, sm->sizes.heap[(i - 1) / 2])));
+        syn_assert(t->heap_at == i && (i == 0 || !larger(t, sm->sizes.heap[heap_parent(i)])));
         for (uint32_t k = 0; k < t->n_parts; k++) {
             const struct partition *p = t->parts[k];
             struct topic_size now = list_empty(&p->changed) ? size_of(p) : p->size;

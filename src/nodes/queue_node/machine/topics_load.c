@@ -3,6 +3,7 @@
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_records.h"
 #include "nodes/state_machine/records.h"
+#include "utils/alloc.h"
 
 #include <stdlib.h>
 
@@ -118,8 +119,7 @@ bool topics_restore_piece(struct topics *t, slice_t piece)
     }
     if (t->load == NULL) {
         syn_assert(t->index == 0 && list_empty(&t->all));
-        t->load = calloc(1, sizeof *t->load);
-        syn_assert(t->load != NULL);
+        t->load = xcalloc(1, sizeof *t->load);
     }
     return records_read(&t->load->in, piece, load_any, t);
 }
