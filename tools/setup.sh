@@ -6,7 +6,7 @@
 #   tools/setup.sh package the compiler and libraries, and what tools/package.sh needs
 #   tools/setup.sh fuzz    clang with libFuzzer
 #   tools/setup.sh fresh   what tools/fresh-machine.sh needs: debootstrap
-#   tools/setup.sh engine  what tools/engine.sh needs: Docker's engine, unpacked into .run/tools, and Compose
+#   tools/setup.sh engine  what tools/testing/engine.sh needs: Docker's engine, unpacked into .run/tools, and Compose
 #   tools/setup.sh -n STEP only print what is missing
 #
 # When nothing is missing it is one dpkg query. It needs root or sudo only when something must be installed.

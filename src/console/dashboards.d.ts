@@ -1,2 +1,2 @@
-/** Made from tools/dashboards_panels.py when Synaxis is built. */
+/** Made from tools/codegen/dashboards_panels.py when Synaxis is built. */
 export const boards: import('./types').Dashboard[];

@@ -1,4 +1,4 @@
-/** Reads the queries of the Grafana dashboards: as much of PromQL as tools/dashboards_panels.py uses. */
+/** Reads the queries of the Grafana dashboards: as much of PromQL as tools/codegen/dashboards_panels.py uses. */
 
 /** @typedef {import('./types').Expression} Expression */
 

@@ -10,14 +10,14 @@ subdir('cache_node')
 service_files += files('doors/order.c')
 service_files += files('transactions/codec.c', 'transactions/machine.c', 'transactions/transactions.c')
 openapi_c = custom_target('openapi', input : '../../share/openapi.json', output : 'openapi_json.c',
-  command : [find_program('python3'), files('../../tools/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
+  command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
 # The page for people, with the manual in it.
 manual = []
 foreach page : ['choose', 'clients', 'http', 'redis', 'migrate', 'locks', 'queues', 'cache', 'transactions', 'promises', 'commands', 'errors', 'settings', 'metrics', 'log', 'install', 'operating', 'security', 'users', 'tls', 'console', 'containers', 'pbft']
   manual += '../../docs/' + page + '.md'
 endforeach
-pages_c = custom_target('pages', input : manual, output : 'pages.c', command : [find_program('python3'), files('../../tools/embed_pages.py'), '@OUTPUT@', 'pages', '@INPUT@'])
-console_c = custom_target('console', input : console_files, output : 'console.c', command : [find_program('python3'), files('../../tools/embed_pages.py'), '@OUTPUT@', 'console_files', '@INPUT@'])
+pages_c = custom_target('pages', input : manual, output : 'pages.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'pages', '@INPUT@'])
+console_c = custom_target('console', input : console_files, output : 'console.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'console_files', '@INPUT@'])
 service_files += files('doors/http_page.c', 'base_node/trace.c', 'base_node/views.c', 'doors/http_events.c', 'doors/own_views.c')
 service_files += files('base_node/divergence.c', 'base_node/costly.c', 'cache_node/script_budget.c')
 node_files = service_files + files('access/access_service.c', 'access/accounts.c', 'access/catalogue.c', 'access/change.c', 'access/errand.c', 'access/machine.c', 'access/password.c',

@@ -1,4 +1,4 @@
-/* Takes the pictures of docs/console.md, of a cluster that some made-up clients keep busy: tools/screenshots.sh runs it. */
+/* Takes the pictures of docs/console.md, of a cluster that some made-up clients keep busy: tools/docs/screenshots.sh runs it. */
 import { createConnection } from 'node:net';
 import path from 'node:path';
 import process from 'node:process';

@@ -2,9 +2,9 @@
 """Builds the image, starts docker/compose.yml as a newcomer would, uses all three services through its published ports, kills a leader, starts everything anew,
 looks for all data, and takes it down.
 
-  tools/engine.sh tests/containers/proof.py [--pbft]      with docker/compose.pbft.yml
+  tools/testing/engine.sh tests/containers/proof.py [--pbft]      with docker/compose.pbft.yml
 
-No registry is asked: the images begin with a bare Debian of tools/bare-debian.sh. As another user than root, who cannot make one, they begin with
+No registry is asked: the images begin with a bare Debian of tools/testing/bare-debian.sh. As another user than root, who cannot make one, they begin with
 debian:bookworm-slim. Prints a line for each step; the last is 'containers: N steps passed' or what failed.
 """
 import contextlib
@@ -74,7 +74,7 @@ def make_base():
         return
     folder = tempfile.mkdtemp(prefix='synaxis-base.', dir='/var/tmp')
     try:
-        run(os.path.join(ROOT, 'tools', 'bare-debian.sh'), folder)
+        run(os.path.join(ROOT, 'tools', 'testing', 'bare-debian.sh'), folder)
         ENV['SYNAXIS_BASE'] = f'{NAME}-base'
         packed = subprocess.Popen(['tar', '-C', folder, '-c', '.'], stdout=subprocess.PIPE)
         run('docker', 'import', '-', ENV['SYNAXIS_BASE'], stdin=packed.stdout)

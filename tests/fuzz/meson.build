@@ -1,4 +1,4 @@
-# libFuzzer targets; tools/fuzz.sh builds and runs them.
+# libFuzzer targets; tools/testing/fuzz.sh builds and runs them.
 fuzz_targets = {
   'cache_memory' : [cache_dep, cache_ops_dep],
   'cache_msgs' : [cache_dep, cache_ops_dep],

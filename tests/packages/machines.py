@@ -67,7 +67,7 @@ def make_base():
     """A directory for Machines; the first one ever made here is fetched from Debian. Who asked for it removes it."""
     base = tempfile.mkdtemp(prefix='synaxis-machines.', dir='/var/tmp')
     os.mkdir(f'{base}/debian')
-    run(os.path.join(ROOT, 'tools', 'bare-debian.sh'), f'{base}/debian', PACKAGES)
+    run(os.path.join(ROOT, 'tools', 'testing', 'bare-debian.sh'), f'{base}/debian', PACKAGES)
     return base
 
 

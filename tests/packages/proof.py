@@ -223,7 +223,7 @@ def prove(folder):
 
 def use(folder):
     make_newer(folder)
-    namespaces = subprocess.run([os.path.join(ROOT, 'tools', 'check-namespaces.sh')], capture_output=True, text=True, check=False)
+    namespaces = subprocess.run([os.path.join(ROOT, 'tools', 'testing', 'check-namespaces.sh')], capture_output=True, text=True, check=False)
     if namespaces.returncode != 0:
         raise NoMachine(namespaces.stdout.strip())
     base = make_base()

@@ -1,6 +1,6 @@
 """One valid call for every command and subcommand that the running program has, for tests that must leave none out.
 
-The list comes from COMMAND. The calls come from tools/command_examples.txt, or from CALLS below.
+The list comes from COMMAND. The calls come from tools/docs/command_examples.txt, or from CALLS below.
 """
 import dataclasses
 import os
@@ -53,7 +53,7 @@ class Call:
 
 def _examples():
     """Maps each command to the calls of its example, in the order of the file."""
-    with open(os.path.join(ROOT, 'tools', 'command_examples.txt'), encoding='utf-8') as stream:
+    with open(os.path.join(ROOT, 'tools', 'docs', 'command_examples.txt'), encoding='utf-8') as stream:
         examples = stream.read()
     # No call may make a node dial another machine, or wait for long.
     examples = re.sub(r'@\d+\.\d+\.\d+\.\d+:\d+', f'@127.0.0.1:{free_port()}', examples)
@@ -74,7 +74,7 @@ def all_calls(client):
     names = client.cmd('COMMAND', 'LIST', 'FILTERBY', 'PATTERN', '*')
     own = [call.split() for call in re.split(r' \| |\n', CALLS.strip())]
     missing = sorted(set(infos) - set(examples))
-    assert not missing, f'add an example to tools/command_examples.txt for: {missing}'
+    assert not missing, f'add an example to tools/docs/command_examples.txt for: {missing}'
     calls = []
     for command, example in examples.items():
         subcommands = [name for name in names if name.startswith(command + '|')]

@@ -70,7 +70,7 @@ def needs_raft(why):
 
 def needs_namespaces(why):
     """Skips the test unless this process can create mount, network and host name namespaces. Being root is not enough in a chroot or a container."""
-    done = subprocess.run([os.path.join(ROOT, 'tools', 'check-namespaces.sh')], capture_output=True, text=True, check=False)
+    done = subprocess.run([os.path.join(ROOT, 'tools', 'testing', 'check-namespaces.sh')], capture_output=True, text=True, check=False)
     if done.returncode:
         raise Skip(f'{why}: {done.stdout.strip()}')
 
@@ -207,7 +207,7 @@ def take_port(port):
 
 def released(commit=''):
     """The binary of an earlier commit (default: the oldest release that today's nodes run beside), built when it is not there yet."""
-    done = subprocess.run([sys.executable, os.path.join(ROOT, 'tools', 'released.py'), *commit.split()], capture_output=True, text=True, check=False)
+    done = subprocess.run([sys.executable, os.path.join(ROOT, 'tools', 'testing', 'released.py'), *commit.split()], capture_output=True, text=True, check=False)
     if done.returncode == 77:
         raise Skip(done.stderr.strip())
     assert done.returncode == 0, done.stderr

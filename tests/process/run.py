@@ -31,7 +31,7 @@ IN_REDIS = ('test_cache', 'test_crash', 'test_growth', 'test_locks', 'test_membe
 # What speaks with the nodes as Node.client() and Node.request() do.
 BY_TLS = ('test_cache', 'test_cache_coherence', 'test_crash', 'test_deadlocks', 'test_lock_owners', 'test_locks', 'test_members', 'test_partition',
           'test_pbft', 'test_queue', 'test_queue_crash', 'test_queue_fence', 'test_queue_http', 'test_streams', 'test_suspend')
-RELEASED = os.path.join(HERE, '..', '..', 'tools', 'released.py')
+RELEASED = os.path.join(HERE, '..', '..', 'tools', 'testing', 'released.py')
 RELEASES = ('3d04532', 'a027c02')
 ON_PBFT += ('test_can_stop', 'test_large_values', 'test_events', 'test_http_people', 'test_log_events', 'test_moving', 'test_rotation')
 ON_PBFT += ('test_ids', 'test_reset_fence')

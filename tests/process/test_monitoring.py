@@ -249,11 +249,11 @@ def test_alert_rules():
 def test_dashboards_are_what_their_script_makes():
     with contextlib.ExitStack() as stack:
         cluster = stack.enter_context(Cluster(1, start=False))  # for its directory
-        run(sys.executable, os.path.join(ROOT, 'tools', 'dashboards.py'), cluster.base)
+        run(sys.executable, os.path.join(ROOT, 'tools', 'codegen', 'dashboards.py'), cluster.base)
         names = [f'{name}.json' for name in dashboards()]
         assert sorted(names) == ['cache.json', 'consensus.json', 'locks.json', 'overview.json', 'queues.json']
         same, *other = filecmp.cmpfiles(DASHBOARDS, cluster.base, names, shallow=False)
-        assert sorted(same) == sorted(names), f'run tools/dashboards.py: {other}'
+        assert sorted(same) == sorted(names), f'run tools/codegen/dashboards.py: {other}'
 
 
 def test_dashboards_use_metrics_that_there_are():

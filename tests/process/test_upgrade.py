@@ -1,6 +1,6 @@
 """Upgrades node by node, and back: today's nodes beside those of an earlier release, with clients of every service that go on meanwhile.
 
-The earlier release is built from the repository's history (tools/released.py). Clients may see errors that say "nothing was done", UNCERTAIN, and lost
+The earlier release is built from the repository's history (tools/testing/released.py). Clients may see errors that say "nothing was done", UNCERTAIN, and lost
 connections; nothing else. What they were promised is checked by the histories that the tests of faults use, too.
 """
 import shutil

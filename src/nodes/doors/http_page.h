@@ -1,4 +1,4 @@
-/* The manual's pages and the console's files, embedded at build time (tools/embed_pages.py). */
+/* The manual's pages and the console's files, embedded at build time (tools/codegen/embed_pages.py). */
 #ifndef SYN_NODES_DOORS_HTTP_PAGE_H
 #define SYN_NODES_DOORS_HTTP_PAGE_H
 

@@ -117,8 +117,8 @@ static int base_pcall(lua_State *L)
     return lua_gettop(L);
 }
 
-/* All of Lua comes through these two where an error can be caught (tools/metered_lua.py): what the functions that it
- * left had of a text goes with them. */
+/* All of Lua comes through these two where an error can be caught (tools/codegen/metered_lua.py): what the functions
+ * that it left had of a text goes with them. */
 int lua_pcall(lua_State *L, int arguments, int results, int handler)
 {
     size_t had = script_running()->text.len;

@@ -1,10 +1,10 @@
-# Lua's own libraries, in a copy whose functions count their work (tools/metered_lua.py).
+# Lua's own libraries, in a copy whose functions count their work (tools/codegen/metered_lua.py).
 lua_dep = dependency('lua5.1')
 lua_folder = lua_dep.get_variable(pkgconfig : 'libdir')
 metered_lua = custom_target('metered_lua', output : 'libmetered_lua.a',
   input : [lua_folder / 'liblua5.1.a', lua_folder / 'liblua5.1-cjson.a', lua_folder / 'liblua5.1-bitop.a'],
-  depend_files : files('../../../tools/metered_lua.py'),
-  command : [find_program('python3'), files('../../../tools/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
+  depend_files : files('../../../tools/codegen/metered_lua.py'),
+  command : [find_program('python3'), files('../../../tools/codegen/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
 scripts_files = files('arena.c', 'ascii.c', 'base.c', 'fingerprint.c', 'first_line.c', 'format.c', 'real_exact.c',
   'libraries.c', 'lua_cmsgpack.c', 'lua_struct.c', 'metered_core.c', 'metered_libc.c', 'patterns.c', 'random.c', 'real.c', 'redis_table.c', 'scripts.c', 'strings.c', 'values.c')
 scripts_lib = static_library('scripts',

@@ -1,7 +1,7 @@
-/* What Lua's core and libraries call instead of some functions of the core itself (tools/metered_lua.py renames those
- * to core_...). Each pays for what the function will do and goes on to it: hops along chains of keys with one hash,
- * which anybody can make long, and steps over places where a key was. A function that changes a table also refuses to
- * when the table belongs to the libraries.
+/* What Lua's core and libraries call instead of some functions of the core itself (tools/codegen/metered_lua.py renames
+ * those to core_...). Each pays for what the function will do and goes on to it: hops along chains of keys with one
+ * hash, which anybody can make long, and steps over places where a key was. A function that changes a table also
+ * refuses to when the table belongs to the libraries.
  *
  * An error in how work is counted here can make a script end early or late, but the same on all replicas, and never a
  * result wrong. */

@@ -1,6 +1,6 @@
-/* What Lua's libraries call instead of the C library's functions (tools/metered_lua.py). Each pays for the bytes it
- * looks at, has its memory in the arena, and gives the same on every machine. Strings are compared byte by byte, as
- * strcoll does it without a locale; for the functions of real numbers see real.c. */
+/* What Lua's libraries call instead of the C library's functions (tools/codegen/metered_lua.py). Each pays for the
+ * bytes it looks at, has its memory in the arena, and gives the same on every machine. Strings are compared byte by
+ * byte, as strcoll does it without a locale; for the functions of real numbers see real.c. */
 #include "nodes/scripts/metered_libc.h"
 
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-/* Functions that Lua's libraries call in the place of the C library's. tools/metered_lua.py has the list. */
+/* Functions that Lua's libraries call in the place of the C library's. tools/codegen/metered_lua.py has the list. */
 #ifndef SYN_NODES_SCRIPTS_METERED_LIBC_H
 #define SYN_NODES_SCRIPTS_METERED_LIBC_H
 

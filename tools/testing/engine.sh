@@ -1,16 +1,16 @@
 #!/bin/bash
 # Runs a command that finds a Docker engine: the one of this machine, or else Debian's, started for this command alone.
 #
-#   tools/engine.sh COMMAND [ARGUMENT...]
+#   tools/testing/engine.sh COMMAND [ARGUMENT...]
 #
-#   tools/engine.sh bash                    a shell, to try Compose by hand
+#   tools/testing/engine.sh bash                    a shell, to try Compose by hand
 #
 # An engine of its own needs root on Debian 12. Its processes, mounts, network and firewall are in namespaces that end with the command, and
 # ports that it publishes are on the command's loopback: nothing of it is seen on this machine, and nothing stays.
 # The exit code is the command's; 77 when there can be no engine here, with the reason on the last line.
 # shellcheck disable=SC2317 # a trap and another shell call its functions
 set -euo pipefail
-tools=$(cd "$(dirname "$0")" && pwd)
+tools=$(cd "$(dirname "$0")/.." && pwd)
 export engine=$tools/../.run/tools/engine # what setup.sh unpacks
 
 skip() { printf 'engine: %s\n' "$*" >&2 && exit 77; }
@@ -20,7 +20,7 @@ if timeout 10 docker info >/dev/null 2>&1; then
     exec "$@"
 fi
 [ "$(id -u)" -eq 0 ] || skip "no Docker engine runs here, and only root can start one"
-refused=$("$tools/check-namespaces.sh") || skip "no Docker engine runs here, and one of its own cannot be isolated: $refused"
+refused=$("$tools/testing/check-namespaces.sh") || skip "no Docker engine runs here, and one of its own cannot be isolated: $refused"
 [ -c /dev/net/tun ] || skip "no Docker engine runs here, and one of its own has no network without /dev/net/tun"
 "$tools/setup.sh" engine || skip "no Docker engine runs here, and Debian's cannot be installed"
 

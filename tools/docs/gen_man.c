@@ -31,8 +31,9 @@ static void put_argument(struct buf *out, const char *text)
 
 static void put_head(struct buf *out, const char *name, const char *section, const char *does)
 {
-    buf_append_str(out, ".\\\" Made from the tables in the source by tools/gen_docs.c; change those and run: gen_docs "
-                        "--write docs\n.Dd December 22, 2026\n.Dt ");
+    buf_append_str(out,
+                   ".\\\" Made from the tables in the source by tools/docs/gen_docs.c; change those and run: gen_docs "
+                   "--write docs\n.Dd December 22, 2026\n.Dt ");
     for (const char *c = name; *c != '\0'; c++) {
         buf_put_u8(out, (uint8_t)toupper((unsigned char)*c));
     }

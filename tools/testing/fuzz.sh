@@ -1,13 +1,13 @@
 #!/bin/bash
 # Fuzzes every byte door with libFuzzer under AddressSanitizer and UndefinedBehaviorSanitizer.
 #
-#   tools/fuzz.sh [SECONDS] [TARGET...]    SECONDS for each target (60), all targets unless named
+#   tools/testing/fuzz.sh [SECONDS] [TARGET...]    SECONDS for each target (60), all targets unless named
 #
 # Builds into build-fuzz/ with clang. New inputs that reach new code are kept in build-fuzz/corpus/TARGET and used the next time;
 # an input that fails is left in build-fuzz/crashes/ and named: fix the fault, then copy the input to tests/fuzz/corpus/TARGET, where
 # every build replays it. Exit code 1 when something was found.
 set -u
-cd "$(dirname "$0")/.." || exit 1
+cd "$(dirname "$0")/../.." || exit 1
 seconds=${1:-60}
 shift
 targets=("$@")

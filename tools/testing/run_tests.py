@@ -17,7 +17,7 @@ import subprocess
 import sys
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 SEEDS, SEEDS_ASAN, SEEDS_LONG = 600, 60, 50000
 SEEDS_PBFT = 500  # from so many on the simulator also demands that every kind of fault has happened
 PROCESS_JOBS = '4'  # more than there are cores: such a test waits most of its time
@@ -83,10 +83,10 @@ def build(variant, tally):
 def check_sources(name, script, tally):
     """Runs a check of the sources, and the test that plants what it must find."""
     say(name)
-    code, output = run([sys.executable, f'tools/{script}.py'], keep=True)
+    code, output = run([sys.executable, f'tools/lint/{script}.py'], keep=True)
     print(output, end='')
     tally.add(int(code == 0), int(code != 0), name)
-    code, output = run([sys.executable, f'tools/{script}_test.py'], keep=True)
+    code, output = run([sys.executable, f'tools/lint/{script}_test.py'], keep=True)
     count = int((re.findall(r'^Ran (\d+) tests', output, re.M) or [1])[0])
     bad = sum(int(n) for n in re.findall(r'(?:failures|errors)=(\d+)', output)) or int(code != 0)
     print(output if code else f'{name}: {count} planted violations were found')
@@ -201,7 +201,7 @@ def run_processes(words, env, tally):
 
 def adversaries(folder, tally):
     say('what liars can do')
-    code, output = stream(['tools/adversaries.py', '--build', folder, '--seeds', '10000'])
+    code, output = stream(['tools/testing/adversaries.py', '--build', folder, '--seeds', '10000'])
     rows = re.findall(r'^\| (.*?) +\| +\d+ \| +(\d+) \|$', output, re.M)
     bad = [name for name, failed in rows if failed != '0']
     tally.add(len(rows) - len(bad), max(len(bad), int(code != 0)), 'adversaries: ' + ', '.join(bad))
@@ -210,7 +210,7 @@ def adversaries(folder, tally):
 def fresh_machine(tally):
     """The first command of a newcomer; what is committed, on a network of its own."""
     say('./run demo on a bare Debian')
-    code, reason = run(['tools/check-namespaces.sh'], keep=True)
+    code, reason = run(['tools/testing/check-namespaces.sh'], keep=True)
     if code != 0:
         tally.skipped.append(f'./run demo on a bare Debian ({reason.strip()})')
         return
@@ -222,7 +222,7 @@ def fresh_machine(tally):
 def containers(tally):
     """The image and Compose's nine nodes, on an engine of their own."""
     say('nine nodes in containers')
-    code, output = stream(['tools/engine.sh', 'tests/containers/proof.py'])
+    code, output = stream(['tools/testing/engine.sh', 'tests/containers/proof.py'])
     if code == 77:
         tally.skipped.append(f'nine nodes in containers ({output.strip().splitlines()[-1]})')
         return
@@ -242,7 +242,7 @@ def packages(tally):
 
 def mutants(tally):
     say('mutants')
-    code, output = stream(['tools/mutants.sh'])
+    code, output = stream(['tools/testing/mutants.sh'])
     killed, lived = len(re.findall(r'\bkilled by\b', output)), len(re.findall(r'\bSURVIVED\b', output))
     tally.add(killed, max(lived, int(code != 0)), 'mutants')
 

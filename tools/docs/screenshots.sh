@@ -1,7 +1,7 @@
 #!/bin/bash
 # Takes the pictures of docs/console.md anew, from three nodes on ports of their own that made-up clients keep busy: a minute. Needs tools/setup.sh test.
 set -eu
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 export RUN_DIR=.run/screenshots RESP_PORT=27379 PEER_PORT=27380 NODE_PORT=28000
 
 ./run --fresh >.run/screenshots.log 2>&1 &

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Builds the synaxis of an earlier commit, once, and prints the path of its binary.
 
-  tools/released.py [COMMIT]    default: the oldest release that today's nodes run beside
+  tools/testing/released.py [COMMIT]    default: the oldest release that today's nodes run beside
 
 Exit code 77, with the reason: this copy of the repository does not reach back to the commit.
 Builds stay in .run/released/; the lock there lets several tests ask at once.
@@ -15,7 +15,7 @@ import tempfile
 
 OLDEST = '3d04532'
 UNKNOWN = 77
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 STORE = os.path.join(ROOT, '.run', 'released')
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How PBFT fares against each kind of liar, on many seeds: a table of strategy, seeds and result.
 
-  tools/adversaries.py [--seeds N] [--jobs N] [--build DIR] [--only NAME,...]
+  tools/testing/adversaries.py [--seeds N] [--jobs N] [--build DIR] [--only NAME,...]
 
 A seed draws faults of network, disk and clocks, and which replicas lie: one of four, in each fourth seed two of seven that do the same. Agreement,
 validity and progress after the faults are over are checked at every step (tests/consensus/pbft/). The last rows are whole nodes in the simulator, of which
@@ -15,7 +15,7 @@ import re
 import subprocess
 import sys
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 # In the order of enum lie (tests/consensus/pbft/pbft_net.h).
 LIES = ['silence', 'silence towards one', 'two batches for one place', 'votes for whatever is asked', 'forged certificates', 'certificates held back',
         'new views with parts that do not fit',

@@ -4,7 +4,7 @@
   unused     a parameter that its function casts to void, though nobody passes the function on and so asks for its form
   constant   a value that is given a name which nobody uses
   label      a comment in src/ or sim/ refers to something like K8 that is explained nowhere: neither in docs/, nor among the planted faults of
-             tools/mutants.py, nor where the code states its invariants
+             tools/testing/mutants.py, nor where the code states its invariants
   protocol   code in src/ or sim/, but not in src/consensus/, calls a function of one agreement protocol: raft_step()
 """
 import collections
@@ -88,4 +88,4 @@ def check(files: Mapping[str, str], found: Found) -> None:
     check_constants(code, found)
     own = {path: text for path, text in code.items() if path.startswith(('src/', 'sim/'))}
     check_protocols(own, found)
-    check_labels(own, [text for path, text in files.items() if path.startswith('docs/') or path == 'tools/mutants.py'], found)
+    check_labels(own, [text for path, text in files.items() if path.startswith('docs/') or path == 'tools/testing/mutants.py'], found)

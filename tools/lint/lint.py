@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the linters on the sources of this tree; the files in tools/lint_exempt.txt are skipped.
+"""Runs the linters on the sources of this tree; the files in tools/lint/lint_exempt.txt are skipped.
 
   clang-format C, as .clang-format says; `clang-format -i FILE` corrects what it finds
   clang-tidy   C, with the checks of .clang-tidy and the compiler's flags as build/compile_commands.json has them
@@ -9,7 +9,7 @@
   mypy         Python but tests: every function has types
   eslint, tsc  JavaScript (lint_js.mjs); all but tests has types, in comments. They come from npm: without them these files are left out, and that is said
 
-Usage: tools/lint.py [FILE...]      only these files, exempt or not; exit code 0: clean, 1: findings, 2: a linter is missing
+Usage: tools/lint/lint.py [FILE...]      only these files, exempt or not; exit code 0: clean, 1: findings, 2: a linter is missing
 """
 import os
 import re
@@ -21,9 +21,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from check_structure import list_files
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # of npm
-EXEMPT = 'tools/lint_exempt.txt'
+EXEMPT = 'tools/lint/lint_exempt.txt'
 TOOLS = ('clang-format', 'clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
 JOBS = 2
 BATCH = 8  # files a process, so that every processor has work until the end
@@ -96,7 +96,7 @@ def mypy(root: str, build: str, names: list[str]) -> list[str]:
 
 
 def eslint(root: str, build: str, names: list[str]) -> list[str]:
-    return ['node', os.path.join(ROOT, 'tools', 'lint_js.mjs'), PACKAGES, *names]
+    return ['node', os.path.join(ROOT, 'tools', 'lint', 'lint_js.mjs'), PACKAGES, *names]
 
 
 def has_eslint() -> bool:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the Grafana dashboards: tools/dashboards.py [FOLDER], docker/monitoring/grafana/dashboards unless it is given.
+"""Writes the Grafana dashboards: tools/codegen/dashboards.py [FOLDER], docker/monitoring/grafana/dashboards unless it is given.
 
 What they show stands in dashboards_panels.py; how a panel looks, here. In a query {@} selects the clusters and nodes that are chosen at the top of the
 page, {#} the clusters alone: for what only all nodes together can say, as who leads a group."""
@@ -11,7 +11,7 @@ from pathlib import Path
 from dashboards_panels import DASHBOARDS, Panel, Row
 
 Json = dict[str, object]
-FOLDER = Path(__file__).resolve().parent.parent / 'docker/monitoring/grafana/dashboards'
+FOLDER = Path(__file__).resolve().parents[2] / 'docker/monitoring/grafana/dashboards'
 SOURCE: Json = {'type': 'prometheus', 'uid': '$datasource'}
 SELECT = {'{@': '{cluster=~"$cluster",instance=~"$instance"', '{#': '{cluster=~"$cluster"'}
 COLUMNS = 24

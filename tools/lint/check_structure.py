@@ -14,7 +14,7 @@ Rules, by the word a finding carries:
   path      an absolute path of somebody's machine
   undefined, unused, constant, label, protocol: structure_names.py
 
-Usage: tools/check_structure.py [ROOT]      exit code 0: clean, 1: findings, one a line as file:line: rule: text
+Usage: tools/lint/check_structure.py [ROOT]      exit code 0: clean, 1: findings, one a line as file:line: rule: text
 """
 import ast
 import os
@@ -256,7 +256,7 @@ def check_tree(root):
 
 
 def main():
-    root = sys.argv[1] if len(sys.argv) > 1 else os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+    root = sys.argv[1] if len(sys.argv) > 1 else os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     count, findings = check_tree(root)
     for line in findings:
         print(line)

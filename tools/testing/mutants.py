@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The mutant table: plants each known fault, one at a time, and shows which test kills it.
 
-  tools/mutants.sh [--seeds N] [NAME ...]    all mutants found in src/ and sim/, or those named
+  tools/testing/mutants.sh [--seeds N] [NAME ...]    all mutants found in src/ and sim/, or those named
 
 A mutant is a MUTANT("name") in the source: false in every ordinary build, true in a -Dmutants=true build when the environment
 says SYN_MUTANT=name. The tests of the mutant's own room run first, then all others, then the simulator, until one fails.
@@ -16,7 +16,7 @@ import subprocess
 import sys
 import time
 
-ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = 'build-mutants'
 TIMEOUT_S = 300
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Fills an empty directory with a bare Debian whose apt is set up as this machine's is.
 #
-#   tools/bare-debian.sh DIRECTORY [PACKAGE,... [RELEASE]]      RELEASE is bookworm (Debian 12) by default
+#   tools/testing/bare-debian.sh DIRECTORY [PACKAGE,... [RELEASE]]      RELEASE is bookworm (Debian 12) by default
 #
 # Needs root on Debian. Each set of packages is fetched once and kept in ~/.cache/bare-debian (or $XDG_CACHE_HOME).
 set -euo pipefail
@@ -10,7 +10,7 @@ root=$1 packages=${2:-} release=${3:-bookworm}
 die() { printf 'bare-debian: %s\n' "$*" >&2 && exit 2; }
 
 [ "$(id -u)" -eq 0 ] || die "only root can make one"
-"$(dirname "$0")/setup.sh" fresh
+"$(dirname "$0")/../setup.sh" fresh
 host_release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 sources=$(apt-get indextargets --format "deb \$(REPO_URI) \$(RELEASE) \$(COMPONENT)" 'Created-By: Packages' 'Origin: Debian' |
     sed "s/ $host_release/ $release/")

@@ -1,4 +1,5 @@
-"""What the Grafana dashboards show: a list of panels for each, and with each panel what to do when it looks bad. tools/dashboards.py makes the files of it."""
+"""What the Grafana dashboards show: a list of panels for each, and with each panel what to do when it looks bad.
+tools/codegen/dashboards.py makes the files of it."""
 from dataclasses import dataclass, field
 
 

@@ -1,4 +1,4 @@
-# The tour of ./run pbft demo: sourced by ./run behind tools/tour.sh, whose words it uses. Four nodes are up; each command shown is the command that runs.
+# The tour of ./run pbft demo: sourced by ./run behind tools/demo/tour.sh, whose words it uses. Four nodes are up; each command shown is the command that runs.
 # shellcheck shell=bash disable=SC2154
 
 primary_of() { curl -s --max-time 2 "http://127.0.0.1:$(http_of "$1")/consensus/state" | sed -n 's/.*"primary":"\([^"]*\)".*/\1/p'; }

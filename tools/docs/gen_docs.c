@@ -74,7 +74,7 @@ static void print_settings(struct buf *out)
 {
     buf_append_str(out,
                    "# Settings\n\n"
-                   "<!-- Made from src/utils/config_table.h by tools/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
+                   "<!-- Made from src/utils/config_table.h by tools/docs/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
                    "Each setting `NAME` can be given in four ways; a higher one wins:\n\n"
                    "1. the flag `--name value` (lower case, dashes for underscores);\n"
                    "2. the environment variable `SYNAXIS_NAME`, or else `NAME`;\n"
@@ -183,7 +183,7 @@ static void print_metrics(struct buf *out)
 {
     buf_append_str(out,
                    "# Metrics\n\n"
-                   "<!-- Made from src/utils/metrics_table.h by tools/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
+                   "<!-- Made from src/utils/metrics_table.h by tools/docs/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
                    "`GET /metrics` on `NODE_PORT` (and on `METRICS_PORT` when set), Prometheus text format 0.0.4. Every `synaxis_` "
                    "sample carries\nthe label `node_id`; the table lists the others. Histograms of seconds have buckets from 100 us "
                    "to 10 s, others powers of two\nup to 32768. What to be woken for, dashboards: [operating.md](operating.md#monitoring).\n\n"
@@ -213,7 +213,7 @@ static void print_errors(struct buf *out)
 {
     buf_append_str(out,
                    "# Error words\n\n"
-                   "<!-- Made from src/utils/errors.h by tools/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
+                   "<!-- Made from src/utils/errors.h by tools/docs/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
                    "The first word of a RESP error, and `code` of an HTTP error, is a contract: programs may branch on it. The "
                    "text behind it\nis for people and may change.\n\n"
                    "| word | HTTP | what happened | what to do |\n| --- | --- | --- | --- |\n");
@@ -334,7 +334,7 @@ static uint32_t print_group(struct buf *out, const char *group)
     for (size_t at = 0; next_example(&at, &name, &lines);) {
         const struct command *c = command_named(name);
         if (c == NULL) {
-            fprintf(stderr, "gen_docs: tools/command_examples.txt has %.*s, which is no command\n", (int)name.len, (const char *)name.ptr);
+            fprintf(stderr, "gen_docs: tools/docs/command_examples.txt has %.*s, which is no command\n", (int)name.len, (const char *)name.ptr);
             exit(1);
         }
         if (strcmp(c->group, group) == 0) {
@@ -363,7 +363,7 @@ static void print_commands(struct buf *out)
 {
     buf_append_str(out,
                    "# Commands\n\n"
-                   "<!-- Made from the rows behind the handlers in src/nodes/*/doors/ by tools/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
+                   "<!-- Made from the rows behind the handlers in src/nodes/*/doors/ by tools/docs/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
                    "These are the commands of RESP_PORT, for any Redis client, in RESP2 or (after `HELLO 3`) RESP3. Every node takes "
                    "every\ncommand. The same table answers `COMMAND DOCS`, which is what redis-cli completes and explains commands "
                    "from. Names and\noption words may be in any case. `<A | B>` is one of them, `[...]` may be left out. The first word "
@@ -384,7 +384,7 @@ static void print_commands(struct buf *out)
     buf_append_str(out, "\n## What differs from Redis\n\nAll else answers as Redis 7.0 does, in RESP2 and in RESP3; tests send the same commands to both and compare.\n\n| of | what | here |\n| --- | --- | --- |\n");
     buf_append(out, redis_differences, redis_differences_bytes);
     if (printed != command_count()) {
-        fprintf(stderr, "gen_docs: %u commands, %u of them with an example in tools/command_examples.txt\n", command_count(), printed);
+        fprintf(stderr, "gen_docs: %u commands, %u of them with an example in tools/docs/command_examples.txt\n", command_count(), printed);
         exit(1);
     }
 }
@@ -421,7 +421,7 @@ static void print_cells(struct buf *out, bool line)
 static void print_cache_states(struct buf *out)
 {
     buf_append_str(out, "# States of the cache\n\n"
-                        "<!-- Made from src/nodes/cache_node/coherence/mesi_table.c by tools/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
+                        "<!-- Made from src/nodes/cache_node/coherence/mesi_table.c by tools/docs/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
                         "What each word means: [cache.md](cache.md), and src/nodes/cache_node/coherence/mesi.h. A cell says what is done and, in bold, the state that "
                         "follows.\n\n"
                         "- NEVER: it cannot happen, whatever peers send; the code asserts it.\n"
@@ -437,7 +437,7 @@ static void print_cache_states(struct buf *out)
 
 static void print_log(struct buf *out)
 {
-    buf_append_str(out, "# The log\n\n<!-- Made from src/utils/log_events.h by tools/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
+    buf_append_str(out, "# The log\n\n<!-- Made from src/utils/log_events.h by tools/docs/gen_docs.c; change that and run: gen_docs --write docs -->\n\n"
                         "A node writes to its standard error: text on a terminal, elsewhere one JSON object a line (`LOG_FORMAT`).\n\n```\n"
                         "{\"ts\":\"2026-01-31T23:59:59.123Z\",\"level\":\"info\",\"node\":\"n1\",\"event\":\"not_leading\",\"group\":3,\"peer\":\"n2\",\"msg\":\"group 3: no longer leading "
                         "(term 7, leader n2)\"}\n```\n\n"
