@@ -2,6 +2,7 @@
 """The mutant table: plants each known fault, one at a time, and shows which test kills it.
 
   tools/testing/mutants.sh [--seeds N] [NAME ...]    all mutants found in src/ and sim/, or those named
+  tools/testing/mutants.sh --part K/N                every Nth of them, starting at the Kth; the last part includes the canary
 
 A mutant is a MUTANT("name") in the source: false in every ordinary build, true in a -Dmutants=true build when the environment
 says SYN_MUTANT=name. The tests of the mutant's own room run first, then all others, then the simulator, until one fails.
@@ -233,9 +234,18 @@ def killer(mutant, place, every_suite, seeds):
     return failing_seed(mutant, seeds)
 
 
+def parse_part(text: str) -> tuple[int, int]:
+    """Parses 'K/N' into (K, N), where 1 <= K <= N."""
+    match = re.fullmatch(r'([0-9]+)/([0-9]+)', text)
+    if not match or not 1 <= int(match[1]) <= int(match[2]):
+        raise argparse.ArgumentTypeError(f'expected K/N with 1 <= K <= N, such as 2/4, but got {text!r}')
+    return int(match[1]), int(match[2])
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--seeds', type=int, default=1000)
+    parser.add_argument('--part', type=parse_part, default=(1, 1), metavar='K/N')
     parser.add_argument('names', nargs='*')
     options = parser.parse_args()
     mutants = list_mutants()
@@ -245,6 +255,10 @@ def main():
     unknown = set(options.names) - set(mutants)
     if unknown:
         parser.error('no such mutant: ' + ', '.join(sorted(unknown)))
+    part, parts = options.part
+    selected = list(options.names or mutants)[part - 1::parts]
+    if not selected:
+        parser.error(f'part {part}/{parts} contains no mutant: use fewer parts')
     build()
     every_suite = suites()
     healthy = killer('', 'src/none/none.c', every_suite, options.seeds)
@@ -252,14 +266,14 @@ def main():
         print(f'without any mutant {healthy} fails: repair that first')
         return 1
     survived = []
-    for name in options.names or mutants:
+    for name in selected:
         begun = time.monotonic()
         by = killer(name, mutants[name], every_suite, options.seeds)
         survived += [] if by else [name]
         verdict = f'killed by {by}' if by else 'SURVIVED'
         print(f'{name:12} {WHAT.get(name, mutants[name]):72} {verdict} ({time.monotonic() - begun:.0f} s)', flush=True)
-    total = len(options.names or mutants)
-    if not options.names:
+    total = len(selected)
+    if not options.names and part == parts:
         caught = canary(options.seeds)
         total += 1
         survived += [] if caught else ['canary']
