@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Runs the real-process tests: every test_* function of every test_*.py here, each in a process group of its own.
 
-  tests/process/run.py [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR] [--beside COMMIT]
-                       [--consensus pbft] [--store redis] [--tls]
+  tests/process/run.py [--tier default|full] [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR]
+                       [--beside COMMIT] [--consensus pbft] [--store redis] [--tls]
 
 Prints one line per test as it ends and, last, 'process tests: N passed, N failed, N skipped'. Exit code 1 when one failed.
 """
@@ -19,32 +19,12 @@ import sys
 import time
 import traceback
 
+import suites
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 SKIPPED = 77
-# Locks, queues, streams, keys, and what stands around them. Single tests say themselves what is otherwise (harness.needs_raft).
-ON_PBFT = ('test_acl', 'test_bad_http', 'test_bad_resp', 'test_cache_lease', 'test_cache_ops', 'test_cache_random', 'test_cache_scripts', 'test_command_keys',
-           'test_crash', 'test_databases', 'test_deadlocks', 'test_drivers', 'test_gone', 'test_http', 'test_inspect', 'test_life', 'test_lock_owners',
-           'test_locks', 'test_many_keys', 'test_node_types', 'test_pbft', 'test_queue', 'test_queue_crash', 'test_queue_fence', 'test_queue_http',
-           'test_queue_input', 'test_queue_made_again', 'test_settings', 'test_stream_keys', 'test_streams', 'test_streams_random', 'test_suspend')
-# Everything but what is about a data directory.
-IN_REDIS = ('test_cache', 'test_crash', 'test_growth', 'test_locks', 'test_members', 'test_queue', 'test_queue_crash', 'test_queue_fence', 'test_streams')
-# What speaks with the nodes as Node.client() and Node.request() do.
-BY_TLS = ('test_cache', 'test_cache_coherence', 'test_crash', 'test_deadlocks', 'test_lock_owners', 'test_locks', 'test_members', 'test_partition',
-          'test_pbft', 'test_queue', 'test_queue_crash', 'test_queue_fence', 'test_queue_http', 'test_streams', 'test_suspend')
 RELEASED = os.path.join(HERE, '..', '..', 'tools', 'testing', 'released.py')
 RELEASES = ('3d04532', 'a027c02')
-ON_PBFT += ('test_can_stop', 'test_large_values', 'test_events', 'test_http_people', 'test_log_events', 'test_moving', 'test_rotation')
-ON_PBFT += ('test_ids', 'test_reset_fence')
-ON_PBFT += ('test_access_rules',)
-ON_PBFT += ('test_downtime',)
-ON_PBFT += ('test_script_limits',)
-ON_PBFT += ('test_eval', 'test_client_unblock', 'test_clients', 'test_server_info')
-ON_PBFT += ('test_queue_workers',)
-ON_PBFT += ('test_transactions', 'test_transactions_drivers', 'test_transactions_random')
-ON_PBFT += ('test_combined',)
-ON_PBFT += ('test_pipeline_order',)
-# What writes so much that the flushes of the tests beside it would wait for seconds; so does everything on nodes that may lie.
-WRITES_MUCH = ('test_large_values', 'test_many_keys')
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
 
 
@@ -58,9 +38,28 @@ def list_tests():
     return names
 
 
+def listed(name, entries):
+    return name in entries or name.split('.')[0] in entries
+
+
+def select(chosen):
+    """Returns the names of the tests that the options select, in the order in which they start."""
+    names = list_tests()
+    known = {*names, *(name.split('.')[0] for name in names)}
+    unknown = [entry for title, entries in vars(suites).items() if title.isupper() for entry in entries if entry not in known]
+    if unknown:
+        sys.exit(f'tests/process/suites.py lists tests that do not exist: {" ".join(unknown)}')
+    default_tier = chosen.tier == 'default'
+    for applies, entries in ((chosen.consensus, suites.ON_PBFT), (chosen.store, suites.IN_REDIS), (chosen.tls, suites.BY_TLS),
+                             (chosen.consensus and default_tier, suites.PBFT_SAMPLE)):
+        names = [name for name in names if not applies or listed(name, entries)]
+    names = [name for name in names if re.search(chosen.filter, name) and not (default_tier and listed(name, suites.FULL_ONLY))]
+    return sorted(names, key=lambda name: not listed(name, suites.START_FIRST))
+
+
 def keeps_data_in_memory(module):
     """Where there is room for it, and not in a long run."""
-    heavy = module in WRITES_MUCH or os.environ.get('SYNAXIS_CONSENSUS') == 'pbft'
+    heavy = module in suites.WRITES_MUCH or os.environ.get('SYNAXIS_CONSENSUS') == 'pbft'
     return heavy and not os.environ.get('SYN_FULL') and os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > MEMORY_BYTES
 
 
@@ -130,8 +129,9 @@ def run_all(names, jobs, timeout):
 
 def main():
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    options.add_argument('--tier', choices=['default', 'full'], default='full', help='default: what ./test runs; full (if not given): all tests')
     options.add_argument('--binary')
-    options.add_argument('--jobs', type=int, default=2)
+    options.add_argument('--jobs', type=int, default=4)
     options.add_argument('--filter', default='')
     options.add_argument('--list', action='store_true')
     options.add_argument('--timeout', type=float, default=180)
@@ -144,8 +144,7 @@ def main():
     chosen = options.parse_args()
     if chosen.one:
         return run_one(chosen.one)
-    names = [n for n in list_tests() if re.search(chosen.filter, n) and (not chosen.consensus or n.split('.')[0] in ON_PBFT) and
-             (not chosen.store or n.split('.')[0] in IN_REDIS) and (not chosen.tls or n.split('.')[0] in BY_TLS)]
+    names = select(chosen)
     if chosen.list:
         print('\n'.join(names))
         return 0
