@@ -9,9 +9,12 @@
   mypy         Python but tests: every function has types
   eslint, tsc  JavaScript (lint_js.mjs); all but tests has types, in comments. They come from npm: without them these files are left out, and that is said
 
+A run over the whole tree skips the C files that were clean last time, unless they or their headers have changed (build/lint-clean.txt).
+
 Usage: tools/lint/lint.py [FILE...]      only these files, exempt or not; exit code 0: clean, 1: findings, 2: a linter is missing
 """
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -20,12 +23,13 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from check_structure import list_files
+from lint_cache import CleanFiles
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # of npm
 EXEMPT = 'tools/lint/lint_exempt.txt'
 TOOLS = ('clang-format', 'clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
-JOBS = 2
+JOBS = len(os.sched_getaffinity(0))
 BATCH = 8  # files a process, so that every processor has work until the end
 FINDING = re.compile(r'^(?P<file>[^\s:]+):(?P<line>\d+):(?:\d+:)? (?P<text>.*)')
 REMARK = re.compile(r'note:.*[^\]]$')  # belongs to the finding before it; one with a check's name in brackets is a finding
@@ -149,17 +153,39 @@ def lint(root: str, build: str, names: Iterable[str]) -> list[str]:
         return sorted(set(line for found in results for line in found))
 
 
+def c_settings() -> bytes:
+    """Returns what else decides the findings in C files: this script, the linters' versions and settings, and the project's compiler flags."""
+    files = [__file__, f'{ROOT}/.clang-format', f'{ROOT}/.clang-tidy', f'{ROOT}/meson.build']
+    versions = [subprocess.run([tool, '--version'], check=True, capture_output=True).stdout for tool in ('clang-format', 'clang-tidy', 'cppcheck')]
+    return b'\0'.join([*(pathlib.Path(name).read_bytes() for name in files), *versions])
+
+
+def lint_changed(root: str, build: str, names: list[str], cache: CleanFiles) -> list[str]:
+    """Lints the files that the cache does not know to be clean, and updates the cache."""
+    findings = lint(root, build, [name for name in names if not cache.is_clean(name)])
+    with_findings = {finding.split(':')[0] for finding in findings}
+    # A linter that crashed, or could not read an exempt header, leaves it unknown which files are clean.
+    if with_findings.issubset(names) and not any(re.search(UNREADABLE, finding.rsplit(' (', 1)[0]) for finding in findings):
+        cache.store(name for name in names if name not in with_findings)
+    return findings
+
+
 def main() -> int:
     missing = [tool for tool in TOOLS if not shutil.which(tool)]
     if missing:
-        print(f"lint: {', '.join(missing)} missing: tools/setup.sh test")
+        print(f"lint: {', '.join(missing)} missing: tools/setup.sh lint")
         return 2
     names = [os.path.relpath(name, ROOT) for name in sys.argv[1:]]
     names, findings = (names, []) if names else select(ROOT, list_files(ROOT))
     left = [] if has_eslint() else [name for name in names if kind_of(ROOT, name) == 'javascript']
     if left:
-        print(f'lint: {len(left)} files of JavaScript are left out: tools/setup.sh test could not fetch eslint')
-    findings += lint(ROOT, os.path.join(ROOT, 'build'), names)
+        print(f'lint: {len(left)} files of JavaScript are left out: tools/setup.sh lint could not fetch eslint')
+    build = os.path.join(ROOT, 'build')
+    if sys.argv[1:]:
+        findings += lint(ROOT, build, names)
+    else:
+        sources = [name for name in list_files(ROOT) if kind_of(ROOT, name) == 'c']
+        findings += lint_changed(ROOT, build, names, CleanFiles(ROOT, os.path.join(build, 'lint-clean.txt'), sources, c_settings()))
     print('\n'.join([*findings, f'lint: {len(names)} files, {len(findings)} findings']))
     return 1 if findings else 0
 

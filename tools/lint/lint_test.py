@@ -5,6 +5,7 @@ import os
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 import lint  # noqa: E402
@@ -90,6 +91,37 @@ class Exempt(unittest.TestCase):
         self.assertEqual(names, ['src/moved.c'])
         self.assertEqual(len(findings), 1)
         self.assertIn('src/old.c does not exist', findings[0])
+
+
+class Cache(unittest.TestCase):
+    SOURCES = {'src/a.c': '#include "utils/a.h"\n', 'src/utils/a.h': '#include "../deep.h"\n', 'src/deep.h': '', 'src/b.c': ''}
+
+    def linted_again(self, findings=(), edit=None, settings=b''):
+        """Returns the files that a second run lints, after a first run with these findings and an edit."""
+        def run(settings):
+            lint.lint_changed(root, root, list(self.SOURCES), lint.CleanFiles(root, f'{root}/clean.txt', self.SOURCES, settings))
+        with tempfile.TemporaryDirectory() as root, mock.patch.object(lint, 'lint', return_value=list(findings)) as linters:
+            plant(root, self.SOURCES)
+            run(b'')
+            plant(root, edit or {})
+            run(settings)
+            return linters.call_args.args[2]
+
+    def test_unchanged_files_are_skipped(self):
+        self.assertEqual(self.linted_again(), [])
+
+    def test_a_changed_header_affects_all_that_include_it(self):
+        self.assertEqual(self.linted_again(edit={'src/deep.h': 'int a;\n'}), ['src/a.c', 'src/utils/a.h', 'src/deep.h'])
+
+    def test_a_file_with_findings_is_linted_again(self):
+        self.assertEqual(self.linted_again(['src/b.c:1: leak [memleak] (cppcheck)']), ['src/b.c'])
+
+    def test_nothing_is_remembered_when_a_linter_could_not_finish(self):
+        for finding in ('cppcheck ended with 139: ', 'src/deep.h:1: unknown type [clang-diagnostic-error] (clang-tidy)'):
+            self.assertEqual(self.linted_again([finding]), list(self.SOURCES))
+
+    def test_other_settings_affect_all_files(self):
+        self.assertEqual(self.linted_again(settings=b'another version'), list(self.SOURCES))
 
 
 if __name__ == '__main__':
