@@ -37,10 +37,17 @@ def unpack(commit: str, folder: str) -> None:
         sys.exit(f'released: git archive ended with {archive.returncode}')
 
 
+def fast_options(folder: str) -> list[str]:
+    """Returns the Meson options that build this source tree quickly. Tests depend on a release's behaviour, not on its speed."""
+    with open(os.path.join(folder, 'meson_options.txt'), encoding='utf-8') as options:
+        has_unity_build = "option('together'" in options.read()
+    return ['-Doptimization=g', '-Ddebug=false', '-Dwerror=false'] + (['-Dtogether=true'] if has_unity_build else [])
+
+
 def build(commit: str, binary: str) -> None:
     with tempfile.TemporaryDirectory(prefix='build-', dir=STORE) as folder:
         unpack(commit, folder)
-        for words in (['meson', 'setup', 'build', '--buildtype=release'], ['ninja', '-C', 'build', 'synaxis']):
+        for words in (['meson', 'setup', 'build', *fast_options(folder)], ['ninja', '-C', 'build', 'synaxis']):
             done = subprocess.run(words, cwd=folder, stdout=sys.stderr, check=False)  # progress: it takes a minute
             if done.returncode != 0:
                 sys.exit(f'released: {" ".join(words)} failed for {commit[:12]}')
