@@ -1,13 +1,23 @@
 #!/bin/sh
 # Installs from Debian what a step needs and is missing; touches nothing else.
 #
-#   tools/setup.sh run     what ./run needs: compiler, build system, libraries, redis-cli and curl
-#   tools/setup.sh test    the same and what ./test needs: cmocka, linters, drivers, Prometheus, a Redis server, Node.js and Go
-#   tools/setup.sh package the compiler and libraries, and what tools/package.sh needs
-#   tools/setup.sh fuzz    clang with libFuzzer
-#   tools/setup.sh fresh   what tools/fresh-machine.sh needs: debootstrap
-#   tools/setup.sh engine  what tools/testing/engine.sh needs: Docker's engine, unpacked into .run/tools, and Compose
-#   tools/setup.sh -n STEP only print what is missing
+#   tools/setup.sh [-n] STEP...      -n only prints what is missing
+#
+#   run         what ./run needs: compiler, build system, libraries, redis-cli and curl
+#   test        everything that ./test --full needs. ./test itself asks only for those of these steps that its selection needs:
+#     unit        the compiler, the libraries and cmocka
+#     lint        the linters
+#     process     what most process tests use: a Redis server, redis-py and system tools
+#     drivers     Node.js, Go, and libraries written for Redis
+#     prometheus  Prometheus and promtool
+#     browser     Chromium and its driver, for the console
+#     lintian     the checker of Debian packages
+#   package     the compiler and libraries, and what tools/package.sh needs
+#   clang       the second compiler
+#   ccache      a compiler cache, which Meson uses for the build folders that it creates from then on
+#   fuzz        clang with libFuzzer
+#   fresh       what tools/fresh-machine.sh needs: debootstrap
+#   engine      what tools/testing/engine.sh needs: Docker's engine, unpacked into .run/tools, and Compose
 #
 # When nothing is missing it is one dpkg query. It needs root or sudo only when something must be installed.
 # Prometheus and Docker's engine are unpacked into .run/tools, because installing Debian's packages would start a daemon. What the console is tested with
@@ -23,8 +33,8 @@ esac
 run_packages="gcc libc6-dev meson ninja-build pkg-config python3 libuv1-dev libjansson-dev libmpack-dev libzstd-dev
 libssl-dev libsodium-dev libhiredis-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev $llhttp_package redis-tools curl ca-certificates"
 test_libraries="libcmocka-dev libmsgpack-dev"
-test_packages="$test_libraries python3-redis golang-github-gomodule-redigo-dev iproute2 util-linux procps
-clang-format clang-tidy cppcheck shellcheck flake8 mypy python3-jsonschema ccache lintian"
+lint_packages="clang-format clang-tidy cppcheck shellcheck flake8 mypy"
+process_packages="redis-tools curl git python3-redis python3-jsonschema iproute2 util-linux procps"
 libraries_of_redis="python3-django-redis python3-flask-limiter golang-gopkg-redis.v5-dev"
 package_packages="build-essential debhelper dpkg-dev git"
 fuzz_packages="clang llvm"
@@ -163,25 +173,59 @@ install_browser() {
     (install_missing) || say "chromium cannot be installed: the tests of the console will be skipped"
 }
 
+usage() {
+    sed -n '2,/^set -eu/s/^# \{0,1\}//p' "$0"
+    exit 2
+}
+
+# Prints the package $2 unless the program $1 is already there, possibly from another source.
+unless_present() { command -v "$1" >/dev/null 2>&1 || echo "$2"; }
+
+node_packages() { echo "$(unless_present node nodejs) $(unless_present npm npm)"; }
+
+packages_of() {
+    case "$1" in
+    run) echo "$run_packages" ;;
+    unit) echo "$run_packages $test_libraries" ;;
+    lint) echo "$lint_packages $(node_packages)" ;;
+    process) echo "$process_packages" ;;
+    drivers) echo "golang-github-gomodule-redigo-dev $(unless_present go golang-go) $(node_packages)" ;;
+    prometheus) ;;
+    browser) node_packages ;;
+    lintian | clang | ccache) echo "$1" ;;
+    package) echo "$run_packages $package_packages" ;;
+    fresh) echo debootstrap ;;
+    engine) echo "$engine_packages" ;;
+    fuzz) echo "$run_packages $test_libraries $fuzz_packages" ;;
+    *) return 1 ;;
+    esac
+}
+
+# Provides what a step needs besides its required Debian packages.
+finish_step() {
+    case "$1" in
+    lint) fetch_console_tools ;;
+    process) link_redis_server ;;
+    drivers) install_libraries_of_redis ;;
+    prometheus) unpack_prometheus ;;
+    browser) fetch_console_tools; install_browser ;;
+    engine) unpack_engine ;;
+    esac
+}
+
 dry=no
 [ "${1:-}" != -n ] || { dry=yes; shift; }
-case "${1:-}" in
-run) packages=$run_packages ;;
-test)
-    packages="$run_packages $test_packages $package_packages"
-    command -v node >/dev/null 2>&1 || packages="$packages nodejs"
-    command -v npm >/dev/null 2>&1 || packages="$packages npm"
-    command -v go >/dev/null 2>&1 || packages="$packages golang-go"
-    ;;
-package) packages="$run_packages $package_packages" ;;
-fresh) packages=debootstrap ;;
-engine) packages=$engine_packages ;;
-fuzz) packages="$run_packages $test_libraries $fuzz_packages" ;;
-*)
-    sed -n '2,13s/^# \{0,1\}//p' "$0"
-    exit 2
-    ;;
-esac
+[ $# -gt 0 ] || usage
+steps="" packages=""
+for step in "$@"; do
+    [ "$step" != test ] || step="unit lint process drivers prometheus browser package lintian ccache"
+    steps="$steps $step"
+done
+for step in $steps; do
+    packages="$packages $(packages_of "$step")" || usage
+done
+# shellcheck disable=SC2086
+packages=$(printf '%s\n' $packages | sort -u | tr '\n' ' ')
 
 # A machine without dpkg may still have everything: the build says what it lacks.
 command -v dpkg-query >/dev/null 2>&1 || { say "not Debian: install the equivalents of: $packages"; exit 0; }
@@ -192,5 +236,6 @@ if [ "$dry" = yes ]; then
     exit 0
 fi
 [ -z "$missing" ] || install_missing
-[ "${1}" != test ] || { unpack_prometheus; link_redis_server; fetch_console_tools; install_browser; install_libraries_of_redis; }
-[ "${1}" != engine ] || unpack_engine
+for step in $steps; do
+    finish_step "$step"
+done

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How PBFT fares against each kind of liar, on many seeds: a table of strategy, seeds and result.
 
-  tools/testing/adversaries.py [--seeds N] [--jobs N] [--build DIR] [--only NAME,...]
+  tools/testing/adversaries.py [--seeds N] [--first SEED] [--jobs N] [--build DIR] [--only NAME,...]
 
 A seed draws faults of network, disk and clocks, and which replicas lie: one of four, in each fourth seed two of seven that do the same. Agreement,
 validity and progress after the faults are over are checked at every step (tests/consensus/pbft/). The last rows are whole nodes in the simulator, of which
@@ -30,30 +30,32 @@ def run(command: list[str]) -> tuple[bool, str]:
     return done.returncode == 0, done.stdout + done.stderr
 
 
-def portions(build: str, name: str, seeds: int) -> list[list[str]]:
+def portions(build: str, name: str, seeds: range) -> list[list[str]]:
     """The commands that make up a row."""
-    starts = range(1, seeds + 1, PORTION)
+    parts = [seeds[start:start + PORTION] for start in range(0, len(seeds), PORTION)]
     if name in LIES:
         program = os.path.join(build, 'tests/consensus/pbft/test_pbft_random')
-        return [[program, str(first), str(min(PORTION, seeds + 1 - first)), str(1 << LIES.index(name))] for first in starts]
+        return [[program, str(part[0]), str(len(part)), str(1 << LIES.index(name))] for part in parts]
     program = os.path.join(build, 'sim/synaxis-sim')
     work = name.split()[-1]
-    return [[program, '--consensus', 'pbft', '--work', work, '--lite', '--quiet', '--seeds', f'{first}..{min(first + PORTION - 1, seeds)}'] for first in starts]
+    return [[program, '--consensus', 'pbft', '--work', work, '--lite', '--quiet', '--seeds', f'{part[0]}..{part[-1]}'] for part in parts]
 
 
 def main() -> int:
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     options.add_argument('--seeds', type=int, default=10000)
+    options.add_argument('--first', type=int, default=1)
     options.add_argument('--jobs', type=int, default=os.cpu_count() or 1)
     options.add_argument('--build', default=os.path.join(ROOT, 'build'))
     options.add_argument('--only', default='')
     chosen = options.parse_args()
     rows = [name for name in LIES + [f'forged operations on {work}' for work in WORKS] if not chosen.only or name in chosen.only.split(',')]
+    seeds = range(chosen.first, chosen.first + chosen.seeds)
     failed = 0
-    print(f'| what the liars do | seeds | failed |\n| {"-" * 50} | ----- | ------ |')
+    print(f'| what the liars do | seeds | failed |\n| {"-" * 50} | ----- | ------ |', flush=True)
     with concurrent.futures.ThreadPoolExecutor(chosen.jobs) as pool:
         for name in rows:
-            bad = [output for good, output in pool.map(run, portions(chosen.build, name, chosen.seeds)) if not good]
+            bad = [output for good, output in pool.map(run, portions(chosen.build, name, seeds)) if not good]
             failed += len(bad)
             print(f'| {name:50} | {chosen.seeds:5} | {len(bad):6} |', flush=True)
             for output in bad:

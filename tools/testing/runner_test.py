@@ -1,0 +1,140 @@
+#!/usr/bin/env python3
+"""Tests ./test itself: what a command line selects, and how each kind of failure is reported and rerun."""
+import contextlib
+import io
+import os
+import pathlib
+import shlex
+import tempfile
+import unittest
+from unittest import mock
+
+import builds
+import run_tests
+import steps
+import tiers
+from builds import UnitTest
+from shell import ROOT, Shell
+
+UNIT_TESTS = [UnitTest('map', ('utils',), (f'{ROOT}/build/tests/utils/test_map',)),
+              UnitTest('map walk', ('utils', 'slow'), (f'{ROOT}/build/tests/utils/test_map_walk',))]
+A_PROCESS_TEST = steps.Processes('process', '--tier full --consensus pbft --filter ^test_locks').tests()[0]
+
+
+class CannedShell(Shell):
+    """Answers every command with the same exit code and output."""
+
+    def __init__(self, code, output):
+        super().__init__()
+        self.answer = code, output
+
+    def run(self, command, env=None, show=None):
+        return self.answer
+
+
+def selected(*arguments):
+    with mock.patch.object(builds.Build, 'unit_tests', lambda build: UNIT_TESTS):
+        tier, options = run_tests.parse(list(arguments))
+        return [(step, step.targets()) for step in run_tests.select(tier, options.filter)]
+
+
+def run_main(tier, *arguments):
+    """Returns the exit code and the output lines of ./test when every tier consists of these steps."""
+    output = io.StringIO()
+    with mock.patch.dict(tiers.TIERS, default=tier, full=tier), contextlib.redirect_stdout(output), contextlib.redirect_stderr(output):
+        return run_tests.main(list(arguments)), output.getvalue().splitlines()
+
+
+def script(name, text):
+    return steps.Script(name, ('sh', '-c', text))
+
+
+class Selection(unittest.TestCase):
+    def test_the_quick_tier_omits_slow_unit_tests(self):
+        self.assertEqual(selected('--quick')[0][1], ['tests/utils/test_map'])
+
+    def test_the_full_tier_has_every_step_of_the_smaller_ones(self):
+        self.assertLessEqual({step.name for step in tiers.QUICK + tiers.DEFAULT}, {step.name for step in tiers.FULL})
+
+    def test_one_unit_test_needs_only_its_program(self):
+        [(step, targets)] = selected('--filter', '^map walk$')
+        self.assertEqual((step.only, targets, step.packages()), (('utils/map walk',), ['tests/utils/test_map_walk'], []))
+
+    def test_a_process_test_needs_only_the_programs_that_it_uses(self):
+        [(step, targets)] = selected('--filter', r'^process/test_toy\.')
+        self.assertEqual((targets, step.packages()), (['synaxis', 'tests/toy/synaxis-toy'], ['process']))
+
+    def test_the_long_seed_parts_cover_each_seed_once(self):
+        parts = [step for step in tiers.long_steps('seeds') if step.name == 'simulator-streams']
+        self.assertEqual([seed for step in parts for seed in range(step.first, step.first + step.count)], list(range(1, 6251)))
+
+    def test_a_filter_that_matches_nothing_is_an_error(self):
+        code, lines = run_main([script('good', 'true')], '--filter', 'absent')
+        self.assertEqual(code, run_tests.USAGE_ERROR)
+        self.assertIn("no step or test matches 'absent'", lines[-1])
+
+
+class Reports(unittest.TestCase):
+    def test_a_run_without_failures_succeeds(self):
+        code, lines = run_main([script('good', 'true'), script('elsewhere', 'echo needs root; exit 77')])
+        self.assertEqual((code, lines[-2:]), (0, ['skipped: elsewhere (needs root)', '1 passed, 0 failed']))
+
+    def test_the_end_of_the_output_repeats_a_failure(self):
+        code, lines = run_main([script('bad', 'echo the cause; exit 3'), script('good', 'seq 100')])
+        self.assertEqual(code, 1)
+        self.assertEqual(lines[-5:], ['failed: bad', '    the cause', '    exit code 3', "    rerun: ./test --filter '^bad$'", '1 passed, 1 failed'])
+
+    def test_a_background_step_that_raises_is_a_failure(self):
+        with mock.patch.object(steps.Structure, 'run', side_effect=ValueError('a bug')):
+            code, lines = run_main([steps.Structure('structure'), script('good', 'true')])
+        self.assertEqual((code, lines[-3], lines[-1]), (1, '    ValueError: a bug', '1 passed, 1 failed'))
+
+
+class RerunCommands(unittest.TestCase):
+    def failure(self, step, output):
+        [failure] = step.run(CannedShell(1, output)).failures
+        return failure
+
+    def test_a_unit_test(self):
+        with tempfile.TemporaryDirectory() as folder:
+            pathlib.Path(folder, 'meson.build').write_text(
+                "project('p')\nsh = find_program('sh')\ntest('map', sh, args : ['-c', 'true'], suite : 'utils')\n"
+                "test('map walk', sh, args : ['-c', 'echo lost a key; false'], suite : ['utils', 'slow'])\n", encoding='utf-8')
+            build = builds.Build(os.path.join(folder, 'build'), ())
+            self.assertEqual(Shell().run(['meson', 'setup', build.folder, folder])[0], 0)
+            with contextlib.redirect_stdout(io.StringIO()):
+                result = steps.Unit('unit', build=build).run(Shell())
+        [failure] = result.failures
+        self.assertEqual((result.passed, failure.output.splitlines()[0]), (1, 'lost a key'))
+        [(step, _)] = selected(*shlex.split(failure.rerun)[1:])
+        self.assertEqual(step.only, ('utils/map walk',))
+
+    def test_a_process_test_keeps_its_variant(self):
+        output = f'failed: {A_PROCESS_TEST}\n    AssertionError\nprocess tests: 3 passed, 1 failed, 0 skipped\n'
+        for step in (step for step in tiers.FULL + tiers.long_steps('all') if isinstance(step, steps.Processes)):
+            failure = self.failure(step, output)
+            [(again, _)] = selected(*shlex.split(failure.rerun)[1:])
+            self.assertEqual((failure.output, again.only), ('AssertionError\n', (A_PROCESS_TEST,)))
+            self.assertEqual((again.options, again.build, again.env), (step.options, step.build, step.env))
+
+    def test_a_seed_keeps_its_options(self):
+        output = 'SEED 7 FAILED: two leaders\nreplay: synaxis sim --seed 7 --nodes 0 --trace\n9 seeds, 1 failed, 0 run twice\n'
+        failure = self.failure(steps.Seeds('simulator-pbft', '--consensus pbft', 9), output)
+        self.assertEqual(failure.output, 'SEED 7 FAILED: two leaders\n')
+        self.assertEqual(failure.rerun, 'ninja -C build sim/synaxis-sim && build/sim/synaxis-sim --consensus pbft --seed 7')
+
+    def test_a_lint_finding(self):
+        failure = self.failure(steps.Lint('lint'), 'src/a.c:3: leak (cppcheck)\nsrc/a.c:9: leak (cppcheck)\nlint: 5 files, 2 findings\n')
+        self.assertEqual((failure.output.count('leak'), failure.rerun), (2, 'tools/lint/lint.py src/a.c'))
+
+    def test_a_build_error(self):
+        output = '[1/9] Compiling a.c\nFAILED: src/a.c.o \ncc -c ../src/a.c\n../src/a.c:3:1: error: oops\n[2/9] Compiling b.c\nninja: build stopped\n'
+        [failure] = builds.RELEASE.compile(CannedShell(1, output), ['synaxis']).failures
+        self.assertEqual((failure.output, failure.rerun), ('../src/a.c:3:1: error: oops\n', 'ninja -C build src/a.c.o'))
+
+    def test_a_runner_that_dies_without_its_totals(self):
+        self.assertIn('without its totals', self.failure(steps.Processes('process', ''), 'Killed\n').output)
+
+
+if __name__ == '__main__':
+    unittest.main()

@@ -1,0 +1,351 @@
+"""The kinds of step that ./test runs. Each kind knows what it needs, how to run, and how to rerun one failed test.
+
+tiers.py says which steps belong to which tier.
+"""
+import json
+import os
+import pathlib
+import re
+import shlex
+import sys
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import ClassVar
+
+import mutants
+from builds import RELEASE, Build, UnitTest
+from results import Failure, Result
+from shell import ROOT, Shell, every_line, query
+
+JOBS = str(min(len(os.sched_getaffinity(0)), 16))  # The simulator accepts at most 16.
+SKIPPED = 77
+SIMULATOR = 'sim/synaxis-sim'
+REGRESSION_SEEDS = 'tests/sim/seeds/regression.txt'
+PROCESS_RUNNER = 'tests/process/run.py'
+# What a process test needs besides synaxis, recognised by a pattern in its source or in a module that it imports.
+PROCESS_TARGETS = {'tests/liar/synaxis-liar': 'synaxis-liar', 'tests/toy/synaxis-toy': 'synaxis-toy',
+                   'tests/cache/ops_tool': 'ops_tool', 'tests/scripts/script_tool': 'script_tool'}
+PROCESS_PACKAGES = {'drivers': r"'go'|'npm'|golang|django|flask|\.m?js\b", 'prometheus': r"promtool|'prometheus'", 'browser': 'chromium'}
+
+
+@dataclass(frozen=True)
+class Step:
+    """One row of a tier. A step with named tests can be narrowed to some of them; their full names are STEP/TEST."""
+    name: str
+    # The build that must be configured before this step lists or runs its tests, if any.
+    build: Build | None = field(default=RELEASE, kw_only=True)
+    # The options of ./test that a filter needs in order to find this step, such as '--asan'.
+    mode: str = field(default='', kw_only=True)
+    # The tests that a filter selected. Empty means all of them.
+    only: tuple[str, ...] = field(default=(), kw_only=True)
+    # A background step runs at low priority beside the others, so its result must not depend on real time.
+    background: ClassVar[bool] = False
+
+    def tests(self) -> list[str]:
+        """Returns the names of the tests that can be selected one by one."""
+        return []
+
+    def packages(self) -> list[str]:
+        """Returns the arguments for tools/setup.sh that install what this step needs besides a build."""
+        return []
+
+    def targets(self) -> list[str]:
+        """Returns the Ninja targets that this step runs."""
+        return []
+
+    def run(self, shell: Shell) -> Result:
+        raise NotImplementedError
+
+    def select(self, pattern: re.Pattern[str]) -> 'Step | None':
+        """Returns this step narrowed to what the pattern matches, or None if it matches nothing here."""
+        if pattern.search(self.name):
+            return self
+        only = tuple(test for test in self.tests() if pattern.search(f'{self.name}/{test}') or pattern.search(test.split('/')[-1]))
+        return replace(self, only=only) if only else None
+
+    def path(self, target: str = '') -> str:
+        assert self.build is not None
+        return os.path.join(self.build.folder, target).rstrip('/')
+
+    def failure(self, output: str, test: str = '', rerun: str = '') -> Failure:
+        """Describes a failure of one test or of the whole step. The default rerun command is a filter for its full name."""
+        name = f'{self.name}/{test}' if test else self.name
+        return Failure(name, output, rerun or shlex.join(['./test', *self.mode.split(), '--filter', f'^{name}$']))
+
+    def conclude(self, result: Result, code: int, output: str) -> Result:
+        """Fails the whole step if its command failed without naming a failed test."""
+        if code != 0 and not result.failures:
+            result.failures.append(self.failure(f'{output}exit code {code}'))
+        return result
+
+
+@dataclass(frozen=True)
+class Script(Step):
+    """A command that is one test, or as many as there are lines that match `passes`. Exit code 77 means that it cannot run here."""
+    command: tuple[str, ...]
+    needs: tuple[str, ...] = ()
+    passes: str = ''
+    build: Build | None = field(default=None, kw_only=True)
+
+    def packages(self) -> list[str]:
+        return list(self.needs)
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run(self.command, show=every_line)
+        result = Result(passed=len(re.findall(self.passes, output, re.M)) if self.passes else int(code == 0))
+        if code == SKIPPED:
+            result.skipped.append(f'{self.name} ({output.strip().splitlines()[-1]})')
+            return result
+        return self.conclude(result, code, output)
+
+
+@dataclass(frozen=True)
+class BareMachine(Script):
+    """A command in a clean clone on a bare Debian. It is skipped where namespaces are not available."""
+
+    def run(self, shell: Shell) -> Result:
+        code, reason = shell.run(['tools/testing/check-namespaces.sh'])
+        return Result(skipped=[f'{self.name} ({reason.strip()})']) if code else super().run(shell)
+
+
+@dataclass(frozen=True)
+class ToolTest(Script):
+    """A unittest script that tests one of the tools."""
+    background = True
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run([sys.executable, *self.command])
+        ran = sum(int(count) for count in re.findall(r'^Ran (\d+) test', output, re.M))
+        failed = re.findall(r'^(?:FAIL|ERROR): (\S+) .*\n((?:(?!={70}|Ran \d).*\n)*)', output, re.M)
+        failures = [self.failure(text.replace('-' * 70, ''), test, f'python3 {self.command[0]} -k {test}') for test, text in failed]
+        return self.conclude(Result(max(ran - len(failures), 0), failures), code, output)
+
+
+@dataclass(frozen=True)
+class Structure(Step):
+    """The rules of tools/lint/check_structure.py."""
+    build: Build | None = field(default=None, kw_only=True)
+    background = True
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run([sys.executable, 'tools/lint/check_structure.py'])
+        return self.conclude(Result(passed=int(code == 0)), code, output)
+
+
+@dataclass(frozen=True)
+class Lint(Step):
+    """The linters. Each file with findings is one failure."""
+    background = True
+
+    def packages(self) -> list[str]:
+        return ['lint']
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run([sys.executable, 'tools/lint/lint.py'])
+        findings: dict[str, str] = {}
+        for line, name in re.findall(r'^(([^\s:]+):\d+: .*\n)', output, re.M):
+            findings[name] = findings.get(name, '') + line
+        # The list of exempt files is checked only when the whole tree is linted.
+        failures = [self.failure(text, name, 'tools/lint/lint.py' + ('' if name.endswith('.txt') else f' {name}')) for name, text in findings.items()]
+        return self.conclude(Result(int(code == 0), failures, re.findall(r'^lint: (.* left out.*)', output, re.M)), code, output)
+
+
+@dataclass(frozen=True)
+class Unit(Step):
+    """Meson's tests, except those in a suite named in `without`. They are named SUITE/TEST, and `slow` multiplies their timeouts."""
+    without: tuple[str, ...] = ()
+    slow: int = 2
+    env: Mapping[str, str] = field(default_factory=dict)
+
+    def selected(self) -> dict[str, UnitTest]:
+        assert self.build is not None
+        tests = {f'{test.suites[0]}/{test.name}': test for test in self.build.unit_tests() if set(test.suites).isdisjoint(self.without)}
+        return {name: test for name, test in tests.items() if not self.only or name in self.only}
+
+    def tests(self) -> list[str]:
+        return list(self.selected())
+
+    def targets(self) -> list[str]:
+        assert self.build is not None
+        return [self.build.target_of(test) for test in self.selected().values()]
+
+    def run(self, shell: Shell) -> Result:
+        tests = self.selected()
+        log = pathlib.Path(ROOT, self.path('meson-logs/testlog.json'))
+        log.unlink(missing_ok=True)
+        command = ['meson', 'test', '-C', self.path(), '--no-rebuild', '--num-processes', JOBS, '--timeout-multiplier', str(self.slow)]
+        code, output = shell.run([*command, *(test.name for test in tests.values())], self.env, lambda line: bool(re.match(r' *\d+/\d+ ', line)))
+        result = Result()
+        for entry in map(json.loads, log.read_text(encoding='utf-8').splitlines() if log.exists() else []):
+            # Meson's versions decorate the name in different ways, but all of them put it last.
+            names = [name for name, test in tests.items() if tuple(entry['command']) == test.command and entry['name'].endswith(test.name)]
+            text = (entry.get('stdout') or '') + (entry.get('stderr') or '')
+            cases = sum(int(count) for count in re.findall(r'\[  PASSED  \] (\d+) test', text))
+            if entry['result'] in ('OK', 'EXPECTEDFAIL'):
+                result.passed += max(cases, 1)
+            else:
+                result.passed += cases
+                result.failures.append(self.failure(f"{text}{entry['result']}, exit code {entry['returncode']}", names[0] if names else ''))
+        return self.conclude(result, code, output)
+
+
+@dataclass(frozen=True)
+class Simulator(Step):
+    """The base of the steps that run the simulator. Each seed counts as one test."""
+    background = True
+
+    def targets(self) -> list[str]:
+        return [SIMULATOR]
+
+    def options_of(self, seed: str) -> list[str]:
+        """Returns the simulator's arguments that repeat this seed."""
+        raise NotImplementedError
+
+    def simulate(self, shell: Shell, arguments: list[str], expected: int) -> Result:
+        code, output = shell.run([self.path(SIMULATOR), *arguments])
+        totals = re.search(r'^(\d+) seeds, (\d+) failed', output, re.M)
+        ran, failed = (int(totals[1]), int(totals[2])) if totals else (0, 0)
+        result = Result(passed=ran - failed)
+        # The output of a failed seed ends with a 'replay:' line. That line omits some options, such as --consensus.
+        start = 0
+        for replay in re.finditer(r'replay: synaxis sim --seed (\d+) .*\n', output):
+            rerun = f'ninja -C {self.path()} {SIMULATOR} && {shlex.join([self.path(SIMULATOR), *self.options_of(replay[1])])}'
+            result.failures.append(self.failure(output[start:replay.start()], f'seed {replay[1]}', rerun))
+            start = replay.end()
+        if ran < expected and not result.failures:
+            result.failures.append(self.failure(f'{output}{expected - ran} seeds did not run'))
+        return self.conclude(result, code, output)
+
+
+@dataclass(frozen=True)
+class Seeds(Simulator):
+    """`count` seeds, starting at `first`, with these options of the simulator."""
+    options: str
+    count: int
+    first: int = 1
+
+    def options_of(self, seed: str) -> list[str]:
+        return [*self.options.split(), '--seed', seed]
+
+    def run(self, shell: Shell) -> Result:
+        return self.simulate(shell, [*self.options.split(), '--seeds', f'{self.first}..{self.first + self.count - 1}', '--jobs', JOBS], self.count)
+
+
+@dataclass(frozen=True)
+class RegressionSeeds(Simulator):
+    """The seeds that once found a bug."""
+
+    def lines(self) -> list[list[str]]:
+        lines = [line.split('#')[0].split() for line in pathlib.Path(ROOT, REGRESSION_SEEDS).read_text(encoding='utf-8').splitlines()]
+        return [line for line in lines if line]
+
+    def options_of(self, seed: str) -> list[str]:
+        lines = [line for line in self.lines() if line[0] == seed]
+        return ['--seed', *lines[0]] if len(lines) == 1 else ['--replay', REGRESSION_SEEDS]
+
+    def run(self, shell: Shell) -> Result:
+        return self.simulate(shell, ['--replay', REGRESSION_SEEDS], len(self.lines()))
+
+
+@dataclass(frozen=True)
+class Canary(Simulator):
+    """Checks the simulator itself: it must notice a disk that acknowledges syncs without performing them."""
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run([self.path(SIMULATOR), '--canary', 'sync-lie', '--seeds', '1..200', '--quiet'])
+        return Result(passed=1) if code == 1 else Result(failures=[self.failure(f'{output}the simulator did not notice the faulty disk')])
+
+
+@dataclass(frozen=True)
+class Adversaries(Step):
+    """`count` seeds, starting at `first`, for each kind of faulty PBFT replica."""
+    count: int
+    first: int = 1
+
+    def targets(self) -> list[str]:
+        return [SIMULATOR, 'tests/consensus/pbft/test_pbft_random']
+
+    def run(self, shell: Shell) -> Result:
+        command = ['tools/testing/adversaries.py', '--build', self.path(), '--first', str(self.first), '--seeds', str(self.count)]
+        code, output = shell.run(command, show=every_line)
+        rows = re.findall(r'^\| (.*?) +\| +\d+ \| +(\d+) \|\n((?:[^|].*\n)*)', output, re.M)
+        failures = [self.failure(text, name, shlex.join([*command, '--only', name])) for name, failed, text in rows if failed != '0']
+        return self.conclude(Result(len(rows) - len(failures), failures), code, output)
+
+
+@dataclass(frozen=True)
+class Processes(Step):
+    """The tests of tests/process that these options of its run.py select. `slow` multiplies their deadlines."""
+    options: str
+    slow: int = 2
+    env: Mapping[str, str] = field(default_factory=dict)
+
+    def tests(self) -> list[str]:
+        return list(self.only) or query([sys.executable, PROCESS_RUNNER, *self.options.split(), '--list']).split()
+
+    def needed(self, patterns: Mapping[str, str]) -> list[str]:
+        """Returns the keys whose pattern occurs in the source of the selected tests. An unfiltered step needs all of them."""
+        sources = process_sources({test.split('.')[0] for test in self.only})
+        return [key for key, pattern in patterns.items() if not self.only or re.search(pattern, sources)]
+
+    def packages(self) -> list[str]:
+        return ['process', *self.needed(PROCESS_PACKAGES)]
+
+    def targets(self) -> list[str]:
+        return ['synaxis', *self.needed(PROCESS_TARGETS)]
+
+    def run(self, shell: Shell) -> Result:
+        command = [sys.executable, PROCESS_RUNNER, *self.options.split(), '--binary', self.path('synaxis'), '--slow', str(self.slow)]
+        code, output = shell.run([*command, '--filter', f"^({'|'.join(self.only)})$"] if self.only else command, self.env, every_line)
+        totals = re.search(r'^process tests: (\d+) passed, \d+ failed, (\d+) skipped', output, re.M)
+        if not totals:
+            return Result(failures=[self.failure(f'{output}run.py ended with exit code {code} and without its totals')])
+        failed = re.findall(r'^failed: (\S+).*\n((?:    .*\n)*)', output, re.M)
+        result = Result(int(totals[1]), [self.failure(re.sub(r'(?m)^    ', '', text), test) for test, text in failed])
+        if totals[2] != '0':
+            result.skipped.append(f'{totals[2]} tests of {self.name} (the reasons are printed above)')
+        return self.conclude(result, code, output)
+
+
+def process_sources(modules: set[str]) -> str:
+    """Returns the text of these modules of tests/process and of all that they import from there."""
+    texts: dict[str, str] = {}
+    pending = list(modules)
+    while pending:
+        path = pathlib.Path(ROOT, 'tests', 'process', pending.pop() + '.py')
+        if path.stem not in texts and path.exists():
+            texts[path.stem] = path.read_text(encoding='utf-8')
+            pending += re.findall(r'^\s*(?:from|import) (\w+)', texts[path.stem], re.M)
+    return '\n'.join(texts.values())
+
+
+@dataclass(frozen=True)
+class Fuzzers(Step):
+    """Runs each libFuzzer target for `seconds`. The script installs and builds what it needs."""
+    seconds: int
+    build: Build | None = field(default=None, kw_only=True)
+
+    def tests(self) -> list[str]:
+        return sorted(os.listdir(os.path.join(ROOT, 'tests', 'fuzz', 'corpus')))
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run(['tools/testing/fuzz.sh', str(self.seconds), *self.only], show=every_line)
+        found = re.findall(r'^(\w+): (FOUND.*\n(?:(?!\w+: (?:FOUND|nothing found)).*\n)*)', output, re.M)
+        return self.conclude(Result(output.count(': nothing found'), [self.failure(text, target) for target, text in found]), code, output)
+
+
+@dataclass(frozen=True)
+class Mutants(Step):
+    """Plants each known fault of part `part` out of `parts`, and expects a test to fail. The script installs and builds what it needs."""
+    part: int = 1
+    parts: int = 1
+    build: Build | None = field(default=None, kw_only=True)
+
+    def tests(self) -> list[str]:
+        return list(self.only) or list(mutants.list_mutants())[self.part - 1::self.parts]
+
+    def run(self, shell: Shell) -> Result:
+        code, output = shell.run(['tools/testing/mutants.sh', *(self.only or ['--part', f'{self.part}/{self.parts}'])], show=every_line)
+        survivors = re.findall(r'^((\S+) .* SURVIVED\b.*)', output, re.M)
+        failures = [self.failure(line, name, "./test --filter '^simulator-canary$'" if name == 'canary' else '') for line, name in survivors]
+        return self.conclude(Result(len(re.findall(r'\bkilled by\b', output)), failures), code, output)

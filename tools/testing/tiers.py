@@ -1,0 +1,124 @@
+"""The steps of each tier of ./test. steps.py implements the kinds of step."""
+import os
+from dataclasses import replace
+
+from builds import ASAN, RELEASE, TSAN, Build
+from shell import ROOT
+from steps import (Adversaries, BareMachine, Canary, Fuzzers, Lint, Mutants, Processes, RegressionSeeds, Script, Seeds, Step, Structure, ToolTest,
+                   Unit)
+
+# The simulator's options, and the number of seeds in each tier. From 500 seeds on, it also checks that every kind of fault has occurred.
+SEED_COLUMNS = ('quick', 'default', 'full', 'asan', 'long')
+SEEDS = {
+    'simulator-mixed':             ('',                                (4, 60, 600, 60, 50000)),
+    'simulator-cache':             ('--work cache',                    (4, 60, 600, 60, 50000)),
+    'simulator-transactions':      ('--work transactions',             (2, 20, 150, 15, 12500)),
+    'simulator-streams':           ('--work streams',                  (2, 10, 75, 7, 6250)),
+    'simulator-pbft':              ('--consensus pbft',                (2, 40, 500, 30, 25000)),
+    'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 10, 10, 10, 0)),
+    'simulator-diverged-follower': ('--work locks --diverge follower', (0, 10, 10, 10, 0)),
+}
+ADVERSARY_SEEDS = 10000
+# Long runs are split into this many parts, so that each takes less than an hour on two cores.
+SEED_PARTS, ADVERSARY_PARTS, MUTANT_PARTS = 10, 4, 4
+
+LARGEST_SIZES = {'SYN_FULL': '1'}
+SANITIZER_OPTIONS = {'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0', 'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}
+TSAN_OPTIONS = {'TSAN_OPTIONS': f"suppressions={os.path.join(ROOT, 'tests', 'process', 'tsan.supp')}"}
+
+
+def seeds(column: str, build: Build = RELEASE, part: int = 1, parts: int = 1) -> list[Step]:
+    """Returns the steps for one column of SEEDS, or for one of several equal parts of it."""
+    counts = {name: row[SEED_COLUMNS.index(column)] // parts for name, (_, row) in SEEDS.items()}
+    return [Seeds(name, SEEDS[name][0], count, first=(part - 1) * count + 1, build=build) for name, count in counts.items() if count]
+
+
+def simulator(column: str, build: Build = RELEASE) -> list[Step]:
+    return [RegressionSeeds('simulator-regressions', build=build), *seeds(column, build), Canary('simulator-canary', build=build)]
+
+
+def bare_debian(release: str) -> list[Step]:
+    """Returns the steps that run the tour and build the package on a bare Debian, with each compiler."""
+    def step(name: str, setup: str, compiler: str, *command: str) -> Step:
+        prepare = f'tools/setup.sh {setup}' + (' clang' if compiler == 'clang' else '')
+        machine = ('tools/fresh-machine.sh', '--release', release, '--prepare', prepare, '.', '--')
+        return BareMachine(f'{name}-{compiler}', (*machine, 'env', f'CC={compiler}', *command), needs=('process',))
+    return [each for compiler in ('gcc', 'clang')
+            for each in (step('demo', 'run', compiler, './run', 'demo'), step('package', 'package', compiler, 'tools/package.sh', '/tmp/package'))]
+
+
+def in_mode(mode: str, steps: list[Step]) -> list[Step]:
+    return [replace(step, mode=mode) for step in steps]
+
+
+SOURCE_CHECKS: list[Step] = [
+    Structure('structure'),
+    ToolTest('structure-selftest', ('tools/lint/check_structure_test.py',)),
+    ToolTest('runner-selftest', ('tools/testing/runner_test.py',)),
+    Lint('lint'),
+    ToolTest('lint-selftest', ('tools/lint/lint_test.py',), needs=('lint',)),
+]
+
+QUICK: list[Step] = [
+    Unit('unit', without=('slow', 'full')),
+    *seeds('quick'),
+]
+
+DEFAULT: list[Step] = [
+    *SOURCE_CHECKS,
+    Unit('unit', without=('full',)),
+    *simulator('default'),
+    Processes('process', '--tier default'),
+    Processes('process-pbft', '--tier default --consensus pbft'),
+]
+
+FULL: list[Step] = [
+    *SOURCE_CHECKS,
+    Unit('unit'),
+    *simulator('full'),
+    Processes('process', '--tier full'),
+    Processes('process-pbft', '--tier full --consensus pbft'),
+    Script('containers', ('tools/testing/engine.sh', 'tests/containers/proof.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
+    Script('packages', ('tests/packages/proof.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
+]
+
+ASAN_IN_PROCESS: list[Step] = [Unit('unit', slow=5, env=SANITIZER_OPTIONS, build=ASAN), *simulator('asan', ASAN)]
+ASAN_PROCESSES: list[Step] = [Processes('process', '--tier full', slow=4, build=ASAN)]
+TSAN_PROCESSES: list[Step] = [Processes('process', '--tier full', slow=4, env=TSAN_OPTIONS, build=TSAN)]
+
+# The tiers, by the option of ./test that selects them.
+TIERS: dict[str, list[Step]] = {
+    'quick': QUICK,
+    'default': DEFAULT,
+    'full': FULL,
+    'asan': in_mode('--asan', ASAN_IN_PROCESS + ASAN_PROCESSES),
+    'tsan': in_mode('--tsan', TSAN_PROCESSES),
+    'mutants': in_mode('--mutants', [Mutants('mutants')]),
+}
+
+# The parts of ./test --long, each with its description for --help.
+LONG: dict[str, tuple[str, list[Step]]] = {
+    **{f'seeds-{part}': ('simulator seeds of every workload', seeds('long', part=part, parts=SEED_PARTS)) for part in range(1, SEED_PARTS + 1)},
+    **{f'adversaries-{part + 1}': ('seeds for each kind of faulty PBFT replica',
+                                   [Adversaries('adversaries', ADVERSARY_SEEDS // ADVERSARY_PARTS, first=part * ADVERSARY_SEEDS // ADVERSARY_PARTS + 1)])
+       for part in range(ADVERSARY_PARTS)},
+    'large-unit': ('unit tests with tables filled to their limits (12 GB of memory)', [Unit('unit', slow=10, env=LARGEST_SIZES)]),
+    'large-raft': ('process tests at their largest sizes, on disk', [Processes('process', '--tier full', env=LARGEST_SIZES)]),
+    'large-pbft': ('the same under PBFT', [Processes('process-pbft', '--tier full --consensus pbft', env=LARGEST_SIZES)]),
+    'redis': ('process tests on nodes that store their state in Redis', [Processes('process-redis', '--tier full --store redis', env=LARGEST_SIZES)]),
+    'tls': ('process tests over TLS', [Processes('process-tls', '--tier full --tls')]),
+    'asan-unit': ('unit tests and seeds under AddressSanitizer and UndefinedBehaviorSanitizer', ASAN_IN_PROCESS),
+    'asan-process': ('process tests under the same sanitizers', ASAN_PROCESSES),
+    'tsan': ('process tests under ThreadSanitizer', TSAN_PROCESSES),
+    'fuzz': ('two minutes of libFuzzer for each target', [Fuzzers('fuzz', seconds=120)]),
+    **{f'mutants-{part}': ('known faults, planted one at a time; a test must catch each', [Mutants('mutants', part, MUTANT_PARTS)])
+       for part in range(1, MUTANT_PARTS + 1)},
+    'debian-12': ('./run demo and the package on a bare Debian 12, with gcc and with clang (needs root)', bare_debian('bookworm')),
+    'debian-13': ('the same on Debian 13', bare_debian('trixie')),
+}
+
+
+def long_steps(name: str) -> list[Step]:
+    """Returns the steps of the long part with this name, of all parts whose name starts with 'NAME-', or of 'all' parts."""
+    parts = [part for part in LONG if name in ('all', part) or part.startswith(f'{name}-')]
+    return [step for part in parts for step in in_mode(f'--long {part}', LONG[part][1])]
