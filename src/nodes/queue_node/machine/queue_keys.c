@@ -55,6 +55,9 @@ void queue_keys_add(struct queue_sm *sm, struct topic *t)
 
 void queue_keys_name(struct queue_sm *sm, struct topic *t)
 {
+    if (!t->config.stream) {
+        return; /* Only streams are keys, even if an OPEN renames another kind of topic. */
+    }
     struct topic *other = stream_named(sm, topic_name(t));
     if (other != NULL && other->version > t->version) {
         return;
