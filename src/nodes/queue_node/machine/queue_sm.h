@@ -288,7 +288,7 @@ void queue_sm_apply_all(struct queue_sm *sm, uint64_t index, uint64_t term, uint
 void queue_sm_skip(struct queue_sm *sm, uint64_t to, struct queue_out *out);
 /* The reply to this request is remembered: proposing it again has it repeated. */
 bool queue_sm_answered(const struct queue_sm *sm, struct request_id req);
-/* Log time at which a TICK would do something; UINT64_MAX: never. */
+/* Returns a log time before which a TICK would do nothing, or UINT64_MAX if no timer is armed. The time is a lower bound that may differ between replicas. */
 uint64_t queue_sm_next_due_ms(const struct queue_sm *sm);
 /* Returns true if a consumer holds a message that it has not acknowledged. O(1). */
 bool queue_sm_has_pending(const struct queue_sm *sm);
