@@ -50,6 +50,8 @@ struct four {
     struct four_link links[LINKS_MAX];
     uint32_t n_links;
     char text[16 * 1024];
+    void (*observer)(void *arg, int n, const struct effect *effect);
+    void *observer_arg;
 };
 
 static void give(struct four *f, int n, struct event *ev);
@@ -174,6 +176,9 @@ static void give(struct four *f, int n, struct event *ev)
     ev->wall_ms = WALL_MS * UINT64_C(1000) + f->now_ms + (uint64_t)f->nodes[n].wall_ahead_ms;
     node_step(f->nodes[n].node, ev, &fx);
     for (uint32_t i = 0; i < fx.count && f->nodes[n].up; i++) {
+        if (f->observer != NULL) {
+            f->observer(f->observer_arg, n, &fx.items[i]);
+        }
         carry_out(f, n, &fx.items[i]);
     }
     effects_fini(&fx);
@@ -300,7 +305,8 @@ static void make(struct four *f, int n)
     }
 }
 
-static struct four *start(const struct protocol *protocol, const struct bounds *b)
+static struct four *start(const struct protocol *protocol, const struct bounds *b,
+                          void (*configure)(int n, struct node_options *options))
 {
     struct four *f = calloc(1, sizeof *f);
     syn_assert(f != NULL && sodium_init() >= 0);
@@ -309,6 +315,9 @@ static struct four *start(const struct protocol *protocol, const struct bounds *
         make(f, i);
         f->nodes[i].options.protocol = protocol;
         f->nodes[i].options.bounds = b;
+        if (configure != NULL) {
+            configure(i, &f->nodes[i].options);
+        }
         begin(f, i);
     }
     for (int i = 0; i < FOUR; i++) {
@@ -323,17 +332,28 @@ static struct four *start(const struct protocol *protocol, const struct bounds *
 
 struct four *four_start(void)
 {
-    return start(&PBFT, NULL);
+    return start(&PBFT, NULL, NULL);
 }
 
 struct four *four_start_bounded(const struct bounds *b)
 {
-    return start(&PBFT, b);
+    return start(&PBFT, b, NULL);
 }
 
 struct four *four_start_raft(void)
 {
-    return start(&RAFT, NULL);
+    return start(&RAFT, NULL, NULL);
+}
+
+struct four *four_start_raft_with(void (*configure)(int n, struct node_options *options))
+{
+    return start(&RAFT, NULL, configure);
+}
+
+void four_observe(struct four *f, void (*observer)(void *arg, int n, const struct effect *effect), void *arg)
+{
+    f->observer = observer;
+    f->observer_arg = arg;
 }
 
 void four_set_clock(struct four *f, int n, int64_t ahead_ms)

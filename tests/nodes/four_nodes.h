@@ -14,6 +14,11 @@ struct four *four_start_bounded(const struct bounds *b);      /* which outlive t
 struct four *four_start_raft(void);                           /* the same nodes on Raft */
 void four_set_clock(struct four *f, int n, int64_t ahead_ms); /* sets the error of its wall clock */
 void four_stop(struct four *f);
+/* Starts the nodes like four_start_raft, after `configure` has adjusted the options of each node n. */
+struct four *four_start_raft_with(void (*configure)(int n, struct node_options *options));
+/* Calls `observer` for every effect of every node n, in order, before the effect is carried out. NULL stops the calls.
+ */
+void four_observe(struct four *f, void (*observer)(void *arg, int n, const struct effect *effect), void *arg);
 void four_run(struct four *f, uint64_t ms);
 /* An inline command on connection conn (0 to 3) of node n (0 to 3). */
 void four_send(struct four *f, int n, int conn, const char *command);

@@ -86,7 +86,7 @@ WHAT = {
     'S65': 'a new home begins before the leases of the old one are over',
     'S66': 'the key of an owner that was lost is not fenced',
     'S67': 'an answer is taken for an error by its first byte',
-    'S67-upgrade': 'the same, of an answer that a program of version 1 sent',
+    'S67-upgrade': 'a version 1 node is sent a result whose first byte marks an error',
     'MC6': 'a lease that had ended at its home is prolonged by the next',
     'Q1': 'a publish is acknowledged and now and then not stored',
     'Q3': 'now and then an offset is left out',

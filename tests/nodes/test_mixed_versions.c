@@ -1,0 +1,43 @@
+/* A cluster in the middle of a rolling upgrade, in which some nodes still speak version 1.
+ *
+ * The leader's reply to a forwarded cache write begins with the low byte of its term. A version 1 node takes every
+ * reply that begins with '-' (45) for a RESP error and passes it to the client, so the leader must avoid that byte. */
+#include "four_nodes.h"
+
+#include "nodes/base_node/rules.h"
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+/* Two nodes speak version 1, so at least one of them has to forward its writes, whichever node leads. */
+static void configure(int n, struct node_options *options)
+{
+    options->rules_max = n < 2 ? RULES_FIRST : RULES_NEWEST;
+    options->first_term = '-' - 1; /* The first election raises the term by one. */
+}
+
+static void test_forwarded_writes_succeed_in_term_45(void **state)
+{
+    (void)state;
+    struct four *f = four_start_raft_with(configure);
+    for (int n = 0; n < FOUR; n++) {
+        char count[16];
+        snprintf(count, sizeof count, ":%d\r\n", n + 1);
+        assert_string_equal(four_ask(f, n, 0, "INCR counter"), count);
+        assert_int_equal(four_node(f, n)->groups[0].term, '-');
+    }
+    for (int n = 0; n < FOUR; n++) {
+        assert_string_equal(four_ask(f, n, 0, "GET counter"), "$1\r\n4\r\n");
+    }
+    four_stop(f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_forwarded_writes_succeed_in_term_45)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
