@@ -33,7 +33,7 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'doors/command_docs.c', 'doors/command_stats.c', 'doors/commands.c', 'doors/conn.c', 'doors/conn_answers.c', 'doors/conn_clock.c', 'doors/conn_output.c', 'doors/databases.c',
         'doors/door_http.c', 'doors/doors_counter.c', 'doors/gather.c', 'doors/http_metrics.c', 'doors/http_routes.c', 'doors/http_status.c', 'doors/http_long.c', 'doors/long_words.c',
         'doors/sentinel_failover.c',
-        'doors/exec.c', 'doors/exec_again.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/sentinel_events.c', 'doors/strangers.c', 'doors/monitor.c', 'doors/names.c', 'doors/unserved.c', 'base_node/renew.c', 'doors/cmd_backup.c',
+        'doors/exec.c', 'doors/exec_again.c', 'doors/parked_call.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/sentinel_events.c', 'doors/strangers.c', 'doors/monitor.c', 'doors/names.c', 'doors/unserved.c', 'base_node/renew.c', 'doors/cmd_backup.c',
         'base_node/proof.c', 'base_node/proof_give.c', 'base_node/proof_snapshot.c', 'base_node/proof_take.c',
         'state_machine/history.c')
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,

@@ -11,6 +11,7 @@
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/order.h"
 #include "nodes/doors/overload.h"
+#include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/transaction.h"
 
@@ -498,7 +499,7 @@ void doors_free(struct node *n)
     struct doors *d = n->doors;
     gathers_free(d);
     transactions_free(d);
-    transactions_put_off_free(d);
+    parked_calls_free(&d->put_off);
     audit_free(d);
     list_each(it, &d->all) {
         conn_output_closed(n, CONTAINER_OF(it, struct conn, all));

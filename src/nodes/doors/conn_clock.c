@@ -6,8 +6,8 @@
  * nobody can lock out others by guessing. */
 #include "nodes/doors/access.h"
 #include "nodes/doors/counter.h"
+#include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/doors/transaction.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
 
@@ -145,7 +145,7 @@ void doors_timers(struct node *n)
     list_each(it, &d->all) {
         conn_timers(n, CONTAINER_OF(it, struct conn, all));
     }
-    transactions_put_off_timers(n);
+    parked_calls_run(n, &d->put_off);
     counters_call(timers, n);
 }
 

@@ -226,7 +226,7 @@ static void begin_anew(struct node *n, struct conn *c, struct transaction *t)
         c->next_slot = t->first;
     }
     t->bundle.exec_ms = 0;
-    exec_put_off(n, c->id, t->slot, &t->bundle);
+    exec_put_off(n, c, t->slot, &t->bundle);
 }
 
 /* What was known here of what it names may be old. */

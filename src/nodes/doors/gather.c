@@ -120,6 +120,20 @@ void gather_answer(struct node *n, struct gather *g, uint32_t number, slice_t re
     gather_took(n, g);
 }
 
+void gather_cancel(struct node *n, struct gather *g, uint32_t answers)
+{
+    syn_assert(answers <= g->awaited);
+    if (answers > 0) {
+        g->awaited -= answers - 1;
+        gather_took(n, g);
+    }
+}
+
+void gather_ignore(struct node *n, struct gather *g, uint32_t number, slice_t answer)
+{
+    (void)n, (void)g, (void)number, (void)answer;
+}
+
 void gather_await(struct gather *g, struct request *r, uint32_t number)
 {
     r->arg = (uintptr_t)g;

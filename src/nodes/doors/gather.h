@@ -1,8 +1,8 @@
-/* Several questions, one answer: what is awaited is counted, the first error is the answer, and when all have come the
- * reply is made once.
+/* Scatter-gather: sends any number of requests, counts their answers, and builds one reply when all have arrived. The
+ * first error becomes the reply.
  *
- * Whoever asks puts a `struct gather` at the beginning of a struct of its own. It lives until all have
- * come, also when the client is gone: then nobody is answered. */
+ * A service puts a struct gather first in a struct of its own, which holds the merged results. The gather lives until
+ * every answer has arrived, even if the client has gone; the reply is then dropped. */
 #ifndef SYN_NODES_DOORS_GATHER_H
 #define SYN_NODES_DOORS_GATHER_H
 
@@ -12,48 +12,64 @@ struct call;
 struct doors;
 struct gather;
 
+/* Describes one use of scatter-gather. */
 struct gather_kind {
-    size_t size; /* of the asker's struct */
-    /* The result of question `number`, whole and in its form. It may ask further ones, or fail. */
+    /* The size of the service's struct, whose first member is the struct gather. */
+    size_t size;
+    /* Merges the result of request `number`. It may send further requests, or call gather_fail(). */
     void (*take)(struct node *n, struct gather *g, uint32_t number, slice_t result);
-    /* A question that was not answered. NULL: the error is the answer. */
+    /* Handles a request that failed with a RESP error. If this is NULL, the error becomes the reply. */
     void (*refused)(struct node *n, struct gather *g, uint32_t number, slice_t error);
-    /* All have come, and none was an error. It may ask further ones: then it comes again. */
+    /* Writes the reply once all answers have arrived, unless the gather has failed or is no longer wanted. If it sends
+     * further requests, it is called again after their answers. */
     void (*end)(struct node *n, struct gather *g, struct buf *reply);
-    void (*fini)(struct gather *g); /* what the asker's struct has; NULL: nothing */
-    bool counted;                   /* its reply, in synaxis_requests_total */
+    /* Frees what the service's struct owns. It may be NULL. */
+    void (*fini)(struct gather *g);
+    /* If true, the reply is counted in synaxis_requests_total. */
+    bool counted;
 };
 
 struct gather {
     struct list link; /* doors.gathers */
     const struct gather_kind *kind;
-    conn_id_t conn; /* 0: no client has asked */
+    conn_id_t conn; /* 0 if there is no client */
     uint64_t slot;
     uint64_t began_ms;
     enum metric_request_type metric;
     enum metric_operation operation;
-    uint32_t awaited, asked; /* asked: in all */
-    bool over;               /* answered, or somebody else fills the reply place: what still comes is nobody's */
-    struct buf error;        /* the first */
+    uint32_t awaited, asked; /* outstanding answers; all answers ever awaited */
+    bool over;               /* the slot is filled or handed over */
+    struct buf error;        /* the first error */
 };
 
-/* All zero but for the gather, and held: it does not end before gather_go. c: whose reply place it fills; NULL:
- * nobody's. */
+/* Allocates a struct of kind->size bytes, whose other members are zero. The gather takes over the reply slot of `c`,
+ * which is NULL if there is no client. It does not end before gather_go(), and frees itself when it ends. */
 void *gather_new(struct node *n, const struct gather_kind *kind, struct call *c);
-/* A question to the leader of a group. The caller puts it into the request, service byte first, and submits it. */
+/* Returns an awaited read request to a group. The caller writes the payload, service byte first, and submits it. */
 struct request *gather_ask(struct node *n, struct gather *g, uint32_t group, uint32_t number);
-/* The same with a request of the caller's, whose `done` is gather_done. */
+/* Awaits a request that the caller has created with gather_done() as its callback. */
 void gather_await(struct gather *g, struct request *r, uint32_t number);
+/* Passes the answer of an awaited request to its gather, which may end. */
 void gather_done(struct node *n, struct request *r, struct answer a);
-/* So many answers come by gather_answer, since no request of its own asks for them. */
+/* Awaits answers that do not come from requests. Each must be passed to gather_answer() or gather_cancel(). */
 void gather_expect(struct gather *g, uint32_t answers);
+/* Delivers one answer that gather_expect() announced. The gather may end. */
 void gather_answer(struct node *n, struct gather *g, uint32_t number, slice_t result);
+/* Stops waiting for some of the answers that gather_expect() announced. The gather may end. */
+void gather_cancel(struct node *n, struct gather *g, uint32_t answers);
+/* Does nothing. Use it as `take` or `refused` if only the arrival of an answer matters. */
+void gather_ignore(struct node *n, struct gather *g, uint32_t number, slice_t answer);
+/* Makes a RESP error the reply, unless there was an earlier one. It is sent when all answers have arrived. */
 void gather_fail(struct gather *g, slice_t error);
-void gather_reply(struct node *n, struct gather *g, slice_t reply); /* now: what is still awaited does not matter */
-void gather_leave(struct gather *g);                                /* somebody else fills its reply place */
-bool gather_is_wanted(const struct node *n,
-                      const struct gather *g);    /* false: who has asked is gone, nothing more need be asked */
-void gather_go(struct node *n, struct gather *g); /* all is asked for now; it may end at once */
+/* Sends the reply at once. Results that arrive later are dropped. */
+void gather_reply(struct node *n, struct gather *g, slice_t reply);
+/* Hands the reply slot over to the caller. Results that arrive later are dropped. */
+void gather_leave(struct gather *g);
+/* Returns false if the client has gone or the slot is given up, so that further requests would be useless. */
+bool gather_is_wanted(const struct node *n, const struct gather *g);
+/* Declares that the first requests have all been sent. The gather may end. */
+void gather_go(struct node *n, struct gather *g);
+/* Frees all gathers without answering them. Call it only when the node stops. */
 void gathers_free(struct doors *d);
 
 #endif

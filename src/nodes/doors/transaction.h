@@ -48,11 +48,10 @@ void transaction_abort(struct transaction *t, slice_t error);
 void transactions_free(struct doors *d);
 
 /* exec_again.c */
-void exec_run(struct node *n, struct conn *c, uint64_t slot,
-              struct bundle *take_m); /* EXEC, whose answer is that of this place */
-void exec_put_off(struct node *n, conn_id_t conn, uint64_t slot, struct bundle *take_m); /* the same, in a moment */
+/* Runs the transaction as EXEC would, and answers in the given reply slot. Leaves *take_m empty. */
+void exec_run(struct node *n, struct conn *c, uint64_t slot, struct bundle *take_m);
+/* Parks the transaction in doors.put_off, so that it runs within a few milliseconds. Leaves *take_m empty. */
+void exec_put_off(struct node *n, struct conn *c, uint64_t slot, struct bundle *take_m);
 void bundle_fini(struct bundle *m);
-void transactions_put_off_timers(struct node *n);
-void transactions_put_off_free(struct doors *d);
 
 #endif

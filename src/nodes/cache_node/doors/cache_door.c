@@ -25,10 +25,9 @@ void cache_doors_open(struct node *n)
 
 void cache_doors_free(struct cache_doors *d)
 {
-    cache_polls_free(d);
-    cache_flushes_free(d);
-    cache_manys_free(d);
-    bcast_waits_free(d);
+    parked_calls_free(&d->flushes);
+    parked_calls_free(&d->manys);
+    parked_calls_free(&d->bcast_waits);
     key_asks_free(d);
     script_runs_free(d);
     for (uint32_t i = 0; i < d->cap_asks; i++) {

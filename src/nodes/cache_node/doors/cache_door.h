@@ -8,6 +8,7 @@
 #include "nodes/cache_node/doors/scripts_door.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/gather.h"
+#include "nodes/doors/parked_call.h"
 #include "utils/hash_ring.h"
 
 /* One command's answers, from several keys, groups or nodes. */
@@ -57,11 +58,11 @@ struct cache_ask {
 /* A question to all nodes about their lines: CACHE.STATE, CACHE.INVALIDATE. */
 enum poll_answer { POLL_WAITS, POLL_SEEN, POLL_UNREACHABLE /* no link with it: it can not answer */ };
 struct cache_poll {
+    struct gather g;
     struct list link;
-    conn_id_t conn;
-    uint64_t slot, txn, until_ms;
+    uint64_t txn, until_ms;
     bool drop;
-    uint32_t group, left;       /* answers that are waited for */
+    uint32_t group;
     struct buf key;
     struct { node_id_t node; enum poll_answer answer; uint8_t state; uint64_t version; } nodes[NODE_MEMBERS_MAX];
     uint32_t n_nodes;
@@ -174,7 +175,6 @@ void cache_many_clear(struct node *n, struct conn *c, const struct cache_clear *
 void cache_many_joined(struct node *n, struct cache_join *j, uint64_t bytes);
 void cache_many_fail(struct cache_many *m, slice_t error);
 void cache_manys_turn(struct node *n);
-void cache_manys_free(struct cache_doors *d);
 /* back_pressure.c. True: the handler has no more to do, its command waits for room or was refused. */
 bool cache_has_no_room(struct call *c);
 void back_pressure_turn(struct node *n);
@@ -184,7 +184,6 @@ void cache_when_ask(struct node *n, struct cache_join *j);
 void cache_when_take(struct cache_join *j, slice_t result);
 /* cmd_cache_flush.c */
 void cache_flushes_timers(struct node *n);
-void cache_flushes_free(struct cache_doors *d);
 /* large_in.c */
 extern const struct long_taker large_taker;
 void large_in_sent(struct conn *c);                         /* the command that its value came for */
@@ -202,7 +201,6 @@ void cache_say_large(struct buf *out);                      /* where such a valu
 /* cache_poll.c */
 void cache_poll_begin(struct call *c, slice_t key, bool drop);
 void cache_polls_timers(struct node *n);
-void cache_polls_free(struct cache_doors *d);
 
 /* fill_right.c */
 void right_init(struct cache_doors *d);
@@ -244,7 +242,6 @@ void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t in
 void bcast_begin(struct call *c);                                     /* answers the call when every write is heard of */
 void bcast_end(struct node *n, struct conn *c);
 void bcast_timers(struct node *n);
-void bcast_waits_free(struct cache_doors *d);
 
 /* cmd_tracking.c */
 extern const struct client_word tracking_words[];

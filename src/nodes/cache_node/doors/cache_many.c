@@ -8,18 +8,12 @@
  * not. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "utils/alloc.h"
 #include "utils/limits.h"
-
-#include <stdlib.h>
 
 enum { PORTION_BYTES = 1024 * 1024, PORTIONS_AT_ONCE = 8 /* of all commands of a node */ };
 
 struct cache_many {
-    struct list link; /* cache_doors.manys */
-    conn_id_t conn;
-    uint64_t slot;
-    const struct command *cmd;
+    struct parked_call call; /* in cache_doors.manys */
     enum cache_join_kind kind;
     const char *each; /* the command of one key */
     bool values;      /* each key has one behind it */
@@ -38,22 +32,17 @@ struct cache_many {
     uint64_t flush_mark; /* not before this node's own writes are in memory; 0: they are */
 };
 
-static void many_free(struct cache_many *m)
+static void many_fini(struct parked_call *p)
 {
-    list_remove(&m->link);
+    struct cache_many *m = (struct cache_many *)p;
     buf_fini(&m->words);
     buf_fini(&m->replies);
     buf_fini(&m->error);
     buf_fini(&m->groups);
-    free(m);
 }
 
-void cache_manys_free(struct cache_doors *d)
-{
-    while (!list_empty(&d->manys)) {
-        many_free(CONTAINER_OF(d->manys.next, struct cache_many, link));
-    }
-}
+/* The keys are kept in `words` instead of argv: that is more compact, and FLUSHDB refills it with each page. */
+static const struct parked_kind MANY = {.size = sizeof(struct cache_many), .fini = many_fini};
 
 bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, bool values)
 {
@@ -62,17 +51,13 @@ bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, boo
     if (c->transaction != NULL || c->conn->kind != DOOR_RESP || (keys <= most && !c->large)) {
         return false;
     }
-    struct cache_many *m = xcalloc(1, sizeof *m);
-    *m = (struct cache_many){.conn = c->conn->id,
-                             .slot = c->slot,
-                             .cmd = c->cmd,
-                             .kind = kind,
-                             .each = each,
-                             .values = values,
-                             .caching = track_caching(cache_conn(c->conn)),
-                             .keys = keys,
-                             .left = keys,
-                             .portion = most};
+    struct cache_many *m = call_park(c, &MANY, &cache_doors(c->n)->manys);
+    m->kind = kind;
+    m->each = each;
+    m->values = values;
+    m->caching = track_caching(cache_conn(c->conn));
+    m->keys = m->left = keys;
+    m->portion = most;
     bound_reached(c->n->opt.bounds, BOUND_PORTION_KEYS, keys);
     size_t bytes = 0;
     for (uint32_t i = 1; i < c->argc; i++) {
@@ -83,9 +68,7 @@ bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, boo
         buf_put_bytes(&m->words, c->argv[i]);
     }
     conn_holds(c->n, c->conn, (int64_t)m->words.len);
-    list_push_back(&cache_doors(c->n)->manys, &m->link);
     c->conn->alone = true;
-    c->later = true;
     return true;
 }
 
@@ -106,8 +89,11 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
     struct conn nobody = {.kind = DOOR_RESP};
     struct cache_conn none = {.conn = &nobody};
     nobody.kept[SERVICE_CACHE] = &none;
-    struct call call = {
-        .n = n, .conn = conn != NULL ? conn : &nobody, .cmd = m->cmd, .slot = m->slot, .reply = &n->doors->scratch};
+    struct call call = {.n = n,
+                        .conn = conn != NULL ? conn : &nobody,
+                        .cmd = m->call.cmd,
+                        .slot = m->call.slot,
+                        .reply = &n->doors->scratch};
     struct cache_conn *k = cache_conn(call.conn);
     uint8_t caching = k->caching;
     uint64_t caching_at = k->caching_at;
@@ -142,7 +128,7 @@ void cache_many_joined(struct node *n, struct cache_join *j, uint64_t bytes)
     m->busy = false;
     m->sum += j->sum;
     m->portion = bytes > PORTION_BYTES && m->portion > 1 ? m->portion / 2 : m->portion;
-    struct conn *conn = conn_find(n, m->conn);
+    struct conn *conn = conn_find(n, m->call.conn);
     if (j->replies == NULL || m->error.len > 0 || conn == NULL) {
         return;
     }
@@ -164,14 +150,14 @@ static void many_end(struct node *n, struct cache_many *m, struct conn *conn)
         conn_holds(n, conn, -(int64_t)(m->words.len + m->replies.len));
     }
     if (conn != NULL && m->error.len > 0) {
-        conn_reply(n, conn, m->slot, buf_slice(&m->error));
+        conn_reply(n, conn, m->call.slot, buf_slice(&m->error));
     } else if (conn != NULL && m->large) {
-        large_out_array(n, conn, m->slot, m->keys, buf_slice(&m->replies));
+        large_out_array(n, conn, m->call.slot, m->keys, buf_slice(&m->replies));
     } else if (conn != NULL && m->kind == JOIN_ARRAY) {
         size_t from = conn->out.len;
         resp_array(&conn->out, m->keys);
         resp_convert(&conn->out, buf_slice(&m->replies), conn->proto);
-        conn_written(n, conn, m->slot, from);
+        conn_written(n, conn, m->call.slot, from);
     } else if (conn != NULL) {
         struct buf b = {0};
         if (m->kind == JOIN_SUM) {
@@ -179,15 +165,15 @@ static void many_end(struct node *n, struct cache_many *m, struct conn *conn)
         } else {
             resp_simple(&b, "OK");
         }
-        conn_reply(n, conn, m->slot, buf_slice(&b));
+        conn_reply(n, conn, m->call.slot, buf_slice(&b));
         buf_fini(&b);
     }
-    many_free(m);
+    parked_call_free(&m->call);
 }
 
 static bool is_write(const struct cache_many *m)
 {
-    return m->cmd->flags & CMD_WRITE;
+    return m->call.cmd->flags & CMD_WRITE;
 }
 
 /* Dirty lines have no room: as for other writes (back_pressure.c). True: it waits, or is refused. */
@@ -211,8 +197,8 @@ static bool is_crowded(struct node *n, struct cache_many *m)
 
 static bool has_turn(const struct node *n, const struct cache_many *m)
 {
-    const struct conn *conn = conn_find(n, m->conn);
-    return !m->busy && (conn == NULL || conn->first_slot == m->slot) &&
+    const struct conn *conn = conn_find(n, m->call.conn);
+    return !m->busy && (conn == NULL || conn->first_slot == m->call.slot) &&
            (m->flush_mark == 0 || cacher_flushed(cache_here(n)->cacher, m->flush_mark));
 }
 
@@ -221,17 +207,15 @@ static bool has_turn(const struct node *n, const struct cache_many *m)
 void cache_many_clear(struct node *n, struct conn *c, const struct cache_clear *what)
 {
     struct cacher *lines = cache_here(n)->cacher;
-    struct cache_many *m = xcalloc(1, sizeof *m);
-    *m = (struct cache_many){.conn = c->id,
-                             .slot = what->slot,
-                             .cmd = what->cmd,
-                             .kind = JOIN_OK,
-                             .each = "DEL",
-                             .portion = (uint32_t)bound_of(n->opt.bounds, BOUND_PORTION_KEYS),
-                             .database = what->database};
+    struct call call = {.n = n, .conn = c, .cmd = what->cmd, .slot = what->slot};
+    struct cache_many *m = parked_call_new(&call, &MANY);
+    m->kind = JOIN_OK;
+    m->each = "DEL";
+    m->portion = (uint32_t)bound_of(n->opt.bounds, BOUND_PORTION_KEYS);
+    m->database = what->database;
     buf_append_slice(&m->groups, what->groups);
     m->flush_mark = n->opt.cache_back && !cacher_flush_all(lines) ? cacher_flush_mark(lines) : 0;
-    list_push_back(&cache_doors(n)->manys, &m->link);
+    list_push_back(&cache_doors(n)->manys, &m->call.link);
     c->alone = true;
 }
 
@@ -244,7 +228,7 @@ static void page_done(struct node *n, struct request *r, struct answer a)
         return;
     }
     struct reader page = reader_of(slice_of(a.bytes.ptr + 1, a.bytes.len - 1));
-    struct conn *conn = conn_find(n, m->conn);
+    struct conn *conn = conn_find(n, m->call.conn);
     size_t had = m->words.len;
     m->cursor = reader_u64(&page);
     m->left = reader_u32(&page);
@@ -277,7 +261,7 @@ static bool may_begin_portion(const struct node *n)
 {
     uint32_t busy = 0;
     list_each (it, &cache_doors(n)->manys) {
-        busy += CONTAINER_OF(it, struct cache_many, link)->busy;
+        busy += CONTAINER_OF(it, struct cache_many, call.link)->busy;
     }
     return busy < PORTIONS_AT_ONCE;
 }
@@ -288,11 +272,11 @@ void cache_manys_turn(struct node *n)
     struct list *all = &cache_doors(n)->manys;
     bool may_begin = may_begin_portion(n);
     list_each_safe (it, all) {
-        struct cache_many *m = CONTAINER_OF(it, struct cache_many, link);
+        struct cache_many *m = CONTAINER_OF(it, struct cache_many, call.link);
         if (!has_turn(n, m) || (m->error.len == 0 && m->left > 0 && is_crowded(n, m))) {
             continue;
         }
-        struct conn *conn = conn_find(n, m->conn);
+        struct conn *conn = conn_find(n, m->call.conn);
         if (m->error.len == 0 && m->left == 0 && m->groups.len > 0) {
             ask_page(n, m);
             continue;
@@ -304,8 +288,8 @@ void cache_manys_turn(struct node *n)
         if (!may_begin) {
             continue;
         }
-        list_remove(&m->link);
-        list_push_back(all, &m->link);
+        list_remove(&m->call.link);
+        list_push_back(all, &m->call.link);
         portion_begin(n, m, conn);
         return;
     }
@@ -315,7 +299,7 @@ bool cache_manys_wait(const struct node *n)
 {
     bool may_begin = may_begin_portion(n);
     list_each (it, &cache_doors(n)->manys) {
-        const struct cache_many *m = CONTAINER_OF(it, struct cache_many, link);
+        const struct cache_many *m = CONTAINER_OF(it, struct cache_many, call.link);
         if (has_turn(n, m) && (m->error.len > 0 || (m->crowded_ms == 0 && (may_begin || m->left == 0)))) {
             return true;
         }

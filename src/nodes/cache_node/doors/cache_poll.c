@@ -4,23 +4,14 @@
 #include "nodes/base_node/members.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include <stdlib.h>
-
 enum { POLL_MS = 300 };
 
-static void poll_free(struct cache_poll *p)
+static void poll_fini(struct gather *g)
 {
+    struct cache_poll *p = (struct cache_poll *)g;
     list_remove(&p->link);
     buf_fini(&p->key);
     buf_fini(&p->home);
-    free(p);
-}
-
-void cache_polls_free(struct cache_doors *d)
-{
-    list_each_safe(it, &d->polls) {
-        poll_free(CONTAINER_OF(it, struct cache_poll, link));
-    }
 }
 
 static bool can_ask(struct node *n, node_id_t node)
@@ -87,30 +78,28 @@ static void put_state(struct node *n, const struct cache_poll *p, struct buf *ou
     }
 }
 
-static void poll_end(struct node *n, struct cache_poll *p)
+static void poll_end(struct node *n, struct gather *g, struct buf *out)
 {
-    struct buf out = {0};
+    const struct cache_poll *p = (struct cache_poll *)g;
     int64_t had = 0;
     for (uint32_t i = 0; i < p->n_nodes; i++) {
         had += p->nodes[i].answer == POLL_SEEN && p->nodes[i].state != MESI_I;
     }
     if (p->drop) {
-        resp_int(&out, had);
+        resp_int(out, had);
     } else {
-        put_state(n, p, &out);
+        put_state(n, p, out);
     }
-    cache_reply_to(n, p->conn, p->slot, buf_slice(&out));
-    buf_fini(&out);
-    poll_free(p);
 }
 
-static void one_less(struct node *n, struct cache_poll *p)
+/* The home's result is kept. The answers of the other nodes are empty. */
+static void poll_take(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
-    syn_assert(p->left > 0);
-    if (--p->left == 0) {
-        poll_end(n, p);
-    }
+    (void)n, (void)number;
+    buf_append_slice(&((struct cache_poll *)g)->home, result);
 }
+
+static const struct gather_kind POLL = {.size = sizeof(struct cache_poll), .take = poll_take, .end = poll_end, .fini = poll_fini};
 
 /* Answers come in later turns, or at the end of this one: never before all are asked. */
 static void done_home(struct node *n, struct request *r, struct answer a)
@@ -119,8 +108,7 @@ static void done_home(struct node *n, struct request *r, struct answer a)
         struct cache_poll *p = CONTAINER_OF(it, struct cache_poll, link);
         if (p->txn == r->arg && p->home_asked != 0) {
             p->home_asked = 0;
-            buf_append_slice(&p->home, a.kind == ANSWER_RESULT ? a.bytes : SLICE_NONE);
-            one_less(n, p);
+            gather_answer(n, &p->g, 0, a.kind == ANSWER_RESULT ? a.bytes : SLICE_NONE);
             return;
         }
     }
@@ -138,7 +126,7 @@ static void ask_home(struct node *n, struct cache_poll *p)
     buf_put_u8(&r->payload, CACHE_QUERY_STATE);
     buf_put_bytes(&r->payload, buf_slice(&p->key));
     p->home_asked = home;
-    p->left++;
+    gather_expect(&p->g, 1);
     request_submit(n, r);
 }
 
@@ -147,7 +135,7 @@ static void add_node(struct node *n, struct cache_poll *p, node_id_t node)
     bool known = cache_here(n)->ordered, asked = !known && can_ask(n, node); /* it has no line */
     p->nodes[p->n_nodes].node = node;
     p->nodes[p->n_nodes++].answer = known ? POLL_SEEN : asked ? POLL_WAITS : POLL_UNREACHABLE;
-    p->left += asked;
+    gather_expect(&p->g, asked);
     if (asked) {
         struct cache_msg m = {.kind = CACHE_MSG_LOOK, .group = p->group, .txn = p->txn, .dirty = p->drop, .key = buf_slice(&p->key)};
         cache_send(n, node, &m);
@@ -177,14 +165,15 @@ void cache_poll_begin(struct call *c, slice_t key, bool drop)
         unfill(c, key);
         return;
     }
-    struct cache_poll *p = calloc(1, sizeof *p);
-    syn_assert(p != NULL);
-    *p = (struct cache_poll){.conn = c->conn->id, .slot = c->slot, .txn = ++cache_doors(n)->next_txn, .until_ms = n->now_ms + POLL_MS, .drop = drop,
-                             .group = cache_group(n, key), .epoch = n->groups[cache_group(n, key)].term};
+    struct cache_poll *p = gather_new(n, &POLL, c);
+    p->txn = ++cache_doors(n)->next_txn;
+    p->until_ms = n->now_ms + POLL_MS;
+    p->drop = drop;
+    p->group = cache_group(n, key);
+    p->epoch = n->groups[p->group].term;
     buf_append_slice(&p->key, key);
     list_push_back(&cache_doors(n)->polls, &p->link);
     doors_wake(n, p->until_ms);
-    c->later = true;
     add_node(n, p, n->opt.self); /* its answer comes at the end of the turn */
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (node_is_member(n, n->peers[i].member.id)) {
@@ -194,6 +183,7 @@ void cache_poll_begin(struct call *c, slice_t key, bool drop)
     if (!drop) {
         ask_home(n, p);
     }
+    gather_go(n, &p->g);
 }
 
 /* Another node looks at our line, and may have it dropped when it is clean. */
@@ -224,7 +214,7 @@ void doors_cache_seen(struct node *n, node_id_t from, const struct cache_msg *m)
                 p->nodes[i].state = m->grant;
                 p->nodes[i].version = m->version;
                 p->epoch = m->epoch > p->epoch ? m->epoch : p->epoch;
-                one_less(n, p);
+                gather_answer(n, &p->g, 0, SLICE_NONE);
                 return;
             }
         }
@@ -243,11 +233,7 @@ void doors_cache_unlinked(struct node *n, node_id_t peer)
                 gone++;
             }
         }
-        syn_assert(p->left >= gone);
-        p->left -= gone;
-        if (gone > 0 && p->left == 0) {
-            poll_end(n, p);
-        }
+        gather_cancel(n, &p->g, gone);
     }
 }
 
@@ -256,7 +242,7 @@ void cache_polls_timers(struct node *n)
     list_each_safe(it, &cache_doors(n)->polls) {
         struct cache_poll *p = CONTAINER_OF(it, struct cache_poll, link);
         if (n->now_ms >= p->until_ms) {
-            poll_end(n, p);
+            gather_cancel(n, &p->g, p->g.awaited);
         } else {
             doors_wake(n, p->until_ms);
         }

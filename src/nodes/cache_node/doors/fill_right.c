@@ -44,17 +44,9 @@ static struct right_wait *wait_make(struct node *n, slice_t key)
     return w;
 }
 
-void right_caller_free(struct right_caller *l)
-{
-    list_remove(&l->link);
-    free(l);
-}
-
 static void wait_free(struct cache_doors *d, struct right_wait *w)
 {
-    list_each_safe(it, &w->callers) {
-        right_caller_free(CONTAINER_OF(it, struct right_caller, link));
-    }
+    parked_calls_free(&w->callers);
     map_remove(&d->rights_by_key, &w->by_key);
     list_remove(&w->all);
     free(w);
@@ -108,15 +100,15 @@ static void give_up(struct node *n, const struct right_wait *w, uint64_t token)
 
 static bool caller_is_there(struct node *n, const struct right_caller *l)
 {
-    return conn_find(n, l->conn) != NULL;
+    return conn_find(n, l->call.conn) != NULL;
 }
 
 static void round_begin(struct node *n, struct right_wait *w)
 {
     list_each_safe(it, &w->callers) {
-        struct right_caller *l = CONTAINER_OF(it, struct right_caller, link);
+        struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
         if (!caller_is_there(n, l)) {
-            right_caller_free(l);
+            parked_call_free(&l->call);
         } else {
             l->fresh = false;
         }
@@ -134,7 +126,7 @@ static void round_begin(struct node *n, struct right_wait *w)
 static void round_end(struct node *n, struct right_wait *w, uint64_t left_ms, bool again)
 {
     list_each(it, &w->callers) {
-        again |= CONTAINER_OF(it, struct right_caller, link)->fresh;
+        again |= CONTAINER_OF(it, struct right_caller, call.link)->fresh;
     }
     if (again || w->gone || list_empty(&w->callers)) {
         set_due(n, w, RIGHT_DUE);
@@ -168,7 +160,7 @@ static void on_held(struct node *n, struct right_wait *w, const struct right_hel
 {
     bool again = false;
     list_each_safe(it, &w->callers) {
-        struct right_caller *l = CONTAINER_OF(it, struct right_caller, link);
+        struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
         if (l->fresh) {
             again = true;
         } else if (h->has_stale && h->age_ms <= l->stale_ms) {
@@ -185,9 +177,9 @@ static void on_given(struct node *n, struct right_wait *w, uint64_t token, uint6
 {
     bool given = false, again = false;
     list_each_safe(it, &w->callers) {
-        struct right_caller *l = CONTAINER_OF(it, struct right_caller, link);
+        struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
         if (!caller_is_there(n, l)) {
-            right_caller_free(l);
+            parked_call_free(&l->call);
         } else if (!given) {
             right_answer_fill(n, l, token, left_ms);
             given = true;
@@ -245,7 +237,7 @@ static void round_ask(struct node *n, struct right_wait *w)
 {
     uint64_t fill_ms = 0, stale_ms = 0;
     list_each(it, &w->callers) {
-        const struct right_caller *l = CONTAINER_OF(it, struct right_caller, link);
+        const struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
         if (!l->fresh && caller_is_there(n, l)) {
             fill_ms = fill_ms == 0 ? l->fill_ms : fill_ms;
             stale_ms = l->stale_ms > stale_ms ? l->stale_ms : stale_ms;
@@ -274,7 +266,7 @@ static void parked_look(struct node *n, struct right_wait *w)
     w->look_ms = looks ? n->now_ms + LOOK_MS : w->look_ms;
     uint64_t next_ms = w->held_ms < w->look_ms ? w->held_ms : w->look_ms;
     list_each_safe(it, &w->callers) {
-        struct right_caller *l = CONTAINER_OF(it, struct right_caller, link);
+        struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
         if (n->now_ms >= l->until_ms) {
             right_answer_wait(n, l, w->held_ms > n->now_ms ? w->held_ms - n->now_ms : 0);
         } else {
@@ -317,12 +309,12 @@ bool right_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unb
     struct right_caller *waits = NULL;
     list_each(it, &cache_doors(n)->rights) {
         list_each(at, &CONTAINER_OF(it, struct right_wait, all)->callers) {
-            struct right_caller *l = CONTAINER_OF(at, struct right_caller, link);
-            waits = l->conn == c->id && l->slot == slot && l->until_ms > n->now_ms ? l : waits;
+            struct right_caller *l = CONTAINER_OF(at, struct right_caller, call.link);
+            waits = l->call.conn == c->id && l->call.slot == slot && l->until_ms > n->now_ms ? l : waits;
         }
     }
     if (waits != NULL && how == UNBLOCK_ERROR) {
-        right_answer(n, waits, UNBLOCKED_REPLY);
+        parked_call_reply(n, &waits->call, UNBLOCKED_REPLY);
     } else if (waits != NULL && how == UNBLOCK_TIMEOUT) {
         waits->until_ms = n->now_ms;
         wake_at(n, n->now_ms);
@@ -378,12 +370,13 @@ void right_join(struct call *c, const struct right_words *o)
     struct right_wait *w = wait_make(c->n, c->argv[1]);
     bool first = list_empty(&w->callers) && w->state == RIGHT_DUE;
     bool parks = w->state == RIGHT_PARKED && o->wait_ms > 0 && o->stale_ms == 0 && line_says_absent(c->n, w);
-    struct right_caller *l = calloc(1, sizeof *l);
-    syn_assert(l != NULL);
-    *l = (struct right_caller){.conn = c->conn->id, .slot = c->slot, .until_ms = o->wait_ms > 0 ? c->n->now_ms + o->wait_ms : 0, .stale_ms = o->stale_ms,
-                               .fill_ms = o->fill_ms, .fresh = !parks, .tracks = track_wants(c->conn)};
-    list_push_back(&w->callers, &l->link);
-    c->later = true;
+    static const struct parked_kind CALLER = {.size = sizeof(struct right_caller)};
+    struct right_caller *l = call_park(c, &CALLER, &w->callers);
+    l->until_ms = o->wait_ms > 0 ? c->n->now_ms + o->wait_ms : 0;
+    l->stale_ms = o->stale_ms;
+    l->fill_ms = o->fill_ms;
+    l->fresh = !parks;
+    l->tracks = track_wants(c->conn);
     if (first) {
         round_begin(c->n, w);
     } else if (parks) {

@@ -7,9 +7,7 @@
 enum right_state { RIGHT_DUE, RIGHT_READING, RIGHT_ABSENT, RIGHT_ASKING, RIGHT_PARKED };
 
 struct right_caller {
-    struct list link;
-    conn_id_t conn;
-    uint64_t slot;
+    struct parked_call call;
     uint64_t until_ms;            /* 0: does not wait */
     uint64_t stale_ms, fill_ms;
     bool fresh;                   /* came after the round began (L2) */
@@ -35,13 +33,11 @@ struct right_words { uint64_t wait_ms, stale_ms, fill_ms, token; bool abandon; }
 
 /* fill_right.c */
 void right_join(struct call *c, const struct right_words *o); /* the caller stands with those who ask for argv[1] */
-void right_caller_free(struct right_caller *l);
 
 /* fill_right_reply.c; who is answered is freed */
 void right_put_hit(struct node *n, struct buf *b, uint32_t group, slice_t key, slice_t value_resp);
 void right_answer_round(struct node *n, struct right_wait *w, slice_t reply); /* all who are not fresh */
 void right_answer_hit(struct node *n, struct right_wait *w, slice_t reply);   /* the same, for whom it is a read */
-void right_answer(struct node *n, struct right_caller *l, slice_t reply);
 void right_answer_wait(struct node *n, struct right_caller *l, uint64_t left_ms);
 void right_answer_fill(struct node *n, struct right_caller *l, uint64_t token, uint64_t fill_ms);
 void right_answer_stale(struct node *n, struct right_caller *l, const struct right_held *h);

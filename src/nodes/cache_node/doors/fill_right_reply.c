@@ -3,15 +3,6 @@
  * Not here: when they are (fill_right.c). */
 #include "nodes/cache_node/doors/fill_right.h"
 
-void right_answer(struct node *n, struct right_caller *l, slice_t reply)
-{
-    struct conn *c = conn_find(n, l->conn);
-    if (c != NULL) {
-        conn_reply(n, c, l->slot, reply);
-    }
-    right_caller_free(l);
-}
-
 static void put_result(struct buf *b, const char *result, uint32_t fields)
 {
     resp_map(b, 1 + fields);
@@ -38,9 +29,9 @@ void right_put_hit(struct node *n, struct buf *b, uint32_t group, slice_t key, s
 void right_answer_round(struct node *n, struct right_wait *w, slice_t reply)
 {
     list_each_safe(it, &w->callers) {
-        struct right_caller *l = CONTAINER_OF(it, struct right_caller, link);
+        struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
         if (!l->fresh) {
-            right_answer(n, l, reply);
+            parked_call_reply(n, &l->call, reply);
         }
     }
 }
@@ -48,12 +39,12 @@ void right_answer_round(struct node *n, struct right_wait *w, slice_t reply)
 void right_answer_hit(struct node *n, struct right_wait *w, slice_t reply)
 {
     list_each_safe(it, &w->callers) {
-        struct right_caller *l = CONTAINER_OF(it, struct right_caller, link);
-        struct conn *reader = l->tracks ? conn_find(n, l->conn) : NULL;
+        struct right_caller *l = CONTAINER_OF(it, struct right_caller, call.link);
+        struct conn *reader = l->tracks ? conn_find(n, l->call.conn) : NULL;
         if (l->fresh) {
             continue;
         }
-        right_answer(n, l, reply);
+        parked_call_reply(n, &l->call, reply);
         if (reader != NULL && cache_conn(reader)->tracking) {
             track_read(n, reader, right_key(w));
         }
@@ -65,7 +56,7 @@ void right_answer_wait(struct node *n, struct right_caller *l, uint64_t left_ms)
     struct buf b = {0};
     put_result(&b, "wait", 1);
     put_u64(&b, "wait_ms", left_ms);
-    right_answer(n, l, buf_slice(&b));
+    parked_call_reply(n, &l->call, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -75,7 +66,7 @@ void right_answer_fill(struct node *n, struct right_caller *l, uint64_t token, u
     put_result(&b, "fill", 2);
     put_u64(&b, "token", token);
     put_u64(&b, "fill_ms", fill_ms);
-    right_answer(n, l, buf_slice(&b));
+    parked_call_reply(n, &l->call, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -87,6 +78,6 @@ void right_answer_stale(struct node *n, struct right_caller *l, const struct rig
     resp_bulk(&b, h->value);
     put_u64(&b, "version", h->version);
     put_u64(&b, "age_ms", h->age_ms);
-    right_answer(n, l, buf_slice(&b));
+    parked_call_reply(n, &l->call, buf_slice(&b));
     buf_fini(&b);
 }

@@ -5,15 +5,13 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/doors/access.h"
 
-#include <stdlib.h>
-
 /* A CLIENT TRACKING that waits for the homes. */
 struct bcast_wait {
-    struct list link;
-    conn_id_t conn;
-    uint64_t slot, until_ms;
+    struct parked_call call;
+    uint64_t until_ms;
     uint64_t commands;          /* that the connection had sent; it may have read since then what it is not told of */
 };
+static const struct parked_kind BCAST_WAIT = {.size = sizeof(struct bcast_wait)};
 
 static bool wants(const struct conn *c, slice_t key)
 {
@@ -28,27 +26,17 @@ static bool wants(const struct conn *c, slice_t key)
     return false;
 }
 
-static void wait_end(struct node *n, struct bcast_wait *w, slice_t reply)
-{
-    struct conn *c = conn_find(n, w->conn);
-    if (c != NULL) {
-        conn_reply(n, c, w->slot, reply);
-    }
-    list_remove(&w->link);
-    free(w);
-}
-
 static void waits_ready(struct node *n)
 {
     static const char ok[] = "+OK\r\n";
     list_each_safe(it, &cache_doors(n)->bcast_waits) {
-        struct bcast_wait *w = CONTAINER_OF(it, struct bcast_wait, link);
-        struct conn *c = conn_find(n, w->conn);
+        struct bcast_wait *w = CONTAINER_OF(it, struct bcast_wait, call.link);
+        struct conn *c = conn_find(n, w->call.conn);
         bool unsure = c != NULL && cache_conn(c)->track_bcast && c->commands != w->commands;
         if (c != NULL) {
             cache_conn(c)->bcast_ready = cache_conn(c)->track_bcast;
         }
-        wait_end(n, w, slice_of(ok, sizeof ok - 1));
+        parked_call_reply(n, &w->call, slice_of(ok, sizeof ok - 1));
         if (unsure) {
             track_push(n, c, NULL);
         }
@@ -88,12 +76,10 @@ void bcast_begin(struct call *c)
         resp_simple(c->reply, "OK");
         return;
     }
-    struct bcast_wait *w = malloc(sizeof *w);
-    syn_assert(w != NULL);
-    *w = (struct bcast_wait){.conn = c->conn->id, .slot = c->slot, .until_ms = n->now_ms + n->opt.request_timeout_ms, .commands = c->conn->commands};
-    list_push_back(&d->bcast_waits, &w->link);
+    struct bcast_wait *w = call_park(c, &BCAST_WAIT, &d->bcast_waits);
+    w->until_ms = n->now_ms + n->opt.request_timeout_ms;
+    w->commands = c->conn->commands;
     doors_wake(n, w->until_ms);
-    c->later = true;
 }
 
 void bcast_end(struct node *n, struct conn *c)
@@ -115,26 +101,18 @@ void bcast_end(struct node *n, struct conn *c)
 void bcast_timers(struct node *n)
 {
     list_each_safe(it, &cache_doors(n)->bcast_waits) {
-        struct bcast_wait *w = CONTAINER_OF(it, struct bcast_wait, link);
+        struct bcast_wait *w = CONTAINER_OF(it, struct bcast_wait, call.link);
         if (n->now_ms < w->until_ms) {
             doors_wake(n, w->until_ms);
             continue;
         }
-        struct conn *c = conn_find(n, w->conn);
+        struct conn *c = conn_find(n, w->call.conn);
         struct buf b = {0};
         if (c != NULL && !cache_conn(c)->bcast_ready) {
             tracking_off(n, c);
         }
         route_no_leader(n, &b);
-        wait_end(n, w, buf_slice(&b));
+        parked_call_reply(n, &w->call, buf_slice(&b));
         buf_fini(&b);
-    }
-}
-
-void bcast_waits_free(struct cache_doors *d)
-{
-    list_each_safe(it, &d->bcast_waits) {
-        list_remove(it);
-        free(CONTAINER_OF(it, struct bcast_wait, link));
     }
 }

@@ -93,7 +93,7 @@ static struct xread_key *keys_of(struct multi *m)
 static void ask_key(struct multi *m, uint32_t i, uint32_t step)
 {
     struct xread_key *k = &keys_of(m)[i];
-    slice_t name = k->topic == NULL ? m->kept->argv[k->word] : SLICE_NONE;
+    slice_t name = k->topic == NULL ? m->kept->call.argv[k->word] : SLICE_NONE;
     struct queue_query q = {.kind = QQ_RANGE, .topic = k->topic_id, .name = name, .by_id = true, .first = k->after,
                             .last = {UINT64_MAX, UINT64_MAX}, .count = m->want};
     if (++q.first.seq == 0 && ++q.first.ms == 0) {
@@ -253,7 +253,7 @@ static void take_end(struct multi *m, uint32_t i, slice_t reply)
         return;
     }
     int len = snprintf(e->id, sizeof e->id, "%llu-%llu", (unsigned long long)last.ms, (unsigned long long)last.seq);
-    m->kept->argv[e->word] = slice_of(e->id, (size_t)len);
+    m->kept->call.argv[e->word] = slice_of(e->id, (size_t)len);
 }
 
 static void read_from_ends(struct call *c, const struct read_options *o)

@@ -48,7 +48,8 @@ static void read_one(struct node *n, struct several *x, struct conn *conn, uint3
 {
     char count[16], ms[24];
     uint64_t left = x->until_ms == UINT64_MAX ? 0 : x->until_ms > n->now_ms ? x->until_ms - n->now_ms : 1;
-    slice_t argv[WORDS_MAX] = {x->words->argv[0], SLICE_LIT("GROUP"), x->o.group, x->o.consumer, SLICE_LIT("COUNT")};
+    slice_t argv[WORDS_MAX] = {x->words->call.argv[0], SLICE_LIT("GROUP"), x->o.group, x->o.consumer,
+                               SLICE_LIT("COUNT")};
     uint32_t argc = 5;
     argv[argc++] = slice_of(count, (size_t)snprintf(count, sizeof count, "%u", x->o.count));
     if (x->waits) {
@@ -59,13 +60,13 @@ static void read_one(struct node *n, struct several *x, struct conn *conn, uint3
         argv[argc++] = SLICE_LIT("NOACK");
     }
     argv[argc++] = SLICE_LIT("STREAMS");
-    argv[argc++] = x->words->argv[x->o.keys_at + i];
-    argv[argc++] = x->words->argv[x->o.keys_at + x->o.n_keys + i];
+    argv[argc++] = x->words->call.argv[x->o.keys_at + i];
+    argv[argc++] = x->words->call.argv[x->o.keys_at + x->o.n_keys + i];
     struct buf reply = {0};
     struct kept_call begins = {.since_ms = n->now_ms}; /* it waits for no other command of its connection */
     struct call c = {.n = n,
                      .conn = conn,
-                     .cmd = x->words->cmd,
+                     .cmd = x->words->call.cmd,
                      .argc = argc,
                      .argv = argv,
                      .reply = &reply,
@@ -171,8 +172,8 @@ void read_several(struct call *c, const struct read_options *o)
     }
     x->words = call_keep(c);
     x->o = *o;
-    x->o.group = x->words->argv[group];
-    x->o.consumer = x->words->argv[consumer];
+    x->o.group = x->words->call.argv[group];
+    x->o.consumer = x->words->call.argv[consumer];
     x->until_ms = o->block && o->block_ms > 0 ? x->g.began_ms + o->block_ms : UINT64_MAX;
     x->slots = xcalloc(o->n_keys, sizeof *x->slots);
     x->replies = xcalloc(o->n_keys, sizeof *x->replies);

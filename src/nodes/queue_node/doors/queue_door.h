@@ -4,6 +4,7 @@
 
 #include "nodes/doors/counter.h"
 #include "nodes/doors/gather.h"
+#include "nodes/doors/parked_call.h"
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/message.h"
 #include "utils/hash_ring.h"
@@ -75,7 +76,6 @@ struct topic_ref {
     uint64_t named_in;          /* ... in which it was last asked for */
     struct list all;            /* doors.topics_all */
     bool refreshing;
-    uint32_t opening;           /* groups that are told of it; TOPIC_ASKED until they know */
     struct list put_off;        /* calls that wait for the row */
     struct buf error;           /* why it could not be had; RESP */
     uint32_t name_len;
@@ -138,29 +138,20 @@ void streams_clear(struct node *n, uint32_t database, struct gather *g, uint32_t
 
 /* queue_again.c */
 struct kept_call {
-    struct list link;          /* where it waits, if it does */
-    conn_id_t conn;
-    uint64_t slot, at_ms;
+    struct parked_call call;
+    uint64_t at_ms;
     uint64_t since_ms;         /* what group 0 said of topics from then on is an answer to it */
     uint64_t absent;           /* bits of the streams of an XREAD that were not there, since then: nobody else remembers that while it asks for the others */
-    uint64_t began_ms;
-    const struct command *cmd;
     bool row_is_new;           /* since a group did not know its topic, group 0 was asked for it */
     bool resumes;              /* nothing is run: its connection is read again, whose last command was not consumed */
     bool topic_gone;           /* its topic was deleted while it waited there */
-    uint32_t argc;
-    slice_t argv[];            /* then their bytes */
 };
 struct kept_call *call_keep(const struct call *c);             /* a copy; the caller's */
 void kept_call_free(struct kept_call *k);
 void kept_call_anew(struct node *n, struct kept_call *take_k); /* runs it as if it came now; answers its place, now or later */
-void kept_call_run(struct node *n, struct kept_call *take_k);  /* goes on with it: what it waited for is there */
-void kept_call_reply(struct node *n, struct kept_call *take_k, slice_t reply);
 void kept_call_defer(struct node *n, struct kept_call *take_k); /* runs it in RETRY_TOPIC_MS */
-void kept_calls_run(struct node *n, struct list *from);
-void kept_calls_free(struct list *all);
 void conn_resume_with(const struct call *c, struct topic_ref *t); /* a call of a transaction, which comes again when the topic is known */
-void call_defer(struct call *c, struct topic_ref *t);        /* runs it when the topic is known, or (topic NULL) in RETRY_TOPIC_MS */
+void call_defer(struct call *c, struct topic_ref *t);        /* runs it when the topic is known */
 void put_off_timers(struct node *n);
 
 /* queue_publish.c */

@@ -78,7 +78,7 @@ static void take_groups(struct multi *m, slice_t reply)
 static void settle_this(struct multi *m, slice_t group, const struct receipt *receipt)
 {
     struct kept_call *k = m->kept;
-    struct conn *conn = conn_find(m->n, k->conn);
+    struct conn *conn = conn_find(m->n, k->call.conn);
     struct buf text = {0};
     struct resp_value v = {0};
     if (conn == NULL) {
@@ -87,19 +87,19 @@ static void settle_this(struct multi *m, slice_t group, const struct receipt *re
     put_receipt(&text, receipt);
     struct reader r = reader_of(buf_slice(&text));
     resp_next(&r, &v);
-    slice_t *argv = xcalloc(k->argc, sizeof *argv);
-    memcpy(argv, k->argv, ARG_ID * sizeof *argv);
+    slice_t *argv = xcalloc(k->call.argc, sizeof *argv);
+    memcpy(argv, k->call.argv, ARG_ID * sizeof *argv);
     argv[ARG_GROUP] = group;
     argv[ARG_ID] = v.str;
-    memcpy(&argv[ARG_RECEIPT], &k->argv[ARGS_LEAST], (k->argc - ARGS_LEAST) * sizeof *argv);
+    memcpy(&argv[ARG_RECEIPT], &k->call.argv[ARGS_LEAST], (k->call.argc - ARGS_LEAST) * sizeof *argv);
     struct call c = {.n = m->n,
                      .conn = conn,
                      .cmd = command_find(m->n->doors, argv[0]),
-                     .argc = k->argc - 1,
+                     .argc = k->call.argc - 1,
                      .argv = argv,
-                     .slot = k->slot,
+                     .slot = k->call.slot,
                      .kept = k,
-                     .began_ms = k->began_ms};
+                     .began_ms = k->call.began_ms};
     m->kept = call_keep(&c);
     m->again = true;
     kept_call_free(k);
@@ -127,7 +127,7 @@ static void take_named(struct multi *m, uint32_t step, slice_t reply)
                             .offset = offset,
                             .delivery = reader_u64(&r)},
                    asked;
-    slice_t given = m->sum == 0 ? m->kept->argv[ARG_RECEIPT] : SLICE_NONE;
+    slice_t given = m->sum == 0 ? m->kept->call.argv[ARG_RECEIPT] : SLICE_NONE;
     bool other = given.len > 0 && get_receipt(given, &asked) &&
                  (asked.generation != found.generation || asked.delivery != found.delivery);
     if (!r.ok || offset != m->args[1] || other) {

@@ -173,17 +173,22 @@ void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group)
     buf_fini(&parts);
 }
 
-/* A group that cannot be told now is told by group 0's leader. */
-static void done_open(struct node *n, struct request *r, struct answer a)
+struct opening {
+    struct gather g;
+    struct topic_ref *topic; /* held */
+};
+
+static void groups_opened(struct node *n, struct gather *g, struct buf *reply)
 {
-    struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
-    (void)a;
-    if (--t->opening == 0) {
-        t->state = t->state == TOPIC_ASKED ? TOPIC_KNOWN : t->state;
-        kept_calls_run(n, &t->put_off);
-    }
+    struct topic_ref *t = ((struct opening *)g)->topic;
+    (void)reply;
+    t->state = t->state == TOPIC_ASKED ? TOPIC_KNOWN : t->state;
+    parked_calls_run(n, &t->put_off);
     topic_let_go(queue_doors(n), t);
 }
+
+/* A group that cannot be told now is told by group 0's leader. */
+static const struct gather_kind OPENING = {.size = sizeof(struct opening), .take = gather_ignore, .refused = gather_ignore, .end = groups_opened};
 
 /* A topic that was made for these calls: they wait until its groups know it, else those that are there already would be overtaken
  * by later ones (a pipeline's order). */
@@ -191,23 +196,21 @@ static void open_groups(struct node *n, struct topic_ref *t)
 {
     uint64_t groups[LIMIT_PARTITIONS / 64] = {0};
     t->state = TOPIC_ASKED;
-    t->opening = 1;
+    struct opening *o = gather_new(n, &OPENING, NULL);
+    o->topic = t;
+    topic_hold(t);
     for (uint32_t p = 0; p < t->config.partitions; p++) {
         groups[t->groups[p] / 64] |= 1ull << (t->groups[p] % 64);
     }
     for (uint32_t g = 0; g < n->opt.groups; g++) {
         if (groups[g / 64] >> (g % 64) & 1) {
-            struct request *r = queue_request(n, g, QUEUE_OP_OPEN, done_open);
-            r->arg = (uintptr_t)t;
+            struct request *r = queue_request(n, g, QUEUE_OP_OPEN, gather_done);
+            gather_await(&o->g, r, g);
             topic_put_open(&r->payload, t, g);
-            topic_hold(t);
-            t->opening++;
             request_submit(n, r);
         }
     }
-    if (--t->opening == 0) {
-        t->state = TOPIC_KNOWN;
-    }
+    gather_go(n, &o->g);
 }
 
 static void take_asked_row(struct node *n, struct topic_ref *t, const struct request *r, struct answer a)
@@ -251,8 +254,8 @@ static void create(struct node *n, struct topic_ref *t, bool stream)
 static void put_off_all(struct node *n, struct topic_ref *t)
 {
     while (!list_empty(&t->put_off)) {
-        struct kept_call *k = CONTAINER_OF(t->put_off.next, struct kept_call, link);
-        list_remove(&k->link);
+        struct kept_call *k = CONTAINER_OF(t->put_off.next, struct kept_call, call.link);
+        list_remove(&k->call.link);
         kept_call_defer(n, k);
     }
 }
@@ -265,7 +268,7 @@ static void name_known(struct node *n, struct request *r, struct answer a)
     enum named is = a.kind == ANSWER_RESULT ? (enum named)reader_u8(&rd) : NAMED_NONE;
     bool makes = r->arg2 != 0;
     if (t->state != TOPIC_ASKED) { /* it was learned meanwhile */
-        kept_calls_run(n, &t->put_off);
+        parked_calls_run(n, &t->put_off);
     } else if (makes && a.kind == ANSWER_RESULT && is != NAMED_STRING) {
         create(n, t, true);
     } else if (is == NAMED_STREAM) {
@@ -281,7 +284,7 @@ static void name_known(struct node *n, struct request *r, struct answer a)
         } else {
             topic_code_error(&t->error, TOPIC_UNKNOWN, topic_name(t));
         }
-        kept_calls_run(n, &t->put_off);
+        parked_calls_run(n, &t->put_off);
     }
     topic_let_go(queue_doors(n), t);
 }
@@ -316,7 +319,7 @@ static void done_row(struct node *n, struct request *r, struct answer a)
         take_asked_row(n, t, r, a);
     }
     if (t->state != TOPIC_ASKED) {
-        kept_calls_run(n, &t->put_off);
+        parked_calls_run(n, &t->put_off);
     }
     topic_let_go(queue_doors(n), t);
 }
@@ -354,9 +357,9 @@ static void done_fresh(struct node *n, struct request *r, struct answer a)
     struct kept_call *k = (struct kept_call *)(uintptr_t)r->arg2;
     if (a.kind == ANSWER_RESULT) {
         topic_take_row(n, t, a.bytes);
-        kept_call_run(n, k);
+        parked_call_run(n, &k->call);
     } else {
-        kept_call_reply(n, k, a.bytes);
+        parked_call_reply(n, &k->call, a.bytes);
     }
     topic_let_go(queue_doors(n), t);
 }
@@ -477,7 +480,7 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
     if (t->state == TOPIC_KNOWN && want == WANT_FRESH && c->kept == NULL) {
         struct request *r = topic_row_request(c->n, t, done_fresh);
         struct kept_call *k = call_keep(c);
-        list_push_back(&queue_doors(c->n)->put_off_fresh, &k->link);
+        list_push_back(&queue_doors(c->n)->put_off_fresh, &k->call.link);
         r->arg2 = (uintptr_t)k;
         c->later = true;
         request_submit(c->n, r);
@@ -564,13 +567,13 @@ void queue_topics_fini(struct queue_doors *d)
     while ((m = map_first(&d->topics)) != NULL) {
         struct topic_ref *t = CONTAINER_OF(m, struct topic_ref, by_name);
         map_remove(&d->topics, m);
-        kept_calls_free(&t->put_off);
+        parked_calls_free(&t->put_off);
         free(t->groups);
         buf_fini(&t->error);
         free(t);
     }
-    kept_calls_free(&d->put_off);
-    kept_calls_free(&d->put_off_fresh);
+    parked_calls_free(&d->put_off);
+    parked_calls_free(&d->put_off_fresh);
     for (uint32_t i = 0; i < d->n_rings; i++) {
         ring_fini(&d->rings[i]);
     }
