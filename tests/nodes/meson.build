@@ -19,6 +19,7 @@ foreach t : [
   'members',
   'overload',
   'pace',
+  'parked_call',
   'readers',
   'retire',
   'script_work',
