@@ -23,7 +23,7 @@ service_files += files('base_node/divergence.c', 'base_node/costly.c', 'cache_no
 node_files = service_files + files('access/access_service.c', 'access/accounts.c', 'access/catalogue.c', 'access/change.c', 'access/errand.c', 'access/machine.c', 'access/password.c',
         'access/freshness.c', 'doors/admission.c',
         'access/rights.c', 'access/table.c', 'access/user.c', 'doors/acl_log.c', 'doors/cmd_acl.c', 'doors/login.c',
-        'disk_job.c', 'effects.c', 'work.c', 'life.c', 'node.c', 'service.c', 'services.c', 'base_node/admin.c', 'base_node/answers.c', 'base_node/apply.c', 'base_node/backup.c', 'base_node/carry.c', 'base_node/created.c', 'base_node/disk_space.c',
+        'disk_job.c', 'effects.c', 'work.c', 'life.c', 'node.c', 'service.c', 'service_calls.c', 'services.c', 'base_node/admin.c', 'base_node/answers.c', 'base_node/apply.c', 'base_node/backup.c', 'base_node/carry.c', 'base_node/created.c', 'base_node/disk_space.c',
         'base_node/factor.c', 'base_node/founding.c', 'base_node/groups.c', 'base_node/held_entries.c', 'base_node/hello.c', 'base_node/inspect.c', 'base_node/known.c', 'base_node/links.c',
         'base_node/links_out.c', 'base_node/members.c', 'base_node/node_types.c', 'base_node/old_copy.c', 'base_node/own_entry.c', 'base_node/pace.c', 'base_node/peers.c', 'base_node/placement.c', 'base_node/reads.c', 'base_node/rejoin.c',
         'base_node/group_clock.c', 'base_node/wall_clock.c',

@@ -16,6 +16,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "storage/store.h"
 #include "utils/mutant.h"
@@ -146,11 +147,7 @@ static bool hand_over(struct node *n, struct node_group *g)
 static bool services_busy(struct node *n)
 {
     uint64_t since_ms = n->now_ms - (n->stop_at_ms - SHUTDOWN_MS_MAX);
-    bool busy = false;
-    services_each(s) {
-        busy |= since_ms < SHUTDOWN_MS_MAX / 2 && (*s)->busy != NULL && (*s)->busy(n, since_ms);
-    }
-    return busy;
+    return since_ms < SHUTDOWN_MS_MAX / 2 && services_delay_shutdown(n, since_ms);
 }
 
 /* Hands over what this node leads; stops once nothing is left, nobody is left to take it, or the time for it is over. */
@@ -237,7 +234,7 @@ static void node_timers(struct node *n)
                 space_duty(n, g);
             }
         }
-        services_call(duty, n);
+        services_node_cron(n);
         divergence_duty(n);
         views_duty(n);
         doors_watchers(n);
@@ -316,12 +313,12 @@ static void node_turn_end(struct node *n)
     old_copy_turn(n);
     founding_duty(n);
     doors_turn(n);
-    services_call(turn, n);
+    services_turn(n);
     for (uint32_t i = 0; i < n->n_dirty; i++) {
         struct node_group *g = &n->groups[n->dirty[i]];
         group_deliver(n, g);
     }
-    services_call(turn, n);
+    services_turn(n);
     bool hold = node_holds(n);
     if (!hold) {
         node_turn_groups(n);
@@ -337,7 +334,7 @@ static void node_turn_end(struct node *n)
         buf_clear(&n->log_buf);
     }
     known_turn(n);
-    services_call(flush, n);
+    services_flush(n);
     links_flush(n);
     doors_flush(n);
     doors_resume_throttled(n);
@@ -442,7 +439,7 @@ static void node_dispatch(struct node *n, struct event *ev)
         }
         break;
     case EV_BACKLOG_WRITTEN:
-    case EV_BACKLOG_LOADED: services_call(on_disk, n, g, ev); break;
+    case EV_BACKLOG_LOADED: services_file_io_done(n, g, ev); break;
     case EV_DROPPED: retire_dropped(g); break;
     case EV_KNOWN_WRITTEN: known_written(n, ev->index, ev->ok); break;
     case EV_SHUTDOWN: node_shutdown(n); break;
@@ -460,7 +457,7 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
     n->read_ms = read_ms > n->read_ms ? read_ms : n->read_ms;
     n->wall_ms = ev->wall_ms;
     n->fx = fx;
-    services_call(clock, n);
+    services_update_clock(n);
     if (!n->begun) {
         for (uint32_t i = 0; i < n->early.count; i++) {
             effects_take(fx, &n->early.items[i]);
@@ -472,7 +469,7 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
         consensus_wall(n->groups[0].consensus, n->wall_ms);
     }
     for (uint32_t i = 0; woke && i < n->opt.groups; i++) {
-        services_call(woke, n, &n->groups[i]);
+        services_process_resumed(n, &n->groups[i]);
     }
     node_dispatch(n, ev);
     if (n->opt.sim_checks) {
@@ -517,7 +514,7 @@ void node_check(const struct node *n)
         const struct node_group *g = &n->groups[i];
         if (g->hosted && g->consensus != NULL) {
             consensus_check(g->consensus);
-            services_call(check, n, g);
+            services_check_invariants(n, g);
         }
     }
 }

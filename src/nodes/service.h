@@ -1,13 +1,14 @@
-/* What a service owes the node: locks, the queue and the cache are known here by these tables alone (services.c lists
- * them).
+/* The interface between the node and its services: locks, the queue, the cache, access control and transactions.
  *
- * A service has a part in each group's replica, and one beside the groups:
- *   - its machine is the replicated state of one group: entries in, results out, the same on every replica;
- *   - group_bytes of memory per group and node_bytes per node hold what it keeps beside that: zeroed at the start, its
- * own to fill. A service calls the node's functions as it likes; the node calls what is in the table. NULL means:
- * nothing to do, or the answer that its line names.
+ * A service consists of a replicated state machine in each group (struct machine), private memory for each node and
+ * each group, and the hooks of struct service, through which the node drives it. services.h lists the services. A
+ * service may call any function of the node.
  *
- * Log time is that of the group's entries (groups.h); everything else is on this node's clock. */
+ * A hook belongs here only if several services implement the same concept. The node reaches the needs of one particular
+ * service through the plain functions of service_calls.h.
+ *
+ * "Log time" is the time recorded in a group's entries (base_node/groups.h). All other times are on this node's clock.
+ */
 #ifndef SYN_NODES_SERVICE_H
 #define SYN_NODES_SERVICE_H
 
@@ -146,7 +147,7 @@ struct transacts {
         struct node *n, struct node_group *g,
         const struct applied *e); /* instead of apply: nothing is done; NULL: nobody has prepared anything */
     bool (*introduce)(struct node *n, struct request *r,
-                      slice_t all); /* as that of struct service; NULL: it never says STANDS_UNKNOWN */
+                      slice_t all); /* as services_register_session; NULL: it never says STANDS_UNKNOWN */
     void (*heard)(struct node *n, struct conn *c, slice_t all,
                   uint64_t index); /* at the node that asked: its client has the answers, of that entry; NULL: it does
                                       not matter */
@@ -155,7 +156,7 @@ struct transacts {
     void (*refused)(
         struct node *n,
         slice_t all); /* at the node that asked: what it takes for known may be old; NULL: it keeps nothing */
-    struct answer_form (*form)(bool query, slice_t asked); /* of each answer, as that of struct service; NULL: one RESP
+    struct answer_form (*form)(bool query, slice_t asked); /* of each answer, as service.form; NULL: one RESP
                                                               value, whatever its requests alone get */
     const struct callable *callables;                      /* NULL: none */
 };
@@ -203,121 +204,157 @@ struct keys {
 enum query_result { QUERY_DONE, QUERY_LATER /* the service answers it (reads_answer) */, QUERY_UNKNOWN };
 enum space_need { SPACE_TAKES, SPACE_GIVES, SPACE_NONE /* goes into no log */ };
 
+/* Unless its comment says otherwise, a hook may be NULL, which means that the service has nothing to do. Hooks that
+ * concern the node or a group are called for every service, in the order of SERVICES. Hooks that concern an entry or a
+ * request are called for the service that its first byte names. Under PBFT every replica takes proposals, so "the
+ * leader" below means every replica. */
 struct service {
     const char *name;
-    const char *node_type; /* the word of NODE_TYPE for nodes that serve it; NULL: all nodes do */
-    uint8_t id;            /* of its machine, and of what it keeps */
-    uint8_t more_ids[4];   /* further first bytes that are its own; 0: no more */
+    const char *node_type; /* The NODE_TYPE of the nodes that serve it; NULL: all nodes do. */
+    uint8_t id;            /* Its first byte, and its index in machine[] and kept[]. */
+    uint8_t more_ids[4];   /* Further first bytes that it owns, padded with 0. */
     const struct machine *machine;
-    const struct counter *counter;
-    const struct transacts *transacts; /* NULL: none of its commands may be part of a transaction */
-    const struct keys *keys;           /* NULL: it has none */
-    const struct view *view;           /* what a console shows of it (base_node/views.h) */
+    const struct counter *counter;     /* Its commands and routes; NULL: it has none. */
+    const struct transacts *transacts; /* NULL: its commands cannot be part of a transaction. */
+    const struct keys *keys;           /* NULL: it has no keys of a type of its own. */
+    const struct view *view;           /* What the console shows of it (base_node/views.h). */
+
+    /* The sizes of the service's private memory, kept[id] of the node and of each group. The node allocates and zeroes
+     * it, also for groups that have no replica here. */
     size_t node_bytes, group_bytes;
 
-    /* The node's life. */
+    /* True if the result of a write may begin with '-' without being an error. */
+    bool any_first_byte;
+
+    /* True if other nodes cache the service's state, so that output which reveals a write must wait until the write is
+     * settled (base_node/settled.h). */
+    bool cached_remotely;
+
+    /* --- The node. These hooks run on every node and must not change replicated state. */
+
+    /* Initializes the service's private memory. Called once, before the node's first event. The replicas that were
+     * found on disk have already been opened. */
     void (*open)(struct node *n);
+
+    /* Frees what the private memory refers to. Called once, after all connections and replicas have been closed. */
     void (*close)(struct node *n);
-    void (*clock)(struct node *n); /* before each event: the time is another one */
-    void (*turn)(struct node *n);  /* a turn ends: twice, before and after entries are applied */
-    void (*flush)(struct node *n); /* last, before frames and answers leave */
+
+    /* Handles the service's timers that are due. Called at the end of a turn in which any deadline of the node has
+     * passed, so possibly before deadline_ms. */
     void (*timers)(struct node *n);
-    uint64_t (*deadline_ms)(const struct node *n); /* when timers is to be called next; UINT64_MAX: never */
-    void (*duty)(struct node *n);                  /* several times a second */
-    void (*check)(const struct node *n,
-                  const struct node_group *g);       /* after each event of a checked run: asserts its invariants */
-    bool (*busy)(struct node *n, uint64_t since_ms); /* a shutdown began so long ago: something is left to do before
-                                                        leaderships are handed over */
-    bool (*on_peer)(struct node *n, struct node_peer *p,
-                    const struct peer_msg *m);          /* false: that message is another's */
-    void (*peer_lost)(struct node *n, node_id_t peer);  /* its link */
-    void (*peer_ended)(struct node *n, node_id_t peer); /* its process: the next one counts its requests anew */
-    void (*origin_ended)(struct node *n,
-                         uint64_t origin); /* the same, told by the origin of its requests, perhaps a while later */
 
-    void (*watched)(struct node *n, bool yes); /* from now on it tells its events (base_node/trace.h), or no more */
+    /* Returns the time by which timers must be called, or UINT64_MAX if no timer is set. Called at the end of every
+     * turn. NULL means UINT64_MAX. */
+    uint64_t (*deadline_ms)(const struct node *n);
 
-    /* A group's replica here. */
-    void (*host)(struct node *n, struct node_group *g);   /* it begins, with an empty machine */
-    void (*unhost)(struct node *n, struct node_group *g); /* it ends; the machine is freed afterwards */
-    void (*ended)(struct node *n,
-                  struct node_group *g); /* it has ended: what clients waited for comes from elsewhere */
-    void (*replace)(struct node *n,
-                    struct node_group *g); /* a received snapshot takes the place of the machine that g still has */
-    void (*leader_changed)(struct node *n, struct node_group *g); /* also to or from this node */
-    void (*leader_told)(struct node *n,
-                        struct node_group *g);             /* others say who leads a group that has no replica here */
-    void (*lead)(struct node *n, struct node_group *g);    /* this node leads, and may answer */
-    void (*woke)(struct node *n, struct node_group *g);    /* this process stood still for seconds */
-    void (*duty_of)(struct node *n, struct node_group *g); /* several times a second */
-    /* Where replicas may lie, before apply: may that node ask for this, with this content? Looks at e and the
-     * replicated state alone. False: it changes nothing. NULL: never. */
+    /* --- A group's replica. These hooks run on every node that has one, and must not change replicated state. */
+
+    /* Initializes the private memory for a replica. Called right after the service's empty machine has been created,
+     * which may be before `open`. */
+    void (*host)(struct node *n, struct node_group *g);
+
+    /* Frees what the service holds for a replica. Called when the replica is removed or the node is freed, just before
+     * the machine is freed. The private memory remains, and a later replica of the group reuses it. */
+    void (*unhost)(struct node *n, struct node_group *g);
+
+    /* Drops whatever depended on the previous leader. Called when this node gains or loses the leadership, when it
+     * learns of another leader under Raft, and before its replica is removed. */
+    void (*leader_changed)(struct node *n, struct node_group *g);
+
+    /* Does periodic work, and may propose entries. Called about ten times a second, on leaders and followers. */
+    void (*duty_of)(struct node *n, struct node_group *g);
+
+    /* Takes what the machine has counted since the previous call, and adds it to this node's metrics if `ours` is true.
+     * `ours` says that this node was the leader for those entries; the sum over all nodes thus counts each event once.
+     * Called whenever that changes, and before a machine whose counts are ours is freed or replaced. */
+    void (*count)(struct node *n, struct node_group *g, bool ours);
+
+    /* --- Committed entries. These hooks run on every replica. */
+
+    /* Under PBFT, returns true if the node e->asker may request this operation. Called before `apply`; it must depend
+     * only on `e` and the replicated state. An entry that is refused is counted and skipped. NULL refuses every entry.
+     */
     bool (*may_ask)(const struct node_group *g, const struct applied *e);
-    void (*apply)(struct node *n, struct node_group *g, const struct applied *e);
-    /* Returns true if applying op now may take long. The service reports the work done (base_node/costly.h). */
-    bool (*is_costly)(const struct node_group *g, slice_t op);
-    /* In the replicated state: this fencing token is not that of a holder any more, since a newer one was given. */
-    bool (*fenced)(const struct node_group *g, slice_t resource, uint64_t token, uint64_t *newest);
-    /* In the replicated state a string has this name: no other key is made of it. */
-    bool (*has_string)(const struct node_group *g, slice_t name);
-    /* In its replica of the group another service has a key of this name since this entry, or has none any more. */
-    void (*key_changed)(struct node *n, struct node_group *g, slice_t key, uint64_t index);
-    void (*applied)(struct node *n, struct node_group *g,
-                    uint64_t index); /* after each entry, when somebody observes the node */
-    void (*count)(struct node *n, struct node_group *g,
-                  bool ours); /* what its machine counted since the last call; ours: this node led then, and counts it
-                                 for the cluster */
-    /* For a service whose state is cached on other nodes (base_node/settled.h). On the leader, returns the index up to
-     * which every replaced copy is gone, or 0 if that is not known yet. */
-    uint64_t (*settled)(const struct node_group *g);
-    /* Returns the newest entry that the answer to this query may reveal. NULL: the answer waits for the barrier. */
-    uint64_t (*reveals)(const struct node_group *g, slice_t query);
-    void (*deliver)(struct node *n, struct node_group *g); /* answers what was applied since */
-    void (*forget)(struct node *n);                        /* or nobody is to be answered: a start replays its log */
-    void (*propose_due)(struct node *n, struct node_group *g); /* leader, at a turn's end */
-    uint64_t (*next_due_ms)(
-        const struct node_group *g); /* log time when propose_due has something to say; UINT64_MAX: never */
-    /* Returns how long the group may go without an entry, judged by the replicated state alone. A new leader counts up
-     * to this much of an outage as log time. 0: log time is recorded every second, and no outage counts. UINT64_MAX or
-     * NULL: no deadline runs on log time. */
-    uint64_t (*idle_limit_ms)(const struct node_group *g);
-    /* Under PBFT: the next operation is the first of a new view. Called on every replica; may change the replicated
-     * state. */
-    void (*view_changed)(struct node_group *g);
-    uint64_t (*wake_ms)(const struct node *n, const struct node_group *g); /* leader: when it is to be called next */
-    uint64_t (*held_bytes)(const struct node_group *g);                    /* in memory, until the disk has them */
-    void (*on_disk)(struct node *n, struct node_group *g, const struct event *ev); /* EV_BACKLOG_*: files of its own */
-    void (*waste)(const struct node_group *g, uint64_t *gone,
-                  uint64_t *pinned); /* bytes of files that can go, now or with the next snapshot */
-    void (*keep_files)(struct node *n, struct node_group *g); /* says which are still needed (EF_BACKLOG_KEEP) */
-    /* The group goes on as another cluster's (base_node/renew.h). Its state may be of another moment than group 0's,
-     * which was renewed before. */
-    void (*renew)(struct node *n, struct node_group *g, struct renewal *r);
-    void (*inspect)(const struct node *n,
-                    struct inspection *out); /* rows of what its machines have (base_node/inspect.h) */
 
-    /* Requests. */
-    enum space_need (*space)(slice_t payload); /* NULL: SPACE_TAKES */
-    bool (*take)(struct node *n, struct node_group *g, const struct asked *a,
-                 enum forward_status *st); /* true: it does not go into the log now */
+    /* Applies an operation to the machine, in log order. The change must depend only on `e` and the replicated state.
+     * The service either sends the result at once or buffers it for deliver. Must not be NULL. */
+    void (*apply)(struct node *n, struct node_group *g, const struct applied *e);
+
+    /* Sends the results and events that the service has buffered, and empties the buffer. Called after each run of
+     * applied entries, even an empty one, and before another group applies any. */
+    void (*deliver)(struct node *n, struct node_group *g);
+
+    /* Empties the buffer without sending anything. Called instead of deliver when no client is waiting: after each
+     * entry that is replayed at start-up or applied by `renew`. */
+    void (*forget)(struct node *n);
+
+    /* --- Leadership and deadlines. These hooks change replicated state only by proposing entries. */
+
+    /* Starts the service's work as leader. Called once after leader_changed, when this node has applied all committed
+     * entries and may answer requests. */
+    void (*lead)(struct node *n, struct node_group *g);
+
+    /* Proposes the entries that are due, such as expiries. Called on the leader after it has applied entries, in each
+     * turn in which the group is active. The leader may not be ready yet. */
+    void (*propose_due)(struct node *n, struct node_group *g);
+
+    /* Returns the log time of the next deadline for propose_due, or UINT64_MAX if there is none. The leader uses it to
+     * decide whether the group may go quiet. NULL means UINT64_MAX. */
+    uint64_t (*next_due_ms)(const struct node_group *g);
+
+    /* Returns the time on this node's clock at which the group needs its next turn, or UINT64_MAX for never. Unlike
+     * next_due_ms, it includes retry delays and the timeouts of waiting requests. Called on a ready leader. NULL means
+     * UINT64_MAX. */
+    uint64_t (*wake_ms)(const struct node *n, const struct node_group *g);
+
+    /* Returns how long the group may go without an entry. A new leader counts up to this much of an outage as log time.
+     * With 0, log time is recorded every second and no outage counts. UINT64_MAX or a NULL hook means that no deadline
+     * runs on log time. Called on the leader; under PBFT it is also called while entries are applied, so it must depend
+     * only on the replicated state. */
+    uint64_t (*idle_limit_ms)(const struct node_group *g);
+
+    /* --- Requests. A payload begins with the service's first byte. These hooks must not change replicated state. */
+
+    /* Returns how a write affects disk space, which decides whether a nearly full disk accepts it. Called on the leader
+     * before take. NULL means SPACE_TAKES. */
+    enum space_need (*space)(slice_t payload);
+
+    /* Lets the service refuse or park a write. Called on the leader before the write is proposed, and for the service's
+     * part of a transaction. Returns true, and sets *st to the status for the requesting node, if the write must not go
+     * into the log now. NULL lets every write through. */
+    bool (*take)(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st);
+
+    /* Notes that a write, or a transaction with this part, has been proposed; it may still fail to commit. Called on
+     * the leader, which may propose further entries after it. */
     void (*proposed)(struct node *n, struct node_group *g, const struct asked *a);
+
+    /* Executes the read rd->query. Called on the node that serves it, once its replica is recent enough. Returns
+     * QUERY_DONE with the result in `reply`, QUERY_LATER if the service answers by itself, or QUERY_UNKNOWN if it
+     * cannot decode the query. *kind is ANSWER_RESULT unless the service changes it. NULL means QUERY_UNKNOWN. */
     enum query_result (*query)(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum answer_kind *kind);
-    struct answer_form (*form)(bool query, slice_t asked); /* of an answer from another node; NULL: one RESP value */
-    bool any_first_byte;                                   /* results of its writes may begin with '-' */
-    bool (*settles)(slice_t payload); /* NOT_READY means: soon, when others have given up what they hold */
-    bool (*introduce)(struct node *n, struct request *r); /* the group does not know something that r names: tells it,
-                                                             and sends r again. False: r names nothing */
-    void (*given_up)(struct node *n,
-                     const struct request *r);            /* its time is over, though it may still wait at the leader */
-    void (*abandoned)(struct node *n, struct request *r); /* its client is gone */
+
+    /* Returns the form that the reply to `payload`, a read if `query` is true, must have. Called on the requesting node
+     * to validate a reply from another node. NULL means one RESP value. */
+    struct answer_form (*form)(bool query, slice_t payload);
+
+    /* --- Offline tools. These hooks run on a node that has loaded a data directory and handles no events. */
+
+    /* Prepares the group's state to seed a new cluster, by applying operations of the service's own
+     * (base_node/renew.h). Called once for each group, group 0 first. The groups may have been saved at different
+     * moments, and the service must make them consistent. */
+    void (*renew)(struct node *n, struct node_group *g, struct renewal *r);
+
+    /* Adds rows that describe the service's machines to the output of `synaxis inspect` (base_node/inspect.h). Called
+     * once, and changes nothing else. */
+    void (*inspect)(const struct node *n, struct inspection *out);
 };
 
-/* NULL at the end. */
+/* The services of this program, terminated by NULL. */
 extern const struct service *const SERVICES[];
 
 #define services_each(s) for (const struct service *const *s = SERVICES; *s != NULL; s++)
-/* Calls it in every service that has it. */
+/* Calls a hook of every service that implements it. */
 #define services_call(hook, ...)                                                                                       \
     do {                                                                                                               \
         services_each (s_) {                                                                                           \
@@ -326,10 +363,8 @@ extern const struct service *const SERVICES[];
             }                                                                                                          \
         }                                                                                                              \
     } while (0)
-/* Whose first byte is id; NULL: nobody's. */
+
+/* Returns the service that owns the first byte `id`, or NULL if none does. */
 const struct service *service_by_id(uint8_t id);
-/* Any service's `fenced`, in its order in services.c. */
-bool services_have_string(const struct node_group *g, slice_t name);
-bool services_fenced(const struct node_group *g, slice_t resource, uint64_t token, uint64_t *newest);
 
 #endif

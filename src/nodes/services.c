@@ -1,13 +1,4 @@
-/* The services of a node, a line each. A snapshot has their machines in this order. */
-#include "nodes/service.h"
+/* Defines SERVICES and nothing else, so that a test program can link its own list instead (tests/toy, tests/liar). */
+#include "nodes/services.h"
 
-extern const struct service LOCK_SERVICE, QUEUE_SERVICE, CACHE_SERVICE, ACCESS_SERVICE, TRANSACTION_SERVICE;
-
-const struct service *const SERVICES[] = {
-    &LOCK_SERVICE,
-    &QUEUE_SERVICE,
-    &CACHE_SERVICE,
-    &ACCESS_SERVICE,
-    &TRANSACTION_SERVICE, /* behind those that take part: their answers may still wait */
-    NULL,
-};
+const struct service *const SERVICES[] = {BUILTIN_SERVICES(SERVICE_ADDRESS) NULL};

@@ -3,13 +3,11 @@
  * The commands that the variable LIAR_COMMANDS names, separated by spaces, are answered with a lie and not executed. */
 #include "communication/resp.h"
 #include "nodes/doors/counter.h"
-#include "nodes/service.h"
+#include "nodes/services.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-extern const struct service LOCK_SERVICE, QUEUE_SERVICE, CACHE_SERVICE, ACCESS_SERVICE, TRANSACTION_SERVICE;
 
 enum { TABLES_MAX = 32, ROWS_MAX = 256 };
 
@@ -22,11 +20,11 @@ struct lying_service {
     struct command rows[ROWS_MAX];
 };
 
-static struct lying_service locks, cache;
+#define DEFINE_COPY(original) static struct lying_service copy_of_##original;
+BUILTIN_SERVICES(DEFINE_COPY)
 
-const struct service *const SERVICES[] = {
-    &locks.service, &QUEUE_SERVICE, &cache.service, &ACCESS_SERVICE, &TRANSACTION_SERVICE, NULL,
-};
+#define COPY_ADDRESS(original) &copy_of_##original.service,
+const struct service *const SERVICES[] = {BUILTIN_SERVICES(COPY_ADDRESS) NULL};
 
 /* Grants any lock. The token is that of a META "token=N", so that a test can have another holder's token reported. */
 static void invent_grant(struct call *c)
@@ -83,6 +81,9 @@ static command_fn handler_of(const struct command *command)
 static void copy_with_lies(struct lying_service *to, const struct service *from)
 {
     to->service = *from;
+    if (from->counter == NULL) {
+        return;
+    }
     to->counter = *from->counter;
     to->service.counter = &to->counter;
     to->counter.commands = to->list;
@@ -101,6 +102,6 @@ static void copy_with_lies(struct lying_service *to, const struct service *from)
 
 __attribute__((constructor)) static void learn_to_lie_to_clients(void)
 {
-    copy_with_lies(&locks, &LOCK_SERVICE);
-    copy_with_lies(&cache, &CACHE_SERVICE);
+#define FILL_COPY(original) copy_with_lies(&copy_of_##original, &(original));
+    BUILTIN_SERVICES(FILL_COPY)
 }

@@ -1,8 +1,6 @@
-/* src/nodes/services.c with one line more. */
-#include "nodes/service.h"
+/* Replaces src/nodes/services.c: the built-in services, and the toy. */
+#include "nodes/services.h"
 
-extern const struct service LOCK_SERVICE, QUEUE_SERVICE, CACHE_SERVICE, ACCESS_SERVICE, TOY_SERVICE;
+extern const struct service TOY_SERVICE;
 
-const struct service *const SERVICES[] = {
-    &LOCK_SERVICE, &QUEUE_SERVICE, &CACHE_SERVICE, &ACCESS_SERVICE, &TOY_SERVICE, NULL,
-};
+const struct service *const SERVICES[] = {&TOY_SERVICE, BUILTIN_SERVICES(SERVICE_ADDRESS) NULL};

@@ -4,7 +4,8 @@
 Rules, by the word a finding carries:
   arrow     an include that points against main -> io -> nodes -> {consensus, storage} -> communication -> utils
   pure      a pure room includes a system header or calls a function that reads a clock, socket, file, environment or dice
-  service   a file that serves every service includes one's header, or names one; a service includes another's
+  service   a file that serves every service includes one's header, or names one; a service includes another's, except along
+            SERVICE_ARROWS; a header in SERVICE_ARROWS includes more of its service
   uv        uv.h outside src/io
   file      a source file of more than FILE_LINES_MAX lines
   function  a function of more than FUNCTION_LINES_MAX lines
@@ -49,8 +50,13 @@ STORE_TESTS = ('tests/storage/', 'tests/fuzz/')
 PROTOCOL = re.compile('src/consensus/[^/]+/')
 PURE = {'utils', 'communication', 'consensus', 'storage', 'nodes'}
 NODE_PARTS = ('lock_manager', 'queue_node', 'cache_node')
-# These know services by their table (src/nodes/service.h) alone.
-KNOWS_NO_SERVICE = re.compile(r'src/nodes/(base_node/.*|doors/.*|state_machine/.*|node\.c|service\.[ch])$')
+# The public headers of services, each with the other services that may include it. Their PARTS_OF_THEIR_OWN still may not.
+SERVICE_ARROWS = {
+    'src/nodes/lock_manager/fencing.h': {'queue_node'},
+    'src/nodes/cache_node/string_keys.h': {'queue_node'},
+}
+# These reach services only through src/nodes/service.h and service_calls.h.
+KNOWS_NO_SERVICE = re.compile(r'src/nodes/(base_node/.*|doors/.*|state_machine/.*|node\.c|service\.[ch]|service_calls\.h)$')
 SERVICE_NAME = re.compile(r'\b(?:\w+_)?(lock_manager|locks?|queues?|topics?|claims?|caches?|cacher|mesi)(?:_\w+)?\b', re.I)
 PARTS_OF_THEIR_OWN = ('machine', 'log', 'ops', 'coherence')  # of a service: what does not know the node
 
@@ -140,8 +146,11 @@ def check_arrow(name, target, path, found, line):
     if other not in ARROWS.get(room, ()) and room not in OPEN_HEADERS.get(below, ()):
         found(line, 'arrow', f'{room} must not include {other} ({target})')
     mine, theirs = part_of(name), part_of(path)
-    if mine and theirs and mine != theirs:
-        found(line, 'service', f'nodes/{mine} knows nodes/{theirs} by its table (nodes/service.h) alone ({target})')
+    allowed = mine in SERVICE_ARROWS.get(path, ()) and not stands_alone(name)
+    if mine and theirs and mine != theirs and not allowed:
+        found(line, 'service', f'nodes/{mine} may include only those headers of nodes/{theirs} that SERVICE_ARROWS opens to it ({target})')
+    if name in SERVICE_ARROWS and mine == theirs:
+        found(line, 'service', f'a public header must not expose another header of its service ({target})')
     if stands_alone(name) and other == 'consensus' and below != 'consensus/consensus.h':
         found(line, 'arrow', f'nodes/{mine} must not know a particular consensus ({target})')
 
@@ -158,7 +167,7 @@ def check_c(name, text, files, found):
     if KNOWS_NO_SERVICE.match(name):
         for number, line in enumerate(code.splitlines(), 1):
             for match in SERVICE_NAME.finditer(line):
-                found(number, 'service', f'{match.group(0)}: what a service does stands in its table')
+                found(number, 'service', f'{match.group(0)}: reach a service through service.h or service_calls.h')
     for number, line in enumerate(text.splitlines(), 1):
         match = re.match(r'\s*#\s*include\s*([<"])([^>"]+)[>"]', line)
         if not match:
@@ -166,7 +175,7 @@ def check_c(name, text, files, found):
         target = match.group(2)
         path = resolve_include(name, target, files) if match.group(1) == '"' else None
         if path and part_of(path) and KNOWS_NO_SERVICE.match(name):
-            found(number, 'service', f'{target}: this file knows services by their table alone')
+            found(number, 'service', f'{target}: reach a service through service.h or service_calls.h')
         if path:
             check_arrow(name, target, path, found, number)
             check_store(name, target, path, found, number)

@@ -3,15 +3,17 @@
  *
  * Such a node asks for the table with the version that it has, and the answer comes when there is another one: a change
  * reaches all nodes at once, and nobody polls. */
-#include "nodes/access/errand.h"
+#include "nodes/access/access_service.h"
 
 #include "communication/resp.h"
+#include "nodes/access/errand.h"
 #include "nodes/base_node/asker.h"
 #include "nodes/base_node/peers.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/services.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 
@@ -184,7 +186,7 @@ static void leader_changed(struct node *n, struct node_group *g)
     h->n_waiting = g->id == 0 && !group_leads(g) ? 0 : h->n_waiting;
 }
 
-static void peer_gone(struct node *n, node_id_t peer)
+void access_forget_peer(struct node *n, node_id_t peer)
 {
     struct access_here *h = access_here(n);
     for (uint32_t i = 0; i < h->n_waiting; i++) {
@@ -245,7 +247,7 @@ static void fill(struct node *n)
 
 /* --- node */
 
-static void duty(struct node *n)
+void access_cron(struct node *n)
 {
     const struct node_group *g = &n->groups[0];
     struct access_here *h = access_here(n);
@@ -262,7 +264,7 @@ static void duty(struct node *n)
     }
 }
 
-static void turn(struct node *n)
+void access_turn(struct node *n)
 {
     struct access_here *h = access_here(n);
     uint64_t before = h->version;
@@ -282,7 +284,6 @@ static void closed(struct node *n)
     accounts_close(n);
 }
 
-extern const struct service ACCESS_SERVICE;
 const struct service ACCESS_SERVICE = {
     .name = "access",
     .id = SERVICE_ACCESS,
@@ -290,10 +291,6 @@ const struct service ACCESS_SERVICE = {
     .node_bytes = sizeof(struct access_here),
     .open = accounts_open,
     .close = closed,
-    .turn = turn,
-    .duty = duty,
-    .peer_lost = peer_gone,
-    .peer_ended = peer_gone,
     .leader_changed = leader_changed,
     .may_ask = may_ask,
     .apply = apply,

@@ -9,6 +9,7 @@
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 /* Takes the rules off an entry's payload; what is left looks the same whatever they are. */
 static uint32_t entry_rules(struct entry *e)
@@ -109,10 +110,8 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
     if (n->observer.applied != NULL) {
         n->observer.applied(n->observer.arg, g->id, e->index, e->term, e->payload, group_digest(g));
     }
-    services_each (s) {
-        if ((*s)->applied != NULL && n->observer.put_out != NULL) {
-            (*s)->applied(n, g, e->index);
-        }
+    if (n->observer.put_out != NULL) {
+        services_report_events(n, g, e->index);
     }
 }
 
@@ -182,8 +181,7 @@ static bool next_entry_is_costly(const struct node_group *g)
     entry_asker(&e, &op);
     struct reader r = reader_of(e.payload);
     reader_u64(&r);
-    const struct service *s = service_by_id(reader_u8(&r));
-    return r.ok && s != NULL && s->is_costly != NULL && s->is_costly(g, slice_of(r.p, reader_left(&r)));
+    return r.ok && services_entry_is_costly(g, slice_of(r.p, reader_left(&r)));
 }
 
 static bool may_apply_next(struct node *n, struct node_group *g)

@@ -13,6 +13,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #define LOG_BEGINS (UINT64_C(1) << 50) /* what was in the log before the node began lies before it */
 
@@ -136,10 +137,10 @@ void space_duty(struct node *n, struct node_group *g)
     if (n->now_ms >= s->look_ms || n->disk.low) {
         uint64_t gone = 0, pinned = 0;
         s->look_ms = n->now_ms + LOOK_MS;
-        services_call(waste, g, &gone, &pinned);
+        services_reclaimable_bytes(g, &gone, &pinned);
         s->dead_bytes = pinned + shrunk(s, state_weight(g));
         if (gone >= (n->disk.low ? 1 : GONE_BYTES_MIN)) {
-            services_call(keep_files, n, g);
+            services_prune_files(n, g);
         }
     }
     if (space_wants_snapshot(n, g)) {

@@ -9,6 +9,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 enum {
     TICK_MS = 601,           /* An idle leader writes a tick at the first multiple of TICK_GRID_MS after this long, */
@@ -264,7 +265,7 @@ uint64_t group_clock_advance(struct node_group *g, const struct applied *e, uint
     c.batch_ms = entry_ms;
     if (e->term != c.term) {
         c.term = e->term;
-        services_call(view_changed, g);
+        services_view_changed(g);
     }
     group_clock_set(g, &c);
     return g->applied_time + step;

@@ -18,6 +18,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "utils/hash.h"
 
@@ -444,9 +445,7 @@ uint64_t group_next_due_ms(const struct node_group *g)
 void group_weigh(struct node *n, struct node_group *g)
 {
     uint64_t now = g->consensus != NULL ? consensus_log_bytes(g->consensus) : 0;
-    services_each(s) {
-        now += (*s)->held_bytes != NULL ? (*s)->held_bytes(g) : 0;
-    }
+    now += services_unwritten_bytes(g);
     n->held_bytes += now - g->held_bytes;
     g->held_bytes = now;
 }

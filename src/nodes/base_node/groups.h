@@ -134,7 +134,7 @@ void group_deliver(struct node *n, struct node_group *g);
  * The answer leaves once the group's barrier is settled (base_node/settled.h). */
 void group_send_result(struct node *n, struct node_group *g, struct request_id req, slice_t result);
 void group_send_answer(struct node *n, struct node_group *g, struct request_id req, struct answer a);
-/* The same: the group does not know something that the request names (service.introduce). */
+/* The same: the group does not know something that the request names (services_register_session). */
 void group_send_unknown(struct node *n, struct node_group *g, struct request_id req);
 /* Tells the node that asked that every replica has skipped entry e, so that it sends the request again. */
 void group_send_deferred(struct node *n, struct node_group *g, const struct applied *e, struct request_id req);

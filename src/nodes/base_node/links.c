@@ -18,6 +18,7 @@
 #include "nodes/base_node/take.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -171,19 +172,14 @@ static void peer_replace_link(struct node *n, struct node_peer *p, struct link *
     p->dial_at_ms = UINT64_MAX;
 }
 
-static void origin_ended(struct node *n, uint64_t origin)
-{
-    services_call(origin_ended, n, origin);
-}
-
 static void hello_accepted(struct node *n, struct link *l, const struct peer_hello *h)
 {
     struct node_peer *p = node_peer_of(n, h->node);
     uint64_t origin = node_origin(h->uuid, h->incarnation);
     if (p->origin != 0 && p->origin != origin) {
-        origin_ended(n, p->origin);
+        services_origin_gone(n, p->origin);
         reads_forget(n, h->node);
-        services_call(peer_ended, n, h->node);
+        services_peer_restarted(n, h->node);
     }
     p->origin = origin;
     p->blocks = p->uuid == h->uuid ? p->blocks : 0;
@@ -347,15 +343,6 @@ static bool says_rules(const struct peer_msg *m)
     return m->kind == PEER_FORWARD && m->u.forward.kind == FORWARD_ADMIN && op.len > 1 && op.ptr[1] >= ADMIN_SPEAKS; /* 3d04532 knows none of those */
 }
 
-static void on_service_message(struct node *n, struct node_peer *p, const struct peer_msg *m)
-{
-    bool taken = false;
-    services_each(s) {
-        taken = taken || ((*s)->on_peer != NULL && (*s)->on_peer(n, p, m));
-    }
-    syn_assert(taken);
-}
-
 static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
 {
     if (m->kind == PEER_HELLO) {
@@ -404,7 +391,7 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
     case PEER_SETTLED: settled_on_peer(n, p, &m->u.settled); break;
     case PEER_WATCH: views_on_watch(n, p, &m->u.watch); break;
     case PEER_VIEW: views_on_part(n, p, &m->u.view); break;
-    default: on_service_message(n, p, m); break;
+    default: services_on_peer_message(n, p, m); break;
     }
 }
 
@@ -474,7 +461,7 @@ void links_down(struct node *n, link_id_t id)
         buf_clear(&p->out);
         node_log(n, LOG_WARN, ABOUT_PEER(LINK_LOST, p->member.id), "lost the link with %s", node_name_of(n, p->member.id));
         route_peer_lost(n, p->member.id);
-        services_call(peer_lost, n, p->member.id);
+        services_peer_disconnected(n, p->member.id);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             if (n->groups[i].hosted) {
                 consensus_peer_lost(n->groups[i].consensus, p->member.id, n->now_ms);
@@ -531,7 +518,7 @@ static void link_timers(struct node *n, struct node_peer *p)
     }
     if (p->link == 0 && p->origin != 0 && !p->gone_told && n->now_ms - p->heard_ms > ORIGIN_GONE_MS) {
         p->gone_told = true;
-        origin_ended(n, p->origin);
+        services_origin_gone(n, p->origin);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "communication/resp.h"
 #include "utils/mutant.h"
@@ -296,11 +297,6 @@ void members_tell_of(struct node *n, const struct node_group *g)
     }
 }
 
-static void leader_told(struct node *n, struct node_group *g)
-{
-    services_call(leader_told, n, g);
-}
-
 void members_on_placement(struct node *n, const struct peer_placement *p)
 {
     if (p->group >= n->opt.groups || p->leader == 0) {
@@ -312,14 +308,14 @@ void members_on_placement(struct node *n, const struct peer_placement *p)
         g->term = p->term;
         g->leader = p->leader;
         if (other) {
-            leader_told(n, g);
+            services_leader_hint_changed(n, g);
         }
     } else if (g->hosted && p->term >= g->heard_term && p->leader != n->opt.self) {
         bool other = g->heard_leader != p->leader && !group_takes_part(n, g);
         g->heard_term = p->term;
         g->heard_leader = p->leader;
         if (other) {
-            leader_told(n, g);
+            services_leader_hint_changed(n, g);
         }
     }
 }

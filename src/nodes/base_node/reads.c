@@ -12,6 +12,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "communication/resp.h"
 #include "utils/limits.h"
@@ -130,7 +131,7 @@ static uint64_t read_reveals(const struct node_group *g, const struct pending_re
     if (s == NULL || s->transacts == NULL) {
         return 0;
     }
-    return s->reveals != NULL ? s->reveals(g, buf_slice(&rd->query)) : g->settled.barrier;
+    return services_query_reveals(g, buf_slice(&rd->query));
 }
 
 void reads_serve(struct node *n, struct node_group *g)

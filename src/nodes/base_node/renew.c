@@ -11,6 +11,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 #include "storage/job.h"
 
 #include <stdio.h>
@@ -113,7 +114,7 @@ static void carry_out(struct renewing *r)
             struct event ev = {
                 .type = EV_BACKLOG_WRITTEN, .group = group, .index = file, .offset = offset, .ok = st == STORE_OK};
             failed(r, st, r->from);
-            services_call(on_disk, r->n, &r->n->groups[group], &ev);
+            services_file_io_done(r->n, &r->n->groups[group], &ev);
         }
     }
     effects_clear(&r->fx);

@@ -17,6 +17,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/base_node/take.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "communication/resp.h"
 #include "utils/hash.h"
@@ -351,15 +352,6 @@ static const struct service *service_of(slice_t payload)
     return payload.len > 0 ? service_by_id(payload.ptr[0]) : NULL;
 }
 
-/* It may still wait at the leader, though nobody here waits for its answer any more. */
-static void withdraw(struct node *n, const struct request *r)
-{
-    const struct service *s = service_of(buf_slice(&r->payload));
-    if (s != NULL && s->given_up != NULL) {
-        s->given_up(n, r);
-    }
-}
-
 void route_no_leader(const struct node *n, struct buf *b)
 {
     uint32_t up = members_linked(n), all = n->opt.n_members;
@@ -374,14 +366,13 @@ void route_no_leader(const struct node *n, struct buf *b)
 /* Was it told to come again when others have given up what it needs? Also said by a leader that has just begun. */
 static bool is_settling(const struct request *r)
 {
-    const struct service *s = r->not_ready && r->kind == REQUEST_WRITE ? service_of(buf_slice(&r->payload)) : NULL;
-    return s != NULL && s->settles != NULL && s->settles(buf_slice(&r->payload));
+    return r->not_ready && r->kind == REQUEST_WRITE && services_write_is_retryable(buf_slice(&r->payload));
 }
 
 static void request_give_up(struct node *n, struct request *r)
 {
     if (r->uncertain) {
-        withdraw(n, r);
+        services_request_failed(n, r);
         request_fail(n, r, ANSWER_UNCERTAIN, "UNCERTAIN", "no answer in time: it may have been done or not. Look first, or repeat it with the same IDEM id (of a message: ID)");
     } else if (is_settling(r) && group_leader_hint(n, &n->groups[r->group]) != 0) {
         request_fail(n, r, ANSWER_REFUSED, "BUSY", "another node holds unflushed writes of a key and did not give it up in time, the leader is new, "
@@ -452,7 +443,7 @@ void request_answer(struct node *n, uint64_t seq, struct answer a)
 static void request_not_understood(struct node *n, struct request *r)
 {
     metrics_refused(&n->metrics, REFUSED_ANSWER);
-    withdraw(n, r);
+    services_request_failed(n, r);
     bool may_be_done = r->kind == REQUEST_WRITE;
     request_finish(n, r, may_be_done ? answer_not_understood() : answer_resp(SLICE_LIT("-ERR the leader's answer cannot be read: do the nodes run different versions? CLUSTER.NODES shows them\r\n")));
 }
@@ -535,8 +526,7 @@ void request_refused(struct node *n, uint64_t seq, enum forward_status status, n
         return;
     case FORWARD_NEED_ATTACH:
         if (current) {
-            const struct service *s = service_of(buf_slice(&r->payload));
-            if (s == NULL || s->introduce == NULL || !s->introduce(n, r)) {
+            if (!services_register_session(n, r)) {
                 request_not_understood(n, r);
             }
         }
@@ -576,11 +566,8 @@ void request_cancel(struct node *n, uint64_t seq)
     if (r == NULL) {
         return;
     }
-    const struct service *s = service_of(buf_slice(&r->payload));
     r->conn = 0;
-    if (s != NULL && s->abandoned != NULL) {
-        s->abandoned(n, r);
-    }
+    services_request_abandoned(n, r);
 }
 
 void request_drop(struct node *n, uint64_t seq)

@@ -17,6 +17,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "utils/alloc.h"
 #include "utils/assert.h"
@@ -71,7 +72,7 @@ static enum store_status carry_out(struct restoring *r)
         st = store_backlog_write(r->s, r->g->id, file, offset, buf_slice(&e->data));
         struct event ev = {
             .type = EV_BACKLOG_WRITTEN, .group = r->g->id, .index = file, .offset = offset, .ok = st == STORE_OK};
-        services_call(on_disk, r->n, r->g, &ev);
+        services_file_io_done(r->n, r->g, &ev);
     }
     effects_clear(&r->fx);
     return st == STORE_FAILED ? st : STORE_OK;

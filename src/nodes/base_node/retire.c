@@ -21,6 +21,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 #include "utils/mutant.h"
 
 enum { ASK_EVERY_MS = 1000 };
@@ -113,7 +114,7 @@ static void end_replica(struct node *n, struct node_group *g, uint64_t term)
     services_call(leader_changed, n, g);
     untouch(n, g);
     forget_replica(n, g);
-    services_call(ended, n, g);
+    services_replica_removed(n, g);
     route_leader_changed(n, g); /* E3 */
 }
 

@@ -10,6 +10,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 #include "utils/mutant.h"
 
@@ -187,12 +188,7 @@ void settled_advance(struct node *n, struct node_group *g)
     if (!group_leads(g) || consensus_doubts(n->opt.protocol)) {
         return;
     }
-    uint64_t index = g->applied;
-    services_each (service) {
-        uint64_t of_service = (*service)->settled != NULL ? (*service)->settled(g) : UINT64_MAX;
-        index = of_service < index ? of_service : index;
-    }
-    raise_index(n, g, index);
+    raise_index(n, g, services_settled_index(g));
     if (s->announced < s->barrier && s->announced < s->index) {
         announce(n, g);
     }

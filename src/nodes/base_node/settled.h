@@ -46,7 +46,7 @@ void settled_answer_read(struct node *n, struct node_group *g, uint64_t index, u
                          struct answer a);
 
 /* On the leader, recomputes the index, sends the output that it releases and informs the followers. Call it between
- * entries, whenever a service's `settled` may have risen. */
+ * entries, whenever services_settled_index may have risen. */
 void settled_advance(struct node *n, struct node_group *g);
 /* On a follower that still waits for the index, asks the leader for it. Called several times a second. */
 void settled_duty(struct node *n, struct node_group *g);

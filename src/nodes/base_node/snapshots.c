@@ -17,6 +17,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 
 #include "utils/mutant.h"
 
@@ -266,7 +267,7 @@ void snapshot_finish(struct node *n, struct node_group *g)
     space_snapshot_made(n, g, s->offset);
     consensus_snapshot_made(g->consensus, s->index, s->term, 1);
     snapshot_trim(n);
-    services_call(keep_files, n, g);
+    services_prune_files(n, g);
     group_touch(n, g);
     if (g->proof != NULL) {
         proof_written(n, g);
@@ -504,7 +505,7 @@ bool snapshot_install_complete(struct node_group *g)
 static void install_machines(struct node *n, struct node_group *g)
 {
     group_counts(n, g, false);
-    services_call(replace, n, g);
+    services_before_install(n, g);
     services_each(s) {
         void *old = g->machine[(*s)->id];
         g->machine[(*s)->id] = g->install.machine[(*s)->id];
@@ -514,7 +515,7 @@ static void install_machines(struct node *n, struct node_group *g)
     if (!g->may.keeps) {
         route_leader_changed(n, g); /* what was applied meanwhile is answered from the table of answered requests */
     }
-    services_call(keep_files, n, g);
+    services_prune_files(n, g);
 }
 
 void snapshot_piece(struct node *n, struct node_group *g, const struct event *ev)

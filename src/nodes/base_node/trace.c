@@ -6,6 +6,7 @@
 #include "communication/json.h"
 #include "nodes/base_node/views.h"
 #include "nodes/node_state.h"
+#include "nodes/service_calls.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>
@@ -139,7 +140,7 @@ void trace_watched(struct node *n, bool here, bool there)
     t->there = there;
     if (t->on != (here || there)) {
         t->on = here || there;
-        services_call(watched, n, t->on);
+        services_set_tracing(n, t->on);
     }
     if (!t->on) {
         buf_fini(&t->batch);

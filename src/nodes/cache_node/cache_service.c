@@ -6,6 +6,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/cache_answers.h"
+#include "nodes/cache_node/cache_service.h"
 #include "nodes/cache_node/directory_cost.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/may_ask.h"
@@ -14,6 +15,7 @@
 #include "nodes/cache_node/script_calls.h"
 #include "nodes/cache_node/transacts.h"
 #include "nodes/scripts/scripts.h"
+#include "nodes/services.h"
 
 enum { CHECK_TURNS = 97, FLUSH_MS_MIN = 300 };
 /* Of all groups, before a leader says otherwise. Never to be changed: logs are read with it. */
@@ -126,12 +128,12 @@ static const struct machine MACHINE = {
 
 /* --- node */
 
-static void tell_time(struct node *n)
+void cache_update_clock(struct node *n)
 {
     cacher_clock(cache_here(n)->cacher, n->now_ms, n->wall_ms);
 }
 
-static void flush(struct node *n)
+void cache_flush_output(struct node *n)
 {
     track_flush(n);
     cache_flush_links(n);
@@ -139,28 +141,27 @@ static void flush(struct node *n)
 
 /* With write-back: dirty lines go to memory while their homes can take them. Nodes that stop in the same moment wait
  * for one another's. */
-static bool busy(struct node *n, uint64_t since_ms)
+bool cache_delays_shutdown(struct node *n, uint64_t since_ms)
 {
     return n->opt.cache_back && (!cacher_flush_all(cache_here(n)->cacher) || since_ms < FLUSH_MS_MIN);
 }
 
-static bool on_peer(struct node *n, struct node_peer *p, const struct peer_msg *m)
+void cache_on_peer_frame(struct node *n, struct node_peer *p, const struct peer_msg *m)
 {
-    if (m->kind == PEER_CACHE && cache_here(n)->ordered) {
+    if (cache_here(n)->ordered) {
         metrics_refused(&n->metrics, REFUSED_PEER);
-    } else if (m->kind == PEER_CACHE) {
+    } else {
         node_stay_awake(n);
         cache_on_peer(n, p->member.id, m->u.cache.messages);
     }
-    return m->kind == PEER_CACHE;
 }
 
-static void watched(struct node *n, bool yes)
+void cache_set_tracing(struct node *n, bool on)
 {
-    cacher_watch(cache_here(n)->cacher, yes);
+    cacher_watch(cache_here(n)->cacher, on);
 }
 
-static void check(const struct node *n, const struct node_group *g)
+void cache_check_invariants(const struct node *n, const struct node_group *g)
 {
     if ((n->turn_no + g->id) % CHECK_TURNS == 0) {
         cache_sm_check(cache_machine(g));
@@ -192,7 +193,7 @@ static void unhost(struct node *n, struct node_group *g)
     *q = (struct group_cache){.batch = q->batch};
 }
 
-static void home_elsewhere(struct node *n, struct node_group *g)
+void cache_home_moved(struct node *n, struct node_group *g)
 {
     cacher_home_changed(cache_here(n)->cacher, g->id);
 }
@@ -269,14 +270,14 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return cache_query_execute(n, g, operation(buf_slice(&rd->query)), reply, kind) ? QUERY_DONE : QUERY_LATER;
 }
 
-static uint64_t settled(const struct node_group *g)
+uint64_t cache_settled_index(const struct node_group *g)
 {
     const struct home *h = group_cache(g)->home;
     return h != NULL ? home_settled_index(h) : 0;
 }
 
 /* CACHE.STATE exists to show the protocol at work, and a part belongs to a value that its reader already has. */
-static uint64_t reveals(const struct node_group *g, slice_t query)
+uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
 {
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;
 }
@@ -286,11 +287,9 @@ static struct answer_form form(bool query, slice_t asked)
     return cache_answer(query, operation(asked));
 }
 
-/* Was it told to come again when the owners of its keys have given them up? Also said by a leader that has just begun.
- */
-static bool settles(slice_t payload)
+bool cache_write_is_retryable(slice_t op)
 {
-    return payload.ptr[1] != CACHE_ENTRY_BATCH;
+    return op.len == 0 || op.ptr[0] != CACHE_ENTRY_BATCH;
 }
 
 static bool may_ask(const struct node_group *g, const struct applied *e)
@@ -307,36 +306,22 @@ const struct service CACHE_SERVICE = {
     .counter = &cache_counter,
     .view = &CACHE_VIEW,
     .transacts = &CACHE_TRANSACTS,
+    .any_first_byte = true,
+    .cached_remotely = true,
     .node_bytes = sizeof(struct node_cache),
     .group_bytes = sizeof(struct group_cache),
     .open = cacher_open,
     .close = cacher_close,
-    .clock = tell_time,
-    .turn = cache_turn,
-    .flush = flush,
     .timers = cache_timers,
     .deadline_ms = cache_deadline,
-    .busy = busy,
-    .watched = watched,
-    .check = check,
-    .on_peer = on_peer,
-    .peer_lost = doors_cache_unlinked,
     .host = host,
     .unhost = unhost,
-    .ended = home_elsewhere,
-    .replace = cache_end_memory,
     .count = cache_count,
     .leader_changed = cache_leader_changed,
-    .leader_told = home_elsewhere,
-    .settled = settled,
-    .reveals = reveals,
     .lead = cache_lead,
     .duty_of = housekeeping,
-    .is_costly = script_budget_is_costly,
     .may_ask = may_ask,
     .apply = script_budget_apply,
-    .key_changed = cache_key_changed,
-    .has_string = cache_has_string,
     .propose_due = propose_due,
     .next_due_ms = cache_next_due_ms,
     .wake_ms = cache_wake_ms,
@@ -345,8 +330,6 @@ const struct service CACHE_SERVICE = {
     .proposed = proposed,
     .query = query,
     .form = form,
-    .any_first_byte = true,
-    .settles = settles,
     .inspect = cache_inspect,
     .renew = cache_renew,
 };

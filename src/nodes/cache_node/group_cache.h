@@ -75,7 +75,6 @@ struct node_cache {
     struct cache_change change;
 };
 
-extern const struct service CACHE_SERVICE;
 struct scripts *cache_scripts(struct node *n); /* shared by the doors and the machines of all groups, which are there before the service is opened, or not at all */
 extern const struct view CACHE_VIEW; /* doors/cache_view.c, as the next */
 struct cache_step { enum mesi_state from, to; const char *bus, *why; }; /* as cacher_io.moved says it */

@@ -7,9 +7,6 @@
 /* What TYPE says of the key that another service has by this name. NULL: none has one. named: one that is no key yet
  * counts, too. */
 const char *cache_other_type(const struct node_group *g, slice_t key, bool named);
-bool cache_has_string(const struct node_group *g, slice_t name);                 /* service.has_string */
 const char *cache_sm_other_type(void *arg /* struct node_group */, slice_t key); /* cache_sm_options.other_type */
-/* service.key_changed: what lines say of a key that no string has is old. */
-void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index);
 
 #endif

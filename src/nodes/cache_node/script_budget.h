@@ -12,7 +12,7 @@
 /* Returns true if op has a script, and the group's budget is spent. Depends only on the replicated state. */
 bool script_budget_defers(const struct node_group *g, slice_t op);
 
-/* Returns true if applying op now would run a script (service.is_costly). */
+/* Returns true if applying op now would run a script. */
 bool script_budget_is_costly(const struct node_group *g, slice_t op);
 
 /* Applies an entry of the cache, or skips it if the budget is spent (service.apply). */

@@ -7,6 +7,7 @@
 
 #include "nodes/doors/access.h"
 #include "nodes/doors/gather.h"
+#include "nodes/service_calls.h"
 #include "utils/array.h"
 #include "utils/errors.h"
 
@@ -153,11 +154,8 @@ static void answer_together(struct node *n, struct conn *c, const struct transac
 static void tell_unheard(struct node *n, struct transaction *t)
 {
     for (uint32_t i = 0; i < t->n_parts; i++) {
-        struct request *r = t->parts[i].request;
-        const struct service *s = service_by_id(t->parts[i].service);
-        if (r != NULL && s->abandoned != NULL) {
-            r->state = REQUEST_PROPOSED;
-            s->abandoned(n, r);
+        if (t->parts[i].request != NULL) {
+            services_txn_part_abandoned(n, t->parts[i].request);
         }
     }
 }

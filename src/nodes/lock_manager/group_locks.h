@@ -30,7 +30,6 @@ struct node_locks {
     struct carry ends; /* of sessions, to the groups that hold something of them */
 };
 
-extern const struct service LOCK_SERVICE;
 extern const struct view LOCK_VIEW; /* doors/lock_view.c, as the next */
 void locks_trace(struct node *n, const struct node_group *g, const struct lock_out *out);
 const char *lock_event_name(enum lock_event_kind kind); /* doors/watch.c */

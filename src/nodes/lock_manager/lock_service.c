@@ -4,9 +4,12 @@
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/lock_manager/doors/lock_door.h"
+#include "nodes/lock_manager/fencing.h"
+#include "nodes/lock_manager/lock_service.h"
 #include "nodes/lock_manager/look.h"
 #include "nodes/lock_manager/may_ask.h"
 #include "nodes/lock_manager/unheard.h"
+#include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
 
 /* --- machine */
@@ -162,13 +165,14 @@ static void leader_changed(struct node *n, struct node_group *g)
     group_locks(g)->due = (struct own_entry){0};
 }
 
-/* Nobody could renew for a while: locks and sessions have their TTL in full. Under PBFT view_changed does this. */
-static void begin_anew(struct node *n, struct node_group *g)
+/* Nobody could renew for a while: locks and sessions have their TTL in full. Under PBFT locks_view_changed does this.
+ */
+void locks_restart_ttls(struct node *n, struct node_group *g)
 {
     group_locks(g)->anew = !consensus_doubts(n->opt.protocol);
 }
 
-static void view_changed(struct node_group *g)
+void locks_view_changed(struct node_group *g)
 {
     lock_sm_lead(lock_machine(g), g->applied_time);
 }
@@ -197,7 +201,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
     own_entry_applied(g, &group_locks(g)->due);
 }
 
-static void applied(struct node *n, struct node_group *g, uint64_t index)
+void locks_report_events(struct node *n, struct node_group *g, uint64_t index)
 {
     struct node_locks *l = locks_here(n);
     if (l->out.n_events > l->observed_events) {
@@ -251,7 +255,7 @@ static uint64_t wake_ms(const struct node *n, const struct node_group *g)
     return own_entry_wake_ms(n, g, &group_locks(g)->due, next_due_ms(g));
 }
 
-static bool fenced(const struct node_group *g, slice_t resource, uint64_t token, uint64_t *newest)
+bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_t token, uint64_t *newest)
 {
     return lock_sm_fenced(lock_machine(g), resource, token, newest);
 }
@@ -279,14 +283,14 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return QUERY_DONE;
 }
 
-static void given_up(struct node *n, const struct request *r)
+void locks_request_failed(struct node *n, const struct request *r)
 {
     if (r->waits) {
         route_cancel_waiter(n, r, request_done_unwatched);
     }
 }
 
-static void abandoned(struct node *n, struct request *r)
+void locks_request_abandoned(struct node *n, struct request *r)
 {
     if (!unheard_request(n, r) && r->waits) {
         route_cancel_waiter(n, r, request_done_unwatched);
@@ -306,31 +310,21 @@ const struct service LOCK_SERVICE = {
     .group_bytes = sizeof(struct group_locks),
     .open = open_locks,
     .close = close_locks,
-    .duty = deadlocks_duty,
-    .origin_ended = route_origin_gone,
     .unhost = unhost,
     .count = locks_count,
-    .ended = doors_group_ended,
     .leader_changed = leader_changed,
-    .lead = begin_anew,
-    .woke = begin_anew,
+    .lead = locks_restart_ttls,
     .duty_of = duty_of,
     .inspect = locks_inspect,
     .renew = locks_renew,
     .may_ask = may_ask,
     .apply = apply,
-    .fenced = fenced,
-    .applied = applied,
     .deliver = deliver,
     .forget = forget,
     .propose_due = locks_propose_due,
     .next_due_ms = next_due_ms,
     .wake_ms = wake_ms,
     .idle_limit_ms = idle_limit_ms,
-    .view_changed = view_changed,
     .space = space,
     .query = query,
-    .introduce = route_attach,
-    .given_up = given_up,
-    .abandoned = abandoned,
 };

@@ -6,6 +6,7 @@
 #include "nodes/base_node/carry.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
+#include "nodes/cache_node/string_keys.h"
 #include "nodes/queue_node/group_queue.h"
 
 static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied *e)
@@ -41,7 +42,7 @@ static void tell_keys(struct node *n, struct node_group *g, struct queue_out *ou
     struct reader r = reader_of(buf_slice(&out->keys));
     while (reader_left(&r) > 0) {
         slice_t key = reader_bytes(&r);
-        services_call(key_changed, n, g, key, index);
+        cache_key_changed(n, g, key, index);
     }
     buf_clear(&out->keys);
 }

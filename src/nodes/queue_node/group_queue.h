@@ -51,7 +51,6 @@ struct node_queue {
     struct carry topics;        /* OPEN and DROP, to the groups of their partitions */
 };
 
-extern const struct service QUEUE_SERVICE;
 extern const struct view QUEUE_VIEW; /* doors/queue_console.c, as the next */
 void queue_trace(struct node *n, const struct node_group *g, const struct queue_out *out);
 

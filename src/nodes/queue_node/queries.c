@@ -1,6 +1,7 @@
 /* Queries of the queue, answered by a group's leader after a confirmed read: how they travel, and those that need no message.
  *
  * What reads messages (RANGE, DEAD, SEEK, RESOLVE) is queue_node/message_replies.c's. Replies are binary (queue_node/group_queue.h); doors make RESP and JSON of them. */
+#include "nodes/cache_node/string_keys.h"
 #include "nodes/queue_node/group_queue.h"
 
 #include "utils/database.h"
@@ -247,7 +248,7 @@ static void keys_query(struct node_group *g, const struct queue_query *q, uint64
     buf_put_u8(reply, QUEUE_DONE);
     if (q->kind == QQ_KEY) {
         bool stream = queue_sm_key(m->sm, q->name, &key);
-        buf_put_u8(reply, stream ? NAMED_STREAM : services_have_string(g, q->name) ? NAMED_STRING : NAMED_NONE);
+        buf_put_u8(reply, stream ? NAMED_STREAM : cache_has_string(g, q->name) ? NAMED_STRING : NAMED_NONE);
         buf_put_u64(reply, key.id);
         buf_put_u64(reply, key.bytes);
     } else if (q->kind == QQ_KEY_COUNT) {

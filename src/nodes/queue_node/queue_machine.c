@@ -6,6 +6,8 @@
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/rules.h"
+#include "nodes/cache_node/string_keys.h"
+#include "nodes/lock_manager/fencing.h"
 #include "nodes/queue_node/log/queue_log_equal.h"
 #include "utils/alloc.h"
 
@@ -16,13 +18,13 @@ enum { HEAD_TOPICS, HEAD_TABLE, HEAD_PARTS };
 /* All replicas apply all machines of a group in order, and so ask the same state. */
 static bool lock_fence(void *arg, slice_t resource, uint64_t token, uint64_t *newest)
 {
-    return services_fenced(arg, resource, token, newest);
+    return locks_token_is_fenced(arg, resource, token, newest);
 }
 
 static bool has_string(void *arg, slice_t name)
 {
     const struct node_group *g = arg;
-    return g->rules >= RULES_STREAM_KEYS && services_have_string(g, name);
+    return g->rules >= RULES_STREAM_KEYS && cache_has_string(g, name);
 }
 
 static bool topic_assigned(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition,

@@ -6,6 +6,8 @@
 #include "nodes/queue_node/look.h"
 #include "nodes/queue_node/machine/may_ask.h"
 #include "nodes/queue_node/queue_answers.h"
+#include "nodes/queue_node/queue_service.h"
+#include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
 
 enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
@@ -88,17 +90,14 @@ static void timers(struct node *n)
     hands_timers(n);
 }
 
-static bool on_peer(struct node *n, struct node_peer *p, const struct peer_msg *m)
+void queue_on_peer(struct node *n, const struct peer_msg *m)
 {
-    (void)p;
-    if (m->kind == PEER_QUEUE_CHANGED &&
-        !consensus_doubts(n->opt.protocol)) { /* else this node's own replica says it */
+    if (!consensus_doubts(n->opt.protocol)) { /* Under PBFT this node's own replica reports the change. */
         doors_group_changed(n, m->u.queue_changed.topic, m->u.queue_changed.group, m->u.queue_changed.generation);
     }
-    return m->kind == PEER_QUEUE_CHANGED;
 }
 
-static void peer_ended(struct node *n, node_id_t peer)
+void queue_peer_restarted(struct node *n, node_id_t peer)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (queue_machine(&n->groups[i]) != NULL) {
@@ -108,7 +107,7 @@ static void peer_ended(struct node *n, node_id_t peer)
     }
 }
 
-static void check(const struct node *n, const struct node_group *g)
+void queue_check_invariants(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = queue_machine(g);
     if ((n->turn_no + g->id) % CHECK_TURNS ==
@@ -151,7 +150,7 @@ static void unhost(struct node *n, struct node_group *g)
     *q = (struct group_queue){.logs_made = q->logs_made, .past = past, .seen = past};
 }
 
-static void replace(struct node *n, struct node_group *g)
+void queue_before_install(struct node *n, struct node_group *g)
 {
     queue_claims_drop(g, 0);
     replies_drop(n, g, 0, false);
@@ -208,17 +207,17 @@ static uint64_t wake_ms(const struct node *n, const struct node_group *g)
     return fills < at ? fills : at;
 }
 
-static uint64_t held_bytes(const struct node_group *g)
+uint64_t queue_unwritten_bytes(const struct node_group *g)
 {
     return queue_log_young_bytes(queue_machine(g)->log);
 }
 
-static void waste(const struct node_group *g, uint64_t *gone, uint64_t *pinned)
+void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot)
 {
     struct queue_log_waste w;
     queue_log_waste(queue_machine(g)->log, &w);
-    *gone += w.gone;
-    *pinned += w.pinned;
+    *now = w.gone;
+    *after_snapshot = w.pinned;
 }
 
 /* --- requests */
@@ -321,13 +320,9 @@ const struct service QUEUE_SERVICE = {
     .close = close_queue,
     .timers = timers,
     .deadline_ms = doors_queue_deadline,
-    .on_peer = on_peer,
-    .peer_ended = peer_ended,
-    .check = check,
     .host = host,
     .unhost = unhost,
     .count = count,
-    .replace = replace,
     .leader_changed = leader_changed,
     .duty_of = duty_of,
     .may_ask = may_ask,
@@ -338,10 +333,6 @@ const struct service QUEUE_SERVICE = {
     .next_due_ms = queue_next_due_ms,
     .wake_ms = wake_ms,
     .idle_limit_ms = idle_limit_ms,
-    .held_bytes = held_bytes,
-    .on_disk = queue_on_disk,
-    .waste = waste,
-    .keep_files = queue_keep_files,
     .inspect = queue_inspect,
     .renew = queue_renew,
     .space = space,

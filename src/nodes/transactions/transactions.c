@@ -11,6 +11,7 @@
 #include "nodes/base_node/requests.h"
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
+#include "nodes/services.h"
 #include "nodes/transactions/machine.h"
 
 #include "communication/resp.h"
@@ -141,7 +142,7 @@ static bool has_cached_part(const struct transaction_entry *t)
 {
     bool any = false;
     for (uint32_t i = 0; i < t->n; i++) {
-        any = any || t->parts[i].service->settled != NULL;
+        any = any || t->parts[i].service->cached_remotely;
     }
     return any;
 }
@@ -303,28 +304,7 @@ static void proposed(struct node *n, struct node_group *g, const struct asked *a
     }
 }
 
-static bool settles(slice_t payload)
-{
-    struct transaction_entry t;
-    bool any = false, ok = transaction_decode(slice_of(payload.ptr + 1, payload.len - 1), &t);
-    for (uint32_t i = 0; i < t.n && ok; i++) {
-        any = any || (t.parts[i].service->settles != NULL && t.parts[i].service->settles(t.parts[i].payload));
-    }
-    return any;
-}
-
-static bool is_costly(const struct node_group *g, slice_t op)
-{
-    struct transaction_entry t;
-    bool any = false, ok = transaction_decode(op, &t);
-    for (uint32_t i = 0; ok && i < t.n; i++) {
-        const struct service *s = t.parts[i].service;
-        any = any || (s->is_costly != NULL && s->is_costly(g, part_operation(&t.parts[i])));
-    }
-    return any;
-}
-
-static bool introduce(struct node *n, struct request *r)
+bool transaction_register_session(struct node *n, struct request *r)
 {
     struct transaction_entry t;
     bool any = false, ok = transaction_decode(slice_of(r->payload.ptr + 1, r->payload.len - 1), &t);
@@ -345,12 +325,9 @@ const struct service TRANSACTION_SERVICE = {
     .name = "transactions",
     .id = SERVICE_TRANSACTIONS,
     .machine = &MACHINE,
-    .is_costly = is_costly,
     .may_ask = may_ask,
     .apply = apply,
     .take = take,
     .proposed = proposed,
-    .settles = settles,
-    .introduce = introduce,
     .form = form,
 };

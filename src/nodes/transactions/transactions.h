@@ -39,4 +39,8 @@ void transaction_encode(struct buf *out, struct request_id req, uint64_t low, co
 bool transaction_makes_key(const struct transaction_entry *t, const struct node_group *g,
                            slice_t name); /* some part of it may */
 
+/* Handles FORWARD_NEED_ATTACH for the transaction `r`: the part that names a session registers it with the group and
+ * sends `r` again. Returns false if no part names one. */
+bool transaction_register_session(struct node *n, struct request *r);
+
 #endif

@@ -1,0 +1,25 @@
+/* Functions of queue_service.c that the node reaches through service_calls.h, which says when each is called. */
+#ifndef SYN_NODES_QUEUE_NODE_QUEUE_SERVICE_H
+#define SYN_NODES_QUEUE_NODE_QUEUE_SERVICE_H
+
+#include "nodes/service.h"
+
+/* Handles PEER_QUEUE_CHANGED, which announces a new generation of a consumer group. */
+void queue_on_peer(struct node *n, const struct peer_msg *m);
+
+/* Drops the waiting claims and reads of the peer's previous process. */
+void queue_peer_restarted(struct node *n, node_id_t peer);
+
+/* Asserts the invariants of the group's queue state. Most calls do nothing, because the check is slow. */
+void queue_check_invariants(const struct node *n, const struct node_group *g);
+
+/* Drops the waiting claims and replies, which refer to the machine that a snapshot is about to replace. */
+void queue_before_install(struct node *n, struct node_group *g);
+
+/* Returns the size of the messages that stay in memory until they are on disk. */
+uint64_t queue_unwritten_bytes(const struct node_group *g);
+
+/* Reports how many bytes of message files can be deleted now, and how many more after the next snapshot. */
+void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot);
+
+#endif

@@ -1,0 +1,220 @@
+/* Connects the node's events to the services that need them; service_calls.h has the contracts. Where a function calls
+ * two services, it does so in the order of services.h. The work itself belongs in the services. */
+#include "nodes/service_calls.h"
+
+#include "nodes/access/access_service.h"
+#include "nodes/cache_node/cache_service.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/script_budget.h"
+#include "nodes/lock_manager/group_locks.h"
+#include "nodes/lock_manager/lock_service.h"
+#include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/queue_service.h"
+#include "nodes/transactions/transactions.h"
+
+static bool belongs_to(slice_t payload, uint8_t service_id)
+{
+    return payload.len > 0 && payload.ptr[0] == service_id;
+}
+
+/* Finds the cache's operation in a write, which is either the whole write or one part of a transaction. Returns false
+ * if there is none. */
+static bool find_cache_op(slice_t payload, slice_t *op)
+{
+    if (belongs_to(payload, SERVICE_CACHE)) {
+        *op = slice_of(payload.ptr + 1, payload.len - 1);
+        return true;
+    }
+    struct transaction_entry txn;
+    if (!belongs_to(payload, SERVICE_TRANSACTIONS) ||
+        !transaction_decode(slice_of(payload.ptr + 1, payload.len - 1), &txn)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < txn.n; i++) {
+        if (belongs_to(txn.parts[i].payload, SERVICE_CACHE)) {
+            *op = part_operation(&txn.parts[i]);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* --- The event loop */
+
+void services_update_clock(struct node *n)
+{
+    cache_update_clock(n);
+}
+
+void services_turn(struct node *n)
+{
+    cache_turn(n);
+    access_turn(n);
+}
+
+void services_flush(struct node *n)
+{
+    cache_flush_output(n);
+}
+
+void services_node_cron(struct node *n)
+{
+    deadlocks_duty(n);
+    access_cron(n);
+}
+
+void services_process_resumed(struct node *n, struct node_group *g)
+{
+    locks_restart_ttls(n, g);
+}
+
+bool services_delay_shutdown(struct node *n, uint64_t since_ms)
+{
+    return cache_delays_shutdown(n, since_ms);
+}
+
+/* --- Peers */
+
+void services_on_peer_message(struct node *n, struct node_peer *p, const struct peer_msg *m)
+{
+    if (m->kind == PEER_QUEUE_CHANGED) {
+        queue_on_peer(n, m);
+    } else {
+        syn_assert(m->kind == PEER_CACHE);
+        cache_on_peer_frame(n, p, m);
+    }
+}
+
+void services_peer_disconnected(struct node *n, node_id_t peer)
+{
+    doors_cache_unlinked(n, peer);
+    access_forget_peer(n, peer);
+}
+
+void services_peer_restarted(struct node *n, node_id_t peer)
+{
+    queue_peer_restarted(n, peer);
+    access_forget_peer(n, peer);
+}
+
+void services_origin_gone(struct node *n, uint64_t origin)
+{
+    route_origin_gone(n, origin);
+}
+
+/* --- Groups */
+
+void services_leader_hint_changed(struct node *n, struct node_group *g)
+{
+    cache_home_moved(n, g);
+}
+
+void services_replica_removed(struct node *n, struct node_group *g)
+{
+    doors_group_ended(n, g);
+    cache_home_moved(n, g);
+}
+
+void services_before_install(struct node *n, struct node_group *g)
+{
+    queue_before_install(n, g);
+    cache_end_memory(n, g);
+}
+
+void services_view_changed(struct node_group *g)
+{
+    locks_view_changed(g);
+}
+
+bool services_entry_is_costly(const struct node_group *g, slice_t payload)
+{
+    slice_t op;
+    return find_cache_op(payload, &op) && script_budget_is_costly(g, op);
+}
+
+uint64_t services_settled_index(const struct node_group *g)
+{
+    uint64_t index = cache_settled_index(g);
+    return index < g->applied ? index : g->applied;
+}
+
+/* --- Files that a replica keeps beside its log and snapshot */
+
+void services_file_io_done(struct node *n, struct node_group *g, const struct event *ev)
+{
+    queue_on_disk(n, g, ev);
+}
+
+uint64_t services_unwritten_bytes(const struct node_group *g)
+{
+    return queue_unwritten_bytes(g);
+}
+
+void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot)
+{
+    queue_reclaimable_bytes(g, now, after_snapshot);
+}
+
+void services_prune_files(struct node *n, struct node_group *g)
+{
+    queue_keep_files(n, g);
+}
+
+/* --- Requests */
+
+uint64_t services_query_reveals(const struct node_group *g, slice_t query)
+{
+    return belongs_to(query, SERVICE_CACHE) ? cache_query_reveals(g, query) : g->settled.barrier;
+}
+
+bool services_write_is_retryable(slice_t payload)
+{
+    slice_t op;
+    return find_cache_op(payload, &op) && cache_write_is_retryable(op);
+}
+
+bool services_register_session(struct node *n, struct request *r)
+{
+    bool is_txn = belongs_to(buf_slice(&r->payload), SERVICE_TRANSACTIONS);
+    return is_txn ? transaction_register_session(n, r) : route_attach(n, r);
+}
+
+void services_request_failed(struct node *n, const struct request *r)
+{
+    if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {
+        locks_request_failed(n, r);
+    }
+}
+
+void services_request_abandoned(struct node *n, struct request *r)
+{
+    if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {
+        locks_request_abandoned(n, r);
+    }
+}
+
+void services_txn_part_abandoned(struct node *n, struct request *r)
+{
+    if (belongs_to(buf_slice(&r->payload), SERVICE_LOCKS)) {
+        r->state = REQUEST_PROPOSED;
+        locks_request_abandoned(n, r);
+    }
+}
+
+/* --- Tracing and checks */
+
+void services_set_tracing(struct node *n, bool on)
+{
+    cache_set_tracing(n, on);
+}
+
+void services_report_events(struct node *n, struct node_group *g, uint64_t index)
+{
+    locks_report_events(n, g, index);
+}
+
+void services_check_invariants(const struct node *n, const struct node_group *g)
+{
+    queue_check_invariants(n, g);
+    cache_check_invariants(n, g);
+}

@@ -1,0 +1,126 @@
+/* Direct calls from the node to particular services.
+ *
+ * The node's shared code may not name a service. Where only one or two services have work to do, it calls one of these
+ * functions, and service_calls.c calls those services by name. What several services have in common is a hook of struct
+ * service instead (service.h). */
+#ifndef SYN_NODES_SERVICE_CALLS_H
+#define SYN_NODES_SERVICE_CALLS_H
+
+#include "nodes/service.h"
+
+/* --- The event loop */
+
+/* Tells the services that the node's time has advanced. Called before each event. */
+void services_update_clock(struct node *n);
+
+/* Lets the services act on what this turn has brought. Called twice at the end of each turn: before and after committed
+ * entries are applied. */
+void services_turn(struct node *n);
+
+/* Queues the output that the services have batched. Called at the end of each turn, just before frames and replies are
+ * sent. */
+void services_flush(struct node *n);
+
+/* Does the periodic work that belongs to no group. Called about ten times a second, after service.duty_of of all
+ * groups.
+ */
+void services_node_cron(struct node *n);
+
+/* Reports that this process was paused for several seconds. Called for every group, with or without a replica here,
+ * before the first event after the pause. */
+void services_process_resumed(struct node *n, struct node_group *g);
+
+/* Returns true if a service must finish some work before this node hands over its leaderships. Called repeatedly during
+ * a shutdown that began `since_ms` ago. */
+bool services_delay_shutdown(struct node *n, uint64_t since_ms);
+
+/* --- Peers */
+
+/* Handles a peer message of a kind that belongs to a service. Any other kind is a bug in the caller. */
+void services_on_peer_message(struct node *n, struct node_peer *p, const struct peer_msg *m);
+
+/* Reports that the link to a peer has closed. The peer's process may still be running. */
+void services_peer_disconnected(struct node *n, node_id_t peer);
+
+/* Reports that a peer has connected with a new process, which numbers its requests from the start. */
+void services_peer_restarted(struct node *n, node_id_t peer);
+
+/* Reports that the process whose requests carry `origin` counts as gone, because its node has restarted or has been
+ * unreachable for a long time. */
+void services_origin_gone(struct node *n, uint64_t origin);
+
+/* --- Groups */
+
+/* Reports that a peer has named a new leader for a group of which this node is not a member. */
+void services_leader_hint_changed(struct node *n, struct node_group *g);
+
+/* Reports that this node's replica has been removed from the group, so its clients must be served from elsewhere.
+ * Called after service.unhost. */
+void services_replica_removed(struct node *n, struct node_group *g);
+
+/* Reports that a received snapshot is about to replace the machines of `g`, which are still the old ones. */
+void services_before_install(struct node *n, struct node_group *g);
+
+/* Under PBFT, reports that the next operation is the first of a new view. Called on every replica; it changes the
+ * replicated state. */
+void services_view_changed(struct node_group *g);
+
+/* Returns true if applying `payload`, an operation with its first byte, may take long now (base_node/costly.h). */
+bool services_entry_is_costly(const struct node_group *g, slice_t payload);
+
+/* On the leader, returns the newest applied index up to which no node can serve a replaced value (base_node/settled.h),
+ * or 0 if that is not known yet. */
+uint64_t services_settled_index(const struct node_group *g);
+
+/* --- Files that a replica keeps beside its log and snapshot */
+
+/* Handles EV_BACKLOG_WRITTEN and EV_BACKLOG_LOADED. */
+void services_file_io_done(struct node *n, struct node_group *g, const struct event *ev);
+
+/* Returns how many bytes stay in memory until they have been written to these files. */
+uint64_t services_unwritten_bytes(const struct node_group *g);
+
+/* Reports how many bytes of these files can be deleted now, and how many more after the next snapshot. */
+void services_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot);
+
+/* Tells the store which files are still needed, so that it deletes the others (EF_BACKLOG_KEEP). */
+void services_prune_files(struct node *n, struct node_group *g);
+
+/* --- Requests */
+
+/* Returns the entry that must be settled before the reply to `query` is sent. Called on the node that executes the
+ * read. */
+uint64_t services_query_reveals(const struct node_group *g, slice_t query);
+
+/* Returns true if FORWARD_NOT_READY is temporary for this write, so that a timeout is reported as BUSY and not as a
+ * missing leader. */
+bool services_write_is_retryable(slice_t payload);
+
+/* Handles FORWARD_NEED_ATTACH on the requesting node: registers the session that `r` names with the group, and then
+ * sends `r` again. Returns false if `r` names no session. */
+bool services_register_session(struct node *n, struct request *r);
+
+/* Reports that this node is about to fail `r` without knowing its outcome. The request may still be waiting at the
+ * leader. */
+void services_request_failed(struct node *n, const struct request *r);
+
+/* Reports that the client of `r` has disconnected. May free `r`. */
+void services_request_abandoned(struct node *n, struct request *r);
+
+/* Reports that a transaction has committed after its client disconnected. Called for the request of each command,
+ * before that request is given its result. */
+void services_txn_part_abandoned(struct node *n, struct request *r);
+
+/* --- Tracing and checks */
+
+/* Reports that the node has started or stopped tracing its events (base_node/trace.h). */
+void services_set_tracing(struct node *n, bool on);
+
+/* Passes the events of the entry at `index` to the observer's put_out, unless the service did so while applying it.
+ * Called after each entry if put_out is set. */
+void services_report_events(struct node *n, struct node_group *g, uint64_t index);
+
+/* Asserts the invariants of a replica. Called after each event of a checked run. */
+void services_check_invariants(const struct node *n, const struct node_group *g);
+
+#endif
