@@ -3,7 +3,7 @@
  * to the rest.
  *
  * What others asked for comes again under its name: as it was, with another kind, with changed bytes. No service may
- * take any of it (service.h, may_ask), and the checkers of locks, queues and keys see to it that nothing came of it. It
+ * take any of it (service.authorize), and the checkers of locks, queues and keys see to it that nothing came of it. It
  * signs with its own key, so the protocol itself has nothing to refuse. */
 #include "sim_internal.h"
 

@@ -210,7 +210,7 @@ static void node_timers(struct node *n)
     links_timers(n);
     route_timers(n);
     doors_timers(n);
-    services_call(timers, n);
+    services_call(run_timers, n);
     if (n->now_ms >= n->housekeeping_ms) {
         n->housekeeping_ms = n->now_ms + HOUSEKEEPING_MS;
         peers_duty(n);
@@ -222,14 +222,14 @@ static void node_timers(struct node *n)
                 retire_duty(n, g);
             }
             if (g->hosted && fixed) {
-                services_call(duty_of, n, g);
+                services_call(cron, n, g);
                 space_duty(n, g);
             } else if (g->hosted) {
                 members_duty(n, g);
                 old_copy_duty(n, g);
                 rejoin_ask(n, g);
                 settled_duty(n, g);
-                services_call(duty_of, n, g);
+                services_call(cron, n, g);
                 damaged_duty(n, g);
                 space_duty(n, g);
             }
@@ -259,7 +259,7 @@ static uint64_t node_next_deadline(const struct node *n)
         at = others[i] < at ? others[i] : at;
     }
     services_each(s) {
-        uint64_t due = (*s)->deadline_ms != NULL ? (*s)->deadline_ms(n) : UINT64_MAX;
+        uint64_t due = (*s)->next_timer_ms != NULL ? (*s)->next_timer_ms(n) : UINT64_MAX;
         at = due < at ? due : at;
     }
     return at;

@@ -135,7 +135,7 @@ struct transacts {
     /* One more command joins them; all is empty at first. op: as its request has it behind the first byte. False: it
      * cannot. */
     bool (*join)(const struct node *n, struct buf *all, bool query, slice_t op);
-    /* Where replicas may lie, before stands: as may_ask of struct service, of its part alone. */
+    /* Where replicas may lie, before stands: as authorize of struct service, of its part alone. */
     bool (*may_ask)(const struct node_group *g, const struct applied *e);
     /* May all be done? Looks at e and the replicated state alone. */
     enum standing (*stands)(const struct node_group *g, const struct applied *e, struct buf *why);
@@ -156,7 +156,7 @@ struct transacts {
     void (*refused)(
         struct node *n,
         slice_t all); /* at the node that asked: what it takes for known may be old; NULL: it keeps nothing */
-    struct answer_form (*form)(bool query, slice_t asked); /* of each answer, as service.form; NULL: one RESP
+    struct answer_form (*form)(bool query, slice_t asked); /* of each answer, as service.reply_form; NULL: one RESP
                                                               value, whatever its requests alone get */
     const struct callable *callables;                      /* NULL: none */
 };
@@ -240,59 +240,59 @@ struct service {
     void (*close)(struct node *n);
 
     /* Handles the service's timers that are due. Called at the end of a turn in which any deadline of the node has
-     * passed, so possibly before deadline_ms. */
-    void (*timers)(struct node *n);
+     * passed, so possibly before next_timer_ms. */
+    void (*run_timers)(struct node *n);
 
-    /* Returns the time by which timers must be called, or UINT64_MAX if no timer is set. Called at the end of every
+    /* Returns the time by which run_timers must be called, or UINT64_MAX if no timer is set. Called at the end of every
      * turn. NULL means UINT64_MAX. */
-    uint64_t (*deadline_ms)(const struct node *n);
+    uint64_t (*next_timer_ms)(const struct node *n);
 
     /* --- A group's replica. These hooks run on every node that has one, and must not change replicated state. */
 
     /* Initializes the private memory for a replica. Called right after the service's empty machine has been created,
      * which may be before `open`. */
-    void (*host)(struct node *n, struct node_group *g);
+    void (*open_replica)(struct node *n, struct node_group *g);
 
     /* Frees what the service holds for a replica. Called when the replica is removed or the node is freed, just before
      * the machine is freed. The private memory remains, and a later replica of the group reuses it. */
-    void (*unhost)(struct node *n, struct node_group *g);
+    void (*close_replica)(struct node *n, struct node_group *g);
 
     /* Drops whatever depended on the previous leader. Called when this node gains or loses the leadership, when it
      * learns of another leader under Raft, and before its replica is removed. */
     void (*leader_changed)(struct node *n, struct node_group *g);
 
     /* Does periodic work, and may propose entries. Called about ten times a second, on leaders and followers. */
-    void (*duty_of)(struct node *n, struct node_group *g);
+    void (*cron)(struct node *n, struct node_group *g);
 
     /* Takes what the machine has counted since the previous call, and adds it to this node's metrics if `ours` is true.
      * `ours` says that this node was the leader for those entries; the sum over all nodes thus counts each event once.
      * Called whenever that changes, and before a machine whose counts are ours is freed or replaced. */
-    void (*count)(struct node *n, struct node_group *g, bool ours);
+    void (*collect_stats)(struct node *n, struct node_group *g, bool ours);
 
     /* --- Committed entries. These hooks run on every replica. */
 
     /* Under PBFT, returns true if the node e->asker may request this operation. Called before `apply`; it must depend
      * only on `e` and the replicated state. An entry that is refused is counted and skipped. NULL refuses every entry.
      */
-    bool (*may_ask)(const struct node_group *g, const struct applied *e);
+    bool (*authorize)(const struct node_group *g, const struct applied *e);
 
     /* Applies an operation to the machine, in log order. The change must depend only on `e` and the replicated state.
-     * The service either sends the result at once or buffers it for deliver. Must not be NULL. */
+     * The service either sends the result at once or buffers it for send_results. Must not be NULL. */
     void (*apply)(struct node *n, struct node_group *g, const struct applied *e);
 
     /* Sends the results and events that the service has buffered, and empties the buffer. Called after each run of
      * applied entries, even an empty one, and before another group applies any. */
-    void (*deliver)(struct node *n, struct node_group *g);
+    void (*send_results)(struct node *n, struct node_group *g);
 
-    /* Empties the buffer without sending anything. Called instead of deliver when no client is waiting: after each
-     * entry that is replayed at start-up or applied by `renew`. */
-    void (*forget)(struct node *n);
+    /* Empties the buffer without sending anything. Called instead of send_results when no client is waiting: after each
+     * entry that is replayed at start-up or applied by `reseed`. */
+    void (*discard_results)(struct node *n);
 
     /* --- Leadership and deadlines. These hooks change replicated state only by proposing entries. */
 
     /* Starts the service's work as leader. Called once after leader_changed, when this node has applied all committed
      * entries and may answer requests. */
-    void (*lead)(struct node *n, struct node_group *g);
+    void (*leader_ready)(struct node *n, struct node_group *g);
 
     /* Proposes the entries that are due, such as expiries. Called on the leader after it has applied entries, in each
      * turn in which the group is active. The leader may not be ready yet. */
@@ -305,7 +305,7 @@ struct service {
     /* Returns the time on this node's clock at which the group needs its next turn, or UINT64_MAX for never. Unlike
      * next_due_ms, it includes retry delays and the timeouts of waiting requests. Called on a ready leader. NULL means
      * UINT64_MAX. */
-    uint64_t (*wake_ms)(const struct node *n, const struct node_group *g);
+    uint64_t (*leader_wake_ms)(const struct node *n, const struct node_group *g);
 
     /* Returns how long the group may go without an entry. A new leader counts up to this much of an outage as log time.
      * With 0, log time is recorded every second and no outage counts. UINT64_MAX or a NULL hook means that no deadline
@@ -316,17 +316,17 @@ struct service {
     /* --- Requests. A payload begins with the service's first byte. These hooks must not change replicated state. */
 
     /* Returns how a write affects disk space, which decides whether a nearly full disk accepts it. Called on the leader
-     * before take. NULL means SPACE_TAKES. */
-    enum space_need (*space)(slice_t payload);
+     * before intercept_write. NULL means SPACE_TAKES. */
+    enum space_need (*space_needed)(slice_t payload);
 
     /* Lets the service refuse or park a write. Called on the leader before the write is proposed, and for the service's
      * part of a transaction. Returns true, and sets *st to the status for the requesting node, if the write must not go
      * into the log now. NULL lets every write through. */
-    bool (*take)(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st);
+    bool (*intercept_write)(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st);
 
     /* Notes that a write, or a transaction with this part, has been proposed; it may still fail to commit. Called on
      * the leader, which may propose further entries after it. */
-    void (*proposed)(struct node *n, struct node_group *g, const struct asked *a);
+    void (*write_proposed)(struct node *n, struct node_group *g, const struct asked *a);
 
     /* Executes the read rd->query. Called on the node that serves it, once its replica is recent enough. Returns
      * QUERY_DONE with the result in `reply`, QUERY_LATER if the service answers by itself, or QUERY_UNKNOWN if it
@@ -336,14 +336,14 @@ struct service {
 
     /* Returns the form that the reply to `payload`, a read if `query` is true, must have. Called on the requesting node
      * to validate a reply from another node. NULL means one RESP value. */
-    struct answer_form (*form)(bool query, slice_t payload);
+    struct answer_form (*reply_form)(bool query, slice_t payload);
 
     /* --- Offline tools. These hooks run on a node that has loaded a data directory and handles no events. */
 
     /* Prepares the group's state to seed a new cluster, by applying operations of the service's own
      * (base_node/renew.h). Called once for each group, group 0 first. The groups may have been saved at different
      * moments, and the service must make them consistent. */
-    void (*renew)(struct node *n, struct node_group *g, struct renewal *r);
+    void (*reseed)(struct node *n, struct node_group *g, struct renewal *r);
 
     /* Adds rows that describe the service's machines to the output of `synaxis inspect` (base_node/inspect.h). Called
      * once, and changes nothing else. */

@@ -21,8 +21,7 @@ void services_turn(struct node *n);
  * sent. */
 void services_flush(struct node *n);
 
-/* Does the periodic work that belongs to no group. Called about ten times a second, after service.duty_of of all
- * groups.
+/* Does the periodic work that belongs to no group. Called about ten times a second, after service.cron of all groups.
  */
 void services_node_cron(struct node *n);
 
@@ -55,7 +54,7 @@ void services_origin_gone(struct node *n, uint64_t origin);
 void services_leader_hint_changed(struct node *n, struct node_group *g);
 
 /* Reports that this node's replica has been removed from the group, so its clients must be served from elsewhere.
- * Called after service.unhost. */
+ * Called after service.close_replica. */
 void services_replica_removed(struct node *n, struct node_group *g);
 
 /* Reports that a received snapshot is about to replace the machines of `g`, which are still the old ones. */

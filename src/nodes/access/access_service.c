@@ -91,7 +91,7 @@ static const struct machine MACHINE = {
 /* --- requests */
 
 /* A node that lies can then do what an administrator could who came to it. */
-static bool may_ask(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied *e)
 {
     struct reader r = reader_of(e->op);
     return g->id == 0 && origin_is(reader_u64(&r), e->origin) && r.ok;
@@ -157,7 +157,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return QUERY_DONE;
 }
 
-static struct answer_form form(bool is_query, slice_t asked)
+static struct answer_form reply_form(bool is_query, slice_t asked)
 {
     (void)asked;
     return (struct answer_form){.text = is_query ? ACCESS_TABLE_FORM : NULL};
@@ -292,8 +292,8 @@ const struct service ACCESS_SERVICE = {
     .open = accounts_open,
     .close = closed,
     .leader_changed = leader_changed,
-    .may_ask = may_ask,
+    .authorize = authorize,
     .apply = apply,
     .query = query,
-    .form = form,
+    .reply_form = reply_form,
 };

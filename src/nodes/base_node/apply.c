@@ -66,7 +66,7 @@ uint64_t group_newest_time(const struct node_group *g, const struct consensus_st
 void group_counts(struct node *n, struct node_group *g, bool ours)
 {
     if (g->counts != ours) {
-        services_call(count, n, g, g->counts);
+        services_call(collect_stats, n, g, g->counts);
         g->counts = ours;
     }
 }
@@ -98,7 +98,7 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
         proof_asked(n, g, op);
     } else if (id == SERVICE_META) {
         members_apply(n, g, e->index, op->op);
-    } else if (s != NULL && (op->asker == 0 || (s->may_ask != NULL && s->may_ask(g, op)))) {
+    } else if (s != NULL && (op->asker == 0 || (s->authorize != NULL && s->authorize(g, op)))) {
         s->apply(n, g, op);
     } else {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
@@ -118,7 +118,7 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
 /* Nobody is to be answered. */
 static void forget_results(struct node *n)
 {
-    services_call(forget, n);
+    services_call(discard_results, n);
 }
 
 /* False: it was written by rules that this program does not know. */
@@ -208,5 +208,5 @@ void group_apply_committed(struct node *n, struct node_group *g)
         metrics_observe(&n->metrics, METRIC_CONSENSUS_BATCH_ENTRIES, g->applied - before);
     }
     settled_advance(n, g);
-    services_call(deliver, n, g);
+    services_call(send_results, n, g);
 }

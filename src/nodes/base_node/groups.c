@@ -54,8 +54,8 @@ void group_host_machines(struct node *n, struct node_group *g)
             if (g->rules > RULES_FIRST && (*s)->machine->set_rules != NULL) {
                 (*s)->machine->set_rules(g->machine[(*s)->id], g->rules, g->applied_time);
             }
-            if ((*s)->host != NULL) {
-                (*s)->host(n, g);
+            if ((*s)->open_replica != NULL) {
+                (*s)->open_replica(n, g);
             }
         }
     }
@@ -110,8 +110,8 @@ void group_unhost(struct node *n, struct node_group *g)
     }
     services_each(s) {
         if (g->machine[(*s)->id] != NULL) {
-            if ((*s)->unhost != NULL) {
-                (*s)->unhost(n, g);
+            if ((*s)->close_replica != NULL) {
+                (*s)->close_replica(n, g);
             }
             node_discard(n, (*s)->machine->free, g->machine[(*s)->id]);
             g->machine[(*s)->id] = NULL;
@@ -305,7 +305,7 @@ static void group_notice(struct node *n, struct node_group *g)
     }
     if (leads && !g->ready && st.ready && g->applied == st.commit && group_clock_resume(n, g)) {
         g->ready = true;
-        services_call(lead, n, g);
+        services_call(leader_ready, n, g);
         members_tell_of(n, g);
         if (g->id == 0) {
             n->housekeeping_ms = n->now_ms; /* a new cluster gets its version before its first clients come */
@@ -497,7 +497,7 @@ uint64_t group_deadline(const struct node *n, const struct node_group *g)
         at = g->snap.next_step_ms;
     }
     services_each(s) {
-        uint64_t wake = g->leads && g->ready && (*s)->wake_ms != NULL ? (*s)->wake_ms(n, g) : UINT64_MAX;
+        uint64_t wake = g->leads && g->ready && (*s)->leader_wake_ms != NULL ? (*s)->leader_wake_ms(n, g) : UINT64_MAX;
         at = wake < at ? wake : at;
     }
     uint64_t tick = g->leads && g->ready ? group_clock_wake_ms(n, g) : UINT64_MAX;

@@ -55,7 +55,7 @@ void renew_apply(struct node *n, struct node_group *g, uint8_t id, slice_t op)
     s->apply(n, g,
              &(struct applied){
                  .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time, .id = id, .op = op});
-    services_call(forget, n);
+    services_call(discard_results, n);
 }
 
 static void failed(struct renewing *r, enum store_status st, struct store *s)
@@ -184,7 +184,7 @@ enum store_status node_renew(struct node *n, struct renewal *renewal, struct sto
         anchor_clock(&n->groups[i], renewal->made_ms);
     }
     for (uint32_t i = 0; i < n->opt.groups; i++) { /* group 0 first: the others go by it */
-        services_call(renew, n, &n->groups[i], renewal);
+        services_call(reseed, n, &n->groups[i], renewal);
         carry_out(&r);
     }
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {

@@ -451,7 +451,7 @@ static void request_not_understood(struct node *n, struct request *r)
 static struct answer_form answer_form(const struct request *r)
 {
     const struct service *s = service_of(buf_slice(&r->payload));
-    return s != NULL && s->form != NULL ? s->form(r->kind == REQUEST_READ, buf_slice(&r->payload)) : (struct answer_form){0};
+    return s != NULL && s->reply_form != NULL ? s->reply_form(r->kind == REQUEST_READ, buf_slice(&r->payload)) : (struct answer_form){0};
 }
 
 void request_answered(struct node *n, const struct peer_forward_reply *f)

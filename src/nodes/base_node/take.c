@@ -14,7 +14,7 @@ enum { LOW_BYTES_MAX = 6 * 1024 * 1024 /* of a segment of 16 MiB */, LOW_ENTRY_B
 /* While the rest of a segment is all there is, what gives room back goes on, up to LOW_BYTES_MAX. */
 static bool is_full(struct node *n, const struct service *s, slice_t payload)
 {
-    enum space_need need = s == NULL || s->space == NULL ? SPACE_TAKES : s->space(payload);
+    enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_TAKES : s->space_needed(payload);
     if (!n->space_low || need == SPACE_NONE) {
         return false;
     }
@@ -38,13 +38,13 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     if (group_clock_is_resuming(n, g) || (payload.ptr[0] == SERVICE_META && !members_may_change(n))) {
         return FORWARD_NOT_READY;
     }
-    if (s != NULL && s->take != NULL && s->take(n, g, &a, &st)) {
+    if (s != NULL && s->intercept_write != NULL && s->intercept_write(n, g, &a, &st)) {
         return st;
     }
     switch (group_propose(n, g, payload, &index)) {
     case PROPOSE_OK:
-        if (s != NULL && s->proposed != NULL) {
-            s->proposed(n, g, &a);
+        if (s != NULL && s->write_proposed != NULL) {
+            s->write_proposed(n, g, &a);
         }
         return FORWARD_OK;
     case PROPOSE_BUSY:

@@ -173,7 +173,7 @@ void cache_check_invariants(const struct node *n, const struct node_group *g)
 
 /* --- replica */
 
-static void host(struct node *n, struct node_group *g)
+static void open_replica(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
     q->n = n;
@@ -181,7 +181,7 @@ static void host(struct node *n, struct node_group *g)
     list_init(&q->held);
 }
 
-static void unhost(struct node *n, struct node_group *g)
+static void close_replica(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
     cache_end_home(q);
@@ -218,14 +218,14 @@ static slice_t operation(slice_t payload)
     return slice_of(payload.ptr + 1, payload.len - 1);
 }
 
-static enum space_need space(slice_t payload)
+static enum space_need space_needed(slice_t payload)
 {
     slice_t op = operation(payload);
     return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_GIVES : SPACE_TAKES;
 }
 
 /* Without lines nobody has to be asked before, and a home is not there to be told. */
-static bool take(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
+static bool intercept_write(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
 {
     if (script_budget_defers(g, operation(a->payload))) {
         *st = FORWARD_NOT_READY;
@@ -239,7 +239,7 @@ static bool take(struct node *n, struct node_group *g, const struct asked *a, en
     return *st != FORWARD_OK;
 }
 
-static void proposed(struct node *n, struct node_group *g, const struct asked *a)
+static void write_proposed(struct node *n, struct node_group *g, const struct asked *a)
 {
     if (!cache_here(n)->ordered) {
         cache_proposed(n, g, a->from, a->payload);
@@ -282,7 +282,7 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;
 }
 
-static struct answer_form form(bool query, slice_t asked)
+static struct answer_form reply_form(bool query, slice_t asked)
 {
     return cache_answer(query, operation(asked));
 }
@@ -292,7 +292,7 @@ bool cache_write_is_retryable(slice_t op)
     return op.len == 0 || op.ptr[0] != CACHE_ENTRY_BATCH;
 }
 
-static bool may_ask(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied *e)
 {
     bool too_new = e->op.len > 0 && e->op.ptr[0] == CACHE_ENTRY_REFILL && g->rules < RULES_SCRIPT_BUDGET;
     return !too_new && cache_may_ask(e->op, e->origin);
@@ -312,24 +312,24 @@ const struct service CACHE_SERVICE = {
     .group_bytes = sizeof(struct group_cache),
     .open = cacher_open,
     .close = cacher_close,
-    .timers = cache_timers,
-    .deadline_ms = cache_deadline,
-    .host = host,
-    .unhost = unhost,
-    .count = cache_count,
+    .run_timers = cache_timers,
+    .next_timer_ms = cache_deadline,
+    .open_replica = open_replica,
+    .close_replica = close_replica,
+    .collect_stats = cache_count,
     .leader_changed = cache_leader_changed,
-    .lead = cache_lead,
-    .duty_of = housekeeping,
-    .may_ask = may_ask,
+    .leader_ready = cache_lead,
+    .cron = housekeeping,
+    .authorize = authorize,
     .apply = script_budget_apply,
     .propose_due = propose_due,
     .next_due_ms = cache_next_due_ms,
-    .wake_ms = cache_wake_ms,
-    .space = space,
-    .take = take,
-    .proposed = proposed,
+    .leader_wake_ms = cache_wake_ms,
+    .space_needed = space_needed,
+    .intercept_write = intercept_write,
+    .write_proposed = write_proposed,
     .query = query,
-    .form = form,
+    .reply_form = reply_form,
     .inspect = cache_inspect,
-    .renew = cache_renew,
+    .reseed = cache_renew,
 };

@@ -110,7 +110,7 @@ bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, st
 
 /* cache_node/counts.c */
 void cache_counts(const struct node *n, struct cache_counts *out);
-void cache_count(struct node *n, struct node_group *g, bool ours); /* service.count */
+void cache_count(struct node *n, struct node_group *g, bool ours); /* service.collect_stats */
 /* Of the groups that this node leads, and what it has counted for them: a sum over all nodes has each key once. */
 void cache_led_counts(struct node *n, struct cache_sm_stats *out);
 void cache_line_counts(const struct node *n, struct cacher_stats *out);

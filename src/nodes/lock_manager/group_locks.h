@@ -52,7 +52,7 @@ static inline struct node_locks *locks_here(const struct node *n)
 struct lock_out *locks_out(struct node *n); /* where applying puts what it has to say */
 /* Of a group, also when it has no replica here any more. */
 void lock_counts(const struct node *n, const struct node_group *g, struct lock_sm_stats *out);
-void locks_count(struct node *n, struct node_group *g, bool ours); /* service.count */
+void locks_count(struct node *n, struct node_group *g, bool ours); /* service.collect_stats */
 
 /* lock_duties.c */
 void locks_propose_due(struct node *n, struct node_group *g); /* leader, at a turn's end */

@@ -151,7 +151,7 @@ static void close_locks(struct node *n)
     buf_fini(&locks_here(n)->owner);
 }
 
-static void unhost(struct node *n, struct node_group *g)
+static void close_replica(struct node *n, struct node_group *g)
 {
     struct lock_sm_stats past;
     lock_counts(n, g, &past);
@@ -177,13 +177,13 @@ void locks_view_changed(struct node_group *g)
     lock_sm_lead(lock_machine(g), g->applied_time);
 }
 
-static void duty_of(struct node *n, struct node_group *g)
+static void cron(struct node *n, struct node_group *g)
 {
     locks_session_duty(n, g);
     locks_waiting_duty(n, g);
 }
 
-static bool may_ask(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied *e)
 {
     return locks_may_ask(e->op, e->origin, g->rules);
 }
@@ -211,13 +211,13 @@ void locks_report_events(struct node *n, struct node_group *g, uint64_t index)
     }
 }
 
-static void forget(struct node *n)
+static void discard_results(struct node *n)
 {
     lock_out_clear(&locks_here(n)->out);
     locks_here(n)->observed_events = 0;
 }
 
-static void deliver(struct node *n, struct node_group *g)
+static void send_results(struct node *n, struct node_group *g)
 {
     struct lock_out *out = &locks_here(n)->out;
     for (uint32_t i = 0; i < out->n_results; i++) {
@@ -236,7 +236,7 @@ static void deliver(struct node *n, struct node_group *g)
     if (out->n_events > 0 && doors_want_events(n)) {
         doors_lock_events(n, g, out);
     }
-    forget(n);
+    discard_results(n);
 }
 
 static uint64_t next_due_ms(const struct node_group *g)
@@ -250,7 +250,7 @@ static uint64_t idle_limit_ms(const struct node_group *g)
     return lock_sm_has_deadlines(lock_machine(g)) ? 0 : UINT64_MAX;
 }
 
-static uint64_t wake_ms(const struct node *n, const struct node_group *g)
+static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
     return own_entry_wake_ms(n, g, &group_locks(g)->due, next_due_ms(g));
 }
@@ -263,7 +263,7 @@ bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_
 /* --- requests */
 
 /* HERE gives no room, but saves the places of this node's clients for a few bytes. */
-static enum space_need space(slice_t payload)
+static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
     bool gives = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
@@ -310,21 +310,21 @@ const struct service LOCK_SERVICE = {
     .group_bytes = sizeof(struct group_locks),
     .open = open_locks,
     .close = close_locks,
-    .unhost = unhost,
-    .count = locks_count,
+    .close_replica = close_replica,
+    .collect_stats = locks_count,
     .leader_changed = leader_changed,
-    .lead = locks_restart_ttls,
-    .duty_of = duty_of,
+    .leader_ready = locks_restart_ttls,
+    .cron = cron,
     .inspect = locks_inspect,
-    .renew = locks_renew,
-    .may_ask = may_ask,
+    .reseed = locks_renew,
+    .authorize = authorize,
     .apply = apply,
-    .deliver = deliver,
-    .forget = forget,
+    .send_results = send_results,
+    .discard_results = discard_results,
     .propose_due = locks_propose_due,
     .next_due_ms = next_due_ms,
-    .wake_ms = wake_ms,
+    .leader_wake_ms = leader_wake_ms,
     .idle_limit_ms = idle_limit_ms,
-    .space = space,
+    .space_needed = space_needed,
     .query = query,
 };

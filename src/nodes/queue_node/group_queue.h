@@ -104,7 +104,7 @@ void queue_put_held(struct buf *ids, const struct receipt *r); /* one more of HE
 
 /* Of a group, also when it has no replica here any more. */
 void queue_counts(const struct node *n, const struct node_group *g, struct queue_sm_stats *out);
-void queue_count(struct node *n, struct node_group *g, bool ours); /* service.count */
+void queue_count(struct node *n, struct node_group *g, bool ours); /* service.collect_stats */
 
 /* queue_machine.c */
 extern const struct machine QUEUE_MACHINE;
@@ -115,7 +115,7 @@ void queue_apply(struct node *n, struct node_group *g, const struct applied *e);
 void queue_apply_all(struct node *n, struct node_group *g, const struct applied *e, struct buf *answers); /* a transaction's */
 extern const struct transacts QUEUE_TRANSACTS; /* transacts.c */
 extern const struct callable queue_callables[]; /* doors/script_queues.c */
-struct answer_form queue_form(bool query, slice_t asked); /* service.form */
+struct answer_form queue_form(bool query, slice_t asked); /* service.reply_form */
 void queue_deliver(struct node *n, struct node_group *g);   /* results and wake-ups of what was applied since */
 void queue_propose_due(struct node *n, struct node_group *g);
 uint64_t queue_next_due_ms(const struct node_group *g);     /* log time */

@@ -50,7 +50,7 @@ void queue_count(struct node *n, struct node_group *g, bool ours)
 }
 
 /* Another one leads, or this node does. */
-static void count(struct node *n, struct node_group *g, bool ours)
+static void collect_stats(struct node *n, struct node_group *g, bool ours)
 {
     queue_count(n, g, ours);
     if (queue_machine(g) != NULL) {
@@ -83,7 +83,7 @@ static void close_queue(struct node *n)
     topics_out_fini(&queue_here(n)->topics_out);
 }
 
-static void timers(struct node *n)
+static void run_timers(struct node *n)
 {
     local_members_timers(n);
     consume_timers(n);
@@ -122,7 +122,7 @@ void queue_check_invariants(const struct node *n, const struct node_group *g)
 
 /* --- replica */
 
-static void host(struct node *n, struct node_group *g)
+static void open_replica(struct node *n, struct node_group *g)
 {
     struct group_queue *q = group_queue(g);
     (void)n;
@@ -135,7 +135,7 @@ static void host(struct node *n, struct node_group *g)
     map_init(&q->parked_at);
 }
 
-static void unhost(struct node *n, struct node_group *g)
+static void close_replica(struct node *n, struct node_group *g)
 {
     struct group_queue *q = group_queue(g);
     struct queue_sm_stats past;
@@ -163,7 +163,7 @@ static void leader_changed(struct node *n, struct node_group *g)
     replies_drop(n, g, 0, true);
 }
 
-static void duty_of(struct node *n, struct node_group *g)
+static void cron(struct node *n, struct node_group *g)
 {
     queue_carry_duty(n, g);
     queue_claims_serve(n, g);
@@ -176,7 +176,7 @@ static void duty_of(struct node *n, struct node_group *g)
     }
 }
 
-static void forget(struct node *n)
+static void discard_results(struct node *n)
 {
     queue_out_clear(&queue_here(n)->out);
     topics_out_clear(&queue_here(n)->topics_out);
@@ -196,7 +196,7 @@ static uint64_t idle_limit_ms(const struct node_group *g)
     return due > g->applied_time ? (due - g->applied_time) / FRACTION : 0;
 }
 
-static uint64_t wake_ms(const struct node *n, const struct node_group *g)
+static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = queue_machine(g);
     const struct group_queue *q = group_queue(g);
@@ -222,7 +222,7 @@ void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t
 
 /* --- requests */
 
-static enum space_need space(slice_t payload)
+static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
     bool gives = true; /* a claim, too */
@@ -250,7 +250,7 @@ static bool is_publish(slice_t payload)
            (payload.ptr[1] == QUEUE_OP_PUBLISH || queue_together_publishes(slice_of(payload.ptr + 1, payload.len - 1)));
 }
 
-static bool take(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
+static bool intercept_write(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
 {
     if (a->payload.ptr[0] == SERVICE_CLAIM) {
         *st = queue_claim_take(n, g, a->from, a->seq, a->payload);
@@ -265,7 +265,7 @@ static bool take(struct node *n, struct node_group *g, const struct asked *a, en
     return is_publish(a->payload) && node_memory_above(n, 4);
 }
 
-static void proposed(struct node *n, struct node_group *g, const struct asked *a)
+static void write_proposed(struct node *n, struct node_group *g, const struct asked *a)
 {
     if (a->payload.ptr[0] == SERVICE_QUEUE) {
         queue_claims_behind(n, g, slice_of(a->payload.ptr + 1, a->payload.len - 1));
@@ -298,7 +298,7 @@ struct answer_form queue_form(bool query, slice_t asked)
                         op);
 }
 
-static bool may_ask(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied *e)
 {
     return e->id == SERVICE_QUEUE ? queue_may_ask(queue_machine(g)->sm, e->op, e->origin)
                                   : e->id == SERVICE_TOPICS && topics_may_ask(e->op, e->origin, e->asker);
@@ -318,26 +318,26 @@ const struct service QUEUE_SERVICE = {
     .group_bytes = sizeof(struct group_queue),
     .open = open_queue,
     .close = close_queue,
-    .timers = timers,
-    .deadline_ms = doors_queue_deadline,
-    .host = host,
-    .unhost = unhost,
-    .count = count,
+    .run_timers = run_timers,
+    .next_timer_ms = doors_queue_deadline,
+    .open_replica = open_replica,
+    .close_replica = close_replica,
+    .collect_stats = collect_stats,
     .leader_changed = leader_changed,
-    .duty_of = duty_of,
-    .may_ask = may_ask,
+    .cron = cron,
+    .authorize = authorize,
     .apply = queue_apply,
-    .deliver = queue_deliver,
-    .forget = forget,
+    .send_results = queue_deliver,
+    .discard_results = discard_results,
     .propose_due = queue_propose_due,
     .next_due_ms = queue_next_due_ms,
-    .wake_ms = wake_ms,
+    .leader_wake_ms = leader_wake_ms,
     .idle_limit_ms = idle_limit_ms,
     .inspect = queue_inspect,
-    .renew = queue_renew,
-    .space = space,
-    .take = take,
-    .proposed = proposed,
+    .reseed = queue_renew,
+    .space_needed = space_needed,
+    .intercept_write = intercept_write,
+    .write_proposed = write_proposed,
     .query = query,
-    .form = queue_form,
+    .reply_form = queue_form,
 };

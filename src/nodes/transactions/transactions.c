@@ -265,7 +265,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
 
 /* Where replicas may lie: of a node that asks in its own name, by rules that all members know, for what each service
  * would do for it alone. */
-static bool may_ask(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied *e)
 {
     struct transaction_entry t;
     bool may =
@@ -279,27 +279,28 @@ static bool may_ask(const struct node_group *g, const struct applied *e)
 
 /* --- asking: each service with something to say of its part says it, as of a request to it alone */
 
-static bool take(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
+static bool intercept_write(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
 {
     struct transaction_entry t;
     bool taken = !transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
     *st = FORWARD_NOT_READY;
     for (uint32_t i = 0; i < t.n && !taken; i++) {
         const struct service *s = t.parts[i].service;
-        taken = s->take != NULL &&
-                s->take(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload}, st);
+        taken = s->intercept_write != NULL &&
+                s->intercept_write(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload},
+                                   st);
     }
     return taken;
 }
 
-static void proposed(struct node *n, struct node_group *g, const struct asked *a)
+static void write_proposed(struct node *n, struct node_group *g, const struct asked *a)
 {
     struct transaction_entry t;
     bool ok = transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
     for (uint32_t i = 0; i < t.n && ok; i++) {
         const struct service *s = t.parts[i].service;
-        if (s->proposed != NULL) {
-            s->proposed(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload});
+        if (s->write_proposed != NULL) {
+            s->write_proposed(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload});
         }
     }
 }
@@ -315,7 +316,7 @@ bool transaction_register_session(struct node *n, struct request *r)
     return any;
 }
 
-static struct answer_form form(bool query, slice_t asked)
+static struct answer_form reply_form(bool query, slice_t asked)
 {
     (void)query, (void)asked;
     return (struct answer_form){.text = "b*"}; /* looked at where it is read (doors/exec.c) */
@@ -325,9 +326,9 @@ const struct service TRANSACTION_SERVICE = {
     .name = "transactions",
     .id = SERVICE_TRANSACTIONS,
     .machine = &MACHINE,
-    .may_ask = may_ask,
+    .authorize = authorize,
     .apply = apply,
-    .take = take,
-    .proposed = proposed,
-    .form = form,
+    .intercept_write = intercept_write,
+    .write_proposed = write_proposed,
+    .reply_form = reply_form,
 };
