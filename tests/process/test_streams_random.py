@@ -11,7 +11,7 @@ from harness import SLOW, Cluster, needs_raft, wait_for, wait_raised
 from resp import RespError, as_map, encode
 from streams_compare import Redis, Replies
 
-FIRST = int(os.environ.get('SYN_TEST_SEED', '1'))
+SEED = int(os.environ.get('SYN_TEST_SEED', '1'))
 SEEDS, COMMANDS = (30, 3000) if os.environ.get('SYN_FULL') else (2, 1500)
 CLIENTS = 7
 TEMPLATES = """XADD key next pairs|XADD key next pairs|XADD key next pairs|XADD key next pairs|XADD key next pairs|XADD key * pairs|XADD key id pairs
@@ -249,7 +249,7 @@ def test_streams_random_commands():
     needs_raft('those who wait at different nodes are not served in turn')
     with Redis() as redis, Cluster(3) as cluster:
         wait_raised(cluster)
-        for seed in range(FIRST, FIRST + SEEDS):
+        for seed in range(SEED, SEED + SEEDS):
             with Compared(redis, cluster, seed) as compared:
                 for _ in range(COMMANDS):
                     compared.step()
