@@ -7,6 +7,7 @@ from harness import PBFT, ROOT, SLOW, Cluster, Skip, blocked, expect_error, retr
 from resp import Client, RespError, as_map, encode
 from streams_compare import Redis, Replies, documented, steps_of
 from streams_script import SCENARIOS
+from test_client_unblock import waits
 from test_drivers import node_modules, run
 
 
@@ -288,14 +289,17 @@ def test_a_reader_makes_nothing_of_what_is_not_there():
             assert reader.cmd('XREAD', 'BLOCK', 1, 'STREAMS', f'user:{i}', '$') is None
         assert writer.cmd('QUEUE.LIST') == []
         names = [f'key{i}' for i in range(12)]
+        observer, reader_id = cluster.nodes[1].client(), reader.cmd('CLIENT', 'ID')
         for number, key in enumerate(names):
             reader.send(encode('XREAD', 'BLOCK', 0, 'STREAMS', *names, *['$'] * len(names)))
-            wait_for('it to wait', lambda: blocked(cluster.nodes[1]) == len(names))
+            # The count also includes the requests that resolve $ and those left from the previous XREAD. The flag is set only once $ is resolved.
+            wait_for('it to wait', lambda: waits(observer, reader_id) and blocked(cluster.nodes[1]) >= len(names))
             if number == 1 and not PBFT:
                 cluster.nodes[2].kill()
             assert retry(writer.cmd, 'XADD', key, '1-1', 'f', 'v') == '1-1'
             assert reader.cmd_reply() == [[key, [['1-1', ['f', 'v']]]]]
             assert retry(writer.cmd, 'DEL', key) == 1
+        wait_for('the requests of answered commands to end', lambda: blocked(cluster.nodes[1]) == 0)
         retry(writer.cmd, 'XADD', '{r}a', '1-1', 'f', 'v')
         reader.send(encode('XREAD', 'BLOCK', 0, 'STREAMS', '{r}b', '0'))
         wait_for('it to wait', lambda: blocked(cluster.nodes[1]) > 0)
