@@ -362,15 +362,17 @@ class Cluster:
             node.kill()
         if self.redis:
             self.redis.kill()
-        if kind is None:
-            self.check_logs()
-            assert not crashed, f'crashed: {crashed}'
-            shutil.rmtree(self.base, ignore_errors=True)
-        else:
+        if kind not in (None, Skip) or crashed:
             for node in self.all:
                 if os.path.exists(node.log_path):
                     print(f'--- {node.name} log ({node.log_path}), last lines')
                     print('\n'.join(node.log().splitlines()[-15:]))
+        elif kind is Skip:
+            shutil.rmtree(self.base, ignore_errors=True)
+        if kind is None:
+            self.check_logs()
+            assert not crashed, f'crashed: {crashed}'
+            shutil.rmtree(self.base, ignore_errors=True)
 
     def check_logs(self):
         """A failed assertion or a sanitizer's report in any log fails the test even when clients saw nothing."""
