@@ -4,18 +4,24 @@
   tests/process/run.py [--tier default|full] [--binary PATH] [--jobs N] [--filter TEXT] [--list] [--timeout S] [--slow FACTOR]
                        [--beside COMMIT] [--consensus pbft] [--store redis] [--tls]
 
-Prints one line per test as it ends and, last, 'process tests: N passed, N failed, N skipped'. Exit code 1 when one failed.
+Prints one line per test as it ends, then the output of each failed test and, last,
+'process tests: N passed, N failed, N skipped'. Exit code 1 when one failed.
 """
 import argparse
-import concurrent.futures
+import ast
+import contextlib
+import dataclasses
+import functools
 import importlib
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 import traceback
 
@@ -24,8 +30,26 @@ import suites
 HERE = os.path.dirname(os.path.abspath(__file__))
 SKIPPED = 77
 RELEASED = os.path.join(HERE, '..', '..', 'tools', 'testing', 'released.py')
-RELEASES = ('3d04532', 'a027c02')
+RELEASES = ('3d04532', 'a027c02')  # oldest first
 MEMORY, MEMORY_BYTES = '/dev/shm', 8 << 30
+# A test waits for most of its time, so a core is busy only with several of them.
+JOBS_PER_CORE, JOBS_MAX = 4, 16
+# A test that has timed out gets this long to print its traceback and the logs of its nodes.
+REPORT_SECONDS = 20
+OUTPUT_LINES_MAX = 300
+# The runner imports these once, and each test inherits them through fork().
+PRELOADED = ('asyncio', 'concurrent.futures', 'ctypes', 'http.client', 'json', 'random', 'ssl', 'urllib.request')
+
+
+class TimedOut(BaseException):
+    """Raised in a test that has used up its time. It is not an Exception, so that no retry loop catches it."""
+
+
+@dataclasses.dataclass
+class Running:
+    name: str
+    output_path: str
+    begun: float
 
 
 def list_tests():
@@ -57,72 +81,149 @@ def select(chosen):
     return sorted(names, key=lambda name: not listed(name, suites.START_FIRST))
 
 
-def keeps_data_in_memory(module):
-    """Where there is room for it, and not in a long run."""
-    heavy = module in suites.WRITES_MUCH or os.environ.get('SYNAXIS_CONSENSUS') == 'pbft'
-    return heavy and not os.environ.get('SYN_FULL') and os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > MEMORY_BYTES
+@functools.cache
+def functions_of(module):
+    """Maps the names of a module's functions to their syntax trees. It is empty for a module that runs no earlier release."""
+    source = pathlib.Path(HERE, module + '.py').read_text(encoding='utf-8')
+    return {node.name: node for node in ast.parse(source).body if isinstance(node, ast.FunctionDef)} if 'released(' in source else {}
 
 
-def run_one(name):
-    """In the child: runs the test and exits 0, 1 or 77."""
-    sys.path.insert(0, HERE)
+def releases_of(name):
+    """Returns the earlier releases that a test asks harness.released() for, directly or through functions of its module."""
+    module, function = name.split('.')
+    functions, reached, found = functions_of(module), [function], set()
+    for caller in reached:
+        for node in ast.walk(functions[caller]) if caller in functions else ():
+            if isinstance(node, ast.Name) and node.id in functions and node.id not in reached:
+                reached.append(node.id)
+            elif isinstance(node, ast.Constant) and node.value in RELEASES:
+                found.add(node.value)
+            elif isinstance(node, ast.Call) and ast.unparse(node).endswith('released()'):
+                found.add(RELEASES[0])
+    return found
+
+
+def keeps_data_in_memory(name):
+    """In memory, a test does not wait for the fsync calls of other tests. A long run (SYN_FULL) keeps everything on the disk."""
+    if os.environ.get('SYN_FULL') or (listed(name, suites.ON_DISK) and os.environ['SYNAXIS_CONSENSUS'] != 'pbft'):
+        return False
+    return os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > MEMORY_BYTES and not os.statvfs(MEMORY).f_flag & os.ST_NOEXEC
+
+
+def run_one(name, timeout):
+    """In the child: runs the test and returns 0, 1 or 77."""
+    def time_out(*_):
+        raise TimedOut(f'the test did not finish in {timeout:g} s')
+    signal.signal(signal.SIGALRM, time_out)
+    signal.setitimer(signal.ITIMER_REAL, timeout)
     import harness
     module, function = name.split('.')
-    if keeps_data_in_memory(module):
+    if keeps_data_in_memory(name):
         harness.Cluster.place = MEMORY
     try:
         getattr(importlib.import_module(module), function)()
     except harness.Skip as skip:
         print(f'skipped: {skip}')
         return SKIPPED
-    except Exception:  # noqa: BLE001 a test may fail in any way; the report is its traceback
+    except BaseException:  # noqa: BLE001 a test may fail in any way; the report is its traceback
+        if hasattr(sys.modules.get(module), 'SEED'):
+            print(f'random seed: SYN_TEST_SEED={sys.modules[module].SEED}')
         traceback.print_exc(file=sys.stdout)
         return 1
     return 0
 
 
-def spawn(name, timeout):
-    """Runs one test in its own process group; (name, exit code, output, seconds). The group is gone when it returns."""
-    begun = time.monotonic()
-    child = subprocess.Popen([sys.executable, os.path.abspath(__file__), '--one', name], stdout=subprocess.PIPE,
-                             stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, start_new_session=True)
+def spawn(output_path, work):
+    """Forks a child that calls work() in a process group of its own and exits with the result. Returns its process id."""
+    pid = os.fork()
+    if pid:
+        return pid
+    code = 1
     try:
-        output, _ = child.communicate(timeout=timeout)
-    except subprocess.TimeoutExpired:
-        os.killpg(child.pid, signal.SIGKILL)
-        output, _ = child.communicate()
-        output += f'\nno end after {timeout} s'.encode()
+        os.setsid()
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        with open(os.devnull, 'rb') as nothing, open(output_path, 'ab') as output:
+            for stream, descriptor in ((nothing, 0), (output, 1), (output, 2)):
+                os.dup2(stream.fileno(), descriptor)
+        code = work()
+    except BaseException:  # noqa: BLE001 the child must never return into the code of the runner
+        traceback.print_exc()
+    finally:
+        with contextlib.suppress(OSError):
+            sys.stdout.flush()
+        os._exit(code)
+
+
+def kill_group(pid):
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(pid, signal.SIGKILL)
+
+
+def build_release(commit):
+    """Builds an earlier release at a low priority. If that fails, the tests that need it try again and report the reason."""
+    os.nice(5)
+    return subprocess.run([sys.executable, RELEASED, commit], check=False).returncode
+
+
+def results(names, jobs, timeout, scratch):
+    """Runs the tests and yields (name, exit code, output, seconds, CPU seconds) as each ends. A test waits for the releases that it needs."""
+    waiting, running = {name: releases_of(name) for name in names}, {}
+    builds = {spawn(os.devnull, functools.partial(build_release, commit)): commit for commit in set().union(*waiting.values())}
     try:
-        os.killpg(child.pid, signal.SIGKILL)
-    except ProcessLookupError:
-        pass
-    return name, child.returncode, output.decode('utf-8', 'replace'), time.monotonic() - begun
+        while waiting or running:
+            for name in [name for name, needed in waiting.items() if needed.isdisjoint(builds.values())][:jobs - len(running)]:
+                del waiting[name]
+                path = os.path.join(scratch, name)
+                running[spawn(path, functools.partial(run_one, name, timeout))] = Running(name, path, time.monotonic())
+            while not (ended := os.wait4(-1, os.WNOHANG))[0]:
+                time.sleep(0.02)
+                for pid, test in running.items():
+                    if time.monotonic() - test.begun > timeout + REPORT_SECONDS:
+                        kill_group(pid)
+            pid, status, usage = ended
+            kill_group(pid)
+            builds.pop(pid, None)
+            if test := running.pop(pid, None):
+                code, seconds = os.waitstatus_to_exitcode(status), time.monotonic() - test.begun
+                output = pathlib.Path(test.output_path).read_text(encoding='utf-8', errors='replace')
+                output += f'\nthe test was killed by signal {-code} after {seconds:.0f} s' if code < 0 else ''
+                yield test.name, code, output, seconds, usage.ru_utime + usage.ru_stime
+    finally:
+        for pid in [*running, *builds]:
+            kill_group(pid)
 
 
-def prepare(names):
-    """Builds the earlier releases that some tests run: it may take longer than a test may. They say themselves why there is none."""
-    modules = {name.split('.')[0] for name in names}
-    if any('released(' in pathlib.Path(HERE, module + '.py').read_text(encoding='utf-8') for module in modules):
-        for commit in RELEASES:
-            subprocess.run([sys.executable, RELEASED, commit], stdout=subprocess.DEVNULL, check=False)
+def rerun_command(name, chosen):
+    """Returns the shell command that runs one test again in the same way, from the root of the repository."""
+    words = [f'{key}={shlex.quote(value)}' for key, value in sorted(os.environ.items()) if key.startswith('SYN_') and key != 'SYN_TEST_SLOW']
+    words.append('tests/process/run.py')
+    for option in ('binary', 'beside', 'consensus', 'store'):
+        words += [f'--{option}', shlex.quote(getattr(chosen, option))] if getattr(chosen, option) else []
+    words += ['--tls'] if chosen.tls else []
+    words += ['--slow', f'{chosen.slow:g}'] if chosen.slow != 1 else []
+    return ' '.join([*words, '--filter', shlex.quote(name + '$')])
 
 
-def run_all(names, jobs, timeout):
+def run_all(names, chosen):
     counts = {'passed': 0, 'failed': 0, 'skipped': 0}
     failures = []
-    with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
-        pending = [pool.submit(spawn, name, timeout) for name in names]
-        for done, future in enumerate(concurrent.futures.as_completed(pending), 1):
-            name, code, output, seconds = future.result()
-            verdict = {0: 'passed', SKIPPED: 'skipped'}.get(code, 'failed')
-            counts[verdict] += 1
-            why = ' (' + output.strip().splitlines()[-1] + ')' if verdict == 'skipped' and output.strip() else ''
-            print(f'[{done}/{len(names)}] {verdict:7} {name} {seconds:.1f} s{why}', flush=True)
-            if verdict == 'failed':
-                failures.append((name, output.strip().splitlines()[-12:]))
-                print('    ' + output.strip().replace('\n', '\n    '), flush=True)
-    for name, last_lines in failures:
-        print(f'failed: {name}', *last_lines, sep='\n    ')
+    for module in PRELOADED:
+        importlib.import_module(module)
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
+    with tempfile.TemporaryDirectory(prefix='synaxis-runner-') as scratch:
+        if sys.dont_write_bytecode:  # Each test would compile its modules again, so they share a cache outside the source tree.
+            sys.dont_write_bytecode, sys.pycache_prefix = False, scratch
+        with contextlib.closing(results(names, chosen.jobs, chosen.timeout * chosen.slow, scratch)) as ended:
+            for done, (name, code, output, seconds, cpu_seconds) in enumerate(ended, 1):
+                verdict = {0: 'passed', SKIPPED: 'skipped'}.get(code, 'failed')
+                counts[verdict] += 1
+                lines = output.strip().splitlines()
+                why = f' ({lines[-1][:200]})' if verdict != 'passed' and lines else ''
+                print(f'[{done}/{len(names)}] {verdict:7} {name} {seconds:.1f} s, CPU {cpu_seconds:.1f} s{why}', flush=True)
+                if verdict == 'failed':
+                    failures.append((name, lines[-OUTPUT_LINES_MAX:]))
+    for name, lines in failures:
+        print(f'failed: {name}', *lines, f'rerun: {rerun_command(name, chosen)}', sep='\n    ')
     print('process tests: {passed} passed, {failed} failed, {skipped} skipped'.format(**counts))
     return 1 if failures else 0
 
@@ -131,7 +232,7 @@ def main():
     options = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     options.add_argument('--tier', choices=['default', 'full'], default='full', help='default: what ./test runs; full (if not given): all tests')
     options.add_argument('--binary')
-    options.add_argument('--jobs', type=int, default=4)
+    options.add_argument('--jobs', type=int, default=min(JOBS_PER_CORE * len(os.sched_getaffinity(0)), JOBS_MAX))
     options.add_argument('--filter', default='')
     options.add_argument('--list', action='store_true')
     options.add_argument('--timeout', type=float, default=180)
@@ -140,13 +241,10 @@ def main():
     options.add_argument('--consensus', choices=['pbft'], help='on nodes of which one may lie: the tests of what those have, too')
     options.add_argument('--store', choices=['redis'], help='on nodes that keep their state in a Redis server')
     options.add_argument('--tls', action='store_true', help='by TLS: the tests of what clients do')
-    options.add_argument('--one', help=argparse.SUPPRESS)
     chosen = options.parse_args()
-    if chosen.one:
-        return run_one(chosen.one)
     names = select(chosen)
     if chosen.list:
-        print('\n'.join(names))
+        print(*names, sep='\n', end='\n' if names else '')
         return 0
     if chosen.binary:
         os.environ['SYNAXIS'] = os.path.abspath(chosen.binary)
@@ -154,10 +252,9 @@ def main():
     os.environ['SYNAXIS_CONSENSUS'] = chosen.consensus or 'raft'
     os.environ['SYNAXIS_STORE'] = chosen.store or 'embedded'
     os.environ['SYNAXIS_TLS'] = str(int(chosen.tls))
-    prepare(names)
     if chosen.beside:
         os.environ['SYNAXIS_BESIDE'] = subprocess.check_output([sys.executable, RELEASED, chosen.beside], text=True).strip()
-    return run_all(names, chosen.jobs, chosen.timeout * chosen.slow)
+    return run_all(names, chosen)
 
 
 if __name__ == '__main__':

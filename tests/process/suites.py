@@ -22,22 +22,100 @@ BY_TLS = """
     test_queue test_queue_crash test_queue_fence test_queue_http test_streams test_suspend
 """.split()
 
-# The default tier leaves these out. Every feature must keep at least one test that is not listed here.
-FULL_ONLY = """
-    test_install.test_a_clone_is_installed_and_works_without_its_sources
-""".split()
+# The default tier leaves these out. List a test here if it takes more than about 3 s of CPU time or 15 s in all, and another test in the
+# default tier covers its feature. run.py prints both times.
+FULL_ONLY = [
+    # These build a clone, or need packages and compilers for secondary drivers.
+    'test_install.test_a_clone_is_installed_and_works_without_its_sources',
+    'test_run_script.test_a_build_needs_no_libraries_of_the_tests',
+    'test_monitoring.test_dashboards_have_grafanas_types',
+    'test_monitoring.test_every_query_of_every_dashboard_has_data_from_a_real_prometheus',
+    'test_programs.test_flask_limiter',
+    'test_programs.test_keyv',
+    'test_programs.test_pipelines_of_go_redis',
+    'test_programs.test_pipelines_of_ioredis',
+    'test_programs.test_pipelines_of_node_redis',
+    'test_programs.test_rate_limit_redis',
+    'test_programs.test_rate_limiter_flexible',
+    'test_programs.test_redlock_4',
+    'test_programs.test_redlock_5',
+    'test_cache_drivers.test_cache_by_redis_benchmark',
+    'test_cache_drivers.test_cache_by_redis_benchmark_back',
+    'test_sentinel.test_drivers_leave_a_frozen_node',
+    'test_sentinel.test_drivers_leave_a_node_that_is_cut_off',
+    # These use large sizes or long random runs.
+    'test_backup.test_what_an_earlier_release_stored_goes_through_a_backup',
+    'test_bad_resp.test_a_slow_reader_of_pushes_is_cut_off_not_buffered',
+    'test_client_memory.test_senders_take_turns',
+    'test_many_keys.test_a_million_keys',
+    'test_output.test_a_client_that_reads_nothing_holds_little',
+    'test_pbft.test_a_lost_disk_is_filled_again_while_clients_write',
+    'test_queue_disk.test_a_backlog_is_written_out_and_read_back_after_kill_9_of_all',
+    'test_queue_disk.test_a_replica_without_its_disk_catches_up_with_the_backlog',
+    'test_queue_disk.test_kill_9_during_snapshots_and_backlog_writes',
+    'test_streams.test_streams_pending_that_are_many',
+    'test_streams_random',
+    # These are variants of a test that stays in the default tier.
+    'test_cache_coherence.test_cache_counters_over_all_nodes_back',
+    'test_cache_coherence.test_cache_counters_with_one_line',
+    'test_cache_coherence.test_cache_read_while_written_back',
+    'test_cache_coherence.test_cache_written_at_one_node_is_read_at_all',
+    'test_cache_coherence.test_cache_written_back_at_one_node_is_read_at_all',
+    'test_cache_faults.test_cache_kill_9_of_homes_under_load',
+    'test_cache_faults.test_cache_pauses_under_load',
+    'test_cache_random.test_cache_random_commands_back',
+    'test_cache_random.test_cache_random_commands_with_few_lines',
+    'test_console.test_actions_ask_first',
+    'test_console.test_keyboard_alone',
+    'test_console.test_looks_and_accessibility',
+    'test_console.test_the_protocol_step_by_step',
+    'test_eval.test_random_commands_in_scripts_back',
+    'test_keys.test_frames_that_are_changed_on_their_way_with_a_secret',
+    'test_life',
+    'test_moving.test_nodes_move_with_their_data_where_hosts_have_names',
+    'test_proven_state.test_small_disks_get_snapshots_early_and_a_lost_one_is_filled_again',
+    'test_space.test_a_topic_that_filled_the_disk_gives_its_room_back_when_it_is_deleted',
+    'test_stored.test_stored_by_a_cluster_whose_members_changed',
+    'test_stored.test_stored_by_one_node',
+    'test_transactions_random.test_random_transactions_back',
+    'test_upgrade.test_upgrade_by_snapshots_from_the_others',
+    'test_upgrade.test_upgrade_from_version_6_under_pbft',
+    'test_upgrade.test_upgrade_node_by_node_and_back',
+    'test_upgrade.test_upgrade_with_secrets_and_write_back',
+    'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
+    # These wait for long timeouts.
+    'test_gone.test_a_machine_that_vanishes_is_noticed',
+    'test_partition.test_a_long_cut_link_comes_back_with_the_network',
+]
 
-# The default tier runs only these under --consensus pbft.
-PBFT_SAMPLE = """
-    test_locks
-""".split()
+# The default tier runs only these under --consensus pbft. test_pbft.py starts PBFT clusters itself, so it is part of the Raft pass.
+PBFT_SAMPLE = [
+    'test_cache_scripts',
+    'test_combined',
+    'test_deadlocks',
+    'test_locks',
+    'test_queue_fence',
+    'test_queue_workers',
+    'test_reset_fence',
+    'test_streams.test_streams_read_only_greater_ids',
+    'test_transactions.test_a_job_leaves_its_result_and_the_next_message_once',
+    'test_transactions.test_a_watched_key_that_changed_stops_it',
+]
 
 # These take longest, so they start first and the run does not end with one test running alone.
-START_FIRST = """
-    test_combined
-""".split()
+START_FIRST = [
+    'test_combined',
+    'test_console',
+    'test_install',
+    'test_life',
+    'test_monitoring',
+    'test_rotation',
+    'test_stored',
+    'test_streams_random',
+    'test_upgrade',
+]
 
-# These write so much that the fsync calls of other tests would wait for seconds, so their data is kept in memory.
-WRITES_MUCH = """
-    test_large_values test_many_keys
+# These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.
+ON_DISK = """
+    test_crash test_disk test_inspect test_queue_crash test_queue_disk test_rescue test_short_writes test_stored
 """.split()
