@@ -5,13 +5,19 @@ Who dialled is found from the socket's owner in /proc, so nothing of the peer pr
 A rule is set for a direction (source, destination) and applies to open connections from the next chunk on.
 """
 import asyncio
+import contextlib
 import os
 import random
+import socket
+import struct
 import threading
 
 from harness import Cluster, free_port
 
 CHUNK = 65536
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
+ALL_STATES, NO_COOKIE = 0xffffffff, b'\xff' * 8
+INODE_OFFSET = 16 + 68  # idiag_inode of struct inet_diag_msg, after the netlink header
 
 
 class Rule:
@@ -27,14 +33,27 @@ class Rule:
         self.dropped = 0         # chunks harmed, for tests that want to see that the fault happened
 
 
-def owner_of_port(local_port, pids):
-    """The name whose process owns the TCP socket with this local port, or None."""
-    inodes = set()
+def inodes_of(local_port, remote_port):
+    """Returns the inodes of the loopback TCP sockets that may connect these ports.
+
+    It asks the kernel for that one socket (sock_diag(7)). /proc/net/tcp is only for kernels that cannot answer: it lists every
+    socket of the machine, and beside other tests reading it can take longer than a node waits for its peer's HELLO."""
+    loopback = socket.inet_aton('127.0.0.1')
+    request = struct.pack('=BBxxI', socket.AF_INET, socket.IPPROTO_TCP, ALL_STATES)
+    request += struct.pack('!HH16s16sI8s', local_port, remote_port, loopback, loopback, 0, NO_COOKIE)
+    with contextlib.suppress(OSError), socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(struct.pack('=IHHII', 16 + len(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 0, 0) + request)
+        reply = kernel.recv(CHUNK)
+        if struct.unpack_from('=H', reply, 4)[0] == SOCK_DIAG_BY_FAMILY:
+            return struct.unpack_from('=I', reply, INODE_OFFSET)
     with open('/proc/net/tcp', encoding='ascii') as table:
-        for line in table.readlines()[1:]:
-            fields = line.split()
-            if int(fields[1].split(':')[1], 16) == local_port and fields[9] != '0':
-                inodes.add(f'socket:[{fields[9]}]')
+        rows = [line.split() for line in table.readlines()[1:]]
+    return [fields[9] for fields in rows if int(fields[1].split(':')[1], 16) == local_port]
+
+
+def owner_of_port(local_port, remote_port, pids):
+    """The name whose process owns the TCP socket with this local port, or None."""
+    inodes = {f'socket:[{inode}]' for inode in inodes_of(local_port, remote_port)}
     for name, pid in pids.items():
         try:
             for fd in os.listdir(f'/proc/{pid}/fd'):
@@ -118,7 +137,7 @@ class Proxy:
     async def _serve(self, destination, reader, writer):
         pids = {n.name: n.proc.pid for n in self.cluster.nodes if n.alive()}
         port = writer.get_extra_info('peername')[1]
-        source = await self.loop.run_in_executor(None, owner_of_port, port, pids)
+        source = await self.loop.run_in_executor(None, owner_of_port, port, self.ports[destination], pids)
         if source is None or source == destination or self.rules[(source, destination)].refuse:
             writer.close()
             return
