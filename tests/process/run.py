@@ -168,10 +168,12 @@ def build_release(commit):
 def results(names, jobs, timeout, scratch):
     """Runs the tests and yields (name, exit code, output, seconds, CPU seconds) as each ends. A test waits for the releases that it needs."""
     waiting, running = {name: releases_of(name) for name in names}, {}
-    builds = {spawn(os.devnull, functools.partial(build_release, commit)): commit for commit in set().union(*waiting.values())}
+    unbuilt, builder = list(dict.fromkeys(commit for needed in waiting.values() for commit in sorted(needed))), None
     try:
         while waiting or running:
-            for name in [name for name, needed in waiting.items() if needed.isdisjoint(builds.values())][:jobs - len(running)]:
+            if unbuilt and not builder:
+                builder = spawn(os.devnull, functools.partial(build_release, unbuilt[0]))
+            for name in [name for name, needed in waiting.items() if needed.isdisjoint(unbuilt)][:jobs - len(running)]:
                 del waiting[name]
                 path = os.path.join(scratch, name)
                 running[spawn(path, functools.partial(run_one, name, timeout))] = Running(name, path, time.monotonic())
@@ -182,14 +184,15 @@ def results(names, jobs, timeout, scratch):
                         kill_group(pid)
             pid, status, usage = ended
             kill_group(pid)
-            builds.pop(pid, None)
+            if pid == builder:
+                unbuilt, builder = unbuilt[1:], None
             if test := running.pop(pid, None):
                 code, seconds = os.waitstatus_to_exitcode(status), time.monotonic() - test.begun
                 output = pathlib.Path(test.output_path).read_text(encoding='utf-8', errors='replace')
                 output += f'\nthe test was killed by signal {-code} after {seconds:.0f} s' if code < 0 else ''
                 yield test.name, code, output, seconds, usage.ru_utime + usage.ru_stime
     finally:
-        for pid in [*running, *builds]:
+        for pid in filter(None, [*running, builder]):
             kill_group(pid)
 
 
