@@ -139,7 +139,7 @@ def test_a_machine_that_vanishes_is_noticed():
             program = ('import socket, time\n'
                        f'doors = [socket.create_connection(("{addresses[0]}", {node.resp})) for _ in range(2)]\n'
                        f'for door, raw in zip(doors, {say!r}): door.sendall(raw)\n'
-                       'doors[0].recv(99); print(doors[0].recv(999), flush=True); time.sleep(600)')
+                       'replies = doors[0].makefile("rb"); replies.readline(); print(replies.read1(), flush=True); time.sleep(600)')
             machine = subprocess.Popen(['ip', 'netns', 'exec', spaces[1], sys.executable, '-c', program], stdout=subprocess.PIPE)
             opened.callback(machine.wait)
             opened.callback(os.kill, machine.pid, signal.SIGKILL)
