@@ -205,6 +205,15 @@ def take_port(port):
     fcntl.lockf(_taken, fcntl.LOCK_EX, 1, port)
 
 
+@contextlib.contextmanager
+def network_interfaces(changing):
+    """Keeps tests that change the machine's network interfaces apart from those that need them unchanged.
+    Chromium aborts its requests, even on loopback, when any address comes or goes (ERR_NETWORK_CHANGED)."""
+    with open(os.path.join(tempfile.gettempdir(), 'synaxis-test-interfaces'), 'ab') as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX if changing else fcntl.LOCK_SH)
+        yield
+
+
 def released(commit=''):
     """The binary of an earlier commit (default: the oldest release that today's nodes run beside), built when it is not there yet."""
     done = subprocess.run([sys.executable, os.path.join(ROOT, 'tools', 'testing', 'released.py'), *commit.split()], capture_output=True, text=True, check=False)

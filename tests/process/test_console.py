@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 
-from harness import ROOT, SLOW, Cluster, Skip, needs_one_program
+from harness import ROOT, SLOW, Cluster, Skip, needs_one_program, network_interfaces
 
 PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console', 'node_modules')
 
@@ -16,7 +16,7 @@ def browse(script, **options):
         raise Skip('playwright-core is not there: tools/setup.sh test could not fetch it from npm')
     if not shutil.which('chromium'):
         raise Skip('chromium is not installed: tools/setup.sh test could not install it')
-    with Cluster(3, **options) as cluster:
+    with network_interfaces(changing=False), Cluster(3, **options) as cluster:
         nodes = [{'name': node.name, 'resp': node.resp, 'http': node.http, 'pid': node.proc.pid} for node in cluster.nodes]
         env = {**os.environ, 'SYNAXIS_NODES': json.dumps(nodes), 'REDISCLI_AUTH': cluster.nodes[0].env.get('REQUIREPASS', '')}
         done = subprocess.run(['node', os.path.join(ROOT, 'tests', 'console', script)], env=env, capture_output=True, text=True, timeout=90 * SLOW, check=False)

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 import time
 
-from harness import CALM, Cluster, Skip, acquire, expect_error, needs_namespaces, wait_for
+from harness import CALM, Cluster, Skip, acquire, expect_error, needs_namespaces, network_interfaces, wait_for
 from history import Load
 from proxy import ProxiedCluster
 
@@ -173,7 +173,9 @@ def namespaces(count):
         return subprocess.run(['ip', *words], check=check, capture_output=True).returncode == 0
     if not ip('netns', 'add', f'{tag}n0', check=False):
         raise Skip('this system lets nobody make network namespaces')
+    held = contextlib.ExitStack()
     try:
+        held.enter_context(network_interfaces(changing=True))
         ip('link', 'add', f'{tag}br', 'type', 'bridge')
         ip('addr', 'add', f'{net}.254/24', 'dev', f'{tag}br')
         ip('link', 'set', f'{tag}br', 'up')
@@ -190,8 +192,10 @@ def namespaces(count):
                lambda i, state: ip('link', 'set', f'{tag}v{i}', state))
     finally:
         for i in range(count + 1):
+            ip('link', 'del', f'{tag}v{i}', check=False)  # The kernel would remove it only some time after its namespace.
             ip('netns', 'del', f'{tag}n{i}', check=False)
         ip('link', 'del', f'{tag}br', check=False)
+        held.close()
 
 
 def spread(spaces, addresses):
