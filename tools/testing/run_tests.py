@@ -17,6 +17,7 @@ The times are for two cores. tools/testing/tiers.py lists the steps of each tier
 import argparse
 import itertools
 import re
+import signal
 import subprocess
 import sys
 import threading
@@ -158,7 +159,6 @@ def main(arguments: list[str]) -> int:
 
 
 if __name__ == '__main__':
-    try:
-        sys.exit(main(sys.argv[1:]))
-    except KeyboardInterrupt:
-        sys.exit(130)
+    # Ctrl-C ends this process at once, together with its children, so that the background thread cannot start another step.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    sys.exit(main(sys.argv[1:]))
