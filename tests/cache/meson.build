@@ -3,7 +3,7 @@ memory_world_dep = declare_dependency(link_with : memory_world, dependencies : [
 test('cache_sm', executable('test_cache_sm', 'test_cache_sm.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('cache_sm_cases', executable('test_cache_sm_cases', 'test_cache_sm_cases.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
 test('cache_sm_fill', executable('test_cache_sm_fill', 'test_cache_sm_fill.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
-test('cache_snapshot', executable('test_cache_snapshot', 'test_cache_snapshot.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
+test('cache_snapshot', executable('test_cache_snapshot', 'test_cache_snapshot.c', dependencies : memory_world_dep), suite : ['cache', 'slow'], timeout : 120)
 test('cache_script', executable('test_cache_script', 'test_cache_script.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120, env : unfilled)
 test('cache_large', executable('test_cache_large', 'test_cache_large.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache', timeout : 120)
 test('cache_doubts', executable('test_cache_doubts', 'test_cache_doubts.c', dependencies : memory_world_dep), suite : 'cache', timeout : 120)
@@ -12,7 +12,7 @@ test('home', executable('test_home', 'test_home.c', dependencies : [cache_dep, c
 test('cacher', executable('test_cacher', 'test_cacher.c', dependencies : [cache_dep, cache_ops_dep, cmocka_dep]), suite : 'cache')
 test_mesi = executable('test_mesi', 'test_mesi.c', 'arena.c', 'mesi_check.c', 'mesi_cover_cacher.c', 'mesi_cover_home.c', 'mesi_cover_lines.c', 'mesi_cover_on.c', 'mesi_digest.c', 'mesi_walk.c', 'mesi_world.c',
   dependencies : cache_dep, link_args : ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=free'])
-test('mesi', test_mesi, suite : 'cache', timeout : 600)
+test('mesi', test_mesi, suite : ['cache', 'slow'], timeout : 600)
 executable('hit_ratio', 'hit_ratio.c', dependencies : [cache_dep, cc.find_library('m', required : false)])
 test('cache_ops', executable('test_cache_ops', 'test_cache_ops.c', dependencies : [cache_ops_dep, cmocka_dep]), suite : 'cache')
 executable('ops_tool', 'ops_tool.c', dependencies : cache_ops_dep)

@@ -10,7 +10,7 @@ test('entry_log', executable('test_entry_log', 'test_entry_log.c', dependencies 
 test('raft_transcripts', executable('test_raft_transcripts', 'test_raft_transcripts.c', dependencies : raft_cluster_dep),
   args : [raft_transcripts], suite : 'consensus')
 test('raft_random', executable('test_raft_random', 'test_raft_random.c', dependencies : raft_cluster_dep),
-  suite : 'consensus', timeout : 120)
+  suite : ['consensus', 'slow'], timeout : 120)
 if get_option('mutants')
   test('raft_mutants', executable('test_raft_mutants', 'test_raft_mutants.c', dependencies : raft_cluster_dep),
     args : [raft_transcripts], suite : 'consensus', timeout : 300)

@@ -31,12 +31,13 @@ foreach t : [
   'terms',
   'wire1',
 ]
-  test(t, executable('test_' + t, 'test_' + t + '.c', link_with : one_node_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+  test(t, executable('test_' + t, 'test_' + t + '.c', link_with : one_node_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]),
+    suite : t in ['doors', 'install', 'script_work', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
 endforeach
 
 four_nodes_lib = static_library('four_nodes', files('four_nodes.c'), dependencies : [nodes_dep, storage_dep, pbft_dep])
 test('locks_doubted', executable('test_locks_doubted', 'test_locks_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('time', executable('test_time', 'test_time.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes', timeout : 300)
+test('time', executable('test_time', 'test_time.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('queues_doubted', executable('test_queues_doubted', 'test_queues_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('transactions_doubted', executable('test_transactions_doubted', 'test_transactions_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('tracking_order', executable('test_tracking_order', 'test_tracking_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

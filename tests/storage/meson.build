@@ -2,7 +2,8 @@ storage_fixture = static_library('storage_fixture', 'backlog_fixture.c', 'fixtur
   dependencies : [storage_dep, cmocka_dep])
 foreach t : ['backlog', 'backlog_crash', 'crash', 'log_read', 'drop', 'grown', 'notes', 'snapshot', 'store']
   test('store ' + t, executable('test_store_' + t, 'test_' + t + '.c', link_with : storage_fixture,
-    include_directories : src_inc, dependencies : [storage_dep, cmocka_dep]), suite : 'storage', timeout : 120,
+    include_directories : src_inc, dependencies : [storage_dep, cmocka_dep]), timeout : 120,
+    suite : t in ['backlog_crash', 'crash'] ? ['storage', 'slow'] : 'storage',
     env : t in ['backlog_crash', 'crash', 'snapshot'] ? unfilled : {})
 endforeach
 

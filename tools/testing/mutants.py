@@ -181,7 +181,7 @@ def build():
 
 def suites():
     listing = subprocess.run(['meson', 'introspect', BUILD, '--tests'], cwd=ROOT, check=True, capture_output=True, text=True).stdout
-    return sorted({suite.split(':')[-1] for test in json.loads(listing) for suite in test['suite']} - {'fuzz'})
+    return sorted({suite.split(':')[-1] for test in json.loads(listing) for suite in test['suite']} - {'fuzz', 'slow'})
 
 
 def failing_test(mutant, suite):

@@ -3,7 +3,7 @@
 
   ./test --quick         fast unit tests and a few simulator seeds: under a minute after an edit
   ./test                 every feature and every layer, linters included: under 15 minutes in a clean clone
-  ./test --full          also the remaining unit and process tests, more seeds, containers and the package: under 45 minutes
+  ./test --full          also the remaining process tests, more seeds, containers and the package: under 45 minutes
   ./test --long [PART]   one of the parts below, each under an hour; a prefix such as 'seeds' selects several, and no PART all
   ./test --asan          unit tests, seeds and process tests under AddressSanitizer and UndefinedBehaviorSanitizer
   ./test --tsan          process tests under ThreadSanitizer

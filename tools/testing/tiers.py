@@ -10,11 +10,11 @@ from steps import (Adversaries, BareMachine, Canary, Fuzzers, Lint, Mutants, Pro
 # The simulator's options, and the number of seeds in each tier. From 500 seeds on, it also checks that every kind of fault has occurred.
 SEED_COLUMNS = ('quick', 'default', 'full', 'asan', 'long')
 SEEDS = {
-    'simulator-mixed':             ('',                                (4, 60, 600, 60, 50000)),
-    'simulator-cache':             ('--work cache',                    (4, 60, 600, 60, 50000)),
-    'simulator-transactions':      ('--work transactions',             (2, 20, 150, 15, 12500)),
-    'simulator-streams':           ('--work streams',                  (2, 10, 75, 7, 6250)),
-    'simulator-pbft':              ('--consensus pbft',                (2, 40, 500, 30, 25000)),
+    'simulator-mixed':             ('',                                (4, 100, 600, 60, 50000)),
+    'simulator-cache':             ('--work cache',                    (4, 100, 600, 60, 50000)),
+    'simulator-transactions':      ('--work transactions',             (2, 30, 150, 15, 12500)),
+    'simulator-streams':           ('--work streams',                  (2, 15, 75, 7, 6250)),
+    'simulator-pbft':              ('--consensus pbft',                (2, 60, 500, 30, 25000)),
     'simulator-diverged-leader':   ('--work locks --diverge leader',   (0, 10, 10, 10, 0)),
     'simulator-diverged-follower': ('--work locks --diverge follower', (0, 10, 10, 10, 0)),
 }
@@ -60,13 +60,13 @@ SOURCE_CHECKS: list[Step] = [
 ]
 
 QUICK: list[Step] = [
-    Unit('unit', without=('slow', 'full')),
+    Unit('unit', without=('slow',)),
     *seeds('quick'),
 ]
 
 DEFAULT: list[Step] = [
     *SOURCE_CHECKS,
-    Unit('unit', without=('full',)),
+    Unit('unit'),
     *simulator('default'),
     Processes('process', '--tier default'),
     Processes('process-pbft', '--tier default --consensus pbft'),
