@@ -7,6 +7,10 @@ project('synaxis', 'c',
 cc = meson.get_compiler('c')
 fs = import('fs')
 
+if host_machine.system() != 'linux' or cc.sizeof('void *') != 8 or host_machine.endian() != 'little'
+  error('Synaxis needs 64-bit little-endian Linux. On other systems, use the container image (docs/containers.md).')
+endif
+
 add_project_arguments(
   '-D_GNU_SOURCE', '-DSYNAXIS_VERSION="' + meson.project_version() + '"',
   '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wpointer-arith', '-Wvla', '-Wundef',

@@ -1,8 +1,15 @@
 # Lua's own libraries, in a copy whose functions count their work (tools/codegen/metered_lua.py).
 lua_dep = dependency('lua5.1')
 lua_folder = lua_dep.get_variable(pkgconfig : 'libdir')
+lua_archives = [lua_folder / 'liblua5.1.a', lua_folder / 'liblua5.1-cjson.a', lua_folder / 'liblua5.1-bitop.a']
+foreach archive : lua_archives
+  if not fs.exists(archive)
+    error(archive + ' is missing. The build needs the static Lua libraries of Debian 12 or 13: run tools/setup.sh run.',
+      'On other systems, use the container image (docs/containers.md).')
+  endif
+endforeach
 metered_lua = custom_target('metered_lua', output : 'libmetered_lua.a',
-  input : [lua_folder / 'liblua5.1.a', lua_folder / 'liblua5.1-cjson.a', lua_folder / 'liblua5.1-bitop.a'],
+  input : lua_archives,
   depend_files : files('../../../tools/codegen/metered_lua.py'),
   command : [find_program('python3'), files('../../../tools/codegen/metered_lua.py'), '@OUTPUT@', '@INPUT@'])
 scripts_files = files('arena.c', 'ascii.c', 'base.c', 'fingerprint.c', 'first_line.c', 'format.c', 'real_exact.c',
