@@ -17,7 +17,7 @@ static void draw_options(struct sim *s, struct sim_cache *q)
 {
     static const uint32_t entries[] = {3, 8, 8, 16, 64}, leases[] = {300, 500, 1000, 1000, 2000}, flushes[] = {50, 100, 300, 1000};
     struct prng *g = &q->prng;
-    q->back = prng_chance(g, 500000) && !consensus_doubts(s->o.protocol);
+    q->back = prng_chance(g, 500000) && !consensus_is_bft(s->o.protocol);
     q->entries = entries[prng_below(g, 5)];
     q->contended = (uint32_t)prng_range(g, 1, CSIM_REGISTERS);
     q->lease_ms = leases[prng_below(g, 5)];

@@ -247,7 +247,7 @@ static void check_append_only(struct sim *s, struct sim_node *n, slice_t records
             continue;
         }
         consensus_status(c, &st);
-        uint64_t fixed = consensus_doubts(s->o.protocol) ? st.proven : model_last(&n->tail[rec.group]);
+        uint64_t fixed = consensus_is_bft(s->o.protocol) ? st.stable_index : model_last(&n->tail[rec.group]);
         if (st.leads && n->tail[rec.group].count > 0 && rec.index <= fixed) {
             sim_fail(s, "R2 leader append-only: n%u leads group %u and rewrites from index %llu", n->index + 1, rec.group,
                      (unsigned long long)rec.index);
@@ -388,7 +388,7 @@ void agreement_check_frame(struct sim *s, struct sim_node *n, slice_t frame)
         struct consensus_msg_facts f;
         consensus_msg_facts(s->o.protocol, &m.u.consensus, &f);
         if (f.entries || f.chunk) {
-            limits_part(s, f.entries ? BOUND_APPEND_BYTES : BOUND_CHUNK_BYTES, m.u.consensus.data.len);
+            tiny_limits_count_part(s, f.entries ? BOUND_APPEND_BYTES : BOUND_CHUNK_BYTES, m.u.consensus.data.len);
         }
         const struct durable_group *d = &n->durable[m.u.consensus.group];
         if (!is_kept(d, &f)) {
@@ -425,7 +425,7 @@ void agreement_check_turn(struct sim *s, struct sim_node *n)
 static uint64_t snapshot_of(const struct sim_node *n, uint32_t group)
 {
     uint8_t digest[NODE_DIGEST_BYTES];
-    return node_group_rules(n->node, group) > RULES_FIRST && node_snapshot_digest(n->node, group, digest) ? le64_get(digest) | 1 : 0;
+    return node_group_version(n->node, group) > CLUSTER_VERSION_FIRST && node_snapshot_digest(n->node, group, digest) ? le64_get(digest) | 1 : 0;
 }
 
 /* R5: one entry and one state at each index, for all nodes and all lives. */
@@ -498,7 +498,7 @@ void agreement_check_leader(void *arg, uint32_t group, uint64_t term)
     const struct consensus *k = node_consensus(n->node, group);
     struct consensus_status st;
     consensus_status(k, &st);
-    if (consensus_doubts(s->o.protocol) || i == 0 || i <= st.snapshot || i < st.first) {
+    if (consensus_is_bft(s->o.protocol) || i == 0 || i <= st.snapshot || i < st.first) {
         return;
     }
     if (consensus_term_at(k, i) != c->entries[i - 1].term) {

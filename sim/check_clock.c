@@ -15,7 +15,7 @@ enum {
 bool clocks_trusted(const struct sim *s)
 {
     bool several = (s->wrong_clocks & (s->wrong_clocks - 1)) != 0;
-    return consensus_doubts(s->o.protocol) || s->wrong_clocks == 0 || (!several && !s->led_by_one_clock);
+    return consensus_is_bft(s->o.protocol) || s->wrong_clocks == 0 || (!several && !s->led_by_one_clock);
 }
 
 static void compare(struct sim *s, uint32_t group, const struct clock_sample *old, const struct clock_view *now)
@@ -46,7 +46,7 @@ void clock_check_turn(struct sim *s, const struct sim_node *n)
     for (uint32_t group = 0; group < s->n_groups && !s->failed; group++) {
         struct clock_sample *old = &s->clock_samples[group];
         struct clock_view now;
-        if (!group_clock_look(n->node, group, &now)) {
+        if (!group_clock_inspect(n->node, group, &now)) {
             continue;
         }
         s->led_by_one_clock |= now.alone;

@@ -205,7 +205,7 @@ void lock_check_granted(struct sim *s, struct sim_op *op)
 
 /* K1 over all nodes that ever lived, by nothing but what clients were told: whoever was told that it holds a lock holds it until it lets go of it or its
  * TTL may be over, whichever nodes, lives or logs the answers came from. */
-void lock_check_told(struct sim *s, struct sim_op *op)
+void lock_check_reply(struct sim *s, struct sim_op *op)
 {
     struct sim_resource *r = &s->resources[op->resource];
     if (op->kind != OP_ACQUIRE || op->status != OP_OK || op->safe_until_us <= s->now_us || !r->checked) {

@@ -247,7 +247,7 @@ static bool takes_over(struct model_position *pos, uint64_t generation, uint64_t
 static bool is_assigned(const struct entry_of *e, const struct queue_claim *c, const uint8_t *part)
 {
     uint64_t since;
-    return !consensus_doubts(e->s->o.protocol) || topics_assigned(e->topics, c->topic, c->group, c->consumer, le32_get(part), le64_get(part + 4), &since);
+    return !consensus_is_bft(e->s->o.protocol) || topics_assigned(e->topics, c->topic, c->group, c->consumer, le32_get(part), le64_get(part + 4), &since);
 }
 
 static void on_claim(struct entry_of *e, struct reader *r, struct reader *reply, uint8_t code)
@@ -307,7 +307,7 @@ static void settle_ok(struct entry_of *e, struct model_topic *t, struct model_po
     }
 }
 
-/* Q6: accepted if and only if it is the newest delivery and its time is not over; before RULES_RECEIPTS under the position's generation alone. */
+/* Q6: accepted if and only if it is the newest delivery and its time is not over; before FEATURE_RECEIPTS under the position's generation alone. */
 static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply)
 {
     struct queue_settle q;
@@ -328,10 +328,10 @@ static void on_settle(struct entry_of *e, struct reader *r, struct reader *reply
         struct model_position *pos = &p->positions[group];
         struct model_pend *x = model_pend(pos, it.receipt.offset);
         bool ok = x->state == MODEL_OUT && x->delivery == it.receipt.delivery && x->generation == it.receipt.generation &&
-                  (e->rules >= RULES_RECEIPTS || pos->generation == it.receipt.generation);
+                  (e->rules >= FEATURE_RECEIPTS || pos->generation == it.receipt.generation);
         TRACE(e->s, "group %u index %llu: %s:%u:%llu g%u delivery %llu settle %u.%u: %u", e->group, (unsigned long long)e->index, t->name,
               it.receipt.partition, (unsigned long long)it.receipt.offset, group, (unsigned long long)it.receipt.delivery, it.kind, it.mode, st);
-        if (!ok && e->rules < RULES_RECEIPTS && x->delivery == it.receipt.delivery && pos->generation != it.receipt.generation) {
+        if (!ok && e->rules < FEATURE_RECEIPTS && x->delivery == it.receipt.delivery && pos->generation != it.receipt.generation) {
             x->seen = false; /* Q13: its partition went to another member meanwhile, which may have it again */
         }
         if (ok != (st == SETTLE_OK)) {
@@ -440,13 +440,13 @@ void queue_check_applied(void *arg, uint32_t group, uint64_t index, uint64_t tim
 {
     struct sim_node *n = arg;
     struct sim *s = n->sim;
-    struct entry_of e = {s, group, index, time_ms, node_group_rules(n->node, group), node_topics(n->node)};
+    struct entry_of e = {s, group, index, time_ms, node_group_version(n->node, group), node_topics(n->node)};
     struct reader r = reader_of(op);
     struct queue_head h;
     if (index != s->canon[group].count + 1 || s->failed || !queue_get_head(&r, &h)) {
         return;
     }
-    if (e.rules == RULES_FIRST || h.kind == QUEUE_OP_TICK) {
+    if (e.rules == CLUSTER_VERSION_FIRST || h.kind == QUEUE_OP_TICK) {
         model_due(s, group, time_ms);
     }
     if (out->n_results > first) {

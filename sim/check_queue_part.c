@@ -166,7 +166,7 @@ void model_due(struct sim *s, uint32_t group, uint64_t now_ms)
     q->due_ms[group] = next;
 }
 
-/* No message gets as old as MAXAGE here, whatever the wall clocks say, unless all machines sleep for hours. RULES_FIRST believes the clocks. */
+/* No message gets as old as MAXAGE here, whatever the wall clocks say, unless all machines sleep for hours. CLUSTER_VERSION_FIRST believes the clocks. */
 static void compare_age(struct sim *s, const struct model_topic *t, uint32_t k, struct model_partition *p, const struct partition_info *info, bool first)
 {
     if (t->config.max_age_ms > 0 && p->young == 0 && !first) {
@@ -227,7 +227,7 @@ void model_compare(struct sim *s, const struct sim_node *n, uint32_t group)
                 continue;
             }
             compare_start(s, t, k, p, &info);
-            compare_age(s, t, k, p, &info, node_group_rules(n->node, group) == RULES_FIRST);
+            compare_age(s, t, k, p, &info, node_group_version(n->node, group) == CLUSTER_VERSION_FIRST);
             for (uint32_t g = 0; g < QSIM_GROUPS && !s->failed; g++) {
                 compare_position(s, sm, t, k, &p->positions[g], g);
             }

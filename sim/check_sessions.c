@@ -55,16 +55,16 @@ static void ended(struct sim *s, struct sim_session *x, uint64_t leader_us)
 {
     uint64_t least_us = x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);
     x->alive = false;
-    x->over = true;
+    x->ended = true;
     s->r->sessions++;
-    if (x->asked) {
+    if (x->end_requested) {
         return;
     }
     s->r->sessions_by_time++;
     if (s->now_us < x->safe_until_us) {
         sim_fail(s, "L1: session %llu ended %llu ms too early for what its client knows", (unsigned long long)x->id,
                  (unsigned long long)(x->safe_until_us - s->now_us) / 1000);
-    } else if (!consensus_doubts(s->o.protocol) && s->now_us + 3000 < leader_us + least_us) {
+    } else if (!consensus_is_bft(s->o.protocol) && s->now_us + 3000 < leader_us + least_us) {
         sim_fail(s, "L2: session %llu of %llu ms ended %llu ms after its leader began", (unsigned long long)x->id,
                  (unsigned long long)x->ttl_ms, (unsigned long long)(s->now_us - leader_us) / 1000);
     }
@@ -81,7 +81,7 @@ void session_check_entry(struct sim *s, const struct sim_node *n, const struct l
     struct lock_sm_stats st;
     lock_sm_stats(node_locks(n->node, 0), &st);
     if (op != NULL && op->kind == LOCK_OP_SESSION_END) {
-        session_of(s, op->session)->asked = true;
+        session_of(s, op->session)->end_requested = true;
     }
     if (op == NULL && st.sessions == s->live_sessions) {
         return;
@@ -96,7 +96,7 @@ void session_check_entry(struct sim *s, const struct sim_node *n, const struct l
     s->live_sessions = 0;
     while (next_session(&r, &id, &ttl_ms)) {
         struct sim_session *x = session_of(s, id);
-        if (x->over) {
+        if (x->ended) {
             sim_fail(s, "S49: session %llu lives again", (unsigned long long)id);
         }
         x->seen = x->alive = true;
@@ -112,7 +112,7 @@ void session_check_entry(struct sim *s, const struct sim_node *n, const struct l
 }
 
 /* A client was told that its session lives: so long from when it asked. */
-void session_check_told(struct sim *s, const struct sim_op *o)
+void session_check_reply(struct sim *s, const struct sim_op *o)
 {
     bool lives = o->status == OP_OK && (o->kind == OP_SESSION_CREATE || o->kind == OP_SESSION_KEEPALIVE);
     if (!lives) {
@@ -124,7 +124,7 @@ void session_check_told(struct sim *s, const struct sim_op *o)
     if (x->ttl_ms == 0) {
         sim_fail(s, "L1: client %u was told of session %llu, which no applied entry made", o->client,
                  (unsigned long long)o->session);
-    } else if (x->over && !x->asked && s->now_us < safe) {
+    } else if (x->ended && !x->end_requested && s->now_us < safe) {
         sim_fail(s, "L1: session %llu ended though it was renewed in time", (unsigned long long)x->id);
     }
     x->safe_until_us = safe > x->safe_until_us ? safe : x->safe_until_us;
@@ -147,7 +147,7 @@ bool sessions_settled(struct sim *s, char *why, size_t size)
         struct reader r = reader_of(buf_slice(&info));
         bool ghost = false;
         while (!ghost && next_session(&r, &id, &ttl_ms)) {
-            ghost = id != 0 && session_of(s, id)->over;
+            ghost = id != 0 && session_of(s, id)->ended;
         }
         buf_fini(&info);
         if (ghost) {

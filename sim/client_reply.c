@@ -40,7 +40,7 @@ static void owner_text(const struct sim *s, uint64_t acquire, char out[32])
 static uint32_t key_words(const struct sim *s, uint64_t acquire, struct buf *b)
 {
     char owner[32], key[64];
-    if (!consensus_doubts(s->o.protocol) || s->ops[acquire].session != 0) {
+    if (!consensus_is_bft(s->o.protocol) || s->ops[acquire].session != 0) {
         return 0;
     }
     owner_text(s, acquire, owner);
@@ -357,8 +357,8 @@ static void answered(struct sim *s, struct sim_client *c, uint64_t op, slice_t r
         lock_check_granted(s, o);
     }
     note_safe(s, o);
-    lock_check_told(s, o);
-    session_check_told(s, o);
+    lock_check_reply(s, o);
+    session_check_reply(s, o);
     sim_mix(s, op << 8 ^ o->status ^ o->token << 20);
     client_answered(s, c, op);
 }
@@ -393,8 +393,8 @@ void client_input(struct sim *s, struct sim_client *c, slice_t bytes)
         uint64_t op = c->expect[c->expect_at];
         if (s->ops[op].lead > 0) {
             s->ops[op].lead--;
-            if (marks_own(&s->ops[op])) {
-                marks_on_lead(s, &s->ops[op], slice_of(in.ptr, len));
+            if (is_visibility_op(&s->ops[op])) {
+                visibility_on_leading_reply(s, &s->ops[op], slice_of(in.ptr, len));
             }
             at += len;
             continue;

@@ -38,12 +38,12 @@ static bool is_outside_view(const struct sim_node *n, uint32_t g)
 {
     struct consensus_status st;
     consensus_status(node_consensus(n->node, g), &st);
-    return consensus_doubts(n->opt.protocol) && !st.lost && (st.leader == 0 || st.overdue);
+    return consensus_is_bft(n->opt.protocol) && !st.lost && (st.leader == 0 || st.overdue);
 }
 
 /* Who was removed from the group, by a cluster that knows how a replica ends, keeps none; unless it is no member any
  * more, and nobody speaks to it. */
-static const struct sim_node *keeper(const struct sim *s, uint32_t g, const struct consensus_config *cfg)
+static const struct sim_node *find_stale_replica(const struct sim *s, uint32_t g, const struct consensus_config *cfg)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *n = &s->nodes[i];
@@ -52,7 +52,8 @@ static const struct sim_node *keeper(const struct sim *s, uint32_t g, const stru
             in = in || cfg->members[k].id == i + 1;
         }
         bool member = n->member && s->shrank != i + 1;
-        if (!in && member && n->up && node_rules(n->node) > RULES_FIRST && node_consensus(n->node, g) != NULL) {
+        if (!in && member && n->up && node_cluster_version(n->node) > CLUSTER_VERSION_FIRST &&
+            node_consensus(n->node, g) != NULL) {
             return n;
         }
     }
@@ -71,7 +72,7 @@ bool agreement_settled(struct sim *s, char *why, size_t size)
             return false;
         }
         const struct consensus_config *cfg = consensus_config_now(node_consensus(l->node, g));
-        const struct sim_node *too_many = keeper(s, g, cfg);
+        const struct sim_node *too_many = find_stale_replica(s, g, cfg);
         if (too_many != NULL) {
             snprintf(why, size, "group %u: n%u keeps a replica that was removed", g, too_many->index + 1);
             return false;

@@ -234,7 +234,7 @@ static void machine_fault(struct sim *s, struct sim_node *n, enum sim_fault f)
     fire(s, f);
     switch (f) {
     case FAULT_DISK_FULL:
-        medium_limit(n->disk, medium_bytes(n->disk) + prng_below(&s->prng, 4096));
+        sim_storage_limit(n->disk, sim_storage_bytes(n->disk) + prng_below(&s->prng, 4096));
         sim_at(s, s->now_us + draw_exp(&s->prng, 4000000), SIM_FAULT_END, n->index, f, 0, NULL);
         break;
     case FAULT_DISK_SLOW:
@@ -298,7 +298,7 @@ static void fault_over(struct sim *s, const struct sim_event *ev)
         }
         break;
     case FAULT_SLOW_CPU: n->slow_cpu_us = ev->b == n->life ? 0 : n->slow_cpu_us; break;
-    case FAULT_DISK_FULL: medium_limit(n->disk, 0); break;
+    case FAULT_DISK_FULL: sim_storage_limit(n->disk, 0); break;
     case FAULT_DISK_SLOW: n->slow_sync_us = 0; break;
     default: break;
     }
@@ -334,13 +334,13 @@ void faults_heal(struct sim *s)
     s->latency_us_mean = s->latency_us_mean < 2000 ? s->latency_us_mean : 2000;
     s->disk_us_mean = s->disk_us_mean < 3000 ? s->disk_us_mean : 3000;
     uint32_t members = operators_members(s), factor = s->operators->now.factor, replicas = members < factor ? members : factor;
-    uint32_t spare = (replicas - 1) / (consensus_doubts(s->o.protocol) ? 3 : 2);
-    spare = s->liar == 0 && sim_others_whole(s, NULL) && !operators_need_all(s) ? spare : 0; /* who lost its disk may still be learning, and a new cluster needs all members once */
+    uint32_t spare = (replicas - 1) / (consensus_is_bft(s->o.protocol) ? 3 : 2);
+    spare = s->byzantine_node == 0 && sim_others_whole(s, NULL) && !operators_need_all(s) ? spare : 0; /* who lost its disk may still be learning, and a new cluster needs all members once */
     uint32_t leave = spare > 0 && !s->queue->polite && prng_chance(&s->prng, 300000) ? (uint32_t)prng_range(&s->prng, 1, spare) : 0;
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         struct sim_node *n = &s->nodes[i];
-        medium_heal(n->disk);
-        n->wall_offset_ms = consensus_doubts(s->o.protocol) ? 0 : n->wall_offset_ms; /* there clocks are part of what makes a quorum */
+        sim_storage_heal(n->disk);
+        n->wall_offset_ms = consensus_is_bft(s->o.protocol) ? 0 : n->wall_offset_ms; /* there clocks are part of what makes a quorum */
         n->slow_cpu_us = n->slow_sync_us = 0;
         n->crash_after_effects = -1;
         n->crash_loop = 0;
@@ -348,7 +348,7 @@ void faults_heal(struct sim *s)
         if (n->off) {
             continue;
         }
-        if (n->up && s->upgraded && n->opt.rules_max < RULES_NEWEST) { /* it was not a member when the others were raised */
+        if (n->up && s->upgraded && n->opt.version_max < CLUSTER_VERSION_NEWEST) { /* it was not a member when the others were raised */
             sim_node_die(s, n, DEATH_PROCESS);
         }
         if (leave > 0 && may_stay_dead(s, n) && prng_chance(&s->prng, 500000)) {

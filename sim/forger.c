@@ -9,45 +9,46 @@
 
 #include "consensus/protocol.h"
 
-enum { KEPT = 64, PAYLOAD_MAX = 2048, PER_MILLION = 300000, MESSAGES_PER_MILLION = 60000, KINDS = 40 };
+enum { HISTORY = 64, PAYLOAD_MAX = 2048, PER_MILLION = 300000, MESSAGES_PER_MILLION = 60000, KINDS = 40 };
 
 static struct protocol forger;
-static struct prng dice;
-static struct buf heard[KEPT]; /* service byte and operation */
-static uint32_t n_heard;
+static struct prng rng;
+static struct buf seen_ops[HISTORY]; /* service byte and operation */
+static uint32_t n_seen_ops;
 static struct {
     uint32_t type;
     struct buf bytes;
-} said[KEPT], lie;
-static uint32_t n_said;
+} sent[HISTORY], forged_msg;
+static uint32_t n_sent;
 static uint64_t forged;
 
-static bool listen(struct replica *r, struct entry *out)
+static bool record_committed(struct replica *r, struct entry *out)
 {
-    enum { ASKER_BYTES = 13 + 8 }; /* nodes/base_node/groups.h */
+    enum { REQUESTER_BYTES = 13 + 8 }; /* nodes/base_node/groups.h */
     bool there = PBFT.take_committed(r, out);
-    if (there && out->type == ENTRY_ASKED && out->payload.len > ASKER_BYTES + 1 && out->payload.len <= PAYLOAD_MAX) {
-        struct buf *b = &heard[n_heard++ % KEPT];
+    if (there && out->type == ENTRY_REQUEST && out->payload.len > REQUESTER_BYTES + 1 &&
+        out->payload.len <= PAYLOAD_MAX) {
+        struct buf *b = &seen_ops[n_seen_ops++ % HISTORY];
         buf_clear(b);
-        buf_append(b, out->payload.ptr + ASKER_BYTES, out->payload.len - ASKER_BYTES);
+        buf_append(b, out->payload.ptr + REQUESTER_BYTES, out->payload.len - REQUESTER_BYTES);
     }
     return there;
 }
 
 static void forge(struct replica *r, uint64_t now_ms)
 {
-    const struct buf *from = &heard[prng_below(&dice, n_heard < KEPT ? n_heard : KEPT)];
+    const struct buf *from = &seen_ops[prng_below(&rng, n_seen_ops < HISTORY ? n_seen_ops : HISTORY)];
     struct buf b = {0};
     uint64_t number;
     buf_put_u64(&b, 0); /* where log time stands elsewhere */
     buf_append_slice(&b, buf_slice(from));
     uint8_t *op = b.ptr + 8;
-    switch (prng_below(&dice, 3)) {
+    switch (prng_below(&rng, 3)) {
     case 0:
-        op[1] = (uint8_t)prng_below(&dice, KINDS);
+        op[1] = (uint8_t)prng_below(&rng, KINDS);
         break;
     case 1:
-        op[prng_below(&dice, from->len)] ^= (uint8_t)(1u << prng_below(&dice, 8));
+        op[prng_below(&rng, from->len)] ^= (uint8_t)(1u << prng_below(&rng, 8));
         break;
     default:
         break;
@@ -56,10 +57,10 @@ static void forge(struct replica *r, uint64_t now_ms)
     buf_fini(&b);
 }
 
-static enum propose_result lie_too(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
-                                   uint64_t *number)
+static enum propose_result propose_and_forge(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
+                                             uint64_t *number)
 {
-    if (n_heard > 0 && prng_chance(&dice, PER_MILLION)) {
+    if (n_seen_ops > 0 && prng_chance(&rng, PER_MILLION)) {
         forge(r, now_ms);
     }
     return PBFT.propose(r, type, payload, now_ms, number);
@@ -68,47 +69,48 @@ static enum propose_result lie_too(struct replica *r, enum entry_type type, slic
 static void remember(const struct consensus_msg *m)
 {
     if (m->data.len <= PAYLOAD_MAX) {
-        uint32_t at = n_said++ % KEPT;
-        said[at].type = m->type;
-        buf_clear(&said[at].bytes);
-        buf_append_slice(&said[at].bytes, m->data);
+        uint32_t at = n_sent++ % HISTORY;
+        sent[at].type = m->type;
+        buf_clear(&sent[at].bytes);
+        buf_append_slice(&sent[at].bytes, m->data);
     }
 }
 
 /* A byte may be one of a digest: this replica then says one thing to one and another to the rest. */
-static bool say(struct replica *r, struct consensus_msg *out)
+static bool take_corrupted_msg(struct replica *r, struct consensus_msg *out)
 {
     bool there = PBFT.take_msg(r, out);
-    if (there && prng_chance(&dice, MESSAGES_PER_MILLION) && out->data.len > 0) {
-        buf_clear(&lie.bytes);
-        if (n_said > 0 && prng_chance(&dice, 300000)) {
-            uint32_t at = (uint32_t)prng_below(&dice, n_said < KEPT ? n_said : KEPT);
-            out->type = said[at].type;
-            buf_append_slice(&lie.bytes, buf_slice(&said[at].bytes));
+    if (there && prng_chance(&rng, MESSAGES_PER_MILLION) && out->data.len > 0) {
+        buf_clear(&forged_msg.bytes);
+        if (n_sent > 0 && prng_chance(&rng, 300000)) {
+            uint32_t at = (uint32_t)prng_below(&rng, n_sent < HISTORY ? n_sent : HISTORY);
+            out->type = sent[at].type;
+            buf_append_slice(&forged_msg.bytes, buf_slice(&sent[at].bytes));
         } else {
-            buf_append_slice(&lie.bytes, out->data);
-            lie.bytes.ptr[prng_below(&dice, lie.bytes.len)] ^= (uint8_t)(1u << prng_below(&dice, 8));
+            buf_append_slice(&forged_msg.bytes, out->data);
+            forged_msg.bytes.ptr[prng_below(&rng, forged_msg.bytes.len)] ^= (uint8_t)(1u << prng_below(&rng, 8));
         }
-        out->data = buf_slice(&lie.bytes);
-        there = PBFT.msg_invalid(out) == NULL || say(r, out); /* what no link would take is not said at all */
+        out->data = buf_slice(&forged_msg.bytes);
+        there = PBFT.msg_invalid(out) == NULL ||
+                take_corrupted_msg(r, out); /* what no link would take is not said at all */
     } else if (there) {
         remember(out);
     }
     return there;
 }
 
-const struct protocol *sim_forger(uint64_t seed)
+const struct protocol *sim_byzantine_protocol(uint64_t seed)
 {
     forger = PBFT;
-    forger.propose = lie_too;
-    forger.take_committed = listen;
-    forger.take_msg = say;
-    prng_init(&dice, seed);
-    for (uint32_t i = 0; i < KEPT; i++) {
-        buf_fini(&heard[i]);
-        buf_fini(&said[i].bytes);
+    forger.propose = propose_and_forge;
+    forger.take_committed = record_committed;
+    forger.take_msg = take_corrupted_msg;
+    prng_init(&rng, seed);
+    for (uint32_t i = 0; i < HISTORY; i++) {
+        buf_fini(&seen_ops[i]);
+        buf_fini(&sent[i].bytes);
     }
-    n_heard = n_said = 0;
+    n_seen_ops = n_sent = 0;
     forged = 0;
     return &forger;
 }

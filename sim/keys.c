@@ -36,7 +36,7 @@ static bool sim_verify(void *ctx, uint32_t replica, slice_t bytes, const struct 
     return memcmp(&want, sig, sizeof want) == 0;
 }
 
-const struct pbft_crypto *sim_keys(uint32_t index)
+const struct pbft_crypto *sim_fake_crypto(uint32_t index)
 {
     owners[index] = index;
     cryptos[index] =

@@ -12,29 +12,49 @@ static const struct tiny {
     uint8_t bound;
     uint32_t min, max;
 } TINY[] = {
-    {BOUND_SESSIONS, 1, 6},          {BOUND_LOCKS, 5, 14},         {BOUND_WAITERS, 1, 4},
-    {BOUND_SHARERS, 1, 3},           {BOUND_ANSWERS, 300, 1000},   {BOUND_ANSWERS_MS, 60000, 120000},
-    {BOUND_PENDING, 2, 20},          {BOUND_DEAD, 2, 10},          {BOUND_DELAYED, 1, 5},
-    {BOUND_ORDERED, 20, 200},        {BOUND_TOPICS, 2, 4},         {BOUND_CONSUMER_MEMBERS, 1, 4},
-    {BOUND_PARKED, 1, 20},           {BOUND_PIPELINE, 4, 64},      {BOUND_SLICE_BYTES, 300, 20000},
-    {BOUND_CHUNK_BYTES, 300, 20000}, {BOUND_KEEP_ENTRIES, 1, 500}, {BOUND_APPEND_BYTES, 200, 20000},
-    {BOUND_FRAME_BYTES, 500, 20000}, {BOUND_OUTPUT_BYTES, 1, 500}, {BOUND_LARGE_BYTES, 1, 30},
-    {BOUND_TURN_BYTES, 1, 200},      {BOUND_PORTION_KEYS, 1, 3},   {BOUND_PART_BYTES, 200, 20000},
-    {BOUND_CHUNKS, 30, 300},         {BOUND_WAVE, 2, 4},           {BOUND_TURN_WORK, 1, 40},
-    {BOUND_PENDING_WORK, 8, 60},     {BOUND_COSTLY_WORK, 1, 5000}, {BOUND_SCRIPT_BUDGET, 1, 40000},
+    {BOUND_SESSIONS, 1, 6},
+    {BOUND_LOCKS, 5, 14},
+    {BOUND_WAITERS, 1, 4},
+    {BOUND_SHARERS, 1, 3},
+    {BOUND_IDEM_ENTRIES, 300, 1000},
+    {BOUND_IDEM_MS, 60000, 120000},
+    {BOUND_PENDING, 2, 20},
+    {BOUND_DEAD, 2, 10},
+    {BOUND_DELAYED, 1, 5},
+    {BOUND_ORDERED, 20, 200},
+    {BOUND_TOPICS, 2, 4},
+    {BOUND_CONSUMER_MEMBERS, 1, 4},
+    {BOUND_PARKED, 1, 20},
+    {BOUND_PIPELINE, 4, 64},
+    {BOUND_SLICE_BYTES, 300, 20000},
+    {BOUND_CHUNK_BYTES, 300, 20000},
+    {BOUND_KEEP_ENTRIES, 1, 500},
+    {BOUND_APPEND_BYTES, 200, 20000},
+    {BOUND_FRAME_BYTES, 500, 20000},
+    {BOUND_OUTPUT_BYTES, 1, 500},
+    {BOUND_LARGE_BYTES, 1, 30},
+    {BOUND_TURN_BYTES, 1, 200},
+    {BOUND_PORTION_KEYS, 1, 3},
+    {BOUND_PART_BYTES, 200, 20000},
+    {BOUND_CHUNKS, 30, 300},
+    {BOUND_WAVE, 2, 4},
+    {BOUND_TURN_WORK, 1, 40},
+    {BOUND_PENDING_WORK, 8, 60},
+    {BOUND_COSTLY_WORK, 1, 5000},
+    {BOUND_SCRIPT_BUDGET, 1, 40000},
 };
 
 /* Those that cut something into parts rather than refuse it: a part was as large as it may be. */
-void limits_part(struct sim *s, enum bound which, size_t bytes)
+void tiny_limits_count_part(struct sim *s, enum bound which, size_t bytes)
 {
     bound_reached(&s->bounds, which, bytes);
 }
 
-void limits_draw(struct sim *s)
+void tiny_limits_draw(struct sim *s)
 {
     struct prng g;
     prng_init(&g, s->o.seed ^ 0x9e6c63d0876a9a47ull);
-    s->bounds = BOUNDS_EVERY_DAY;
+    s->bounds = BOUNDS_DEFAULT;
     s->bounds.reached = s->r->reached;
     bool tiny = prng_chance(&g, 600000) && !s->o.ample;
     for (size_t i = 0; i < sizeof TINY / sizeof TINY[0]; i++) {

@@ -24,49 +24,50 @@ enum { LOCK_MS = 1500, WRITES_OF_PIPELINE = 2 };
 
 /* An operation keeps its mark in `owner`, and counts the successful replies before its last one in `token`. */
 
-uint8_t marks_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
+uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
 {
-    static const uint8_t FORMS[] = {MARK_EXEC,  MARK_SCRIPT, MARK_PIPELINE, MARK_OWN_LOCK, MARK_GET_A, MARK_GET_A,
-                                    MARK_GET_A, MARK_GET_B,  MARK_GET_B,    MARK_GET_B,    MARK_INFO,  MARK_INFO};
+    static const uint8_t FORMS[] = {VISIBILITY_EXEC,  VISIBILITY_SCRIPT, VISIBILITY_PIPELINE, VISIBILITY_OWN_LOCK,
+                                    VISIBILITY_GET_A, VISIBILITY_GET_A,  VISIBILITY_GET_A,    VISIBILITY_GET_B,
+                                    VISIBILITY_GET_B, VISIBILITY_GET_B,  VISIBILITY_INFO,     VISIBILITY_INFO};
     uint8_t form = FORMS[prng_below(&c->prng, sizeof FORMS)];
-    if (form == MARK_PIPELINE && s->cache->back) {
-        form = MARK_EXEC; /* write-back may lose a plain write */
+    if (form == VISIBILITY_PIPELINE && s->cache->back) {
+        form = VISIBILITY_EXEC; /* write-back may lose a plain write */
     }
-    if (form >= MARK_GET_A) {
+    if (form >= VISIBILITY_GET_A) {
         return form;
     }
-    if (s->bank.n_marks == SIM_MARKS_MAX) {
-        return MARK_GET_A;
+    if (s->bank.n_marks == SIM_MARKERS_MAX) {
+        return VISIBILITY_GET_A;
     }
     *mark = s->bank.n_marks++;
-    s->bank.marks[*mark] = (struct sim_mark){.atomic = form == MARK_EXEC || form == MARK_SCRIPT};
+    s->bank.marks[*mark] = (struct sim_marker){.atomic = form == VISIBILITY_EXEC || form == VISIBILITY_SCRIPT};
     return form;
 }
 
-void marks_write(const struct sim_op *o, struct buf *out)
+void visibility_write(const struct sim_op *o, struct buf *out)
 {
     unsigned mark = (unsigned)o->owner;
     switch (o->mode) {
-    case MARK_EXEC:
-    case MARK_PIPELINE:
-        buf_append_str(out, o->mode == MARK_EXEC ? "MULTI\r\n" : "");
+    case VISIBILITY_EXEC:
+    case VISIBILITY_PIPELINE:
+        buf_append_str(out, o->mode == VISIBILITY_EXEC ? "MULTI\r\n" : "");
         buf_printf(out, "SETBIT " KEY_A " %u 1\r\nSETBIT " KEY_B " %u 1\r\n", mark, mark);
         buf_printf(out, "LOCK.ACQUIRE " LOCK " SHARED OWNER " OWNER "%u TTL %d\r\n", mark, LOCK_MS);
-        buf_append_str(out, o->mode == MARK_EXEC ? "EXEC\r\n" : "");
+        buf_append_str(out, o->mode == VISIBILITY_EXEC ? "EXEC\r\n" : "");
         break;
-    case MARK_SCRIPT:
+    case VISIBILITY_SCRIPT:
         buf_printf(out, "EVAL \"for i = 1, 2 do redis.call('SETBIT', KEYS[i], %u, 1) end ", mark);
         buf_printf(out, "redis.pcall('LOCK.ACQUIRE', KEYS[3], 'SHARED', 'OWNER', '" OWNER "%u', 'TTL', %d) ", mark,
                    LOCK_MS);
         buf_append_str(out, "return 1\" 3 " KEY_A " " KEY_B " " LOCK "\r\n");
         break;
-    case MARK_OWN_LOCK:
+    case VISIBILITY_OWN_LOCK:
         buf_printf(out, "LOCK.ACQUIRE {bank}own%u EXCLUSIVE TTL 15000\r\nLOCK.INFO {bank}own%u\r\n", mark, mark);
         break;
-    case MARK_GET_A:
+    case VISIBILITY_GET_A:
         buf_append_str(out, "GET " KEY_A "\r\n");
         break;
-    case MARK_GET_B:
+    case VISIBILITY_GET_B:
         buf_append_str(out, "GET " KEY_B "\r\n");
         break;
     default:
@@ -75,14 +76,14 @@ void marks_write(const struct sim_op *o, struct buf *out)
     }
 }
 
-uint32_t marks_lead(const struct sim_op *o)
+uint32_t visibility_leading_replies(const struct sim_op *o)
 {
     switch (o->mode) {
-    case MARK_EXEC:
+    case VISIBILITY_EXEC:
         return 4; /* OK, and QUEUED three times */
-    case MARK_PIPELINE:
+    case VISIBILITY_PIPELINE:
         return WRITES_OF_PIPELINE;
-    case MARK_OWN_LOCK:
+    case VISIBILITY_OWN_LOCK:
         return 1;
     default:
         return 0;
@@ -93,7 +94,7 @@ uint32_t marks_lead(const struct sim_op *o)
  * older release promises neither property. */
 static void judge(struct sim *s, uint64_t mark)
 {
-    const struct sim_mark *m = &s->bank.marks[mark];
+    const struct sim_marker *m = &s->bank.marks[mark];
     if (m->missed && (m->atomic || m->written) && !s->on[FAULT_OP_UPGRADE]) {
         sim_fail(s, "%s: mark %llu was seen at %llu us, but could still be missed", m->atomic ? "T-seen" : "T-order",
                  (unsigned long long)mark, (unsigned long long)m->seen_us);
@@ -124,17 +125,17 @@ static bool some_line_misses(const struct sim *s, slice_t key, uint64_t mark)
 static void see(struct sim *s, uint64_t mark)
 {
     if (mark < s->bank.n_marks && s->bank.marks[mark].seen_us == 0) {
-        struct sim_mark *m = &s->bank.marks[mark];
+        struct sim_marker *m = &s->bank.marks[mark];
         m->seen_us = s->now_us;
         m->missed = some_line_misses(s, SLICE_LIT(KEY_A), mark) || some_line_misses(s, SLICE_LIT(KEY_B), mark);
         judge(s, mark);
     }
 }
 
-void marks_on_lead(struct sim *s, struct sim_op *o, slice_t reply)
+void visibility_on_leading_reply(struct sim *s, struct sim_op *o, slice_t reply)
 {
     o->token += reply.ptr[0] != '-';
-    if (o->mode == MARK_PIPELINE && o->token == WRITES_OF_PIPELINE) {
+    if (o->mode == VISIBILITY_PIPELINE && o->token == WRITES_OF_PIPELINE) {
         s->bank.marks[o->owner].written = true;
         judge(s, o->owner);
     }
@@ -143,7 +144,7 @@ void marks_on_lead(struct sim *s, struct sim_op *o, slice_t reply)
 static void on_value(struct sim *s, const struct sim_op *o, slice_t value)
 {
     for (uint32_t mark = 0; mark < s->bank.n_marks && !s->failed; mark++) {
-        struct sim_mark *m = &s->bank.marks[mark];
+        struct sim_marker *m = &s->bank.marks[mark];
         bool has = has_bit(value, mark);
         if (has && m->atomic) {
             see(s, mark);
@@ -170,20 +171,20 @@ static void on_holders(struct sim *s, slice_t reply)
     }
 }
 
-void marks_on_ok(struct sim *s, const struct sim_op *o, slice_t reply)
+void visibility_on_ok(struct sim *s, const struct sim_op *o, slice_t reply)
 {
     struct reader r = reader_of(reply);
     struct resp_value v;
     resp_next(&r, &v);
     switch (o->mode) {
-    case MARK_GET_A:
-    case MARK_GET_B:
+    case VISIBILITY_GET_A:
+    case VISIBILITY_GET_B:
         on_value(s, o, v.type == RT_BULK ? v.str : SLICE_NONE);
         break;
-    case MARK_INFO:
+    case VISIBILITY_INFO:
         on_holders(s, reply);
         break;
-    case MARK_OWN_LOCK:
+    case VISIBILITY_OWN_LOCK:
         if (o->token == 1 && memmem(reply.ptr, reply.len, "FREE", 4) != NULL) {
             sim_fail(s, "T-order: LOCK.INFO did not see the LOCK.ACQUIRE before it, mark %llu",
                      (unsigned long long)o->owner);

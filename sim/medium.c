@@ -11,39 +11,39 @@
 
 enum { FLIP_BYTES = 16384 /* where the content of most files is */ };
 
-struct medium {
+struct sim_storage {
     struct files_mem *mem;
     struct files files;
 };
 
-static struct medium *medium_of(struct files_mem *take_mem)
+static struct sim_storage *sim_storage_of(struct files_mem *take_mem)
 {
-    struct medium *m = xcalloc(1, sizeof *m);
-    *m = (struct medium){take_mem, files_mem_table(take_mem)};
+    struct sim_storage *m = xcalloc(1, sizeof *m);
+    *m = (struct sim_storage){take_mem, files_mem_table(take_mem)};
     return m;
 }
 
-struct medium *medium_new(void)
+struct sim_storage *sim_storage_new(void)
 {
-    return medium_of(files_mem_new());
+    return sim_storage_of(files_mem_new());
 }
-struct medium *medium_copy(const struct medium *m)
+struct sim_storage *sim_storage_copy(const struct sim_storage *m)
 {
-    return medium_of(files_mem_clone(m->mem));
+    return sim_storage_of(files_mem_clone(m->mem));
 }
 
-void medium_free(struct medium *m)
+void sim_storage_free(struct sim_storage *m)
 {
     files_mem_free(m->mem);
     free(m);
 }
 
-struct store_place medium_place(const struct medium *m)
+struct store_location sim_storage_location(const struct sim_storage *m)
 {
-    return embedded_place(&m->files);
+    return embedded_location(&m->files);
 }
 
-uint64_t medium_bytes(const struct medium *m)
+uint64_t sim_storage_bytes(const struct sim_storage *m)
 {
     uint64_t sum = 0;
     for (size_t i = 0; files_mem_name(m->mem, i) != NULL; i++) {
@@ -53,38 +53,39 @@ uint64_t medium_bytes(const struct medium *m)
     return sum;
 }
 
-bool medium_is_empty(const struct medium *m)
+bool sim_storage_is_empty(const struct sim_storage *m)
 {
     return files_mem_name(m->mem, 0) == NULL;
 }
-void medium_crash(struct medium *m, struct prng *g)
+void sim_storage_crash(struct sim_storage *m, struct prng *g)
 {
     files_mem_crash(m->mem, g);
 }
-void medium_kill(struct medium *m)
+void sim_storage_kill(struct sim_storage *m)
 {
     files_mem_kill(m->mem);
 }
 
-void medium_fail(struct medium *m, enum medium_fault what, uint64_t nth)
+void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth)
 {
-    static const enum files_mem_op ops[] = {
-        [MEDIUM_READ] = FILES_MEM_PREAD, [MEDIUM_WRITE] = FILES_MEM_PWRITE, [MEDIUM_SYNC] = FILES_MEM_SYNC};
+    static const enum files_mem_op ops[] = {[SIM_STORAGE_READ] = FILES_MEM_PREAD,
+                                            [SIM_STORAGE_WRITE] = FILES_MEM_PWRITE,
+                                            [SIM_STORAGE_SYNC] = FILES_MEM_SYNC};
     files_mem_fail(m->mem, ops[what], nth, EIO);
 }
 
-void medium_limit(struct medium *m, uint64_t bytes)
+void sim_storage_limit(struct sim_storage *m, uint64_t bytes)
 {
     files_mem_quota(m->mem, bytes);
 }
 
-void medium_heal(struct medium *m)
+void sim_storage_heal(struct sim_storage *m)
 {
     files_mem_fail(m->mem, FILES_MEM_OPS, 0, 0);
     files_mem_quota(m->mem, 0);
 }
 
-bool medium_flip(struct medium *m, struct prng *g)
+bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
 {
     size_t count = 0;
     while (files_mem_name(m->mem, count) != NULL) {

@@ -6,25 +6,26 @@
 #include "storage/store.h"
 #include "utils/prng.h"
 
-struct medium;
+struct sim_storage;
 
-struct medium *medium_new(void);
-struct medium *medium_copy(const struct medium *m); /* without its faults */
-void medium_free(struct medium *m);
-struct store_place medium_place(const struct medium *m); /* good as long as m */
+struct sim_storage *sim_storage_new(void);
+struct sim_storage *sim_storage_copy(const struct sim_storage *m); /* without its faults */
+void sim_storage_free(struct sim_storage *m);
+struct store_location sim_storage_location(const struct sim_storage *m); /* good as long as m */
 
-uint64_t medium_bytes(const struct medium *m);
-bool medium_is_empty(const struct medium *m);
+uint64_t sim_storage_bytes(const struct sim_storage *m);
+bool sim_storage_is_empty(const struct sim_storage *m);
 
-void medium_crash(struct medium *m,
-                  struct prng *g);  /* the power fails: what was not synced may be there, torn, garbled or gone */
-void medium_kill(struct medium *m); /* only the process is gone */
+void sim_storage_crash(struct sim_storage *m,
+                       struct prng *g); /* the power fails: what was not synced may be there, torn, garbled or gone */
+void sim_storage_kill(struct sim_storage *m); /* only the process is gone */
 
-enum medium_fault { MEDIUM_READ, MEDIUM_WRITE, MEDIUM_SYNC };
-void medium_fail(struct medium *m, enum medium_fault what, uint64_t nth); /* the nth from now on fails, once */
-void medium_limit(struct medium *m, uint64_t bytes); /* it takes no more than these; 0: any number */
-void medium_heal(struct medium *m);                  /* neither */
-bool medium_flip(struct medium *m,
-                 struct prng *g); /* a bit in the middle of something synced. False: there is nothing */
+enum sim_storage_fault { SIM_STORAGE_READ, SIM_STORAGE_WRITE, SIM_STORAGE_SYNC };
+void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what,
+                      uint64_t nth);                           /* the nth from now on fails, once */
+void sim_storage_limit(struct sim_storage *m, uint64_t bytes); /* it takes no more than these; 0: any number */
+void sim_storage_heal(struct sim_storage *m);                  /* neither */
+bool sim_storage_flip_bit(struct sim_storage *m,
+                          struct prng *g); /* a bit in the middle of something synced. False: there is nothing */
 
 #endif

@@ -91,7 +91,7 @@ void operators_start(struct sim *s)
 void operators_close(struct sim *s)
 {
     if (s->operators->copy != NULL) {
-        medium_free(s->operators->copy);
+        sim_storage_free(s->operators->copy);
     }
     buf_fini(&s->clients[OPERATOR_CLIENT].in);
     free(s->operators);
@@ -109,19 +109,19 @@ uint32_t operators_members(const struct sim *s)
 
 static uint32_t replicas_wanted(const struct sim *s, uint32_t group)
 {
-    if (s->typed) {
-        return typed_replicas(s, group, s->operators->now.factor);
+    if (s->has_node_types) {
+        return node_types_replicas(s, group, s->operators->now.factor);
     }
     uint32_t members = operators_members(s) + (s->shrank != 0), factor = s->operators->now.factor;
     return factor < members ? factor : members;
 }
 
 /* A program of version 1 does not say what it was started with, and another number of replicas needs all of them. */
-static bool all_speak(const struct sim *s)
+static bool all_report_settings(const struct sim *s)
 {
     bool all = true;
     for (uint32_t i = 0; i < s->n_nodes; i++) {
-        all = all && (!s->nodes[i].up || s->nodes[i].opt.rules_max > RULES_FIRST);
+        all = all && (!s->nodes[i].up || s->nodes[i].opt.version_max > CLUSTER_VERSION_FIRST);
     }
     return all;
 }
@@ -139,7 +139,7 @@ static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
     for (uint32_t i = 0; i < c->count; i++) {
         voters += c->members[i].voter && c->members[i].id <= s->n_nodes && s->nodes[c->members[i].id - 1].member;
     }
-    if (voters != c->count || (voters != replicas_wanted(s, g) && all_speak(s))) {
+    if (voters != c->count || (voters != replicas_wanted(s, g) && all_report_settings(s))) {
         snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; asked for were %u", g,
                  c->count, voters, replicas_wanted(s, g));
         return false;
@@ -149,7 +149,7 @@ static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
 
 static bool all_placed(struct sim *s, char *why, size_t size)
 {
-    if (!typed_settled(s, why, size)) {
+    if (!node_types_settled(s, why, size)) {
         return false;
     }
     for (uint32_t g = 0; g < s->n_groups; g++) {
@@ -179,7 +179,7 @@ bool operators_settled(struct sim *s, char *why, size_t size)
 
 bool operators_need_all(const struct sim *s)
 {
-    return s->typed || operators_busy(s) || (s->operators->any && !all_speak(s));
+    return s->has_node_types || operators_busy(s) || (s->operators->any && !all_report_settings(s));
 }
 
 bool operators_busy(const struct sim *s)
@@ -209,8 +209,8 @@ void operators_options(struct sim *s, struct sim_node *n)
     struct node_options *o = &n->opt;
     uint32_t listed = o->n_members;
     bool alone =
-        listed == 1 &&
-        medium_is_empty(n->disk); /* with an empty disk it would begin a cluster of its own, as operating.md warns */
+        listed == 1 && sim_storage_is_empty(
+                           n->disk); /* with an empty disk it would begin a cluster of its own, as operating.md warns */
     if (n->life == 0 || alone || !s->operators->on[SIM_ACT_OLD_LISTS]) {
         list_members(s, n, o);
     } else if (listed != operators_members(s)) {
@@ -423,7 +423,7 @@ static void begin_act(struct sim *s)
     }
 }
 
-static void ask(struct sim *s, struct sim_client *c, const struct step *x)
+static void send_admin_command(struct sim *s, struct sim_client *c, const struct step *x)
 {
     uint32_t at = some_member(s, &s->operators->prng);
     if (c->conn >= 0 && (c->expect_count > 0 || prng_chance(&s->operators->prng, 300000))) {
@@ -502,17 +502,17 @@ static bool restarted(struct sim *s, struct sim_node *n, const struct step *x)
     struct operators *w = s->operators;
     if (!w->begun) {
         w->begun = true;
-        w->life = n->life;
+        w->boot_id = n->life;
         n->settings = w->now;
         if (x->arg != 0) {
             sim_node_settings(&w->prng, &n->opt);
-            typed_changes(s, n, &w->prng);
+            node_types_redraw(s, n, &w->prng);
         }
         if (n->up) {
             sim_at(s, s->now_us, SIM_SHUTDOWN, n->index, 0, 0, NULL);
         }
     }
-    return n->up && n->life != w->life;
+    return n->up && n->life != w->boot_id;
 }
 
 /* Whoever asks again within two minutes is answered as before; a request must not be asked again over a night. */
@@ -546,7 +546,7 @@ void operators_step(struct sim *s, struct sim_client *c)
     switch (x->kind) {
     case STEP_ADD:
     case STEP_REMOVE:
-        ask(s, c, x);
+        send_admin_command(s, c, x);
         return;
     case STEP_START:
         start(s, n);
@@ -579,7 +579,7 @@ void operators_step(struct sim *s, struct sim_client *c)
         w->quiet = false;
         break;
     case STEP_SHRINK:
-        medium_limit(n->disk, medium_bytes(n->disk) + 600000);
+        sim_storage_limit(n->disk, sim_storage_bytes(n->disk) + 600000);
         break;
     case STEP_SETTLE:
         done = all_placed(s, why, sizeof why);

@@ -36,13 +36,13 @@ struct operators {
     uint32_t at, count;
     uint64_t since_us; /* when this step began */
     uint32_t tries;
-    uint64_t life;  /* RESTART: of the process that was asked to stop */
-    bool begun;     /* this step */
-    bool quiet;     /* clients begin nothing new */
-    uint32_t names; /* that came and went without a node */
+    uint64_t boot_id; /* RESTART: of the process that was asked to stop */
+    bool begun;       /* this step */
+    bool quiet;       /* clients begin nothing new */
+    uint32_t names;   /* that came and went without a node */
     struct operator_settings now;
-    struct medium *copy;  /* owned */
-    uint64_t copy_blocks; /* of the log, durable there */
+    struct sim_storage *copy; /* owned */
+    uint64_t copy_blocks;     /* of the log, durable there */
 };
 
 void operators_open(struct sim *s);

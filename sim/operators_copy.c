@@ -9,12 +9,12 @@
 
 enum { LONELY_BLOCKS = 50, TRIES_MAX = 50 };
 
-static bool all_know(const struct sim *s, const struct sim_node *n, bool on_disk)
+static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n, bool on_disk)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *o = &s->nodes[i];
-        bool raised =
-            o->up && node_rules(o->node) > RULES_FIRST; /* or a link may do without saying how far the log is */
+        bool raised = o->up && node_cluster_version(o->node) >
+                                   CLUSTER_VERSION_FIRST; /* or a link may do without saying how far the log is */
         if (o != n && !o->off &&
             (!raised ||
              node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {
@@ -31,11 +31,11 @@ bool operators_copy(struct sim *s, struct sim_node *n)
         return s->healed;
     }
     if (w->copy != NULL) {
-        medium_free(w->copy);
+        sim_storage_free(w->copy);
     }
-    w->copy = medium_copy(n->disk);
-    w->copy_blocks = store_meet(n->store, STORE_BOTH)->blocks;
-    medium_crash(w->copy, &w->prng);
+    w->copy = sim_storage_copy(n->disk);
+    w->copy_blocks = store_handoff(n->store, STORE_BOTH)->blocks;
+    sim_storage_crash(w->copy, &w->prng);
     return true;
 }
 
@@ -52,19 +52,19 @@ bool operators_restore(struct sim *s, struct sim_node *n)
         if (s->healed || w->copy == NULL) {
             return true;
         }
-        if (n->up && all_know(s, n, false)) {
+        if (n->up && peers_saw_later_writes(s, n, false)) {
             w->begun = n->off = n->starting = true;
             sim_node_die(s, n, DEATH_POWER);
         }
         return false;
     }
-    bool known = all_know(s, n, true);
+    bool known = peers_saw_later_writes(s, n, true);
     if (!known && !s->healed && ++w->tries < TRIES_MAX) {
         return false;
     }
     if (known) {
-        medium_free(n->disk);
-        n->disk = medium_copy(w->copy);
+        sim_storage_free(n->disk);
+        n->disk = sim_storage_copy(w->copy);
         n->partial_at_death = true;
         agreement_check_forget(n);
     } else {

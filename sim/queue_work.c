@@ -94,7 +94,7 @@ void queue_options(struct sim *s, struct node_options *o)
     struct prng *g = &s->queue->prng;
     bool small = s->on[FAULT_OP_SNAPSHOT] && prng_chance(g, 700000);
     o->queue_chunk_bytes = small ? (uint32_t)prng_range(g, 200, 3000) : 0;
-    if (consensus_doubts(s->o.protocol)) { /* the same chunks at all of them */
+    if (consensus_is_bft(s->o.protocol)) { /* the same chunks at all of them */
         o->queue_chunk_bytes = s->on[FAULT_OP_SNAPSHOT] ? 200 + (uint32_t)(s->o.seed * 997 % 2800) : 0;
     }
     o->queue_young_bytes = small ? prng_range(g, 500, 10000) : 0;

@@ -29,9 +29,9 @@ void job_free(void *data)
 
 static void faults_before_open(struct sim *s, struct sim_node *n)
 {
-    medium_heal(n->disk);
+    sim_storage_heal(n->disk);
     /* The store must notice, or it hit bytes that nobody needs. */
-    if (sim_node_may_lose_disk(s, n) && n->life > 0 && chance(s, FAULT_DISK_FLIP) && medium_flip(n->disk, &s->prng)) {
+    if (sim_node_may_lose_disk(s, n) && n->life > 0 && chance(s, FAULT_DISK_FLIP) && sim_storage_flip_bit(n->disk, &s->prng)) {
         s->wiped_node = n->index + 1;
         n->flips++;
         fire(s, FAULT_DISK_FLIP);
@@ -39,7 +39,7 @@ static void faults_before_open(struct sim *s, struct sim_node *n)
     }
     if (n->life > 0 && chance(s, FAULT_DISK_READ_FAIL)) {
         fire(s, FAULT_DISK_READ_FAIL);
-        medium_fail(n->disk, MEDIUM_READ, prng_range(&s->prng, 1, 8));
+        sim_storage_fail(n->disk, SIM_STORAGE_READ, prng_range(&s->prng, 1, 8));
         n->read_fails++;
     }
 }
@@ -54,8 +54,8 @@ void sim_disk_corrupt(struct sim *s, struct sim_node *n, const char *why)
     n->flips = 0;
     n->wipes++;
     n->partial_at_death = true;
-    medium_free(n->disk);
-    n->disk = medium_new();
+    sim_storage_free(n->disk);
+    n->disk = sim_storage_new();
     agreement_check_forget(n);
 }
 
@@ -75,9 +75,9 @@ bool sim_disk_open(struct sim *s, struct sim_node *n)
         .hold_bytes = s->on[FAULT_OP_SNAPSHOT] ? prng_range(&s->prng, 1, 4000) : 1 << 20,
         .backlog_check = queue_log_check_bytes,
     };
-    struct store_place place = medium_place(n->disk);
+    struct store_location place = sim_storage_location(n->disk);
     enum store_status st = store_open(&place, &o, &n->store, &n->recovered, &error);
-    medium_heal(n->disk);
+    sim_storage_heal(n->disk);
     if (st == STORE_OK && n->flips > 0 && n->recovered.torn_bytes > 0) {
         /* Nothing yet says that the last block was synced: a flip in it is taken for a torn tail (docs/internals/disk.md, "Limits"). */
         store_abandon(n->store);
@@ -132,7 +132,7 @@ static void space(struct sim *s, struct sim_node *n, uint8_t level)
 
 static void tell_room(struct sim_node *n, struct event *ev)
 {
-    const struct store_state *state = store_meet(n->store, STORE_BOTH);
+    const struct store_state *state = store_handoff(n->store, STORE_BOTH);
     ev->offset = state->log_bytes;
     ev->index = state->room_bytes;
     ev->blocks = state->blocks;
@@ -155,11 +155,11 @@ static void arm_disk_faults(struct sim *s, struct sim_node *n)
 {
     if (chance(s, FAULT_DISK_SYNC_FAIL)) {
         fire(s, FAULT_DISK_SYNC_FAIL);
-        medium_fail(n->disk, MEDIUM_SYNC, 1);
+        sim_storage_fail(n->disk, SIM_STORAGE_SYNC, 1);
     }
     if (chance(s, FAULT_DISK_WRITE_FAIL)) {
         fire(s, FAULT_DISK_WRITE_FAIL);
-        medium_fail(n->disk, MEDIUM_WRITE, 1);
+        sim_storage_fail(n->disk, SIM_STORAGE_WRITE, 1);
     }
 }
 
@@ -323,7 +323,7 @@ static void job_count(struct sim *s, const struct store_job *j)
 {
     if (j->kind == JOB_SNAPSHOT_WRITE) {
         s->r->snapshots += j->status == STORE_OK && j->last;
-        limits_part(s, BOUND_SLICE_BYTES, j->given);
+        tiny_limits_count_part(s, BOUND_SLICE_BYTES, j->request_bytes);
         if (j->last && s->on[FAULT_OP_SNAPSHOT]) {
             fire(s, FAULT_OP_SNAPSHOT);
         }
@@ -342,7 +342,7 @@ static void job_done(struct sim *s, struct sim_node *n, struct disk_job *done)
         return;
     }
     TRACE(s, "n%u disk job %u of group %u: %llu at %llu, %zu bytes: %u", n->index + 1, done->type, j->group, (unsigned long long)j->index,
-          (unsigned long long)j->offset, j->given, j->status);
+          (unsigned long long)j->offset, j->request_bytes, j->status);
     if (j->status == STORE_FAILED) {
         store_broke(s, n, STORE_UPKEEP);
     } else if (disk_job_event(j, &ev)) {

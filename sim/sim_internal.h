@@ -120,7 +120,7 @@ struct sim_node {
     bool off;                  /* its machine is switched off: not started yet, or retired */
     struct node *node;
     struct store *store;
-    struct medium *disk;
+    struct sim_storage *disk;
     struct store_recovery recovered;
     struct effects fx;
     uint64_t boot_us, mono_base_ms;
@@ -182,8 +182,8 @@ struct sim_op {
 };
 
 /* A write to two keys and a lock (marks.c). */
-enum { SIM_MARKS_MAX = 1024 };
-struct sim_mark {
+enum { SIM_MARKERS_MAX = 1024 };
+struct sim_marker {
     uint64_t seen_us; /* when a client first saw it; 0: none has */
     bool atomic;      /* it is one entry, not a pipeline */
     bool written;     /* both writes of its pipeline were acknowledged */
@@ -200,7 +200,7 @@ struct sim_held {
 struct sim_session {
     uint64_t id, ttl_ms;
     uint64_t safe_until_us;    /* by what its client was told */
-    bool alive, over, asked;   /* asked: to end */
+    bool alive, ended, end_requested;   /* asked: to end */
     bool seen;
 };
 
@@ -285,8 +285,8 @@ struct sim {
     struct event_heap heap;
     uint32_t n_nodes, n_groups, n_clients;
     uint64_t first_term;       /* of every group; 0 as 1 */
-    bool typed;                /* nodes have a NODE_TYPE each (typed.c) */
-    uint32_t serves[SIM_NODES_MAX], founders; /* that they begin with; how many were there then */
+    bool has_node_types;                /* nodes have a NODE_TYPE each (typed.c) */
+    uint32_t serves[SIM_NODES_MAX], n_initial_members; /* that they begin with; how many were there then */
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_link *links;
     uint32_t n_links, cap_links;
@@ -308,7 +308,7 @@ struct sim {
     uint64_t healed_us;
     struct sim_planted { uint32_t node /* index + 1 */; uint64_t at_us, caught_us; bool restarted, repaired; } planted;
     uint64_t wiped_node;       /* index + 1; at most one node loses its disk */
-    uint32_t liar;        /* a node that lies, by its number; 0: none */
+    uint32_t byzantine_node;        /* a node that lies, by its number; 0: none */
     uint32_t removed;          /* member taken out by command, 0: none */
     bool upgraded;             /* or about to be: from then on no node goes back to an older program */
     uint32_t shrank;           /* the only member that is ever asked to go, 0: none yet; the ADD that answers it may come to nothing */
@@ -322,10 +322,10 @@ struct sim {
     struct operators *operators; /* operators.h */
     struct {
         uint64_t asked, done, changed; /* transfers that were sent, acknowledged, stopped by a WATCH (transactions.c) */
-        struct sim_mark marks[SIM_MARKS_MAX];
+        struct sim_marker marks[SIM_MARKERS_MAX];
         uint32_t n_marks;
     } bank;
-    bool knows_keys;           /* some node has had streams as keys (streams.c) */
+    bool has_stream_keys;           /* some node has had streams as keys (streams.c) */
     struct bounds bounds;
     uint64_t slept_us;         /* all machines together */
     /* checkers */
@@ -363,14 +363,14 @@ void fire(struct sim *s, enum sim_fault f);
 static inline bool chance(struct sim *s, enum sim_fault f) { return s->on[f] && !s->healed && prng_chance(&s->prng, s->ppm[f]); }
 
 /* sim_node.c */
-const struct protocol *sim_forger(uint64_t seed); /* for one node of a simulation */
+const struct protocol *sim_byzantine_protocol(uint64_t seed); /* for one node of a simulation */
 uint64_t sim_forged(void);                       /* operations that it made */
-const struct pbft_crypto *sim_keys(uint32_t index); /* of a node, for protocols whose replicas may lie */
+const struct pbft_crypto *sim_fake_crypto(uint32_t index); /* of a node, for protocols whose replicas may lie */
 void sim_node_make(struct sim *s, uint32_t index);
 void sim_node_settings(struct prng *g, struct node_options *o); /* those that may differ from node to node */
 void sim_node_unmake(struct sim_node *n);
 void sim_node_start(struct sim *s, struct sim_node *n);
-const struct pbft_crypto *sim_keys(uint32_t index); /* of a node */
+const struct pbft_crypto *sim_fake_crypto(uint32_t index); /* of a node */
 enum death { DEATH_PROCESS, DEATH_POWER };
 void sim_node_die(struct sim *s, struct sim_node *n, enum death how);
 void sim_node_event(struct sim *s, struct sim_node *n, const struct sim_event *ev); /* now, or later when it is busy */
@@ -402,15 +402,15 @@ bool net_is_cut(const struct sim *s, uint32_t from, uint32_t to);
 uint64_t net_latency(struct sim *s);
 
 /* limits.c */
-void limits_draw(struct sim *s);
-void limits_part(struct sim *s, enum bound which, size_t bytes);
+void tiny_limits_draw(struct sim *s);
+void tiny_limits_count_part(struct sim *s, enum bound which, size_t bytes);
 
 /* typed.c */
-void typed_shape(struct sim *s);
-void typed_options(const struct sim *s, struct sim_node *n);
-void typed_changes(const struct sim *s, struct sim_node *n, struct prng *g); /* before a restart with other settings */
-bool typed_settled(const struct sim *s, char *why, size_t size);
-uint32_t typed_replicas(const struct sim *s, uint32_t group, uint32_t factor); /* how many the group should have */
+void node_types_shape(struct sim *s);
+void node_types_options(const struct sim *s, struct sim_node *n);
+void node_types_redraw(const struct sim *s, struct sim_node *n, struct prng *g); /* before a restart with other settings */
+bool node_types_settled(const struct sim *s, char *why, size_t size);
+uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t factor); /* how many the group should have */
 
 /* faults.c */
 void faults_draw(struct sim *s);
@@ -447,7 +447,7 @@ uint32_t clients_pending(const struct sim *s);
 bool bank_on(const struct sim *s);
 void bank_next(struct sim *s, struct sim_client *c);
 void bank_ask_write(const struct sim_op *o, struct buf *out);
-uint32_t bank_lead(const struct sim_op *o);
+uint32_t bank_leading_replies(const struct sim_op *o);
 void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t reply);
 void bank_on_error(struct sim *s, struct sim_op *o, slice_t text);
 void bank_client_answered(struct sim *s, struct sim_client *c, uint64_t op);
@@ -488,13 +488,13 @@ bool agreement_settled(struct sim *s, char *why, size_t size);
 void lock_check_entry(struct sim *s, const struct sim_node *n, uint32_t group, uint64_t index, slice_t payload, uint64_t leader_us);
 void lock_check_event(void *arg, uint32_t group, uint64_t index, int kind, slice_t resource, uint64_t token, slice_t owner);
 void lock_check_granted(struct sim *s, struct sim_op *op);
-void lock_check_told(struct sim *s, struct sim_op *op);
+void lock_check_reply(struct sim *s, struct sim_op *op);
 void resources_init(struct sim *s);
 
 /* check_sessions.c */
 struct lock_op;
 void session_check_entry(struct sim *s, const struct sim_node *n, const struct lock_op *op, uint64_t leader_us); /* of group 0, applied; op NULL: not for locks */
-void session_check_told(struct sim *s, const struct sim_op *o);
+void session_check_reply(struct sim *s, const struct sim_op *o);
 bool sessions_settled(struct sim *s, char *why, size_t size);
 
 /* check_history.c */

@@ -67,14 +67,14 @@ static void options_fill(struct sim *s, struct sim_node *n)
     o->bounds = &s->bounds;
     queue_options(s, o);
     cache_options(s, o);
-    if (consensus_doubts(s->o.protocol) && n->index > 0) { /* they say when all make a snapshot, and what is in it */
+    if (consensus_is_bft(s->o.protocol) && n->index > 0) { /* they say when all make a snapshot, and what is in it */
         o->log_bytes_least = s->nodes[0].opt.log_bytes_least;
         o->queue_chunk_bytes = s->nodes[0].opt.queue_chunk_bytes;
     }
     o->cluster_key = 7;
-    o->crypto = sim_keys(n->index);
+    o->crypto = sim_fake_crypto(n->index);
     o->clock_slack_ms = SLACK_MS;
-    typed_options(s, n);
+    node_types_options(s, n);
 }
 
 void sim_node_make(struct sim *s, uint32_t index)
@@ -82,7 +82,7 @@ void sim_node_make(struct sim *s, uint32_t index)
     struct sim_node *n = &s->nodes[index];
     *n = (struct sim_node){.sim = s, .index = index, .crash_after_effects = -1, .member = true};
     n->settings = s->operators->now;
-    n->disk = medium_new();
+    n->disk = sim_storage_new();
     effects_init(&n->fx);
     options_fill(s, n);
 }
@@ -108,7 +108,7 @@ void sim_node_unmake(struct sim_node *n)
     }
     free(n->inbox);
     effects_fini(&n->fx);
-    medium_free(n->disk);
+    sim_storage_free(n->disk);
     for (uint32_t g = 0; g < SIM_GROUPS_MAX; g++) {
         free(n->durable[g].hashes);
         free(n->durable[g].terms);
@@ -159,7 +159,7 @@ static void effect_carry(struct sim *s, struct sim_node *n, struct effect *e)
     case EF_BACKLOG_READ:
     case EF_BACKLOG_KEEP:
     case EF_DROP:
-    case EF_KNOWN:
+    case EF_CLUSTER_META:
     case EF_TRIM: sim_disk_effect(s, n, e); break;
     case EF_REPLY: sim_conn_reply(s, n, e->conn, buf_slice(&e->data)); break;
     case EF_CLOSE_CONN: sim_conn_hangup(s, n, e->conn); break;
@@ -420,8 +420,8 @@ static void start_wiped(struct sim *s, struct sim_node *n)
 {
     n->wipes++;
     n->partial_at_death = true;
-    medium_free(n->disk);
-    n->disk = medium_new();
+    sim_storage_free(n->disk);
+    n->disk = sim_storage_new();
     agreement_check_forget(n);
     TRACE(s, "n%u its disk is replaced by an empty one", n->index + 1);
 }
@@ -429,7 +429,7 @@ static void start_wiped(struct sim *s, struct sim_node *n)
 /* Clusters that are upgraded begin with any of the released programs. */
 static uint32_t older_rules(const struct sim *s)
 {
-    return RULES_FIRST + (uint32_t)(s->o.seed % (RULES_NEWEST - RULES_FIRST));
+    return CLUSTER_VERSION_FIRST + (uint32_t)(s->o.seed % (CLUSTER_VERSION_NEWEST - CLUSTER_VERSION_FIRST));
 }
 
 /* Which program is started: the older one at first, and each start may change it. */
@@ -438,12 +438,12 @@ static void choose_program(struct sim *s, struct sim_node *n)
     if (!s->on[FAULT_OP_UPGRADE]) {
         return;
     }
-    bool newest = n->opt.rules_max == RULES_NEWEST || s->healed || (n->life == 1 && s->upgraded) || (n->life > 1 && prng_chance(&s->prng, 500000));
+    bool newest = n->opt.version_max == CLUSTER_VERSION_NEWEST || s->healed || (n->life == 1 && s->upgraded) || (n->life > 1 && prng_chance(&s->prng, 500000));
     bool back = !s->upgraded && !s->healed && prng_chance(&s->prng, 200000);
-    n->opt.rules_max = newest && !back ? RULES_NEWEST : older_rules(s);
+    n->opt.version_max = newest && !back ? CLUSTER_VERSION_NEWEST : older_rules(s);
     bool all = true; /* the first leader of a new cluster may raise it then */
     for (uint32_t i = 0; i < s->n_nodes; i++) {
-        all = all && (s->nodes[i].off || s->nodes[i].opt.rules_max == RULES_NEWEST);
+        all = all && (s->nodes[i].off || s->nodes[i].opt.version_max == CLUSTER_VERSION_NEWEST);
     }
     s->upgraded |= all;
 }
@@ -457,7 +457,7 @@ static void check_locks_put_out(struct sim_node *n, uint32_t group, uint64_t ind
     }
 }
 
-static void check_put_out(void *arg, uint32_t group, const struct applied *e, const void *out, uint32_t first)
+static void check_put_out(void *arg, uint32_t group, const struct applied_op *e, const void *out, uint32_t first)
 {
     switch (e->id) {
     case SERVICE_LOCKS: check_locks_put_out(arg, group, e->index, out, first); break;
@@ -475,7 +475,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     }
     n->starting = false;
     operators_options(s, n);
-    if (consensus_doubts(s->o.protocol)) {
+    if (consensus_is_bft(s->o.protocol)) {
         n->opt.replication_factor = n->opt.n_members;
     }
     if (!sim_disk_open(s, n)) {
@@ -500,7 +500,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
     n->queue_count = n->in_flight = 0;
     n->timer_at_us = n->busy_until_us = n->slow_cpu_us = n->slow_sync_us = 0;
     memset(n->commit_seen, 0, sizeof n->commit_seen);
-    struct node_observer o = {.arg = n, .applied = agreement_check_applied, .put_out = check_put_out, .became_leader = agreement_check_leader};
+    struct node_observer o = {.arg = n, .applied = agreement_check_applied, .on_output = check_put_out, .became_leader = agreement_check_leader};
     node_observe(n->node, &o);
     if (!restore_groups(s, n)) { /* a snapshot is read in full only now */
         sim_node_die(s, n, DEATH_PROCESS);
@@ -527,7 +527,7 @@ void sim_node_start(struct sim *s, struct sim_node *n)
 
 bool sim_node_may_lose_disk(const struct sim *s, const struct sim_node *n)
 {
-    if (s->liar != 0) {
+    if (s->byzantine_node != 0) {
         return false; /* it is all that such a cluster bears */
     }
     return operators_members(s) >= 3 && s->operators->now.factor >= 3 && !operators_busy(s) && (s->wiped_node == 0 || s->wiped_node == n->index + 1) && sim_others_whole(s, n);
@@ -565,9 +565,9 @@ void sim_node_die(struct sim *s, struct sim_node *n, enum death how)
     n->node = NULL;
     sim_disk_drop(n);
     if (how == DEATH_POWER) {
-        medium_crash(n->disk, &s->prng);
+        sim_storage_crash(n->disk, &s->prng);
     } else {
-        medium_kill(n->disk);
+        sim_storage_kill(n->disk);
     }
     effects_clear(&n->fx);
     if (!s->healed) {

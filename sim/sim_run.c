@@ -123,13 +123,13 @@ uint64_t sim_faults_off(const struct sim_options *o)
 {
     uint64_t members = 1ull << FAULT_OP_TRANSFER | 1ull << FAULT_OP_REMOVE | 1ull << FAULT_OP_UPGRADE;
     uint64_t older = o->work == SIM_WORK_STREAMS ? 1ull << FAULT_OP_UPGRADE : 0; /* an older cluster's streams are no keys */
-    return o->faults_off | older | (consensus_doubts(o->protocol) ? members : 0);
+    return o->faults_off | older | (consensus_is_bft(o->protocol) ? members : 0);
 }
 
 /* Where replicas may lie there is one group, on members that never change. */
 static void shape_for_doubts(struct sim *s)
 {
-    if (consensus_doubts(s->o.protocol)) {
+    if (consensus_is_bft(s->o.protocol)) {
         s->n_nodes = s->o.nodes != 0 ? s->o.nodes : s->o.seed % 8 == 7 && !s->o.lite ? 7 : 4;
         s->n_groups = 1;
         s->first_term = 0; /* views count from the first on */
@@ -153,19 +153,19 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
     draw_shape(s);
     divergence_shape(s);
     shape_for_doubts(s);
-    typed_shape(s);
+    node_types_shape(s);
     faults_draw(s);
     cache_sim_open(s);
     queue_sim_open(s);
     operators_open(s);
-    limits_draw(s);
+    tiny_limits_draw(s);
     agreement_check_init(s);
     resources_init(s);
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         sim_node_make(s, i);
-        if (consensus_doubts(s->o.protocol) && s->o.seed % 2 == 0 && i == s->o.seed / 2 % s->n_nodes) {
-            s->nodes[i].opt.protocol = sim_forger(s->o.seed);
-            s->liar = i + 1;
+        if (consensus_is_bft(s->o.protocol) && s->o.seed % 2 == 0 && i == s->o.seed / 2 % s->n_nodes) {
+            s->nodes[i].opt.protocol = sim_byzantine_protocol(s->o.seed);
+            s->byzantine_node = i + 1;
         }
         agreement_check_forget(&s->nodes[i]);
         s->nodes[i].starting = true;
@@ -178,7 +178,7 @@ static void sim_open(struct sim *s, const struct sim_options *o, struct sim_resu
 
 static void sim_close(struct sim *s)
 {
-    s->r->forged = consensus_doubts(s->o.protocol) ? sim_forged() : 0;
+    s->r->forged = consensus_is_bft(s->o.protocol) ? sim_forged() : 0;
     struct sim_event ev;
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         struct sim_node *n = &s->nodes[i];

@@ -53,7 +53,7 @@ static const char *name_of(uint32_t i)
 /* --- requests. Of an operation: mode is the form, resource the name, ttl_ms a time to live, token what it was
  * answered, newest the id of its entry (XADD). */
 
-static void word(struct buf *b, const char *text)
+static void put_bulk(struct buf *b, const char *text)
 {
     buf_printf(b, "$%zu\r\n%s\r\n", strlen(text), text);
 }
@@ -68,19 +68,19 @@ static void add_write(uint64_t op, bool there, const char *name, struct buf *out
     char text[32];
     entry_text(op, text);
     buf_printf(out, "*%d\r\n", there ? 6 : 5);
-    word(out, "XADD");
-    word(out, name);
+    put_bulk(out, "XADD");
+    put_bulk(out, name);
     if (there) {
-        word(out, "NOMKSTREAM");
+        put_bulk(out, "NOMKSTREAM");
     }
-    word(out, "*");
-    word(out, "f");
-    word(out, text);
+    put_bulk(out, "*");
+    put_bulk(out, "f");
+    put_bulk(out, text);
 }
 
 void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out)
 {
-    static const char *const words[] = {
+    static const char *const commands[] = {
         [FORM_RANGE] = "XRANGE",   [FORM_LEN] = "XLEN",        [FORM_EXISTS] = "EXISTS", [FORM_DEL] = "DEL",
         [FORM_EXPIRE] = "PEXPIRE", [FORM_PERSIST] = "PERSIST", [FORM_RENAME] = "RENAME", [FORM_CLEAR] = "FLUSHALL"};
     const struct sim_op *o = &s->ops[op];
@@ -96,18 +96,18 @@ void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out)
                : o->mode == FORM_EXPIRE || o->mode == FORM_RENAME ? 3
                : o->mode == FORM_CLEAR                            ? 1
                                                                   : 2);
-    word(out, words[o->mode]);
+    put_bulk(out, commands[o->mode]);
     if (o->mode == FORM_CLEAR) {
         return;
     }
-    word(out, name);
+    put_bulk(out, name);
     if (o->mode == FORM_RANGE) {
-        word(out, "-");
-        word(out, "+");
+        put_bulk(out, "-");
+        put_bulk(out, "+");
     } else if (o->mode == FORM_EXPIRE) {
-        word(out, ms);
+        put_bulk(out, ms);
     } else if (o->mode == FORM_RENAME) {
-        word(out, name_of(o->resource ^ 1u));
+        put_bulk(out, name_of(o->resource ^ 1u));
     }
 }
 
@@ -120,7 +120,7 @@ static void idle(struct sim *s, struct sim_client *c)
     client_wake(s, c, draw_exp(&c->prng, THINK_US_MEAN));
 }
 
-static uint64_t ask_new(struct sim *s, struct sim_client *c, enum form form, uint32_t name)
+static uint64_t new_request(struct sim *s, struct sim_client *c, enum form form, uint32_t name)
 {
     uint64_t op = op_new(s, c, OP_STREAM, name);
     struct sim_op *o = &s->ops[op];
@@ -157,10 +157,10 @@ static void act(struct sim *s, struct sim_client *c)
 {
     uint32_t pair = (uint32_t)prng_below(&c->prng, PAIRS),
              n = prng_chance(&c->prng, 150000) ? (uint32_t)prng_range(&c->prng, 2, 3) : 1;
-    uint64_t op = ask_new(s, c, some_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
+    uint64_t op = new_request(s, c, some_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
     for (uint32_t i = 1; i < n && c->expect_count < SIM_EXPECT_MAX / 2; i++) {
         op_send(s, c, op);
-        op = ask_new(s, c, some_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
+        op = new_request(s, c, some_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
     }
     wait_for(s, c, op);
 }
@@ -170,8 +170,8 @@ static void act(struct sim *s, struct sim_client *c)
 static bool knows_keys(struct sim *s, uint32_t node)
 {
     const struct sim_node *n = &s->nodes[node];
-    bool knows = n->up && node_rules(n->node) >= RULES_STREAM_KEYS;
-    s->knows_keys |= knows;
+    bool knows = n->up && node_cluster_version(n->node) >= FEATURE_STREAM_KEYS;
+    s->has_stream_keys |= knows;
     return knows;
 }
 
@@ -182,7 +182,7 @@ void streams_next(struct sim *s, struct sim_client *c)
         c->drain_at += NAMES;
     }
     if (s->healed && (c->drain_at >= s->n_nodes * NAMES ||
-                      !s->knows_keys)) { /* one that began with a member away may stay as it was */
+                      !s->has_stream_keys)) { /* one that began with a member away may stay as it was */
         c->state = CLIENT_STOPPED;
         client_close(s, c);
         return;
@@ -195,7 +195,7 @@ void streams_next(struct sim *s, struct sim_client *c)
         c->expect_count > SIM_EXPECT_MAX / 2) {
         idle(s, c);
     } else if (s->healed) {
-        wait_for(s, c, ask_new(s, c, FORM_RANGE, c->drain_at % NAMES));
+        wait_for(s, c, new_request(s, c, FORM_RANGE, c->drain_at % NAMES));
     } else {
         act(s, c);
     }

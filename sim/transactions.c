@@ -12,7 +12,7 @@
 #include <stdio.h>
 
 enum { ACCOUNTS = 5, THINK_US_MEAN = 40000, GIVE_UP_US = 9000000, LEAD_MULTI = 1 /* OK */ };
-enum form { FORM_MOVE = 1, FORM_WATCH, FORM_READ, FORM_SWAP, FORM_LOOK, FORM_NOISE, FORM_SCRIPT };
+enum form { FORM_MOVE = 1, FORM_WATCH, FORM_READ, FORM_SWAP, FORM_AUDIT, FORM_NOISE, FORM_SCRIPT };
 
 struct transfer {
     uint32_t from, to;
@@ -24,7 +24,7 @@ bool bank_on(const struct sim *s)
     return s->o.work == SIM_WORK_TRANSACTIONS;
 }
 
-static void word(struct buf *b, const char *text)
+static void put_bulk(struct buf *b, const char *text)
 {
     buf_printf(b, "$%zu\r\n%s\r\n", strlen(text), text);
 }
@@ -33,13 +33,13 @@ static void command(struct buf *b, const char *name, const char *key, const int6
 {
     char text[24];
     buf_printf(b, "*%d\r\n", 1 + (key != NULL) + (number != NULL));
-    word(b, name);
+    put_bulk(b, name);
     if (key != NULL) {
-        word(b, key);
+        put_bulk(b, key);
     }
     if (number != NULL) {
         snprintf(text, sizeof text, "%lld", (long long)*number);
-        word(b, text);
+        put_bulk(b, text);
     }
 }
 
@@ -60,7 +60,7 @@ static void bank_write_all(struct buf *out, const struct sim_op *o)
     struct transfer t = transfer_of(o);
     int64_t left = (int64_t)o->token, has = (int64_t)o->newest;
     command(out, "MULTI", NULL, NULL);
-    if (o->mode == FORM_LOOK) {
+    if (o->mode == FORM_AUDIT) {
         for (uint32_t i = 0; i < ACCOUNTS; i++) {
             command(out, "GET", account(i), NULL);
         }
@@ -77,7 +77,7 @@ static void script(struct buf *out, const struct transfer *t)
 {
     char much[24];
     snprintf(much, sizeof much, "%lld", (long long)t->much);
-    const char *const words[] = {
+    const char *const argv[] = {
         "EVAL",
         "redis.call('DECRBY',KEYS[1],ARGV[1]) redis.call('INCRBY',KEYS[2],ARGV[1]) return redis.call('INCR',KEYS[3])",
         "3",
@@ -85,10 +85,10 @@ static void script(struct buf *out, const struct transfer *t)
         account(t->to),
         "{bank}transfers",
         much};
-    uint32_t n = sizeof words / sizeof words[0];
+    uint32_t n = sizeof argv / sizeof argv[0];
     buf_printf(out, "*%u\r\n", n);
     for (uint32_t i = 0; i < n; i++) {
-        word(out, words[i]);
+        put_bulk(out, argv[i]);
     }
 }
 
@@ -100,22 +100,22 @@ static bool moves(const struct sim_op *o)
 void bank_ask_write(const struct sim_op *o, struct buf *out)
 {
     struct transfer t = transfer_of(o);
-    if (marks_own(o)) {
-        marks_write(o, out);
+    if (is_visibility_op(o)) {
+        visibility_write(o, out);
         return;
     }
     switch (o->mode) {
     case FORM_WATCH:
         buf_append_str(out, "*3\r\n");
-        word(out, "WATCH");
-        word(out, account(t.from));
-        word(out, account(t.to));
+        put_bulk(out, "WATCH");
+        put_bulk(out, account(t.from));
+        put_bulk(out, account(t.to));
         break;
     case FORM_READ:
         buf_append_str(out, "*3\r\n");
-        word(out, "MGET");
-        word(out, account(t.from));
-        word(out, account(t.to));
+        put_bulk(out, "MGET");
+        put_bulk(out, account(t.from));
+        put_bulk(out, account(t.to));
         break;
     case FORM_SCRIPT:
         script(out, &t);
@@ -130,17 +130,17 @@ void bank_ask_write(const struct sim_op *o, struct buf *out)
 }
 
 /* Replies before the one that matters: OK of MULTI, QUEUED of each command. */
-uint32_t bank_lead(const struct sim_op *o)
+uint32_t bank_leading_replies(const struct sim_op *o)
 {
-    if (marks_own(o)) {
-        return marks_lead(o);
+    if (is_visibility_op(o)) {
+        return visibility_leading_replies(o);
     }
-    return o->mode == FORM_LOOK                           ? LEAD_MULTI + ACCOUNTS + 1
+    return o->mode == FORM_AUDIT                          ? LEAD_MULTI + ACCOUNTS + 1
            : o->mode == FORM_MOVE || o->mode == FORM_SWAP ? LEAD_MULTI + 3
                                                           : 0;
 }
 
-static void ask(struct sim *s, struct sim_client *c, uint8_t form, uint32_t accounts, uint64_t much)
+static void send_request(struct sim *s, struct sim_client *c, uint8_t form, uint32_t accounts, uint64_t much)
 {
     uint64_t op = op_new(s, c, OP_BANK, 0);
     struct sim_op *o = &s->ops[op];
@@ -184,18 +184,18 @@ void bank_next(struct sim *s, struct sim_client *c)
         idle(s, c);
         return;
     }
-    if (!s->healed && !s->typed &&
+    if (!s->healed && !s->has_node_types &&
         prng_chance(&c->prng, 600000)) { /* typed nodes keep keys and locks in different groups */
         uint64_t mark = 0;
-        uint8_t form = marks_choose(s, c, &mark);
-        ask(s, c, form, 0, mark);
+        uint8_t form = visibility_choose(s, c, &mark);
+        send_request(s, c, form, 0, mark);
         return;
     }
     uint64_t r = s->healed ? 100 : prng_below(&c->prng, 100);
     uint32_t from = (uint32_t)prng_below(&c->prng, ACCOUNTS),
              to = (from + 1 + (uint32_t)prng_below(&c->prng, ACCOUNTS - 1)) % ACCOUNTS;
-    enum form form = r < 20 ? FORM_MOVE : r < 35 ? FORM_SCRIPT : r < 60 ? FORM_WATCH : r < 70 ? FORM_NOISE : FORM_LOOK;
-    ask(s, c, form, from * ACCOUNTS + to, prng_range(&c->prng, 1, 20));
+    enum form form = r < 20 ? FORM_MOVE : r < 35 ? FORM_SCRIPT : r < 60 ? FORM_WATCH : r < 70 ? FORM_NOISE : FORM_AUDIT;
+    send_request(s, c, form, from * ACCOUNTS + to, prng_range(&c->prng, 1, 20));
 }
 
 /* 0 of an account that nobody has written yet. */
@@ -212,7 +212,7 @@ static bool next_number(struct reader *r, int64_t *out)
     return ok;
 }
 
-static void look(struct sim *s, const struct sim_op *o, struct reader r)
+static void check_balances(struct sim *s, const struct sim_op *o, struct reader r)
 {
     int64_t sum = 0, one, transfers = 0;
     bool ok = true;
@@ -237,14 +237,14 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
     int64_t left, has;
     resp_next(&r, &v);
     o->status = OP_OK;
-    if (marks_own(o)) {
-        marks_on_ok(s, o, reply);
+    if (is_visibility_op(o)) {
+        visibility_on_ok(s, o, reply);
     } else if (v.type == RT_NULL) {
         s->bank.changed++;
     } else if (moves(o)) {
         s->bank.done++;
-    } else if (o->mode == FORM_LOOK) {
-        look(s, o, r);
+    } else if (o->mode == FORM_AUDIT) {
+        check_balances(s, o, r);
     } else if (o->mode == FORM_READ && next_number(&r, &left) && next_number(&r, &has)) {
         c->value = (uint64_t)left;
         c->use_until_us = (uint64_t)has;
@@ -274,11 +274,11 @@ void bank_client_answered(struct sim *s, struct sim_client *c, uint64_t op)
         return;
     }
     if (o.status == OP_OK && (o.mode == FORM_WATCH || o.mode == FORM_READ)) {
-        ask(s, c, o.mode == FORM_WATCH ? FORM_READ : FORM_SWAP, o.accounts, o.owner);
+        send_request(s, c, o.mode == FORM_WATCH ? FORM_READ : FORM_SWAP, o.accounts, o.owner);
         return;
     }
     bool none = o.status == OP_REFUSED; /* the cluster has an older version for good: there are no transactions */
-    c->brought = s->healed && (o.status == OP_OK || none) && o.mode == FORM_LOOK && o.call_us >= s->healed_us;
+    c->brought = s->healed && (o.status == OP_OK || none) && o.mode == FORM_AUDIT && o.call_us >= s->healed_us;
     if (o.status != OP_OK) {
         client_close(s, c); /* what it watches is forgotten with it */
     }

@@ -17,9 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { PATIENCE_MS = 60000, POLL_MS = 20, SHOW_MS = 200, TRIES_MAX = 50, LAST_MAX = 8 };
+enum { REQUEST_TIMEOUT_MS = 60000, POLL_MS = 20, SHOW_MS = 200, TRIES_MAX = 50, LAST_MAX = 8 };
 
-struct cut {
+struct backup_part {
     uint64_t index, source;
     bool made;
 };
@@ -31,7 +31,7 @@ struct backup {
     struct buf settings, members;
     uint32_t groups, version;
     uint32_t last[LAST_MAX], n_last; /* groups that come behind all others, in their order */
-    struct cut *cuts;                /* owned; by group */
+    struct backup_part *snapshots;   /* owned; by group */
     uint32_t done;                   /* groups that are in the file */
     uint64_t began_ms, shown_ms;
     bool again; /* a group was asked for anew: its state may be later than that of the last ones */
@@ -44,17 +44,17 @@ static uint64_t wall_ms(void)
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
-static void rest(void)
+static void poll_pause(void)
 {
     nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000}, NULL);
 }
 
-static int ask(struct backup *b, const struct words *w, slice_t *reply)
+static int send_request(struct backup *b, const struct words *w, slice_t *reply)
 {
-    return cli_ask_on(b->c, &b->client, w->v, w->n, 0, now_ms() + PATIENCE_MS, reply);
+    return cli_ask_on(b->c, &b->client, w->v, w->n, 0, now_ms() + REQUEST_TIMEOUT_MS, reply);
 }
 
-static int not_understood(struct backup *b)
+static int bad_reply(struct backup *b)
 {
     fprintf(b->c->err, "synaxis: backup: the answer cannot be read: do the nodes run this version?\n");
     return CLI_FAILED;
@@ -66,7 +66,7 @@ static int write_failed(struct backup *b)
     return CLI_IO;
 }
 
-static void show(struct backup *b, bool last)
+static void show_progress(struct backup *b, bool last)
 {
     uint64_t now = now_ms();
     bool terminal = isatty(fileno(b->c->err)) == 1;
@@ -107,20 +107,20 @@ static int read_settings(struct backup *b)
     slice_t reply;
     words_add(&w, "CLUSTER.BACKUP");
     words_add(&w, "SETTINGS");
-    int code = ask(b, &w, &reply);
+    int code = send_request(b, &w, &reply);
     if (code != CLI_OK) {
         return code;
     }
     if (!resp_map_get(reply, "groups", &groups) || !resp_map_get(reply, "version", &version) ||
         !resp_map_get(reply, "settings", &settings) || !resp_map_get(reply, "members", &members) || groups.num <= 0 ||
         groups.num > 65536 || !read_last(b, reply, groups.num)) {
-        return not_understood(b);
+        return bad_reply(b);
     }
     b->groups = (uint32_t)groups.num;
     b->version = (uint32_t)version.num;
     buf_append_slice(&b->settings, settings.str);
     buf_append_slice(&b->members, members.str);
-    b->cuts = xcalloc(b->groups, sizeof *b->cuts);
+    b->snapshots = xcalloc(b->groups, sizeof *b->snapshots);
     return CLI_OK;
 }
 
@@ -137,27 +137,27 @@ static bool next_number(struct reader *r, uint64_t *out)
 }
 
 /* Asks for the group's snapshot, or whether it is made by now. */
-static int ask_cut(struct backup *b, uint32_t group)
+static int request_snapshot(struct backup *b, uint32_t group)
 {
     struct words w = {0};
-    struct cut *cut = &b->cuts[group];
+    struct backup_part *snap = &b->snapshots[group];
     struct resp_value v;
     slice_t reply;
     uint64_t made;
     words_add(&w, "CLUSTER.BACKUP");
     words_add(&w, "CUT");
     words_number(&w, group);
-    words_number(&w, cut->index);
-    int code = ask(b, &w, &reply);
+    words_number(&w, snap->index);
+    int code = send_request(b, &w, &reply);
     struct reader r = reader_of(reply);
     if (code != CLI_OK) {
         return code;
     }
     if (!resp_next(&r, &v) || v.type != RT_ARRAY || v.count != 3 || !next_number(&r, &made) ||
-        !next_number(&r, &cut->index) || !next_number(&r, &cut->source)) {
-        return not_understood(b);
+        !next_number(&r, &snap->index) || !next_number(&r, &snap->source)) {
+        return bad_reply(b);
     }
-    cut->made = made != 0;
+    snap->made = made != 0;
     return CLI_OK;
 }
 
@@ -171,22 +171,22 @@ static bool is_last(const struct backup *b, uint32_t group)
 }
 
 /* Of groups [from, to), all at once. Several: without the last ones. */
-static int make_cuts(struct backup *b, uint32_t from, uint32_t to)
+static int make_snapshots(struct backup *b, uint32_t from, uint32_t to)
 {
     int code = CLI_OK;
     uint32_t left = to - from;
     for (uint32_t g = from; g < to; g++) {
-        b->cuts[g] = (struct cut){.made = to - from > 1 && is_last(b, g)};
+        b->snapshots[g] = (struct backup_part){.made = to - from > 1 && is_last(b, g)};
     }
     while (code == CLI_OK && left > 0) {
         left = 0;
         for (uint32_t g = from; g < to && code == CLI_OK; g++) {
-            code = b->cuts[g].made ? CLI_OK : ask_cut(b, g);
-            left += !b->cuts[g].made;
+            code = b->snapshots[g].made ? CLI_OK : request_snapshot(b, g);
+            left += !b->snapshots[g].made;
         }
-        show(b, false);
+        show_progress(b, false);
         if (left > 0 && code == CLI_OK) {
-            rest();
+            poll_pause();
         }
     }
     return code;
@@ -203,17 +203,17 @@ static enum piece read_piece(struct backup *b, uint32_t group, uint64_t *offset,
     words_add(&w, "CLUSTER.BACKUP");
     words_add(&w, "READ");
     words_number(&w, group);
-    words_number(&w, b->cuts[group].source);
-    words_number(&w, b->cuts[group].index);
+    words_number(&w, b->snapshots[group].source);
+    words_number(&w, b->snapshots[group].index);
     words_number(&w, *offset);
-    *code = ask(b, &w, &reply);
+    *code = send_request(b, &w, &reply);
     struct reader r = reader_of(reply);
     if (*code != CLI_OK) {
         return PIECE_FAILED;
     }
     if (!resp_next(&r, &v) || (v.type == RT_ARRAY && (v.count != 2 || !resp_next(&r, &data) || data.type != RT_BULK ||
                                                       !next_number(&r, &last)))) {
-        *code = not_understood(b);
+        *code = bad_reply(b);
         return PIECE_FAILED;
     }
     if (v.type != RT_ARRAY) {
@@ -235,19 +235,19 @@ static int read_group(struct backup *b, uint32_t group)
         uint64_t offset = 0;
         enum piece p = PIECE_MORE;
         if (!backup_file_put(&b->file, &(struct backup_record){
-                                           .type = BACKUP_GROUP, .group = group, .index = b->cuts[group].index})) {
+                                           .type = BACKUP_GROUP, .group = group, .index = b->snapshots[group].index})) {
             return write_failed(b);
         }
         while (p == PIECE_MORE) {
             p = read_piece(b, group, &offset, &code);
-            show(b, false);
+            show_progress(b, false);
         }
         if (p != PIECE_GONE) {
             b->done += p == PIECE_LAST;
             return code;
         }
         b->again = true;
-        code = make_cuts(b, group, group + 1);
+        code = make_snapshots(b, group, group + 1);
         if (code != CLI_OK) {
             return code;
         }
@@ -257,11 +257,11 @@ static int read_group(struct backup *b, uint32_t group)
     return CLI_FAILED;
 }
 
-static int make_all_cuts(struct backup *b)
+static int make_all_snapshots(struct backup *b)
 {
-    int code = b->groups > 1 ? make_cuts(b, 0, b->groups) : CLI_OK;
+    int code = b->groups > 1 ? make_snapshots(b, 0, b->groups) : CLI_OK;
     for (uint32_t i = 0; i < b->n_last && code == CLI_OK; i++) {
-        code = make_cuts(b, b->last[i], b->last[i] + 1);
+        code = make_snapshots(b, b->last[i], b->last[i] + 1);
     }
     return code;
 }
@@ -273,7 +273,7 @@ static int read_all(struct backup *b)
         code = is_last(b, g) ? CLI_OK : read_group(b, g);
     }
     for (uint32_t i = 0; i < b->n_last && code == CLI_OK; i++) {
-        code = b->again ? make_cuts(b, b->last[i], b->last[i] + 1) : CLI_OK;
+        code = b->again ? make_snapshots(b, b->last[i], b->last[i] + 1) : CLI_OK;
         code = code == CLI_OK ? read_group(b, b->last[i]) : code;
     }
     return code;
@@ -283,11 +283,11 @@ static int write_all(struct backup *b)
 {
     struct backup_record head = {.type = BACKUP_HEAD,
                                  .groups = b->groups,
-                                 .rules = b->version,
+                                 .cluster_version = b->version,
                                  .wall_ms = wall_ms(),
-                                 .created = buf_slice(&b->settings),
+                                 .fixed_settings = buf_slice(&b->settings),
                                  .cluster = buf_slice(&b->members)};
-    int code = make_all_cuts(b);
+    int code = make_all_snapshots(b);
     if (code == CLI_OK && !backup_file_put(&b->file, &head)) {
         return write_failed(b);
     }
@@ -313,12 +313,12 @@ int cmd_backup(struct cli *c)
     code = code == CLI_OK ? read_settings(&b) : code;
     code = code == CLI_OK ? write_all(&b) : code;
     if (code == CLI_OK) {
-        show(&b, true);
+        show_progress(&b, true);
     }
     backup_file_close(&b.file);
     resp_client_fini(&b.client);
     buf_fini(&b.settings);
     buf_fini(&b.members);
-    free(b.cuts);
+    free(b.snapshots);
     return code;
 }

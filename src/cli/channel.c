@@ -1,4 +1,4 @@
-/* See channel.h. Opened on several threads at once; channel_speak_tls comes before them. */
+/* See channel.h. Opened on several threads at once; channel_configure_tls comes before them. */
 #include "cli/channel.h"
 
 #include "cli/resp_client.h"
@@ -17,7 +17,7 @@ enum { RECV_BYTES = 64 * 1024 };
 
 static struct tls_context *context; /* of this process: its command line says whether the nodes speak TLS */
 
-bool channel_speak_tls(const struct tls_files *f, struct buf *error)
+bool channel_configure_tls(const struct tls_files *f, struct buf *error)
 {
     tls_context_release(context);
     context = f != NULL ? tls_context_new(TLS_ROLE_DIAL, f, error) : NULL;
@@ -45,35 +45,35 @@ ssize_t channel_send(struct channel *c, slice_t bytes)
         errno = ECONNRESET;
         return -1;
     }
-    tls_seal(c->tls, bytes, &c->out);
+    tls_encrypt(c->tls, bytes, &c->out);
     return flush(c) < 0 ? -1 : (ssize_t)bytes.len;
 }
 
-static ssize_t take(struct channel *c, struct buf *in)
+static ssize_t recv_tls(struct channel *c, struct buf *in)
 {
-    uint8_t sealed[RECV_BYTES];
+    uint8_t ciphertext[RECV_BYTES];
     size_t before = in->len;
     if (tls_state(c->tls) == TLS_FAILED) {
         errno = ECONNRESET;
         return -1;
     }
-    ssize_t n = recv(c->fd, sealed, sizeof sealed, 0);
+    ssize_t n = recv(c->fd, ciphertext, sizeof ciphertext, 0);
     if (n <= 0) {
         return n;
     }
-    enum tls_state st = tls_take(c->tls, slice_of(sealed, (size_t)n), in, &c->out);
+    enum tls_state st = tls_decrypt(c->tls, slice_of(ciphertext, (size_t)n), in, &c->out);
     flush(c);
     if (in->len > before) {
         return (ssize_t)(in->len - before);
     }
     errno = st == TLS_FAILED ? ECONNRESET : EAGAIN;
-    return st == TLS_ENDED ? 0 : -1;
+    return st == TLS_PEER_CLOSED ? 0 : -1;
 }
 
 ssize_t channel_recv(struct channel *c, struct buf *in)
 {
     if (c->tls != NULL) {
-        return take(c, in);
+        return recv_tls(c, in);
     }
     ssize_t n = recv(c->fd, buf_reserve(in, RECV_BYTES), RECV_BYTES, 0);
     in->len += n > 0 ? (size_t)n : 0;
@@ -81,31 +81,31 @@ ssize_t channel_recv(struct channel *c, struct buf *in)
 }
 
 /* NULL: done. */
-static const char *shake(struct channel *c, uint64_t deadline_ms)
+static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
 {
-    uint8_t came[RECV_BYTES];
+    uint8_t input[RECV_BYTES];
     struct buf early = {0};
-    enum tls_state st = tls_take(c->tls, SLICE_NONE, &early, &c->out);
+    enum tls_state st = tls_decrypt(c->tls, SLICE_NONE, &early, &c->out);
     const char *why = NULL;
-    bool heard = false;
-    while (st == TLS_SHAKING && why == NULL) {
+    bool received = false;
+    while (st == TLS_HANDSHAKING && why == NULL) {
         uint64_t now = now_ms();
         struct pollfd p = {.fd = c->fd, .events = POLLIN};
         flush(c);
         if (now >= deadline_ms || (poll(&p, 1, (int)(deadline_ms - now)) == 0)) {
             return "no answer to the TLS handshake in time";
         }
-        ssize_t n = recv(c->fd, came, sizeof came, 0);
+        ssize_t n = recv(c->fd, input, sizeof input, 0);
         if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
             return "it closed the connection during the TLS handshake";
         }
-        if (n > 0 && !heard && came[0] != 0x16 && came[0] != 0x15) {
+        if (n > 0 && !received && input[0] != 0x16 && input[0] != 0x15) {
             return "it speaks without TLS";
         }
-        heard = heard || n > 0;
-        st = n > 0 ? tls_take(c->tls, slice_of(came, (size_t)n), &early, &c->out) : st;
+        received = received || n > 0;
+        st = n > 0 ? tls_decrypt(c->tls, slice_of(input, (size_t)n), &early, &c->out) : st;
     }
-    syn_assert(early.len == 0 || st != TLS_SHAKING);
+    syn_assert(early.len == 0 || st != TLS_HANDSHAKING);
     buf_fini(&early); /* a node says nothing before it was asked */
     flush(c);
     return st == TLS_FAILED ? tls_why(c->tls) : NULL;
@@ -124,7 +124,7 @@ bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline
         return c->fd >= 0;
     }
     c->tls = tls_dial(context, e->own || is_this_machine(e->host) ? NULL : e->host);
-    const char *failed = shake(c, deadline_ms);
+    const char *failed = run_handshake(c, deadline_ms);
     if (failed != NULL) {
         snprintf(why, why_size, "%s:%u: TLS: %s", e->host, e->port, failed);
         channel_close(c);
@@ -135,7 +135,7 @@ bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline
 void channel_close(struct channel *c)
 {
     if (c->fd >= 0 && c->tls != NULL) {
-        tls_finish(c->tls, &c->out);
+        tls_shutdown(c->tls, &c->out);
         flush(c);
     }
     if (c->fd >= 0) {

@@ -19,7 +19,7 @@ struct channel {
 
 /* Connections that are opened from now on speak TLS; NULL: none does. unchecked: with whatever certificate the node
  * has. False: `error` says why not. */
-bool channel_speak_tls(const struct tls_files *f, struct buf *error);
+bool channel_configure_tls(const struct tls_files *f, struct buf *error);
 
 /* False: a sentence in why, which names the address. */
 bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size);
@@ -27,7 +27,7 @@ void channel_close(struct channel *c);
 /* As send(): how many bytes are no longer the caller's, or -1 with errno. */
 ssize_t channel_send(struct channel *c, slice_t bytes);
 /* Something that was taken is still to be sent: call channel_send, if only with nothing. */
-static inline bool channel_is_behind(const struct channel *c)
+static inline bool channel_has_unsent(const struct channel *c)
 {
     return c->out.len > 0;
 }

@@ -22,17 +22,17 @@ int cli_tls(struct cli *c, const char *nodes, bool unchecked)
     bool by_url = strstr(nodes, "rediss://") != NULL, asked = o->tls || o->cacert != NULL || o->cert != NULL || by_url;
     bool plain = !asked && strstr(nodes, "redis://") != NULL;
     if (plain || (!asked && !is_set_here())) {
-        return channel_speak_tls(NULL, NULL) ? CLI_OK : CLI_USAGE;
+        return channel_configure_tls(NULL, NULL) ? CLI_OK : CLI_USAGE;
     }
     struct buf error = {0};
     struct tls_files f = {.ca = o->cacert != NULL ? o->cacert : cli_server_setting("TLS_CA"),
                           .cert = o->cert != NULL ? o->cert : cli_server_setting("TLS_CERT"),
                           .key = o->cert != NULL ? o->cert_key : cli_server_setting("TLS_KEY"),
-                          .unchecked = unchecked};
+                          .skip_verify = unchecked};
     if (f.cert != NULL && f.key == NULL) { /* both in one file, as is usual, too */
         f.key = f.cert;
     }
-    bool ok = channel_speak_tls(&f, &error);
+    bool ok = channel_configure_tls(&f, &error);
     if (!ok) {
         fprintf(c->err, "synaxis: %s: %.*s\n", c->command->path, (int)error.len, (const char *)error.ptr);
     }

@@ -17,15 +17,15 @@
 
 enum { KEY_FILE_BYTES_MAX = 4096 };
 
-int key_complain(const struct cli *c, const char *path, const char *why)
+int keygen_report_error(const struct cli *c, const char *path, const char *why)
 {
     fprintf(c->err, "synaxis: keygen: %s: %s\n", path, why);
     return CLI_FAILED;
 }
 
-void key_path(const char *dir, const char *name, const char *ending, char path[KEY_PATH_ROOM])
+void key_path(const char *dir, const char *name, const char *suffix, char path[KEY_PATH_BYTES])
 {
-    snprintf(path, KEY_PATH_ROOM, "%s/%s%s", dir, name, ending);
+    snprintf(path, KEY_PATH_BYTES, "%s/%s%s", dir, name, suffix);
 }
 
 /* The service that reads the earlier file shall read the new one, too. Only root makes files for others. */
@@ -35,25 +35,25 @@ static bool keep_owner(int fd, const char *path)
     return geteuid() != 0 || stat(path, &old) != 0 || fchown(fd, old.st_uid, old.st_gid) == 0;
 }
 
-int key_file_put(const struct cli *c, const char *path, const struct buf *text, mode_t mode, bool again)
+int key_file_write(const struct cli *c, const char *path, const struct buf *text, mode_t mode, bool replace)
 {
-    char fresh[KEY_PATH_ROOM + 8];
-    snprintf(fresh, sizeof fresh, "%s%s", path, again ? ".new" : "");
-    if (again) {
+    char fresh[KEY_PATH_BYTES + 8];
+    snprintf(fresh, sizeof fresh, "%s%s", path, replace ? ".new" : "");
+    if (replace) {
         unlink(fresh); /* of a rotation that was interrupted */
     }
     int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     errno = fd >= 0 ? ENOSPC : errno; /* a write that was cut short sets none */
     bool ok = fd >= 0 && write(fd, text->ptr, text->len) == (ssize_t)text->len && fsync(fd) == 0 &&
-              (!again || (keep_owner(fd, path) && rename(fresh, path) == 0));
+              (!replace || (keep_owner(fd, path) && rename(fresh, path) == 0));
     int err = errno;
     if (fd >= 0) {
         close(fd);
     }
-    return ok ? CLI_OK : key_complain(c, path, strerror(err));
+    return ok ? CLI_OK : keygen_report_error(c, path, strerror(err));
 }
 
-static bool read_public(const struct cli *c, const char *path, const char *name, struct peer_public *p)
+static bool read_public(const struct cli *c, const char *path, const char *name, struct peer_public_keys *p)
 {
     char text[KEY_FILE_BYTES_MAX];
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -68,7 +68,7 @@ static bool read_public(const struct cli *c, const char *path, const char *name,
     }
     if (!ok) {
         buf_put_u8(&why, 0);
-        key_complain(c, path, (const char *)why.ptr);
+        keygen_report_error(c, path, (const char *)why.ptr);
     }
     buf_fini(&why);
     return ok;
@@ -76,7 +76,7 @@ static bool read_public(const struct cli *c, const char *path, const char *name,
 
 static bool may_make(const struct cli *c, const char *name)
 {
-    char private[KEY_PATH_ROOM], public[KEY_PATH_ROOM];
+    char private[KEY_PATH_BYTES], public[KEY_PATH_BYTES];
     key_path(c->opt.out, name, ".key", private);
     key_path(c->opt.out, name, ".pub", public);
     if (!config_name_ok(slice_str(name))) {
@@ -86,20 +86,21 @@ static bool may_make(const struct cli *c, const char *name)
     }
     const char *there = access(public, F_OK) == 0 ? public : access(private, F_OK) == 0 ? private : NULL;
     if (c->opt.rotate) {
-        struct peer_public p;
+        struct peer_public_keys p;
         return read_public(c, public, name, &p);
     }
     if (there != NULL) {
-        key_complain(c, there, "is there already, so nothing was written; --rotate makes a new key that follows it");
+        keygen_report_error(c, there,
+                            "is there already, so nothing was written; --rotate makes a new key that follows it");
     }
     return there == NULL;
 }
 
 static int make(const struct cli *c, const char *name)
 {
-    char private[KEY_PATH_ROOM], public[KEY_PATH_ROOM];
+    char private[KEY_PATH_BYTES], public[KEY_PATH_BYTES];
     uint8_t seed[PEER_KEY_BYTES], secret[PEER_SECRET_KEY_BYTES];
-    struct peer_public p = {0};
+    struct peer_public_keys p = {0};
     struct buf text = {0};
     key_path(c->opt.out, name, ".key", private);
     key_path(c->opt.out, name, ".pub", public);
@@ -110,10 +111,10 @@ static int make(const struct cli *c, const char *name)
     p.n = c->opt.rotate ? 2 : 1;
     peer_key_pair(seed, p.keys[0], secret);
     peer_keys_write_public(&text, name, &p);
-    int code = key_file_put(c, public, &text, 0644, c->opt.rotate);
+    int code = key_file_write(c, public, &text, 0644, c->opt.rotate);
     buf_clear(&text);
     peer_keys_write_private(&text, name, seed);
-    code = code != CLI_OK ? code : key_file_put(c, private, &text, 0600, c->opt.rotate);
+    code = code != CLI_OK ? code : key_file_write(c, private, &text, 0600, c->opt.rotate);
     explicit_bzero(text.ptr, text.cap);
     buf_fini(&text);
     explicit_bzero(seed, sizeof seed);
@@ -127,7 +128,7 @@ static int make(const struct cli *c, const char *name)
     return code;
 }
 
-static void say_what_next(const struct cli *c)
+static void print_next_steps(const struct cli *c)
 {
     if (c->opt.rotate) {
         fprintf(c->err,
@@ -141,9 +142,9 @@ static void say_what_next(const struct cli *c)
             c->opt.out, c->opt.out, c->argv[0]);
 }
 
-int key_directory(const struct cli *c, const char *dir)
+int key_directory_create(const struct cli *c, const char *dir)
 {
-    return mkdir(dir, 0700) == 0 || errno == EEXIST ? CLI_OK : key_complain(c, dir, strerror(errno));
+    return mkdir(dir, 0700) == 0 || errno == EEXIST ? CLI_OK : keygen_report_error(c, dir, strerror(errno));
 }
 
 int cmd_keygen(struct cli *c)
@@ -157,12 +158,12 @@ int cmd_keygen(struct cli *c)
             return CLI_FAILED;
         }
     }
-    int code = key_directory(c, c->opt.out);
+    int code = key_directory_create(c, c->opt.out);
     for (int i = 0; i < c->argc && code == CLI_OK; i++) {
         code = make(c, c->argv[i]);
     }
     if (code == CLI_OK && !c->opt.json && !c->opt.quiet) {
-        say_what_next(c);
+        print_next_steps(c);
     }
     return code;
 }

@@ -38,7 +38,7 @@ static slice_t host_of(slice_t s)
     return colon != NULL && colon == last ? slice_of(s.ptr, (size_t)(colon - s.ptr)) : s;
 }
 
-static struct named *place_of(struct wanted *w, slice_t node)
+static struct named *find_or_add_node(struct wanted *w, slice_t node)
 {
     for (size_t i = 0; i < w->n; i++) {
         if (slice_eq(slice_str(w->of[i].node), node)) {
@@ -55,7 +55,7 @@ static struct named *place_of(struct wanted *w, slice_t node)
 }
 
 /* NODE, NODE@HOST, NODE@HOST:PORT, or HOST:PORT, whose name is the node's. */
-static bool take_member(const struct cli *c, struct wanted *w, slice_t text)
+static bool parse_member(const struct cli *c, struct wanted *w, slice_t text)
 {
     const uint8_t *at = text.len > 0 ? memchr(text.ptr, '@', text.len) : NULL;
     slice_t host = at != NULL             ? host_of(slice_of(at + 1, (size_t)(text.ptr + text.len - at - 1)))
@@ -64,7 +64,7 @@ static bool take_member(const struct cli *c, struct wanted *w, slice_t text)
     slice_t node = at != NULL     ? slice_of(text.ptr, (size_t)(at - text.ptr))
                    : host.len > 0 ? config_host_name(host)
                                   : text;
-    struct named *n = config_name_ok(node) ? place_of(w, node) : NULL;
+    struct named *n = config_name_ok(node) ? find_or_add_node(w, node) : NULL;
     if (n == NULL || slice_eq(node, SLICE_LIT("ca"))) {
         fprintf(c->err,
                 "synaxis: keygen: '%.*s' is no node: it takes NAME or NAME@HOST, at most %d of them, or a whole "
@@ -73,19 +73,19 @@ static bool take_member(const struct cli *c, struct wanted *w, slice_t text)
         return false;
     }
     size_t len = strlen(n->names);
-    if (host.len > 0 && !slice_eq(host, node)) { /* tls_make_certificate looks at its letters */
+    if (host.len > 0 && !slice_eq(host, node)) { /* tls_generate_cert looks at its letters */
         int more = snprintf(n->names + len, sizeof n->names - len, " %.*s", (int)host.len, (const char *)host.ptr);
         return more < (int)(sizeof n->names - len);
     }
     return true;
 }
 
-static bool take_operands(const struct cli *c, struct wanted *w)
+static bool parse_operands(const struct cli *c, struct wanted *w)
 {
     for (int i = 0; i < c->argc; i++) {
         for (const char *p = c->argv[i];; p++) {
             size_t len = strcspn(p, ",");
-            if (!take_member(c, w, slice_of(p, len))) {
+            if (!parse_member(c, w, slice_of(p, len))) {
                 return false;
             }
             p += len;
@@ -102,7 +102,7 @@ static bool read_whole(const struct cli *c, const char *path, struct buf *out)
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd >= 0 ? read(fd, buf_reserve(out, FILE_BYTES_MAX), FILE_BYTES_MAX) : -1;
     if (n < 0) {
-        key_complain(c, path, strerror(errno));
+        keygen_report_error(c, path, strerror(errno));
     }
     out->len = n > 0 ? (size_t)n : 0;
     if (fd >= 0) {
@@ -111,36 +111,36 @@ static bool read_whole(const struct cli *c, const char *path, struct buf *out)
     return n >= 0;
 }
 
-static int put_both(const struct cli *c, const char *name, const struct tls_made *m, bool again)
+static int put_both(const struct cli *c, const char *name, const struct tls_pem_pair *m, bool replace)
 {
-    char cert[KEY_PATH_ROOM], key[KEY_PATH_ROOM];
+    char cert[KEY_PATH_BYTES], key[KEY_PATH_BYTES];
     key_path(c->opt.out, name, ".crt", cert);
     key_path(c->opt.out, name, ".key", key);
-    int code = key_file_put(c, key, &m->key, 0600, again);
-    return code != CLI_OK ? code : key_file_put(c, cert, &m->cert, 0644, again);
+    int code = key_file_write(c, key, &m->key, 0600, replace);
+    return code != CLI_OK ? code : key_file_write(c, cert, &m->cert, 0644, replace);
 }
 
 /* The authority that is there, or a new one with a certificate for clients. */
-static int authority(const struct cli *c, struct tls_made *out, bool *is_new)
+static int authority(const struct cli *c, struct tls_pem_pair *out, bool *is_new)
 {
-    char cert[KEY_PATH_ROOM], key[KEY_PATH_ROOM];
+    char cert[KEY_PATH_BYTES], key[KEY_PATH_BYTES];
     key_path(c->opt.out, "ca", ".crt", cert);
     key_path(c->opt.out, "ca", ".key", key);
     *is_new = access(cert, F_OK) != 0 && access(key, F_OK) != 0;
     if (!*is_new) {
         return read_whole(c, cert, &out->cert) && read_whole(c, key, &out->key) ? CLI_OK : CLI_FAILED;
     }
-    tls_make_authority(AUTHORITY_DAYS, out);
+    tls_generate_ca(AUTHORITY_DAYS, out);
     return put_both(c, "ca", out, false);
 }
 
-static int make(const struct cli *c, const struct tls_made *ca, const char *name, const char *names, bool again)
+static int make(const struct cli *c, const struct tls_pem_pair *ca, const char *name, const char *names, bool replace)
 {
-    struct tls_made m = {0};
+    struct tls_pem_pair m = {0};
     struct buf why = {0};
     int code = CLI_FAILED;
-    if (tls_make_certificate(ca, name, names, (uint32_t)c->opt.days, &m, &why)) {
-        code = put_both(c, name, &m, again);
+    if (tls_generate_cert(ca, name, names, (uint32_t)c->opt.days, &m, &why)) {
+        code = put_both(c, name, &m, replace);
     } else {
         fprintf(c->err, "synaxis: keygen: %s: %.*s\n", name, (int)why.len, (const char *)why.ptr);
     }
@@ -151,7 +151,7 @@ static int make(const struct cli *c, const struct tls_made *ca, const char *name
         fprintf(c->out, form, name, c->opt.out, name, c->opt.out, name,
                 names != NULL ? names : "a program that dials nodes");
     }
-    tls_made_wipe(&m);
+    tls_pem_pair_wipe(&m);
     buf_fini(&why);
     return code;
 }
@@ -159,16 +159,16 @@ static int make(const struct cli *c, const struct tls_made *ca, const char *name
 /* A certificate that is there is in use: only --rotate replaces it. */
 static bool may_make(const struct cli *c, const char *name)
 {
-    char cert[KEY_PATH_ROOM];
+    char cert[KEY_PATH_BYTES];
     key_path(c->opt.out, name, ".crt", cert);
     if (!c->opt.rotate && access(cert, F_OK) == 0) {
-        key_complain(c, cert, "is there already, so nothing was written; --rotate replaces it by a new one");
+        keygen_report_error(c, cert, "is there already, so nothing was written; --rotate replaces it by a new one");
         return false;
     }
     return true;
 }
 
-static void say_what_next(const struct cli *c, const struct wanted *w)
+static void print_next_steps(const struct cli *c, const struct wanted *w)
 {
     const char *out = c->opt.out, *node = w->of[0].node;
     if (c->opt.rotate) {
@@ -185,10 +185,10 @@ static void say_what_next(const struct cli *c, const struct wanted *w)
 int keygen_tls(struct cli *c)
 {
     struct wanted w = {0};
-    struct tls_made ca = {0};
+    struct tls_pem_pair ca = {0};
     bool fresh;
     c->opt.out = c->opt.out != NULL ? c->opt.out : "tls";
-    if (!take_operands(c, &w)) {
+    if (!parse_operands(c, &w)) {
         return CLI_FAILED;
     }
     for (size_t i = 0; i < w.n; i++) {
@@ -196,7 +196,7 @@ int keygen_tls(struct cli *c)
             return CLI_FAILED;
         }
     }
-    int code = key_directory(c, c->opt.out);
+    int code = key_directory_create(c, c->opt.out);
     code = code != CLI_OK ? code : authority(c, &ca, &fresh);
     for (size_t i = 0; i < w.n && code == CLI_OK; i++) {
         bool client = strcmp(w.of[i].node, CLIENT) == 0;
@@ -205,8 +205,8 @@ int keygen_tls(struct cli *c)
     }
     code = code == CLI_OK && fresh ? make(c, &ca, CLIENT, NULL, false) : code;
     if (code == CLI_OK && !c->opt.json && !c->opt.quiet) {
-        say_what_next(c, &w);
+        print_next_steps(c, &w);
     }
-    tls_made_wipe(&ca);
+    tls_pem_pair_wipe(&ca);
     return code;
 }

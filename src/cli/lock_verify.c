@@ -45,7 +45,7 @@ enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms)
     uint64_t left_ms[ENDPOINTS_MAX], sent_ms = now_ms();
     uint32_t needed = quorum_needed(claim->quorum), n = 0;
     slice_t reply;
-    quorum_ask(claim->quorum, &w, deadline_ms);
+    quorum_broadcast(claim->quorum, &w, deadline_ms);
     while (n < 2 * needed - 1 && quorum_next(claim->quorum, &reply)) {
         struct reader r = reader_of(reply);
         struct resp_value v;

@@ -12,8 +12,8 @@ struct cli_offline {
     int (*inspect)(const char *dir, struct buf *reply,
                    struct buf *error); /* reply: a RESP map, as long as anything can be read */
     /* told: what is to be shown, also when it fails. settings: n flags of the server. */
-    int (*restore)(const char *file, int n, char *const *settings, struct buf *told, struct buf *error);
-    int (*rescue)(const char *old, int n, char *const *settings, bool go, struct buf *told,
+    int (*restore)(const char *file, int n, char *const *settings, struct buf *report, struct buf *error);
+    int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report,
                   struct buf *error); /* go: false: only tells */
 };
 

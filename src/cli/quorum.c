@@ -11,7 +11,7 @@
 
 enum { NODES_MIN = 4 };
 
-enum member_state { MEMBER_ASKED, MEMBER_FAILED, MEMBER_ANSWERED, MEMBER_COUNTED };
+enum member_state { MEMBER_PENDING, MEMBER_FAILED, MEMBER_REPLIED, MEMBER_COUNTED };
 
 struct member {
     struct quorum *quorum;
@@ -50,19 +50,19 @@ static void member_call(struct member *m)
     }
     struct sockaddr_storage address = {0};
     socklen_t size = sizeof address;
-    bool answered = resp_call(&m->client, deadline_ms, argv, argc, &reply) == CALL_OK &&
-                    getpeername(m->client.wire.fd, (struct sockaddr *)&address, &size) == 0;
+    bool replied = resp_call(&m->client, deadline_ms, argv, argc, &reply) == CALL_OK &&
+                   getpeername(m->client.wire.fd, (struct sockaddr *)&address, &size) == 0;
     buf_fini(&command);
 
     pthread_mutex_lock(&q->mutex);
     if (round == q->round) {
         buf_clear(&m->reply);
-        buf_append_slice(&m->reply, answered ? reply : SLICE_NONE);
+        buf_append_slice(&m->reply, replied ? reply : SLICE_NONE);
         memcpy(&m->address, &address, sizeof address);
-        m->state = answered ? MEMBER_ANSWERED : MEMBER_FAILED;
+        m->state = replied ? MEMBER_REPLIED : MEMBER_FAILED;
         pthread_cond_broadcast(&q->changed);
     }
-    if (answered && resp_error_word(reply).len > 0) {
+    if (replied && resp_error_word(reply).len > 0) {
         resp_client_close(&m->client); /* The error may be a refused login or SELECT, which must be sent again. */
     }
 }
@@ -73,7 +73,7 @@ static void *member_run(void *arg)
     struct quorum *q = m->quorum;
     pthread_mutex_lock(&q->mutex);
     while (!q->closing) {
-        if (m->state == MEMBER_ASKED) {
+        if (m->state == MEMBER_PENDING) {
             member_call(m);
         } else {
             pthread_cond_wait(&q->changed, &q->mutex);
@@ -159,7 +159,7 @@ uint32_t quorum_needed(const struct quorum *q)
     return (q->n - 1) / 3 + 1;
 }
 
-void quorum_ask(struct quorum *q, const struct words *w, uint64_t deadline_ms)
+void quorum_broadcast(struct quorum *q, const struct words *w, uint64_t deadline_ms)
 {
     pthread_mutex_lock(&q->mutex);
     buf_clear(&q->command);
@@ -168,7 +168,7 @@ void quorum_ask(struct quorum *q, const struct words *w, uint64_t deadline_ms)
     }
     q->deadline_ms = deadline_ms;
     for (uint32_t i = 0; i < q->n; i++) {
-        q->members[i].state = MEMBER_ASKED;
+        q->members[i].state = MEMBER_PENDING;
     }
     interrupt_members(q);
     pthread_mutex_unlock(&q->mutex);
@@ -186,13 +186,13 @@ static bool is_counted(const struct quorum *q, const struct sockaddr_storage *ad
 }
 
 /* Counts one new answer and returns its member, or NULL. *pending says whether more answers may come. */
-static struct member *count_answer(struct quorum *q, bool *pending)
+static struct member *count_reply(struct quorum *q, bool *pending)
 {
     *pending = false;
     for (uint32_t i = 0; i < q->n; i++) {
         struct member *m = &q->members[i];
-        *pending |= m->state == MEMBER_ASKED;
-        if (m->state == MEMBER_ANSWERED && !is_counted(q, &m->address)) {
+        *pending |= m->state == MEMBER_PENDING;
+        if (m->state == MEMBER_REPLIED && !is_counted(q, &m->address)) {
             m->state = MEMBER_COUNTED;
             return m;
         }
@@ -206,7 +206,7 @@ bool quorum_next(struct quorum *q, slice_t *reply)
     struct member *m;
     bool pending;
     pthread_mutex_lock(&q->mutex);
-    while ((m = count_answer(q, &pending)) == NULL && pending) {
+    while ((m = count_reply(q, &pending)) == NULL && pending) {
         pthread_cond_wait(&q->changed, &q->mutex);
     }
     pthread_mutex_unlock(&q->mutex);
@@ -245,10 +245,10 @@ bool quorum_matched(struct quorum *q, slice_t *reply)
 
 bool quorum_agree(struct quorum *q, const struct words *w, uint64_t deadline_ms, slice_t *reply)
 {
-    uint32_t answers = 0;
-    quorum_ask(q, w, deadline_ms);
-    while (answers < 2 * quorum_needed(q) - 1 && quorum_next(q, reply)) {
-        answers++;
+    uint32_t replies = 0;
+    quorum_broadcast(q, w, deadline_ms);
+    while (replies < 2 * quorum_needed(q) - 1 && quorum_next(q, reply)) {
+        replies++;
         if (quorum_matched(q, reply)) {
             return true;
         }

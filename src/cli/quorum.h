@@ -20,10 +20,10 @@ void quorum_close(struct quorum *q);
 uint32_t quorum_needed(const struct quorum *q);
 
 /* Sends the command to every node and returns at once. Answers to an earlier command are discarded. */
-void quorum_ask(struct quorum *q, const struct words *w, uint64_t deadline_ms);
+void quorum_broadcast(struct quorum *q, const struct words *w, uint64_t deadline_ms);
 
-/* Waits for the next answer, which is borrowed until the next quorum_ask. A node that is listed under two names counts
- * once. Returns false when every node has answered or failed, or the deadline has passed. */
+/* Waits for the next answer, which is borrowed until the next quorum_broadcast. A node that is listed under two names
+ * counts once. Returns false when every node has answered or failed, or the deadline has passed. */
 bool quorum_next(struct quorum *q, slice_t *reply);
 
 /* Returns true if f+1 of the answers that quorum_next returned match: byte for byte, or errors by their first word. */

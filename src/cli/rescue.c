@@ -25,22 +25,22 @@ static bool is_confirmed(const struct cli *c)
 
 int cmd_rescue(struct cli *c)
 {
-    struct buf told = {0}, error = {0};
-    char *words[8];
-    int n = server_flags(c, words), code = c->offline->rescue(c->argv[0], n, words, false, &told, &error);
-    output_lines(c->out, buf_slice(&told));
+    struct buf report = {0}, error = {0};
+    char *argv[8];
+    int n = server_flags(c, argv), code = c->offline->rescue(c->argv[0], n, argv, false, &report, &error);
+    output_lines(c->out, buf_slice(&report));
     fflush(c->out);
     if (code == CLI_OK && !c->opt.yes && !is_confirmed(c)) {
-        buf_fini(&told);
+        buf_fini(&report);
         return CLI_USAGE;
     }
-    buf_clear(&told);
-    code = code == CLI_OK ? c->offline->rescue(c->argv[0], n, words, true, &told, &error) : code;
-    output_lines(c->out, buf_slice(&told));
+    buf_clear(&report);
+    code = code == CLI_OK ? c->offline->rescue(c->argv[0], n, argv, true, &report, &error) : code;
+    output_lines(c->out, buf_slice(&report));
     if (code != CLI_OK) {
         fprintf(c->err, "synaxis: rescue: %.*s\n", (int)error.len, (const char *)error.ptr);
     }
-    buf_fini(&told);
+    buf_fini(&report);
     buf_fini(&error);
     return code;
 }

@@ -217,10 +217,10 @@ void resp_command(struct buf *out, const slice_t *argv, uint32_t argc)
 static bool send_all(struct resp_client *c, uint64_t deadline_ms, slice_t bytes)
 {
     size_t sent = 0;
-    while (sent < bytes.len || channel_is_behind(&c->wire)) {
+    while (sent < bytes.len || channel_has_unsent(&c->wire)) {
         ssize_t n = channel_send(&c->wire, slice_of(bytes.ptr + sent, bytes.len - sent));
         sent += n > 0 ? (size_t)n : 0;
-        if ((n < 0 && errno != EAGAIN && errno != EINTR) || ((n <= 0 || channel_is_behind(&c->wire)) && !wait_socket(c->wire.fd, POLLOUT, deadline_ms, c->stop))) {
+        if ((n < 0 && errno != EAGAIN && errno != EINTR) || ((n <= 0 || channel_has_unsent(&c->wire)) && !wait_socket(c->wire.fd, POLLOUT, deadline_ms, c->stop))) {
             return false;
         }
     }

@@ -33,9 +33,9 @@ void backup_put(struct buf *out, const struct backup_record *r, struct backup_di
         buf_append(out, MAGIC, sizeof MAGIC - 1);
         buf_put_u16(out, BACKUP_FORMAT);
         buf_put_u32(out, r->groups);
-        buf_put_u32(out, r->rules);
+        buf_put_u32(out, r->cluster_version);
         buf_put_u64(out, r->wall_ms);
-        buf_put_bytes(out, r->created);
+        buf_put_bytes(out, r->fixed_settings);
         buf_put_bytes(out, r->cluster);
     } else if (r->type == BACKUP_GROUP) {
         buf_put_u32(out, r->group);
@@ -71,9 +71,9 @@ static const char *get_head(struct reader *in, struct backup_record *r)
         return "a newer program wrote it: use that one";
     }
     r->groups = reader_u32(in);
-    r->rules = reader_u32(in);
+    r->cluster_version = reader_u32(in);
     r->wall_ms = reader_u64(in);
-    r->created = reader_bytes(in);
+    r->fixed_settings = reader_bytes(in);
     r->cluster = reader_bytes(in);
     return NULL;
 }
@@ -101,8 +101,9 @@ const char *backup_get(slice_t bytes, struct backup_record *r, struct backup_dig
     } else {
         digest_so_far(d, digest);
         r->wall_ms = reader_u64(&in);
-        slice_t told = reader_take(&in, sizeof digest);
-        why = in.ok && memcmp(told.ptr, digest, sizeof digest) != 0 ? "its digest is not that of what is in it" : NULL;
+        slice_t stored = reader_take(&in, sizeof digest);
+        why =
+            in.ok && memcmp(stored.ptr, digest, sizeof digest) != 0 ? "its digest is not that of what is in it" : NULL;
     }
     add(d, bytes.ptr, bytes.len);
     return why != NULL ? why : reader_done(&in) ? NULL : "a record is malformed";

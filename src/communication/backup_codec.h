@@ -26,10 +26,10 @@ struct backup_record {
     enum backup_type type;
     /* HEAD */
     uint16_t format;
-    uint32_t groups, rules; /* of the cluster: how many, and its version */
-    uint64_t wall_ms;       /* when it began; END: when it ended */
-    slice_t created;        /* settings that are fixed for ever, as lines NAME=value */
-    slice_t cluster;        /* names of its members, for people */
+    uint32_t groups, cluster_version; /* of the cluster: how many, and its version */
+    uint64_t wall_ms;                 /* when it began; END: when it ended */
+    slice_t fixed_settings;           /* settings that are fixed for ever, as lines NAME=value */
+    slice_t cluster;                  /* names of its members, for people */
     /* GROUP */
     uint32_t group;
     uint64_t index, term; /* of its snapshot */

@@ -7,12 +7,12 @@
 
 #include <sodium.h>
 
-_Static_assert(FRAME_CODE_BYTES == crypto_onetimeauth_BYTES && FRAME_KEY_BYTES == crypto_stream_chacha20_ietf_KEYBYTES,
+_Static_assert(FRAME_MAC_BYTES == crypto_onetimeauth_BYTES && FRAME_KEY_BYTES == crypto_stream_chacha20_ietf_KEYBYTES,
                "Poly1305, ChaCha20");
 _Static_assert(FRAME_KEY_BYTES == crypto_auth_hmacsha256_BYTES, "the key is an HMAC-SHA-256");
 
-void frame_codes_begin(struct frame_codes *c, slice_t secret, uint32_t from, uint32_t to, uint64_t nonce_from,
-                       uint64_t nonce_to)
+void frame_mac_init(struct frame_mac *c, slice_t secret, uint32_t from, uint32_t to, uint64_t nonce_from,
+                    uint64_t nonce_to)
 {
     struct buf b = {0};
     buf_append_str(&b, "synaxis frames");
@@ -29,27 +29,27 @@ void frame_codes_begin(struct frame_codes *c, slice_t secret, uint32_t from, uin
     c->on = true;
 }
 
-static void once_key(struct frame_codes *c, uint8_t key[crypto_onetimeauth_KEYBYTES])
+static void one_time_key(struct frame_mac *c, uint8_t key[crypto_onetimeauth_KEYBYTES])
 {
     uint8_t nonce[crypto_stream_chacha20_ietf_NONCEBYTES] = {0};
     le64_put(nonce, ++c->frames);
     crypto_stream_chacha20_ietf(key, crypto_onetimeauth_KEYBYTES, nonce, c->key);
 }
 
-void frame_code_make(struct frame_codes *c, slice_t body, uint8_t code[FRAME_CODE_BYTES])
+void frame_mac_compute(struct frame_mac *c, slice_t body, uint8_t mac[FRAME_MAC_BYTES])
 {
     uint8_t key[crypto_onetimeauth_KEYBYTES];
-    once_key(c, key);
-    crypto_onetimeauth(code, body.ptr, body.len, key);
+    one_time_key(c, key);
+    crypto_onetimeauth(mac, body.ptr, body.len, key);
 }
 
-bool frame_code_take(struct frame_codes *c, slice_t *body)
+bool frame_mac_verify(struct frame_mac *c, slice_t *body)
 {
     uint8_t key[crypto_onetimeauth_KEYBYTES];
-    if (body->len < FRAME_CODE_BYTES) {
+    if (body->len < FRAME_MAC_BYTES) {
         return false;
     }
-    once_key(c, key);
-    body->len -= FRAME_CODE_BYTES;
+    one_time_key(c, key);
+    body->len -= FRAME_MAC_BYTES;
     return crypto_onetimeauth_verify(body->ptr + body->len, body->ptr, body->len, key) == 0;
 }

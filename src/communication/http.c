@@ -62,7 +62,7 @@ struct http_parser {
     size_t scanned;         /* bytes of the request that were looked at */
     size_t head_bytes;
     bool begun;
-    bool head_done, complete, keep_alive, continue_told, large_told, takes_long, is_long;
+    bool head_done, complete, keep_alive, continue_told, large_told, accepts_long, is_long;
     enum header_id current; /* HEADER_COUNT: a header that nobody wants */
     struct buf target, name, text, body;
     struct header headers[HEADER_COUNT];
@@ -153,7 +153,7 @@ static int check_framing(struct http_parser *p)
     if (lengths > 1 || (lengths == 1 && (length.len == 0 || length.len > 19))) {
         return refuse(p, 400, "Content-Length must be one number");
     }
-    p->is_long = p->takes_long && lengths == 1 && p->ll.method == HTTP_PUT && p->ll.content_length > LIMIT_HTTP_BODY_BYTES && p->ll.content_length <= LIMIT_LARGE_BYTES;
+    p->is_long = p->accepts_long && lengths == 1 && p->ll.method == HTTP_PUT && p->ll.content_length > LIMIT_HTTP_BODY_BYTES && p->ll.content_length <= LIMIT_LARGE_BYTES;
     if (lengths == 1 && !p->is_long && p->ll.content_length > LIMIT_HTTP_BODY_BYTES && !MUTANT("I31_BODY")) {
         return refuse(p, 413, "the body is larger than 1 MiB");
     }
@@ -239,9 +239,9 @@ struct http_parser *http_parser_new(void)
     return p;
 }
 
-void http_parser_take_long(struct http_parser *p)
+void http_parser_accept_long(struct http_parser *p)
 {
-    p->takes_long = true;
+    p->accepts_long = true;
 }
 
 void http_parser_free(struct http_parser *p)

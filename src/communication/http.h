@@ -40,7 +40,7 @@ struct http_parser;
 struct http_parser *http_parser_new(void);
 void http_parser_free(struct http_parser *p); /* NULL is fine */
 /* A PUT may have a body of LIMIT_LARGE_BYTES: it is complete with its head (long_bytes). */
-void http_parser_take_long(struct http_parser *p);
+void http_parser_accept_long(struct http_parser *p);
 
 /* Parses one request at the start of `in`. HTTP_OK: *out is set and *used bytes belong to it. HTTP_MORE: call again with the same
  * start and more bytes (what was seen is not looked at again). HTTP_BAD: answer *bad_status with the sentence *reason, then

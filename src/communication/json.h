@@ -45,7 +45,7 @@ bool json_list_object(struct json_in *in, const char *name, size_t i, struct jso
 bool json_object_in(struct json_in *in, const char *name, struct json_in *item);
 bool json_list_text(struct json_in *in, const char *name, size_t i, size_t bytes_max, slice_t *out);
 /* Item i is a list of 1 to max words: strings, whole numbers, or {"encoding":"base64","data":"..."}. Appends each with its length; *n: how many. */
-bool json_list_words(struct json_in *in, const char *name, size_t i, size_t max, struct buf *out, uint32_t *n);
+bool json_list_args(struct json_in *in, const char *name, size_t i, size_t max, struct buf *out, uint32_t *n);
 /* An object whose values are strings; fn answers false to refuse any more. */
 bool json_pairs(struct json_in *in, const char *name, size_t max, bool (*fn)(void *arg, slice_t key, slice_t value), void *arg);
 /* Appends a field's bytes: of base64 when "encoding" beside it says so; other JSON than a string is taken as its text. */

@@ -91,7 +91,7 @@ static void merge(json_t *into, json_t *part, int levels)
     }
 }
 
-bool json_join_add(struct json_join *j, slice_t part)
+bool json_merge_add(struct json_merge *j, slice_t part)
 {
     json_t *p = parse(part);
     if (p != NULL && j->root == NULL) {
@@ -103,7 +103,7 @@ bool json_join_add(struct json_join *j, slice_t part)
     return p != NULL;
 }
 
-static json_t *list_of(struct json_join *j, const char *name)
+static json_t *list_of(struct json_merge *j, const char *name)
 {
     j->root = j->root != NULL ? j->root : json_object();
     json_t *list = json_object_get(j->root, name);
@@ -114,7 +114,7 @@ static json_t *list_of(struct json_join *j, const char *name)
     return list;
 }
 
-bool json_join_item(struct json_join *j, const char *list, const char *name, const char *value, slice_t part)
+bool json_merge_add_item(struct json_merge *j, const char *list, const char *name, const char *value, slice_t part)
 {
     json_t *p = parse(part), *item = json_object();
     if (p != NULL) {
@@ -179,7 +179,7 @@ static json_t *sorted_first(json_t *items, size_t max, int levels)
     return sorted;
 }
 
-void json_join_order(struct json_join *j, const char *list, size_t max)
+void json_merge_sort(struct json_merge *j, const char *list, size_t max)
 {
     json_t *items = list_of(j, list);
     size_t n = json_array_size(items);
@@ -190,7 +190,7 @@ void json_join_order(struct json_join *j, const char *list, size_t max)
     }
 }
 
-bool json_join_has(const struct json_join *j, const char *list, const char *name, uint64_t number)
+bool json_merge_has(const struct json_merge *j, const char *list, const char *name, uint64_t number)
 {
     json_t *item;
     size_t i;
@@ -224,18 +224,18 @@ static uint64_t greatest(json_t *in, const char *name)
     return most;
 }
 
-uint64_t json_join_greatest(const struct json_join *j, const char *name)
+uint64_t json_merge_max(const struct json_merge *j, const char *name)
 {
     return greatest(j->root, name);
 }
 
-void json_join_text(struct json_join *j, const char *name, const char *value)
+void json_merge_set_string(struct json_merge *j, const char *name, const char *value)
 {
     j->root = j->root != NULL ? j->root : json_object();
     json_object_set_new(j->root, name, json_string(value));
 }
 
-void json_join_flag(struct json_join *j, const char *name, bool value)
+void json_merge_set_bool(struct json_merge *j, const char *name, bool value)
 {
     j->root = j->root != NULL ? j->root : json_object();
     json_object_set_new(j->root, name, json_boolean(value));
@@ -252,7 +252,7 @@ static void write_json(const json_t *v, struct buf *out)
     json_dump_callback(v, to_buf, out, JSON_COMPACT | JSON_REAL_PRECISION(REAL_DIGITS));
 }
 
-void json_join_end(struct json_join *j, struct buf *out)
+void json_merge_finish(struct json_merge *j, struct buf *out)
 {
     j->root = j->root != NULL ? j->root : json_object();
     write_json(j->root, out);

@@ -151,7 +151,7 @@ static bool put_word(struct json_in *in, const char *place, json_t *v, struct bu
     return ok;
 }
 
-bool json_list_words(struct json_in *in, const char *name, size_t i, size_t max, struct buf *out, uint32_t *n)
+bool json_list_args(struct json_in *in, const char *name, size_t i, size_t max, struct buf *out, uint32_t *n)
 {
     json_t *list = json_array_get(json_object_get(in->root, name), i);
     char place[96];

@@ -97,7 +97,7 @@ void peer_sign(const struct peer_keys *k, const struct peer_hello *h, uint64_t r
     buf_fini(&b);
 }
 
-const uint8_t *peer_signed_by(const struct peer_public *p, const struct peer_hello *h, uint64_t our_nonce, const uint8_t exchange[PEER_EXCHANGE_BYTES],
+const uint8_t *peer_signed_by(const struct peer_public_keys *p, const struct peer_hello *h, uint64_t our_nonce, const uint8_t exchange[PEER_EXCHANGE_BYTES],
                               uint8_t shared[PEER_EXCHANGE_BYTES])
 {
     slice_t s = peer_hello_signed(h);

@@ -26,7 +26,7 @@ void peer_exchange_secret(const struct peer_keys *k, uint64_t uuid, uint64_t inc
 void peer_sign(const struct peer_keys *k, const struct peer_hello *h, uint64_t receiver_nonce, const uint8_t exchange[PEER_EXCHANGE_BYTES],
                uint8_t out[PEER_SIGNED_BYTES]);
 /* The one of these keys that signed it, or NULL; then `shared` is what only the two ends know. */
-const uint8_t *peer_signed_by(const struct peer_public *p, const struct peer_hello *h, uint64_t our_nonce, const uint8_t exchange[PEER_EXCHANGE_BYTES],
+const uint8_t *peer_signed_by(const struct peer_public_keys *p, const struct peer_hello *h, uint64_t our_nonce, const uint8_t exchange[PEER_EXCHANGE_BYTES],
                               uint8_t shared[PEER_EXCHANGE_BYTES]);
 
 /* Compares secrets in time that depends on the lengths of neither's common part (passwords, I14). */

@@ -157,8 +157,8 @@ void frame_end(struct frame_builder *f)
     body[0] = 0xdd; /* array 32 */
     put_be32(body + 1, f->count);
     if (f->codes != NULL && f->codes->on) {
-        uint8_t code[FRAME_CODE_BYTES];
-        frame_code_make(f->codes, slice_of(body, len), code);
+        uint8_t code[FRAME_MAC_BYTES];
+        frame_mac_compute(f->codes, slice_of(body, len), code);
         buf_append(f->out, code, sizeof code);
         head = f->out->ptr + f->start;
         body = head + PEER_FRAME_HEADER_BYTES;

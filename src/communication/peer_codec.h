@@ -7,7 +7,7 @@
 
 /* Building: begin once, add any number, end patches length, count and checksum. `out` may already hold other bytes. Whoever sends the frame over a
  * link whose frames have codes sets `codes` before its end. */
-struct frame_builder { struct buf *out; size_t start; uint32_t count; struct frame_codes *codes; };
+struct frame_builder { struct buf *out; size_t start; uint32_t count; struct frame_mac *codes; };
 void frame_begin(struct frame_builder *f, struct buf *out);
 void frame_add(struct frame_builder *f, const struct peer_msg *m);
 void frame_end(struct frame_builder *f); /* a frame without messages is taken back */

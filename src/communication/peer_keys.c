@@ -18,7 +18,7 @@ void peer_key_pair(const uint8_t seed[PEER_KEY_BYTES], uint8_t public_key[PEER_K
     crypto_sign_seed_keypair(public_key, secret, seed);
 }
 
-const struct peer_public *peer_keys_of(const struct peer_keys *k, uint32_t node)
+const struct peer_public_keys *peer_keys_of(const struct peer_keys *k, uint32_t node)
 {
     for (uint32_t i = 0; i < k->n; i++) {
         if (k->of[i].node == node) {
@@ -36,7 +36,7 @@ static void write_line(struct buf *out, const char *kind, const char *name, cons
     sodium_memzero(text, sizeof text);
 }
 
-void peer_keys_write_public(struct buf *out, const char *name, const struct peer_public *p)
+void peer_keys_write_public(struct buf *out, const char *name, const struct peer_public_keys *p)
 {
     for (uint32_t i = 0; i < p->n; i++) {
         write_line(out, PUBLIC_KIND, name, p->keys[i]);
@@ -99,12 +99,12 @@ static bool at_end(slice_t rest)
     return next_word(&rest).len == 0;
 }
 
-bool peer_keys_read_public(slice_t text, const char *name, struct peer_public *out, struct buf *error)
+bool peer_keys_read_public(slice_t text, const char *name, struct peer_public_keys *out, struct buf *error)
 {
-    *out = (struct peer_public){0};
+    *out = (struct peer_public_keys){0};
     do {
-        if (out->n == PEER_KEYS_EACH) {
-            buf_printf(error, "has more than %d keys: remove the oldest, which are the last", PEER_KEYS_EACH);
+        if (out->n == PEER_KEYS_PER_NODE) {
+            buf_printf(error, "has more than %d keys: remove the oldest, which are the last", PEER_KEYS_PER_NODE);
             return false;
         }
         if (!read_line(&text, PUBLIC_KIND, name, out->keys[out->n], error)) {

@@ -6,6 +6,6 @@
 
 /* names: host names and addresses, separated by spaces; *.example.com stands for each name with one more part (RFC 6125
  * section 6.4.3). node: its NODE_ID. host: as CLUSTER_NODES has it; empty when it is not this node's alone. */
-bool peer_is_named(slice_t names, slice_t node, slice_t host);
+bool cert_names_match_node(slice_t names, slice_t node, slice_t host);
 
 #endif

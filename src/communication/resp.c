@@ -242,7 +242,7 @@ static enum resp_status parse_bulk(struct resp_parser *p, slice_t in, const char
     if (negative || ((long_one || long_all) && len > p->limits.skip_bytes_max)) {
         return bad(p, reason, "invalid bulk length");
     }
-    if (long_one && p->takes_long && p->long_at == 0 && p->argc > 0 && p->argc < LONG_AT_MAX) {
+    if (long_one && p->accepts_long && p->long_at == 0 && p->argc > 0 && p->argc < LONG_AT_MAX) {
         p->scanned = at;
         return begin_long(p, in, len);
     }
@@ -267,7 +267,7 @@ size_t resp_long_bytes(const struct resp_parser *p, slice_t in)
     return p->long_left < in.len ? (size_t)p->long_left : in.len;
 }
 
-void resp_long_took(struct resp_parser *p, size_t bytes)
+void resp_long_consumed(struct resp_parser *p, size_t bytes)
 {
     syn_assert(bytes <= p->long_left);
     p->long_left -= bytes;

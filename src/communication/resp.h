@@ -24,7 +24,7 @@ struct resp_parser {
     bool skipping;       /* the command is beyond a limit: what still comes of it is not kept */
     bool skips_end;      /* the CRLF of the argument is next, after ... */
     uint64_t skip_bytes; /* ... so many bytes of it */
-    bool takes_long;     /* an argument beyond bulk_bytes_max is handed on as it comes, if the caller wants it (RESP_LONG) */
+    bool accepts_long;     /* an argument beyond bulk_bytes_max is handed on as it comes, if the caller wants it (RESP_LONG) */
     uint32_t long_at;    /* which argument that is; 0: none */
     uint64_t long_left;  /* bytes of it that are still to come */
     struct buf unquoted; /* words of an inline command, or those before a long argument */
@@ -43,13 +43,13 @@ enum resp_status { RESP_OK, RESP_MORE, RESP_BAD, RESP_SKIPPED, RESP_LONG, RESP_P
  * *used bytes that is beyond a limit, which *reason names; the next one begins there. RESP_BAD: *reason is the text after "-ERR
  * Protocol error: " exactly as Redis words it; the connection must be closed after sending it. */
 enum resp_status resp_parse(struct resp_parser *p, slice_t in, size_t *used, const char **reason);
-/* With takes_long. RESP_LONG: argument long_at has long_left bytes, which begin after *used; those before it are in argv. It is one of the first LONG_AT_MAX, and the only one of its
+/* With accepts_long. RESP_LONG: argument long_at has long_left bytes, which begin after *used; those before it are in argv. It is one of the first LONG_AT_MAX, and the only one of its
  * command. RESP_PART: the input begins with bytes of it; the caller takes some of them and says so. RESP_OK: the command is complete, argv[long_at] is the caller's to fill. What
  * followed the argument is used up only when the command is ended; until then it is read again. */
 enum { LONG_AT_MAX = 8 };
 size_t resp_long_bytes(const struct resp_parser *p, slice_t in);       /* of the input, how many belong to it */
-void resp_long_took(struct resp_parser *p, size_t bytes);
-void resp_long_skip(struct resp_parser *p);                            /* it is not wanted: RESP_SKIPPED will follow, as without takes_long */
+void resp_long_consumed(struct resp_parser *p, size_t bytes);
+void resp_long_skip(struct resp_parser *p);                            /* it is not wanted: RESP_SKIPPED will follow, as without accepts_long */
 void resp_long_end(struct resp_parser *p);                             /* the command is done with; nothing if none is long */
 
 /* A command of few short words, at once and without a parser's memory. argv points into the input. */

@@ -32,9 +32,9 @@ const char *consensus_name(const struct protocol *p)
     return or_raft(p)->name;
 }
 
-bool consensus_doubts(const struct protocol *p)
+bool consensus_is_bft(const struct protocol *p)
 {
-    return or_raft(p)->doubts;
+    return or_raft(p)->is_bft;
 }
 
 struct consensus *consensus_new(const struct consensus_options *o, const struct consensus_recovered *r, uint64_t now_ms)
@@ -61,9 +61,9 @@ void consensus_status(const struct consensus *c, struct consensus_status *out)
     c->protocol->status(c->replica, out);
 }
 
-struct consensus_may consensus_may(const struct consensus *c)
+struct consensus_capabilities consensus_capabilities(const struct consensus *c)
 {
-    return c->protocol->may(c->replica);
+    return c->protocol->capabilities(c->replica);
 }
 
 void consensus_check(const struct consensus *c)
@@ -233,10 +233,10 @@ void consensus_read_until(struct consensus *c, uint64_t at_ms)
     }
 }
 
-void consensus_node_heard(struct consensus *c, node_id_t node, uint64_t at_ms)
+void consensus_on_node_contact(struct consensus *c, node_id_t node, uint64_t at_ms)
 {
-    if (c->protocol->node_heard != NULL) {
-        c->protocol->node_heard(c->replica, node, at_ms);
+    if (c->protocol->on_node_contact != NULL) {
+        c->protocol->on_node_contact(c->replica, node, at_ms);
     }
 }
 
@@ -334,10 +334,10 @@ void consensus_install_failed(struct consensus *c, uint64_t index)
     }
 }
 
-void consensus_wall(struct consensus *c, uint64_t wall_ms)
+void consensus_set_wall_clock(struct consensus *c, uint64_t wall_ms)
 {
-    if (c->protocol->wall != NULL) {
-        c->protocol->wall(c->replica, wall_ms);
+    if (c->protocol->set_wall_clock != NULL) {
+        c->protocol->set_wall_clock(c->replica, wall_ms);
     }
 }
 
@@ -360,10 +360,10 @@ void consensus_digest(const struct pbft_crypto *c, slice_t bytes, uint8_t out[CO
     memcpy(out, d.b, sizeof d.b);
 }
 
-void consensus_checkpoint(struct consensus *c, uint64_t seq, slice_t digests)
+void consensus_checkpoint_digests(struct consensus *c, uint64_t seq, slice_t digests)
 {
-    if (c->protocol->checkpoint != NULL) {
-        c->protocol->checkpoint(c->replica, seq, digests);
+    if (c->protocol->checkpoint_digests != NULL) {
+        c->protocol->checkpoint_digests(c->replica, seq, digests);
     }
 }
 
@@ -372,10 +372,10 @@ bool consensus_wants_part(struct consensus *c, node_id_t *to, uint64_t *seq, uin
     return c->protocol->wants_part != NULL && c->protocol->wants_part(c->replica, to, seq, part);
 }
 
-void consensus_part(struct consensus *c, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes)
+void consensus_send_part(struct consensus *c, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes)
 {
-    if (c->protocol->part != NULL) {
-        c->protocol->part(c->replica, to, seq, part, bytes);
+    if (c->protocol->send_part != NULL) {
+        c->protocol->send_part(c->replica, to, seq, part, bytes);
     }
 }
 
@@ -384,23 +384,23 @@ bool consensus_take_part(struct consensus *c, struct consensus_part_in *out)
     return c->protocol->take_part != NULL && c->protocol->take_part(c->replica, out);
 }
 
-void consensus_want(struct consensus *c, const uint8_t *want, uint32_t n)
+void consensus_request_parts(struct consensus *c, const uint8_t *want, uint32_t n)
 {
-    if (c->protocol->want != NULL) {
-        c->protocol->want(c->replica, want, n);
+    if (c->protocol->request_parts != NULL) {
+        c->protocol->request_parts(c->replica, want, n);
     }
 }
 
-void consensus_proven(struct consensus *c, uint64_t first_index, slice_t run, uint32_t n_entries)
+void consensus_append_verified(struct consensus *c, uint64_t first_index, slice_t run, uint32_t n_entries)
 {
-    if (c->protocol->proven != NULL) {
-        c->protocol->proven(c->replica, first_index, run, n_entries);
+    if (c->protocol->append_verified != NULL) {
+        c->protocol->append_verified(c->replica, first_index, run, n_entries);
     }
 }
 
-void consensus_parts_taken(struct consensus *c, bool ok)
+void consensus_state_transfer_done(struct consensus *c, bool ok)
 {
-    if (c->protocol->parts_taken != NULL) {
-        c->protocol->parts_taken(c->replica, ok);
+    if (c->protocol->state_transfer_done != NULL) {
+        c->protocol->state_transfer_done(c->replica, ok);
     }
 }

@@ -29,13 +29,13 @@ const struct protocol *consensus_protocol(const char *name); /* as CONSENSUS_TYP
 /* Its replicas may lie: there is one group, which all members have and which never changes them, each node speaks for its own clients alone, and what a node
  * may ask for is looked at when it is applied (service.h, may_ask). p: NULL is RAFT. */
 const char *consensus_name(const struct protocol *p);
-bool consensus_doubts(const struct protocol *p);
+bool consensus_is_bft(const struct protocol *p);
 
 /* Entry types. The log treats all alike; CONFIG entries carry an encoded struct consensus_config. RULES entries are the node's, like NORMAL
  * ones, and say by which rules they are applied (nodes/base_node/rules.h). Where replicas may lie, the protocol makes ASKED of both: whose request it was,
  * and log time as all agree on it, take the place of what the proposer wrote (nodes/base_node/groups.h). A MARK (u64 number) changes nothing: the state
  * behind it is to be proven. */
-enum entry_type { ENTRY_NORMAL = 1, ENTRY_NOOP = 2, ENTRY_CONFIG = 3, ENTRY_RULES = 4, ENTRY_ASKED = 5, ENTRY_MARK = 6 };
+enum entry_type { ENTRY_NORMAL = 1, ENTRY_NOOP = 2, ENTRY_CONFIG = 3, ENTRY_VERSIONED = 4, ENTRY_REQUEST = 5, ENTRY_CHECKPOINT = 6 };
 
 struct consensus_member {
     node_id_t id;
@@ -100,7 +100,7 @@ struct consensus_persist {
     uint32_t n_entries;
     slice_t entries;       /* the run; borrowed until the next step of the group */
     slice_t notes;         /* bytes that mean something to the protocol alone: behind those it noted before, ... */
-    bool notes_anew;       /* ... or instead of them. Borrowed, too */
+    bool notes_replace;       /* ... or instead of them. Borrowed, too */
 };
 
 /* Why a message of another replica was refused that may lie: a bad signature; something else than what it said before; a proof that proves nothing; a time that
@@ -121,7 +121,7 @@ struct consensus_status {
     uint64_t last_term;
     uint64_t snapshot;     /* index of the newest durable snapshot */
     uint64_t durable;      /* last own entry known durable */
-    uint64_t proven;       /* the newest entry that a start will find applied, whatever happens: under Raft as durable */
+    uint64_t stable_index;       /* the newest entry that a start will find applied, whatever happens: under Raft as durable */
     bool quiesced;
     bool ready;            /* leader, and an entry of its own term is committed (reads and grants may be served) */
     node_id_t transferring_to;
@@ -135,7 +135,7 @@ struct consensus_status {
 };
 
 struct consensus_peer_status { node_id_t id; bool voter; bool active; bool amnesiac;
-                               bool behind_itself; /* lacks entries that it had acknowledged to this leader */
+                               bool lost_acked_entries; /* lacks entries that it had acknowledged to this leader */
                                uint64_t match; uint64_t next; const char *state; };
 
 struct consensus_options {
@@ -188,7 +188,7 @@ void consensus_set_may_vote(struct consensus *c, bool may_vote);
 /* All that others had sent by at_ms was handed in; of later silence nothing is known yet. To be told before each step and tick, or never. */
 void consensus_read_until(struct consensus *c, uint64_t at_ms);
 /* Something came from that node at at_ms, whatever it was about: if it leads this group, its heartbeats may stand behind other bytes. */
-void consensus_node_heard(struct consensus *c, node_id_t node, uint64_t at_ms);
+void consensus_on_node_contact(struct consensus *c, node_id_t node, uint64_t at_ms);
 void consensus_tick(struct consensus *c, uint64_t now_ms);
 uint64_t consensus_deadline_ms(const struct consensus *c); /* when tick wants to be called next; UINT64_MAX: never */
 /* msg came from a peer: consensus_msg_invalid found nothing. Wrong-group or wrong-addressee is the caller's bug. short_of_memory: what the message brings is
@@ -218,7 +218,7 @@ void consensus_tell(struct consensus *c, node_id_t peer);
 /* Leader: allows or forbids going quiescent when there is nothing in flight (the node knows the nearest deadline). */
 void consensus_allow_quiesce(struct consensus *c, bool allowed, uint64_t now_ms);
 
-/* Linearizable read, where consensus_may().read says so: ctx comes back through take_read together with the index that the state machine must have
+/* Linearizable read, where consensus_capabilities().read says so: ctx comes back through take_read together with the index that the state machine must have
  * applied. False: not yet, ask again. */
 bool consensus_read(struct consensus *c, uint64_t ctx, uint64_t now_ms);
 
@@ -262,16 +262,16 @@ void consensus_status(const struct consensus *c, struct consensus_status *out);
 
 /* What one replica may do for its whole group by itself. Under Raft all of it is the leader's, and each believes the others' answers. Where replicas may lie
  * nobody answers for others, is believed, keeps the time alone or lends the cache's lines, and each reads for itself. */
-struct consensus_may {
-    bool answer;    /* its results go to the nodes that asked. A node's own clients are answered by its own replica in any case */
-    bool believe;   /* what another replica answers is passed on to this node's clients */
+struct consensus_capabilities {
+    bool reply;    /* its results go to the nodes that asked. A node's own clients are answered by its own replica in any case */
+    bool trust_replies;   /* what another replica answers is passed on to this node's clients */
     bool read;      /* consensus_read works here */
     bool keep_time; /* log time goes on with its clock */
-    bool lend;      /* it is the home of the group's cache lines */
-    bool keeps;     /* what was proposed here is not lost with a leader: nobody has to ask again */
+    bool grant_leases;      /* it is the home of the group's cache lines */
+    bool keeps_proposals;     /* what was proposed here is not lost with a leader: nobody has to ask again */
     uint32_t turn;  /* how many others come first when the group itself has something to say, as that a lock has expired; 0 for the leader */
 };
-struct consensus_may consensus_may(const struct consensus *c);
+struct consensus_capabilities consensus_capabilities(const struct consensus *c);
 /* The configuration in force (latest in the log, committed or not), and the one as of `applied` for snapshots. */
 const struct consensus_config *consensus_config_now(const struct consensus *c);
 const struct consensus_config *consensus_config_applied(const struct consensus *c);
@@ -291,26 +291,26 @@ bool consensus_take_latency(struct consensus *c, uint64_t *ms);
 /* Where replicas may lie (docs/internals/pbft.md, "What the node is asked and told"); nothing under Raft. */
 enum { CONSENSUS_DIGEST_BYTES = 32 };
 void consensus_digest(const struct pbft_crypto *c, slice_t bytes, uint8_t out[CONSENSUS_DIGEST_BYTES]); /* what names a part */
-void consensus_wall(struct consensus *c, uint64_t wall_ms); /* before each step, tick and proposal */
+void consensus_set_wall_clock(struct consensus *c, uint64_t wall_ms); /* before each step, tick and proposal */
 /* Tells a PBFT replica that all members understand SUSPECT. Raft always uses its pre-vote and ignores this call. */
 void consensus_enable_pre_vote(struct consensus *c);
 /* What the requests of this node's present life bear as their origin (struct request_id); 0: whatever the node likes. */
 uint64_t consensus_origin(const struct consensus *c);
-/* The state behind ENTRY_MARK seq, as a list of digests of 32 bytes, one for each part; any time after it was applied. The parts can be read until a later mark
+/* The state behind ENTRY_CHECKPOINT seq, as a list of digests of 32 bytes, one for each part; any time after it was applied. The parts can be read until a later mark
  * is proven. */
-void consensus_checkpoint(struct consensus *c, uint64_t seq, slice_t digests);
+void consensus_checkpoint_digests(struct consensus *c, uint64_t seq, slice_t digests);
 bool consensus_wants_part(struct consensus *c, node_id_t *to, uint64_t *seq, uint32_t *part); /* parts count from 1 */
-void consensus_part(struct consensus *c, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes);
-/* The other way round, for a replica that cannot catch up by applying: LIST is what others have for seq; consensus_want is owed. Then come the parts that were wanted, in
- * order, each of them proven, and END; consensus_parts_taken is owed. Nothing is committed meanwhile. */
-enum consensus_part_kind { CONSENSUS_LIST, CONSENSUS_PART, CONSENSUS_PARTS_END };
+void consensus_send_part(struct consensus *c, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes);
+/* The other way round, for a replica that cannot catch up by applying: LIST is what others have for seq; consensus_request_parts is owed. Then come the parts that were wanted, in
+ * order, each of them proven, and END; consensus_state_transfer_done is owed. Nothing is committed meanwhile. */
+enum consensus_part_kind { CONSENSUS_MANIFEST, CONSENSUS_PART, CONSENSUS_PARTS_END };
 struct consensus_part_in { enum consensus_part_kind kind; uint64_t seq; uint32_t part; slice_t bytes; };
 bool consensus_take_part(struct consensus *c, struct consensus_part_in *out);
-void consensus_want(struct consensus *c, const uint8_t *want, uint32_t n); /* a byte for each digest: 0, it is here */
+void consensus_request_parts(struct consensus *c, const uint8_t *want, uint32_t n); /* a byte for each digest: 0, it is here */
 /* Entries behind what is applied, or behind the snapshot that consensus_installed has told of: proven, to be kept and handed out by take_committed. */
-void consensus_proven(struct consensus *c, uint64_t first_index, slice_t run, uint32_t n_entries);
-/* ok: with the entries that consensus_proven was given, the state is that of seq, and all before them is durable. Else it begins anew. */
-void consensus_parts_taken(struct consensus *c, bool ok);
+void consensus_append_verified(struct consensus *c, uint64_t first_index, slice_t run, uint32_t n_entries);
+/* ok: with the entries that consensus_append_verified was given, the state is that of seq, and all before them is durable. Else it begins anew. */
+void consensus_state_transfer_done(struct consensus *c, bool ok);
 
 /* Every invariant of the replica that holds between steps; asserts. */
 void consensus_check(const struct consensus *c);

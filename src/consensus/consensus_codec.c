@@ -64,7 +64,7 @@ bool entry_decode(struct reader *r, struct entry *out)
     }
     const uint8_t *p = r->p;
     uint32_t len = le32_get(p + 9);
-    if (p[8] < ENTRY_NORMAL || p[8] > ENTRY_MARK || len > reader_left(r) - ENTRY_HEADER_BYTES) {
+    if (p[8] < ENTRY_NORMAL || p[8] > ENTRY_CHECKPOINT || len > reader_left(r) - ENTRY_HEADER_BYTES) {
         return entry_malformed(r);
     }
     out->index = 0;

@@ -13,14 +13,14 @@ struct replica; /* one group's, as its protocol sees it */
 
 struct protocol {
     const char *name; /* as CONSENSUS_TYPE says it */
-    bool doubts;      /* consensus_doubts */
+    bool is_bft;      /* consensus_is_bft */
 
     /* A replica's life. All of it must be there. */
     struct replica *(*create)(const struct consensus_options *o, const struct consensus_recovered *r, uint64_t now_ms);
     void (*destroy)(struct replica *r);
     void (*restore_entries)(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries);
     void (*status)(const struct replica *r, struct consensus_status *out);
-    struct consensus_may (*may)(const struct replica *r);
+    struct consensus_capabilities (*capabilities)(const struct replica *r);
 
     /* Its messages. */
     const char *(*msg_invalid)(const struct consensus_msg *msg);
@@ -64,7 +64,7 @@ struct protocol {
     bool (*write_config)(struct replica *r, uint64_t now_ms);
     void (*set_may_vote)(struct replica *r, bool may_vote);
     void (*read_until)(struct replica *r, uint64_t at_ms);
-    void (*node_heard)(struct replica *r, node_id_t node, uint64_t at_ms);
+    void (*on_node_contact)(struct replica *r, node_id_t node, uint64_t at_ms);
     void (*peer_lost)(struct replica *r, node_id_t peer, uint64_t now_ms);
     void (*tell)(struct replica *r, node_id_t peer);
     void (*allow_quiesce)(struct replica *r, bool allowed, uint64_t now_ms);
@@ -84,16 +84,16 @@ struct protocol {
     void (*install_failed)(struct replica *r, uint64_t index);
 
     /* Where replicas may lie. */
-    void (*wall)(struct replica *r, uint64_t wall_ms);
+    void (*set_wall_clock)(struct replica *r, uint64_t wall_ms);
     void (*enable_pre_vote)(struct replica *r);
     uint64_t (*origin)(const struct replica *r);
-    void (*checkpoint)(struct replica *r, uint64_t seq, slice_t digests);
+    void (*checkpoint_digests)(struct replica *r, uint64_t seq, slice_t digests);
     bool (*wants_part)(struct replica *r, node_id_t *to, uint64_t *seq, uint32_t *part);
-    void (*part)(struct replica *r, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes);
+    void (*send_part)(struct replica *r, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes);
     bool (*take_part)(struct replica *r, struct consensus_part_in *out);
-    void (*want)(struct replica *r, const uint8_t *want, uint32_t n);
-    void (*proven)(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries);
-    void (*parts_taken)(struct replica *r, bool ok);
+    void (*request_parts)(struct replica *r, const uint8_t *want, uint32_t n);
+    void (*append_verified)(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries);
+    void (*state_transfer_done)(struct replica *r, bool ok);
 };
 
 extern const struct protocol RAFT, PBFT;

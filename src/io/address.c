@@ -19,7 +19,7 @@ static int try_address(const struct addrinfo *a)
     return err;
 }
 
-const char *address_to_listen(const char *host, char out[static 64])
+const char *listen_address_resolve(const char *host, char out[static 64])
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *list = NULL;
     int bad = getaddrinfo(host, "0", &hints, &list), err = EADDRNOTAVAIL;

@@ -3,6 +3,6 @@
 #define SYN_IO_ADDRESS_H
 
 /* Looks `host` up and finds an address of this machine among what it means. NULL, or why a node cannot listen there. */
-const char *address_to_listen(const char *host, char out[static 64]);
+const char *listen_address_resolve(const char *host, char out[static 64]);
 
 #endif

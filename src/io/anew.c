@@ -26,14 +26,14 @@ static uint64_t index_at(struct index_scale scale, uint64_t wall_ms)
     return wall_ms > scale.since_ms ? (wall_ms - scale.since_ms) * scale.per_ms : 0;
 }
 
-uint64_t anew_wall_ms(void)
+uint64_t reseed_wall_ms(void)
 {
     struct timespec t;
     clock_gettime(CLOCK_REALTIME, &t);
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
-uint64_t anew_cluster_id(void)
+uint64_t reseed_new_cluster_id(void)
 {
     uint64_t v;
     ssize_t n = getrandom(&v, sizeof v, 0);
@@ -41,9 +41,9 @@ uint64_t anew_cluster_id(void)
     return v | 1;
 }
 
-int anew_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error)
+int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error)
 {
-    uint64_t now = anew_wall_ms();
+    uint64_t now = reseed_wall_ms();
     *index = index_at(SHORT_SCALE, now);
     if (*index <= highest && highest >= SHORT_LIMIT) {
         *index = index_at(LONG_SCALE, now);
@@ -56,7 +56,7 @@ int anew_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *
     return 0;
 }
 
-void anew_tell(const struct config *c, struct buf *out)
+void reseed_print_next_steps(const struct config *c, struct buf *out)
 {
     buf_printf(out, "start %s now", config_self(c)->name);
     if (c->n_members > 1) {
@@ -71,7 +71,7 @@ void anew_tell(const struct config *c, struct buf *out)
     buf_append_str(out, "\n");
 }
 
-int anew_exit(enum store_status st)
+int reseed_exit_code(enum store_status st)
 {
     switch (st) {
     case STORE_OK:

@@ -6,13 +6,13 @@
 
 struct config;
 
-uint64_t anew_wall_ms(void);
-uint64_t anew_cluster_id(void);
+uint64_t reseed_wall_ms(void);
+uint64_t reseed_new_cluster_id(void);
 /* Where all groups go on: above all that the old cluster gave, also after made_ms, when what is known of it was
  * written. 0, or an exit code. */
-int anew_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error);
+int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error);
 /* What to do next, for people. */
-void anew_tell(const struct config *c, struct buf *out);
-int anew_exit(enum store_status st);
+void reseed_print_next_steps(const struct config *c, struct buf *out);
+int reseed_exit_code(enum store_status st);
 
 #endif

@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
-enum { LOOK_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S, RETRY_S = 60 };
+enum { POLL_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S, RETRY_S = 60 };
 
 static const enum setting FILES[] = {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA};
 
@@ -24,7 +24,7 @@ struct read {
     int64_t retry_s;      /* as in struct certs */
     uint64_t stamp, seen; /* as in struct certs, then as they are */
     struct tls_context *clients, *peers;
-    struct tls_facts own;
+    struct tls_cert_info own;
     struct buf error;
 };
 
@@ -45,7 +45,7 @@ static uint64_t stamp_of(const struct config *c)
 }
 
 /* The other nodes must believe that certificate, and find this node's name in it: better said here than by them. */
-static bool good_for_peers(const struct config *c, const struct tls_context *peers, const struct tls_facts *own,
+static bool good_for_peers(const struct config *c, const struct tls_context *peers, const struct tls_cert_info *own,
                            struct buf *error)
 {
     const struct config_member *self = config_self(c);
@@ -54,10 +54,10 @@ static bool good_for_peers(const struct config *c, const struct tls_context *pee
     for (uint32_t i = 0; i < c->n_members; i++) {
         shared = shared || (i != c->self && strcmp(c->members[i].host, self->host) == 0);
     }
-    bool believed = tls_context_believes_itself(peers, &why),
-         named =
-             peer_is_named(slice_str(own->names), slice_str(self->name), shared ? SLICE_NONE : slice_str(self->host));
-    if (!believed) {
+    bool trusted = tls_context_verify_own_cert(peers, &why),
+         named = cert_names_match_node(slice_str(own->names), slice_str(self->name),
+                                       shared ? SLICE_NONE : slice_str(self->host));
+    if (!trusted) {
         buf_printf(
             error,
             "TLS_CERT=%s would not be believed by the other nodes: %.*s; TLS_CA is to be the authority that signed it",
@@ -70,20 +70,20 @@ static bool good_for_peers(const struct config *c, const struct tls_context *pee
                    shared ? "" : " or ", shared ? "" : self->host);
     }
     buf_fini(&why);
-    return believed && named;
+    return trusted && named;
 }
 
 static bool read_files(const struct config *c, struct tls_context **clients, struct tls_context **peers,
-                       struct tls_facts *own, struct buf *error)
+                       struct tls_cert_info *own, struct buf *error)
 {
     struct tls_files f = {.cert = config_text(c, SETTING_TLS_CERT),
                           .key = config_text(c, SETTING_TLS_KEY),
                           .ca = config_text(c, SETTING_TLS_CA),
-                          .ask = (enum tls_ask)config_number(c, SETTING_TLS_AUTH_CLIENTS)};
+                          .client_auth = (enum tls_client_auth)config_number(c, SETTING_TLS_AUTH_CLIENTS)};
     *clients = tls_context_new(TLS_ROLE_CLIENTS, &f, error);
     *peers = *clients != NULL ? tls_context_new(TLS_ROLE_PEERS, &f, error) : NULL;
-    bool ok = *peers != NULL && tls_context_facts(*clients, own);
-    if (ok && own->until_s < (int64_t)time(NULL)) {
+    bool ok = *peers != NULL && tls_context_cert_info(*clients, own);
+    if (ok && own->not_after_s < (int64_t)time(NULL)) {
         buf_printf(error, "TLS_CERT=%s has expired", f.cert);
         ok = false;
     }
@@ -107,7 +107,7 @@ bool certs_load(struct config *c, struct certs *out, struct buf *error)
     uint64_t plain = config_number(c, SETTING_TLS_PLAIN); /* none, clients, peers, all */
     out->plain_clients = plain & 1;
     out->plain_peers = plain & 2;
-    out->stamp = out->seen = stamp_of(c);
+    out->loaded_stamp = out->polled_stamp = stamp_of(c);
     if (stat(key, &st) == 0 && (st.st_mode & S_IRWXO)) {
         buf_printf(&c->warnings, "TLS_KEY: %s can be read by every user of this machine: chmod 600 it\n", key);
     }
@@ -120,10 +120,10 @@ bool certs_load(struct config *c, struct certs *out, struct buf *error)
 
 /* --- while the node runs */
 
-static void say(const struct certs *c, enum log_level level, const char *before, const char *after)
+static void log_with_expiry(const struct certs *c, enum log_level level, const char *before, const char *after)
 {
     char text[1024], until[32];
-    time_t t = (time_t)c->own.until_s;
+    time_t t = (time_t)c->own.not_after_s;
     struct tm tm;
     gmtime_r(&t, &tm);
     strftime(until, sizeof until, "%Y-%m-%d %H:%M UTC", &tm);
@@ -132,19 +132,20 @@ static void say(const struct certs *c, enum log_level level, const char *before,
 }
 
 /* Short-lived ones are renewed when a third of their time is left. */
-static void look_at_end(struct certs *c)
+static void warn_if_expiring(struct certs *c)
 {
-    int64_t now = (int64_t)time(NULL), left = c->own.until_s - now, life = c->own.until_s - c->own.from_s;
-    if (left > WARN_S || left > life / 4 || now - c->warned_s < DAY_S) {
+    int64_t now = (int64_t)time(NULL), left = c->own.not_after_s - now,
+            lifetime_s = c->own.not_after_s - c->own.not_before_s;
+    if (left > WARN_S || left > lifetime_s / 4 || now - c->warned_s < DAY_S) {
         return;
     }
     c->warned_s = now;
     if (left > 0) {
-        say(c, LOG_WARN, "the certificate of this node expires on ",
-            ": renew it, or clients and peers will refuse this node");
+        log_with_expiry(c, LOG_WARN, "the certificate of this node expires on ",
+                        ": renew it, or clients and peers will refuse this node");
     } else {
-        say(c, LOG_ERROR, "the certificate of this node has expired on ",
-            ": clients and peers refuse this node until there is a new one");
+        log_with_expiry(c, LOG_ERROR, "the certificate of this node has expired on ",
+                        ": clients and peers refuse this node until there is a new one");
     }
 }
 
@@ -160,7 +161,7 @@ static void on_read_files(uv_work_t *w)
     }
 }
 
-static void take(struct certs *c, struct read *r)
+static void install_contexts(struct certs *c, struct read *r)
 {
     tls_context_release(c->clients);
     tls_context_release(c->peers);
@@ -168,7 +169,7 @@ static void take(struct certs *c, struct read *r)
     c->peers = r->peers;
     c->own = r->own;
     c->warned_s = 0;
-    say(c, LOG_INFO, "certificates were read anew; this node's is good until ", "");
+    log_with_expiry(c, LOG_INFO, "certificates were read anew; this node's is good until ", "");
 }
 
 /* Files that were refused may become acceptable without changing: a certificate, or its authority's, is not valid yet
@@ -176,7 +177,7 @@ static void take(struct certs *c, struct read *r)
 static int64_t retry_at(const struct read *r)
 {
     int64_t now = (int64_t)time(NULL), later = now + RETRY_S;
-    return r->own.from_s + 1 >= now && r->own.from_s < later ? r->own.from_s + 1 : later;
+    return r->own.not_before_s + 1 >= now && r->own.not_before_s < later ? r->own.not_before_s + 1 : later;
 }
 
 static void on_files_read(uv_work_t *w, int status)
@@ -184,21 +185,21 @@ static void on_files_read(uv_work_t *w, int status)
     struct read *r = w->data;
     struct certs *c = r->certs;
     c->reading = false;
-    c->seen = r->seen;
+    c->polled_stamp = r->seen;
     if (status == 0 && r->tried) {
-        c->stamp = r->seen;
+        c->loaded_stamp = r->seen;
         c->retry_s = r->clients != NULL ? 0 : retry_at(r);
         if (r->clients != NULL) {
-            take(c, r);
+            install_contexts(c, r);
         } else {
             buf_printf(&r->error, ". The earlier certificate stays in use; it is good until %c", 0);
-            say(c, LOG_ERROR, (const char *)r->error.ptr, "");
+            log_with_expiry(c, LOG_ERROR, (const char *)r->error.ptr, "");
         }
     }
     buf_fini(&r->error);
     free(r);
-    if (c->asked) {
-        certs_read_now(c);
+    if (c->reload_requested) {
+        certs_reload(c);
     }
 }
 
@@ -206,18 +207,22 @@ static void start_reading(struct certs *c, bool asked)
 {
     struct read *r = xcalloc(1, sizeof *r);
     syn_assert(!c->reading);
-    *r = (struct read){
-        .work.data = r, .certs = c, .asked = asked, .retry_s = c->retry_s, .stamp = c->stamp, .seen = c->seen};
+    *r = (struct read){.work.data = r,
+                       .certs = c,
+                       .asked = asked,
+                       .retry_s = c->retry_s,
+                       .stamp = c->loaded_stamp,
+                       .seen = c->polled_stamp};
     c->reading = true;
-    c->asked = false;
+    c->reload_requested = false;
     int rc = uv_queue_work(&c->shell->loop, &r->work, on_read_files, on_files_read);
     syn_assert(rc == 0);
 }
 
-void certs_read_now(struct certs *c)
+void certs_reload(struct certs *c)
 {
     if (c->reading) {
-        c->asked = true; /* what is being read may be older */
+        c->reload_requested = true; /* what is being read may be older */
     } else {
         start_reading(c, true);
     }
@@ -226,7 +231,7 @@ void certs_read_now(struct certs *c)
 static void on_timer(uv_timer_t *t)
 {
     struct certs *c = t->data;
-    look_at_end(c);
+    warn_if_expiring(c);
     if (!c->reading) {
         start_reading(c, false);
     }
@@ -235,10 +240,10 @@ static void on_timer(uv_timer_t *t)
 void certs_watch(struct certs *c, struct shell *s)
 {
     c->shell = s;
-    c->reading = c->asked = false;
+    c->reading = c->reload_requested = false;
     uv_timer_init(&s->loop, &c->timer);
     c->timer.data = c;
-    uv_timer_start(&c->timer, on_timer, 0, LOOK_MS);
+    uv_timer_start(&c->timer, on_timer, 0, POLL_MS);
 }
 
 void certs_free(struct certs *c)

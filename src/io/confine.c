@@ -39,7 +39,7 @@
 #define SANITIZED 1
 #endif
 
-void confine_cores(void)
+void sandbox_disable_core_dumps(void)
 {
     struct rlimit l;
     /* A limit of 0 stops only core files: the kernel still pipes the dump to a program named in core_pattern. A limit
@@ -54,7 +54,7 @@ void confine_cores(void)
     prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 }
 
-bool confine_privileges(void)
+bool sandbox_no_new_privileges(void)
 {
     return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0;
 }
@@ -62,8 +62,8 @@ bool confine_privileges(void)
 #if defined MACHINE && !defined SANITIZED
 
 /* Asked thousands of times a second: older kernels walk the whole filter for each. */
-static const uint32_t OFTEN[] = {__NR_epoll_pwait, __NR_read,     __NR_write,   __NR_writev, __NR_futex,
-                                 __NR_fdatasync,   __NR_pwrite64, __NR_pwritev, __NR_sendto, __NR_recvfrom};
+static const uint32_t HOT_SYSCALLS[] = {__NR_epoll_pwait, __NR_read,     __NR_write,   __NR_writev, __NR_futex,
+                                        __NR_fdatasync,   __NR_pwrite64, __NR_pwritev, __NR_sendto, __NR_recvfrom};
 
 static const uint32_t REFUSED[] = {
     /* other programs, and other processes' memory */
@@ -119,9 +119,9 @@ static const uint32_t REFUSED[] = {
     __NR_vhangup,
 };
 enum {
-    N_OFTEN = sizeof OFTEN / sizeof *OFTEN,
+    N_HOT_SYSCALLS = sizeof HOT_SYSCALLS / sizeof *HOT_SYSCALLS,
     N_REFUSED = sizeof REFUSED / sizeof *REFUSED,
-    FILTER_MAX = 8 + 2 * (N_OFTEN + N_REFUSED)
+    FILTER_MAX = 8 + 2 * (N_HOT_SYSCALLS + N_REFUSED)
 };
 
 struct program {
@@ -136,7 +136,7 @@ static void step(struct program *p, struct sock_filter s)
 }
 
 /* If the value that was loaded is `is`, the answer is `then`. */
-static void answer(struct program *p, uint32_t is, uint32_t then)
+static void add_rule(struct program *p, uint32_t is, uint32_t then)
 {
     step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, is, 0, 1));
     step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, then));
@@ -153,17 +153,17 @@ static void write_program(struct program *p)
     step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 0x40000000, 0, 1)); /* x32 */
     step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no));
 #endif
-    for (uint32_t i = 0; i < N_OFTEN; i++) {
-        answer(p, OFTEN[i], SECCOMP_RET_ALLOW);
+    for (uint32_t i = 0; i < N_HOT_SYSCALLS; i++) {
+        add_rule(p, HOT_SYSCALLS[i], SECCOMP_RET_ALLOW);
     }
     for (uint32_t i = 0; i < N_REFUSED; i++) {
-        answer(p, REFUSED[i], no);
+        add_rule(p, REFUSED[i], no);
     }
     step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
 }
 
 /* Without SPEC_ALLOW older kernels slow the whole process down, against code that this one does not run. */
-static bool take_filter(void)
+static bool install_filter(void)
 {
     struct program p = {.n = 0};
     write_program(&p);
@@ -173,20 +173,20 @@ static bool take_filter(void)
            (errno == EINVAL && syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, all, &filter) == 0);
 }
 
-bool confine_calls(char *said, size_t size)
+bool sandbox_filter_syscalls(char *message, size_t size)
 {
-    if (!confine_privileges()) {
-        snprintf(said, size, "this system lets no process give up new privileges (%s): the node goes on without it",
+    if (!sandbox_no_new_privileges()) {
+        snprintf(message, size, "this system lets no process give up new privileges (%s): the node goes on without it",
                  strerror(errno));
         return false;
     }
-    if (!take_filter()) {
-        snprintf(said, size,
+    if (!install_filter()) {
+        snprintf(message, size,
                  "no new privileges; this system takes no filter of system calls (%s), and the node goes on without it",
                  strerror(errno));
         return false;
     }
-    snprintf(said, size,
+    snprintf(message, size,
              "no new privileges, and %d system calls that a node never needs are refused (SECCOMP=off allows them)",
              N_REFUSED);
     return true;
@@ -194,10 +194,10 @@ bool confine_calls(char *said, size_t size)
 
 #else
 
-bool confine_calls(char *said, size_t size)
+bool sandbox_filter_syscalls(char *message, size_t size)
 {
-    snprintf(said, size, "%s system calls are not filtered in this build",
-             confine_privileges() ? "no new privileges;" : "nothing was given up:");
+    snprintf(message, size, "%s system calls are not filtered in this build",
+             sandbox_no_new_privileges() ? "no new privileges;" : "nothing was given up:");
     return false;
 }
 

@@ -20,8 +20,8 @@ struct dial {
     struct shell *shell;
     node_id_t peer;
     uv_getaddrinfo_t lookup;
-    bool looking; /* a lookup cannot be ended: its callback frees the dial */
-    bool over;
+    bool resolving; /* a lookup cannot be ended: its callback frees the dial */
+    bool finished;
     uv_timer_t timer;
     bool timer_closed;
     struct peer_link *attempt; /* NULL: none under way */
@@ -35,7 +35,7 @@ struct dial {
 
 static void dial_free(struct dial *d)
 {
-    if (!d->looking && d->timer_closed) {
+    if (!d->resolving && d->timer_closed) {
         if (d->found != NULL) {
             uv_freeaddrinfo(d->found);
         }
@@ -61,7 +61,7 @@ static void attempt_end(struct dial *d)
 
 static void dial_end(struct dial *d)
 {
-    d->over = true;
+    d->finished = true;
     list_remove(&d->link);
     attempt_end(d);
     uv_close((uv_handle_t *)&d->timer, on_timer_closed);
@@ -69,7 +69,7 @@ static void dial_end(struct dial *d)
 
 static void dial_next(struct dial *d);
 
-static void on_late(uv_timer_t *t)
+static void on_attempt_timeout(uv_timer_t *t)
 {
     dial_next(t->data);
 }
@@ -82,23 +82,23 @@ static void dial_done(struct dial *d, struct peer_link *l, slice_t first)
     link_up(l, first);
 }
 
-static void on_greeted(void *owner, const struct greeted *g)
+static void on_handshake_done(void *owner, const struct handshake_result *g)
 {
     struct peer_link *l = owner;
     struct dial *d = l->dial;
     struct shell *s = l->shell;
-    if (g->how == GREETING_TLS) {
-        dial_done(d, l, g->first);
+    if (g->outcome == HANDSHAKE_TLS) {
+        dial_done(d, l, g->early_data);
         return;
     }
-    if (g->how == GREETING_NO_TLS && s->certs->plain_peers) {
+    if (g->outcome == HANDSHAKE_TLS_REQUIRED && s->certs->plain_peers) {
         shell_log(s, LOG_INFO, ABOUT_PEER(LINKED, d->peer),
                   "a peer speaks no TLS yet: linking without, as TLS_PLAIN allows");
         d->plain = true;
         d->next = d->at;
     } else {
-        shell_refused(s, g->how == GREETING_NO_TLS ? REFUSED_TLS_OR_PLAIN : REFUSED_TLS, &l->tcp, true,
-                      g->how == GREETING_NO_TLS
+        shell_refused(s, g->outcome == HANDSHAKE_TLS_REQUIRED ? REFUSED_TLS_OR_PLAIN : REFUSED_TLS, &l->tcp, true,
+                      g->outcome == HANDSHAKE_TLS_REQUIRED
                           ? "it speaks no TLS: set its TLS_CERT, or TLS_PLAIN=peers here until it has one"
                           : g->why);
     }
@@ -122,7 +122,7 @@ static void on_connected(uv_connect_t *req, int status)
     }
     uv_timer_stop(&d->timer); /* the handshake has a time of its own */
     link_read(l);
-    handshake_dial(d->shell, &l->wire, &l->tcp, d->shell->certs->peers, d->host, l, on_greeted);
+    handshake_dial(d->shell, &l->transport, &l->tcp, d->shell->certs->peers, d->host, l, on_handshake_done);
 }
 
 static void dial_next(struct dial *d)
@@ -138,7 +138,7 @@ static void dial_next(struct dial *d)
         if (uv_tcp_connect(&l->connect, &l->tcp, a->ai_addr, on_connected) == 0) {
             l->dial = d;
             d->attempt = l;
-            uv_timer_start(&d->timer, on_late, ATTEMPT_MS, 0);
+            uv_timer_start(&d->timer, on_attempt_timeout, ATTEMPT_MS, 0);
             return;
         }
         link_end_quietly(l);
@@ -152,10 +152,10 @@ static void dial_next(struct dial *d)
 static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *res)
 {
     struct dial *d = CONTAINER_OF(req, struct dial, lookup);
-    d->looking = false;
+    d->resolving = false;
     d->found = res;
     d->next = status == 0 ? res : NULL;
-    if (d->over) {
+    if (d->finished) {
         dial_free(d);
     } else {
         dial_next(d);
@@ -183,13 +183,13 @@ void peers_dial(struct shell *s, node_id_t peer, slice_t address)
         return;
     }
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    d->looking = uv_getaddrinfo(&s->loop, &d->lookup, on_resolved, d->host, port, &hints) == 0;
-    if (!d->looking) {
+    d->resolving = uv_getaddrinfo(&s->loop, &d->lookup, on_resolved, d->host, port, &hints) == 0;
+    if (!d->resolving) {
         dial_next(d);
     }
 }
 
-void dials_end(struct shell *s)
+void dials_cancel_all(struct shell *s)
 {
     while (!list_empty(&s->dials)) {
         dial_end(CONTAINER_OF(s->dials.next, struct dial, link));

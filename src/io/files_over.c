@@ -32,7 +32,7 @@ struct name {
     uint32_t body;
 };
 
-struct over {
+struct overlay {
     int dir, lock, scratch;
     struct body *bodies;
     uint32_t n_bodies, cap_bodies;
@@ -41,7 +41,7 @@ struct over {
     uint64_t scratches; /* made so far */
 };
 
-static uint32_t find(const struct over *o, const char *name)
+static uint32_t find(const struct overlay *o, const char *name)
 {
     uint32_t i = 0;
     while (i < o->n_names && strcmp(o->names[i].text, name) < 0) {
@@ -50,12 +50,12 @@ static uint32_t find(const struct over *o, const char *name)
     return i;
 }
 
-static bool is_there(const struct over *o, uint32_t i, const char *name)
+static bool name_exists(const struct overlay *o, uint32_t i, const char *name)
 {
     return i < o->n_names && strcmp(o->names[i].text, name) == 0;
 }
 
-static uint32_t add_body(struct over *o, const char *path, int fd, bool copy)
+static uint32_t add_body(struct overlay *o, const char *path, int fd, bool copy)
 {
     array_reserve(o->bodies, o->cap_bodies, o->n_bodies + 1);
     struct body *b = &o->bodies[o->n_bodies];
@@ -64,10 +64,10 @@ static uint32_t add_body(struct over *o, const char *path, int fd, bool copy)
     return o->n_bodies++;
 }
 
-static void add_name(struct over *o, const char *text, uint32_t body)
+static void add_name(struct overlay *o, const char *text, uint32_t body)
 {
     uint32_t i = find(o, text);
-    if (!is_there(o, i, text)) {
+    if (!name_exists(o, i, text)) {
         (void)array_insert(o->names, o->n_names, o->cap_names, i);
         snprintf(o->names[i].text, NAME_BYTES, "%s", text);
     }
@@ -75,7 +75,7 @@ static void add_name(struct over *o, const char *text, uint32_t body)
 }
 
 /* A file without a name: >= 0, or -errno. */
-static int scratch_file(struct over *o)
+static int scratch_file(struct overlay *o)
 {
     char name[64];
     snprintf(name, sizeof name, ".synaxis-%ld-%llu", (long)getpid(), (unsigned long long)o->scratches++);
@@ -87,7 +87,7 @@ static int scratch_file(struct over *o)
     return fd < 0 ? -errno : fd;
 }
 
-static int body_open(const struct over *o, struct body *b)
+static int body_open(const struct overlay *o, struct body *b)
 {
     if (b->fd < 0) {
         b->fd = openat(o->dir, b->path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
@@ -118,7 +118,7 @@ static int copy_all(int from, int to)
 }
 
 /* Before b is written to: 0 or -errno. */
-static int body_copy(struct over *o, struct body *b)
+static int copy_on_write(struct overlay *o, struct body *b)
 {
     int err = b->copy ? 0 : body_open(o, b), fd = !b->copy && err == 0 ? scratch_file(o) : err;
     if (b->copy || fd < 0) {
@@ -133,11 +133,11 @@ static int body_copy(struct over *o, struct body *b)
     return err;
 }
 
-static int over_open(void *ctx, const char *path, bool create)
+static int overlay_open(void *ctx, const char *path, bool create)
 {
-    struct over *o = ctx;
+    struct overlay *o = ctx;
     uint32_t i = find(o, path);
-    if (!is_there(o, i, path)) {
+    if (!name_exists(o, i, path)) {
         int fd = create ? scratch_file(o) : -ENOENT;
         if (fd < 0) {
             return fd;
@@ -150,18 +150,18 @@ static int over_open(void *ctx, const char *path, bool create)
     return err < 0 ? err : (int)at;
 }
 
-static void over_close(void *ctx, int at)
+static void overlay_close(void *ctx, int at)
 {
-    struct body *b = &((struct over *)ctx)->bodies[at];
+    struct body *b = &((struct overlay *)ctx)->bodies[at];
     if (--b->opened == 0 && !b->copy) { /* there may be more files than one process can have open */
         close(b->fd);
         b->fd = -1;
     }
 }
 
-static ssize_t over_pread(void *ctx, int at, void *p, size_t n, uint64_t off)
+static ssize_t overlay_pread(void *ctx, int at, void *p, size_t n, uint64_t off)
 {
-    const struct body *b = &((struct over *)ctx)->bodies[at];
+    const struct body *b = &((struct overlay *)ctx)->bodies[at];
     size_t done = 0;
     ssize_t r = 1;
     while (done < n && r > 0) {
@@ -171,10 +171,10 @@ static ssize_t over_pread(void *ctx, int at, void *p, size_t n, uint64_t off)
     return r < 0 ? -errno : (ssize_t)done;
 }
 
-static ssize_t over_pwrite(void *ctx, int at, const void *p, size_t n, uint64_t off)
+static ssize_t overlay_pwrite(void *ctx, int at, const void *p, size_t n, uint64_t off)
 {
-    struct over *o = ctx;
-    int err = body_copy(o, &o->bodies[at]);
+    struct overlay *o = ctx;
+    int err = copy_on_write(o, &o->bodies[at]);
     for (size_t done = 0; err == 0 && done < n;) {
         ssize_t w = pwrite(o->bodies[at].fd, (const char *)p + done, n - done, (off_t)(off + done));
         err = w < 0 ? -errno : w == 0 ? -EIO : 0;
@@ -183,30 +183,30 @@ static ssize_t over_pwrite(void *ctx, int at, const void *p, size_t n, uint64_t 
     return err < 0 ? err : (ssize_t)n;
 }
 
-static int over_sync(void *ctx, int at)
+static int overlay_sync(void *ctx, int at)
 {
     (void)ctx, (void)at;
     return 0;
 }
 
-static int64_t over_size(void *ctx, int at)
+static int64_t overlay_size(void *ctx, int at)
 {
     struct stat st;
-    return fstat(((struct over *)ctx)->bodies[at].fd, &st) < 0 ? -errno : (int64_t)st.st_size;
+    return fstat(((struct overlay *)ctx)->bodies[at].fd, &st) < 0 ? -errno : (int64_t)st.st_size;
 }
 
-static int over_truncate(void *ctx, int at, uint64_t size)
+static int overlay_truncate(void *ctx, int at, uint64_t size)
 {
-    struct over *o = ctx;
-    int err = body_copy(o, &o->bodies[at]);
+    struct overlay *o = ctx;
+    int err = copy_on_write(o, &o->bodies[at]);
     return err != 0 ? err : ftruncate(o->bodies[at].fd, (off_t)size) < 0 ? -errno : 0;
 }
 
-static int over_unlink(void *ctx, const char *path)
+static int overlay_unlink(void *ctx, const char *path)
 {
-    struct over *o = ctx;
+    struct overlay *o = ctx;
     uint32_t i = find(o, path);
-    if (!is_there(o, i, path)) {
+    if (!name_exists(o, i, path)) {
         return -ENOENT;
     }
     struct body *b = &o->bodies[o->names[i].body];
@@ -220,44 +220,44 @@ static int over_unlink(void *ctx, const char *path)
     return 0;
 }
 
-static int over_rename(void *ctx, const char *from, const char *to)
+static int overlay_rename(void *ctx, const char *from, const char *to)
 {
-    struct over *o = ctx;
+    struct overlay *o = ctx;
     uint32_t i = find(o, from);
-    if (!is_there(o, i, from)) {
+    if (!name_exists(o, i, from)) {
         return -ENOENT;
     }
     uint32_t body = o->names[i].body;
     memmove(o->names + i, o->names + i + 1, (o->n_names - i - 1) * sizeof *o->names);
     o->n_names--;
-    over_unlink(o, to);
+    overlay_unlink(o, to);
     add_name(o, to, body);
     return 0;
 }
 
-static int over_sync_dir(void *ctx)
+static int overlay_sync_dir(void *ctx)
 {
     (void)ctx;
     return 0;
 }
 
-static int over_list(void *ctx, void (*fn)(void *arg, const char *name), void *arg)
+static int overlay_list(void *ctx, void (*fn)(void *arg, const char *name), void *arg)
 {
-    const struct over *o = ctx;
+    const struct overlay *o = ctx;
     for (uint32_t i = 0; i < o->n_names; i++) {
         fn(arg, o->names[i].text);
     }
     return 0;
 }
 
-static uint64_t over_room(void *ctx)
+static uint64_t overlay_room(void *ctx)
 {
-    const struct over *o = ctx;
+    const struct overlay *o = ctx;
     struct statvfs v;
     return o->scratch >= 0 && fstatvfs(o->scratch, &v) == 0 ? (uint64_t)v.f_bavail * v.f_frsize : UINT64_MAX;
 }
 
-static void over_free(struct over *o)
+static void overlay_free(struct overlay *o)
 {
     for (uint32_t i = 0; i < o->n_bodies; i++) {
         if (o->bodies[i].fd >= 0) {
@@ -281,7 +281,7 @@ static int not_hidden(const struct dirent *d)
 }
 
 /* 0 or -errno. */
-static int read_names(struct over *o)
+static int read_names(struct overlay *o)
 {
     struct dirent **found = NULL;
     int n = scandirat(o->dir, ".", &found, not_hidden, NULL);
@@ -296,15 +296,15 @@ static int read_names(struct over *o)
     return n < 0 ? -errno : 0;
 }
 
-enum store_status files_over_open(const char *dir, int scratch, struct files *out, struct buf *error)
+enum store_status files_overlay_open(const char *dir, int scratch, struct files *out, struct buf *error)
 {
-    struct over *o = xmalloc(sizeof *o);
-    *o = (struct over){.dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), .lock = -1, .scratch = scratch};
+    struct overlay *o = xmalloc(sizeof *o);
+    *o = (struct overlay){.dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC), .lock = -1, .scratch = scratch};
     int err = o->dir < 0 ? -errno : read_names(o);
     enum store_status st = err == 0 ? STORE_OK : STORE_FAILED;
     if (err != 0) {
         buf_printf(error, "cannot read the directory %s: %s", dir, strerror(-err));
-    } else if (!is_there(o, find(o, "IDENTITY"), "IDENTITY")) {
+    } else if (!name_exists(o, find(o, "IDENTITY"), "IDENTITY")) {
         buf_printf(error, "%s is no data directory of a node: it has no file IDENTITY", dir);
         st = STORE_CORRUPT;
     } else {
@@ -315,17 +315,32 @@ enum store_status files_over_open(const char *dir, int scratch, struct files *ou
         }
     }
     if (st != STORE_OK) {
-        over_free(o);
+        overlay_free(o);
         return st;
     }
-    *out = (struct files){o,         over_open, over_close,    over_pread,  over_pwrite, over_sync,
-                          over_sync, over_size, over_truncate, over_rename, over_unlink, over_sync_dir,
-                          over_list, over_room, NULL,          NULL,        false,       false};
+    *out = (struct files){o,
+                          overlay_open,
+                          overlay_close,
+                          overlay_pread,
+                          overlay_pwrite,
+                          overlay_sync,
+                          overlay_sync,
+                          overlay_size,
+                          overlay_truncate,
+                          overlay_rename,
+                          overlay_unlink,
+                          overlay_sync_dir,
+                          overlay_list,
+                          overlay_room,
+                          NULL,
+                          NULL,
+                          false,
+                          false};
     return STORE_OK;
 }
 
-void files_over_close(struct files *f)
+void files_overlay_close(struct files *f)
 {
-    over_free(f->ctx);
+    overlay_free(f->ctx);
     f->ctx = NULL;
 }

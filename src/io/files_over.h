@@ -8,7 +8,7 @@
 
 /* scratch: an open directory for what is written; -1: memory. While it is open no node can start on dir. LOCKED: one
  * runs there. CORRUPT: it is no data directory. FAILED: it cannot be read. error says more. */
-enum store_status files_over_open(const char *dir, int scratch, struct files *out, struct buf *error);
-void files_over_close(struct files *f);
+enum store_status files_overlay_open(const char *dir, int scratch, struct files *out, struct buf *error);
+void files_overlay_close(struct files *f);
 
 #endif

@@ -249,7 +249,7 @@ static int why_not_made(const char *dir)
     return access(slash != NULL ? parent : ".", W_OK | X_OK) < 0 ? errno : 0;
 }
 
-enum store_status files_posix_look(const char *dir, struct files *out, struct buf *error)
+enum store_status files_posix_open_readonly(const char *dir, struct files *out, struct buf *error)
 {
     struct files_posix *p = files_new();
     out->ctx = NULL;

@@ -10,7 +10,7 @@
 enum store_status files_posix_open(const char *dir, struct files *out, struct buf *error);
 /* To look at what is there, perhaps beside the process that has it: takes no lock and makes nothing. out->ctx is NULL when there is no directory yet and it
  * could be made; otherwise end it with files_posix_close. What stands in the way is said as files_posix_open would. */
-enum store_status files_posix_look(const char *dir, struct files *out, struct buf *error);
+enum store_status files_posix_open_readonly(const char *dir, struct files *out, struct buf *error);
 /* Gives the lock back. Handles opened through f must be closed before. */
 void files_posix_close(struct files *f);
 

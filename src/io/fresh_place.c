@@ -20,7 +20,7 @@ enum { SEGMENT_BYTES = 16 * 1024 * 1024, HOLD_BYTES = 1024 * 1024, NAME_BYTES = 
 
 /* --- files under other names */
 
-static const char *other(const char *name, char out[NAME_BYTES])
+static const char *staged_name(const char *name, char out[NAME_BYTES])
 {
     snprintf(out, NAME_BYTES, PREFIX "%s", name);
     return out;
@@ -28,57 +28,57 @@ static const char *other(const char *name, char out[NAME_BYTES])
 
 static const struct files *under(void *ctx)
 {
-    return &((struct fresh_place *)ctx)->under.files;
+    return &((struct staged_store *)ctx)->backend.files;
 }
 
-static int fresh_open(void *ctx, const char *path, bool create)
+static int staged_open(void *ctx, const char *path, bool create)
 {
     char name[NAME_BYTES];
-    return under(ctx)->open(under(ctx)->ctx, other(path, name), create);
+    return under(ctx)->open(under(ctx)->ctx, staged_name(path, name), create);
 }
 
-static void fresh_close(void *ctx, int fd)
+static void staged_close(void *ctx, int fd)
 {
     under(ctx)->close(under(ctx)->ctx, fd);
 }
-static ssize_t fresh_pread(void *ctx, int fd, void *p, size_t n, uint64_t off)
+static ssize_t staged_pread(void *ctx, int fd, void *p, size_t n, uint64_t off)
 {
     return under(ctx)->pread(under(ctx)->ctx, fd, p, n, off);
 }
-static ssize_t fresh_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t off)
+static ssize_t staged_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t off)
 {
     return under(ctx)->pwrite(under(ctx)->ctx, fd, p, n, off);
 }
-static int fresh_sync(void *ctx, int fd)
+static int staged_sync(void *ctx, int fd)
 {
     return under(ctx)->sync(under(ctx)->ctx, fd);
 }
-static int fresh_uncache(void *ctx, int fd)
+static int staged_uncache(void *ctx, int fd)
 {
     return under(ctx)->uncache(under(ctx)->ctx, fd);
 }
-static int64_t fresh_size(void *ctx, int fd)
+static int64_t staged_size(void *ctx, int fd)
 {
     return under(ctx)->size(under(ctx)->ctx, fd);
 }
-static int fresh_truncate(void *ctx, int fd, uint64_t size)
+static int staged_truncate(void *ctx, int fd, uint64_t size)
 {
     return under(ctx)->truncate(under(ctx)->ctx, fd, size);
 }
 
-static int fresh_rename(void *ctx, const char *from, const char *to)
+static int staged_rename(void *ctx, const char *from, const char *to)
 {
     char a[NAME_BYTES], b[NAME_BYTES];
-    return under(ctx)->rename(under(ctx)->ctx, other(from, a), other(to, b));
+    return under(ctx)->rename(under(ctx)->ctx, staged_name(from, a), staged_name(to, b));
 }
 
-static int fresh_unlink(void *ctx, const char *path)
+static int staged_unlink(void *ctx, const char *path)
 {
     char name[NAME_BYTES];
-    return under(ctx)->unlink(under(ctx)->ctx, other(path, name));
+    return under(ctx)->unlink(under(ctx)->ctx, staged_name(path, name));
 }
 
-static int fresh_sync_dir(void *ctx)
+static int staged_sync_dir(void *ctx)
 {
     return under(ctx)->sync_dir(under(ctx)->ctx);
 }
@@ -88,7 +88,7 @@ struct listing {
     void *arg;
 };
 
-static void list_fresh(void *arg, const char *name)
+static void list_staged_file(void *arg, const char *name)
 {
     const struct listing *l = arg;
     if (strncmp(name, PREFIX, sizeof PREFIX - 1) == 0) {
@@ -96,16 +96,16 @@ static void list_fresh(void *arg, const char *name)
     }
 }
 
-static int fresh_list(void *ctx, void (*fn)(void *arg, const char *name), void *arg)
+static int staged_list(void *ctx, void (*fn)(void *arg, const char *name), void *arg)
 {
-    return under(ctx)->list(under(ctx)->ctx, list_fresh, &(struct listing){fn, arg});
+    return under(ctx)->list(under(ctx)->ctx, list_staged_file, &(struct listing){fn, arg});
 }
 
-static const char *fresh_why(void *ctx, int err)
+static const char *staged_why(void *ctx, int err)
 {
     return under(ctx)->why(under(ctx)->ctx, err);
 }
-static uint64_t fresh_room(void *ctx)
+static uint64_t staged_room(void *ctx)
 {
     return under(ctx)->room(under(ctx)->ctx);
 }
@@ -133,12 +133,12 @@ static void collect(void *arg, const char *name)
 }
 
 /* Of an attempt that was killed, or of this one. */
-static void remove_fresh(struct fresh_place *p)
+static void remove_staged_files(struct staged_store *p)
 {
     struct names l = {0};
-    fresh_list(p, collect, &l);
+    staged_list(p, collect, &l);
     for (size_t i = 0; i < l.n; i++) {
-        fresh_unlink(p, l.v[i]);
+        staged_unlink(p, l.v[i]);
     }
     free(l.v);
 }
@@ -150,50 +150,50 @@ static void find_data(void *arg, const char *name)
     *(bool *)arg = *(bool *)arg || data;
 }
 
-enum store_status fresh_place_make(struct fresh_place *p, struct config *c, struct buf *error)
+enum store_status staged_store_create(struct staged_store *p, struct config *c, struct buf *error)
 {
     bool data = false;
-    *p = (struct fresh_place){0};
-    enum store_status st = place_open(c, random_u64(), PLACE_TOOL, &p->under, error);
+    *p = (struct staged_store){0};
+    enum store_status st = store_backend_open(c, random_u64(), BACKEND_TOOL, &p->backend, error);
     if (st != STORE_OK) {
-        p->under.files.ctx = NULL;
+        p->backend.files.ctx = NULL;
         return st;
     }
     p->files = *under(p);
     p->files.ctx = p;
-    p->files.open = fresh_open;
-    p->files.close = fresh_close;
-    p->files.pread = fresh_pread;
-    p->files.pwrite = fresh_pwrite;
-    p->files.sync = fresh_sync;
-    p->files.uncache = fresh_uncache;
-    p->files.size = fresh_size;
-    p->files.truncate = fresh_truncate;
-    p->files.rename = fresh_rename;
-    p->files.unlink = fresh_unlink;
-    p->files.sync_dir = fresh_sync_dir;
-    p->files.list = fresh_list;
-    p->files.room = fresh_room;
-    p->files.why = under(p)->why != NULL ? fresh_why : NULL;
-    p->place = (struct store_place){p->under.store.table, &p->files};
+    p->files.open = staged_open;
+    p->files.close = staged_close;
+    p->files.pread = staged_pread;
+    p->files.pwrite = staged_pwrite;
+    p->files.sync = staged_sync;
+    p->files.uncache = staged_uncache;
+    p->files.size = staged_size;
+    p->files.truncate = staged_truncate;
+    p->files.rename = staged_rename;
+    p->files.unlink = staged_unlink;
+    p->files.sync_dir = staged_sync_dir;
+    p->files.list = staged_list;
+    p->files.room = staged_room;
+    p->files.why = under(p)->why != NULL ? staged_why : NULL;
+    p->location = (struct store_location){p->backend.location.table, &p->files};
     int err = under(p)->list(under(p)->ctx, find_data, &data);
     if (err < 0 || data) {
         if (err < 0) {
-            buf_printf(error, "cannot read %s: %s", p->under.text, files_why(under(p), err));
+            buf_printf(error, "cannot read %s: %s", p->backend.description, files_why(under(p), err));
         } else {
             buf_printf(error, "%s has data of a node: nothing was changed. Move it away, or name another place",
-                       p->under.text);
+                       p->backend.description);
         }
-        place_close(&p->under);
-        p->under.files.ctx = NULL;
+        store_backend_close(&p->backend);
+        p->backend.files.ctx = NULL;
         return err < 0 ? STORE_FAILED : STORE_MISMATCH;
     }
-    remove_fresh(p);
+    remove_staged_files(p);
     return STORE_OK;
 }
 
-enum store_status fresh_place_open(struct fresh_place *p, const struct config *c, const struct node_options *o,
-                                   struct buf *error)
+enum store_status staged_store_open(struct staged_store *p, const struct config *c, const struct node_options *o,
+                                    struct buf *error)
 {
     struct store_options so = {.node_uuid_seed = random_u64(),
                                .self = o->self,
@@ -203,48 +203,48 @@ enum store_status fresh_place_open(struct fresh_place *p, const struct config *c
                                .segment_bytes = SEGMENT_BYTES,
                                .hold_bytes = HOLD_BYTES,
                                .backlog_check = queue_log_check_bytes};
-    return store_open(&p->place, &so, &p->store, &p->recovered, error);
+    return store_open(&p->location, &so, &p->store, &p->recovered, error);
 }
 
-void fresh_place_shut(struct fresh_place *p)
+void staged_store_close(struct staged_store *p)
 {
     store_recovered_free(&p->recovered);
     store_close(p->store);
     p->store = NULL;
 }
 
-static int give_name(struct fresh_place *p, const char *name)
+static int publish_file(struct staged_store *p, const char *name)
 {
     char from[NAME_BYTES];
-    return under(p)->rename(under(p)->ctx, other(name, from), name);
+    return under(p)->rename(under(p)->ctx, staged_name(name, from), name);
 }
 
-static int give_names(struct fresh_place *p)
+static int publish_files(struct staged_store *p)
 {
     struct names l = {0};
-    int err = fresh_list(p, collect, &l);
+    int err = staged_list(p, collect, &l);
     for (size_t i = 0; i < l.n && err >= 0; i++) {
-        err = strcmp(l.v[i], "IDENTITY") != 0 ? give_name(p, l.v[i]) : 0;
+        err = strcmp(l.v[i], "IDENTITY") != 0 ? publish_file(p, l.v[i]) : 0;
     }
     free(l.v);
-    err = err >= 0 ? fresh_sync_dir(p) : err;
-    err = err >= 0 ? give_name(p, "IDENTITY") : err;
-    return err >= 0 ? fresh_sync_dir(p) : err;
+    err = err >= 0 ? staged_sync_dir(p) : err;
+    err = err >= 0 ? publish_file(p, "IDENTITY") : err;
+    return err >= 0 ? staged_sync_dir(p) : err;
 }
 
-enum store_status fresh_place_end(struct fresh_place *p, bool ok, struct buf *error)
+enum store_status staged_store_finish(struct staged_store *p, bool ok, struct buf *error)
 {
-    if (p->under.files.ctx == NULL) {
+    if (p->backend.files.ctx == NULL) {
         return STORE_OK;
     }
     if (p->store != NULL) {
-        fresh_place_shut(p);
+        staged_store_close(p);
     }
-    int err = ok ? give_names(p) : 0;
+    int err = ok ? publish_files(p) : 0;
     if (err < 0) {
         buf_printf(error, "cannot give the new files their names: %s", files_why(under(p), err));
     }
-    remove_fresh(p);
-    place_close(&p->under);
+    remove_staged_files(p);
+    store_backend_close(&p->backend);
     return err < 0 ? STORE_FAILED : STORE_OK;
 }

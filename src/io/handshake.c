@@ -17,7 +17,7 @@ enum {
     CLIENT_MS = 10 * 1000,
     PEER_MS = 3 * 1000,
     LINGER_MS = 2 * 1000,
-    LOOK_MS = 250,
+    TIMEOUT_CHECK_MS = 250,
     ROUND_MS = 5,
     BYTES_MAX = 64 * 1024, /* before it is done: two chains of certificates and more */
 };
@@ -26,34 +26,34 @@ struct handshake {
     struct list all;   /* in the shell's */
     struct list ready; /* in the shell's, while there is something to do */
     struct shell *shell;
-    struct wire *wire;
+    struct transport *transport;
     uv_tcp_t *tcp;
     struct tls *tls; /* NULL: the first bytes have not come */
-    struct buf came;
+    struct buf received;
     size_t bytes;
     uint64_t until_ms;
-    bool dialled, plain_too, lingers, eof;
+    bool dialled, plain_allowed, lingers, eof;
     bool peer; /* it came to the port for nodes */
     void *owner;
-    greeted_fn fn;
+    handshake_done_fn fn;
 };
 
 static void handshake_free(struct handshake *h)
 {
     struct shell *s = h->shell;
-    h->wire->handshake = NULL;
-    s->peers_shaking -= h->peer;
+    h->transport->handshake = NULL;
+    s->peer_handshakes -= h->peer;
     list_remove(&h->all);
     list_remove(&h->ready);
     if (list_empty(&s->handshakes)) {
         uv_timer_stop(&s->handshake_timer);
     }
     tls_free(h->tls);
-    buf_fini(&h->came);
+    buf_fini(&h->received);
     free(h);
 }
 
-void wire_fini(struct wire *w)
+void transport_fini(struct transport *w)
 {
     if (w->handshake != NULL) {
         handshake_free(w->handshake);
@@ -62,41 +62,41 @@ void wire_fini(struct wire *w)
     w->tls = NULL;
 }
 
-static void end(struct handshake *h, enum greeting how, struct buf *first, const char *why)
+static void end(struct handshake *h, enum handshake_outcome how, struct buf *first, const char *why)
 {
-    struct greeted g = {.how = how, .first = buf_slice(first), .ended = h->eof, .why = why};
-    struct wire *w = h->wire;
+    struct handshake_result g = {.outcome = how, .early_data = buf_slice(first), .eof = h->eof, .why = why};
+    struct transport *w = h->transport;
     void *owner = h->owner;
-    greeted_fn fn = h->fn;
+    handshake_done_fn fn = h->fn;
     char kept[200];
     if (why != NULL) { /* it may be the connection's */
         snprintf(kept, sizeof kept, "%s", why);
         g.why = kept;
     }
-    if (how == GREETING_TLS) {
+    if (how == HANDSHAKE_TLS) {
         w->tls = h->tls;
         h->tls = NULL;
-        g.ended = g.ended || tls_state(w->tls) == TLS_ENDED;
+        g.eof = g.eof || tls_state(w->tls) == TLS_PEER_CLOSED;
     }
-    w->plain = how == GREETING_PLAIN;
+    w->plain = how == HANDSHAKE_PLAINTEXT;
     handshake_free(h);
     fn(owner, &g);
 }
 
 /* True: it has ended, and h is gone. */
-static bool shake(struct handshake *h)
+static bool advance_tls(struct handshake *h)
 {
     struct buf plain = {0}, out = {0}, came = {0};
-    buf_swap(&came, &h->came);
-    enum tls_state st = tls_take(h->tls, buf_slice(&came), &plain, &out);
-    bool over = st != TLS_SHAKING || h->bytes > BYTES_MAX;
-    wire_write(h->tcp, buf_slice(&out));
+    buf_swap(&came, &h->received);
+    enum tls_state st = tls_decrypt(h->tls, buf_slice(&came), &plain, &out);
+    bool over = st != TLS_HANDSHAKING || h->bytes > BYTES_MAX;
+    transport_write(h->tcp, buf_slice(&out));
     if (st == TLS_FAILED) {
-        end(h, GREETING_REFUSED, &plain, tls_why(h->tls));
-    } else if (st != TLS_SHAKING) {
-        end(h, GREETING_TLS, &plain, NULL);
+        end(h, HANDSHAKE_REFUSED, &plain, tls_why(h->tls));
+    } else if (st != TLS_HANDSHAKING) {
+        end(h, HANDSHAKE_TLS, &plain, NULL);
     } else if (over) {
-        end(h, GREETING_REFUSED, &plain, "its handshake is too long");
+        end(h, HANDSHAKE_REFUSED, &plain, "its handshake is too long");
     }
     buf_fini(&came);
     buf_fini(&plain);
@@ -105,31 +105,32 @@ static bool shake(struct handshake *h)
 }
 
 /* A server answers with its part of the handshake, or with an alert. */
-static enum tls_first answer_of(const struct handshake *h)
+static enum tls_detection classify_server_reply(const struct handshake *h)
 {
-    return h->bytes > h->came.len || h->came.ptr[0] == 0x16 || h->came.ptr[0] == 0x15 ? TLS_FIRST_TLS : TLS_FIRST_PLAIN;
+    return h->bytes > h->received.len || h->received.ptr[0] == 0x16 || h->received.ptr[0] == 0x15 ? TLS_DETECT_TLS
+                                                                                                  : TLS_DETECT_PLAIN;
 }
 
 /* Likewise. */
 static bool step(struct handshake *h)
 {
-    enum tls_first first = h->dialled       ? answer_of(h)
-                           : h->tls == NULL ? tls_first_bytes(buf_slice(&h->came))
-                                            : TLS_FIRST_TLS;
-    if (first == TLS_FIRST_PLAIN) {
+    enum tls_detection first = h->dialled       ? classify_server_reply(h)
+                               : h->tls == NULL ? tls_detect(buf_slice(&h->received))
+                                                : TLS_DETECT_TLS;
+    if (first == TLS_DETECT_PLAIN) {
         struct buf came = {0};
-        buf_swap(&came, &h->came);
-        end(h, h->plain_too ? GREETING_PLAIN : GREETING_NO_TLS, &came, "it speaks without TLS");
+        buf_swap(&came, &h->received);
+        end(h, h->plain_allowed ? HANDSHAKE_PLAINTEXT : HANDSHAKE_TLS_REQUIRED, &came, "it speaks without TLS");
         buf_fini(&came);
         return true;
     }
-    if (first == TLS_FIRST_MORE) {
+    if (first == TLS_DETECT_NEED_MORE) {
         return false;
     }
     if (h->tls == NULL) { /* the certificates of now, not of when it came */
         h->tls = tls_accept(h->peer ? h->shell->certs->peers : h->shell->certs->clients);
     }
-    return shake(h);
+    return advance_tls(h);
 }
 
 static void on_round(uv_idle_t *i)
@@ -146,22 +147,22 @@ static void on_round(uv_idle_t *i)
     }
 }
 
-static void late(struct handshake *h)
+static void expire(struct handshake *h)
 {
     struct buf came = {0};
-    buf_swap(&came, &h->came);
+    buf_swap(&came, &h->received);
     if (h->lingers) {
-        end(h, GREETING_OVER, &came, NULL);
-    } else if (h->plain_too && h->bytes == 0) { /* it waits for its first command, as in a pool */
-        end(h, GREETING_PLAIN, &came, NULL);
+        end(h, HANDSHAKE_CLOSED, &came, NULL);
+    } else if (h->plain_allowed && h->bytes == 0) { /* it waits for its first command, as in a pool */
+        end(h, HANDSHAKE_PLAINTEXT, &came, NULL);
     } else {
-        end(h, GREETING_REFUSED, &came, "its handshake took too long");
+        end(h, HANDSHAKE_REFUSED, &came, "its handshake took too long");
     }
     buf_fini(&came);
 }
 
 /* Ending one may end others. */
-static void on_look(uv_timer_t *t)
+static void on_timeout_check(uv_timer_t *t)
 {
     struct shell *s = t->data;
     uint64_t now = shell_now_ms(s);
@@ -170,21 +171,21 @@ static void on_look(uv_timer_t *t)
         struct handshake *h = CONTAINER_OF(it, struct handshake, all);
         it = it->next;
         if (h->until_ms <= now) {
-            late(h);
+            expire(h);
             it = s->handshakes.next;
         }
     }
 }
 
-static struct handshake *handshake_new(struct shell *s, struct wire *w, uv_tcp_t *tcp, uint32_t ms, void *owner,
-                                       greeted_fn fn)
+static struct handshake *handshake_new(struct shell *s, struct transport *w, uv_tcp_t *tcp, uint32_t ms, void *owner,
+                                       handshake_done_fn fn)
 {
     struct handshake *h = xcalloc(1, sizeof *h);
     syn_assert(w->handshake == NULL);
     *h = (struct handshake){
-        .shell = s, .wire = w, .tcp = tcp, .until_ms = shell_now_ms(s) + ms, .owner = owner, .fn = fn};
+        .shell = s, .transport = w, .tcp = tcp, .until_ms = shell_now_ms(s) + ms, .owner = owner, .fn = fn};
     if (list_empty(&s->handshakes)) {
-        uv_timer_start(&s->handshake_timer, on_look, LOOK_MS, LOOK_MS);
+        uv_timer_start(&s->handshake_timer, on_timeout_check, TIMEOUT_CHECK_MS, TIMEOUT_CHECK_MS);
     }
     list_push_back(&s->handshakes, &h->all);
     list_init(&h->ready);
@@ -193,52 +194,52 @@ static struct handshake *handshake_new(struct shell *s, struct wire *w, uv_tcp_t
 }
 
 /* Whoever opens links and says nothing takes the place of his own earlier ones. */
-static void make_room(struct shell *s)
+static void evict_oldest_peer(struct shell *s)
 {
     struct buf none = {0};
     list_each (it, &s->handshakes) {
         struct handshake *h = CONTAINER_OF(it, struct handshake, all);
         if (h->peer) {
-            end(h, GREETING_REFUSED, &none, "too many handshakes are under way");
+            end(h, HANDSHAKE_REFUSED, &none, "too many handshakes are under way");
             return;
         }
     }
 }
 
-void handshake_accept(struct shell *s, struct wire *w, uv_tcp_t *tcp, bool peer, void *owner, greeted_fn fn)
+void handshake_accept(struct shell *s, struct transport *w, uv_tcp_t *tcp, bool peer, void *owner, handshake_done_fn fn)
 {
-    if (peer && s->peers_shaking >= LIMIT_PREAUTH_LINKS) {
-        make_room(s);
+    if (peer && s->peer_handshakes >= LIMIT_PREAUTH_LINKS) {
+        evict_oldest_peer(s);
     }
     struct handshake *h = handshake_new(s, w, tcp, peer ? PEER_MS : CLIENT_MS, owner, fn);
     h->peer = peer;
-    s->peers_shaking += peer;
-    h->plain_too = peer ? s->certs->plain_peers : s->certs->plain_clients;
+    s->peer_handshakes += peer;
+    h->plain_allowed = peer ? s->certs->plain_peers : s->certs->plain_clients;
 }
 
-void handshake_dial(struct shell *s, struct wire *w, uv_tcp_t *tcp, struct tls_context *x, const char *host,
-                    void *owner, greeted_fn fn)
+void handshake_dial(struct shell *s, struct transport *w, uv_tcp_t *tcp, struct tls_context *x, const char *host,
+                    void *owner, handshake_done_fn fn)
 {
     struct handshake *h = handshake_new(s, w, tcp, PEER_MS, owner, fn);
     h->dialled = true;
     h->tls = tls_dial(x, host);
-    shake(h);
+    advance_tls(h);
 }
 
-void handshake_linger(struct shell *s, struct wire *w, uv_tcp_t *tcp, void *owner, greeted_fn fn)
+void handshake_linger(struct shell *s, struct transport *w, uv_tcp_t *tcp, void *owner, handshake_done_fn fn)
 {
     handshake_new(s, w, tcp, LINGER_MS, owner, fn)->lingers = true;
 }
 
-void handshake_bytes(struct wire *w, slice_t bytes)
+void handshake_bytes(struct transport *w, slice_t bytes)
 {
     struct handshake *h = w->handshake;
     if (h->lingers) {
         return;
     }
     h->bytes += bytes.len;
-    buf_append_slice(&h->came, bytes);
-    if (h->came.len > BYTES_MAX) { /* it did not wait, so neither does its turn */
+    buf_append_slice(&h->received, bytes);
+    if (h->received.len > BYTES_MAX) { /* it did not wait, so neither does its turn */
         list_remove(&h->ready);
         step(h);
     } else if (list_empty(&h->ready)) {
@@ -247,7 +248,7 @@ void handshake_bytes(struct wire *w, slice_t bytes)
     }
 }
 
-void handshake_eof(struct wire *w)
+void handshake_eof(struct transport *w)
 {
     struct handshake *h = w->handshake;
     struct buf none = {0};
@@ -259,16 +260,16 @@ void handshake_eof(struct wire *w)
     }
     bool spoke = h->bytes > 0;
     end(h,
-        h->lingers ? GREETING_OVER
-        : spoke    ? GREETING_REFUSED
-                   : GREETING_NO_TLS,
+        h->lingers ? HANDSHAKE_CLOSED
+        : spoke    ? HANDSHAKE_REFUSED
+                   : HANDSHAKE_TLS_REQUIRED,
         &none, spoke ? "it closed the connection during the handshake" : "it closed the connection without a word");
 }
 
-void handshakes_end(struct shell *s)
+void handshakes_cancel_all(struct shell *s)
 {
     struct buf none = {0};
     while (!list_empty(&s->handshakes)) {
-        end(CONTAINER_OF(s->handshakes.next, struct handshake, all), GREETING_OVER, &none, NULL);
+        end(CONTAINER_OF(s->handshakes.next, struct handshake, all), HANDSHAKE_CLOSED, &none, NULL);
     }
 }

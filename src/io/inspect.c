@@ -11,12 +11,12 @@ enum { EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 
 int inspect_directory(const char *dir, struct buf *reply, struct buf *error)
 {
-    struct offline o;
+    struct offline_node o;
     struct stat s;
     if (stat(dir, &s) == 0 && S_ISREG(s.st_mode)) {
         return inspect_backup(dir, reply, error);
     }
-    enum store_status st = offline_open(&o, dir, -1, NULL, error);
+    enum store_status st = offline_node_open(&o, dir, -1, NULL, error);
     int code = st == STORE_OK                                ? 0
                : st == STORE_LOCKED                          ? EXIT_UNAVAILABLE
                : st == STORE_CORRUPT || st == STORE_MISMATCH ? EXIT_DATA
@@ -25,6 +25,6 @@ int inspect_directory(const char *dir, struct buf *reply, struct buf *error)
         node_inspect(o.node, &o.recovered, reply);
         code = o.recovered.damage.len > 0 ? EXIT_DATA : 0;
     }
-    offline_close(&o);
+    offline_node_close(&o);
     return code;
 }

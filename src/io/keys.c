@@ -10,11 +10,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PATH_ROOM = 1200, FILE_BYTES_MAX = 4096 };
+enum { PATH_BYTES = 1200, FILE_BYTES_MAX = 4096 };
 
-static void path_of(const struct config *c, const char *name, const char *ending, char path[PATH_ROOM])
+static void path_of(const struct config *c, const char *name, const char *suffix, char path[PATH_BYTES])
 {
-    snprintf(path, PATH_ROOM, "%s/%s%s", config_text(c, SETTING_PEER_KEYS), name, ending);
+    snprintf(path, PATH_BYTES, "%s/%s%s", config_text(c, SETTING_PEER_KEYS), name, suffix);
 }
 
 /* 0, or the error's number. */
@@ -32,8 +32,8 @@ static int read_file(const char *path, struct buf *out, mode_t *mode)
     return err;
 }
 
-static void say_unread(const struct config *c, const char *path, int err, const char *what, const char *cure,
-                       struct buf *error)
+static void report_unreadable(const struct config *c, const char *path, int err, const char *what, const char *advice,
+                              struct buf *error)
 {
     if (access(config_text(c, SETTING_PEER_KEYS), F_OK) != 0) {
         buf_printf(error, "PEER_KEYS=%s: there is no such directory; synaxis keygen makes it, with",
@@ -42,7 +42,7 @@ static void say_unread(const struct config *c, const char *path, int err, const 
             buf_printf(error, " %s", c->members[i].name);
         }
     } else if (err == ENOENT) {
-        buf_printf(error, "PEER_KEYS: there is no %s, %s: %s", path, what, cure);
+        buf_printf(error, "PEER_KEYS: there is no %s, %s: %s", path, what, advice);
     } else {
         buf_printf(error, "PEER_KEYS: %s, %s, cannot be read: %s", path, what, strerror(err));
     }
@@ -50,7 +50,7 @@ static void say_unread(const struct config *c, const char *path, int err, const 
 
 static bool read_private(struct config *c, struct node_keys *k, uint8_t public_key[PEER_KEY_BYTES], struct buf *error)
 {
-    char path[PATH_ROOM];
+    char path[PATH_BYTES];
     struct buf text = {0}, why = {0};
     uint8_t seed[PEER_KEY_BYTES];
     mode_t mode;
@@ -58,7 +58,8 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
     int err = read_file(path, &text, &mode);
     bool ok = false;
     if (err != 0) {
-        say_unread(c, path, err, "this node's private key", "copy it here from where synaxis keygen made it", error);
+        report_unreadable(c, path, err, "this node's private key", "copy it here from where synaxis keygen made it",
+                          error);
     } else if (mode & S_IRWXO) {
         buf_printf(error,
                    "PEER_KEYS: %s can be read by every user of this machine: chmod 600 it; if somebody may have read "
@@ -83,7 +84,7 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
 /* Adds what the file of `name` has. */
 static bool read_public(const struct config *c, struct node_keys *k, const char *name, struct buf *error)
 {
-    char path[PATH_ROOM];
+    char path[PATH_BYTES];
     struct buf text = {0}, why = {0};
     struct peer_key_of *of = &k->peers.of[k->peers.n];
     mode_t mode;
@@ -91,7 +92,7 @@ static bool read_public(const struct config *c, struct node_keys *k, const char 
     int err = read_file(path, &text, &mode);
     bool ok = err == 0 && peer_keys_read_public(buf_slice(&text), name, &of->key, &why);
     if (err != 0) {
-        say_unread(c, path, err, "the public key of a member", "copy it here, as to every node", error);
+        report_unreadable(c, path, err, "the public key of a member", "copy it here, as to every node", error);
     } else if (!ok) {
         buf_printf(error, "PEER_KEYS: %s %.*s", path, (int)why.len, (const char *)why.ptr);
     } else {
@@ -103,11 +104,11 @@ static bool read_public(const struct config *c, struct node_keys *k, const char 
     return ok;
 }
 
-static bool fits(const struct config *c, const struct node_keys *k, const uint8_t public_key[PEER_KEY_BYTES],
-                 struct buf *error)
+static bool key_pair_matches(const struct config *c, const struct node_keys *k,
+                             const uint8_t public_key[PEER_KEY_BYTES], struct buf *error)
 {
     const char *name = config_self(c)->name;
-    const struct peer_public *own = peer_keys_of(&k->peers, config_self(c)->id);
+    const struct peer_public_keys *own = peer_keys_of(&k->peers, config_self(c)->id);
     for (uint32_t i = 0; i < own->n; i++) {
         if (memcmp(own->keys[i], public_key, PEER_KEY_BYTES) == 0) {
             return true;
@@ -147,7 +148,7 @@ static void read_others(const struct config *c, struct node_keys *k, struct buf 
 static void warn_of_private_keys(struct config *c)
 {
     for (uint32_t i = 0; i < c->n_members; i++) {
-        char path[PATH_ROOM];
+        char path[PATH_BYTES];
         path_of(c, c->members[i].name, ".key", path);
         if (i != c->self && strcmp(c->members[i].host, config_self(c)->host) != 0 && access(path, F_OK) == 0) {
             buf_printf(&c->warnings, "PEER_KEYS: %s is the private key of a node on another machine: remove it here\n",
@@ -164,25 +165,25 @@ static void number_replicas(const struct config *c, struct node_keys *k)
     memset(r->earlier, 0, sizeof r->earlier);
     r->n = c->n_members <= sizeof r->peers / sizeof r->peers[0] ? c->n_members : 0;
     for (uint32_t i = 0; i < r->n; i++) {
-        const struct peer_public *p = peer_keys_of(&k->peers, c->members[i].id);
-        uint32_t place = 0;
+        const struct peer_public_keys *p = peer_keys_of(&k->peers, c->members[i].id);
+        uint32_t replica = 0;
         for (uint32_t j = 0; j < r->n; j++) {
-            place += c->members[j].id < c->members[i].id;
+            replica += c->members[j].id < c->members[i].id;
         }
-        memcpy(r->peers[place], p->keys[0], PBFT_KEY_BYTES);
+        memcpy(r->peers[replica], p->keys[0], PBFT_KEY_BYTES);
         if (p->n > 1) {
-            memcpy(r->earlier[place], p->keys[1], PBFT_KEY_BYTES);
+            memcpy(r->earlier[replica], p->keys[1], PBFT_KEY_BYTES);
         }
     }
     k->crypto = pbft_sodium(r);
 }
 
-void keys_none(struct node_keys *k)
+void node_keys_init_empty(struct node_keys *k)
 {
     k->crypto = pbft_sodium(&k->replicas);
 }
 
-bool keys_load(struct config *c, struct node_keys *k, struct buf *error)
+bool node_keys_load(struct config *c, struct node_keys *k, struct buf *error)
 {
     uint8_t public_key[PEER_KEY_BYTES];
     if (config_text(c, SETTING_PEER_KEYS)[0] == '\0') {
@@ -196,7 +197,7 @@ bool keys_load(struct config *c, struct node_keys *k, struct buf *error)
             return false;
         }
     }
-    if (!fits(c, k, public_key, error)) {
+    if (!key_pair_matches(c, k, public_key, error)) {
         return false;
     }
     read_others(c, k, &c->warnings);
@@ -205,7 +206,7 @@ bool keys_load(struct config *c, struct node_keys *k, struct buf *error)
     return true;
 }
 
-bool keys_refresh(const struct config *c, struct node_keys *k)
+bool node_keys_refresh(const struct config *c, struct node_keys *k)
 {
     struct peer_keys before = k->peers;
     struct buf ignored = {0};
@@ -224,7 +225,7 @@ bool keys_refresh(const struct config *c, struct node_keys *k)
     return changed;
 }
 
-void keys_wipe(struct node_keys *k)
+void node_keys_wipe(struct node_keys *k)
 {
     explicit_bzero(k, sizeof *k);
 }

@@ -14,12 +14,12 @@ struct node_keys {
 
 /* Reads PEER_KEYS; nothing to do when it is not set. False: `error` gets one line that says which file is wrong and
  * what to do. What is odd but works goes into c->warnings. */
-bool keys_load(struct config *c, struct node_keys *k, struct buf *error);
+bool node_keys_load(struct config *c, struct node_keys *k, struct buf *error);
 /* The public keys again, while the node runs: they may have been changed. What cannot be read stays as it was. True:
  * something is new. */
-bool keys_refresh(const struct config *c, struct node_keys *k);
+bool node_keys_refresh(const struct config *c, struct node_keys *k);
 /* For who only reads what a node wrote: digests can be made, and nothing signed or believed. */
-void keys_none(struct node_keys *k);
-void keys_wipe(struct node_keys *k);
+void node_keys_init_empty(struct node_keys *k);
+void node_keys_wipe(struct node_keys *k);
 
 #endif

@@ -87,7 +87,7 @@ static void post_failure(struct log_thread *t, enum store_status st, const char 
 /* Call with the mutex held: a thread hears what the other did to the store, and tells what it did. */
 static void meet(struct log_thread *t, enum store_side side)
 {
-    t->out.state = *store_meet(t->store, side);
+    t->out.state = *store_handoff(t->store, side);
 }
 
 /* Call with the mutex held. */
@@ -372,7 +372,7 @@ struct log_thread *log_thread_start(struct store *store, uv_loop_t *loop, const 
         return NULL;
     }
     t->async.data = t;
-    store_apart(store, true);
+    store_set_threaded(store, true);
     syn_assert(uv_mutex_init(&t->mutex) == 0 && uv_cond_init(&t->log_wake) == 0 && uv_cond_init(&t->upkeep_wake) == 0 &&
                uv_cond_init(&t->done_wake) == 0);
     syn_assert(uv_thread_create(&t->log, log_main, t) == 0 && uv_thread_create(&t->upkeep, upkeep_main, t) == 0);
@@ -520,7 +520,7 @@ void log_thread_stop(struct log_thread *t, void (*closed)(void *arg))
     uv_cond_signal(&t->upkeep_wake);
     uv_mutex_unlock(&t->mutex);
     uv_thread_join(&t->upkeep);
-    store_apart(t->store, false);
+    store_set_threaded(t->store, false);
     deliver(t);
     t->closed = closed;
     uv_close((uv_handle_t *)&t->async, on_closed);

@@ -16,7 +16,7 @@
 
 enum { MEASURE_MS = 5000 };
 
-struct measuring {
+struct metrics_sample {
     uv_work_t work;
     struct shell *shell;
     struct metrics_process process;
@@ -37,7 +37,7 @@ static uint64_t count_fds(void)
 
 static void on_measure(uv_work_t *w)
 {
-    struct metrics_process *p = &((struct measuring *)w->data)->process;
+    struct metrics_process *p = &((struct metrics_sample *)w->data)->process;
     struct rusage used;
     struct rlimit files;
     unsigned long long pages = 0, resident = 0;
@@ -59,9 +59,9 @@ static void on_measure(uv_work_t *w)
 
 static void on_measured(uv_work_t *w, int status)
 {
-    struct measuring *m = w->data;
+    struct metrics_sample *m = w->data;
     if (status == 0) {
-        m->process.certificate_until_s = m->shell->certs != NULL ? (uint64_t)m->shell->certs->own.until_s : 0;
+        m->process.certificate_until_s = m->shell->certs != NULL ? (uint64_t)m->shell->certs->own.not_after_s : 0;
         node_measured(m->shell->node, &m->process);
     }
     free(m);
@@ -81,7 +81,7 @@ static void measure_links(struct shell *s)
     }
 }
 
-void shell_measure(struct shell *s)
+void shell_sample_metrics(struct shell *s)
 {
     uint64_t now = shell_now_ms(s);
     if (s->measured_ms != 0 && now - s->measured_ms < MEASURE_MS) {
@@ -89,7 +89,7 @@ void shell_measure(struct shell *s)
     }
     s->measured_ms = now;
     measure_links(s);
-    struct measuring *m = xcalloc(1, sizeof *m);
+    struct metrics_sample *m = xcalloc(1, sizeof *m);
     m->work.data = m;
     m->shell = s;
     int rc = uv_queue_work(&s->loop, &m->work, on_measure, on_measured);

@@ -55,7 +55,7 @@ void notify_close(struct notify *w)
     }
 }
 
-void notify_say(const struct notify *w, const char *lines)
+void notify_send(const struct notify *w, const char *lines)
 {
     if (w->fd >= 0) {
         (void)!sendto(w->fd, lines, strlen(lines), MSG_NOSIGNAL, (const struct sockaddr *)&w->to, w->to_bytes);
@@ -68,7 +68,7 @@ void notify_status(struct notify *w, const char *sentence)
     if (w->fd >= 0 && strncmp(w->status, sentence, sizeof w->status - 1) != 0) {
         snprintf(w->status, sizeof w->status, "%s", sentence);
         snprintf(line, sizeof line, "STATUS=%s", w->status);
-        notify_say(w, line);
+        notify_send(w, line);
     }
 }
 
@@ -93,7 +93,7 @@ static void on_work(void *arg)
         if (uv_cond_timedwait(&w->wake, &w->mutex, w->work_ms * 1000000) == UV_ETIMEDOUT) {
             uint64_t now = work_done();
             if (now - before > w->work_ms / IDLE_PART) {
-                notify_say(w, line);
+                notify_send(w, line);
             }
             before = now;
         }
@@ -101,7 +101,7 @@ static void on_work(void *arg)
     uv_mutex_unlock(&w->mutex);
 }
 
-void notify_work_begins(struct notify *w, uint64_t every_ms)
+void notify_extend_timeout_start(struct notify *w, uint64_t every_ms)
 {
     if (w->fd < 0 || w->working) {
         return;
@@ -117,7 +117,7 @@ void notify_work_begins(struct notify *w, uint64_t every_ms)
     }
 }
 
-void notify_work_ends(struct notify *w)
+void notify_extend_timeout_stop(struct notify *w)
 {
     if (!w->working) {
         return;

@@ -27,12 +27,12 @@ struct notify {
 
 void notify_open(struct notify *w);
 void notify_close(struct notify *w);
-void notify_say(const struct notify *w, const char *lines);
+void notify_send(const struct notify *w, const char *lines);
 /* STATUS=, if it is another one than before. */
 void notify_status(struct notify *w, const char *sentence);
 /* While the caller reads its log, which may take longer than a start may: asks for more time every so often, as long as
  * the process does something. */
-void notify_work_begins(struct notify *w, uint64_t every_ms);
-void notify_work_ends(struct notify *w);
+void notify_extend_timeout_start(struct notify *w, uint64_t every_ms);
+void notify_extend_timeout_stop(struct notify *w);
 
 #endif

@@ -8,33 +8,34 @@
 #include "utils/config.h"
 
 /* Who uses the place. This decides how long a call waits for Redis. It makes no difference for a directory. */
-enum place_phase {
-    PLACE_TOOL,     /* A command such as restore: it waits for 10 s. */
-    PLACE_STARTING, /* A node that starts: it waits while Redis answers at all, and may exceed its memory limit. */
-    PLACE_RUNNING,  /* It waits without limit. */
-    PLACE_STOPPING, /* It does not wait. */
+enum store_backend_phase {
+    BACKEND_TOOL,     /* A command such as restore: it waits for 10 s. */
+    BACKEND_STARTING, /* A node that starts: it waits while Redis answers at all, and may exceed its memory limit. */
+    BACKEND_RUNNING,  /* It waits without limit. */
+    BACKEND_STOPPING, /* It does not wait. */
 };
 
-struct place {
+struct store_backend {
     struct files files;
-    struct redis_link link;       /* ctx NULL: the files are in a directory */
-    struct redis_witness witness; /* Its ctx is NULL if there is none. */
-    struct store_place store;     /* in these files */
-    char text[300];               /* for people */
-    enum place_phase phase;
+    struct redis_link link;         /* ctx NULL: the files are in a directory */
+    struct redis_witness witness;   /* Its ctx is NULL if there is none. */
+    struct store_location location; /* in these files */
+    char description[300];          /* for people */
+    enum store_backend_phase phase;
 };
 
-bool place_is_directory(const struct config *c);
+bool store_backend_is_directory(const struct config *c);
 /* Appends a line to error for a REDIS_URL that cannot be used. Touches nothing. */
-void place_check(const struct config *c, struct buf *error);
+void store_backend_check(const struct config *c, struct buf *error);
 /* token: randomness. What a server's settings do not promise goes into c->warnings. */
-enum store_status place_open(struct config *c, uint64_t token, enum place_phase phase, struct place *out,
-                             struct buf *error);
-/* While the store's threads run, only the change from PLACE_RUNNING to PLACE_STOPPING or PLACE_TOOL is allowed. */
-void place_set_phase(struct place *p, enum place_phase phase);
-/* For a place in Redis: see redis_files_current_call and redis_link_trouble. */
-uint64_t place_current_call(const struct place *p, unsigned lane);
-void place_trouble(struct place *p, unsigned lane, char *out, size_t size);
-void place_close(struct place *p);
+enum store_status store_backend_open(struct config *c, uint64_t token, enum store_backend_phase phase,
+                                     struct store_backend *out, struct buf *error);
+/* While the store's threads run, only the change from BACKEND_RUNNING to BACKEND_STOPPING or BACKEND_TOOL is allowed.
+ */
+void store_backend_set_phase(struct store_backend *p, enum store_backend_phase phase);
+/* For a place in Redis: see redis_files_current_call and redis_link_last_error. */
+uint64_t store_backend_current_call(const struct store_backend *p, unsigned lane);
+void store_backend_last_error(struct store_backend *p, unsigned lane, char *out, size_t size);
+void store_backend_close(struct store_backend *p);
 
 #endif

@@ -15,17 +15,17 @@
 #include <sys/socket.h>
 #include <time.h>
 
-enum { CONNECT_MS = 2000, ANSWER_MS = 5000, PAUSE_MS = 20, PAUSE_MS_MAX = 500, WORDS_MAX = 128 };
+enum { CONNECT_MS = 2000, REPLY_TIMEOUT_MS = 5000, PAUSE_MS = 20, PAUSE_MS_MAX = 500, ARGS_MAX = 128 };
 
 struct lane {
     redisContext *c;    /* NULL: not connected */
     struct tls *tls;    /* NULL: without */
-    redisReply *answer; /* what the last call was answered */
+    redisReply *reply;  /* what the last call was answered */
     struct buf lines;   /* of an array */
     uint64_t useful_ms; /* when this lane had its last useful answer, or its first trouble since */
     uint32_t pause_ms;
     char why[256];
-    char trouble[256]; /* A copy of `why` for other threads, under the mutex. Empty after a useful answer. */
+    char last_error[256]; /* A copy of `why` for other threads, under the mutex. Empty after a useful answer. */
 };
 
 struct redis_link_hiredis {
@@ -34,7 +34,7 @@ struct redis_link_hiredis {
     struct tls_context *tls; /* of rediss://; NULL: without, or `why` says what is wrong with its files */
     char why[256];
     struct lane lanes[REDIS_LANES];
-    _Atomic enum redis_patience patience;
+    _Atomic enum redis_retry_policy retry_policy;
     pthread_mutex_t mutex;
     bool wait_announced; /* A starting node has printed that it waits. */
 };
@@ -51,11 +51,11 @@ static struct timeval time_of(uint32_t ms)
     return (struct timeval){.tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000};
 }
 
-static void hang_up(struct lane *l)
+static void disconnect(struct lane *l)
 {
-    if (l->answer != NULL) {
-        freeReplyObject(l->answer);
-        l->answer = NULL;
+    if (l->reply != NULL) {
+        freeReplyObject(l->reply);
+        l->reply = NULL;
     }
     tls_free(l->tls);
     l->tls = NULL;
@@ -72,25 +72,25 @@ static void abort_connection(struct lane *l)
         struct linger none = {.l_onoff = 1, .l_linger = 0};
         setsockopt(l->c->fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
     }
-    hang_up(l);
+    disconnect(l);
 }
 
-static void publish_trouble(struct redis_link_hiredis *k, struct lane *l, const char *why)
+static void publish_error(struct redis_link_hiredis *k, struct lane *l, const char *why)
 {
     pthread_mutex_lock(&k->mutex);
-    size_t length = strnlen(why, sizeof l->trouble - 1);
-    memcpy(l->trouble, why, length);
-    l->trouble[length] = '\0';
+    size_t length = strnlen(why, sizeof l->last_error - 1);
+    memcpy(l->last_error, why, length);
+    l->last_error[length] = '\0';
     pthread_mutex_unlock(&k->mutex);
 }
 
 /* NULL: the lane says why. */
-static redisReply *ask(struct lane *l, int n, const char **words, const size_t *lens)
+static redisReply *send_command(struct lane *l, int n, const char **args, const size_t *lens)
 {
     if (l->tls != NULL) {
-        return redis_tls_ask(l->c, l->tls, n, words, lens, l->why, sizeof l->why);
+        return redis_tls_command(l->c, l->tls, n, args, lens, l->why, sizeof l->why);
     }
-    redisReply *r = redisCommandArgv(l->c, n, words, lens);
+    redisReply *r = redisCommandArgv(l->c, n, args, lens);
     if (r == NULL) {
         snprintf(l->why, sizeof l->why, "%.250s",
                  l->c->err == REDIS_ERR_IO && errno == EAGAIN ? "no answer within 5 s" : l->c->errstr);
@@ -99,9 +99,9 @@ static redisReply *ask(struct lane *l, int n, const char **words, const size_t *
 }
 
 /* One step of the greeting. False: the server said no, or nothing. */
-static bool greet(struct lane *l, int n, const char **words)
+static bool send_setup_command(struct lane *l, int n, const char **args)
 {
-    redisReply *r = ask(l, n, words, NULL);
+    redisReply *r = send_command(l, n, args, NULL);
     bool ok = r != NULL && r->type != REDIS_REPLY_ERROR;
     if (r != NULL && !ok) {
         snprintf(l->why, sizeof l->why, "%.250s", r->str);
@@ -126,7 +126,7 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
                  l->c != NULL ? l->c->errstr : "no memory"); /* whoever tells it names the host */
         return false;
     }
-    redisSetTimeout(l->c, time_of(ANSWER_MS));
+    redisSetTimeout(l->c, time_of(REPLY_TIMEOUT_MS));
     if (u->port != 0) {
         redisEnableKeepAlive(l->c);
     }
@@ -137,9 +137,10 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
     snprintf(database, sizeof database, "%u", u->database);
     const char *with_user[] = {"AUTH", u->user, u->password}, *without[] = {"AUTH", u->password},
                *pick[] = {"SELECT", database}, *name[] = {"CLIENT", "SETNAME", k->name};
-    bool ok = u->password[0] == '\0' || (u->user[0] != '\0' ? greet(l, 3, with_user) : greet(l, 2, without));
-    ok = ok && (u->database == 0 || greet(l, 2, pick));
-    return ok && (greet(l, 3, name) ||
+    bool ok = u->password[0] == '\0' ||
+              (u->user[0] != '\0' ? send_setup_command(l, 3, with_user) : send_setup_command(l, 2, without));
+    ok = ok && (u->database == 0 || send_setup_command(l, 2, pick));
+    return ok && (send_setup_command(l, 3, name) ||
                   (l->c->err == 0 && (l->tls == NULL || tls_state(l->tls) == TLS_OPEN))); /* nobody needs the name */
 }
 
@@ -151,69 +152,70 @@ static void put_line(struct buf *out, const redisReply *r)
     buf_put_u8(out, '\n');
 }
 
-static void read_answer(struct lane *l, struct redis_answer *out)
+static void convert_reply(struct lane *l, struct redis_reply *out)
 {
-    const redisReply *r = l->answer;
-    *out = (struct redis_answer){.kind = REDIS_NONE};
+    const redisReply *r = l->reply;
+    *out = (struct redis_reply){.kind = REDIS_NONE};
     if (r->type == REDIS_REPLY_INTEGER) {
-        *out = (struct redis_answer){.kind = REDIS_NUMBER, .number = r->integer};
+        *out = (struct redis_reply){.kind = REDIS_NUMBER, .number = r->integer};
     } else if (r->type == REDIS_REPLY_ARRAY) {
         buf_clear(&l->lines);
         for (size_t i = 0; i < r->elements; i++) {
             put_line(&l->lines, r->element[i]);
         }
         l->lines.len -= l->lines.len > 0;
-        *out = (struct redis_answer){.kind = REDIS_TEXT, .text = buf_slice(&l->lines)};
+        *out = (struct redis_reply){.kind = REDIS_TEXT, .text = buf_slice(&l->lines)};
     } else if (r->type != REDIS_REPLY_NIL) {
-        *out = (struct redis_answer){.kind = r->type == REDIS_REPLY_ERROR ? REDIS_ERROR : REDIS_TEXT,
-                                     .text = slice_of(r->str, r->len)};
+        *out = (struct redis_reply){.kind = r->type == REDIS_REPLY_ERROR ? REDIS_ERROR : REDIS_TEXT,
+                                    .text = slice_of(r->str, r->len)};
     }
 }
 
-static bool call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_answer *out)
+static bool call(void *ctx, unsigned lane, const slice_t *args, size_t n, struct redis_reply *out)
 {
     struct redis_link_hiredis *k = ctx;
     struct lane *l = &k->lanes[lane];
-    const char *argv[WORDS_MAX];
-    size_t lens[WORDS_MAX];
-    syn_assert(n <= WORDS_MAX);
+    const char *argv[ARGS_MAX];
+    size_t lens[ARGS_MAX];
+    syn_assert(n <= ARGS_MAX);
     for (size_t i = 0; i < n; i++) {
-        argv[i] = words[i].len > 0 ? (const char *)words[i].ptr : "";
-        lens[i] = words[i].len;
+        argv[i] = args[i].len > 0 ? (const char *)args[i].ptr : "";
+        lens[i] = args[i].len;
     }
-    if (l->answer != NULL) {
-        freeReplyObject(l->answer);
-        l->answer = NULL;
+    if (l->reply != NULL) {
+        freeReplyObject(l->reply);
+        l->reply = NULL;
     }
-    l->answer = l->c != NULL || connect_lane(k, l) ? ask(l, (int)n, argv, lens) : NULL;
-    if (l->answer == NULL) {
+    l->reply = l->c != NULL || connect_lane(k, l) ? send_command(l, (int)n, argv, lens) : NULL;
+    if (l->reply == NULL) {
         abort_connection(l);
         return false;
     }
-    read_answer(l, out);
+    convert_reply(l, out);
     if (out->kind == REDIS_ERROR) {
-        snprintf(l->why, sizeof l->why, "%.250s", l->answer->str);
+        snprintf(l->why, sizeof l->why, "%.250s", l->reply->str);
     } else if (l->useful_ms != 0) {
         l->useful_ms = 0;
         l->pause_ms = PAUSE_MS;
-        publish_trouble(k, l, "");
+        publish_error(k, l, "");
     }
     return true;
 }
 
-static bool may_try_again(struct redis_link_hiredis *k, struct lane *l, bool answered)
+static bool may_try_again(struct redis_link_hiredis *k, struct lane *l, bool replied)
 {
-    enum redis_patience patience = atomic_load(&k->patience);
+    enum redis_retry_policy patience = atomic_load(&k->retry_policy);
     uint64_t now = now_ms();
     l->useful_ms = l->useful_ms == 0 ? now : l->useful_ms;
-    if (patience == PATIENCE_WHILE_ANSWERING && answered) {
+    if (patience == REDIS_RETRY_WHILE_RESPONSIVE && replied) {
         l->useful_ms = now;
         if (!k->wait_announced) {
             k->wait_announced = true;
             fprintf(stderr, "synaxis: waiting for Redis: %s\n", l->why);
         }
     }
-    return patience == PATIENCE_UNLIMITED || (patience != PATIENCE_NONE && now - l->useful_ms < REDIS_PATIENCE_MS);
+    return patience == REDIS_RETRY_FOREVER ||
+           (patience != REDIS_RETRY_NEVER && now - l->useful_ms < REDIS_RETRY_LIMIT_MS);
 }
 
 /* A connection to a server that is starting or no longer the master is of no use either. */
@@ -221,13 +223,13 @@ static bool again(void *ctx, unsigned lane)
 {
     struct redis_link_hiredis *k = ctx;
     struct lane *l = &k->lanes[lane];
-    bool answered = l->answer != NULL;
-    hang_up(l);
+    bool replied = l->reply != NULL;
+    disconnect(l);
     if (k->url.tls && k->tls == NULL) {
         return false; /* time changes nothing about it */
     }
-    publish_trouble(k, l, l->why);
-    if (!may_try_again(k, l, answered)) {
+    publish_error(k, l, l->why);
+    if (!may_try_again(k, l, replied)) {
         return false;
     }
     struct timespec pause = {.tv_sec = 0, .tv_nsec = (long)l->pause_ms * 1000000};
@@ -257,19 +259,19 @@ void redis_link_open(const struct redis_url *url, const char *node_name, struct 
     for (unsigned i = 0; i < REDIS_LANES; i++) {
         k->lanes[i].pause_ms = PAUSE_MS;
     }
-    *out = (struct redis_link){.ctx = k, .call = call, .again = again, .why = why};
+    *out = (struct redis_link){.ctx = k, .call = call, .retry = again, .why = why};
 }
 
-void redis_link_set_patience(struct redis_link *l, enum redis_patience patience)
+void redis_link_set_retry_policy(struct redis_link *l, enum redis_retry_policy patience)
 {
-    atomic_store(&((struct redis_link_hiredis *)l->ctx)->patience, patience);
+    atomic_store(&((struct redis_link_hiredis *)l->ctx)->retry_policy, patience);
 }
 
-void redis_link_trouble(struct redis_link *l, unsigned lane, char *out, size_t size)
+void redis_link_last_error(struct redis_link *l, unsigned lane, char *out, size_t size)
 {
     struct redis_link_hiredis *k = l->ctx;
     pthread_mutex_lock(&k->mutex);
-    snprintf(out, size, "%s", k->lanes[lane].trouble[0] != '\0' ? k->lanes[lane].trouble : "no answer yet");
+    snprintf(out, size, "%s", k->lanes[lane].last_error[0] != '\0' ? k->lanes[lane].last_error : "no answer yet");
     pthread_mutex_unlock(&k->mutex);
 }
 
@@ -277,7 +279,7 @@ void redis_link_close(struct redis_link *l)
 {
     struct redis_link_hiredis *k = l->ctx;
     for (unsigned i = 0; i < REDIS_LANES; i++) {
-        hang_up(&k->lanes[i]);
+        disconnect(&k->lanes[i]);
         buf_fini(&k->lanes[i].lines);
     }
     tls_context_release(k->tls);

@@ -7,22 +7,22 @@
 #include "storage/redis/link.h"
 
 /* How long a server may be away, in milliseconds, before a call with limited patience gives up. */
-enum { REDIS_PATIENCE_MS = 10000 };
+enum { REDIS_RETRY_LIMIT_MS = 10000 };
 
 /* When a call that gets no useful answer gives up. */
-enum redis_patience {
-    PATIENCE_LIMITED,         /* After REDIS_PATIENCE_MS. This is the default. */
-    PATIENCE_WHILE_ANSWERING, /* The time limit does not run while the server answers with temporary errors. */
-    PATIENCE_UNLIMITED,
-    PATIENCE_NONE, /* After the attempt in progress. */
+enum redis_retry_policy {
+    REDIS_RETRY_LIMITED,          /* After REDIS_RETRY_LIMIT_MS. This is the default. */
+    REDIS_RETRY_WHILE_RESPONSIVE, /* The time limit does not run while the server answers with temporary errors. */
+    REDIS_RETRY_FOREVER,
+    REDIS_RETRY_NEVER, /* After the attempt in progress. */
 };
 
 /* url is copied. node_name: what the server's CLIENT LIST shows. Connects to nothing yet. */
 void redis_link_open(const struct redis_url *url, const char *node_name, struct redis_link *out);
 void redis_link_close(struct redis_link *l);
 /* Any thread may call this. It also applies to calls in progress. */
-void redis_link_set_patience(struct redis_link *l, enum redis_patience patience);
+void redis_link_set_retry_policy(struct redis_link *l, enum redis_retry_policy patience);
 /* Writes why the lane's last attempt failed, or that it has no answer yet. Any thread may call this. */
-void redis_link_trouble(struct redis_link *l, unsigned lane, char *out, size_t size);
+void redis_link_last_error(struct redis_link *l, unsigned lane, char *out, size_t size);
 
 #endif

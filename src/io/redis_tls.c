@@ -21,45 +21,45 @@ static bool send_all(int fd, struct buf *out)
     return true;
 }
 
-static const char *trouble(void)
+static const char *socket_error(void)
 {
     return errno == EAGAIN ? "no answer in time" : strerror(errno);
 }
 
 /* One read of the socket. False: why says what went wrong. */
-static bool hear(int fd, struct tls *t, struct buf *plain, struct buf *out, char *why, size_t why_size)
+static bool receive(int fd, struct tls *t, struct buf *plain, struct buf *out, char *why, size_t why_size)
 {
-    uint8_t sealed[RECV_BYTES];
-    ssize_t n = recv(fd, sealed, sizeof sealed, 0);
+    uint8_t ciphertext[RECV_BYTES];
+    ssize_t n = recv(fd, ciphertext, sizeof ciphertext, 0);
     if (n < 0 && errno == EINTR) {
         return true;
     }
-    const char *wrong = n == 0 ? "the server closed the connection" : n < 0 ? trouble() : NULL;
-    if (wrong == NULL) {
-        enum tls_state st = tls_take(t, slice_of(sealed, (size_t)n), plain, out);
+    const char *failure = n == 0 ? "the server closed the connection" : n < 0 ? socket_error() : NULL;
+    if (failure == NULL) {
+        enum tls_state st = tls_decrypt(t, slice_of(ciphertext, (size_t)n), plain, out);
         bool sent = send_all(fd, out);
-        wrong = st == TLS_FAILED                     ? tls_why(t)
-                : st == TLS_ENDED && plain->len == 0 ? "the server closed the connection"
-                : !sent                              ? trouble()
-                                                     : NULL;
+        failure = st == TLS_FAILED                           ? tls_why(t)
+                  : st == TLS_PEER_CLOSED && plain->len == 0 ? "the server closed the connection"
+                  : !sent                                    ? socket_error()
+                                                             : NULL;
     }
-    if (wrong != NULL) {
-        snprintf(why, why_size, "TLS: %s", wrong);
+    if (failure != NULL) {
+        snprintf(why, why_size, "TLS: %s", failure);
     }
-    return wrong == NULL;
+    return failure == NULL;
 }
 
 struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *host, char *why, size_t why_size)
 {
     struct buf plain = {0}, out = {0};
     struct tls *t = tls_dial(x, host);
-    enum tls_state st = tls_take(t, SLICE_NONE, &plain, &out);
+    enum tls_state st = tls_decrypt(t, SLICE_NONE, &plain, &out);
     bool ok = send_all(c->fd, &out);
     if (!ok) {
-        snprintf(why, why_size, "TLS: %s", trouble());
+        snprintf(why, why_size, "TLS: %s", socket_error());
     }
-    while (ok && st == TLS_SHAKING) {
-        ok = hear(c->fd, t, &plain, &out, why, why_size);
+    while (ok && st == TLS_HANDSHAKING) {
+        ok = receive(c->fd, t, &plain, &out, why, why_size);
         st = tls_state(t);
     }
     buf_fini(&plain); /* a server says nothing before it was asked */
@@ -71,23 +71,23 @@ struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *h
     return t;
 }
 
-redisReply *redis_tls_ask(redisContext *c, struct tls *t, int n, const char **words, const size_t *lens, char *why,
-                          size_t why_size)
+redisReply *redis_tls_command(redisContext *c, struct tls *t, int n, const char **argv, const size_t *lens, char *why,
+                              size_t why_size)
 {
     char *command = NULL;
     struct buf plain = {0}, out = {0};
     void *reply = NULL;
-    int len = redisFormatCommandArgv(&command, n, words, (size_t *)lens);
+    int len = redisFormatCommandArgv(&command, n, argv, (size_t *)lens);
     bool ok = len > 0;
     if (ok) {
-        tls_seal(t, slice_of(command, (size_t)len), &out);
+        tls_encrypt(t, slice_of(command, (size_t)len), &out);
         ok = send_all(c->fd, &out);
     }
     if (!ok) {
-        snprintf(why, why_size, "TLS: %s", trouble());
+        snprintf(why, why_size, "TLS: %s", socket_error());
     }
     while (ok && reply == NULL) {
-        ok = hear(c->fd, t, &plain, &out, why, why_size);
+        ok = receive(c->fd, t, &plain, &out, why, why_size);
         if (ok && (redisReaderFeed(c->reader, (const char *)plain.ptr, plain.len) != REDIS_OK ||
                    redisReaderGetReply(c->reader, &reply) != REDIS_OK)) {
             snprintf(why, why_size, "%s", c->reader->errstr);

@@ -10,7 +10,7 @@
 /* The handshake over c's socket, which blocks and has its time-outs set. NULL: why says what went wrong. */
 struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *host, char *why, size_t why_size);
 /* As redisCommandArgv. NULL: why says what went wrong, and the connection is of no use. */
-redisReply *redis_tls_ask(redisContext *c, struct tls *t, int n, const char **words, const size_t *lens, char *why,
-                          size_t why_size);
+redisReply *redis_tls_command(redisContext *c, struct tls *t, int n, const char **words, const size_t *lens, char *why,
+                              size_t why_size);
 
 #endif

@@ -14,7 +14,7 @@ static int hex(uint8_t c)
 }
 
 /* False: too long, or a % that means nothing. */
-static bool take(slice_t s, char *out, size_t cap)
+static bool percent_decode(slice_t s, char *out, size_t cap)
 {
     size_t n = 0;
     for (size_t i = 0; i < s.len; i++, n++) {
@@ -30,7 +30,7 @@ static bool take(slice_t s, char *out, size_t cap)
 }
 
 /* Cuts s at the first (or last) `at`; what was before it, or all of s when there is none and `whole` says so. */
-static slice_t before(slice_t *s, char at, bool last, bool whole)
+static slice_t split_at(slice_t *s, char at, bool last, bool whole)
 {
     size_t i = s->len;
     for (size_t k = 0; k < s->len && (last || i == s->len); k++) {
@@ -58,18 +58,18 @@ static char *file_of(struct redis_url *u, slice_t name)
     return slice_ieq(name, "ca") ? u->ca : slice_ieq(name, "cert") ? u->cert : slice_ieq(name, "key") ? u->key : NULL;
 }
 
-static const char *take_query(slice_t query, struct redis_url *out)
+static const char *parse_query(slice_t query, struct redis_url *out)
 {
     while (query.len > 0) {
-        slice_t value = before(&query, '&', false, true), name = before(&value, '=', false, true);
+        slice_t value = split_at(&query, '&', false, true), name = split_at(&value, '=', false, true);
         uint64_t n = 0;
         char *file = file_of(out, name);
         if (file != NULL) {
-            if (!out->tls || value.len == 0 || !take(value, file, sizeof out->ca)) {
+            if (!out->tls || value.len == 0 || !percent_decode(value, file, sizeof out->ca)) {
                 return "ca, cert and key are files for rediss://, of at most 255 bytes";
             }
         } else if (slice_ieq(name, "prefix")) {
-            if (value.len == 0 || !take(value, out->prefix, sizeof out->prefix) ||
+            if (value.len == 0 || !percent_decode(value, out->prefix, sizeof out->prefix) ||
                 strpbrk(out->prefix, "{}*?[]\\ ") != NULL) {
                 return "prefix takes 1 to 63 characters without spaces, brackets and wildcards";
             }
@@ -84,7 +84,7 @@ static const char *take_query(slice_t query, struct redis_url *out)
 
 static const char *parse(slice_t s, struct redis_url *out)
 {
-    slice_t scheme = s.len > 6 && memcmp(s.ptr, "unix:", 5) == 0 ? SLICE_LIT("unix") : before(&s, ':', false, false);
+    slice_t scheme = s.len > 6 && memcmp(s.ptr, "unix:", 5) == 0 ? SLICE_LIT("unix") : split_at(&s, ':', false, false);
     bool is_path = slice_ieq(scheme, "unix");
     s = is_path ? slice_of(s.ptr + 5, s.len - 5) : s;
     out->tls = slice_ieq(scheme, "rediss");
@@ -92,27 +92,28 @@ static const char *parse(slice_t s, struct redis_url *out)
         return "it begins with redis://, rediss:// or unix://";
     }
     s = slice_of(s.ptr + 2, s.len - 2);
-    slice_t place = before(&s, '?', false, true);
-    const char *why = take_query(s, out);
-    slice_t secret = before(&place, '@', true, false), user = before(&secret, ':', false, true);
+    slice_t authority = split_at(&s, '?', false, true);
+    const char *why = parse_query(s, out);
+    slice_t secret = split_at(&authority, '@', true, false), user = split_at(&secret, ':', false, true);
     uint64_t port = 6379, database = out->database;
-    if (!take(user, out->user, sizeof out->user) || !take(secret, out->password, sizeof out->password)) {
+    if (!percent_decode(user, out->user, sizeof out->user) ||
+        !percent_decode(secret, out->password, sizeof out->password)) {
         return "user or password is too long, or has a % that is not written as %25";
     }
-    slice_t host = is_path ? place : before(&place, '/', false, true);
-    if (!is_path && place.len > 0 && !number(place, 1000000, &database)) {
+    slice_t host = is_path ? authority : split_at(&authority, '/', false, true);
+    if (!is_path && authority.len > 0 && !number(authority, 1000000, &database)) {
         return "the database behind the address is a number";
     }
     if (!is_path && host.len > 0 && host.ptr[0] == '[') { /* an IPv6 address */
         slice_t inner = slice_of(host.ptr + 1, host.len - 1);
-        host = before(&inner, ']', false, true);
-        place = inner.len > 0 ? slice_of(inner.ptr + 1, inner.len - 1) : SLICE_NONE;
+        host = split_at(&inner, ']', false, true);
+        authority = inner.len > 0 ? slice_of(inner.ptr + 1, inner.len - 1) : SLICE_NONE;
     } else if (!is_path) {
-        place = host;
-        host = before(&place, ':', true, true);
+        authority = host;
+        host = split_at(&authority, ':', true, true);
     }
-    if (host.len == 0 || !take(host, out->host, sizeof out->host) ||
-        (!is_path && place.len > 0 && (!number(place, 65535, &port) || port == 0))) {
+    if (host.len == 0 || !percent_decode(host, out->host, sizeof out->host) ||
+        (!is_path && authority.len > 0 && (!number(authority, 65535, &port) || port == 0))) {
         return "it needs a host name or address, and a port from 1 to 65535 when one is given";
     }
     out->port = is_path ? 0 : (uint16_t)port;

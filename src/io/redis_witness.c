@@ -25,7 +25,7 @@ struct witness_file {
 
 static void witness_format(const struct redis_position *p, char line[WITNESS_LINE_BYTES])
 {
-    int n = snprintf(line, WITNESS_LINE_BYTES, "%s %s %s %" PRIu64, p->place_id, p->run_id, p->owner, p->writes);
+    int n = snprintf(line, WITNESS_LINE_BYTES, "%s %s %s %" PRIu64, p->namespace_id, p->run_id, p->owner, p->writes);
     n += snprintf(line + n, (size_t)(WITNESS_LINE_BYTES - n), " %08" PRIx32, crc32c(0, line, (size_t)n));
     memset(line + n, ' ', (size_t)(WITNESS_LINE_BYTES - n));
     line[WITNESS_LINE_BYTES - 1] = '\n';
@@ -38,7 +38,7 @@ static void witness_read(int fd, unsigned lane, struct redis_position *out)
     struct redis_position p = {0};
     slice_t rest;
     if (pread(fd, line, WITNESS_LINE_BYTES, (off_t)lane * WITNESS_LINE_BYTES) != WITNESS_LINE_BYTES ||
-        sscanf(line, "%47s %47s %47s %23s", p.place_id, p.run_id, p.owner, writes) != 4 ||
+        sscanf(line, "%47s %47s %47s %23s", p.namespace_id, p.run_id, p.owner, writes) != 4 ||
         !units_digits(slice_str(writes), &p.writes, &rest)) {
         return;
     }

@@ -21,11 +21,11 @@ enum { EXIT_USAGE = 2 };
 
 static int choose_index(uint64_t highest, uint64_t *index, struct buf *error)
 {
-    return anew_index(0, highest, index, error);
+    return reseed_first_index(0, highest, index, error);
 }
 
 /* What the survivor had, and what it cannot have. */
-static void tell_what_is_there(const struct offline *o, struct buf *out)
+static void describe_survivor(const struct offline_node *o, struct buf *out)
 {
     uint32_t missing = 0;
     buf_printf(out, "%.*s was a node of a cluster with %u groups. Of each it has entries up to\n",
@@ -35,13 +35,13 @@ static void tell_what_is_there(const struct offline *o, struct buf *out)
         uint64_t last = sg->n_entries > 0     ? sg->first_index + sg->n_entries - 1
                         : sg->first_index > 0 ? sg->first_index - 1
                                               : sg->snapshot_index;
-        uint64_t known = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
+        uint64_t committed = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
         if (!sg->exists) {
             missing++;
             continue;
         }
         buf_printf(out, "  group %u: %llu, of which it knew %llu to be committed\n", g, (unsigned long long)last,
-                   (unsigned long long)(known < last ? known : last));
+                   (unsigned long long)(committed < last ? committed : last));
     }
     buf_append_str(out, "What may be missing:\n  - whatever the other nodes acknowledged behind these entries\n");
     for (uint32_t g = 0; missing > 0 && g < o->recovered.n_groups; g++) {
@@ -54,17 +54,17 @@ static void tell_what_is_there(const struct offline *o, struct buf *out)
     }
 }
 
-static int write_place(struct offline *o, const struct offline_as *as, struct fresh_place *place, struct buf *told,
-                       struct buf *error)
+static int write_new_store(struct offline_node *o, const struct offline_reseed *reseed, struct staged_store *place,
+                           struct buf *report, struct buf *error)
 {
-    enum store_status st = fresh_place_open(place, as->config, &o->options, error);
-    struct renewal renewal = {
-        .index = as->index, .disk = place->recovered.node_uuid, .from = o->store, .salvage = true};
-    st = st == STORE_OK ? node_renew(o->node, &renewal, place->store, error) : st;
-    if (st == STORE_OK && renewal.lost > 0) {
-        buf_printf(told, "%llu messages could not be read and are lost\n", (unsigned long long)renewal.lost);
+    enum store_status st = staged_store_open(place, reseed->config, &o->options, error);
+    struct reseed renewal = {
+        .index = reseed->index, .disk = place->recovered.node_uuid, .from = o->store, .salvage = true};
+    st = st == STORE_OK ? node_reseed(o->node, &renewal, place->store, error) : st;
+    if (st == STORE_OK && renewal.lost_messages > 0) {
+        buf_printf(report, "%llu messages could not be read and are lost\n", (unsigned long long)renewal.lost_messages);
     }
-    return anew_exit(st);
+    return reseed_exit_code(st);
 }
 
 static bool is_same(const char *a, const char *b)
@@ -74,34 +74,34 @@ static bool is_same(const char *a, const char *b)
 }
 
 /* What has to be written while the old directory is read goes where the new one will be: there is room. */
-static int rescue(const char *old, struct config *c, bool go, struct buf *told, struct buf *error)
+static int rescue(const char *old, struct config *c, bool execute, struct buf *report, struct buf *error)
 {
-    struct offline_as as = {.config = c, .cluster_id = anew_cluster_id(), .choose_index = choose_index};
-    struct fresh_place place = {0};
-    struct offline o = {0};
-    enum store_status st = go ? fresh_place_make(&place, c, error) : STORE_OK;
+    struct offline_reseed reseed = {.config = c, .cluster_id = reseed_new_cluster_id(), .choose_index = choose_index};
+    struct staged_store place = {0};
+    struct offline_node o = {0};
+    enum store_status st = execute ? staged_store_create(&place, c, error) : STORE_OK;
     int scratch =
-        go && st == STORE_OK ? open(config_text(c, SETTING_DATA_DIR), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+        execute && st == STORE_OK ? open(config_text(c, SETTING_DATA_DIR), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     if (st == STORE_OK) {
-        st = offline_open(&o, old, scratch, &as, error);
+        st = offline_node_open(&o, old, scratch, &reseed, error);
     }
-    int code = anew_exit(st);
-    if (code == 0 && !go) {
-        tell_what_is_there(&o, told);
+    int code = reseed_exit_code(st);
+    if (code == 0 && !execute) {
+        describe_survivor(&o, report);
     } else if (code == 0) {
-        code = write_place(&o, &as, &place, told, error);
+        code = write_new_store(&o, &reseed, &place, report, error);
     }
     if (o.files.ctx != NULL) {
-        offline_close(&o);
+        offline_node_close(&o);
     }
     if (scratch >= 0) {
         close(scratch);
     }
-    st = fresh_place_end(&place, code == 0, error);
-    return code != 0 ? code : anew_exit(st);
+    st = staged_store_finish(&place, code == 0, error);
+    return code != 0 ? code : reseed_exit_code(st);
 }
 
-int rescue_directory(const char *old, int n, char *const *settings, bool go, struct buf *told, struct buf *error)
+int rescue_directory(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error)
 {
     struct config c;
     umask(077);
@@ -116,9 +116,9 @@ int rescue_directory(const char *old, int n, char *const *settings, bool go, str
                               "directories (docs/operating.md, \"Backing up\")");
         code = EXIT_USAGE;
     }
-    code = code == 0 ? rescue(old, &c, go, told, error) : code;
-    if (code == 0 && go) {
-        anew_tell(&c, told);
+    code = code == 0 ? rescue(old, &c, execute, report, error) : code;
+    if (code == 0 && execute) {
+        reseed_print_next_steps(&c, report);
     }
     config_fini(&c);
     return code;

@@ -32,15 +32,15 @@ enum {
 struct restoring {
     FILE *in;
     const char *name;
-    struct buf *told, *error;
+    struct buf *report, *error;
     struct config config;
     struct node_options options;
-    struct fresh_place place;
+    struct staged_store staged;
     struct backup_digest digest;
     struct buf record;
     struct backup_record r; /* the one that was read last */
     uint64_t at;            /* of the next one in the file */
-    uint32_t groups, rules;
+    uint32_t groups, cluster_version;
     uint64_t wall_ms, highest;
     uint64_t *newest;            /* owned; by group: where in the file its data begin that count; 0: there are none */
     struct buf created, members; /* of the cluster */
@@ -99,9 +99,9 @@ static int check_file(struct restoring *s)
         return damaged(s, "it has an impossible number of groups");
     }
     s->newest = xcalloc(s->groups, sizeof *s->newest);
-    buf_append_slice(&s->created, s->r.created);
+    buf_append_slice(&s->created, s->r.fixed_settings);
     buf_append_slice(&s->members, s->r.cluster);
-    s->rules = s->r.rules;
+    s->cluster_version = s->r.cluster_version;
     uint64_t at = s->at;
     while ((code = next_record(s)) == 0 && s->r.type != BACKUP_END) {
         if (s->r.type == BACKUP_HEAD || (s->r.type == BACKUP_GROUP && s->r.group >= s->groups)) {
@@ -132,10 +132,10 @@ static enum store_status write_piece(struct restoring *s, struct piece *p, bool 
         p->term = le64_get(p->data.ptr + SNAPSHOT_TERM_AT);
     }
     enum store_status st =
-        store_snapshot_write_raw(s->place.store, p->group, p->index, p->term, p->offset, buf_slice(&p->data), last);
+        store_snapshot_write_raw(s->staged.store, p->group, p->index, p->term, p->offset, buf_slice(&p->data), last);
     if (st != STORE_OK) {
         buf_printf(s->error, "%s: group %u cannot be written: %s", s->name, p->group,
-                   store_error(s->place.store, STORE_UPKEEP));
+                   store_error(s->staged.store, STORE_UPKEEP));
     }
     p->offset += p->data.len;
     buf_clear(&p->data);
@@ -164,41 +164,41 @@ static int import(struct restoring *s)
         }
     }
     buf_fini(&p.data);
-    return code != 0 ? code : st != STORE_OK ? anew_exit(st) : 0;
+    return code != 0 ? code : st != STORE_OK ? reseed_exit_code(st) : 0;
 }
 
 static int begin_cluster(struct restoring *s)
 {
     uint64_t index;
-    int code = anew_index(s->wall_ms, s->highest, &index, s->error);
+    int code = reseed_first_index(s->wall_ms, s->highest, &index, s->error);
     if (code != 0) {
         return code;
     }
-    s->options.node_uuid = s->place.recovered.node_uuid;
-    s->options.incarnation = s->place.recovered.incarnation;
-    s->options.log_blocks = s->place.recovered.blocks;
-    struct node *n = node_new(&s->options, &s->place.recovered, 1, anew_wall_ms());
-    node_renew_begin(n, anew_cluster_id(), index);
-    enum store_status st = node_restore(n, s->place.store, &s->place.recovered, s->error);
-    struct renewal renewal = {
-        .index = index, .made_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->place.store};
-    st = st == STORE_OK ? node_renew(n, &renewal, s->place.store, s->error) : st;
+    s->options.node_uuid = s->staged.recovered.node_uuid;
+    s->options.incarnation = s->staged.recovered.incarnation;
+    s->options.log_blocks = s->staged.recovered.blocks;
+    struct node *n = node_new(&s->options, &s->staged.recovered, 1, reseed_wall_ms());
+    node_reseed_begin(n, reseed_new_cluster_id(), index);
+    enum store_status st = node_restore(n, s->staged.store, &s->staged.recovered, s->error);
+    struct reseed renewal = {
+        .index = index, .backup_time_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->staged.store};
+    st = st == STORE_OK ? node_reseed(n, &renewal, s->staged.store, s->error) : st;
     node_free(n);
-    return st == STORE_OK ? 0 : anew_exit(st);
+    return st == STORE_OK ? 0 : reseed_exit_code(st);
 }
 
-static int make_place(struct restoring *s)
+static int build_store(struct restoring *s)
 {
-    enum store_status st = fresh_place_make(&s->place, &s->config, s->error);
-    st = st == STORE_OK ? fresh_place_open(&s->place, &s->config, &s->options, s->error) : st;
-    int code = st == STORE_OK ? import(s) : anew_exit(st);
+    enum store_status st = staged_store_create(&s->staged, &s->config, s->error);
+    st = st == STORE_OK ? staged_store_open(&s->staged, &s->config, &s->options, s->error) : st;
+    int code = st == STORE_OK ? import(s) : reseed_exit_code(st);
     if (code == 0) { /* once more: a start finds the snapshots */
-        fresh_place_shut(&s->place);
-        st = fresh_place_open(&s->place, &s->config, &s->options, s->error);
-        code = st == STORE_OK ? begin_cluster(s) : anew_exit(st);
+        staged_store_close(&s->staged);
+        st = staged_store_open(&s->staged, &s->config, &s->options, s->error);
+        code = st == STORE_OK ? begin_cluster(s) : reseed_exit_code(st);
     }
-    st = fresh_place_end(&s->place, code == 0, s->error);
-    return code == 0 ? anew_exit(st) : code;
+    st = staged_store_finish(&s->staged, code == 0, s->error);
+    return code == 0 ? reseed_exit_code(st) : code;
 }
 
 static void put_time(uint64_t wall_ms, char out[32])
@@ -231,7 +231,7 @@ int inspect_backup(const char *file, struct buf *reply, struct buf *error)
         resp_map(reply, 6);
         inspection_text(reply, "backup_of", buf_slice(&s.members));
         inspection_text(reply, "made", slice_str(made));
-        inspection_number(reply, "cluster_version", s.rules);
+        inspection_number(reply, "cluster_version", s.cluster_version);
         inspection_number(reply, "groups_of_cluster", s.groups);
         inspection_number(reply, "bytes", s.at);
         inspection_number(reply, "damaged", 0);
@@ -242,27 +242,27 @@ int inspect_backup(const char *file, struct buf *reply, struct buf *error)
 
 int restore_backup(const char *file, int n, char *const *settings, struct buf *told, struct buf *error)
 {
-    struct restoring s = {.in = fopen(file, "rbe"), .name = file, .told = told, .error = error};
+    struct restoring s = {.in = fopen(file, "rbe"), .name = file, .report = told, .error = error};
     if (s.in == NULL) {
         buf_printf(error, "cannot read %s: %s", file, strerror(errno));
         return EXIT_IO;
     }
     umask(077);
     int code = server_settings(n, settings, &s.config, error) ? check_file(&s) : EXIT_USAGE;
-    if (code == 0 && !config_take_fixed(&s.config, buf_slice(&s.created), error)) {
+    if (code == 0 && !config_adopt_fixed(&s.config, buf_slice(&s.created), error)) {
         code = EXIT_USAGE;
     }
     if (code == 0) {
         server_node_options(&s.config, &s.options);
-        node_renew_options(&s.options, buf_slice(&s.created));
-        code = make_place(&s);
+        node_reseed_options(&s.options, buf_slice(&s.created));
+        code = build_store(&s);
     }
     if (code == 0) {
         char made[32];
         put_time(s.wall_ms, made);
         buf_printf(told, "%s begins a cluster with what %.*s had at %s\n", config_self(&s.config)->name,
                    (int)s.members.len, (const char *)s.members.ptr, made);
-        anew_tell(&s.config, told);
+        reseed_print_next_steps(&s.config, told);
     }
     finish(&s);
     config_fini(&s.config);

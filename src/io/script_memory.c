@@ -9,7 +9,7 @@
 #include "utils/assert.h"
 
 enum {
-    ALIGNED_PLACES_TRIED = 1024,
+    ALIGNED_ADDRESSES_TRIED = 1024,
     SCRIPT_STACK_MIB = 4, /* for the deepest recursion that Lua, cjson and the pattern matcher allow */
     /* For the buffers of a script, and for the stacks and heaps of the threads that the node starts afterwards. */
     SPARE_ADDRESS_SPACE_MIB = 768,
@@ -27,7 +27,7 @@ static void *map_aligned(size_t bytes)
 {
     const uintptr_t multiple = (uintptr_t)1 << 32;
     uintptr_t wanted = 0;
-    for (int i = 0; i < ALIGNED_PLACES_TRIED; i++) {
+    for (int i = 0; i < ALIGNED_ADDRESSES_TRIED; i++) {
         void *piece = map_near(wanted, bytes, PROT_READ | PROT_WRITE);
         if (piece == NULL || (uintptr_t)piece % multiple == 0) {
             return piece;

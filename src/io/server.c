@@ -94,7 +94,7 @@ uint64_t server_random(void)
 static bool is_misplaced(const struct config *c, struct buf *error)
 {
     size_t before = error->len;
-    place_check(c, error);
+    store_backend_check(c, error);
     return error->len > before;
 }
 
@@ -108,8 +108,8 @@ struct server {
     struct certs certs;
     struct node_acl_file acl_file;
     struct logger logger;
-    struct place at;      /* where the node's state is */
-    struct store_watch store_watch;
+    struct store_backend at;      /* where the node's state is */
+    struct redis_stall_monitor store_watch;
     struct store *store;
     struct store_recovery recovered;
     struct node_options options;
@@ -131,7 +131,7 @@ static int store_exit(enum store_status st)
 static int server_open_files(struct server *sv)
 {
     struct buf error = {0};
-    enum store_status st = place_open(&sv->config, server_random(), PLACE_STARTING, &sv->at, &error);
+    enum store_status st = store_backend_open(&sv->config, server_random(), BACKEND_STARTING, &sv->at, &error);
     int code = st == STORE_OK ? 0 : say(&error, store_exit(st));
     buf_fini(&error);
     return code;
@@ -141,17 +141,17 @@ static int server_open_files(struct server *sv)
 static int take_created(struct server *sv)
 {
     struct buf known = {0}, lines = {0}, error = {0};
-    uint32_t groups = store_peek(&sv->at.store, &known);
-    slice_t created = node_known_created(buf_slice(&known));
+    uint32_t groups = store_peek(&sv->at.location, &known);
+    slice_t created = cluster_meta_creation_settings(buf_slice(&known));
     if (groups > 0 && created.len == 0) { /* a directory of 3d04532 */
         buf_printf(&lines, "GROUPS=%u\n", groups);
         config_typed_lines(&sv->config, &lines);
         created = buf_slice(&lines);
     }
     int code = 0;
-    bool typed = consensus_doubts(consensus_protocol(config_text(&sv->config, SETTING_CONSENSUS_TYPE))) && sv->config.values[SETTING_NODE_TYPE].source != FROM_DEFAULT;
-    if (created.len > 0 && (!config_take_fixed(&sv->config, created, &error) ||
-                            (typed && !types_fit(created, (uint32_t)config_number(&sv->config, SETTING_NODE_TYPE), &error)))) {
+    bool typed = consensus_is_bft(consensus_protocol(config_text(&sv->config, SETTING_CONSENSUS_TYPE))) && sv->config.values[SETTING_NODE_TYPE].source != FROM_DEFAULT;
+    if (created.len > 0 && (!config_adopt_fixed(&sv->config, created, &error) ||
+                            (typed && !node_types_compatible(created, (uint32_t)config_number(&sv->config, SETTING_NODE_TYPE), &error)))) {
         fputs("synaxis: this data directory cannot be used: ", stderr);
         fprintf(stderr, "%.*s\n", (int)error.len, (const char *)error.ptr);
         code = EXIT_DATA;
@@ -180,7 +180,7 @@ static int server_open_store(struct server *sv)
 {
     struct buf error = {0};
     struct store_options o = store_options_of(sv);
-    enum store_status st = store_open(&sv->at.store, &o, &sv->store, &sv->recovered, &error);
+    enum store_status st = store_open(&sv->at.location, &o, &sv->store, &sv->recovered, &error);
     int code = st == STORE_OK ? 0 : say(&error, store_exit(st));
     buf_fini(&error);
     return code;
@@ -263,7 +263,7 @@ static uint64_t raise_fd_limit(void)
     return left < LIMIT_CONNECTIONS ? left : LIMIT_CONNECTIONS;
 }
 
-/* What is odd about the settings but stops nothing. A node may start twice in one process (NODE_EXIT_LEARNED). */
+/* What is odd about the settings but stops nothing. A node may start twice in one process (NODE_EXIT_RESTART). */
 static void log_settings(const struct server *sv)
 {
     struct buf text = {0};
@@ -291,9 +291,9 @@ static void announce(struct server *sv)
     char text[512];
     snprintf(text, sizeof text, "synaxis %s: node %s of %u, %u groups; RESP %u, HTTP %u; data in %s%s", SYNAXIS_VERSION,
              config_self(&sv->config)->name, sv->options.n_members, sv->options.groups, sv->options.resp_port, sv->options.http_port,
-             sv->at.text, sv->recovered.fresh ? " (new)" : "");
+             sv->at.description, sv->recovered.fresh ? " (new)" : "");
     shell_log(sv->shell, LOG_INFO, ABOUT(START), text);
-    if (!place_is_directory(&sv->config) && sv->at.witness.ctx == NULL) {
+    if (!store_backend_is_directory(&sv->config) && sv->at.witness.ctx == NULL) {
         shell_log(sv->shell, LOG_INFO, ABOUT(START),
                   "DATA_DIR is not a writable directory, so this node keeps no witness file: if Redis loses writes "
                   "while the node is down, only the other nodes can notice");
@@ -316,7 +316,7 @@ static void give_up(struct server *sv)
     char said[256];
     if (!sv->confined && strcmp(config_text(&sv->config, SETTING_SECCOMP), "on") == 0) {
         sv->confined = true;
-        confine_calls(said, sizeof said);
+        sandbox_filter_syscalls(said, sizeof said);
         shell_log(sv->shell, LOG_INFO, ABOUT(START), said);
     }
 }
@@ -331,7 +331,7 @@ static int server_run(struct server *sv)
     sv->shell->notify = &sv->notify;
     sv->shell->keys = sv->options.keys != NULL ? &sv->keys : NULL;
     sv->shell->config = &sv->config;
-    if (certs_on(&sv->certs)) {
+    if (certs_enabled(&sv->certs)) {
         sv->shell->certs = &sv->certs;
         certs_watch(&sv->certs, sv->shell);
     }
@@ -341,7 +341,7 @@ static int server_run(struct server *sv)
     sv->options.incarnation = sv->recovered.incarnation;
     sv->options.log_blocks = sv->recovered.blocks;
     sv->options.fresh = sv->recovered.fresh;
-    sv->options.dice = randombytes_buf;
+    sv->options.entropy = randombytes_buf;
     sv->options.script_fingerprint = script_engine_fingerprint();
     sv->options.acl_file = config_text(&sv->config, SETTING_ACL_FILE)[0] != '\0' ? &sv->acl_file : NULL;
     sv->options.clients_max = sv->clients_max;
@@ -349,21 +349,21 @@ static int server_run(struct server *sv)
     int code = server_restore(sv);
     code = code ? code : server_open_users(sv);
     code = code ? code : server_listen(sv);
-    place_set_phase(&sv->at, code == 0 ? PLACE_RUNNING : PLACE_STOPPING);
+    store_backend_set_phase(&sv->at, code == 0 ? BACKEND_RUNNING : BACKEND_STOPPING);
     if (code == 0 && !disk_start(sv->shell, sv->store)) {
         fprintf(stderr, "synaxis: no threads for the log could be started\n");
         code = EXIT_UNAVAILABLE;
     }
-    notify_work_ends(&sv->notify);
+    notify_extend_timeout_stop(&sv->notify);
     if (code == 0) {
         announce(sv);
         give_up(sv);
         shell_notify_ready(sv->shell);
-        store_watch_start(&sv->store_watch, sv->shell, &sv->at);
+        redis_stall_monitor_start(&sv->store_watch, sv->shell, &sv->at);
         code = shell_run(sv->shell);
-        place_set_phase(&sv->at, code == NODE_EXIT_LEARNED ? PLACE_TOOL : PLACE_STOPPING);
+        store_backend_set_phase(&sv->at, code == NODE_EXIT_RESTART ? BACKEND_TOOL : BACKEND_STOPPING);
         log_thread_stop(sv->shell->log, NULL);
-        shell_log(sv->shell, LOG_INFO, ABOUT(STOP), code == NODE_EXIT_LEARNED ? "starting again" : "stopped");
+        shell_log(sv->shell, LOG_INFO, ABOUT(STOP), code == NODE_EXIT_RESTART ? "starting again" : "stopped");
     }
     buf_swap(&sv->learned, &sv->shell->learned);
     buf_fini(&sv->shell->learned);
@@ -380,7 +380,7 @@ static int server_once(struct server *sv)
         sv->options.keys = &sv->keys.peers;
         sv->options.crypto = &sv->keys.crypto;
     }
-    place_set_phase(&sv->at, PLACE_STARTING);
+    store_backend_set_phase(&sv->at, BACKEND_STARTING);
     int code = server_open_store(sv);
     if (code != 0) {
         return code;
@@ -401,12 +401,12 @@ static int take_learned(struct server *sv)
     if (sv->learned.len == 0) {
         return 0; /* the directory has it */
     }
-    if (!config_take_fixed(&sv->config, buf_slice(&sv->learned), &error)) {
+    if (!config_adopt_fixed(&sv->config, buf_slice(&sv->learned), &error)) {
         int code = say(&error, EXIT_USAGE);
         buf_fini(&error);
         return code;
     }
-    int err = store_remake(&sv->at.store, server_cluster_key(&sv->config), (uint32_t)config_number(&sv->config, SETTING_GROUPS));
+    int err = store_reinit(&sv->at.location, server_cluster_key(&sv->config), (uint32_t)config_number(&sv->config, SETTING_GROUPS));
     if (err != 0) {
         fprintf(stderr, "synaxis: cannot write IDENTITY: %s\n", strerror(-err));
         return EXIT_IO;
@@ -420,24 +420,24 @@ static int server_start(struct server *sv)
     umask(077);
     sv->clients_max = raise_fd_limit();
     if (strcmp(config_text(&sv->config, SETTING_CORE_DUMPS), "off") == 0) {
-        confine_cores();
+        sandbox_disable_core_dumps();
     }
     if (strcmp(config_text(&sv->config, SETTING_SECCOMP), "on") == 0) {
-        confine_privileges();
+        sandbox_no_new_privileges();
     }
     int code = server_open_files(sv);
     if (code != 0) {
         return code;
     }
     notify_open(&sv->notify);
-    notify_work_begins(&sv->notify, NOTIFY_WORK_MS);
+    notify_extend_timeout_start(&sv->notify, NOTIFY_WORK_MS);
     code = take_created(sv);
     do {
         code = code ? code : server_once(sv);
-    } while (code == NODE_EXIT_LEARNED && (code = take_learned(sv)) == 0);
-    notify_work_ends(&sv->notify);
+    } while (code == NODE_EXIT_RESTART && (code = take_learned(sv)) == 0);
+    notify_extend_timeout_stop(&sv->notify);
     notify_close(&sv->notify);
-    place_close(&sv->at);
+    store_backend_close(&sv->at);
     buf_fini(&sv->learned);
     return code;
 }
@@ -448,11 +448,11 @@ static int take_names(struct server *sv)
     struct buf first = {0}, error = {0};
     struct store_options o = store_options_of(sv);
     enum reading written = sv->config.reading;
-    enum store_status st = embedded_look(&sv->at.files, &o, &first), other = st;
+    enum store_status st = embedded_check_identity(&sv->at.files, &o, &first), other = st;
     while (other == STORE_MISMATCH && config_read_otherwise(&sv->config) && sv->config.reading != written) {
         buf_clear(&error);
         o = store_options_of(sv);
-        other = embedded_look(&sv->at.files, &o, &error);
+        other = embedded_check_identity(&sv->at.files, &o, &error);
     }
     if (st != STORE_OK && other == STORE_OK) {
         buf_printf(&sv->config.warnings, "this data directory is that of node %s: CLUSTER_NODES is read as %s@%s:%u, and so on\n", config_self(&sv->config)->name,
@@ -477,7 +477,7 @@ static int not_here(struct server *sv, const struct buf *why, int code)
 static int check_host(struct server *sv)
 {
     struct buf error = {0};
-    const char *host = config_text(&sv->config, SETTING_NODE_HOST), *why = address_to_listen(host, sv->listen_host);
+    const char *host = config_text(&sv->config, SETTING_NODE_HOST), *why = listen_address_resolve(host, sv->listen_host);
     buf_printf(&error, "cannot listen on %s (NODE_HOST): %s", host, why != NULL ? why : "");
     int code = why == NULL ? 0 : not_here(sv, &error, EXIT_UNAVAILABLE);
     buf_clear(&error);
@@ -516,10 +516,10 @@ static int check_directory(struct server *sv)
 {
     struct buf error = {0};
     const char *dir = config_text(&sv->config, SETTING_DATA_DIR);
-    enum store_status st = files_posix_look(dir, &sv->at.files, &error);
+    enum store_status st = files_posix_open_readonly(dir, &sv->at.files, &error);
     int code = st == STORE_OK ? 0 : access(dir, F_OK) == 0 ? say(&error, store_exit(st)) : not_here(sv, &error, store_exit(st));
     if (code == 0 && sv->at.files.ctx != NULL) {
-        sv->at.store = embedded_place(&sv->at.files);
+        sv->at.location = embedded_location(&sv->at.files);
         code = take_created(sv);
         code = code ? code : take_names(sv);
         files_posix_close(&sv->at.files);
@@ -545,8 +545,8 @@ static int server_check(struct server *sv, bool loaded, struct buf *faults)
     int code = check_host(sv);
     code = code ? code : check_default_user(sv);
     code = code ? code : check_script_memory(sv);
-    code = code || !place_is_directory(&sv->config) ? code : check_directory(sv);
-    return code == 0 && (!keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
+    code = code || !store_backend_is_directory(&sv->config) ? code : check_directory(sv);
+    return code == 0 && (!node_keys_load(&sv->config, &sv->keys, faults) || !certs_load(&sv->config, &sv->certs, faults)) ? say(faults, EXIT_USAGE) : code;
 }
 
 /* Where settings come from; machine takes this machine's name, which may name the node. */
@@ -590,7 +590,7 @@ int server_main(int argc, char **argv)
         code = server_start(sv);
     }
     config_fini(&sv->config);
-    keys_wipe(&sv->keys);
+    node_keys_wipe(&sv->keys);
     certs_free(&sv->certs);
     buf_fini(&sv->not_here);
     buf_fini(&text);

@@ -51,7 +51,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->groups = (uint32_t)config_number(c, SETTING_GROUPS);
     o->replication_factor = (uint32_t)config_number(c, SETTING_REPLICATION_FACTOR);
     o->virtual_nodes = (uint32_t)config_number(c, SETTING_VIRTUAL_NODES);
-    o->serves = (uint32_t)config_number(c, SETTING_NODE_TYPE);
+    o->services = (uint32_t)config_number(c, SETTING_NODE_TYPE);
     o->election_ms_min = (uint32_t)config_number(c, SETTING_ELECTION_TIMEOUT_MIN);
     o->election_ms_max = (uint32_t)config_number(c, SETTING_ELECTION_TIMEOUT_MAX);
     o->clock_slack_ms = (uint32_t)config_number(c, SETTING_CLOCK_SLACK);
@@ -82,12 +82,12 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->cluster_key = server_cluster_key(c);
     struct buf created = {0};
     config_fixed_lines(c, &created);
-    snprintf(o->created, sizeof o->created, "%.*s", (int)created.len, (const char *)created.ptr);
+    snprintf(o->creation_settings, sizeof o->creation_settings, "%.*s", (int)created.len, (const char *)created.ptr);
     buf_fini(&created);
     snprintf(o->client_host, sizeof o->client_host, "%s", self->host);
     snprintf(o->requirepass, sizeof o->requirepass, "%s", config_text(c, SETTING_REQUIREPASS));
     snprintf(o->requirepass_old, sizeof o->requirepass_old, "%s", config_text(c, SETTING_REQUIREPASS_OLD));
     snprintf(o->peer_secret, sizeof o->peer_secret, "%s", config_text(c, SETTING_PEER_SECRET));
     snprintf(o->peer_secret_old, sizeof o->peer_secret_old, "%s", config_text(c, SETTING_PEER_SECRET_OLD));
-    o->certificate_does = config_number(c, SETTING_TLS_PLAIN) & 2;
+    o->certificate_suffices = config_number(c, SETTING_TLS_PLAIN) & 2;
 }

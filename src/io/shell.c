@@ -73,7 +73,7 @@ void shell_refused(struct shell *s, enum refused_reason count, const uv_tcp_t *t
     char remote[64], text[512];
     uint64_t held;
     struct event ev = {.type = EV_CONN_REFUSED, .value = count};
-    wire_remote(tcp, remote, sizeof remote);
+    transport_remote_address(tcp, remote, sizeof remote);
     shell_event(s, &ev);
     if (log_limit_pass(&s->refusals, shell_now_ms(s), &held)) {
         snprintf(text, sizeof text, "a %s at %s was refused: %s", peer ? "peer" : "client", remote, why);
@@ -84,7 +84,7 @@ void shell_refused(struct shell *s, enum refused_reason count, const uv_tcp_t *t
 static void shell_stop(struct shell *s, int code)
 {
     if (!s->stopping) {
-        if (code != NODE_EXIT_LEARNED) {
+        if (code != NODE_EXIT_RESTART) {
             shell_notify_stopping(s);
         }
         s->stopping = true;
@@ -179,7 +179,7 @@ static void shell_effect(struct shell *s, struct effect *e)
     case EF_BACKLOG_READ:
     case EF_BACKLOG_KEEP:
     case EF_DROP:
-    case EF_KNOWN:
+    case EF_CLUSTER_META:
     case EF_TRIM: disk_effect(s, e); break;
     case EF_DISCARD: shell_discard(s, e); break;
     case EF_WORK: shell_work(s, e); break;
@@ -253,7 +253,7 @@ static void shell_turn(struct shell *s)
         s->turn_open = false;
         struct event ev = {.type = EV_TURN_END, .value = s->polls};
         shell_event(s, &ev);
-        clients_tell_drained(s);
+        clients_notify_drained(s);
     }
     shell_arm(s);
 }
@@ -278,9 +278,9 @@ static void shell_nap(struct shell *s)
 static void on_prepare(uv_prepare_t *p)
 {
     struct shell *s = p->data;
-    endings_run(s);
+    teardowns_run(s);
     shell_turn(s);
-    if (!list_empty(&s->endings)) {
+    if (!list_empty(&s->teardowns)) {
         uv_idle_start(&s->at_once, on_at_once);
     }
     shell_nap(s);
@@ -292,8 +292,8 @@ static void on_check(uv_check_t *c)
 {
     struct shell *s = c->data;
     s->read_ms = s->poll_ms;
-    clients_look(s);
-    shell_measure(s);
+    clients_poll_paused(s);
+    shell_sample_metrics(s);
     shell_turn(s);
 }
 
@@ -302,7 +302,7 @@ static void on_signal(uv_signal_t *sig, int signum)
     struct shell *s = sig->data;
     if (signum == SIGHUP) {
         if (s->certs != NULL) {
-            certs_read_now(s->certs);
+            certs_reload(s->certs);
         } else {
             shell_log(s, LOG_INFO, ABOUT(SETTINGS), "SIGHUP: nothing to reload");
         }
@@ -335,7 +335,7 @@ void shell_init(struct shell *s, struct logger *logger)
     s->max_clients = LIMIT_CONNECTIONS;
     map_init(&s->clients);
     map_init(&s->links);
-    list_init(&s->endings);
+    list_init(&s->teardowns);
     list_init(&s->dials);
     list_init(&s->handshakes);
     list_init(&s->handshakes_ready);
@@ -382,10 +382,10 @@ void shell_fini(struct shell *s)
     listeners_close(s);
     map_fini(&s->clients);
     map_fini(&s->links);
-    buf_fini(&s->sealed);
-    buf_fini(&s->opened);
+    buf_fini(&s->ciphertext);
+    buf_fini(&s->plaintext);
     buf_fini(&s->drained);
-    buf_fini(&s->told);
+    buf_fini(&s->drained_notifying);
     effects_fini(&s->spare[0]);
     effects_fini(&s->spare[1]);
 }

@@ -23,11 +23,11 @@ struct shell;
 struct notify;
 
 /* The steps in which a client connection ends. Each costs system calls, and work in the node (shell_endings.c). */
-enum ending {
-    ENDING_EOF = 1,      /* the client has closed its side */
-    ENDING_SHUTDOWN = 2, /* the node closes its side */
-    ENDING_WATCH = 4,    /* a client that is not being read may be gone */
-    ENDING_DROP = 8,     /* the socket is closed */
+enum teardown_step {
+    TEARDOWN_EOF = 1,      /* the client has closed its side */
+    TEARDOWN_SHUTDOWN = 2, /* the node closes its side */
+    TEARDOWN_PROBE = 4,    /* a client that is not being read may be gone */
+    TEARDOWN_DROP = 8,     /* the socket is closed */
 };
 
 struct client {
@@ -36,18 +36,18 @@ struct client {
     struct shell *shell;
     conn_id_t id;
     enum door_kind door;
-    struct wire wire;
+    struct transport transport;
     struct buf in;             /* bytes the node has not consumed */
     bool reading, closing;
     bool lingering;            /* our side ends; what comes is thrown away */
     bool shut;                 /* it has */
     bool ended;                /* the client's side has */
     struct client_watch *watch; /* for the client's end, while it has ended its side and waits; NULL: not */
-    struct list ending;        /* in shell.endings while steps are postponed */
-    unsigned postponed;        /* those steps: bits of enum ending */
+    struct list teardown;        /* in shell.endings while steps are postponed */
+    unsigned postponed;        /* those steps: bits of enum teardown_step */
     uv_shutdown_t shutdown;
     uint32_t writes;           /* uv_write requests on their way */
-    uint64_t unsent, unread;   /* bytes that waited each way when clients_look came last */
+    uint64_t unsent, unread;   /* bytes that waited each way when clients_poll_paused came last */
 };
 
 struct peer_link {
@@ -56,23 +56,23 @@ struct peer_link {
     struct shell *shell;
     link_id_t id;
     node_id_t peer;            /* whom we dialled; 0: accepted */
-    struct wire wire;
+    struct transport transport;
     struct buf in;
     uv_connect_t connect;
     struct dial *dial;         /* whose attempt it is; NULL: up, or given up */
     bool up, closing;
-    bool known;                /* it has shown who it is: frames may be long */
+    bool authenticated;                /* it has shown who it is: frames may be long */
     bool begun;                /* its first bytes were looked at */
 };
 
 struct listener {
     uv_poll_t poll;
-    uv_timer_t rest;           /* while nothing can be accepted */
+    uv_timer_t backoff;           /* while nothing can be accepted */
     struct shell *shell;
     int fd;
     int what;                  /* DOOR_RESP, DOOR_HTTP, or 0 for peers */
     uint16_t port;
-    uint64_t say_ms;           /* from when on it says again that it rests */
+    uint64_t next_warning_ms;           /* from when on it says again that it rests */
 };
 
 struct shell {
@@ -95,19 +95,19 @@ struct shell {
     uint64_t polls;            /* how often the sockets were asked what had come, ... */
     uint64_t poll_ms;          /* when the sockets were last asked what had come */
     uint64_t read_ms;          /* what had come by then is read */
-    uint64_t looked_ms;       /* when clients that are not read were last looked at */
+    uint64_t clients_polled_ms;       /* when clients that are not read were last looked at */
     uint64_t measured_ms;     /* when measure.c last looked; 0: never */
     uint64_t trimmed_ms;      /* when memory was last given back to the system */
     bool stopping;
     int exit_code;
-    struct buf learned;       /* of EF_STOP with NODE_EXIT_LEARNED */
+    struct buf learned;       /* of EF_STOP with NODE_EXIT_RESTART */
     struct map clients, links; /* links: those that are up */
     struct client *recent[RECENT]; /* clients that were looked for, by their numbers; NULL: none */
     struct list dials;         /* struct dial.link */
     uint64_t n_clients, max_clients;
     uint64_t client_memory;    /* CLIENT_MEMORY in bytes */
-    struct list endings;       /* clients with postponed steps, the oldest first */
-    uint32_t endings_left;     /* steps that this loop iteration may still take */
+    struct list teardowns;       /* clients with postponed steps, the oldest first */
+    uint32_t teardown_budget;     /* steps that this loop iteration may still take */
     uint32_t keepalive_ms, user_timeout_ms; /* of client connections: TCP_KEEPALIVE, TCP_USER_TIMEOUT */
     uint64_t next_id;
     struct log_thread *log;
@@ -118,12 +118,12 @@ struct shell {
     uint64_t keys_read_ms;
     struct certs *certs;      /* of TLS; NULL: all speak without */
     struct list handshakes, handshakes_ready;
-    uint32_t peers_shaking;   /* links whose handshakes others have begun */
+    uint32_t peer_handshakes;   /* links whose handshakes others have begun */
     uv_idle_t handshake_round;
     uv_idle_t at_once;        /* while it is active no poll waits */
     uv_timer_t handshake_timer;
-    struct buf sealed, opened; /* scratch of the call that is under way */
-    struct buf drained, told;  /* u64 numbers: clients whose answers left in this turn, and those that the node is hearing of */
+    struct buf ciphertext, plaintext; /* scratch of the call that is under way */
+    struct buf drained, drained_notifying;  /* u64 numbers: clients whose answers left in this turn, and those that the node is hearing of */
     struct log_limit refusals;
     uint64_t signals;
     struct notify *notify;    /* who started the process; NULL: nobody is told */
@@ -150,12 +150,12 @@ void listeners_close(struct shell *s); /* after their handles were closed */
 void shell_tune(int fd);
 
 /* shell_gone.c: clients that vanish */
-void clients_tune(const struct shell *s, int listener);
-void clients_look(struct shell *s);
+void clients_set_keepalive(const struct shell *s, int listener);
+void clients_poll_paused(struct shell *s);
 void client_watch(struct client *c);
 void client_unwatch(struct client *c);
 
-void shell_measure(struct shell *s);       /* measure.c */
+void shell_sample_metrics(struct shell *s);       /* measure.c */
 
 /* shell_notify.c */
 void shell_notify_ready(struct shell *s);  /* its ports are open; from then on while the loop turns */
@@ -163,10 +163,10 @@ void shell_notify_stopping(struct shell *s);
 
 /* shell_endings.c */
 /* Returns false if this loop iteration has budget for the step, which the caller then takes. Otherwise the step is
- * queued, and endings_run takes it in a later iteration. */
-bool ending_postponed(struct client *c, enum ending step);
+ * queued, and teardowns_run takes it in a later iteration. */
+bool teardown_postponed(struct client *c, enum teardown_step step);
 /* Renews the budget and takes queued steps. Call it once per loop iteration. */
-void endings_run(struct shell *s);
+void teardowns_run(struct shell *s);
 
 /* shell_clients.c */
 void client_drop(struct client *c, bool tell);
@@ -175,7 +175,7 @@ void client_drop_soon(struct client *c);
 void client_ended(struct client *c);
 void clients_accept(struct shell *s, enum door_kind door, int take_fd);
 void clients_reply(struct shell *s, struct effect *e);
-void clients_tell_drained(struct shell *s); /* of those whose answers have left since */
+void clients_notify_drained(struct shell *s); /* of those whose answers have left since */
 void clients_close(struct shell *s, conn_id_t id);
 void clients_pause(struct shell *s, conn_id_t id);
 void clients_resume(struct shell *s, conn_id_t id);
@@ -192,7 +192,7 @@ void peers_close(struct shell *s, link_id_t id);
 void peers_close_all(struct shell *s);
 /* dial.c */
 void peers_dial(struct shell *s, node_id_t peer, slice_t address);
-void dials_end(struct shell *s);
+void dials_cancel_all(struct shell *s);
 
 /* shell_disk.c */
 void disk_effect(struct shell *s, struct effect *e);

@@ -81,9 +81,9 @@ void client_drop(struct client *c, bool tell)
     map_remove(&s->clients, &c->by_id);
     s->recent[c->id % RECENT] = NULL;
     s->n_clients--;
-    list_remove(&c->ending);
+    list_remove(&c->teardown);
     client_unwatch(c);
-    wire_fini(&c->wire);
+    transport_fini(&c->transport);
     uv_close((uv_handle_t *)&c->tcp, on_closed);
     if (tell) {
         struct event ev = {.type = EV_CONN_CLOSED, .conn = c->id};
@@ -93,7 +93,7 @@ void client_drop(struct client *c, bool tell)
 
 void client_drop_soon(struct client *c)
 {
-    if (c->closing || c->wire.handshake != NULL || !ending_postponed(c, ENDING_DROP)) {
+    if (c->closing || c->transport.handshake != NULL || !teardown_postponed(c, TEARDOWN_DROP)) {
         client_drop(c, true);
         return;
     }
@@ -117,7 +117,7 @@ static void on_alloc(uv_handle_t *h, size_t suggested, uv_buf_t *out)
     (void)suggested;
     struct client *c = h->data;
     unsigned size = read_size(c);
-    if (c->in.len == 0 || !c->wire.plain) {
+    if (c->in.len == 0 || !c->transport.plain) {
         *out = uv_buf_init((char *)c->shell->read_buf, size);
     } else {
         *out = uv_buf_init((char *)buf_reserve(&c->in, size), size);
@@ -164,7 +164,7 @@ void client_ended(struct client *c)
         }
         return;
     }
-    if (ending_postponed(c, ENDING_EOF)) {
+    if (teardown_postponed(c, TEARDOWN_EOF)) {
         return;
     }
     struct event ev = {.type = EV_CONN_ENDED, .conn = id};
@@ -180,14 +180,14 @@ static void client_unseal(struct client *c, slice_t sealed)
 {
     struct shell *s = c->shell;
     conn_id_t id = c->id;
-    if (c->wire.handshake != NULL) {
-        handshake_bytes(&c->wire, sealed);
+    if (c->transport.handshake != NULL) {
+        handshake_bytes(&c->transport, sealed);
         return;
     }
-    buf_clear(&s->opened);
-    struct buf *plain = c->in.len > 0 ? &c->in : &s->opened;
+    buf_clear(&s->plaintext);
+    struct buf *plain = c->in.len > 0 ? &c->in : &s->plaintext;
     size_t before = plain->len;
-    enum tls_state st = wire_open(&c->wire, &c->tcp, sealed, plain);
+    enum tls_state st = transport_decrypt(&c->transport, &c->tcp, sealed, plain);
     if (plain->len > before) {
         client_deliver(c, buf_slice(plain));
         c = client_find(s, id);
@@ -196,14 +196,14 @@ static void client_unseal(struct client *c, slice_t sealed)
         return;
     }
     uv_read_stop((uv_stream_t *)&c->tcp);
-    if (st == TLS_ENDED) {
+    if (st == TLS_PEER_CLOSED) {
         client_ended(c);
     } else {
         client_drop_soon(c);
     }
 }
 
-static void on_greeted(void *owner, const struct greeted *g);
+static void on_greeted(void *owner, const struct handshake_result *g);
 
 /* What it can read, since it speaks the other way. */
 static void client_refuse_speech(struct client *c, const char *resp, const char *http, const char *why)
@@ -214,37 +214,37 @@ static void client_refuse_speech(struct client *c, const char *resp, const char 
                                    : snprintf(text, sizeof text, "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
                                               body_len, body);
     shell_refused(c->shell, REFUSED_TLS_OR_PLAIN, &c->tcp, false, why);
-    wire_write(&c->tcp, slice_of(text, (size_t)len));
+    transport_write(&c->tcp, slice_of(text, (size_t)len));
     if (uv_shutdown(&c->shutdown, (uv_stream_t *)&c->tcp, on_shutdown) != 0) {
         client_drop(c, true);
         return;
     }
     c->lingering = true;
     buf_clear(&c->in);
-    handshake_linger(c->shell, &c->wire, &c->tcp, c, on_greeted);
+    handshake_linger(c->shell, &c->transport, &c->tcp, c, on_greeted);
 }
 
-static void on_greeted(void *owner, const struct greeted *g)
+static void on_greeted(void *owner, const struct handshake_result *g)
 {
     struct client *c = owner;
     struct shell *s = c->shell;
     conn_id_t id = c->id;
-    if (g->how == GREETING_NO_TLS && g->first.len > 0) {
+    if (g->outcome == HANDSHAKE_TLS_REQUIRED && g->early_data.len > 0) {
         client_refuse_speech(c, "this port speaks TLS: use rediss://, or redis-cli --tls", "this port speaks TLS: use https://", "it speaks without TLS (TLS_PLAIN=clients would let it)");
         return;
     }
-    if (g->how != GREETING_PLAIN && g->how != GREETING_TLS) {
-        if (g->how == GREETING_REFUSED) {
+    if (g->outcome != HANDSHAKE_PLAINTEXT && g->outcome != HANDSHAKE_TLS) {
+        if (g->outcome == HANDSHAKE_REFUSED) {
             shell_refused(s, REFUSED_TLS, &c->tcp, false, g->why);
         }
         client_drop(c, true);
         return;
     }
-    if (g->first.len > 0) {
-        client_deliver(c, g->first);
+    if (g->early_data.len > 0) {
+        client_deliver(c, g->early_data);
         c = client_find(s, id);
     }
-    if (c != NULL && g->ended && !c->lingering) {
+    if (c != NULL && g->eof && !c->lingering) {
         uv_read_stop((uv_stream_t *)&c->tcp);
         client_ended(c);
     }
@@ -253,11 +253,11 @@ static void on_greeted(void *owner, const struct greeted *g)
 /* Without TLS here only the first bytes are looked at: whoever begins a handshake would wait for its answer for ever. */
 static bool client_begins_plain(struct client *c, slice_t bytes)
 {
-    if (bytes.ptr[0] == 0x16 && tls_first_bytes(bytes) != TLS_FIRST_PLAIN) {
+    if (bytes.ptr[0] == 0x16 && tls_detect(bytes) != TLS_DETECT_PLAIN) {
         client_refuse_speech(c, "this port speaks without TLS: use redis://", "this port speaks without TLS: use http://", "it speaks TLS, and TLS_CERT is not set here");
         return false;
     }
-    c->wire.plain = true;
+    c->transport.plain = true;
     return true;
 }
 
@@ -268,8 +268,8 @@ static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
         return;
     }
     if (nread == UV_EOF) {
-        if (c->wire.handshake != NULL && !c->lingering) {
-            handshake_eof(&c->wire);
+        if (c->transport.handshake != NULL && !c->lingering) {
+            handshake_eof(&c->transport);
         } else {
             client_ended(c);
         }
@@ -282,7 +282,7 @@ static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
     if (c->lingering) {
         return;
     }
-    if (!c->wire.plain) {
+    if (!c->transport.plain) {
         slice_t bytes = slice_of(b->base, (size_t)nread);
         if (c->shell->certs != NULL) {
             client_unseal(c, bytes);
@@ -337,7 +337,7 @@ void clients_accept(struct shell *s, enum door_kind door, int take_fd)
     syn_assert(c != NULL);
     c->shell = s;
     c->door = door;
-    list_init(&c->ending);
+    list_init(&c->teardown);
     uv_tcp_init(&s->loop, &c->tcp);
     c->tcp.data = c;
     if (uv_tcp_open(&c->tcp, take_fd) != 0) {
@@ -347,7 +347,7 @@ void clients_accept(struct shell *s, enum door_kind door, int take_fd)
     }
     struct event crowded = {.type = EV_CONN_CROWDED};
     if (s->n_clients >= s->max_clients) {
-        s->endings_left += 2; /* The node may close a client to make room, and that must not be postponed. */
+        s->teardown_budget += 2; /* The node may close a client to make room, and that must not be postponed. */
         shell_event(s, &crowded);
     }
     if (s->n_clients >= s->max_clients + (c->door == DOOR_HTTP ? HTTP_MORE : 0)) {
@@ -359,12 +359,12 @@ void clients_accept(struct shell *s, enum door_kind door, int take_fd)
     map_insert(&s->clients, &c->by_id, hash_u64(c->id));
     s->n_clients++;
     char remote[64], local[64];
-    wire_remote(&c->tcp, remote, sizeof remote);
-    wire_local(&c->tcp, local, sizeof local);
+    transport_remote_address(&c->tcp, remote, sizeof remote);
+    transport_local_address(&c->tcp, local, sizeof local);
     struct event ev = {.type = EV_CONN_OPENED, .conn = c->id, .door = c->door, .text = remote, .data = slice_str(local)};
     shell_event(s, &ev);
     if (s->certs != NULL) {
-        handshake_accept(s, &c->wire, &c->tcp, false, c, on_greeted);
+        handshake_accept(s, &c->transport, &c->tcp, false, c, on_greeted);
     }
     client_read(c, true);
 }
@@ -375,12 +375,12 @@ static void client_drained(struct client *c)
     buf_put_u64(&c->shell->drained, c->id);
 }
 
-void clients_tell_drained(struct shell *s)
+void clients_notify_drained(struct shell *s)
 {
     if (s->drained.len > 0) {
-        buf_swap(&s->drained, &s->told);
+        buf_swap(&s->drained, &s->drained_notifying);
         buf_clear(&s->drained);
-        struct event ev = {.type = EV_CONN_DRAINED, .data = buf_slice(&s->told)};
+        struct event ev = {.type = EV_CONN_DRAINED, .data = buf_slice(&s->drained_notifying)};
         shell_event(s, &ev);
     }
 }
@@ -396,17 +396,17 @@ static void on_written(uv_write_t *req, int status)
         client_drop_soon(c);
     } else if (c->writes == 0) {
         client_drained(c);
-        clients_tell_drained(c->shell);
+        clients_notify_drained(c->shell);
     }
 }
 
 void clients_reply(struct shell *s, struct effect *e)
 {
     struct client *c = client_find(s, e->conn);
-    if (c == NULL || c->postponed & ENDING_DROP) {
+    if (c == NULL || c->postponed & TEARDOWN_DROP) {
         return;
     }
-    if (s->certs != NULL && !c->wire.plain && !wire_seal(s, &c->wire, &e->data)) {
+    if (s->certs != NULL && !c->transport.plain && !transport_encrypt(s, &c->transport, &e->data)) {
         client_drained(c);
         return;
     }
@@ -443,18 +443,18 @@ void clients_close(struct shell *s, conn_id_t id)
     if (c == NULL) {
         return;
     }
-    if (c->wire.handshake != NULL && !c->lingering) {
+    if (c->transport.handshake != NULL && !c->lingering) {
         client_drop(c, true);
         return;
     }
-    if (c->lingering || c->postponed & ENDING_SHUTDOWN) {
+    if (c->lingering || c->postponed & TEARDOWN_SHUTDOWN) {
         client_drop_soon(c);
         return;
     }
-    if (ending_postponed(c, ENDING_SHUTDOWN)) {
+    if (teardown_postponed(c, TEARDOWN_SHUTDOWN)) {
         return;
     }
-    wire_finish(&c->wire, &c->tcp);
+    transport_shutdown(&c->transport, &c->tcp);
     bool much = uv_stream_get_write_queue_size((uv_stream_t *)&c->tcp) >= LINGER_BYTES_MAX;
     if (much || uv_shutdown(&c->shutdown, (uv_stream_t *)&c->tcp, on_shutdown) != 0) {
         client_drop(c, true);

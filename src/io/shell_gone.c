@@ -17,7 +17,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { LOOK_MS = 1000 };
+enum { POLL_MS = 1000 };
 
 /* The loop does not look at the client's own descriptor while nothing is read or written there. */
 struct client_watch {
@@ -34,7 +34,7 @@ static void set(int fd, int level, int name, uint32_t value)
 
 /* Connections have the options of the socket that accepts them. Half of the time is silence, three probes share the
  * rest. */
-void clients_tune(const struct shell *s, int listener)
+void clients_set_keepalive(const struct shell *s, int listener)
 {
     if (s->keepalive_ms > 0) {
         uint32_t all = s->keepalive_ms < 2000 ? 2 : s->keepalive_ms / 1000, idle = (all + 1) / 2,
@@ -106,14 +106,14 @@ static bool is_stuck(struct client *c, int fd)
 
 /* The loop hears nothing of a client that is not read: one in whose pipeline a command waits for another, say, which
  * waits for others. Nor of one that reads nothing before it has sent all of its pipeline, as most libraries do it. */
-void clients_look(struct shell *s)
+void clients_poll_paused(struct shell *s)
 {
     struct buf stuck = {0};
     uint64_t now = shell_now_ms(s);
-    if (now - s->looked_ms < LOOK_MS) {
+    if (now - s->clients_polled_ms < POLL_MS) {
         return;
     }
-    s->looked_ms = now;
+    s->clients_polled_ms = now;
     for (struct map_node *m = map_first(&s->clients); m != NULL; m = map_next(&s->clients, m)) {
         struct client *c = CONTAINER_OF(m, struct client, by_id);
         struct tcp_info info = {.tcpi_state = TCP_ESTABLISHED};
@@ -121,7 +121,7 @@ void clients_look(struct shell *s)
         uv_os_fd_t fd;
         if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 &&
             getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 && info.tcpi_state != TCP_ESTABLISHED) {
-            if (c->watch == NULL && !ending_postponed(c, ENDING_WATCH)) {
+            if (c->watch == NULL && !teardown_postponed(c, TEARDOWN_PROBE)) {
                 client_watch(c);
             }
         } else if (!c->reading && !c->ended && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 && is_stuck(c, fd)) {

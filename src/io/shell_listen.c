@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { BACKLOG = 1024, REST_MS = 100, SAY_MS = 10 * 1000 };
+enum { BACKLOG = 1024, BACKOFF_MS = 100, WARN_INTERVAL_MS = 10 * 1000 };
 
 /* Small messages that each wake somebody gain nothing from a paced congestion control (BBR arms a timer per segment):
  * Reno for ours, where the kernel has it (docs/internals/decisions/003-congestion-control.md). Accepted sockets inherit
@@ -26,7 +26,7 @@ void shell_tune(int fd)
 
 static void on_readable(uv_poll_t *poll, int status, int events);
 
-static void on_rested(uv_timer_t *timer)
+static void on_backoff_end(uv_timer_t *timer)
 {
     struct listener *l = timer->data;
     uv_poll_start(&l->poll, UV_READABLE, on_readable);
@@ -35,12 +35,12 @@ static void on_rested(uv_timer_t *timer)
 static void rest(struct listener *l, int err)
 {
     uv_poll_stop(&l->poll);
-    uv_timer_start(&l->rest, on_rested, REST_MS, 0);
+    uv_timer_start(&l->backoff, on_backoff_end, BACKOFF_MS, 0);
     uint64_t now_ms = shell_now_ms(l->shell);
-    if (now_ms < l->say_ms) {
+    if (now_ms < l->next_warning_ms) {
         return;
     }
-    l->say_ms = now_ms + SAY_MS;
+    l->next_warning_ms = now_ms + WARN_INTERVAL_MS;
     char text[256];
     snprintf(text, sizeof text, "cannot accept connections on port %u: %s; they wait until there is room%s", l->port,
              uv_strerror(err), err == UV_EMFILE ? " (raise this process's limit: ulimit -n, LimitNOFILE)" : "");
@@ -81,7 +81,7 @@ static int open_socket(const struct shell *s, const struct sockaddr_storage *add
     }
     shell_tune(fd);
     if (what != 0) {
-        clients_tune(s, fd);
+        clients_set_keepalive(s, fd);
     }
     if (bind(fd, (const struct sockaddr *)addr, six ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in)) != 0 ||
         listen(fd, BACKLOG) != 0) {
@@ -106,9 +106,9 @@ int shell_listen(struct shell *s, const char *host, uint16_t port, int what)
     syn_assert(s->n_listeners < sizeof s->listeners / sizeof s->listeners[0]);
     struct listener *l = &s->listeners[s->n_listeners++];
     *l = (struct listener){.shell = s, .fd = fd, .what = what, .port = port};
-    uv_timer_init(&s->loop, &l->rest);
+    uv_timer_init(&s->loop, &l->backoff);
     rc = uv_poll_init_socket(&s->loop, &l->poll, fd);
-    l->poll.data = l->rest.data = l;
+    l->poll.data = l->backoff.data = l;
     return rc == 0 ? uv_poll_start(&l->poll, UV_READABLE, on_readable) : rc;
 }
 

@@ -4,10 +4,10 @@
 
 enum { STATUS_MS = 5000 };
 
-static void tell(struct shell *s)
+static void send_status(struct shell *s)
 {
     char sentence[200];
-    node_sentence(s->node, sentence, sizeof sentence);
+    node_status_line(s->node, sentence, sizeof sentence);
     notify_status(s->notify, sentence);
 }
 
@@ -15,10 +15,10 @@ static void on_notify(uv_timer_t *t)
 {
     struct shell *s = t->data;
     if (s->notify->watchdog_ms > 0) {
-        notify_say(s->notify, "WATCHDOG=1");
+        notify_send(s->notify, "WATCHDOG=1");
     }
     if (!s->notify->stopping) {
-        tell(s);
+        send_status(s);
     }
 }
 
@@ -31,14 +31,14 @@ void shell_notify_ready(struct shell *s)
     uv_timer_init(&s->loop, &s->notify_timer);
     s->notify_timer.data = s;
     uv_timer_start(&s->notify_timer, on_notify, every_ms, every_ms);
-    notify_say(s->notify, "READY=1");
-    tell(s);
+    notify_send(s->notify, "READY=1");
+    send_status(s);
 }
 
 void shell_notify_stopping(struct shell *s)
 {
     if (s->notify != NULL && !s->notify->stopping) {
         s->notify->stopping = true;
-        notify_say(s->notify, "STOPPING=1\nSTATUS=handing over leaderships");
+        notify_send(s->notify, "STOPPING=1\nSTATUS=handing over leaderships");
     }
 }

@@ -49,8 +49,8 @@ static void link_end(struct peer_link *l, bool tell, const char *why)
     }
     link_id_t id = l->id;
     node_id_t peer = l->peer;
-    wire_finish(&l->wire, &l->tcp);
-    wire_fini(&l->wire);
+    transport_shutdown(&l->transport, &l->tcp);
+    transport_fini(&l->transport);
     uv_close((uv_handle_t *)&l->tcp, on_closed);
     if (tell) {
         struct event ev = {.type = why != NULL ? EV_LINK_BAD : EV_LINK_DOWN, .link = id, .peer = peer, .text = why};
@@ -72,7 +72,7 @@ static void on_alloc(uv_handle_t *h, size_t suggested, uv_buf_t *out)
 {
     (void)suggested;
     struct peer_link *l = h->data;
-    *out = uv_buf_init(l->wire.plain ? (char *)buf_reserve(&l->in, READ_BYTES) : (char *)l->shell->read_buf, READ_BYTES);
+    *out = uv_buf_init(l->transport.plain ? (char *)buf_reserve(&l->in, READ_BYTES) : (char *)l->shell->read_buf, READ_BYTES);
 }
 
 static void link_frames(struct peer_link *l)
@@ -81,20 +81,20 @@ static void link_frames(struct peer_link *l)
     link_id_t id = l->id;
     size_t at = 0;
     if (!l->begun && s->certs == NULL) {
-        enum tls_first first = tls_first_bytes(buf_slice(&l->in));
-        if (first == TLS_FIRST_TLS) {
+        enum tls_detection first = tls_detect(buf_slice(&l->in));
+        if (first == TLS_DETECT_TLS) {
             shell_refused(s, REFUSED_TLS_OR_PLAIN, &l->tcp, true, "it speaks TLS, and TLS_CERT is not set here");
             link_drop(l, true);
             return;
         }
-        l->begun = first == TLS_FIRST_PLAIN;
+        l->begun = first == TLS_DETECT_PLAIN;
     }
     while (at < l->in.len) {
         slice_t body;
         size_t used;
         const char *reason = NULL;
         enum frame_status st =
-            frame_split(slice_of(l->in.ptr + at, l->in.len - at), l->known ? s->frame_bytes_max : LIMIT_PREAUTH_BYTES, &body, &used, &reason);
+            frame_split(slice_of(l->in.ptr + at, l->in.len - at), l->authenticated ? s->frame_bytes_max : LIMIT_PREAUTH_BYTES, &body, &used, &reason);
         if (st == FRAME_MORE) {
             break;
         }
@@ -107,7 +107,7 @@ static void link_frames(struct peer_link *l)
         if (link_find(s, id) == NULL) {
             return;
         }
-        l->known = l->known || ev.ok;
+        l->authenticated = l->authenticated || ev.ok;
         at += used;
     }
     buf_consume(&l->in, at);
@@ -119,16 +119,16 @@ static void link_frames(struct peer_link *l)
 
 static void link_unseal(struct peer_link *l, slice_t sealed)
 {
-    if (l->wire.handshake != NULL) {
-        handshake_bytes(&l->wire, sealed);
+    if (l->transport.handshake != NULL) {
+        handshake_bytes(&l->transport, sealed);
         return;
     }
     struct shell *s = l->shell;
     link_id_t id = l->id;
     size_t before = l->in.len;
-    enum tls_state st = wire_open(&l->wire, &l->tcp, sealed, &l->in);
+    enum tls_state st = transport_decrypt(&l->transport, &l->tcp, sealed, &l->in);
     if (st == TLS_FAILED) {
-        shell_refused(s, REFUSED_TLS, &l->tcp, true, tls_why(l->wire.tls));
+        shell_refused(s, REFUSED_TLS, &l->tcp, true, tls_why(l->transport.tls));
     }
     if (l->in.len > before) {
         link_frames(l);
@@ -141,11 +141,11 @@ static void link_unseal(struct peer_link *l, slice_t sealed)
 static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *b)
 {
     struct peer_link *l = stream->data;
-    if (nread < 0 && l->wire.handshake != NULL) {
-        handshake_eof(&l->wire);
+    if (nread < 0 && l->transport.handshake != NULL) {
+        handshake_eof(&l->transport);
     } else if (nread < 0) {
         link_drop(l, true);
-    } else if (nread > 0 && !l->wire.plain) {
+    } else if (nread > 0 && !l->transport.plain) {
         link_unseal(l, slice_of(b->base, (size_t)nread));
     } else if (nread > 0) {
         l->in.len += (size_t)nread;
@@ -161,7 +161,7 @@ static void read_keys(struct shell *s)
         return;
     }
     s->keys_read_ms = now;
-    if (keys_refresh(s->config, s->keys)) {
+    if (node_keys_refresh(s->config, s->keys)) {
         shell_log(s, LOG_INFO, ABOUT(SETTINGS), "PEER_KEYS: public keys have changed, the new ones count");
     }
 }
@@ -184,10 +184,10 @@ void link_up(struct peer_link *l, slice_t first)
     l->up = true;
     l->id = s->next_id++;
     map_insert(&s->links, &l->by_id, hash_u64(l->id));
-    if (l->wire.tls == NULL) {
-        l->wire.plain = true;
+    if (l->transport.tls == NULL) {
+        l->transport.plain = true;
     } else {
-        tls_names(l->wire.tls, &names);
+        tls_peer_names(l->transport.tls, &names);
         buf_put_u8(&names, 0);
     }
     link_read(l);
@@ -212,16 +212,16 @@ struct peer_link *link_new(struct shell *s, node_id_t peer)
     return l;
 }
 
-static void on_greeted(void *owner, const struct greeted *g)
+static void on_greeted(void *owner, const struct handshake_result *g)
 {
     struct peer_link *l = owner;
-    if (g->how == GREETING_PLAIN || g->how == GREETING_TLS) {
-        link_up(l, g->first);
+    if (g->outcome == HANDSHAKE_PLAINTEXT || g->outcome == HANDSHAKE_TLS) {
+        link_up(l, g->early_data);
         return;
     }
-    if (g->how == GREETING_REFUSED) {
+    if (g->outcome == HANDSHAKE_REFUSED) {
         shell_refused(l->shell, REFUSED_TLS, &l->tcp, true, g->why);
-    } else if (g->first.len > 0) {
+    } else if (g->early_data.len > 0) {
         shell_refused(l->shell, REFUSED_TLS_OR_PLAIN, &l->tcp, true, "it speaks without TLS: set its TLS_CERT, or TLS_PLAIN=peers here until it has one");
     }
     link_drop(l, false);
@@ -236,7 +236,7 @@ void peers_accept(struct shell *s, int take_fd)
         return;
     }
     if (s->certs != NULL) {
-        handshake_accept(s, &l->wire, &l->tcp, true, l, on_greeted);
+        handshake_accept(s, &l->transport, &l->tcp, true, l, on_greeted);
         link_read(l);
     } else {
         link_up(l, SLICE_NONE);
@@ -260,7 +260,7 @@ void peers_send(struct shell *s, struct effect *e)
     if (l == NULL) {
         return;
     }
-    if (!l->wire.plain && !wire_seal(s, &l->wire, &e->data)) {
+    if (!l->transport.plain && !transport_encrypt(s, &l->transport, &e->data)) {
         return;
     }
     uv_stream_t *stream = (uv_stream_t *)&l->tcp;
@@ -301,6 +301,6 @@ void peers_close_all(struct shell *s)
     while ((m = map_first(&s->links)) != NULL) {
         link_drop(CONTAINER_OF(m, struct peer_link, by_id), false);
     }
-    dials_end(s);
-    handshakes_end(s);
+    dials_cancel_all(s);
+    handshakes_cancel_all(s);
 }

@@ -5,27 +5,27 @@ enum { WATCH_TICK_MS = 500, STALLED_TICKS = 2000 / WATCH_TICK_MS, AWAY_TICKS = 1
 
 static void on_watch_tick(uv_timer_t *timer)
 {
-    struct store_watch *w = timer->data;
+    struct redis_stall_monitor *w = timer->data;
     unsigned slowest = 0;
     for (unsigned lane = 0; lane < REDIS_LANES; lane++) {
-        uint64_t call = place_current_call(w->place, lane);
+        uint64_t call = store_backend_current_call(w->backend, lane);
         w->ticks[lane] = call != 0 && call == w->call[lane] ? w->ticks[lane] + 1 : 0;
         w->call[lane] = call;
         slowest = w->ticks[lane] > w->ticks[slowest] ? lane : slowest;
     }
     uint32_t ticks = w->ticks[slowest];
-    enum store_reach reach = ticks >= AWAY_TICKS ? REACH_AWAY : ticks >= STALLED_TICKS ? REACH_STALLED : REACH_ANSWERS;
+    enum store_reach reach = ticks >= AWAY_TICKS ? REACH_AWAY : ticks >= STALLED_TICKS ? REACH_STALLED : REACH_OK;
     if (reach != w->reported) {
         char why[256];
-        place_trouble(w->place, slowest, why, sizeof why);
+        store_backend_last_error(w->backend, slowest, why, sizeof why);
         w->reported = reach;
         shell_event(w->shell, &(struct event){.type = EV_STORE_REACH, .value = reach, .text = why});
     }
 }
 
-void store_watch_start(struct store_watch *w, struct shell *shell, struct place *place)
+void redis_stall_monitor_start(struct redis_stall_monitor *w, struct shell *shell, struct store_backend *place)
 {
-    *w = (struct store_watch){.shell = shell, .place = place};
+    *w = (struct redis_stall_monitor){.shell = shell, .backend = place};
     if (place->link.ctx != NULL) {
         uv_timer_init(&shell->loop, &w->timer);
         w->timer.data = w;

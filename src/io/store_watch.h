@@ -6,16 +6,16 @@
 #include "io/place.h"
 #include "io/shell.h"
 
-struct store_watch {
+struct redis_stall_monitor {
     uv_timer_t timer;
     struct shell *shell;
-    struct place *place;
+    struct store_backend *backend;
     uint64_t call[REDIS_LANES];  /* The call that each lane was in at the last tick, or 0. */
     uint32_t ticks[REDIS_LANES]; /* For how many ticks it has been in that call. */
     enum store_reach reported;
 };
 
 /* Starts the timer if the place is in Redis. `w` must stay valid until shell_fini, which closes the timer. */
-void store_watch_start(struct store_watch *w, struct shell *shell, struct place *place);
+void redis_stall_monitor_start(struct redis_stall_monitor *w, struct shell *shell, struct store_backend *place);
 
 #endif

@@ -10,20 +10,20 @@
 
 enum { KEEP_BYTES = 128 * 1024 };
 
-struct wire_writing {
+struct transport_write_req {
     uv_write_t req;
     struct buf data;
 };
 
 static void on_written(uv_write_t *req, int status)
 {
-    struct wire_writing *w = CONTAINER_OF(req, struct wire_writing, req);
+    struct transport_write_req *w = CONTAINER_OF(req, struct transport_write_req, req);
     (void)status; /* whoever reads from the connection hears that it broke */
     buf_fini(&w->data);
     free(w);
 }
 
-void wire_write(uv_tcp_t *tcp, slice_t bytes)
+void transport_write(uv_tcp_t *tcp, slice_t bytes)
 {
     uv_buf_t b = uv_buf_init((char *)bytes.ptr, (unsigned)bytes.len);
     int n = bytes.len > 0 ? uv_try_write((uv_stream_t *)tcp, &b, 1) : 0;
@@ -31,41 +31,41 @@ void wire_write(uv_tcp_t *tcp, slice_t bytes)
     if (sent == bytes.len || (n < 0 && n != UV_EAGAIN)) {
         return;
     }
-    struct wire_writing *w = xcalloc(1, sizeof *w);
+    struct transport_write_req *w = xcalloc(1, sizeof *w);
     buf_append(&w->data, bytes.ptr + sent, bytes.len - sent);
     b = uv_buf_init((char *)w->data.ptr, (unsigned)w->data.len);
     uv_write(&w->req, (uv_stream_t *)tcp, &b, 1, on_written);
 }
 
-bool wire_seal(struct shell *s, struct wire *w, struct buf *data)
+bool transport_encrypt(struct shell *s, struct transport *w, struct buf *data)
 {
     if (w->tls == NULL || tls_state(w->tls) == TLS_FAILED) {
         return false;
     }
-    buf_clear(&s->sealed);
-    tls_seal(w->tls, buf_slice(data), &s->sealed);
-    buf_swap(&s->sealed, data);
-    if (s->sealed.cap > KEEP_BYTES) {
-        buf_fini(&s->sealed);
+    buf_clear(&s->ciphertext);
+    tls_encrypt(w->tls, buf_slice(data), &s->ciphertext);
+    buf_swap(&s->ciphertext, data);
+    if (s->ciphertext.cap > KEEP_BYTES) {
+        buf_fini(&s->ciphertext);
     }
     return true;
 }
 
-enum tls_state wire_open(struct wire *w, uv_tcp_t *tcp, slice_t sealed, struct buf *plain)
+enum tls_state transport_decrypt(struct transport *w, uv_tcp_t *tcp, slice_t sealed, struct buf *plain)
 {
     struct buf out = {0};
-    enum tls_state st = tls_take(w->tls, sealed, plain, &out);
-    wire_write(tcp, buf_slice(&out));
+    enum tls_state st = tls_decrypt(w->tls, sealed, plain, &out);
+    transport_write(tcp, buf_slice(&out));
     buf_fini(&out);
     return st;
 }
 
-void wire_finish(struct wire *w, uv_tcp_t *tcp)
+void transport_shutdown(struct transport *w, uv_tcp_t *tcp)
 {
     if (w->tls != NULL) {
         struct buf out = {0};
-        tls_finish(w->tls, &out);
-        wire_write(tcp, buf_slice(&out));
+        tls_shutdown(w->tls, &out);
+        transport_write(tcp, buf_slice(&out));
         buf_fini(&out);
     }
 }
@@ -88,14 +88,14 @@ static void put_address(const struct sockaddr_storage *a, char *text, size_t siz
     snprintf(text, size, "%s:%d", ip, port);
 }
 
-void wire_remote(const uv_tcp_t *tcp, char *text, size_t size)
+void transport_remote_address(const uv_tcp_t *tcp, char *text, size_t size)
 {
     struct sockaddr_storage a;
     int len = sizeof a;
     put_address(uv_tcp_getpeername(tcp, (struct sockaddr *)&a, &len) == 0 ? &a : NULL, text, size);
 }
 
-void wire_local(const uv_tcp_t *tcp, char *text, size_t size)
+void transport_local_address(const uv_tcp_t *tcp, char *text, size_t size)
 {
     struct sockaddr_storage a;
     int len = sizeof a;

@@ -19,7 +19,7 @@ static const struct {
     {EF_BACKLOG_READ, JOB_BACKLOG_READ, EV_BACKLOG_LOADED},
     {EF_BACKLOG_KEEP, JOB_BACKLOG_KEEP, 0},
     {EF_DROP, JOB_DROP, EV_DROPPED},
-    {EF_KNOWN, JOB_KNOWN, EV_KNOWN_WRITTEN},
+    {EF_CLUSTER_META, JOB_CLUSTER_META, EV_CLUSTER_META_WRITTEN},
     {EF_SNAP_READ, JOB_SNAPSHOT_READ, EV_SNAP_READ},
 };
 enum { N_JOBS = sizeof JOBS / sizeof *JOBS };
@@ -40,7 +40,7 @@ void disk_job_of(struct effect *e, struct store_job *out)
                               .last = e->last,
                               .seq = e->seq,
                               .peer = e->peer,
-                              .given = e->data.len};
+                              .request_bytes = e->data.len};
     buf_swap(&out->data, &e->data);
 }
 
@@ -68,7 +68,7 @@ bool disk_job_event(const struct store_job *j, struct event *out)
     }
     if (j->kind == JOB_WRITE_RAW) {
         out->value = j->status == STORE_CORRUPT;
-        out->offset += j->given;
+        out->offset += j->request_bytes;
     }
     return out->type != 0;
 }

@@ -49,7 +49,7 @@ struct effect *effects_add(struct effects *fx, enum effect_type type)
     return e;
 }
 
-void effects_take(struct effects *fx, struct effect *e)
+void effects_move(struct effects *fx, struct effect *e)
 {
     struct effect *to = effects_add(fx, e->type);
     struct buf data = to->data;

@@ -30,10 +30,10 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
     r.snapshot_index = sg->snapshot_index;
     r.snapshot_term = sg->snapshot_term;
     r.config = g->placement;
-    bool founded = consensus_doubts(n->opt.protocol) || founding_config(sg, &r.config);
+    bool has_first_config = consensus_is_bft(n->opt.protocol) || bootstrap_config(sg, &r.config);
     r.config_computed =
-        !founded && sg->snapshot_index == 0; /* 3d04532 wrote no first configuration: it was the placement */
-    if (!founded && !placed_here) {
+        !has_first_config && sg->snapshot_index == 0; /* 3d04532 wrote no first configuration: it was the placement */
+    if (!has_first_config && !placed_here) {
         r.config.count = 0;
     }
     g->recover = r;
@@ -45,14 +45,14 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
 }
 
 /* What each service keeps of this node, and of every group whether it has a replica here or not. */
-static void keep_for_services(struct node *n)
+static void alloc_service_priv(struct node *n)
 {
     services_each (s) {
         uint8_t id = (*s)->id;
-        syn_assert(id > 0 && id < SERVICE_IDS && n->kept[id] == NULL);
-        n->kept[id] = xcalloc(1, (*s)->node_bytes + 1);
+        syn_assert(id > 0 && id < SERVICE_IDS && n->priv[id] == NULL);
+        n->priv[id] = xcalloc(1, (*s)->node_bytes + 1);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
-            n->groups[i].kept[id] = xcalloc(1, (*s)->group_bytes + 1);
+            n->groups[i].priv[id] = xcalloc(1, (*s)->group_bytes + 1);
         }
     }
 }
@@ -69,14 +69,14 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
             memcpy(n->name, o->members[i].name, sizeof n->name);
         }
     }
-    n->opt.rules_max = o->rules_max != 0 ? o->rules_max : RULES_NEWEST;
-    n->rules = consensus_doubts(n->opt.protocol) ? RULES_DOUBTS : RULES_FIRST;
+    n->opt.version_max = o->version_max != 0 ? o->version_max : CLUSTER_VERSION_NEWEST;
+    n->cluster_version = consensus_is_bft(n->opt.protocol) ? FEATURE_BFT : CLUSTER_VERSION_FIRST;
     n->now_ms = n->started_ms = now_ms;
     n->wall_ms = n->started_wall_ms = wall_ms;
     prng_init(&n->prng, o->seed);
     n->hash_key = prng_u64(&n->prng);
-    n->life = prng_u64(&n->prng) | 1;
-    n->blocks = n->opt.log_blocks;
+    n->boot_id = prng_u64(&n->prng) | 1;
+    n->log_blocks = n->opt.log_blocks;
     n->next_seq = 1;
     n->read_ctx_next = 1;
     n->deadline_ms = now_ms;
@@ -84,26 +84,26 @@ struct node *node_new(const struct node_options *o, const struct store_recovery 
     map_init(&n->requests);
     wheel_init(&n->wheel, now_ms);
     metrics_init(&n->metrics);
-    n->too_old = !types_begin(n, node_known_created(buf_slice(&recovered->known)));
+    n->version_too_old = !node_types_init(n, cluster_meta_creation_settings(buf_slice(&recovered->cluster_meta)));
     n->doors = doors_new(n);
     n->dirty = xcalloc(o->groups, sizeof *n->dirty);
     n->dirty_next = xcalloc(o->groups, sizeof *n->dirty_next);
     n->groups = xcalloc(o->groups, sizeof *n->groups);
     n->fresh = true;
-    space_begin(n);
-    keep_for_services(n);
+    space_init(n);
+    alloc_service_priv(n);
     for (uint32_t i = 0; i < o->groups; i++) {
         group_init(n, i);
     }
-    n->factor.now = o->replication_factor;
-    n->too_old = n->too_old || !known_load(n, buf_slice(&recovered->known));
-    placement_make(n);
-    n->opt.node_uuid = n->known.disk != 0 ? n->known.disk : o->node_uuid;
+    n->replication.current = o->replication_factor;
+    n->version_too_old = n->version_too_old || !cluster_meta_load(n, buf_slice(&recovered->cluster_meta));
+    placement_compute(n);
+    n->opt.node_uuid = n->meta.disk != 0 ? n->meta.disk : o->node_uuid;
     n->origin = node_origin(n->opt.node_uuid, o->incarnation);
     for (uint32_t i = 0; i < o->groups; i++) {
         n->fresh = n->fresh && !rejoin_remembers(&recovered->groups[i]);
     }
-    founding_start(n, !n->fresh);
+    bootstrap_start(n, !n->fresh);
     for (uint32_t i = 0; i < o->groups && !n->fresh; i++) {
         node_recover_group(n, &n->groups[i], &recovered->groups[i]);
     }
@@ -133,15 +133,15 @@ void node_free(struct node *n)
     services_call(close, n);
     services_each (s) { /* only now: what a service still has under way may belong to a group */
         for (uint32_t i = 0; i < n->opt.groups; i++) {
-            free(n->groups[i].kept[(*s)->id]);
+            free(n->groups[i].priv[(*s)->id]);
         }
-        free(n->kept[(*s)->id]);
+        free(n->priv[(*s)->id]);
     }
     links_fini(n);
     views_fini(n);
     metrics_fini(&n->metrics);
     map_fini(&n->requests);
-    effects_fini(&n->early);
+    effects_fini(&n->startup_effects);
     buf_fini(&n->log_buf);
     buf_fini(&n->scratch);
     free(n->waits);

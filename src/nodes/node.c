@@ -70,8 +70,8 @@ void node_log(struct node *n, enum log_level level, struct log_about about, cons
 static void node_begin(struct node *n)
 {
     n->begun = true;
-    if (n->too_old) {
-        rules_stop(n, "this directory was written by a newer program: start that one");
+    if (n->version_too_old) {
+        cluster_version_halt(n, "this directory was written by a newer program: start that one");
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             n->groups[i].hosted = n->groups[i].dirty = false; /* the log may have said so only now */
         }
@@ -89,8 +89,8 @@ static void node_begin(struct node *n)
             consensus_restore_entries(g->consensus, sg->first_index, buf_slice(&sg->run), sg->n_entries);
         }
         g->recover_run = NULL;
-        if (g->proof != NULL) {
-            proof_name(g);
+        if (g->checkpoints != NULL) {
+            checkpoint_publish(g);
         }
         consensus_set_may_vote(g->consensus, !g->amnesiac);
         rejoin_config_seen(n, g);
@@ -177,7 +177,7 @@ static void group_tick(struct node *n, struct node_group *g)
     uint64_t grace = costly_grace_ms(n);
     consensus_read_until(g->consensus, g->leads && n->read_ms > grace ? n->read_ms - grace : n->read_ms);
     if (p != NULL && peer_linked(p)) {
-        consensus_node_heard(g->consensus, g->leader, p->heard_ms + grace < n->now_ms ? p->heard_ms + grace : n->now_ms);
+        consensus_on_node_contact(g->consensus, g->leader, p->heard_ms + grace < n->now_ms ? p->heard_ms + grace : n->now_ms);
     }
     consensus_tick(g->consensus, n->now_ms);
     group_touch(n, g);
@@ -217,7 +217,7 @@ static void node_timers(struct node *n)
         wall_clock_update(n);
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             struct node_group *g = &n->groups[i];
-            bool fixed = consensus_doubts(n->opt.protocol); /* members */
+            bool fixed = consensus_is_bft(n->opt.protocol); /* members */
             if (!fixed) {
                 retire_duty(n, g);
             }
@@ -237,7 +237,7 @@ static void node_timers(struct node *n)
         services_node_cron(n);
         divergence_duty(n);
         views_duty(n);
-        doors_watchers(n);
+        doors_update_watchers(n);
         doors_failover(n);
     }
     if (n->stopping) {
@@ -254,7 +254,7 @@ static uint64_t node_next_deadline(const struct node *n)
         at = d < at ? d : at;
     }
     uint64_t others[] = {links_deadline(n), wheel_next_ms(&n->wheel), doors_deadline(n), route_deadline(n),
-                         known_deadline(n), founding_deadline(n)};
+                         cluster_meta_deadline(n), bootstrap_deadline(n)};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
         at = others[i] < at ? others[i] : at;
     }
@@ -305,13 +305,13 @@ static void node_turn_groups(struct node *n)
 /* Two passes, so that what applying proposes (session hand-overs, due expiries) still rides in this turn's write. */
 static void node_turn_end(struct node *n)
 {
-    costly_turn_begins(n);
+    costly_begin_turn(n);
     if (n->now_ms >= n->deadline_ms) {
         node_timers(n);
     }
     n->turn_no++;
     old_copy_turn(n);
-    founding_duty(n);
+    bootstrap_duty(n);
     doors_turn(n);
     services_turn(n);
     for (uint32_t i = 0; i < n->n_dirty; i++) {
@@ -333,7 +333,7 @@ static void node_turn_end(struct node *n)
         buf_swap(&e->data, &n->log_buf);
         buf_clear(&n->log_buf);
     }
-    known_turn(n);
+    cluster_meta_turn(n);
     services_flush(n);
     links_flush(n);
     doors_flush(n);
@@ -371,7 +371,7 @@ static void node_space(struct node *n, uint64_t level)
 static void node_store_reach(struct node *n, enum store_reach reach, const char *why)
 {
     n->store_reach = reach;
-    if (reach == REACH_ANSWERS) {
+    if (reach == REACH_OK) {
         node_log(n, LOG_INFO, ABOUT(STORE_WAIT), "Redis answers again");
     } else if (reach == REACH_STALLED) {
         node_log(n, LOG_WARN, ABOUT(STORE_WAIT), "waiting for Redis, and not ready until it answers: %s", why);
@@ -396,7 +396,7 @@ static void node_dispatch(struct node *n, struct event *ev)
     case EV_CONN_OPENED: doors_opened(n, ev->conn, ev->door, ev->text, ev->data); break;
     case EV_CONN_DATA: ev->consumed = doors_data(n, ev->conn, ev->data); break;
     case EV_CONN_CLOSED: doors_closed(n, ev->conn); break;
-    case EV_CONN_ENDED: ev->ok = doors_ended(n, ev->conn); break;
+    case EV_CONN_ENDED: ev->ok = doors_input_ended(n, ev->conn); break;
     case EV_CONN_DRAINED:
         ev->ok = doors_drained(n, ev->conn);
         for (size_t at = 0; at < ev->data.len; at += sizeof(conn_id_t)) {
@@ -405,24 +405,24 @@ static void node_dispatch(struct node *n, struct event *ev)
         break;
     case EV_CONN_STUCK:
         for (size_t at = 0; at < ev->data.len; at += sizeof(conn_id_t)) {
-            doors_stuck(n, le64_get(ev->data.ptr + at));
+            doors_client_stalled(n, le64_get(ev->data.ptr + at));
         }
         break;
-    case EV_CONN_CROWDED: ev->ok = doors_make_room(n); break;
+    case EV_CONN_CROWDED: ev->ok = doors_evict_unauthenticated(n); break;
     case EV_CONN_REFUSED: metrics_refused(&n->metrics, (enum refused_reason)ev->value); break;
     case EV_LINK_UP: links_up(n, ev->link, ev->peer, ev->text); break;
     case EV_LINK_FRAME: ev->ok = links_frame(n, ev->link, ev->data); break;
     case EV_LINK_DOWN: links_down(n, ev->link); break;
-    case EV_LINK_PART: links_part(n, ev->link); break;
+    case EV_LINK_PART: links_partial_frame(n, ev->link); break;
     case EV_LINK_BAD: links_no_frame(n, ev->link, ev->text); break;
     case EV_DIAL_FAILED: links_dial_failed(n, ev->peer); break;
     case EV_LOG_DONE:
-        space_told(n, ev->offset, ev->index);
-        n->blocks = ev->blocks > n->blocks ? ev->blocks : n->blocks;
+        space_on_disk_status(n, ev->offset, ev->index);
+        n->log_blocks = ev->blocks > n->log_blocks ? ev->blocks : n->log_blocks;
         node_log_done(n, ev->seq, ev->value);
         break;
     case EV_LOG_SPACE:
-        space_told(n, ev->offset, ev->index);
+        space_on_disk_status(n, ev->offset, ev->index);
         node_space(n, ev->value);
         break;
     case EV_STORE_REACH: node_store_reach(n, (enum store_reach)ev->value, ev->text); break;
@@ -432,16 +432,16 @@ static void node_dispatch(struct node *n, struct event *ev)
     case EV_SNAP_PIECE: snapshot_piece(n, g, ev); break;
     case EV_LOG_READ:
     case EV_SNAP_READ:
-        if (g->proof != NULL) {
-            proof_read(n, g, ev);
+        if (g->checkpoints != NULL) {
+            state_transfer_on_read(n, g, ev);
         } else {
-            entries_read(n, g, ev);
+            entries_on_read(n, g, ev);
         }
         break;
     case EV_BACKLOG_WRITTEN:
     case EV_BACKLOG_LOADED: services_file_io_done(n, g, ev); break;
-    case EV_DROPPED: retire_dropped(g); break;
-    case EV_KNOWN_WRITTEN: known_written(n, ev->index, ev->ok); break;
+    case EV_DROPPED: retire_on_dropped(g); break;
+    case EV_CLUSTER_META_WRITTEN: cluster_meta_on_written(n, ev->index, ev->ok); break;
     case EV_SHUTDOWN: node_shutdown(n); break;
     case EV_WORKED: ev->worked(n, ev->what); break;
     default: SYN_UNREACHABLE();
@@ -459,14 +459,14 @@ void node_step(struct node *n, struct event *ev, struct effects *fx)
     n->fx = fx;
     services_update_clock(n);
     if (!n->begun) {
-        for (uint32_t i = 0; i < n->early.count; i++) {
-            effects_take(fx, &n->early.items[i]);
+        for (uint32_t i = 0; i < n->startup_effects.count; i++) {
+            effects_move(fx, &n->startup_effects.items[i]);
         }
-        effects_fini(&n->early);
+        effects_fini(&n->startup_effects);
         node_begin(n);
     }
-    if (consensus_doubts(n->opt.protocol) && n->groups[0].consensus != NULL) {
-        consensus_wall(n->groups[0].consensus, n->wall_ms);
+    if (consensus_is_bft(n->opt.protocol) && n->groups[0].consensus != NULL) {
+        consensus_set_wall_clock(n->groups[0].consensus, n->wall_ms);
     }
     for (uint32_t i = 0; woke && i < n->opt.groups; i++) {
         services_process_resumed(n, &n->groups[i]);
@@ -538,9 +538,9 @@ uint64_t node_state_hash(const struct node *n, uint32_t group)
     return hash;
 }
 
-uint32_t node_group_rules(const struct node *n, uint32_t group)
+uint32_t node_group_version(const struct node *n, uint32_t group)
 {
-    return n->groups[group].rules;
+    return n->groups[group].cluster_version;
 }
 
 uint64_t node_applied(const struct node *n, uint32_t group)
@@ -553,9 +553,9 @@ bool node_has_diverged(const struct node *n)
     return n->divergence.found;
 }
 
-uint32_t node_rules(const struct node *n)
+uint32_t node_cluster_version(const struct node *n)
 {
-    return n->rules;
+    return n->cluster_version;
 }
 
 void node_observe(struct node *n, const struct node_observer *o)

@@ -50,7 +50,7 @@ enum event_type {
     EV_BACKLOG_LOADED,   /* group, index = file, offset, data, ok: answer to EF_BACKLOG_READ */
     EV_SNAP_READ,        /* group, index, offset, data, ok: answer to EF_SNAP_READ; seq echoed */
     EV_DROPPED,          /* group: EF_DROP is done */
-    EV_KNOWN_WRITTEN,    /* index, ok: answer to EF_KNOWN */
+    EV_CLUSTER_META_WRITTEN,    /* index, ok: answer to EF_CLUSTER_META */
     EV_LINK_PART,        /* link: bytes came, but no whole frame */
     EV_STORE_REACH,      /* value = enum store_reach, after each change; text = the reason, unless it answers */
     EV_WORKED,           /* what, worked: EF_WORK is done */
@@ -58,9 +58,9 @@ enum event_type {
     EV_SHUTDOWN,         /* hand over leaderships, refuse new work, then EF_STOP */
 };
 
-/* Whether a store on another machine answers. A local disk always counts as REACH_ANSWERS. */
+/* Whether a store on another machine answers. A local disk always counts as REACH_OK. */
 enum store_reach {
-    REACH_ANSWERS,
+    REACH_OK,
     REACH_STALLED, /* A call has been waiting for a while: the node is not ready. */
     REACH_AWAY,    /* It has been waiting for long: the node also stays disconnected from its peers. */
 };
@@ -110,12 +110,12 @@ enum effect_type {
     EF_BACKLOG_READ,   /* group, index = file, offset, value = bytes */
     EF_BACKLOG_KEEP,   /* group, data = u64 numbers: all other files of the group may go but those of its newest durable snapshot */
     EF_DROP,           /* group: store_drop, then EV_DROPPED */
-    EF_KNOWN,          /* index, data, last = sealed: store_known_write; then EV_KNOWN_WRITTEN */
+    EF_CLUSTER_META,          /* index, data, last = sealed: store_cluster_meta_write; then EV_CLUSTER_META_WRITTEN */
     EF_TRIM,           /* data = u64 snapshot index of each group, little-endian: store_trim */
     EF_DISCARD,        /* discard(what), on any thread: it may take long. Whoever takes `what` sets it to NULL; effects_clear does it for those who do not */
     EF_WORK,           /* work(what), on any thread: it takes long, and touches nothing but that; then EV_WORKED, then discard(what). Taken as by EF_DISCARD */
     EF_LOGLINE,        /* value = level (enum log_level), data = text, index, group, peer = struct log_about */
-    EF_STOP,           /* value = exit code; NODE_EXIT_LEARNED: data = `created` of the options to start again with, on an empty directory; without data: with what the directory has */
+    EF_STOP,           /* value = exit code; NODE_EXIT_RESTART: data = `created` of the options to start again with, on an empty directory; without data: with what the directory has */
     EF_SNAP_READ,      /* group, index, offset, value = bytes, seq: store_snapshot_read */
 };
 
@@ -148,10 +148,10 @@ void effects_clear(struct effects *fx); /* keeps the memory of items and of thei
 void effects_fini(struct effects *fx);
 /* A new, zeroed effect at the end (its data buffer empty but perhaps with capacity). */
 struct effect *effects_add(struct effects *fx, enum effect_type type);
-void effects_take(struct effects *fx, struct effect *e); /* at the end, too; e's data becomes empty, its `what` NULL */
+void effects_move(struct effects *fx, struct effect *e); /* at the end, too; e's data becomes empty, its `what` NULL */
 
 /* No exit code of a process: its driver begins anew. */
-enum { NODE_EXIT_LEARNED = 256 };
+enum { NODE_EXIT_RESTART = 256 };
 
 enum { NODE_MEMBERS_MAX = 64, NODE_PEERS_MAX = 128, NODE_GROUPS_MAX = 1024 };
 
@@ -172,7 +172,7 @@ struct node_member {
     char name[64];
     char host[256];
     uint16_t peer_port;
-    uint32_t serves;                  /* its NODE_TYPE as the cluster has it (base_node/node_types.h); 0: not known yet */
+    uint32_t services;                  /* its NODE_TYPE as the cluster has it (base_node/node_types.h); 0: not known yet */
 };
 
 struct node_options {
@@ -186,9 +186,9 @@ struct node_options {
     struct node_member members[NODE_MEMBERS_MAX];
     uint32_t groups;
     uint32_t replication_factor;      /* voters per group, when there are as many members */
-    uint32_t rules_max;               /* newest rules that this node knows (base_node/rules.h); 0: the program's newest */
+    uint32_t version_max;               /* newest rules that this node knows (base_node/rules.h); 0: the program's newest */
     uint32_t virtual_nodes;
-    uint32_t serves;                  /* NODE_TYPE, a bit for each of its words in their order; 0: everything */
+    uint32_t services;                  /* NODE_TYPE, a bit for each of its words in their order; 0: everything */
     uint32_t election_ms_min, election_ms_max, heartbeat_ms;
     uint64_t first_term;              /* of the groups: no leader is elected in an earlier one. For the simulator; 0: from the first on */
     uint32_t request_timeout_ms;      /* how long a request without a leader is parked */
@@ -201,14 +201,14 @@ struct node_options {
     char client_host[256];
     uint16_t resp_port, http_port;
     const struct node_acl_file *acl_file; /* NULL: none. Outlives the node */
-    void (*dice)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
+    void (*entropy)(void *out, size_t bytes); /* that nobody can foresee, for salts and passwords; NULL: they follow from the seed */
     void *(*script_memory)(size_t bytes);  /* see nodes/scripts/scripts.h; NULL: malloc is searched */
     uint64_t script_fingerprint;      /* scripts_fingerprint; peers with another one are refused */
     char requirepass[256];            /* empty: no password */
     char requirepass_old[256];        /* as good as that one; empty: none */
     char peer_secret[256];
     char peer_secret_old[256];        /* for links with nodes that have no other yet (base_node/hello.c) */
-    bool certificate_does;            /* for a peer without secret and keys: while the cluster changes to TLS or back */
+    bool certificate_suffices;            /* for a peer without secret and keys: while the cluster changes to TLS or back */
     uint64_t log_bytes_least;         /* the log may be this long whatever the state is (base_node/snapshot_when.h); equal on all nodes where replicas may lie */
     uint64_t queue_young_bytes, queue_cache_bytes, queue_file_bytes; /* as in queue_log.h; 0: its defaults */
     uint32_t queue_chunk_bytes;
@@ -226,7 +226,7 @@ struct node_options {
     bool sim_checks;                  /* run *_check after every event */
     /* Identity and what recovery found (storage/store.h), filled by the driver. */
     uint64_t cluster_key;
-    char created[256];                /* the settings that cluster_key is made of, as lines NAME=value; empty: nobody is told */
+    char creation_settings[256];                /* the settings that cluster_key is made of, as lines NAME=value; empty: nobody is told */
     uint64_t node_uuid;
     uint64_t incarnation;
     uint64_t log_blocks;              /* store_recovery.blocks */
@@ -235,8 +235,8 @@ struct node_options {
 
 struct store_recovery;
 struct node;
-/* `created` in the bytes that EF_KNOWN wrote; empty when there is none. */
-slice_t node_known_created(slice_t known);
+/* `created` in the bytes that EF_CLUSTER_META wrote; empty when there is none. */
+slice_t cluster_meta_creation_settings(slice_t known);
 
 struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms, uint64_t wall_ms);
 /* Between node_new and the first step: the pieces of each recovered group's newest snapshot, in order, then end. False: bad. */
@@ -257,7 +257,7 @@ void node_measured(struct node *n, const struct metrics_process *p);
 void node_link_measured(struct node *n, link_id_t link, uint64_t round_trip_us);
 
 /* How the cluster is, as this node sees it. */
-void node_sentence(struct node *n, char *out, size_t size);
+void node_status_line(struct node *n, char *out, size_t size);
 
 /* Look-ins for drivers, checkers and tests; read only. */
 const struct consensus *node_consensus(const struct node *n, uint32_t group); /* NULL: not a replica of it */
@@ -266,21 +266,21 @@ bool node_is_whole(const struct node *n); /* no replica here waits to join or re
 bool node_has_diverged(const struct node *n); /* a replica here differs from the majority (base_node/divergence.h) */
 uint64_t node_applied(const struct node *n, uint32_t group);
 uint64_t node_peer_blocks(const struct node *n, node_id_t peer, bool on_disk); /* of its log, as this node heard last */
-uint32_t node_serves(const struct node *n, node_id_t member); /* its NODE_TYPE in the member list; 0: not known there */
-uint32_t node_rules(const struct node *n); /* the cluster's version as this node knows it */
-uint32_t node_group_rules(const struct node *n, uint32_t group); /* that its newest entry was applied by (base_node/rules.h) */
+uint32_t node_member_services(const struct node *n, node_id_t member); /* its NODE_TYPE in the member list; 0: not known there */
+uint32_t node_cluster_version(const struct node *n); /* the cluster's version as this node knows it */
+uint32_t node_group_version(const struct node *n, uint32_t group); /* that its newest entry was applied by (base_node/rules.h) */
 uint64_t node_digest(const struct node *n, uint32_t group);     /* as `applied` below tells it */
 uint64_t node_state_hash(const struct node *n, uint32_t group); /* of what its machines have; O(n) */
 /* Of all that a snapshot of the group would say now and that its replicas have alike, byte for byte; O(n). False: one is being made, or there is no replica here. */
 enum { NODE_DIGEST_BYTES = 32 };
 bool node_snapshot_digest(struct node *n, uint32_t group, uint8_t out[NODE_DIGEST_BYTES]);
-struct applied;
+struct applied_op;
 /* Called for every entry as it is applied; NULL switches it off. For checkers. */
 struct node_observer {
     void *arg;
     void (*applied)(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest);
     /* What a service's machine put out, in the struct that the service has for it; from `first` on it is this operation's. Comes before `applied`, but for locks. */
-    void (*put_out)(void *arg, uint32_t group, const struct applied *e, const void *out, uint32_t first);
+    void (*on_output)(void *arg, uint32_t group, const struct applied_op *e, const void *out, uint32_t first);
     void (*became_leader)(void *arg, uint32_t group, uint64_t term);
 };
 void node_observe(struct node *n, const struct node_observer *o);

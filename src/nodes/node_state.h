@@ -41,13 +41,13 @@ struct node {
     uint64_t read_ms;       /* what had come over links by then was handed in */
     uint64_t turn_no;       /* of the loop turn */
     struct prng prng;
-    uint64_t n_dice; /* how often node_dice was asked */
+    uint64_t entropy_calls; /* how often node_entropy was asked */
     uint64_t hash_key;
-    uint64_t life;   /* tells this process from another one with the same incarnation */
-    uint64_t origin; /* of our immediate requests; | 1 for waiting ones */
+    uint64_t boot_id; /* tells this process from another one with the same incarnation */
+    uint64_t origin;  /* of our immediate requests; | 1 for waiting ones */
     bool fresh;
     bool begun;
-    uint32_t remembering; /* groups with a remembers_seq */
+    uint32_t n_rejoin_writes; /* groups with a rejoin_log_seq */
     bool stopping;
     bool stop_sent;
     uint64_t stop_at_ms;
@@ -56,38 +56,38 @@ struct node {
     uint64_t low_bytes;  /* taken while low */
     uint64_t held_bytes; /* entries and young messages in memory */
     struct snapshot_disk disk;
-    uint64_t blocks;         /* of the log that are durable, of all that were ever written */
-    uint64_t blocks_look_ms; /* when KNOWN is to have the peers' next */
-    uint64_t log_at;         /* where the next batch of records lies in the log */
+    uint64_t log_blocks;        /* of the log that are durable, of all that were ever written */
+    uint64_t blocks_persist_ms; /* when KNOWN is to have the peers' next */
+    uint64_t log_offset;        /* where the next batch of records lies in the log */
     bool failed;
-    bool too_old; /* for an entry that is committed: nothing is applied any more, the process ends */
+    bool version_too_old; /* for an entry that is committed: nothing is applied any more, the process ends */
 
     struct node_group *groups; /* opt.groups of them */
-    void *kept[SERVICE_IDS];   /* what each service keeps beside the groups, by its id */
+    void *priv[SERVICE_IDS];   /* what each service keeps beside the groups, by its id */
     uint32_t *dirty, *dirty_next;
     uint32_t n_dirty;
 
     struct node_peer
         peers[NODE_PEERS_MAX]; /* members and others that a group still needs; id 0: free (base_node/peers.c) */
     uint32_t n_peers;          /* places that were ever taken */
-    uint32_t rules;            /* the cluster's version as this node knows it */
-    uint64_t users;      /* newest version of the cluster's users that this node has or has heard of (nodes/access/); 0:
-                            nobody has made any */
-    uint64_t raise_term; /* in which this leader of group 0 proposed a newer one */
-    struct node_known known;
-    struct founding founding;
-    struct factor factor;
+    uint32_t cluster_version;  /* the cluster's version as this node knows it */
+    uint64_t acl_version;  /* newest version of the cluster's users that this node has or has heard of (nodes/access/);
+                        0:  nobody has made any */
+    uint64_t upgrade_term; /* in which this leader of group 0 proposed a newer one */
+    struct cluster_meta meta;
+    struct bootstrap bootstrap;
+    struct replication_factor replication;
     struct divergence divergence;
     struct costly_entries costly;
-    struct served served; /* which groups have which services */
+    struct service_layout layout; /* which groups have which services */
     uint64_t
-        types_tell_ms;     /* when peers are told again what this node was started to serve, if it does not count yet */
-    uint64_t types_say_ms; /* when what is odd about NODE_TYPE may be said again */
-    uint64_t cluster_id;   /* made by the first leader of group 0; 0: not known yet */
+        types_announce_ms; /* when peers are told again what this node was started to serve, if it does not count yet */
+    uint64_t types_warn_ms; /* when what is odd about NODE_TYPE may be said again */
+    uint64_t cluster_id;    /* made by the first leader of group 0; 0: not known yet */
     struct log_limit link_log;
-    uint64_t members_version; /* index of the meta entry that set the member list last; 0: CLUSTER_NODES */
-    uint64_t members_known;   /* the state of KNOWN that has them */
-    struct map links;         /* by link id */
+    uint64_t members_version;  /* index of the meta entry that set the member list last; 0: CLUSTER_NODES */
+    uint64_t members_meta_seq; /* the state of KNOWN that has them */
+    struct map links;          /* by link id */
 
     uint64_t next_seq;
     struct map requests; /* by seq */
@@ -96,7 +96,7 @@ struct node {
     uint64_t pending_work; /* units of work that wait for the cluster and time out (doors/throttle.c) */
     uint64_t parked_retry_ms;
     uint64_t rerouted_ms; /* when a write was last parked or sent again (doors/order.c); 0: never */
-    uint64_t peers_look_ms;
+    uint64_t peers_check_ms;
     struct timer_wheel wheel;
 
     uint64_t log_seq, log_done, log_began_ms;
@@ -118,8 +118,8 @@ struct node {
     struct views views;
     struct doors *doors;
     struct metrics metrics;
-    struct effects *fx;   /* during a step */
-    struct effects early; /* of the start, for the first step */
+    struct effects *fx;             /* during a step */
+    struct effects startup_effects; /* of the start, for the first step */
     struct node_observer observer;
     uint64_t deadline_ms;
 };
@@ -134,11 +134,11 @@ struct node_work {
     void (*discard)(void *what);
 };
 void node_work(struct node *n, const struct node_work *w, void *take_what);
-void node_dice(struct node *n, void *out, size_t bytes); /* at most 64; as good as node_options.dice */
+void node_entropy(struct node *n, void *out, size_t bytes); /* at most 64; as good as node_options.dice */
 /* The groups that have the names of a service. */
 static inline struct group_span node_groups_of(const struct node *n, uint8_t service)
 {
-    return n->served.of[service];
+    return n->layout.groups_of[service];
 }
 void node_log(struct node *n, enum log_level level, struct log_about about, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));

@@ -6,7 +6,7 @@
 const struct service *service_by_id(uint8_t id)
 {
     services_each (s) {
-        if ((*s)->id == id || (id != 0 && memchr((*s)->more_ids, id, sizeof(*s)->more_ids) != NULL)) {
+        if ((*s)->id == id || (id != 0 && memchr((*s)->extra_ids, id, sizeof(*s)->extra_ids) != NULL)) {
             return *s;
         }
     }

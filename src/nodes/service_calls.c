@@ -32,7 +32,7 @@ static bool find_cache_op(slice_t payload, slice_t *op)
     }
     for (uint32_t i = 0; i < txn.n; i++) {
         if (belongs_to(txn.parts[i].payload, SERVICE_CACHE)) {
-            *op = part_operation(&txn.parts[i]);
+            *op = transaction_part_op(&txn.parts[i]);
             return true;
         }
     }

@@ -13,13 +13,13 @@ void node_work(struct node *n, const struct node_work *w, void *take_what)
 }
 
 /* Without a driver's dice they follow from this life's number, and n->prng draws what it drew. */
-void node_dice(struct node *n, void *out, size_t bytes)
+void node_entropy(struct node *n, void *out, size_t bytes)
 {
     syn_assert(bytes >= crypto_generichash_BYTES_MIN && bytes <= crypto_generichash_BYTES_MAX);
-    if (n->opt.dice != NULL) {
-        n->opt.dice(out, bytes);
+    if (n->opt.entropy != NULL) {
+        n->opt.entropy(out, bytes);
         return;
     }
-    uint64_t from[] = {n->life, n->n_dice++};
+    uint64_t from[] = {n->boot_id, n->entropy_calls++};
     crypto_generichash(out, bytes, (const uint8_t *)from, sizeof from, NULL, 0);
 }

@@ -58,8 +58,8 @@ static enum store_status run(struct store *s, struct store_job *j)
         return store_backlog_write(s, j->group, j->index, j->offset, data);
     case JOB_DROP:
         return store_drop(s, j->group);
-    case JOB_KNOWN:
-        return store_known_write(s, data, j->last);
+    case JOB_CLUSTER_META:
+        return store_cluster_meta_write(s, data, j->last);
     case JOB_TRIM:
     case JOB_BACKLOG_KEEP:
         return run_numbers(s, j);

@@ -17,7 +17,7 @@ enum store_job_kind {
     JOB_BACKLOG_READ,
     JOB_BACKLOG_KEEP,
     JOB_DROP,
-    JOB_KNOWN,
+    JOB_CLUSTER_META,
     JOB_SNAPSHOT_READ
 };
 
@@ -36,7 +36,7 @@ struct store_job {
     /* The asker's own. */
     uint64_t seq;
     node_id_t peer;
-    size_t given; /* bytes of data when it was asked */
+    size_t request_bytes; /* bytes of data when it was asked */
 };
 
 void store_job_run(struct store *s, struct store_job *j);

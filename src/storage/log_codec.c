@@ -8,7 +8,7 @@
 
 #include "utils/assert.h"
 
-enum { ENTRY_TYPE_MAX = ENTRY_MARK };
+enum { ENTRY_TYPE_MAX = ENTRY_CHECKPOINT };
 
 void log_put_hard_state(struct buf *out, uint32_t group, uint64_t term, node_id_t vote, uint64_t commit)
 {
@@ -88,7 +88,7 @@ static void read_fields(struct reader *r, struct log_record *out)
         r->ok = r->ok && out->index < UINT64_MAX / 2;
         break;
     case LOG_NOTES:
-        out->anew = reader_u8(r) != 0;
+        out->replace = reader_u8(r) != 0;
         out->run = reader_bytes(r);
         break;
     default:

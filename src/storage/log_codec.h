@@ -21,7 +21,7 @@ struct log_record {
     uint64_t index;        /* ENTRIES: first index. SNAPSHOT_MARK: last index covered */
     uint32_t n_entries;    /* ENTRIES; 0 only cuts */
     slice_t run;           /* ENTRIES, NOTES: the bytes; borrowed */
-    bool anew;             /* NOTES: those before count no more */
+    bool replace;             /* NOTES: those before count no more */
     bool installed;        /* SNAPSHOT_MARK */
     uint64_t mark_index;   /* GROUP */
     uint64_t mark_term;    /* GROUP */

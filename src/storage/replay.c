@@ -158,7 +158,7 @@ static void forget(struct replay *g)
 
 static void apply_notes(struct replay *g, const struct log_record *r)
 {
-    if (r->anew) {
+    if (r->replace) {
         buf_clear(&g->notes);
     }
     buf_append_slice(&g->notes, r->run);

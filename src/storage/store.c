@@ -10,7 +10,7 @@ void store_recovered_free(struct store_recovery *r)
         buf_fini(&r->groups[g].notes);
     }
     free(r->groups);
-    buf_fini(&r->known);
+    buf_fini(&r->cluster_meta);
     buf_fini(&r->damage);
     buf_fini(&r->node_name);
     *r = (struct store_recovery){0};

@@ -1,12 +1,12 @@
 /* What any store owes a node: one log for all the groups that it hosts, a snapshot of each, and files of messages beside it. A node's driver picks a
- * `struct store_place`; whoever uses the store calls the functions at the end of this page, which go by the store's table. embedded/ keeps everything in
+ * `struct store_location`; whoever uses the store calls the functions at the end of this page, which go by the store's table. embedded/ keeps everything in
  * files of its own (docs/internals/disk.md).
  *
  * The node describes what to write as records (below) in one buffer per loop turn; store_append takes any number of such buffers together, store_sync
  * makes all of them durable at once: a store that is far away may keep them until then, and needs one journey for both.
  *
- * A store keeps no lock and starts no thread. Either one thread calls everything, or two do (store_apart): the log side appends and syncs, the upkeep side
- * does the rest, each one call at a time. What one side has to tell the other it tells in store_meet, which their driver calls under one lock, so a side
+ * A store keeps no lock and starts no thread. Either one thread calls everything, or two do (store_set_threaded): the log side appends and syncs, the upkeep side
+ * does the rest, each one call at a time. What one side has to tell the other it tells in store_handoff, which their driver calls under one lock, so a side
  * never waits for what the other is doing.
  *
  * After STORE_FAILED every later call answers it too, and the process must stop: what is durable is not known any more. */
@@ -78,7 +78,7 @@ struct store_recovery {
     uint64_t incarnation;       /* durable count of starts, grows by one each */
     struct store_group *groups; /* options.groups of them; owned */
     uint32_t n_groups;
-    struct buf known;           /* what store_known_write was given last; empty: nothing yet */
+    struct buf cluster_meta;           /* what store_cluster_meta_write was given last; empty: nothing yet */
     uint64_t torn_bytes;        /* cut from the tail: was never acknowledged */
     uint64_t blocks;            /* written in the life of the log, as far as it is here */
     uint32_t segments;
@@ -101,27 +101,27 @@ struct store_state {
 
 /* At a start, before anything is appended: the committed entries [from, upto] of each group (from > upto: none), in one walk through the log, each group's in
  * order. take is given runs, which are borrowed, and answers false when it wants no more. */
-struct log_receiver { bool (*take)(void *arg, uint32_t group, uint64_t first, uint32_t n_entries, slice_t run); void *arg; };
+struct log_receiver { bool (*on_entries)(void *arg, uint32_t group, uint64_t first, uint32_t n_entries, slice_t run); void *arg; };
 
 struct store { const struct store_table *table; }; /* the head of each store's own struct */
 
 /* Where a store has its data. at: the store's own, borrowed by each call that is given the place. */
-struct store_place { const struct store_table *table; const void *at; };
+struct store_location { const struct store_table *table; const void *at; };
 
 struct store_table {
-    /* Before store_open: the number of groups that the place was made for, 0 for a new one, and the node's bytes of store_known_write. */
+    /* Before store_open: the number of groups that the place was made for, 0 for a new one, and the node's bytes of store_cluster_meta_write. */
     uint32_t (*peek)(const void *at, struct buf *known);
     /* Of a place in which nothing was ever promised (the node belongs to no cluster yet): the next store_open makes it anew with these. 0 or -errno. */
-    int (*remake)(const void *at, uint64_t cluster_key, uint32_t groups);
+    int (*reinit)(const void *at, uint64_t cluster_key, uint32_t groups);
     /* Counts this start. A store that others reach, too, lets nobody write from now on who opened it before: LOCKED is their answer. */
     enum store_status (*open)(const void *at, const struct store_options *o, struct store **out, struct store_recovery *recovered, struct buf *error);
     /* clean: marks a clean end when the store is healthy. Otherwise it frees the memory and writes nothing, as if the process had died. */
     void (*close)(struct store *s, bool clean);
     /* True: two threads from now on, which call meet; false: one again. Call it alone. */
-    void (*apart)(struct store *s, bool apart);
+    void (*set_threaded)(struct store *s, bool apart);
     /* A side tells what it did and hears what the other did: before it begins, and when it has something to tell. Short, and never touches the disk. The answer
      * is good as long as the lock is held. One thread alone needs it for the answer only, with BOTH. */
-    const struct store_state *(*meet)(struct store *s, enum store_side side);
+    const struct store_state *(*handoff)(struct store *s, enum store_side side);
     /* Why the last call of this side was not OK; "" when all were. For that side. */
     const char *(*error)(const struct store *s, enum store_side side);
 
@@ -136,7 +136,7 @@ struct store_table {
     enum store_status (*trim)(struct store *s, const uint64_t *snapshot_index_per_group);
     /* What the node knows of its cluster beside the log: at most 120 KiB, replaced as a whole, durable with OK. sealed: older programs (3d04532)
      * must not start here any more. FULL: nothing has changed; it may be tried again. */
-    enum store_status (*known_write)(struct store *s, slice_t known, bool sealed);
+    enum store_status (*cluster_meta_write)(struct store *s, slice_t known, bool sealed);
     /* Removes what there is of the group, and lets go of its entries: a hard state with STORE_ENDED is durable, and nothing was written of it since. */
     enum store_status (*drop)(struct store *s, uint32_t group);
     /* Appends committed entries of a group to run, from `from` on and at most up to `upto`, which is durable; n_entries: how many, at least one.
@@ -176,9 +176,9 @@ struct store_table {
 enum { BACKLOG_ALIGN = 512 };
 
 /* Each function of the table under its name, for those who use a store. */
-static inline uint32_t store_peek(const struct store_place *p, struct buf *known) { return p->table->peek(p->at, known); }
-static inline int store_remake(const struct store_place *p, uint64_t cluster_key, uint32_t groups) { return p->table->remake(p->at, cluster_key, groups); }
-static inline enum store_status store_open(const struct store_place *p, const struct store_options *o, struct store **out, struct store_recovery *recovered,
+static inline uint32_t store_peek(const struct store_location *p, struct buf *known) { return p->table->peek(p->at, known); }
+static inline int store_reinit(const struct store_location *p, uint64_t cluster_key, uint32_t groups) { return p->table->reinit(p->at, cluster_key, groups); }
+static inline enum store_status store_open(const struct store_location *p, const struct store_options *o, struct store **out, struct store_recovery *recovered,
                                            struct buf *error)
 {
     return p->table->open(p->at, o, out, recovered, error);
@@ -195,14 +195,14 @@ static inline void store_abandon(struct store *s) /* the process died (simulator
         s->table->close(s, false);
     }
 }
-static inline void store_apart(struct store *s, bool apart) { s->table->apart(s, apart); }
-static inline const struct store_state *store_meet(struct store *s, enum store_side side) { return s->table->meet(s, side); }
+static inline void store_set_threaded(struct store *s, bool apart) { s->table->set_threaded(s, apart); }
+static inline const struct store_state *store_handoff(struct store *s, enum store_side side) { return s->table->handoff(s, side); }
 static inline const char *store_error(const struct store *s, enum store_side side) { return s->table->error(s, side); }
 static inline enum store_status store_append(struct store *s, slice_t records) { return s->table->append(s, records); }
 static inline enum store_status store_sync(struct store *s) { return s->table->sync(s); }
 static inline enum store_status store_prepare(struct store *s, bool *low) { return s->table->prepare(s, low); }
 static inline enum store_status store_trim(struct store *s, const uint64_t *indexes) { return s->table->trim(s, indexes); }
-static inline enum store_status store_known_write(struct store *s, slice_t known, bool sealed) { return s->table->known_write(s, known, sealed); }
+static inline enum store_status store_cluster_meta_write(struct store *s, slice_t known, bool sealed) { return s->table->cluster_meta_write(s, known, sealed); }
 static inline enum store_status store_drop(struct store *s, uint32_t group) { return s->table->drop(s, group); }
 static inline enum store_status store_log_read(struct store *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run, uint32_t *n_entries)
 {

@@ -51,7 +51,7 @@ static bool readable(enum tls_role role, enum file file, const char *path, struc
     return true;
 }
 
-static bool wrong(struct buf *error, enum tls_role role, enum file file, const char *path, const char *what)
+static bool report_bad_file(struct buf *error, enum tls_role role, enum file file, const char *path, const char *what)
 {
     buf_printf(error, "%s%s %s (%s)", FILE_NAMES[role == TLS_ROLE_DIAL][file], path, what, tls_library_reason());
     return false;
@@ -66,14 +66,15 @@ static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
         return false;
     }
     if (SSL_CTX_use_certificate_chain_file(ctx, f->cert) != 1) {
-        return wrong(error, role, FILE_CERT, f->cert, "is no certificate in PEM that can be used");
+        return report_bad_file(error, role, FILE_CERT, f->cert, "is no certificate in PEM that can be used");
     }
     /* It compares the two as well, and then says so. */
     if (SSL_CTX_use_PrivateKey_file(ctx, f->key, SSL_FILETYPE_PEM) != 1) {
         bool other = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
                      ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
-        return wrong(error, role, FILE_KEY, f->key,
-                     other ? "is not the key of that certificate" : "is no private key in PEM without a password");
+        return report_bad_file(error, role, FILE_KEY, f->key,
+                               other ? "is not the key of that certificate"
+                                     : "is no private key in PEM without a password");
     }
     return true;
 }
@@ -87,15 +88,15 @@ static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_
         return false;
     }
     return SSL_CTX_load_verify_file(ctx, f->ca) == 1 ||
-           wrong(error, role, FILE_CA, f->ca, "has no certificates in PEM");
+           report_bad_file(error, role, FILE_CA, f->ca, "has no certificates in PEM");
 }
 
 static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f)
 {
-    bool asks = role != TLS_ROLE_CLIENTS || f->ask != TLS_ASK_NOT,
-         must = role == TLS_ROLE_PEERS || f->ask == TLS_ASK_ALWAYS;
+    bool asks = role != TLS_ROLE_CLIENTS || f->client_auth != TLS_CLIENT_AUTH_NONE,
+         must = role == TLS_ROLE_PEERS || f->client_auth == TLS_CLIENT_AUTH_REQUIRED;
     SSL_CTX_set_verify(
-        ctx, asks && !f->unchecked ? SSL_VERIFY_PEER | (must ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0) : SSL_VERIFY_NONE,
+        ctx, asks && !f->skip_verify ? SSL_VERIFY_PEER | (must ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0) : SSL_VERIFY_NONE,
         NULL);
     if (role == TLS_ROLE_PEERS) { /* nodes dial each other: a certificate for servers does for both, and one for clients
                                      alone makes no node */
@@ -133,9 +134,9 @@ struct tls_context *tls_context_new(enum tls_role role, const struct tls_files *
     struct tls_context *x = xcalloc(1, sizeof *x);
     ERR_clear_error();
     *x = (struct tls_context){.ctx = SSL_CTX_new(TLS_method()),
-                              .memory = tls_memory_new(),
+                              .memory = tls_memory_bio_new(),
                               .refs = 1,
-                              .any_host = role == TLS_ROLE_PEERS || f->unchecked};
+                              .any_host = role == TLS_ROLE_PEERS || f->skip_verify};
     syn_assert(x->ctx != NULL);
     if (!load(x->ctx, role, f, error)) {
         tls_context_release(x);
@@ -159,22 +160,22 @@ static int64_t unix_time(const ASN1_TIME *t)
     return ASN1_TIME_to_tm(t, &tm) == 1 ? (int64_t)timegm(&tm) : 0;
 }
 
-bool tls_context_facts(const struct tls_context *x, struct tls_facts *out)
+bool tls_context_cert_info(const struct tls_context *x, struct tls_cert_info *out)
 {
     const X509 *own = SSL_CTX_get0_certificate(x->ctx);
     struct buf names = {0};
     if (own == NULL) {
         return false;
     }
-    *out = (struct tls_facts){.from_s = unix_time(X509_get0_notBefore(own)),
-                              .until_s = unix_time(X509_get0_notAfter(own))};
-    tls_names_of(own, &names);
+    *out = (struct tls_cert_info){.not_before_s = unix_time(X509_get0_notBefore(own)),
+                                  .not_after_s = unix_time(X509_get0_notAfter(own))};
+    tls_cert_names(own, &names);
     snprintf(out->names, sizeof out->names, "%.*s", (int)names.len, names.len > 0 ? (const char *)names.ptr : "");
     buf_fini(&names);
     return true;
 }
 
-bool tls_context_believes_itself(const struct tls_context *x, struct buf *why)
+bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why)
 {
     STACK_OF(X509) *chain = NULL;
     X509_STORE_CTX *check = X509_STORE_CTX_new();

@@ -13,8 +13,8 @@ struct tls_context {
     bool any_host;         /* whom a certificate names is for others to look at */
 };
 
-BIO_METHOD *tls_memory_new(void);
-void tls_names_of(const X509 *x, struct buf *out);
+BIO_METHOD *tls_memory_bio_new(void);
+void tls_cert_names(const X509 *x, struct buf *out);
 /* The newest reason in the library's list, which is empty then. */
 const char *tls_library_reason(void);
 

@@ -40,7 +40,7 @@ static X509 *certificate_new(EVP_PKEY *key, const char *common_name, uint32_t da
     return x;
 }
 
-static void take_text(BIO *b, struct buf *out)
+static void drain_bio(BIO *b, struct buf *out)
 {
     char *text;
     long len = BIO_get_mem_data(b, &text);
@@ -48,18 +48,18 @@ static void take_text(BIO *b, struct buf *out)
     BIO_free(b);
 }
 
-static void write_both(X509 *x, EVP_PKEY *key, struct tls_made *out)
+static void write_both(X509 *x, EVP_PKEY *key, struct tls_pem_pair *out)
 {
     BIO *cert = BIO_new(BIO_s_mem()), *private = BIO_new(BIO_s_secmem());
     syn_assert(PEM_write_bio_X509(cert, x) == 1 &&
                PEM_write_bio_PrivateKey(private, key, NULL, NULL, 0, NULL, NULL) == 1);
-    take_text(cert, &out->cert);
-    take_text(private, &out->key);
+    drain_bio(cert, &out->cert);
+    drain_bio(private, &out->key);
     X509_free(x);
     EVP_PKEY_free(key);
 }
 
-void tls_make_authority(uint32_t days, struct tls_made *out)
+void tls_generate_ca(uint32_t days, struct tls_pem_pair *out)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
     syn_assert(key != NULL);
@@ -96,7 +96,7 @@ static bool alternative_names(const char *names, struct buf *out, struct buf *wh
     return true;
 }
 
-static bool read_authority(const struct tls_made *m, X509 **x, EVP_PKEY **key, struct buf *why)
+static bool read_authority(const struct tls_pem_pair *m, X509 **x, EVP_PKEY **key, struct buf *why)
 {
     BIO *cert = BIO_new_mem_buf(m->cert.ptr, (int)m->cert.len), *private = BIO_new_mem_buf(m->key.ptr, (int)m->key.len);
     char no_password[] = "";
@@ -117,8 +117,8 @@ static bool read_authority(const struct tls_made *m, X509 **x, EVP_PKEY **key, s
     return false;
 }
 
-bool tls_make_certificate(const struct tls_made *authority, const char *common_name, const char *names, uint32_t days,
-                          struct tls_made *out, struct buf *why)
+bool tls_generate_cert(const struct tls_pem_pair *authority, const char *common_name, const char *names, uint32_t days,
+                       struct tls_pem_pair *out, struct buf *why)
 {
     struct buf alternatives = {0};
     X509 *issuer;
@@ -148,7 +148,7 @@ bool tls_make_certificate(const struct tls_made *authority, const char *common_n
     return true;
 }
 
-void tls_made_wipe(struct tls_made *m)
+void tls_pem_pair_wipe(struct tls_pem_pair *m)
 {
     if (m->key.ptr != NULL) {
         explicit_bzero(m->key.ptr, m->key.cap);

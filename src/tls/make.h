@@ -4,17 +4,17 @@
 
 #include "utils/buf.h"
 
-/* Texts in PEM; tls_made_wipe when done. */
-struct tls_made {
+/* Texts in PEM; tls_pem_pair_wipe when done. */
+struct tls_pem_pair {
     struct buf cert, key;
 };
 
 /* A new authority. days: how long it is good. */
-void tls_make_authority(uint32_t days, struct tls_made *out);
+void tls_generate_ca(uint32_t days, struct tls_pem_pair *out);
 /* A certificate that `authority` signs. names: host names and addresses, separated by spaces; NULL: it is a client's.
  * False: the authority cannot be read, or a name is none; `why` says so. */
-bool tls_make_certificate(const struct tls_made *authority, const char *common_name, const char *names, uint32_t days,
-                          struct tls_made *out, struct buf *why);
-void tls_made_wipe(struct tls_made *m);
+bool tls_generate_cert(const struct tls_pem_pair *authority, const char *common_name, const char *names, uint32_t days,
+                       struct tls_pem_pair *out, struct buf *why);
+void tls_pem_pair_wipe(struct tls_pem_pair *m);
 
 #endif

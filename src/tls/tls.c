@@ -56,7 +56,7 @@ static long memory_control(BIO *b, int what, long number, void *pointer)
     return what == BIO_CTRL_FLUSH;
 }
 
-BIO_METHOD *tls_memory_new(void)
+BIO_METHOD *tls_memory_bio_new(void)
 {
     BIO_METHOD *m = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "memory of a call");
     syn_assert(m != NULL && BIO_meth_set_read(m, memory_read) && BIO_meth_set_write(m, memory_write) &&
@@ -66,16 +66,16 @@ BIO_METHOD *tls_memory_new(void)
 
 /* --- a connection */
 
-enum tls_first tls_first_bytes(slice_t in)
+enum tls_detection tls_detect(slice_t in)
 {
     static const uint8_t handshake[] = {
         0x16, 0x03}; /* RFC 8446 section 5.1; then 1 to 4. A frame between nodes that begins so has a 0 there */
     for (size_t i = 0; i < 2 && i < in.len; i++) {
         if (in.ptr[i] != handshake[i]) {
-            return TLS_FIRST_PLAIN;
+            return TLS_DETECT_PLAIN;
         }
     }
-    return in.len < 3 ? TLS_FIRST_MORE : in.ptr[2] > 0 && in.ptr[2] <= 4 ? TLS_FIRST_TLS : TLS_FIRST_PLAIN;
+    return in.len < 3 ? TLS_DETECT_NEED_MORE : in.ptr[2] > 0 && in.ptr[2] <= 4 ? TLS_DETECT_TLS : TLS_DETECT_PLAIN;
 }
 
 static struct tls *tls_new(struct tls_context *x)
@@ -149,7 +149,7 @@ static void fail(struct tls *t)
 }
 
 /* What SSL_read or SSL_do_handshake has returned. True: there may be more to do with what came. */
-static bool go_on(struct tls *t, int returned)
+static bool check_result(struct tls *t, int returned)
 {
     switch (SSL_get_error(t->ssl, returned)) {
     case SSL_ERROR_NONE:
@@ -157,7 +157,7 @@ static bool go_on(struct tls *t, int returned)
     case SSL_ERROR_WANT_READ:
         return false;
     case SSL_ERROR_ZERO_RETURN:
-        t->state = TLS_ENDED;
+        t->state = TLS_PEER_CLOSED;
         return false;
     default:
         fail(t);
@@ -165,19 +165,19 @@ static bool go_on(struct tls *t, int returned)
     }
 }
 
-enum tls_state tls_take(struct tls *t, slice_t sealed, struct buf *plain, struct buf *out)
+enum tls_state tls_decrypt(struct tls *t, slice_t ciphertext, struct buf *plain, struct buf *out)
 {
     syn_assert(t->state != TLS_FAILED);
-    t->in = sealed;
+    t->in = ciphertext;
     t->out = out;
     ERR_clear_error();
-    if (t->state == TLS_SHAKING && go_on(t, SSL_do_handshake(t->ssl))) {
+    if (t->state == TLS_HANDSHAKING && check_result(t, SSL_do_handshake(t->ssl))) {
         t->state = TLS_OPEN;
     }
     while (t->state == TLS_OPEN) {
         int n = SSL_read(t->ssl, buf_reserve(plain, RECORD_BYTES), RECORD_BYTES);
         plain->len += n > 0 ? (size_t)n : 0;
-        if (!go_on(t, n)) {
+        if (!check_result(t, n)) {
             break;
         }
     }
@@ -192,10 +192,10 @@ enum tls_state tls_take(struct tls *t, slice_t sealed, struct buf *plain, struct
     return t->state;
 }
 
-void tls_seal(struct tls *t, slice_t plain, struct buf *out)
+void tls_encrypt(struct tls *t, slice_t plain, struct buf *out)
 {
     size_t written = 0;
-    syn_assert(t->state == TLS_OPEN || t->state == TLS_ENDED);
+    syn_assert(t->state == TLS_OPEN || t->state == TLS_PEER_CLOSED);
     if (plain.len > 0) {
         buf_reserve(out,
                     plain.len + plain.len / 256 + 64); /* a record of 16 KB has 22 bytes more, as has a short one */
@@ -206,9 +206,9 @@ void tls_seal(struct tls *t, slice_t plain, struct buf *out)
     }
 }
 
-void tls_finish(struct tls *t, struct buf *out)
+void tls_shutdown(struct tls *t, struct buf *out)
 {
-    if (t->state == TLS_OPEN || t->state == TLS_ENDED) {
+    if (t->state == TLS_OPEN || t->state == TLS_PEER_CLOSED) {
         t->out = out;
         SSL_shutdown(t->ssl);
         t->out = NULL;
@@ -229,7 +229,7 @@ const char *tls_why(const struct tls *t)
 
 /* --- certificates */
 
-bool tls_is_proven(const struct tls *t)
+bool tls_peer_is_verified(const struct tls *t)
 {
     X509 *x = SSL_get1_peer_certificate(t->ssl);
     bool is = x != NULL && SSL_get_verify_result(t->ssl) == X509_V_OK;
@@ -265,7 +265,7 @@ static void put_other_name(struct buf *out, const GENERAL_NAME *g)
     }
 }
 
-void tls_names_of(const X509 *x, struct buf *out)
+void tls_cert_names(const X509 *x, struct buf *out)
 {
     size_t before = out->len;
     GENERAL_NAMES *names = X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL);
@@ -280,11 +280,11 @@ void tls_names_of(const X509 *x, struct buf *out)
     put_name(out, (const uint8_t *)common, len > 0 ? (size_t)len : 0);
 }
 
-void tls_names(const struct tls *t, struct buf *out)
+void tls_peer_names(const struct tls *t, struct buf *out)
 {
     X509 *x = SSL_get1_peer_certificate(t->ssl);
     if (x != NULL) {
-        tls_names_of(x, out);
+        tls_cert_names(x, out);
         X509_free(x);
     }
 }

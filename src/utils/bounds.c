@@ -1,11 +1,11 @@
 /* The bounds of every day, and their names. */
 #include "utils/bounds.h"
 
-const struct bounds BOUNDS_EVERY_DAY = {.max = {
+const struct bounds BOUNDS_DEFAULT = {.max = {
 #define X(name, text, value) [BOUND_##name] = value,
-                                            BOUNDS(X)
+                                          BOUNDS(X)
 #undef X
-                                        }};
+                                      }};
 
 const char *bound_name(enum bound b)
 {

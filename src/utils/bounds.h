@@ -19,8 +19,8 @@
     X(WAITERS, "waiters", LIMIT_WAITERS_PER_RESOURCE)                /* * */                                           \
     X(SHARERS, "sharers", LIMIT_HOLDERS_PER_RESOURCE)                /* * */                                           \
     X(FREE_LOCKS, "free_locks", 100 * 1000)                          /* * whose newest token is remembered */          \
-    X(ANSWERS, "answers", LIMIT_IDEM_ENTRIES)                        /* * remembered by each machine */                \
-    X(ANSWERS_MS, "answers_ms", LIMIT_IDEM_MS)                       /* * */                                           \
+    X(IDEM_ENTRIES, "answers", LIMIT_IDEM_ENTRIES)                   /* * remembered by each machine */                \
+    X(IDEM_MS, "answers_ms", LIMIT_IDEM_MS)                          /* * */                                           \
     X(PENDING, "pending", LIMIT_PENDING_PER_POSITION)                /* * */                                           \
     X(DEAD, "dead", LIMIT_DEAD_PER_POSITION)                         /* * */                                           \
     X(DELAYED, "delayed", LIMIT_DELAYED_PER_PARTITION)               /* * */                                           \
@@ -50,8 +50,8 @@
     X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)    /* of a value in one piece */                                  \
     X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024) /* of a value that is too long for that */                     \
     X(VALUE_IDLE_MS, "value_idle_ms", 60 * 1000)        /* * that parts stay which no key has */                       \
-    X(PART_BYTES, "part_bytes", 1024 * 1024) /* * of a state that replicas who may lie prove to each other */          \
-    X(CHUNKS, "chunks", LIMIT_CHUNKS_PROVEN) /* * of messages in such a state */                                       \
+    X(PART_BYTES, "part_bytes", 1024 * 1024)     /* * of a state that replicas who may lie prove to each other */      \
+    X(CHUNKS, "chunks", LIMIT_CHECKPOINT_CHUNKS) /* * of messages in such a state */                                   \
     X(WAVE, "wave", 16) /* clients that write at one node, from which on they wait for each other */
 
 enum bound {
@@ -69,12 +69,12 @@ struct bounds {
     uint64_t *reached; /* how often each was, BOUND_COUNT of them; NULL: nobody counts */
 };
 
-extern const struct bounds BOUNDS_EVERY_DAY;
+extern const struct bounds BOUNDS_DEFAULT;
 const char *bound_name(enum bound b);
 
 static inline const struct bounds *bounds_or_default(const struct bounds *b)
 {
-    return b != NULL ? b : &BOUNDS_EVERY_DAY;
+    return b != NULL ? b : &BOUNDS_DEFAULT;
 }
 
 static inline uint64_t bound_of(const struct bounds *b, enum bound which)

@@ -68,7 +68,7 @@ static bool set_text(struct loading *l, enum setting s, slice_t value, enum sett
         v->bad = true;
         v->source = source;
         v->prefixed = l->prefixed;
-        config_correct(l->c, s, value, l->error);
+        config_suggest(l->c, s, value, l->error);
         return false;
     }
     buf_clear(&v->text);

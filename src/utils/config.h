@@ -64,7 +64,7 @@ struct config_member {
 
 /* What a member's name and number come from. */
 enum reading {
-    READ_PLACES,       /* without ids: n1, n2, ... */
+    READ_POSITIONS,       /* without ids: n1, n2, ... */
     READ_HOSTS,        /* without ids: the names of the hosts, and numbers of the whole name */
     READ_HOSTS_AS_IDS, /* the same, with the numbers that they would have as ids */
     READ_IDS,
@@ -113,7 +113,7 @@ void config_fixed_lines(const struct config *c, struct buf *out);
 /* The same of a directory whose program kept no such lines: choices as they were typed, since it made its key of those letters. */
 void config_typed_lines(const struct config *c, struct buf *out);
 /* Takes those lines for what was not set. False: something was set otherwise; `error` gets one line that says what to do. */
-bool config_take_fixed(struct config *c, slice_t lines, struct buf *error);
+bool config_adopt_fixed(struct config *c, slice_t lines, struct buf *error);
 
 /* The number of a node name: letters, dashes and underscores followed by 1 to 9999 give that number, so that n1 is 1 on
  * every node and in every trace; any other name 10000 + crc32c(name) mod 2^31. */

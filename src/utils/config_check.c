@@ -16,7 +16,7 @@ static bool check_elections(struct config *c, struct buf *error)
     unsigned long long min = number(c, SETTING_ELECTION_TIMEOUT_MIN), max = number(c, SETTING_ELECTION_TIMEOUT_MAX);
     if (min > max) {
         buf_printf(error, "ELECTION_TIMEOUT_MIN=%llu ms is above ELECTION_TIMEOUT_MAX=%llu ms", min, max);
-        config_write_number(c, SETTING_ELECTION_TIMEOUT_MAX, 2 * min, error);
+        config_suggest_number(c, SETTING_ELECTION_TIMEOUT_MAX, 2 * min, error);
         return false;
     }
     if (min == max) {
@@ -30,7 +30,7 @@ static bool check_heartbeats(struct config *c, struct buf *error)
     unsigned long long min = number(c, SETTING_ELECTION_TIMEOUT_MIN), heartbeat = number(c, SETTING_HEARTBEAT_INTERVAL);
     if (heartbeat >= min) {
         buf_printf(error, "HEARTBEAT_INTERVAL=%llu ms must be below ELECTION_TIMEOUT_MIN=%llu ms, or no leader lasts", heartbeat, min);
-        config_write_number(c, SETTING_HEARTBEAT_INTERVAL, min / 3, error);
+        config_suggest_number(c, SETTING_HEARTBEAT_INTERVAL, min / 3, error);
         return false;
     }
     if (heartbeat * 2 > min) {
@@ -56,7 +56,7 @@ static bool check_size(struct config *c, struct buf *error)
     if (min_quorum > rf / 2 + 1) {
         buf_printf(error, "MIN_QUORUM=%llu is more than the majority, %llu, of %llu replicas", (unsigned long long)min_quorum,
                    (unsigned long long)(rf / 2 + 1), (unsigned long long)rf);
-        config_write_number(c, SETTING_MIN_QUORUM, rf / 2 + 1, error);
+        config_suggest_number(c, SETTING_MIN_QUORUM, rf / 2 + 1, error);
         return false;
     }
     if (c->n_members % 2 == 0) {
@@ -95,7 +95,7 @@ static bool check_ports(struct config *c, struct buf *error)
             while (place_of(ports, 0, ports[i]) < i || place_of(ports, i + 1, ports[i]) < N_PORTS) {
                 ports[i] = ports[i] % 65535 + 1;
             }
-            config_write_number(c, PORTS[i], ports[i], error);
+            config_suggest_number(c, PORTS[i], ports[i], error);
         }
     }
     if (error->len > before) {
@@ -147,7 +147,7 @@ static bool check_exposure(struct config *c, struct buf *error)
     if (config_may_listen(c, config_text(c, SETTING_NODE_HOST), error)) {
         return true;
     }
-    config_write(c, SETTING_NODE_HOST, SLICE_LIT("127.0.0.1"), error);
+    config_suggest_value(c, SETTING_NODE_HOST, SLICE_LIT("127.0.0.1"), error);
     buf_append_str(error, " for this machine alone");
     return false;
 }

@@ -7,7 +7,7 @@
 
 #include <stdio.h>
 
-void config_write(const struct config *c, enum setting s, slice_t value, struct buf *error)
+void config_suggest_value(const struct config *c, enum setting s, slice_t value, struct buf *error)
 {
     const struct setting_value *v = &c->values[s];
     buf_append_str(error, "; write ");
@@ -20,11 +20,11 @@ void config_write(const struct config *c, enum setting s, slice_t value, struct 
     log_escape_text(error, value);
 }
 
-void config_write_number(const struct config *c, enum setting s, uint64_t value, struct buf *error)
+void config_suggest_number(const struct config *c, enum setting s, uint64_t value, struct buf *error)
 {
     char text[24];
     snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-    config_write(c, s, slice_str(text), error);
+    config_suggest_value(c, s, slice_str(text), error);
 }
 
 static slice_t nearest_choice(const struct setting_info *info, slice_t given)
@@ -46,7 +46,7 @@ static slice_t nearest_choice(const struct setting_info *info, slice_t given)
 }
 
 /* Too much becomes the most; for what is too little or no number at all the default is the better guess. */
-static void correct_number(const struct setting_info *info, slice_t given, struct buf *out)
+static void suggest_number(const struct setting_info *info, slice_t given, struct buf *out)
 {
     uint64_t value;
     slice_t unit = SLICE_NONE;
@@ -61,7 +61,7 @@ static void correct_number(const struct setting_info *info, slice_t given, struc
 }
 
 /* What can be in a name stays. */
-static void correct_name(slice_t given, struct buf *out)
+static void suggest_name(slice_t given, struct buf *out)
 {
     for (size_t i = 0; i < given.len && out->len < 63; i++) {
         uint8_t b = given.ptr[i];
@@ -72,7 +72,7 @@ static void correct_name(slice_t given, struct buf *out)
     buf_append_str(out, out->len > 0 ? "" : "n1");
 }
 
-void config_correct(const struct config *c, enum setting s, slice_t given, struct buf *error)
+void config_suggest(const struct config *c, enum setting s, slice_t given, struct buf *error)
 {
     const struct setting_info *info = &setting_table[s];
     struct buf value = {0};
@@ -89,10 +89,10 @@ void config_correct(const struct config *c, enum setting s, slice_t given, struc
     case SETTING_TYPE_MS:
     case SETTING_TYPE_BYTES:
     case SETTING_TYPE_CAPACITY:
-        correct_number(info, given, &value);
+        suggest_number(info, given, &value);
         break;
     case SETTING_TYPE_NAME:
-        correct_name(given, &value);
+        suggest_name(given, &value);
         break;
     case SETTING_TYPE_SECRET:
         buf_append_str(error, "; openssl rand -hex 32 makes one");
@@ -102,7 +102,7 @@ void config_correct(const struct config *c, enum setting s, slice_t given, struc
         break;
     }
     if (value.len > 0) {
-        config_write(c, s, buf_slice(&value), error);
+        config_suggest_value(c, s, buf_slice(&value), error);
     }
     buf_fini(&value);
 }

@@ -50,7 +50,7 @@ static bool is_known_other(slice_t variable)
     return false;
 }
 
-bool config_leave_alone(struct loading *l, slice_t variable, const char *where)
+bool config_ignore_variable(struct loading *l, slice_t variable, const char *where)
 {
     const uint8_t *equals = memchr(variable.ptr, '=', variable.len);
     slice_t name = slice_of(variable.ptr, equals != NULL ? (size_t)(equals - variable.ptr) : variable.len);
@@ -139,7 +139,7 @@ static bool load_variable(struct loading *l, const char *variable, bool prefixed
     if (capitals && setting_find_file(name, &s)) {
         return equals[1] == '\0' || config_set_from_file(l, s, slice_str(equals + 1), FROM_ENVIRONMENT, "environment");
     }
-    return !prefixed || config_leave_alone(l, slice_str(start), "environment");
+    return !prefixed || config_ignore_variable(l, slice_str(start), "environment");
 }
 
 void config_load_environment(struct loading *l)

@@ -32,9 +32,9 @@ static slice_t before_comment(slice_t rest)
     slice_t value = config_trim(rest);
     if (value.len > 1 && is_quote(value.ptr[0])) {
         const uint8_t *end = memchr(value.ptr + 1, value.ptr[0], value.len - 1);
-        slice_t behind =
+        slice_t after =
             end != NULL ? config_trim(slice_of(end + 1, (size_t)(value.ptr + value.len - end - 1))) : SLICE_NONE;
-        if (end != NULL && (behind.len == 0 || (behind.ptr[0] == '#' && behind.ptr > end + 1))) {
+        if (end != NULL && (after.len == 0 || (after.ptr[0] == '#' && after.ptr > end + 1))) {
             return slice_of(value.ptr, (size_t)(end + 1 - value.ptr));
         }
     }
@@ -71,7 +71,7 @@ static slice_t value_of(struct loading *l, enum setting s, bool is_path, slice_t
 }
 
 /* Takes "export " and SYNAXIS_ from the front of a line. True: it had the latter. */
-static bool take_prefix(slice_t *line)
+static bool strip_prefix(slice_t *line)
 {
     static const size_t export = sizeof "export" - 1, prefix = sizeof "SYNAXIS_" - 1;
     if (line->len > export && memcmp(line->ptr, "export", export) == 0 && is_blank(line->ptr[export])) {
@@ -83,7 +83,7 @@ static bool take_prefix(slice_t *line)
 }
 
 /* RESP_PORT: 7379 and RESP_PORT 7379. */
-static void correct_line(struct loading *l, slice_t line)
+static void suggest_line(struct loading *l, slice_t line)
 {
     size_t n = 0;
     enum setting s;
@@ -105,13 +105,13 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
     if (line.len == 0 || line.ptr[0] == '#') {
         return true;
     }
-    bool prefixed = take_prefix(&line);
+    bool prefixed = strip_prefix(&line);
     slice_t rest = line, name;
     enum setting s;
     config_next(&rest, '=', &name);
     if (rest.ptr == NULL) {
         buf_printf(l->error, "line %u of the configuration file is not NAME=value", number);
-        correct_line(l, line);
+        suggest_line(l, line);
         return false;
     }
     if (setting_find(name, &s)) {
@@ -122,7 +122,7 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
         slice_t path = value_of(l, s, true, rest, where);
         return path.len == 0 || config_set_from_file(l, s, path, FROM_FILE, where);
     }
-    return prefixed ? config_leave_alone(l, line, where) : config_refuse_name(l, name, "", where);
+    return prefixed ? config_ignore_variable(l, line, where) : config_refuse_name(l, name, "", where);
 }
 
 /* Lines that end as on an old Mac; a zero byte is UTF-16 without its mark, or no text. */

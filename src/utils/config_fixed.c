@@ -38,7 +38,7 @@ static bool was_chosen(const struct config *c, enum setting s)
     return config_is_set(c, s) && !(s == SETTING_GROUPS && slice_eq(buf_slice(&v->text), SLICE_LIT("0")));
 }
 
-static bool take_one(struct config *c, enum setting s, slice_t text, struct buf *error)
+static bool adopt_setting(struct config *c, enum setting s, slice_t text, struct buf *error)
 {
     struct setting_value given = {0}, *v = &c->values[s];
     if (!setting_parse(&setting_table[s], text, &given)) {
@@ -62,14 +62,14 @@ static bool take_one(struct config *c, enum setting s, slice_t text, struct buf 
     return true;
 }
 
-bool config_take_fixed(struct config *c, slice_t lines, struct buf *error)
+bool config_adopt_fixed(struct config *c, slice_t lines, struct buf *error)
 {
     slice_t line;
     while (config_next(&lines, '\n', &line)) {
         for (uint32_t i = 0; i < FIXED_COUNT; i++) {
             size_t len = strlen(setting_table[FIXED[i]].name);
             if (line.len > len && line.ptr[len] == '=' && memcmp(line.ptr, setting_table[FIXED[i]].name, len) == 0 &&
-                !take_one(c, FIXED[i], slice_of(line.ptr + len + 1, line.len - len - 1), error)) {
+                !adopt_setting(c, FIXED[i], slice_of(line.ptr + len + 1, line.len - len - 1), error)) {
                 return false;
             }
         }

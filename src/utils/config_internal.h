@@ -17,10 +17,10 @@ struct loading {
 static inline void config_end_fault(struct buf *error) { buf_append_str(error, "\n"); }
 
 /* config_correct.c. Appends how a setting should be written, in the form in which it was given: "; write RESP_PORT=7379". */
-void config_write(const struct config *c, enum setting s, slice_t value, struct buf *error);
-void config_write_number(const struct config *c, enum setting s, uint64_t value, struct buf *error);
+void config_suggest_value(const struct config *c, enum setting s, slice_t value, struct buf *error);
+void config_suggest_number(const struct config *c, enum setting s, uint64_t value, struct buf *error);
 /* The same with a value that is like the given one, and accepted; for a secret, how to make one. */
-void config_correct(const struct config *c, enum setting s, slice_t given, struct buf *error);
+void config_suggest(const struct config *c, enum setting s, slice_t given, struct buf *error);
 
 /* config_value.c: parses text into v->number and v->is_bytes. False: it is not a value of that setting. */
 bool setting_parse(const struct setting_info *s, slice_t text, struct setting_value *v);
@@ -54,7 +54,7 @@ void config_load_file(struct loading *l);
 void config_load_environment(struct loading *l);
 slice_t config_unquoted(slice_t s); /* without a pair of quotes around it */
 /* A variable or line SYNAXIS_<variable>, NAME=value, whose name is no setting. True: it is another program's and was noted. */
-bool config_leave_alone(struct loading *l, slice_t variable, const char *where);
+bool config_ignore_variable(struct loading *l, slice_t variable, const char *where);
 /* The value of NAME=value in the environment, NULL when there is none. */
 const char *config_variable(const struct loading *l, const char *name);
 

@@ -113,7 +113,7 @@ static bool read_list(struct config *c, slice_t rest, struct buf *error)
         buf_append_str(error, "CLUSTER_NODES: either every node has an id (id@host:port) or none");
         return false;
     }
-    c->reading = named != 0 ? READ_IDS : READ_PLACES;
+    c->reading = named != 0 ? READ_IDS : READ_POSITIONS;
     return members_differ(c, error);
 }
 
@@ -153,7 +153,7 @@ static void correct_list(struct config *c, slice_t given, struct buf *error)
         }
     }
     if (list.len > 0 && read_list(tried, buf_slice(&list), &ignored)) {
-        config_write(c, SETTING_CLUSTER_NODES, buf_slice(&list), error);
+        config_suggest_value(c, SETTING_CLUSTER_NODES, buf_slice(&list), error);
     }
     buf_fini(&list);
     buf_fini(&ignored);

@@ -53,7 +53,7 @@ static bool check_quorum(struct config *c, struct buf *error)
     if (least > quorum) {
         buf_printf(error, "MIN_QUORUM=%llu is more than the quorum, %llu, of %u replicas", (unsigned long long)least,
                    (unsigned long long)quorum, c->n_members);
-        config_write_number(c, SETTING_MIN_QUORUM, quorum, error);
+        config_suggest_number(c, SETTING_MIN_QUORUM, quorum, error);
     }
     return least <= quorum;
 }

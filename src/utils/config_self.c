@@ -80,23 +80,23 @@ static bool same_host(slice_t a, const char *text)
 }
 
 /* How many members are on that host; *place is one of them. */
-static uint32_t count_at(const struct config *c, slice_t host, uint32_t *place)
+static uint32_t count_at(const struct config *c, slice_t host, uint32_t *position)
 {
     uint32_t found = 0;
     for (uint32_t i = 0; i < c->n_members; i++) {
         if (same_host(host, c->members[i].host)) {
-            *place = i;
+            *position = i;
             found++;
         }
     }
     return found;
 }
 
-static bool find_name(const struct config *c, slice_t name, uint32_t *place)
+static bool find_name(const struct config *c, slice_t name, uint32_t *position)
 {
     for (uint32_t i = 0; i < c->n_members; i++) {
         if (name.len > 0 && slice_eq(name, slice_str(c->members[i].name))) {
-            *place = i;
+            *position = i;
             return true;
         }
     }
@@ -109,9 +109,9 @@ static bool hosts_are_names(const struct config *c)
     bool differ = false;
     for (uint32_t i = 0; i < c->n_members; i++) {
         slice_t name = config_host_name(slice_str(c->members[i].host));
-        char place[16];
-        snprintf(place, sizeof place, "n%u", i + 1);
-        differ |= !slice_ieq(name, place);
+        char position[16];
+        snprintf(position, sizeof position, "n%u", i + 1);
+        differ |= !slice_ieq(name, position);
         for (uint32_t j = 0; j < i; j++) {
             slice_t other = config_host_name(slice_str(c->members[j].host));
             if (name.len == other.len && strncasecmp((const char *)name.ptr, (const char *)other.ptr, name.len) == 0) {
@@ -129,7 +129,7 @@ static void read_as(struct config *c, enum reading reading)
 {
     for (uint32_t i = 0; i < c->n_members; i++) {
         struct config_member *m = &c->members[i];
-        if (reading == READ_PLACES) {
+        if (reading == READ_POSITIONS) {
             snprintf(m->name, sizeof m->name, "n%u", i + 1);
         } else if (reading == READ_HOSTS || reading == READ_HOSTS_AS_IDS) {
             slice_t name = config_host_name(slice_str(m->host));
@@ -155,7 +155,7 @@ bool config_read_otherwise(struct config *c)
     if (!hosts_are_names(c)) {
         return false;
     }
-    read_as(c, c->reading == READ_HOSTS_AS_IDS ? READ_PLACES : (enum reading)(c->reading + 1));
+    read_as(c, c->reading == READ_HOSTS_AS_IDS ? READ_POSITIONS : (enum reading)(c->reading + 1));
     return true;
 }
 
@@ -164,7 +164,7 @@ static bool find_called(struct config *c, slice_t name)
 {
     uint32_t at_host = 0, hosts = count_at(c, name, &at_host);
     if (find_name(c, name, &c->self)) {
-        if (c->reading == READ_PLACES && hosts == 1 && at_host != c->self) {
+        if (c->reading == READ_POSITIONS && hosts == 1 && at_host != c->self) {
             buf_printf(&c->warnings,
                        "NODE_ID=%s is the node at %s:%u, the %u. of CLUSTER_NODES, and not the host of that name: "
                        "write ids before the addresses (id@host:port)\n",
@@ -179,7 +179,7 @@ static bool find_called(struct config *c, slice_t name)
         return false;
     }
     c->self = at_host;
-    read_as(c, hosts_are_names(c) ? READ_HOSTS : READ_PLACES);
+    read_as(c, hosts_are_names(c) ? READ_HOSTS : READ_POSITIONS);
     return true;
 }
 
@@ -194,7 +194,7 @@ static bool find_machine(struct config *c, const char *machine)
     }
     c->self = named ? by_name : at_host;
     if (c->reading != READ_IDS) {
-        read_as(c, hosts_are_names(c) ? READ_HOSTS : READ_PLACES);
+        read_as(c, hosts_are_names(c) ? READ_HOSTS : READ_POSITIONS);
     }
     return true;
 }
@@ -210,7 +210,7 @@ bool config_find_self(struct loading *l)
 {
     struct config *c = l->c;
     slice_t name = buf_slice(&c->values[SETTING_NODE_ID].text);
-    uint32_t place = 0;
+    uint32_t position = 0;
     if (name.len > 0 ? find_called(c, name)
                      : c->n_members == 1 || find_machine(c, config_variable(l, "HOSTNAME")) ||
                            find_machine(c, l->in->host_name)) {
@@ -221,9 +221,9 @@ bool config_find_self(struct loading *l)
     } else {
         buf_printf(l->error, "NODE_ID=%.*s is not in CLUSTER_NODES; it takes one of", (int)name.len,
                    (const char *)name.ptr);
-        place = count_at(c, name, &place) == 1 ? place : 0;
+        position = count_at(c, name, &position) == 1 ? position : 0;
     }
     append_names(c, l->error);
-    config_write(c, SETTING_NODE_ID, slice_str(c->members[place].name), l->error);
+    config_suggest_value(c, SETTING_NODE_ID, slice_str(c->members[position].name), l->error);
     return false;
 }

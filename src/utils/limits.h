@@ -13,7 +13,7 @@ enum {
     LIMIT_PREAUTH_LINKS = 128,                     /* opened by others to the peers' port: all members of the largest cluster, twice */
 
     /* RESP, of an authenticated client. */
-    LIMIT_WORDS = 1024,                            /* of commands whose cost is not in their words' bytes, as COMMAND DOCS */
+    LIMIT_COMMAND_ARGS = 1024,                            /* of commands whose cost is not in their words' bytes, as COMMAND DOCS */
     LIMIT_KEY_BYTES = 1024,                        /* names of locks, keys, topics: a name is no place for data */
     LIMIT_VALUE_BYTES = 1024 * 1024,               /* one value holds up the loop and the log for under 2 ms */
     LIMIT_LARGE_BYTES = 512 * 1024 * 1024,         /* one value of SET and its like, which travels and lies in parts: Redis' longest */
@@ -25,7 +25,7 @@ enum {
     LIMIT_RESP_STALL_MS = 60 * 1000,               /* a command begun, and not a byte more: its sender is gone; its buffer is freed */
     LIMIT_TRANSACTION_COMMANDS = 10 * 1000,        /* one entry: some 5 ms of applying, on every replica */
     LIMIT_PIPELINE = 1024,                         /* per connection and turn: no client starves another of the loop */
-    LIMIT_ANSWER_BYTES = 64 * 1024 * 1024,         /* one answer, as of MGET or KEYS: it is made as a whole */
+    LIMIT_REPLY_BYTES = 64 * 1024 * 1024,         /* one answer, as of MGET or KEYS: it is made as a whole */
     LIMIT_OUTPUT_BYTES = 4 * 1024 * 1024,          /* unread pushes, which no client asks for one by one; beyond it the connection closes */
 
     /* HTTP/1.1. */
@@ -89,7 +89,7 @@ enum {
     LIMIT_DEAD_PER_POSITION = 1000 * 1000,         /* 250 MB: a consumer that refuses everything is held up, not the node */
     LIMIT_DELAYED_PER_PARTITION = 100 * 1000,      /* delayed messages keep a timer each; 8 MB; PUBLISH_LIMIT beyond */
     LIMIT_ERASED_PER_PARTITION = 1000 * 1000,      /* deleted in the middle, 8 bytes each */
-    LIMIT_CHUNKS_PROVEN = 80 * 1000,               /* of a group's messages where nodes may lie; its state is a list of at most 98,000 parts */
+    LIMIT_CHECKPOINT_CHUNKS = 80 * 1000,               /* of a group's messages where nodes may lie; its state is a list of at most 98,000 parts */
     LIMIT_ORDERED_BACKLOG = 16 * 1000 * 1000,      /* four bytes a message are kept in memory of an ORDERED partition */
     LIMIT_GROUPS_PER_PARTITION = 1024,             /* each holds messages back and is looked at when one is consumed */
     LIMIT_CONSUMERS_PER_POSITION = 10 * 1000,      /* XREADGROUP makes them by name, nothing but XGROUP DELCONSUMER ends them */

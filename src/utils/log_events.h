@@ -23,7 +23,7 @@
     X(DAMAGED, "damaged", "What is on this node's disk cannot be used.")                                               \
     X(DIVERGED, "diverged", "The replicas of a group have different states after the same entry.")                     \
     X(OLD_COPY, "old_copy", "A node runs on an old copy of its data directory.")                                       \
-    X(FOUNDING, "founding", "A new cluster begins, or waits for its members.")                                         \
+    X(BOOTSTRAP, "founding", "A new cluster begins, or waits for its members.")                                        \
     X(MEMBER, "member", "A member was added, removed or changed.")                                                     \
     X(VERSION, "version", "The cluster has another version, or a program is too old for it.")                          \
     X(DISK_SPACE, "disk_space", "The disk is full, or has room again.")                                                \

@@ -109,7 +109,7 @@ struct map_node *map_find(struct map *m, uint64_t hash, const void *key, map_eq_
     return n != NULL ? n : table_find(&m->old, hash, key, eq);
 }
 
-void map_expect(const struct map *m, const uint64_t *hashes, size_t n, size_t node_bytes)
+void map_prefetch(const struct map *m, const uint64_t *hashes, size_t n, size_t node_bytes)
 {
     if (m->now.buckets == NULL) {
         return;

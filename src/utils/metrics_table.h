@@ -208,7 +208,7 @@
     X(PEER_CERTIFICATE, "peer_certificate", "A peer whose certificate does not name the node that it says it is.")        \
     X(PEER_KEY, "peer_key", "A peer without a key in PEER_KEYS, or with another one.")                                    \
     X(PEER_ENGINE, "peer_engine", "A peer whose script engine computes other results than this node's.")                  \
-    X(PEER_CODE, "peer_code", "A frame of a peer that was changed, left out or repeated on its way.")                     \
+    X(PEER_MAC, "peer_code", "A frame of a peer that was changed, left out or repeated on its way.")                     \
     X(REPLAY, "replay", "A frame that was seen before.")                                                                  \
     X(FORWARD, "forward", "A forwarded request that is malformed.")                                                       \
     X(ANSWER, "answer", "A peer's answer that has another form than what was asked.")                                     \

@@ -70,8 +70,8 @@ static bool find_form(struct text_input *t, bool at_end, uint32_t *mark)
     } marks[] = {
         {{0xef, 0xbb, 0xbf}, 3, TEXT_AS_IS}, {{0xff, 0xfe, 0}, 2, TEXT_UTF16_LE}, {{0xfe, 0xff, 0}, 2, TEXT_UTF16_BE}};
     for (size_t i = 0; i < sizeof marks / sizeof *marks; i++) {
-        uint32_t n = t->n_kept < marks[i].n ? t->n_kept : marks[i].n;
-        if (memcmp(t->kept, marks[i].bytes, n) != 0) {
+        uint32_t n = t->n_pending < marks[i].n ? t->n_pending : marks[i].n;
+        if (memcmp(t->pending, marks[i].bytes, n) != 0) {
             continue;
         }
         if (n == marks[i].n) {
@@ -108,18 +108,18 @@ static void read_unit(struct text_input *t, uint32_t unit, struct buf *out)
 static void read_utf16(struct text_input *t, slice_t piece, bool at_end, struct buf *out)
 {
     for (size_t i = 0; i < piece.len; i++) {
-        t->kept[t->n_kept++] = piece.ptr[i];
-        if (t->n_kept == 2) {
-            t->n_kept = 0;
+        t->pending[t->n_pending++] = piece.ptr[i];
+        if (t->n_pending == 2) {
+            t->n_pending = 0;
             read_unit(t,
-                      t->form == TEXT_UTF16_LE ? (uint32_t)(t->kept[0] | t->kept[1] << 8)
-                                               : (uint32_t)(t->kept[0] << 8 | t->kept[1]),
+                      t->form == TEXT_UTF16_LE ? (uint32_t)(t->pending[0] | t->pending[1] << 8)
+                                               : (uint32_t)(t->pending[0] << 8 | t->pending[1]),
                       out);
         }
     }
-    if (at_end && (t->n_kept > 0 || t->high != 0)) {
+    if (at_end && (t->n_pending > 0 || t->high != 0)) {
         utf8_put(out, 0xfffd);
-        t->n_kept = t->high = 0;
+        t->n_pending = t->high = 0;
     }
 }
 
@@ -128,12 +128,12 @@ void text_read(struct text_input *t, slice_t piece, bool at_end, struct buf *out
     uint32_t mark;
     while (t->form == TEXT_BEGINS && (piece.len > 0 || at_end)) {
         if (piece.len > 0) {
-            t->kept[t->n_kept++] = piece.ptr[0];
+            t->pending[t->n_pending++] = piece.ptr[0];
             piece = slice_of(piece.ptr + 1, piece.len - 1);
         }
         if (find_form(t, at_end && piece.len == 0, &mark)) {
-            buf_append(out, t->kept + mark, t->n_kept - mark);
-            t->n_kept = 0;
+            buf_append(out, t->pending + mark, t->n_pending - mark);
+            t->n_pending = 0;
         }
     }
     if (t->form == TEXT_AS_IS) {

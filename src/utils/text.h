@@ -19,8 +19,8 @@ void text_put_json_escape(struct buf *out, uint32_t code);
 /* Bytes of a file or a pipe, in pieces of any size. A zeroed struct begins one. */
 struct text_input {
     enum { TEXT_BEGINS, TEXT_AS_IS, TEXT_UTF16_LE, TEXT_UTF16_BE } form;
-    uint8_t kept[4]; /* the beginning, until the form is known; half a unit of UTF-16 */
-    uint32_t n_kept;
+    uint8_t pending[4]; /* the beginning, until the form is known; half a unit of UTF-16 */
+    uint32_t n_pending;
     uint32_t high; /* the first unit of a pair, or 0 */
 };
 /* Appends the text that `piece` continues: without a byte-order mark, and in UTF-8 where one says UTF-16; other bytes

@@ -25,7 +25,7 @@ bool units_digits(slice_t s, uint64_t *out, slice_t *unit)
     return i > 0;
 }
 
-static uint64_t factor_of(const struct unit *units, slice_t name)
+static uint64_t unit_factor(const struct unit *units, slice_t name)
 {
     bool spaced = name.len > 1 && name.ptr[0] == ' ';
     name = spaced ? slice_of(name.ptr + 1, name.len - 1) : name;
@@ -42,7 +42,7 @@ static bool parse(slice_t s, const struct unit *units, uint64_t *out)
     if (!units_digits(s, &v, &unit)) {
         return false;
     }
-    uint64_t factor = factor_of(units, unit);
+    uint64_t factor = unit_factor(units, unit);
     bool ok = factor > 0 && !__builtin_mul_overflow(v, factor, &v);
     *out = ok ? v : *out;
     return ok;
@@ -60,7 +60,7 @@ static bool parse_fraction(uint64_t whole, slice_t s, uint64_t *out)
     for (size_t i = unit.len; i < s.len; i++) {
         scale *= 10;
     }
-    uint64_t factor = factor_of(time_units, unit.len > 0 ? unit : SLICE_LIT("s"));
+    uint64_t factor = unit_factor(time_units, unit.len > 0 ? unit : SLICE_LIT("s"));
     if (factor == 0 || part * factor % scale != 0 || __builtin_mul_overflow(whole, factor, &ms) ||
         __builtin_add_overflow(ms, part * factor / scale, &ms)) {
         return false;

@@ -125,7 +125,7 @@ int main(void)
 {
     static struct buf in;
     static struct resp_parser p;
-    const struct resp_limits limits = {.args_max = LIMIT_WORDS, .bulk_bytes_max = LIMIT_COMMAND_BYTES, .inline_bytes_max = LIMIT_INLINE_BYTES,
+    const struct resp_limits limits = {.args_max = LIMIT_COMMAND_ARGS, .bulk_bytes_max = LIMIT_COMMAND_BYTES, .inline_bytes_max = LIMIT_INLINE_BYTES,
                                        .command_bytes_max = 2 * LIMIT_COMMAND_BYTES};
     resp_parser_init(&p, &limits);
     for (;;) {

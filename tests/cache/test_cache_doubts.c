@@ -66,30 +66,31 @@ static void set(const char *key, slice_t value)
 static void test_who_may_ask(void **state)
 {
     static const uint8_t expected[CACHE_ENTRY_MAX] = {
-        [CACHE_ENTRY_BATCH] = CACHE_ASK_CLIENT, [CACHE_ENTRY_ATOMIC] = CACHE_ASK_CLIENT,
-        [CACHE_ENTRY_FLUSH] = CACHE_ASK_NOBODY, [CACHE_ENTRY_FENCE] = CACHE_ASK_NOBODY,
-        [CACHE_ENTRY_HOLD] = CACHE_ASK_NOBODY,  [CACHE_ENTRY_UNHOLD] = CACHE_ASK_NOBODY,
-        [CACHE_ENTRY_DUE] = CACHE_ASK_BARE,     [CACHE_ENTRY_CLEAR] = CACHE_ASK_CLIENT,
-        [CACHE_ENTRY_LEASE] = CACHE_ASK_CLIENT, [CACHE_ENTRY_UNFILL] = CACHE_ASK_CLIENT,
-        [CACHE_ENTRY_BOUND] = CACHE_ASK_NOBODY, [CACHE_ENTRY_ORDER] = CACHE_ASK_BARE,
-        [CACHE_ENTRY_VOTE] = CACHE_ASK_CLIENT,  [CACHE_ENTRY_PART] = CACHE_ASK_CLIENT,
-        [CACHE_ENTRY_REFILL] = CACHE_ASK_BARE};
+        [CACHE_ENTRY_BATCH] = CACHE_ALLOW_CLIENT,   [CACHE_ENTRY_ATOMIC] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_FLUSH] = CACHE_ALLOW_NOBODY,   [CACHE_ENTRY_FENCE] = CACHE_ALLOW_NOBODY,
+        [CACHE_ENTRY_HOLD] = CACHE_ALLOW_NOBODY,    [CACHE_ENTRY_UNHOLD] = CACHE_ALLOW_NOBODY,
+        [CACHE_ENTRY_DUE] = CACHE_ALLOW_ANY_NODE,   [CACHE_ENTRY_CLEAR] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_LEASE] = CACHE_ALLOW_CLIENT,   [CACHE_ENTRY_UNFILL] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_BOUND] = CACHE_ALLOW_NOBODY,   [CACHE_ENTRY_ORDER] = CACHE_ALLOW_ANY_NODE,
+        [CACHE_ENTRY_VOTE] = CACHE_ALLOW_CLIENT,    [CACHE_ENTRY_PART] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_REFILL] = CACHE_ALLOW_ANY_NODE};
     (void)state;
     for (uint32_t kind = 1; kind < CACHE_ENTRY_MAX; kind++) {
-        enum cache_may_ask may = cache_may_ask_kind(kind);
-        assert_int_not_equal(may, CACHE_ASK_UNSAID);
+        enum cache_authorization may = cache_authorization_of(kind);
+        assert_int_not_equal(may, CACHE_ALLOW_UNSET);
         assert_int_equal(may, expected[kind]);
         put_head((enum cache_entry_kind)kind, 2);
         slice_t op = buf_slice(&mem.entry);
-        assert_int_equal(cache_may_ask(op, origin_make(2, LIFE)), may != CACHE_ASK_NOBODY);
-        assert_int_equal(cache_may_ask(op, origin_make(1, LIFE)), may == CACHE_ASK_BARE); /* in another node's name */
-        assert_int_equal(cache_may_ask(op, origin_make(2, LIFE + 1)),
-                         may == CACHE_ASK_BARE); /* in that of a former life */
+        assert_int_equal(cache_authorize(op, origin_make(2, LIFE)), may != CACHE_ALLOW_NOBODY);
+        assert_int_equal(cache_authorize(op, origin_make(1, LIFE)),
+                         may == CACHE_ALLOW_ANY_NODE); /* in another node's name */
+        assert_int_equal(cache_authorize(op, origin_make(2, LIFE + 1)),
+                         may == CACHE_ALLOW_ANY_NODE); /* in that of a former life */
     }
-    assert_false(cache_may_ask(SLICE_NONE, origin_make(2, LIFE)));
-    assert_false(cache_may_ask(SLICE_LIT("\1"), 0));
-    assert_false(cache_may_ask(SLICE_LIT("\0"), 0));
-    assert_false(cache_may_ask(SLICE_LIT("\377........"), 0));
+    assert_false(cache_authorize(SLICE_NONE, origin_make(2, LIFE)));
+    assert_false(cache_authorize(SLICE_LIT("\1"), 0));
+    assert_false(cache_authorize(SLICE_LIT("\0"), 0));
+    assert_false(cache_authorize(SLICE_LIT("\377........"), 0));
 }
 
 static void vote(uint32_t member, uint64_t bytes, uint64_t bound)

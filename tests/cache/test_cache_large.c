@@ -117,7 +117,7 @@ static slice_t run(uint64_t number, const char *words)
     uint32_t n = 0;
     struct buf op = {0}, error = {0}, stand_in = {0};
     enum cache_access access;
-    cache_put_stand_in(&stand_in, &(struct cache_stand_in){ORIGIN, number, BYTES});
+    cache_put_large_ref(&stand_in, &(struct cache_large_ref){ORIGIN, number, BYTES});
     for (const char *at = words; *at != '\0'; at += strcspn(at, " "), at += *at == ' ') {
         slice_t word = slice_of(at, strcspn(at, " "));
         argv[n++] = slice_eq(word, SLICE_LIT("*")) ? buf_slice(&stand_in) : word;
@@ -137,8 +137,8 @@ static slice_t run(uint64_t number, const char *words)
 /* The reply says which bytes to read: they are there, and those of the value. */
 static void assert_reads(struct cache_sm *m, slice_t reply, uint64_t number, uint64_t from, uint64_t bytes)
 {
-    struct cache_extract x;
-    assert_true(cache_get_extract(reply, &x));
+    struct cache_large_range x;
+    assert_true(cache_get_large_range(reply, &x));
     assert_true(x.of.number == number && x.of.bytes == BYTES && x.from == from && x.bytes == bytes);
     struct cache_large *l = cache_sm_hold_large(m, &x.of);
     assert_non_null(l);
@@ -148,7 +148,7 @@ static void assert_reads(struct cache_sm *m, slice_t reply, uint64_t number, uin
             assert_int_equal(some.ptr[i], byte_at(number, at));
         }
     }
-    assert_false(cache_large_let_go(l));
+    assert_false(cache_large_release(l));
 }
 
 static uint64_t memory_bytes(void)
@@ -282,14 +282,14 @@ static void test_a_reader_keeps_it(void **state)
     (void)state;
     send_all(1);
     assert_text(run(1, "SET a *"), "+OK");
-    struct cache_stand_in s = {ORIGIN, 1, BYTES};
+    struct cache_large_ref s = {ORIGIN, 1, BYTES};
     struct cache_large *l = cache_sm_hold_large(w.memory[0], &s);
     assert_text(run(0, "DEL a"), ":1");
     due(IDLE_MS);
     assert_true(cache_large_is_gone(l));
     assert_null(cache_sm_hold_large(w.memory[0], &s));
     assert_int_equal(cache_large_bytes(l, BYTES - 1).ptr[0], byte_at(1, BYTES - 1));
-    assert_true(cache_large_let_go(l));
+    assert_true(cache_large_release(l));
     cache_large_free(l);
 }
 
@@ -321,7 +321,7 @@ static void test_no_part_of_another_answer(void **state)
     assert_text(run(1, "SET a *"), "+OK");
     assert_true(cache_op_encode((const slice_t[]){SLICE_LIT("GET"), SLICE_LIT("a")}, 2, &get, &access, &error));
     put_head(CACHE_ENTRY_ATOMIC);
-    buf_put_u8(&w.entry, CACHE_MULTI_ALL);
+    buf_put_u8(&w.entry, CACHE_MULTI_TXN);
     buf_put_u64(&w.entry, 1700000000);
     buf_put_u32(&w.entry, 1);
     cache_put_op(&w.entry, SLICE_LIT("a"), buf_slice(&get));
@@ -369,11 +369,11 @@ static void test_snapshot(void **state)
     struct cache_item item;
     uint64_t version;
     cache_sm_get(m, SLICE_LIT("b"), 1, &item, &version);
-    struct cache_stand_in s;
-    assert_true(item.exists && item.large && cache_get_stand_in(item.value, &s) && s.number == 1);
+    struct cache_large_ref s;
+    assert_true(item.exists && item.large && cache_get_large_ref(item.value, &s) && s.number == 1);
     struct cache_large *l = cache_sm_hold_large(m, &s);
     assert_int_equal(cache_large_bytes(l, PART + 5).ptr[0], byte_at(1, PART + 5));
-    assert_false(cache_large_let_go(l));
+    assert_false(cache_large_release(l));
     struct buf again = {0};
     take_snapshot(m, &again);
     assert_true(slice_eq(buf_slice(&whole), buf_slice(&again)));

@@ -195,7 +195,7 @@ static void put_all(slice_t command, uint32_t n)
     assert_true(cache_op_encode(words, slice_eq(command, SLICE_LIT("INCRBYFLOAT")) ? 3 : 2, &read, &access, &read));
     buf_clear(&w.entry);
     cache_put_head(&w.entry, CACHE_ENTRY_ATOMIC, (struct request_id){3, w.index + 1}, w.index);
-    buf_put_u8(&w.entry, CACHE_MULTI_ALL);
+    buf_put_u8(&w.entry, CACHE_MULTI_TXN);
     buf_put_u64(&w.entry, WALL_MS);
     buf_put_u32(&w.entry, n + 1);
     cache_put_op(&w.entry, key, buf_slice(&script));
@@ -216,17 +216,17 @@ static void test_a_long_value_behind_a_script(void **state)
     static const struct {
         const char *command;
         uint32_t n;
-        enum cache_stands stands;
-    } some[] = {{"GET", 2000, CACHE_STANDS},       {"INCR", 9999, CACHE_STANDS},
-                {"BITCOUNT", 50, CACHE_STANDS},    {"BITCOUNT", 100, CACHE_DOES_TOO_MUCH},
-                {"INCRBYFLOAT", 20, CACHE_STANDS}, {"INCRBYFLOAT", 1000, CACHE_DOES_TOO_MUCH}};
+        enum cache_txn_verdict stands;
+    } some[] = {{"GET", 2000, CACHE_TXN_OK},       {"INCR", 9999, CACHE_TXN_OK},
+                {"BITCOUNT", 50, CACHE_TXN_OK},    {"BITCOUNT", 100, CACHE_TXN_WORK_LIMIT},
+                {"INCRBYFLOAT", 20, CACHE_TXN_OK}, {"INCRBYFLOAT", 1000, CACHE_TXN_WORK_LIMIT}};
     for (size_t i = 0; i < sizeof some / sizeof some[0]; i++) {
         put(&(struct cache_script){.text = SLICE_LIT("return redis.call('DEL', KEYS[1])"),
                                    .keys = &(slice_t){(const uint8_t *)"k", 1},
                                    .n_keys = 1});
         apply();
         put_all(slice_str(some[i].command), some[i].n);
-        assert_int_equal(cache_sm_stands(w.memory[0], w.index, buf_slice(&w.entry)), some[i].stands);
+        assert_int_equal(cache_sm_validate(w.memory[0], w.index, buf_slice(&w.entry)), some[i].stands);
     }
 }
 
@@ -299,7 +299,7 @@ static void test_what_is_no_pipeline(void **state)
     size_t first = 25 + 1 + 8 + 4 + 4 + 1 + 4; /* head, kind, time, count, key, length: CACHE_SEVERAL, then the kind */
     assert_int_equal(w.entry.ptr[first], CACHE_SEVERAL);
     static const uint8_t kinds[] = {
-        CACHE_MULTI_ALL, CACHE_MULTI_SCRIPTS, CACHE_MULTI_MSETNX, CACHE_MULTI_RENAME, 0, 255};
+        CACHE_MULTI_TXN, CACHE_MULTI_SCRIPTS, CACHE_MULTI_MSETNX, CACHE_MULTI_RENAME, 0, 255};
     for (size_t i = 0; i < sizeof kinds; i++) {
         w.entry.ptr[first + 1] = kinds[i];
         assert_int_equal(apply().len, 0);

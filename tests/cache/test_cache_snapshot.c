@@ -73,7 +73,7 @@ static uint32_t machine_rules; /* by the newer ones it knows when absent keys ch
 static struct cache_sm *restored(slice_t snapshot)
 {
     struct cache_sm *m = mem_new(HASH_KEY, 0);
-    cache_sm_set_rules(m, machine_rules);
+    cache_sm_set_version(m, machine_rules);
     for (size_t at = 0, n; at < snapshot.len; at += n) {
         size_t most = 1 + prng_below(&mem.g, 900), left = snapshot.len - at;
         n = most < left ? most : left;
@@ -120,7 +120,7 @@ static void same_tables(void)
     for (int i = 0; i < 2; i++) {
         cache_sm_free(mem.sm[i]);
         mem.sm[i] = mem_new(HASH_KEY, 0);
-        cache_sm_set_rules(mem.sm[i], machine_rules);
+        cache_sm_set_version(mem.sm[i], machine_rules);
     }
 }
 
@@ -128,7 +128,7 @@ static void it_is_as_it_was_when_it_began(void **state)
 {
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
         uint32_t rules = 1 + (uint32_t)(seed % 2);
-        machine_rules = rules > 1 && seed % 3 > 0 ? RULES_NEWEST : rules;
+        machine_rules = rules > 1 && seed % 3 > 0 ? CLUSTER_VERSION_NEWEST : rules;
         same_tables();
         run_once(seed, rules);
         mem_end(state);
@@ -220,12 +220,12 @@ static void no_step_is_long_at_the_limits(void **state)
     clock_t began = clock();
     cache_sm_snapshot_begin(m, 2);
     steps_add(&writing, began);
-    steps_assert_small(&m->cut);
+    steps_assert_small(&m->snap_writer);
     for (bool done = false; !done;) {
         began = clock();
         done = cache_sm_snapshot_step(m, STEP_BYTES, &snapshot);
         steps_add(&writing, began);
-        steps_assert_small(&m->cut);
+        steps_assert_small(&m->snap_writer);
         put_set(mem_key((uint32_t)prng_below(&mem.g, MANY_KEYS)));
         apply_one(m);
     }

@@ -496,14 +496,14 @@ static void test_a_key_is_read_anew_when_no_older_copy_is_left(void **state)
     (void)state;
     lease(TWO, 0);
     say(TWO, (struct cache_msg){.kind = CACHE_MSG_GETS, .txn = 1, .key = SLICE_LIT("k")});
-    assert_true(home_is_read_anew(home, SLICE_LIT("k")));
+    assert_true(home_has_no_stale_copy(home, SLICE_LIT("k")));
     write_by(ONE, "k", 9);
-    assert_false(home_is_read_anew(home, SLICE_LIT("k")));
+    assert_false(home_has_no_stale_copy(home, SLICE_LIT("k")));
     answer(TWO, CACHE_MSG_INV, CACHE_MSG_ACK, "k");
     assert_int_equal(released, 9);
-    assert_true(home_is_read_anew(home, SLICE_LIT("k")));
+    assert_true(home_has_no_stale_copy(home, SLICE_LIT("k")));
     home_is(false, (node_id_t[]){TWO}, 1); /* another leader's, who does not know yet what TWO has */
-    assert_false(home_is_read_anew(home, SLICE_LIT("k")));
+    assert_false(home_has_no_stale_copy(home, SLICE_LIT("k")));
 }
 
 static void asks_to_own(node_id_t node, uint64_t txn)

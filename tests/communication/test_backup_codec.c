@@ -10,9 +10,9 @@ static void put_all(struct buf *file)
     backup_put(file,
                &(struct backup_record){.type = BACKUP_HEAD,
                                        .groups = 2,
-                                       .rules = 4,
+                                       .cluster_version = 4,
                                        .wall_ms = 7,
-                                       .created = SLICE_LIT("GROUPS=2\n"),
+                                       .fixed_settings = SLICE_LIT("GROUPS=2\n"),
                                        .cluster = SLICE_LIT("n1,n2")},
                &d);
     backup_put(file, &(struct backup_record){.type = BACKUP_GROUP, .group = 1, .index = 99}, &d);
@@ -51,8 +51,8 @@ static void test_what_was_put_is_read(void **state)
     assert_true(r.type == BACKUP_END && r.wall_ms == 8);
     backup_digest_begin(&d);
     assert_null(backup_get(slice_of(file.ptr, backup_record_size(file.ptr)), &r, &d));
-    assert_true(r.type == BACKUP_HEAD && r.groups == 2 && r.rules == 4 && r.wall_ms == 7);
-    assert_true(slice_eq(r.created, SLICE_LIT("GROUPS=2\n")) && slice_eq(r.cluster, SLICE_LIT("n1,n2")));
+    assert_true(r.type == BACKUP_HEAD && r.groups == 2 && r.cluster_version == 4 && r.wall_ms == 7);
+    assert_true(slice_eq(r.fixed_settings, SLICE_LIT("GROUPS=2\n")) && slice_eq(r.cluster, SLICE_LIT("n1,n2")));
     buf_fini(&file);
 }
 

@@ -7,26 +7,26 @@
 
 static const char SECRET[] = "a secret of all nodes";
 
-static void ends(struct frame_codes *out, struct frame_codes *in)
+static void ends(struct frame_mac *out, struct frame_mac *in)
 {
-    frame_codes_begin(out, slice_str(SECRET), 1, 2, 10, 20);
-    frame_codes_begin(in, slice_str(SECRET), 1, 2, 10, 20);
+    frame_mac_init(out, slice_str(SECRET), 1, 2, 10, 20);
+    frame_mac_init(in, slice_str(SECRET), 1, 2, 10, 20);
 }
 
-static struct buf frame(struct frame_codes *c, const char *text)
+static struct buf frame(struct frame_mac *c, const char *text)
 {
     struct buf b = {0};
-    uint8_t code[FRAME_CODE_BYTES];
+    uint8_t code[FRAME_MAC_BYTES];
     buf_append_str(&b, text);
-    frame_code_make(c, buf_slice(&b), code);
+    frame_mac_compute(c, buf_slice(&b), code);
     buf_append(&b, code, sizeof code);
     return b;
 }
 
-static bool takes(struct frame_codes *c, const struct buf *f, const char *text)
+static bool takes(struct frame_mac *c, const struct buf *f, const char *text)
 {
     slice_t body = buf_slice(f);
-    return frame_code_take(c, &body) && slice_eq(body, slice_str(text));
+    return frame_mac_verify(c, &body) && slice_eq(body, slice_str(text));
 }
 
 /* Computed with Python's hmac and an independent ChaCha20 and Poly1305 (pyca/cryptography) as docs/internals/wire.md
@@ -34,14 +34,14 @@ static bool takes(struct frame_codes *c, const struct buf *f, const char *text)
 static void the_code_is_the_documented_one(void **state)
 {
     (void)state;
-    static const uint8_t want[2][FRAME_CODE_BYTES] = {
+    static const uint8_t want[2][FRAME_MAC_BYTES] = {
         {0xae, 0x06, 0x98, 0x74, 0x2c, 0x3a, 0x5b, 0xf0, 0x39, 0x9f, 0x0c, 0x1f, 0x19, 0x57, 0x43, 0x1a},
         {0x6b, 0xae, 0x66, 0xda, 0xbb, 0x73, 0x14, 0x2e, 0x77, 0x17, 0x69, 0xa1, 0x5d, 0xd9, 0xff, 0xc6}};
-    struct frame_codes out, in;
+    struct frame_mac out, in;
     ends(&out, &in);
     for (int i = 0; i < 2; i++) {
-        uint8_t code[FRAME_CODE_BYTES];
-        frame_code_make(&out, SLICE_LIT("a frame"), code);
+        uint8_t code[FRAME_MAC_BYTES];
+        frame_mac_compute(&out, SLICE_LIT("a frame"), code);
         assert_memory_equal(code, want[i], sizeof code);
     }
 }
@@ -49,13 +49,13 @@ static void the_code_is_the_documented_one(void **state)
 static void frames_come_once_and_in_their_order(void **state)
 {
     (void)state;
-    struct frame_codes out, in;
+    struct frame_mac out, in;
     ends(&out, &in);
     struct buf a = frame(&out, "one"), b = frame(&out, "two"), c = frame(&out, "");
-    struct frame_codes early = in;
+    struct frame_mac early = in;
     assert_false(takes(&early, &b, "two"));
     assert_true(takes(&in, &a, "one"));
-    struct frame_codes again = in;
+    struct frame_mac again = in;
     assert_false(takes(&again, &a, "one"));
     assert_true(takes(&in, &b, "two"));
     assert_true(takes(&in, &c, ""));
@@ -67,20 +67,20 @@ static void frames_come_once_and_in_their_order(void **state)
 static void every_bit_counts(void **state)
 {
     (void)state;
-    struct frame_codes out, in;
+    struct frame_mac out, in;
     ends(&out, &in);
     struct buf f = frame(&out, "a frame of some length, more than a block of the cipher and less than two of them");
     for (size_t bit = 0; bit < 8 * f.len; bit++) {
-        struct frame_codes c = in;
+        struct frame_mac c = in;
         slice_t body = buf_slice(&f);
         f.ptr[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        assert_false(frame_code_take(&c, &body));
+        assert_false(frame_mac_verify(&c, &body));
         f.ptr[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
     for (size_t n = 0; n < f.len; n++) {
-        struct frame_codes c = in;
+        struct frame_mac c = in;
         slice_t body = slice_of(f.ptr, n);
-        assert_false(frame_code_take(&c, &body));
+        assert_false(frame_mac_verify(&c, &body));
     }
     buf_fini(&f);
 }
@@ -88,7 +88,7 @@ static void every_bit_counts(void **state)
 static void another_link_has_other_codes(void **state)
 {
     (void)state;
-    struct frame_codes out, in;
+    struct frame_mac out, in;
     ends(&out, &in);
     struct buf f = frame(&out, "one");
     static const struct {
@@ -102,8 +102,8 @@ static void another_link_has_other_codes(void **state)
                   {SECRET, 1, 2, 11, 20},
                   {SECRET, 1, 2, 10, 21}};
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
-        frame_codes_begin(&in, slice_str(others[i].secret), others[i].from, others[i].to, others[i].nonce_from,
-                          others[i].nonce_to);
+        frame_mac_init(&in, slice_str(others[i].secret), others[i].from, others[i].to, others[i].nonce_from,
+                       others[i].nonce_to);
         assert_false(takes(&in, &f, "one"));
     }
     buf_fini(&f);

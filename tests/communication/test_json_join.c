@@ -4,10 +4,10 @@
 #include "communication/json_join.h"
 #include "utils/limits.h"
 
-static void assert_joins(struct json_join *j, const char *wanted)
+static void assert_joins(struct json_merge *j, const char *wanted)
 {
     struct buf out = {0};
-    json_join_end(j, &out);
+    json_merge_finish(j, &out);
     buf_put_u8(&out, 0);
     assert_string_equal(out.ptr, wanted);
     buf_fini(&out);
@@ -16,10 +16,10 @@ static void assert_joins(struct json_join *j, const char *wanted)
 static void numbers_add_and_lists_join(void **state)
 {
     (void)state;
-    struct json_join j = {0};
-    assert_true(json_join_add(&j, SLICE_LIT("{\"held\":2,\"by\":\"a\",\"rows\":[{\"name\":\"x\",\"at\":[]}]}")));
+    struct json_merge j = {0};
+    assert_true(json_merge_add(&j, SLICE_LIT("{\"held\":2,\"by\":\"a\",\"rows\":[{\"name\":\"x\",\"at\":[]}]}")));
     assert_true(
-        json_join_add(&j, SLICE_LIT("{\"held\":40,\"by\":\"b\",\"rows\":[{\"name\":\"y\",\"at\":[1]}],\"more\":7}")));
+        json_merge_add(&j, SLICE_LIT("{\"held\":40,\"by\":\"b\",\"rows\":[{\"name\":\"y\",\"at\":[1]}],\"more\":7}")));
     assert_joins(
         &j, "{\"held\":42,\"by\":\"a\",\"rows\":[{\"name\":\"x\",\"at\":[]},{\"name\":\"y\",\"at\":[1]}],\"more\":7}");
 }
@@ -28,58 +28,58 @@ static void numbers_add_and_lists_join(void **state)
 static void objects_of_one_name_become_one(void **state)
 {
     (void)state;
-    struct json_join j = {0};
-    json_join_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":3,\"parts\":[{\"part\":2,\"depth\":3}],"
-                                "\"groups\":[{\"group\":\"g\",\"lag\":1,\"members\":[\"c\"]}]}]}"));
-    json_join_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":4,\"parts\":[{\"part\":1,\"depth\":4}],"
-                                "\"groups\":[{\"group\":\"g\",\"lag\":5,\"members\":[\"c\",\"d\"]}]}]}"));
-    json_join_order(&j, "t", 10);
+    struct json_merge j = {0};
+    json_merge_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":3,\"parts\":[{\"part\":2,\"depth\":3}],"
+                                 "\"groups\":[{\"group\":\"g\",\"lag\":1,\"members\":[\"c\"]}]}]}"));
+    json_merge_add(&j, SLICE_LIT("{\"t\":[{\"topic\":\"m\",\"messages\":4,\"parts\":[{\"part\":1,\"depth\":4}],"
+                                 "\"groups\":[{\"group\":\"g\",\"lag\":5,\"members\":[\"c\",\"d\"]}]}]}"));
+    json_merge_sort(&j, "t", 10);
     assert_joins(
         &j, "{\"t\":[{\"topic\":\"m\",\"messages\":7,\"parts\":[{\"part\":1,\"depth\":4},{\"part\":2,\"depth\":3}],"
             "\"groups\":[{\"group\":\"g\",\"lag\":6,\"members\":[\"c\",\"d\"]}]}]}");
-    json_join_add(&j, SLICE_LIT("{\"groups\":[{\"group\":3,\"term\":5,\"replicas\":[]}]}"));
-    json_join_add(&j, SLICE_LIT("{\"groups\":[{\"group\":3,\"replicas\":[]},{\"group\":1,\"replicas\":[]}]}"));
-    assert_true(json_join_has(&j, "groups", "group", 3) && !json_join_has(&j, "groups", "group", 2));
-    assert_int_equal(json_join_greatest(&j, "term"), 5);
-    json_join_order(&j, "groups", 10);
+    json_merge_add(&j, SLICE_LIT("{\"groups\":[{\"group\":3,\"term\":5,\"replicas\":[]}]}"));
+    json_merge_add(&j, SLICE_LIT("{\"groups\":[{\"group\":3,\"replicas\":[]},{\"group\":1,\"replicas\":[]}]}"));
+    assert_true(json_merge_has(&j, "groups", "group", 3) && !json_merge_has(&j, "groups", "group", 2));
+    assert_int_equal(json_merge_max(&j, "term"), 5);
+    json_merge_sort(&j, "groups", 10);
     assert_joins(&j, "{\"groups\":[{\"group\":1,\"replicas\":[]},{\"group\":3,\"term\":5,\"replicas\":[]}]}");
 }
 
 static void what_waits_comes_first_and_the_rest_is_counted(void **state)
 {
     (void)state;
-    struct json_join j = {0};
-    json_join_add(&j, SLICE_LIT("{\"r\":[{\"n\":\"a\",\"w\":[]},{\"n\":\"b\",\"w\":[1]}],\"more\":1}"));
-    json_join_add(&j, SLICE_LIT("{\"r\":[{\"n\":\"c\",\"w\":[]},{\"n\":\"d\",\"w\":[1]}],\"more\":1}"));
-    json_join_order(&j, "r", 3);
+    struct json_merge j = {0};
+    json_merge_add(&j, SLICE_LIT("{\"r\":[{\"n\":\"a\",\"w\":[]},{\"n\":\"b\",\"w\":[1]}],\"more\":1}"));
+    json_merge_add(&j, SLICE_LIT("{\"r\":[{\"n\":\"c\",\"w\":[]},{\"n\":\"d\",\"w\":[1]}],\"more\":1}"));
+    json_merge_sort(&j, "r", 3);
     assert_joins(&j, "{\"r\":[{\"n\":\"b\",\"w\":[1]},{\"n\":\"d\",\"w\":[1]},{\"n\":\"a\",\"w\":[]}],\"more\":3}");
 }
 
 static void nobody_speaks_for_another(void **state)
 {
     (void)state;
-    struct json_join j = {0};
-    assert_true(json_join_item(&j, "nodes", "node", "n1", SLICE_LIT("{\"hits\":1}")));
-    assert_true(json_join_item(&j, "nodes", "node", "n2", SLICE_LIT("{\"node\":\"n1\",\"hits\":2}")));
+    struct json_merge j = {0};
+    assert_true(json_merge_add_item(&j, "nodes", "node", "n1", SLICE_LIT("{\"hits\":1}")));
+    assert_true(json_merge_add_item(&j, "nodes", "node", "n2", SLICE_LIT("{\"node\":\"n1\",\"hits\":2}")));
     assert_joins(&j, "{\"nodes\":[{\"node\":\"n1\",\"hits\":1},{\"node\":\"n2\",\"hits\":2}]}");
 }
 
 static void what_is_no_part_changes_nothing(void **state)
 {
     (void)state;
-    struct json_join j = {0};
+    struct json_merge j = {0};
     struct buf deep = {0};
     static const char *const bad[] = {"", "[]", "{", "{}x", "\xff", "{\"a\":\"\\u0000\"}", "7"};
-    json_join_add(&j, SLICE_LIT("{\"a\":1}"));
+    json_merge_add(&j, SLICE_LIT("{\"a\":1}"));
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_false(json_join_add(&j, slice_str(bad[i])));
-        assert_false(json_join_item(&j, "nodes", "node", "n", slice_str(bad[i])));
+        assert_false(json_merge_add(&j, slice_str(bad[i])));
+        assert_false(json_merge_add_item(&j, "nodes", "node", "n", slice_str(bad[i])));
     }
     for (int i = 0; i <= LIMIT_JSON_DEPTH; i++) {
         buf_append_str(&deep, "{\"a\":");
     }
-    assert_false(json_join_add(&j, buf_slice(&deep)));
-    json_join_add(&j, SLICE_LIT("{\"a\":[1]}")); /* another type: the first one stays */
+    assert_false(json_merge_add(&j, buf_slice(&deep)));
+    json_merge_add(&j, SLICE_LIT("{\"a\":[1]}")); /* another type: the first one stays */
     assert_joins(&j, "{\"a\":1}");
     buf_fini(&deep);
 }

@@ -29,7 +29,7 @@ static const uint8_t SEED[PEER_KEY_BYTES] = {1, 2, 3};
 static void what_is_written_is_read(void **state)
 {
     (void)state;
-    struct peer_public p = {.n = 2}, read;
+    struct peer_public_keys p = {.n = 2}, read;
     uint8_t secret[PEER_SECRET_KEY_BYTES], seed[PEER_KEY_BYTES];
     peer_key_pair(SEED, p.keys[0], secret);
     p.keys[1][5] = 7;
@@ -45,7 +45,7 @@ static void what_is_written_is_read(void **state)
 static void what_does_not_belong_there_is_named(void **state)
 {
     (void)state;
-    struct peer_public p = {.n = 1}, read;
+    struct peer_public_keys p = {.n = 1}, read;
     uint8_t seed[PEER_KEY_BYTES];
     peer_keys_write_public(&file, "n2", &p);
     assert_string_equal(refusal(peer_keys_read_public(buf_slice(&file), "n3", &read, &error)),
@@ -65,7 +65,7 @@ static void what_does_not_belong_there_is_named(void **state)
 static void damage_is_seen(void **state)
 {
     (void)state;
-    struct peer_public read;
+    struct peer_public_keys read;
     peer_keys_write_private(&file, "n2", SEED);
     uint8_t seed[PEER_KEY_BYTES];
     for (size_t n = 0; n + 1 < file.len; n++) {

@@ -488,7 +488,7 @@ static void run_long(slice_t in, size_t step, bool wanted, struct buf *log)
     struct resp_parser p;
     const char *reason = NULL;
     resp_parser_init(&p, &(struct resp_limits){8, 10, 100, 1000, 1000});
-    p.takes_long = true;
+    p.accepts_long = true;
     for (size_t done = 0, there = 0, used; done < in.len;) {
         slice_t input = slice_of(in.ptr + done, there - done);
         enum resp_status st = resp_parse(&p, input, &used, &reason);
@@ -500,7 +500,7 @@ static void run_long(slice_t in, size_t step, bool wanted, struct buf *log)
         } else if (st == RESP_PART) {
             used = resp_long_bytes(&p, input) < 3 ? resp_long_bytes(&p, input) : 3;
             buf_append(log, input.ptr, used);
-            resp_long_took(&p, used);
+            resp_long_consumed(&p, used);
         } else if (st == RESP_OK) {
             size_t again;
             assert_true(p.long_at == 0 || (resp_parse(&p, input, &again, &reason) == RESP_OK && again == used));

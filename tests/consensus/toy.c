@@ -131,21 +131,21 @@ static void toy_status(const struct replica *r, struct consensus_status *out)
                                      .why_no_leader = decider(r) != 0 ? NULL : "it has no members"};
 }
 
-static struct consensus_may toy_may(const struct replica *r)
+static struct consensus_capabilities toy_may(const struct replica *r)
 {
-    return (struct consensus_may){
-        .answer = decides(r), .believe = true, .read = true, .keep_time = decides(r), .lend = decides(r)};
+    return (struct consensus_capabilities){
+        .reply = decides(r), .trust_replies = true, .read = true, .keep_time = decides(r), .grant_leases = decides(r)};
 }
 
-static struct consensus_may wary_may(const struct replica *r)
+static struct consensus_capabilities wary_may(const struct replica *r)
 {
-    return (struct consensus_may){.read = true, .keep_time = decides(r)};
+    return (struct consensus_capabilities){.read = true, .keep_time = decides(r)};
 }
 
 struct protocol toy_wary(void)
 {
     struct protocol p = TOY;
-    p.may = wary_may;
+    p.capabilities = wary_may;
     return p;
 }
 
@@ -216,7 +216,7 @@ static bool toy_take_persist(struct replica *r, struct consensus_persist *out)
     *out = (struct consensus_persist){.persist_no = ++r->writes, .term = r->term, .commit = r->commit};
     if (r->writes == 1) {
         out->notes = slice_of(&r->starts, 1);
-        out->notes_anew = true;
+        out->notes_replace = true;
     } else {
         out->first_index = ++r->taken;
         out->n_entries = 1;
@@ -343,7 +343,7 @@ const struct protocol TOY = {
     .destroy = toy_destroy,
     .restore_entries = toy_restore_entries,
     .status = toy_status,
-    .may = toy_may,
+    .capabilities = toy_may,
     .msg_invalid = toy_msg_invalid,
     .msg_facts = toy_msg_facts,
     .step = toy_step,

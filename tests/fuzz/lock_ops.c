@@ -14,9 +14,9 @@ enum { OP_MAX = 2048, LIFE = 3, PIECE = 61 };
 static struct lock_sm *machine_new(void)
 {
     struct lock_sm_options o = {
-        .hash_key = 5, .default_ttl_ms = 1000, .dedup_ms = 1000, .dedup_count = 8, .retained_count = 4, .doubts = true};
+        .hash_key = 5, .default_ttl_ms = 1000, .dedup_ms = 1000, .dedup_count = 8, .retained_count = 4, .is_bft = true};
     struct lock_sm *sm = lock_sm_new(&o);
-    lock_sm_set_rules(sm, RULES_NEWEST, 0);
+    lock_sm_set_version(sm, CLUSTER_VERSION_NEWEST, 0);
     return sm;
 }
 
@@ -42,11 +42,11 @@ static void apply(struct lock_sm *sm, struct reader *r)
             le64_put(op + 5, origin | (who >> 7));
             if ((op[3] & KEY) &&
                 len > 13 + LOCK_KEY_BYTES +
-                          LOCK_PROOF_BYTES) { /* the node can also sign with a key that a client told it */
+                          LOCK_SIGNATURE_BYTES) { /* the node can also sign with a key that a client told it */
                 lock_op_sign(op, len, SLICE_LIT("secret"));
             }
         }
-        if (locks_may_ask(slice_of(op, len), origin, RULES_NEWEST)) {
+        if (locks_authorize(slice_of(op, len), origin, CLUSTER_VERSION_NEWEST)) {
             lock_out_clear(&out);
             lock_sm_apply(sm, ++index, 1, now_ms, slice_of(op, len), &out);
             lock_sm_check(sm);
@@ -84,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct lock_sm *sm = machine_new(), *again = machine_new();
     struct buf snapshot = {0};
     apply(sm, &r);
-    lock_sm_snapshot_begin(sm, RULES_NEWEST);
+    lock_sm_snapshot_begin(sm, CLUSTER_VERSION_NEWEST);
     while (!lock_sm_snapshot_step(sm, 64, &snapshot)) {
     }
     if (changed) {

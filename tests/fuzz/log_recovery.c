@@ -23,7 +23,7 @@ static struct store_options options(void)
 static enum store_status open_store(struct files_mem *m, struct store **s, struct store_recovery *r)
 {
     struct files f = files_mem_table(m);
-    struct store_place place = embedded_place(&f);
+    struct store_location place = embedded_location(&f);
     struct store_options o = options();
     struct buf error = {0};
     enum store_status st = store_open(&place, &o, s, r, &error);

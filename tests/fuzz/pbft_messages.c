@@ -34,12 +34,12 @@ static bool weak_verify(void *ctx, uint32_t replica, slice_t bytes, const struct
 
 static void install(struct pbft *r, const struct pbft_install *in)
 {
-    if (in->kind == PBFT_INSTALL_HEAD) {
+    if (in->kind == PBFT_INSTALL_MANIFEST) {
         uint32_t n = (uint32_t)(in->bytes.len / PBFT_DIGEST_BYTES);
         uint8_t *want = malloc(n + 1);
         syn_assert(want != NULL);
         memset(want, 1, n + 1);
-        pbft_want(r, want, n);
+        pbft_request_parts(r, want, n);
         free(want);
     } else if (in->kind == PBFT_INSTALL_DONE) {
         pbft_installed(r, in->seq % 8 != 0);
@@ -59,7 +59,7 @@ static void turn(struct pbft *r)
         pbft_written(r, w.no);
     }
     while (pbft_take_committed(r, &a)) {
-        if (a.kind == PBFT_NAME_STATE) {
+        if (a.kind == PBFT_TAKE_CHECKPOINT) {
             struct pbft_digest one = {{(uint8_t)a.index}};
             pbft_checkpoint(r, a.seq, slice_of(one.b, sizeof one.b));
         }

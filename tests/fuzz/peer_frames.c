@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* What a stranger offers as proof is read before anything about him is known. */
 static void check_proof(const struct peer_hello *h)
 {
-    static const struct peer_public by = {.n = PEER_KEYS_EACH, .keys = {{1}, {2}}};
+    static const struct peer_public_keys by = {.n = PEER_KEYS_PER_NODE, .keys = {{1}, {2}}};
     static const uint8_t exchange[PEER_EXCHANGE_BYTES] = {3};
     uint8_t shared[PEER_EXCHANGE_BYTES];
     syn_assert(peer_hello_mac(h).len + peer_hello_signed(h).len == h->mac.len);
@@ -49,9 +49,9 @@ static void check(slice_t frame)
         return;
     }
     syn_assert(used <= frame.len);
-    struct frame_codes codes = {.on = true, .key = {4}};
+    struct frame_mac codes = {.on = true, .key = {4}};
     slice_t coded = body;
-    syn_assert(!frame_code_take(&codes, &coded));
+    syn_assert(!frame_mac_verify(&codes, &coded));
     if (frame_check(body, NULL) != NULL) {
         return;
     }

@@ -14,7 +14,7 @@ enum { INDEX = 9, TERM = 2 };
 static struct store *open_store(struct files_mem *m)
 {
     struct files f = files_mem_table(m);
-    struct store_place place = embedded_place(&f);
+    struct store_location place = embedded_location(&f);
     struct store_options o = {.node_uuid_seed = 1, .self = 1, .node_name = SLICE_LIT("n1"), .groups = 1,
                               .segment_bytes = 64 * 1024};
     struct store *s;

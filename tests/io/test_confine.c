@@ -62,7 +62,7 @@ static int confined(void)
     pthread_barrier_init(&both, NULL, 2);
     pthread_create(&t, NULL, on_thread, &there);
     pthread_barrier_wait(&both);
-    if (!confine_calls(said, sizeof said)) {
+    if (!sandbox_filter_syscalls(said, sizeof said)) {
         fprintf(stderr, "%s\n", said);
         return 77;
     }
@@ -107,7 +107,7 @@ static int in_a_container(void)
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) != 0) {
         return 77;
     }
-    bool done = confine_calls(said, sizeof said);
+    bool done = sandbox_filter_syscalls(said, sizeof said);
     if (strstr(said, "not filtered in this build") != NULL) {
         return 77;
     }
@@ -130,7 +130,7 @@ static int without_cores(void)
     getrlimit(RLIMIT_CORE, &before);
     before.rlim_cur = before.rlim_max;
     setrlimit(RLIMIT_CORE, &before);
-    confine_cores();
+    sandbox_disable_core_dumps();
     getrlimit(RLIMIT_CORE, &after);
     return after.rlim_cur <= 1 && after.rlim_max == before.rlim_max ? 0 : 1;
 }
@@ -142,7 +142,7 @@ static int without_piped_cores(void)
     getrlimit(RLIMIT_CORE, &limit);
     limit.rlim_cur = 0;
     setrlimit(RLIMIT_CORE, &limit);
-    confine_cores();
+    sandbox_disable_core_dumps();
     getrlimit(RLIMIT_CORE, &limit);
     return limit.rlim_cur == 1 || prctl(PR_GET_DUMPABLE, 0, 0, 0, 0) == 0 ? 0 : 1;
 }

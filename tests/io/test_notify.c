@@ -49,7 +49,7 @@ static void test_both_kinds_of_names(void **state)
         struct notify w;
         int fd = listen_at(names[i]);
         notify_open(&w);
-        notify_say(&w, "READY=1");
+        notify_send(&w, "READY=1");
         assert_string_equal(hear(fd, 10000), "READY=1");
         notify_status(&w, "all is well");
         notify_status(&w, "all is well");
@@ -70,8 +70,8 @@ static void test_nobody_and_nonsense(void **state)
     unsetenv("NOTIFY_SOCKET");
     notify_open(&w);
     assert_int_equal(w.fd, -1);
-    notify_say(&w, "READY=1");
-    notify_work_begins(&w, 1);
+    notify_send(&w, "READY=1");
+    notify_extend_timeout_start(&w, 1);
     assert_false(w.working);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         setenv("NOTIFY_SOCKET", names[i], 1);
@@ -108,7 +108,7 @@ static void test_a_long_start(void **state)
     (void)state;
     int fd = listen_at("@synaxis-notify-start");
     notify_open(&w);
-    notify_work_begins(&w, EVERY_MS);
+    notify_extend_timeout_start(&w, EVERY_MS);
     const char *said = hear(fd, 4 * EVERY_MS);
     assert_string_equal(said, ""); /* this thread has done nothing */
     while ((said = hear(fd, 0))[0] == '\0') {
@@ -117,7 +117,7 @@ static void test_a_long_start(void **state)
         }
     }
     assert_string_equal(said, "EXTEND_TIMEOUT_USEC=300000\nSTATUS=reading the log and snapshots");
-    notify_work_ends(&w);
+    notify_extend_timeout_stop(&w);
     while (hear(fd, 0)[0] != '\0') {
     }
     assert_string_equal(hear(fd, 4 * EVERY_MS), "");

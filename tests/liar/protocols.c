@@ -4,12 +4,12 @@
 
 #include <time.h>
 
-const struct protocol *sim_forger(uint64_t seed);
+const struct protocol *sim_byzantine_protocol(uint64_t seed);
 
 static struct protocol liar = {.name = "pbft"};
 const struct protocol *const PROTOCOLS[] = {&RAFT, &liar, NULL};
 
 __attribute__((constructor)) static void learn_to_lie(void)
 {
-    liar = *sim_forger((uint64_t)time(NULL));
+    liar = *sim_byzantine_protocol((uint64_t)time(NULL));
 }

@@ -14,9 +14,9 @@ enum { TABLES_MAX = 32, ROWS_MAX = 256 };
 /* A copy of a service in which handlers can be replaced. */
 struct lying_service {
     struct service service;
-    struct counter counter;
-    const struct command_rows *list[TABLES_MAX + 1];
-    struct command_rows tables[TABLES_MAX];
+    struct service_api counter;
+    const struct command_table *list[TABLES_MAX + 1];
+    struct command_table tables[TABLES_MAX];
     struct command rows[ROWS_MAX];
 };
 
@@ -81,17 +81,17 @@ static command_fn handler_of(const struct command *command)
 static void copy_with_lies(struct lying_service *to, const struct service *from)
 {
     to->service = *from;
-    if (from->counter == NULL) {
+    if (from->api == NULL) {
         return;
     }
-    to->counter = *from->counter;
-    to->service.counter = &to->counter;
+    to->counter = *from->api;
+    to->service.api = &to->counter;
     to->counter.commands = to->list;
     uint32_t used = 0;
-    for (uint32_t t = 0; from->counter->commands[t] != NULL; t++) {
-        const struct command_rows *table = from->counter->commands[t];
+    for (uint32_t t = 0; from->api->commands[t] != NULL; t++) {
+        const struct command_table *table = from->api->commands[t];
         syn_assert(t < TABLES_MAX && used + table->n <= ROWS_MAX);
-        to->tables[t] = (struct command_rows){&to->rows[used], table->n};
+        to->tables[t] = (struct command_table){&to->rows[used], table->n};
         to->list[t] = &to->tables[t];
         for (uint32_t i = 0; i < table->n; i++, used++) {
             to->rows[used] = table->rows[i];

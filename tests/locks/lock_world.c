@@ -17,7 +17,7 @@ void world_init(struct world *w, uint32_t group, uint32_t rules)
     *w = (struct world){.opt = {.group = group, .hash_key = 11, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 4}};
     w->rules = rules;
     w->sm = lock_sm_new(&w->opt);
-    lock_sm_set_rules(w->sm, rules, 0);
+    lock_sm_set_version(w->sm, rules, 0);
     w->time_ms = 1000;
     w->seq = 1;
     lock_out_init(&w->out);
@@ -270,12 +270,12 @@ static void do_time(struct world *w, uint64_t ms)
 {
     struct buf due = {0};
     w->time_ms += ms;
-    while (w->rules == RULES_FIRST && lock_sm_due(w->sm, w->time_ms, 2, &due)) {
+    while (w->rules == CLUSTER_VERSION_FIRST && lock_sm_due(w->sm, w->time_ms, 2, &due)) {
         world_apply(w, buf_slice(&due));
         buf_clear(&due);
     }
     lock_op_encode(&due, &(struct lock_op){.kind = LOCK_OP_DUE});
-    while (w->rules > RULES_FIRST && lock_sm_next_due_ms(w->sm) <= w->time_ms) {
+    while (w->rules > CLUSTER_VERSION_FIRST && lock_sm_next_due_ms(w->sm) <= w->time_ms) {
         world_apply(w, buf_slice(&due));
     }
     buf_fini(&due);
@@ -419,7 +419,7 @@ void world_reincarnate(struct world *w, size_t piece_bytes, uint64_t hash_key)
     lock_sm_free(w->sm);
     w->opt.hash_key = hash_key;
     w->sm = lock_sm_new(&w->opt);
-    lock_sm_set_rules(w->sm, w->rules, 0);
+    lock_sm_set_version(w->sm, w->rules, 0);
     for (size_t at = 0; at < snap.len; at += piece_bytes) {
         size_t n = snap.len - at < piece_bytes ? snap.len - at : piece_bytes;
         bool ok = lock_sm_restore_piece(w->sm, slice_of(snap.ptr + at, n));

@@ -10,14 +10,14 @@
 
 enum { HOLDERS = 1000, WAITERS = 200 };
 
-struct crowd {
+struct fixture {
     struct lock_sm *sm;
     struct lock_out out;
     uint64_t index;
     struct buf op;
 };
 
-static enum lock_code apply(struct crowd *c, struct lock_op *op)
+static enum lock_code apply(struct fixture *c, struct lock_op *op)
 {
     c->index++;
     op->req = (struct request_id){77, c->index};
@@ -29,7 +29,7 @@ static enum lock_code apply(struct crowd *c, struct lock_op *op)
     return c->out.n_results > 0 ? c->out.results[0].code : LOCK_DONE;
 }
 
-static enum lock_code acquire(struct crowd *c, const char *name, enum lock_mode mode, int owner, uint64_t wait_ms)
+static enum lock_code acquire(struct fixture *c, const char *name, enum lock_mode mode, int owner, uint64_t wait_ms)
 {
     char who[16];
     slice_t resource = slice_str(name);
@@ -49,10 +49,10 @@ static void waiters_behind_holders(void **state)
 {
     struct lock_sm_options o = {
         .hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
-    struct crowd c = {.sm = lock_sm_new(&o)};
+    struct fixture c = {.sm = lock_sm_new(&o)};
     struct lock_sm_stats st;
     (void)state;
-    lock_sm_set_rules(c.sm, RULES_NEWEST, 0);
+    lock_sm_set_version(c.sm, CLUSTER_VERSION_NEWEST, 0);
     lock_out_init(&c.out);
     acquire(&c, "end", LOCK_EXCLUSIVE, -1, 0);
     for (int i = 0; i < HOLDERS; i++) {
@@ -78,7 +78,7 @@ static void waiters_behind_holders(void **state)
     lock_sm_free(c.sm);
 }
 
-static enum lock_code release(struct crowd *c, uint64_t lock_id)
+static enum lock_code release(struct fixture *c, uint64_t lock_id)
 {
     slice_t resource = slice_str("read");
     return apply(c, &(struct lock_op){.kind = LOCK_OP_RELEASE, .n = 1, .resources = &resource, .lock_id = lock_id});
@@ -89,12 +89,12 @@ static void readers_end_in_any_order(void **state)
 {
     struct lock_sm_options o = {
         .hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
-    struct crowd c = {.sm = lock_sm_new(&o)};
+    struct fixture c = {.sm = lock_sm_new(&o)};
     struct prng p;
     uint64_t held[HOLDERS], gone = 0;
     int n = 0, owner = 0;
     (void)state;
-    lock_sm_set_rules(c.sm, RULES_NEWEST, 0);
+    lock_sm_set_version(c.sm, CLUSTER_VERSION_NEWEST, 0);
     lock_out_init(&c.out);
     prng_init(&p, 3);
     for (int turn = 0; turn < 40000; turn++) {

@@ -22,7 +22,7 @@ static void due(struct world *w)
 static void anew(struct world *w)
 {
     struct buf b = {0};
-    lock_op_encode(&b, &(struct lock_op){.kind = LOCK_OP_ANEW});
+    lock_op_encode(&b, &(struct lock_op){.kind = LOCK_OP_RESTART_TTLS});
     world_apply(w, buf_slice(&b));
     buf_fini(&b);
 }
@@ -45,7 +45,7 @@ static void many_end_at_once(void **state)
     struct world w[2];
     (void)state;
     for (int i = 0; i < 2; i++) {
-        world_init(&w[i], 0, RULES_NEWEST);
+        world_init(&w[i], 0, CLUSTER_VERSION_NEWEST);
         for (int k = 0; k < MANY; k++) {
             char line[64];
             snprintf(line, sizeof line, "a acquire r%d X ttl %d", k, 100 + k % 2);
@@ -69,7 +69,7 @@ static void every_ttl_runs_anew(void **state)
 {
     struct world w;
     (void)state;
-    world_init(&w, 0, RULES_NEWEST);
+    world_init(&w, 0, CLUSTER_VERSION_NEWEST);
     world_do(&w, "a acquire r1 X ttl 1000");
     world_do(&w, "session s ttl 1000");
     world_do(&w, "b acquire r2 X session s");
@@ -93,7 +93,7 @@ static void replicas_agree_once_raised(void **state)
     struct buf op = {0};
     (void)state;
     for (int i = 0; i < 2; i++) {
-        world_init(&w[i], 0, RULES_FIRST);
+        world_init(&w[i], 0, CLUSTER_VERSION_FIRST);
         world_do(&w[i], "a acquire r1 X ttl 1000");
         world_do(&w[i], "session s ttl 1000");
         world_do(&w[i], "b acquire r2 X session s");
@@ -103,8 +103,8 @@ static void replicas_agree_once_raised(void **state)
     assert_false(lock_sm_due(w[0].sm, w[0].time_ms + 500, 10, &op));
     assert_true(lock_sm_next_due_ms(w[0].sm) != lock_sm_next_due_ms(w[1].sm));
     for (int i = 0; i < 2; i++) {
-        lock_sm_set_rules(w[i].sm, RULES_NEWEST, w[i].time_ms);
-        w[i].rules = RULES_NEWEST;
+        lock_sm_set_version(w[i].sm, CLUSTER_VERSION_NEWEST, w[i].time_ms);
+        w[i].rules = CLUSTER_VERSION_NEWEST;
     }
     same(&w[0], &w[1]);
     for (int i = 0; i < 2; i++) {
@@ -125,7 +125,7 @@ static void the_first_rules_have_no_anew(void **state)
     struct world w;
     struct lock_sm_stats s;
     (void)state;
-    world_init(&w, 0, RULES_FIRST);
+    world_init(&w, 0, CLUSTER_VERSION_FIRST);
     world_do(&w, "a acquire r1 X ttl 1000");
     uint64_t hash = lock_sm_state_hash(w.sm);
     w.time_ms += 900;
@@ -143,7 +143,7 @@ static void no_setting_decides(void **state)
     struct world w[2];
     (void)state;
     for (int i = 0; i < 2; i++) {
-        world_init(&w[i], 0, RULES_NEWEST);
+        world_init(&w[i], 0, CLUSTER_VERSION_NEWEST);
         w[i].opt.default_ttl_ms = 1 + (uint64_t)i * 5000;
         world_reincarnate(&w[i], 100, 1);
         world_do(&w[i], "a acquire r1 X");

@@ -15,7 +15,7 @@ static void answers_keep_their_scope(void **state)
 {
     struct world w;
     (void)state;
-    world_init(&w, 0, RULES_SCOPED_IDS);
+    world_init(&w, 0, FEATURE_SCOPED_IDS);
     says(&w, "a acquire r X idem one user ann", "granted r X token 1");
     says(&w, "b acquire q X idem one user bob", "granted q X");
     world_reincarnate(&w, 50, 3);
@@ -31,7 +31,7 @@ static void only_the_same_request_takes_a_waiters_place(void **state)
 {
     struct world w;
     (void)state;
-    world_init(&w, 0, RULES_SCOPED_IDS);
+    world_init(&w, 0, FEATURE_SCOPED_IDS);
     says(&w, "a acquire r X", "granted r X token 1");
     assert_string_equal(world_do(&w, "b acquire r X wait idem one user bob"), "");
     assert_string_equal(world_do(&w, "c acquire r X wait idem one user eve"), "");
@@ -50,7 +50,7 @@ static void a_retry_is_recognised_with_and_without_its_user(void **state)
 {
     struct world w;
     (void)state;
-    world_init(&w, 0, RULES_SCOPED_IDS);
+    world_init(&w, 0, FEATURE_SCOPED_IDS);
     says(&w, "a acquire r X idem one", "granted r X token 1");
     says(&w, "b acquire q X idem two user ann", "granted q X token 2");
     world_reincarnate(&w, 50, 5);
@@ -64,7 +64,7 @@ static void an_older_cluster_applies_no_operation_with_a_user(void **state)
     struct world w;
     struct lock_sm_stats stats;
     (void)state;
-    world_init(&w, 0, RULES_SCOPED_IDS - 1);
+    world_init(&w, 0, FEATURE_SCOPED_IDS - 1);
     world_do(&w, "a acquire r X idem one user ann");
     lock_sm_stats(w.sm, &stats);
     assert_true(stats.refused_malformed == 1 && stats.grants == 0);

@@ -52,7 +52,7 @@ static void fail(int s, const char *step, const char *what)
 
 static void restore(const struct state *s, struct world *w)
 {
-    world_init(w, 0, RULES_NEWEST);
+    world_init(w, 0, CLUSTER_VERSION_NEWEST);
     bool ok = lock_sm_restore_piece(w->sm, buf_slice(&s->snapshot)) && lock_sm_restore_end(w->sm);
     syn_assert(ok && lock_sm_digest(w->sm) == s->digest);
     syn_assert(lock_sm_state_hash(w->sm) == s->hash);
@@ -354,7 +354,7 @@ int main(int argc, char **argv)
     syn_assert(table != NULL);
     struct world w;
     struct model m;
-    world_init(&w, 0, RULES_NEWEST);
+    world_init(&w, 0, CLUSTER_VERSION_NEWEST);
     model_init(&m);
     world_do(&w, "session s ttl 100000");
     remember(&m, &w, -1, "");

@@ -14,7 +14,7 @@ enum { LINES = 6000, RUNS = 5, NAMES = 8, MANY = 10000 };
 
 static void begin(struct world *w, uint32_t loose)
 {
-    world_init(w, 0, RULES_NEWEST);
+    world_init(w, 0, CLUSTER_VERSION_NEWEST);
     w->opt.loose_count = loose;
     world_reincarnate(w, 1000, 11);
 }
@@ -62,12 +62,12 @@ static void a_snapshot_has_who_left_meanwhile(void **state)
     world_do(&w, "a acquire r S");
     world_do(&w, "b acquire r S");
     uint64_t hash = lock_sm_state_hash(w.sm);
-    lock_sm_snapshot_begin(w.sm, RULES_NEWEST);
+    lock_sm_snapshot_begin(w.sm, CLUSTER_VERSION_NEWEST);
     world_do(&w, "a release r");
     while (!lock_sm_snapshot_step(w.sm, 100, &snapshot)) {
     }
     struct lock_sm *copy = lock_sm_new(&w.opt);
-    lock_sm_set_rules(copy, RULES_NEWEST, 0);
+    lock_sm_set_version(copy, CLUSTER_VERSION_NEWEST, 0);
     assert_true(lock_sm_restore_piece(copy, buf_slice(&snapshot)) && lock_sm_restore_end(copy) &&
                 lock_sm_state_hash(copy) == hash);
     lock_sm_free(copy);

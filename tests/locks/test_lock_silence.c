@@ -15,8 +15,8 @@ enum { MANY = LIMIT_DUE_PER_ENTRY + 100 };
 
 static void begin(struct world *w, bool doubts)
 {
-    world_init(w, 0, RULES_DOUBTS);
-    w->opt.doubts = doubts;
+    world_init(w, 0, FEATURE_BFT);
+    w->opt.is_bft = doubts;
     world_reincarnate(w, 100, 1);
 }
 
@@ -48,7 +48,7 @@ static void waits(struct world *w, uint32_t place, uint64_t seq, const char *nam
 
 static void here(struct world *w, uint32_t place, uint64_t seq)
 {
-    apply(w, (struct lock_op){.kind = LOCK_OP_HERE, .req = {origin_make(place, 1), seq}, .low = 1});
+    apply(w, (struct lock_op){.kind = LOCK_OP_HEARTBEAT, .req = {origin_make(place, 1), seq}, .low = 1});
 }
 
 /* Both may be told of it; only the entry's time counts. */
@@ -73,12 +73,12 @@ static void the_silent_leave(void **state)
     waits(&w, 1, 1, "r");
     waits(&w, 2, 1, "r");
     for (uint64_t i = 0; i < 4; i++) {
-        w.time_ms += LOCK_HERE_MS;
+        w.time_ms += LOCK_HEARTBEAT_MS;
         here(&w, 2, 10 + i);
         due(&w);
         assert_int_equal(waiting(&w), 2);
     }
-    w.time_ms += LOCK_HERE_MS - 1;
+    w.time_ms += LOCK_HEARTBEAT_MS - 1;
     due(&w);
     assert_int_equal(waiting(&w), 2);
     assert_true(lock_sm_next_due_ms(w.sm) == w.time_ms + 1);
@@ -86,7 +86,7 @@ static void the_silent_leave(void **state)
     due(&w);
     assert_int_equal(waiting(&w), 1);
     assert_non_null(strstr((const char *)w.text.ptr, "-UNBLOCKED"));
-    assert_true(lock_sm_next_due_ms(w.sm) == w.time_ms - LOCK_HERE_MS + LOCK_SILENT_MS);
+    assert_true(lock_sm_next_due_ms(w.sm) == w.time_ms - LOCK_HEARTBEAT_MS + LOCK_ORIGIN_TIMEOUT_MS);
     world_fini(&w);
 }
 
@@ -100,7 +100,7 @@ static void restored_replicas_agree(void **state)
         for (uint64_t k = 0; k <= MANY; k++) {
             waits(&w[i], 1, 1 + k, "r");
         }
-        w[i].time_ms += LOCK_SILENT_MS - 1;
+        w[i].time_ms += LOCK_ORIGIN_TIMEOUT_MS - 1;
         here(&w[i], 2, 1);
     }
     world_reincarnate(&w[1], 1000, 9);
@@ -128,11 +128,11 @@ static void nobody_leaves_where_leaders_are_believed(void **state)
     begin(&w, false);
     waits(&w, 0, 1, "r");
     waits(&w, 1, 1, "r");
-    w.time_ms += 10 * LOCK_SILENT_MS;
+    w.time_ms += 10 * LOCK_ORIGIN_TIMEOUT_MS;
     due(&w);
     assert_int_equal(waiting(&w), 1);
     world_fini(&w);
-    world_init(&w, 0, RULES_DOUBTS - 1);
+    world_init(&w, 0, FEATURE_BFT - 1);
     here(&w, 1, 1);
     lock_sm_stats(w.sm, &s);
     assert_int_equal(s.refused_malformed, 1);

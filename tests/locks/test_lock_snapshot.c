@@ -40,7 +40,7 @@ static struct lock_sm *new_machine(struct run *r, uint32_t loose)
     o.group = r->group;
     o.loose_count = loose;
     struct lock_sm *sm = lock_sm_new(&o);
-    lock_sm_set_rules(sm, r->rules, r->time_ms);
+    lock_sm_set_version(sm, r->rules, r->time_ms);
     return sm;
 }
 
@@ -295,7 +295,7 @@ static void fill(struct run *r, const struct bounds *b)
     for (uint64_t i = 0; !full(b, BOUND_WAITERS); i++) {
         acquire(r, "wanted", i, LOCK_EXCLUSIVE, false);
     }
-    for (uint64_t i = 0; i <= bound_of(b, BOUND_FREE_LOCKS) || !full(b, BOUND_ANSWERS); i++) {
+    for (uint64_t i = 0; i <= bound_of(b, BOUND_FREE_LOCKS) || !full(b, BOUND_IDEM_ENTRIES); i++) {
         acquire(r, numbered("free", i), i, LOCK_EXCLUSIVE, true);
         slice_t names[] = {slice_str(numbered("free", i))};
         ask(r, &(struct lock_op){.kind = LOCK_OP_RELEASE, .n = 1, .resources = names, .lock_id = r->index}, 4);
@@ -312,9 +312,9 @@ static struct lock_sm *machine_of(const struct bounds *b)
                                               .default_ttl_ms = TTL_MS,
                                               .dedup_ms = LIMIT_IDEM_MS,
                                               .bounds = b,
-                                              .dedup_count = (uint32_t)bound_of(b, BOUND_ANSWERS),
+                                              .dedup_count = (uint32_t)bound_of(b, BOUND_IDEM_ENTRIES),
                                               .retained_count = (uint32_t)bound_of(b, BOUND_FREE_LOCKS)});
-    lock_sm_set_rules(sm, RULES_NEWEST, 0);
+    lock_sm_set_version(sm, CLUSTER_VERSION_NEWEST, 0);
     return sm;
 }
 
@@ -323,7 +323,7 @@ static void no_step_is_long_at_the_limits(void **state)
 {
     (void)state;
     uint64_t reached[BOUND_COUNT] = {0};
-    struct bounds b = BOUNDS_EVERY_DAY;
+    struct bounds b = BOUNDS_DEFAULT;
     b.reached = reached;
     b.max[BOUND_LOCKS] = MANY_LOCKS;
     b.max[BOUND_WAITERS] = MANY_WAITERS;
@@ -339,13 +339,13 @@ static void no_step_is_long_at_the_limits(void **state)
     clock_t began = clock();
     lock_sm_snapshot_begin(r.sm, 2);
     steps_add(&writing, began);
-    steps_assert_small(&r.sm->cut);
+    steps_assert_small(&r.sm->snap_writer);
     for (bool done = false; !done;) {
         size_t before = snapshot.len;
         began = clock();
         done = lock_sm_snapshot_step(r.sm, STEP_BYTES, &snapshot);
         steps_add(&writing, began);
-        steps_assert_small(&r.sm->cut);
+        steps_assert_small(&r.sm->snap_writer);
         assert_true(snapshot.len - before <= STEP_BYTES);
         acquire(&r, "shared", r.index, LOCK_SHARED, false);
         acquire(&r, "wanted", r.index, LOCK_EXCLUSIVE, true);
@@ -402,7 +402,7 @@ static void full_tables_are_read_back(void **state)
         if (!f.every_day) {
             full_draw(&f, BOUND_WAITERS, 1, 20);
         }
-        full_draw(&f, BOUND_ANSWERS, 1, 60);
+        full_draw(&f, BOUND_IDEM_ENTRIES, 1, 60);
         full_draw(&f, BOUND_FREE_LOCKS, 1, 30);
         full_draw(&f, BOUND_LOCKS, 40, 80);
         struct run r = {.time_ms = 1000, .sm = machine_of(&f.bounds)};

@@ -105,12 +105,12 @@ static void run_one(struct spec *s, const int *order, int n)
 {
     static const char *const WAYS[] = {"a snapshot changed", "newer rules changed", "a snapshot under newer rules changed"};
     struct buf a = {0}, b = {0};
-    bool possible = run_order(s, order, n, false, RULES_FIRST, &a);
+    bool possible = run_order(s, order, n, false, CLUSTER_VERSION_FIRST, &a);
     s->run += possible;
     s->skipped += !possible;
     for (int way = 0; possible && way < 3; way++) {
         buf_clear(&b);
-        run_order(s, order, n, way != 1, way == 0 ? RULES_FIRST : RULES_NEWEST, &b);
+        run_order(s, order, n, way != 1, way == 0 ? CLUSTER_VERSION_FIRST : CLUSTER_VERSION_NEWEST, &b);
         if (!slice_eq(buf_slice(&a), buf_slice(&b))) {
             fprintf(stderr, "%s what happens:\n%.*s--- became\n%.*s", WAYS[way], (int)a.len, (char *)a.ptr, (int)b.len, (char *)b.ptr);
             exit(1);

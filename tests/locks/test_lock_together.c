@@ -17,7 +17,7 @@ static void put(struct buf *all, const struct lock_op *op)
 {
     struct buf b = {0};
     lock_op_encode(&b, op);
-    lock_together_join(all, false, buf_slice(&b));
+    lock_txn_add(all, false, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -42,7 +42,7 @@ static void put_acquire(struct buf *all, const char *name, const char *owner, en
 static void apply(struct world *w, struct buf *all)
 {
     struct buf answers = {0};
-    lock_sm_apply_all(w->sm, ++w->index, 1, w->time_ms, buf_slice(all), &w->out, &answers);
+    lock_sm_apply_txn(w->sm, ++w->index, 1, w->time_ms, buf_slice(all), &w->out, &answers);
     lock_out_clear(&w->out);
     lock_sm_check(w->sm);
     buf_clear(all);
@@ -56,7 +56,7 @@ static void what_is_given_back_can_be_taken_again(void **state)
     struct buf all = {0};
     char line[32];
     (void)state;
-    world_init(&w, 0, RULES_NEWEST);
+    world_init(&w, 0, CLUSTER_VERSION_NEWEST);
     for (int i = 0; i < 3; i++) {
         snprintf(line, sizeof line, "a acquire %s X", names[i]);
         world_do(&w, line);
@@ -90,7 +90,7 @@ static void put_random(struct world *w, struct prng *g, struct buf *all)
 static void check_snapshot(struct world *w, const struct buf *snapshot, uint64_t hash)
 {
     struct lock_sm *copy = lock_sm_new(&w->opt);
-    lock_sm_set_rules(copy, RULES_NEWEST, 0);
+    lock_sm_set_version(copy, CLUSTER_VERSION_NEWEST, 0);
     assert_true(lock_sm_restore_piece(copy, buf_slice(snapshot)) && lock_sm_restore_end(copy));
     assert_true(lock_sm_state_hash(copy) == hash);
     lock_sm_check(copy);
@@ -106,7 +106,7 @@ static void any_order_leaves_a_sound_state(void **state)
         struct buf all = {0}, snapshot = {0};
         char line[64];
         prng_init(&g, seed);
-        world_init(&w, 0, RULES_NEWEST);
+        world_init(&w, 0, CLUSTER_VERSION_NEWEST);
         w.opt.loose_count = seed % 2 == 0 ? 0 : 1000;
         world_reincarnate(&w, 1000, 11);
         for (int i = 0; i < ENTRIES; i++) {
@@ -115,7 +115,7 @@ static void any_order_leaves_a_sound_state(void **state)
             world_do(&w, prng_below(&g, 4) == 0 ? line : "time 20");
             put_random(&w, &g, &all);
             uint64_t hash = lock_sm_state_hash(w.sm);
-            lock_sm_snapshot_begin(w.sm, RULES_NEWEST);
+            lock_sm_snapshot_begin(w.sm, CLUSTER_VERSION_NEWEST);
             bool done = lock_sm_snapshot_step(w.sm, prng_below(&g, 600), &snapshot);
             apply(&w, &all);
             while (!done) {

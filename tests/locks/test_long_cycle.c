@@ -31,7 +31,7 @@ static void who_is_refused_comes_first(void **state)
 {
     struct world w;
     (void)state;
-    const char *text = refusal(&w, RULES_NEWEST);
+    const char *text = refusal(&w, CLUSTER_VERSION_NEWEST);
     assert_non_null(strstr(text, "-DEADLOCK o0 waits r1 held by o1, o1 waits r2 held by o2, "));
     assert_non_null(strstr(text, ", ..., o99 waits r0 held by o0\n"));
     world_fini(&w);
@@ -42,7 +42,7 @@ static void the_first_rules_say_what_they_said(void **state)
 {
     struct world w;
     (void)state;
-    assert_non_null(strstr(refusal(&w, RULES_FIRST), "-DEADLOCK o36 waits r37 held by o37, "));
+    assert_non_null(strstr(refusal(&w, CLUSTER_VERSION_FIRST), "-DEADLOCK o36 waits r37 held by o37, "));
     world_fini(&w);
 }
 

@@ -28,7 +28,7 @@ static bool may(const struct lock_op *op)
 {
     struct buf b = {0};
     lock_op_encode(&b, op);
-    bool yes = locks_may_ask(buf_slice(&b), liar(), RULES_NEWEST);
+    bool yes = locks_authorize(buf_slice(&b), liar(), CLUSTER_VERSION_NEWEST);
     buf_fini(&b);
     return yes;
 }
@@ -54,49 +54,49 @@ static struct lock_op op_of(uint32_t kind, uint64_t origin, uint64_t target)
 
 static void every_kind(void **state)
 {
-    static const enum may_ask expected[] = {
-        [LOCK_OP_ACQUIRE] = MAY_ASK_CLIENT,
-        [LOCK_OP_RELEASE] = MAY_ASK_CLIENT,
-        [LOCK_OP_RENEW] = MAY_ASK_CLIENT,
-        [LOCK_OP_CONVERT] = MAY_ASK_CLIENT,
-        [LOCK_OP_FORCE] = MAY_ASK_CLIENT,
-        [LOCK_OP_CANCEL] = MAY_ASK_OWN,
-        [LOCK_OP_ORIGIN_GONE] = MAY_ASK_PAST,
-        [LOCK_OP_SESSION_CREATE] = MAY_ASK_CLIENT,
-        [LOCK_OP_SESSION_KEEPALIVE] = MAY_ASK_CLIENT,
-        [LOCK_OP_SESSION_END] = MAY_ASK_CLIENT,
-        [LOCK_OP_SESSION_ATTACH] = MAY_ASK_NOBODY,
-        [LOCK_OP_SESSION_ADOPT] = MAY_ASK_NOBODY,
-        [LOCK_OP_SESSION_DROP] = MAY_ASK_NOBODY,
-        [LOCK_OP_SESSION_DETACHED] = MAY_ASK_NOBODY,
-        [LOCK_OP_DUE] = MAY_ASK_BARE,
-        [LOCK_OP_VICTIM] = MAY_ASK_NOBODY,
-        [LOCK_OP_ANEW] = MAY_ASK_NOBODY,
-        [LOCK_OP_HERE] = MAY_ASK_CLIENT,
+    static const enum lock_authorization expected[] = {
+        [LOCK_OP_ACQUIRE] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_RELEASE] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_RENEW] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_CONVERT] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_FORCE] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_CANCEL] = LOCK_ALLOW_OWN_ORIGIN,
+        [LOCK_OP_ORIGIN_GONE] = LOCK_ALLOW_PAST_ORIGIN,
+        [LOCK_OP_SESSION_CREATE] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_SESSION_KEEPALIVE] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_SESSION_END] = LOCK_ALLOW_CLIENT,
+        [LOCK_OP_SESSION_ATTACH] = LOCK_ALLOW_NOBODY,
+        [LOCK_OP_SESSION_ADOPT] = LOCK_ALLOW_NOBODY,
+        [LOCK_OP_SESSION_DROP] = LOCK_ALLOW_NOBODY,
+        [LOCK_OP_SESSION_DETACHED] = LOCK_ALLOW_NOBODY,
+        [LOCK_OP_DUE] = LOCK_ALLOW_EMPTY,
+        [LOCK_OP_VICTIM] = LOCK_ALLOW_NOBODY,
+        [LOCK_OP_RESTART_TTLS] = LOCK_ALLOW_NOBODY,
+        [LOCK_OP_HEARTBEAT] = LOCK_ALLOW_CLIENT,
     };
     (void)state;
     assert_int_equal(sizeof expected / sizeof expected[0], LOCK_OP_MAX); /* a new kind: what may a liar do with it? */
-    assert_int_equal(locks_may_ask_kind(0), MAY_ASK_UNSAID);
-    assert_int_equal(locks_may_ask_kind(LOCK_OP_MAX), MAY_ASK_UNSAID);
+    assert_int_equal(locks_authorization_of(0), LOCK_ALLOW_UNSET);
+    assert_int_equal(locks_authorization_of(LOCK_OP_MAX), LOCK_ALLOW_UNSET);
     for (uint32_t kind = 1; kind < LOCK_OP_MAX; kind++) {
-        enum may_ask m = expected[kind];
+        enum lock_authorization m = expected[kind];
         uint64_t past = origin_make(LIAR, LIFE - 1), later = origin_make(LIAR, LIFE + 1);
         struct lock_op own = op_of(kind, liar(), liar()), waits = op_of(kind, liar() | 1, liar() | 1),
                        of_past = op_of(kind, liar(), past | 1), of_later = op_of(kind, liar(), later),
                        of_other = op_of(kind, liar(), other()), as_other = op_of(kind, other(), other()),
                        as_past = op_of(kind, past, past), as_nobody = op_of(kind, 0, liar()),
                        bare = {.kind = (enum lock_op_kind)kind};
-        assert_int_equal(locks_may_ask_kind(kind), m);
-        assert_int_equal(may(&own), m == MAY_ASK_CLIENT || m == MAY_ASK_OWN);
-        assert_int_equal(may(&waits), m == MAY_ASK_CLIENT || m == MAY_ASK_OWN);
-        assert_int_equal(may(&of_past), m == MAY_ASK_CLIENT || m == MAY_ASK_PAST);
-        assert_int_equal(may(&of_later), m == MAY_ASK_CLIENT);
-        assert_int_equal(may(&of_other), m == MAY_ASK_CLIENT);
+        assert_int_equal(locks_authorization_of(kind), m);
+        assert_int_equal(may(&own), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_OWN_ORIGIN);
+        assert_int_equal(may(&waits), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_OWN_ORIGIN);
+        assert_int_equal(may(&of_past), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_PAST_ORIGIN);
+        assert_int_equal(may(&of_later), m == LOCK_ALLOW_CLIENT);
+        assert_int_equal(may(&of_other), m == LOCK_ALLOW_CLIENT);
         assert_false(may(&as_other) || may(&as_past) || may(&as_nobody));
-        assert_int_equal(may(&bare), m == MAY_ASK_BARE);
+        assert_int_equal(may(&bare), m == LOCK_ALLOW_EMPTY);
     }
-    assert_false(locks_may_ask(SLICE_LIT("\x01garbage"), liar(), RULES_NEWEST) ||
-                 locks_may_ask(SLICE_NONE, liar(), RULES_NEWEST));
+    assert_false(locks_authorize(SLICE_LIT("\x01garbage"), liar(), CLUSTER_VERSION_NEWEST) ||
+                 locks_authorize(SLICE_NONE, liar(), CLUSTER_VERSION_NEWEST));
 }
 
 /* An older program cannot decode it. A newer one that counted it as applied would have another checkpoint. */
@@ -108,8 +108,8 @@ static void a_user_is_refused_before_its_cluster_version(void **state)
     op.user = 7;
     struct buf b = {0};
     lock_op_encode(&b, &op);
-    assert_true(locks_may_ask(buf_slice(&b), liar(), RULES_SCOPED_IDS));
-    assert_false(locks_may_ask(buf_slice(&b), liar(), RULES_SCOPED_IDS - 1));
+    assert_true(locks_authorize(buf_slice(&b), liar(), FEATURE_SCOPED_IDS));
+    assert_false(locks_authorize(buf_slice(&b), liar(), FEATURE_SCOPED_IDS - 1));
     buf_fini(&b);
 }
 
@@ -118,14 +118,14 @@ static void due_ends_what_is_over(void **state)
     struct world w;
     struct buf forged = {0}, items = {0};
     (void)state;
-    world_init(&w, 0, RULES_DOUBTS);
+    world_init(&w, 0, FEATURE_BFT);
     world_do(&w, "a acquire r X ttl 1000");
     buf_put_u8(&items, 1);
     buf_put_bytes(&items, SLICE_LIT("r"));
     buf_put_u64(&items, 1);
     buf_put_u32(&items, 0);
     lock_op_encode(&forged, &(struct lock_op){.kind = LOCK_OP_DUE, .items = buf_slice(&items)});
-    assert_false(locks_may_ask(buf_slice(&forged), liar(), RULES_NEWEST));
+    assert_false(locks_authorize(buf_slice(&forged), liar(), CLUSTER_VERSION_NEWEST));
     buf_clear(&forged);
     lock_op_encode(&forged, &(struct lock_op){.kind = LOCK_OP_DUE});
     w.time_ms += 999;
@@ -206,14 +206,14 @@ static void whatever_is_let_through(void **state)
         struct world w;
         struct buf op = {0};
         prng_init(&r.g, run);
-        world_init(&w, 0, RULES_DOUBTS);
+        world_init(&w, 0, FEATURE_BFT);
         for (int i = 0; i < OPS; i++) {
             w.time_ms += prng_below(&r.g, 20);
             buf_clear(&op);
             any_op(&r, &op);
             if (prng_below(&r.g, 3) == 0) {
                 world_do(&w, clients[prng_below(&r.g, sizeof clients / sizeof clients[0])]);
-            } else if (locks_may_ask(buf_slice(&op), liar(), RULES_NEWEST)) {
+            } else if (locks_authorize(buf_slice(&op), liar(), CLUSTER_VERSION_NEWEST)) {
                 world_apply(&w, buf_slice(&op));
                 asked++;
             }

@@ -28,7 +28,7 @@ struct script {
 static void worlds_init(struct world *w)
 {
     for (uint32_t i = 0; i < GROUPS; i++) {
-        world_init(&w[i], i, RULES_NEWEST);
+        world_init(&w[i], i, CLUSTER_VERSION_NEWEST);
         w[i].seq = 1 + i * 1000000; /* no two requests have one number */
     }
 }
@@ -102,14 +102,14 @@ static slice_t bulk(slice_t reply)
 
 static uint32_t cycle_of(struct world *w, struct wait_step **steps)
 {
-    struct wait_graph *g = wait_graph_new();
+    struct deadlock_graph *g = deadlock_graph_new();
     for (uint32_t i = 0; i < GROUPS; i++) {
         struct lock_query q = {.kind = LOCK_Q_WAITS, .token = KEY};
         uint64_t next;
-        assert_true(wait_graph_add(g, i, bulk(world_query(&w[i], &q)), &next) && next == 0);
+        assert_true(deadlock_graph_add(g, i, bulk(world_query(&w[i], &q)), &next) && next == 0);
     }
-    uint32_t n = wait_graph_cycle(g, steps);
-    wait_graph_free(g);
+    uint32_t n = deadlock_graph_find_cycle(g, steps);
+    deadlock_graph_free(g);
     return n;
 }
 
@@ -158,7 +158,7 @@ static void check_steps(struct world *w, const struct wait_step *steps, uint32_t
     struct buf scratch = {0}, last = {0};
     for (uint32_t i = 0; i <= n; i++) {
         struct lock_query q;
-        wait_step_query(&steps[i % n], KEY, &q, &scratch);
+        deadlock_query_for_step(&steps[i % n], KEY, &q, &scratch);
         struct reader r = reader_of(bulk(world_query(&w[steps[i % n].group], &q)));
         slice_t owner = reader_bytes(&r), resource = reader_bytes(&r), other = reader_bytes(&r);
         assert_true(reader_done(&r) && resource.len == 2);
@@ -241,7 +241,7 @@ static void bad_answers_are_refused(void **state)
 {
     (void)state;
     struct world w;
-    world_init(&w, 0, RULES_NEWEST);
+    world_init(&w, 0, CLUSTER_VERSION_NEWEST);
     world_do(&w, "a acquire r0 S");
     world_do(&w, "b acquire r0 S");
     world_do(&w, "c acquire r0 X wait");
@@ -259,11 +259,11 @@ static void bad_answers_are_refused(void **state)
         if (!cut) {
             copy[i / 8 - good.len / 8 < good.len ? i / 8 - good.len / 8 : 0] ^= (uint8_t)(1 << i % 8);
         }
-        struct wait_graph *g = wait_graph_new();
-        bool ok = wait_graph_add(g, 0, slice_of(copy, cut ? i : good.len), &next);
+        struct deadlock_graph *g = deadlock_graph_new();
+        bool ok = deadlock_graph_add(g, 0, slice_of(copy, cut ? i : good.len), &next);
         assert_true(!cut || !ok || i == 8); /* no resource at all is well formed */
-        assert_true(wait_graph_cycle(g, &steps) == 0);
-        wait_graph_free(g);
+        assert_true(deadlock_graph_find_cycle(g, &steps) == 0);
+        deadlock_graph_free(g);
         free(copy);
     }
     buf_fini(&good);

@@ -153,9 +153,9 @@ static void carry_out(struct four *f, int n, struct effect *e)
     case EF_LOG_READ:
         read_log(f, n, e);
         break;
-    case EF_KNOWN:
-        syn_assert(store_known_write(x->store, buf_slice(&e->data), e->last) == STORE_OK);
-        give(f, n, &(struct event){.type = EV_KNOWN_WRITTEN, .index = e->index, .ok = true});
+    case EF_CLUSTER_META:
+        syn_assert(store_cluster_meta_write(x->store, buf_slice(&e->data), e->last) == STORE_OK);
+        give(f, n, &(struct event){.type = EV_CLUSTER_META_WRITTEN, .index = e->index, .ok = true});
         break;
     case EF_LOGLINE:
         if (getenv("FOUR_LOG") != NULL) {
@@ -244,7 +244,7 @@ static void begin(struct four *f, int n)
                                .node_name = slice_str(x->options.members[n].name),
                                .groups = 1,
                                .segment_bytes = 1 << 20};
-    struct store_place place = embedded_place(&x->files);
+    struct store_location place = embedded_location(&x->files);
     struct buf error = {0};
     syn_assert(store_open(&place, &so, &x->store, &x->recovered, &error) == STORE_OK);
     buf_fini(&error);

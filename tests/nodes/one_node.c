@@ -108,9 +108,9 @@ static void one_effect(struct one_node *o, struct effect *e)
         o->works[o->n_works++] = *e;
         e->what = NULL;
         break;
-    case EF_KNOWN:
-        o->known_refused |= store_known_write(o->store, buf_slice(&e->data), false) != STORE_OK;
-        one_event(o, &(struct event){.type = EV_KNOWN_WRITTEN, .index = e->index, .ok = true});
+    case EF_CLUSTER_META:
+        o->known_refused |= store_cluster_meta_write(o->store, buf_slice(&e->data), false) != STORE_OK;
+        one_event(o, &(struct event){.type = EV_CLUSTER_META_WRITTEN, .index = e->index, .ok = true});
         break;
     case EF_STOP: o->stopped = true; break;
     case EF_LOGLINE:
@@ -233,7 +233,7 @@ static void one_begin(struct one_node *o)
     struct node_options *n = &o->options;
     struct store_options so = {.node_uuid_seed = 5, .self = 1, .node_name = SLICE_LIT("n1"), .groups = 2, .segment_bytes = 64 * 1024};
     struct buf error = {0};
-    struct store_place place = embedded_place(&o->files);
+    struct store_location place = embedded_location(&o->files);
     syn_assert(store_open(&place, &so, &o->store, &o->recovered, &error) == STORE_OK);
     buf_fini(&error);
     n->node_uuid = o->recovered.node_uuid;

@@ -27,7 +27,7 @@ static const char *after(const char *rules)
 {
     static char text[4096];
     struct access_user u;
-    struct access_known known = access_known_here(catalogue);
+    struct access_name_checker known = access_name_checker_of(catalogue);
     struct buf line = {0};
     access_user_init(&u);
     const char *why = access_user_parse(&u, slice_str(rules), &known);
@@ -110,10 +110,10 @@ static enum access_verdict ask(const struct access_rights *r, const char *words)
     slice_t argv[16], rest = slice_str(words);
     uint32_t argc = 0;
     struct access_refusal no;
-    while ((argv[argc] = access_next_word(&rest)).len > 0) {
+    while ((argv[argc] = access_next_token(&rest)).len > 0) {
         argc++;
     }
-    const struct command *cmd = catalogue->entries[access_number(catalogue, argv[0])].cmd;
+    const struct command *cmd = catalogue->entries[access_command_id(catalogue, argv[0])].cmd;
     return access_rights_allow(r, catalogue, cmd, argv, argc, &no) ? ACCESS_ALLOWED : no.verdict;
 }
 
@@ -182,7 +182,7 @@ static bool is_about(slice_t name, const struct access_entry *e)
     char full[ENTRY_NAME_MAX], of[COMMAND_NAME_MAX + 1];
     enum access_category category;
     access_entry_name(e, full);
-    command_lower(e->cmd, of);
+    command_lower_name(e->cmd, of);
     if (name.ptr[0] == '@') {
         return access_category_find(slice_of(name.ptr + 1, name.len - 1), &category) && e->categories >> category & 1;
     }
@@ -194,7 +194,7 @@ static enum access_verdict model(const char *rules, const struct access_entry *e
 {
     bool command = false, all = false;
     slice_t rest = slice_str(rules), w;
-    while ((w = access_next_word(&rest)).len > 0) {
+    while ((w = access_next_token(&rest)).len > 0) {
         if (slice_eq(w, SLICE_LIT("+@all")) || slice_eq(w, SLICE_LIT("-@all"))) {
             command = w.ptr[0] == '+';
         } else if (w.ptr[0] == '+' || w.ptr[0] == '-') {
@@ -229,7 +229,7 @@ static void test_random_rules_mean_what_their_last_word_says(void **state)
         char line[64];
         snprintf(line, sizeof line, "%s %s", command, name);
         enum access_verdict want =
-            model(rules, &catalogue->entries[access_number(catalogue, slice_str(command))], name);
+            model(rules, &catalogue->entries[access_command_id(catalogue, slice_str(command))], name);
         if (ask(&direct, line) != want || ask(&kept, line) != want) {
             fail_msg("%s: %s: %d and %d, not %d", rules, line, ask(&direct, line), ask(&kept, line), want);
         }
@@ -262,7 +262,7 @@ static void test_each_view_of_the_console_has_its_right(void **state)
     (void)state;
     const struct view *v;
     for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
-        if (v->command == NULL || access_number(catalogue, slice_str(v->command)) == UINT32_MAX) {
+        if (v->command == NULL || access_command_id(catalogue, slice_str(v->command)) == UINT32_MAX) {
             fail_msg("the view %s does not say which command shows as much", v->name);
         }
     }
@@ -293,7 +293,7 @@ static enum access_result change(struct access_machine *m, uint64_t index, uint6
     struct buf op = {0};
     struct request_id req;
     access_table_put(&put, slice_str(name), slice_str(line));
-    access_operation((struct request_id){7, seq}, version, &put, NULL, &op);
+    access_op_encode((struct request_id){7, seq}, version, &put, NULL, &op);
     enum access_result r = access_machine_apply(m, index, buf_slice(&op), &req);
     assert_int_equal(req.seq, seq);
     for (size_t cut = 0; cut < op.len; cut++) {
@@ -309,14 +309,14 @@ static void test_a_change_is_for_what_its_sender_saw(void **state)
     (void)state;
     struct access_machine m = {0}, copy = {0};
     assert_int_equal(change(&m, 10, 1, 0, "alice", "on"), ACCESS_DONE);
-    assert_int_equal(change(&m, 11, 2, 0, "bob", "on"), ACCESS_TOO_LATE);
+    assert_int_equal(change(&m, 11, 2, 0, "bob", "on"), ACCESS_CONFLICT);
     assert_int_equal(change(&m, 12, 3, 10, "bob", "on"), ACCESS_DONE);
     assert_int_equal(change(&m, 13, 1, 0, "alice", "on"), ACCESS_DONE); /* again: it was done */
     assert_int_equal(m.table.version, 12);
     assert_int_equal(m.table.n, 2);
-    access_machine_cut(&m);
+    access_machine_snapshot_begin(&m);
     assert_int_equal(change(&m, 20, 4, 12, "carol", "on"), ACCESS_DONE); /* behind the snapshot */
-    while (!access_machine_cut_step(&m, 7, &copy.restored)) {
+    while (!access_machine_snapshot_step(&m, 7, &copy.restored)) {
     }
     assert_true(access_machine_restore_end(&copy));
     assert_int_equal(copy.table.n, 2);

@@ -59,7 +59,7 @@ static uint64_t some_number(struct liar *l)
 }
 
 /* An answer of this form; returns where its text ends. `times` and `last` as in answers.h. */
-static const char *put_form(struct liar *l, struct buf *out, const char *at, const struct answer_form *form,
+static const char *put_form(struct liar *l, struct buf *out, const char *at, const struct reply_format *form,
                             uint32_t *times, uint8_t *last, bool skip)
 {
     for (; *at != '\0' && *at != ']' && *at != '}' && *at != ')'; at++) {
@@ -67,7 +67,7 @@ static const char *put_form(struct liar *l, struct buf *out, const char *at, con
         bool again = skip;
         if (*at == '[') {
             bool exact = at[1] == '=';
-            n = exact && form->asked < 5000 ? form->asked : (uint32_t)prng_below(&l->g, 4);
+            n = exact && form->n_requested < 5000 ? form->n_requested : (uint32_t)prng_below(&l->g, 4);
             skip ? (void)0 : buf_put_u32(out, n);
             at += exact;
         } else if (*at == '(') {
@@ -124,7 +124,7 @@ static const char *put_form(struct liar *l, struct buf *out, const char *at, con
     return at;
 }
 
-static struct answer_form form_of(const struct peer_forward *f)
+static struct reply_format form_of(const struct peer_forward *f)
 {
     slice_t p = f->payload;
     bool query = f->kind == FORWARD_READ;
@@ -133,13 +133,13 @@ static struct answer_form form_of(const struct peer_forward *f)
     switch (p.ptr[0]) {
     case SERVICE_CLAIM:
     case SERVICE_QUEUE:
-        return queue_answer(query ? QUEUE_ASKED_QUERY : QUEUE_ASKED_OPERATION, op);
+        return queue_reply_format_of(query ? QUEUE_REQUEST_QUERY : QUEUE_REQUEST_OPERATION, op);
     case SERVICE_TOPICS:
-        return queue_answer(QUEUE_ASKED_TOPICS, op);
+        return queue_reply_format_of(QUEUE_REQUEST_TOPICS, op);
     case SERVICE_CACHE:
-        return cache_answer(query, op);
+        return cache_reply_format(query, op);
     default:
-        return (struct answer_form){0};
+        return (struct reply_format){0};
     }
 }
 
@@ -166,7 +166,7 @@ static void answer(struct liar *l, const struct peer_forward *f)
 {
     struct buf out = {0};
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
-    struct answer_form form = form_of(f);
+    struct reply_format form = form_of(f);
     uint32_t times = 0, how = (uint32_t)prng_below(&l->g, 100);
     uint8_t last = 0;
     if (how < 60 && put_row(f, &out)) {

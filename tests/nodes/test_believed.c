@@ -1,4 +1,4 @@
-/* Whether another replica's answer reaches this node's clients is for the protocol to say (consensus_may). */
+/* Whether another replica's answer reaches this node's clients is for the protocol to say (consensus_capabilities). */
 #include "one_node.h"
 
 #include "consensus/protocol.h"
@@ -11,10 +11,10 @@
 
 enum { PEER = 2, TERM = 5, REQUESTS_MAX = 40 };
 
-static struct consensus_may believes_nobody(const struct replica *r)
+static struct consensus_capabilities believes_nobody(const struct replica *r)
 {
-    struct consensus_may may = RAFT.may(r);
-    may.believe = false;
+    struct consensus_capabilities may = RAFT.capabilities(r);
+    may.trust_replies = false;
     return may;
 }
 
@@ -55,7 +55,7 @@ static void test_answers_of_others(void **state)
 {
     (void)state;
     struct protocol wary = RAFT;
-    wary.may = believes_nobody;
+    wary.capabilities = believes_nobody;
     assert_true(hears(&RAFT));
     assert_false(hears(&wary));
 }

@@ -16,23 +16,24 @@ static void test_answers(void **state)
         const char *shows, *stored, *said;
     } rows[] = {
         {NULL, "$7\r\n{db#3}x\r\n", "$7\r\n{db#3}x\r\n"}, /* GET */
-        {SHOWS_STRINGS, "*2\r\n$1\r\n0\r\n*3\r\n$7\r\n{db#3}x\r\n$6\r\n{db#3}\r\n$13\r\n{db#3}{db#3}x\r\n",
+        {REPLY_NAMES_STRINGS, "*2\r\n$1\r\n0\r\n*3\r\n$7\r\n{db#3}x\r\n$6\r\n{db#3}\r\n$13\r\n{db#3}{db#3}x\r\n",
          "*2\r\n$1\r\n0\r\n*3\r\n$1\r\nx\r\n$0\r\n\r\n$7\r\n{db#3}x\r\n"},
-        {SHOWS_STRINGS, "*2\r\n$7\r\n{db#4}x\r\n-FENCED token 1 of '{db#3}x' is old\r\n",
+        {REPLY_NAMES_STRINGS, "*2\r\n$7\r\n{db#4}x\r\n-FENCED token 1 of '{db#3}x' is old\r\n",
          "*2\r\n$7\r\n{db#4}x\r\n-FENCED token 1 of 'x' is old\r\n"},
         {"id", "*2\r\n" MESSAGE("$7\r\n{db#3}t\r\n") MESSAGE("$7\r\n{db#3}u\r\n"),
          "*2\r\n" MESSAGE("$1\r\nt\r\n") MESSAGE("$1\r\nu\r\n")},
-        {SHOWS_STREAMS, "%1\r\n$7\r\n{db#3}s\r\n*1\r\n$7\r\n{db#3}s\r\n", "%1\r\n$1\r\ns\r\n*1\r\n$7\r\n{db#3}s\r\n"},
-        {SHOWS_STREAMS, "*1\r\n*2\r\n$7\r\n{db#3}s\r\n*1\r\n$7\r\n{db#3}s\r\n",
+        {REPLY_NAMES_STREAMS, "%1\r\n$7\r\n{db#3}s\r\n*1\r\n$7\r\n{db#3}s\r\n",
+         "%1\r\n$1\r\ns\r\n*1\r\n$7\r\n{db#3}s\r\n"},
+        {REPLY_NAMES_STREAMS, "*1\r\n*2\r\n$7\r\n{db#3}s\r\n*1\r\n$7\r\n{db#3}s\r\n",
          "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n$7\r\n{db#3}s\r\n"},
-        {SHOWS_STREAMS, "_\r\n", "_\r\n"},
+        {REPLY_NAMES_STREAMS, "_\r\n", "_\r\n"},
         {NULL, "-LOCKED {db#3}x held by ann\r\n", "-LOCKED x held by ann\r\n"},
         {"id", "%9\r\n$2\r\nid\r\n$7\r\n{db#3}t\r\n", "%9\r\n$2\r\nid\r\n$7\r\n{db#3}t\r\n"}, /* cut off */
     };
     struct one_node *o = *state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct door_slot slot = {.db = 3, .shows = rows[i].shows};
-        slice_t said = reply_as_said(o->node, &slot, slice_str(rows[i].stored));
+        struct door_slot slot = {.db = 3, .reply_names = rows[i].shows};
+        slice_t said = reply_strip_db_prefix(o->node, &slot, slice_str(rows[i].stored));
         if (!slice_eq(said, slice_str(rows[i].said))) {
             fail_msg("%s: '%.*s'", rows[i].stored, (int)said.len, (const char *)said.ptr);
         }

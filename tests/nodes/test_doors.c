@@ -335,8 +335,8 @@ static void test_minority_refuses(void **state)
 static void test_what_an_older_cluster_does_not_have(void **state)
 {
     struct one_node *o = *state;
-    uint32_t rules = o->node->rules;
-    o->node->rules = RULES_SCRIPTS - 1;
+    uint32_t rules = o->node->cluster_version;
+    o->node->cluster_version = FEATURE_SCRIPTS - 1;
     assert_has(one_ask(o, 1, "EVAL \"return redis.call('INCR', KEYS[1])\" 1 k"), "-LOADING scripts need version 6 of the cluster, which has 5");
     assert_string_equal(one_ask(o, 1, "SELECT 1"), "");
     one_run(o, 2 * o->options.request_timeout_ms);
@@ -346,7 +346,7 @@ static void test_what_an_older_cluster_does_not_have(void **state)
     one_send(o, 5, "PUT /value/k HTTP/1.1\r\nHost: x\r\nContent-Length: 2000000\r\n\r\n");
     one_run(o, 10);
     assert_has(one_take(o, 5), "HTTP/1.1 413 ");
-    o->node->rules = rules;
+    o->node->cluster_version = rules;
     assert_string_equal(one_ask(o, 1, "EXISTS k"), ":0\r\n");
 }
 

@@ -36,7 +36,7 @@ static void test_taken(void **state)
     struct effects early = {0}, fx = {0};
     int freed = 0;
     add(&early, &freed);
-    effects_take(&fx, &early.items[0]);
+    effects_move(&fx, &early.items[0]);
     effects_fini(&early);
     assert_int_equal(freed, 0);
     assert_true(fx.count == 1 && fx.items[0].type == EF_DISCARD);

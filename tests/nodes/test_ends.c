@@ -117,13 +117,13 @@ static void test_the_end_comes_again_when_what_it_asks_is_refused_at_once(void *
         .size = sizeof(struct gather), .take = take, .refused = refused, .end = end};
     static struct one_node o;
     one_start(&o, 3); /* nobody leads, and nothing may wait for a leader */
-    struct bounds none = BOUNDS_EVERY_DAY;
+    struct bounds none = BOUNDS_DEFAULT;
     none.max[BOUND_PARKED] = 0;
     o.node->opt.bounds = &none;
     gather_go(o.node, gather_new(o.node, &KIND, NULL));
     assert_int_equal(refusals, 1);
     assert_int_equal(ends, 2);
-    o.node->opt.bounds = &BOUNDS_EVERY_DAY;
+    o.node->opt.bounds = &BOUNDS_DEFAULT;
     one_stop(&o);
 }
 

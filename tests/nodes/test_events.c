@@ -212,7 +212,7 @@ static void who_asks_is_told(void **state)
         told += memcmp(o.to_peer.ptr + at, "{\"hits\":", 8) == 0;
     }
     assert_int_equal(told, 1);
-    assert_true(o.node->trace.there && !o.node->trace.here);
+    assert_true(o.node->trace.remote_watchers && !o.node->trace.local_watchers);
     one_run(&o, 4000); /* it has not asked again */
     assert_false(o.node->trace.on);
 }

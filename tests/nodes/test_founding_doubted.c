@@ -25,7 +25,7 @@ static void tell(struct four *f, int from, uint64_t last_disk)
         buf_put_u64(&b, i == FOUR - 1 ? last_disk : four_node(f, i)->opt.node_uuid);
     }
     struct reader r = reader_of(buf_slice(&b));
-    founding_told(n, node_peer_of(n, (node_id_t)from + 1), &r);
+    bootstrap_receive(n, node_peer_of(n, (node_id_t)from + 1), &r);
     buf_fini(&b);
 }
 
@@ -34,16 +34,16 @@ static void founders_of_a_liar(void **state)
     struct four *f = *state = four_start();
     struct node *n = four_node(f, 0);
     uint64_t disk = four_node(f, FOUR - 1)->opt.node_uuid;
-    n->known.n_founders = 0;
-    n->founding.waits = true;
+    n->meta.n_initial_members = 0;
+    n->bootstrap.waiting = true;
     tell(f, 1, disk);
-    assert_true(n->founding.waits);
+    assert_true(n->bootstrap.waiting);
     tell(f, 2, disk + 1);
-    assert_true(n->founding.waits);
+    assert_true(n->bootstrap.waiting);
     tell(f, 3, disk);
-    assert_false(n->founding.waits);
-    assert_int_equal(n->known.founders[FOUR - 1].disk, disk);
-    n->founding.sealed = 0; /* it has begun long ago */
+    assert_false(n->bootstrap.waiting);
+    assert_int_equal(n->meta.initial_members[FOUR - 1].disk, disk);
+    n->bootstrap.sealed_seq = 0; /* it has begun long ago */
     four_stop(f);
 }
 

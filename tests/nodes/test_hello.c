@@ -17,8 +17,8 @@ static const char SECRET[] = "a secret of all nodes";
 
 static struct one_node o;
 static struct peer_keys ours, theirs, strangers;
-static struct frame_codes in, out; /* the peer's */
-static struct peer_hello heard;    /* the node's HELLO */
+static struct frame_mac in, out; /* the peer's */
+static struct peer_hello heard;  /* the node's HELLO */
 static uint8_t heard_proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
 
 static void make_keys(struct peer_keys *k, uint8_t of, uint8_t public_key[PEER_KEY_BYTES])
@@ -37,7 +37,7 @@ static int begin(void **state)
     make_keys(&ours, SELF, theirs.of[0].key.keys[0]);
     make_keys(&theirs, PEER, ours.of[1].key.keys[0]);
     make_keys(&strangers, 9, unknown);
-    in = out = (struct frame_codes){0};
+    in = out = (struct frame_mac){0};
     return 0;
 }
 
@@ -119,8 +119,8 @@ static void prove(uint64_t nonce, const char *secret, const struct peer_keys *ke
         }
     }
     m.u.hello.mac = slice_of(proof, len);
-    frame_codes_begin(&out, with, PEER, SELF, nonce, heard.nonce);
-    frame_codes_begin(&in, with, SELF, PEER, heard.nonce, nonce);
+    frame_mac_init(&out, with, PEER, SELF, nonce, heard.nonce);
+    frame_mac_init(&in, with, SELF, PEER, heard.nonce, nonce);
     struct buf frame = {0};
     struct frame_builder f;
     frame_begin(&f, &frame);
@@ -159,7 +159,7 @@ static void hears_codes(void)
 {
     size_t at = 0;
     for (slice_t body; (body = sent(&at)).len > 0;) {
-        assert_true(frame_code_take(&in, &body));
+        assert_true(frame_mac_verify(&in, &body));
         assert_null(frame_check(body, NULL));
     }
     assert_true(at > 0 && at == o.to_peer.len);
@@ -182,9 +182,9 @@ static void frames_have_codes_once_a_secret_is_proven(void **state)
     struct buf a = coded(), b = coded();
     one_peer_frame(&o, buf_slice(&a));
     one_peer_frame(&o, buf_slice(&b));
-    assert_true(linked() && refused(REFUSED_PEER_CODE) == 0);
+    assert_true(linked() && refused(REFUSED_PEER_MAC) == 0);
     one_peer_frame(&o, buf_slice(&b));
-    assert_true(!linked() && refused(REFUSED_PEER_CODE) == 1);
+    assert_true(!linked() && refused(REFUSED_PEER_MAC) == 1);
     buf_fini(&a);
     buf_fini(&b);
 }
@@ -197,7 +197,7 @@ static void a_frame_without_a_code_ends_the_link(void **state)
     prove(NEW, SECRET, NULL, NULL);
     assert_true(linked());
     one_peer_says(&o, &WORD);
-    assert_true(!linked() && refused(REFUSED_PEER_CODE) == 1);
+    assert_true(!linked() && refused(REFUSED_PEER_MAC) == 1);
 }
 
 /* The HELLO itself has no code yet, so nobody may hang his own words on it. */
@@ -207,7 +207,7 @@ static void nothing_may_stand_behind_the_proof(void **state)
     use_secret();
     greet(NEW);
     prove(NEW, SECRET, NULL, &WORD);
-    assert_true(!linked() && refused(REFUSED_PEER_CODE) == 1);
+    assert_true(!linked() && refused(REFUSED_PEER_MAC) == 1);
 }
 
 static void an_older_program_gets_plain_frames(void **state)
@@ -233,7 +233,7 @@ static void nobody_can_make_a_node_look_older(void **state)
     greet(OLD);
     assert_false(peer_mac_valid(slice_str(SECRET), &heard, NEW));
     prove(NEW, SECRET, NULL, NULL);
-    assert_true(linked() && node_peer_of(o.node, PEER)->codes->on);
+    assert_true(linked() && node_peer_of(o.node, PEER)->macs->on);
 }
 
 static void keys_prove_who_speaks(void **state)
@@ -269,7 +269,7 @@ static void another_key_or_none_is_refused(void **state)
 static void an_earlier_key_is_good_until_the_new_one_is_used(void **state)
 {
     (void)state;
-    struct peer_public *p = &ours.of[1].key;
+    struct peer_public_keys *p = &ours.of[1].key;
     memcpy(p->keys[1], p->keys[0], PEER_KEY_BYTES);
     p->keys[0][3] ^= 1;
     p->n = 2;

@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-static struct consensus_may nobody_lends(const struct replica *r)
+static struct consensus_capabilities nobody_lends(const struct replica *r)
 {
-    struct consensus_may may = RAFT.may(r);
-    may.lend = false;
+    struct consensus_capabilities may = RAFT.capabilities(r);
+    may.grant_leases = false;
     return may;
 }
 
@@ -27,8 +27,8 @@ static struct protocol doubting;
 static int begin(void **state)
 {
     doubting = RAFT;
-    doubting.doubts = true;
-    doubting.may = nobody_lends;
+    doubting.is_bft = true;
+    doubting.capabilities = nobody_lends;
     doubting.origin = first_life;
     struct one_node *all[] = {&doubts, &trusts};
     for (int i = 0; i < 2; i++) {

@@ -98,7 +98,7 @@ static void see(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_
     struct seen *s = arg;
     if (payload.len > ENTRY_TIME_BYTES + 1 && payload.ptr[ENTRY_TIME_BYTES] == SERVICE_LOCKS) {
         s->due += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_DUE;
-        s->anew += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_ANEW;
+        s->anew += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_RESTART_TTLS;
     }
 }
 
@@ -319,7 +319,7 @@ static void forged_operations(void **state)
         forge(f, (struct lock_op){.kind = LOCK_OP_VICTIM, .req = mine, .target = bobs});
     }
     forge(f, (struct lock_op){.kind = LOCK_OP_ORIGIN_GONE, .req = mine, .target = bobs});
-    forge(f, (struct lock_op){.kind = LOCK_OP_ANEW});
+    forge(f, (struct lock_op){.kind = LOCK_OP_RESTART_TTLS});
     for (int kind = LOCK_OP_SESSION_ATTACH; kind <= LOCK_OP_SESSION_DETACHED; kind++) {
         forge(f, (struct lock_op){.kind = (enum lock_op_kind)kind, .req = mine, .session = session, .group = 1});
     }
@@ -347,7 +347,7 @@ static void keys(void **state)
     node_observe(four_node(f, 3), &o);
     snprintf(line, sizeof line, "LOCK.RENEW r %llu TTL 1000 KEY open-sesame-please", (unsigned long long)token);
     has(four_ask(f, 1, 0, line), ":1");
-    assert_true(copied.op.len > LOCK_PROOF_BYTES);
+    assert_true(copied.op.len > LOCK_SIGNATURE_BYTES);
     for (int i = 0; i < 4; i++) {
         four_run(f, 200);
         four_forge(f, 3, buf_slice(&copied.op));

@@ -16,7 +16,7 @@
 /* Two nodes speak version 1, so at least one of them has to forward its writes, whichever node leads. */
 static void configure(int n, struct node_options *options)
 {
-    options->rules_max = n < 2 ? RULES_FIRST : RULES_NEWEST;
+    options->version_max = n < 2 ? CLUSTER_VERSION_FIRST : CLUSTER_VERSION_NEWEST;
     options->first_term = '-' - 1; /* The first election raises the term by one. */
 }
 

@@ -28,9 +28,9 @@ static void names_of(const char *line, char *out, size_t size)
     }
     const struct command *c = command_named(argv[0]);
     assert_non_null(c);
-    struct names_run run = {0};
+    struct name_range run = {0};
     out[0] = '\0';
-    while (command_names(c, argv, argc, &run)) {
+    while (command_next_names(c, argv, argc, &run)) {
         for (uint32_t i = 0; i < run.n; i++) {
             slice_t name = argv[run.at + i * run.step];
             len += (size_t)snprintf(out + len, size - len, "%s%c:%.*s", len > 0 ? " " : "", " ktr"[run.kind],
@@ -189,8 +189,8 @@ static void make(struct made *m, slice_t syntax)
 
 static bool finds(const struct made *m, const char *name)
 {
-    struct names_run run = {0};
-    while (command_names(m->cmd, m->argv, m->argc, &run)) {
+    struct name_range run = {0};
+    while (command_next_names(m->cmd, m->argv, m->argc, &run)) {
         for (uint32_t i = 0; i < run.n; i++) {
             if (slice_eq(m->argv[run.at + i * run.step], slice_str(name))) {
                 return true;

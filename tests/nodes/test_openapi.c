@@ -67,8 +67,8 @@ static uint32_t complain_of_row(json_t *paths, const struct route *r)
 
 static bool has_route(const char *path, const char *method)
 {
-    counters_each (k) {
-        for (const struct route_rows *const *file = k->routes; file != NULL && *file != NULL; file++) {
+    apis_each (k) {
+        for (const struct route_table *const *file = k->routes; file != NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++) {
                 const struct route *r = &(*file)->rows[i];
                 if (is_described_as(r, path) && strcmp(METHODS[r->method], method) == 0) {
@@ -95,8 +95,8 @@ static void test_each_route_is_described(void **state)
     (void)state;
     json_t *document = described();
     uint32_t rows = 0, complaints = 0;
-    counters_each (k) {
-        for (const struct route_rows *const *file = k->routes; file != NULL && *file != NULL; file++) {
+    apis_each (k) {
+        for (const struct route_table *const *file = k->routes; file != NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++, rows++) {
                 complaints += complain_of_row(json_object_get(document, "paths"), &(*file)->rows[i]);
             }

@@ -70,7 +70,7 @@ static void check_back_pressure(struct one_node *o, const char *before, const ch
     uint64_t begun = commands_begun(o);
     o->slow_disk = true;
     send_pipelines(o, before, after);
-    assert_in_range(commands_begun(o) - begun, DEPTH, bound_of(&BOUNDS_EVERY_DAY, BOUND_PENDING_WORK) + DEPTH);
+    assert_in_range(commands_begun(o) - begun, DEPTH, bound_of(&BOUNDS_DEFAULT, BOUND_PENDING_WORK) + DEPTH);
     one_send(o, PROBE, "PING\r\n");
     assert_string_equal(one_take(o, PROBE), "+PONG\r\n");
     one_disk_catches_up(o);
@@ -154,9 +154,9 @@ static void one_turn_begins_a_bounded_number_of_commands(void **state)
         deliver(o, id, buf_slice(&pings));
     }
     buf_fini(&pings);
-    assert_int_equal(commands_begun(o) - begun, bound_of(&BOUNDS_EVERY_DAY, BOUND_TURN_WORK));
+    assert_int_equal(commands_begun(o) - begun, bound_of(&BOUNDS_DEFAULT, BOUND_TURN_WORK));
     deliver(o, PROBE, SLICE_LIT("PING\r\n"));
-    assert_int_equal(commands_begun(o) - begun, bound_of(&BOUNDS_EVERY_DAY, BOUND_TURN_WORK) + 1);
+    assert_int_equal(commands_begun(o) - begun, bound_of(&BOUNDS_DEFAULT, BOUND_TURN_WORK) + 1);
 }
 
 static void client_memory_holds_within_a_turn(void **state)

@@ -6,22 +6,22 @@
 #include <cmocka.h>
 
 /* One write of each client from `first` on. */
-static uint64_t add(struct pace *p, uint64_t first, uint32_t clients, uint64_t now_ms)
+static uint64_t add(struct write_pacer *p, uint64_t first, uint32_t clients, uint64_t now_ms)
 {
     uint64_t wave = 0;
     for (uint32_t i = 0; i < clients; i++) {
-        wave = pace_add(p, first + i, now_ms);
+        wave = pacer_add(p, first + i, now_ms);
     }
     return wave;
 }
 
-static bool leaves(struct pace *p, uint64_t now_ms)
+static bool leaves(struct write_pacer *p, uint64_t now_ms)
 {
-    return pace_leaves(p, &BOUNDS_EVERY_DAY, now_ms);
+    return pacer_try_flush(p, &BOUNDS_DEFAULT, now_ms);
 }
 
 /* A first wave of fifty is on its way at 100 ms. */
-static uint64_t load(struct pace *p)
+static uint64_t load(struct write_pacer *p)
 {
     uint64_t wave = add(p, 0, 50, 100);
     assert_true(leaves(p, 100));
@@ -31,22 +31,22 @@ static uint64_t load(struct pace *p)
 static void few_writers_never_wait(void **state)
 {
     (void)state;
-    struct pace p = {0};
+    struct write_pacer p = {0};
     for (uint64_t turn = 0; turn < 1000; turn++) {
         for (uint64_t depth = 0; depth < 1 + turn % 100; depth++) {
             add(&p, 0, 1 + (uint32_t)(turn % 15), turn / 10);
         }
         assert_true(leaves(&p, turn / 10));
-        assert_true(pace_deadline_ms(&p) == UINT64_MAX);
+        assert_true(pacer_deadline_ms(&p) == UINT64_MAX);
     }
 }
 
 static void a_wave_leaves_when_all_are_back(void **state)
 {
     (void)state;
-    struct pace p = {0};
+    struct write_pacer p = {0};
     uint64_t wave = load(&p);
-    pace_answered(&p, wave, 50);
+    pacer_on_done(&p, wave, 50);
     assert_int_equal(add(&p, 0, 49, 101), wave + 1);
     assert_false(leaves(&p, 101));
     add(&p, 49, 1, 101);
@@ -56,31 +56,31 @@ static void a_wave_leaves_when_all_are_back(void **state)
 static void newcomers_wait_for_the_wave_before(void **state)
 {
     (void)state;
-    struct pace p = {0};
+    struct write_pacer p = {0};
     uint64_t wave = load(&p);
     add(&p, 50, 60, 100);
     assert_false(leaves(&p, 100));
-    pace_answered(&p, wave, 50);
+    pacer_on_done(&p, wave, 50);
     assert_true(leaves(&p, 100));
 }
 
 static void nobody_waits_long(void **state)
 {
     (void)state;
-    struct pace p = {0};
+    struct write_pacer p = {0};
     load(&p);
     add(&p, 0, 1, 101);
     add(&p, 0, 1, 102);
-    assert_int_equal(pace_deadline_ms(&p), 101 + PACE_WAIT_MS);
-    assert_false(leaves(&p, 100 + PACE_WAIT_MS));
-    assert_true(leaves(&p, 101 + PACE_WAIT_MS));
+    assert_int_equal(pacer_deadline_ms(&p), 101 + PACER_WAIT_MS);
+    assert_false(leaves(&p, 100 + PACER_WAIT_MS));
+    assert_true(leaves(&p, 101 + PACER_WAIT_MS));
 }
 
 /* The fifty are never answered, as in a group without a leader. */
 static void one_who_stays_soon_waits_no_more(void **state)
 {
     (void)state;
-    struct pace p = {0};
+    struct write_pacer p = {0};
     uint64_t now_ms = 101;
     load(&p);
     for (int i = 0; i < 100; i++) {
@@ -88,20 +88,20 @@ static void one_who_stays_soon_waits_no_more(void **state)
         while (!leaves(&p, now_ms)) {
             now_ms++;
         }
-        pace_answered(&p, wave, 1);
+        pacer_on_done(&p, wave, 1);
     }
-    assert_in_range(now_ms, 101 + PACE_WAIT_MS, 101 + 6 * PACE_WAIT_MS);
+    assert_in_range(now_ms, 101 + PACER_WAIT_MS, 101 + 6 * PACER_WAIT_MS);
 }
 
 static void load_is_forgotten_after_a_pause(void **state)
 {
     (void)state;
-    struct pace p = {0};
+    struct write_pacer p = {0};
     uint64_t wave = load(&p);
     add(&p, 0, 1, 120);
     assert_true(leaves(&p, 120));
-    pace_answered(&p, wave, 50);
-    assert_int_equal(p.last.writes, 1);
+    pacer_on_done(&p, wave, 50);
+    assert_int_equal(p.last.pending_writes, 1);
 }
 
 int main(void)

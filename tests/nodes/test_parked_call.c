@@ -62,7 +62,7 @@ static struct call call_of(conn_id_t id)
 {
     struct call c = {.n = node.node, .conn = conn_find(node.node, id)};
     c.cmd = command_find(node.node->doors, SLICE_LIT("ECHO"));
-    c.slot = conn_take_slot(c.conn);
+    c.slot = conn_alloc_slot(c.conn);
     return c;
 }
 

@@ -69,7 +69,7 @@ static void clients_at_every_node(void **state)
 /* All that the nodes keep is named in the state that they prove to each other, and that has an end. */
 static void more_partitions_than_can_be_proven(void **state)
 {
-    struct bounds few = BOUNDS_EVERY_DAY;
+    struct bounds few = BOUNDS_DEFAULT;
     few.max[BOUND_CHUNKS] = 3;
     struct four *f = *state = four_start_bounded(&few);
     for (int i = 0; i < 3; i++) {

@@ -31,8 +31,8 @@ static void speaks(uint32_t cluster)
     struct peer_msg m = {.kind = PEER_FORWARD};
     number++;
     buf_put_u8(&op, SERVICE_ADMIN);
-    buf_put_u8(&op, ADMIN_SPEAKS);
-    buf_put_u32(&op, RULES_NEWEST);
+    buf_put_u8(&op, ADMIN_VERSION);
+    buf_put_u32(&op, CLUSTER_VERSION_NEWEST);
     buf_put_u32(&op, cluster);
     buf_put_u64(&op, LIFE);
     buf_put_u32(&op, 3); /* REPLICATION_FACTOR of its start, the cluster's, and its number */
@@ -83,14 +83,14 @@ static void begin_with(uint32_t version)
 static int begin(void **state)
 {
     (void)state;
-    begin_with(RULES_NEWEST);
+    begin_with(CLUSTER_VERSION_NEWEST);
     return 0;
 }
 
 static int begin_first(void **state)
 {
     (void)state;
-    begin_with(RULES_FIRST);
+    begin_with(CLUSTER_VERSION_FIRST);
     return 0;
 }
 
@@ -128,9 +128,9 @@ static uint64_t asks_whether_member(void)
 {
     uint64_t req = 0;
     for (uint32_t ms = 0; req == 0 && ms < ASK_MS; ms += 100) {
-        speaks(RULES_NEWEST); /* or the link would be closed as silent */
+        speaks(CLUSTER_VERSION_NEWEST); /* or the link would be closed as silent */
         one_run(&o, 100);
-        req = asked(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_MEMBER);
+        req = asked(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER);
     }
     assert_true(req != 0);
     return req;
@@ -249,7 +249,7 @@ static void test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing(void 
     snprintf(line, sizeof line, "group %u:", group);
     one_run(&o, 5000);
     assert_true(is_hosted());
-    assert_int_equal(asked(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_MEMBER), 0);
+    assert_int_equal(asked(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER), 0);
     one_open(&o, 1, DOOR_HTTP);
     one_send(&o, 1, "GET /readyz?verbose HTTP/1.1\r\nHost: n1\r\n\r\n");
     const char *told = one_take(&o, 1);

@@ -16,16 +16,16 @@ enum { CLIENTS = 12, LOCKER = CLIENTS + 1 };
 #define ENDLESS "\"redis.call('INCR', KEYS[1]) while true do end\""
 
 static struct one_node o;
-static uint64_t last_turn, scripts_in_turn, most_in_a_turn, scripts_run_so_far, work_seen, scripts_before_lock;
+static uint64_t last_turn, scripts_run_batch, most_in_a_turn, scripts_run_so_far, work_seen, scripts_before_lock;
 
 static void entry_applied(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)arg, (void)group, (void)index, (void)term, (void)digest;
     uint64_t work = scripts_work_done(cache_here(o.node)->scripts), scripts = (work - work_seen) / SCRIPT_WORK;
     work_seen = work;
-    scripts_in_turn = scripts + (o.node->turn_no == last_turn ? scripts_in_turn : 0);
+    scripts_run_batch = scripts + (o.node->turn_no == last_turn ? scripts_run_batch : 0);
     last_turn = o.node->turn_no;
-    most_in_a_turn = scripts_in_turn > most_in_a_turn ? scripts_in_turn : most_in_a_turn;
+    most_in_a_turn = scripts_run_batch > most_in_a_turn ? scripts_run_batch : most_in_a_turn;
     scripts_run_so_far += scripts;
     if (memmem(payload.ptr, payload.len, "report", 6) != NULL) {
         scripts_before_lock = scripts_run_so_far;
@@ -89,7 +89,7 @@ static void test_a_lock_waits_for_one_script_per_group(void **state)
 
 static void before_the_budget(struct node_options *n)
 {
-    n->rules_max = RULES_SCRIPT_BUDGET - 1;
+    n->version_max = FEATURE_SCRIPT_BUDGET - 1;
 }
 
 /* Released programs skip no entry, so a cluster of their version must not either. Turns are bounded all the same. */

@@ -17,20 +17,20 @@ enum { LOCKS = 1, QUEUES = 2, CACHE = 4, ALL = 7 };
 
 static struct one_node o;
 
-static uint32_t fill(struct serving_node *nodes, const uint32_t *serves)
+static uint32_t fill(struct layout_node *nodes, const uint32_t *serves)
 {
     uint32_t n = 0;
     for (; serves[n] != 0; n++) {
-        nodes[n] = (struct serving_node){.id = n + 1, .serves = serves[n]};
+        nodes[n] = (struct layout_node){.id = n + 1, .services = serves[n]};
     }
     return n;
 }
 
-static const char *line_of(const struct served *s)
+static const char *line_of(const struct service_layout *s)
 {
     static char text[200];
     struct buf b = {0};
-    served_write(s, &b);
+    layout_format(s, &b);
     snprintf(text, sizeof text, "%.*s", (int)b.len, b.len > 0 ? (const char *)b.ptr : "");
     buf_fini(&b);
     return text;
@@ -38,20 +38,20 @@ static const char *line_of(const struct served *s)
 
 static const char *divided(uint32_t groups, const uint32_t *serves)
 {
-    struct serving_node nodes[NODE_MEMBERS_MAX];
-    struct served s;
+    struct layout_node nodes[NODE_MEMBERS_MAX];
+    struct service_layout s;
     uint32_t n = fill(nodes, serves);
-    return served_divide(nodes, n, groups, &s) ? line_of(&s) : "too few groups";
+    return layout_compute(nodes, n, groups, &s) ? line_of(&s) : "too few groups";
 }
 
 static void the_words_are_those_of_the_setting(void **state)
 {
     (void)state;
     struct buf words = {0};
-    served_names(served_everything(), '|', &words);
+    layout_service_names(layout_all_services(), '|', &words);
     buf_put_u8(&words, 0);
     assert_string_equal(words.ptr, setting_table[SETTING_NODE_TYPE].choices);
-    assert_int_equal(served_everything(), ALL);
+    assert_int_equal(layout_all_services(), ALL);
     buf_fini(&words);
 }
 
@@ -83,14 +83,14 @@ static void groups_are_divided_in_proportion(void **state)
 static void a_line_is_read_as_it_was_written(void **state)
 {
     (void)state;
-    struct served s;
+    struct service_layout s;
     slice_t created = SLICE_LIT("GROUPS=18\nNODE_TYPES=lock_manager:6,queue_node+cache_node:12\nCACHE_LEASE=2000\n"),
-            line = served_line(created);
-    assert_true(served_read(line, 18, &s));
+            line = layout_find_line(created);
+    assert_true(layout_parse(line, 18, &s));
     assert_string_equal(line_of(&s), "NODE_TYPES=lock_manager:6,queue_node+cache_node:12\n");
-    assert_int_equal(served_in(&s, 5), LOCKS);
-    assert_int_equal(served_in(&s, 6), QUEUES | CACHE);
-    assert_int_equal(served_by(&s, LOCKS | QUEUES), LOCKS);
+    assert_int_equal(layout_group_services(&s, 5), LOCKS);
+    assert_int_equal(layout_group_services(&s, 6), QUEUES | CACHE);
+    assert_int_equal(layout_node_services(&s, LOCKS | QUEUES), LOCKS);
     const char *const bad[] = {"NODE_TYPES=lock_manager:6\n",
                                "NODE_TYPES=brain:18\n",
                                "NODE_TYPES=lock_manager\n",
@@ -100,19 +100,19 @@ static void a_line_is_read_as_it_was_written(void **state)
                                "NODE_TYPES=lock_manager:99999999999999999999\n",
                                "NODE_TYPES=lock_manager:1x8\n"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_false(served_read(served_line(slice_str(bad[i])), 18, &s));
+        assert_false(layout_parse(layout_find_line(slice_str(bad[i])), 18, &s));
     }
-    assert_int_equal(served_line(SLICE_LIT("GROUPS=18\n")).len, 0);
-    assert_true(served_read(SLICE_NONE, 18, &s) && s.n_classes == 0 && s.all == ALL);
+    assert_int_equal(layout_find_line(SLICE_LIT("GROUPS=18\n")).len, 0);
+    assert_true(layout_parse(SLICE_NONE, 18, &s) && s.n_classes == 0 && s.all == ALL);
 }
 
 static void only_a_division_changes_the_key_and_half_of_it_stays(void **state)
 {
     (void)state;
-    uint64_t key = 0x0102030405060708, other = served_key(key, SLICE_LIT("NODE_TYPES=lock_manager:6\n"));
-    assert_true(served_key(key, SLICE_NONE) == key);
+    uint64_t key = 0x0102030405060708, other = layout_cluster_key(key, SLICE_LIT("NODE_TYPES=lock_manager:6\n"));
+    assert_true(layout_cluster_key(key, SLICE_NONE) == key);
     assert_true(other != key && (uint32_t)other == (uint32_t)key);
-    assert_true(other != served_key(key, SLICE_LIT("NODE_TYPES=queue_node:6\n")));
+    assert_true(other != layout_cluster_key(key, SLICE_LIT("NODE_TYPES=queue_node:6\n")));
 }
 
 /* Each group is on nodes that serve all it has, on as many as there may be; where nobody does, somebody has it all the
@@ -120,27 +120,29 @@ static void only_a_division_changes_the_key_and_half_of_it_stays(void **state)
 static void groups_go_to_nodes_that_serve_them(void **state)
 {
     (void)state;
-    struct serving_node nodes[NODE_MEMBERS_MAX];
-    struct served s;
+    struct layout_node nodes[NODE_MEMBERS_MAX];
+    struct service_layout s;
     uint32_t rows[12 * 3] = {0}, n = fill(nodes, (const uint32_t[]){1, 1, 1, 1, 2, 2, 4, 0});
-    assert_true(served_divide(nodes, n, 12, &s));
-    served_place(&s, nodes, n, 16, 12, 3, rows);
+    assert_true(layout_compute(nodes, n, 12, &s));
+    layout_place(&s, nodes, n, 16, 12, 3, rows);
     for (uint32_t g = 0; g < 12; g++) {
         uint32_t has = 0;
         for (; has < 3 && rows[g * 3 + has] != 0; has++) {
-            assert_int_equal(nodes[rows[g * 3 + has] - 1].serves, served_in(&s, g));
+            assert_int_equal(nodes[rows[g * 3 + has] - 1].services, layout_group_services(&s, g));
         }
-        assert_int_equal(has, served_in(&s, g) == LOCKS ? 3 : served_in(&s, g) == QUEUES ? 2 : 1);
+        assert_int_equal(has, layout_group_services(&s, g) == LOCKS    ? 3
+                              : layout_group_services(&s, g) == QUEUES ? 2
+                                                                       : 1);
     }
-    nodes[6].serves = LOCKS;
+    nodes[6].services = LOCKS;
     memset(rows, 0, sizeof rows);
-    served_place(&s, nodes, n, 16, 12, 3, rows);
+    layout_place(&s, nodes, n, 16, 12, 3, rows);
     assert_true(rows[11 * 3] != 0 && rows[11 * 3 + 2] != 0);
 }
 
 static void serve_queues(struct node_options *n)
 {
-    n->serves = QUEUES;
+    n->services = QUEUES;
 }
 
 static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
@@ -157,7 +159,7 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     assert_non_null(strstr(one_ask(&o, 1, "NOSUCH a"), "-ERR unknown command"));
     assert_string_equal(one_ask(&o, 1, "PING"), "+PONG\r\n");
     assert_non_null(strstr(one_ask(&o, 1, "QUEUE.PUBLISH mail letter"), "mail:"));
-    o.options.serves = ALL; /* the next start: what it was founded with stays */
+    o.options.services = ALL; /* the next start: what it was founded with stays */
     one_begin_again(&o);
     one_open(&o, 1, DOOR_RESP);
     assert_false(o.stopped);
@@ -172,9 +174,9 @@ static void a_node_that_serves_everything_says_what_it_always_said(void **state)
     struct buf said = {0};
     one_start(&o, 1);
     assert_false(o.stopped);
-    types_tell(o.node, &said);
+    node_types_encode(o.node, &said);
     assert_int_equal(said.len, 0);
-    assert_string_equal(o.node->opt.created, "");
+    assert_string_equal(o.node->opt.creation_settings, "");
     one_stop(&o);
 }
 

@@ -27,7 +27,7 @@ struct play {
 static void play_begin(struct play *p, uint64_t disk_bytes)
 {
     memset(p, 0, sizeof *p);
-    p->disk = (struct snapshot_disk){.log_least = 64 * MB, .room = UINT64_MAX};
+    p->disk = (struct snapshot_disk){.log_min = 64 * MB, .free_bytes = UINT64_MAX};
     p->disk_bytes = disk_bytes;
     p->at = 1;
     for (int g = 0; g < GROUPS; g++) {
@@ -47,7 +47,7 @@ static void measure(struct play *p)
     p->log_most = p->disk.log > p->log_most ? p->disk.log : p->log_most;
     if (p->disk_bytes > 0) {
         assert_true(p->disk.log + p->disk.state <= p->disk_bytes);
-        p->disk.room = p->disk_bytes - p->disk.log - p->disk.state;
+        p->disk.free_bytes = p->disk_bytes - p->disk.log - p->disk.state;
     }
 }
 
@@ -62,7 +62,7 @@ static void write_to(struct play *p, int g, uint64_t bytes, uint64_t grows)
                                      .state = p->newest[i],
                                      .dead = p->newest[i] > p->live[i] ? p->newest[i] - p->live[i] : 0};
         if (snapshot_is_due(&p->disk, &use)) {
-            assert_true(p->live[i] <= p->disk.room); /* beside the older one */
+            assert_true(p->live[i] <= p->disk.free_bytes); /* beside the older one */
             p->snapshots++;
             p->snapshot_bytes += p->newest[i] = p->live[i];
             p->from[i] = UINT64_MAX;
@@ -137,7 +137,7 @@ static void test_an_older_program_finds_a_short_log(void **state)
     (void)state;
     struct play p;
     play_begin(&p, 0);
-    p.disk.log_most = p.disk.log_least;
+    p.disk.log_max = p.disk.log_min;
     play_load(&p, GB, even, 6);
     assert_true(p.log_most <= 65 * MB);
 }
@@ -145,7 +145,7 @@ static void test_an_older_program_finds_a_short_log(void **state)
 static void test_what_is_deleted_gives_its_room_back(void **state)
 {
     (void)state;
-    struct snapshot_disk d = {.log_least = 64 * MB, .state = 8 * GB, .log = 100 * MB, .room = 100 * GB};
+    struct snapshot_disk d = {.log_min = 64 * MB, .state = 8 * GB, .log = 100 * MB, .free_bytes = 100 * GB};
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 100, .state = GB, .dead = GB}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = GB / 2}));
     assert_false(snapshot_is_due(
@@ -157,7 +157,7 @@ static void test_what_is_deleted_gives_its_room_back(void **state)
 static void test_a_full_disk_takes_what_it_can_get(void **state)
 {
     (void)state;
-    struct snapshot_disk d = {.log_least = 64 * MB, .state = GB, .log = 48 * MB, .room = 10 * MB, .low = true};
+    struct snapshot_disk d = {.log_min = 64 * MB, .state = GB, .log = 48 * MB, .free_bytes = 10 * MB, .low = true};
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 100000, .state = 1000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.dead = 100000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = 20 * MB}));

@@ -28,10 +28,10 @@ enum {
 static struct four *start(void)
 {
     struct four *f = four_start();
-    for (int i = 0; i < 100 && four_node(f, 0)->rules < RULES_TRANSACTIONS_DOUBTED; i++) {
+    for (int i = 0; i < 100 && four_node(f, 0)->cluster_version < FEATURE_BFT_TRANSACTIONS; i++) {
         four_run(f, 100);
     }
-    assert_true(four_node(f, 0)->rules >= RULES_TRANSACTIONS_DOUBTED);
+    assert_true(four_node(f, 0)->cluster_version >= FEATURE_BFT_TRANSACTIONS);
     return f;
 }
 
@@ -143,7 +143,7 @@ static void forge(struct four *f, const struct copied *c, struct lie lie, bool r
     assert_true(transaction_decode(buf_slice(&c->op), &t));
     for (uint32_t i = 0; i < t.n; i++) {
         uint8_t id = t.parts[i].payload.ptr[0];
-        buf_append_slice(&all[id], part_operation(&t.parts[i]));
+        buf_append_slice(&all[id], transaction_part_op(&t.parts[i]));
         if (id == lie.service) {
             assert_true(all[id].len >= lie.at + 8);
             le64_put(all[id].ptr + lie.at, lie.number);

@@ -25,8 +25,8 @@ static void apply(struct queue_full *q)
 struct queue_sm *queue_full_machine(const struct bounds *b)
 {
     return queue_sm_new(&(struct queue_sm_options){.hash_key = 9 + (uint64_t)rand(),
-                                                   .dedup_ms = bound_of(b, BOUND_ANSWERS_MS),
-                                                   .dedup_count = (uint32_t)bound_of(b, BOUND_ANSWERS),
+                                                   .dedup_ms = bound_of(b, BOUND_IDEM_MS),
+                                                   .dedup_count = (uint32_t)bound_of(b, BOUND_IDEM_ENTRIES),
                                                    .bounds = b});
 }
 
@@ -200,7 +200,7 @@ void queue_full_fill(struct queue_full *q)
     fill_consumers(q);
     bool small = q->batch < 10;
     fill_small(q, small ? 10 : DROPPED, small ? 10 : FENCES);
-    while (!full(q, BOUND_ANSWERS)) {
+    while (!full(q, BOUND_IDEM_ENTRIES)) {
         queue_full_publish(q, FULL_STREAM, 1, 0);
     }
 }

@@ -317,7 +317,7 @@ static void differ(const struct buf *a, const struct buf *b)
 static void one_round(struct queue_world *w)
 {
     struct buf snapshot = {0}, whole = {0}, ops = {0};
-    uint32_t rules = skips ? 2 + (uint32_t)below(RULES_NEWEST - 1) : 1 + (uint32_t)below(RULES_NEWEST);
+    uint32_t rules = skips ? 2 + (uint32_t)below(CLUSTER_VERSION_NEWEST - 1) : 1 + (uint32_t)below(CLUSTER_VERSION_NEWEST);
     uint64_t times[LATER], hash = queue_sm_state_hash(w->sm), index = w->index;
     size_t ends[LATER];
     bool done = false;
@@ -365,7 +365,7 @@ int main(int argc, char **argv)
         memset(seen, 0, sizeof seen);
         last_offset = 0;
         world_init(&w);
-        skips = s % 2 == 0 && test_rules() >= RULES_GAP_ERASED; /* A restore also raises the version. */
+        skips = s % 2 == 0 && test_rules() >= FEATURE_GAP_ERASED; /* A restore also raises the version. */
         for (int i = 0; i < rounds; i++) {
             one_round(&w);
             if (skips && below(5) == 0) {

@@ -17,7 +17,7 @@ static int begin(void **state)
 {
     (void)state;
     world_init(&w);
-    queue_sm_set_rules(w.sm, RULES_NEWEST);
+    queue_sm_set_version(w.sm, CLUSTER_VERSION_NEWEST);
     world_open(&w, 1, &config, 1);
     return 0;
 }
@@ -82,7 +82,7 @@ static void ages_go_on_when_the_rules_are_raised(void **state)
     w.wall_ms += DAY_MS;
     world_pub(&w, 0, "new");
     assert_int_equal(world_part(&w, 0).start, 1);
-    queue_sm_set_rules(w.sm, RULES_NEWEST);
+    queue_sm_set_version(w.sm, CLUSTER_VERSION_NEWEST);
     w.wall_ms += DAY_MS;
     world_pub(&w, 0, "newer");
     world_tick(&w, config.max_age_ms - 1);

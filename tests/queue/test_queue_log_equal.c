@@ -131,7 +131,7 @@ static void cut(struct equal_replica *r)
     struct buf files = {0};
     buf_clear(&r->new_table);
     buf_clear(&r->new_places);
-    queue_log_cut(r->disk.q, &r->new_table, &r->new_places, &files);
+    queue_log_bft_snapshot(r->disk.q, &r->new_table, &r->new_places, &files);
     compare(r->at, &r->new_table);
     r->new_at = r->at;
     r->new_seq = r->disk.write_seq;
@@ -153,7 +153,7 @@ static void apply(struct equal_replica *r, bool again)
         break;
     case CUT:
         if (again) {
-            queue_log_close(r->disk.q);
+            queue_log_close_chunks(r->disk.q);
         } else {
             cut(r);
         }
@@ -192,7 +192,7 @@ static void restart(struct equal_replica *r)
     uint32_t upto = r->at;
     struct queue_log_options o = sizes();
     fake_restart(&r->disk, &o);
-    assert_true(queue_log_restore_cut(r->disk.q, buf_slice(&r->table), buf_slice(&r->places)));
+    assert_true(queue_log_bft_restore(r->disk.q, buf_slice(&r->table), buf_slice(&r->places)));
     r->new_at = 0;
     for (r->at = r->cut_at; r->at < upto;) {
         apply(r, true);
@@ -205,7 +205,7 @@ static slice_t chunk_of(const struct equal_replica *r, uint32_t number)
 {
     uint64_t file;
     uint32_t at, bytes;
-    bool there = queue_place_at(buf_slice(&r->places), number, &file, &at, &bytes);
+    bool there = queue_chunk_location(buf_slice(&r->places), number, &file, &at, &bytes);
     assert_true(there);
     for (uint32_t i = 0; i < r->disk.n_files; i++) {
         if (r->disk.files[i].number == file) {
@@ -238,8 +238,8 @@ static void install(struct equal_replica *r, const struct equal_replica *from)
     queue_log_free(old);
     for (uint32_t i = n; i > 0; i--) {
         slice_t bytes = chunk_of(from, i - 1);
-        assert_int_equal(queue_log_take(r->disk.q, bytes), here[i - 1] == 0);
-        assert_false(queue_log_take(r->disk.q, slice_of(bytes.ptr, bytes.len - 1)));
+        assert_int_equal(queue_log_import(r->disk.q, bytes), here[i - 1] == 0);
+        assert_false(queue_log_import(r->disk.q, slice_of(bytes.ptr, bytes.len - 1)));
         W->adopted += here[i - 1];
         W->taken += !here[i - 1];
         fake_write(&r->disk, true);
@@ -249,7 +249,7 @@ static void install(struct equal_replica *r, const struct equal_replica *from)
     queue_log_describe(r->disk.q, &table, &r->places, &files);
     assert_true(slice_eq(buf_slice(&table), buf_slice(&from->table)));
     buf_swap(&r->table, &table);
-    queue_log_complete(r->disk.q);
+    queue_log_import_done(r->disk.q);
     r->cut_at = r->at;
     r->new_at = 0;
     W->installs++;

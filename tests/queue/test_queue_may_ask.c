@@ -129,39 +129,39 @@ static bool may(uint32_t kind, uint64_t origin, uint64_t topic)
     if (topic != 0) {
         put_body(&b, kind, topic);
     }
-    bool yes = queue_may_ask(w.sm, buf_slice(&b), liar());
+    bool yes = queue_authorize(w.sm, buf_slice(&b), liar());
     buf_fini(&b);
     return yes;
 }
 
 static void every_kind(void **state)
 {
-    static const enum queue_may expected[] = {
-        [QUEUE_OP_OPEN] = QUEUE_MAY_NOBODY,    [QUEUE_OP_DROP] = QUEUE_MAY_NOBODY,
-        [QUEUE_OP_PUBLISH] = QUEUE_MAY_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_MAY_CLIENT,
-        [QUEUE_OP_SETTLE] = QUEUE_MAY_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_MAY_CLIENT,
-        [QUEUE_OP_TICK] = QUEUE_MAY_BARE,      [QUEUE_OP_GROUP] = QUEUE_MAY_CLIENT,
-        [QUEUE_OP_SEEK] = QUEUE_MAY_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_MAY_CLIENT,
-        [QUEUE_OP_TRIM] = QUEUE_MAY_STREAM,    [QUEUE_OP_ERASE] = QUEUE_MAY_STREAM,
-        [QUEUE_OP_SET_ID] = QUEUE_MAY_STREAM,  [QUEUE_OP_TAKE] = QUEUE_MAY_STREAM,
-        [QUEUE_OP_AGAIN] = QUEUE_MAY_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_MAY_CLIENT,
+    static const enum queue_authorization expected[] = {
+        [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,    [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
+        [QUEUE_OP_PUBLISH] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_SETTLE] = QUEUE_ALLOW_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_TICK] = QUEUE_ALLOW_EMPTY,     [QUEUE_OP_GROUP] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_SEEK] = QUEUE_ALLOW_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_ALLOW_CLIENT,
+        [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,    [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
+        [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,  [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
+        [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
     };
     (void)state;
     assert_int_equal(sizeof expected / sizeof expected[0], QUEUE_OP_MAX); /* a new kind: what may a liar do with it? */
-    assert_int_equal(queue_may_ask_kind(0), QUEUE_MAY_UNSAID);
-    assert_int_equal(queue_may_ask_kind(QUEUE_OP_MAX), QUEUE_MAY_UNSAID);
+    assert_int_equal(queue_authorization_of(0), QUEUE_ALLOW_UNSET);
+    assert_int_equal(queue_authorization_of(QUEUE_OP_MAX), QUEUE_ALLOW_UNSET);
     for (uint32_t kind = 1; kind < QUEUE_OP_MAX; kind++) {
-        enum queue_may m = expected[kind];
-        bool client = m == QUEUE_MAY_CLIENT || m == QUEUE_MAY_STREAM;
-        assert_int_equal(queue_may_ask_kind(kind), m);
+        enum queue_authorization m = expected[kind];
+        bool client = m == QUEUE_ALLOW_CLIENT || m == QUEUE_ALLOW_STREAM;
+        assert_int_equal(queue_authorization_of(kind), m);
         assert_int_equal(may(kind, liar(), ONE), client);
         assert_int_equal(may(kind, liar() | 1, GONE), client);
-        assert_int_equal(may(kind, liar(), MANY), m == QUEUE_MAY_CLIENT);
+        assert_int_equal(may(kind, liar(), MANY), m == QUEUE_ALLOW_CLIENT);
         assert_false(may(kind, origin_make(OTHER, LIFE), ONE) || may(kind, origin_make(LIAR, LIFE - 1), ONE));
-        assert_int_equal(may(kind, 0, 0), m == QUEUE_MAY_BARE);
-        assert_int_equal(may(kind, 0, ONE), m == QUEUE_MAY_BARE);
+        assert_int_equal(may(kind, 0, 0), m == QUEUE_ALLOW_EMPTY);
+        assert_int_equal(may(kind, 0, ONE), m == QUEUE_ALLOW_EMPTY);
     }
-    assert_false(queue_may_ask(w.sm, SLICE_LIT("\x03garbage"), liar()) || queue_may_ask(w.sm, SLICE_NONE, liar()));
+    assert_false(queue_authorize(w.sm, SLICE_LIT("\x03garbage"), liar()) || queue_authorize(w.sm, SLICE_NONE, liar()));
 }
 
 static bool may_say(const struct buf *body, enum queue_op_kind kind)
@@ -169,7 +169,7 @@ static bool may_say(const struct buf *body, enum queue_op_kind kind)
     struct buf b = {0};
     queue_put_head(&b, &(struct queue_head){.kind = kind, .req = {liar(), 7}});
     buf_append_slice(&b, buf_slice(body));
-    bool yes = queue_may_ask(w.sm, buf_slice(&b), liar());
+    bool yes = queue_authorize(w.sm, buf_slice(&b), liar());
     buf_fini(&b);
     return yes;
 }
@@ -219,35 +219,35 @@ static bool topics_may(uint32_t kind, uint64_t origin, bool bare, uint64_t node)
             &b, &(struct topic_join){
                     .topic = 1, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("d"), .ttl_ms = 100, .node = node});
     }
-    bool yes = topics_may_ask(buf_slice(&b), liar(), NODE);
+    bool yes = topics_authorize(buf_slice(&b), liar(), NODE);
     buf_fini(&b);
     return yes;
 }
 
 static void every_kind_of_topics(void **state)
 {
-    static const enum queue_may expected[] = {
-        [TOPIC_OP_CREATE] = QUEUE_MAY_CLIENT, [TOPIC_OP_ALTER] = QUEUE_MAY_CLIENT,
-        [TOPIC_OP_DELETE] = QUEUE_MAY_CLIENT, [TOPIC_OP_CONFIRM] = QUEUE_MAY_NOBODY,
-        [TOPIC_OP_JOIN] = QUEUE_MAY_SELF,     [TOPIC_OP_LEAVE] = QUEUE_MAY_CLIENT,
-        [TOPIC_OP_FORGET] = QUEUE_MAY_CLIENT, [TOPIC_OP_TICK] = QUEUE_MAY_BARE,
-        [TOPIC_OP_RENEW] = QUEUE_MAY_SELF,    [TOPIC_OP_END] = QUEUE_MAY_CLIENT,
-        [TOPIC_OP_EXPIRE] = QUEUE_MAY_CLIENT, [TOPIC_OP_RENAME] = QUEUE_MAY_CLIENT,
+    static const enum queue_authorization expected[] = {
+        [TOPIC_OP_CREATE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_ALTER] = QUEUE_ALLOW_CLIENT,
+        [TOPIC_OP_DELETE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_CONFIRM] = QUEUE_ALLOW_NOBODY,
+        [TOPIC_OP_JOIN] = QUEUE_ALLOW_OWN_NODE,  [TOPIC_OP_LEAVE] = QUEUE_ALLOW_CLIENT,
+        [TOPIC_OP_FORGET] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_TICK] = QUEUE_ALLOW_EMPTY,
+        [TOPIC_OP_RENEW] = QUEUE_ALLOW_OWN_NODE, [TOPIC_OP_END] = QUEUE_ALLOW_CLIENT,
+        [TOPIC_OP_EXPIRE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_RENAME] = QUEUE_ALLOW_CLIENT,
     };
     (void)state;
     assert_int_equal(sizeof expected / sizeof expected[0], TOPIC_OP_MAX);
-    assert_int_equal(topics_may_ask_kind(0), QUEUE_MAY_UNSAID);
-    assert_int_equal(topics_may_ask_kind(TOPIC_OP_MAX), QUEUE_MAY_UNSAID);
+    assert_int_equal(topics_authorization_of(0), QUEUE_ALLOW_UNSET);
+    assert_int_equal(topics_authorization_of(TOPIC_OP_MAX), QUEUE_ALLOW_UNSET);
     for (uint32_t kind = 1; kind < TOPIC_OP_MAX; kind++) {
-        enum queue_may m = expected[kind];
-        assert_int_equal(topics_may_ask_kind(kind), m);
-        assert_int_equal(topics_may(kind, liar(), false, NODE), m == QUEUE_MAY_CLIENT || m == QUEUE_MAY_SELF);
-        assert_int_equal(topics_may(kind, liar(), false, OTHER), m == QUEUE_MAY_CLIENT);
+        enum queue_authorization m = expected[kind];
+        assert_int_equal(topics_authorization_of(kind), m);
+        assert_int_equal(topics_may(kind, liar(), false, NODE), m == QUEUE_ALLOW_CLIENT || m == QUEUE_ALLOW_OWN_NODE);
+        assert_int_equal(topics_may(kind, liar(), false, OTHER), m == QUEUE_ALLOW_CLIENT);
         assert_false(topics_may(kind, origin_make(OTHER, LIFE), false, NODE));
-        assert_int_equal(topics_may(kind, 0, true, NODE), m == QUEUE_MAY_BARE);
+        assert_int_equal(topics_may(kind, 0, true, NODE), m == QUEUE_ALLOW_EMPTY);
         assert_false(topics_may(kind, 0, false, NODE));
     }
-    assert_false(topics_may_ask(SLICE_NONE, liar(), NODE));
+    assert_false(topics_authorize(SLICE_NONE, liar(), NODE));
 }
 
 /* One member has the partition since generation 3. */
@@ -271,7 +271,7 @@ static void claims_as_assigned(void **state)
         .time_ms = 1000,
         .wall_ms = 1000,
         .origin = 2};
-    queue_sm_set_rules(w.sm, RULES_DOUBTS);
+    queue_sm_set_version(w.sm, FEATURE_BFT);
     open_topic(WORLD_TOPIC, 2);
     world_pub(&w, 0, "m");
     assert_int_equal(world_claim(&w, "g", "d", 0, 3, 1), 0);
@@ -311,7 +311,7 @@ static void what_the_cluster_version_lacks_is_refused(void **state)
     assert_true(may_say(&publish, QUEUE_OP_PUBLISH) && may(QUEUE_OP_RESET_FENCE, liar(), ONE));
     queue_sm_free(w.sm);
     w.sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
-    queue_sm_set_rules(w.sm, RULES_SCOPED_IDS - 1);
+    queue_sm_set_version(w.sm, FEATURE_SCOPED_IDS - 1);
     assert_false(may_say(&publish, QUEUE_OP_PUBLISH));
     assert_false(may(QUEUE_OP_RESET_FENCE, liar(), ONE));
     buf_fini(&publish);

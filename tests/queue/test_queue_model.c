@@ -102,7 +102,7 @@ static void after(void)
     }
 }
 
-/* Under RULES_FIRST any operation does what is due. */
+/* Under CLUSTER_VERSION_FIRST any operation does what is due. */
 static void due(void)
 {
     if (queue_sm_next_due_ms(run.w.sm) <= run.w.time_ms) {

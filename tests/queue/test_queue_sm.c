@@ -263,11 +263,11 @@ static void a_newer_generation_takes_over_and_claims_of_the_older_are_refused(vo
     assert_int_equal(claim1("b", 5).deliveries, 2);
 }
 
-/* S51. Before RULES_RECEIPTS a newer generation ended them all. */
+/* S51. Before FEATURE_RECEIPTS a newer generation ended them all. */
 static void what_a_consumer_has_in_hand_is_its_own_until_the_deadline(void **state)
 {
     (void)state;
-    enum settle_status wanted = test_rules() < RULES_RECEIPTS ? SETTLE_STALE : SETTLE_OK;
+    enum settle_status wanted = test_rules() < FEATURE_RECEIPTS ? SETTLE_STALE : SETTLE_OK;
     publish(4);
     struct delivery first = claim1("a", 4), second = claim1("a", 4);
     claim1("b", 5);
@@ -564,12 +564,12 @@ static void take(uint64_t min_idle, uint64_t from, uint32_t n, uint64_t offset, 
     world_apply(&w);
 }
 
-/* XREADGROUP with an id. Programs before RULES_AGAIN do not know the operation. */
+/* XREADGROUP with an id. Programs before FEATURE_REDELIVERY do not know the operation. */
 static void what_is_read_again_counts_a_delivery(void **state)
 {
     (void)state;
     uint8_t offsets[24];
-    bool known = test_rules() >= RULES_AGAIN;
+    bool known = test_rules() >= FEATURE_REDELIVERY;
     for (uint64_t i = 0; i < 3; i++) {
         le64_put(offsets + i * 8, i);
     }
@@ -644,7 +644,7 @@ static void no_ack_takes_nothing_from_who_has_it(void **state)
     seek(SEEK_BEGIN, 0);
     claim_no_ack(9);
     assert_int_equal(w.n, 3);
-    assert_int_equal(world_group(&w, 0, "g").pending, test_rules() < RULES_AGAIN ? 0 : 2);
+    assert_int_equal(world_group(&w, 0, "g").pending, test_rules() < FEATURE_REDELIVERY ? 0 : 2);
 }
 
 static void no_ack_leaves_nothing_behind(void **state)

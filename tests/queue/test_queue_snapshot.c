@@ -14,7 +14,7 @@ static void no_step_is_long_at_the_limits(void **state)
 {
     (void)state;
     uint64_t reached[BOUND_COUNT] = {0};
-    struct bounds b = BOUNDS_EVERY_DAY;
+    struct bounds b = BOUNDS_DEFAULT;
     struct queue_full m;
     struct steps writing = {0}, reading = {0};
     struct buf snapshot = {0};
@@ -30,13 +30,13 @@ static void no_step_is_long_at_the_limits(void **state)
     clock_t began = clock();
     queue_sm_snapshot_begin(m.sm, 2);
     steps_add(&writing, began);
-    steps_assert_small(&m.sm->cut);
+    steps_assert_small(&m.sm->snap_writer);
     for (bool done = false; !done;) {
         size_t before = snapshot.len;
         began = clock();
         done = queue_sm_snapshot_step(m.sm, STEP_BYTES, &snapshot);
         steps_add(&writing, began);
-        steps_assert_small(&m.sm->cut);
+        steps_assert_small(&m.sm->snap_writer);
         assert_true(snapshot.len - before <= STEP_BYTES);
         uint64_t topic = FULL_DEAD + m.index % FULL_STREAM;
         queue_full_publish(&m, topic, 1, 0);
@@ -96,7 +96,7 @@ static void full_tables_are_read_back(void **state)
         full_draw(&f, BOUND_ORDERED, 31, 100);
         full_draw(&f, BOUND_CONSUMERS, 3, 10);
         full_draw(&f, BOUND_POSITIONS, 2, 6);
-        full_draw(&f, BOUND_ANSWERS, 1, 100);
+        full_draw(&f, BOUND_IDEM_ENTRIES, 1, 100);
         queue_full_init(&q, &f.bounds, f.every_day ? BATCH : 1);
         queue_full_fill(&q);
         struct queue_sm *copy = queue_full_machine(&f.bounds);

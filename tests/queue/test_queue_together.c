@@ -14,11 +14,11 @@ static enum publish_status publish(struct queue_world *w, const char *id)
     queue_put_item(
         &op, &(struct publish_item){
                  .topic = WORLD_TOPIC, .trim_maxlen = UINT64_MAX, .dedup = slice_str(id), .body = SLICE_LIT("x")});
-    queue_together_join(&all, buf_slice(&op));
+    queue_txn_add(&all, buf_slice(&op));
     queue_out_clear(&w->out);
-    assert_true(queue_together_publishes(buf_slice(&all)) && !queue_together_publishes(buf_slice(&op)));
-    assert_true(queue_sm_stands(w->sm, buf_slice(&all), &why));
-    queue_sm_apply_all(w->sm, ++w->index, 1, w->time_ms, buf_slice(&all), &w->out, &replies);
+    assert_true(queue_txn_publishes(buf_slice(&all)) && !queue_txn_publishes(buf_slice(&op)));
+    assert_true(queue_sm_validate(w->sm, buf_slice(&all), &why));
+    queue_sm_apply_txn(w->sm, ++w->index, 1, w->time_ms, buf_slice(&all), &w->out, &replies);
     queue_sm_check(w->sm);
     enum publish_status s = (enum publish_status)replies.ptr[4 + 1 + 4]; /* behind length, code and count */
     buf_fini(&all);

@@ -10,7 +10,7 @@
 static inline uint32_t test_rules(void)
 {
     const char *said = getenv("SYN_RULES");
-    return said != NULL ? (uint32_t)atoi(said) : RULES_NEWEST;
+    return said != NULL ? (uint32_t)atoi(said) : CLUSTER_VERSION_NEWEST;
 }
 
 #endif

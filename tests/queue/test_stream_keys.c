@@ -261,8 +261,8 @@ static bool stands_together(uint64_t id, enum queue_op_kind kind)
         queue_put_settle(&op, id, SLICE_LIT("g"), 1);
         queue_put_settle_item(&op, &(struct settle_item){.kind = SETTLE_ACK, .by_id = true, .id = {1, 1}});
     }
-    queue_together_join(&all, buf_slice(&op));
-    bool stands = queue_sm_stands(q.sm, buf_slice(&all), &why);
+    queue_txn_add(&all, buf_slice(&op));
+    bool stands = queue_sm_validate(q.sm, buf_slice(&all), &why);
     assert_true(stands || (why.len > 8 && memcmp(why.ptr, "-NOTOPIC", 8) == 0));
     buf_fini(&all);
     buf_fini(&op);
@@ -310,10 +310,10 @@ static void a_rename_changes_no_snapshot_that_has_begun(void **state)
     open_named(21, 21, "c");
     add(20);
     add(21);
-    queue_sm_snapshot_begin(q.sm, RULES_NEWEST);
+    queue_sm_snapshot_begin(q.sm, CLUSTER_VERSION_NEWEST);
     while (!queue_sm_snapshot_step(q.sm, 16, &before)) {
     }
-    queue_sm_snapshot_begin(q.sm, RULES_NEWEST);
+    queue_sm_snapshot_begin(q.sm, CLUSTER_VERSION_NEWEST);
     assert_false(queue_sm_snapshot_step(q.sm, 1, &meanwhile));
     open_named(topic_renamed(20), 25, "b");
     while (!queue_sm_snapshot_step(q.sm, 16, &meanwhile)) {
@@ -398,7 +398,7 @@ int main(void)
         T(pages_go_on_while_streams_come_and_go),
         T(nobody_finds_a_renamed_stream_by_its_former_id),
     };
-    if (test_rules() < RULES_STREAM_KEYS) {
+    if (test_rules() < FEATURE_STREAM_KEYS) {
         return 77; /* there are none */
     }
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -83,13 +83,13 @@ static void write_all(struct table *x, uint64_t wide, struct buf *out)
     clock_t began = clock();
     topics_snapshot_begin(x->t);
     steps_add(&writing, began);
-    steps_assert_small(&x->t->cut);
+    steps_assert_small(&x->t->snap_writer);
     for (bool done = false; !done;) {
         size_t before = out->len;
         began = clock();
         done = topics_snapshot_step(x->t, STEP_BYTES, out);
         steps_add(&writing, began);
-        steps_assert_small(&x->t->cut);
+        steps_assert_small(&x->t->snap_writer);
         assert_true(out->len - before <= STEP_BYTES);
         if (wide != 0) {
             join(x, wide, (uint32_t)(x->index % LIMIT_GROUPS_PER_TOPIC), 0, 1);

@@ -297,7 +297,7 @@ static void put_joins(uint64_t topic, const char *group, uint32_t n, uint32_t fi
     put_members(TOPIC_OP_JOIN, topic, group, n, first);
 }
 
-/* Programs before RULES_AGAIN do not know the operation. */
+/* Programs before FEATURE_REDELIVERY do not know the operation. */
 static void who_has_left_is_not_renewed(void **state)
 {
     (void)state;
@@ -308,7 +308,7 @@ static void who_has_left_is_not_renewed(void **state)
     assert_int_equal(topic_world_leave(&w, id, "g", "c1"), TOPIC_DONE);
     topic_world_tick(&w, 900);
     put_members(TOPIC_OP_RENEW, id, "g", 3, 0);
-    if (test_rules() < RULES_AGAIN) {
+    if (test_rules() < FEATURE_REDELIVERY) {
         topic_world_apply(&w);
         assert_false(w.answered);
         return;

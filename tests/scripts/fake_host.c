@@ -96,11 +96,11 @@ slice_t fake_run(struct scripts *s, struct fake_host *h, slice_t text, const sli
                  uint32_t n_keys, struct buf *reply)
 {
     struct script_host host = {h, fake_host_call};
-    struct script_ask ask = {.text = text,
-                             .keys = words,
-                             .n_keys = n_keys,
-                             .args = n_words > 0 ? words + n_keys : NULL,
-                             .n_args = n_words - n_keys};
+    struct script_request ask = {.text = text,
+                                 .keys = words,
+                                 .n_keys = n_keys,
+                                 .args = n_words > 0 ? words + n_keys : NULL,
+                                 .n_args = n_words - n_keys};
     buf_clear(reply);
     scripts_run(s, &ask, &host, reply);
     return buf_slice(reply);

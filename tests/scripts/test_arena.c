@@ -41,7 +41,7 @@ static void resize(struct held *h, size_t size, uint8_t mark)
     check_marks(h);
     int done = 0;
     for (int i = 0; i < 2; i++) {
-        uint8_t *moved = arena_resize(owner[i].arena, h->at[i], size);
+        uint8_t *moved = arena_realloc(owner[i].arena, h->at[i], size);
         if (moved == NULL) { /* no room */
             assert_true(size > h->size);
             continue;
@@ -67,7 +67,7 @@ static void give(struct held *h)
 {
     check_marks(h);
     for (int i = 0; i < 2; i++) {
-        arena_give(owner[i].arena, h->at[i]);
+        arena_free(owner[i].arena, h->at[i]);
     }
     *h = (struct held){0};
 }
@@ -102,10 +102,10 @@ static void test_blocks(void **state)
         give(&held[i]);
     }
     assert_int_equal(arena_used(owner[0].arena), 0);
-    assert_null(arena_take(owner[0].arena, BYTES));
-    void *all = arena_take(owner[0].arena, BYTES - 4096);
+    assert_null(arena_alloc(owner[0].arena, BYTES));
+    void *all = arena_alloc(owner[0].arena, BYTES - 4096);
     assert_non_null(all);
-    arena_give(owner[0].arena, all);
+    arena_free(owner[0].arena, all);
 }
 
 static void test_kept(void **state)
@@ -117,7 +117,7 @@ static void test_kept(void **state)
     struct held saved[BLOCKS];
     memcpy(saved, held, sizeof held);
     for (int i = 0; i < 2; i++) {
-        arena_keep(&owner[i]);
+        arena_save_image(&owner[i]);
     }
     for (int round = 0; round < 20; round++) {
         play(&g, 300);

@@ -186,9 +186,9 @@ static void test_compile(void **state)
     assert_false(scripts_compile(scripts, slice_of(text, SCRIPT_TEXT_BYTES + 1), &why));
     buf_fini(&why);
     buf_fini(&error);
-    assert_true(scripts_only_reads(SLICE_LIT("#!lua flags=allow-oom,no-writes\n")));
-    assert_false(scripts_only_reads(SLICE_LIT("#!lua\n")) || scripts_only_reads(SLICE_LIT("return 1")) ||
-                 scripts_only_reads(SLICE_LIT("")));
+    assert_true(scripts_is_read_only(SLICE_LIT("#!lua flags=allow-oom,no-writes\n")));
+    assert_false(scripts_is_read_only(SLICE_LIT("#!lua\n")) || scripts_is_read_only(SLICE_LIT("return 1")) ||
+                 scripts_is_read_only(SLICE_LIT("")));
 }
 
 int main(void)

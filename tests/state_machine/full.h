@@ -36,7 +36,7 @@ static inline bool full_size(void)
 
 static inline void full_begin(struct full *f, uint64_t seed)
 {
-    *f = (struct full){.bounds = BOUNDS_EVERY_DAY, .every_day = full_size()};
+    *f = (struct full){.bounds = BOUNDS_DEFAULT, .every_day = full_size()};
     f->bounds.reached = f->reached;
     prng_init(&f->g, seed);
 }

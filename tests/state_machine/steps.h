@@ -23,9 +23,9 @@ static inline void steps_add(struct steps *s, clock_t began)
 }
 
 /* Records that were written before anybody took them, and copies of what changed. */
-static inline void steps_assert_small(const struct cut *c)
+static inline void steps_assert_small(const struct snap_writer *c)
 {
-    assert_true(c->out.len - c->out_at <= STEPS_WAITING_MAX && c->copied <= STEPS_COPIED_MAX);
+    assert_true(c->out.len - c->out_at <= STEPS_WAITING_MAX && c->copied_bytes <= STEPS_COPIED_MAX);
 }
 
 static inline void steps_print(const char *what, const struct steps *s)

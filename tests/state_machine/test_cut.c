@@ -29,14 +29,15 @@ static void records_are_whole_however_they_are_cut(void **state)
         record_end(&all, at);
     }
     for (size_t piece = 1; piece < 90; piece++) {
-        struct records r = {0};
+        struct record_reader r = {0};
         buf_clear(&again);
         for (size_t at = 0; at < all.len; at += piece) {
             size_t left = all.len - at;
-            assert_true(records_read(&r, slice_of(all.ptr + at, left < piece ? left : piece), append_again, &again));
+            assert_true(
+                record_reader_feed(&r, slice_of(all.ptr + at, left < piece ? left : piece), append_again, &again));
         }
-        assert_true(records_whole(&r) && slice_eq(buf_slice(&all), buf_slice(&again)));
-        records_fini(&r);
+        assert_true(record_reader_done(&r) && slice_eq(buf_slice(&all), buf_slice(&again)));
+        record_reader_fini(&r);
     }
     buf_fini(&all);
     buf_fini(&again);
@@ -46,51 +47,51 @@ static void a_refused_record_is_the_last(void **state)
 {
     (void)state;
     const uint8_t bytes[] = {1, 1, 0, 0, 0, 5, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0};
-    struct records r = {0};
+    struct record_reader r = {0};
     struct buf out = {0};
-    assert_true(records_read(&r, slice_of(bytes, 4), append_again, &out) && !records_whole(&r));
-    assert_false(records_read(&r, slice_of(bytes + 4, 12), append_again, &out));
+    assert_true(record_reader_feed(&r, slice_of(bytes, 4), append_again, &out) && !record_reader_done(&r));
+    assert_false(record_reader_feed(&r, slice_of(bytes + 4, 12), append_again, &out));
     assert_int_equal(out.len, 11);
-    assert_false(records_read(&r, SLICE_NONE, append_again, &out) || records_whole(&r));
-    records_fini(&r);
+    assert_false(record_reader_feed(&r, SLICE_NONE, append_again, &out) || record_reader_done(&r));
+    record_reader_fini(&r);
     buf_fini(&out);
 }
 
 struct item {
-    struct cut_item in;
+    struct snap_item in;
     uint64_t value;
     bool there;
 };
 
-static void save(const struct cut_item *x, struct buf *out)
+static void save(const struct snap_item *x, struct buf *out)
 {
     buf_put_u64(out, CONTAINER_OF(x, struct item, in)->value);
 }
 
-static const struct cut_table tables[2] = {{1, KIND, save}, {2, KIND + 1, save}};
+static const struct snap_table tables[2] = {{1, KIND, save}, {2, KIND + 1, save}};
 
 /* Something changes, moves, goes or comes. */
-static void change(struct prng *g, struct cut *c, struct list *lists, struct item *x, bool *in_second)
+static void change(struct prng *g, struct snap_writer *c, struct list *lists, struct item *x, bool *in_second)
 {
     unsigned from = *in_second, to = (unsigned)prng_below(g, 2);
     switch (x->there ? prng_below(g, 3) : 3) {
     case 0:
-        cut_touch(c, &tables[from], &x->in);
+        snap_touch(c, &tables[from], &x->in);
         x->value = prng_u64(g);
         break;
     case 1:
-        cut_leave(c, &tables[from], &x->in);
+        snap_remove(c, &tables[from], &x->in);
         x->there = false;
         break;
     case 2:
-        cut_leave(c, &tables[from], &x->in);
-        cut_add(c, &lists[to], &x->in);
+        snap_remove(c, &tables[from], &x->in);
+        snap_add(c, &lists[to], &x->in);
         *in_second = to;
         break;
     default:
         x->value = prng_u64(g);
         x->there = true;
-        cut_add(c, &lists[to], &x->in);
+        snap_add(c, &lists[to], &x->in);
         *in_second = to;
     }
 }
@@ -100,7 +101,7 @@ static void put_all(const struct list *lists, struct buf *out)
     for (unsigned t = 0; t < 2; t++) {
         list_each (it, (struct list *)&lists[t]) {
             size_t at = record_begin(out, tables[t].kind);
-            save(CONTAINER_OF(it, struct cut_item, link), out);
+            save(CONTAINER_OF(it, struct snap_item, link), out);
             record_end(out, at);
         }
     }
@@ -111,7 +112,7 @@ static void run_once(uint64_t seed)
     struct item items[ITEMS] = {0};
     bool in_second[ITEMS] = {0};
     struct list lists[2];
-    struct cut c = {0};
+    struct snap_writer c = {0};
     struct buf want = {0}, got = {0};
     struct prng g;
     prng_init(&g, seed);
@@ -125,25 +126,25 @@ static void run_once(uint64_t seed)
         buf_clear(&want);
         buf_clear(&got);
         put_all(lists, &want);
-        cut_begin(&c, 0);
+        snap_begin(&c, 0);
         unsigned table = 0;
         for (bool done = false; !done;) {
             size_t before = got.len, max = prng_below(&g, 60);
-            while (table < 2 && cut_write(&c, &tables[table], &lists[table], max)) {
+            while (table < 2 && snap_write(&c, &tables[table], &lists[table], max)) {
                 if (++table == 2) {
-                    cut_end(&c);
+                    snap_end(&c);
                 }
             }
-            done = cut_take(&c, max, &got);
+            done = snap_drain(&c, max, &got);
             assert_true(got.len - before <= max);
             uint64_t k = prng_below(&g, ITEMS);
             change(&g, &c, lists, &items[k], &in_second[k]);
         }
         assert_true(slice_eq(buf_slice(&want), buf_slice(&got)));
     }
-    cut_begin(&c, 0);
+    snap_begin(&c, 0);
     change(&g, &c, lists, &items[0], &in_second[0]);
-    cut_abort(&c);
+    snap_abort(&c);
     buf_fini(&want);
     buf_fini(&got);
 }
@@ -156,7 +157,7 @@ static void a_cut_is_what_was_there_when_it_began(void **state)
     }
 }
 
-static void save_large(const struct cut_item *x, struct buf *out)
+static void save_large(const struct snap_item *x, struct buf *out)
 {
     static const uint8_t body[1001];
     (void)x;
@@ -167,22 +168,22 @@ static void save_large(const struct cut_item *x, struct buf *out)
 static void a_cut_holds_one_step(void **state)
 {
     (void)state;
-    static struct cut_item items[1000];
-    const struct cut_table large = {1, KIND, save_large};
+    static struct snap_item items[1000];
+    const struct snap_table large = {1, KIND, save_large};
     struct list list;
-    struct cut c = {0};
+    struct snap_writer c = {0};
     struct buf got = {0};
     list_init(&list);
     for (int i = 0; i < 1000; i++) {
-        cut_add(&c, &list, &items[i]);
+        snap_add(&c, &list, &items[i]);
     }
-    cut_begin(&c, 0);
+    snap_begin(&c, 0);
     for (bool done = false; !done;) {
-        if (c.active && cut_write(&c, &large, &list, 1500)) {
-            cut_end(&c);
+        if (c.active && snap_write(&c, &large, &list, 1500)) {
+            snap_end(&c);
         }
         assert_true(c.out.cap <= 8192);
-        done = cut_take(&c, 1500, &got);
+        done = snap_drain(&c, 1500, &got);
     }
     assert_int_equal(got.len, 1000 * 1006);
     buf_fini(&got);

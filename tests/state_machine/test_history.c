@@ -35,12 +35,12 @@ static void compare(const struct group *x)
     assert_true(n == 0 || (all[0].first == x->copies[0].agreed.index + 1 && all[n - 1].last == x->index));
     for (uint32_t i = 1; i < COPIES; i++) {
         struct history_run *runs = history_runs(&x->copies[i], &m);
-        assert_int_equal(x->copies[i].cutting, x->copies[0].cutting);
+        assert_int_equal(x->copies[i].pending_index, x->copies[0].pending_index);
         if (runs != NULL) {
             assert_true(equal_snapshot(&x->copies[i].agreed, &x->copies[0].agreed));
             assert_true(m == n && memcmp(runs, all, n * sizeof *runs) == 0);
         } else {
-            assert_true(x->copies[i].cutting != 0 && x->copies[i].agreed.index == 0);
+            assert_true(x->copies[i].pending_index != 0 && x->copies[i].agreed.index == 0);
         }
         free(runs);
     }
@@ -73,14 +73,14 @@ static void word(struct group *x)
     s.root.b[1] = by % 4 == 3;
     s.bytes += prng_below(&x->g, 20) == 0;
     for (uint32_t i = 0; i < COPIES && x->index % 5 == 0; i++) {
-        history_wants(&x->copies[i], by);
+        history_request_snapshot(&x->copies[i], by);
     }
-    bool agreed = history_made(&x->copies[0], by, &s);
-    uint32_t all = history_speaks(&x->copies[0], by, 4 + (uint32_t)(x->index / 700));
+    bool agreed = history_vote_snapshot(&x->copies[0], by, &s);
+    uint32_t all = history_report_version(&x->copies[0], by, 4 + (uint32_t)(x->index / 700));
     x->snapshots += agreed;
     for (uint32_t i = 1; i < COPIES; i++) {
-        assert_int_equal(history_made(&x->copies[i], by, &s), agreed);
-        assert_int_equal(history_speaks(&x->copies[i], by, 4 + (uint32_t)(x->index / 700)), all);
+        assert_int_equal(history_vote_snapshot(&x->copies[i], by, &s), agreed);
+        assert_int_equal(history_report_version(&x->copies[i], by, 4 + (uint32_t)(x->index / 700)), all);
     }
     assert_true(!agreed || x->copies[0].agreed.root.b[1] == 0);
 }
@@ -90,7 +90,7 @@ static void entry(struct group *x)
     static const uint8_t bytes[3 * RUN_BYTES];
     size_t len = prng_chance(&x->g, 20000) ? sizeof bytes : prng_below(&x->g, 120);
     struct entry e = {
-        .index = ++x->index, .term = 1 + x->index / 100, .type = ENTRY_ASKED, .payload = slice_of(bytes, len)};
+        .index = ++x->index, .term = 1 + x->index / 100, .type = ENTRY_REQUEST, .payload = slice_of(bytes, len)};
     for (uint32_t i = 0; i < COPIES; i++) {
         history_entry(&x->copies[i], &e);
     }
@@ -150,11 +150,11 @@ static void rules_wait_for_all(void **state)
     (void)state;
     struct history h;
     history_init(&h, &(struct history_options){.members = 4});
-    assert_int_equal(history_speaks(&h, 3, 5), 0);
-    assert_int_equal(history_speaks(&h, 1, 5), 0);
-    assert_int_equal(history_speaks(&h, 2, 4), 0);
-    assert_int_equal(history_speaks(&h, 4, 6), 4);
-    assert_int_equal(history_speaks(&h, 2, 6), 5);
+    assert_int_equal(history_report_version(&h, 3, 5), 0);
+    assert_int_equal(history_report_version(&h, 1, 5), 0);
+    assert_int_equal(history_report_version(&h, 2, 4), 0);
+    assert_int_equal(history_report_version(&h, 4, 6), 4);
+    assert_int_equal(history_report_version(&h, 2, 6), 5);
     assert_int_equal(history_member(&h, 2)->version, 6);
     assert_null(history_member(&h, 5));
     history_fini(&h);
@@ -171,13 +171,13 @@ static void a_snapshot_comes_early_when_enough_want_it(void **state)
         &h, &(struct history_options){.crypto = &crypto, .members = 4, .log_least = LOG_LEAST, .run_bytes = RUN_BYTES});
     history_entry(&h, &(struct entry){.index = 1, .term = 1, .type = ENTRY_NOOP});
     assert_false(history_mark(&h));
-    history_wants(&h, 2);
-    history_wants(&h, 2);
+    history_request_snapshot(&h, 2);
+    history_request_snapshot(&h, 2);
     assert_false(history_mark(&h));
-    history_wants(&h, 3);
+    history_request_snapshot(&h, 3);
     assert_true(history_mark(&h));
-    history_wants(&h, 3);
-    history_wants(&h, 4);
+    history_request_snapshot(&h, 3);
+    history_request_snapshot(&h, 4);
     assert_false(history_mark(&h)); /* one is being made */
     history_fini(&h);
 }

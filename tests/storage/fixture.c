@@ -19,13 +19,13 @@ enum store_status fixture_try_open(struct files_mem *m, struct store **s, struct
 
 enum store_status fixture_open_files(const struct files *f, const struct store_options *o, struct store **s, struct store_recovery *r, struct buf *error)
 {
-    struct store_place place = embedded_place(f);
+    struct store_location place = embedded_location(f);
     return store_open(&place, o, s, r, error);
 }
 
 uint64_t segments_of(struct store *s)
 {
-    return store_meet(s, STORE_BOTH)->segments;
+    return store_handoff(s, STORE_BOTH)->segments;
 }
 
 struct store *fixture_open(struct files_mem *m, struct store_recovery *r)

@@ -288,22 +288,22 @@ static void check_reading(struct shelf *h)
 /* What is beside the log: what the node knows, the end of a replica, whose place it is. */
 static void check_the_rest(struct shelf *h)
 {
-    struct store_place place = embedded_place(&h->files);
+    struct store_location place = embedded_location(&h->files);
     struct buf b = {0}, error = {0};
     struct store_recovery r;
     assert_int_equal(store_peek(&place, &b), 0);
     struct store *s = up(h, NULL);
-    assert_int_equal(store_known_write(s, SLICE_LIT("the others"), false), STORE_OK);
+    assert_int_equal(store_cluster_meta_write(s, SLICE_LIT("the others"), false), STORE_OK);
     assert_int_equal(snapshot_make(s, 0, 5, 1), STORE_OK);
     log_put_hard_state(&b, 0, 3, 2, STORE_ENDED);
     append_sync(s, &b);
     assert_int_equal(store_drop(s, 0), STORE_OK);
     s = down_up(h, s, false, &r);
-    assert_true(slice_eq(buf_slice(&r.known), SLICE_LIT("the others")));
+    assert_true(slice_eq(buf_slice(&r.cluster_meta), SLICE_LIT("the others")));
     assert_true(r.groups[0].snapshot_index == 0 && r.groups[0].term == 3 && r.groups[0].commit == STORE_ENDED);
     store_recovered_free(&r);
     store_close(s);
-    place = embedded_place(&h->files);
+    place = embedded_location(&h->files);
     assert_int_equal(store_peek(&place, &b), GROUPS);
     struct store_options other = fixture_options();
     other.groups = GROUPS + 1;

@@ -205,7 +205,7 @@ static void run_workload(struct run *w, unsigned steps, bool crash, bool apart)
     w->store = fixture_open(w->disk, &r);
     assert_true(r.fresh);
     store_recovered_free(&r);
-    store_apart(w->store, apart);
+    store_set_threaded(w->store, apart);
     for (unsigned i = 0; i < steps; i++) {
         uint64_t what = prng_below(&w->g, 10);
         if (what < 7) {
@@ -216,7 +216,7 @@ static void run_workload(struct run *w, unsigned steps, bool crash, bool apart)
             step_trim(w);
         }
         enum store_side side = apart ? (enum store_side)prng_range(&w->g, STORE_LOG, STORE_BOTH) : STORE_BOTH;
-        if (store_meet(w->store, side)->needs_prepare && prng_below(&w->g, 2) == 0) {
+        if (store_handoff(w->store, side)->needs_prepare && prng_below(&w->g, 2) == 0) {
             assert_int_equal(store_prepare(w->store, NULL), STORE_OK);
         }
     }

@@ -23,14 +23,14 @@ static struct redis_server server;
 static uint64_t token;
 
 /* The server does what it is asked; the answer is lost on its way back. */
-static bool lossy_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_answer *out)
+static bool lossy_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_reply *out)
 {
     struct process *p = ctx;
     return p->real.call(p->real.ctx, lane, words, n, out) && (p->lose_every == 0 || ++p->calls % p->lose_every != 0);
 }
 static bool lossy_again(void *ctx, unsigned lane)
 {
-    return ((struct process *)ctx)->real.again(((struct process *)ctx)->real.ctx, lane);
+    return ((struct process *)ctx)->real.retry(((struct process *)ctx)->real.ctx, lane);
 }
 static const char *lossy_why(void *ctx, unsigned lane)
 {
@@ -254,7 +254,7 @@ struct late {
     size_t argc;
 };
 
-static bool late_call(void *ctx, unsigned lane, const slice_t *argv, size_t argc, struct redis_answer *out)
+static bool late_call(void *ctx, unsigned lane, const slice_t *argv, size_t argc, struct redis_reply *out)
 {
     struct late *l = ctx;
     if (!l->hold_next) {
@@ -270,13 +270,13 @@ static bool late_call(void *ctx, unsigned lane, const slice_t *argv, size_t argc
 static bool late_again(void *ctx, unsigned lane)
 {
     struct late *l = ctx;
-    return l->real.again(l->real.ctx, lane);
+    return l->real.retry(l->real.ctx, lane);
 }
 
 static void late_deliver(struct late *l)
 {
     slice_t argv[32];
-    struct redis_answer answer;
+    struct redis_reply answer;
     for (size_t i = 0; i < l->argc; i++) {
         argv[i] = buf_slice(&l->argv[i]);
     }
@@ -351,7 +351,7 @@ static void test_both_sides_at_once(void **state)
     pthread_t upkeep;
     void *failed;
     must_begin(&p, 5, NULL);
-    store_apart(p.store, true);
+    store_set_threaded(p.store, true);
     assert_int_equal(pthread_create(&upkeep, NULL, make_snapshots, p.store), 0);
     for (int i = 0; i < 200; i++) {
         model_entries(&m, &b, 0, m.g[0].last + 1, 2, 1);
@@ -359,7 +359,7 @@ static void test_both_sides_at_once(void **state)
     }
     pthread_join(upkeep, &failed);
     assert_null(failed);
-    store_apart(p.store, false);
+    store_set_threaded(p.store, false);
     end(&p);
     struct store_recovery r;
     must_begin(&p, 0, &r);
@@ -371,11 +371,11 @@ static void test_both_sides_at_once(void **state)
 
 /* A server that says anything at all. */
 struct odd {
-    struct redis_answer answer;
+    struct redis_reply answer;
     unsigned good, given;
     struct redis_link real;
 };
-static bool odd_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_answer *out)
+static bool odd_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_reply *out)
 {
     struct odd *o = ctx;
     if (o->good > 0) {
@@ -401,7 +401,7 @@ static void test_answers_without_sense_stop_the_node(void **state)
 {
     (void)state;
     need_server();
-    static const struct redis_answer answers[] = {
+    static const struct redis_reply answers[] = {
         {.kind = REDIS_NONE},
         {.kind = REDIS_NUMBER, .number = -1},
         {.kind = REDIS_TEXT, .text = {(const uint8_t *)"", 0}},
@@ -443,9 +443,9 @@ static void test_answers_without_sense_stop_the_node(void **state)
 
 static void expect_fit(const char *info, const char *why)
 {
-    struct redis_fitness f = {0};
+    struct redis_durability f = {0};
     struct buf error = {0};
-    assert_int_equal(redis_is_fit(slice_str(info), &f, &error), why == NULL);
+    assert_int_equal(redis_check_server(slice_str(info), &f, &error), why == NULL);
     buf_put_u8(&error, 0);
     if (why != NULL && strstr((const char *)error.ptr, why) == NULL) {
         fail_msg("%s", (const char *)error.ptr);
@@ -464,15 +464,15 @@ static void test_which_servers_are_fit(void **state)
     expect_fit("redis_version:7.0.15\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n",
                "address of its master, 10.0.0.9:6379");
     expect_fit("redis_version:7.0.15\r\nmaxmemory_policy:allkeys-lru\r\n", "set maxmemory-policy noeviction");
-    struct redis_fitness f = {.appends = true};
+    struct redis_durability f = {.aof_enabled = true};
     struct buf b = {0};
-    redis_note_flushes(SLICE_LIT("appendfsync\neverysec"), &f);
-    redis_fitness_warnings(&f, &b);
+    redis_parse_appendfsync(SLICE_LIT("appendfsync\neverysec"), &f);
+    redis_durability_warnings(&f, &b);
     buf_put_u8(&b, 0);
     assert_non_null(strstr((const char *)b.ptr, "the last second of what was acknowledged"));
     buf_clear(&b);
-    redis_note_flushes(SLICE_LIT("appendfsync\nalways"), &f);
-    redis_fitness_warnings(&f, &b);
+    redis_parse_appendfsync(SLICE_LIT("appendfsync\nalways"), &f);
+    redis_durability_warnings(&f, &b);
     assert_int_equal(b.len, 0);
     buf_fini(&b);
 }

@@ -387,7 +387,7 @@ static void test_full_disk(void **state)
     assert_int_equal(store_prepare(s, NULL), STORE_OK);
     files_mem_quota(disk, disk_used(disk) + 100);
     append_until(s, &m, 2);
-    assert_true(store_meet(s, STORE_BOTH)->needs_prepare);
+    assert_true(store_handoff(s, STORE_BOTH)->needs_prepare);
     assert_int_equal(store_prepare(s, NULL), STORE_FULL);
     assert_true(strlen(store_error(s, STORE_UPKEEP)) > 10);
     enum store_status st = STORE_OK;

@@ -19,7 +19,7 @@ struct medium {
 
 static unsigned crashes;
 
-struct medium *medium_new(void)
+struct medium *sim_storage_new(void)
 {
     struct medium *m = calloc(1, sizeof *m);
     assert_non_null(m);
@@ -28,58 +28,58 @@ struct medium *medium_new(void)
     return m;
 }
 
-void medium_free(struct medium *m)
+void sim_storage_free(struct medium *m)
 {
     toy_fini(m->toy);
     free(m->toy);
     free(m);
 }
 
-struct store_place medium_place(const struct medium *m)
+struct store_location sim_storage_location(const struct medium *m)
 {
-    return (struct store_place){&toy_table, &m->toy};
+    return (struct store_location){&toy_table, &m->toy};
 }
-uint64_t medium_bytes(const struct medium *m)
+uint64_t sim_storage_bytes(const struct medium *m)
 {
     return m->toy->log.len;
 }
-bool medium_is_empty(const struct medium *m)
+bool sim_storage_is_empty(const struct medium *m)
 {
     return m->toy->starts == 0;
 }
 
-void medium_crash(struct medium *m, struct prng *g) /* what was not synced went with the process */
+void sim_storage_crash(struct medium *m, struct prng *g) /* what was not synced went with the process */
 {
     (void)g;
     crashes += m->toy->starts > 0;
 }
 
-void medium_kill(struct medium *m)
+void sim_storage_kill(struct medium *m)
 {
     crashes += m->toy->starts > 0;
 }
 
 /* It has no faults of a disk. */
-void medium_fail(struct medium *m, enum medium_fault what, uint64_t nth)
+void sim_storage_fail(struct medium *m, enum sim_storage_fault what, uint64_t nth)
 {
     (void)m, (void)what, (void)nth;
 }
-void medium_limit(struct medium *m, uint64_t bytes)
+void sim_storage_limit(struct medium *m, uint64_t bytes)
 {
     (void)m, (void)bytes;
 }
-void medium_heal(struct medium *m)
+void sim_storage_heal(struct medium *m)
 {
     (void)m;
 }
 
-bool medium_flip(struct medium *m, struct prng *g)
+bool sim_storage_flip_bit(struct medium *m, struct prng *g)
 {
     (void)m, (void)g;
     return false;
 }
 
-struct medium *medium_copy(const struct medium *m)
+struct medium *sim_storage_copy(const struct medium *m)
 {
     (void)m;
     fail_msg("no operator copies a disk here");

@@ -98,7 +98,7 @@ static enum store_status toy_open(const void *at, const struct store_options *o,
     rec->blocks = t->blocks;
     rec->n_groups = t->groups;
     rec->groups = calloc(t->groups, sizeof *rec->groups);
-    buf_append_slice(&rec->known, buf_slice(&t->known));
+    buf_append_slice(&rec->cluster_meta, buf_slice(&t->known));
     for (uint32_t g = 0; g < t->groups; g++) {
         recover_group(t, g, &rec->groups[g]);
     }
@@ -258,13 +258,13 @@ static enum store_status toy_keep(struct store *s, uint32_t group, const uint64_
 const struct store_table toy_table = {
     .open = toy_open,
     .close = toy_close,
-    .meet = toy_meet,
+    .handoff = toy_meet,
     .error = toy_error,
     .append = toy_append,
     .sync = toy_sync,
     .prepare = toy_prepare,
     .trim = toy_trim,
-    .known_write = toy_known,
+    .cluster_meta_write = toy_known,
     .drop = toy_drop,
     .log_read = toy_log_read,
     .log_replay = toy_log_replay,

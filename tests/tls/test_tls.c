@@ -45,35 +45,35 @@ static void put(const char *name, const struct buf *text)
     fclose(f);
 }
 
-static void put_certificate(const struct tls_made *ca, const char *name, const char *names)
+static void put_certificate(const struct tls_pem_pair *ca, const char *name, const char *names)
 {
-    struct tls_made m = {0};
+    struct tls_pem_pair m = {0};
     struct buf why = {0};
     char file[64];
-    assert_true(tls_make_certificate(ca, name, names, 30, &m, &why));
+    assert_true(tls_generate_cert(ca, name, names, 30, &m, &why));
     snprintf(file, sizeof file, "%s.crt", name);
     put(file, &m.cert);
     snprintf(file, sizeof file, "%s.key", name);
     put(file, &m.key);
-    tls_made_wipe(&m);
+    tls_pem_pair_wipe(&m);
 }
 
 static int make_files(void **state)
 {
     (void)state;
-    struct tls_made ca = {0}, other = {0};
+    struct tls_pem_pair ca = {0}, other = {0};
     snprintf(dir, sizeof dir, "/tmp/synaxis-tls-XXXXXX");
     assert_non_null(mkdtemp(dir));
-    tls_make_authority(30, &ca);
-    tls_make_authority(30, &other);
+    tls_generate_ca(30, &ca);
+    tls_generate_ca(30, &other);
     put("ca.crt", &ca.cert);
     put("other.crt", &other.cert);
     put_certificate(&ca, "n1", "n1 db.example.com 10.0.0.1 ::1");
     put_certificate(&ca, "n2", "n2");
     put_certificate(&ca, "user", NULL);
     put_certificate(&other, "stranger", "n1");
-    tls_made_wipe(&ca);
-    tls_made_wipe(&other);
+    tls_pem_pair_wipe(&ca);
+    tls_pem_pair_wipe(&other);
     return 0;
 }
 
@@ -89,10 +89,10 @@ static int remove_files(void **state)
     return rmdir(dir);
 }
 
-static struct tls_context *context(enum tls_role role, const char *name, const char *ca, enum tls_ask ask)
+static struct tls_context *context(enum tls_role role, const char *name, const char *ca, enum tls_client_auth ask)
 {
     char cert[128], key[128], authority[128], file[64];
-    struct tls_files f = {.ca = path_of(ca, authority), .ask = ask};
+    struct tls_files f = {.ca = path_of(ca, authority), .client_auth = ask};
     struct buf error = {0};
     if (name != NULL) {
         snprintf(file, sizeof file, "%s.crt", name);
@@ -111,7 +111,7 @@ static struct pair pair_of(struct tls_context *client, struct tls_context *serve
     struct pair p = {.client.tls = tls_dial(client, host), .server.tls = tls_accept(server), .step = step};
     tls_context_release(client);
     tls_context_release(server);
-    p.client.state = tls_take(p.client.tls, SLICE_NONE, &p.client.plain, &p.client.out);
+    p.client.state = tls_decrypt(p.client.tls, SLICE_NONE, &p.client.plain, &p.client.out);
     return p;
 }
 
@@ -134,7 +134,7 @@ static bool carry(struct side *from, struct side *to, size_t step)
     buf_swap(&way, &from->out);
     for (size_t at = 0; at < way.len && to->state != TLS_FAILED;) {
         size_t n = step > 0 && step < way.len - at ? step : way.len - at;
-        to->state = tls_take(to->tls, slice_of(way.ptr + at, n), &to->plain, &to->out);
+        to->state = tls_decrypt(to->tls, slice_of(way.ptr + at, n), &to->plain, &to->out);
         at += n;
     }
     bool any = way.len > 0;
@@ -155,7 +155,7 @@ static void says(struct pair *p, struct side *from, struct side *to, const char 
         buf_append_str(&all, text);
     }
     buf_clear(&to->plain);
-    tls_seal(from->tls, buf_slice(&all), &from->out);
+    tls_encrypt(from->tls, buf_slice(&all), &from->out);
     settle(p);
     assert_true(slice_eq(buf_slice(&to->plain), buf_slice(&all)));
     buf_fini(&all);
@@ -166,19 +166,20 @@ static void test_two_ends_talk(void **state)
     (void)state;
     static const size_t steps[] = {0, 1, 7, 5000};
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT),
-                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "db.example.com", steps[i]);
+        struct pair p =
+            pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_CLIENT_AUTH_NONE),
+                    context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_CLIENT_AUTH_NONE), "db.example.com", steps[i]);
         settle(&p);
         assert_int_equal(p.client.state, TLS_OPEN);
         assert_int_equal(p.server.state, TLS_OPEN);
-        assert_true(tls_is_proven(p.client.tls));
-        assert_false(tls_is_proven(p.server.tls));
+        assert_true(tls_peer_is_verified(p.client.tls));
+        assert_false(tls_peer_is_verified(p.server.tls));
         says(&p, &p.client, &p.server, "PING\r\n", 1);
         says(&p, &p.server, &p.client, "a long answer ", 10000);
         says(&p, &p.client, &p.server, "PING\r\n", 20000);
-        tls_finish(p.client.tls, &p.client.out);
+        tls_shutdown(p.client.tls, &p.client.out);
         carry(&p.client, &p.server, p.step);
-        assert_int_equal(p.server.state, TLS_ENDED);
+        assert_int_equal(p.server.state, TLS_PEER_CLOSED);
         pair_fini(&p);
     }
 }
@@ -192,8 +193,8 @@ static void test_a_host_must_be_named(void **state)
     } hosts[] = {{"n1", true},           {"10.0.0.1", true},  {"::1", true},
                  {"example.com", false}, {"10.0.0.2", false}, {NULL, true}};
     for (size_t i = 0; i < sizeof hosts / sizeof *hosts; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT),
-                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), hosts[i].host, 0);
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_CLIENT_AUTH_NONE),
+                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_CLIENT_AUTH_NONE), hosts[i].host, 0);
         settle(&p);
         assert_int_equal(p.client.state, hosts[i].good ? TLS_OPEN : TLS_FAILED);
         assert_int_equal(hosts[i].good, strstr(tls_why(p.client.tls), "mismatch") == NULL);
@@ -214,16 +215,17 @@ static void test_peers_show_certificates(void **state)
                 {"n2", "other.crt", "n1", false},
                 {NULL, "ca.crt", "n1", false}};
     for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_PEERS, ends[i].client, ends[i].client_ca, TLS_ASK_NOT),
-                                context(TLS_ROLE_PEERS, ends[i].server, "ca.crt", TLS_ASK_NOT), "elsewhere", 0);
+        struct pair p =
+            pair_of(context(TLS_ROLE_PEERS, ends[i].client, ends[i].client_ca, TLS_CLIENT_AUTH_NONE),
+                    context(TLS_ROLE_PEERS, ends[i].server, "ca.crt", TLS_CLIENT_AUTH_NONE), "elsewhere", 0);
         settle(&p);
         assert_int_equal(ends[i].good, p.client.state == TLS_OPEN && p.server.state == TLS_OPEN);
         if (ends[i].good) {
             struct buf names = {0};
-            tls_names(p.server.tls, &names);
+            tls_peer_names(p.server.tls, &names);
             assert_true(slice_eq(buf_slice(&names), SLICE_LIT("n2")));
             buf_clear(&names);
-            tls_names(p.client.tls, &names);
+            tls_peer_names(p.client.tls, &names);
             assert_true(slice_eq(buf_slice(&names), SLICE_LIT("n1 db.example.com 10.0.0.1 ::1")));
             buf_fini(&names);
         }
@@ -236,15 +238,15 @@ static void test_clients_are_asked(void **state)
     (void)state;
     static const struct {
         const char *client;
-        enum tls_ask ask;
+        enum tls_client_auth ask;
         bool good;
-    } asked[] = {{"user", TLS_ASK_ALWAYS, true},
-                 {NULL, TLS_ASK_ALWAYS, false},
-                 {NULL, TLS_ASK_OPTIONAL, true},
-                 {"stranger", TLS_ASK_OPTIONAL, false},
-                 {"stranger", TLS_ASK_NOT, true}};
+    } asked[] = {{"user", TLS_CLIENT_AUTH_REQUIRED, true},
+                 {NULL, TLS_CLIENT_AUTH_REQUIRED, false},
+                 {NULL, TLS_CLIENT_AUTH_OPTIONAL, true},
+                 {"stranger", TLS_CLIENT_AUTH_OPTIONAL, false},
+                 {"stranger", TLS_CLIENT_AUTH_NONE, true}};
     for (size_t i = 0; i < sizeof asked / sizeof *asked; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, asked[i].client, "ca.crt", TLS_ASK_NOT),
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, asked[i].client, "ca.crt", TLS_CLIENT_AUTH_NONE),
                                 context(TLS_ROLE_CLIENTS, "n1", "ca.crt", asked[i].ask), "n1", 0);
         settle(&p);
         assert_int_equal(p.server.state, asked[i].good ? TLS_OPEN : TLS_FAILED);
@@ -260,9 +262,9 @@ static void test_a_client_cannot_choose_a_costly_handshake(void **state)
         bool good;
     } offers[] = {{"X25519", true}, {"P-384", true}, {"ffdhe8192:P-256", true}, {"ffdhe8192", false}, {"P-521", false}};
     for (size_t i = 0; i < sizeof offers / sizeof *offers; i++) {
-        struct tls_context *client = context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT);
+        struct tls_context *client = context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_CLIENT_AUTH_NONE);
         assert_int_equal(SSL_CTX_set1_groups_list(client->ctx, offers[i].groups), 1);
-        struct pair p = pair_of(client, context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "n1", 0);
+        struct pair p = pair_of(client, context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_CLIENT_AUTH_NONE), "n1", 0);
         settle(&p);
         assert_int_equal(p.server.state, offers[i].good ? TLS_OPEN : TLS_FAILED);
         pair_fini(&p);
@@ -272,11 +274,11 @@ static void test_a_client_cannot_choose_a_costly_handshake(void **state)
 static void test_first_bytes(void **state)
 {
     (void)state;
-    assert_int_equal(tls_first_bytes(SLICE_NONE), TLS_FIRST_MORE);
-    assert_int_equal(tls_first_bytes(SLICE_LIT("\x16")), TLS_FIRST_MORE);
-    assert_int_equal(tls_first_bytes(SLICE_LIT("\x16\x03\x01")), TLS_FIRST_TLS);
-    assert_int_equal(tls_first_bytes(SLICE_LIT("\x16\x03\0")), TLS_FIRST_PLAIN);
-    assert_int_equal(tls_first_bytes(SLICE_LIT("*1\r\n")), TLS_FIRST_PLAIN);
+    assert_int_equal(tls_detect(SLICE_NONE), TLS_DETECT_NEED_MORE);
+    assert_int_equal(tls_detect(SLICE_LIT("\x16")), TLS_DETECT_NEED_MORE);
+    assert_int_equal(tls_detect(SLICE_LIT("\x16\x03\x01")), TLS_DETECT_TLS);
+    assert_int_equal(tls_detect(SLICE_LIT("\x16\x03\0")), TLS_DETECT_PLAIN);
+    assert_int_equal(tls_detect(SLICE_LIT("*1\r\n")), TLS_DETECT_PLAIN);
 }
 
 /* Whatever comes, an end fails with a reason or waits; it never says what was not sent. */
@@ -284,11 +286,11 @@ static void test_changed_bytes(void **state)
 {
     (void)state;
     for (size_t at = 0; at < 60; at++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT),
-                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "n1", 0);
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_CLIENT_AUTH_NONE),
+                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_CLIENT_AUTH_NONE), "n1", 0);
         if (at >= 30) {
             settle(&p);
-            tls_seal(p.client.tls, SLICE_LIT("SET secret of a client"), &p.client.out);
+            tls_encrypt(p.client.tls, SLICE_LIT("SET secret of a client"), &p.client.out);
         }
         p.client.out.ptr[at % 30] ^= 0x41;
         settle(&p);
@@ -357,9 +359,9 @@ static void test_a_key_update_in_two_records(void **state)
     (void)state;
     static const uint8_t whole[] = {24, 0, 0, 1, 0, 22}, part[] = {24, 0, 0, 1, 22};
     for (int i = 0; i < 2; i++) {
-        struct tls_context *client = context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_ASK_NOT);
+        struct tls_context *client = context(TLS_ROLE_DIAL, NULL, "ca.crt", TLS_CLIENT_AUTH_NONE);
         SSL_CTX_set_keylog_callback(client->ctx, on_key);
-        struct pair p = pair_of(client, context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_ASK_NOT), "n1", 0);
+        struct pair p = pair_of(client, context(TLS_ROLE_CLIENTS, "n1", "ca.crt", TLS_CLIENT_AUTH_NONE), "n1", 0);
         settle(&p);
         assert_int_equal(secret_len, 48);
         put_record(&p.client.out, i == 0 ? whole : part, i == 0 ? sizeof whole : sizeof part);
@@ -419,8 +421,9 @@ static void test_names(void **state)
                  {"10.0.0.1", "n1", "10.0.0.1", true},
                  {"10.0.0.1", "n1", "", false}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        assert_int_equal(peer_is_named(slice_str(cases[i].names), slice_str(cases[i].node), slice_str(cases[i].host)),
-                         cases[i].is);
+        assert_int_equal(
+            cert_names_match_node(slice_str(cases[i].names), slice_str(cases[i].node), slice_str(cases[i].host)),
+            cases[i].is);
     }
 }
 

@@ -50,21 +50,21 @@ static bool restore_piece(void *toy, uint8_t id, slice_t bytes)
     }
     return id == SERVICE_TOY;
 }
-static const struct machine MACHINE = {.create = create,
-                                       .free = free,
-                                       .digest = mark,
-                                       .weight = mark,
-                                       .cut_begin = begin_cut,
-                                       .cut_step = step_cut,
-                                       .cut_abort = abort_cut,
-                                       .restore_piece = restore_piece,
-                                       .restore_end = restore_end};
+static const struct machine_ops MACHINE = {.create = create,
+                                           .free = free,
+                                           .digest = mark,
+                                           .snapshot_bytes = mark,
+                                           .snapshot_begin = begin_cut,
+                                           .snapshot_step = step_cut,
+                                           .snapshot_abort = abort_cut,
+                                           .restore_piece = restore_piece,
+                                           .restore_end = restore_end};
 
 static void say(struct buf *out, const struct node_group *g)
 {
     resp_u64(out, mark(g->machine[SERVICE_TOY]));
 }
-static void apply(struct node *n, struct node_group *g, const struct applied *e)
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct toy *toy = g->machine[SERVICE_TOY];
     struct reader r = reader_of(e->op);
@@ -77,7 +77,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
     buf_fini(&reply);
 }
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
-                               enum answer_kind *kind)
+                               enum reply_kind *kind)
 {
     (void)n, (void)rd, (void)kind;
     say(reply, g);
@@ -112,13 +112,13 @@ static void metrics(struct node *n, struct buf *out)
 
 static const struct command ROWS[] = {
     {"TOY", -1, CMD_WRITE, handle_toy, "toy", "Raises the mark, and shows it.", "[mark]", "0.5.0", NO_NAMES}};
-static const struct command_rows COMMANDS = COMMAND_ROWS(ROWS);
+static const struct command_table COMMANDS = COMMAND_TABLE(ROWS);
 static const struct route PATHS[] = {{"/toy", METHOD_GET, http_toy, NULL}};
-static const struct route_rows ROUTES = ROUTE_ROWS(PATHS);
-static const struct counter COUNTER = {.commands = (const struct command_rows *const[]){&COMMANDS, NULL},
-                                       .routes = (const struct route_rows *const[]){&ROUTES, NULL},
-                                       .metrics = metrics};
+static const struct route_table ROUTES = ROUTE_TABLE(PATHS);
+static const struct service_api COUNTER = {.commands = (const struct command_table *const[]){&COMMANDS, NULL},
+                                           .routes = (const struct route_table *const[]){&ROUTES, NULL},
+                                           .metrics = metrics};
 
 extern const struct service TOY_SERVICE;
 const struct service TOY_SERVICE = {
-    .name = "toy", .id = SERVICE_TOY, .machine = &MACHINE, .counter = &COUNTER, .apply = apply, .query = query};
+    .name = "toy", .id = SERVICE_TOY, .machine = &MACHINE, .api = &COUNTER, .apply = apply, .query = query};

@@ -341,17 +341,17 @@ static void what_a_cluster_has_fixed_is_learned(void **state)
     accepts("| GROUPS=6 CACHE_WRITE_POLICY=back CACHE_LEASE=3s");
     config_fixed_lines(&c, &lines);
     accepts("| GROUPS=0 CACHE_LEASE=3000");
-    assert_true(config_take_fixed(&c, buf_slice(&lines), &error));
+    assert_true(config_adopt_fixed(&c, buf_slice(&lines), &error));
     assert_int_equal(config_number(&c, SETTING_GROUPS), 6);
     assert_string_equal(config_text(&c, SETTING_CACHE_WRITE_POLICY), "back");
     accepts("| GROUPS=12");
-    assert_false(config_take_fixed(&c, buf_slice(&lines), &error));
+    assert_false(config_adopt_fixed(&c, buf_slice(&lines), &error));
     assert_non_null(memmem(error.ptr, error.len, "GROUPS=12 is set, but the cluster was created with 6", 52));
     accepts("");
     buf_clear(&error);
-    assert_false(config_take_fixed(&c, SLICE_LIT("CONSENSUS_TYPE=dice\n"), &error));
+    assert_false(config_adopt_fixed(&c, SLICE_LIT("CONSENSUS_TYPE=dice\n"), &error));
     assert_non_null(memmem(error.ptr, error.len, "start a newer one", 17));
-    assert_true(config_take_fixed(&c, SLICE_LIT("A_SETTING_OF_TOMORROW=1\n"), &error));
+    assert_true(config_adopt_fixed(&c, SLICE_LIT("A_SETTING_OF_TOMORROW=1\n"), &error));
     buf_fini(&lines);
 }
 

@@ -40,7 +40,7 @@ static void limits_agree(void **state)
 {
     (void)state;
     assert_true(LIMIT_VALUE_BYTES + LIMIT_KEY_BYTES < LIMIT_COMMAND_BYTES);
-    assert_true(LIMIT_ACQUIREALL_NAMES < LIMIT_WORDS);
+    assert_true(LIMIT_ACQUIREALL_NAMES < LIMIT_COMMAND_ARGS);
     assert_true(LIMIT_ACQUIREALL_NAMES * LIMIT_KEY_BYTES < LIMIT_COMMAND_BYTES);
     assert_true(LIMIT_PREAUTH_ARGS * LIMIT_PREAUTH_ARG_BYTES <= LIMIT_PREAUTH_BYTES);
     assert_true(LIMIT_COMMAND_BYTES * 2 <= LIMIT_FRAME_BYTES);

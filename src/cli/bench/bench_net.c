@@ -73,7 +73,7 @@ static void conn_down(struct bench_net *n, struct bench_conn *c, uint64_t now)
 
 static void flush(struct bench_net *n, struct bench_conn *c, uint64_t now)
 {
-    if (c->wire.fd < 0 || (c->out.len == 0 && !channel_is_behind(&c->wire))) {
+    if (c->wire.fd < 0 || (c->out.len == 0 && !channel_has_unsent(&c->wire))) {
         return;
     }
     ssize_t sent = channel_send(&c->wire, buf_slice(&c->out));
@@ -82,7 +82,7 @@ static void flush(struct bench_net *n, struct bench_conn *c, uint64_t now)
         return;
     }
     buf_consume(&c->out, sent > 0 ? (size_t)sent : 0);
-    bool want_out = c->out.len > 0 || channel_is_behind(&c->wire);
+    bool want_out = c->out.len > 0 || channel_has_unsent(&c->wire);
     if (want_out != c->want_out) {
         struct epoll_event e = {.events = EPOLLIN | (want_out ? EPOLLOUT : 0), .data.u32 = (uint32_t)(c - n->conns)};
         epoll_ctl(n->epoll, EPOLL_CTL_MOD, c->wire.fd, &e);

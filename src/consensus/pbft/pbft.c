@@ -7,13 +7,13 @@
 #include <stdlib.h>
 
 /* D1, D2: what it may have said before is not on its disk, but where it may have said it is. */
-static void start_again(struct pbft *r)
+static void bar_votes_after_restart(struct pbft *r)
 {
-    r->bar_view = r->active || r->view == 0 ? r->view : r->view - 1;
-    r->bar_seq = r->h + r->window;
+    r->no_vote_view = r->active || r->view == 0 ? r->view : r->view - 1;
+    r->no_vote_seq = r->low_watermark + r->window;
 }
 
-static void begin(struct pbft *r, bool again, bool lost)
+static void begin(struct pbft *r, bool restarted, bool lost)
 {
     uint32_t least = r->o.epoch + (lost ? PBFT_LOST_EPOCHS : 0);
     r->epoch = r->epoch >= least ? r->epoch + 1 : least;
@@ -23,18 +23,18 @@ static void begin(struct pbft *r, bool again, bool lost)
         r->lost_until = 0;
     }
     r->nonce = prng_u64(&r->prng) | 1;
-    r->view_no = r->epoch_no = pbft_write_all(r, &r->stable, &r->base);
-    if (r->h > 0) {
-        pbft_mark_new(r);
-        r->name_h = true;
+    r->view_write_no = r->epoch_write_no = pbft_write_all(r, &r->stable, &r->exec);
+    if (r->low_watermark > 0) {
+        pbft_own_checkpoint_new(r);
+        r->checkpoint_at_start = true;
     }
-    r->next_seq = r->h + 1;
-    if (again) {
-        start_again(r);
+    r->next_seq = r->low_watermark + 1;
+    if (restarted) {
+        bar_votes_after_restart(r);
     }
     if (!r->active && !r->lost) {
-        pbft_change_make(r); /* D3 */
-    } else if (again) {
+        pbft_view_change_send(r); /* D3 */
+    } else if (restarted) {
         pbft_resign(r);
     }
 }
@@ -51,7 +51,7 @@ struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, 
     r->window = 2 * o->interval;
     r->slots = xcalloc(r->window, sizeof *r->slots);
     pbft_clock(r, now_ms, wall_ms);
-    r->view_since_ms = r->moved_ms = r->resend_at_ms = now_ms;
+    r->view_since_ms = r->progress_ms = r->resend_at_ms = now_ms;
     if (!pbft_restore(r, records)) {
         pbft_free(r);
         return NULL;
@@ -65,23 +65,23 @@ void pbft_free(struct pbft *r)
     for (uint64_t i = 0; i < r->window; i++) {
         r->slots[i].seq = 0;
     }
-    pbft_log_moved(r, r->h);
+    pbft_log_collect_garbage(r, r->low_watermark);
     pbft_requests_free(r);
     pbft_transfer_end(r);
     for (uint32_t i = 0; i < PBFT_MEMBERS_MAX; i++) {
-        buf_fini(&r->peers[i].change);
+        buf_fini(&r->peers[i].view_change);
     }
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
-        buf_fini(&r->marks[i].head);
+        buf_fini(&r->checkpoints[i].manifest);
     }
-    for (uint32_t i = 0; i < r->n_held; i++) {
-        buf_fini(&r->held[i].bytes);
+    for (uint32_t i = 0; i < r->n_pending; i++) {
+        buf_fini(&r->pending[i].bytes);
     }
     buf_fini(&r->new_view);
-    buf_fini(&r->open);
+    buf_fini(&r->open_run);
     buf_fini(&r->records);
     buf_fini(&r->taken);
-    free(r->held);
+    free(r->pending);
     free(r->slots);
     free(r);
 }
@@ -120,7 +120,7 @@ static const char *on_stable(struct pbft *r, slice_t bytes)
     struct reader in = reader_of(bytes);
     struct pbft_cert c;
     pbft_cert_get(&in, &c);
-    if (c.seq <= r->h) {
+    if (c.seq <= r->low_watermark) {
         return NULL;
     }
     if (c.seq % r->o.interval != 0 || !pbft_cert_valid(r, PBFT_SIGN_CHECKPOINT, &c)) {
@@ -164,9 +164,9 @@ const char *pbft_step(struct pbft *r, uint32_t from, uint32_t type, slice_t byte
     case PBFT_SUSPECT:
         pbft_on_suspect(r, from, le64_get(bytes.ptr));
         return NULL;
-    case PBFT_STATE_ASK:
+    case PBFT_FETCH_STATE:
         pbft_part_get(bytes, false, &m.part);
-        return pbft_on_state_ask(r, from, &m.part);
+        return pbft_on_fetch_state(r, from, &m.part);
     case PBFT_STATE:
         pbft_part_get(bytes, true, &m.part);
         return pbft_on_state(r, from, &m.part);
@@ -184,25 +184,26 @@ void pbft_turn(struct pbft *r)
     pbft_try_new_view(r);
     pbft_requests_turn(r);
     pbft_transfer_turn(r);
-    pbft_repair_turn(r);
+    pbft_retransmit_turn(r);
 }
 
 static void check_slot(const struct pbft *r, const struct pbft_slot *s)
 {
-    syn_assert(s->seq > r->h && s->seq <= r->h + r->window); /* A8 */
-    syn_assert(s->cert.signers == 0 ||
-               (s->cert.seq == s->seq && (uint32_t)__builtin_popcount(s->cert.signers) == pbft_quorum(r)));
-    syn_assert(s->cert.signers == 0 || pbft_body_here(s, &s->cert.digest)); /* D4 */
-    syn_assert(!s->decided || s->final_body == NULL || pbft_digest_eq(&s->final_body->digest, &s->final));
-    syn_assert(!s->votes[r->o.self].there || s->votes[r->o.self].view <= r->view);
-    syn_assert(s->seq > r->base.seq || s->decided || r->state_wrong || r->transfer.installing || r->next_h.no != 0);
+    syn_assert(s->seq > r->low_watermark && s->seq <= r->low_watermark + r->window); /* A8 */
+    syn_assert(s->prepared.signers == 0 ||
+               (s->prepared.seq == s->seq && (uint32_t)__builtin_popcount(s->prepared.signers) == pbft_quorum(r)));
+    syn_assert(s->prepared.signers == 0 || pbft_has_body(s, &s->prepared.digest)); /* D4 */
+    syn_assert(!s->decided || s->decided_body == NULL || pbft_digest_eq(&s->decided_body->digest, &s->decided_digest));
+    syn_assert(!s->prepares[r->o.self].present || s->prepares[r->o.self].view <= r->view);
+    syn_assert(s->seq > r->exec.seq || s->decided || r->needs_state_transfer || r->transfer.installing ||
+               r->next_stable.no != 0);
 }
 
 void pbft_check(const struct pbft *r)
 {
-    syn_assert(r->h % r->o.interval == 0 && r->h <= r->base.seq);
-    syn_assert((r->h == 0) == (r->stable.signers == 0) && r->stable.seq == r->h);
-    syn_assert(r->written_no <= r->taken_no && r->max >= r->min && r->max - r->min <= r->window);
+    syn_assert(r->low_watermark % r->o.interval == 0 && r->low_watermark <= r->exec.seq);
+    syn_assert((r->low_watermark == 0) == (r->stable.signers == 0) && r->stable.seq == r->low_watermark);
+    syn_assert(r->written_no <= r->taken_no && r->max_s >= r->min_s && r->max_s - r->min_s <= r->window);
     for (uint64_t i = 0; i < r->window; i++) {
         if (r->slots[i].seq != 0) {
             check_slot(r, &r->slots[i]);
@@ -211,7 +212,7 @@ void pbft_check(const struct pbft *r)
     for (uint32_t i = 0; i < r->o.n; i++) {
         size_t bytes = 0;
         uint64_t last = 0;
-        for (const struct pbft_queued *e = r->queues[i].head; e != NULL; e = e->next) {
+        for (const struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
             syn_assert(e->first > last && e->last >= e->first);
             last = e->last;
             bytes += e->len;

@@ -9,8 +9,8 @@ void pbft_hash(const struct pbft *r, slice_t bytes, struct pbft_digest *out)
     r->o.crypto.hash(r->o.crypto.ctx, bytes, out);
 }
 
-static slice_t statement(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d,
-                         uint8_t out[STATEMENT_BYTES])
+static slice_t statement(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uint64_t b,
+                         const struct pbft_digest *d, uint8_t out[STATEMENT_BYTES])
 {
     out[0] = (uint8_t)kind;
     le64_put(out + 1, r->o.cluster);
@@ -21,14 +21,14 @@ static slice_t statement(const struct pbft *r, enum pbft_kind kind, uint64_t a, 
     return slice_of(out, STATEMENT_BYTES);
 }
 
-void pbft_sign(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d,
+void pbft_sign(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d,
                struct pbft_sig *out)
 {
     uint8_t bytes[STATEMENT_BYTES];
     r->o.crypto.sign(r->o.crypto.ctx, statement(r, kind, a, b, d, bytes), out);
 }
 
-bool pbft_signed(const struct pbft *r, uint32_t by, enum pbft_kind kind, uint64_t a, uint64_t b,
+bool pbft_verify(const struct pbft *r, uint32_t by, enum pbft_sign_kind kind, uint64_t a, uint64_t b,
                  const struct pbft_digest *d, const struct pbft_sig *sig)
 {
     uint8_t bytes[STATEMENT_BYTES];
@@ -36,10 +36,11 @@ bool pbft_signed(const struct pbft *r, uint32_t by, enum pbft_kind kind, uint64_
 }
 
 /* It waits here, checked or our own. */
-static bool run_known(const struct pbft *r, const struct pbft_run *run)
+static bool run_already_verified(const struct pbft *r, const struct pbft_run *run)
 {
     struct pbft_run own;
-    for (const struct pbft_queued *e = r->queues[run->origin].head; e != NULL && e->first <= run->first; e = e->next) {
+    for (const struct pbft_queued_run *e = r->queues[run->origin].head; e != NULL && e->first <= run->first;
+         e = e->next) {
         if (e->first == run->first && pbft_run_get(slice_of(e->bytes, e->len), &own)) {
             return own.count == run->count && memcmp(&own.sig, &run->sig, sizeof own.sig) == 0 &&
                    slice_eq(own.requests, run->requests);
@@ -48,37 +49,37 @@ static bool run_known(const struct pbft *r, const struct pbft_run *run)
     return false;
 }
 
-bool pbft_run_signed(const struct pbft *r, const struct pbft_run *run)
+bool pbft_run_verify(const struct pbft *r, const struct pbft_run *run)
 {
     struct pbft_digest d;
-    if (run->origin < r->o.n && run_known(r, run)) {
+    if (run->origin < r->o.n && run_already_verified(r, run)) {
         return true;
     }
     pbft_hash(r, run->requests, &d);
-    return MUTANT("PB6") || pbft_signed(r, run->origin, PBFT_SIGN_RUN, run->first, run->count, &d, &run->sig);
+    return MUTANT("PB6") || pbft_verify(r, run->origin, PBFT_SIGN_RUN, run->first, run->count, &d, &run->sig);
 }
 
 /* Most of what a certificate shows has been checked when it came as a vote: then it stands in the slot, or among the
  * checkpoints. */
-static bool known(const struct pbft *r, enum pbft_kind kind, const struct pbft_cert *c, uint32_t by,
-                  const struct pbft_sig *sig)
+static bool already_verified(const struct pbft *r, enum pbft_sign_kind kind, const struct pbft_cert *c, uint32_t by,
+                             const struct pbft_sig *sig)
 {
     if (kind == PBFT_SIGN_VOTE) {
         const struct pbft_slot *s = &r->slots[c->seq % r->window];
-        const struct pbft_said *v = &s->votes[by];
-        return s->seq == c->seq && v->there && v->view == c->view && pbft_digest_eq(&v->digest, &c->digest) &&
+        const struct pbft_logged_vote *v = &s->prepares[by];
+        return s->seq == c->seq && v->present && v->view == c->view && pbft_digest_eq(&v->digest, &c->digest) &&
                memcmp(&v->sig, sig, sizeof *sig) == 0;
     }
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
-        const struct pbft_check_vote *v = &r->peers[by].checks[i];
-        if (v->seq == c->seq && pbft_digest_eq(&v->root, &c->digest) && memcmp(&v->sig, sig, sizeof *sig) == 0) {
+        const struct pbft_checkpoint_vote *v = &r->peers[by].checkpoints[i];
+        if (v->seq == c->seq && pbft_digest_eq(&v->digest, &c->digest) && memcmp(&v->sig, sig, sizeof *sig) == 0) {
             return true;
         }
     }
     return false;
 }
 
-bool pbft_cert_valid(const struct pbft *r, enum pbft_kind kind, const struct pbft_cert *c)
+bool pbft_cert_valid(const struct pbft *r, enum pbft_sign_kind kind, const struct pbft_cert *c)
 {
     if ((c->signers >> r->o.n) != 0 || (uint32_t)__builtin_popcount(c->signers) != pbft_quorum(r) || c->seq == 0) {
         return false;
@@ -90,7 +91,7 @@ bool pbft_cert_valid(const struct pbft *r, enum pbft_kind kind, const struct pbf
             continue;
         }
         const struct pbft_sig *sig = &c->sigs[at++];
-        if (!known(r, kind, c, i, sig) && !MUTANT("B4") && !pbft_signed(r, i, kind, a, b, &c->digest, sig)) {
+        if (!already_verified(r, kind, c, i, sig) && !MUTANT("B4") && !pbft_verify(r, i, kind, a, b, &c->digest, sig)) {
             return false;
         }
     }
@@ -105,30 +106,30 @@ void pbft_cert_add(struct pbft_cert *c, uint32_t replica, const struct pbft_sig 
     c->signers = (uint16_t)(c->signers | 1u << replica);
 }
 
-void pbft_cert_compare(struct pbft *r, const struct pbft_cert *c)
+void pbft_cert_check_equivocation(struct pbft *r, const struct pbft_cert *c)
 {
     const struct pbft_slot *s = &r->slots[c->seq % r->window];
     uint32_t at = 0;
     for (uint32_t i = 0; i < r->o.n && s->seq == c->seq; i++) {
-        const struct pbft_said *v = &s->votes[i];
+        const struct pbft_logged_vote *v = &s->prepares[i];
         if ((c->signers >> i & 1) == 0) {
             continue;
         }
-        if (v->there && v->view == c->view && !pbft_digest_eq(&v->digest, &c->digest)) {
-            pbft_blame(r, &(struct pbft_proof){.replica = i,
-                                               .type = PBFT_PREPARE,
-                                               .view = c->view,
-                                               .seq = c->seq,
-                                               .digest = {v->digest, c->digest},
-                                               .sig = {v->sig, c->sigs[at]}});
+        if (v->present && v->view == c->view && !pbft_digest_eq(&v->digest, &c->digest)) {
+            pbft_record_equivocation(r, &(struct pbft_equivocation){.replica = i,
+                                                                    .type = PBFT_PREPARE,
+                                                                    .view = c->view,
+                                                                    .seq = c->seq,
+                                                                    .digest = {v->digest, c->digest},
+                                                                    .sig = {v->sig, c->sigs[at]}});
         }
         at++;
     }
 }
 
-void pbft_blame(struct pbft *r, const struct pbft_proof *p)
+void pbft_record_equivocation(struct pbft *r, const struct pbft_equivocation *p)
 {
-    if (r->proofs++ == 0) {
-        r->proof = *p;
+    if (r->equivocations++ == 0) {
+        r->equivocation = *p;
     }
 }

@@ -29,10 +29,10 @@ uint64_t pbft_write_view(struct pbft *r)
     size_t at = begin(r, RECORD_VIEW);
     buf_put_u64(&r->records, r->view);
     buf_put_u8(&r->records, r->active);
-    buf_put_u64(&r->records, r->min);
-    buf_put_u64(&r->records, r->max);
-    for (uint32_t i = 0; i < r->n_chosen; i++) {
-        buf_append(&r->records, r->chosen[i].digest.b, PBFT_DIGEST_BYTES);
+    buf_put_u64(&r->records, r->min_s);
+    buf_put_u64(&r->records, r->max_s);
+    for (uint32_t i = 0; i < r->n_reproposals; i++) {
+        buf_append(&r->records, r->reproposals[i].digest.b, PBFT_DIGEST_BYTES);
     }
     return end(r, at);
 }
@@ -40,9 +40,9 @@ uint64_t pbft_write_view(struct pbft *r)
 uint64_t pbft_write_cert(struct pbft *r, const struct pbft_slot *s)
 {
     size_t at = begin(r, RECORD_CERT);
-    pbft_cert_put(&r->records, &s->cert);
-    if (s->cert_body != NULL) {
-        buf_append(&r->records, s->cert_body->bytes, s->cert_body->len);
+    pbft_cert_put(&r->records, &s->prepared);
+    if (s->prepared_body != NULL) {
+        buf_append(&r->records, s->prepared_body->bytes, s->prepared_body->len);
     }
     return end(r, at);
 }
@@ -62,21 +62,21 @@ uint64_t pbft_write_epoch(struct pbft *r)
     return end(r, at);
 }
 
-uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const struct pbft_base *base)
+uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const struct pbft_exec_state *base)
 {
     buf_clear(&r->records);
-    r->records_anew = true;
+    r->records_replace = true;
     pbft_write_view(r);
     pbft_write_lost(r);
     pbft_write_epoch(r);
     if (stable->signers != 0) {
         size_t at = begin(r, RECORD_STABLE);
         pbft_cert_put(&r->records, stable);
-        pbft_base_put(r, base, &r->records);
+        pbft_exec_state_put(r, base, &r->records);
         end(r, at);
     }
     for (uint64_t i = 0; i < r->window; i++) {
-        if (r->slots[i].seq > stable->seq && r->slots[i].cert.signers != 0) {
+        if (r->slots[i].seq > stable->seq && r->slots[i].prepared.signers != 0) {
             pbft_write_cert(r, &r->slots[i]);
         }
     }
@@ -93,27 +93,27 @@ static bool restore_cert(struct pbft *r, struct reader *in)
     slice_t bytes = slice_of(in->p, reader_left(in));
     struct pbft_slot *s = pbft_slot(r, c.seq);
     if (s == NULL) {
-        return c.seq <= r->h; /* below a checkpoint that was written later */
+        return c.seq <= r->low_watermark; /* below a checkpoint that was written later */
     }
     if (bytes.len > 0 && !pbft_batch_get(bytes, &b)) {
         return false;
     }
-    s->cert = c;
-    pbft_body_set(&s->cert_body, bytes.len > 0 ? pbft_body_new(r, bytes) : NULL);
-    s->commits[r->o.self] = (struct pbft_said){.there = true, .view = c.view, .digest = c.digest};
-    return pbft_body_here(s, &c.digest);
+    s->prepared = c;
+    pbft_body_set(&s->prepared_body, bytes.len > 0 ? pbft_body_new(r, bytes) : NULL);
+    s->commits[r->o.self] = (struct pbft_logged_vote){.present = true, .view = c.view, .digest = c.digest};
+    return pbft_has_body(s, &c.digest);
 }
 
 static bool restore_stable(struct pbft *r, struct reader *in)
 {
-    uint64_t from = r->h;
-    if (!pbft_cert_get(in, &r->stable) || !pbft_base_get(r, in, &r->base) || r->stable.seq < from ||
-        r->stable.seq != r->base.seq || r->stable.seq % r->o.interval != 0 ||
+    uint64_t from = r->low_watermark;
+    if (!pbft_cert_get(in, &r->stable) || !pbft_exec_state_get(r, in, &r->exec) || r->stable.seq < from ||
+        r->stable.seq != r->exec.seq || r->stable.seq % r->o.interval != 0 ||
         !pbft_cert_valid(r, PBFT_SIGN_CHECKPOINT, &r->stable)) {
         return false;
     }
-    r->h = r->stable.seq;
-    pbft_log_moved(r, from);
+    r->low_watermark = r->stable.seq;
+    pbft_log_collect_garbage(r, from);
     return true;
 }
 
@@ -122,18 +122,18 @@ static bool restore_view(struct pbft *r, struct reader *in)
 {
     r->view = reader_u64(in);
     r->active = reader_u8(in) != 0 || MUTANT("S36");
-    r->min = reader_u64(in);
-    r->max = reader_u64(in);
-    if (!in->ok || r->view > PBFT_NUMBER_MAX || r->max > PBFT_NUMBER_MAX || r->max < r->min ||
-        r->max - r->min > r->window) {
+    r->min_s = reader_u64(in);
+    r->max_s = reader_u64(in);
+    if (!in->ok || r->view > PBFT_NUMBER_MAX || r->max_s > PBFT_NUMBER_MAX || r->max_s < r->min_s ||
+        r->max_s - r->min_s > r->window) {
         return false;
     }
-    r->n_chosen = (uint32_t)(r->max - r->min);
-    for (uint32_t i = 0; i < r->n_chosen; i++) {
+    r->n_reproposals = (uint32_t)(r->max_s - r->min_s);
+    for (uint32_t i = 0; i < r->n_reproposals; i++) {
         slice_t d = reader_take(in, PBFT_DIGEST_BYTES);
-        r->chosen[i].seq = r->min + 1 + i;
+        r->reproposals[i].seq = r->min_s + 1 + i;
         if (d.len > 0) {
-            memcpy(r->chosen[i].digest.b, d.ptr, PBFT_DIGEST_BYTES);
+            memcpy(r->reproposals[i].digest.b, d.ptr, PBFT_DIGEST_BYTES);
         }
     }
     return reader_done(in);
@@ -180,8 +180,8 @@ bool pbft_take_write(struct pbft *r, struct pbft_write *out)
     }
     buf_swap(&r->records, &r->taken);
     buf_clear(&r->records);
-    *out = (struct pbft_write){.no = ++r->taken_no, .records = buf_slice(&r->taken), .anew = r->records_anew};
-    r->records_anew = false;
+    *out = (struct pbft_write){.no = ++r->taken_no, .records = buf_slice(&r->taken), .replace = r->records_replace};
+    r->records_replace = false;
     return true;
 }
 
@@ -189,6 +189,6 @@ void pbft_written(struct pbft *r, uint64_t no)
 {
     syn_assert(no > r->written_no && no <= r->taken_no);
     r->written_no = no;
-    pbft_h_written(r);
+    pbft_stable_written(r);
     pbft_commits_written(r);
 }

@@ -2,34 +2,34 @@
  * (docs/internals/pbft.md, rules Q1 and T1). Deterministic: nothing here depends on more than the batches. */
 #include "consensus/pbft/pbft.h"
 
-static void log_time(struct pbft_base *b, const struct pbft_batch *batch)
+static void log_time(struct pbft_exec_state *b, const struct pbft_batch *batch)
 {
-    bool same = (batch->made_view == b->made_view || MUTANT("T1")) && b->time_ms != 0;
+    bool same = (batch->batch_view == b->batch_view || MUTANT("T1")) && b->time_ms != 0;
     if (same && batch->time_ms > b->time_ms) {
         b->log_ms += batch->time_ms - b->time_ms;
     }
     if (!same || batch->time_ms > b->time_ms) {
         b->time_ms = batch->time_ms;
     }
-    b->made_view = batch->made_view;
-    b->term = batch->made_view >= b->term ? batch->made_view + 1 : b->term;
+    b->batch_view = batch->batch_view;
+    b->term = batch->batch_view >= b->term ? batch->batch_view + 1 : b->term;
 }
 
 static bool begin_batch(struct pbft *r)
 {
-    const struct pbft_slot *s = pbft_slot(r, r->base.seq + 1);
-    if (s == NULL || !s->decided || !pbft_body_here(s, &s->final)) {
+    const struct pbft_slot *s = pbft_slot(r, r->exec.seq + 1);
+    if (s == NULL || !s->decided || !pbft_has_body(s, &s->decided_digest)) {
         return false;
     }
-    r->at.in_batch = true;
-    r->at.seq = s->seq;
-    r->at.runs = reader_of(SLICE_NONE);
-    if (s->final_body != NULL) {
+    r->cursor.in_batch = true;
+    r->cursor.seq = s->seq;
+    r->cursor.runs = reader_of(SLICE_NONE);
+    if (s->decided_body != NULL) {
         struct pbft_batch b;
-        bool ok = pbft_batch_get(slice_of(s->final_body->bytes, s->final_body->len), &b);
+        bool ok = pbft_batch_get(slice_of(s->decided_body->bytes, s->decided_body->len), &b);
         syn_assert(ok); /* checked when it came, whoever has certified it since */
-        log_time(&r->base, &b);
-        r->at.runs = reader_of(b.runs);
+        log_time(&r->exec, &b);
+        r->cursor.runs = reader_of(b.runs);
     }
     return true;
 }
@@ -38,13 +38,14 @@ static bool begin_batch(struct pbft *r)
 static bool begin_run(struct pbft *r)
 {
     struct pbft_run run;
-    while (pbft_batch_next(&r->at.runs, &run)) {
-        if (run.origin < r->o.n && (pbft_follows(r->base.done[run.origin], run.first) || MUTANT("PB6b"))) {
-            r->at.in_run = true;
-            r->at.requests = reader_of(run.requests);
-            r->at.origin = run.origin;
-            r->at.number = run.first;
-            r->base.done[run.origin] = run.first + run.count - 1;
+    while (pbft_batch_next(&r->cursor.runs, &run)) {
+        if (run.origin < r->o.n &&
+            (pbft_request_follows(r->exec.last_request[run.origin], run.first) || MUTANT("PB6b"))) {
+            r->cursor.in_run = true;
+            r->cursor.requests = reader_of(run.requests);
+            r->cursor.origin = run.origin;
+            r->cursor.number = run.first;
+            r->exec.last_request[run.origin] = run.first + run.count - 1;
             return true;
         }
     }
@@ -53,13 +54,13 @@ static bool begin_run(struct pbft *r)
 
 static void end_batch(struct pbft *r)
 {
-    r->at.in_batch = false;
-    r->base.seq = r->at.seq;
-    r->moved_ms = r->now_ms;
+    r->cursor.in_batch = false;
+    r->exec.seq = r->cursor.seq;
+    r->progress_ms = r->now_ms;
     for (uint32_t i = 0; i < r->o.n; i++) {
         pbft_requests_executed(r, i);
     }
-    if (pbft_waits_since(r) >= r->view_since_ms && r->base.made_view == r->view) {
+    if (pbft_waiting_since_ms(r) >= r->view_since_ms && r->exec.batch_view == r->view) {
         r->attempts = 0; /* step 7 */
     }
 }
@@ -67,36 +68,36 @@ static void end_batch(struct pbft *r)
 bool pbft_take_committed(struct pbft *r, struct pbft_applied *out)
 {
     slice_t request;
-    if (r->name_h) {
-        r->name_h = false;
+    if (r->checkpoint_at_start) {
+        r->checkpoint_at_start = false;
         *out = (struct pbft_applied){
-            .kind = PBFT_NAME_STATE, .seq = r->h, .index = r->base.index, .log_ms = r->base.log_ms};
+            .kind = PBFT_TAKE_CHECKPOINT, .seq = r->low_watermark, .index = r->exec.index, .log_ms = r->exec.log_ms};
         return true;
     }
-    while (!r->halted && !r->transfer.installing && !r->state_wrong) {
-        if (r->at.in_run && pbft_request_next(&r->at.requests, &request)) {
-            r->base.index++;
+    while (!r->halted && !r->transfer.installing && !r->needs_state_transfer) {
+        if (r->cursor.in_run && pbft_request_next(&r->cursor.requests, &request)) {
+            r->exec.index++;
             *out = (struct pbft_applied){.kind = PBFT_OPERATION,
-                                         .seq = r->at.seq,
-                                         .index = r->base.index,
-                                         .term = r->base.term,
-                                         .log_ms = r->base.log_ms,
-                                         .origin = r->at.origin,
-                                         .number = r->at.number++,
+                                         .seq = r->cursor.seq,
+                                         .index = r->exec.index,
+                                         .term = r->exec.term,
+                                         .log_ms = r->exec.log_ms,
+                                         .origin = r->cursor.origin,
+                                         .number = r->cursor.number++,
                                          .payload = request};
             return true;
         }
-        r->at.in_run = false;
-        if (!r->at.in_batch) {
+        r->cursor.in_run = false;
+        if (!r->cursor.in_batch) {
             if (!begin_batch(r)) {
                 return false;
             }
         } else if (!begin_run(r)) {
             end_batch(r);
-            if (r->base.seq % r->o.interval == 0) {
-                pbft_mark_new(r);
+            if (r->exec.seq % r->o.interval == 0) {
+                pbft_own_checkpoint_new(r);
                 *out = (struct pbft_applied){
-                    .kind = PBFT_NAME_STATE, .seq = r->base.seq, .index = r->base.index, .log_ms = r->base.log_ms};
+                    .kind = PBFT_TAKE_CHECKPOINT, .seq = r->exec.seq, .index = r->exec.index, .log_ms = r->exec.log_ms};
                 return true;
             }
         }

@@ -8,7 +8,7 @@
 
 struct pbft_slot *pbft_slot(struct pbft *r, uint64_t seq)
 {
-    if (seq <= r->h || seq > r->h + r->window) {
+    if (seq <= r->low_watermark || seq > r->low_watermark + r->window) {
         return NULL;
     }
     struct pbft_slot *s = &r->slots[seq % r->window];
@@ -48,7 +48,7 @@ void pbft_body_set(struct pbft_body **at, struct pbft_body *b)
 
 struct pbft_body *pbft_body_find(const struct pbft_slot *s, const struct pbft_digest *d)
 {
-    struct pbft_body *const all[] = {s->body, s->cert_body, s->final_body, s->fetched};
+    struct pbft_body *const all[] = {s->body, s->prepared_body, s->decided_body, s->fetched};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         if (all[i] != NULL && pbft_digest_eq(&all[i]->digest, d)) {
             return all[i];
@@ -57,25 +57,25 @@ struct pbft_body *pbft_body_find(const struct pbft_slot *s, const struct pbft_di
     return NULL;
 }
 
-bool pbft_body_here(const struct pbft_slot *s, const struct pbft_digest *d)
+bool pbft_has_body(const struct pbft_slot *s, const struct pbft_digest *d)
 {
-    return pbft_digest_eq(d, &PBFT_NULL) || pbft_body_find(s, d) != NULL;
+    return pbft_digest_eq(d, &PBFT_NULL_DIGEST) || pbft_body_find(s, d) != NULL;
 }
 
 static void slot_free(struct pbft_slot *s)
 {
     pbft_body_set(&s->body, NULL);
-    pbft_body_set(&s->cert_body, NULL);
-    pbft_body_set(&s->final_body, NULL);
+    pbft_body_set(&s->prepared_body, NULL);
+    pbft_body_set(&s->decided_body, NULL);
     pbft_body_set(&s->fetched, NULL);
     memset(s, 0, sizeof *s);
 }
 
-void pbft_log_moved(struct pbft *r, uint64_t from)
+void pbft_log_collect_garbage(struct pbft *r, uint64_t from)
 {
-    syn_assert(r->h >= from);
+    syn_assert(r->low_watermark >= from);
     for (uint64_t i = 0; i < r->window; i++) {
-        if (r->slots[i].seq <= r->h) {
+        if (r->slots[i].seq <= r->low_watermark) {
             slot_free(&r->slots[i]);
         }
     }
@@ -83,21 +83,21 @@ void pbft_log_moved(struct pbft *r, uint64_t from)
 
 void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t whom)
 {
-    if (r->now_ms < s->asked_ms + r->o.resend_ms && !pbft_body_here(s, &s->wanted)) {
+    if (r->now_ms < s->fetch_sent_ms + r->o.resend_ms && !pbft_has_body(s, &s->wanted)) {
         return; /* one at a time */
     }
     s->wanted = *d;
-    s->asked_ms = r->now_ms;
+    s->fetch_sent_ms = r->now_ms;
     struct buf b = {0};
     pbft_vote_put(&b, PBFT_FETCH, &(struct pbft_vote_msg){.view = r->view, .seq = s->seq, .digest = *d});
-    pbft_send(r, whom & pbft_all(r), PBFT_FETCH, &b, 0);
+    pbft_send(r, whom & pbft_peers_mask(r), PBFT_FETCH, &b, 0);
 }
 
 const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m)
 {
     const struct pbft_slot *s = pbft_slot(r, m->seq);
     const struct pbft_body *body = s != NULL ? pbft_body_find(s, &m->digest) : NULL;
-    if (body == NULL || !pbft_may_give(r, from, body->len + PBFT_DIGEST_BYTES)) {
+    if (body == NULL || !pbft_may_serve(r, from, body->len + PBFT_DIGEST_BYTES)) {
         return NULL; /* another one has it, or it is asked for again */
     }
     struct buf b = {0};
@@ -110,7 +110,7 @@ const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_
 const char *pbft_on_batch(struct pbft *r, const struct pbft_vote_msg *m)
 {
     struct pbft_slot *s = pbft_slot(r, m->seq);
-    if (s == NULL || pbft_body_here(s, &s->wanted)) {
+    if (s == NULL || pbft_has_body(s, &s->wanted)) {
         return NULL; /* not asked for, or here by now */
     }
     struct pbft_body *b = pbft_body_new(r, m->batch);
@@ -119,7 +119,7 @@ const char *pbft_on_batch(struct pbft *r, const struct pbft_vote_msg *m)
         return "batch_digest";
     }
     pbft_body_set(&s->fetched, b);
-    pbft_review(r, s);
+    pbft_slot_advance(r, s);
     pbft_try_new_view(r);
     return NULL;
 }

@@ -2,7 +2,7 @@
  * place. */
 #include "consensus/pbft/pbft_msg.h"
 
-const struct pbft_digest PBFT_NULL;
+const struct pbft_digest PBFT_NULL_DIGEST;
 
 static void digest_get(struct reader *r, struct pbft_digest *out)
 {
@@ -104,8 +104,8 @@ bool pbft_batch_next(struct reader *runs, struct pbft_run *out)
 bool pbft_batch_get(slice_t bytes, struct pbft_batch *out)
 {
     struct reader r = reader_of(bytes);
-    *out = (struct pbft_batch){.made_view = reader_u64(&r), .time_ms = reader_u64(&r), .n_runs = reader_u16(&r)};
-    if (!r.ok || bytes.len > PBFT_BATCH_BYTES_MAX || !number_ok(out->made_view) || !number_ok(out->time_ms) ||
+    *out = (struct pbft_batch){.batch_view = reader_u64(&r), .time_ms = reader_u64(&r), .n_runs = reader_u16(&r)};
+    if (!r.ok || bytes.len > PBFT_BATCH_BYTES_MAX || !number_ok(out->batch_view) || !number_ok(out->time_ms) ||
         out->n_runs > PBFT_BATCH_RUNS_MAX) {
         return false;
     }
@@ -219,7 +219,7 @@ bool pbft_new_view_get(slice_t bytes, struct pbft_new_view *out)
 
 void pbft_status_put(struct buf *out, const struct pbft_status_msg *m)
 {
-    const uint64_t numbers[] = {m->view, m->h, m->executed, m->nonce, m->echo};
+    const uint64_t numbers[] = {m->view, m->low_watermark, m->executed, m->nonce, m->echo};
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         buf_put_u64(out, numbers[i]);
     }
@@ -230,14 +230,15 @@ bool pbft_status_get(slice_t bytes, struct pbft_status_msg *out)
 {
     struct reader r = reader_of(bytes);
     *out = (struct pbft_status_msg){.view = reader_u64(&r),
-                                    .h = reader_u64(&r),
+                                    .low_watermark = reader_u64(&r),
                                     .executed = reader_u64(&r),
                                     .nonce = reader_u64(&r),
                                     .echo = reader_u64(&r)};
     uint8_t flags = reader_u8(&r);
     out->active = (flags & 1) != 0;
     out->lost = (flags & 2) != 0;
-    return reader_done(&r) && flags < 4 && number_ok(out->view) && number_ok(out->h) && number_ok(out->executed);
+    return reader_done(&r) && flags < 4 && number_ok(out->view) && number_ok(out->low_watermark) &&
+           number_ok(out->executed);
 }
 
 void pbft_part_put(struct buf *out, const struct pbft_part *m, bool with_bytes)
@@ -296,7 +297,7 @@ const char *pbft_msg_invalid(uint32_t type, slice_t bytes)
         return number_ok(reader_u64(&r)) && reader_done(&r) ? NULL : "suspect";
     case PBFT_BATCH:
         return pbft_vote_get(bytes, PBFT_BATCH, &m.vote) ? NULL : "batch";
-    case PBFT_STATE_ASK:
+    case PBFT_FETCH_STATE:
         return pbft_part_get(bytes, false, &m.part) ? NULL : "state_ask";
     case PBFT_STATE:
         return pbft_part_get(bytes, true, &m.part) ? NULL : "state";

@@ -18,7 +18,7 @@ enum {
     PBFT_RUN_REQUESTS_MAX = 1 << 16,
     PBFT_BATCH_RUNS_MAX = 256,
     PBFT_PART_BYTES_MAX = 3 << 20,
-    PBFT_HEAD_BYTES_MAX = PBFT_PART_BYTES_MAX - 1024 /* 98 thousand digests; the base stands before them */
+    PBFT_MANIFEST_BYTES_MAX = PBFT_PART_BYTES_MAX - 1024 /* 98 thousand digests; the base stands before them */
 };
 /* Views and sequence numbers stay far from where adding to them could wrap. */
 #define PBFT_NUMBER_MAX (UINT64_C(1) << 56)
@@ -35,7 +35,7 @@ enum pbft_type {
     PBFT_STABLE,
     PBFT_FETCH,
     PBFT_BATCH,
-    PBFT_STATE_ASK,
+    PBFT_FETCH_STATE,
     PBFT_STATE,
     PBFT_DECIDED,
     PBFT_SUSPECT,
@@ -47,7 +47,7 @@ static inline uint64_t pbft_epoch(uint64_t number)
 {
     return number >> 32;
 }
-static inline bool pbft_follows(uint64_t done, uint64_t first) /* Q1 */
+static inline bool pbft_request_follows(uint64_t done, uint64_t first) /* Q1 */
 {
     return first == done + 1 || (pbft_epoch(first) > pbft_epoch(done) && (uint32_t)first == 1);
 }
@@ -56,7 +56,7 @@ static inline bool pbft_digest_eq(const struct pbft_digest *a, const struct pbft
 {
     return memcmp(a, b, sizeof *a) == 0;
 }
-extern const struct pbft_digest PBFT_NULL; /* of the null batch */
+extern const struct pbft_digest PBFT_NULL_DIGEST; /* of the null batch */
 
 /* A quorum's signatures under one statement: a vote, or a checkpoint (view 0). signers has a bit for each replica; sigs
  * stand in their order. */
@@ -76,7 +76,7 @@ struct pbft_run {
 };
 
 struct pbft_batch {
-    uint64_t made_view, time_ms;
+    uint64_t batch_view, time_ms;
     uint32_t n_runs;
     slice_t runs; /* each with its u32 length in front */
 };
@@ -108,7 +108,7 @@ struct pbft_new_view {
 };
 
 struct pbft_status_msg {
-    uint64_t view, h, executed, nonce, echo;
+    uint64_t view, low_watermark, executed, nonce, echo;
     bool active, lost;
 };
 

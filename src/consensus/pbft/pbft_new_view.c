@@ -3,38 +3,39 @@
 #include "consensus/pbft/pbft.h"
 
 /* The highest view that certifies something at each number above h, of all VIEW-CHANGEs in use. */
-static void highest(const struct pbft *r, const bool *use, uint64_t *view)
+static void highest_prepared_views(const struct pbft *r, const bool *use, uint64_t *view)
 {
     struct pbft_view_change c;
     struct pbft_cert cert;
     memset(view, 0, r->window * sizeof *view);
     for (uint32_t i = 0; i < r->o.n; i++) {
-        if (!use[i] || !pbft_view_change_get(buf_slice(&r->peers[i].change), &c)) {
+        if (!use[i] || !pbft_view_change_get(buf_slice(&r->peers[i].view_change), &c)) {
             continue;
         }
         for (struct reader in = reader_of(c.certs); reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
             uint64_t *v = &view[cert.seq % r->window];
-            *v = cert.seq > r->h && cert.seq <= r->h + r->window && cert.view > *v ? cert.view : *v;
+            *v = cert.seq > r->low_watermark && cert.seq <= r->low_watermark + r->window && cert.view > *v ? cert.view
+                                                                                                           : *v;
         }
     }
 }
 
 /* Whoever begins a view must be able to give others its batches: those that this VIEW-CHANGE would have selected are
  * here. Else they are asked for. */
-static bool complete(struct pbft *r, uint32_t replica, const uint64_t *view)
+static bool has_all_batches(struct pbft *r, uint32_t replica, const uint64_t *view)
 {
     struct pbft_view_change c;
     struct pbft_cert cert;
-    bool all = pbft_view_change_get(buf_slice(&r->peers[replica].change), &c);
+    bool all = pbft_view_change_get(buf_slice(&r->peers[replica].view_change), &c);
     for (struct reader in = reader_of(c.certs); all && reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
         struct pbft_slot *s = pbft_slot(r, cert.seq);
-        if (cert.seq <= r->h ||
-            (s != NULL && (cert.view < view[cert.seq % r->window] || pbft_body_here(s, &cert.digest)))) {
+        if (cert.seq <= r->low_watermark ||
+            (s != NULL && (cert.view < view[cert.seq % r->window] || pbft_has_body(s, &cert.digest)))) {
             continue;
         }
         all = false;
         if (s != NULL) {
-            pbft_fetch(r, s, &cert.digest, pbft_all(r));
+            pbft_fetch(r, s, &cert.digest, pbft_peers_mask(r));
         }
     }
     return all;
@@ -42,7 +43,7 @@ static bool complete(struct pbft *r, uint32_t replica, const uint64_t *view)
 
 /* Which VIEW-CHANGEs may begin the view: of this view, and complete. Without one of them another certificate may be the
  * highest. */
-static uint32_t usable(struct pbft *r, bool *use)
+static uint32_t usable_view_changes(struct pbft *r, bool *use)
 {
     uint64_t view[PBFT_WINDOW_MAX];
     uint32_t n = 0, before = 0;
@@ -52,9 +53,9 @@ static uint32_t usable(struct pbft *r, bool *use)
     }
     while (n >= pbft_quorum(r) && n != before) {
         before = n;
-        highest(r, use, view);
+        highest_prepared_views(r, use, view);
         for (uint32_t i = 0; i < r->o.n; i++) {
-            if (use[i] && !complete(r, i, view)) {
+            if (use[i] && !has_all_batches(r, i, view)) {
                 use[i] = false;
                 n--;
             }
@@ -63,7 +64,7 @@ static uint32_t usable(struct pbft *r, bool *use)
     return n;
 }
 
-static void enter(struct pbft *r, const struct pbft_new_view *m, slice_t bytes);
+static void enter_view(struct pbft *r, const struct pbft_new_view *m, slice_t bytes);
 
 /* Step 4. */
 void pbft_try_new_view(struct pbft *r)
@@ -73,7 +74,7 @@ void pbft_try_new_view(struct pbft *r)
     }
     bool use[PBFT_MEMBERS_MAX];
     uint64_t top = 0;
-    if (usable(r, use) < pbft_quorum(r)) {
+    if (usable_view_changes(r, use) < pbft_quorum(r)) {
         return;
     }
     for (uint32_t i = 0; i < r->o.n; i++) {
@@ -85,7 +86,7 @@ void pbft_try_new_view(struct pbft *r)
     uint32_t n = 0;
     for (uint32_t i = 0; i < r->o.n && n < pbft_quorum(r); i++) {
         if (use[i] && (r->peers[i].change_h + r->window >= top || MUTANT("B5b"))) {
-            buf_put_bytes(&b, buf_slice(&r->peers[i].change));
+            buf_put_bytes(&b, buf_slice(&r->peers[i].view_change));
             n++;
         }
     }
@@ -93,12 +94,12 @@ void pbft_try_new_view(struct pbft *r)
         struct pbft_digest d;
         struct pbft_sig sig;
         pbft_hash(r, buf_slice(&b), &d);
-        pbft_sign(r, PBFT_SIGN_VIEW, r->view, 0, &d, &sig);
+        pbft_sign(r, PBFT_SIGN_NEW_VIEW, r->view, 0, &d, &sig);
         buf_append(&b, sig.b, sizeof sig.b);
         struct pbft_new_view m;
         bool ok = pbft_new_view_get(buf_slice(&b), &m);
         syn_assert(ok);
-        enter(r, &m, buf_slice(&b));
+        enter_view(r, &m, buf_slice(&b));
     }
     buf_fini(&b);
 }
@@ -112,26 +113,26 @@ static void select_batches(struct pbft *r, const struct pbft_new_view *m)
     while (reader_left(&all) > 0 && pbft_view_change_get(reader_bytes(&all), &c)) {
         stable = c.stable.seq > stable.seq ? c.stable : stable;
     }
-    r->min = r->max = MUTANT("S33") ? r->h : stable.seq;
+    r->min_s = r->max_s = MUTANT("S33") ? r->low_watermark : stable.seq;
     uint64_t of_view[PBFT_WINDOW_MAX] = {0};
-    memset(r->chosen, 0, sizeof r->chosen);
+    memset(r->reproposals, 0, sizeof r->reproposals);
     for (all = reader_of(m->changes); reader_left(&all) > 0 && pbft_view_change_get(reader_bytes(&all), &c);) {
         for (struct reader in = reader_of(c.certs); reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
-            if (cert.seq <= r->min || cert.seq > r->min + r->window) {
+            if (cert.seq <= r->min_s || cert.seq > r->min_s + r->window) {
                 continue;
             }
-            struct pbft_choice *to = &r->chosen[cert.seq - r->min - 1];
-            uint64_t *view = &of_view[cert.seq - r->min - 1];
+            struct pbft_reproposal *to = &r->reproposals[cert.seq - r->min_s - 1];
+            uint64_t *view = &of_view[cert.seq - r->min_s - 1];
             if (to->seq == 0 || (MUTANT("PB4") ? cert.view < *view : cert.view > *view)) {
-                *to = (struct pbft_choice){.seq = cert.seq, .digest = cert.digest};
+                *to = (struct pbft_reproposal){.seq = cert.seq, .digest = cert.digest};
                 *view = cert.view;
             }
-            r->max = cert.seq > r->max ? cert.seq : r->max;
+            r->max_s = cert.seq > r->max_s ? cert.seq : r->max_s;
         }
     }
-    r->n_chosen = (uint32_t)(r->max - r->min);
-    for (uint32_t i = 0; i < r->n_chosen; i++) {
-        r->chosen[i].seq = r->min + 1 + i; /* the null batch where nothing was prepared */
+    r->n_reproposals = (uint32_t)(r->max_s - r->min_s);
+    for (uint32_t i = 0; i < r->n_reproposals; i++) {
+        r->reproposals[i].seq = r->min_s + 1 + i; /* the null batch where nothing was prepared */
     }
     if (stable.signers != 0) {
         pbft_on_stable(r, &stable);
@@ -139,7 +140,7 @@ static void select_batches(struct pbft *r, const struct pbft_new_view *m)
 }
 
 /* Step 6. */
-static void enter(struct pbft *r, const struct pbft_new_view *m, slice_t bytes)
+static void enter_view(struct pbft *r, const struct pbft_new_view *m, slice_t bytes)
 {
     syn_assert(m->view > r->view || !r->active);
     r->view = m->view;
@@ -149,29 +150,29 @@ static void enter(struct pbft *r, const struct pbft_new_view *m, slice_t bytes)
     buf_clear(&r->new_view);
     buf_append_slice(&r->new_view, bytes);
     select_batches(r, m);
-    r->view_no = pbft_write_view(r);
-    r->next_seq = (r->max > r->h ? r->max : r->h) + 1;
-    if (pbft_leads(r)) {
+    r->view_write_no = pbft_write_view(r);
+    r->next_seq = (r->max_s > r->low_watermark ? r->max_s : r->low_watermark) + 1;
+    if (pbft_is_primary(r)) {
         struct buf b = {0};
         buf_append_slice(&b, bytes);
-        pbft_send(r, pbft_all(r), PBFT_NEW_VIEW, &b, r->view_no);
+        pbft_send(r, pbft_peers_mask(r), PBFT_NEW_VIEW, &b, r->view_write_no);
     }
-    pbft_carry(r);
+    pbft_apply_reproposals(r);
     pbft_requests_new_view(r);
 }
 
-void pbft_carry(struct pbft *r)
+void pbft_apply_reproposals(struct pbft *r)
 {
-    for (uint32_t i = 0; i < r->n_chosen && r->active; i++) {
-        struct pbft_slot *s = pbft_slot(r, r->chosen[i].seq);
-        if (s != NULL && !(s->proposed && s->view == r->view)) {
-            pbft_stands(r, s, &r->chosen[i].digest, true);
+    for (uint32_t i = 0; i < r->n_reproposals && r->active; i++) {
+        struct pbft_slot *s = pbft_slot(r, r->reproposals[i].seq);
+        if (s != NULL && !(s->pre_prepared && s->view == r->view)) {
+            pbft_accept_pre_prepare(r, s, &r->reproposals[i].digest, true);
         }
     }
-    for (uint64_t seq = r->h + 1; seq <= r->h + r->window; seq++) {
+    for (uint64_t seq = r->low_watermark + 1; seq <= r->low_watermark + r->window; seq++) {
         struct pbft_slot *s = &r->slots[seq % r->window];
         if (s->seq == seq) {
-            pbft_review(r, s);
+            pbft_slot_advance(r, s);
         }
     }
 }
@@ -183,7 +184,7 @@ const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slic
     }
     struct pbft_digest d;
     pbft_hash(r, m->body, &d);
-    if (!pbft_signed(r, pbft_primary(r, m->view), PBFT_SIGN_VIEW, m->view, 0, &d, &m->sig)) {
+    if (!pbft_verify(r, pbft_primary(r, m->view), PBFT_SIGN_NEW_VIEW, m->view, 0, &d, &m->sig)) {
         return "new_view_signature";
     }
     if (m->n_changes != pbft_quorum(r) && !MUTANT("A7")) {
@@ -193,7 +194,7 @@ const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slic
     struct pbft_view_change c;
     for (struct reader in = reader_of(m->changes); reader_left(&in) > 0;) {
         slice_t one = reader_bytes(&in);
-        if (!pbft_view_change_get(one, &c) || pbft_change_check(r, &c, one) != NULL) {
+        if (!pbft_view_change_get(one, &c) || pbft_view_change_validate(r, &c, one) != NULL) {
             return "new_view_change";
         }
         low = c.stable.seq < low ? c.stable.seq : low;
@@ -202,6 +203,6 @@ const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slic
     if (low + r->window < high && !MUTANT("B5b")) {
         return "new_view_stale"; /* decision 016 */
     }
-    enter(r, m, bytes);
+    enter_view(r, m, bytes);
     return NULL;
 }

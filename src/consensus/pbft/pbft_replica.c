@@ -38,13 +38,13 @@ static struct pbft_options core_options(const struct replica *r)
                                  .seed = o->seed,
                                  .epoch = (uint32_t)(o->wall_ms / 1000),
                                  .crypto = *o->crypto,
-                                 .interval = REPLICA_INTERVAL,
+                                 .interval = REPLICA_CHECKPOINT_INTERVAL,
                                  .slack_ms = o->slack_ms,
                                  .request_ms = o->election_ms_min,
                                  .view_ms = 2 * o->election_ms_max,
                                  .resend_ms = o->heartbeat_ms,
                                  .batch_bytes_max = BATCH_BYTES,
-                                 .early_bytes = EARLY_BYTES,
+                                 .linger_bytes = EARLY_BYTES,
                                  .interval_bytes = INTERVAL_BYTES,
                                  .queue_bytes_max = (uint32_t)o->uncommitted_bytes_max};
 }
@@ -77,7 +77,7 @@ static void destroy(struct replica *r)
     pbft_free(r->core);
     entry_log_fini(&r->log);
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
-        buf_fini(&r->lists[i].digests);
+        buf_fini(&r->manifests[i].digests);
     }
     buf_fini(&r->payload);
     free(r->writes);
@@ -97,7 +97,7 @@ static void wall(struct replica *r, uint64_t wall_ms)
     r->wall_ms = wall_ms;
 }
 
-static const char *why_none(const struct replica *r)
+static const char *why_no_primary(const struct replica *r)
 {
     const struct pbft *c = r->core;
     return c->halted ? "this replica and the others contradict each other: it takes no part any more (see the log)"
@@ -113,7 +113,7 @@ static const char *why_none(const struct replica *r)
 static bool follows(const struct pbft *c)
 {
     uint64_t view;
-    return !c->pre_vote && !c->active && pbft_may_speak(c) && pbft_view_of_others(c, &view);
+    return !c->pre_vote && !c->active && pbft_may_vote(c) && pbft_view_of_others(c, &view);
 }
 
 static void enable_pre_vote(struct replica *r)
@@ -124,7 +124,7 @@ static void enable_pre_vote(struct replica *r)
 static void status(const struct replica *r, struct consensus_status *out)
 {
     const struct pbft *c = r->core;
-    bool primary = pbft_leads(c);
+    bool primary = pbft_is_primary(c);
     *out = (struct consensus_status){.leads = !c->halted,
                                      .ready = !c->halted && !c->transfer.installing && r->begun,
                                      .role = primary ? 3 : 0,
@@ -140,20 +140,21 @@ static void status(const struct replica *r, struct consensus_status *out)
                                      .last = entry_log_last(&r->log),
                                      .last_term = entry_log_last_term(&r->log),
                                      .durable = r->durable,
-                                     .proven = r->proven,
+                                     .stable_index = r->stable_index,
                                      .elections = c->view_changes,
                                      .lost = c->lost,
                                      .clock_off_ms = c->clock_off_ms,
-                                     .why_no_leader = why_none(r),
+                                     .why_no_leader = why_no_primary(r),
                                      .follows = follows(c),
                                      .overdue = pbft_overdue(c)};
     memcpy(out->refused, r->refused, sizeof out->refused);
 }
 
-static struct consensus_may may(const struct replica *r)
+static struct consensus_capabilities may(const struct replica *r)
 {
     uint32_t n = r->core->o.n, primary = pbft_primary(r->core, r->core->view);
-    return (struct consensus_may){.read = true, .keeps = true, .turn = (r->core->o.self + n - primary) % n};
+    return (struct consensus_capabilities){
+        .read = true, .keeps_proposals = true, .turn = (r->core->o.self + n - primary) % n};
 }
 
 static const char *msg_invalid(const struct consensus_msg *m)
@@ -226,8 +227,8 @@ static void tick(struct replica *r, uint64_t now_ms)
 
 static bool has_messages(const struct pbft *c)
 {
-    for (uint32_t i = 0; i < c->n_held; i++) {
-        if (c->held[i].to != 0 && c->held[i].need <= c->written_no) {
+    for (uint32_t i = 0; i < c->n_pending; i++) {
+        if (c->pending[i].to != 0 && c->pending[i].after_write_no <= c->written_no) {
             return true;
         }
     }
@@ -245,8 +246,8 @@ static uint64_t deadline_ms(const struct replica *r)
 static enum propose_result propose(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
                                    uint64_t *number)
 {
-    size_t head = 8 + (type == ENTRY_RULES);
-    syn_assert(payload.len > head && (type == ENTRY_NORMAL || type == ENTRY_RULES));
+    size_t head = 8 + (type == ENTRY_VERSIONED);
+    syn_assert(payload.len > head && (type == ENTRY_NORMAL || type == ENTRY_VERSIONED));
     if (payload.len - head > PBFT_REQUEST_BYTES_MAX) {
         return PROPOSE_BUSY;
     }
@@ -320,9 +321,9 @@ static uint64_t match_of(const struct replica *r, uint32_t who)
     uint64_t seq = c->peers[who].status.executed, last = entry_log_last(&r->log);
     for (uint64_t i = 0; i < c->window; i++) {
         const struct pbft_slot *s = &c->slots[i];
-        seq = s->seq > seq && s->commits[who].there ? s->seq : seq;
+        seq = s->seq > seq && s->commits[who].present ? s->seq : seq;
     }
-    uint64_t behind = c->base.seq > seq ? c->base.seq - seq : 0;
+    uint64_t behind = c->exec.seq > seq ? c->exec.seq - seq : 0;
     return last > behind ? last - behind : 0;
 }
 
@@ -352,13 +353,13 @@ static uint32_t facts(const struct replica *r, struct consensus_fact *out, uint3
     const struct pbft *c = r->core;
     const struct consensus_fact all[] = {{"view", c->view},
                                          {"active", c->active},
-                                         {"low_watermark", c->h},
-                                         {"high_watermark", c->h + c->window},
+                                         {"low_watermark", c->low_watermark},
+                                         {"high_watermark", c->low_watermark + c->window},
                                          {"checkpoint", c->stable.seq},
-                                         {"executed", c->base.seq},
+                                         {"executed", c->exec.seq},
                                          {"view_changes", c->view_changes},
                                          {"lost_disk", c->lost},
-                                         {"contradictions", c->proofs}};
+                                         {"contradictions", c->equivocations}};
     uint32_t n = sizeof all / sizeof all[0] < max ? (uint32_t)(sizeof all / sizeof all[0]) : max;
     memcpy(out, all, n * sizeof *out);
     return n;
@@ -377,7 +378,7 @@ static bool take_latency(struct replica *r, uint64_t *ms)
 /* The only hand-over there is: to the primary of the next view. */
 static node_id_t transfer_target(const struct replica *r)
 {
-    return pbft_leads(r->core) ? r->ids[pbft_primary(r->core, r->core->view + 1)] : 0;
+    return pbft_is_primary(r->core) ? r->ids[pbft_primary(r->core, r->core->view + 1)] : 0;
 }
 
 static bool transfer(struct replica *r, node_id_t to, uint64_t now_ms)
@@ -392,12 +393,12 @@ static bool transfer(struct replica *r, node_id_t to, uint64_t now_ms)
 
 const struct protocol PBFT = {
     .name = "pbft",
-    .doubts = true,
+    .is_bft = true,
     .create = create,
     .destroy = destroy,
     .restore_entries = replica_restore_entries,
     .status = status,
-    .may = may,
+    .capabilities = may,
     .msg_invalid = msg_invalid,
     .msg_facts = msg_facts,
     .step = step,
@@ -425,14 +426,14 @@ const struct protocol PBFT = {
     .transfer = transfer,
     .transfer_target = transfer_target,
     .installed = replica_installed,
-    .wall = wall,
+    .set_wall_clock = wall,
     .origin = origin,
-    .checkpoint = replica_checkpoint,
+    .checkpoint_digests = replica_checkpoint_digests,
     .wants_part = replica_wants_part,
-    .part = replica_part,
+    .send_part = replica_send_part,
     .take_part = replica_take_part,
     .enable_pre_vote = enable_pre_vote,
-    .want = replica_want,
-    .proven = replica_proven,
-    .parts_taken = replica_parts_taken,
+    .request_parts = replica_request_parts,
+    .append_verified = replica_append_verified,
+    .state_transfer_done = replica_state_transfer_done,
 };

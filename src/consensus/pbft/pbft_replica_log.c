@@ -9,41 +9,41 @@
 
 #include <stdlib.h>
 
-uint64_t replica_mark_of(const struct replica *r, uint64_t seq)
+uint64_t replica_find_checkpoint(const struct replica *r, uint64_t seq)
 {
-    for (uint32_t i = 0; i < REPLICA_MARKS; i++) {
-        if (seq != 0 && r->marks[i].seq == seq) {
-            return r->marks[i].index;
+    for (uint32_t i = 0; i < REPLICA_CHECKPOINTS; i++) {
+        if (seq != 0 && r->checkpoints[i].seq == seq) {
+            return r->checkpoints[i].index;
         }
     }
     return 0;
 }
 
-void replica_marked(struct replica *r, uint64_t seq, uint64_t index)
+void replica_add_checkpoint(struct replica *r, uint64_t seq, uint64_t index)
 {
-    if (replica_mark_of(r, seq) == 0) {
-        r->marks[r->n_marks % REPLICA_MARKS].seq = seq;
-        r->marks[r->n_marks++ % REPLICA_MARKS].index = index;
+    if (replica_find_checkpoint(r, seq) == 0) {
+        r->checkpoints[r->n_checkpoints % REPLICA_CHECKPOINTS].seq = seq;
+        r->checkpoints[r->n_checkpoints++ % REPLICA_CHECKPOINTS].index = index;
     }
 }
 
-static void keep(struct replica *r, const struct entry *e)
+static void append_entry(struct replica *r, const struct entry *e)
 {
     entry_log_append(&r->log, e->term, e->type, e->payload);
-    if (e->type == ENTRY_MARK && e->payload.len >= 8) {
-        replica_marked(r, le64_get(e->payload.ptr), entry_log_last(&r->log));
+    if (e->type == ENTRY_CHECKPOINT && e->payload.len >= 8) {
+        replica_add_checkpoint(r, le64_get(e->payload.ptr), entry_log_last(&r->log));
     }
 }
 
 /* What was executed behind the last stable checkpoint is decided again. */
 void replica_restore_entries(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries)
 {
-    uint64_t upto = replica_mark_index(r, r->core->h, r->core->base.index);
+    uint64_t upto = replica_checkpoint_index(r, r->core->low_watermark, r->core->exec.index);
     struct reader in = reader_of(run);
     struct entry e;
     syn_assert(n_entries == 0 || first_index == entry_log_last(&r->log) + 1);
     while (entry_log_last(&r->log) < upto && entry_decode(&in, &e)) {
-        keep(r, &e);
+        append_entry(r, &e);
     }
     r->unstable = entry_log_last(&r->log) + 1;
     r->durable = entry_log_last(&r->log);
@@ -52,17 +52,17 @@ void replica_restore_entries(struct replica *r, uint64_t first_index, slice_t ru
 void replica_begin(struct replica *r)
 {
     struct pbft *c = r->core;
-    uint64_t there = replica_mark_index(r, c->h, c->base.index);
+    uint64_t there = replica_checkpoint_index(r, c->low_watermark, c->exec.index);
     r->begun = true;
     if (entry_log_last(&r->log) !=
         there) { /* the disk has another state than its records say: a proven one takes its place */
-        c->state_wrong = true;
+        c->needs_state_transfer = true;
         c->target = c->stable;
     }
-    if (c->h > 0) {
-        replica_marked(r, c->h, there);
+    if (c->low_watermark > 0) {
+        replica_add_checkpoint(r, c->low_watermark, there);
     }
-    r->proven = there;
+    r->stable_index = there;
 }
 
 static struct replica_write *push_write(struct replica *r)
@@ -83,10 +83,10 @@ static struct replica_write *push_write(struct replica *r)
 
 /* Executed entries are safe by the core's records. They need no write of their own unless a checkpoint waits for them,
  * or too many do. */
-static bool entries_press(const struct replica *r)
+static bool entries_need_write(const struct replica *r)
 {
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
-        if (r->lists[i].seq != 0 && r->lists[i].index >= r->unstable) {
+        if (r->manifests[i].seq != 0 && r->manifests[i].index >= r->unstable) {
             return true;
         }
     }
@@ -96,7 +96,7 @@ static bool entries_press(const struct replica *r)
 
 /* Of a life that had a later epoch than this one, since the clock was set back: what it asked for says nothing of these
  * reads, which are asked anew. */
-static void ask_reads_again(struct replica *r)
+static void repropose_reads(struct replica *r)
 {
     for (uint32_t i = 0; i < r->n_reads; i++) {
         struct replica_read *rd = &r->reads[i];
@@ -121,15 +121,15 @@ bool replica_take_persist(struct replica *r, struct consensus_persist *out)
             pbft_view_timer_start(r->core);
         }
         pbft_turn(r->core);
-        ask_reads_again(r);
+        repropose_reads(r);
     }
-    *out = (struct consensus_persist){.term = r->core->view + 1, .commit = r->proven, .first_index = r->unstable};
-    if (r->unstable <= entry_log_last(&r->log) && entries_press(r)) {
+    *out = (struct consensus_persist){.term = r->core->view + 1, .commit = r->stable_index, .first_index = r->unstable};
+    if (r->unstable <= entry_log_last(&r->log) && entries_need_write(r)) {
         out->n_entries = entry_log_run(&r->log, r->unstable, UINT32_MAX, &out->entries);
         r->unstable += out->n_entries;
     } else if (pbft_take_write(r->core, &w)) {
         out->notes = w.records;
-        out->notes_anew = w.anew;
+        out->notes_replace = w.replace;
         out->hard_state = true;
     } else {
         return false;
@@ -151,20 +151,20 @@ void replica_persisted(struct replica *r, uint64_t persist_no)
     }
     if (core_no > r->core->written_no) {
         pbft_written(r->core, core_no);
-        uint64_t at = replica_mark_of(r, r->core->h);
-        r->proven = at > r->proven ? at : r->proven;
+        uint64_t at = replica_find_checkpoint(r, r->core->low_watermark);
+        r->stable_index = at > r->stable_index ? at : r->stable_index;
     }
-    replica_lists_durable(r);
+    replica_sign_durable_manifests(r);
     r->dirty = true;
 }
 
-static void put_asker(struct replica *r, const struct pbft_applied *a)
+static void put_request_header(struct replica *r, const struct pbft_applied *a)
 {
     buf_clear(&r->payload);
     buf_put_u32(&r->payload, r->ids[a->origin]);
     buf_put_u8(&r->payload, (uint8_t)a->origin);
     buf_put_u64(&r->payload, a->number);
-    buf_put_u64(&r->payload, r->core->base.time_ms);
+    buf_put_u64(&r->payload, r->core->exec.time_ms);
     buf_put_u64(&r->payload, a->log_ms);
     buf_append_slice(&r->payload, a->payload);
 }
@@ -172,18 +172,18 @@ static void put_asker(struct replica *r, const struct pbft_applied *a)
 static void execute(struct replica *r, const struct pbft_applied *a)
 {
     struct entry e = {.term = a->term, .type = ENTRY_NOOP};
-    if (a->kind == PBFT_NAME_STATE) {
-        e.term = r->core->base.term > 0 ? r->core->base.term : 1;
-        e.type = ENTRY_MARK;
+    if (a->kind == PBFT_TAKE_CHECKPOINT) {
+        e.term = r->core->exec.term > 0 ? r->core->exec.term : 1;
+        e.type = ENTRY_CHECKPOINT;
         buf_clear(&r->payload);
         buf_put_u64(&r->payload, a->seq);
         e.payload = buf_slice(&r->payload);
     } else if (a->payload.len > 0) {
-        put_asker(r, a);
-        e.type = ENTRY_ASKED;
+        put_request_header(r, a);
+        e.type = ENTRY_REQUEST;
         e.payload = buf_slice(&r->payload);
     }
-    keep(r, &e);
+    append_entry(r, &e);
     if (a->kind == PBFT_OPERATION && a->origin == r->core->o.self) {
         replica_reads_done(r, a->number, entry_log_last(&r->log));
     }
@@ -192,9 +192,9 @@ static void execute(struct replica *r, const struct pbft_applied *a)
 static void note_latency(struct replica *r, uint64_t seq)
 {
     const struct pbft_slot *s = &r->core->slots[seq % r->core->window];
-    if (seq != r->timed_seq && s->seq == seq && s->proposed_ms != 0) {
+    if (seq != r->timed_seq && s->seq == seq && s->pre_prepared_ms != 0) {
         r->timed_seq = seq;
-        r->latencies[r->n_latencies++ % REPLICA_LATENCIES] = r->now_ms - s->proposed_ms;
+        r->latencies[r->n_latencies++ % REPLICA_LATENCIES] = r->now_ms - s->pre_prepared_ms;
     }
 }
 
@@ -209,11 +209,12 @@ bool replica_take_committed(struct replica *r, struct entry *out)
             return false;
         }
         if (a.kind == PBFT_OPERATION ||
-            replica_mark_of(r, a.seq) == 0) { /* after a start the core asks once more for what the log has already */
+            replica_find_checkpoint(r, a.seq) ==
+                0) { /* after a start the core asks once more for what the log has already */
             note_latency(r, a.seq);
             execute(r, &a);
         } else {
-            replica_lists_durable(r);
+            replica_sign_durable_manifests(r);
         }
     }
     r->dirty = true;

@@ -8,17 +8,17 @@
 
 static void queue_pop(struct pbft_queue *q)
 {
-    struct pbft_queued *e = q->head;
+    struct pbft_queued_run *e = q->head;
     q->head = e->next;
     q->tail = q->head == NULL ? NULL : q->tail;
     q->bytes -= e->len;
     free(e);
 }
 
-uint64_t pbft_lost_ms(const struct pbft *r, uint64_t least_ms, size_t bytes)
+uint64_t pbft_resend_timeout_ms(const struct pbft *r, uint64_t least_ms, size_t bytes)
 {
-    uint64_t wait = least_ms + bytes / PBFT_SLOW_BYTES_MS,
-             usual = 2 * r->usual_ms < 8 * wait ? 2 * r->usual_ms : 8 * wait;
+    uint64_t wait = least_ms + bytes / PBFT_SLOW_BYTES_PER_MS,
+             usual = 2 * r->avg_latency_ms < 8 * wait ? 2 * r->avg_latency_ms : 8 * wait;
     return wait > usual ? wait : usual;
 }
 
@@ -27,18 +27,18 @@ uint64_t pbft_lost_ms(const struct pbft *r, uint64_t least_ms, size_t bytes)
 static uint64_t again_ms(const struct pbft *r, size_t bytes)
 {
     uint32_t few = 3 * r->o.resend_ms;
-    return r->now_ms + pbft_lost_ms(r, r->o.request_ms < few ? r->o.request_ms : few, bytes);
+    return r->now_ms + pbft_resend_timeout_ms(r, r->o.request_ms < few ? r->o.request_ms : few, bytes);
 }
 
 static void queue_push(struct pbft *r, const struct pbft_run *run, slice_t bytes)
 {
     struct pbft_queue *q = &r->queues[run->origin];
-    struct pbft_queued *e = xmalloc(sizeof *e + bytes.len);
-    *e = (struct pbft_queued){.first = run->first,
-                              .last = run->first + run->count - 1,
-                              .since_ms = r->now_ms,
-                              .again_ms = again_ms(r, bytes.len),
-                              .len = bytes.len};
+    struct pbft_queued_run *e = xmalloc(sizeof *e + bytes.len);
+    *e = (struct pbft_queued_run){.first = run->first,
+                                  .last = run->first + run->count - 1,
+                                  .since_ms = r->now_ms,
+                                  .resend_at_ms = again_ms(r, bytes.len),
+                                  .len = bytes.len};
     memcpy(e->bytes, bytes.ptr, bytes.len);
     if (q->tail != NULL) {
         q->tail->next = e;
@@ -61,15 +61,15 @@ void pbft_requests_free(struct pbft *r)
 void pbft_requests_executed(struct pbft *r, uint32_t origin)
 {
     struct pbft_queue *q = &r->queues[origin];
-    uint64_t done = r->base.done[origin];
+    uint64_t done = r->exec.last_request[origin];
     while (q->head != NULL && q->head->first <= done) {
         q->served_ms = r->now_ms;
-        r->usual_ms = (7 * r->usual_ms + r->now_ms - q->head->since_ms) / 8;
+        r->avg_latency_ms = (7 * r->avg_latency_ms + r->now_ms - q->head->since_ms) / 8;
         queue_pop(q);
     }
     /* An origin that signed other runs with the same numbers: what is left of these can never be executed, and nobody
      * may wait for it. */
-    while (q->head != NULL && !pbft_follows(done, q->head->first) && !MUTANT("Q1")) {
+    while (q->head != NULL && !pbft_request_follows(done, q->head->first) && !MUTANT("Q1")) {
         queue_pop(q);
     }
 }
@@ -81,7 +81,7 @@ static bool numbers_left(struct pbft *r)
     if ((uint32_t)r->next_number <= UINT32_MAX - 2 * PBFT_RUN_REQUESTS_MAX) {
         return true;
     }
-    if (r->n_open > 0 || r->queues[r->o.self].head != NULL) {
+    if (r->n_open_run > 0 || r->queues[r->o.self].head != NULL) {
         return false;
     }
     r->next_number = (pbft_epoch(r->next_number) + 1) << 32 | 1;
@@ -93,46 +93,47 @@ static bool numbers_left(struct pbft *r)
 static uint32_t ordering_primary(const struct pbft *r)
 {
     uint64_t view = r->view;
-    return r->active || pbft_view_of_others(r, &view) ? 1u << pbft_primary(r, view) & pbft_all(r) : 0;
+    return r->active || pbft_view_of_others(r, &view) ? 1u << pbft_primary(r, view) & pbft_peers_mask(r) : 0;
 }
 
 /* One signature for all that came while the last run was under way: it is what a request costs. */
-static void seal(struct pbft *r)
+static void close_run(struct pbft *r)
 {
     struct pbft_run run = {
-        .origin = r->o.self, .first = r->next_number, .count = r->n_open, .requests = buf_slice(&r->open)};
+        .origin = r->o.self, .first = r->next_number, .count = r->n_open_run, .requests = buf_slice(&r->open_run)};
     struct pbft_digest d;
     pbft_hash(r, run.requests, &d);
     pbft_sign(r, PBFT_SIGN_RUN, run.first, run.count, &d, &run.sig);
     struct buf b = {0};
     pbft_run_put(&b, &run);
     queue_push(r, &run, buf_slice(&b));
-    r->next_number += r->n_open;
-    r->n_open = 0;
-    buf_clear(&r->open);
-    pbft_send(r, ordering_primary(r), PBFT_RUN, &b, r->epoch_no);
+    r->next_number += r->n_open_run;
+    r->n_open_run = 0;
+    buf_clear(&r->open_run);
+    pbft_send(r, ordering_primary(r), PBFT_RUN, &b, r->epoch_write_no);
 }
 
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number)
 {
     syn_assert(payload.len <= PBFT_REQUEST_BYTES_MAX);
     if (r->halted || !numbers_left(r) ||
-        r->queues[r->o.self].bytes + r->open.len + payload.len > r->o.queue_bytes_max) {
+        r->queues[r->o.self].bytes + r->open_run.len + payload.len > r->o.queue_bytes_max) {
         return false;
     }
-    if (r->n_open == PBFT_RUN_REQUESTS_MAX || (r->n_open > 0 && r->open.len + payload.len > PBFT_REQUEST_BYTES_MAX)) {
-        seal(r);
+    if (r->n_open_run == PBFT_RUN_REQUESTS_MAX ||
+        (r->n_open_run > 0 && r->open_run.len + payload.len > PBFT_REQUEST_BYTES_MAX)) {
+        close_run(r);
     }
-    *number = r->next_number + r->n_open++;
-    buf_put_bytes(&r->open, payload);
+    *number = r->next_number + r->n_open_run++;
+    buf_put_bytes(&r->open_run, payload);
     return true;
 }
 
-static void send_run(struct pbft *r, const struct pbft_queued *e, uint32_t to)
+static void send_run(struct pbft *r, const struct pbft_queued_run *e, uint32_t to)
 {
     struct buf b = {0};
     buf_append(&b, e->bytes, e->len);
-    pbft_send(r, to & pbft_all(r), PBFT_RUN, &b, r->epoch_no);
+    pbft_send(r, to & pbft_peers_mask(r), PBFT_RUN, &b, r->epoch_write_no);
 }
 
 const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *run, slice_t bytes)
@@ -141,15 +142,15 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
         return run->origin == r->o.self ? NULL : "run_origin";
     }
     struct pbft_queue *q = &r->queues[run->origin];
-    uint64_t last = q->tail != NULL ? q->tail->last : r->base.done[run->origin];
-    if (!pbft_follows(last, run->first) || q->bytes + bytes.len > r->o.queue_bytes_max + PBFT_RUN_BYTES_MAX) {
+    uint64_t last = q->tail != NULL ? q->tail->last : r->exec.last_request[run->origin];
+    if (!pbft_request_follows(last, run->first) || q->bytes + bytes.len > r->o.queue_bytes_max + PBFT_RUN_BYTES_MAX) {
         return NULL; /* here already, or too early: it comes again */
     }
-    if (!pbft_run_signed(r, run)) {
+    if (!pbft_run_verify(r, run)) {
         return "run_signature";
     }
     queue_push(r, run, bytes);
-    if (!pbft_leads(r) && r->active && from == run->origin) {
+    if (!pbft_is_primary(r) && r->active && from == run->origin) {
         send_run(r, q->tail, 1u << pbft_primary(r, r->view)); /* Q3: perhaps those two do not reach each other */
     }
     return NULL;
@@ -158,8 +159,8 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
 /* Where the runs of an origin go on behind all that is in the log. */
 static void count_ordered(struct pbft *r)
 {
-    memcpy(r->ordered, r->base.done, sizeof r->ordered);
-    for (uint64_t seq = r->base.seq + 1; seq < r->next_seq; seq++) {
+    memcpy(r->ordered, r->exec.last_request, sizeof r->ordered);
+    for (uint64_t seq = r->exec.seq + 1; seq < r->next_seq; seq++) {
         const struct pbft_slot *s = pbft_slot(r, seq);
         struct pbft_batch b;
         struct pbft_run run;
@@ -167,7 +168,7 @@ static void count_ordered(struct pbft *r)
             continue;
         }
         for (struct reader in = reader_of(b.runs); pbft_batch_next(&in, &run);) {
-            if (run.origin < r->o.n && pbft_follows(r->ordered[run.origin], run.first)) {
+            if (run.origin < r->o.n && pbft_request_follows(r->ordered[run.origin], run.first)) {
                 r->ordered[run.origin] = run.first + run.count - 1;
             }
         }
@@ -176,11 +177,11 @@ static void count_ordered(struct pbft *r)
 
 void pbft_requests_new_view(struct pbft *r)
 {
-    if (pbft_leads(r)) {
+    if (pbft_is_primary(r)) {
         count_ordered(r);
         return;
     }
-    for (const struct pbft_queued *e = r->queues[r->o.self].head; e != NULL; e = e->next) {
+    for (const struct pbft_queued_run *e = r->queues[r->o.self].head; e != NULL; e = e->next) {
         send_run(r, e, 1u << pbft_primary(r, r->view));
     }
 }
@@ -190,8 +191,8 @@ static uint32_t collect(struct pbft *r, struct buf *runs)
     uint32_t n = 0;
     for (uint32_t k = 0; k < r->o.n; k++) {
         uint32_t origin = (uint32_t)((r->next_seq + k) % r->o.n);
-        for (const struct pbft_queued *e = r->queues[origin].head; e != NULL; e = e->next) {
-            if (!pbft_follows(r->ordered[origin], e->first)) {
+        for (const struct pbft_queued_run *e = r->queues[origin].head; e != NULL; e = e->next) {
+            if (!pbft_request_follows(r->ordered[origin], e->first)) {
                 continue;
             }
             if (n == PBFT_BATCH_RUNS_MAX || (n > 0 && runs->len + e->len > r->o.batch_bytes_max)) {
@@ -207,14 +208,14 @@ static uint32_t collect(struct pbft *r, struct buf *runs)
 }
 
 /* The interval has had its bytes: a checkpoint is to come soon. */
-static bool fills(const struct pbft *r)
+static bool pads_to_checkpoint(const struct pbft *r)
 {
     return r->o.interval_bytes != 0 && r->interval_bytes >= r->o.interval_bytes && r->next_seq % r->o.interval != 1;
 }
 
 /* Nobody else waits for the empty batches of such a peer: a liar that says so to some could have any primary replaced.
  */
-static bool somebody_lost(const struct pbft *r)
+static bool any_disk_lost(const struct pbft *r)
 {
     bool lost = r->lost;
     for (uint32_t i = 0; i < r->o.n; i++) {
@@ -225,7 +226,8 @@ static bool somebody_lost(const struct pbft *r)
 
 static bool empty_wanted(const struct pbft *r)
 {
-    return fills(r) || (r->due && r->next_seq == r->base.seq + 1) || (r->now_ms >= r->empty_at_ms && somebody_lost(r));
+    return pads_to_checkpoint(r) || (r->due && r->next_seq == r->exec.seq + 1) ||
+           (r->now_ms >= r->empty_at_ms && any_disk_lost(r));
 }
 
 /* What is in no batch yet: whose, how much, and since when. */
@@ -235,7 +237,8 @@ static uint32_t waiting(const struct pbft *r, size_t *bytes, uint64_t *since_ms)
     *bytes = 0;
     *since_ms = UINT64_MAX;
     for (uint32_t i = 0; i < r->o.n; i++) {
-        for (const struct pbft_queued *e = r->queues[i].head; e != NULL && *bytes <= r->o.early_bytes; e = e->next) {
+        for (const struct pbft_queued_run *e = r->queues[i].head; e != NULL && *bytes <= r->o.linger_bytes;
+             e = e->next) {
             if (e->last > r->ordered[i]) {
                 whose |= 1u << i;
                 *bytes += e->len;
@@ -253,8 +256,8 @@ static bool batch_waits(const struct pbft *r)
     size_t bytes;
     uint64_t since_ms;
     uint32_t whose = waiting(r, &bytes, &since_ms);
-    bool first = r->next_seq == r->base.seq + 1, all = (r->expected & ~whose) == 0;
-    return !fills(r) && bytes < r->o.early_bytes &&
+    bool first = r->next_seq == r->exec.seq + 1, all = (r->expected & ~whose) == 0;
+    return !pads_to_checkpoint(r) && bytes < r->o.linger_bytes &&
            (!first || (whose != 0 && !all && r->now_ms <= since_ms + PBFT_LINGER_MS));
 }
 
@@ -262,7 +265,7 @@ uint64_t pbft_batch_at_ms(const struct pbft *r)
 {
     size_t bytes;
     uint64_t since_ms;
-    if (!pbft_leads(r) || r->next_seq != r->base.seq + 1 || !batch_waits(r)) {
+    if (!pbft_is_primary(r) || r->next_seq != r->exec.seq + 1 || !batch_waits(r)) {
         return UINT64_MAX;
     }
     waiting(r, &bytes, &since_ms);
@@ -272,13 +275,13 @@ uint64_t pbft_batch_at_ms(const struct pbft *r)
 /* N1. */
 static bool propose_batch(struct pbft *r)
 {
-    if (!pbft_leads(r) || !pbft_may_speak(r) || r->next_seq > r->h + r->window ||
-        (r->next_seq > r->base.seq + PBFT_PIPELINE && !fills(r)) || batch_waits(r)) {
+    if (!pbft_is_primary(r) || !pbft_may_vote(r) || r->next_seq > r->low_watermark + r->window ||
+        (r->next_seq > r->exec.seq + PBFT_PIPELINE && !pads_to_checkpoint(r)) || batch_waits(r)) {
         return false;
     }
     r->expected = 0;
     struct buf runs = {0}, batch = {0};
-    uint32_t n = fills(r) ? 0 : collect(r, &runs);
+    uint32_t n = pads_to_checkpoint(r) ? 0 : collect(r, &runs);
     bool wanted = n > 0 || empty_wanted(r);
     if (wanted) {
         struct pbft_slot *s = pbft_slot(r, r->next_seq++);
@@ -288,7 +291,7 @@ static bool propose_batch(struct pbft *r)
         r->interval_bytes = s->seq % r->o.interval == 0 ? 0 : r->interval_bytes + batch.len;
         struct pbft_body *b = pbft_body_new(r, buf_slice(&batch));
         pbft_body_set(&s->fetched, b);
-        pbft_stands(r, s, &b->digest, true);
+        pbft_accept_pre_prepare(r, s, &b->digest, true);
     }
     buf_fini(&runs);
     buf_fini(&batch);
@@ -299,37 +302,37 @@ static bool propose_batch(struct pbft *r)
  * will ever be executed. */
 static void raise_epoch(struct pbft *r)
 {
-    uint64_t done = pbft_epoch(r->base.done[r->o.self]);
-    if (done > pbft_epoch(r->next_number) && r->n_open == 0) {
+    uint64_t done = pbft_epoch(r->exec.last_request[r->o.self]);
+    if (done > pbft_epoch(r->next_number) && r->n_open_run == 0) {
         r->epoch = (uint32_t)done + 1;
         r->next_number = (uint64_t)r->epoch << 32 | 1;
-        r->epoch_no = pbft_write_epoch(r);
+        r->epoch_write_no = pbft_write_epoch(r);
     }
 }
 
 void pbft_requests_turn(struct pbft *r)
 {
-    if (r->n_open > 0 && (r->queues[r->o.self].head == NULL || r->open.len >= r->o.early_bytes)) {
-        seal(r);
+    if (r->n_open_run > 0 && (r->queues[r->o.self].head == NULL || r->open_run.len >= r->o.linger_bytes)) {
+        close_run(r);
     }
     raise_epoch(r);
     for (uint32_t i = 0; i < r->o.n; i++) {
-        for (struct pbft_queued *e = r->queues[i].head; e != NULL; e = e->next) {
-            if (r->now_ms >= e->again_ms) {
-                e->again_ms = again_ms(r, 2 * e->len);
+        for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
+            if (r->now_ms >= e->resend_at_ms) {
+                e->resend_at_ms = again_ms(r, 2 * e->len);
                 send_run(r, e,
-                         i == r->o.self || !r->active ? pbft_all(r)
+                         i == r->o.self || !r->active ? pbft_peers_mask(r)
                                                       : 1u << pbft_primary(r, r->view)); /* nobody else may have it */
             }
         }
     }
-    while (propose_batch(r) && fills(r)) {
+    while (propose_batch(r) && pads_to_checkpoint(r)) {
     }
 }
 
-uint64_t pbft_waits_since(const struct pbft *r)
+uint64_t pbft_waiting_since_ms(const struct pbft *r)
 {
-    uint64_t since = !r->due ? UINT64_MAX : r->due_since_ms > r->moved_ms ? r->due_since_ms : r->moved_ms;
+    uint64_t since = !r->due ? UINT64_MAX : r->due_since_ms > r->progress_ms ? r->due_since_ms : r->progress_ms;
     for (uint32_t i = 0; i < r->o.n; i++) {
         const struct pbft_queue *q = &r->queues[i];
         uint64_t own = q->head == NULL                    ? UINT64_MAX
@@ -340,7 +343,7 @@ uint64_t pbft_waits_since(const struct pbft *r)
     return since;
 }
 
-void pbft_due(struct pbft *r, bool due)
+void pbft_set_batch_due(struct pbft *r, bool due)
 {
     r->due_since_ms = due && !r->due ? r->now_ms : r->due_since_ms;
     r->due = due;

@@ -2,7 +2,7 @@
  *
  * A VIEW-CHANGE cannot be withdrawn, so a replica that sends one alone never votes again in the view that the others
  * stay in. A replica therefore sends SUSPECT first, which promises nothing, and keeps voting until a quorum wants the
- * change. This file only decides when pbft_ask_view is called. PBFT is safe whenever that happens. */
+ * change. This file only decides when pbft_start_view_change is called. PBFT is safe whenever that happens. */
 #include "consensus/pbft/pbft.h"
 
 /* Each handover for the same replica waits eight times as long as the previous one. */
@@ -37,17 +37,17 @@ void pbft_suspect_send(struct pbft *r)
 {
     struct buf b = {0};
     buf_put_u64(&b, r->peers[r->o.self].wanted_view);
-    pbft_send(r, pbft_all(r), PBFT_SUSPECT, &b, 0);
+    pbft_send(r, pbft_peers_mask(r), PBFT_SUSPECT, &b, 0);
 }
 
 /* V1. */
 void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out)
 {
     if (!r->pre_vote) {
-        pbft_ask_view(r, view, timed_out);
+        pbft_start_view_change(r, view, timed_out);
         return;
     }
-    if (!pbft_may_speak(r) || view <= r->view || view > PBFT_NUMBER_MAX) {
+    if (!pbft_may_vote(r) || view <= r->view || view > PBFT_NUMBER_MAX) {
         return;
     }
     struct pbft_peer *own = &r->peers[r->o.self];
@@ -56,13 +56,13 @@ void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out)
         own->wanted_view = view;
         pbft_suspect_send(r);
     }
-    pbft_ask_view(r, view_wanted_by_at_least(r, pbft_quorum(r)), false);
+    pbft_start_view_change(r, view_wanted_by_at_least(r, pbft_quorum(r)), false);
 }
 
 /* V2. */
 void pbft_suspect_join(struct pbft *r)
 {
-    pbft_suspect(r, view_wanted_by_at_least(r, pbft_faulty(r) + 1), false);
+    pbft_suspect(r, view_wanted_by_at_least(r, pbft_max_faulty(r) + 1), false);
 }
 
 void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view)
@@ -75,9 +75,9 @@ void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view)
 }
 
 /* V3. */
-void pbft_help_stranded(struct pbft *r, struct pbft_peer *p)
+void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p)
 {
-    if (!pbft_leads(r) || p->change_view <= r->view || p->status.view <= r->view || p->status.active) {
+    if (!pbft_is_primary(r) || p->change_view <= r->view || p->status.view <= r->view || p->status.active) {
         p->stranded_ms = 0;
         return;
     }

@@ -18,7 +18,7 @@ static void ask(struct pbft *r)
 {
     struct buf b = {0};
     pbft_part_put(&b, &(struct pbft_part){.seq = r->transfer.cert.seq, .part = r->transfer.part}, false);
-    pbft_send(r, 1u << r->transfer.ask, PBFT_STATE_ASK, &b, 0);
+    pbft_send(r, 1u << r->transfer.ask, PBFT_FETCH_STATE, &b, 0);
     r->transfer.asked_ms = r->now_ms;
 }
 
@@ -34,27 +34,27 @@ void pbft_transfer_end(struct pbft *r)
 
 static bool stuck(const struct pbft *r)
 {
-    return r->state_wrong || r->target.seq > r->h + r->window ||
-           r->now_ms >= r->moved_ms + 4 * (uint64_t)r->o.resend_ms;
+    return r->needs_state_transfer || r->target.seq > r->low_watermark + r->window ||
+           r->now_ms >= r->progress_ms + 4 * (uint64_t)r->o.resend_ms;
 }
 
 void pbft_transfer_turn(struct pbft *r)
 {
     bool running = r->transfer.cert.signers != 0;
-    bool behind = r->transfer.cert.seq > r->base.seq || r->state_wrong;
+    bool behind = r->transfer.cert.seq > r->exec.seq || r->needs_state_transfer;
     if (running && !r->transfer.installing && (!behind || r->target.seq > r->transfer.cert.seq)) {
         pbft_transfer_end(r); /* it came forward by itself; or others forget this checkpoint soon */
         running = false;
     }
-    if (!running && r->target.signers != 0 && (r->target.seq > r->base.seq || r->state_wrong) && stuck(r)) {
+    if (!running && r->target.signers != 0 && (r->target.seq > r->exec.seq || r->needs_state_transfer) && stuck(r)) {
         r->transfer.cert = r->target;
         next_peer(r);
         ask(r);
     } else if (running && !r->transfer.deliver && !r->transfer.done &&
-               r->now_ms >= r->transfer.asked_ms + r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_MS) {
+               r->now_ms >= r->transfer.asked_ms + r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_PER_MS) {
         if (r->target.seq > r->transfer.cert.seq) { /* nobody has this one any more */
             pbft_transfer_end(r);
-            r->state_wrong = true;
+            r->needs_state_transfer = true;
             return;
         }
         next_peer(r);
@@ -62,15 +62,15 @@ void pbft_transfer_turn(struct pbft *r)
     }
 }
 
-const char *pbft_on_state_ask(struct pbft *r, uint32_t from, const struct pbft_part *m)
+const char *pbft_on_fetch_state(struct pbft *r, uint32_t from, const struct pbft_part *m)
 {
-    const struct pbft_mark *mark = pbft_mark(r, m->seq);
-    if (mark == NULL || !mark->named || !pbft_may_give(r, from, m->part == 0 ? mark->head.len : 0)) {
+    const struct pbft_own_checkpoint *mark = pbft_own_checkpoint(r, m->seq);
+    if (mark == NULL || !mark->has_digest || !pbft_may_serve(r, from, m->part == 0 ? mark->manifest.len : 0)) {
         return NULL;
     }
     if (m->part == 0) {
         struct buf b = {0};
-        pbft_part_put(&b, &(struct pbft_part){.seq = m->seq, .bytes = buf_slice(&mark->head)}, true);
+        pbft_part_put(&b, &(struct pbft_part){.seq = m->seq, .bytes = buf_slice(&mark->manifest)}, true);
         pbft_send(r, 1u << from, PBFT_STATE, &b, 0);
     } else {
         r->wants[from].there = true;
@@ -98,17 +98,17 @@ bool pbft_wants_part(struct pbft *r, uint32_t *to, uint64_t *seq, uint32_t *part
 void pbft_part(struct pbft *r, uint32_t to, uint64_t seq, uint32_t part, slice_t bytes)
 {
     struct buf b = {0};
-    if (!pbft_may_give(r, to, bytes.len)) {
+    if (!pbft_may_serve(r, to, bytes.len)) {
         return;
     }
     pbft_part_put(&b, &(struct pbft_part){.seq = seq, .part = part, .bytes = bytes}, true);
     pbft_send(r, 1u << to, PBFT_STATE, &b, 0);
 }
 
-static const char *on_head(struct pbft *r, slice_t bytes)
+static const char *on_manifest(struct pbft *r, slice_t bytes)
 {
     struct pbft_digest d;
-    if (r->transfer.cert.seq <= r->base.seq && !r->state_wrong) {
+    if (r->transfer.cert.seq <= r->exec.seq && !r->needs_state_transfer) {
         pbft_transfer_end(r);
         return NULL;
     }
@@ -117,8 +117,8 @@ static const char *on_head(struct pbft *r, slice_t bytes)
     if (!pbft_digest_eq(&d, &r->transfer.cert.digest) && !MUTANT("B6")) {
         return "state_head";
     }
-    if (!pbft_base_get(r, &in, &r->transfer.base) || reader_left(&in) % PBFT_DIGEST_BYTES != 0 ||
-        r->transfer.base.seq != r->transfer.cert.seq) {
+    if (!pbft_exec_state_get(r, &in, &r->transfer.exec) || reader_left(&in) % PBFT_DIGEST_BYTES != 0 ||
+        r->transfer.exec.seq != r->transfer.cert.seq) {
         return "state_head"; /* more than f replicas have signed nonsense */
     }
     r->transfer.n_parts = (uint32_t)(reader_left(&in) / PBFT_DIGEST_BYTES);
@@ -137,7 +137,7 @@ const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part 
     }
     const char *bad = NULL;
     if (m->part == 0) {
-        bad = on_head(r, m->bytes);
+        bad = on_manifest(r, m->bytes);
     } else {
         struct pbft_digest d;
         pbft_hash(r, m->bytes, &d);
@@ -171,7 +171,7 @@ static void next_part(struct pbft *r)
     }
 }
 
-void pbft_want(struct pbft *r, const uint8_t *want, uint32_t n)
+void pbft_request_parts(struct pbft *r, const uint8_t *want, uint32_t n)
 {
     syn_assert(r->transfer.installing && n == r->transfer.n_parts && r->transfer.want == NULL);
     r->transfer.want = xmalloc(n + 1);
@@ -191,7 +191,7 @@ bool pbft_take_install(struct pbft *r, struct pbft_install *out)
     if (r->transfer.done) {
         out->kind = PBFT_INSTALL_DONE;
     } else if (r->transfer.part == 0) {
-        out->kind = PBFT_INSTALL_HEAD;
+        out->kind = PBFT_INSTALL_MANIFEST;
         out->bytes = buf_slice(&r->transfer.digests);
     } else {
         out->kind = PBFT_INSTALL_PART;
@@ -207,25 +207,25 @@ void pbft_installed(struct pbft *r, bool ok)
     struct pbft_cert cert = r->transfer.cert;
     if (!ok) {
         pbft_transfer_end(r); /* it begins anew */
-        r->state_wrong = true;
+        r->needs_state_transfer = true;
         return;
     }
-    r->base = r->transfer.base;
-    r->at.in_batch = r->at.in_run = false;
-    r->state_wrong = false;
-    r->moved_ms = r->now_ms;
-    pbft_mark_new(r);
-    struct pbft_mark *m = pbft_mark(r, r->base.seq);
-    pbft_base_put(r, &m->base, &m->head);
-    buf_append_slice(&m->head, buf_slice(&r->transfer.digests));
-    m->root = cert.digest;
-    m->named = true;
+    r->exec = r->transfer.exec;
+    r->cursor.in_batch = r->cursor.in_run = false;
+    r->needs_state_transfer = false;
+    r->progress_ms = r->now_ms;
+    pbft_own_checkpoint_new(r);
+    struct pbft_own_checkpoint *m = pbft_own_checkpoint(r, r->exec.seq);
+    pbft_exec_state_put(r, &m->exec, &m->manifest);
+    buf_append_slice(&m->manifest, buf_slice(&r->transfer.digests));
+    m->digest = cert.digest;
+    m->has_digest = true;
     pbft_transfer_end(r);
     for (uint32_t i = 0; i < r->o.n; i++) {
         pbft_requests_executed(r, i);
     }
-    if (cert.seq > r->h) {
-        r->next_h.no = 0;
+    if (cert.seq > r->low_watermark) {
+        r->next_stable.no = 0;
         pbft_on_stable(r, &cert);
     } else {
         r->target.signers = 0;

@@ -2,73 +2,73 @@
  * 7). */
 #include "consensus/pbft/pbft.h"
 
-uint64_t pbft_patience_ms(const struct pbft *r)
+uint64_t pbft_view_change_timeout_ms(const struct pbft *r)
 {
     return (uint64_t)r->o.view_ms << (r->attempts < PBFT_DOUBLINGS_MAX ? r->attempts : PBFT_DOUBLINGS_MAX);
 }
 
-void pbft_ask_view(struct pbft *r, uint64_t view, bool impatient)
+void pbft_start_view_change(struct pbft *r, uint64_t view, bool backs_off)
 {
     if (r->halted || r->lost || view <= r->view || view > PBFT_NUMBER_MAX) {
         return;
     }
-    r->attempts += impatient || (r->timed_out && pbft_suspects(r));
+    r->attempts += backs_off || (r->timed_out && pbft_suspects(r));
     r->timed_out = false;
     r->view_changes++;
     r->view = view;
     r->active = false;
     r->view_since_ms = r->now_ms;
     r->change_at_ms = 0;
-    r->view_no = pbft_write_view(r);
+    r->view_write_no = pbft_write_view(r);
     r->resend_at_ms = r->now_ms + r->o.resend_ms;
     buf_clear(&r->new_view);
-    pbft_change_make(r);
+    pbft_view_change_send(r);
 }
 
 /* Step 2: h, and all that is prepared above it. */
-void pbft_change_make(struct pbft *r)
+void pbft_view_change_send(struct pbft *r)
 {
     struct pbft_peer *own = &r->peers[r->o.self];
     struct buf certs = {0};
     uint16_t n = 0;
-    for (uint64_t seq = r->h + 1; seq <= r->h + r->window; seq++) {
+    for (uint64_t seq = r->low_watermark + 1; seq <= r->low_watermark + r->window; seq++) {
         const struct pbft_slot *s = &r->slots[seq % r->window];
-        if (s->seq == seq && s->cert.signers != 0 && !MUTANT("PB3")) {
-            pbft_cert_put(&certs, &s->cert);
+        if (s->seq == seq && s->prepared.signers != 0 && !MUTANT("PB3")) {
+            pbft_cert_put(&certs, &s->prepared);
             n++;
         }
     }
-    buf_clear(&own->change);
-    buf_put_u8(&own->change, (uint8_t)r->o.self);
-    buf_put_u64(&own->change, r->view);
-    pbft_cert_put(&own->change, &r->stable);
-    buf_put_u16(&own->change, n);
-    buf_append_slice(&own->change, buf_slice(&certs));
+    buf_clear(&own->view_change);
+    buf_put_u8(&own->view_change, (uint8_t)r->o.self);
+    buf_put_u64(&own->view_change, r->view);
+    pbft_cert_put(&own->view_change, &r->stable);
+    buf_put_u16(&own->view_change, n);
+    buf_append_slice(&own->view_change, buf_slice(&certs));
     buf_fini(&certs);
     struct pbft_digest d;
     struct pbft_sig sig;
-    pbft_hash(r, buf_slice(&own->change), &d);
-    pbft_sign(r, PBFT_SIGN_CHANGE, r->view, r->h, &d, &sig);
-    buf_append(&own->change, sig.b, sizeof sig.b);
+    pbft_hash(r, buf_slice(&own->view_change), &d);
+    pbft_sign(r, PBFT_SIGN_VIEW_CHANGE, r->view, r->low_watermark, &d, &sig);
+    buf_append(&own->view_change, sig.b, sizeof sig.b);
     own->change_view = r->view;
-    own->change_h = r->h;
+    own->change_h = r->low_watermark;
     struct buf b = {0};
-    buf_append_slice(&b, buf_slice(&own->change));
-    pbft_send(r, pbft_all(r), PBFT_VIEW_CHANGE, &b, r->view_no);
+    buf_append_slice(&b, buf_slice(&own->view_change));
+    pbft_send(r, pbft_peers_mask(r), PBFT_VIEW_CHANGE, &b, r->view_write_no);
 }
 
 /* Step 3. */
-const char *pbft_change_check(struct pbft *r, const struct pbft_view_change *c, slice_t bytes)
+const char *pbft_view_change_validate(struct pbft *r, const struct pbft_view_change *c, slice_t bytes)
 {
     if (c->replica >= r->o.n || c->view == 0) {
         return "view_change_replica";
     }
-    if (slice_eq(buf_slice(&r->peers[c->replica].change), bytes) || MUTANT("S35")) {
+    if (slice_eq(buf_slice(&r->peers[c->replica].view_change), bytes) || MUTANT("S35")) {
         return NULL;
     }
     struct pbft_digest d;
     pbft_hash(r, c->body, &d);
-    if (!pbft_signed(r, c->replica, PBFT_SIGN_CHANGE, c->view, c->stable.seq, &d, &c->sig)) {
+    if (!pbft_verify(r, c->replica, PBFT_SIGN_VIEW_CHANGE, c->view, c->stable.seq, &d, &c->sig)) {
         return "view_change_signature";
     }
     bool first = c->stable.seq == 0 && c->stable.signers == 0;
@@ -82,13 +82,13 @@ const char *pbft_change_check(struct pbft *r, const struct pbft_view_change *c, 
         if (cert.seq > c->stable.seq + r->window || !pbft_cert_valid(r, PBFT_SIGN_VOTE, &cert)) {
             return "view_change_certificate";
         }
-        pbft_cert_compare(r, &cert);
+        pbft_cert_check_equivocation(r, &cert);
     }
     return NULL;
 }
 
 /* The highest view that f+1 of the others have reached: one of them is correct. */
-static uint64_t pulled_to(const struct pbft *r)
+static uint64_t view_reached_by_others(const struct pbft *r)
 {
     uint64_t best = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
@@ -97,7 +97,7 @@ static uint64_t pulled_to(const struct pbft *r)
         for (uint32_t k = 0; k < r->o.n; k++) {
             there += k != r->o.self && r->peers[k].change_view >= view;
         }
-        best = there > pbft_faulty(r) && view > best ? view : best;
+        best = there > pbft_max_faulty(r) && view > best ? view : best;
     }
     return best;
 }
@@ -109,7 +109,7 @@ void pbft_view_timer_start(struct pbft *r)
         n += r->peers[i].change_view >= r->view;
     }
     if (!r->active && r->change_at_ms == 0 && (n >= pbft_quorum(r) || MUTANT("PB12"))) {
-        r->change_at_ms = r->now_ms + pbft_patience_ms(r);
+        r->change_at_ms = r->now_ms + pbft_view_change_timeout_ms(r);
     }
 }
 
@@ -122,12 +122,12 @@ const char *pbft_on_view_change(struct pbft *r, const struct pbft_view_change *c
     if (c->view < r->view || c->view < p->change_view || (c->view == p->change_view && c->stable.seq <= p->change_h)) {
         return NULL;
     }
-    const char *bad = pbft_change_check(r, c, bytes);
+    const char *bad = pbft_view_change_validate(r, c, bytes);
     if (bad != NULL) {
         return bad;
     }
-    buf_clear(&p->change);
-    buf_append_slice(&p->change, bytes);
+    buf_clear(&p->view_change);
+    buf_append_slice(&p->view_change, bytes);
     p->change_view = c->view;
     p->change_h = c->stable.seq;
     if (c->stable.signers != 0) {
@@ -136,7 +136,7 @@ const char *pbft_on_view_change(struct pbft *r, const struct pbft_view_change *c
     if (c->replica == pbft_primary(r, r->view) && c->view == r->view + 1) {
         pbft_suspect(r, c->view, false); /* it resigns */
     }
-    pbft_ask_view(r, pulled_to(r), false);
+    pbft_start_view_change(r, view_reached_by_others(r), false);
     pbft_suspect_join(r);
     pbft_view_timer_start(r);
     pbft_try_new_view(r);
@@ -146,29 +146,29 @@ const char *pbft_on_view_change(struct pbft *r, const struct pbft_view_change *c
 void pbft_resign(struct pbft *r)
 {
     if (pbft_primary(r, r->view) == r->o.self) {
-        pbft_ask_view(r, r->view + 1, false);
+        pbft_start_view_change(r, r->view + 1, false);
     }
 }
 
-static uint64_t patience_ends_ms(const struct pbft *r)
+static uint64_t view_timeout_at_ms(const struct pbft *r)
 {
     if (!r->active) {
         return r->change_at_ms != 0 ? r->change_at_ms : UINT64_MAX;
     }
-    uint64_t since = pbft_waits_since(r);
+    uint64_t since = pbft_waiting_since_ms(r);
     since = since < r->view_since_ms ? r->view_since_ms : since;
-    return since == UINT64_MAX ? UINT64_MAX : since + pbft_patience_ms(r);
+    return since == UINT64_MAX ? UINT64_MAX : since + pbft_view_change_timeout_ms(r);
 }
 
 bool pbft_overdue(const struct pbft *r)
 {
-    return r->active && r->now_ms >= patience_ends_ms(r);
+    return r->active && r->now_ms >= view_timeout_at_ms(r);
 }
 
 /* A replica that already suspects its view has nothing more to do when the timeout expires. */
 static uint64_t deadline(const struct pbft *r)
 {
-    return pbft_suspects(r) && r->timed_out ? UINT64_MAX : patience_ends_ms(r);
+    return pbft_suspects(r) && r->timed_out ? UINT64_MAX : view_timeout_at_ms(r);
 }
 
 void pbft_view_turn(struct pbft *r)
@@ -183,8 +183,8 @@ uint64_t pbft_deadline_ms(const struct pbft *r)
 {
     uint64_t at = r->halted ? UINT64_MAX : deadline(r);
     for (uint32_t i = 0; i < r->o.n; i++) {
-        const struct pbft_queued *e = r->queues[i].head;
-        at = e != NULL && e->again_ms < at ? e->again_ms : at;
+        const struct pbft_queued_run *e = r->queues[i].head;
+        at = e != NULL && e->resend_at_ms < at ? e->resend_at_ms : at;
     }
     at = pbft_batch_at_ms(r) < at ? pbft_batch_at_ms(r) : at;
     return r->resend_at_ms < at ? r->resend_at_ms : at;

@@ -338,7 +338,7 @@ uint64_t raft_deadline_ms(const struct replica *c)
 enum propose_result raft_propose(struct replica *c, enum entry_type type, slice_t payload, uint64_t now_ms, uint64_t *index)
 {
     raft_time(c, now_ms);
-    syn_assert(type == ENTRY_NORMAL || type == ENTRY_NOOP || type == ENTRY_RULES);
+    syn_assert(type == ENTRY_NORMAL || type == ENTRY_NOOP || type == ENTRY_VERSIONED);
     if (c->role != ROLE_LEADER) {
         return PROPOSE_NOT_LEADER;
     }
@@ -454,7 +454,7 @@ uint32_t raft_peers(const struct replica *c, struct consensus_peer_status *out, 
         const struct raft_peer *p = &c->peers[i];
         bool active = p->active && c->now_ms - p->heard_ms <= c->o.election_ms_max;
         out[i] = (struct consensus_peer_status){.id = p->id, .voter = p->voter, .active = active || c->quiesced,
-                                                .amnesiac = p->amnesiac, .behind_itself = p->behind_itself, .match = p->match, .next = p->next, .state = names[p->state]};
+                                                .amnesiac = p->amnesiac, .lost_acked_entries = p->lost_acked_entries, .match = p->match, .next = p->next, .state = names[p->state]};
     }
     return n;
 }
@@ -476,14 +476,14 @@ bool raft_entry_at(const struct replica *c, uint64_t index, struct entry *out)
 
 const struct protocol RAFT = {
     .name = "raft",
-    .create = raft_new, .destroy = raft_free, .restore_entries = raft_restore_entries, .status = raft_status, .may = raft_may, .check = raft_check, .msg_invalid = raft_msg_invalid, .msg_facts = raft_msg_facts,
+    .create = raft_new, .destroy = raft_free, .restore_entries = raft_restore_entries, .status = raft_status, .capabilities = raft_capabilities, .check = raft_check, .msg_invalid = raft_msg_invalid, .msg_facts = raft_msg_facts,
     .step = raft_step,
     .tick = raft_tick, .deadline_ms = raft_deadline_ms, .persisted = raft_persisted, .propose = raft_propose, .read = raft_read,
     .take_persist = raft_take_persist, .take_msg = raft_take_msg, .take_committed = raft_take_committed, .take_read = raft_take_read,
     .term_at = raft_term_at, .entry_at = raft_entry_at, .log_bytes = raft_memory_bytes, .keep_from = raft_keep_from, .forget = raft_forget,
     .snapshot_made = raft_snapshot_made, .config_now = raft_config_now, .config_applied = raft_config_applied, .peers = raft_peers,
     .change_config = raft_change_config, .write_config = raft_write_config, .set_may_vote = raft_set_may_vote, .read_until = raft_read_until,
-    .node_heard = raft_node_heard, .peer_lost = raft_peer_lost, .tell = raft_tell, .allow_quiesce = raft_allow_quiesce, .wake = raft_wake_at,
+    .on_node_contact = raft_on_node_contact, .peer_lost = raft_peer_lost, .tell = raft_tell, .allow_quiesce = raft_allow_quiesce, .wake = raft_wake_at,
     .transfer = raft_transfer, .transfer_target = raft_transfer_target, .wants_entries = raft_wants_entries, .entries = raft_entries,
     .wants_chunk = raft_wants_chunk, .chunk_asked_ms = raft_chunk_asked_ms, .chunk = raft_chunk, .take_install = raft_take_install,
     .install_progress = raft_install_progress, .installed = raft_installed, .install_failed = raft_install_failed,

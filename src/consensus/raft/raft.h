@@ -36,7 +36,7 @@ struct raft_peer {
     enum raft_peer_state state;
     bool paused;           /* PROBE: one is out, or the socket is closed: wait for a sign of life */
     bool amnesiac;         /* it lost its disk: replicate to it, count it for nothing (P8) */
-    bool behind_itself;    /* its log ends before match: an old copy of its disk was restored */
+    bool lost_acked_entries;    /* its log ends before match: an old copy of its disk was restored */
     bool heartbeat_due;
     bool tell_due;         /* it should hear of the commit index although there is nothing else to send */
     bool active;           /* heard from since the socket last closed */
@@ -200,11 +200,11 @@ bool raft_hard_durable(const struct replica *c);
 
 /* raft_silence.c */
 void raft_read_until(struct replica *c, uint64_t at_ms);
-void raft_node_heard(struct replica *c, node_id_t node, uint64_t at_ms);
+void raft_on_node_contact(struct replica *c, node_id_t node, uint64_t at_ms);
 bool raft_silent_until(const struct replica *c, uint64_t at_ms);         /* whoever was not heard by now is known to have been silent until then */
 uint64_t raft_silence_ms(const struct replica *c, uint64_t heard_ms);    /* of whoever was last heard then */
 void raft_silence_ended(struct replica *c, uint64_t heard_ms);           /* who was last heard then has gone on */
-uint64_t raft_patience_ms(const struct replica *c, uint64_t timeout_ms); /* how long to wait where the settings say timeout_ms */
+uint64_t raft_scaled_timeout_ms(const struct replica *c, uint64_t timeout_ms); /* how long to wait where the settings say timeout_ms */
 
 /* raft_election.c */
 void raft_become_follower(struct replica *c, uint64_t term, node_id_t leader);
@@ -244,7 +244,7 @@ bool raft_take_committed(struct replica *c, struct entry *out);
 void raft_commit_to(struct replica *c, uint64_t index);
 void raft_leader_commit(struct replica *c);
 bool raft_ready(const struct replica *c);
-struct consensus_may raft_may(const struct replica *c);
+struct consensus_capabilities raft_capabilities(const struct replica *c);
 
 /* raft_read.c */
 bool raft_read(struct replica *c, uint64_t ctx, uint64_t now_ms);
@@ -278,7 +278,7 @@ void raft_install_failed(struct replica *c, uint64_t index);
 void raft_on_snapshot(struct replica *c, const struct raft_msg *m);
 void raft_on_snapshot_reply(struct replica *c, const struct raft_msg *m);
 void raft_peer_snapshot(struct replica *c, struct raft_peer *p);
-bool raft_disk_answered(struct raft_peer *p); /* p may be NULL. False: nothing was asked for it */
+bool raft_disk_read_done(struct raft_peer *p); /* p may be NULL. False: nothing was asked for it */
 void raft_snapshot_beat(struct replica *c, struct raft_peer *p);
 bool raft_take_chunk(struct replica *c, struct raft_peer *p, struct raft_msg *out);
 
@@ -288,7 +288,7 @@ void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, u
 void raft_peer_behind(struct replica *c, struct raft_peer *p); /* it needs entries that memory does not have */
 bool raft_take_readback(struct replica *c, struct raft_peer *p, struct raft_msg *out);
 bool raft_readback_acked(const struct replica *c, struct raft_peer *p);
-void raft_readback_beat(struct replica *c, struct raft_peer *p);
+void raft_readback_on_heartbeat(struct replica *c, struct raft_peer *p);
 
 /* raft_transfer.c */
 bool raft_transfer(struct replica *c, node_id_t to, uint64_t now_ms);

@@ -15,10 +15,10 @@ bool raft_ready(const struct replica *c)
     return c->role == ROLE_LEADER && c->commit >= c->term_start;
 }
 
-struct consensus_may raft_may(const struct replica *c)
+struct consensus_capabilities raft_capabilities(const struct replica *c)
 {
     bool leads = c->role == ROLE_LEADER;
-    return (struct consensus_may){.answer = leads, .believe = true, .read = leads, .keep_time = leads, .lend = leads};
+    return (struct consensus_capabilities){.reply = leads, .trust_replies = true, .read = leads, .keep_time = leads, .grant_leases = leads};
 }
 
 void raft_commit_to(struct replica *c, uint64_t index)

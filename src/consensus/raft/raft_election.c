@@ -166,7 +166,7 @@ void raft_heard_leader(struct replica *c, node_id_t leader)
         c->ack_sent = 0;
     }
     c->heard_ms = c->now_ms;
-    c->election_at_ms = c->now_ms + raft_patience_ms(c, c->election_ms);
+    c->election_at_ms = c->now_ms + raft_scaled_timeout_ms(c, c->election_ms);
 }
 
 /* "If a server receives a RequestVote request within the minimum election timeout of hearing from a current leader, it
@@ -180,7 +180,7 @@ bool raft_sticky(const struct replica *c, node_id_t candidate)
         return true;
     }
     bool led = c->leader != 0 || MUTANT("S8");
-    return led && c->leader != candidate && raft_silence_ms(c, c->heard_ms) < raft_patience_ms(c, c->o.election_ms_min);
+    return led && c->leader != candidate && raft_silence_ms(c, c->heard_ms) < raft_scaled_timeout_ms(c, c->o.election_ms_min);
 }
 
 /* CheckQuorum: the latest moment at which a majority was still with us. */
@@ -203,7 +203,7 @@ void raft_election_tick(struct replica *c)
 
 bool raft_lost_quorum(const struct replica *c)
 {
-    return raft_silence_ms(c, raft_quorum(c, c->now_ms, peer_heard)) > raft_patience_ms(c, c->o.election_ms_max);
+    return raft_silence_ms(c, raft_quorum(c, c->now_ms, peer_heard)) > raft_scaled_timeout_ms(c, c->o.election_ms_max);
 }
 
 static bool is_log_new_enough(const struct replica *c, const struct raft_msg *m)

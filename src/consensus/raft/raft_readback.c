@@ -47,7 +47,7 @@ bool raft_wants_entries(struct replica *c, node_id_t *to, uint64_t *from, uint64
     return false;
 }
 
-static void know_back(struct raft_peer *p, uint64_t index, uint64_t term)
+static void set_prev_entry(struct raft_peer *p, uint64_t index, uint64_t term)
 {
     p->back_index = index;
     p->back_term = term;
@@ -56,7 +56,7 @@ static void know_back(struct raft_peer *p, uint64_t index, uint64_t term)
 void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, uint32_t n_entries)
 {
     struct raft_peer *p = raft_peer(c, to);
-    bool awaited = raft_disk_answered(p) && c->role == ROLE_LEADER && p->state == PEER_READBACK && p->chunk_asked &&
+    bool awaited = raft_disk_read_done(p) && c->role == ROLE_LEADER && p->state == PEER_READBACK && p->chunk_asked &&
                    !p->chunk_ready && from == read_from(c, p);
     if (awaited) {
         p->chunk_ms = c->now_ms;
@@ -67,9 +67,9 @@ void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, u
     struct reader r = reader_of(run);
     struct entry e;
     if (from == p->next) {
-        know_back(p, from - 1, from - 1 == c->snap_index ? c->snap_term : p->back_term);
+        set_prev_entry(p, from - 1, from - 1 == c->snap_index ? c->snap_term : p->back_term);
     } else if (entry_decode(&r, &e)) {
-        know_back(p, from, e.term);
+        set_prev_entry(p, from, e.term);
     }
     buf_clear(&p->chunk);
     buf_append(&p->chunk, r.p, reader_left(&r));
@@ -99,7 +99,7 @@ bool raft_take_readback(struct replica *c, struct raft_peer *p, struct raft_msg 
     while (entry_decode(&r, &e) && (out->n_entries == 0 || (uint64_t)(r.p - first) <= c->o.append_bytes_max)) {
         end = r.p;
         out->n_entries++;
-        know_back(p, p->back_index + 1, e.term);
+        set_prev_entry(p, p->back_index + 1, e.term);
     }
     syn_assert(r.ok && out->n_entries > 0);
     out->data = slice_of(first, (size_t)(end - first));
@@ -119,7 +119,7 @@ bool raft_readback_acked(const struct replica *c, struct raft_peer *p)
 }
 
 /* A heartbeat reply while nothing moves: messages were lost, or the disk could not give them. */
-void raft_readback_beat(struct replica *c, struct raft_peer *p)
+void raft_readback_on_heartbeat(struct replica *c, struct raft_peer *p)
 {
     if (p->chunk_asked && !p->chunk_reading && c->now_ms >= p->chunk_ms + c->o.election_ms_max) {
         raft_peer_probe(c, p);

@@ -48,7 +48,7 @@ void raft_peer_reset(struct replica *c, struct raft_peer *p)
     p->match = 0;
     p->next = entry_log_last(&c->log) + 1;
     p->probe_no++;
-    p->paused = p->amnesiac = p->behind_itself = p->heartbeat_due = p->tell_due = false;
+    p->paused = p->amnesiac = p->lost_acked_entries = p->heartbeat_due = p->tell_due = false;
     p->heard_ms = p->acked_ms = c->now_ms; /* it has one election timeout to answer before CheckQuorum counts it out */
     p->commit_told = p->commit_known = p->read_round = 0;
     p->snap_index = 0;
@@ -118,7 +118,7 @@ static bool heard(struct replica *c, struct raft_peer *p, const struct raft_msg 
     }
     bool recovered = p->amnesiac && !m->amnesiac;
     p->amnesiac = m->amnesiac;
-    p->behind_itself = p->behind_itself && !m->amnesiac;
+    p->lost_acked_entries = p->lost_acked_entries && !m->amnesiac;
     return recovered;
 }
 
@@ -135,8 +135,8 @@ static void back_off(struct replica *c, struct raft_peer *p, const struct raft_m
     uint64_t hint = min64(m->hint, m->index); /* of what is not in memory its word is enough: the next append shows whether it is true */
     uint64_t agree = hint < c->log.prev_index ? hint : entry_log_floor(&c->log, hint, m->log_term);
     uint64_t next = min64(agree + 1, m->index);
-    p->behind_itself = !m->amnesiac && (p->behind_itself || lacks_own(p, m));
-    p->match = m->amnesiac || p->behind_itself ? 0 : p->match; /* it counts for nothing, and may have lost its disk once more */
+    p->lost_acked_entries = !m->amnesiac && (p->lost_acked_entries || lacks_own(p, m));
+    p->match = m->amnesiac || p->lost_acked_entries ? 0 : p->match; /* it counts for nothing, and may have lost its disk once more */
     raft_peer_probe(c, p);
     p->next = next > p->match ? next : p->match + 1;
 }
@@ -183,7 +183,7 @@ void raft_on_heartbeat_reply(struct replica *c, const struct raft_msg *m)
     } else if (p->state == PEER_SNAPSHOT) {
         raft_snapshot_beat(c, p);
     } else if (p->state == PEER_READBACK) {
-        raft_readback_beat(c, p);
+        raft_readback_on_heartbeat(c, p);
     }
 }
 

@@ -3,7 +3,7 @@
 #include "consensus/raft/raft.h"
 
 enum {
-    PATIENCE_MAX = 4,      /* times the settings */
+    TIMEOUT_SCALE_MAX = 4, /* times the settings */
     PAUSE_KEEP_MS = 60000, /* a pause is expected again for so long */
 };
 
@@ -22,19 +22,19 @@ void raft_read_until(struct replica *c, uint64_t at_ms)
     c->read_ms = at_ms;
 }
 
-static uint64_t known_until(const struct replica *c)
+static uint64_t input_read_until(const struct replica *c)
 {
     return c->read_ms == 0 || MUTANT("R17a") ? c->now_ms : min64(c->read_ms, c->now_ms);
 }
 
 bool raft_silent_until(const struct replica *c, uint64_t at_ms)
 {
-    return known_until(c) >= at_ms;
+    return input_read_until(c) >= at_ms;
 }
 
 uint64_t raft_silence_ms(const struct replica *c, uint64_t heard_ms)
 {
-    return max64(known_until(c), heard_ms) - heard_ms;
+    return max64(input_read_until(c), heard_ms) - heard_ms;
 }
 
 void raft_silence_ended(struct replica *c, uint64_t heard_ms)
@@ -47,18 +47,18 @@ void raft_silence_ended(struct replica *c, uint64_t heard_ms)
 }
 
 /* Timeouts keep their proportions, or replicas would stand at the same time. */
-uint64_t raft_patience_ms(const struct replica *c, uint64_t timeout_ms)
+uint64_t raft_scaled_timeout_ms(const struct replica *c, uint64_t timeout_ms)
 {
     uint64_t least = c->o.election_ms_min;
     bool lately = c->now_ms - c->pause_at_ms <= PAUSE_KEEP_MS && !MUTANT("R17c");
     uint64_t wanted = lately ? 2 * c->pause_ms : 0;
-    return timeout_ms * min64(max64(wanted, least), PATIENCE_MAX * least) / least;
+    return timeout_ms * min64(max64(wanted, least), TIMEOUT_SCALE_MAX * least) / least;
 }
 
-void raft_node_heard(struct replica *c, node_id_t node, uint64_t at_ms)
+void raft_on_node_contact(struct replica *c, node_id_t node, uint64_t at_ms)
 {
     if (c->leader == node && node != 0 && c->role != ROLE_LEADER && !MUTANT("R17b")) {
-        uint64_t last = c->heard_ms + PATIENCE_MAX * (uint64_t)c->o.election_ms_max;
+        uint64_t last = c->heard_ms + TIMEOUT_SCALE_MAX * (uint64_t)c->o.election_ms_max;
         c->election_at_ms = max64(c->election_at_ms, min64(at_ms, last) + c->election_ms);
     }
 }

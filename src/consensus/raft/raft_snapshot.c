@@ -51,7 +51,7 @@ bool raft_wants_chunk(struct replica *c, node_id_t *to, uint64_t *snapshot_index
     return false;
 }
 
-bool raft_disk_answered(struct raft_peer *p)
+bool raft_disk_read_done(struct raft_peer *p)
 {
     bool reading = p != NULL && p->chunk_reading;
     if (reading) {
@@ -63,7 +63,7 @@ bool raft_disk_answered(struct raft_peer *p)
 void raft_chunk(struct replica *c, node_id_t to, uint64_t snapshot_index, uint64_t offset, slice_t data, bool last)
 {
     struct raft_peer *p = raft_peer(c, to);
-    bool awaited = raft_disk_answered(p) && c->role == ROLE_LEADER && p->state == PEER_SNAPSHOT && p->chunk_asked && !p->chunk_ready &&
+    bool awaited = raft_disk_read_done(p) && c->role == ROLE_LEADER && p->state == PEER_SNAPSHOT && p->chunk_asked && !p->chunk_ready &&
                    p->snap_index == snapshot_index && p->snap_offset == offset;
     if (!awaited) {
         return;

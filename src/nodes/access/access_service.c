@@ -46,21 +46,21 @@ static uint64_t weight(const void *m)
     return ((const struct access_machine *)m)->table.bytes;
 }
 
-static void begin_cut(void *m, uint32_t rules, struct buf *head, struct buf *files)
+static void begin_snapshot(void *m, uint32_t cluster_version, struct buf *head, struct buf *files)
 {
-    (void)rules, (void)head, (void)files;
-    access_machine_cut(m);
+    (void)cluster_version, (void)head, (void)files;
+    access_machine_snapshot_begin(m);
 }
 
-static bool step_cut(void *m, size_t bytes, struct buf *out, uint8_t *id)
+static bool step_snapshot(void *m, size_t bytes, struct buf *out, uint8_t *id)
 {
     *id = SERVICE_ACCESS;
-    return access_machine_cut_step(m, bytes, out);
+    return access_machine_snapshot_step(m, bytes, out);
 }
 
-static void abort_cut(void *m)
+static void abort_snapshot(void *m)
 {
-    access_machine_cut_abort(m);
+    access_machine_snapshot_abort(m);
 }
 
 static bool restore_piece(void *m, uint8_t id, slice_t bytes)
@@ -75,15 +75,15 @@ static bool restore_end(void *m)
     return access_machine_restore_end(m);
 }
 
-static const struct machine MACHINE = {
+static const struct machine_ops MACHINE = {
     .create = create,
     .free = destroy,
     .digest = digest,
     .state_hash = digest,
-    .weight = weight,
-    .cut_begin = begin_cut,
-    .cut_step = step_cut,
-    .cut_abort = abort_cut,
+    .snapshot_bytes = weight,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = abort_snapshot,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
 };
@@ -91,13 +91,13 @@ static const struct machine MACHINE = {
 /* --- requests */
 
 /* A node that lies can then do what an administrator could who came to it. */
-static bool authorize(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     struct reader r = reader_of(e->op);
     return g->id == 0 && origin_is(reader_u64(&r), e->origin) && r.ok;
 }
 
-static void apply(struct node *n, struct node_group *g, const struct applied *e)
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct request_id req;
     struct buf reply = {0};
@@ -105,10 +105,10 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
     case ACCESS_DONE:
         resp_int(&reply, 1);
         break;
-    case ACCESS_TOO_LATE:
+    case ACCESS_CONFLICT:
         resp_int(&reply, 0);
         break;
-    case ACCESS_TOO_MUCH:
+    case ACCESS_TOO_LARGE:
         resp_error(&reply, "LIMIT",
                    "all users together may have %d bytes of names and rules: nothing was done, delete some",
                    LIMIT_USERS_BYTES);
@@ -122,7 +122,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
 }
 
 /* A node has one such question at most: an older one was given up. */
-static void wait_for_next(struct access_here *h, node_id_t from, uint64_t req)
+static void wait_for_next(struct access_node *h, node_id_t from, uint64_t req)
 {
     uint32_t at = 0;
     while (at < h->n_waiting && h->waiting[at].from != from) {
@@ -136,7 +136,7 @@ static void wait_for_next(struct access_here *h, node_id_t from, uint64_t req)
 }
 
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
-                               enum answer_kind *kind)
+                               enum reply_kind *kind)
 {
     const struct access_machine *m = g->machine[SERVICE_ACCESS];
     struct reader r = reader_of(buf_slice(&rd->query));
@@ -148,7 +148,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
         return QUERY_UNKNOWN;
     }
     if (what == ACCESS_NEXT && version == m->table.version && rd->from != 0) {
-        wait_for_next(access_here(n), rd->from, rd->req);
+        wait_for_next(access_node(n), rd->from, rd->req);
         return QUERY_LATER;
     }
     bool unchanged = what == ACCESS_CONFIRM && version == m->table.version;
@@ -157,21 +157,21 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return QUERY_DONE;
 }
 
-static struct answer_form reply_form(bool is_query, slice_t asked)
+static struct reply_format reply_form(bool is_query, slice_t request)
 {
-    (void)asked;
-    return (struct answer_form){.text = is_query ? ACCESS_TABLE_FORM : NULL};
+    (void)request;
+    return (struct reply_format){.text = is_query ? ACCESS_TABLE_FORMAT : NULL};
 }
 
 /* --- nodes without a replica of group 0 */
 
-static void tell_waiting(struct node *n)
+static void reply_to_waiting(struct node *n)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     struct buf b = {0};
     access_table_encode(access_table_of(n), &b);
     for (uint32_t i = 0; i < h->n_waiting; i++) {
-        reads_answer(n, h->waiting[i].req, h->waiting[i].from, answer_result(buf_slice(&b)));
+        reads_answer(n, h->waiting[i].req, h->waiting[i].from, reply_result(buf_slice(&b)));
     }
     h->n_waiting = 0;
     buf_fini(&b);
@@ -179,16 +179,16 @@ static void tell_waiting(struct node *n)
 
 static void leader_changed(struct node *n, struct node_group *g)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     for (uint32_t i = 0; g->id == 0 && !group_leads(g) && i < h->n_waiting; i++) {
-        reads_not_taken(n, h->waiting[i].req, h->waiting[i].from);
+        reads_redirect(n, h->waiting[i].req, h->waiting[i].from);
     }
     h->n_waiting = g->id == 0 && !group_leads(g) ? 0 : h->n_waiting;
 }
 
 void access_forget_peer(struct node *n, node_id_t peer)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     for (uint32_t i = 0; i < h->n_waiting; i++) {
         if (h->waiting[i].from == peer) {
             h->waiting[i] = h->waiting[--h->n_waiting];
@@ -197,32 +197,32 @@ void access_forget_peer(struct node *n, node_id_t peer)
     }
 }
 
-static void on_next(struct node *n, struct request *r, struct answer a)
+static void on_next(struct node *n, struct request *r, struct reply a)
 {
     (void)r;
-    access_here(n)->asking = 0;
-    if (a.kind == ANSWER_RESULT) {
-        access_hear(n, a.bytes);
+    access_node(n)->poll_seq = 0;
+    if (a.kind == REPLY_RESULT) {
+        access_receive_table(n, a.bytes);
     }
 }
 
-static void ask_for_next(struct node *n)
+static void request_next_table(struct node *n)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     struct request *r = request_new(n, 0, REQUEST_READ, true, on_next);
-    r->wait_ms = h->has_heard ? NEXT_TABLE_MS : 0;
-    h->asking = r->seq;
+    r->wait_ms = h->has_received ? NEXT_TABLE_MS : 0;
+    h->poll_seq = r->seq;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
-    buf_put_u8(&r->payload, h->has_heard ? ACCESS_NEXT : ACCESS_READ);
-    if (h->has_heard) {
-        buf_put_u64(&r->payload, h->heard.version);
+    buf_put_u8(&r->payload, h->has_received ? ACCESS_NEXT : ACCESS_READ);
+    if (h->has_received) {
+        buf_put_u64(&r->payload, h->received.version);
     }
     request_submit(n, r);
 }
 
 /* --- the file that a new cluster begins with */
 
-static void filled(struct node *n, struct access_errand *e, slice_t error)
+static void on_seeded(struct node *n, struct acl_update *e, slice_t error)
 {
     if (error.len > 0) {
         node_log(n, LOG_ERROR, ABOUT(AUDIT), "ACL_FILE was not taken, and clients are refused until it is: %.*s",
@@ -230,19 +230,19 @@ static void filled(struct node *n, struct access_errand *e, slice_t error)
     } else if (e->change.puts.n > 0) {
         node_log(n, LOG_INFO, ABOUT(AUDIT), "the cluster begins with the %u users of ACL_FILE", e->change.puts.n);
     }
-    access_here(n)->fills_ms = n->now_ms + NEXT_TABLE_MS;
-    access_here(n)->fills = false;
+    access_node(n)->seed_retry_ms = n->now_ms + NEXT_TABLE_MS;
+    access_node(n)->seeding = false;
 }
 
-static void fill(struct node *n)
+static void seed_from_file(struct node *n)
 {
-    struct access_errand *e = errand_new(n, filled);
-    access_here(n)->fills = true;
+    struct acl_update *e = acl_update_new(n, on_seeded);
+    access_node(n)->seeding = true;
     e->change.kind = CHANGE_ALL;
-    e->change.first = true;
+    e->change.initial = true;
     buf_append_str(&e->change.file, "ACL_FILE");
-    buf_put_bytes(&e->change.words, buf_slice(&n->opt.acl_file->text));
-    errand_start(n, e);
+    buf_put_bytes(&e->change.args, buf_slice(&n->opt.acl_file->text));
+    acl_update_start(n, e);
 }
 
 /* --- node */
@@ -250,37 +250,37 @@ static void fill(struct node *n)
 void access_cron(struct node *n)
 {
     const struct node_group *g = &n->groups[0];
-    struct access_here *h = access_here(n);
-    if (n->rules < RULES_ACCESS) {
+    struct access_node *h = access_node(n);
+    if (n->cluster_version < FEATURE_ACCESS) {
         return;
     }
     freshness_duty(n);
-    if (h->asking == 0 && !group_takes_part(n, g)) {
-        ask_for_next(n);
+    if (h->poll_seq == 0 && !group_takes_part(n, g)) {
+        request_next_table(n);
     }
-    bool due = n->opt.acl_file != NULL && !h->fills && n->now_ms >= h->fills_ms;
-    if (due && group_is_led(g) && g->ready && access_table_of(n)->version == 0) {
-        fill(n);
+    bool due = n->opt.acl_file != NULL && !h->seeding && n->now_ms >= h->seed_retry_ms;
+    if (due && group_is_primary(g) && g->ready && access_table_of(n)->version == 0) {
+        seed_from_file(n);
     }
 }
 
 void access_turn(struct node *n)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     uint64_t before = h->version;
     access_refresh(n);
     freshness_turn(n);
     if (h->version != before && h->n_waiting > 0) {
-        tell_waiting(n);
+        reply_to_waiting(n);
     }
-    if (!list_empty(&h->errands)) {
-        errands_look(n);
+    if (!list_empty(&h->updates)) {
+        acl_updates_poll(n);
     }
 }
 
 static void closed(struct node *n)
 {
-    errands_free(n);
+    acl_updates_free(n);
     accounts_close(n);
 }
 
@@ -288,7 +288,7 @@ const struct service ACCESS_SERVICE = {
     .name = "access",
     .id = SERVICE_ACCESS,
     .machine = &MACHINE,
-    .node_bytes = sizeof(struct access_here),
+    .node_bytes = sizeof(struct access_node),
     .open = accounts_open,
     .close = closed,
     .leader_changed = leader_changed,

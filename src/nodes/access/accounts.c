@@ -14,42 +14,42 @@
 #include <sodium.h>
 #include <stdlib.h>
 
-struct access_here *access_here(const struct node *n)
+struct access_node *access_node(const struct node *n)
 {
-    return n->kept[SERVICE_ACCESS];
+    return n->priv[SERVICE_ACCESS];
 }
 
 const struct access_table *access_table_of(const struct node *n)
 {
-    const struct access_here *h = access_here(n);
+    const struct access_node *h = access_node(n);
     const struct node_group *g = &n->groups[0];
     const struct access_machine *m = g->hosted ? g->machine[SERVICE_ACCESS] : NULL;
-    return m != NULL && m->table.version >= h->heard.version ? &m->table : &h->heard;
+    return m != NULL && m->table.version >= h->received.version ? &m->table : &h->received;
 }
 
-bool access_hear(struct node *n, slice_t table)
+bool access_receive_table(struct node *n, slice_t table)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     struct access_table t = {0};
     struct reader in = reader_of(table);
-    if (!access_table_decode(&t, &in) || t.version < h->heard.version) {
+    if (!access_table_decode(&t, &in) || t.version < h->received.version) {
         access_table_fini(&t);
         return false;
     }
-    access_table_fini(&h->heard);
-    h->heard = t;
-    h->has_heard = true;
+    access_table_fini(&h->received);
+    h->received = t;
+    h->has_received = true;
     return true;
 }
 
-bool access_is_known(const struct node *n)
+bool access_is_loaded(const struct node *n)
 {
     return n->opt.acl_file == NULL || n->opt.requirepass[0] != '\0' || access_table_of(n)->version > 0;
 }
 
-bool access_is_behind(const struct node *n)
+bool access_table_missing(const struct node *n)
 {
-    return n->users > 0 && access_here(n)->version == 0;
+    return n->acl_version > 0 && access_node(n)->version == 0;
 }
 
 bool node_awaits_users(const struct node *n)
@@ -59,7 +59,7 @@ bool node_awaits_users(const struct node *n)
 
 struct access_account *access_account(const struct node *n, slice_t name)
 {
-    list_each (it, &access_here(n)->accounts) {
+    list_each (it, &access_node(n)->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
         if (slice_eq(buf_slice(&a->name), name)) {
             return a;
@@ -90,13 +90,13 @@ static void account_set(struct node *n, struct access_account *a, slice_t line)
     access_user_init(&u);
     bool ok = access_user_parse(&u, line, NULL) == NULL;
     if (!slice_eq(buf_slice(&u.passwords), buf_slice(&a->passwords))) {
-        sodium_memzero(a->proven, sizeof a->proven);
+        sodium_memzero(a->verified, sizeof a->verified);
     }
     account_clear(a);
     a->on = u.on && ok;
     a->nopass = u.nopass;
     buf_swap(&a->passwords, &u.passwords);
-    access_rights_compile(&a->rights, &u, access_here(n)->catalogue);
+    access_rights_compile(&a->rights, &u, access_node(n)->catalogue);
     access_user_fini(&u);
     buf_clear(&a->line);
     buf_append_slice(&a->line, line);
@@ -108,7 +108,7 @@ static struct access_account *account_put(struct node *n, slice_t name, slice_t 
     if (a == NULL) {
         a = xcalloc(1, sizeof *a);
         buf_append_slice(&a->name, name);
-        list_push_back(&access_here(n)->accounts, &a->link);
+        list_push_back(&access_node(n)->accounts, &a->link);
     }
     if (!slice_eq(buf_slice(&a->line), line)) {
         account_set(n, a, line);
@@ -116,12 +116,12 @@ static struct access_account *account_put(struct node *n, slice_t name, slice_t 
     return a;
 }
 
-static void take_table(struct node *n, const struct access_table *t)
+static void load_table(struct node *n, const struct access_table *t)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     list_each (it, &h->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
-        a->gone = a != h->of_default && access_table_find(t, buf_slice(&a->name)) == NULL;
+        a->deleted = a != h->default_account && access_table_find(t, buf_slice(&a->name)) == NULL;
     }
     if (access_table_find(t, SLICE_LIT("default")) == NULL) {
         account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
@@ -135,8 +135,8 @@ static void take_table(struct node *n, const struct access_table *t)
 /* The start checks ACL_FILE, but the cluster's users may be older than the file, or be changed later. */
 static void guard_default(struct node *n)
 {
-    struct access_here *h = access_here(n);
-    const struct access_account *a = h->of_default;
+    struct access_node *h = access_node(n);
+    const struct access_account *a = h->default_account;
     bool locked = n->opt.acl_file != NULL && n->opt.acl_file->sole_guard && a->on && a->nopass &&
                   access_rights_are_dangerous(&a->rights, h->catalogue);
     if (locked && !h->default_locked) {
@@ -149,24 +149,24 @@ static void guard_default(struct node *n)
 
 void access_refresh(struct node *n)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     const struct access_table *t = access_table_of(n);
-    if (t->version > n->users) {
-        rules_users(n, t->version);
+    if (t->version > n->acl_version) {
+        cluster_version_note_acl(n, t->version);
     }
-    bool known = access_is_known(n);
-    if (t->version == h->version && known == h->known) {
+    bool loaded = access_is_loaded(n);
+    if (t->version == h->version && loaded == h->loaded) {
         return;
     }
     if (t->version != h->version) {
-        take_table(n, t);
+        load_table(n, t);
         guard_default(n);
     }
-    h->known = known;
+    h->loaded = loaded;
     doors_users_changed(n);
     list_each_safe (it, &h->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
-        if (a->gone) {
+        if (a->deleted) {
             account_free(a);
         }
     }
@@ -174,32 +174,32 @@ void access_refresh(struct node *n)
 
 void account_mac(const struct node *n, slice_t password, uint8_t mac[ACCOUNT_MAC_BYTES])
 {
-    crypto_generichash(mac, ACCOUNT_MAC_BYTES, password.ptr, password.len, access_here(n)->mac_key,
-                       sizeof access_here(n)->mac_key);
+    crypto_generichash(mac, ACCOUNT_MAC_BYTES, password.ptr, password.len, access_node(n)->mac_key,
+                       sizeof access_node(n)->mac_key);
 }
 
-bool account_has_proven(const struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES])
+bool account_is_verified(const struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES])
 {
     bool yes = false;
-    for (uint32_t i = 0; i < ACCOUNT_PROVEN; i++) {
-        yes = (sodium_memcmp(a->proven[i], mac, ACCOUNT_MAC_BYTES) == 0) || yes;
+    for (uint32_t i = 0; i < ACCOUNT_VERIFIED_MAX; i++) {
+        yes = (sodium_memcmp(a->verified[i], mac, ACCOUNT_MAC_BYTES) == 0) || yes;
     }
     return yes;
 }
 
-void account_prove(struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES])
+void account_mark_verified(struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES])
 {
-    if (!account_has_proven(a, mac)) {
-        memmove(a->proven[0], a->proven[1], sizeof a->proven - sizeof a->proven[0]);
-        memcpy(a->proven[ACCOUNT_PROVEN - 1], mac, ACCOUNT_MAC_BYTES);
+    if (!account_is_verified(a, mac)) {
+        memmove(a->verified[0], a->verified[1], sizeof a->verified - sizeof a->verified[0]);
+        memcpy(a->verified[ACCOUNT_VERIFIED_MAX - 1], mac, ACCOUNT_MAC_BYTES);
     }
 }
 
-bool account_quick(const struct access_account *a, slice_t password)
+bool account_check_fast_hash(const struct access_account *a, slice_t password)
 {
     slice_t rest = buf_slice(&a->passwords), w;
     bool yes = false;
-    while ((w = access_next_word(&rest)).len > 0) {
+    while ((w = access_next_token(&rest)).len > 0) {
         slice_t hash = slice_of(w.ptr + 1, w.len - 1);
         yes = (!password_hash_is_slow(hash) && password_matches(password, hash)) || yes;
     }
@@ -208,21 +208,21 @@ bool account_quick(const struct access_account *a, slice_t password)
 
 void accounts_open(struct node *n)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     list_init(&h->accounts);
-    list_init(&h->errands);
+    list_init(&h->updates);
     h->catalogue = access_catalogue_new();
-    node_dice(n, h->mac_key, sizeof h->mac_key);
-    h->of_default = account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
-    h->known = access_is_known(n);
+    node_entropy(n, h->mac_key, sizeof h->mac_key);
+    h->default_account = account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
+    h->loaded = access_is_loaded(n);
 }
 
 void accounts_close(struct node *n)
 {
-    struct access_here *h = access_here(n);
+    struct access_node *h = access_node(n);
     list_each_safe (it, &h->accounts) {
         account_free(CONTAINER_OF(it, struct access_account, link));
     }
-    access_table_fini(&h->heard);
+    access_table_fini(&h->received);
     free(h->catalogue);
 }

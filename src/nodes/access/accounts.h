@@ -12,7 +12,7 @@
 struct node;
 struct node_group;
 
-enum { SERVICE_ACCESS = 10, ACCOUNT_MAC_BYTES = 32, ACCOUNT_PROVEN = 4 };
+enum { SERVICE_ACCESS = 10, ACCOUNT_MAC_BYTES = 32, ACCOUNT_VERIFIED_MAX = 4 };
 
 /* Queries of the table. READ returns it. NEXT waits until it differs from a u64 version. CONFIRM returns it at once,
  * but as an empty table of version 0 if it still has that version. */
@@ -24,55 +24,55 @@ struct access_account {
     bool on, nopass;
     struct buf passwords; /* #hash, each with a blank behind it */
     struct access_rights rights;
-    bool gone;                                         /* the user was deleted: its connections end */
-    uint8_t proven[ACCOUNT_PROVEN][ACCOUNT_MAC_BYTES]; /* passwords that were checked the slow way (account_mac), newest
-                                                          last; zero: none */
+    bool deleted;                                              /* the user was deleted: its connections end */
+    uint8_t verified[ACCOUNT_VERIFIED_MAX][ACCOUNT_MAC_BYTES]; /* passwords that were checked the slow way
+                                                          (account_mac), newest last; zero: none */
 };
 
 /* What a node keeps of users beside the replicated state. */
-struct access_here {
+struct access_node {
     struct access_catalogue *catalogue;
     struct list accounts;
-    struct access_account *of_default;
+    struct access_account *default_account;
     uint64_t version;    /* of the table that the accounts are made of */
-    bool known;          /* access_is_known, as it was last */
+    bool loaded;         /* access_is_loaded, as it was last */
     bool default_locked; /* this node ignores that user default has nopass (node_acl_file.sole_guard) */
     struct freshness freshness;
-    struct access_table heard; /* from the leader, where group 0 has no replica here or that is behind */
-    bool has_heard;
-    uint64_t asking; /* the request that waits for the next table; 0: none */
+    struct access_table received; /* from the leader, where group 0 has no replica here or that is behind */
+    bool has_received;
+    uint64_t poll_seq; /* the request that waits for the next table; 0: none */
     struct {
         node_id_t from;
         uint64_t req;
     } waiting[NODE_PEERS_MAX]; /* leader: nodes that do */
     uint32_t n_waiting;
-    bool fills;          /* ACL_FILE is on its way into the state, ... */
-    uint64_t fills_ms;   /* ... and if that failed, not again before then */
-    struct list errands; /* errand.h */
-    uint64_t n_errands;
+    bool seeding;           /* ACL_FILE is on its way into the state, ... */
+    uint64_t seed_retry_ms; /* ... and if that failed, not again before then */
+    struct list updates;    /* errand.h */
+    uint64_t last_update_id;
     uint8_t mac_key[32];
 };
 
-struct access_here *access_here(const struct node *n);
+struct access_node *access_node(const struct node *n);
 /* The newest table that this node has. */
 const struct access_table *access_table_of(const struct node *n);
 /* What the leader of group 0 answered. False: it is none, or older than what was heard. */
-bool access_hear(struct node *n, slice_t table);
+bool access_receive_table(struct node *n, slice_t table);
 /* Returns false while the node has no rules at all, because it waits for the cluster to take ACL_FILE. Whether the
  * rules that it has are recent is a separate question: see freshness.h. */
-bool access_is_known(const struct node *n);
+bool access_is_loaded(const struct node *n);
 /* Returns true if the node has heard that the cluster has users, but has no copy of them yet. */
-bool access_is_behind(const struct node *n);
+bool access_table_missing(const struct node *n);
 struct access_account *access_account(const struct node *n, slice_t name); /* NULL: there is none */
 /* Makes the accounts anew if the table has changed; tells the doors. Each turn. */
 void access_refresh(struct node *n);
 
 /* Under a key of this process alone. */
 void account_mac(const struct node *n, slice_t password, uint8_t mac[ACCOUNT_MAC_BYTES]);
-bool account_has_proven(const struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES]);
-void account_prove(struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES]);
+bool account_is_verified(const struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES]);
+void account_mark_verified(struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES]);
 /* Does this password do by a hash that costs nothing (SHA-256)? */
-bool account_quick(const struct access_account *a, slice_t password);
+bool account_check_fast_hash(const struct access_account *a, slice_t password);
 
 void accounts_open(struct node *n);
 void accounts_close(struct node *n);

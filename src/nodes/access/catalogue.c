@@ -34,7 +34,7 @@ static const struct {
 static const struct {
     const char *name;
     uint32_t categories;
-} ODD[] = {
+} OVERRIDES[] = {
     {"ACL", C(SLOW)},
     {"CLIENT", C(SLOW)},
     {"CLUSTER", C(SLOW)},
@@ -141,9 +141,9 @@ static bool next(const char **words, slice_t *word)
 
 static uint32_t categories_of(const struct command *cmd)
 {
-    for (size_t i = 0; i < sizeof ODD / sizeof ODD[0]; i++) {
-        if (strcmp(cmd->name, ODD[i].name) == 0) {
-            return ODD[i].categories;
+    for (size_t i = 0; i < sizeof OVERRIDES / sizeof OVERRIDES[0]; i++) {
+        if (strcmp(cmd->name, OVERRIDES[i].name) == 0) {
+            return OVERRIDES[i].categories;
         }
     }
     uint32_t c = cmd->flags & CMD_FAST ? C(FAST) : C(SLOW);
@@ -159,13 +159,13 @@ static uint32_t categories_of(const struct command *cmd)
 
 static void set_needs(struct access_entry *e)
 {
-    e->first = e->rest = e->cmd->flags & CMD_WRITE ? W : R;
+    e->first_need = e->rest_need = e->cmd->flags & CMD_WRITE ? W : R;
     for (size_t i = 0; i < sizeof NEEDS / sizeof NEEDS[0]; i++) {
         const char *names = NEEDS[i].names;
         for (slice_t name; next(&names, &name);) {
             if (slice_eq(name, slice_str(e->cmd->name))) {
-                e->first = NEEDS[i].first;
-                e->rest = NEEDS[i].rest;
+                e->first_need = NEEDS[i].first;
+                e->rest_need = NEEDS[i].rest;
             }
         }
     }
@@ -230,7 +230,7 @@ struct access_catalogue *access_catalogue_new(void)
     return c;
 }
 
-uint32_t access_number(const struct access_catalogue *c, slice_t name)
+uint32_t access_command_id(const struct access_catalogue *c, slice_t name)
 {
     uint32_t size = 2 * ACCESS_COMMANDS_MAX;
     for (uint32_t at = (uint32_t)hash_name(name) % size; c->by_name[at] != 0; at = (at + 1) % size) {
@@ -241,7 +241,7 @@ uint32_t access_number(const struct access_catalogue *c, slice_t name)
     return UINT32_MAX;
 }
 
-uint32_t access_sub_number(const struct access_catalogue *c, uint32_t command, slice_t word)
+uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t word)
 {
     const struct access_entry *e = &c->entries[command];
     for (uint32_t i = e->first_sub; i < e->first_sub + e->subs; i++) {
@@ -255,7 +255,7 @@ uint32_t access_sub_number(const struct access_catalogue *c, uint32_t command, s
 
 void access_entry_name(const struct access_entry *e, char *out)
 {
-    command_lower(e->cmd, out);
+    command_lower_name(e->cmd, out);
     size_t n = strlen(out);
     if (e->sub.len > 0) {
         snprintf(out + n, ENTRY_NAME_MAX - n, "|%.*s", (int)e->sub.len, (const char *)e->sub.ptr);
@@ -282,20 +282,20 @@ static bool is_known(const void *arg, slice_t name, bool adds)
         return access_category_find(slice_of(name.ptr + 1, name.len - 1), &category);
     }
     const uint8_t *bar = memchr(name.ptr, '|', name.len);
-    uint32_t number = access_number(c, slice_of(name.ptr, bar != NULL ? (size_t)(bar - name.ptr) : name.len));
+    uint32_t number = access_command_id(c, slice_of(name.ptr, bar != NULL ? (size_t)(bar - name.ptr) : name.len));
     if (number == UINT32_MAX || bar == NULL) {
         return number != UINT32_MAX;
     }
-    slice_t behind = slice_of(bar + 1, name.len - (size_t)(bar + 1 - name.ptr));
+    slice_t suffix = slice_of(bar + 1, name.len - (size_t)(bar + 1 - name.ptr));
     if (c->entries[number].subs > 0) {
-        return access_sub_number(c, number, behind) != number;
+        return access_subcommand_id(c, number, suffix) != number;
     }
-    return adds && behind.len > 0 && memchr(behind.ptr, '|', behind.len) == NULL;
+    return adds && suffix.len > 0 && memchr(suffix.ptr, '|', suffix.len) == NULL;
 }
 
-struct access_known access_known_here(const struct access_catalogue *c)
+struct access_name_checker access_name_checker_of(const struct access_catalogue *c)
 {
-    return (struct access_known){is_known, c};
+    return (struct access_name_checker){is_known, c};
 }
 
 void access_put_category(const struct access_catalogue *c, enum access_category category, struct buf *out)

@@ -51,11 +51,11 @@ enum { ACCESS_COMMANDS_MAX = 512 };
 
 struct access_entry {
     const struct command *cmd;
-    slice_t sub;              /* lower case; empty: the command itself */
-    uint32_t categories;      /* a bit each: +@category allows the command */
-    uint32_t denied_by;       /* -@category denies it: these, and more for an administrative command */
-    uint16_t first_sub, subs; /* numbers of its subcommands */
-    uint8_t first, rest;      /* access_need of its first name, and of the others */
+    slice_t sub;                   /* lower case; empty: the command itself */
+    uint32_t categories;           /* a bit each: +@category allows the command */
+    uint32_t denied_by;            /* -@category denies it: these, and more for an administrative command */
+    uint16_t first_sub, subs;      /* numbers of its subcommands */
+    uint8_t first_need, rest_need; /* access_need of its first name, and of the others */
 };
 
 struct access_catalogue {
@@ -66,14 +66,14 @@ struct access_catalogue {
 
 struct access_catalogue *access_catalogue_new(void); /* free() ends it */
 /* Of a command without its subcommand; any case. UINT32_MAX: there is none. */
-uint32_t access_number(const struct access_catalogue *c, slice_t name);
+uint32_t access_command_id(const struct access_catalogue *c, slice_t name);
 /* Of the subcommand that word names, or of the command itself. */
-uint32_t access_sub_number(const struct access_catalogue *c, uint32_t command, slice_t word);
+uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t word);
 /* name, or name|sub; ENTRY_NAME_MAX bytes. */
 enum { ENTRY_NAME_MAX = 2 * COMMAND_NAME_MAX };
 void access_entry_name(const struct access_entry *e, char *out);
 void access_put_category(const struct access_catalogue *c, enum access_category category,
                          struct buf *out); /* RESP3: names of what is in it */
-struct access_known access_known_here(const struct access_catalogue *c);
+struct access_name_checker access_name_checker_of(const struct access_catalogue *c);
 
 #endif

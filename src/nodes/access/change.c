@@ -14,14 +14,15 @@ const char access_default_line[] = "on nopass ~* &* +@all";
 
 static void make_salt(struct access_change *x, uint8_t salt[PASSWORD_SALT_BYTES])
 {
-    crypto_generichash(salt, PASSWORD_SALT_BYTES, (const uint8_t *)&x->salts, sizeof x->salts, x->dice, sizeof x->dice);
+    crypto_generichash(salt, PASSWORD_SALT_BYTES, (const uint8_t *)&x->salts, sizeof x->salts, x->entropy,
+                       sizeof x->entropy);
     x->salts++;
 }
 
 static slice_t find_password(const struct buf *list, slice_t password)
 {
     slice_t rest = buf_slice(list), w;
-    while ((w = access_next_word(&rest)).len > 0 && !password_matches(password, slice_of(w.ptr + 1, w.len - 1))) {
+    while ((w = access_next_token(&rest)).len > 0 && !password_matches(password, slice_of(w.ptr + 1, w.len - 1))) {
     }
     return w;
 }
@@ -29,9 +30,9 @@ static slice_t find_password(const struct buf *list, slice_t password)
 /* >password as #hash, <password as !hash. One that the user has, or had before the file was read, stays what it is:
  * salts differ. */
 static const char *apply_password(struct access_change *x, struct access_user *u, const struct buf *before,
-                                  slice_t word, const struct access_known *known)
+                                  slice_t word, const struct access_name_checker *checker)
 {
-    if (x->checks) {
+    if (x->dry_run) {
         u->nopass = u->nopass && word.ptr[0] != '>';
         return NULL;
     }
@@ -49,7 +50,7 @@ static const char *apply_password(struct access_change *x, struct access_user *u
         return access_no_password;
     }
     hash.ptr[0] = word.ptr[0] == '>' ? '#' : '!';
-    const char *why = access_user_apply(u, buf_slice(&hash), known);
+    const char *why = access_user_apply(u, buf_slice(&hash), checker);
     buf_fini(&hash);
     return why;
 }
@@ -58,7 +59,7 @@ static bool has_too_many_passwords(const struct access_user *u)
 {
     slice_t rest = buf_slice(&u->passwords);
     uint32_t n = 0;
-    while (access_next_word(&rest).len > 0) {
+    while (access_next_token(&rest).len > 0) {
         n++;
     }
     return n > LIMIT_USER_PASSWORDS;
@@ -66,9 +67,9 @@ static bool has_too_many_passwords(const struct access_user *u)
 
 static const char *apply(struct access_change *x, struct access_user *u, const struct buf *before, slice_t word)
 {
-    struct access_known known = access_known_here(x->catalogue);
+    struct access_name_checker checker = access_name_checker_of(x->catalogue);
     bool password = word.len > 0 && (word.ptr[0] == '>' || word.ptr[0] == '<');
-    const char *why = password ? apply_password(x, u, before, word, &known) : access_user_apply(u, word, &known);
+    const char *why = password ? apply_password(x, u, before, word, &checker) : access_user_apply(u, word, &checker);
     return why == NULL && has_too_many_passwords(u) ? "a user may have 16 passwords: remove one first" : why;
 }
 
@@ -136,7 +137,7 @@ static void refuse_open_selector(struct access_change *x, struct reader r)
 
 static void set_user(struct access_change *x)
 {
-    struct reader r = reader_of(buf_slice(&x->words));
+    struct reader r = reader_of(buf_slice(&x->args));
     slice_t name = reader_bytes(&r);
     if (!name_is_valid(name)) {
         buf_append_str(&x->error, name.len > LIMIT_USER_NAME_BYTES
@@ -167,7 +168,7 @@ static void set_user(struct access_change *x)
 
 static void delete_users(struct access_change *x)
 {
-    struct reader r = reader_of(buf_slice(&x->words));
+    struct reader r = reader_of(buf_slice(&x->args));
     while (reader_left(&r) > 0) {
         slice_t name = reader_bytes(&r);
         if (slice_eq(name, SLICE_LIT("default"))) {
@@ -189,7 +190,7 @@ static void apply_line(struct access_change *x, uint32_t number, slice_t name, s
     bool refused = false;
     access_user_init(&u);
     parse_as_is(&before, &x->table, name);
-    for (slice_t w; (w = access_next_word(&rest)).len > 0;) {
+    for (slice_t w; (w = access_next_token(&rest)).len > 0;) {
         const char *why = apply(x, &u, &before.passwords, w);
         if (why == access_unknown_command) {
             buf_printf(&x->error, "%.*s:%u: Error in applying operation '%.*s': %s. ", (int)x->file.len,
@@ -217,12 +218,12 @@ static slice_t next_line(slice_t *text)
     return line;
 }
 
-static void take_file(struct access_change *x)
+static void parse_file(struct access_change *x)
 {
-    struct reader r = reader_of(buf_slice(&x->words));
+    struct reader r = reader_of(buf_slice(&x->args));
     slice_t text = reader_bytes(&r);
     struct access_table seen = {0};
-    if (x->first && x->table.version != 0) {
+    if (x->initial && x->table.version != 0) {
         return;
     }
     for (uint32_t number = 1; text.len > 0; number++) {
@@ -230,7 +231,7 @@ static void take_file(struct access_change *x)
         if (rest.len == 0) {
             continue;
         }
-        slice_t word = access_next_word(&rest), name = access_next_word(&rest);
+        slice_t word = access_next_token(&rest), name = access_next_token(&rest);
         if (!slice_eq(word, SLICE_LIT("user")) || !name_is_valid(name)) {
             buf_printf(&x->error, "%.*s:%u should start with user keyword followed by the username. ", (int)x->file.len,
                        (const char *)x->file.ptr, number);
@@ -248,7 +249,7 @@ static void take_file(struct access_change *x)
             access_table_put(&x->drops, name, SLICE_LIT("-"));
         }
     }
-    if (x->first && access_table_find(&seen, SLICE_LIT("default")) == NULL) {
+    if (x->initial && access_table_find(&seen, SLICE_LIT("default")) == NULL) {
         access_table_put(&x->puts, SLICE_LIT("default"), slice_str(access_default_line));
     }
     access_table_fini(&seen);
@@ -260,9 +261,9 @@ static void take_file(struct access_change *x)
 
 /* --- */
 
-bool access_change_is_quick(const struct access_change *x)
+bool access_change_is_fast(const struct access_change *x)
 {
-    struct reader r = reader_of(buf_slice(&x->words));
+    struct reader r = reader_of(buf_slice(&x->args));
     bool quick = x->kind != CHANGE_ALL;
     reader_bytes(&r);
     while (quick && x->kind == CHANGE_SET && reader_left(&r) > 0) {
@@ -272,12 +273,12 @@ bool access_change_is_quick(const struct access_change *x)
     return quick;
 }
 
-void access_change_work(struct access_change *x)
+void access_change_compute(struct access_change *x)
 {
-    x->kind == CHANGE_SET ? set_user(x) : x->kind == CHANGE_DELETE ? delete_users(x) : take_file(x);
+    x->kind == CHANGE_SET ? set_user(x) : x->kind == CHANGE_DELETE ? delete_users(x) : parse_file(x);
 }
 
-void access_change_again(struct access_change *x)
+void access_change_reset(struct access_change *x)
 {
     access_table_fini(&x->table);
     access_table_fini(&x->puts);
@@ -288,9 +289,9 @@ void access_change_again(struct access_change *x)
 
 void access_change_fini(struct access_change *x)
 {
-    access_change_again(x);
-    sodium_memzero(x->words.ptr, x->words.len);
-    buf_fini(&x->words);
+    access_change_reset(x);
+    sodium_memzero(x->args.ptr, x->args.len);
+    buf_fini(&x->args);
     buf_fini(&x->file);
     buf_fini(&x->error);
 }
@@ -298,10 +299,10 @@ void access_change_fini(struct access_change *x)
 bool access_text_check(slice_t text, const char *path, struct buf *why)
 {
     struct access_catalogue *c = access_catalogue_new();
-    struct access_change x = {.kind = CHANGE_ALL, .checks = true, .catalogue = c};
+    struct access_change x = {.kind = CHANGE_ALL, .dry_run = true, .catalogue = c};
     buf_append_str(&x.file, path);
-    buf_put_bytes(&x.words, text);
-    access_change_work(&x);
+    buf_put_bytes(&x.args, text);
+    access_change_compute(&x);
     buf_append_slice(why, buf_slice(&x.error));
     access_change_fini(&x);
     free(c);
@@ -311,9 +312,9 @@ bool access_text_check(slice_t text, const char *path, struct buf *why)
 bool access_text_leaves_default_open(slice_t text)
 {
     struct access_catalogue *c = access_catalogue_new();
-    struct access_change x = {.kind = CHANGE_ALL, .checks = true, .catalogue = c};
-    buf_put_bytes(&x.words, text);
-    access_change_work(&x);
+    struct access_change x = {.kind = CHANGE_ALL, .dry_run = true, .catalogue = c};
+    buf_put_bytes(&x.args, text);
+    access_change_compute(&x);
     struct access_user u;
     struct access_rights rights;
     parse_as_is(&u, &x.puts, SLICE_LIT("default"));

@@ -10,11 +10,11 @@ enum change_kind { CHANGE_SET /* name, rules */, CHANGE_DELETE /* names */, CHAN
 
 struct access_change {
     enum change_kind kind;
-    struct buf words; /* each with its length (buf_put_bytes) */
-    struct buf file;  /* its name, for errors */
-    bool first;       /* likewise: it counts only while nobody has changed anything, and then in any case */
-    bool checks;      /* nothing is to come of it: passwords are not hashed */
-    uint8_t dice[32]; /* salts are made of it */
+    struct buf args;     /* each with its length (buf_put_bytes) */
+    struct buf file;     /* its name, for errors */
+    bool initial;        /* likewise: it counts only while nobody has changed anything, and then in any case */
+    bool dry_run;        /* nothing is to come of it: passwords are not hashed */
+    uint8_t entropy[32]; /* salts are made of it */
     uint32_t salts;
     const struct access_catalogue *catalogue; /* the node's, which outlives all threads */
     struct access_table table;                /* as it is now */
@@ -25,10 +25,10 @@ struct access_change {
 };
 
 /* Nobody has to wait long for it. */
-bool access_change_is_quick(const struct access_change *x);
-void access_change_work(struct access_change *x);
+bool access_change_is_fast(const struct access_change *x);
+void access_change_compute(struct access_change *x);
 /* For another attempt, with a newer table. */
-void access_change_again(struct access_change *x);
+void access_change_reset(struct access_change *x);
 void access_change_fini(struct access_change *x);
 
 /* Would this be taken as an ACL file? False: why says what is wrong with it. */

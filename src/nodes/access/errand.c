@@ -11,22 +11,22 @@
 
 enum { TRIES = 32 };
 
-struct access_errand *errand_new(struct node *n, errand_done_fn done)
+struct acl_update *acl_update_new(struct node *n, acl_update_done_fn done)
 {
-    struct access_here *h = access_here(n);
-    struct access_errand *e = xcalloc(1, sizeof *e);
-    e->id = ++h->n_errands;
+    struct access_node *h = access_node(n);
+    struct acl_update *e = xcalloc(1, sizeof *e);
+    e->id = ++h->last_update_id;
     e->done = done;
     e->change.catalogue = h->catalogue;
-    node_dice(n, e->change.dice, sizeof e->change.dice);
-    list_push_back(&h->errands, &e->link);
+    node_entropy(n, e->change.entropy, sizeof e->change.entropy);
+    list_push_back(&h->updates, &e->link);
     return e;
 }
 
-static struct access_errand *errand_find(const struct node *n, uint64_t id)
+static struct acl_update *find_update(const struct node *n, uint64_t id)
 {
-    list_each (it, &access_here(n)->errands) {
-        struct access_errand *e = CONTAINER_OF(it, struct access_errand, link);
+    list_each (it, &access_node(n)->updates) {
+        struct acl_update *e = CONTAINER_OF(it, struct acl_update, link);
         if (e->id == id) {
             return e;
         }
@@ -34,32 +34,32 @@ static struct access_errand *errand_find(const struct node *n, uint64_t id)
     return NULL;
 }
 
-bool errand_is_of(const struct node *n, conn_id_t conn)
+bool acl_update_pending_for(const struct node *n, conn_id_t conn)
 {
-    list_each (it, &access_here(n)->errands) {
-        if (CONTAINER_OF(it, struct access_errand, link)->conn == conn) {
+    list_each (it, &access_node(n)->updates) {
+        if (CONTAINER_OF(it, struct acl_update, link)->conn == conn) {
             return true;
         }
     }
     return false;
 }
 
-static void errand_free(struct access_errand *e)
+static void free_update(struct acl_update *e)
 {
     list_remove(&e->link);
     access_change_fini(&e->change);
-    buf_fini(&e->who);
-    buf_fini(&e->told);
+    buf_fini(&e->audit_user);
+    buf_fini(&e->audit_text);
     free(e);
 }
 
-static void finish(struct node *n, struct access_errand *e, slice_t error)
+static void finish(struct node *n, struct acl_update *e, slice_t error)
 {
     e->done(n, e, error);
-    errand_free(e);
+    free_update(e);
 }
 
-static void fail(struct node *n, struct access_errand *e, const char *word, slice_t text)
+static void fail(struct node *n, struct acl_update *e, const char *word, slice_t text)
 {
     struct buf b = {0};
     buf_printf(&b, "-%s ", word);
@@ -71,36 +71,36 @@ static void fail(struct node *n, struct access_errand *e, const char *word, slic
 
 /* --- 3: written */
 
-static void on_written(struct node *n, struct request *r, struct answer a)
+static void on_written(struct node *n, struct request *r, struct reply a)
 {
-    struct access_errand *e = errand_find(n, r->arg);
+    struct acl_update *e = find_update(n, r->arg);
     if (e == NULL) {
         return;
     }
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         finish(n, e, a.bytes);
     } else if (slice_eq(a.bytes, SLICE_LIT(":1\r\n"))) {
         e->until_ms = n->now_ms + n->opt.request_timeout_ms;
     } else if (e->tries == TRIES) {
         fail(n, e, "BUSY", SLICE_LIT("others change users all the time: nothing was done, retry"));
     } else {
-        access_change_again(&e->change);
-        errand_start(n, e);
+        access_change_reset(&e->change);
+        acl_update_start(n, e);
     }
 }
 
-static void write_change(struct node *n, struct access_errand *e)
+static void write_change(struct node *n, struct acl_update *e)
 {
     struct request *r = request_new(n, 0, REQUEST_WRITE, false, on_written);
     r->arg = e->id;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
-    access_operation(request_id_of(n, r), e->change.table.version, &e->change.puts, &e->change.drops, &r->payload);
+    access_op_encode(request_id_of(n, r), e->change.table.version, &e->change.puts, &e->change.drops, &r->payload);
     request_submit(n, r);
 }
 
 /* --- 2: worked out */
 
-static void worked_out(struct node *n, struct access_errand *e)
+static void on_computed(struct node *n, struct acl_update *e)
 {
     const struct access_change *x = &e->change;
     if (x->error.len > 0) {
@@ -114,23 +114,23 @@ static void worked_out(struct node *n, struct access_errand *e)
 
 /* What the thread has is its own: the errand may end before it does. */
 struct working {
-    uint64_t errand;
+    uint64_t update_id;
     struct access_change change;
 };
 
 static void work(void *what)
 {
-    access_change_work(&((struct working *)what)->change);
+    access_change_compute(&((struct working *)what)->change);
 }
 
 static void on_worked(struct node *n, void *what)
 {
     struct working *w = what;
-    struct access_errand *e = errand_find(n, w->errand);
+    struct acl_update *e = find_update(n, w->update_id);
     if (e != NULL) {
         e->change = w->change;
         w->change = (struct access_change){0};
-        worked_out(n, e);
+        on_computed(n, e);
     }
 }
 
@@ -140,11 +140,11 @@ static void discard(void *what)
     free(what);
 }
 
-static void work_out(struct node *n, struct access_errand *e)
+static void compute_change(struct node *n, struct acl_update *e)
 {
-    if (access_change_is_quick(&e->change)) {
-        access_change_work(&e->change);
-        worked_out(n, e);
+    if (access_change_is_fast(&e->change)) {
+        access_change_compute(&e->change);
+        on_computed(n, e);
         return;
     }
     struct working *w = xmalloc(sizeof *w);
@@ -155,37 +155,37 @@ static void work_out(struct node *n, struct access_errand *e)
 
 /* --- 1: read */
 
-static void on_read(struct node *n, struct request *r, struct answer a)
+static void on_read(struct node *n, struct request *r, struct reply a)
 {
-    struct access_errand *e = errand_find(n, r->arg);
+    struct acl_update *e = find_update(n, r->arg);
     if (e == NULL) {
         return;
     }
     struct reader in = reader_of(a.bytes);
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         finish(n, e, a.bytes);
     } else if (!access_table_decode(&e->change.table, &in)) {
         fail(n, e, "ERR",
              SLICE_LIT(
                  "the leader's users cannot be read: do the nodes run different versions? CLUSTER.NODES shows them"));
-    } else if (e->reads) {
+    } else if (e->read_only) {
         finish(n, e, SLICE_NONE);
     } else {
-        work_out(n, e);
+        compute_change(n, e);
     }
 }
 
-void errand_start(struct node *n, struct access_errand *e)
+void acl_update_start(struct node *n, struct acl_update *e)
 {
-    if (n->rules < RULES_ACCESS && !e->reads) {
+    if (n->cluster_version < FEATURE_ACCESS && !e->read_only) {
         struct buf text = {0};
         buf_printf(&text, "the cluster has version %u, and users need %d: upgrade all nodes, then send CLUSTER.UPGRADE",
-                   n->rules, RULES_ACCESS);
+                   n->cluster_version, FEATURE_ACCESS);
         fail(n, e, "ERR", buf_slice(&text));
         buf_fini(&text);
         return;
     }
-    if (n->rules < RULES_ACCESS) { /* there is user default, and older programs cannot be asked */
+    if (n->cluster_version < FEATURE_ACCESS) { /* there is user default, and older programs cannot be asked */
         finish(n, e, SLICE_NONE);
         return;
     }
@@ -197,19 +197,19 @@ void errand_start(struct node *n, struct access_errand *e)
     request_submit(n, r);
 }
 
-void errands_look(struct node *n)
+void acl_updates_poll(struct node *n)
 {
-    list_each_safe (it, &access_here(n)->errands) {
-        struct access_errand *e = CONTAINER_OF(it, struct access_errand, link);
-        if (e->until_ms != 0 && (access_here(n)->version > e->change.table.version || n->now_ms >= e->until_ms)) {
+    list_each_safe (it, &access_node(n)->updates) {
+        struct acl_update *e = CONTAINER_OF(it, struct acl_update, link);
+        if (e->until_ms != 0 && (access_node(n)->version > e->change.table.version || n->now_ms >= e->until_ms)) {
             finish(n, e, SLICE_NONE);
         }
     }
 }
 
-void errands_free(struct node *n)
+void acl_updates_free(struct node *n)
 {
-    list_each_safe (it, &access_here(n)->errands) {
-        errand_free(CONTAINER_OF(it, struct access_errand, link));
+    list_each_safe (it, &access_node(n)->updates) {
+        free_update(CONTAINER_OF(it, struct acl_update, link));
     }
 }

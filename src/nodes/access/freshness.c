@@ -12,7 +12,7 @@ enum { LEASE_MIN_MS = 5000, LEASE_ELECTIONS = 10, RETRY_MS = 50 };
 
 static struct freshness *freshness_of(const struct node *n)
 {
-    return &access_here(n)->freshness;
+    return &access_node(n)->freshness;
 }
 
 static uint64_t lease_ms(const struct node *n)
@@ -53,7 +53,7 @@ bool freshness_has_lapsed(const struct node *n)
     if (freshness_is_current(n)) {
         return false;
     }
-    return !f->confirmed || !access_is_known(n) || (f->wanted && n->now_ms - f->wanted_ms >= renewal_window_ms(n));
+    return !f->confirmed || !access_is_loaded(n) || (f->wanted && n->now_ms - f->wanted_ms >= renewal_window_ms(n));
 }
 
 void freshness_confirm(struct node *n, uint64_t as_of_ms)
@@ -63,17 +63,17 @@ void freshness_confirm(struct node *n, uint64_t as_of_ms)
     f->confirmed_ms = as_of_ms;
 }
 
-static void on_answer(struct node *n, struct request *r, struct answer a)
+static void on_reply(struct node *n, struct request *r, struct reply a)
 {
     struct freshness *f = freshness_of(n);
-    f->asking = false;
+    f->in_flight = false;
     f->retry_ms = n->now_ms + RETRY_MS;
-    if (a.kind == ANSWER_RESULT) {
+    if (a.kind == REPLY_RESULT) {
         /* An answer that is older than what this node has heard since is not kept, but still confirms it. */
-        access_hear(n, a.bytes);
-        struct reader answer = reader_of(a.bytes);
-        uint64_t version = reader_u64(&answer);
-        if (answer.ok && version <= access_table_of(n)->version) {
+        access_receive_table(n, a.bytes);
+        struct reader in = reader_of(a.bytes);
+        uint64_t version = reader_u64(&in);
+        if (in.ok && version <= access_table_of(n)->version) {
             freshness_confirm(n, r->began_ms);
         }
     }
@@ -81,29 +81,29 @@ static void on_answer(struct node *n, struct request *r, struct answer a)
 
 static bool group_is_reachable(struct node *n)
 {
-    if (consensus_doubts(n->opt.protocol)) {
-        return n->groups[0].consensus != NULL && members_linked(n) >= members_needed(n);
+    if (consensus_is_bft(n->opt.protocol)) {
+        return n->groups[0].consensus != NULL && members_linked(n) >= members_quorum(n);
     }
-    return group_leader_there(n, &n->groups[0]) != 0;
+    return group_reachable_leader(n, &n->groups[0]) != 0;
 }
 
 /* A program from before users cannot be asked. While it leads group 0, the cluster cannot have any users. */
 static bool leader_predates_users(struct node *n)
 {
-    if (n->rules >= RULES_ACCESS || consensus_doubts(n->opt.protocol)) {
+    if (n->cluster_version >= FEATURE_ACCESS || consensus_is_bft(n->opt.protocol)) {
         return false;
     }
-    const struct node_peer *leader = node_peer_of(n, group_leader_there(n, &n->groups[0]));
-    return leader != NULL && leader->speaks < RULES_ACCESS;
+    const struct node_peer *leader = node_peer_of(n, group_reachable_leader(n, &n->groups[0]));
+    return leader != NULL && leader->version_max < FEATURE_ACCESS;
 }
 
-static void ask(struct node *n)
+static void request_confirmation(struct node *n)
 {
-    struct request *r = request_new(n, 0, REQUEST_READ, true, on_answer);
+    struct request *r = request_new(n, 0, REQUEST_READ, true, on_reply);
     r->wait_ms = renewal_window_ms(n); /* A short REQUEST_TIMEOUT must not starve the renewal. */
-    freshness_of(n)->asking = true;
+    freshness_of(n)->in_flight = true;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
-    if (n->rules >= RULES_ACCESS_CONFIRM) {
+    if (n->cluster_version >= FEATURE_ACCESS_CONFIRM) {
         buf_put_u8(&r->payload, ACCESS_CONFIRM);
         buf_put_u64(&r->payload, access_table_of(n)->version);
     } else {
@@ -116,12 +116,12 @@ static void ask(struct node *n)
 static void update_lease(struct node *n)
 {
     struct freshness *f = freshness_of(n);
-    if (!f->confirmed || access_is_behind(n)) {
+    if (!f->confirmed || access_table_missing(n)) {
         f->renew_ms = f->current_until_ms = 0;
         want(n);
-    } else if (n->users == 0) {
+    } else if (n->acl_version == 0) {
         f->renew_ms = UINT64_MAX;
-        f->current_until_ms = access_is_known(n) ? UINT64_MAX : 0;
+        f->current_until_ms = access_is_loaded(n) ? UINT64_MAX : 0;
     } else {
         f->current_until_ms = f->confirmed_ms + lease_ms(n);
         f->renew_ms = f->current_until_ms - renewal_window_ms(n);
@@ -133,12 +133,12 @@ void freshness_turn(struct node *n)
 {
     struct freshness *f = freshness_of(n);
     update_lease(n);
-    if (f->wanted && !f->asking && n->now_ms >= f->retry_ms && group_is_reachable(n)) {
+    if (f->wanted && !f->in_flight && n->now_ms >= f->retry_ms && group_is_reachable(n)) {
         if (leader_predates_users(n)) {
             freshness_confirm(n, n->now_ms);
             update_lease(n);
         } else {
-            ask(n);
+            request_confirmation(n);
         }
     }
     if (f->awaited && freshness_is_current(n)) {
@@ -156,7 +156,7 @@ void freshness_duty(struct node *n)
 {
     /* A replica notices by itself that its group has lost the leader. Other nodes find out only by asking. */
     const struct node_group *g = &n->groups[0];
-    if (!group_takes_part(n, g) || !group_is_reachable(n) || group_leader_there(n, g) == 0) {
+    if (!group_takes_part(n, g) || !group_is_reachable(n) || group_reachable_leader(n, g) == 0) {
         want(n);
     }
 }

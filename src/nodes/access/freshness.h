@@ -15,7 +15,7 @@ struct node;
 struct freshness {
     bool confirmed;            /* at least once since the process started */
     bool wanted;               /* a new confirmation is needed */
-    bool asking;               /* the read is under way */
+    bool in_flight;            /* the read is under way */
     bool lapsed;               /* freshness_has_lapsed, as of the last turn */
     bool awaited;              /* a connection waits for the next confirmation */
     uint64_t confirmed_ms;     /* when the last successful read began */

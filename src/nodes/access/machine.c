@@ -13,7 +13,7 @@ static uint32_t put_rows(const struct access_table *t, bool lines, struct buf *o
     return t != NULL ? t->n : 0;
 }
 
-void access_operation(struct request_id req, uint64_t version, const struct access_table *puts,
+void access_op_encode(struct request_id req, uint64_t version, const struct access_table *puts,
                       const struct access_table *drops, struct buf *out)
 {
     buf_put_u64(out, req.origin);
@@ -26,11 +26,11 @@ void access_operation(struct request_id req, uint64_t version, const struct acce
     le32_put(out->ptr + at, n);
 }
 
-static bool was_answered(const struct access_machine *m, struct request_id req)
+static bool is_duplicate(const struct access_machine *m, struct request_id req)
 {
-    uint64_t n = m->n_answered < ACCESS_ANSWERED ? m->n_answered : ACCESS_ANSWERED;
+    uint64_t n = m->n_recent < ACCESS_DEDUP_SIZE ? m->n_recent : ACCESS_DEDUP_SIZE;
     for (uint64_t i = 0; i < n; i++) {
-        if (m->answered[i].origin == req.origin && m->answered[i].seq == req.seq) {
+        if (m->recent[i].origin == req.origin && m->recent[i].seq == req.seq) {
             return true;
         }
     }
@@ -38,7 +38,7 @@ static bool was_answered(const struct access_machine *m, struct request_id req)
 }
 
 /* Looks at all of it before anything changes. bytes: at most so many are there afterwards. */
-static bool is_whole(struct reader r, uint32_t n, size_t *bytes)
+static bool is_well_formed(struct reader r, uint32_t n, size_t *bytes)
 {
     for (uint32_t i = 0; i < n && r.ok; i++) {
         slice_t name = reader_bytes(&r), line = reader_bytes(&r);
@@ -51,14 +51,14 @@ static bool is_whole(struct reader r, uint32_t n, size_t *bytes)
 static void encode(const struct access_machine *m, struct buf *out)
 {
     access_table_encode(&m->table, out);
-    buf_put_u64(out, m->n_answered);
-    for (uint64_t i = 0; i < ACCESS_ANSWERED && i < m->n_answered; i++) {
-        buf_put_u64(out, m->answered[i].origin);
-        buf_put_u64(out, m->answered[i].seq);
+    buf_put_u64(out, m->n_recent);
+    for (uint64_t i = 0; i < ACCESS_DEDUP_SIZE && i < m->n_recent; i++) {
+        buf_put_u64(out, m->recent[i].origin);
+        buf_put_u64(out, m->recent[i].seq);
     }
 }
 
-static void take_digest(struct access_machine *m)
+static void update_digest(struct access_machine *m)
 {
     struct buf all = {0};
     encode(m, &all);
@@ -74,52 +74,52 @@ enum access_result access_machine_apply(struct access_machine *m, uint64_t index
     uint64_t version = reader_u64(&r);
     uint32_t n = reader_u32(&r);
     size_t bytes = m->table.bytes;
-    if (!is_whole(r, n, &bytes)) {
+    if (!is_well_formed(r, n, &bytes)) {
         return ACCESS_BAD;
     }
-    if (was_answered(m, *req)) {
+    if (is_duplicate(m, *req)) {
         return ACCESS_DONE;
     }
     if (version != m->table.version) {
-        return ACCESS_TOO_LATE;
+        return ACCESS_CONFLICT;
     }
     if (bytes > LIMIT_USERS_BYTES) {
-        return ACCESS_TOO_MUCH;
+        return ACCESS_TOO_LARGE;
     }
     for (uint32_t i = 0; i < n; i++) {
         slice_t name = reader_bytes(&r);
         access_table_put(&m->table, name, reader_bytes(&r));
     }
     m->table.version = index;
-    m->answered[m->n_answered++ % ACCESS_ANSWERED] = *req;
-    take_digest(m);
+    m->recent[m->n_recent++ % ACCESS_DEDUP_SIZE] = *req;
+    update_digest(m);
     return ACCESS_DONE;
 }
 
-void access_machine_cut(struct access_machine *m)
+void access_machine_snapshot_begin(struct access_machine *m)
 {
-    access_machine_cut_abort(m);
+    access_machine_snapshot_abort(m);
     if (m->table.version != 0) {
-        encode(m, &m->cut);
+        encode(m, &m->snapshot);
     }
 }
 
-bool access_machine_cut_step(struct access_machine *m, size_t bytes, struct buf *out)
+bool access_machine_snapshot_step(struct access_machine *m, size_t bytes, struct buf *out)
 {
-    size_t left = m->cut.len - m->cut_at, take = left < bytes ? left : bytes;
-    buf_append(out, m->cut.ptr + m->cut_at, take);
-    m->cut_at += take;
-    if (m->cut_at < m->cut.len) {
+    size_t left = m->snapshot.len - m->snapshot_at, take = left < bytes ? left : bytes;
+    buf_append(out, m->snapshot.ptr + m->snapshot_at, take);
+    m->snapshot_at += take;
+    if (m->snapshot_at < m->snapshot.len) {
         return false;
     }
-    access_machine_cut_abort(m);
+    access_machine_snapshot_abort(m);
     return true;
 }
 
-void access_machine_cut_abort(struct access_machine *m)
+void access_machine_snapshot_abort(struct access_machine *m)
 {
-    buf_fini(&m->cut);
-    m->cut_at = 0;
+    buf_fini(&m->snapshot);
+    m->snapshot_at = 0;
 }
 
 bool access_machine_restore_end(struct access_machine *m)
@@ -127,13 +127,13 @@ bool access_machine_restore_end(struct access_machine *m)
     struct reader r = reader_of(buf_slice(&m->restored));
     bool ok = m->restored.len == 0 || access_table_decode(&m->table, &r);
     if (m->restored.len > 0 && ok) {
-        m->n_answered = reader_u64(&r);
-        for (uint64_t i = 0; i < ACCESS_ANSWERED && i < m->n_answered; i++) {
-            m->answered[i].origin = reader_u64(&r);
-            m->answered[i].seq = reader_u64(&r);
+        m->n_recent = reader_u64(&r);
+        for (uint64_t i = 0; i < ACCESS_DEDUP_SIZE && i < m->n_recent; i++) {
+            m->recent[i].origin = reader_u64(&r);
+            m->recent[i].seq = reader_u64(&r);
         }
         ok = reader_done(&r);
-        take_digest(m);
+        update_digest(m);
     }
     buf_fini(&m->restored);
     return ok;
@@ -142,6 +142,6 @@ bool access_machine_restore_end(struct access_machine *m)
 void access_machine_fini(struct access_machine *m)
 {
     access_table_fini(&m->table);
-    buf_fini(&m->cut);
+    buf_fini(&m->snapshot);
     buf_fini(&m->restored);
 }

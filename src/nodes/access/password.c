@@ -83,7 +83,7 @@ bool password_matches(slice_t password, slice_t hash)
     return crypto_pwhash_str_verify(text, password.len > 0 ? (const char *)password.ptr : "", password.len) == 0;
 }
 
-void password_pretend(slice_t password)
+void password_dummy_check(slice_t password)
 {
     static const uint8_t salt[PASSWORD_SALT_BYTES];
     struct buf out = {0};

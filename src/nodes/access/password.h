@@ -16,6 +16,6 @@ bool password_hash_is_slow(slice_t hash);
 void password_hash(slice_t password, const uint8_t salt[PASSWORD_SALT_BYTES], struct buf *out);
 bool password_matches(slice_t password, slice_t hash);
 /* What a check of a wrong password costs, where there is none: nobody learns by the time which users there are. */
-void password_pretend(slice_t password);
+void password_dummy_check(slice_t password);
 
 #endif

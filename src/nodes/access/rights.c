@@ -16,7 +16,7 @@ struct pattern {
 };
 struct first_argument {
     uint32_t command;
-    slice_t word;
+    slice_t arg;
 };
 
 struct rights_selector {
@@ -66,7 +66,7 @@ static void apply_category(struct rights_selector *s, const struct access_catalo
 static void apply_command(struct rights_selector *s, const struct access_catalogue *c, slice_t name, bool yes)
 {
     const uint8_t *bar = memchr(name.ptr, '|', name.len);
-    uint32_t number = access_number(c, slice_of(name.ptr, bar != NULL ? (size_t)(bar - name.ptr) : name.len));
+    uint32_t number = access_command_id(c, slice_of(name.ptr, bar != NULL ? (size_t)(bar - name.ptr) : name.len));
     if (number == UINT32_MAX) {
         return; /* of a program that knows more commands */
     }
@@ -80,7 +80,7 @@ static void apply_command(struct rights_selector *s, const struct access_catalog
         return;
     }
     slice_t word = slice_of(bar + 1, name.len - (size_t)(bar + 1 - name.ptr));
-    uint32_t sub = access_sub_number(c, number, word);
+    uint32_t sub = access_subcommand_id(c, number, word);
     if (sub != number) {
         set_bit(s, sub, yes);
     } else if (yes && e->subs == 0) {
@@ -106,12 +106,12 @@ static void *room(size_t n, size_t size)
 static void compile_names(struct rights_selector *s, slice_t keys, slice_t channels)
 {
     slice_t w;
-    while ((w = access_next_word(&keys)).len > 0) {
+    while ((w = access_next_token(&keys)).len > 0) {
         size_t at = (size_t)((const uint8_t *)memchr(w.ptr, '~', w.len) - w.ptr) + 1;
         uint8_t may = at == 1 ? NEED_READ | NEED_WRITE : w.ptr[1] == 'R' ? NEED_READ : NEED_WRITE;
         s->keys[s->n_keys++] = (struct pattern){slice_of(w.ptr + at, w.len - at), may};
     }
-    while ((w = access_next_word(&channels)).len > 0) {
+    while ((w = access_next_token(&channels)).len > 0) {
         s->channels[s->n_channels++] = slice_of(w.ptr + 1, w.len - 1);
     }
 }
@@ -135,7 +135,7 @@ static void compile_selector(struct access_rights *r, struct rights_selector *to
             w;
     compile_names(to, keys, channels);
     memset(to->commands, s->all_commands ? 0xff : 0, sizeof to->commands);
-    while ((w = access_next_word(&rules)).len > 1) {
+    while ((w = access_next_token(&rules)).len > 1) {
         slice_t name = slice_of(w.ptr + 1, w.len - 1);
         bool yes = w.ptr[0] == '+', category = name.ptr[0] == '@';
         category ? apply_category(to, c, slice_of(name.ptr + 1, name.len - 1), yes) : apply_command(to, c, name, yes);
@@ -215,8 +215,8 @@ static bool allows_first(const struct rights_selector *s, uint32_t command, cons
 {
     for (uint32_t i = 0; i < s->n_firsts && argc > 1; i++) {
         const struct first_argument *f = &s->firsts[i];
-        if (f->command == command && f->word.len == argv[1].len &&
-            strncasecmp((const char *)f->word.ptr, (const char *)argv[1].ptr, f->word.len) == 0) {
+        if (f->command == command && f->arg.len == argv[1].len &&
+            strncasecmp((const char *)f->arg.ptr, (const char *)argv[1].ptr, f->arg.len) == 0) {
             return true;
         }
     }
@@ -254,12 +254,12 @@ static bool is_farther(struct refused a, struct refused b)
 }
 
 /* What a command only checks (FENCE resource) it reads. */
-static uint8_t need_of(const struct asking *a, const struct names_run *run, bool first)
+static uint8_t need_of(const struct asking *a, const struct name_range *run, bool first)
 {
     if (run->kind != a->cmd->names[0].kind) {
         return NEED_READ;
     }
-    return (first ? a->entry->first : a->entry->rest) | (reads_too(a->cmd, a->argv, a->argc) ? NEED_READ : 0);
+    return (first ? a->entry->first_need : a->entry->rest_need) | (reads_too(a->cmd, a->argv, a->argc) ? NEED_READ : 0);
 }
 
 static bool shows_everything(const struct command *cmd)
@@ -267,7 +267,7 @@ static bool shows_everything(const struct command *cmd)
     return strcmp(cmd->name, "CLUSTER.BACKUP") == 0 || strcmp(cmd->name, "MONITOR") == 0;
 }
 
-static struct refused ask(const struct rights_selector *s, const struct asking *a)
+static struct refused check_selector(const struct rights_selector *s, const struct asking *a)
 {
     if (!has_bit(s, a->number) && !(a->cmd->flags & CMD_NO_AUTH) && !allows_first(s, a->command, a->argv, a->argc)) {
         return (struct refused){ACCESS_NO_COMMAND, 0};
@@ -275,9 +275,9 @@ static struct refused ask(const struct rights_selector *s, const struct asking *
     if (!reads_every_name(s) && shows_everything(a->cmd)) {
         return (struct refused){ACCESS_NO_KEY, 0};
     }
-    struct names_run run = {0};
+    struct name_range run = {0};
     bool first = true;
-    while (!s->all_keys && command_names(a->cmd, a->argv, a->argc, &run)) {
+    while (!s->all_keys && command_next_names(a->cmd, a->argv, a->argc, &run)) {
         for (uint32_t i = 0; i < run.n; i++, first = false) {
             uint32_t at = run.at + i * run.step;
             if (!allows_name(s, a->argv[at], need_of(a, &run, first))) {
@@ -302,13 +302,13 @@ bool access_rights_allow(const struct access_rights *r, const struct access_cata
     if (r->all) {
         return true;
     }
-    struct asking a = {.command = access_number(c, slice_str(cmd->name)), .cmd = cmd, .argv = argv, .argc = argc};
+    struct asking a = {.command = access_command_id(c, slice_str(cmd->name)), .cmd = cmd, .argv = argv, .argc = argc};
     syn_assert(a.command != UINT32_MAX);
-    a.number = c->entries[a.command].subs > 0 && argc > 1 ? access_sub_number(c, a.command, argv[1]) : a.command;
+    a.number = c->entries[a.command].subs > 0 && argc > 1 ? access_subcommand_id(c, a.command, argv[1]) : a.command;
     a.entry = &c->entries[a.number];
     struct refused most = {ACCESS_ALLOWED, 0};
     for (uint32_t i = 0; i < r->n; i++) {
-        struct refused v = ask(&r->selectors[i], &a);
+        struct refused v = check_selector(&r->selectors[i], &a);
         if (v.why == ACCESS_ALLOWED) {
             return true;
         }

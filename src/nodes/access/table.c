@@ -15,7 +15,7 @@ static int compare(slice_t a, slice_t b)
 }
 
 /* Of the user, or where it would stand. */
-static uint32_t place_of(const struct access_table *t, slice_t name, bool *there)
+static uint32_t find_index(const struct access_table *t, slice_t name, bool *found)
 {
     uint32_t from = 0, to = t->n;
     while (from < to) {
@@ -26,7 +26,7 @@ static uint32_t place_of(const struct access_table *t, slice_t name, bool *there
             to = at;
         }
     }
-    *there = from < t->n && slice_eq(buf_slice(&t->rows[from].name), name);
+    *found = from < t->n && slice_eq(buf_slice(&t->rows[from].name), name);
     return from;
 }
 
@@ -47,12 +47,12 @@ void access_table_fini(struct access_table *t)
 
 const struct access_row *access_table_find(const struct access_table *t, slice_t name)
 {
-    bool there;
-    uint32_t at = place_of(t, name, &there);
-    return there ? &t->rows[at] : NULL;
+    bool found;
+    uint32_t at = find_index(t, name, &found);
+    return found ? &t->rows[at] : NULL;
 }
 
-static void take_out(struct access_table *t, uint32_t at)
+static void remove_row(struct access_table *t, uint32_t at)
 {
     t->bytes -= t->rows[at].name.len + t->rows[at].line.len;
     row_fini(&t->rows[at]);
@@ -72,15 +72,15 @@ static void make_room(struct access_table *t, uint32_t at, slice_t name)
 
 void access_table_put(struct access_table *t, slice_t name, slice_t line)
 {
-    bool there;
-    uint32_t at = place_of(t, name, &there);
+    bool found;
+    uint32_t at = find_index(t, name, &found);
     if (line.len == 0) {
-        if (there) {
-            take_out(t, at);
+        if (found) {
+            remove_row(t, at);
         }
         return;
     }
-    if (!there) {
+    if (!found) {
         make_room(t, at, name);
     }
     struct buf *to = &t->rows[at].line;

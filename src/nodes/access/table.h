@@ -20,8 +20,8 @@ void access_table_fini(struct access_table *t);
 const struct access_row *access_table_find(const struct access_table *t, slice_t name);
 /* Makes the user, or gives it another line. An empty line: it goes. */
 void access_table_put(struct access_table *t, slice_t name, slice_t line);
-/* u64 version, u32 count, names and lines: ACCESS_TABLE_FORM of answers.h. */
-#define ACCESS_TABLE_FORM "q[ss]"
+/* u64 version, u32 count, names and lines: ACCESS_TABLE_FORMAT of answers.h. */
+#define ACCESS_TABLE_FORMAT "q[ss]"
 void access_table_encode(const struct access_table *t, struct buf *out);
 /* Into an empty one. False: malformed, or not in order. */
 bool access_table_decode(struct access_table *t, struct reader *r);

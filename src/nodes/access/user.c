@@ -24,7 +24,7 @@ static const char NO_FIRST_ARGUMENT[] = "Allowing first-arg of a subcommand is n
 
 /* --- words */
 
-slice_t access_next_word(slice_t *rest)
+slice_t access_next_token(slice_t *rest)
 {
     while (rest->len > 0 && rest->ptr[0] == ' ') {
         *rest = slice_of(rest->ptr + 1, rest->len - 1);
@@ -46,7 +46,7 @@ static void add_word(struct buf *list, slice_t word)
 }
 
 /* Takes a word that lies in the list out of it. */
-static void take_out(struct buf *list, slice_t word)
+static void remove_token(struct buf *list, slice_t word)
 {
     size_t at = (size_t)(word.ptr - list->ptr), behind = at + word.len + 1;
     memmove(list->ptr + at, list->ptr + behind, list->len - behind);
@@ -56,7 +56,7 @@ static void take_out(struct buf *list, slice_t word)
 static slice_t find_word(const struct buf *list, slice_t word)
 {
     slice_t rest = buf_slice(list), w;
-    while ((w = access_next_word(&rest)).len > 0 && !slice_eq(w, word)) {
+    while ((w = access_next_token(&rest)).len > 0 && !slice_eq(w, word)) {
     }
     return w;
 }
@@ -131,7 +131,7 @@ static const char *add_key(struct access_selector *s, slice_t word)
     }
     struct buf put = {0};
     bool there = false;
-    while ((w = access_next_word(&rest)).len > 0) {
+    while ((w = access_next_token(&rest)).len > 0) {
         bool r, wr;
         size_t from = key_prefix(w, &r, &wr);
         if (slice_eq(behind(w, from), pattern)) {
@@ -172,9 +172,9 @@ static bool is_about(slice_t rule, slice_t name)
 static void put_rule(struct access_selector *s, slice_t rule)
 {
     slice_t name = behind(rule, 1), rest = buf_slice(&s->rules), w;
-    while ((w = access_next_word(&rest)).len > 0) {
+    while ((w = access_next_token(&rest)).len > 0) {
         if (is_about(behind(w, 1), name)) {
-            take_out(&s->rules, w);
+            remove_token(&s->rules, w);
             rest = slice_of(w.ptr, (size_t)(s->rules.ptr + s->rules.len - w.ptr));
         }
     }
@@ -182,14 +182,14 @@ static void put_rule(struct access_selector *s, slice_t rule)
 }
 
 /* +select|0 allows a command with this first argument alone; a subcommand has none. */
-static const char *why_unknown(const struct access_known *known, slice_t name, bool adds)
+static const char *why_unknown(const struct access_name_checker *checker, slice_t name, bool adds)
 {
     size_t bar = name.len;
     while (bar > 0 && name.ptr[bar - 1] != '|') {
         bar--;
     }
     slice_t command = slice_of(name.ptr, bar > 0 ? bar - 1 : 0);
-    if (!adds || command.len == 0 || !known->fn(known->arg, command, false)) {
+    if (!adds || command.len == 0 || !checker->fn(checker->arg, command, false)) {
         return access_unknown_command;
     }
     return memchr(command.ptr, '|', command.len) != NULL ? NO_FIRST_ARGUMENT
@@ -197,16 +197,18 @@ static const char *why_unknown(const struct access_known *known, slice_t name, b
                                                          : access_unknown_command;
 }
 
-static const char *add_rule(struct access_selector *s, slice_t word, const struct access_known *known)
+static const char *add_rule(struct access_selector *s, slice_t word, const struct access_name_checker *checker)
 {
     struct buf lower = {0};
     for (size_t i = 0; i < word.len; i++) {
         buf_put_u8(&lower, (uint8_t)(word.ptr[i] >= 'A' && word.ptr[i] <= 'Z' ? word.ptr[i] + 32 : word.ptr[i]));
     }
     slice_t name = behind(buf_slice(&lower), 1);
-    bool ok =
-        !access_has_blanks(name) && name.len > 0 && (known == NULL || known->fn(known->arg, name, word.ptr[0] == '+'));
-    const char *why = ok ? NULL : known != NULL ? why_unknown(known, name, word.ptr[0] == '+') : access_unknown_command;
+    bool ok = !access_has_blanks(name) && name.len > 0 &&
+              (checker == NULL || checker->fn(checker->arg, name, word.ptr[0] == '+'));
+    const char *why = ok                ? NULL
+                      : checker != NULL ? why_unknown(checker, name, word.ptr[0] == '+')
+                                        : access_unknown_command;
     if (ok) {
         put_rule(s, buf_slice(&lower));
     }
@@ -232,7 +234,7 @@ static void set_channels(struct access_selector *s, bool all)
     buf_clear(&s->channels);
 }
 
-static const char *selector_apply(struct access_selector *s, slice_t word, const struct access_known *known)
+static const char *selector_apply(struct access_selector *s, slice_t word, const struct access_name_checker *checker)
 {
     static const struct {
         const char *word;
@@ -257,7 +259,7 @@ static const char *selector_apply(struct access_selector *s, slice_t word, const
         return add_channel(s, word);
     case '+':
     case '-':
-        return add_rule(s, word, known);
+        return add_rule(s, word, checker);
     default:
         return access_syntax_error;
     }
@@ -294,15 +296,15 @@ void access_user_fini(struct access_user *u)
     *u = (struct access_user){0};
 }
 
-static const char *apply_selector(struct access_user *u, slice_t word, const struct access_known *known)
+static const char *apply_selector(struct access_user *u, slice_t word, const struct access_name_checker *checker)
 {
     if (word.len < 2 || word.ptr[word.len - 1] != ')') {
         return access_syntax_error;
     }
     slice_t rest = slice_of(word.ptr + 1, word.len - 2), w;
     struct access_selector *s = add_selector(u);
-    while ((w = access_next_word(&rest)).len > 0) {
-        const char *why = selector_apply(s, w, known);
+    while ((w = access_next_token(&rest)).len > 0) {
+        const char *why = selector_apply(s, w, checker);
         if (why != NULL) {
             selector_fini(s);
             u->n--;
@@ -326,7 +328,7 @@ static const char *apply_hash(struct access_user *u, slice_t word)
     if (word.ptr[0] == '!' && there.len == 0) {
         why = access_no_password;
     } else if (word.ptr[0] == '!') {
-        take_out(&u->passwords, there);
+        remove_token(&u->passwords, there);
     } else {
         u->nopass = false;
         if (there.len == 0) {
@@ -343,7 +345,7 @@ static void reset(struct access_user *u)
     access_user_init(u);
 }
 
-const char *access_user_apply(struct access_user *u, slice_t word, const struct access_known *known)
+const char *access_user_apply(struct access_user *u, slice_t word, const struct access_name_checker *checker)
 {
     if (word.len == 0) {
         return NULL;
@@ -362,18 +364,18 @@ const char *access_user_apply(struct access_user *u, slice_t word, const struct 
     } else if (word.len > 0 && (word.ptr[0] == '#' || word.ptr[0] == '!')) {
         return apply_hash(u, word);
     } else if (word.len > 0 && word.ptr[0] == '(') {
-        return apply_selector(u, word, known);
+        return apply_selector(u, word, checker);
     } else {
-        return selector_apply(&u->selectors[0], word, known);
+        return selector_apply(&u->selectors[0], word, checker);
     }
     return NULL;
 }
 
-const char *access_user_parse(struct access_user *u, slice_t line, const struct access_known *known)
+const char *access_user_parse(struct access_user *u, slice_t line, const struct access_name_checker *checker)
 {
     const char *why = NULL;
-    for (slice_t w; why == NULL && (w = access_next_word(&line)).len > 0;) {
-        why = access_user_apply(u, w, known);
+    for (slice_t w; why == NULL && (w = access_next_token(&line)).len > 0;) {
+        why = access_user_apply(u, w, checker);
     }
     return why;
 }

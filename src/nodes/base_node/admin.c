@@ -11,9 +11,9 @@
 
 #include "communication/resp.h"
 
-bool admin_from_anybody(slice_t op)
+bool admin_allowed_in_bft(slice_t op)
 {
-    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN && (op.ptr[1] == ADMIN_SPEAKS || op.ptr[1] == ADMIN_FOUND);
+    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN && (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP);
 }
 
 bool admin_for_any_node(slice_t op)
@@ -22,7 +22,7 @@ bool admin_for_any_node(slice_t op)
         return true;
     }
     return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
-                          op.ptr[1] == ADMIN_SPEAKS || op.ptr[1] == ADMIN_FOUND || op.ptr[1] == ADMIN_OLD_COPY);
+                          op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY);
 }
 
 bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t op, struct buf *reply)
@@ -41,34 +41,34 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         resp_simple(reply, "OK");
     } else if (what == ADMIN_FRESH) {
         resp_simple(reply, "OK"); /* 3d04532 begins clusters group by group: founding.c says what came of it */
-    } else if (what == ADMIN_FOUND) {
+    } else if (what == ADMIN_BOOTSTRAP) {
         struct node_peer *p = node_peer_of(n, from);
         if (p != NULL) {
-            founding_told(n, p, &r);
+            bootstrap_receive(n, p, &r);
         }
         resp_simple(reply, "OK");
     } else if (what == ADMIN_DAMAGED) {
         g->damaged = true;
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_SPEAKS) {
+    } else if (what == ADMIN_VERSION) {
         struct node_peer *p = node_peer_of(n, from);
         if (p != NULL) {
-            rules_told(n, p, &r);
+            cluster_version_receive(n, p, &r);
         }
         resp_simple(reply, "OK");
     } else if (what == ADMIN_DIGESTS && node_peer_of(n, from) != NULL) {
         divergence_received(n, g, node_peer_of(n, from), &r);
         resp_simple(reply, "OK");
     } else if (what == ADMIN_PAUSES) {
-        costly_peer_pauses(n);
+        costly_on_peer_pause(n);
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_MEMBER) {
-        retire_answer(g, from, reply);
+    } else if (what == ADMIN_IS_MEMBER) {
+        retire_reply_is_member(g, from, reply);
     } else if (what == ADMIN_OLD_COPY) {
-        old_copy_told(n, &r);
+        old_copy_on_notice(n, &r);
         resp_simple(reply, "OK");
     } else if (what == ADMIN_UPGRADE) {
-        return rules_upgrade(n, g, reply);
+        return cluster_version_upgrade(n, g, reply);
     } else if (what == ADMIN_TRANSFER) {
         uint32_t to = reader_u32(&r);
         return placement_transfer(n, g, to, reply);

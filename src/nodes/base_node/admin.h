@@ -16,19 +16,19 @@ enum {
     ADMIN_MEMBERS = 3,
     ADMIN_FRESH = 4,
     ADMIN_DAMAGED = 5,
-    ADMIN_SPEAKS = 6,
+    ADMIN_VERSION = 6,
     ADMIN_UPGRADE = 7,
-    ADMIN_MEMBER = 8,
-    ADMIN_CLOCK_ASK = 12,
-    ADMIN_CLOCK_ANSWER = 13, /* u64 the asker's monotonic time, u64 the sender's Unix time */
-    ADMIN_FOUND = 9,
+    ADMIN_IS_MEMBER = 8,
+    ADMIN_CLOCK_REQUEST = 12,
+    ADMIN_CLOCK_REPLY = 13, /* u64 the asker's monotonic time, u64 the sender's Unix time */
+    ADMIN_BOOTSTRAP = 9,
     ADMIN_OLD_COPY = 10,
-    ADMIN_CREATED = 11
+    ADMIN_CREATION_SETTINGS = 11
 };
 enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly.h */ };
 
-bool admin_for_any_node(slice_t op); /* not only for the one that leads */
-bool admin_from_anybody(slice_t op); /* also of one who may lie */
+bool admin_for_any_node(slice_t op);   /* not only for the one that leads */
+bool admin_allowed_in_bft(slice_t op); /* also of one who may lie */
 bool admin_execute(struct node *n, struct node_group *g, uint32_t from, slice_t op, struct buf *reply);
 
 #endif

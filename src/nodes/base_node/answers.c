@@ -12,63 +12,63 @@
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
-struct answer answer_resp(slice_t reply)
+struct reply reply_from_resp(slice_t reply)
 {
-    return (struct answer){reply.len > 0 && reply.ptr[0] == '-' ? ANSWER_REFUSED : ANSWER_RESULT, reply};
+    return (struct reply){reply.len > 0 && reply.ptr[0] == '-' ? REPLY_REFUSED : REPLY_RESULT, reply};
 }
 
-struct answer answer_not_understood(void)
+struct reply reply_malformed(void)
 {
-    return (struct answer){ANSWER_UNCERTAIN, SLICE_LIT("-UNCERTAIN the leader's answer cannot be read, so it may have "
-                                                       "been done or not: do the nodes run different versions?\r\n")};
+    return (struct reply){REPLY_UNCERTAIN, SLICE_LIT("-UNCERTAIN the leader's answer cannot be read, so it may have "
+                                                     "been done or not: do the nodes run different versions?\r\n")};
 }
 
-bool answer_tells_kind(const struct node *n, const struct node_peer *to)
+bool reply_kind_is_sent(const struct node *n, const struct node_peer *to)
 {
-    return n->opt.rules_max >= 2 && to->speaks >= 2;
+    return n->opt.version_max >= 2 && to->version_max >= 2;
 }
 
-void answer_send(struct node *n, struct node_peer *to, uint64_t req, struct answer a)
+void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a)
 {
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
-    syn_assert(a.kind != ANSWER_UNCERTAIN);
+    syn_assert(a.kind != REPLY_UNCERTAIN);
     m.u.forward_reply.req = req;
-    m.u.forward_reply.status = !answer_tells_kind(n, to) ? FORWARD_OK
-                               : a.kind == ANSWER_RESULT ? FORWARD_RESULT
-                                                         : FORWARD_REFUSED;
+    m.u.forward_reply.status = !reply_kind_is_sent(n, to) ? FORWARD_OK
+                               : a.kind == REPLY_RESULT   ? FORWARD_RESULT
+                                                          : FORWARD_REFUSED;
     m.u.forward_reply.payload = a.bytes;
     links_send(n, to, &m);
 }
 
 /* Results of writes of services with any_first_byte are never errors. All others begin with the type of a RESP3 value,
  * or with a code below '-'. A program of version 1 takes every '-' for an error. */
-static struct answer answer_untold(const struct node *n, const struct request *r, slice_t bytes)
+static struct reply reply_from_old_peer(const struct node *n, const struct request *r, slice_t bytes)
 {
     syn_assert(r->payload.len > 0);
     const struct service *s = service_by_id(r->payload.ptr[0]);
-    bool any_byte = r->kind == REQUEST_WRITE && s != NULL && s->any_first_byte && n->opt.rules_max >= 2;
-    return any_byte ? answer_result(bytes) : answer_resp(bytes);
+    bool any_byte = r->kind == REQUEST_WRITE && s != NULL && s->any_first_byte && n->opt.version_max >= 2;
+    return any_byte ? reply_result(bytes) : reply_from_resp(bytes);
 }
 
-struct answer answer_received(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes)
+struct reply reply_from_peer(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes)
 {
     switch (status) {
     case FORWARD_RESULT:
-        return answer_result(bytes);
+        return reply_result(bytes);
     case FORWARD_REFUSED:
-        return (struct answer){ANSWER_REFUSED, bytes};
+        return (struct reply){REPLY_REFUSED, bytes};
     default:
-        return answer_untold(n, r, bytes);
+        return reply_from_old_peer(n, r, bytes);
     }
 }
 
 /* --- forms */
 
-struct fitting {
+struct format_matcher {
     struct reader r;
-    uint32_t groups, asked;
-    uint32_t times; /* of (...) */
-    uint8_t last;   /* the newest u8 */
+    uint32_t groups, n_requested;
+    uint32_t repeat; /* of (...) */
+    uint8_t last;    /* the newest u8 */
 };
 
 static bool is_resp(slice_t s)
@@ -77,7 +77,7 @@ static bool is_resp(slice_t s)
 }
 
 /* The bracket that closes the one at `open`. */
-static const char *closing(const char *open)
+static const char *closing_bracket(const char *open)
 {
     uint32_t depth = 0;
     for (const char *at = open;; at++) {
@@ -90,29 +90,29 @@ static const char *closing(const char *open)
     }
 }
 
-static void fit(struct fitting *f, const char *from, const char *to);
+static void match(struct format_matcher *f, const char *from, const char *to);
 
 /* Everything in a form takes at least a byte, so that a large count ends with the answer. */
-static void fit_times(struct fitting *f, uint32_t n, const char *from, const char *to)
+static void match_repeated(struct format_matcher *f, uint32_t n, const char *from, const char *to)
 {
     for (uint32_t i = 0; i < n && f->r.ok; i++) {
-        fit(f, from, to);
+        match(f, from, to);
     }
 }
 
-static void fit_list(struct fitting *f, const char *from, const char *to)
+static void match_list(struct format_matcher *f, const char *from, const char *to)
 {
     uint32_t n = reader_u32(&f->r);
     bool exact = *from == '=';
-    f->r.ok = f->r.ok && (!exact || n == f->asked);
-    fit_times(f, n, from + exact, to);
+    f->r.ok = f->r.ok && (!exact || n == f->n_requested);
+    match_repeated(f, n, from + exact, to);
 }
 
 /* Forms are ours, and as deep as their text: nothing from outside decides how often this calls itself. */
-static void fit(struct fitting *f, const char *from, const char *to)
+static void match(struct format_matcher *f, const char *from, const char *to)
 {
     for (const char *at = from; at < to && f->r.ok; at++) {
-        const char *end = *at == '[' || *at == '{' || *at == '(' ? closing(at) : at;
+        const char *end = *at == '[' || *at == '{' || *at == '(' ? closing_bracket(at) : at;
         switch (*at) {
         case '0':
             f->r.ok = reader_u8(&f->r) == 0 && f->r.ok;
@@ -136,17 +136,17 @@ static void fit(struct fitting *f, const char *from, const char *to)
             f->r.ok = reader_u32(&f->r) < f->groups && f->r.ok;
             break;
         case 'p':
-            f->times = reader_u32(&f->r);
+            f->repeat = reader_u32(&f->r);
             break;
         case '(':
-            fit_times(f, f->times, at + 1, end);
+            match_repeated(f, f->repeat, at + 1, end);
             break;
         case '[':
-            fit_list(f, at + 1, end);
+            match_list(f, at + 1, end);
             break;
         case '{':
             if (f->last == 0) {
-                fit(f, at + 1, end);
+                match(f, at + 1, end);
             }
             break;
         case '*':
@@ -159,18 +159,18 @@ static void fit(struct fitting *f, const char *from, const char *to)
     }
 }
 
-bool answer_fits(const struct answer_form *form, uint32_t groups, struct answer a)
+bool reply_matches_format(const struct reply_format *form, uint32_t groups, struct reply a)
 {
     if (MUTANT("I34_ANSWER")) {
         return true;
     }
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         return is_resp(a.bytes) && a.bytes.ptr[0] == '-';
     }
     if (form->text == NULL) {
         return is_resp(a.bytes);
     }
-    struct fitting f = {.r = reader_of(a.bytes), .groups = groups, .asked = form->asked};
-    fit(&f, form->text, form->text + strlen(form->text));
+    struct format_matcher f = {.r = reader_of(a.bytes), .groups = groups, .n_requested = form->n_requested};
+    match(&f, form->text, form->text + strlen(form->text));
     return reader_done(&f.r);
 }

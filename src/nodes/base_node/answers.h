@@ -21,40 +21,40 @@ struct node;
 struct node_peer;
 struct request;
 
-enum answer_kind {
-    ANSWER_RESULT,    /* of the service that was asked, in its own form; at least one byte */
-    ANSWER_REFUSED,   /* a RESP error: nothing was done */
-    ANSWER_UNCERTAIN, /* a RESP error: it may have been done, or may still be */
+enum reply_kind {
+    REPLY_RESULT,    /* of the service that was asked, in its own form; at least one byte */
+    REPLY_REFUSED,   /* a RESP error: nothing was done */
+    REPLY_UNCERTAIN, /* a RESP error: it may have been done, or may still be */
 };
 
-struct answer {
-    enum answer_kind kind;
+struct reply {
+    enum reply_kind kind;
     slice_t bytes; /* borrowed for the call */
 };
 
-static inline struct answer answer_result(slice_t bytes)
+static inline struct reply reply_result(slice_t bytes)
 {
-    return (struct answer){ANSWER_RESULT, bytes};
+    return (struct reply){REPLY_RESULT, bytes};
 }
 
 /* Of a service that answers in RESP3, whose first byte is its type. */
-struct answer answer_resp(slice_t reply);
+struct reply reply_from_resp(slice_t reply);
 /* Instead of a result that has another form than its service gives it. */
-struct answer answer_not_understood(void);
+struct reply reply_malformed(void);
 
 /* To the node that asked; `req` is its number of the request. */
-void answer_send(struct node *n, struct node_peer *to, uint64_t req, struct answer a);
+void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a);
 /* False: a program of version 1 is at one end. It gets errors and results alike, and takes for an error what begins
  * with '-'. */
-bool answer_tells_kind(const struct node *n, const struct node_peer *to);
+bool reply_kind_is_sent(const struct node *n, const struct node_peer *to);
 /* status: OK, RESULT or REFUSED. */
-struct answer answer_received(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes);
+struct reply reply_from_peer(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes);
 
-struct answer_form {
-    const char *text; /* NULL: one RESP value */
-    uint32_t asked;   /* for [= */
+struct reply_format {
+    const char *text;     /* NULL: one RESP value */
+    uint32_t n_requested; /* for [= */
 };
 /* An error, which is one RESP value, may stand for any form. */
-bool answer_fits(const struct answer_form *form, uint32_t groups, struct answer a);
+bool reply_matches_format(const struct reply_format *form, uint32_t groups, struct reply a);
 
 #endif

@@ -12,40 +12,40 @@
 #include "nodes/service_calls.h"
 
 /* Takes the rules off an entry's payload; what is left looks the same whatever they are. */
-static uint32_t entry_rules(struct entry *e)
+static uint32_t strip_version(struct entry *e)
 {
-    if (e->type != ENTRY_RULES || e->payload.len == 0) {
-        return RULES_FIRST;
+    if (e->type != ENTRY_VERSIONED || e->payload.len == 0) {
+        return CLUSTER_VERSION_FIRST;
     }
-    uint32_t rules = e->payload.ptr[0];
+    uint32_t version = e->payload.ptr[0];
     e->payload = slice_of(e->payload.ptr + 1, e->payload.len - 1);
-    return rules;
+    return version;
 }
 
 /* The same for who asked. */
-static void entry_asker(struct entry *e, struct applied *op)
+static void strip_requester(struct entry *e, struct applied_op *op)
 {
-    if (e->type == ENTRY_ASKED) {
+    if (e->type == ENTRY_REQUEST) {
         struct reader r = reader_of(e->payload);
-        op->asker = reader_u32(&r);
-        uint32_t place = reader_u8(&r);
+        op->requester = reader_u32(&r);
+        uint32_t slot = reader_u8(&r);
         op->ticket = reader_u64(&r);
         op->wall_ms = reader_u64(&r);
-        op->origin = origin_make(place, (uint32_t)(op->ticket >> 32));
+        op->origin = origin_make(slot, (uint32_t)(op->ticket >> 32));
         e->payload = slice_of(r.p, reader_left(&r));
     }
 }
 
 static bool is_operation(const struct entry *e)
 {
-    return e->type == ENTRY_NORMAL || e->type == ENTRY_RULES || e->type == ENTRY_ASKED;
+    return e->type == ENTRY_NORMAL || e->type == ENTRY_VERSIONED || e->type == ENTRY_REQUEST;
 }
 
 static uint64_t entry_time(struct entry e)
 {
-    struct applied op;
-    entry_rules(&e);
-    entry_asker(&e, &op);
+    struct applied_op op;
+    strip_version(&e);
+    strip_requester(&e, &op);
     return is_operation(&e) && e.payload.len >= ENTRY_TIME_BYTES ? le64_get(e.payload.ptr) : 0;
 }
 
@@ -63,15 +63,15 @@ uint64_t group_newest_time(const struct node_group *g, const struct consensus_st
     return g->applied_time;
 }
 
-void group_counts(struct node *n, struct node_group *g, bool ours)
+void group_update_counts(struct node *n, struct node_group *g, bool ours)
 {
-    if (g->counts != ours) {
-        services_call(collect_stats, n, g, g->counts);
-        g->counts = ours;
+    if (g->counts_metrics != ours) {
+        services_call(collect_stats, n, g, g->counts_metrics);
+        g->counts_metrics = ours;
     }
 }
 
-static void apply_operation(struct node *n, struct node_group *g, const struct entry *e, struct applied *op)
+static void apply_operation(struct node *n, struct node_group *g, const struct entry *e, struct applied_op *op)
 {
     struct reader r = reader_of(e->payload);
     uint64_t time = reader_u64(&r);
@@ -89,16 +89,16 @@ static void apply_operation(struct node *n, struct node_group *g, const struct e
     op->time_ms = g->applied_time;
     op->id = id;
     op->op = slice_of(r.p, reader_left(&r));
-    group_counts(n, g, e->term == g->led_term);
+    group_update_counts(n, g, e->term == g->led_term);
     const struct service *s = service_by_id(id);
     if (id == SERVICE_META && group_clock_apply(n, g, op)) {
         return;
     }
-    if (id == SERVICE_META && op->asker != 0) {
-        proof_asked(n, g, op);
+    if (id == SERVICE_META && op->requester != 0) {
+        checkpoint_apply_meta(n, g, op);
     } else if (id == SERVICE_META) {
         members_apply(n, g, e->index, op->op);
-    } else if (s != NULL && (op->asker == 0 || (s->authorize != NULL && s->authorize(g, op)))) {
+    } else if (s != NULL && (op->requester == 0 || (s->authorize != NULL && s->authorize(g, op)))) {
         s->apply(n, g, op);
     } else {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
@@ -110,7 +110,7 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
     if (n->observer.applied != NULL) {
         n->observer.applied(n->observer.arg, g->id, e->index, e->term, e->payload, group_digest(g));
     }
-    if (n->observer.put_out != NULL) {
+    if (n->observer.on_output != NULL) {
         services_report_events(n, g, e->index);
     }
 }
@@ -125,16 +125,18 @@ static void forget_results(struct node *n)
 static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
 {
     syn_assert(e->index == g->applied + 1);
-    struct applied op = {0};
-    if (g->proof != NULL) {
-        proof_entry(g, e);
+    struct applied_op op = {0};
+    if (g->checkpoints != NULL) {
+        checkpoint_before_entry(g, e);
     }
-    uint32_t rules = e->type == ENTRY_ASKED ? g->rules : entry_rules(e);
-    entry_asker(e, &op);
-    g->ticket = op.asker == n->opt.self ? op.ticket : g->may.keeps || op.asker != 0 ? g->ticket : e->index;
+    uint32_t version = e->type == ENTRY_REQUEST ? g->cluster_version : strip_version(e);
+    strip_requester(e, &op);
+    g->ticket = op.requester == n->opt.self                   ? op.ticket
+                : g->may.keeps_proposals || op.requester != 0 ? g->ticket
+                                                              : e->index;
     uint64_t time = is_operation(e) && e->payload.len >= ENTRY_TIME_BYTES ? le64_get(e->payload.ptr) : 0;
-    divergence_before_entry(n, g, rules, time);
-    if (!rules_reached(n, g, rules, time > g->applied_time ? time : g->applied_time)) {
+    divergence_before_entry(n, g, version, time);
+    if (!cluster_version_advance(n, g, version, time > g->applied_time ? time : g->applied_time)) {
         return false;
     }
     if (is_operation(e)) {
@@ -144,8 +146,8 @@ static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
     g->applied_term = e->term;
     space_applied(n, g);
     observe(n, g, e);
-    if (g->proof != NULL) {
-        proof_applied(n, g, e);
+    if (g->checkpoints != NULL) {
+        checkpoint_after_entry(n, g, e);
     }
     return true;
 }
@@ -173,12 +175,12 @@ void group_replay(struct node *n, struct node_group *g, uint64_t first, slice_t 
 static bool next_entry_is_costly(const struct node_group *g)
 {
     struct entry e;
-    struct applied op;
+    struct applied_op op;
     if (!consensus_entry_at(g->consensus, g->applied + 1, &e) || !is_operation(&e)) {
         return false;
     }
-    entry_rules(&e);
-    entry_asker(&e, &op);
+    strip_version(&e);
+    strip_requester(&e, &op);
     struct reader r = reader_of(e.payload);
     reader_u64(&r);
     return r.ok && services_entry_is_costly(g, slice_of(r.p, reader_left(&r)));
@@ -188,7 +190,8 @@ static bool may_apply_next(struct node *n, struct node_group *g)
 {
     uint64_t waiting_since_ms = g->waiting_since_ms;
     g->waiting_since_ms = 0;
-    return !n->too_old && !n->divergence.found && (g->proof == NULL || proof_applies(g->proof)) &&
+    return !n->version_too_old && !n->divergence.found &&
+           (g->checkpoints == NULL || checkpoint_can_apply(g->checkpoints)) &&
            (!next_entry_is_costly(g) || costly_admits(n, g, waiting_since_ms));
 }
 
@@ -201,7 +204,7 @@ void group_apply_committed(struct node *n, struct node_group *g)
             rejoin_config_seen(n, g);
         }
     }
-    for (uint64_t ms; g->may.keeps && consensus_take_latency(g->consensus, &ms);) {
+    for (uint64_t ms; g->may.keeps_proposals && consensus_take_latency(g->consensus, &ms);) {
         metrics_observe_us(&n->metrics, METRIC_CONSENSUS_CERTIFICATE_SECONDS, ms * 1000);
     }
     if (g->applied > before) {

@@ -7,27 +7,27 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { ORIGIN_LIFE_BITS = 33 };
+enum { ORIGIN_SLOT_SHIFT = 33 };
 
 /* place counts from 0. Bit 0 stays free: waiting requests set it. */
-static inline uint64_t origin_make(uint32_t place, uint32_t life)
+static inline uint64_t origin_make(uint32_t slot, uint32_t generation)
 {
-    return (uint64_t)(place + 1) << ORIGIN_LIFE_BITS | (uint64_t)life << 1;
+    return (uint64_t)(slot + 1) << ORIGIN_SLOT_SHIFT | (uint64_t)generation << 1;
 }
 /* Of the member that bears it, counted from 0. */
-static inline uint32_t origin_place(uint64_t origin)
+static inline uint32_t origin_slot(uint64_t origin)
 {
-    return (uint32_t)(origin >> ORIGIN_LIFE_BITS) - 1;
+    return (uint32_t)(origin >> ORIGIN_SLOT_SHIFT) - 1;
 }
 /* Does a request that bears `origin` come from the life `of`? */
-static inline bool origin_is(uint64_t origin, uint64_t of)
+static inline bool origin_is(uint64_t origin, uint64_t other)
 {
-    return (origin & ~(uint64_t)1) == of;
+    return (origin & ~(uint64_t)1) == other;
 }
 /* Has that life of the same node ended, since `of` is a later one? */
-static inline bool origin_ended_by(uint64_t origin, uint64_t of)
+static inline bool origin_superseded_by(uint64_t origin, uint64_t other)
 {
-    return origin >> ORIGIN_LIFE_BITS == of >> ORIGIN_LIFE_BITS && (origin & ~(uint64_t)1) < of;
+    return origin >> ORIGIN_SLOT_SHIFT == other >> ORIGIN_SLOT_SHIFT && (origin & ~(uint64_t)1) < other;
 }
 
 #endif

@@ -9,7 +9,7 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/node_state.h"
 
-static void put_cut(const struct node *n, bool made, uint64_t index, struct buf *reply)
+static void put_snapshot_status(const struct node *n, bool made, uint64_t index, struct buf *reply)
 {
     resp_array(reply, 3);
     resp_int(reply, made);
@@ -18,23 +18,23 @@ static void put_cut(const struct node *n, bool made, uint64_t index, struct buf 
 }
 
 /* The read was confirmed: what is applied has all that was committed when it was asked. */
-static enum query_result cut(struct node *n, struct node_group *g, uint64_t index, struct buf *reply,
-                             enum answer_kind *kind)
+static enum query_result query_snapshot(struct node *n, struct node_group *g, uint64_t index, struct buf *reply,
+                                        enum reply_kind *kind)
 {
     index = index != 0 ? index : g->applied;
     bool made = g->snapshot_index >= index && g->snapshot_index > 0;
     if (!made && !g->snap.making && n->now_ms < g->space.retry_ms) { /* it has just failed */
-        *kind = ANSWER_REFUSED;
+        *kind = REPLY_REFUSED;
         resp_error(reply, "FULL", "the disk of %s has no room for a snapshot of group %u: make room there and retry",
                    n->name, g->id);
         return QUERY_DONE;
     }
     if (!made) {
-        snapshot_ask(n, g);
+        snapshot_request(n, g);
         group_touch(n, g);
     }
     g->backup_ms = n->now_ms;
-    put_cut(n, made, made ? g->snapshot_index : index, reply);
+    put_snapshot_status(n, made, made ? g->snapshot_index : index, reply);
     return QUERY_DONE;
 }
 
@@ -62,15 +62,15 @@ static enum query_result read_piece(struct node *n, struct node_group *g, const 
 }
 
 enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
-                               enum answer_kind *kind)
+                               enum reply_kind *kind)
 {
     struct reader r = reader_of(buf_slice(&rd->query));
     reader_u8(&r);
     uint8_t what = reader_u8(&r);
-    *kind = ANSWER_RESULT;
-    if (what == BACKUP_CUT) {
+    *kind = REPLY_RESULT;
+    if (what == BACKUP_SNAPSHOT) {
         uint64_t index = reader_u64(&r);
-        return reader_done(&r) ? cut(n, g, index, reply, kind) : QUERY_UNKNOWN;
+        return reader_done(&r) ? query_snapshot(n, g, index, reply, kind) : QUERY_UNKNOWN;
     }
     return what == BACKUP_READ ? read_piece(n, g, rd, &r, reply) : QUERY_UNKNOWN;
 }
@@ -78,7 +78,7 @@ enum query_result backup_query(struct node *n, struct node_group *g, const struc
 void backup_read(struct node *n, struct node_group *g, const struct event *ev)
 {
     struct buf reply = {0};
-    enum answer_kind kind = ANSWER_RESULT;
+    enum reply_kind kind = REPLY_RESULT;
     if (ev->ok) {
         resp_array(&reply, 2);
         resp_bulk(&reply, ev->data);
@@ -86,12 +86,12 @@ void backup_read(struct node *n, struct node_group *g, const struct event *ev)
     } else if (ev->index != g->snapshot_index) {
         resp_null(&reply);
     } else {
-        kind = ANSWER_REFUSED;
+        kind = REPLY_REFUSED;
         g->damaged = true;
         resp_error(&reply, "BUSY",
                    "the snapshot of group %u on the disk of %s is damaged: another node shall lead it, ask again",
                    g->id, n->name);
     }
-    reads_answer(n, ev->seq, ev->peer, (struct answer){kind, buf_slice(&reply)});
+    reads_answer(n, ev->seq, ev->peer, (struct reply){kind, buf_slice(&reply)});
     buf_fini(&reply);
 }

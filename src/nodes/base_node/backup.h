@@ -10,10 +10,10 @@
  * behind that index, which is the one named, on the disk of `source`; with 0 it is being made: ask again with the index
  * that is named READ  u64 source, u64 index, u64 offset, u32 bytes. Answers [bytes, last]; null: another one has taken
  * its place, or another node leads: begin with CUT */
-enum { BACKUP_CUT = 1, BACKUP_READ = 2, BACKUP_READ_MAX = 1024 * 1024 };
+enum { BACKUP_SNAPSHOT = 1, BACKUP_READ = 2, BACKUP_READ_MAX = 1024 * 1024 };
 
 enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
-                               enum answer_kind *kind);
+                               enum reply_kind *kind);
 void backup_read(struct node *n, struct node_group *g, const struct event *ev); /* EV_SNAP_RAW with seq */
 
 #endif

@@ -8,24 +8,24 @@
 #include "utils/assert.h"
 
 /* Nobody waits for it any more: confirmed, or to be told again in the next round. */
-static void leave(struct node *n, const struct carry_kind *kind)
+static void finish_item(struct node *n, const struct outbox_ops *kind)
 {
-    struct carry *c = kind->state(n);
-    syn_assert(c->on_their_way > 0);
-    c->on_their_way--;
+    struct outbox_state *c = kind->state(n);
+    syn_assert(c->in_flight > 0);
+    c->in_flight--;
 }
 
-static void done_confirm(struct node *n, struct request *r, struct answer a)
+static void done_confirm(struct node *n, struct request *r, struct reply a)
 {
     (void)a;
-    leave(n, (const struct carry_kind *)(uintptr_t)r->arg);
+    finish_item(n, (const struct outbox_ops *)(uintptr_t)r->arg);
 }
 
-static void done_tell(struct node *n, struct request *r, struct answer a)
+static void done_send(struct node *n, struct request *r, struct reply a)
 {
-    const struct carry_kind *kind = (const struct carry_kind *)(uintptr_t)r->arg;
-    if (a.kind != ANSWER_RESULT || (kind->heard != NULL && !kind->heard(a.bytes))) {
-        leave(n, kind);
+    const struct outbox_ops *kind = (const struct outbox_ops *)(uintptr_t)r->arg;
+    if (a.kind != REPLY_RESULT || (kind->is_ack != NULL && !kind->is_ack(a.bytes))) {
+        finish_item(n, kind);
         return;
     }
     struct request *confirm =
@@ -35,26 +35,26 @@ static void done_tell(struct node *n, struct request *r, struct answer a)
     request_submit(n, confirm);
 }
 
-bool carry_begins(struct node *n, const struct node_group *g, const struct carry_kind *kind)
+bool outbox_begin_round(struct node *n, const struct node_group *g, const struct outbox_ops *kind)
 {
-    struct carry *c = kind->state(n);
-    if (g->id != node_groups_of(n, kind->service).first || !group_leads(g) || !g->ready || c->on_their_way > 0 ||
+    struct outbox_state *c = kind->state(n);
+    if (g->id != node_groups_of(n, kind->service).first || !group_leads(g) || !g->ready || c->in_flight > 0 ||
         n->now_ms < c->next_ms) {
         return false;
     }
-    c->next_ms = n->now_ms + kind->pause_ms;
+    c->next_ms = n->now_ms + kind->interval_ms;
     c->n = 0;
     return true;
 }
 
-struct request *carry_to(struct node *n, const struct carry_kind *kind, uint32_t group, uint64_t what, uint64_t version)
+struct request *outbox_add(struct node *n, const struct outbox_ops *kind, uint32_t group, uint64_t id, uint64_t version)
 {
-    struct carry *c = kind->state(n);
+    struct outbox_state *c = kind->state(n);
     syn_assert(c->n < CARRY_MAX);
-    c->items[c->n] = (struct carried){what, version, group};
-    struct request *r = request_new(n, group, REQUEST_WRITE, false, done_tell);
+    c->items[c->n] = (struct outbox_item){id, version, group};
+    struct request *r = request_new(n, group, REQUEST_WRITE, false, done_send);
     r->arg = (uintptr_t)kind;
     r->arg2 = c->n++;
-    c->on_their_way++;
+    c->in_flight++;
     return r;
 }

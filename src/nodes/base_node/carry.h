@@ -18,32 +18,32 @@ struct request;
 
 enum { CARRY_MAX = 256 }; /* in a round */
 
-struct carried {
-    uint64_t what, version;
+struct outbox_item {
+    uint64_t id, version;
     uint32_t group;
 };
 
 /* Of a service: one kind of thing that it carries. */
-struct carry_kind {
-    uint8_t service;               /* in the first of its groups the carried things are known */
-    uint32_t pause_ms;             /* from one round's beginning to the next */
-    bool (*heard)(slice_t result); /* what the group answered; NULL: any result will do */
+struct outbox_ops {
+    uint8_t service;                /* in the first of its groups the carried things are known */
+    uint32_t interval_ms;           /* from one round's beginning to the next */
+    bool (*is_ack)(slice_t result); /* what the group answered; NULL: any result will do */
     void (*confirm)(struct node *n, struct request *r,
-                    const struct carried *c); /* puts "c.group has heard it" into r */
-    struct carry *(*state)(const struct node *n);
+                    const struct outbox_item *c); /* puts "c.group has heard it" into r */
+    struct outbox_state *(*state)(const struct node *n);
 };
 
-struct carry { /* in the service's own memory, all zero at first */
-    uint32_t on_their_way;
+struct outbox_state { /* in the service's own memory, all zero at first */
+    uint32_t in_flight;
     uint32_t n;
     uint64_t next_ms;
-    struct carried items[CARRY_MAX]; /* of this round */
+    struct outbox_item items[CARRY_MAX]; /* of this round */
 };
 
-/* May the next round begin? Then carry_to is called for each thing and group, at most CARRY_MAX times. */
-bool carry_begins(struct node *n, const struct node_group *g, const struct carry_kind *kind);
+/* May the next round begin? Then outbox_add is called for each thing and group, at most CARRY_MAX times. */
+bool outbox_begin_round(struct node *n, const struct node_group *g, const struct outbox_ops *kind);
 /* The caller puts into the request what `group` must hear, and submits it. */
-struct request *carry_to(struct node *n, const struct carry_kind *kind, uint32_t group, uint64_t what,
-                         uint64_t version);
+struct request *outbox_add(struct node *n, const struct outbox_ops *kind, uint32_t group, uint64_t id,
+                           uint64_t version);
 
 #endif

@@ -16,7 +16,7 @@ enum {
     LEADER_HEAD_START_MS = 2000,
 };
 
-void costly_turn_begins(struct node *n)
+void costly_begin_turn(struct node *n)
 {
     struct costly_entries *w = &n->costly;
     if (w->done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK)) {
@@ -32,7 +32,7 @@ void costly_add_work(struct node *n, uint64_t work)
     n->costly.done += work;
 }
 
-void costly_peer_pauses(struct node *n)
+void costly_on_peer_pause(struct node *n)
 {
     n->costly.lenient_until_ms = n->now_ms + LENIENT_MS;
 }
@@ -48,11 +48,11 @@ static bool announce_pauses(struct node *n)
     static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
     struct costly_entries *w = &n->costly;
     uint64_t age = w->announced_ms == 0 ? UINT64_MAX : n->now_ms - w->announced_ms;
-    if (age >= ANNOUNCE_EVERY_MS && !consensus_doubts(n->opt.protocol)) {
+    if (age >= ANNOUNCE_EVERY_MS && !consensus_is_bft(n->opt.protocol)) {
         struct peer_msg m = {.kind = PEER_FORWARD};
         m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = slice_of(op, sizeof op)};
         for (uint32_t i = 0; i < n->n_peers; i++) {
-            if (peer_linked(&n->peers[i]) && n->peers[i].speaks >= RULES_SCRIPT_BUDGET) {
+            if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_SCRIPT_BUDGET) {
                 links_send(n, &n->peers[i], &m);
                 w->announced_turn = age >= ANNOUNCEMENT_COVERS_MS ? n->turn_no : w->announced_turn;
             }

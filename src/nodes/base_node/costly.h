@@ -20,7 +20,7 @@ struct costly_entries {
 };
 
 /* Called at the start of each turn's end, before entries are applied. */
-void costly_turn_begins(struct node *n);
+void costly_begin_turn(struct node *n);
 
 /* A service reports the work that a costly entry has done. */
 void costly_add_work(struct node *n, uint64_t work);
@@ -34,7 +34,7 @@ uint64_t costly_deadline(const struct node *n, const struct node_group *g);
 bool costly_has_backlog(const struct node *n);
 
 /* A peer has announced that it is about to apply costly entries (ADMIN_PAUSES). */
-void costly_peer_pauses(struct node *n);
+void costly_on_peer_pause(struct node *n);
 
 /* Returns how much longer than usual a peer may be silent before it counts as gone. */
 uint64_t costly_grace_ms(const struct node *n);

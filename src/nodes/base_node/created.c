@@ -16,44 +16,45 @@
 
 #include <stdio.h>
 
-bool created_is_divided(const struct node *n, const struct peer_hello *h)
+bool creation_layout_differs(const struct node *n, const struct peer_hello *h)
 {
     return h->cluster_key != n->opt.cluster_key && (uint32_t)h->cluster_key == (uint32_t)n->opt.cluster_key;
 }
 
-bool created_may_learn(const struct node *n, const struct peer_hello *h)
+bool creation_settings_can_adopt(const struct node *n, const struct peer_hello *h)
 {
-    return !consensus_doubts(n->opt.protocol) && (n->opt.created[0] != '\0' || created_is_divided(n, h)) &&
-           n->founding.waits != h->fresh;
+    return !consensus_is_bft(n->opt.protocol) &&
+           (n->opt.creation_settings[0] != '\0' || creation_layout_differs(n, h)) && n->bootstrap.waiting != h->fresh;
 }
 
-void created_teach(struct node *n, struct link *l)
+void creation_settings_send(struct node *n, struct link *l)
 {
-    if (n->founding.waits) {
+    if (n->bootstrap.waiting) {
         return; /* it is we who learn */
     }
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
-    buf_put_u8(&op, ADMIN_CREATED);
-    buf_append_str(&op, n->opt.created);
-    links_say(n, l, FORWARD_ADMIN, buf_slice(&op));
+    buf_put_u8(&op, ADMIN_CREATION_SETTINGS);
+    buf_append_str(&op, n->opt.creation_settings);
+    links_send_now(n, l, FORWARD_ADMIN, buf_slice(&op));
     buf_fini(&op);
 }
 
-bool created_told(struct node *n, const struct link *l, const struct peer_msg *m)
+bool creation_settings_receive(struct node *n, const struct link *l, const struct peer_msg *m)
 {
     slice_t op = m->u.forward.payload;
-    if (m->kind != PEER_FORWARD || m->u.forward.kind != FORWARD_ADMIN || op.len < 3 || op.ptr[1] != ADMIN_CREATED ||
-        !n->founding.waits || op.len - 2 >= sizeof n->opt.created || n->stop_sent) {
+    if (m->kind != PEER_FORWARD || m->u.forward.kind != FORWARD_ADMIN || op.len < 3 ||
+        op.ptr[1] != ADMIN_CREATION_SETTINGS || !n->bootstrap.waiting ||
+        op.len - 2 >= sizeof n->opt.creation_settings || n->stop_sent) {
         return false;
     }
-    if (l->divided) {
-        founding_learn(n, slice_of(op.ptr + 2, op.len - 2));
+    if (l->layout_differs) {
+        bootstrap_adopt_layout(n, slice_of(op.ptr + 2, op.len - 2));
         return true;
     }
     n->stop_sent = true;
     struct effect *e = effects_add(n->fx, EF_STOP);
-    e->value = NODE_EXIT_LEARNED;
+    e->value = NODE_EXIT_RESTART;
     buf_append(&e->data, op.ptr + 2, op.len - 2);
     return true;
 }

@@ -19,10 +19,10 @@
 
 enum {
     BLOCK_BYTES = 512, /* the least that a write takes */
-    LOOK_MS = 1000,
+    CHECK_INTERVAL_MS = 1000,
     LOW_RETRY_MS = 250,
     FAILED_RETRY_MS = 1000,
-    GONE_BYTES_MIN = 16 * 1024 * 1024, /* files that can go at once are worth a look at the directory */
+    RECLAIM_BYTES_MIN = 16 * 1024 * 1024, /* files that can go at once are worth a look at the directory */
 };
 
 /* Only its changes matter. */
@@ -30,7 +30,7 @@ static uint64_t state_weight(const struct node_group *g)
 {
     uint64_t sum = 0;
     services_each (s) {
-        sum += (*s)->machine->weight(g->machine[(*s)->id]);
+        sum += (*s)->machine->snapshot_bytes(g->machine[(*s)->id]);
     }
     return sum;
 }
@@ -38,7 +38,7 @@ static uint64_t state_weight(const struct node_group *g)
 /* The part of the newest snapshot that the next one will not have: as much as the state has become smaller. */
 static uint64_t shrunk(const struct group_space *s, uint64_t weight)
 {
-    uint64_t was = s->weight, less = was > weight ? was - weight : 0;
+    uint64_t was = s->state_estimate, less = was > weight ? was - weight : 0;
     while (was >> 20 != 0) {
         was >>= 1;
         less >>= 1;
@@ -46,18 +46,18 @@ static uint64_t shrunk(const struct group_space *s, uint64_t weight)
     return was > 0 ? s->state_bytes / was * less : 0;
 }
 
-void space_begin(struct node *n)
+void space_init(struct node *n)
 {
-    n->log_at = LOG_BEGINS;
-    n->disk = (struct snapshot_disk){.log_least = n->opt.log_bytes_least, .room = UINT64_MAX};
+    n->log_offset = LOG_BEGINS;
+    n->disk = (struct snapshot_disk){.log_min = n->opt.log_bytes_least, .free_bytes = UINT64_MAX};
 }
 
 /* As long as 3d04532 may be started here again the log is kept short: it holds in memory what no snapshot covers. */
-void space_told(struct node *n, uint64_t log, uint64_t room)
+void space_on_disk_status(struct node *n, uint64_t log, uint64_t room)
 {
     n->disk.log = log;
-    n->disk.room = room;
-    n->disk.log_most = n->rules == RULES_FIRST ? n->disk.log_least : 0;
+    n->disk.free_bytes = room;
+    n->disk.log_max = n->cluster_version == CLUSTER_VERSION_FIRST ? n->disk.log_min : 0;
 }
 
 void space_recovered(struct node_group *g, uint64_t log_bytes)
@@ -67,14 +67,14 @@ void space_recovered(struct node_group *g, uint64_t log_bytes)
 
 void space_logged(struct node *n, uint64_t bytes)
 {
-    n->log_at += (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+    n->log_offset += (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
 }
 
 void space_applied(const struct node *n, struct node_group *g)
 {
     struct group_space *s = &g->space;
-    s->log_from = s->log_from != 0 ? s->log_from : n->log_at;
-    s->log_from_next = s->log_from_next != 0 ? s->log_from_next : n->log_at;
+    s->log_from = s->log_from != 0 ? s->log_from : n->log_offset;
+    s->log_from_next = s->log_from_next != 0 ? s->log_from_next : n->log_offset;
 }
 
 static void set_state(struct node *n, struct node_group *g, uint64_t bytes)
@@ -91,14 +91,14 @@ void space_ended(struct node *n, struct node_group *g)
 void space_restored(struct node *n, struct node_group *g, uint64_t bytes)
 {
     set_state(n, g, bytes);
-    g->space.weight = state_weight(g);
+    g->space.state_estimate = state_weight(g);
     g->space.dead_bytes = 0;
 }
 
-void space_snapshot_begins(struct node *n, struct node_group *g)
+void space_snapshot_started(struct node *n, struct node_group *g)
 {
     g->space.log_from_next = 0;
-    g->space.weight_next = state_weight(g);
+    g->space.state_estimate_next = state_weight(g);
     g->space.retry_ms = n->disk.low ? n->now_ms + LOW_RETRY_MS : 0;
 }
 
@@ -107,20 +107,20 @@ void space_snapshot_failed(const struct node *n, struct node_group *g)
     g->space.retry_ms = n->now_ms + FAILED_RETRY_MS;
 }
 
-void space_snapshot_made(struct node *n, struct node_group *g, uint64_t bytes)
+void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes)
 {
     g->space.log_from = g->space.log_from_next;
-    g->space.weight = g->space.weight_next;
+    g->space.state_estimate = g->space.state_estimate_next;
     g->space.dead_bytes = 0;
     set_state(n, g, bytes);
 }
 
 static uint64_t log_of(const struct node *n, const struct node_group *g)
 {
-    return g->space.log_from != 0 ? n->log_at - g->space.log_from + 1 : 0;
+    return g->space.log_from != 0 ? n->log_offset - g->space.log_from + 1 : 0;
 }
 
-bool space_may_wait(const struct node *n, const struct node_group *g)
+bool space_can_defer_snapshot(const struct node *n, const struct node_group *g)
 {
     return !n->disk.low && log_of(n, g) < 2 * snapshot_log_bound(&n->disk);
 }
@@ -134,12 +134,12 @@ bool space_wants_snapshot(const struct node *n, const struct node_group *g)
 void space_duty(struct node *n, struct node_group *g)
 {
     struct group_space *s = &g->space;
-    if (n->now_ms >= s->look_ms || n->disk.low) {
-        uint64_t gone = 0, pinned = 0;
-        s->look_ms = n->now_ms + LOOK_MS;
-        services_reclaimable_bytes(g, &gone, &pinned);
+    if (n->now_ms >= s->next_check_ms || n->disk.low) {
+        uint64_t reclaimable = 0, pinned = 0;
+        s->next_check_ms = n->now_ms + CHECK_INTERVAL_MS;
+        services_reclaimable_bytes(g, &reclaimable, &pinned);
         s->dead_bytes = pinned + shrunk(s, state_weight(g));
-        if (gone >= (n->disk.low ? 1 : GONE_BYTES_MIN)) {
+        if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN)) {
             services_prune_files(n, g);
         }
     }

@@ -47,7 +47,7 @@ struct group_digests {
 
 static bool compares_digests(const struct node *n, const struct node_group *g)
 {
-    return g->rules >= RULES_DIGESTS && !consensus_doubts(n->opt.protocol);
+    return g->cluster_version >= FEATURE_DIGESTS && !consensus_is_bft(n->opt.protocol);
 }
 
 static struct group_digests *digests_of(struct node_group *g)
@@ -63,9 +63,9 @@ static void add_current_state(struct digest_samples *s, const struct node_group 
     s->at[s->count++] = (struct digest_sample){g->applied, group_digest(g)};
 }
 
-void divergence_before_entry(struct node *n, struct node_group *g, uint32_t rules, uint64_t time_ms)
+void divergence_before_entry(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms)
 {
-    if (g->rules < RULES_DIGESTS && rules >= RULES_DIGESTS) {
+    if (g->cluster_version < FEATURE_DIGESTS && version >= FEATURE_DIGESTS) {
         /* The digests cover every reply so far, and earlier programs may have worded some of them differently. */
         services_each (s) {
             if ((*s)->machine->reset_digest != NULL) {
@@ -98,7 +98,7 @@ static void send_report(struct node *n, const struct node_group *g, const struct
     const struct consensus_config *config = consensus_config_applied(g->consensus);
     for (uint32_t i = 0; i < config->count; i++) {
         struct node_peer *p = node_peer_of(n, config->members[i].id);
-        if (p != NULL && peer_linked(p) && p->speaks >= RULES_DIGESTS) {
+        if (p != NULL && peer_linked(p) && p->version_max >= FEATURE_DIGESTS) {
             links_send(n, p, &m);
         }
     }
@@ -106,7 +106,7 @@ static void send_report(struct node *n, const struct node_group *g, const struct
 }
 
 /* Returns the place for a member's report: its earlier one, or one that no member of the group uses. */
-static struct digest_report *report_place(struct node_group *g, node_id_t from)
+static struct digest_report *report_slot(struct node_group *g, node_id_t from)
 {
     struct digest_report *reports = digests_of(g)->reports, *unused = NULL;
     for (uint32_t i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
@@ -130,9 +130,9 @@ void divergence_received(struct node *n, struct node_group *g, const struct node
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
-    struct digest_report *place = g->consensus != NULL ? report_place(g, report.from) : NULL;
-    if (place != NULL) {
-        *place = report;
+    struct digest_report *slot = g->consensus != NULL ? report_slot(g, report.from) : NULL;
+    if (slot != NULL) {
+        *slot = report;
     }
 }
 
@@ -190,7 +190,7 @@ static void stop_serving(struct node *n, const struct node_group *g, uint64_t in
              ". Stop it, move its data directory away and start it again",
              g->id, index);
     n->divergence.found = true;
-    known_changed(n);
+    cluster_meta_mark_dirty(n);
     links_drop_all(n, "this node has diverged");
 }
 

@@ -20,7 +20,7 @@ struct divergence {
 };
 
 /* Must be called before each entry is applied, with the entry's cluster version and log time. */
-void divergence_before_entry(struct node *n, struct node_group *g, uint32_t rules, uint64_t time_ms);
+void divergence_before_entry(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms);
 
 /* Sends this node's digests and compares them with those of its peers. Called several times a second. */
 void divergence_duty(struct node *n);

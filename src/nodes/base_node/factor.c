@@ -14,45 +14,48 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
 
-uint32_t factor_of(const struct node *n)
+uint32_t replication_factor_of(const struct node *n)
 {
-    uint32_t rf = n->factor.now < n->opt.n_members ? n->factor.now : n->opt.n_members;
+    uint32_t rf = n->replication.current < n->opt.n_members ? n->replication.current : n->opt.n_members;
     return rf < CONSENSUS_MEMBERS_MAX ? rf : CONSENSUS_MEMBERS_MAX;
 }
 
-static void put_in_force(struct node *n, uint32_t now, uint64_t no)
+static void adopt_factor(struct node *n, uint32_t current, uint64_t epoch)
 {
-    bool other = now != n->factor.now;
-    n->factor = (struct factor){now, no};
-    known_changed(n);
+    bool other = current != n->replication.current;
+    n->replication = (struct replication_factor){current, epoch};
+    cluster_meta_mark_dirty(n);
     if (other) {
-        node_log(n, LOG_INFO, ABOUT(REPLICA), "groups have %u replicas from now on", factor_of(n));
-        placement_make(n);
+        node_log(n, LOG_INFO, ABOUT(REPLICA), "groups have %u replicas from now on", replication_factor_of(n));
+        placement_compute(n);
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i])) {
-            rules_tell(n, &n->peers[i]);
+            cluster_version_send(n, &n->peers[i]);
         }
     }
 }
 
-void factor_told(struct node *n, struct node_peer *p, uint32_t set, uint32_t now, uint64_t no)
+void replication_factor_receive(struct node *n, struct node_peer *p, uint32_t configured, uint32_t current,
+                                uint64_t epoch)
 {
-    p->factor_set = set;
-    if (no > n->factor.no && now > 0) {
-        put_in_force(n, now, no);
+    p->configured_factor = configured;
+    if (epoch > n->replication.epoch && current > 0) {
+        adopt_factor(n, current, epoch);
     }
 }
 
-void factor_duty(struct node *n)
+void replication_factor_duty(struct node *n)
 {
-    bool agreed = n->opt.replication_factor != n->factor.now || n->factor.no == 0;
+    bool agreed = n->opt.replication_factor != n->replication.current || n->replication.epoch == 0;
     for (uint32_t i = 0; i < n->opt.n_members && agreed; i++) {
         node_id_t id = n->opt.members[i].id;
         const struct node_peer *p = node_peer_of(n, id);
-        agreed = id == n->opt.self || (p != NULL && peer_linked(p) && p->factor_set == n->opt.replication_factor);
+        agreed =
+            id == n->opt.self || (p != NULL && peer_linked(p) && p->configured_factor == n->opt.replication_factor);
     }
-    if (agreed && n->opt.rules_max > RULES_FIRST && node_is_member(n, n->opt.self) && !n->founding.waits) {
-        put_in_force(n, n->opt.replication_factor, n->factor.no + 1);
+    if (agreed && n->opt.version_max > CLUSTER_VERSION_FIRST && node_is_member(n, n->opt.self) &&
+        !n->bootstrap.waiting) {
+        adopt_factor(n, n->opt.replication_factor, n->replication.epoch + 1);
     }
 }

@@ -30,11 +30,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { FOUND_NEW = 1, FOUND_BEGUN = 2, FOUND_EVERY_MS = 300, FOUND_SAY_MS = 10000, JOIN_MS = 2000 };
+enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000 };
 
 static int by_node(const void *a, const void *b)
 {
-    const struct known_disk *x = a, *y = b;
+    const struct initial_member *x = a, *y = b;
     return x->node < y->node ? -1 : x->node > y->node;
 }
 
@@ -44,17 +44,18 @@ static uint64_t own_disk(const struct node *n)
 }
 
 /* All members and the directories that they have now, ascending; only those of peers that would begin the same. */
-static uint32_t gather(struct node *n, uint64_t key, struct known_disk out[NODE_MEMBERS_MAX])
+static uint32_t collect_members(struct node *n, uint64_t key, struct initial_member out[NODE_MEMBERS_MAX])
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         node_id_t id = n->opt.members[i].id;
         const struct node_peer *p = node_peer_of(n, id);
         if (id == n->opt.self) {
-            out[count++] = (struct known_disk){.node = id, .disk = own_disk(n), .serves = types_own(n)};
-        } else if (p != NULL && peer_linked(p) && p->founding.key == key) {
-            out[count++] = (struct known_disk){
-                .node = id, .disk = p->uuid, .serves = p->serves != 0 ? p->serves : served_everything()};
+            out[count++] =
+                (struct initial_member){.node = id, .disk = own_disk(n), .services = node_types_configured(n)};
+        } else if (p != NULL && peer_linked(p) && p->bootstrap.key == key) {
+            out[count++] = (struct initial_member){
+                .node = id, .disk = p->uuid, .services = p->services != 0 ? p->services : layout_all_services()};
         }
     }
     qsort(out, count, sizeof *out, by_node);
@@ -64,7 +65,7 @@ static uint32_t gather(struct node *n, uint64_t key, struct known_disk out[NODE_
 /* Members and REPLICATION_FACTOR; what else must be equal is in the cluster key of HELLO. */
 static uint64_t key_of(const struct node *n)
 {
-    struct known_disk all[NODE_MEMBERS_MAX] = {0};
+    struct initial_member all[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         all[i].node = n->opt.members[i].id;
     }
@@ -76,36 +77,36 @@ static uint64_t key_of(const struct node *n)
     return h | 1;
 }
 
-static uint64_t set_of(const struct known_disk *d, uint32_t count)
+static uint64_t set_of(const struct initial_member *d, uint32_t count)
 {
     uint64_t h = 0;
     for (uint32_t i = 0; i < count; i++) {
         h = hash_u64(h ^ d[i].node ^ hash_u64(d[i].disk));
-        h = d[i].serves != served_everything() ? hash_u64(h ^ d[i].serves) : h;
+        h = d[i].services != layout_all_services() ? hash_u64(h ^ d[i].services) : h;
     }
     return h | 1;
 }
 
-static void tell(struct node *n, struct node_peer *p, uint8_t what)
+static void send_state(struct node *n, struct node_peer *p, uint8_t what)
 {
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
-    buf_put_u8(&op, ADMIN_FOUND);
+    buf_put_u8(&op, ADMIN_BOOTSTRAP);
     buf_put_u8(&op, what);
     buf_put_u64(&op, key_of(n));
-    buf_put_u64(&op, n->founding.set);
-    uint32_t count = what == FOUND_BEGUN ? n->known.n_founders : 0;
-    buf_put_u32(&op, n->known.replicas);
+    buf_put_u64(&op, n->bootstrap.set_hash);
+    uint32_t count = what == BOOTSTRAP_DONE ? n->meta.n_initial_members : 0;
+    buf_put_u32(&op, n->meta.replicas);
     buf_put_u32(&op, count);
     for (uint32_t i = 0; i < count; i++) {
-        buf_put_u32(&op, n->known.founders[i].node);
-        buf_put_u64(&op, n->known.founders[i].disk);
+        buf_put_u32(&op, n->meta.initial_members[i].node);
+        buf_put_u64(&op, n->meta.initial_members[i].disk);
     }
-    for (uint32_t i = 0; i < count && n->served.n_classes > 0; i++) {
-        buf_put_u32(&op, n->known.founders[i].serves);
+    for (uint32_t i = 0; i < count && n->layout.n_classes > 0; i++) {
+        buf_put_u32(&op, n->meta.initial_members[i].services);
     }
-    if (what == FOUND_NEW) {
-        types_tell(n, &op);
+    if (what == BOOTSTRAP_PROPOSE) {
+        node_types_encode(n, &op);
     }
     struct peer_msg m = {.kind = PEER_FORWARD};
     m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = 0, .payload = buf_slice(&op)};
@@ -113,25 +114,25 @@ static void tell(struct node *n, struct node_peer *p, uint8_t what)
     buf_fini(&op);
 }
 
-static void tell_all(struct node *n)
+static void broadcast_state(struct node *n)
 {
-    n->founding.retry_ms = n->now_ms + FOUND_EVERY_MS;
+    n->bootstrap.retry_ms = n->now_ms + SEND_INTERVAL_MS;
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i])) {
-            tell(n, &n->peers[i], FOUND_NEW);
+            send_state(n, &n->peers[i], BOOTSTRAP_PROPOSE);
         }
     }
 }
 
-static void seal(struct node *n, const struct known_disk *founders, uint32_t count, uint32_t replicas)
+static void seal(struct node *n, const struct initial_member *initial_members, uint32_t count, uint32_t replicas)
 {
-    memcpy(n->known.founders, founders, count * sizeof *founders);
-    n->known.n_founders = count;
-    n->known.replicas = replicas;
-    n->founding.waits = false;
-    bool again = types_found(n, founders, count);
-    n->founding.sealed = known_changed(n);
-    n->founding.again = again ? n->founding.sealed : 0;
+    memcpy(n->meta.initial_members, initial_members, count * sizeof *initial_members);
+    n->meta.n_initial_members = count;
+    n->meta.replicas = replicas;
+    n->bootstrap.waiting = false;
+    bool again = node_types_compute_layout(n, initial_members, count);
+    n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
+    n->bootstrap.restart_seq = again ? n->bootstrap.sealed_seq : 0;
 }
 
 /* Its first entry is the group's first configuration: no replica ever computes it again. */
@@ -155,18 +156,18 @@ static void begin_group(struct node *n, struct node_group *g, const struct conse
 }
 
 /* Where replicas may lie: the members are what the settings say, and whoever lost its disk has to know it. */
-static void begin_doubting(struct node *n, bool lost)
+static void begin_bft(struct node *n, bool lost)
 {
     struct node_group *g = &n->groups[0];
     struct consensus_recovered r = {.config = g->placement};
-    g->lost = lost;
+    g->disk_lost = lost;
     group_host(n, g, &r);
     group_touch(n, g);
-    n->founding.waits = false;
+    n->bootstrap.waiting = false;
     if (lost) {
-        n->known.founded = true;
-        known_changed(n);
-        node_log(n, LOG_WARN, ABOUT(FOUNDING),
+        n->meta.bootstrapped = true;
+        cluster_meta_mark_dirty(n);
+        node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
                  "this node's disk is empty, and the cluster has one: it takes over the state, and votes again once "
                  "the others have gone on for a while");
     }
@@ -175,26 +176,27 @@ static void begin_doubting(struct node *n, bool lost)
 /* By the sealed founders: the members may have changed since the others began. */
 static void first_configs(const struct node *n, struct consensus_config *out)
 {
-    struct serving_node nodes[NODE_MEMBERS_MAX] = {0};
-    uint32_t replicas = n->known.replicas;
-    for (uint32_t i = 0; i < n->known.n_founders; i++) {
-        nodes[i] = (struct serving_node){.id = n->known.founders[i].node, .serves = n->known.founders[i].serves};
+    struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
+    uint32_t replicas = n->meta.replicas;
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        nodes[i] = (struct layout_node){.id = n->meta.initial_members[i].node,
+                                        .services = n->meta.initial_members[i].services};
     }
     uint32_t *rows = xcalloc((size_t)n->opt.groups * replicas, sizeof *rows);
-    served_place(&n->served, nodes, n->known.n_founders, n->opt.virtual_nodes, n->opt.groups, replicas, rows);
+    layout_place(&n->layout, nodes, n->meta.n_initial_members, n->opt.virtual_nodes, n->opt.groups, replicas, rows);
     for (uint32_t g = 0; g < n->opt.groups; g++) {
-        config_of_row(&rows[(size_t)g * replicas], replicas, &out[g]);
+        config_from_row(&rows[(size_t)g * replicas], replicas, &out[g]);
     }
     free(rows);
 }
 
 static void begin(struct node *n)
 {
-    uint32_t mine = 0, replicas = n->known.replicas;
+    uint32_t mine = 0, replicas = n->meta.replicas;
     struct consensus_config *first = xcalloc(n->opt.groups, sizeof *first);
     first_configs(n, first);
-    if (consensus_doubts(n->opt.protocol)) {
-        begin_doubting(n, false);
+    if (consensus_is_bft(n->opt.protocol)) {
+        begin_bft(n, false);
         mine = 1;
     }
     for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -204,35 +206,35 @@ static void begin(struct node *n)
         }
     }
     free(first);
-    n->founding.sealed = 0;
-    n->founding.in_log = n->log_seq;
-    n->factor = (struct factor){n->opt.replication_factor, 1};
+    n->bootstrap.sealed_seq = 0;
+    n->bootstrap.log_seq = n->log_seq;
+    n->replication = (struct replication_factor){n->opt.replication_factor, 1};
     n->fresh = false;
-    types_founded(n);
-    node_log(n, LOG_INFO, ABOUT(FOUNDING),
+    node_types_on_bootstrap(n);
+    node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
              "a new cluster of %u: this node holds %u of its %u groups, each on %u nodes, which survive the loss of %u",
-             n->known.n_founders, mine, n->opt.groups, replicas,
-             consensus_doubts(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
+             n->meta.n_initial_members, mine, n->opt.groups, replicas,
+             consensus_is_bft(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
 }
 
 /* The next start finds in KNOWN how the groups are divided, and goes on from there. */
-static void start_again(struct node *n)
+static void request_restart(struct node *n)
 {
-    if (!n->stop_sent && known_durable(n, n->founding.again)) {
+    if (!n->stop_sent && cluster_meta_is_durable(n, n->bootstrap.restart_seq)) {
         n->stop_sent = true;
-        node_log(n, LOG_INFO, ABOUT(FOUNDING),
+        node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
                  "the cluster's nodes serve their NODE_TYPE each: starting again with that");
-        effects_add(n->fx, EF_STOP)->value = NODE_EXIT_LEARNED;
+        effects_add(n->fx, EF_STOP)->value = NODE_EXIT_RESTART;
     }
 }
 
-void founding_learn(struct node *n, slice_t created)
+void bootstrap_adopt_layout(struct node *n, slice_t settings)
 {
-    if (n->founding.again != 0) {
+    if (n->bootstrap.restart_seq != 0) {
         return;
     }
-    if (types_learn(n, created)) {
-        n->founding.again = known_changed(n);
+    if (node_types_adopt_layout(n, settings)) {
+        n->bootstrap.restart_seq = cluster_meta_mark_dirty(n);
     } else {
         node_log(n, LOG_ERROR, ABOUT(VERSION),
                  "the cluster has services that this program does not know: start a newer one");
@@ -241,88 +243,88 @@ void founding_learn(struct node *n, slice_t created)
 
 /* Where groups are divided every program answers FOUND_NEW, and a group may have begun on this node alone: it waits for
  * the answer however long that takes. */
-static bool will_be_answered(const struct node *n)
+static bool expects_reply(const struct node *n)
 {
-    return n->served.n_classes > 0 && !consensus_doubts(n->opt.protocol);
+    return n->layout.n_classes > 0 && !consensus_is_bft(n->opt.protocol);
 }
 
-void founding_start(struct node *n, bool remembers)
+void bootstrap_start(struct node *n, bool has_state)
 {
-    bool sealed = n->known.n_founders > 0 && !n->known.founded;
-    bool unanswered = n->known.n_founders == 0 && will_be_answered(n);
-    n->founding =
-        (struct founding){.waits = !remembers && !sealed && (n->cluster_id == 0 || unanswered), .said_ms = n->now_ms};
-    if (sealed && !remembers) { /* it ended between the two */
-        n->founding.sealed = known_changed(n);
+    bool sealed = n->meta.n_initial_members > 0 && !n->meta.bootstrapped;
+    bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
+    n->bootstrap = (struct bootstrap){.waiting = !has_state && !sealed && (n->cluster_id == 0 || unanswered),
+                                      .warned_ms = n->now_ms};
+    if (sealed && !has_state) { /* it ended between the two */
+        n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
     }
 }
 
-static void say_who_is_missing(struct node *n, uint32_t there)
+static void warn_missing_members(struct node *n, uint32_t there)
 {
-    if (n->now_ms - n->founding.said_ms < FOUND_SAY_MS) {
+    if (n->now_ms - n->bootstrap.warned_ms < WARN_INTERVAL_MS) {
         return;
     }
-    n->founding.said_ms = n->now_ms;
+    n->bootstrap.warned_ms = n->now_ms;
     char names[256] = "";
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         size_t len = strlen(names);
-        if (!peer_linked(p) || p->founding.key == 0) {
+        if (!peer_linked(p) || p->bootstrap.key == 0) {
             snprintf(names + len, sizeof names - len, "%s%s", len > 0 ? ", " : "", p->member.name);
         }
     }
-    node_log(n, LOG_WARN, ABOUT(FOUNDING),
+    node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
              "%u of %u members are here: a new cluster begins when all are, an existing one takes this node in; "
              "waiting for %s",
              there, n->opt.n_members,
              names[0] != '\0' ? names : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR");
 }
 
-static void say_too_few_groups(struct node *n)
+static void warn_too_few_groups(struct node *n)
 {
-    if (n->now_ms - n->founding.said_ms >= FOUND_SAY_MS) {
-        n->founding.said_ms = n->now_ms;
-        node_log(n, LOG_ERROR, ABOUT(FOUNDING),
+    if (n->now_ms - n->bootstrap.warned_ms >= WARN_INTERVAL_MS) {
+        n->bootstrap.warned_ms = n->now_ms;
+        node_log(n, LOG_ERROR, ABOUT(BOOTSTRAP),
                  "the nodes have several kinds of NODE_TYPE, and each kind needs a group of its own: GROUPS=%u is too "
                  "few, unset it on every node",
                  n->opt.groups);
     }
 }
 
-static void look(struct node *n)
+static void try_seal(struct node *n)
 {
-    struct known_disk all[NODE_MEMBERS_MAX] = {0};
+    struct initial_member all[NODE_MEMBERS_MAX] = {0};
     uint64_t key = key_of(n);
-    uint32_t count = gather(n, key, all);
+    uint32_t count = collect_members(n, key, all);
     if (MUTANT("F2")) {
         for (uint32_t i = 0; i < n->opt.n_members; i++) {
-            all[i] = (struct known_disk){.node = n->opt.members[i].id, .disk = 1};
+            all[i] = (struct initial_member){.node = n->opt.members[i].id, .disk = 1};
         }
-        seal(n, all, n->opt.n_members, factor_of(n));
+        seal(n, all, n->opt.n_members, replication_factor_of(n));
         return;
     }
     uint64_t set = count == n->opt.n_members ? set_of(all, count) : 0;
     bool same = set != 0;
     for (uint32_t i = 0; i < n->n_peers && same; i++) {
-        same = !node_is_member(n, n->peers[i].member.id) || n->peers[i].founding.set == set;
+        same = !node_is_member(n, n->peers[i].member.id) || n->peers[i].bootstrap.set_hash == set;
     }
-    bool changed = set != n->founding.set;
-    n->founding.set = set;
-    if (changed || n->now_ms >= n->founding.retry_ms) {
-        tell_all(n);
+    bool changed = set != n->bootstrap.set_hash;
+    n->bootstrap.set_hash = set;
+    if (changed || n->now_ms >= n->bootstrap.retry_ms) {
+        broadcast_state(n);
     }
-    if (same && !types_may_found(n, all, count)) {
-        say_too_few_groups(n);
+    if (same && !node_types_can_bootstrap(n, all, count)) {
+        warn_too_few_groups(n);
     } else if (same) {
-        seal(n, all, count, factor_of(n));
+        seal(n, all, count, replication_factor_of(n));
     } else {
-        say_who_is_missing(n, count);
+        warn_missing_members(n, count);
     }
 }
 
-bool founding_expects(const struct node *n, const struct node_peer *p)
+bool bootstrap_expects(const struct node *n, const struct node_peer *p)
 {
-    return (n->founding.waits && p->founding.key == key_of(n)) || n->founding.sealed != 0;
+    return (n->bootstrap.waiting && p->bootstrap.key == key_of(n)) || n->bootstrap.sealed_seq != 0;
 }
 
 /* Is somebody there who would begin, or has begun, the same cluster as this node, and has not said that it did so
@@ -330,64 +332,65 @@ bool founding_expects(const struct node *n, const struct node_peer *p)
 static bool is_begun_with(const struct node *n)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (peer_linked(&n->peers[i]) && founding_expects(n, &n->peers[i])) {
+        if (peer_linked(&n->peers[i]) && bootstrap_expects(n, &n->peers[i])) {
             return true;
         }
     }
     return false;
 }
 
-void founding_duty(struct node *n)
+void bootstrap_duty(struct node *n)
 {
-    struct founding *f = &n->founding;
-    if (f->again != 0) {
-        start_again(n);
+    struct bootstrap *f = &n->bootstrap;
+    if (f->restart_seq != 0) {
+        request_restart(n);
         return;
     }
-    if (f->waits && n->cluster_id != 0 && !will_be_answered(n) &&
+    if (f->waiting && n->cluster_id != 0 && !expects_reply(n) &&
         !MUTANT("F2")) { /* a cluster is there; did it begin with this node? */
-        f->joined_ms = f->joined_ms != 0 ? f->joined_ms : n->now_ms + JOIN_MS;
-        f->waits = is_begun_with(n) && n->now_ms < f->joined_ms;
+        f->join_deadline_ms = f->join_deadline_ms != 0 ? f->join_deadline_ms : n->now_ms + JOIN_MS;
+        f->waiting = is_begun_with(n) && n->now_ms < f->join_deadline_ms;
     }
-    if (f->waits) {
-        look(n);
+    if (f->waiting) {
+        try_seal(n);
     }
-    if (f->sealed != 0 && known_durable(n, f->sealed) && f->again == 0) {
+    if (f->sealed_seq != 0 && cluster_meta_is_durable(n, f->sealed_seq) && f->restart_seq == 0) {
         begin(n);
     }
-    if (f->in_log != 0 && n->log_done >= f->in_log) {
-        f->in_log = 0;
-        n->known.founded = true;
-        known_changed(n);
+    if (f->log_seq != 0 && n->log_done >= f->log_seq) {
+        f->log_seq = 0;
+        n->meta.bootstrapped = true;
+        cluster_meta_mark_dirty(n);
     }
 }
 
-uint64_t founding_deadline(const struct node *n)
+uint64_t bootstrap_deadline(const struct node *n)
 {
-    return n->founding.waits ? n->founding.retry_ms : UINT64_MAX;
+    return n->bootstrap.waiting ? n->bootstrap.retry_ms : UINT64_MAX;
 }
 
-static bool take_founders(struct reader *r, struct known_disk out[NODE_MEMBERS_MAX], uint32_t *count)
+static bool decode_initial_members(struct reader *r, struct initial_member out[NODE_MEMBERS_MAX], uint32_t *count)
 {
     *count = reader_u32(r);
     r->ok = r->ok && *count <= NODE_MEMBERS_MAX;
     for (uint32_t i = 0; r->ok && i < *count; i++) {
-        out[i] = (struct known_disk){.node = reader_u32(r), .disk = reader_u64(r), .serves = served_everything()};
+        out[i] =
+            (struct initial_member){.node = reader_u32(r), .disk = reader_u64(r), .services = layout_all_services()};
     }
     for (uint32_t i = 0, typed = reader_left(r) > 0; r->ok && typed && i < *count; i++) {
-        out[i].serves = reader_u32(r) & served_everything();
+        out[i].services = reader_u32(r) & layout_all_services();
     }
     return r->ok;
 }
 
-static void digest_founders(const struct node *n, const struct known_disk *founders, uint32_t count, uint32_t replicas,
-                            uint8_t out[CONSENSUS_DIGEST_BYTES])
+static void digest_initial_members(const struct node *n, const struct initial_member *initial_members, uint32_t count,
+                                   uint32_t replicas, uint8_t out[CONSENSUS_DIGEST_BYTES])
 {
     struct buf b = {0};
     buf_put_u32(&b, replicas);
     for (uint32_t i = 0; i < count; i++) {
-        buf_put_u32(&b, founders[i].node);
-        buf_put_u64(&b, founders[i].disk);
+        buf_put_u32(&b, initial_members[i].node);
+        buf_put_u64(&b, initial_members[i].disk);
     }
     consensus_digest(n->opt.crypto, buf_slice(&b), out);
     buf_fini(&b);
@@ -395,79 +398,79 @@ static void digest_founders(const struct node *n, const struct known_disk *found
 
 /* How many others have said the same of a cluster that exists: that it began without this directory, or with it and
  * these others. */
-static uint32_t agreeing(const struct node *n, const struct peer_founding *with)
+static uint32_t agreeing(const struct node *n, const struct peer_bootstrap *with)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        const struct peer_founding *f = &n->peers[i].founding;
-        count += peer_linked(&n->peers[i]) && f->begun && f->with_us == with->with_us &&
-                 (!f->with_us || memcmp(f->told, with->told, sizeof f->told) == 0);
+        const struct peer_bootstrap *f = &n->peers[i].bootstrap;
+        count += peer_linked(&n->peers[i]) && f->bootstrapped && f->includes_us == with->includes_us &&
+                 (!f->includes_us || memcmp(f->members_digest, with->members_digest, sizeof f->members_digest) == 0);
     }
     return count;
 }
 
 /* One of f+1 tells the truth. Who began with us goes on saying which set it sealed: the others may not have heard it
  * before. */
-static void told_by_one(struct node *n, struct node_peer *p, bool with_us, const struct known_disk *founders,
-                        uint32_t count, uint32_t replicas)
+static void on_bft_report(struct node *n, struct node_peer *p, bool includes_us,
+                          const struct initial_member *initial_members, uint32_t count, uint32_t replicas)
 {
     uint32_t faulty = (n->opt.n_members - 1) / 3;
-    p->founding = (struct peer_founding){.begun = true,
-                                         .with_us = with_us,
-                                         .key = with_us ? key_of(n) : 0,
-                                         .set = with_us ? set_of(founders, count) : 0};
-    digest_founders(n, founders, count, replicas, p->founding.told);
-    if (!n->founding.waits || agreeing(n, &p->founding) <= faulty) {
+    p->bootstrap = (struct peer_bootstrap){.bootstrapped = true,
+                                           .includes_us = includes_us,
+                                           .key = includes_us ? key_of(n) : 0,
+                                           .set_hash = includes_us ? set_of(initial_members, count) : 0};
+    digest_initial_members(n, initial_members, count, replicas, p->bootstrap.members_digest);
+    if (!n->bootstrap.waiting || agreeing(n, &p->bootstrap) <= faulty) {
         return;
     }
-    if (with_us) {
-        seal(n, founders, count, replicas);
+    if (includes_us) {
+        seal(n, initial_members, count, replicas);
     } else {
-        begin_doubting(n, true);
+        begin_bft(n, true);
     }
 }
 
-void founding_told(struct node *n, struct node_peer *p, struct reader *r)
+void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
 {
     uint8_t what = reader_u8(r);
     uint64_t key = reader_u64(r), set = reader_u64(r);
     uint32_t replicas = reader_u32(r);
-    struct known_disk founders[NODE_MEMBERS_MAX] = {0};
+    struct initial_member initial_members[NODE_MEMBERS_MAX] = {0};
     uint32_t count = 0;
-    bool whole = take_founders(r, founders, &count);
-    if (what == FOUND_NEW) {
-        types_told(p, r);
+    bool whole = decode_initial_members(r, initial_members, &count);
+    if (what == BOOTSTRAP_PROPOSE) {
+        node_types_decode(p, r);
     }
     if (!whole || !reader_done(r) ||
-        (count > 0 && (replicas == 0 || replicas > count || !types_may_found(n, founders, count))) ||
-        (what != FOUND_NEW && what != FOUND_BEGUN)) {
+        (count > 0 && (replicas == 0 || replicas > count || !node_types_can_bootstrap(n, initial_members, count))) ||
+        (what != BOOTSTRAP_PROPOSE && what != BOOTSTRAP_DONE)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
-    if (what == FOUND_NEW) {
-        p->founding = (struct peer_founding){.key = key, .set = set};
-        if (!n->founding.waits) {
-            tell(n, p, FOUND_BEGUN);
+    if (what == BOOTSTRAP_PROPOSE) {
+        p->bootstrap = (struct peer_bootstrap){.key = key, .set_hash = set};
+        if (!n->bootstrap.waiting) {
+            send_state(n, p, BOOTSTRAP_DONE);
         }
         return;
     }
-    bool with_us = false;
+    bool includes_us = false;
     for (uint32_t i = 0; i < count; i++) {
-        with_us = with_us || (founders[i].node == n->opt.self && founders[i].disk == own_disk(n));
+        includes_us = includes_us || (initial_members[i].node == n->opt.self && initial_members[i].disk == own_disk(n));
     }
-    if (consensus_doubts(n->opt.protocol)) {
-        told_by_one(n, p, with_us, founders, count, replicas);
+    if (consensus_is_bft(n->opt.protocol)) {
+        on_bft_report(n, p, includes_us, initial_members, count, replicas);
         return;
     }
-    p->founding = (struct peer_founding){0};
-    bool waited = n->founding.waits;
-    n->founding.waits = false;
-    if (waited && with_us) {
-        seal(n, founders, count, replicas);
+    p->bootstrap = (struct peer_bootstrap){0};
+    bool waited = n->bootstrap.waiting;
+    n->bootstrap.waiting = false;
+    if (waited && includes_us) {
+        seal(n, initial_members, count, replicas);
     }
 }
 
-bool founding_config(const struct store_group *sg, struct consensus_config *out)
+bool bootstrap_config(const struct store_group *sg, struct consensus_config *out)
 {
     struct reader r = reader_of(buf_slice(&sg->run));
     struct entry e;

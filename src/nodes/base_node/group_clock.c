@@ -26,9 +26,9 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-void group_clock_save(const struct group_clock *c, uint32_t rules, struct buf *out)
+void group_clock_save(const struct group_clock *c, uint32_t version, struct buf *out)
 {
-    if (rules >= RULES_CLOCK) {
+    if (version >= FEATURE_CLOCK) {
         buf_put_u64(out, c->downtime_ms);
         buf_put_u8(out, c->anchored);
         buf_put_u64(out, (uint64_t)c->origin_ms);
@@ -37,11 +37,11 @@ void group_clock_save(const struct group_clock *c, uint32_t rules, struct buf *o
     }
 }
 
-bool group_clock_load(struct group_clock *c, uint32_t rules, struct reader *r)
+bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r)
 {
     const int64_t limit = INT64_C(1) << 61;
     *c = (struct group_clock){0};
-    if (rules >= RULES_CLOCK) {
+    if (version >= FEATURE_CLOCK) {
         c->downtime_ms = reader_u64(r);
         c->anchored = reader_u8(r) != 0;
         c->origin_ms = (int64_t)reader_u64(r);
@@ -101,9 +101,9 @@ static bool propose(struct node *n, struct node_group *g, const struct group_clo
     buf_put_u8(&op, SERVICE_META);
     buf_put_u8(&op, META_CLOCK);
     if (c != NULL) {
-        group_clock_save(c, RULES_CLOCK, &op);
+        group_clock_save(c, FEATURE_CLOCK, &op);
     }
-    bool proposed = own_entry_propose(n, g, &g->clock_duty.entry, buf_slice(&op));
+    bool proposed = leader_entry_propose(n, g, &g->clock_duty.entry, buf_slice(&op));
     buf_fini(&op);
     return proposed;
 }
@@ -113,7 +113,7 @@ static bool propose(struct node *n, struct node_group *g, const struct group_clo
 bool group_clock_is_resuming(const struct node *n, const struct node_group *g)
 {
     /* The replica may not have applied its anchor yet, so only the cluster version can rule one out. */
-    return g->may.keep_time && !g->ready && !g->clock_duty.resumed && rules_of(n, g) >= RULES_CLOCK;
+    return g->may.keep_time && !g->ready && !g->clock_duty.resumed && cluster_version_of(n, g) >= FEATURE_CLOCK;
 }
 
 /* After a restart of the whole cluster, the first majority may include a wrong clock, and a node that leads alone has
@@ -194,7 +194,7 @@ static bool needs_origin(const struct node *n, const struct node_group *g, struc
 /* Returns when the next tick is due, on this node's clock. */
 static uint64_t tick_at_ms(const struct node *n, const struct node_group *g)
 {
-    if (g->may.keeps) {
+    if (g->may.keeps_proposals) {
         /* Every replica may propose the tick; each waits for those before it. */
         uint64_t wait = TICK_MS + TICK_GRID_MS / 2 + (uint64_t)g->may.turn * DUTY_TURN_MS;
         return idle_limit_ms(g) == UINT64_MAX ? UINT64_MAX : g->applied_at_ms + wait;
@@ -217,9 +217,9 @@ static uint64_t tick_at_ms(const struct node *n, const struct node_group *g)
 
 uint64_t group_clock_wake_ms(const struct node *n, const struct node_group *g)
 {
-    const struct own_entry *entry = &g->clock_duty.entry;
+    const struct leader_entry *entry = &g->clock_duty.entry;
     struct group_clock unused;
-    if (rules_of(n, g) < RULES_CLOCK || entry->index != 0) {
+    if (cluster_version_of(n, g) < FEATURE_CLOCK || entry->index != 0) {
         return UINT64_MAX;
     }
     uint64_t at = needs_origin(n, g, &unused) ? n->now_ms : tick_at_ms(n, g);
@@ -229,16 +229,17 @@ uint64_t group_clock_wake_ms(const struct node *n, const struct node_group *g)
 void group_clock_duty(struct node *n, struct node_group *g)
 {
     struct group_clock c;
-    if (g->ready && group_clock_wake_ms(n, g) <= n->now_ms && own_entry_has_room(n, &g->clock_duty.entry)) {
+    if (g->ready && group_clock_wake_ms(n, g) <= n->now_ms && leader_entry_has_room(n, &g->clock_duty.entry)) {
         propose(n, g, needs_origin(n, g, &c) ? &c : NULL);
     }
 }
 
 void group_clock_tick(struct node *n, struct node_group *g)
 {
-    struct own_entry *entry = &g->clock_duty.entry;
-    bool needed = rules_of(n, g) >= RULES_CLOCK && own_entry_may(n, g, entry) && idle_limit_ms(g) != UINT64_MAX;
-    if (needed && own_entry_has_room(n, entry)) {
+    struct leader_entry *entry = &g->clock_duty.entry;
+    bool needed = cluster_version_of(n, g) >= FEATURE_CLOCK && leader_entry_can_propose(n, g, entry) &&
+                  idle_limit_ms(g) != UINT64_MAX;
+    if (needed && leader_entry_has_room(n, entry)) {
         propose(n, g, NULL);
     }
 }
@@ -247,9 +248,9 @@ void group_clock_tick(struct node *n, struct node_group *g)
 
 /* Under PBFT every entry carries a Unix time that a quorum has checked, so each replica derives both clocks from the
  * log. The protocol's own time stands still during a view change, but not while all replicas are down. */
-uint64_t group_clock_advance(struct node_group *g, const struct applied *e, uint64_t entry_ms)
+uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms)
 {
-    if (e->asker == 0 || g->rules < RULES_CLOCK) {
+    if (e->requester == 0 || g->cluster_version < FEATURE_CLOCK) {
         return entry_ms;
     }
     struct group_clock c = g->clock;
@@ -271,19 +272,19 @@ uint64_t group_clock_advance(struct node_group *g, const struct applied *e, uint
     return g->applied_time + step;
 }
 
-bool group_clock_apply(struct node *n, struct node_group *g, const struct applied *e)
+bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct reader r = reader_of(e->op);
     struct group_clock c;
-    if (reader_u8(&r) != META_CLOCK || g->rules < RULES_CLOCK) {
+    if (reader_u8(&r) != META_CLOCK || g->cluster_version < FEATURE_CLOCK) {
         return false;
     }
-    own_entry_applied(g, &g->clock_duty.entry);
+    leader_entry_applied(g, &g->clock_duty.entry);
     if (reader_left(&r) == 0) {
         return true;
     }
     /* Under PBFT no single replica may set the clock. */
-    bool valid = e->asker == 0 && group_clock_load(&c, g->rules, &r) && reader_done(&r);
+    bool valid = e->requester == 0 && group_clock_load(&c, g->cluster_version, &r) && reader_done(&r);
     if (valid && c.downtime_ms >= g->clock.downtime_ms) {
         group_clock_set(g, &c);
     } else {
@@ -292,13 +293,13 @@ bool group_clock_apply(struct node *n, struct node_group *g, const struct applie
     return true;
 }
 
-bool group_clock_look(const struct node *n, uint32_t group, struct clock_view *out)
+bool group_clock_inspect(const struct node *n, uint32_t group, struct clock_view *out)
 {
     const struct node_group *g = &n->groups[group];
     if (!group_leads(g) || !g->ready || !g->may.keep_time) {
         return false;
     }
-    const struct own_entry *entry = &g->clock_duty.entry;
+    const struct leader_entry *entry = &g->clock_duty.entry;
     struct group_clock unused;
     *out = (struct clock_view){
         .term = g->term,

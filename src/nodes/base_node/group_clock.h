@@ -1,14 +1,14 @@
 /* Keeps a group's time across idle periods, leader changes and downtime (docs/internals/time.md).
  *
  * A group has two clocks. Log time runs while the group has a leader, and drives locks and queues. Key time is log
- * time plus the group's downtime, and drives the TTLs of keys. Before cluster version RULES_CLOCK they are equal. */
+ * time plus the group's downtime, and drives the TTLs of keys. Before cluster version FEATURE_CLOCK they are equal. */
 #ifndef SYN_NODES_BASE_NODE_GROUP_CLOCK_H
 #define SYN_NODES_BASE_NODE_GROUP_CLOCK_H
 
 #include "nodes/base_node/own_entry.h"
 #include "utils/buf.h"
 
-struct applied;
+struct applied_op;
 
 /* The replicated part of a group's clocks. It is stored in the head of a snapshot. */
 struct group_clock {
@@ -21,7 +21,7 @@ struct group_clock {
 
 /* What a leader remembers about its own clock entries. It is zeroed at every leader change. */
 struct clock_duty {
-    struct own_entry entry;
+    struct leader_entry entry;
     bool resumed; /* this leader has accounted for the time before its election, and log time is running */
 };
 
@@ -30,8 +30,8 @@ enum { CLOCK_IDLE_MS_MAX = 60000 };
 
 /* Append and read the clock in a snapshot of these rules; older rules have none. group_clock_load returns false if the
  * bytes are malformed. */
-void group_clock_save(const struct group_clock *c, uint32_t rules, struct buf *out);
-bool group_clock_load(struct group_clock *c, uint32_t rules, struct reader *r);
+void group_clock_save(const struct group_clock *c, uint32_t version, struct buf *out);
+bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r);
 
 /* Replaces the group's clock, and passes the downtime on to its state machines. */
 void group_clock_set(struct node_group *g, const struct group_clock *c);
@@ -54,10 +54,10 @@ void group_clock_tick(struct node *n, struct node_group *g);
 
 /* Returns the log time of the operation that is applied next, given the time that its entry carries. Under PBFT this
  * also advances the downtime, and notifies the services of a view change. */
-uint64_t group_clock_advance(struct node_group *g, const struct applied *e, uint64_t entry_ms);
+uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms);
 
 /* Applies an operation of SERVICE_META. Returns false if it is not META_CLOCK. */
-bool group_clock_apply(struct node *n, struct node_group *g, const struct applied *e);
+bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 
 /* A Raft leader's clocks, for checkers. */
 struct clock_view {
@@ -70,6 +70,6 @@ struct clock_view {
 };
 
 /* Returns false unless this node is a ready Raft leader of the group. */
-bool group_clock_look(const struct node *n, uint32_t group, struct clock_view *out);
+bool group_clock_inspect(const struct node *n, uint32_t group, struct clock_view *out);
 
 #endif

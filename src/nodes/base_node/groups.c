@@ -36,9 +36,9 @@ void group_init(struct node *n, uint32_t id)
 {
     struct node_group *g = &n->groups[id];
     void *kept[SERVICE_IDS];
-    memcpy(kept, g->kept, sizeof kept);
-    *g = (struct node_group){.id = id, .rules = consensus_doubts(n->opt.protocol) ? RULES_DOUBTS : RULES_FIRST};
-    memcpy(g->kept, kept, sizeof kept);
+    memcpy(kept, g->priv, sizeof kept);
+    *g = (struct node_group){.id = id, .cluster_version = consensus_is_bft(n->opt.protocol) ? FEATURE_BFT : CLUSTER_VERSION_FIRST};
+    memcpy(g->priv, kept, sizeof kept);
     list_init(&g->pending[0]);
     list_init(&g->pending[1]);
     list_init(&g->reads);
@@ -47,12 +47,12 @@ void group_init(struct node *n, uint32_t id)
 
 void group_host_machines(struct node *n, struct node_group *g)
 {
-    proof_new(n, g);
+    checkpoint_init(n, g);
     services_each(s) {
         if (g->machine[(*s)->id] == NULL) {
             g->machine[(*s)->id] = (*s)->machine->create(n, g->id);
-            if (g->rules > RULES_FIRST && (*s)->machine->set_rules != NULL) {
-                (*s)->machine->set_rules(g->machine[(*s)->id], g->rules, g->applied_time);
+            if (g->cluster_version > CLUSTER_VERSION_FIRST && (*s)->machine->set_version != NULL) {
+                (*s)->machine->set_version(g->machine[(*s)->id], g->cluster_version, g->applied_time);
             }
             if ((*s)->open_replica != NULL) {
                 (*s)->open_replica(n, g);
@@ -88,10 +88,10 @@ void group_host(struct node *n, struct node_group *g, const struct consensus_rec
         .cluster = n->opt.cluster_key,
         .wall_ms = n->wall_ms,
         .slack_ms = n->opt.clock_slack_ms,
-        .lost = g->lost,
+        .lost = g->disk_lost,
     };
     g->consensus = consensus_new(&o, r, n->now_ms);
-    g->may = consensus_may(g->consensus);
+    g->may = consensus_capabilities(g->consensus);
     group_take_origin(n, g);
     g->hosted = true;
     group_host_machines(n, g);
@@ -104,7 +104,7 @@ void group_host(struct node *n, struct node_group *g, const struct consensus_rec
 
 void group_unhost(struct node *n, struct node_group *g)
 {
-    group_counts(n, g, false);
+    group_update_counts(n, g, false);
     if (g->consensus != NULL) {
         consensus_free(g->consensus);
     }
@@ -121,7 +121,7 @@ void group_unhost(struct node *n, struct node_group *g)
     buf_fini(&g->snap.files);
     buf_fini(&g->snap.part);
     snapshot_install_reset(n, g);
-    proof_free(g);
+    checkpoint_free(g);
     settled_fini(&g->settled);
     free(g->digests);
     g->digests = NULL;
@@ -146,7 +146,7 @@ bool group_leads(const struct node_group *g)
     return g->hosted && g->leads;
 }
 
-bool group_reads(const struct node_group *g)
+bool group_accepts_reads(const struct node_group *g)
 {
     return g->hosted && g->may.read && (g->ready || !g->leads);
 }
@@ -162,18 +162,18 @@ node_id_t group_leader_hint(const struct node *n, const struct node_group *g)
     return !g->hosted || group_takes_part(n, g) ? g->leader : g->heard_leader;
 }
 
-node_id_t group_leader_there(struct node *n, const struct node_group *g)
+node_id_t group_reachable_leader(struct node *n, const struct node_group *g)
 {
     node_id_t id = group_leader_hint(n, g);
     const struct node_peer *p = node_peer_of(n, id);
     return id == n->opt.self || (p != NULL && peer_linked(p)) ? id : 0;
 }
 
-void group_set_rules(void *const *machines, uint32_t rules, uint64_t log_ms)
+void group_set_version(void *const *machines, uint32_t cluster_version, uint64_t log_ms)
 {
     services_each(s) {
-        if ((*s)->machine->set_rules != NULL) {
-            (*s)->machine->set_rules(machines[(*s)->id], rules, log_ms);
+        if ((*s)->machine->set_version != NULL) {
+            (*s)->machine->set_version(machines[(*s)->id], cluster_version, log_ms);
         }
     }
 }
@@ -181,7 +181,7 @@ void group_set_rules(void *const *machines, uint32_t rules, uint64_t log_ms)
 /* Log time stands still until a new leader can be asked: nobody's time to live runs while nobody can renew. */
 uint64_t group_log_now(const struct node *n, const struct node_group *g)
 {
-    if (g->may.keeps) { /* nobody keeps it alone: about what the next entry will have */
+    if (g->may.keeps_proposals) { /* nobody keeps it alone: about what the next entry will have */
         return g->applied_time + (n->now_ms - g->applied_at_ms);
     }
     if (!(g->ready || g->clock_duty.resumed) || !g->may.keep_time) {
@@ -199,19 +199,19 @@ uint64_t group_duty_now(const struct node *n, const struct node_group *g)
 
 enum propose_result group_propose(struct node *n, struct node_group *g, slice_t payload, uint64_t *index)
 {
-    return group_propose_by(n, g, rules_of(n, g), payload, index);
+    return group_propose_versioned(n, g, cluster_version_of(n, g), payload, index);
 }
 
-enum propose_result group_propose_by(struct node *n, struct node_group *g, uint32_t rules, slice_t payload, uint64_t *index)
+enum propose_result group_propose_versioned(struct node *n, struct node_group *g, uint32_t cluster_version, slice_t payload, uint64_t *index)
 {
     uint64_t time = group_log_now(n, g);
     buf_clear(&n->scratch);
-    if (rules > RULES_FIRST) {
-        buf_put_u8(&n->scratch, (uint8_t)rules);
+    if (cluster_version > CLUSTER_VERSION_FIRST) {
+        buf_put_u8(&n->scratch, (uint8_t)cluster_version);
     }
     buf_put_u64(&n->scratch, time);
     buf_append_slice(&n->scratch, payload);
-    enum propose_result r = consensus_propose(g->consensus, rules > RULES_FIRST ? ENTRY_RULES : ENTRY_NORMAL, buf_slice(&n->scratch), n->now_ms, index);
+    enum propose_result r = consensus_propose(g->consensus, cluster_version > CLUSTER_VERSION_FIRST ? ENTRY_VERSIONED : ENTRY_NORMAL, buf_slice(&n->scratch), n->now_ms, index);
     if (r == PROPOSE_OK) {
         g->ticket_proposed = *index;
         g->last_time = time;
@@ -243,10 +243,10 @@ static void group_became_leader(struct node *n, struct node_group *g, const stru
 /* Its votes are missing then, and nobody else can tell why. */
 static void notice_clock(struct node *n, struct node_group *g, int64_t off_ms)
 {
-    if (off_ms == 0 || n->now_ms < g->clock_said_ms) {
+    if (off_ms == 0 || n->now_ms < g->clock_warned_ms) {
         return;
     }
-    g->clock_said_ms = n->now_ms + CLOCK_SAY_MS;
+    g->clock_warned_ms = n->now_ms + CLOCK_SAY_MS;
     node_log(n, LOG_ERROR, ABOUT(CLOCK), "this node's clock is %lld ms %s of what the other nodes agree on, and CLOCK_SLACK allows %u: it cannot vote; set the clock, by NTP say%s",
              (long long)(off_ms < 0 ? -off_ms : off_ms), off_ms < 0 ? "behind" : "ahead", n->opt.clock_slack_ms,
              off_ms < 0 ? "" : "; if it is right, a disk or the network has held a batch up for that long");
@@ -265,25 +265,25 @@ static void trace_election(struct node *n, const struct node_group *g, uint64_t 
 static void group_notice(struct node *n, struct node_group *g)
 {
     struct consensus_status st;
-    if (n->rules >= RULES_PBFT_PRE_VOTE) {
+    if (n->cluster_version >= FEATURE_PBFT_PRE_VOTE) {
         consensus_enable_pre_vote(g->consensus);
     }
     consensus_status(g->consensus, &st);
     bool leads = st.leads, led = g->leads;
-    g->may = consensus_may(g->consensus);
-    bool reigns = leads && (!g->may.keeps || st.leader == n->opt.self), new_reign = reigns && (!g->reigns || st.term != g->term);
-    bool changed = leads != led || (!g->may.keeps && (st.leader != g->leader || (leads && st.term != g->term)));
+    g->may = consensus_capabilities(g->consensus);
+    bool reigns = leads && (!g->may.keeps_proposals || st.leader == n->opt.self), new_reign = reigns && (!g->is_primary || st.term != g->term);
+    bool changed = leads != led || (!g->may.keeps_proposals && (st.leader != g->leader || (leads && st.term != g->term)));
     if (st.elections != g->elections) {
         g->elections = st.elections;
-        trace_election(n, g, st.term, g->may.keeps ? "view_change" : "candidate");
+        trace_election(n, g, st.term, g->may.keeps_proposals ? "view_change" : "candidate");
     }
-    if (new_reign || (g->reigns && !reigns)) {
+    if (new_reign || (g->is_primary && !reigns)) {
         trace_election(n, g, st.term, new_reign ? "leader" : "stepped_down");
     }
     g->leads = leads;
-    g->reigns = reigns;
+    g->is_primary = reigns;
     g->led_term = reigns ? st.term : g->led_term;
-    g->leader = g->may.keeps ? st.leader : g->leader;
+    g->leader = g->may.keeps_proposals ? st.leader : g->leader;
     g->term = st.term;
     group_take_origin(n, g);
     notice_clock(n, g, st.clock_off_ms);
@@ -317,7 +317,7 @@ static void group_notice(struct node *n, struct node_group *g)
 static struct node_peer *asker(struct node *n, const struct node_group *g, struct request_id req)
 {
     uint64_t origin = req.origin & ~(uint64_t)1;
-    for (uint32_t i = 0; i < n->n_peers && g->may.answer; i++) {
+    for (uint32_t i = 0; i < n->n_peers && g->may.reply; i++) {
         if (n->peers[i].origin == origin && peer_linked(&n->peers[i])) {
             return &n->peers[i];
         }
@@ -330,14 +330,14 @@ static bool is_ours(const struct node *n, struct request_id req)
     return (req.origin & ~(uint64_t)1) == n->origin;
 }
 
-void group_send_answer(struct node *n, struct node_group *g, struct request_id req, struct answer a)
+void group_send_reply(struct node *n, struct node_group *g, struct request_id req, struct reply a)
 {
-    settled_answer(n, g, g->settled.barrier, req, a);
+    settled_reply(n, g, g->settled.barrier, req, a);
 }
 
 void group_send_result(struct node *n, struct node_group *g, struct request_id req, slice_t result)
 {
-    group_send_answer(n, g, req, answer_result(result));
+    group_send_reply(n, g, req, reply_result(result));
 }
 
 static void group_send_refusal(struct node *n, struct node_group *g, struct request_id req, enum forward_status status)
@@ -353,16 +353,16 @@ static void group_send_refusal(struct node *n, struct node_group *g, struct requ
     }
 }
 
-void group_send_unknown(struct node *n, struct node_group *g, struct request_id req)
+void group_send_unregistered(struct node *n, struct node_group *g, struct request_id req)
 {
     group_send_refusal(n, g, req, FORWARD_NEED_ATTACH);
 }
 
 /* A refusal must count once for one attempt, so only the leader that proposed the entry sends it. After a change of
  * leader the request is sent again in any case. */
-void group_send_deferred(struct node *n, struct node_group *g, const struct applied *e, struct request_id req)
+void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req)
 {
-    if (g->may.keeps || (g->leads && e->term == g->term)) {
+    if (g->may.keeps_proposals || (g->leads && e->term == g->term)) {
         group_send_refusal(n, g, req, FORWARD_NOT_READY);
     }
 }
@@ -418,14 +418,14 @@ static void group_take_persist(struct node *n, struct node_group *g)
         if (n->log_buf.len == 0) {
             n->log_seq++;
         }
-        if (entries_tell_commit(n, g, p.entries.len) || p.hard_state || p.n_entries == 0) {
+        if (entries_commit_record_due(n, g, p.entries.len) || p.hard_state || p.n_entries == 0) {
             log_put_hard_state(&n->log_buf, g->id, p.term, g->amnesiac ? GROUP_AMNESIAC : p.vote, p.commit);
         }
         if (p.n_entries > 0) {
             log_put_entries(&n->log_buf, g->id, p.first_index, p.n_entries, p.entries);
         }
-        if (p.notes.len > 0 || p.notes_anew) {
-            log_put_notes(&n->log_buf, g->id, p.notes_anew, p.notes);
+        if (p.notes.len > 0 || p.notes_replace) {
+            log_put_notes(&n->log_buf, g->id, p.notes_replace, p.notes);
         }
         group_wait_persist(n, g, p.persist_no);
     }
@@ -476,16 +476,16 @@ void group_turn(struct node *n, struct node_group *g)
         }
     }
     snapshot_serve(n, g);
-    entries_serve(n, g);
+    entries_request_reads(n, g);
     snapshot_take_install(n, g);
     snapshot_finish(n, g);
-    if (g->proof != NULL) {
-        proof_turn(n, g);
+    if (g->checkpoints != NULL) {
+        checkpoint_turn(n, g);
     } else {
         snapshot_maybe_begin(n, g);
         snapshot_step(n, g);
     }
-    entries_forget(n, g);
+    entries_evict(n, g);
     group_weigh(n, g);
 }
 

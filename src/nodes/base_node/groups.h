@@ -18,39 +18,39 @@ struct store_group;
 /* Vote written by a replica that remembers nothing of its votes (P8): recovery keeps it from voting. */
 #define GROUP_AMNESIAC UINT32_MAX
 
-/* An entry's payload: u64 log time, u8 service, operation; before it u8 rules in an ENTRY_RULES. In an ENTRY_ASKED
- * there stand u32 asker, u8 its place among the members and u64 number before it: the upper half is the asker's life,
- * all of it what its consensus_propose answered; and u64 wall time, on which the replicas agreed. It is applied by the
- * rules that the group has. */
+/* An entry's payload: u64 log time, u8 service, operation; before it u8 rules in an ENTRY_VERSIONED. In an
+ * ENTRY_REQUEST there stand u32 asker, u8 its place among the members and u64 number before it: the upper half is the
+ * asker's life, all of it what its consensus_propose answered; and u64 wall time, on which the replicas agreed. It is
+ * applied by the rules that the group has. */
 enum { ENTRY_TIME_BYTES = 8 };
 
 struct node_group {
     uint32_t id;
     bool hosted;
-    bool dirty;    /* in node.dirty: has something to take this turn */
-    bool lost;     /* where replicas may lie: it had a say, and its disk does not remember it */
-    bool amnesiac; /* lost its disk, or never had a say: no votes until it has rejoined (base_node/rejoin.c) */
+    bool dirty;     /* in node.dirty: has something to take this turn */
+    bool disk_lost; /* where replicas may lie: it had a say, and its disk does not remember it */
+    bool amnesiac;  /* lost its disk, or never had a say: no votes until it has rejoined (base_node/rejoin.c) */
     node_id_t fresh[CONSENSUS_MEMBERS_MAX]; /* other replicas that said that they remember nothing */
     uint32_t n_fresh;
-    uint64_t remembers_seq;             /* the log write that says that it may vote again; 0: none is on its way */
+    uint64_t rejoin_log_seq;            /* the log write that says that it may vote again; 0: none is on its way */
     struct consensus_recovered recover; /* between node_new and the first event */
     const struct store_group *recover_run;
     struct consensus *consensus;
     void *machine[SERVICE_IDS]; /* by the service's id; NULL: there is no replica here */
-    void *kept[SERVICE_IDS];    /* what each service keeps of the group, also when it has no replica here */
+    void *priv[SERVICE_IDS];    /* what each service keeps of the group, also when it has no replica here */
     struct list pending[2];     /* our own requests for this group: [0] immediate, [1] waiting */
 
     /* What was seen at the end of the last turn, to notice changes. */
-    bool leads;  /* it takes proposals; where replicas may lie each does */
-    bool reigns; /* it is the leader */
-    struct consensus_may may;
+    bool leads;      /* it takes proposals; where replicas may lie each does */
+    bool is_primary; /* it is the leader */
+    struct consensus_capabilities may;
     uint64_t term, led_term; /* led_term: the newest in which it was the leader */
     uint32_t elections;      /* campaigns that it had started */
-    bool counts;             /* what is applied is of that term: this node counts it for all (group_counts) */
+    bool counts_metrics;     /* what is applied is of that term: this node counts it for all (group_update_counts) */
     bool ready;
-    node_id_t leader; /* hint; also kept for groups that are not hosted here */
-    uint64_t heard;   /* messages of leaders to our replica */
-    struct replica_past past;
+    node_id_t leader;     /* hint; also kept for groups that are not hosted here */
+    uint64_t leader_msgs; /* messages of leaders to our replica */
+    struct replica_retirement retirement;
     node_id_t heard_leader; /* what others say, while our replica does not take part */
     uint64_t heard_term;
     struct consensus_config placement;
@@ -64,19 +64,20 @@ struct node_group {
     struct clock_duty clock_duty;
 
     uint64_t applied, applied_term;
-    uint64_t clock_said_ms;
-    struct group_proof *proof; /* where replicas may lie (base_node/proof.h) */
-    uint64_t ticket;           /* newest entry of this node that was applied, as group_propose numbered it */
-    uint64_t ticket_proposed;  /* newest that there is */
-    uint64_t applied_at_ms;    /* our clock when log time last moved */
-    uint32_t rules; /* newest that an entry was applied by: part of the replicated state (base_node/rules.h) */
+    uint64_t clock_warned_ms;
+    struct group_checkpoints *checkpoints; /* where replicas may lie (base_node/proof.h) */
+    uint64_t ticket;          /* newest entry of this node that was applied, as group_propose numbered it */
+    uint64_t ticket_proposed; /* newest that there is */
+    uint64_t applied_at_ms;   /* our clock when log time last moved */
+    uint32_t
+        cluster_version; /* newest that an entry was applied by: part of the replicated state (base_node/rules.h) */
     struct group_digests *digests; /* base_node/divergence.c; NULL until the first comparison */
     uint64_t waiting_since_ms; /* since when its next entry waits for its turn (base_node/costly.h); 0: it does not */
     struct list reads;         /* struct pending_read */
     struct group_settled settled;
 
-    uint64_t untold_bytes; /* of entries in the log since it said last what is committed */
-    uint64_t held_bytes;   /* its part of the node's */
+    uint64_t bytes_since_commit_record; /* of entries in the log since it said last what is committed */
+    uint64_t held_bytes;                /* its part of the node's */
     struct group_space space;
     struct group_snapshot snap;
     struct group_install install;
@@ -99,18 +100,18 @@ void group_host_machines(struct node *n, struct node_group *g); /* empty ones, w
 void group_unhost(struct node *n, struct node_group *g);
 void group_touch(struct node *n, struct node_group *g); /* take what it has at the end of this turn */
 bool group_leads(const struct node_group *g);
-static inline bool group_is_led(const struct node_group *g)
+static inline bool group_is_primary(const struct node_group *g)
 {
-    return g->hosted && g->reigns;
+    return g->hosted && g->is_primary;
 } /* by this node; where replicas may lie it is the primary */
-bool group_reads(const struct node_group *g); /* ordered reads are taken here */
+bool group_accepts_reads(const struct node_group *g); /* ordered reads are taken here */
 /* Is there a replica here that counts? One that was removed knows no leader for ever, or one of an older term: its node
  * asks as if it had none. */
 bool group_takes_part(const struct node *n, const struct node_group *g);
 node_id_t group_leader_hint(const struct node *n,
                             const struct node_group *g); /* by our replica, or by what others say; 0: nobody knows */
-node_id_t group_leader_there(struct node *n,
-                             const struct node_group *g); /* as before, but 0 when that node is not linked */
+node_id_t group_reachable_leader(struct node *n,
+                                 const struct node_group *g); /* as before, but 0 when that node is not linked */
 uint64_t group_log_now(const struct node *n, const struct node_group *g);
 /* The same, for what the group has to say by itself when something is due. Where several replicas would say it, each
  * waits for those before it. */
@@ -121,8 +122,8 @@ uint64_t group_next_due_ms(const struct node_group *g);
 /* Leader: puts service byte and operation into the log under the current log time. *index: its place, or whatever
  * number tells it from others (ticket). */
 enum propose_result group_propose(struct node *n, struct node_group *g, slice_t payload, uint64_t *index);
-enum propose_result group_propose_by(struct node *n, struct node_group *g, uint32_t rules, slice_t payload,
-                                     uint64_t *index);
+enum propose_result group_propose_versioned(struct node *n, struct node_group *g, uint32_t cluster_version,
+                                            slice_t payload, uint64_t *index);
 /* Starts to hand the leadership to `to`, without losing log time. Returns false if that is not possible now. */
 bool group_transfer(struct node *n, struct node_group *g, node_id_t to);
 void group_weigh(struct node *n, struct node_group *g); /* counts anew what it holds in memory */
@@ -133,14 +134,14 @@ void group_deliver(struct node *n, struct node_group *g);
 /* Answers request `req` of whichever node asked: here by every replica, elsewhere by the leader only (G3).
  * The answer leaves once the group's barrier is settled (base_node/settled.h). */
 void group_send_result(struct node *n, struct node_group *g, struct request_id req, slice_t result);
-void group_send_answer(struct node *n, struct node_group *g, struct request_id req, struct answer a);
+void group_send_reply(struct node *n, struct node_group *g, struct request_id req, struct reply a);
 /* The same: the group does not know something that the request names (services_register_session). */
-void group_send_unknown(struct node *n, struct node_group *g, struct request_id req);
+void group_send_unregistered(struct node *n, struct node_group *g, struct request_id req);
 /* Tells the node that asked that every replica has skipped entry e, so that it sends the request again. */
-void group_send_deferred(struct node *n, struct node_group *g, const struct applied *e, struct request_id req);
+void group_send_deferred(struct node *n, struct node_group *g, const struct applied_op *e, struct request_id req);
 uint64_t group_deadline(const struct node *n, const struct node_group *g);
 uint64_t group_digest(const struct node_group *g);
 /* The machines of a group, or those that a snapshot is restored into, go on by these rules. */
-void group_set_rules(void *const *machines, uint32_t rules, uint64_t log_ms);
+void group_set_version(void *const *machines, uint32_t cluster_version, uint64_t log_ms);
 
 #endif

@@ -12,26 +12,27 @@
 #include "nodes/node_state.h"
 
 enum {
-    KEEPS = 16, /* bytes: this part of the least log, and all groups together a quarter of what may be held */
-    TELLS = 64, /* a start holds this part of the least log, of each group, and reads the rest as it applies it */
+    KEEP_DIVISOR = 16, /* bytes: this part of the least log, and all groups together a quarter of what may be held */
+    COMMIT_RECORD_DIVISOR =
+        64, /* a start holds this part of the least log, of each group, and reads the rest as it applies it */
 };
 
-bool entries_tell_commit(const struct node *n, struct node_group *g, uint64_t bytes)
+bool entries_commit_record_due(const struct node *n, struct node_group *g, uint64_t bytes)
 {
-    g->untold_bytes += bytes;
-    bool due = g->untold_bytes > n->opt.log_bytes_least / TELLS;
-    g->untold_bytes = due ? 0 : g->untold_bytes;
+    g->bytes_since_commit_record += bytes;
+    bool due = g->bytes_since_commit_record > n->opt.log_bytes_least / COMMIT_RECORD_DIVISOR;
+    g->bytes_since_commit_record = due ? 0 : g->bytes_since_commit_record;
     return due;
 }
 
 static uint64_t keep_bytes(const struct node *n)
 {
-    uint64_t share = n->opt.held_bytes_max / 4 / n->opt.groups, most = n->opt.log_bytes_least / KEEPS;
+    uint64_t share = n->opt.held_bytes_max / 4 / n->opt.groups, most = n->opt.log_bytes_least / KEEP_DIVISOR;
     most = share > 0 && share < most ? share : most;
     return node_memory_above(n, 3) ? most / 8 : most;
 }
 
-void entries_forget(const struct node *n, struct node_group *g)
+void entries_evict(const struct node *n, struct node_group *g)
 {
     uint64_t durable = consensus_durable(g->consensus), upto = g->applied < durable ? g->applied : durable;
     uint64_t keep = keep_bytes(n), most = bound_of(n->opt.bounds, BOUND_KEEP_ENTRIES),
@@ -42,7 +43,7 @@ void entries_forget(const struct node *n, struct node_group *g)
     }
 }
 
-void entries_serve(struct node *n, struct node_group *g)
+void entries_request_reads(struct node *n, struct node_group *g)
 {
     node_id_t to;
     uint64_t from, upto;
@@ -55,7 +56,7 @@ void entries_serve(struct node *n, struct node_group *g)
     }
 }
 
-void entries_read(struct node *n, struct node_group *g, const struct event *ev)
+void entries_on_read(struct node *n, struct node_group *g, const struct event *ev)
 {
     consensus_entries(g->consensus, ev->peer, ev->index, ev->data, ev->ok ? (uint32_t)ev->value : 0);
     group_touch(n, g);

@@ -15,26 +15,27 @@
 
 #include <stdio.h>
 
-bool hello_needs_proof(const struct node *n)
+bool hello_needs_auth(const struct node *n)
 {
     return n->opt.keys != NULL || n->opt.peer_secret[0] != '\0';
 }
 
-static bool knows_codes(uint64_t nonce)
+static bool supports_mac(uint64_t nonce)
 {
     return nonce % 2 == 0;
 }
 
 /* Its nonce says that it has neither secret nor keys. */
-bool hello_is_certified(const struct node *n, const struct link *l, const struct peer_hello *h)
+bool hello_certificate_suffices(const struct node *n, const struct link *l, const struct peer_hello *h)
 {
-    return n->opt.certificate_does && l->names != NULL && !knows_codes(h->nonce) && !consensus_doubts(n->opt.protocol);
+    return n->opt.certificate_suffices && l->cert_names != NULL && !supports_mac(h->nonce) &&
+           !consensus_is_bft(n->opt.protocol);
 }
 
 uint64_t hello_nonce(struct node *n)
 {
     uint64_t nonce = prng_u64(&n->prng) | 1;
-    nonce = hello_needs_proof(n) ? (nonce | 2) - 1 : nonce;
+    nonce = hello_needs_auth(n) ? (nonce | 2) - 1 : nonce;
     return n->opt.peer_secret[0] != '\0' ? peer_nonce_hint(slice_str(n->opt.peer_secret), nonce) : nonce;
 }
 
@@ -48,11 +49,11 @@ static void choose_secret(struct node *n, struct link *l, const struct peer_hell
         return;
     }
     if (peer_hello_mac(theirs).len > 0) {
-        l->by_old_secret = !peer_mac_valid(now, theirs, l->nonce);
+        l->uses_old_secret = !peer_mac_valid(now, theirs, l->nonce);
     } else if (peer_nonce_hint(now, theirs->nonce) == theirs->nonce) {
-        l->by_old_secret = false;
+        l->uses_old_secret = false;
     } else {
-        l->by_old_secret = peer_nonce_hint(old, theirs->nonce) == theirs->nonce || prng_u64(&n->prng) % 2 == 0;
+        l->uses_old_secret = peer_nonce_hint(old, theirs->nonce) == theirs->nonce || prng_u64(&n->prng) % 2 == 0;
     }
 }
 
@@ -62,15 +63,15 @@ static void exchange_secret(const struct node *n, const struct link *l, uint8_t 
 }
 
 /* What h owes to a peer that has shown its nonce. */
-static slice_t prove(const struct node *n, const struct link *l, const struct peer_hello *h, uint64_t peer_nonce,
-                     uint8_t out[PEER_MAC_BYTES + PEER_SIGNED_BYTES])
+static slice_t make_auth(const struct node *n, const struct link *l, const struct peer_hello *h, uint64_t peer_nonce,
+                         uint8_t out[PEER_MAC_BYTES + PEER_SIGNED_BYTES])
 {
     size_t len = 0;
     if (n->opt.peer_secret[0] != '\0') {
-        peer_mac(slice_str(l->by_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret), h, peer_nonce, out);
+        peer_mac(slice_str(l->uses_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret), h, peer_nonce, out);
         len = PEER_MAC_BYTES;
     }
-    if (n->opt.keys != NULL && knows_codes(peer_nonce)) {
+    if (n->opt.keys != NULL && supports_mac(peer_nonce)) {
         uint8_t exchange[PEER_EXCHANGE_BYTES];
         exchange_secret(n, l, exchange);
         peer_sign(n->opt.keys, h, peer_nonce, exchange, out + len);
@@ -96,11 +97,11 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
     h->resp_port = n->opt.resp_port;
     h->http_port = n->opt.http_port;
     h->nonce = l->nonce;
-    uint8_t proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
+    uint8_t auth[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
     if (theirs != NULL) {
         choose_secret(n, l, theirs);
     }
-    h->mac = theirs != NULL ? prove(n, l, h, theirs->nonce, proof) : SLICE_NONE;
+    h->mac = theirs != NULL ? make_auth(n, l, h, theirs->nonce, auth) : SLICE_NONE;
     struct effect *e = effects_add(n->fx, EF_LINK_SEND);
     e->link = l->id;
     struct frame_builder f;
@@ -118,13 +119,13 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
     if (h->version != PEER_WIRE_VERSION) {
         return "it speaks another wire version: upgrade the nodes to versions that overlap";
     }
-    if (created_is_divided(n, h) && !created_may_learn(n, h)) {
-        return consensus_doubts(n->opt.protocol)
+    if (creation_layout_differs(n, h) && !creation_settings_can_adopt(n, h)) {
+        return consensus_is_bft(n->opt.protocol)
                    ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft all nodes serve the same"
                    : "it does not know yet which nodes of a new cluster serve what, or this one does not; if this goes "
                      "on, check CLUSTER_NODES";
     }
-    if (h->cluster_key != n->opt.cluster_key && !created_may_learn(n, h)) {
+    if (h->cluster_key != n->opt.cluster_key && !creation_settings_can_adopt(n, h)) {
         return "its GROUPS, CONSENSUS_TYPE, VIRTUAL_NODES, CACHE_LEASE or CACHE_WRITE_POLICY differ: make them equal";
     }
     if (h->cluster_id != 0 && n->cluster_id != 0 && h->cluster_id != n->cluster_id) {
@@ -160,29 +161,29 @@ static bool host_is_shared(const struct node *n, const struct node_peer *p)
     return shared;
 }
 
-bool hello_is_named(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400])
+bool hello_matches_certificate(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400])
 {
     const struct node_peer *p = node_peer_of(n, h->node);
     slice_t host = host_is_shared(n, p) ? SLICE_NONE : slice_str(p->member.host);
-    if (l->names == NULL || peer_is_named(slice_str(l->names), slice_str(p->member.name), host)) {
+    if (l->cert_names == NULL || cert_names_match_node(slice_str(l->cert_names), slice_str(p->member.name), host)) {
         return true;
     }
     snprintf(why, 400, "it says that it is %s, but its certificate names %.200s: its TLS_CERT must name its NODE_ID%s",
-             p->member.name, l->names[0] != '\0' ? l->names : "nobody",
+             p->member.name, l->cert_names[0] != '\0' ? l->cert_names : "nobody",
              host.len > 0 ? " or its host in CLUSTER_NODES" : "");
     return false;
 }
 
-static void codes_begin(const struct node *n, struct link *l, const struct peer_hello *h, slice_t secret)
+static void macs_begin(const struct node *n, struct link *l, const struct peer_hello *h, slice_t secret)
 {
-    frame_codes_begin(&l->in, secret, h->node, n->opt.self, h->nonce, l->nonce);
-    frame_codes_begin(&l->out, secret, n->opt.self, h->node, l->nonce, h->nonce);
+    frame_mac_init(&l->in, secret, h->node, n->opt.self, h->nonce, l->nonce);
+    frame_mac_init(&l->out, secret, n->opt.self, h->node, l->nonce, h->nonce);
 }
 
 /* An earlier key is good until the newest one has opened a link: it may have been stolen. */
-static const char *unproven_by_key(struct node *n, struct link *l, const struct peer_hello *h)
+static const char *authenticate_by_key(struct node *n, struct link *l, const struct peer_hello *h)
 {
-    const struct peer_public *known = peer_keys_of(n->opt.keys, h->node);
+    const struct peer_public_keys *known = peer_keys_of(n->opt.keys, h->node);
     struct node_peer *p = node_peer_of(n, h->node);
     uint8_t exchange[PEER_EXCHANGE_BYTES], shared[PEER_EXCHANGE_BYTES];
     if (peer_hello_signed(h).len == 0) {
@@ -200,34 +201,34 @@ static const char *unproven_by_key(struct node *n, struct link *l, const struct 
         return "its key is an earlier one, and it has used a newer one since: give it that";
     }
     memcpy(p->key, by, PEER_KEY_BYTES);
-    codes_begin(n, l, h, slice_of(shared, sizeof shared));
+    macs_begin(n, l, h, slice_of(shared, sizeof shared));
     return NULL;
 }
 
-static const char *unproven_by_secret(struct node *n, struct link *l, const struct peer_hello *h)
+static const char *authenticate_by_secret(struct node *n, struct link *l, const struct peer_hello *h)
 {
-    slice_t secret = slice_str(l->by_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret);
+    slice_t secret = slice_str(l->uses_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret);
     if (peer_hello_mac(h).len == 0) {
         return "it has no PEER_SECRET: set the same one on every node";
     }
     if (!peer_mac_valid(secret, h, l->nonce)) {
         return "its PEER_SECRET differs";
     }
-    if (knows_codes(h->nonce)) {
-        codes_begin(n, l, h, secret);
+    if (supports_mac(h->nonce)) {
+        macs_begin(n, l, h, secret);
     }
     return NULL;
 }
 
 /* With both settings a peer that has no key yet may still prove itself by the secret: so a cluster changes from one to
  * the other node by node. Where replicas may lie that is not enough, since any of them could speak as another. */
-const char *hello_unproven(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count)
+const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count)
 {
-    bool secret_does = n->opt.peer_secret[0] != '\0' && !consensus_doubts(n->opt.protocol);
-    if (n->opt.keys != NULL && (peer_hello_signed(h).len > 0 || !secret_does)) {
+    bool secret_suffices = n->opt.peer_secret[0] != '\0' && !consensus_is_bft(n->opt.protocol);
+    if (n->opt.keys != NULL && (peer_hello_signed(h).len > 0 || !secret_suffices)) {
         *count = REFUSED_PEER_KEY;
-        return unproven_by_key(n, l, h);
+        return authenticate_by_key(n, l, h);
     }
     *count = REFUSED_PEER;
-    return unproven_by_secret(n, l, h);
+    return authenticate_by_secret(n, l, h);
 }

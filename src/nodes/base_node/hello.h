@@ -16,14 +16,14 @@ void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
 const char *hello_invalid(struct node *n, const struct link *l, const struct peer_hello *h);
 /* A peer with a certificate is the node that this names, by its NODE_ID or by its host in CLUSTER_NODES. False: why
  * says what is wrong. */
-bool hello_is_named(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400]);
+bool hello_matches_certificate(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400]);
 /* A peer that has no secret and no keys, and needs none since its certificate has proven it: only while a cluster
  * changes to TLS or back. */
-bool hello_is_certified(const struct node *n, const struct link *l, const struct peer_hello *h);
+bool hello_certificate_suffices(const struct node *n, const struct link *l, const struct peer_hello *h);
 /* Peers have to prove who they are: there are keys or a secret. */
-bool hello_needs_proof(const struct node *n);
+bool hello_needs_auth(const struct node *n);
 /* The reason not to believe it, and what to count, or NULL: then the frames that follow on the link have codes, if its
  * program knows them. */
-const char *hello_unproven(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count);
+const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count);
 
 #endif

@@ -102,7 +102,7 @@ void node_inspect(struct node *n, const struct store_recovery *r, struct buf *ou
     resp_map(out, 6 + in.n);
     inspection_text(out, "node", slice_str(n->name));
     inspection_text(out, "cluster_nodes", buf_slice(&members));
-    inspection_number(out, "cluster_version", n->rules);
+    inspection_number(out, "cluster_version", n->cluster_version);
     inspection_number(out, "groups_of_cluster", n->opt.groups);
     inspection_number(out, "starts", r->incarnation);
     inspection_number(out, "damaged", r->damage.len > 0);

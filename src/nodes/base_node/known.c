@@ -1,6 +1,6 @@
 /* The file KNOWN of a node (docs/internals/disk.md, "Known"): its bytes, and writing it one state at a time.
  *
- * Invariant: what depends on a fact waits for known_durable. */
+ * Invariant: what depends on a fact waits for cluster_meta_is_durable. */
 #include "nodes/base_node/known.h"
 
 #include "nodes/base_node/members.h"
@@ -15,28 +15,28 @@
 #include "utils/mutant.h"
 
 /* TYPES: each founder has its NODE_TYPE. Programs that do not divide groups by it must not start here. */
-enum { KNOWN_VERSION = 1, KNOWN_VERSION_TYPES = 2, RETRY_MS = 500, KNOWN_FOUNDED = 1, KNOWN_USERS = 2 };
-enum { KNOWN_DIVERGED = 64 };
+enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2 };
+enum { FLAG_DIVERGED = 64 };
 
 static void encode(struct node *n, struct buf *out)
 {
     struct buf members = {0};
     members_snapshot(n, &members);
-    buf_put_u16(out, n->served.n_classes > 0 ? KNOWN_VERSION_TYPES : KNOWN_VERSION);
-    buf_put_bytes(out, slice_str(n->opt.created));
-    buf_put_u32(out, n->rules);
-    buf_put_u32(out, n->factor.now);
-    buf_put_u64(out, n->factor.no);
-    buf_put_u64(out, n->known.disk);
-    buf_put_u8(out, (uint8_t)((n->known.founded ? KNOWN_FOUNDED : 0) | (n->users > 0 ? KNOWN_USERS : 0) |
-                              (n->divergence.found ? KNOWN_DIVERGED : 0)));
-    buf_put_u32(out, n->known.replicas);
-    buf_put_u32(out, n->known.n_founders);
-    for (uint32_t i = 0; i < n->known.n_founders; i++) {
-        buf_put_u32(out, n->known.founders[i].node);
-        buf_put_u64(out, n->known.founders[i].disk);
-        if (n->served.n_classes > 0) {
-            buf_put_u32(out, n->known.founders[i].serves);
+    buf_put_u16(out, n->layout.n_classes > 0 ? META_FORMAT_WITH_TYPES : META_FORMAT);
+    buf_put_bytes(out, slice_str(n->opt.creation_settings));
+    buf_put_u32(out, n->cluster_version);
+    buf_put_u32(out, n->replication.current);
+    buf_put_u64(out, n->replication.epoch);
+    buf_put_u64(out, n->meta.disk);
+    buf_put_u8(out, (uint8_t)((n->meta.bootstrapped ? FLAG_BOOTSTRAPPED : 0) |
+                              (n->acl_version > 0 ? FLAG_HAS_USERS : 0) | (n->divergence.found ? FLAG_DIVERGED : 0)));
+    buf_put_u32(out, n->meta.replicas);
+    buf_put_u32(out, n->meta.n_initial_members);
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        buf_put_u32(out, n->meta.initial_members[i].node);
+        buf_put_u64(out, n->meta.initial_members[i].disk);
+        if (n->layout.n_classes > 0) {
+            buf_put_u32(out, n->meta.initial_members[i].services);
         }
     }
     buf_put_bytes(out, buf_slice(&members));
@@ -46,32 +46,32 @@ static void encode(struct node *n, struct buf *out)
             member_encode(&p->member, out);
             buf_put_u64(out, p->uuid);
             buf_put_u64(out, p->incarnation);
-            buf_put_u64(out, p->life);
-            buf_put_u64(out, p->blocks);
-            p->blocks_known = p->blocks;
+            buf_put_u64(out, p->boot_id);
+            buf_put_u64(out, p->log_blocks);
+            p->log_blocks_persisted = p->log_blocks;
         }
     }
     buf_fini(&members);
 }
 
-static void take_founders(struct node *n, struct reader *r, bool typed)
+static void decode_initial_members(struct node *n, struct reader *r, bool typed)
 {
-    n->known.replicas = reader_u32(r);
+    n->meta.replicas = reader_u32(r);
     uint32_t count = reader_u32(r);
-    r->ok = r->ok && count <= NODE_MEMBERS_MAX && n->known.replicas <= CONSENSUS_MEMBERS_MAX;
-    n->known.n_founders = r->ok ? count : 0;
-    for (uint32_t i = 0; i < n->known.n_founders; i++) {
-        n->known.founders[i].node = reader_u32(r);
-        n->known.founders[i].disk = reader_u64(r);
-        n->known.founders[i].serves = typed ? reader_u32(r) : served_everything();
+    r->ok = r->ok && count <= NODE_MEMBERS_MAX && n->meta.replicas <= CONSENSUS_MEMBERS_MAX;
+    n->meta.n_initial_members = r->ok ? count : 0;
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        n->meta.initial_members[i].node = reader_u32(r);
+        n->meta.initial_members[i].disk = reader_u64(r);
+        n->meta.initial_members[i].services = typed ? reader_u32(r) : layout_all_services();
     }
 }
 
-static void take_peers(struct node *n, struct reader *r)
+static void decode_peers(struct node *n, struct reader *r)
 {
     struct node_member m;
     while (r->ok && reader_left(r) > 0 && member_decode(r, &m)) {
-        uint64_t uuid = reader_u64(r), incarnation = reader_u64(r), life = reader_u64(r), blocks = reader_u64(r);
+        uint64_t uuid = reader_u64(r), incarnation = reader_u64(r), boot_id = reader_u64(r), blocks = reader_u64(r);
         if (node_peer_of(n, m.id) == NULL) {
             links_add_peer(n, &m);
         }
@@ -79,84 +79,85 @@ static void take_peers(struct node *n, struct reader *r)
         if (r->ok && p != NULL) {
             p->uuid = uuid;
             p->incarnation = incarnation;
-            p->life = life;
-            p->blocks = p->blocks_known = blocks;
+            p->boot_id = boot_id;
+            p->log_blocks = p->log_blocks_persisted = blocks;
         }
     }
 }
 
-bool known_load(struct node *n, slice_t bytes)
+bool cluster_meta_load(struct node *n, slice_t bytes)
 {
     if (bytes.len == 0) {
         return true;
     }
     struct reader r = reader_of(bytes);
     uint16_t version = reader_u16(&r);
-    reader_bytes(&r); /* its driver has taken them: node_known_created */
-    uint32_t rules = reader_u32(&r);
-    if (!r.ok || (version != KNOWN_VERSION && version != KNOWN_VERSION_TYPES) || rules > n->opt.rules_max) {
+    reader_bytes(&r); /* its driver has taken them: cluster_meta_creation_settings */
+    uint32_t cluster_version = reader_u32(&r);
+    if (!r.ok || (version != META_FORMAT && version != META_FORMAT_WITH_TYPES) ||
+        cluster_version > n->opt.version_max) {
         return false;
     }
-    n->rules = rules;
-    struct factor factor = {.now = reader_u32(&r), .no = reader_u64(&r)};
-    n->known.disk = reader_u64(&r);
-    uint8_t facts = reader_u8(&r);
-    n->known.founded = facts & KNOWN_FOUNDED;
-    n->divergence.found = facts & KNOWN_DIVERGED;
-    n->users = facts & KNOWN_USERS ? 1 : 0;
-    take_founders(n, &r, version == KNOWN_VERSION_TYPES);
+    n->cluster_version = cluster_version;
+    struct replication_factor factor = {.current = reader_u32(&r), .epoch = reader_u64(&r)};
+    n->meta.disk = reader_u64(&r);
+    uint8_t flags = reader_u8(&r);
+    n->meta.bootstrapped = flags & FLAG_BOOTSTRAPPED;
+    n->divergence.found = flags & FLAG_DIVERGED;
+    n->acl_version = flags & FLAG_HAS_USERS ? 1 : 0;
+    decode_initial_members(n, &r, version == META_FORMAT_WITH_TYPES);
     struct reader members = reader_of(reader_bytes(&r));
     r.ok = r.ok && members_restore(n, &members);
-    if (n->cluster_id != 0 && factor.now > 0 &&
+    if (n->cluster_id != 0 && factor.current > 0 &&
         !MUTANT("F4")) { /* one that has not begun goes by today's REPLICATION_FACTOR */
-        n->factor = factor;
-        placement_make(n);
+        n->replication = factor;
+        placement_compute(n);
     }
-    take_peers(n, &r);
+    decode_peers(n, &r);
     return reader_done(&r);
 }
 
-slice_t node_known_created(slice_t known)
+slice_t cluster_meta_creation_settings(slice_t meta)
 {
-    struct reader r = reader_of(known);
+    struct reader r = reader_of(meta);
     uint16_t version = reader_u16(&r);
-    slice_t created = reader_bytes(&r);
-    return r.ok && (version == KNOWN_VERSION || version == KNOWN_VERSION_TYPES) ? created : SLICE_NONE;
+    slice_t settings = reader_bytes(&r);
+    return r.ok && (version == META_FORMAT || version == META_FORMAT_WITH_TYPES) ? settings : SLICE_NONE;
 }
 
-uint64_t known_changed(struct node *n)
+uint64_t cluster_meta_mark_dirty(struct node *n)
 {
-    return ++n->known.now;
+    return ++n->meta.seq;
 }
 
-bool known_durable(const struct node *n, uint64_t number)
+bool cluster_meta_is_durable(const struct node *n, uint64_t seq)
 {
-    return n->known.written >= number;
+    return n->meta.durable_seq >= seq;
 }
 
-void known_turn(struct node *n)
+void cluster_meta_turn(struct node *n)
 {
-    struct node_known *k = &n->known;
-    if (k->writing != 0 || k->written == k->now || n->now_ms < k->retry_ms) {
+    struct cluster_meta *k = &n->meta;
+    if (k->writing_seq != 0 || k->durable_seq == k->seq || n->now_ms < k->retry_ms) {
         return;
     }
-    k->writing = k->now;
-    struct effect *e = effects_add(n->fx, EF_KNOWN);
-    e->index = k->now;
-    e->last = n->rules > RULES_FIRST;
+    k->writing_seq = k->seq;
+    struct effect *e = effects_add(n->fx, EF_CLUSTER_META);
+    e->index = k->seq;
+    e->last = n->cluster_version > CLUSTER_VERSION_FIRST;
     encode(n, &e->data);
 }
 
-void known_written(struct node *n, uint64_t number, bool ok)
+void cluster_meta_on_written(struct node *n, uint64_t seq, bool ok)
 {
-    struct node_known *k = &n->known;
-    k->writing = 0;
-    k->written = ok ? number : k->written;
+    struct cluster_meta *k = &n->meta;
+    k->writing_seq = 0;
+    k->durable_seq = ok ? seq : k->durable_seq;
     k->retry_ms = ok ? 0 : n->now_ms + RETRY_MS;
 }
 
-uint64_t known_deadline(const struct node *n)
+uint64_t cluster_meta_deadline(const struct node *n)
 {
-    const struct node_known *k = &n->known;
-    return k->writing == 0 && k->written != k->now ? k->retry_ms : UINT64_MAX;
+    const struct cluster_meta *k = &n->meta;
+    return k->writing_seq == 0 && k->durable_seq != k->seq ? k->retry_ms : UINT64_MAX;
 }

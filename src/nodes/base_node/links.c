@@ -59,7 +59,7 @@ void links_add_peer(struct node *n, const struct node_member *m)
     if (m->id == n->opt.self || p != NULL) {
         return;
     }
-    p = peers_place(n);
+    p = peers_alloc_slot(n);
     if (p == NULL) {
         node_log(n, LOG_WARN, ABOUT_PEER(LINK_REFUSED, m->id), "no place for a link to %s until a former member is forgotten", m->name);
         return;
@@ -147,8 +147,8 @@ void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names)
     l->accepted = peer == 0;
     l->opened_ms = n->now_ms;
     l->nonce = hello_nonce(n);
-    l->names = names != NULL ? strdup(names) : NULL;
-    syn_assert(names == NULL || l->names != NULL);
+    l->cert_names = names != NULL ? strdup(names) : NULL;
+    syn_assert(names == NULL || l->cert_names != NULL);
     map_insert(&n->links, &l->by_id, hash_u64(id));
     if (n->store_reach == REACH_AWAY) {
         link_close(n, l, "this node is waiting for its Redis");
@@ -166,7 +166,7 @@ static void peer_replace_link(struct node *n, struct node_peer *p, struct link *
         }
     }
     p->link = l->id;
-    p->codes = &l->out;
+    p->macs = &l->out;
     p->hello_seen = true;
     p->dial_failures = 0;
     p->dial_at_ms = UINT64_MAX;
@@ -182,19 +182,19 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
         services_peer_restarted(n, h->node);
     }
     p->origin = origin;
-    p->blocks = p->uuid == h->uuid ? p->blocks : 0;
-    p->blocks_told = 0;
+    p->log_blocks = p->uuid == h->uuid ? p->log_blocks : 0;
+    p->log_blocks_sent = 0;
     if (p->uuid != h->uuid || p->incarnation != h->incarnation) {
         p->uuid = h->uuid;
         p->incarnation = h->incarnation;
-        p->life = 0;
-        known_changed(n);
+        p->boot_id = 0;
+        cluster_meta_mark_dirty(n);
     }
     p->fresh = h->fresh;
-    p->speaks = RULES_FIRST;
-    p->serves = 0;
-    p->founding = (struct peer_founding){0};
-    n->founding.retry_ms = 0;
+    p->version_max = CLUSTER_VERSION_FIRST;
+    p->services = 0;
+    p->bootstrap = (struct peer_bootstrap){0};
+    n->bootstrap.retry_ms = 0;
     p->resp_port = (uint16_t)h->resp_port;
     p->http_port = (uint16_t)h->http_port;
     snprintf(p->client_host, sizeof p->client_host, "%.*s", (int)h->client_host.len, (const char *)h->client_host.ptr);
@@ -205,8 +205,8 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     p->heard_ms = n->now_ms;
     p->gone_told = false;
     node_log(n, LOG_INFO, ABOUT_PEER(LINKED, h->node), "linked with %s%s", node_name_of(n, h->node), h->fresh ? ", which started empty" : "");
-    rules_tell(n, p);
-    if (!consensus_doubts(n->opt.protocol)) {
+    cluster_version_send(n, p);
+    if (!consensus_is_bft(n->opt.protocol)) {
         members_announce(n, p);
         members_tell_led(n, p);
     }
@@ -221,7 +221,7 @@ static void hello_accepted(struct node *n, struct link *l, const struct peer_hel
     }
 }
 
-void links_say(struct node *n, struct link *l, uint8_t kind, slice_t payload)
+void links_send_now(struct node *n, struct link *l, uint8_t kind, slice_t payload)
 {
     struct peer_msg m = {.kind = PEER_FORWARD};
     m.u.forward = (struct peer_forward){.kind = kind, .number = 1, .group = 0, .payload = payload};
@@ -234,12 +234,12 @@ void links_say(struct node *n, struct link *l, uint8_t kind, slice_t payload)
     frame_end(&f);
 }
 
-void links_old_copy(struct node *n, struct node_peer *p)
+void links_reject_old_copy(struct node *n, struct node_peer *p)
 {
     struct link *l = link_find(n, p->link);
     if (l != NULL) {
         metrics_refused(&n->metrics, REFUSED_PEER);
-        old_copy_say(n, p);
+        old_copy_notify(n, p);
         l->ignored = true;
     }
 }
@@ -254,11 +254,11 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
         return;
     }
     char text[400];
-    if (!hello_is_named(n, l, h, text)) {
+    if (!hello_matches_certificate(n, l, h, text)) {
         link_refuse_as(n, l, REFUSED_PEER_CERTIFICATE, text);
         return;
     }
-    bool prove = hello_needs_proof(n) && !l->in.on && !hello_is_certified(n, l, h);
+    bool prove = hello_needs_auth(n) && !l->in.on && !hello_certificate_suffices(n, l, h);
     bool first = !l->hello_sent_back;
     enum refused_reason count;
     if (l->accepted && first) {
@@ -272,17 +272,17 @@ static void link_on_hello(struct node *n, struct link *l, const struct peer_hell
     if (prove && h->mac.len == 0 && l->accepted && first) {
         return; /* its proof comes with its second HELLO */
     }
-    why = prove ? hello_unproven(n, l, h, &count) : NULL;
+    why = prove ? hello_authenticate(n, l, h, &count) : NULL;
     if (why != NULL) {
         link_refuse_as(n, l, count, why);
         return;
     }
     const struct node_peer *p = node_peer_of(n, h->node);
     if (h->cluster_key != n->opt.cluster_key) {
-        l->proven = true;
-        l->divided = created_is_divided(n, h);
-        created_teach(n, l);
-    } else if (!l->hello_seen && old_copy_is(p, h)) {
+        l->authenticated = true;
+        l->layout_differs = creation_layout_differs(n, h);
+        creation_settings_send(n, l);
+    } else if (!l->hello_seen && old_copy_detect(p, h)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         old_copy_refuse(n, l, p); /* the link ends like one without a HELLO */
     } else if (!l->hello_seen) {
@@ -299,10 +299,10 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
     struct node_group *g = &n->groups[m->group];
     struct consensus_msg_facts facts;
     consensus_msg_facts(n->opt.protocol, m, &facts);
-    if (!g->hosted && (founding_expects(n, p) || !facts.to_member || !retire_host_again(n, g))) {
+    if (!g->hosted && (bootstrap_expects(n, p) || !facts.to_member || !retire_rehost(n, g))) {
         return; /* as if it had been lost */
     }
-    g->heard += facts.to_member;
+    g->leader_msgs += facts.to_member;
     consensus_read_until(g->consensus, n->read_ms);
     if (!consensus_step(g->consensus, m, node_memory_above(n, 5), n->now_ms)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
@@ -313,14 +313,14 @@ static void on_consensus(struct node *n, struct node_peer *p, const struct conse
 
 static void on_forward_reply(struct node *n, struct node_peer *p, const struct peer_forward_reply *f)
 {
-    if (consensus_doubts(n->opt.protocol)) { /* each node asks for itself: whoever answers or refuses what a client wants was not asked */
+    if (consensus_is_bft(n->opt.protocol)) { /* each node asks for itself: whoever answers or refuses what a client wants was not asked */
         if (f->req != 0) {
             metrics_refused(&n->metrics, REFUSED_ANSWER);
         }
         return;
     }
     if (f->status == FORWARD_OK || f->status == FORWARD_RESULT || f->status == FORWARD_REFUSED) {
-        request_answered(n, f);
+        request_on_forward_reply(n, f);
     } else {
         request_refused(n, f->req, f->status, f->leader, p->member.id);
     }
@@ -340,7 +340,7 @@ static bool is_copy(struct node *n, struct link *l, uint64_t number)
 static bool says_rules(const struct peer_msg *m)
 {
     slice_t op = m->u.forward.payload;
-    return m->kind == PEER_FORWARD && m->u.forward.kind == FORWARD_ADMIN && op.len > 1 && op.ptr[1] >= ADMIN_SPEAKS; /* 3d04532 knows none of those */
+    return m->kind == PEER_FORWARD && m->u.forward.kind == FORWARD_ADMIN && op.len > 1 && op.ptr[1] >= ADMIN_VERSION; /* 3d04532 knows none of those */
 }
 
 static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
@@ -350,22 +350,22 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         return;
     }
     struct node_peer *p = node_peer_of(n, l->peer);
-    if (l->proven && created_told(n, l, m)) {
-        node_log(n, LOG_INFO, ABOUT_PEER(FOUNDING, l->peer), "%s has told how the cluster was created: starting again with its settings", node_name_of(n, l->peer));
+    if (l->authenticated && creation_settings_receive(n, l, m)) {
+        node_log(n, LOG_INFO, ABOUT_PEER(BOOTSTRAP, l->peer), "%s has told how the cluster was created: starting again with its settings", node_name_of(n, l->peer));
         return;
     }
     if (!l->hello_seen || p == NULL) {
         link_refuse(n, l, "it spoke before its HELLO was accepted");
         return;
     }
-    if (!l->spoke && !says_rules(m)) {
-        const char *why = rules_refuse(n, p);
+    if (!l->first_message_seen && !says_rules(m)) {
+        const char *why = cluster_version_refusal(n, p);
         if (why != NULL) {
             link_refuse(n, l, why);
             return;
         }
     }
-    l->spoke = true;
+    l->first_message_seen = true;
     if (l->ignored) {
         return;
     }
@@ -383,11 +383,11 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
         break;
     case PEER_PROBE: break; /* older programs look for deadlocks so */
     case PEER_PLACEMENT:
-        if (!consensus_doubts(n->opt.protocol)) {
+        if (!consensus_is_bft(n->opt.protocol)) {
             members_on_placement(n, &m->u.placement);
         }
         break;
-    case PEER_BLOCKS: old_copy_heard(p, m->u.blocks.durable); break;
+    case PEER_BLOCKS: old_copy_on_blocks(p, m->u.blocks.durable); break;
     case PEER_SETTLED: settled_on_peer(n, p, &m->u.settled); break;
     case PEER_WATCH: views_on_watch(n, p, &m->u.watch); break;
     case PEER_VIEW: views_on_part(n, p, &m->u.view); break;
@@ -395,7 +395,7 @@ static void on_message(struct node *n, struct link *l, const struct peer_msg *m)
     }
 }
 
-void links_part(struct node *n, link_id_t id)
+void links_partial_frame(struct node *n, link_id_t id)
 {
     struct link *l = link_find(n, id);
     struct node_peer *p = l != NULL ? node_peer_of(n, l->peer) : NULL;
@@ -411,8 +411,8 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
         return false; /* closed by us while its last frames were on their way */
     }
     bool coded = l->in.on;
-    if (coded && !frame_code_take(&l->in, &body)) {
-        link_refuse_as(n, l, REFUSED_PEER_CODE, "a frame has a wrong code: something between the nodes has changed, left out or repeated what they say");
+    if (coded && !frame_mac_verify(&l->in, &body)) {
+        link_refuse_as(n, l, REFUSED_PEER_MAC, "a frame has a wrong code: something between the nodes has changed, left out or repeated what they say");
         return false;
     }
     const char *why = frame_check(body, n->opt.protocol);
@@ -436,7 +436,7 @@ bool links_frame(struct node *n, link_id_t id, slice_t body)
             return false;
         }
         if (l->in.on && !coded && r.left > 0) {
-            link_refuse_as(n, l, REFUSED_PEER_CODE, "something stands behind its HELLO that has no code");
+            link_refuse_as(n, l, REFUSED_PEER_MAC, "something stands behind its HELLO that has no code");
             return false;
         }
     }
@@ -453,10 +453,10 @@ void links_down(struct node *n, link_id_t id)
     map_remove(&n->links, &l->by_id);
     if (p != NULL && p->link == id) {
         p->link = 0;
-        p->codes = NULL;
+        p->macs = NULL;
         p->hello_seen = false;
-        old_copy_unlinked(n, p);
-        p->founding = (struct peer_founding){0};
+        old_copy_on_link_down(n, p);
+        p->bootstrap = (struct peer_bootstrap){0};
         p->frame_open = false;
         buf_clear(&p->out);
         node_log(n, LOG_WARN, ABOUT_PEER(LINK_LOST, p->member.id), "lost the link with %s", node_name_of(n, p->member.id));
@@ -477,7 +477,7 @@ void links_down(struct node *n, link_id_t id)
             p->dial_at_ms = n->now_ms + prng_range(&n->prng, DIAL_FIRST_MS / 2, DIAL_FIRST_MS);
         }
     }
-    free(l->names);
+    free(l->cert_names);
     free(l);
 }
 
@@ -570,7 +570,7 @@ void links_fini(struct node *n)
     while ((m = map_first(&n->links)) != NULL) {
         struct link *l = CONTAINER_OF(m, struct link, by_id);
         map_remove(&n->links, m);
-        free(l->names);
+        free(l->cert_names);
         free(l);
     }
     map_fini(&n->links);

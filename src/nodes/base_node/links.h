@@ -17,19 +17,19 @@ struct node_peer {
     struct node_member member;
     link_id_t link;              /* 0: none; valid once HELLO came in */
     uint64_t round_trip_us;      /* of its link, as TCP measures it; 0: not known yet */
-    struct frame_codes *codes;   /* of what leaves by its link */
+    struct frame_mac *macs;      /* of what leaves by its link */
     uint8_t key[PEER_KEY_BYTES]; /* the public one by which it proved itself last */
     bool hello_seen;
     uint64_t uuid, incarnation,
-        life; /* the newest start of its directory that was heard of, and that process; kept in KNOWN */
-    uint64_t blocks, blocks_known,
-        blocks_told;      /* of its log, as it said last; as KNOWN has it; of ours, as we said (old_copy.c) */
-    uint64_t needless_ms; /* since when it is no member and in no group of ours; 0: it is needed */
-    struct peer_founding founding;
-    uint32_t factor_set; /* REPLICATION_FACTOR that it was started with; 0: it has not said */
-    uint32_t serves;     /* NODE_TYPE that it was started with; 0: it has not said */
-    uint32_t speaks;     /* newest rules that its program knows */
-    uint64_t origin;     /* of its requests (waiting ones: | 1) */
+        boot_id; /* the newest start of its directory that was heard of, and that process; kept in KNOWN */
+    uint64_t log_blocks, log_blocks_persisted,
+        log_blocks_sent;        /* of its log, as it said last; as KNOWN has it; of ours, as we said (old_copy.c) */
+    uint64_t unneeded_since_ms; /* since when it is no member and in no group of ours; 0: it is needed */
+    struct peer_bootstrap bootstrap;
+    uint32_t configured_factor; /* REPLICATION_FACTOR that it was started with; 0: it has not said */
+    uint32_t services;          /* NODE_TYPE that it was started with; 0: it has not said */
+    uint32_t version_max;       /* newest rules that its program knows */
+    uint64_t origin;            /* of its requests (waiting ones: | 1) */
     bool fresh;
     char client_host[256];
     uint16_t resp_port, http_port;
@@ -53,16 +53,16 @@ struct link {
     bool accepted;
     bool hello_sent_back;
     bool hello_seen;
-    bool proven;                /* its HELLO was good but for settings that one of the two can learn (created.c) */
-    bool divided;               /* ... and these are not settings: it knows another division of the groups */
-    bool spoke;                 /* its first message after HELLO is in: rules_told */
-    bool ignored;               /* it comes from an old copy, which was told so */
-    bool by_old_secret;         /* this node proves itself by PEER_SECRET_OLD */
-    uint64_t nonce;             /* ours for this link, echoed through the peer's proof */
-    struct frame_codes in, out; /* on once the peer has proven who it is, if its program knows them */
+    bool authenticated;       /* its HELLO was good but for settings that one of the two can learn (created.c) */
+    bool layout_differs;      /* ... and these are not settings: it knows another division of the groups */
+    bool first_message_seen;  /* its first message after HELLO is in: cluster_version_receive */
+    bool ignored;             /* it comes from an old copy, which was told so */
+    bool uses_old_secret;     /* this node proves itself by PEER_SECRET_OLD */
+    uint64_t nonce;           /* ours for this link, echoed through the peer's proof */
+    struct frame_mac in, out; /* on once the peer has proven who it is, if its program knows them */
     uint64_t opened_ms;
     uint64_t number_seen; /* of the newest FORWARD or FORWARD_REPLY */
-    char *names;          /* whom its certificate names, separated by spaces; NULL: it needed none */
+    char *cert_names;     /* whom its certificate names, separated by spaces; NULL: it needed none */
 };
 
 struct node_peer *node_peer_of(struct node *n, node_id_t id); /* NULL: none has that number, or it is this node's */
@@ -72,14 +72,14 @@ bool peer_linked(const struct node_peer *p);
 void links_add_peer(struct node *n, const struct node_member *m);
 void links_drop(struct node *n, struct node_peer *p, const char *why); /* closes its link, if there is one */
 void links_drop_all(struct node *n, const char *why);
-void links_say(struct node *n, struct link *l, uint8_t kind,
-               slice_t payload);                          /* at once, over a link that is not accepted */
-void links_old_copy(struct node *n, struct node_peer *p); /* who is at the other end runs on one */
+void links_send_now(struct node *n, struct link *l, uint8_t kind,
+                    slice_t payload);                            /* at once, over a link that is not accepted */
+void links_reject_old_copy(struct node *n, struct node_peer *p); /* who is at the other end runs on one */
 void links_start(struct node *n);
 /* names: whom its certificate names; NULL: it needed none. */
 void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names);
 bool links_frame(struct node *n, link_id_t id, slice_t body); /* true: the peer has shown who it is */
-void links_part(struct node *n, link_id_t id); /* bytes of a frame that is not whole yet: its sender lives */
+void links_partial_frame(struct node *n, link_id_t id); /* bytes of a frame that is not whole yet: its sender lives */
 void links_down(struct node *n, link_id_t id);
 void links_no_frame(struct node *n, link_id_t id, const char *why); /* its bytes were refused, and it is closed */
 void links_dial_failed(struct node *n, node_id_t peer);

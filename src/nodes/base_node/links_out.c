@@ -26,7 +26,7 @@ void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m)
     if (!p->frame_open) {
         buf_clear(&p->out);
         frame_begin(&p->frame, &p->out);
-        p->frame.codes = p->codes;
+        p->frame.codes = p->macs;
         p->frame_open = true;
         p->frames = 1;
     }
@@ -34,7 +34,7 @@ void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m)
     if (bound_reached(n->opt.bounds, BOUND_FRAME_BYTES, p->out.len - p->frame.start)) {
         frame_end(&p->frame);
         frame_begin(&p->frame, &p->out);
-        p->frame.codes = p->codes;
+        p->frame.codes = p->macs;
         p->frames++;
     }
 }
@@ -46,7 +46,7 @@ void links_flush(struct node *n)
         if (!p->frame_open) {
             continue;
         }
-        old_copy_tell(n, p);
+        old_copy_send_blocks(n, p);
         frame_end(&p->frame);
         p->frame_open = false;
         if (p->out.len == 0 || !peer_linked(p)) {

@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { DUTY_EVERY_MS = 200, RULES_WAIT_MS = 3000 };
+enum { DUTY_EVERY_MS = 200, VERSION_WAIT_MS = 3000 };
 
 bool node_is_member(const struct node *n, node_id_t id)
 {
@@ -47,13 +47,13 @@ void members_duty(struct node *n, struct node_group *g)
         return;
     }
     g->members_retry_ms = n->now_ms + DUTY_EVERY_MS;
-    if (g->id == 0 && n->cluster_id == 0 && (rules_begin(n, g) || n->now_ms - g->led_since_ms >= RULES_WAIT_MS)) {
+    if (g->id == 0 && n->cluster_id == 0 && (cluster_version_bootstrap(n, g) || n->now_ms - g->led_since_ms >= VERSION_WAIT_MS)) {
         name_cluster(n, g);
     }
     if (!MUTANT("F4") && consensus_write_config(g->consensus, n->now_ms)) {
         group_touch(n, g);
     }
-    if (!known_durable(n, n->members_known)) {
+    if (!cluster_meta_is_durable(n, n->members_meta_seq)) {
         return; /* a start must find whom it needs for a majority */
     }
     placement_duty(n, g);
@@ -76,8 +76,8 @@ void members_snapshot(const struct node *n, struct buf *out)
         const struct node_member *m = &n->opt.members[i];
         member_encode(m, out);
     }
-    for (uint32_t i = 0; i < n->opt.n_members && n->served.n_classes > 0; i++) {
-        buf_put_u32(out, n->opt.members[i].serves);
+    for (uint32_t i = 0; i < n->opt.n_members && n->layout.n_classes > 0; i++) {
+        buf_put_u32(out, n->opt.members[i].services);
     }
 }
 
@@ -100,8 +100,8 @@ static void members_changed(struct node *n)
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         links_add_peer(n, &n->opt.members[i]);
     }
-    placement_make(n);
-    n->members_known = known_changed(n);
+    placement_compute(n);
+    n->members_meta_seq = cluster_meta_mark_dirty(n);
 }
 
 bool members_restore(struct node *n, struct reader *r)
@@ -118,12 +118,12 @@ bool members_restore(struct node *n, struct reader *r)
         ok = member_decode(r, &list[i]);
     }
     for (uint32_t i = 0, typed = reader_left(r) > 0; i < count && ok && typed; i++) {
-        list[i].serves = reader_u32(r);
+        list[i].services = reader_u32(r);
         ok = r->ok;
     }
     if (ok && n->cluster_id == 0) {
         n->cluster_id = cluster_id;
-        known_changed(n);
+        cluster_meta_mark_dirty(n);
     }
     if (ok && version > n->members_version) {
         n->members_version = version;
@@ -150,7 +150,7 @@ static void apply_cluster_id(struct node *n, const struct node_group *g, struct 
     uint64_t id = reader_u64(r);
     if (reader_done(r) && g->id == 0 && n->cluster_id == 0) {
         n->cluster_id = id;
-        known_changed(n);
+        cluster_meta_mark_dirty(n);
         if (group_leads(g)) {
             members_broadcast(n);
         }
@@ -168,10 +168,10 @@ static const char *change_list(struct node *n, uint8_t what, const struct node_m
         if (at == NULL && n->opt.n_members == NODE_MEMBERS_MAX) {
             return "the cluster has 64 members, which is the most: remove one first";
         }
-        uint32_t serves = at != NULL ? at->serves : 0; /* a newcomer says it when it is there */
+        uint32_t serves = at != NULL ? at->services : 0; /* a newcomer says it when it is there */
         at = at != NULL ? at : &n->opt.members[n->opt.n_members++];
         *at = *m;
-        at->serves = serves;
+        at->services = serves;
         return NULL;
     }
     if (at == NULL) {
@@ -180,7 +180,7 @@ static const char *change_list(struct node *n, uint8_t what, const struct node_m
     if (n->opt.n_members == 1) {
         return "the last member cannot be removed";
     }
-    if (!types_may_be(n, m->id, 0)) {
+    if (!node_types_can_change(n, m->id, 0)) {
         return "no other member serves what this one does (CLUSTER.NODES): add one with its NODE_TYPE first";
     }
     *at = n->opt.members[--n->opt.n_members];
@@ -192,7 +192,7 @@ static void apply_serves(struct node *n, const struct node_group *g, uint64_t in
     if (g->id != 0 || index <= n->members_version) {
         return;
     }
-    types_apply(n, r);
+    node_types_apply(n, r);
     n->members_version = index;
     members_changed(n);
     if (group_leads(g)) {
@@ -208,10 +208,10 @@ void members_apply(struct node *n, struct node_group *g, uint64_t index, slice_t
         apply_cluster_id(n, g, &r);
         return;
     }
-    if (what == META_RULES) {
+    if (what == META_UPGRADE) {
         return; /* that it was written by newer rules has said it all */
     }
-    if (what == META_SERVES) {
+    if (what == META_NODE_TYPE) {
         apply_serves(n, g, index, &r);
         return;
     }
@@ -325,7 +325,7 @@ bool members_may_change(const struct node *n)
     if (n->cluster_id == 0) {
         return false; /* who begins a cluster settles its version: a newcomer that is not there yet would hold that up */
     }
-    bool changed = n->members_version > (n->served.n_classes > 0 ? 1 : 0); /* 1: as it began (types_founded) */
+    bool changed = n->members_version > (n->layout.n_classes > 0 ? 1 : 0); /* 1: as it began (node_types_on_bootstrap) */
     for (uint32_t i = 0; i < n->opt.groups && !changed; i++) {
         if (n->groups[i].leader == 0 && n->groups[i].term == 0) {
             return false;

@@ -14,12 +14,12 @@ enum {
     META_MEMBER_ADD = 1,
     META_MEMBER_REMOVE = 2,
     META_CLUSTER_ID = 3,
-    META_RULES = 4,
-    META_SNAPSHOT = 5 /* u64 index, u64 bytes, digest */,
-    META_SPEAKS = 6 /* u32 rules */,
-    META_WANTS = 7 /* nothing. All three: proof.h */,
+    META_UPGRADE = 4,
+    META_SNAPSHOT_VOTE = 5 /* u64 index, u64 bytes, digest */,
+    META_VERSION_MAX = 6 /* u32 rules */,
+    META_SNAPSHOT_REQUEST = 7 /* nothing. All three: proof.h */,
     META_CLOCK = 12 /* nothing, or a struct group_clock: group_clock.h */,
-    META_SERVES = 8 /* u32 member, u32 services: node_types.h */
+    META_NODE_TYPE = 8 /* u32 member, u32 services: node_types.h */
 };
 
 bool node_is_member(const struct node *n, node_id_t id);

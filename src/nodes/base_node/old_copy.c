@@ -15,60 +15,61 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/node_state.h"
 
-enum { NOTE_MS = 60000 };
+enum { PERSIST_INTERVAL_MS = 60000 };
 
-bool old_copy_is(const struct node_peer *p, const struct peer_hello *h)
+bool old_copy_detect(const struct node_peer *p, const struct peer_hello *h)
 {
     return p->uuid == h->uuid && h->incarnation < p->incarnation;
 }
 
-void old_copy_tell(struct node *n, struct node_peer *p)
+void old_copy_send_blocks(struct node *n, struct node_peer *p)
 {
-    if (p->speaks > RULES_FIRST && p->blocks_told != n->blocks && peer_linked(p)) {
-        struct peer_msg m = {.kind = PEER_BLOCKS, .u.blocks.durable = n->blocks};
+    if (p->version_max > CLUSTER_VERSION_FIRST && p->log_blocks_sent != n->log_blocks && peer_linked(p)) {
+        struct peer_msg m = {.kind = PEER_BLOCKS, .u.blocks.durable = n->log_blocks};
         links_send(n, p, &m);
-        p->blocks_told = n->blocks;
+        p->log_blocks_sent = n->log_blocks;
     }
 }
 
-void old_copy_heard(struct node_peer *p, uint64_t blocks)
+void old_copy_on_blocks(struct node_peer *p, uint64_t blocks)
 {
-    p->blocks = p->life != 0 ? blocks : p->blocks; /* or its start would be compared with what it wrote since */
+    p->log_blocks =
+        p->boot_id != 0 ? blocks : p->log_blocks; /* or its start would be compared with what it wrote since */
 }
 
 uint64_t node_peer_blocks(const struct node *n, node_id_t peer, bool on_disk)
 {
     const struct node_peer *p = node_peer_of((struct node *)(uintptr_t)n, peer);
-    bool written = known_durable(n, n->known.now);
-    return p == NULL || (on_disk && !written) ? 0 : on_disk ? p->blocks_known : p->blocks;
+    bool written = cluster_meta_is_durable(n, n->meta.seq);
+    return p == NULL || (on_disk && !written) ? 0 : on_disk ? p->log_blocks_persisted : p->log_blocks;
 }
 
-void old_copy_unlinked(struct node *n, const struct node_peer *p)
+void old_copy_on_link_down(struct node *n, const struct node_peer *p)
 {
-    if (p->blocks != p->blocks_known) {
-        known_changed(n);
+    if (p->log_blocks != p->log_blocks_persisted) {
+        cluster_meta_mark_dirty(n);
     }
 }
 
-void old_copy_note(struct node *n)
+void old_copy_persist_blocks(struct node *n)
 {
-    if (n->now_ms < n->blocks_look_ms) {
+    if (n->now_ms < n->blocks_persist_ms) {
         return;
     }
-    n->blocks_look_ms = n->now_ms + NOTE_MS;
+    n->blocks_persist_ms = n->now_ms + PERSIST_INTERVAL_MS;
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        old_copy_unlinked(n, &n->peers[i]);
+        old_copy_on_link_down(n, &n->peers[i]);
     }
 }
 
-static void put(const struct node_peer *p, struct buf *op)
+static void encode_notice(const struct node_peer *p, struct buf *op)
 {
     buf_put_u8(op, SERVICE_ADMIN);
     buf_put_u8(op, ADMIN_OLD_COPY);
     buf_put_u64(op, p->uuid);
 }
 
-static void log_it(struct node *n, const struct node_peer *p)
+static void log_old_copy(struct node *n, const struct node_peer *p)
 {
     node_log(n, LOG_ERROR, ABOUT_PEER(OLD_COPY, p->member.id),
              "%s runs on an old copy of its data directory, or a second process does: it is told to rejoin as after "
@@ -79,25 +80,25 @@ static void log_it(struct node *n, const struct node_peer *p)
 void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p)
 {
     struct buf op = {0};
-    put(p, &op);
-    links_say(n, l, FORWARD_ADMIN, buf_slice(&op));
+    encode_notice(p, &op);
+    links_send_now(n, l, FORWARD_ADMIN, buf_slice(&op));
     buf_fini(&op);
-    log_it(n, p);
+    log_old_copy(n, p);
 }
 
-static void say(struct node *n, struct node_peer *p)
+static void send_notice(struct node *n, struct node_peer *p)
 {
     struct buf op = {0};
-    put(p, &op);
+    encode_notice(p, &op);
     struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
     links_send(n, p, &m);
     buf_fini(&op);
 }
 
-void old_copy_say(struct node *n, struct node_peer *p)
+void old_copy_notify(struct node *n, struct node_peer *p)
 {
-    say(n, p);
-    log_it(n, p);
+    send_notice(n, p);
+    log_old_copy(n, p);
 }
 
 void old_copy_duty(struct node *n, struct node_group *g)
@@ -105,14 +106,14 @@ void old_copy_duty(struct node *n, struct node_group *g)
     struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
     uint32_t count = group_leads(g) ? consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        struct node_peer *p = ps[i].behind_itself ? node_peer_of(n, ps[i].id) : NULL;
+        struct node_peer *p = ps[i].lost_acked_entries ? node_peer_of(n, ps[i].id) : NULL;
         if (p != NULL && peer_linked(p)) {
-            say(n, p);
+            send_notice(n, p);
         }
     }
 }
 
-void old_copy_told(struct node *n, struct reader *r)
+void old_copy_on_notice(struct node *n, struct reader *r)
 {
     uint64_t disk = reader_u64(r);
     if (!r->ok || disk != n->opt.node_uuid) {
@@ -121,23 +122,23 @@ void old_copy_told(struct node *n, struct reader *r)
     node_log(n, LOG_ERROR, ABOUT(OLD_COPY),
              "DATA_DIR is an old copy: this node has forgotten votes and writes that it had acknowledged. It rejoins "
              "as after the loss of its disk");
-    n->known.disk = prng_u64(&n->prng) | 1;
-    n->opt.node_uuid = n->known.disk;
+    n->meta.disk = prng_u64(&n->prng) | 1;
+    n->opt.node_uuid = n->meta.disk;
     n->origin = node_origin(n->opt.node_uuid, n->opt.incarnation);
-    known_changed(n);
+    cluster_meta_mark_dirty(n);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (n->groups[i].hosted) {
             rejoin_forgotten(n, &n->groups[i]);
             group_touch(n, &n->groups[i]);
         }
     }
-    n->known.renamed = true;
+    n->meta.disk_id_changed = true;
 }
 
 void old_copy_turn(struct node *n)
 {
-    if (n->known.renamed) {
+    if (n->meta.disk_id_changed) {
         links_drop_all(n, "this node's directory has a new name"); /* also where only our HELLO is on its way */
     }
-    n->known.renamed = false;
+    n->meta.disk_id_changed = false;
 }

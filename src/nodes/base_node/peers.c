@@ -17,7 +17,7 @@
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
-enum { LOOK_MS = 2000, NEEDLESS_MS = 300000 /* it may have been cut off when it was removed */ };
+enum { CHECK_INTERVAL_MS = 2000, UNNEEDED_MS = 300000 /* it may have been cut off when it was removed */ };
 
 struct node_peer *node_peer_of(struct node *n, node_id_t id)
 {
@@ -61,7 +61,7 @@ static void forget(struct node_peer *p)
     *p = (struct node_peer){.dial_at_ms = UINT64_MAX};
 }
 
-struct node_peer *peers_place(struct node *n)
+struct node_peer *peers_alloc_slot(struct node *n)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (n->peers[i].member.id == 0) {
@@ -84,26 +84,26 @@ struct node_peer *peers_place(struct node *n)
 
 void peers_duty(struct node *n)
 {
-    if (n->now_ms < n->peers_look_ms) {
+    if (n->now_ms < n->peers_check_ms) {
         return;
     }
-    n->peers_look_ms = n->now_ms + LOOK_MS;
-    factor_duty(n);
-    types_duty(n);
-    old_copy_note(n);
+    n->peers_check_ms = n->now_ms + CHECK_INTERVAL_MS;
+    replication_factor_duty(n);
+    node_types_duty(n);
+    old_copy_persist_blocks(n);
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         links_add_peer(n, &n->opt.members[i]); /* those that found no place before */
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         if (p->member.id == 0 || is_needed(n, p)) {
-            p->needless_ms = 0;
-        } else if (p->needless_ms == 0) {
-            p->needless_ms = n->now_ms;
-        } else if (n->now_ms - p->needless_ms >= NEEDLESS_MS && !p->dialling) {
+            p->unneeded_since_ms = 0;
+        } else if (p->unneeded_since_ms == 0) {
+            p->unneeded_since_ms = n->now_ms;
+        } else if (n->now_ms - p->unneeded_since_ms >= UNNEEDED_MS && !p->dialling) {
             links_drop(n, p, "it is no member any more");
             forget(p);
-            known_changed(n);
+            cluster_meta_mark_dirty(n);
         }
     }
 }
@@ -117,8 +117,8 @@ uint32_t members_linked(const struct node *n)
     return up;
 }
 
-uint32_t members_needed(const struct node *n)
+uint32_t members_quorum(const struct node *n)
 {
     uint32_t all = n->opt.n_members;
-    return consensus_doubts(n->opt.protocol) ? all - (all - 1) / 3 : all / 2 + 1;
+    return consensus_is_bft(n->opt.protocol) ? all - (all - 1) / 3 : all / 2 + 1;
 }

@@ -15,9 +15,9 @@
 
 #include <stdlib.h>
 
-enum { CAUGHT_UP_ENTRIES = 1000, SETTLED_MS = 3000 };
+enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000 };
 
-void config_of_row(const uint32_t *row, uint32_t most, struct consensus_config *out)
+void config_from_row(const uint32_t *row, uint32_t most, struct consensus_config *out)
 {
     out->count = 0;
     while (out->count < most && row[out->count] != 0) {
@@ -26,17 +26,17 @@ void config_of_row(const uint32_t *row, uint32_t most, struct consensus_config *
     }
 }
 
-void placement_make(struct node *n)
+void placement_compute(struct node *n)
 {
-    struct serving_node nodes[NODE_MEMBERS_MAX] = {0};
+    struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        nodes[i] = (struct serving_node){.id = n->opt.members[i].id, .serves = n->opt.members[i].serves};
+        nodes[i] = (struct layout_node){.id = n->opt.members[i].id, .services = n->opt.members[i].services};
     }
-    uint32_t rf = factor_of(n);
+    uint32_t rf = replication_factor_of(n);
     uint32_t *rows = xcalloc((size_t)n->opt.groups * rf, sizeof *rows);
-    served_place(&n->served, nodes, n->opt.n_members, n->opt.virtual_nodes, n->opt.groups, rf, rows);
+    layout_place(&n->layout, nodes, n->opt.n_members, n->opt.virtual_nodes, n->opt.groups, rf, rows);
     for (uint32_t g = 0; g < n->opt.groups; g++) {
-        config_of_row(&rows[(size_t)g * rf], rf, &n->groups[g].placement);
+        config_from_row(&rows[(size_t)g * rf], rf, &n->groups[g].placement);
     }
     free(rows);
 }
@@ -51,7 +51,7 @@ int config_find(const struct consensus_config *c, node_id_t id)
     return -1;
 }
 
-bool replica_state(const struct node_group *g, node_id_t id, struct consensus_peer_status *out)
+bool replica_status(const struct node_group *g, node_id_t id, struct consensus_peer_status *out)
 {
     struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
     uint32_t count = consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX);
@@ -69,7 +69,7 @@ static bool caught_up(const struct node_group *g, node_id_t id)
     struct consensus_status st;
     struct consensus_peer_status ps;
     consensus_status(g->consensus, &st);
-    return replica_state(g, id, &ps) && ps.active && ps.match > 0 && ps.match + CAUGHT_UP_ENTRIES >= st.last;
+    return replica_status(g, id, &ps) && ps.active && ps.match > 0 && ps.match + CAUGHT_UP_ENTRIES >= st.last;
 }
 
 bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *what,
@@ -86,7 +86,7 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
 
 /* Would a majority of these voters carry the group now? A configuration that waits for who is down, or has lost its
  * disk, stops it. */
-bool replicas_would_carry(const struct node *n, const struct node_group *g, const struct consensus_config *c)
+bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c)
 {
     uint32_t voters = 0, there = 0;
     for (uint32_t i = 0; i < c->count; i++) {
@@ -94,7 +94,7 @@ bool replicas_would_carry(const struct node *n, const struct node_group *g, cons
         node_id_t id = c->members[i].id;
         voters += c->members[i].voter;
         there += c->members[i].voter &&
-                 (id == n->opt.self || (replica_state(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
+                 (id == n->opt.self || (replica_status(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
     }
     return there > voters / 2;
 }
@@ -153,7 +153,7 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
             continue;
         }
         config_drop(&next, (int)i);
-        if (!replicas_would_carry(n, g, &next)) {
+        if (!replicas_have_quorum(n, g, &next)) {
             return;
         }
         replicas_change(n, g, &next, "removing", id);
@@ -172,19 +172,19 @@ static bool config_is(const struct consensus_config *c, const struct consensus_c
 }
 
 /* Leaders go where the ring wants them, so that they are spread over the nodes; never soon after a change (S7). */
-static void lead_where_placed(struct node *n, struct node_group *g)
+static void transfer_to_preferred(struct node *n, struct node_group *g)
 {
     node_id_t preferred = g->placement.count > 0 ? g->placement.members[0].id : 0;
-    if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < SETTLED_MS ||
+    if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < STABLE_MS ||
         n->now_ms < g->transfer_retry_ms) {
         return;
     }
     struct consensus_peer_status ps;
     struct consensus_status st;
     consensus_status(g->consensus, &st);
-    if (replica_state(g, preferred, &ps) && ps.active && ps.voter && ps.match + 100 >= st.last &&
+    if (replica_status(g, preferred, &ps) && ps.active && ps.voter && ps.match + 100 >= st.last &&
         st.transferring_to == 0) {
-        g->transfer_retry_ms = n->now_ms + SETTLED_MS;
+        g->transfer_retry_ms = n->now_ms + STABLE_MS;
         node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, preferred),
                  "group %u: handing leadership to %s, its place on the ring", g->id, node_name_of(n, preferred));
         group_transfer(n, g, preferred);
@@ -197,7 +197,7 @@ void placement_duty(struct node *n, struct node_group *g)
     if (!config_is(consensus_config_now(g->consensus), &g->placement)) {
         step_towards(n, g, &g->placement);
     } else {
-        lead_where_placed(n, g);
+        transfer_to_preferred(n, g);
     }
 }
 
@@ -212,7 +212,7 @@ bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, stru
         resp_error(reply, "BUSY", "a transfer is on its way, or %s cannot be reached: retry later",
                    node_name_of(n, to));
     } else {
-        g->transfer_retry_ms = n->now_ms + 10 * SETTLED_MS;
+        g->transfer_retry_ms = n->now_ms + 10 * STABLE_MS;
         group_touch(n, g);
         resp_simple(reply, "OK");
     }
@@ -221,7 +221,7 @@ bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, stru
 
 void placement_rebalance(struct node *n, struct node_group *g)
 {
-    struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, request_done_unwatched);
+    struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, request_done_ignore);
     buf_put_u8(&r->payload, SERVICE_ADMIN);
     buf_put_u8(&r->payload, ADMIN_TRANSFER);
     buf_put_u32(&r->payload, g->placement.members[0].id);

@@ -13,52 +13,52 @@
 
 #include <stdlib.h>
 
-enum { WANTS_EVERY_MS = 200 };
+enum { REQUEST_INTERVAL_MS = 200 };
 
-void proof_new(struct node *n, struct node_group *g)
+void checkpoint_init(struct node *n, struct node_group *g)
 {
-    if (!consensus_doubts(n->opt.protocol) || g->proof != NULL) {
+    if (!consensus_is_bft(n->opt.protocol) || g->checkpoints != NULL) {
         return;
     }
-    g->proof = xcalloc(1, sizeof *g->proof);
+    g->checkpoints = xcalloc(1, sizeof *g->checkpoints);
     struct history_options o = {.crypto = n->opt.crypto,
                                 .members = g->placement.count,
                                 .log_least = n->opt.log_bytes_least,
                                 .run_bytes = (uint32_t)bound_of(n->opt.bounds, BOUND_PART_BYTES)};
-    history_init(&g->proof->history, &o);
+    history_init(&g->checkpoints->history, &o);
 }
 
-static void snapshot_forget(struct proof_snapshot *s)
+static void snapshot_forget(struct checkpoint_snapshot *s)
 {
     buf_fini(&s->digests);
     for (uint32_t i = 0; i < SERVICE_IDS; i++) {
-        buf_fini(&s->places[i]);
+        buf_fini(&s->locations[i]);
     }
-    *s = (struct proof_snapshot){0};
+    *s = (struct checkpoint_snapshot){0};
 }
 
-void proof_free(struct node_group *g)
+void checkpoint_free(struct node_group *g)
 {
-    struct group_proof *p = g->proof;
+    struct group_checkpoints *p = g->checkpoints;
     if (p == NULL) {
         return;
     }
     history_fini(&p->history);
-    for (uint32_t i = 0; i < PROOF_MARKS; i++) {
+    for (uint32_t i = 0; i < CHECKPOINT_MARKS; i++) {
         free(p->marks[i].runs);
     }
     snapshot_forget(&p->snapshots[0]);
     snapshot_forget(&p->snapshots[1]);
-    struct buf *all[] = {&p->stream.frame, &p->stream.out, &p->local,      &p->restored,
-                         &p->give.bytes,   &p->take.piece, &p->take.wanted};
+    struct buf *all[] = {&p->stream.frame, &p->stream.out,     &p->trailer,        &p->restored_history,
+                         &p->sender.bytes, &p->receiver.piece, &p->receiver.wanted};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         buf_fini(all[i]);
     }
     free(p);
-    g->proof = NULL;
+    g->checkpoints = NULL;
 }
 
-struct proof_snapshot *proof_snapshot(struct group_proof *p, uint64_t index)
+struct checkpoint_snapshot *checkpoint_find_snapshot(struct group_checkpoints *p, uint64_t index)
 {
     for (uint32_t i = 0; i < 2; i++) {
         if (index != 0 && p->snapshots[i].index == index) {
@@ -68,9 +68,9 @@ struct proof_snapshot *proof_snapshot(struct group_proof *p, uint64_t index)
     return NULL;
 }
 
-struct proof_snapshot *proof_snapshot_new(struct group_proof *p, uint64_t index, uint64_t term)
+struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p, uint64_t index, uint64_t term)
 {
-    struct proof_snapshot *s = proof_snapshot(p, index);
+    struct checkpoint_snapshot *s = checkpoint_find_snapshot(p, index);
     s = s != NULL ? s : &p->snapshots[p->snapshots[0].index != 0 && p->snapshots[0].index == p->history.agreed.index];
     snapshot_forget(s);
     s->index = index;
@@ -80,7 +80,7 @@ struct proof_snapshot *proof_snapshot_new(struct group_proof *p, uint64_t index,
 
 /* --- marks */
 
-void proof_list_begin(struct buf *out, const struct proof_list *l)
+void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *l)
 {
     buf_put_u64(out, l->index);
     buf_put_u64(out, l->term);
@@ -89,21 +89,21 @@ void proof_list_begin(struct buf *out, const struct proof_list *l)
     buf_put_u32(out, l->pieces);
 }
 
-bool proof_list_read(slice_t list, struct proof_list *out)
+bool checkpoint_manifest_decode(slice_t manifest, struct checkpoint_manifest *out)
 {
-    struct reader r = reader_of(list);
-    *out = (struct proof_list){.index = reader_u64(&r),
-                               .term = reader_u64(&r),
-                               .upto = reader_u64(&r),
-                               .chunks = reader_u32(&r),
-                               .pieces = reader_u32(&r)};
+    struct reader r = reader_of(manifest);
+    *out = (struct checkpoint_manifest){.index = reader_u64(&r),
+                                        .term = reader_u64(&r),
+                                        .upto = reader_u64(&r),
+                                        .chunks = reader_u32(&r),
+                                        .pieces = reader_u32(&r)};
     return r.ok && (uint64_t)out->chunks + out->pieces <= reader_left(&r) / CONSENSUS_DIGEST_BYTES &&
            (out->index != 0) == (out->pieces != 0) && out->upto >= out->index;
 }
 
-const struct proof_mark *proof_mark(const struct group_proof *p, uint64_t seq)
+const struct checkpoint_mark *checkpoint_find_mark(const struct group_checkpoints *p, uint64_t seq)
 {
-    for (uint32_t i = 0; i < PROOF_MARKS; i++) {
+    for (uint32_t i = 0; i < CHECKPOINT_MARKS; i++) {
         if (seq != 0 && p->marks[i].seq == seq) {
             return &p->marks[i];
         }
@@ -111,76 +111,76 @@ const struct proof_mark *proof_mark(const struct group_proof *p, uint64_t seq)
     return NULL;
 }
 
-static void name(struct node_group *g, struct proof_mark *m)
+static void publish_mark(struct node_group *g, struct checkpoint_mark *m)
 {
-    const struct proof_snapshot *s = proof_snapshot(g->proof, m->snapshot);
-    if (m->snapshot != 0 && (s == NULL || !s->whole)) {
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, m->snapshot);
+    if (m->snapshot != 0 && (s == NULL || !s->complete)) {
         return;
     }
-    struct buf list = {0};
-    proof_list_begin(&list,
-                     &(struct proof_list){
-                         .index = m->snapshot,
-                         .term = s != NULL ? s->term : 0,
-                         .upto = m->index,
-                         .chunks = s != NULL ? s->chunks : 0,
-                         .pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) - s->chunks : 0});
+    struct buf manifest = {0};
+    checkpoint_manifest_encode(
+        &manifest, &(struct checkpoint_manifest){
+                       .index = m->snapshot,
+                       .term = s != NULL ? s->term : 0,
+                       .upto = m->index,
+                       .chunks = s != NULL ? s->chunks : 0,
+                       .pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) - s->chunks : 0});
     if (s != NULL) {
-        buf_append_slice(&list, buf_slice(&s->digests));
+        buf_append_slice(&manifest, buf_slice(&s->digests));
     }
     for (uint32_t i = 0; i < m->n_runs; i++) {
-        buf_append(&list, m->runs[i].digest.b, CONSENSUS_DIGEST_BYTES);
+        buf_append(&manifest, m->runs[i].digest.b, CONSENSUS_DIGEST_BYTES);
     }
-    consensus_checkpoint(g->consensus, m->seq, buf_slice(&list));
-    m->named = true;
-    buf_fini(&list);
+    consensus_checkpoint_digests(g->consensus, m->seq, buf_slice(&manifest));
+    m->published = true;
+    buf_fini(&manifest);
 }
 
-void proof_name(struct node_group *g)
+void checkpoint_publish(struct node_group *g)
 {
-    for (uint32_t i = 0; i < PROOF_MARKS && g->consensus != NULL; i++) {
-        struct proof_mark *m = &g->proof->marks[(g->proof->n_marks + i) % PROOF_MARKS];
-        if (m->seq != 0 && !m->named) {
-            name(g, m);
+    for (uint32_t i = 0; i < CHECKPOINT_MARKS && g->consensus != NULL; i++) {
+        struct checkpoint_mark *m = &g->checkpoints->marks[(g->checkpoints->n_marks + i) % CHECKPOINT_MARKS];
+        if (m->seq != 0 && !m->published) {
+            publish_mark(g, m);
         }
     }
 }
 
-static void marked(struct node *n, struct node_group *g, uint64_t seq)
+static void on_mark(struct node *n, struct node_group *g, uint64_t seq)
 {
-    struct group_proof *p = g->proof;
+    struct group_checkpoints *p = g->checkpoints;
     bool due = history_mark(&p->history);
-    struct proof_mark m = {.seq = seq, .index = g->applied, .snapshot = p->history.agreed.index};
+    struct checkpoint_mark m = {.seq = seq, .index = g->applied, .snapshot = p->history.agreed.index};
     m.runs = history_runs(&p->history, &m.n_runs);
     if (m.runs != NULL) { /* else a start comes by it on its way to one that is proven */
-        struct proof_mark *at = &p->marks[p->n_marks++ % PROOF_MARKS];
+        struct checkpoint_mark *at = &p->marks[p->n_marks++ % CHECKPOINT_MARKS];
         free(at->runs);
         *at = m;
     }
     if (due) {
-        proof_cut(n, g);
+        checkpoint_snapshot_begin(n, g);
     }
-    proof_name(g);
+    checkpoint_publish(g);
 }
 
-void proof_entry(struct node_group *g, const struct entry *e)
+void checkpoint_before_entry(struct node_group *g, const struct entry *e)
 {
-    history_entry(&g->proof->history, e);
+    history_entry(&g->checkpoints->history, e);
 }
 
-void proof_applied(struct node *n, struct node_group *g, const struct entry *e)
+void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e)
 {
     struct reader r = reader_of(e->payload);
-    if (e->type == ENTRY_MARK) {
-        marked(n, g, reader_u64(&r));
+    if (e->type == ENTRY_CHECKPOINT) {
+        on_mark(n, g, reader_u64(&r));
     }
 }
 
 /* --- words */
 
-static void heard_made(struct node *n, struct node_group *g, const struct applied *e, struct reader *r)
+static void on_snapshot_vote(struct node *n, struct node_group *g, const struct applied_op *e, struct reader *r)
 {
-    struct group_proof *p = g->proof;
+    struct group_checkpoints *p = g->checkpoints;
     struct history_snapshot s = {.index = reader_u64(r), .bytes = 0};
     s.bytes = reader_u64(r);
     slice_t root = reader_take(r, sizeof s.root);
@@ -189,34 +189,34 @@ static void heard_made(struct node *n, struct node_group *g, const struct applie
         return;
     }
     memcpy(&s.root, root.ptr, sizeof s.root);
-    if (history_made(&p->history, e->asker, &s)) {
+    if (history_vote_snapshot(&p->history, e->requester, &s)) {
         p->agreed_at = e->index;
         group_touch(n, g);
     }
 }
 
-void proof_asked(struct node *n, struct node_group *g, const struct applied *e)
+void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct reader r = reader_of(e->op);
     uint8_t what = reader_u8(&r);
-    if (what == META_SNAPSHOT) {
-        heard_made(n, g, e, &r);
+    if (what == META_SNAPSHOT_VOTE) {
+        on_snapshot_vote(n, g, e, &r);
         return;
     }
-    if (what == META_WANTS && reader_done(&r)) {
-        history_wants(&g->proof->history, e->asker);
+    if (what == META_SNAPSHOT_REQUEST && reader_done(&r)) {
+        history_request_snapshot(&g->checkpoints->history, e->requester);
         return;
     }
     uint32_t version = reader_u32(&r);
-    if (what != META_SPEAKS || !reader_done(&r) || version == 0) {
+    if (what != META_VERSION_MAX || !reader_done(&r) || version == 0) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }
-    uint32_t all = history_speaks(&g->proof->history, e->asker, version);
-    rules_reached(n, g, all, e->time_ms); /* lower ones change nothing */
+    uint32_t all = history_report_version(&g->checkpoints->history, e->requester, version);
+    cluster_version_advance(n, g, all, e->time_ms); /* lower ones change nothing */
 }
 
-struct history_digest proof_root(const struct node *n, const struct proof_snapshot *s)
+struct history_digest checkpoint_root_digest(const struct node *n, const struct checkpoint_snapshot *s)
 {
     struct history_digest root = {0};
     struct buf b = {0};
@@ -236,47 +236,47 @@ static bool propose(struct node *n, struct node_group *g, struct buf *op)
 }
 
 /* Most of it once in a life of this node: what was proposed is not lost before it ends. */
-static void say(struct node *n, struct node_group *g)
+static void propose_reports(struct node *n, struct node_group *g)
 {
-    struct group_proof *p = g->proof;
-    const struct proof_snapshot *s = proof_snapshot(p, p->history.cutting);
+    struct group_checkpoints *p = g->checkpoints;
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(p, p->history.pending_index);
     const struct history_member *self = history_member(&p->history, n->opt.self);
-    if (s != NULL && s->whole && p->said != s->index && (self == NULL || self->made.index != s->index)) {
-        struct history_digest root = proof_root(n, s);
+    if (s != NULL && s->complete && p->voted_index != s->index && (self == NULL || self->vote.index != s->index)) {
+        struct history_digest root = checkpoint_root_digest(n, s);
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
-        buf_put_u8(&op, META_SNAPSHOT);
+        buf_put_u8(&op, META_SNAPSHOT_VOTE);
         buf_put_u64(&op, s->index);
         buf_put_u64(&op, s->bytes);
         buf_append(&op, root.b, sizeof root.b);
-        p->said = propose(n, g, &op) ? s->index : p->said;
+        p->voted_index = propose(n, g, &op) ? s->index : p->voted_index;
     }
-    if (p->history.cutting == 0 && n->now_ms >= p->wants_ms &&
+    if (p->history.pending_index == 0 && n->now_ms >= p->next_request_ms &&
         space_wants_snapshot(n, g)) { /* again and again: marks come with batches */
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
-        buf_put_u8(&op, META_WANTS);
+        buf_put_u8(&op, META_SNAPSHOT_REQUEST);
         propose(n, g, &op);
-        p->wants_ms = n->now_ms + WANTS_EVERY_MS;
+        p->next_request_ms = n->now_ms + REQUEST_INTERVAL_MS;
     }
     /* Reads carry no time. After a restart this entry counts the downtime before this node answers any. */
-    if (!p->spoke && (self == NULL || self->version != n->opt.rules_max || self->version >= RULES_CLOCK)) {
+    if (!p->version_sent && (self == NULL || self->version != n->opt.version_max || self->version >= FEATURE_CLOCK)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
-        buf_put_u8(&op, META_SPEAKS);
-        buf_put_u32(&op, n->opt.rules_max);
-        p->spoke = propose(n, g, &op);
+        buf_put_u8(&op, META_VERSION_MAX);
+        buf_put_u32(&op, n->opt.version_max);
+        p->version_sent = propose(n, g, &op);
     }
 }
 
-void proof_turn(struct node *n, struct node_group *g)
+void checkpoint_turn(struct node *n, struct node_group *g)
 {
     if (g->ready) {
-        say(n, g);
+        propose_reports(n, g);
     }
-    proof_name(g);
-    proof_step(n, g);
-    proof_finish(n, g);
-    proof_serve(n, g);
-    proof_fetch(n, g);
+    checkpoint_publish(g);
+    checkpoint_snapshot_step(n, g);
+    checkpoint_snapshot_finish(n, g);
+    state_transfer_serve(n, g);
+    state_transfer_fetch(n, g);
 }

@@ -4,36 +4,36 @@
 
 #include "nodes/node_state.h"
 
-static void give(struct node_group *g, slice_t bytes)
+static void send_part(struct node_group *g, slice_t bytes)
 {
-    struct proof_give *v = &g->proof->give;
-    consensus_part(g->consensus, v->to, v->seq, v->part, bytes);
+    struct state_transfer_sender *v = &g->checkpoints->sender;
+    consensus_send_part(g->consensus, v->to, v->seq, v->part, bytes);
 }
 
 static void end(struct node *n, struct node_group *g)
 {
-    g->proof->give.busy = false;
-    buf_clear(&g->proof->give.bytes);
+    g->checkpoints->sender.busy = false;
+    buf_clear(&g->checkpoints->sender.bytes);
     group_touch(n, g);
 }
 
 static void on_chunk(struct node *n, struct node_group *g, uint64_t no, slice_t chunk)
 {
-    if (g->proof->give.busy && g->proof->give.no == no) {
+    if (g->checkpoints->sender.busy && g->checkpoints->sender.request_no == no) {
         if (chunk.len > 0) {
-            give(g, chunk);
+            send_part(g, chunk);
         }
         end(n, g);
     }
 }
 
 /* Chunks are numbered through all services that have some. */
-static void read_chunk(struct node *n, struct node_group *g, const struct proof_snapshot *s, uint32_t number)
+static void read_chunk(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s, uint32_t number)
 {
     services_each (of) {
         const struct machine_chunks *c = (*of)->machine->chunks;
         if (c != NULL) { /* one service has chunks so far */
-            c->read(n, g, buf_slice(&s->places[(*of)->id]), number, on_chunk, g->proof->give.no);
+            c->read(n, g, buf_slice(&s->locations[(*of)->id]), number, on_chunk, g->checkpoints->sender.request_no);
             return;
         }
     }
@@ -42,29 +42,29 @@ static void read_chunk(struct node *n, struct node_group *g, const struct proof_
 static void read_piece(struct node *n, const struct node_group *g, uint32_t number)
 {
     uint64_t bytes = bound_of(n->opt.bounds, BOUND_PART_BYTES);
-    const struct proof_snapshot *s = proof_snapshot(g->proof, g->snapshot_index);
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->snapshot_index);
     struct effect *e = effects_add(n->fx, EF_SNAP_READ);
     e->group = g->id;
     e->index = g->snapshot_index;
     e->offset = number * bytes;
     e->value = s->bytes - e->offset < bytes ? s->bytes - e->offset : bytes;
-    e->seq = g->proof->give.no;
+    e->seq = g->checkpoints->sender.request_no;
 }
 
 static void read_entries(struct node *n, const struct node_group *g)
 {
     struct effect *e = effects_add(n->fx, EF_LOG_READ);
     e->group = g->id;
-    e->index = g->proof->give.next;
-    e->offset = g->proof->give.last;
+    e->index = g->checkpoints->sender.next;
+    e->offset = g->checkpoints->sender.last;
 }
 
 /* False: it is not here, or not any more. */
 static bool begin(struct node *n, struct node_group *g)
 {
-    struct proof_give *v = &g->proof->give;
-    const struct proof_mark *m = proof_mark(g->proof, v->seq);
-    const struct proof_snapshot *s = m != NULL ? proof_snapshot(g->proof, m->snapshot) : NULL;
+    struct state_transfer_sender *v = &g->checkpoints->sender;
+    const struct checkpoint_mark *m = checkpoint_find_mark(g->checkpoints, v->seq);
+    const struct checkpoint_snapshot *s = m != NULL ? checkpoint_find_snapshot(g->checkpoints, m->snapshot) : NULL;
     uint32_t number = v->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES)
                                                       : 0; /* part 1 is the row that tells what the others are */
     if (m == NULL || v->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
@@ -84,18 +84,18 @@ static bool begin(struct node *n, struct node_group *g)
     return true;
 }
 
-void proof_serve(struct node *n, struct node_group *g)
+void state_transfer_serve(struct node *n, struct node_group *g)
 {
-    struct proof_give *v = &g->proof->give;
+    struct state_transfer_sender *v = &g->checkpoints->sender;
     while (!v->busy && consensus_wants_part(g->consensus, &v->to, &v->seq, &v->part)) {
-        v->no++;
+        v->request_no++;
         v->busy = begin(n, g);
     }
 }
 
 static void on_entries(struct node *n, struct node_group *g, const struct event *ev)
 {
-    struct proof_give *v = &g->proof->give;
+    struct state_transfer_sender *v = &g->checkpoints->sender;
     if (ev->ok && ev->value > 0) {
         buf_append_slice(&v->bytes, ev->data);
         v->next += ev->value;
@@ -105,19 +105,19 @@ static void on_entries(struct node *n, struct node_group *g, const struct event 
         return;
     }
     if (v->next > v->last) {
-        give(g, buf_slice(&v->bytes));
+        send_part(g, buf_slice(&v->bytes));
     }
     end(n, g);
 }
 
-void proof_read(struct node *n, struct node_group *g, const struct event *ev)
+void state_transfer_on_read(struct node *n, struct node_group *g, const struct event *ev)
 {
-    struct proof_give *v = &g->proof->give;
+    struct state_transfer_sender *v = &g->checkpoints->sender;
     if (ev->type == EV_LOG_READ && v->busy && ev->index == v->next) {
         on_entries(n, g, ev);
-    } else if (ev->type == EV_SNAP_READ && v->busy && ev->seq == v->no) {
+    } else if (ev->type == EV_SNAP_READ && v->busy && ev->seq == v->request_no) {
         if (ev->ok) {
-            give(g, ev->data);
+            send_part(g, ev->data);
         }
         end(n, g);
     }

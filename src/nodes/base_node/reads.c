@@ -72,17 +72,17 @@ static void read_free(struct pending_read *rd)
     free(rd);
 }
 
-void reads_answer(struct node *n, uint64_t req, node_id_t from, struct answer a)
+void reads_answer(struct node *n, uint64_t req, node_id_t from, struct reply a)
 {
     struct node_peer *p = node_peer_of(n, from);
     if (from == 0) {
         request_answer(n, req, a);
     } else if (p != NULL && peer_linked(p)) {
-        answer_send(n, p, req, a);
+        reply_send(n, p, req, a);
     }
 }
 
-void reads_not_taken(struct node *n, uint64_t req, node_id_t from)
+void reads_redirect(struct node *n, uint64_t req, node_id_t from)
 {
     struct node_peer *p = node_peer_of(n, from);
     if (p != NULL && peer_linked(p)) {
@@ -93,31 +93,31 @@ void reads_not_taken(struct node *n, uint64_t req, node_id_t from)
     }
 }
 
-void reads_come_again(struct node *n, const struct pending_read *rd)
+void reads_retry_later(struct node *n, const struct pending_read *rd)
 {
     if (rd->from != 0) {
-        reads_not_taken(n, rd->req, rd->from);
+        reads_redirect(n, rd->req, rd->from);
     } else {
         request_park(n, rd->req);
     }
 }
 
 /* False: the answer comes later. */
-static bool read_execute(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum answer_kind *kind)
+static bool read_execute(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply, enum reply_kind *kind)
 {
     const struct service *s = rd->query.len > 1 ? service_by_id(rd->query.ptr[0]) : NULL;
-    *kind = ANSWER_RESULT;
+    *kind = REPLY_RESULT;
     enum query_result r = s != NULL && s->query != NULL ? s->query(n, g, rd, reply, kind) : QUERY_UNKNOWN;
     if (rd->query.len > 1 && rd->query.ptr[0] == SERVICE_ADMIN) {
         r = backup_query(n, g, rd, reply, kind);
     }
     if (r == QUERY_UNKNOWN) {
-        *kind = ANSWER_REFUSED;
+        *kind = REPLY_REFUSED;
         resp_error(reply, "ERR", "the leader does not know this query: it may run an older version (CLUSTER.NODES)");
     }
     if (reply->len > LIMIT_FRAME_BYTES) { /* sixty thousand waiters, say: it may have to travel, and no field of a frame takes more */
         buf_clear(reply);
-        *kind = ANSWER_REFUSED;
+        *kind = REPLY_REFUSED;
         resp_error(reply, "LIMIT", "the answer would have more than %d MiB: ask for less at a time", LIMIT_FRAME_BYTES >> 20);
     }
     return r != QUERY_LATER;
@@ -128,7 +128,7 @@ static bool read_execute(struct node *n, struct node_group *g, const struct pend
 static uint64_t read_reveals(const struct node_group *g, const struct pending_read *rd)
 {
     const struct service *s = rd->query.len > 1 ? service_by_id(rd->query.ptr[0]) : NULL;
-    if (s == NULL || s->transacts == NULL) {
+    if (s == NULL || s->txn_ops == NULL) {
         return 0;
     }
     return services_query_reveals(g, buf_slice(&rd->query));
@@ -147,9 +147,9 @@ void reads_serve(struct node *n, struct node_group *g)
             continue;
         }
         buf_clear(&reply);
-        enum answer_kind kind;
+        enum reply_kind kind;
         if (read_execute(n, g, rd, &reply, &kind)) {
-            settled_answer_read(n, g, read_reveals(g, rd), rd->req, rd->from, (struct answer){kind, buf_slice(&reply)});
+            settled_reply_read(n, g, read_reveals(g, rd), rd->req, rd->from, (struct reply){kind, buf_slice(&reply)});
         }
         read_free(rd);
     }
@@ -174,7 +174,7 @@ void reads_drop(struct node *n, struct node_group *g)
 {
     list_each_safe(it, &g->reads) {
         struct pending_read *rd = CONTAINER_OF(it, struct pending_read, link);
-        reads_come_again(n, rd);
+        reads_retry_later(n, rd);
         read_free(rd);
     }
 }

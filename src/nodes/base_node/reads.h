@@ -19,10 +19,10 @@ struct pending_read {
     struct buf query; /* service byte and query */
 };
 
-void reads_answer(struct node *n, uint64_t req, node_id_t from, struct answer a);
-void reads_not_taken(struct node *n, uint64_t req, node_id_t from); /* it is asked again, of whoever leads */
-void reads_come_again(struct node *n,
-                      const struct pending_read *rd); /* the same, of our own too: not now, ask again soon */
+void reads_answer(struct node *n, uint64_t req, node_id_t from, struct reply a);
+void reads_redirect(struct node *n, uint64_t req, node_id_t from); /* it is asked again, of whoever leads */
+void reads_retry_later(struct node *n,
+                       const struct pending_read *rd); /* the same, of our own too: not now, ask again soon */
 bool reads_add(struct node *n, struct node_group *g, uint64_t req, node_id_t from, slice_t query);
 bool reads_ask(struct node *n, struct node_group *g); /* one round for all that have none; false: nobody had none */
 void reads_confirmed(struct node_group *g);

@@ -48,18 +48,18 @@ static void remember(struct node *n, struct node_group *g)
 {
     g->amnesiac = false;
     put_hard_state(n, g, 0);
-    g->remembers_seq = n->log_seq;
-    n->remembering++;
+    g->rejoin_log_seq = n->log_seq;
+    n->n_rejoin_writes++;
 }
 
 /* Only now it may vote and be counted: were its disk still to say that it forgets, a leader could make a voter of it that the next start takes back. */
 void rejoin_persisted(struct node *n)
 {
-    for (uint32_t i = 0; i < n->opt.groups && n->remembering > 0; i++) {
+    for (uint32_t i = 0; i < n->opt.groups && n->n_rejoin_writes > 0; i++) {
         struct node_group *g = &n->groups[i];
-        if (g->remembers_seq != 0 && g->remembers_seq <= n->log_done) {
-            g->remembers_seq = 0;
-            n->remembering--;
+        if (g->rejoin_log_seq != 0 && g->rejoin_log_seq <= n->log_done) {
+            g->rejoin_log_seq = 0;
+            n->n_rejoin_writes--;
             consensus_set_may_vote(g->consensus, true);
             group_touch(n, g);
         }
@@ -138,7 +138,7 @@ static void admit(struct node *n, struct node_group *g, node_id_t who)
     const struct node_peer *p = node_peer_of(n, who);
     struct consensus_peer_status ps;
     int at = config_find(&next, who);
-    if (!replica_state(g, who, &ps) || !ps.amnesiac) {
+    if (!replica_status(g, who, &ps) || !ps.amnesiac) {
         return; /* it asked before it heard that the cluster is new */
     }
     if (p == NULL || p->uuid == 0 || at < 0 || next.members[at].disk == p->uuid) {
@@ -146,7 +146,7 @@ static void admit(struct node *n, struct node_group *g, node_id_t who)
     }
     next.members[at].voter = false;
     next.members[at].disk = p->uuid;
-    if (replicas_would_carry(n, g, &next)) {
+    if (replicas_have_quorum(n, g, &next)) {
         replicas_change(n, g, &next, "making a learner of (it starts with an empty disk)", who);
     }
 }

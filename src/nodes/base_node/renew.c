@@ -18,7 +18,7 @@
 
 enum { PIECE_BYTES = 1024 * 1024, PAIR_BYTES = 16 };
 
-struct renewing {
+struct reseeding {
     struct node *n;
     struct store *from, *to;
     struct effects fx;
@@ -26,39 +26,40 @@ struct renewing {
     struct buf *error;
 };
 
-void node_renew_options(struct node_options *o, slice_t created)
+void node_reseed_options(struct node_options *o, slice_t settings)
 {
-    size_t len = strlen(o->created);
-    slice_t line = served_line(created);
-    snprintf(o->created + len, sizeof o->created - len, "%.*s", (int)line.len, (const char *)line.ptr);
+    size_t len = strlen(o->creation_settings);
+    slice_t line = layout_find_line(settings);
+    snprintf(o->creation_settings + len, sizeof o->creation_settings - len, "%.*s", (int)line.len,
+             (const char *)line.ptr);
     for (uint32_t i = 0; i < o->n_members; i++) {
-        o->members[i].serves = o->members[i].id == o->self ? served_everything() : 0;
+        o->members[i].services = o->members[i].id == o->self ? layout_all_services() : 0;
     }
 }
 
-void node_renew_begin(struct node *n, uint64_t cluster_id, uint64_t index)
+void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index)
 {
     n->cluster_id = cluster_id;
     n->members_version = index; /* lists that are read are older */
 }
 
-bool renew_was_there(const struct node_group *g)
+bool reseed_group_survived(const struct node_group *g)
 {
     const struct consensus_recovered *r = &g->recover; /* what came from a backup has no term yet */
     return r->term > 0 || r->snapshot_index > 0;
 }
 
-void renew_apply(struct node *n, struct node_group *g, uint8_t id, slice_t op)
+void reseed_apply(struct node *n, struct node_group *g, uint8_t id, slice_t op)
 {
     const struct service *s = service_by_id(id);
     g->applied++;
     s->apply(n, g,
-             &(struct applied){
+             &(struct applied_op){
                  .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time, .id = id, .op = op});
     services_call(discard_results, n);
 }
 
-static void failed(struct renewing *r, enum store_status st, struct store *s)
+static void failed(struct reseeding *r, enum store_status st, struct store *s)
 {
     if (st != STORE_OK && r->st == STORE_OK) {
         r->st = st;
@@ -66,7 +67,7 @@ static void failed(struct renewing *r, enum store_status st, struct store *s)
     }
 }
 
-static void copy_file(struct renewing *r, uint32_t group, uint64_t file, uint64_t bytes)
+static void copy_file(struct reseeding *r, uint32_t group, uint64_t file, uint64_t bytes)
 {
     struct buf piece = {0};
     for (uint64_t at = 0; at < bytes && r->st == STORE_OK;) {
@@ -81,7 +82,7 @@ static void copy_file(struct renewing *r, uint32_t group, uint64_t file, uint64_
     buf_fini(&piece);
 }
 
-static void write_snapshot(struct renewing *r, struct effect *e)
+static void write_snapshot(struct reseeding *r, struct effect *e)
 {
     struct store_job job;
     struct event ev;
@@ -101,11 +102,11 @@ static void write_snapshot(struct renewing *r, struct effect *e)
 
 /* Messages that were in memory go to files of the old store, which are copied with the others: an answer may lead to
  * the next write. */
-static void carry_out(struct renewing *r)
+static void run_effects(struct reseeding *r)
 {
     for (uint32_t i = 0; i < r->fx.count && r->st == STORE_OK; i++) {
         struct effect *e = &r->fx.items[i];
-        if (e->type == EF_SNAP_ATTACH || e->type == EF_SNAP_WRITE || e->type == EF_KNOWN) {
+        if (e->type == EF_SNAP_ATTACH || e->type == EF_SNAP_WRITE || e->type == EF_CLUSTER_META) {
             write_snapshot(r, e);
         } else if (e->type == EF_BACKLOG_WRITE) {
             uint64_t file = e->index, offset = e->offset;
@@ -127,22 +128,22 @@ static void host_empty(struct node *n, struct node_group *g)
         group_host_machines(n, g);
         g->hosted = true;
     }
-    rules_reached(n, g, n->opt.rules_max, g->applied_time);
+    cluster_version_advance(n, g, n->opt.version_max, g->applied_time);
 }
 
-/* A backup of a cluster version before RULES_CLOCK does not relate its log time to Unix time, but its date does. */
-static void anchor_clock(struct node_group *g, uint64_t made_ms)
+/* A backup of a cluster version before FEATURE_CLOCK does not relate its log time to Unix time, but its date does. */
+static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
 {
-    if (!g->clock.anchored && made_ms != 0) {
+    if (!g->clock.anchored && backup_time_ms != 0) {
         struct group_clock c = g->clock;
         c.anchored = true;
-        c.origin_ms = (int64_t)(made_ms - g->applied_time - c.downtime_ms);
+        c.origin_ms = (int64_t)(backup_time_ms - g->applied_time - c.downtime_ms);
         group_clock_set(g, &c);
     }
 }
 
 /* This node alone has a say in it, until the groups' leaders have taken in the others. */
-static void begin_group(struct renewing *r, struct node_group *g, uint64_t index, struct buf *records)
+static void begin_group(struct reseeding *r, struct node_group *g, uint64_t index, struct buf *records)
 {
     struct node *n = r->n;
     struct consensus_recovered c = {
@@ -150,45 +151,45 @@ static void begin_group(struct renewing *r, struct node_group *g, uint64_t index
     c.config = (struct consensus_config){.count = 1, .members = {{.id = n->opt.self, .voter = true}}};
     g->recover = c;
     group_host(n, g, &c);
-    snapshot_ask(n, g);
+    snapshot_request(n, g);
     log_put_hard_state(records, g->id, c.term, 0, index);
     while (r->st == STORE_OK && !g->snap.all_written) {
-        carry_out(r);
+        run_effects(r);
         n->now_ms = g->snap.next_step_ms;
         snapshot_step(n, g);
     }
-    carry_out(r);
+    run_effects(r);
     g->snap.making = false;
 }
 
-static void put_known(struct renewing *r)
+static void write_cluster_meta(struct reseeding *r)
 {
     struct node *n = r->n;
-    n->known.n_founders = n->known.replicas = 1;
-    n->known.founders[0] =
-        (struct known_disk){.node = n->opt.self, .disk = n->opt.node_uuid, .serves = served_everything()};
-    n->known.founded = true;
-    n->factor = (struct factor){n->opt.replication_factor, 1};
-    known_changed(n);
-    known_turn(n);
-    carry_out(r);
+    n->meta.n_initial_members = n->meta.replicas = 1;
+    n->meta.initial_members[0] =
+        (struct initial_member){.node = n->opt.self, .disk = n->opt.node_uuid, .services = layout_all_services()};
+    n->meta.bootstrapped = true;
+    n->replication = (struct replication_factor){n->opt.replication_factor, 1};
+    cluster_meta_mark_dirty(n);
+    cluster_meta_turn(n);
+    run_effects(r);
 }
 
-enum store_status node_renew(struct node *n, struct renewal *renewal, struct store *to, struct buf *error)
+enum store_status node_reseed(struct node *n, struct reseed *reseed, struct store *to, struct buf *error)
 {
-    struct renewing r = {.n = n, .from = renewal->from, .to = to, .error = error};
+    struct reseeding r = {.n = n, .from = reseed->from, .to = to, .error = error};
     struct buf records = {0};
     n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         host_empty(n, &n->groups[i]);
-        anchor_clock(&n->groups[i], renewal->made_ms);
+        anchor_clock(&n->groups[i], reseed->backup_time_ms);
     }
     for (uint32_t i = 0; i < n->opt.groups; i++) { /* group 0 first: the others go by it */
-        services_call(reseed, n, &n->groups[i], renewal);
-        carry_out(&r);
+        services_call(reseed, n, &n->groups[i], reseed);
+        run_effects(&r);
     }
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
-        begin_group(&r, &n->groups[i], renewal->index, &records);
+        begin_group(&r, &n->groups[i], reseed->index, &records);
     }
     if (r.st == STORE_OK) {
         r.st = store_append(to, buf_slice(&records));
@@ -196,8 +197,8 @@ enum store_status node_renew(struct node *n, struct renewal *renewal, struct sto
         buf_append_str(error, r.st == STORE_OK ? "" : store_error(to, STORE_LOG));
     }
     if (r.st == STORE_OK) {
-        n->opt.node_uuid = renewal->disk;
-        put_known(&r);
+        n->opt.node_uuid = reseed->disk;
+        write_cluster_meta(&r);
     }
     n->fx = NULL;
     effects_fini(&r.fx);

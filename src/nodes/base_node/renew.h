@@ -11,28 +11,28 @@ struct node;
 struct node_group;
 struct node_options;
 
-struct renewal {
-    uint64_t index;     /* where all groups go on */
-    uint64_t made_ms;   /* Unix time at which the backup was made; 0: unknown */
-    uint64_t disk;      /* uuid of the directory that is made */
-    struct store *from; /* what was restored from */
-    bool salvage;       /* it may be damaged, and is all there is: messages that cannot be read are given up */
-    uint64_t lost;      /* out: how many those are */
+struct reseed {
+    uint64_t index;          /* where all groups go on */
+    uint64_t backup_time_ms; /* Unix time at which the backup was made; 0: unknown */
+    uint64_t disk;           /* uuid of the directory that is made */
+    struct store *from;      /* what was restored from */
+    bool salvage;            /* it may be damaged, and is all there is: messages that cannot be read are given up */
+    uint64_t lost_messages;  /* out: how many those are */
 };
 
 /* Before node_new: the options of a node that alone serves what the old cluster did, with its groups divided as that
  * had them. created: of the old one. */
-void node_renew_options(struct node_options *o, slice_t created);
+void node_reseed_options(struct node_options *o, slice_t settings);
 /* Between node_new and node_restore: the node takes neither members nor identity from what it reads. index: where all
  * groups go on, above whatever any of them may have given as a token, id or version. */
-void node_renew_begin(struct node *n, uint64_t cluster_id, uint64_t index);
+void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index);
 /* After node_restore: brings the groups to one state and writes snapshots of them, terms and KNOWN into `to`, which may
  * be the store that was restored from. From then on a node can start there. error: why not. */
-enum store_status node_renew(struct node *n, struct renewal *renewal, struct store *to, struct buf *error);
+enum store_status node_reseed(struct node *n, struct reseed *reseed, struct store *to, struct buf *error);
 
 /* For services: an operation of their own as if it stood in the group's log. */
-void renew_apply(struct node *n, struct node_group *g, uint8_t service, slice_t op);
+void reseed_apply(struct node *n, struct node_group *g, uint8_t service, slice_t op);
 /* The group was there. Else what only it knew is lost, and the other groups say what there was. */
-bool renew_was_there(const struct node_group *g);
+bool reseed_group_survived(const struct node_group *g);
 
 #endif

@@ -65,7 +65,7 @@ struct request *request_new(struct node *n, uint32_t group, enum request_kind ki
     return r;
 }
 
-void request_set_aside(struct node *n, struct request *r)
+void request_detach(struct node *n, struct request *r)
 {
     map_remove(&n->requests, &r->by_seq);
     list_remove(&r->in_group);
@@ -75,7 +75,7 @@ void request_set_aside(struct node *n, struct request *r)
     n->pending_work -= r->work;
 }
 
-void request_free_aside(struct node *n, struct request *r)
+void request_free_detached(struct node *n, struct request *r)
 {
     if (r->payload.cap > REQUEST_KEEP_BYTES) {
         buf_fini(&r->payload);
@@ -84,16 +84,16 @@ void request_free_aside(struct node *n, struct request *r)
     n->free_requests = r;
 }
 
-void request_end_aside(struct node *n, struct request *r, struct answer a)
+void request_finish_detached(struct node *n, struct request *r, struct reply a)
 {
     r->done(n, r, a);
-    request_free_aside(n, r);
+    request_free_detached(n, r);
 }
 
 static void request_free(struct node *n, struct request *r)
 {
-    request_set_aside(n, r);
-    request_free_aside(n, r);
+    request_detach(n, r);
+    request_free_detached(n, r);
 }
 
 struct request_id request_id_of(const struct node *n, const struct request *r)
@@ -107,30 +107,30 @@ uint64_t request_low(const struct node *n, uint32_t group, bool waits)
     return list_empty(l) ? n->next_seq : CONTAINER_OF(l->next, struct request, in_group)->seq;
 }
 
-void request_done_unwatched(struct node *n, struct request *r, struct answer a)
+void request_done_ignore(struct node *n, struct request *r, struct reply a)
 {
     (void)n, (void)r, (void)a;
 }
 
-static void request_finish(struct node *n, struct request *r, struct answer a)
+static void request_finish(struct node *n, struct request *r, struct reply a)
 {
     if (r->state == REQUEST_PARKED) {
         n->n_parked--;
     }
-    if (MUTANT("S67") && a.kind == ANSWER_RESULT) {
-        a = answer_resp(a.bytes);
+    if (MUTANT("S67") && a.kind == REPLY_RESULT) {
+        a = reply_from_resp(a.bytes);
     }
     syn_assert(a.bytes.len > 0);
     r->done(n, r, a);
     request_free(n, r);
 }
 
-static void request_fail(struct node *n, struct request *r, enum answer_kind kind, const char *word, const char *text)
+static void request_fail(struct node *n, struct request *r, enum reply_kind kind, const char *word, const char *text)
 {
     struct buf b;
     buf_init(&b);
     resp_error(&b, word, "%s", text);
-    request_finish(n, r, (struct answer){kind, buf_slice(&b)});
+    request_finish(n, r, (struct reply){kind, buf_slice(&b)});
     buf_fini(&b);
 }
 
@@ -193,16 +193,16 @@ static void route_not_taken(struct node *n, struct request *r, enum forward_stat
         node_id_t leader = group_leader_hint(n, &n->groups[r->group]);
         char text[160];
         snprintf(text, sizeof text, "the disk of %s is full: nothing was done, make room there and retry", leader != 0 ? node_name_of(n, leader) : "the leader");
-        request_fail(n, r, ANSWER_REFUSED, "FULL", text);
+        request_fail(n, r, REPLY_REFUSED, "FULL", text);
     } else {
-        request_fail(n, r, ANSWER_REFUSED, "BUSY", "too many bytes wait for the leader's disk: nothing was done, retry later");
+        request_fail(n, r, REPLY_REFUSED, "BUSY", "too many bytes wait for the leader's disk: nothing was done, retry later");
     }
 }
 
 static void route_here(struct node *n, struct node_group *g, struct request *r)
 {
     if (r->kind == REQUEST_READ) {
-        bool taken = group_reads(g) && reads_add(n, g, r->seq, 0, buf_slice(&r->payload));
+        bool taken = group_accepts_reads(g) && reads_add(n, g, r->seq, 0, buf_slice(&r->payload));
         request_set_state(n, r, taken ? REQUEST_READING : REQUEST_PARKED);
         return;
     }
@@ -211,7 +211,7 @@ static void route_here(struct node *n, struct node_group *g, struct request *r)
         buf_init(&reply);
         if (admin_execute(n, g, n->opt.self, buf_slice(&r->payload), &reply)) {
             r->state = REQUEST_READING;
-            request_finish(n, r, answer_resp(buf_slice(&reply)));
+            request_finish(n, r, reply_from_resp(buf_slice(&reply)));
         } else {
             request_set_state(n, r, REQUEST_PARKED);
         }
@@ -243,7 +243,7 @@ static void route_park(struct node *n, struct request *r)
         return;
     }
     request_set_state(n, r, REQUEST_PROPOSED);
-    request_fail(n, r, ANSWER_REFUSED, "BUSY", "too many requests wait for a leader: nothing was done, retry later");
+    request_fail(n, r, REPLY_REFUSED, "BUSY", "too many requests wait for a leader: nothing was done, retry later");
 }
 
 /* r is in no state here (just made, or taken out of its former one). May answer and free it. */
@@ -251,11 +251,11 @@ static void route_try(struct node *n, struct request *r)
 {
     struct node_group *g = &n->groups[r->group];
     /* Where replicas may lie a node asks for itself alone: what it cannot reach a quorum for is not asked at all, so that it is certainly not done. */
-    if (consensus_doubts(n->opt.protocol) && r->uncertain == 0 && members_linked(n) < members_needed(n)) {
+    if (consensus_is_bft(n->opt.protocol) && r->uncertain == 0 && members_linked(n) < members_quorum(n)) {
         route_park(n, r);
         return;
     }
-    if (group_leads(g) || (r->kind == REQUEST_READ && group_reads(g))) {
+    if (group_leads(g) || (r->kind == REQUEST_READ && group_accepts_reads(g))) {
         route_here(n, g, r);
         return;
     }
@@ -268,27 +268,27 @@ static void route_try(struct node *n, struct request *r)
 /* True: no log takes it, and it is answered. */
 static bool is_too_long(struct node *n, struct request *r)
 {
-    size_t most = consensus_doubts(n->opt.protocol) ? LIMIT_COMMAND_BYTES : LIMIT_REQUEST_BYTES;
+    size_t most = consensus_is_bft(n->opt.protocol) ? LIMIT_COMMAND_BYTES : LIMIT_REQUEST_BYTES;
     if (r->payload.len <= most) {
         return false;
     }
     char text[128];
     snprintf(text, sizeof text, "this would be %zu bytes in the log, and the most is %zu: nothing was done, do it in parts", r->payload.len, most);
     request_set_state(n, r, REQUEST_PROPOSED);
-    request_fail(n, r, ANSWER_REFUSED, "LIMIT", text);
+    request_fail(n, r, REPLY_REFUSED, "LIMIT", text);
     return true;
 }
 
 /* True: where replicas may lie a request bears an origin that the protocol gives when it begins. One that was made before would be refused by all replicas. */
 static bool is_too_early(struct node *n, struct request *r)
 {
-    if (r->kind != REQUEST_WRITE || !consensus_doubts(n->opt.protocol)) {
+    if (r->kind != REQUEST_WRITE || !consensus_is_bft(n->opt.protocol)) {
         return false;
     }
     struct buf b = {0};
     route_no_leader(n, &b);
     request_set_state(n, r, REQUEST_PROPOSED);
-    request_finish(n, r, (struct answer){ANSWER_REFUSED, buf_slice(&b)});
+    request_finish(n, r, (struct reply){REPLY_REFUSED, buf_slice(&b)});
     buf_fini(&b);
     return true;
 }
@@ -355,7 +355,7 @@ static const struct service *service_of(slice_t payload)
 void route_no_leader(const struct node *n, struct buf *b)
 {
     uint32_t up = members_linked(n), all = n->opt.n_members;
-    uint32_t need = members_needed(n);
+    uint32_t need = members_quorum(n);
     if (up < need) {
         resp_error(b, "NOQUORUM", "this node reaches %u of %u members and needs %u: nothing was done, retry or ask another node", up, all, need);
     } else {
@@ -373,14 +373,14 @@ static void request_give_up(struct node *n, struct request *r)
 {
     if (r->uncertain) {
         services_request_failed(n, r);
-        request_fail(n, r, ANSWER_UNCERTAIN, "UNCERTAIN", "no answer in time: it may have been done or not. Look first, or repeat it with the same IDEM id (of a message: ID)");
+        request_fail(n, r, REPLY_UNCERTAIN, "UNCERTAIN", "no answer in time: it may have been done or not. Look first, or repeat it with the same IDEM id (of a message: ID)");
     } else if (is_settling(r) && group_leader_hint(n, &n->groups[r->group]) != 0) {
-        request_fail(n, r, ANSWER_REFUSED, "BUSY", "another node holds unflushed writes of a key and did not give it up in time, the leader is new, "
+        request_fail(n, r, REPLY_REFUSED, "BUSY", "another node holds unflushed writes of a key and did not give it up in time, the leader is new, "
                                                    "or long scripts keep the group busy: nothing was done, retry");
     } else {
         struct buf b = {0};
         route_no_leader(n, &b);
-        request_finish(n, r, (struct answer){ANSWER_REFUSED, buf_slice(&b)});
+        request_finish(n, r, (struct reply){REPLY_REFUSED, buf_slice(&b)});
         buf_fini(&b);
     }
 }
@@ -401,10 +401,10 @@ static void route_retry_parked(struct node *n)
 
 static bool waits_on(struct node *n, struct request *r)
 {
-    if (r->patience == 0 || group_leader_hint(n, &n->groups[r->group]) == 0 || members_linked(n) < members_needed(n)) {
+    if (r->timeout_extensions == 0 || group_leader_hint(n, &n->groups[r->group]) == 0 || members_linked(n) < members_quorum(n)) {
         return false;
     }
-    r->patience--;
+    r->timeout_extensions--;
     wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms);
     return true;
 }
@@ -432,7 +432,7 @@ uint64_t route_deadline(const struct node *n)
     return n->n_parked > 0 ? n->parked_retry_ms : UINT64_MAX;
 }
 
-void request_answer(struct node *n, uint64_t seq, struct answer a)
+void request_answer(struct node *n, uint64_t seq, struct reply a)
 {
     struct request *r = request_find(n, seq);
     if (r != NULL) {
@@ -445,29 +445,29 @@ static void request_not_understood(struct node *n, struct request *r)
     metrics_refused(&n->metrics, REFUSED_ANSWER);
     services_request_failed(n, r);
     bool may_be_done = r->kind == REQUEST_WRITE;
-    request_finish(n, r, may_be_done ? answer_not_understood() : answer_resp(SLICE_LIT("-ERR the leader's answer cannot be read: do the nodes run different versions? CLUSTER.NODES shows them\r\n")));
+    request_finish(n, r, may_be_done ? reply_malformed() : reply_from_resp(SLICE_LIT("-ERR the leader's answer cannot be read: do the nodes run different versions? CLUSTER.NODES shows them\r\n")));
 }
 
-static struct answer_form answer_form(const struct request *r)
+static struct reply_format answer_form(const struct request *r)
 {
     const struct service *s = service_of(buf_slice(&r->payload));
-    return s != NULL && s->reply_form != NULL ? s->reply_form(r->kind == REQUEST_READ, buf_slice(&r->payload)) : (struct answer_form){0};
+    return s != NULL && s->reply_form != NULL ? s->reply_form(r->kind == REQUEST_READ, buf_slice(&r->payload)) : (struct reply_format){0};
 }
 
-void request_answered(struct node *n, const struct peer_forward_reply *f)
+void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f)
 {
     struct request *r = request_find(n, f->req);
     if (r == NULL) {
         return;
     }
     const struct node_group *g = &n->groups[r->group];
-    if (g->hosted && !g->may.believe) {
+    if (g->hosted && !g->may.trust_replies) {
         metrics_refused(&n->metrics, REFUSED_ANSWER);
         return;
     }
-    struct answer a = answer_received(n, r, (enum forward_status)f->status, f->payload);
-    struct answer_form form = answer_form(r);
-    if (answer_fits(&form, n->opt.groups, a)) {
+    struct reply a = reply_from_peer(n, r, (enum forward_status)f->status, f->payload);
+    struct reply_format form = answer_form(r);
+    if (reply_matches_format(&form, n->opt.groups, a)) {
         request_finish(n, r, a);
     } else {
         request_not_understood(n, r);
@@ -483,7 +483,7 @@ void request_refuse(struct node *n, uint64_t seq, slice_t error)
     if (r->uncertain > 0) {
         request_give_up(n, r);
     } else {
-        request_finish(n, r, (struct answer){ANSWER_REFUSED, error});
+        request_finish(n, r, (struct reply){REPLY_REFUSED, error});
     }
 }
 

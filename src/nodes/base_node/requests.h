@@ -27,7 +27,7 @@ enum request_state {
 #define WAIT_FOREVER UINT64_MAX
 
 /* Called once. The request is freed by the caller of the callback afterwards. */
-typedef void (*request_done_fn)(struct node *n, struct request *r, struct answer a);
+typedef void (*request_done_fn)(struct node *n, struct request *r, struct reply a);
 
 struct request {
     struct map_node by_seq;
@@ -40,9 +40,9 @@ struct request {
     bool waits;     /* may be answered much later (WAIT): its sequence is counted apart */
     bool not_ready; /* is what a leader said of it last */
     uint32_t
-        uncertain;     /* how often it was sent or proposed without a word that it was not done: it may have happened */
-    uint64_t wait_ms;  /* beyond the time that every request has; WAIT_FOREVER */
-    uint32_t patience; /* how many more times it has that time while its group has a leader */
+        uncertain;    /* how often it was sent or proposed without a word that it was not done: it may have happened */
+    uint64_t wait_ms; /* beyond the time that every request has; WAIT_FOREVER */
+    uint32_t timeout_extensions; /* how many more times it has that time while its group has a leader */
     node_id_t sent_to;
     uint32_t tries;
     uint32_t items; /* messages that it carries, if they are not counted as pending work elsewhere */
@@ -66,14 +66,13 @@ void request_submit(struct node *n, struct request *r); /* takes it; answers thr
 void request_cancel(struct node *n, uint64_t seq);      /* its client is gone */
 /* One that was never submitted: it is asked as a part of another one. From then on nobody finds it; it ends with one of
  * the next two. */
-void request_set_aside(struct node *n, struct request *r);
-void request_end_aside(struct node *n, struct request *r, struct answer a);
-void request_free_aside(struct node *n, struct request *r); /* nobody is answered */
-void request_drop(struct node *n, uint64_t seq);            /* it is not answered */
-void request_done_unwatched(struct node *n, struct request *r,
-                            struct answer a); /* a `done` for what nobody waits for */
-void request_answer(struct node *n, uint64_t seq, struct answer a);
-void request_answered(struct node *n, const struct peer_forward_reply *f); /* by another node */
+void request_detach(struct node *n, struct request *r);
+void request_finish_detached(struct node *n, struct request *r, struct reply a);
+void request_free_detached(struct node *n, struct request *r);               /* nobody is answered */
+void request_drop(struct node *n, uint64_t seq);                             /* it is not answered */
+void request_done_ignore(struct node *n, struct request *r, struct reply a); /* a `done` for what nobody waits for */
+void request_answer(struct node *n, uint64_t seq, struct reply a);
+void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f); /* by another node */
 void request_refuse(struct node *n, uint64_t seq,
                     slice_t error); /* not done, for this reason; UNCERTAIN when an earlier attempt may be */
 void request_refused(struct node *n, uint64_t seq, enum forward_status status, node_id_t leader, node_id_t from);

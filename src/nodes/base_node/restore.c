@@ -34,7 +34,7 @@ struct restoring {
     struct buf *error;
 };
 
-static bool take_piece(void *arg, slice_t piece)
+static bool on_piece(void *arg, slice_t piece)
 {
     const struct restoring *r = arg;
     return snapshot_restore_piece(r->n, r->g, piece);
@@ -55,7 +55,7 @@ static enum store_status write_snapshot(struct restoring *r, struct effect *e)
 }
 
 /* An answer may lead to the next write: the list grows under way. */
-static enum store_status carry_out(struct restoring *r)
+static enum store_status run_effects(struct restoring *r)
 {
     enum store_status st = STORE_OK;
     for (uint32_t i = 0; i < r->fx.count && st != STORE_FAILED; i++) {
@@ -65,7 +65,7 @@ static enum store_status carry_out(struct restoring *r)
             continue;
         }
         if (e->type != EF_BACKLOG_WRITE) {
-            effects_take(&r->n->early, e);
+            effects_move(&r->n->startup_effects, e);
             continue;
         }
         uint64_t file = e->index, offset = e->offset;
@@ -78,18 +78,18 @@ static enum store_status carry_out(struct restoring *r)
     return st == STORE_FAILED ? st : STORE_OK;
 }
 
-static bool take_run(void *arg, uint32_t group, uint64_t first, uint32_t n_entries, slice_t run)
+static bool on_entries(void *arg, uint32_t group, uint64_t first, uint32_t n_entries, slice_t run)
 {
     struct restoring *r = arg;
     (void)n_entries;
     r->g = &r->n->groups[group];
     group_replay(r->n, r->g, first, run);
-    r->st = carry_out(r);
-    if (r->g->proof != NULL && r->st == STORE_OK) {
-        proof_all_now(r->n, r->g);
-        r->st = carry_out(r);
+    r->st = run_effects(r);
+    if (r->g->checkpoints != NULL && r->st == STORE_OK) {
+        checkpoint_snapshot_run_all(r->n, r->g);
+        r->st = run_effects(r);
     }
-    return r->st == STORE_OK && !r->n->too_old;
+    return r->st == STORE_OK && !r->n->version_too_old;
 }
 
 /* All groups in one walk through the log: it may be as long as their state. */
@@ -102,7 +102,7 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
         from[i] = sg->snapshot_index + 1;
         upto[i] = r->n->groups[i].hosted && sg->first_index > 0 ? sg->first_index - 1 : 0;
     }
-    struct log_receiver to = {take_run, r};
+    struct log_receiver to = {on_entries, r};
     enum store_status st = store_log_replay(r->s, from, upto, &to);
     r->st = r->st == STORE_OK ? st : r->st;
     free(from);
@@ -115,7 +115,7 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
 
 static void restore_snapshot(struct restoring *r, uint64_t index)
 {
-    r->st = store_snapshot_load(r->s, r->g->id, index, take_piece, r);
+    r->st = store_snapshot_load(r->s, r->g->id, index, on_piece, r);
     const char *why = store_error(r->s, STORE_UPKEEP);
     if (r->st == STORE_OK && !snapshot_restore_end(r->n, r->g)) {
         r->st = STORE_CORRUPT;
@@ -146,15 +146,15 @@ enum store_status node_restore(struct node *n, struct store *s, const struct sto
     return r.st;
 }
 
-enum store_status node_restore_rest(struct node *n, struct store *s, const struct store_recovery *rec,
-                                    struct buf *error)
+enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *rec,
+                                           struct buf *error)
 {
     struct restoring r = {.n = n, .s = s, .error = error};
     n->fx = &r.fx;
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
         const struct store_group *sg = &rec->groups[i];
         if (n->groups[i].hosted && sg->n_entries > 0) {
-            take_run(&r, i, sg->first_index, sg->n_entries, buf_slice(&sg->run));
+            on_entries(&r, i, sg->first_index, sg->n_entries, buf_slice(&sg->run));
         }
     }
     n->fx = NULL;

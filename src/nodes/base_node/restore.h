@@ -14,6 +14,7 @@ enum store_status node_restore(struct node *n, struct store *s, const struct sto
 
 /* Then, for who wants all that there is: also the entries that may not have been committed. The node is not to run
  * afterwards. */
-enum store_status node_restore_rest(struct node *n, struct store *s, const struct store_recovery *r, struct buf *error);
+enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *r,
+                                           struct buf *error);
 
 #endif

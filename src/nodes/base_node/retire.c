@@ -24,31 +24,31 @@
 #include "nodes/service_calls.h"
 #include "utils/mutant.h"
 
-enum { ASK_EVERY_MS = 1000 };
+enum { QUERY_INTERVAL_MS = 1000 };
 
-static void done_ask(struct node *n, struct request *r, struct answer a)
+static void done_query(struct node *n, struct request *r, struct reply a)
 {
     struct node_group *g = &n->groups[r->group];
     struct reader in = reader_of(a.bytes);
     struct resp_value v;
-    g->past.ask_ms = n->now_ms + ASK_EVERY_MS;
-    if (resp_next(&in, &v) && v.type == RT_INT && v.num > 0 && r->arg == g->past.heard_asked) {
-        g->past.removed_term = (uint64_t)v.num;
-        g->past.leader = r->sent_to;
+    g->retirement.next_query_ms = n->now_ms + QUERY_INTERVAL_MS;
+    if (resp_next(&in, &v) && v.type == RT_INT && v.num > 0 && r->arg == g->retirement.leader_msgs_at_query) {
+        g->retirement.removed_term = (uint64_t)v.num;
+        g->retirement.leader = r->sent_to;
     }
 }
 
-static void ask(struct node *n, struct node_group *g)
+static void query_membership(struct node *n, struct node_group *g)
 {
-    struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, done_ask);
-    g->past.ask_ms = UINT64_MAX; /* when this one has its answer */
-    g->past.heard_asked = r->arg = g->heard;
+    struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, done_query);
+    g->retirement.next_query_ms = UINT64_MAX; /* when this one has its answer */
+    g->retirement.leader_msgs_at_query = r->arg = g->leader_msgs;
     buf_put_u8(&r->payload, SERVICE_ADMIN);
-    buf_put_u8(&r->payload, ADMIN_MEMBER);
+    buf_put_u8(&r->payload, ADMIN_IS_MEMBER);
     request_submit(n, r);
 }
 
-void retire_answer(struct node_group *g, uint32_t who, struct buf *reply)
+void retire_reply_is_member(struct node_group *g, uint32_t who, struct buf *reply)
 {
     bool is_in = config_find(consensus_config_now(g->consensus), who) >= 0 ||
                  config_find(consensus_config_applied(g->consensus), who) >= 0;
@@ -80,22 +80,22 @@ static void move_list(struct list *to, struct list *from)
 static void forget_replica(struct node *n, struct node_group *g)
 {
     struct consensus_config placement = g->placement;
-    struct replica_past past = g->past;
-    uint64_t heard = g->heard;
+    struct replica_retirement retirement = g->retirement;
+    uint64_t leader_msgs = g->leader_msgs;
     struct list pending[2];
     for (int w = 0; w < 2; w++) {
         move_list(&pending[w], &g->pending[w]);
     }
     n->held_bytes -= g->held_bytes;
     space_ended(n, g);
-    n->remembering -= g->remembers_seq != 0;
+    n->n_rejoin_writes -= g->rejoin_log_seq != 0;
     group_unhost(n, g);
     group_init(n, g->id);
     g->placement = placement;
-    g->leader = past.leader;
-    g->term = past.removed_term;
-    g->past = past;
-    g->heard = heard;
+    g->leader = retirement.leader;
+    g->term = retirement.removed_term;
+    g->retirement = retirement;
+    g->leader_msgs = leader_msgs;
     for (int w = 0; w < 2; w++) {
         move_list(&g->pending[w], &pending[w]);
     }
@@ -108,8 +108,8 @@ static void end_replica(struct node *n, struct node_group *g, uint64_t term)
     }
     log_put_hard_state(&n->log_buf, g->id, term, 0, STORE_ENDED);
     node_log(n, LOG_INFO, ABOUT_GROUP(REPLICA, g->id), "group %u: its replica here was removed and ends", g->id);
-    g->past.term = term;
-    g->past.end_seq = n->log_seq;
+    g->retirement.term = term;
+    g->retirement.end_seq = n->log_seq;
     reads_drop(n, g);
     services_call(leader_changed, n, g);
     untouch(n, g);
@@ -121,47 +121,49 @@ static void end_replica(struct node *n, struct node_group *g, uint64_t term)
 /* E1. While something is being read into it, its disk answers in pieces that could be taken for the next one's. */
 static bool may_end(const struct node_group *g, uint64_t term)
 {
-    return g->past.removed_term >= term && g->past.heard_asked == g->heard && !g->install.loading;
+    return g->retirement.removed_term >= term && g->retirement.leader_msgs_at_query == g->leader_msgs &&
+           !g->install.loading;
 }
 
 void retire_duty(struct node *n, struct node_group *g)
 {
-    if (g->past.end_seq != 0 && n->log_done >= g->past.end_seq) {
-        g->past.end_seq = 0;
-        g->past.dropping = true;
+    if (g->retirement.end_seq != 0 && n->log_done >= g->retirement.end_seq) {
+        g->retirement.end_seq = 0;
+        g->retirement.dropping = true;
         effects_add(n->fx, EF_DROP)->group = g->id;
     }
-    if (g->past.dropped) {
-        g->past.dropped = false;
+    if (g->retirement.dropped) {
+        g->retirement.dropped = false;
         snapshot_trim(n);
     }
-    if (!g->hosted || g->leads || config_find(&g->placement, n->opt.self) >= 0 || n->rules == RULES_FIRST) {
+    if (!g->hosted || g->leads || config_find(&g->placement, n->opt.self) >= 0 ||
+        n->cluster_version == CLUSTER_VERSION_FIRST) {
         return;
     }
     struct consensus_status st;
     consensus_status(g->consensus, &st);
-    if (g->past.removed_term != 0 && may_end(g, st.term) && !MUTANT("E4")) {
+    if (g->retirement.removed_term != 0 && may_end(g, st.term) && !MUTANT("E4")) {
         end_replica(n, g, st.term);
-    } else if (n->now_ms >= g->past.ask_ms) {
-        g->past.removed_term = 0;
-        ask(n, g);
+    } else if (n->now_ms >= g->retirement.next_query_ms) {
+        g->retirement.removed_term = 0;
+        query_membership(n, g);
     }
 }
 
-void retire_dropped(struct node_group *g)
+void retire_on_dropped(struct node_group *g)
 {
-    syn_assert(g->past.dropping && !g->hosted);
-    g->past.dropping = false;
-    g->past.dropped = true;
+    syn_assert(g->retirement.dropping && !g->hosted);
+    g->retirement.dropping = false;
+    g->retirement.dropped = true;
 }
 
-bool retire_host_again(struct node *n, struct node_group *g)
+bool retire_rehost(struct node *n, struct node_group *g)
 {
-    if ((g->past.end_seq != 0 || g->past.dropping) && !MUTANT("E2")) {
+    if ((g->retirement.end_seq != 0 || g->retirement.dropping) && !MUTANT("E2")) {
         return false; /* E2 */
     }
-    struct consensus_recovered r = {.term = g->past.term}; /* its leader will fill it */
-    g->past = (struct replica_past){0};
+    struct consensus_recovered r = {.term = g->retirement.term}; /* its leader will fill it */
+    g->retirement = (struct replica_retirement){0};
     group_host(n, g, &r);
     rejoin_forgotten(n, g);
     node_log(n, LOG_INFO, ABOUT_GROUP(REPLICA, g->id), "group %u: hosting a replica", g->id);
@@ -171,7 +173,7 @@ bool retire_host_again(struct node *n, struct node_group *g)
 bool retire_recovered(struct node_group *g, const struct store_group *sg)
 {
     if (sg->commit == STORE_ENDED) {
-        g->past.term = sg->term;
+        g->retirement.term = sg->term;
     }
     return sg->commit == STORE_ENDED;
 }

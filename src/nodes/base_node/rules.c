@@ -2,8 +2,8 @@
  *
  * Invariants: a group's rules never fall. Only an entry of group 0 that every member could apply when it was written
  * raises the cluster; the other groups' leaders follow when they hear of it. An entry of newer rules has a type of its
- * own (ENTRY_RULES), which 3d04532 takes neither from a link nor from a disk: it can refuse such an entry, but never
- * apply it by the old rules. */
+ * own (ENTRY_VERSIONED), which 3d04532 takes neither from a link nor from a disk: it can refuse such an entry, but
+ * never apply it by the old rules. */
 #include "nodes/base_node/rules.h"
 
 #include "communication/resp.h"
@@ -24,91 +24,91 @@
 enum { ENGINE_RETRY_MS = 2000 };
 enum { EXIT_TOO_OLD = 65 /* EX_DATAERR, as for a directory of a newer version */ };
 
-uint32_t rules_of(const struct node *n, const struct node_group *g)
+uint32_t cluster_version_of(const struct node *n, const struct node_group *g)
 {
-    return g->rules > n->rules ? g->rules : n->rules;
+    return g->cluster_version > n->cluster_version ? g->cluster_version : n->cluster_version;
 }
 
 /* The cluster's rules as this node knows them; all peers hear of it, since some have no replica of group 0. */
-void rules_raised(struct node *n, uint32_t rules)
+void cluster_version_raise(struct node *n, uint32_t version)
 {
-    if (rules <= n->rules) {
+    if (version <= n->cluster_version) {
         return;
     }
-    n->rules = rules;
-    known_changed(n);
+    n->cluster_version = version;
+    cluster_meta_mark_dirty(n);
     node_log(n, LOG_INFO, ABOUT(VERSION), "the cluster has version %u now: older programs cannot join it any more",
-             rules);
+             version);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i])) {
-            rules_tell(n, &n->peers[i]);
+            cluster_version_send(n, &n->peers[i]);
         }
     }
 }
 
-void rules_stop(struct node *n, const char *why)
+void cluster_version_halt(struct node *n, const char *why)
 {
-    n->too_old = true;
+    n->version_too_old = true;
     node_log(n, LOG_ERROR, ABOUT(VERSION), "%s", why);
     effects_add(n->fx, EF_STOP)->value = EXIT_TOO_OLD;
 }
 
-bool rules_reached(struct node *n, struct node_group *g, uint32_t rules, uint64_t time_ms)
+bool cluster_version_advance(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms)
 {
-    if (rules > n->opt.rules_max) {
-        rules_stop(n, "the cluster has a newer version than this program knows: start a newer one");
+    if (version > n->opt.version_max) {
+        cluster_version_halt(n, "the cluster has a newer version than this program knows: start a newer one");
         return false;
     }
-    if (rules > g->rules) {
-        g->rules = rules;
-        group_set_rules(g->machine, rules, time_ms);
+    if (version > g->cluster_version) {
+        g->cluster_version = version;
+        group_set_version(g->machine, version, time_ms);
         if (g->id == 0) {
-            rules_raised(n, rules);
+            cluster_version_raise(n, version);
         }
     }
     return true;
 }
 
-void rules_users(struct node *n, uint64_t version)
+void cluster_version_note_acl(struct node *n, uint64_t acl_version)
 {
-    bool first = n->users == 0 && version > 0;
-    n->users = version > n->users ? version : n->users;
+    bool first = n->acl_version == 0 && acl_version > 0;
+    n->acl_version = acl_version > n->acl_version ? acl_version : n->acl_version;
     if (!first) {
         return;
     }
-    known_changed(n);
+    cluster_meta_mark_dirty(n);
     /* A peer that cannot reach the leader of group 0 must learn that its rules are out of date. An older program
      * is not told, because it would log out its clients until it has the users. */
     for (uint32_t i = 0; i < n->n_peers; i++) {
-        if (peer_linked(&n->peers[i]) && n->peers[i].speaks >= RULES_ACCESS_CONFIRM) {
-            rules_tell(n, &n->peers[i]);
+        if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_ACCESS_CONFIRM) {
+            cluster_version_send(n, &n->peers[i]);
         }
     }
 }
 
-void rules_tell(struct node *n, struct node_peer *p)
+void cluster_version_send(struct node *n, struct node_peer *p)
 {
-    if (n->opt.rules_max == RULES_FIRST) {
+    if (n->opt.version_max == CLUSTER_VERSION_FIRST) {
         return;
     }
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
-    buf_put_u8(&op, ADMIN_SPEAKS);
-    buf_put_u32(&op, n->opt.rules_max);
-    buf_put_u32(&op, n->rules);
-    buf_put_u64(&op, n->life);
+    buf_put_u8(&op, ADMIN_VERSION);
+    buf_put_u32(&op, n->opt.version_max);
+    buf_put_u32(&op, n->cluster_version);
+    buf_put_u64(&op, n->boot_id);
     buf_put_u32(&op, n->opt.replication_factor);
-    buf_put_u32(&op, n->factor.now);
-    buf_put_u64(&op, n->factor.no);
+    buf_put_u32(&op, n->replication.current);
+    buf_put_u64(&op, n->replication.epoch);
     buf_put_u64(&op, n->opt.log_blocks);
     size_t types_at = op.len;
-    types_tell(n, &op);
-    bool has_engine = n->opt.rules_max >= RULES_DIGESTS;
-    if ((n->users > 0 || has_engine) && op.len == types_at) {
-        buf_put_u32(&op, served_everything());
+    node_types_encode(n, &op);
+    bool has_engine = n->opt.version_max >= FEATURE_DIGESTS;
+    if ((n->acl_version > 0 || has_engine) && op.len == types_at) {
+        buf_put_u32(&op, layout_all_services());
     }
-    if (n->users > 0 || has_engine) {
-        buf_put_u64(&op, n->users);
+    if (n->acl_version > 0 || has_engine) {
+        buf_put_u64(&op, n->acl_version);
     }
     if (has_engine) {
         buf_put_u64(&op, n->opt.script_fingerprint);
@@ -133,121 +133,121 @@ static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
     p->dial_at_ms = p->dial_at_ms != UINT64_MAX ? n->now_ms + ENGINE_RETRY_MS : UINT64_MAX;
 }
 
-void rules_told(struct node *n, struct node_peer *p, struct reader *r)
+void cluster_version_receive(struct node *n, struct node_peer *p, struct reader *r)
 {
-    uint32_t speaks = reader_u32(r), cluster = reader_u32(r);
-    uint64_t life = reader_u64(r);
+    uint32_t peer_max = reader_u32(r), cluster = reader_u32(r);
+    uint64_t boot_id = reader_u64(r);
     uint32_t factor_set = reader_u32(r), factor = reader_u32(r);
-    uint64_t factor_no = reader_u64(r), began = reader_u64(r); /* what newer programs say behind it is theirs */
-    if (!r->ok || speaks < RULES_FIRST || cluster > speaks) {
+    uint64_t factor_epoch = reader_u64(r), began = reader_u64(r); /* what newer programs say behind it is theirs */
+    if (!r->ok || peer_max < CLUSTER_VERSION_FIRST || cluster > peer_max) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
-    p->speaks = speaks;
-    types_told(p, r);
+    p->version_max = peer_max;
+    node_types_decode(p, r);
     uint64_t users = reader_left(r) >= 8 ? reader_u64(r) : 0;
     uint64_t engine = reader_left(r) >= 8 ? reader_u64(r) : 0;
-    if (speaks >= RULES_DIGESTS && n->opt.rules_max >= RULES_DIGESTS && engine != n->opt.script_fingerprint) {
+    if (peer_max >= FEATURE_DIGESTS && n->opt.version_max >= FEATURE_DIGESTS && engine != n->opt.script_fingerprint) {
         refuse_engine(n, p, engine);
         return;
     }
-    n->divergence.repeat_ms = 0;                  /* the peer has none of this node's digests yet */
-    bool other = p->life != 0 && p->life != life; /* two processes, one incarnation */
-    if (other || (p->life == 0 && began < p->blocks && !MUTANT("F14"))) {
-        links_old_copy(n, p);
+    n->divergence.repeat_ms = 0;                           /* the peer has none of this node's digests yet */
+    bool other = p->boot_id != 0 && p->boot_id != boot_id; /* two processes, one incarnation */
+    if (other || (p->boot_id == 0 && began < p->log_blocks && !MUTANT("F14"))) {
+        links_reject_old_copy(n, p);
         return;
     }
-    if (p->life == 0) {
-        p->life = life;
-        known_changed(n);
+    if (p->boot_id == 0) {
+        p->boot_id = boot_id;
+        cluster_meta_mark_dirty(n);
     }
-    if (consensus_doubts(n->opt.protocol)) {
+    if (consensus_is_bft(n->opt.protocol)) {
         return; /* the log says the rest */
     }
-    if (cluster <= n->opt.rules_max) {
-        rules_raised(n, cluster);
+    if (cluster <= n->opt.version_max) {
+        cluster_version_raise(n, cluster);
     }
     wall_clock_poll(n, p); /* The answer then arrives before any vote of this peer. */
-    factor_told(n, p, factor_set, factor, factor_no);
-    rules_users(n, users);
+    replication_factor_receive(n, p, factor_set, factor, factor_epoch);
+    cluster_version_note_acl(n, users);
 }
 
-const char *rules_refuse(const struct node *n, const struct node_peer *p)
+const char *cluster_version_refusal(const struct node *n, const struct node_peer *p)
 {
-    return p->speaks < n->rules ? "its program is older than the cluster's version: upgrade it" : NULL;
+    return p->version_max < n->cluster_version ? "its program is older than the cluster's version: upgrade it" : NULL;
 }
 
 /* The name of a member that cannot be asked or does not speak these rules, NULL when all do. */
-static const char *who_lacks(struct node *n, uint32_t rules, bool *away)
+static const char *first_member_lacking(struct node *n, uint32_t version, bool *away)
 {
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_member *m = &n->opt.members[i];
         const struct node_peer *p = m->id == n->opt.self ? NULL : node_peer_of(n, m->id);
         *away = m->id != n->opt.self && (p == NULL || !peer_linked(p));
-        if (*away || (p != NULL && p->speaks < rules)) {
+        if (*away || (p != NULL && p->version_max < version)) {
             return m->name;
         }
     }
     return NULL;
 }
 
-static void refuse_older(struct buf *reply, const char *who, uint32_t rules)
+static void refuse_older(struct buf *reply, const char *who, uint32_t version)
 {
-    resp_error(reply, "ERR", "the program of %s does not know version %u: upgrade that node first", who, rules);
+    resp_error(reply, "ERR", "the program of %s does not know version %u: upgrade that node first", who, version);
 }
 
-bool rules_leader_is_older(struct node *n, struct buf *reply)
+bool cluster_version_leader_is_older(struct node *n, struct buf *reply)
 {
     const struct node_peer *p = node_peer_of(n, n->groups[0].leader);
-    if (p == NULL || !peer_linked(p) || p->speaks >= n->opt.rules_max) {
+    if (p == NULL || !peer_linked(p) || p->version_max >= n->opt.version_max) {
         return false;
     }
-    refuse_older(reply, p->member.name, n->opt.rules_max);
+    refuse_older(reply, p->member.name, n->opt.version_max);
     return true;
 }
 
-static void propose(struct node *n, struct node_group *g, uint32_t rules)
+static void propose(struct node *n, struct node_group *g, uint32_t version)
 {
-    static const uint8_t op[] = {SERVICE_META, META_RULES};
+    static const uint8_t op[] = {SERVICE_META, META_UPGRADE};
     uint64_t index;
-    if (group_propose_by(n, g, rules, slice_of(op, sizeof op), &index) == PROPOSE_OK) {
-        n->raise_term = g->term;
+    if (group_propose_versioned(n, g, version, slice_of(op, sizeof op), &index) == PROPOSE_OK) {
+        n->upgrade_term = g->term;
     }
 }
 
-bool rules_begin(struct node *n, struct node_group *g)
+bool cluster_version_bootstrap(struct node *n, struct node_group *g)
 {
-    bool away, newest = who_lacks(n, n->opt.rules_max, &away) == NULL;
-    if (newest && rules_of(n, g) < n->opt.rules_max) {
-        propose(n, g, n->opt.rules_max);
+    bool away, newest = first_member_lacking(n, n->opt.version_max, &away) == NULL;
+    if (newest && cluster_version_of(n, g) < n->opt.version_max) {
+        propose(n, g, n->opt.version_max);
     }
     return newest;
 }
 
-bool rules_upgrade(struct node *n, struct node_group *g, struct buf *reply)
+bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *reply)
 {
     bool away;
-    uint32_t rules = n->opt.rules_max;
-    const char *who = who_lacks(n, rules, &away);
-    if (n->rules >= rules) {
+    uint32_t version = n->opt.version_max;
+    const char *who = first_member_lacking(n, version, &away);
+    if (n->cluster_version >= version) {
         resp_simple(reply, "OK");
         return true;
     }
-    if (n->raise_term == g->term) {
+    if (n->upgrade_term == g->term) {
         return false;
     }
     if (who != NULL && away) {
         resp_error(reply, "BUSY",
                    "%s cannot be reached, and every member must know version %u: start it or remove it, then ask again",
-                   who, rules);
+                   who, version);
         return true;
     }
     if (who != NULL) {
-        refuse_older(reply, who, rules);
+        refuse_older(reply, who, version);
         return true;
     }
     if (g->ready) {
-        propose(n, g, rules);
+        propose(n, g, version);
     }
     return false;
 }

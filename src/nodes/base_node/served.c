@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-#define SERVED_NAME "NODE_TYPES="
+#define LAYOUT_PREFIX "NODE_TYPES="
 
 /* Only services that some nodes may be without have a bit. */
 static const struct service *typed_service(uint32_t number)
@@ -23,7 +23,7 @@ static const struct service *typed_service(uint32_t number)
     return NULL;
 }
 
-uint32_t served_everything(void)
+uint32_t layout_all_services(void)
 {
     uint32_t n = 0;
     while (typed_service(n) != NULL) {
@@ -32,7 +32,7 @@ uint32_t served_everything(void)
     return (1u << n) - 1;
 }
 
-uint32_t served_bit(const struct service *s)
+uint32_t layout_service_bit(const struct service *s)
 {
     for (uint32_t i = 0; typed_service(i) != NULL; i++) {
         if (typed_service(i) == s) {
@@ -42,7 +42,7 @@ uint32_t served_bit(const struct service *s)
     return 0;
 }
 
-void served_names(uint32_t services, char separator, struct buf *out)
+void layout_service_names(uint32_t services, char separator, struct buf *out)
 {
     const struct service *s;
     bool first = true;
@@ -58,27 +58,27 @@ void served_names(uint32_t services, char separator, struct buf *out)
 }
 
 /* Each service's groups, once the classes are there. */
-static void spread(struct served *s, uint32_t groups)
+static void spread(struct service_layout *s, uint32_t groups)
 {
-    s->all = s->n_classes == 0 ? served_everything() : 0;
+    s->all = s->n_classes == 0 ? layout_all_services() : 0;
     services_each (v) {
-        s->of[(*v)->id] = (struct group_span){0, groups};
+        s->groups_of[(*v)->id] = (struct group_span){0, groups};
     }
     for (uint32_t i = 0; i < s->n_classes; i++) {
         s->all |= s->classes[i].services;
         services_each (v) {
-            if (s->classes[i].services & served_bit(*v)) {
-                s->of[(*v)->id] = s->classes[i].groups;
+            if (s->classes[i].services & layout_service_bit(*v)) {
+                s->groups_of[(*v)->id] = s->classes[i].groups;
             }
         }
     }
 }
 
-static uint64_t nodes_with(const struct serving_node *nodes, uint32_t n, uint32_t service)
+static uint64_t nodes_with(const struct layout_node *nodes, uint32_t n, uint32_t service)
 {
     uint64_t set = 0;
     for (uint32_t i = 0; i < n; i++) {
-        set |= (uint64_t)(nodes[i].serves >> service & 1) << i;
+        set |= (uint64_t)(nodes[i].services >> service & 1) << i;
     }
     return set;
 }
@@ -89,7 +89,7 @@ static uint32_t count_of(uint64_t set)
 }
 
 /* Each class has one group; one after the other goes where there are the most nodes for a group. */
-static void share_out(struct served *s, const uint64_t *sets, uint32_t groups)
+static void distribute_groups(struct service_layout *s, const uint64_t *sets, uint32_t groups)
 {
     for (uint32_t left = groups - s->n_classes; left > 0 && s->n_classes > 0; left--) {
         uint32_t most = 0;
@@ -105,10 +105,10 @@ static void share_out(struct served *s, const uint64_t *sets, uint32_t groups)
     }
 }
 
-bool served_divide(const struct serving_node *nodes, uint32_t n, uint32_t groups, struct served *out)
+bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups, struct service_layout *out)
 {
     uint64_t sets[SERVICE_IDS] = {0};
-    *out = (struct served){0};
+    *out = (struct service_layout){0};
     syn_assert(n <= NODE_MEMBERS_MAX);
     for (uint32_t i = 0; typed_service(i) != NULL; i++) {
         uint64_t set = nodes_with(nodes, n, i);
@@ -125,40 +125,40 @@ bool served_divide(const struct serving_node *nodes, uint32_t n, uint32_t groups
     if (out->n_classes > groups) {
         return false;
     }
-    share_out(out, sets, groups);
-    if (out->n_classes == 1 && out->classes[0].services == served_everything()) {
-        *out = (struct served){0};
+    distribute_groups(out, sets, groups);
+    if (out->n_classes == 1 && out->classes[0].services == layout_all_services()) {
+        *out = (struct service_layout){0};
     }
     spread(out, groups);
     return true;
 }
 
-void served_write(const struct served *s, struct buf *out)
+void layout_format(const struct service_layout *s, struct buf *out)
 {
     for (uint32_t i = 0; i < s->n_classes; i++) {
-        buf_append_str(out, i == 0 ? SERVED_NAME : ",");
-        served_names(s->classes[i].services, '+', out);
+        buf_append_str(out, i == 0 ? LAYOUT_PREFIX : ",");
+        layout_service_names(s->classes[i].services, '+', out);
         buf_printf(out, ":%u", s->classes[i].groups.count);
     }
     buf_append_str(out, s->n_classes > 0 ? "\n" : "");
 }
 
-slice_t served_line(slice_t created)
+slice_t layout_find_line(slice_t settings)
 {
-    size_t name = strlen(SERVED_NAME);
-    while (created.len > 0) {
-        const uint8_t *end = memchr(created.ptr, '\n', created.len);
-        size_t len = end != NULL ? (size_t)(end - created.ptr) + 1 : created.len;
-        if (len > name && memcmp(created.ptr, SERVED_NAME, name) == 0) {
-            return slice_of(created.ptr, len);
+    size_t name = strlen(LAYOUT_PREFIX);
+    while (settings.len > 0) {
+        const uint8_t *end = memchr(settings.ptr, '\n', settings.len);
+        size_t len = end != NULL ? (size_t)(end - settings.ptr) + 1 : settings.len;
+        if (len > name && memcmp(settings.ptr, LAYOUT_PREFIX, name) == 0) {
+            return slice_of(settings.ptr, len);
         }
-        created = slice_of(created.ptr + len, created.len - len);
+        settings = slice_of(settings.ptr + len, settings.len - len);
     }
     return SLICE_NONE;
 }
 
 /* What stands before one of `ends`, which goes too. */
-static slice_t take_word(slice_t *text, const char *ends)
+static slice_t next_token(slice_t *text, const char *ends)
 {
     size_t len = 0;
     while (len < text->len && strchr(ends, text->ptr[len]) == NULL) {
@@ -174,18 +174,18 @@ static uint32_t bit_of_name(slice_t name)
 {
     services_each (s) {
         if ((*s)->node_type != NULL && slice_eq(name, slice_str((*s)->node_type))) {
-            return served_bit(*s);
+            return layout_service_bit(*s);
         }
     }
     return 0;
 }
 
 /* "queue_node+cache_node:12" */
-static bool read_class(slice_t text, struct served_class *c)
+static bool parse_class(slice_t text, struct layout_class *c)
 {
-    slice_t names = take_word(&text, ":");
+    slice_t names = next_token(&text, ":");
     while (names.len > 0) {
-        uint32_t bit = bit_of_name(take_word(&names, "+"));
+        uint32_t bit = bit_of_name(next_token(&names, "+"));
         if (bit == 0 || c->services & bit) {
             return false;
         }
@@ -200,17 +200,17 @@ static bool read_class(slice_t text, struct served_class *c)
     return c->services != 0 && c->groups.count > 0 && c->groups.count <= NODE_GROUPS_MAX;
 }
 
-bool served_read(slice_t line, uint32_t groups, struct served *out)
+bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out)
 {
     uint32_t next = 0, seen = 0;
-    *out = (struct served){0};
+    *out = (struct service_layout){0};
     if (line.len > 0) {
-        take_word(&line, "=");
-        line = take_word(&line, "\n");
+        next_token(&line, "=");
+        line = next_token(&line, "\n");
     }
     while (line.len > 0) {
-        struct served_class c = {.groups.first = next};
-        if (out->n_classes == SERVICE_IDS || !read_class(take_word(&line, ","), &c) || seen & c.services) {
+        struct layout_class c = {.groups.first = next};
+        if (out->n_classes == SERVICE_IDS || !parse_class(next_token(&line, ","), &c) || seen & c.services) {
             return false;
         }
         next += c.groups.count;
@@ -221,12 +221,12 @@ bool served_read(slice_t line, uint32_t groups, struct served *out)
     return out->n_classes == 0 || next == groups;
 }
 
-uint64_t served_key(uint64_t cluster_key, slice_t line)
+uint64_t layout_cluster_key(uint64_t cluster_key, slice_t line)
 {
     return line.len == 0 ? cluster_key : (cluster_key & UINT32_MAX) | hash_bytes(cluster_key, line) << 32;
 }
 
-uint32_t served_in(const struct served *s, uint32_t group)
+uint32_t layout_group_services(const struct service_layout *s, uint32_t group)
 {
     for (uint32_t i = 0; i < s->n_classes; i++) {
         if (group - s->classes[i].groups.first < s->classes[i].groups.count) {
@@ -236,7 +236,7 @@ uint32_t served_in(const struct served *s, uint32_t group)
     return s->all;
 }
 
-uint32_t served_by(const struct served *s, uint32_t serves)
+uint32_t layout_node_services(const struct service_layout *s, uint32_t serves)
 {
     uint32_t has = s->n_classes == 0 ? s->all : 0;
     for (uint32_t i = 0; i < s->n_classes; i++) {
@@ -258,21 +258,21 @@ static void place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, struc
     free(placed);
 }
 
-static uint32_t nodes_for(uint32_t services, const struct serving_node *nodes, uint32_t n, uint32_t *ids)
+static uint32_t nodes_for(uint32_t services, const struct layout_node *nodes, uint32_t n, uint32_t *ids)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < n; i++) {
-        if ((services & ~nodes[i].serves) == 0) {
+        if ((services & ~nodes[i].services) == 0) {
             ids[count++] = nodes[i].id;
         }
     }
     return count;
 }
 
-void served_place(const struct served *s, const struct serving_node *nodes, uint32_t n, uint32_t virtual_nodes,
+void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
                   uint32_t groups, uint32_t replicas, uint32_t *rows)
 {
-    const struct served_class all = {.groups = {0, groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
+    const struct layout_class all = {.groups = {0, groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
     uint32_t ids[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
         uint32_t count = nodes_for(classes[i].services, nodes, n, ids);

@@ -15,45 +15,46 @@ struct group_span {
 
 /* Services that the same nodes served when the cluster began: they share groups, which only a node can have that serves
  * all of them. */
-struct served_class {
+struct layout_class {
     uint32_t services;
     struct group_span groups;
 };
 
-struct served {
+struct service_layout {
     uint32_t n_classes; /* 0: every node serves everything, in all groups */
-    struct served_class classes[SERVICE_IDS];
-    uint32_t all;                      /* services that the cluster has */
-    struct group_span of[SERVICE_IDS]; /* the groups of each service, by its id; of one that the cluster has not: all */
+    struct layout_class classes[SERVICE_IDS];
+    uint32_t all; /* services that the cluster has */
+    struct group_span
+        groups_of[SERVICE_IDS]; /* the groups of each service, by its id; of one that the cluster has not: all */
 };
 
-struct serving_node {
+struct layout_node {
     node_id_t id;
-    uint32_t serves;
+    uint32_t services;
 };
 
-uint32_t served_everything(void);
-uint32_t served_bit(const struct service *s); /* 0: it has no node_type, and is everywhere */
+uint32_t layout_all_services(void);
+uint32_t layout_service_bit(const struct service *s); /* 0: it has no node_type, and is everywhere */
 /* Divides groups among services in proportion to the nodes that serve them. False: there are fewer groups than classes.
  */
-bool served_divide(const struct serving_node *nodes, uint32_t n, uint32_t groups, struct served *out);
+bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups, struct service_layout *out);
 /* The line of `created` that says it, with its newline; nothing when nothing is divided. */
-void served_write(const struct served *s, struct buf *out);
-slice_t served_line(slice_t created); /* empty: there is none */
+void layout_format(const struct service_layout *s, struct buf *out);
+slice_t layout_find_line(slice_t settings); /* empty: there is none */
 /* What such a line says of so many groups. False: nothing that this program understands. */
-bool served_read(slice_t line, uint32_t groups, struct served *out);
+bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out);
 /* Another one where the groups are divided otherwise, so that no two nodes talk that would look for a name in different
  * groups; the lower half stays. */
-uint64_t served_key(uint64_t cluster_key, slice_t line);
+uint64_t layout_cluster_key(uint64_t cluster_key, slice_t line);
 
-uint32_t served_in(const struct served *s, uint32_t group); /* the services that have names in it */
+uint32_t layout_group_services(const struct service_layout *s, uint32_t group); /* the services that have names in it */
 /* The services that a node has which serves those of `serves`. */
-uint32_t served_by(const struct served *s, uint32_t serves);
+uint32_t layout_node_services(const struct service_layout *s, uint32_t node_type);
 /* ring_place for each class on its nodes; on all nodes where there is none. rows: groups x replicas ids, 0 behind the
  * last of a row. */
-void served_place(const struct served *s, const struct serving_node *nodes, uint32_t n, uint32_t virtual_nodes,
+void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
                   uint32_t groups, uint32_t replicas, uint32_t *rows);
 /* "lock_manager,queue_node" */
-void served_names(uint32_t services, char separator, struct buf *out);
+void layout_service_names(uint32_t services, char separator, struct buf *out);
 
 #endif

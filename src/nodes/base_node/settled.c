@@ -22,7 +22,7 @@ struct held_output {
     settled_send_fn send; /* NULL for an answer */
     uint64_t to;          /* for an answer, the origin of its request */
     uint64_t seq;
-    enum answer_kind kind;
+    enum reply_kind kind;
     size_t len;
     uint8_t bytes[];
 };
@@ -43,7 +43,7 @@ void settled_fini(struct group_settled *s)
 
 static bool exchanges_index(const struct node *n, const struct node_peer *p)
 {
-    return n->opt.rules_max >= RULES_SETTLED && p->speaks >= RULES_SETTLED;
+    return n->opt.version_max >= FEATURE_SETTLED_INDEX && p->version_max >= FEATURE_SETTLED_INDEX;
 }
 
 /* A leader that runs an older release never sends the index, and answers without waiting for it. Waiting here would
@@ -56,7 +56,7 @@ static bool follows_older_leader(struct node *n, const struct node_group *g)
 
 bool settled_covers(struct node *n, const struct node_group *g, uint64_t index)
 {
-    return index <= g->settled.index || consensus_doubts(n->opt.protocol) || follows_older_leader(n, g);
+    return index <= g->settled.index || consensus_is_bft(n->opt.protocol) || follows_older_leader(n, g);
 }
 
 void settled_raise_barrier(struct node_group *g, uint64_t index)
@@ -93,21 +93,21 @@ static struct node_peer *peer_of_origin(struct node *n, uint64_t origin)
     return NULL;
 }
 
-static void send_answer(struct node *n, uint64_t origin, uint64_t seq, struct answer a)
+static void send_reply(struct node *n, uint64_t origin, uint64_t seq, struct reply a)
 {
     struct node_peer *p = origin != n->origin ? peer_of_origin(n, origin) : NULL;
     if (origin == n->origin) {
         request_answer(n, seq, a);
     } else if (p != NULL) {
-        answer_send(n, p, seq, a);
+        reply_send(n, p, seq, a);
     }
 }
 
-static void answer_when_settled(struct node *n, struct node_group *g, uint64_t index, uint64_t origin, uint64_t seq,
-                                struct answer a)
+static void reply_when_settled(struct node *n, struct node_group *g, uint64_t index, uint64_t origin, uint64_t seq,
+                               struct reply a)
 {
     if (settled_covers(n, g, index)) {
-        send_answer(n, origin, seq, a);
+        send_reply(n, origin, seq, a);
         return;
     }
     struct held_output *h = hold(g, index, origin, a.bytes);
@@ -115,20 +115,20 @@ static void answer_when_settled(struct node *n, struct node_group *g, uint64_t i
     h->kind = a.kind;
 }
 
-void settled_answer(struct node *n, struct node_group *g, uint64_t index, struct request_id req, struct answer a)
+void settled_reply(struct node *n, struct node_group *g, uint64_t index, struct request_id req, struct reply a)
 {
     uint64_t origin = req.origin & ~(uint64_t)1;
-    if (origin == n->origin || (origin != 0 && g->may.answer)) {
-        answer_when_settled(n, g, index, origin, req.seq, a);
+    if (origin == n->origin || (origin != 0 && g->may.reply)) {
+        reply_when_settled(n, g, index, origin, req.seq, a);
     }
 }
 
-void settled_answer_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
-                         struct answer a)
+void settled_reply_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
+                        struct reply a)
 {
     const struct node_peer *p = node_peer_of(n, from);
     if (from == 0 || (p != NULL && peer_linked(p))) {
-        answer_when_settled(n, g, index, from == 0 ? n->origin : p->origin, seq, a);
+        reply_when_settled(n, g, index, from == 0 ? n->origin : p->origin, seq, a);
     }
 }
 
@@ -151,7 +151,7 @@ static void release(struct node *n, struct node_group *g)
         if (h->send != NULL) {
             h->send(n, h->to, bytes);
         } else {
-            send_answer(n, h->to, h->seq, (struct answer){h->kind, bytes});
+            send_reply(n, h->to, h->seq, (struct reply){h->kind, bytes});
         }
         free(h);
     }
@@ -185,7 +185,7 @@ static void announce(struct node *n, struct node_group *g)
 void settled_advance(struct node *n, struct node_group *g)
 {
     struct group_settled *s = &g->settled;
-    if (!group_leads(g) || consensus_doubts(n->opt.protocol)) {
+    if (!group_leads(g) || consensus_is_bft(n->opt.protocol)) {
         return;
     }
     raise_index(n, g, services_settled_index(g));
@@ -206,7 +206,7 @@ void settled_duty(struct node *n, struct node_group *g)
 
 void settled_on_peer(struct node *n, struct node_peer *from, const struct peer_settled *m)
 {
-    if (m->group >= n->opt.groups || consensus_doubts(n->opt.protocol)) {
+    if (m->group >= n->opt.groups || consensus_is_bft(n->opt.protocol)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }

@@ -40,10 +40,10 @@ void settled_raise_barrier(struct node_group *g, uint64_t index);
 /* Copies `bytes` and calls `send` once the entry at `index` is settled. Requires !settled_covers(index). */
 void settled_hold(struct node_group *g, uint64_t index, settled_send_fn send, uint64_t to, slice_t bytes);
 /* Answers the write `req` once the entry at `index` is settled. Only the leader answers other nodes. */
-void settled_answer(struct node *n, struct node_group *g, uint64_t index, struct request_id req, struct answer a);
+void settled_reply(struct node *n, struct node_group *g, uint64_t index, struct request_id req, struct reply a);
 /* Answers read number `seq` of node `from` (0: this node) once the entry at `index` is settled. */
-void settled_answer_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
-                         struct answer a);
+void settled_reply_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
+                        struct reply a);
 
 /* On the leader, recomputes the index, sends the output that it releases and informs the followers. Call it between
  * entries, whenever services_settled_index may have risen. */

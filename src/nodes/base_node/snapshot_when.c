@@ -25,9 +25,9 @@ static uint64_t less_of(uint64_t a, uint64_t b)
 
 uint64_t snapshot_log_bound(const struct snapshot_disk *d)
 {
-    uint64_t most = d->room > UINT64_MAX - d->log ? UINT64_MAX : (d->log + d->room) / ROOM_SHARE;
-    most = d->log_most > 0 ? less_of(most, d->log_most) : most;
-    return less_of(more_of(d->state, d->log_least), most);
+    uint64_t most = d->free_bytes > UINT64_MAX - d->log ? UINT64_MAX : (d->log + d->free_bytes) / ROOM_SHARE;
+    most = d->log_max > 0 ? less_of(most, d->log_max) : most;
+    return less_of(more_of(d->state, d->log_min), most);
 }
 
 bool snapshot_is_due(const struct snapshot_disk *d, const struct snapshot_group *g)

@@ -7,12 +7,12 @@
 #include <stdint.h>
 
 struct snapshot_disk {
-    uint64_t log_least; /* the log may be this long whatever the state is */
-    uint64_t log_most;  /* and no longer than this; 0: no such limit */
-    uint64_t state;     /* of the newest snapshots of all groups */
-    uint64_t log;       /* the log's files */
-    uint64_t room;      /* free on the disk; UINT64_MAX: not known */
-    bool low;           /* only what gives room back is taken */
+    uint64_t log_min;    /* the log may be this long whatever the state is */
+    uint64_t log_max;    /* and no longer than this; 0: no such limit */
+    uint64_t state;      /* of the newest snapshots of all groups */
+    uint64_t log;        /* the log's files */
+    uint64_t free_bytes; /* free on the disk; UINT64_MAX: not known */
+    bool low;            /* only what gives room back is taken */
 };
 
 struct snapshot_group {

@@ -24,8 +24,8 @@
 #include <stdlib.h>
 
 enum {
-    SNAPSHOT_VERSION = 3,       /* of groups of RULES_FIRST */
-    SNAPSHOT_VERSION_RULES = 4, /* names the group's rules at the end of the head */
+    SNAPSHOT_VERSION = 3,       /* of groups of CLUSTER_VERSION_FIRST */
+    SNAPSHOT_VERSION_WITH_CLUSTER_VERSION = 4, /* names the group's cluster version at the end of the head */
     SLICE_EVERY_MS = 1,
     SLICES_AWAY_MAX = 4,
     TRANSFER_PAUSE_MS = 2000,
@@ -34,17 +34,17 @@ enum {
 static void head_encode(const struct node *n, const struct node_group *g, struct buf *out)
 {
     struct buf h = {0}, config = {0};
-    buf_put_u32(&h, g->snap.rules > RULES_FIRST ? SNAPSHOT_VERSION_RULES : SNAPSHOT_VERSION);
+    buf_put_u32(&h, g->snap.cluster_version > CLUSTER_VERSION_FIRST ? SNAPSHOT_VERSION_WITH_CLUSTER_VERSION : SNAPSHOT_VERSION);
     buf_put_u64(&h, g->snap.time_ms);
     consensus_config_encode(consensus_config_applied(g->consensus), &config);
     buf_put_bytes(&h, buf_slice(&config));
     struct buf members = {0};
     members_snapshot(n, &members);
     buf_put_bytes(&h, buf_slice(&members));
-    if (g->snap.rules > RULES_FIRST) {
-        buf_put_u32(&h, g->snap.rules);
+    if (g->snap.cluster_version > CLUSTER_VERSION_FIRST) {
+        buf_put_u32(&h, g->snap.cluster_version);
     }
-    group_clock_save(&g->snap.clock, g->snap.rules, &h);
+    group_clock_save(&g->snap.clock, g->snap.cluster_version, &h);
     buf_put_bytes(out, buf_slice(&h));
     buf_fini(&members);
     buf_fini(&config);
@@ -58,8 +58,8 @@ static bool head_decode(slice_t bytes, struct group_install *in, slice_t *member
     in->time_ms = reader_u64(&r);
     slice_t config = reader_bytes(&r);
     *members = reader_bytes(&r);
-    in->rules = version == SNAPSHOT_VERSION_RULES ? reader_u32(&r) : RULES_FIRST;
-    return group_clock_load(&in->clock, in->rules, &r) && reader_done(&r) && (version == SNAPSHOT_VERSION || version == SNAPSHOT_VERSION_RULES) && in->rules >= RULES_FIRST &&
+    in->cluster_version = version == SNAPSHOT_VERSION_WITH_CLUSTER_VERSION ? reader_u32(&r) : CLUSTER_VERSION_FIRST;
+    return group_clock_load(&in->clock, in->cluster_version, &r) && reader_done(&r) && (version == SNAPSHOT_VERSION || version == SNAPSHOT_VERSION_WITH_CLUSTER_VERSION) && in->cluster_version >= CLUSTER_VERSION_FIRST &&
            consensus_config_decode(config, &in->config);
 }
 
@@ -70,26 +70,26 @@ static bool wait_for_transfer(const struct node *n, const struct node_group *g)
     uint64_t asked = consensus_chunk_asked_ms(g->consensus);
     asked = g->backup_ms > asked ? g->backup_ms : asked; /* likewise a backup */
     asked = g->install.piece_ms > asked ? g->install.piece_ms : asked;
-    return asked > 0 && n->now_ms < asked + TRANSFER_PAUSE_MS && space_may_wait(n, g);
+    return asked > 0 && n->now_ms < asked + TRANSFER_PAUSE_MS && space_can_defer_snapshot(n, g);
 }
 
-void snapshot_ask(struct node *n, struct node_group *g)
+void snapshot_request(struct node *n, struct node_group *g)
 {
     if (g->snap.making || g->install.loading || g->applied == g->snapshot_index) {
         return; /* two of one index could be mixed on their way to a follower */
     }
     g->snap = (struct group_snapshot){.making = true, .attempt = g->snap.attempt + 1, .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time,
-                                      .rules = g->rules, .clock = g->clock, .next_step_ms = n->now_ms};
-    space_snapshot_begins(n, g);
+                                      .cluster_version = g->cluster_version, .clock = g->clock, .next_step_ms = n->now_ms};
+    space_snapshot_started(n, g);
     services_each(s) {
-        (*s)->machine->cut_begin(g->machine[(*s)->id], g->rules, &g->snap.head, &g->snap.files);
+        (*s)->machine->snapshot_begin(g->machine[(*s)->id], g->cluster_version, &g->snap.head, &g->snap.files);
     }
 }
 
 void snapshot_maybe_begin(struct node *n, struct node_group *g)
 {
     if (!g->snap.making && space_wants_snapshot(n, g) && !wait_for_transfer(n, g)) {
-        snapshot_ask(n, g);
+        snapshot_request(n, g);
     }
 }
 
@@ -103,7 +103,7 @@ static void snapshot_free(struct node_group *g)
 static void snapshot_abort(struct node_group *g)
 {
     services_each(s) {
-        (*s)->machine->cut_abort(g->machine[(*s)->id]);
+        (*s)->machine->snapshot_abort(g->machine[(*s)->id]);
     }
     snapshot_free(g);
 }
@@ -125,7 +125,7 @@ static bool next_piece(struct node_group *g, size_t slice, struct buf *out)
     if (s->part_at == b->len) {
         buf_clear(b);
         s->part_at = 0;
-        s->part_end = of->machine->cut_step(g->machine[of->id], slice, b, &s->part_id);
+        s->part_end = of->machine->snapshot_step(g->machine[of->id], slice, b, &s->part_id);
     }
     size_t left = b->len - s->part_at, take = left < slice ? left : slice;
     if (take == 0 && s->part_end) {
@@ -216,20 +216,20 @@ void snapshot_written(struct node *n, struct node_group *g, const struct event *
 {
     uint64_t index = ev->index;
     if (!g->snap.making || g->snap.attempt != ev->seq) {
-        if (g->proof != NULL && ev->ok && ev->last && index > g->snapshot_index) {
+        if (g->checkpoints != NULL && ev->ok && ev->last && index > g->snapshot_index) {
             g->snapshot_index = index; /* a start has begun the next one meanwhile */
         }
         return;
     }
     g->snap.slices_away--;
-    if (g->proof != NULL && proof_taken(n, g, ev)) {
+    if (g->checkpoints != NULL && state_transfer_on_written(n, g, ev)) {
         return;
     }
     if (ev->ok && !ev->last) {
         return;
     }
-    if (g->proof != NULL && !ev->ok) {
-        proof_refused(n, g);
+    if (g->checkpoints != NULL && !ev->ok) {
+        checkpoint_snapshot_failed(n, g);
         return;
     }
     g->snap.making = false;
@@ -264,13 +264,13 @@ void snapshot_finish(struct node *n, struct node_group *g)
     }
     s->making = false;
     g->snapshot_index = s->index;
-    space_snapshot_made(n, g, s->offset);
+    space_snapshot_done(n, g, s->offset);
     consensus_snapshot_made(g->consensus, s->index, s->term, 1);
     snapshot_trim(n);
     services_prune_files(n, g);
     group_touch(n, g);
-    if (g->proof != NULL) {
-        proof_written(n, g);
+    if (g->checkpoints != NULL) {
+        checkpoint_snapshot_written(n, g);
     }
 }
 
@@ -422,10 +422,10 @@ static void **restored(struct node_group *g)
 static bool take_head(struct node *n, struct node_group *g, struct group_install *in, slice_t part)
 {
     slice_t members;
-    if (!head_decode(part, in, &members) || in->rules > n->opt.rules_max) {
+    if (!head_decode(part, in, &members) || in->cluster_version > n->opt.version_max) {
         return false;
     }
-    group_set_rules(restored(g), in->rules, in->time_ms); /* while they are empty: what follows is written by them */
+    group_set_version(restored(g), in->cluster_version, in->time_ms); /* while they are empty: what follows is written by them */
     struct reader mr = reader_of(members);
     return g->id != 0 || members_restore(n, &mr);
 }
@@ -435,11 +435,11 @@ static const struct service *part_of(uint32_t stage, uint32_t *part)
 {
     uint32_t first = 1; /* behind the head */
     services_each(s) {
-        if (stage < first + (*s)->machine->head_parts) {
+        if (stage < first + (*s)->machine->n_head_parts) {
             *part = stage - first;
             return *s;
         }
-        first += (*s)->machine->head_parts;
+        first += (*s)->machine->n_head_parts;
     }
     return NULL;
 }
@@ -453,8 +453,8 @@ static bool head_is_whole(const struct group_install *in)
 static bool take_part(struct node *n, struct node_group *g, slice_t bytes)
 {
     uint32_t part, stage = g->install.stage++;
-    if (stage == 0 && g->proof != NULL) {
-        return proof_head(n, g, bytes);
+    if (stage == 0 && g->checkpoints != NULL) {
+        return checkpoint_restore_head(n, g, bytes);
     }
     if (stage == 0) {
         return take_head(n, g, &g->install, bytes);
@@ -465,8 +465,8 @@ static bool take_part(struct node *n, struct node_group *g, slice_t bytes)
 
 static bool take_bytes(struct node_group *g, slice_t bytes)
 {
-    if (g->install.id == SERVICE_META && g->proof != NULL) {
-        buf_append_slice(&g->proof->local, bytes);
+    if (g->install.id == SERVICE_META && g->checkpoints != NULL) {
+        buf_append_slice(&g->checkpoints->trailer, bytes);
         return true;
     }
     const struct service *s = service_by_id(g->install.id);
@@ -494,7 +494,7 @@ static bool install_feed(struct node *n, struct node_group *g, slice_t piece)
 bool snapshot_install_complete(struct node_group *g)
 {
     const struct group_install *in = &g->install;
-    bool ok = head_is_whole(in) && in->in.len == 0 && in->piece_left == 0 && (g->proof == NULL || in->loading || proof_restored(g));
+    bool ok = head_is_whole(in) && in->in.len == 0 && in->piece_left == 0 && (g->checkpoints == NULL || in->loading || checkpoint_restore_end(g));
     services_each(s) {
         ok = ok && (*s)->machine->restore_end(restored(g)[(*s)->id]);
     }
@@ -504,7 +504,7 @@ bool snapshot_install_complete(struct node_group *g)
 /* What was received takes the place of the replica's machines. */
 static void install_machines(struct node *n, struct node_group *g)
 {
-    group_counts(n, g, false);
+    group_update_counts(n, g, false);
     services_before_install(n, g);
     services_each(s) {
         void *old = g->machine[(*s)->id];
@@ -512,7 +512,7 @@ static void install_machines(struct node *n, struct node_group *g)
         g->install.machine[(*s)->id] = NULL;
         node_discard(n, (*s)->machine->free, old);
     }
-    if (!g->may.keeps) {
+    if (!g->may.keeps_proposals) {
         route_leader_changed(n, g); /* what was applied meanwhile is answered from the table of answered requests */
     }
     services_prune_files(n, g);
@@ -547,7 +547,7 @@ void snapshot_installed(struct node *n, struct node_group *g)
     g->applied_term = in->term;
     g->applied_time = in->time_ms;
     g->applied_at_ms = n->now_ms;
-    g->clock_duty.entry = (struct own_entry){0}; /* The snapshot may cover our own tick. */
+    g->clock_duty.entry = (struct leader_entry){0}; /* The snapshot may cover our own tick. */
     group_clock_set(g, &in->clock);
     g->last_time = in->time_ms > g->last_time ? in->time_ms : g->last_time;
     g->snapshot_index = in->index;
@@ -564,9 +564,9 @@ void snapshot_installed(struct node *n, struct node_group *g)
     consensus_installed(g->consensus, in->index, in->term, &in->config);
     metrics_add(&n->metrics, METRIC_SNAPSHOT_INSTALLS_TOTAL, 1);
     node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id), "group %u: caught up by a snapshot at index %llu", g->id, (unsigned long long)in->index);
-    rules_reached(n, g, in->rules, in->time_ms);
+    cluster_version_advance(n, g, in->cluster_version, in->time_ms);
     snapshot_install_reset(n, g);
-    if (g->proof == NULL) {
+    if (g->checkpoints == NULL) {
         rejoin_config_seen(n, g);
     }
     group_touch(n, g);
@@ -585,7 +585,7 @@ bool snapshot_restore_end(struct node *n, struct node_group *g)
         g->applied_time = g->last_time = g->install.time_ms;
         g->applied_at_ms = n->now_ms;
         group_clock_set(g, &g->install.clock);
-        rules_reached(n, g, g->install.rules, g->install.time_ms);
+        cluster_version_advance(n, g, g->install.cluster_version, g->install.time_ms);
         space_restored(n, g, g->install.bytes);
     }
     snapshot_install_reset(n, g);

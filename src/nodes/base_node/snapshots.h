@@ -15,7 +15,7 @@ struct group_snapshot {        /* being made */
     uint64_t attempt;          /* numbers them: two may be of one index */
     uint64_t index, term, offset;
     uint64_t time_ms;          /* applied_time at index */
-    uint32_t rules;            /* likewise */
+    uint32_t cluster_version;            /* likewise */
     struct group_clock clock;  /* likewise */
     uint64_t next_step_ms;
     uint32_t slices_away;      /* that the disk has not taken yet */
@@ -42,11 +42,11 @@ struct group_install {         /* being received */
     struct consensus_config config;
     uint64_t time_ms;
     struct group_clock clock;
-    uint32_t rules;
+    uint32_t cluster_version;
 };
 
 void snapshot_maybe_begin(struct node *n, struct node_group *g);
-void snapshot_ask(struct node *n, struct node_group *g);        /* one of what is applied, unless one is being made or received */
+void snapshot_request(struct node *n, struct node_group *g);        /* one of what is applied, unless one is being made or received */
 bool snapshot_has_step(const struct node_group *g);             /* once it is next_step_ms */
 void snapshot_step(struct node *n, struct node_group *g);
 void snapshot_trim(struct node *n);                             /* lets the log go of what no group needs */

@@ -14,11 +14,11 @@ enum { LOW_BYTES_MAX = 6 * 1024 * 1024 /* of a segment of 16 MiB */, LOW_ENTRY_B
 /* While the rest of a segment is all there is, what gives room back goes on, up to LOW_BYTES_MAX. */
 static bool is_full(struct node *n, const struct service *s, slice_t payload)
 {
-    enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_TAKES : s->space_needed(payload);
+    enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
     if (!n->space_low || need == SPACE_NONE) {
         return false;
     }
-    if (n->space_full || need == SPACE_TAKES || n->low_bytes > LOW_BYTES_MAX) {
+    if (n->space_full || need == SPACE_CONSUMES || n->low_bytes > LOW_BYTES_MAX) {
         return true;
     }
     n->low_bytes += payload.len + LOW_ENTRY_BYTES;
@@ -28,7 +28,7 @@ static bool is_full(struct node *n, const struct service *s, slice_t payload)
 /* A write that this leader was asked for: into the log, unless its service has another place for it. */
 enum forward_status route_take(struct node *n, struct node_group *g, node_id_t from, uint64_t seq, slice_t payload)
 {
-    const struct asked a = {.from = from, .seq = seq, .payload = payload};
+    const struct leader_request a = {.from = from, .seq = seq, .payload = payload};
     const struct service *s = service_by_id(payload.ptr[0]);
     enum forward_status st;
     uint64_t index;
@@ -66,7 +66,7 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
         metrics_refused(&n->metrics, REFUSED_FORWARD);
         return;
     }
-    if (consensus_doubts(n->opt.protocol) && !admin_from_anybody(f->payload)) {
+    if (consensus_is_bft(n->opt.protocol) && !admin_allowed_in_bft(f->payload)) {
         metrics_refused(&n->metrics, REFUSED_FORWARD); /* each node asks for itself */
         return;
     }
@@ -83,7 +83,7 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
         }
         if (admin_execute(n, g, p->member.id, f->payload, &reply)) {
             if (peer_linked(p)) { /* the request may have closed the link */
-                answer_send(n, p, f->req, answer_resp(buf_slice(&reply)));
+                reply_send(n, p, f->req, reply_from_resp(buf_slice(&reply)));
             }
             buf_fini(&reply);
             return;
@@ -91,7 +91,7 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
         m.u.forward_reply.status = FORWARD_NOT_READY;
     } else if (group_leads(g)) {
         if (f->kind == FORWARD_READ) {
-            if (g->may.answer && group_reads(g) && reads_add(n, g, f->req, p->member.id, f->payload)) {
+            if (g->may.reply && group_accepts_reads(g) && reads_add(n, g, f->req, p->member.id, f->payload)) {
                 return;
             }
             m.u.forward_reply.status = FORWARD_NOT_READY;

@@ -38,25 +38,25 @@ static void ring_put(struct node *n, const char *node, slice_t members)
 }
 
 /* Whose word counts: of what all replicas do alike, the leader's. */
-static bool tells_of(const struct node *n, const struct node_group *g)
+static bool reports_group(const struct node *n, const struct node_group *g)
 {
-    return g == NULL || consensus_doubts(n->opt.protocol) || group_is_led(g);
+    return g == NULL || consensus_is_bft(n->opt.protocol) || group_is_primary(g);
 }
 
 struct buf *trace_begin(struct node *n, const char *kind, const struct node_group *g)
 {
     struct trace *t = &n->trace;
     syn_assert(t->on);
-    t->own = g != NULL && consensus_doubts(n->opt.protocol);
-    if (!tells_of(n, g) || (t->own && !t->here)) {
+    t->local_only = g != NULL && consensus_is_bft(n->opt.protocol);
+    if (!reports_group(n, g) || (t->local_only && !t->local_watchers)) {
         return NULL;
     }
-    if (t->told == TRACE_BATCH || t->batch.len > TRACE_BATCH_BYTES) {
-        t->lost++;
-        t->lost_before += t->here;
+    if (t->batch_events == TRACE_BATCH || t->batch.len > TRACE_BATCH_BYTES) {
+        t->batch_lost++;
+        t->total_lost += t->local_watchers;
         return NULL;
     }
-    t->told++;
+    t->batch_events++;
     buf_clear(&t->event);
     buf_printf(&t->event, "\"at_ms\":%llu,\"kind\":\"%s\"", (unsigned long long)n->wall_ms, kind);
     return &t->event;
@@ -66,10 +66,10 @@ void trace_end(struct node *n)
 {
     struct trace *t = &n->trace;
     buf_put_u8(&t->event, '}');
-    if (t->here) {
+    if (t->local_watchers) {
         ring_put(n, node_name_of(n, n->opt.self), buf_slice(&t->event));
     }
-    if (t->there && !t->own) {
+    if (t->remote_watchers && !t->local_only) {
         buf_append_str(&t->batch, t->batch.len > 0 ? ",{" : "{");
         buf_append_slice(&t->batch, buf_slice(&t->event));
     }
@@ -80,40 +80,40 @@ struct heard {
     const char *node;
 };
 
-static void take_event(void *arg, slice_t object)
+static void on_event(void *arg, slice_t object)
 {
     const struct heard *h = arg;
     ring_put(h->n, h->node, slice_of(object.ptr + 1, object.len - 1));
 }
 
-void trace_heard(struct node *n, const char *node, slice_t batch)
+void trace_receive(struct node *n, const char *node, slice_t batch)
 {
     static const char *const ours[] = {"seq", "node", NULL};
     struct heard h = {n, node};
-    if (!n->trace.here) {
+    if (!n->trace.local_watchers) {
         return;
     }
-    if (!json_each(batch, "events", ours, take_event, &h)) {
+    if (!json_each(batch, "events", ours, on_event, &h)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
-    n->trace.lost_before += json_number_of(batch, "lost");
+    n->trace.total_lost += json_number_of(batch, "lost");
 }
 
 void trace_duty(struct node *n)
 {
     struct trace *t = &n->trace;
-    if (t->there && (t->batch.len > 0 || t->lost > 0)) {
+    if (t->remote_watchers && (t->batch.len > 0 || t->batch_lost > 0)) {
         struct buf part = {0};
         buf_append_str(&part, "{\"events\":[");
         buf_append_slice(&part, buf_slice(&t->batch));
-        buf_printf(&part, "],\"lost\":%llu}", (unsigned long long)t->lost);
-        views_tell_events(n, buf_slice(&part));
+        buf_printf(&part, "],\"lost\":%llu}", (unsigned long long)t->batch_lost);
+        views_send_events(n, buf_slice(&part));
         buf_fini(&part);
     }
     buf_clear(&t->batch);
-    t->told = 0;
-    t->lost = 0;
+    t->batch_events = 0;
+    t->batch_lost = 0;
 }
 
 static void ring_free(struct trace *t)
@@ -127,19 +127,19 @@ static void ring_free(struct trace *t)
     t->ring_bytes = 0;
 }
 
-void trace_watched(struct node *n, bool here, bool there)
+void trace_set_watchers(struct node *n, bool local, bool remote)
 {
     struct trace *t = &n->trace;
-    if (here && t->ring == NULL) {
+    if (local && t->ring == NULL) {
         t->next = t->first = t->next > 0 ? t->next : 1;
         t->ring = xcalloc(TRACE_RING, sizeof *t->ring);
-    } else if (!here) {
+    } else if (!local) {
         ring_free(t);
     }
-    t->here = here;
-    t->there = there;
-    if (t->on != (here || there)) {
-        t->on = here || there;
+    t->local_watchers = local;
+    t->remote_watchers = remote;
+    if (t->on != (local || remote)) {
+        t->on = local || remote;
         services_set_tracing(n, t->on);
     }
     if (!t->on) {

@@ -15,18 +15,18 @@ struct node_group;
 enum { TRACE_RING = 1024, TRACE_RING_BYTES = 1024 * 1024, TRACE_BATCH = 500, TRACE_BATCH_BYTES = 128 * 1024 };
 
 struct trace {
-    bool on;              /* somebody watches, here or elsewhere */
-    bool here;            /* here */
-    bool there;           /* elsewhere */
-    bool own;             /* the open event is for this node's watchers alone */
-    struct buf event;     /* the open one */
-    struct buf batch;     /* for other nodes: events with commas between them */
-    uint32_t told;        /* since the last batch left */
-    uint64_t lost;        /* likewise: left out of it */
-    struct buf *ring;     /* TRACE_RING of them; NULL: nobody watches here */
-    uint64_t first, next; /* numbers of the events in the ring */
+    bool on;               /* somebody watches, here or elsewhere */
+    bool local_watchers;   /* here */
+    bool remote_watchers;  /* elsewhere */
+    bool local_only;       /* the open event is for this node's watchers alone */
+    struct buf event;      /* the open one */
+    struct buf batch;      /* for other nodes: events with commas between them */
+    uint32_t batch_events; /* since the last batch left */
+    uint64_t batch_lost;   /* likewise: left out of it */
+    struct buf *ring;      /* TRACE_RING of them; NULL: nobody watches here */
+    uint64_t first, next;  /* numbers of the events in the ring */
     uint64_t ring_bytes;
-    uint64_t lost_before; /* of all that should be in the ring, since the node began */
+    uint64_t total_lost; /* of all that should be in the ring, since the node began */
 };
 
 /* An event begins: its time and kind are written, further members follow with json_key. NULL: there is no room.
@@ -35,11 +35,11 @@ struct trace {
 struct buf *trace_begin(struct node *n, const char *kind, const struct node_group *g);
 void trace_end(struct node *n);
 /* What another node told. */
-void trace_heard(struct node *n, const char *node, slice_t batch);
+void trace_receive(struct node *n, const char *node, slice_t batch);
 /* Several times a second: the batch leaves. */
 void trace_duty(struct node *n);
 /* Who watches has changed. */
-void trace_watched(struct node *n, bool here, bool there);
+void trace_set_watchers(struct node *n, bool local, bool remote);
 void trace_fini(struct node *n);
 
 /* Of a member list of an event: {"seq":..,..}. number: trace.first <= number < trace.next. */

@@ -12,7 +12,7 @@
 
 #include <stdlib.h>
 
-enum { ROUND_MS = 1000, WAIT_MS = 500, FRESH_MS = 400, WATCH_MS = 3500, ROWS_JOINED = 400, ROWS_LEAST = 10 };
+enum { ROUND_MS = 1000, WAIT_MS = 500, FRESH_MS = 400, WATCH_MS = 3500, ROWS_JOINED = 400, ROWS_MIN = 10 };
 
 const struct view *view_at(uint32_t i)
 {
@@ -21,7 +21,7 @@ const struct view *view_at(uint32_t i)
             return (*s)->view;
         }
     }
-    for (const struct view *const *v = OWN_VIEWS; *v != NULL; v++) {
+    for (const struct view *const *v = CLUSTER_VIEWS; *v != NULL; v++) {
         if (i-- == 0) {
             return *v;
         }
@@ -32,27 +32,27 @@ const struct view *view_at(uint32_t i)
 uint32_t views_rows(const struct node *n)
 {
     uint32_t rows = ROWS_JOINED / (n->opt.n_members > 0 ? n->opt.n_members : 1);
-    return rows > VIEW_ROWS ? VIEW_ROWS : rows > ROWS_LEAST ? rows : ROWS_LEAST;
+    return rows > VIEW_ROWS ? VIEW_ROWS : rows > ROWS_MIN ? rows : ROWS_MIN;
 }
 
-bool views_tell_of(const struct node *n, const struct node_group *g)
+bool views_reports_group(const struct node *n, const struct node_group *g)
 {
-    return consensus_doubts(n->opt.protocol) ? g->hosted : group_is_led(g) && g->ready;
+    return consensus_is_bft(n->opt.protocol) ? g->hosted : group_is_primary(g) && g->ready;
 }
 
-static bool is_asked(const struct node_peer *p)
+static bool supports_views(const struct node_peer *p)
 {
-    return p->member.id != 0 && peer_linked(p) && p->speaks >= RULES_VIEWS;
+    return p->member.id != 0 && peer_linked(p) && p->version_max >= FEATURE_VIEWS;
 }
 
 static bool is_seen(struct node *n, const struct node_group *g)
 {
-    node_id_t leader = group_leader_there(n, g);
+    node_id_t leader = group_reachable_leader(n, g);
     const struct node_peer *p = leader != 0 && leader != n->opt.self ? node_peer_of(n, leader) : NULL;
-    return views_tell_of(n, g) || (!consensus_doubts(n->opt.protocol) && p != NULL && is_asked(p));
+    return views_reports_group(n, g) || (!consensus_is_bft(n->opt.protocol) && p != NULL && supports_views(p));
 }
 
-void views_put_unseen(struct node *n, struct json_join *all, uint8_t service)
+void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service)
 {
     struct group_span of = node_groups_of(n, service);
     struct buf b = {0};
@@ -61,7 +61,7 @@ void views_put_unseen(struct node *n, struct json_join *all, uint8_t service)
         unseen += !is_seen(n, &n->groups[of.first + i]);
     }
     buf_printf(&b, "{\"unseen\":%u}", unseen);
-    json_join_add(all, buf_slice(&b));
+    json_merge_add(all, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -69,7 +69,7 @@ void views_put_unseen(struct node *n, struct json_join *all, uint8_t service)
 static uint32_t views_of_others(const struct node *n, uint32_t views)
 {
     const struct view *v;
-    for (uint32_t i = 0; consensus_doubts(n->opt.protocol) && (v = view_at(i)) != NULL; i++) {
+    for (uint32_t i = 0; consensus_is_bft(n->opt.protocol) && (v = view_at(i)) != NULL; i++) {
         views &= v->kind == VIEW_EACH ? UINT32_MAX : ~(1u << i);
     }
     return views;
@@ -91,11 +91,11 @@ static void join(struct node *n, uint32_t i)
 {
     struct views *w = &n->views;
     const struct view *v = view_at(i);
-    struct json_join j = {0};
+    struct json_merge j = {0};
     struct buf more = {0}, all = {0};
-    if (v->put_here != NULL) {
-        v->put_here(n, &more);
-        json_join_add(&j, buf_slice(&more));
+    if (v->put_local != NULL) {
+        v->put_local(n, &more);
+        json_merge_add(&j, buf_slice(&more));
     }
     for (uint32_t at = 0; at < n->opt.n_members; at++) { /* in the order of members, so that nothing jumps */
         const struct node_member *m = &n->opt.members[at];
@@ -106,16 +106,16 @@ static void join(struct node *n, uint32_t i)
         if (part == NULL || part->at_ms == 0 || n->now_ms - part->at_ms > WATCH_MS) {
             continue;
         }
-        bool taken = v->kind == VIEW_EACH ? json_join_item(&j, "nodes", "node", m->name, buf_slice(&part->text))
-                                          : json_join_add(&j, buf_slice(&part->text));
+        bool taken = v->kind == VIEW_EACH ? json_merge_add_item(&j, "nodes", "node", m->name, buf_slice(&part->text))
+                                          : json_merge_add(&j, buf_slice(&part->text));
         if (!taken) {
             metrics_refused(&n->metrics, REFUSED_PEER);
         }
     }
-    if (v->joined != NULL) {
-        v->joined(n, &j);
+    if (v->after_join != NULL) {
+        v->after_join(n, &j);
     }
-    json_join_end(&j, &all);
+    json_merge_finish(&j, &all);
     if (!slice_eq(buf_slice(&all), buf_slice(&w->shown[i]))) {
         buf_swap(&all, &w->shown[i]);
         w->version[i]++;
@@ -129,14 +129,14 @@ static void join_complete(struct node *n)
 {
     struct views *w = &n->views;
     for (uint32_t i = 0; view_at(i) != NULL; i++) {
-        bool complete = (w->waits & 1u << i) != 0;
+        bool complete = (w->pending & 1u << i) != 0;
         for (uint32_t at = 0; complete && at < n->n_peers; at++) {
-            bool comes = is_asked(&n->peers[at]) && (views_of_others(n, w->waits) & 1u << i) != 0;
-            complete =
-                !comes || w->parts[at * VIEWS_MAX + i].at_ms >= w->asked_ms || n->now_ms - w->asked_ms >= WAIT_MS;
+            bool comes = supports_views(&n->peers[at]) && (views_of_others(n, w->pending) & 1u << i) != 0;
+            complete = !comes || w->parts[at * VIEWS_MAX + i].at_ms >= w->requested_ms ||
+                       n->now_ms - w->requested_ms >= WAIT_MS;
         }
         if (complete) {
-            w->waits &= ~(1u << i);
+            w->pending &= ~(1u << i);
             join(n, i);
         }
     }
@@ -156,23 +156,23 @@ static void put_names(struct buf *names, uint32_t views)
     }
 }
 
-static void ask(struct node *n)
+static void request_parts(struct node *n)
 {
     struct views *w = &n->views;
     struct buf names = {0};
-    put_names(&names, views_of_others(n, w->here));
-    w->asked_ms = n->now_ms + (n->now_ms == 0);
+    put_names(&names, views_of_others(n, w->watched));
+    w->requested_ms = n->now_ms + (n->now_ms == 0);
     w->next_ms = n->now_ms + ROUND_MS;
-    w->waits = w->here & ~VIEW_PROTOCOL_BIT;
+    w->pending = w->watched & ~VIEW_PROTOCOL_BIT;
     for (uint32_t i = 0; i < n->n_peers && names.len > 0; i++) {
-        if (is_asked(&n->peers[i])) {
+        if (supports_views(&n->peers[i])) {
             struct peer_msg m = {.kind = PEER_WATCH, .u.watch.views = buf_slice(&names)};
             links_send(n, &n->peers[i], &m);
         }
     }
     buf_fini(&names);
     for (uint32_t i = 0; view_at(i) != NULL; i++) {
-        if (w->waits & 1u << i) {
+        if (w->pending & 1u << i) {
             make_own(n, i);
         }
     }
@@ -190,25 +190,25 @@ static void forget_parts(struct node *n)
     }
     free(w->parts);
     w->parts = NULL;
-    w->waits = 0;
+    w->pending = 0;
 }
 
 static void notice_watchers(struct node *n)
 {
     struct views *w = &n->views;
     bool there = false;
-    for (uint32_t i = 0; w->wanted != NULL && i < n->n_peers; i++) {
-        w->wanted[i] = n->now_ms < w->until_ms[i] && peer_linked(&n->peers[i]) ? w->wanted[i] : 0;
-        there = there || (w->wanted[i] & VIEW_PROTOCOL_BIT) != 0;
+    for (uint32_t i = 0; w->peer_watched != NULL && i < n->n_peers; i++) {
+        w->peer_watched[i] = n->now_ms < w->until_ms[i] && peer_linked(&n->peers[i]) ? w->peer_watched[i] : 0;
+        there = there || (w->peer_watched[i] & VIEW_PROTOCOL_BIT) != 0;
     }
-    trace_watched(n, (w->here & VIEW_PROTOCOL_BIT) != 0, there);
+    trace_set_watchers(n, (w->watched & VIEW_PROTOCOL_BIT) != 0, there);
 }
 
 void views_watch(struct node *n, uint32_t views)
 {
     struct views *w = &n->views;
-    uint32_t more = views & ~w->here;
-    w->here = views;
+    uint32_t more = views & ~w->watched;
+    w->watched = views;
     notice_watchers(n);
     if (views == 0) {
         forget_parts(n);
@@ -218,23 +218,23 @@ void views_watch(struct node *n, uint32_t views)
         w->parts = xcalloc((size_t)NODE_PEERS_MAX * VIEWS_MAX, sizeof *w->parts);
     }
     if (more != 0) {
-        ask(n);
+        request_parts(n);
     }
 }
 
 void views_duty(struct node *n)
 {
     struct views *w = &n->views;
-    if (!n->trace.on && w->here == 0) {
+    if (!n->trace.on && w->watched == 0) {
         return;
     }
     notice_watchers(n);
     trace_duty(n);
-    if (w->waits != 0) {
+    if (w->pending != 0) {
         join_complete(n);
     }
-    if (w->here != 0 && n->now_ms >= w->next_ms) {
-        ask(n);
+    if (w->watched != 0 && n->now_ms >= w->next_ms) {
+        request_parts(n);
     }
 }
 
@@ -242,12 +242,12 @@ void views_on_part(struct node *n, struct node_peer *p, const struct peer_view *
 {
     struct views *w = &n->views;
     if (slice_eq(m->view, SLICE_LIT(VIEW_PROTOCOL))) {
-        trace_heard(n, p->member.name, m->part);
+        trace_receive(n, p->member.name, m->part);
         return;
     }
     const struct view *v;
-    for (uint32_t i = 0; w->here != 0 && (v = view_at(i)) != NULL; i++) {
-        if (slice_eq(m->view, slice_str(v->name)) && (views_of_others(n, w->here) & 1u << i) != 0) {
+    for (uint32_t i = 0; w->watched != 0 && (v = view_at(i)) != NULL; i++) {
+        if (slice_eq(m->view, slice_str(v->name)) && (views_of_others(n, w->watched) & 1u << i) != 0) {
             struct view_part *part = &w->parts[(size_t)(p - n->peers) * VIEWS_MAX + i];
             buf_clear(&part->text);
             buf_append_slice(&part->text, m->part);
@@ -259,17 +259,17 @@ void views_on_part(struct node *n, struct node_peer *p, const struct peer_view *
 
 /* --- elsewhere */
 
-static void tell(struct node *n, struct node_peer *p, const char *view, slice_t part)
+static void send_part(struct node *n, struct node_peer *p, const char *view, slice_t part)
 {
     struct peer_msg m = {.kind = PEER_VIEW, .u.view = {.view = slice_str(view), .part = part}};
     links_send(n, p, &m);
 }
 
-void views_tell_events(struct node *n, slice_t batch)
+void views_send_events(struct node *n, slice_t batch)
 {
-    for (uint32_t i = 0; n->views.wanted != NULL && i < n->n_peers; i++) {
-        if ((n->views.wanted[i] & VIEW_PROTOCOL_BIT) != 0 && peer_linked(&n->peers[i])) {
-            tell(n, &n->peers[i], VIEW_PROTOCOL, batch);
+    for (uint32_t i = 0; n->views.peer_watched != NULL && i < n->n_peers; i++) {
+        if ((n->views.peer_watched[i] & VIEW_PROTOCOL_BIT) != 0 && peer_linked(&n->peers[i])) {
+            send_part(n, &n->peers[i], VIEW_PROTOCOL, batch);
         }
     }
 }
@@ -288,8 +288,8 @@ void views_on_watch(struct node *n, struct node_peer *p, const struct peer_watch
     struct views *w = &n->views;
     slice_t names = m->views, name;
     uint32_t wanted = 0, at = (uint32_t)(p - n->peers);
-    if (w->wanted == NULL) {
-        w->wanted = xcalloc(NODE_PEERS_MAX, sizeof *w->wanted);
+    if (w->peer_watched == NULL) {
+        w->peer_watched = xcalloc(NODE_PEERS_MAX, sizeof *w->peer_watched);
         w->until_ms = xcalloc(NODE_PEERS_MAX, sizeof *w->until_ms);
     }
     while (views_next_name(&names, &name)) { /* newer programs may want what this one does not know */
@@ -299,11 +299,11 @@ void views_on_watch(struct node *n, struct node_peer *p, const struct peer_watch
             if (slice_eq(name, slice_str(v->name)) && (wanted & 1u << i) == 0) {
                 wanted |= 1u << i;
                 make_own(n, i);
-                tell(n, p, v->name, buf_slice(&w->own[i].text));
+                send_part(n, p, v->name, buf_slice(&w->own[i].text));
             }
         }
     }
-    w->wanted[at] = wanted;
+    w->peer_watched[at] = wanted;
     w->until_ms[at] = n->now_ms + WATCH_MS;
     notice_watchers(n);
 }
@@ -314,7 +314,7 @@ void views_fini(struct node *n)
     for (uint32_t i = 0; i < VIEWS_MAX; i++) {
         buf_fini(&n->views.own[i].text);
     }
-    free(n->views.wanted);
+    free(n->views.peer_watched);
     free(n->views.until_ms);
     trace_fini(n);
 }

@@ -12,19 +12,19 @@
 
 enum {
     POLL_MS = 2000,
-    SAMPLE_LIFE_MS = 30000,
+    SAMPLE_TTL_MS = 30000,
     PRECISE_MS = 400,
 };
 
 /* Later times are refused, so that sums and differences of times cannot overflow. */
 static const uint64_t WALL_MS_MAX = UINT64_C(1) << 60;
 
-static void send_times(struct node *n, struct node_peer *p, uint8_t what, uint64_t asked_ms)
+static void send_times(struct node *n, struct node_peer *p, uint8_t what, uint64_t requested_ms)
 {
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, what);
-    buf_put_u64(&op, asked_ms);
+    buf_put_u64(&op, requested_ms);
     buf_put_u64(&op, n->wall_ms);
     struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
     links_send(n, p, &m);
@@ -33,9 +33,9 @@ static void send_times(struct node *n, struct node_peer *p, uint8_t what, uint64
 
 void wall_clock_poll(struct node *n, struct node_peer *p)
 {
-    bool understood = n->opt.rules_max >= RULES_CLOCK && p->speaks >= RULES_CLOCK;
-    if (understood && peer_linked(p) && !consensus_doubts(n->opt.protocol)) {
-        send_times(n, p, ADMIN_CLOCK_ASK, n->now_ms);
+    bool understood = n->opt.version_max >= FEATURE_CLOCK && p->version_max >= FEATURE_CLOCK;
+    if (understood && peer_linked(p) && !consensus_is_bft(n->opt.protocol)) {
+        send_times(n, p, ADMIN_CLOCK_REQUEST, n->now_ms);
     }
 }
 
@@ -43,16 +43,16 @@ bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload)
 {
     struct reader r = reader_of(payload);
     uint8_t service = reader_u8(&r), what = reader_u8(&r);
-    if (service != SERVICE_ADMIN || (what != ADMIN_CLOCK_ASK && what != ADMIN_CLOCK_ANSWER)) {
+    if (service != SERVICE_ADMIN || (what != ADMIN_CLOCK_REQUEST && what != ADMIN_CLOCK_REPLY)) {
         return false;
     }
-    uint64_t asked_ms = reader_u64(&r), wall_ms = reader_u64(&r);
-    if (!r.ok || (what == ADMIN_CLOCK_ANSWER && (asked_ms > n->now_ms || wall_ms > WALL_MS_MAX))) {
+    uint64_t requested_ms = reader_u64(&r), wall_ms = reader_u64(&r);
+    if (!r.ok || (what == ADMIN_CLOCK_REPLY && (requested_ms > n->now_ms || wall_ms > WALL_MS_MAX))) {
         metrics_refused(&n->metrics, REFUSED_PEER);
-    } else if (what == ADMIN_CLOCK_ASK) {
-        send_times(n, p, ADMIN_CLOCK_ANSWER, asked_ms);
+    } else if (what == ADMIN_CLOCK_REQUEST) {
+        send_times(n, p, ADMIN_CLOCK_REPLY, requested_ms);
     } else {
-        p->wall.offsets = (struct wall_offsets){(int64_t)(wall_ms - n->now_ms), (int64_t)(wall_ms - asked_ms)};
+        p->wall.offsets = (struct wall_offsets){(int64_t)(wall_ms - n->now_ms), (int64_t)(wall_ms - requested_ms)};
         p->wall.taken_ms = n->now_ms;
     }
     return true;
@@ -76,7 +76,7 @@ void wall_clock_update(struct node *n)
         if (poll) {
             wall_clock_poll(n, p);
         }
-        if (p->wall.taken_ms != 0 && n->now_ms - p->wall.taken_ms < SAMPLE_LIFE_MS) {
+        if (p->wall.taken_ms != 0 && n->now_ms - p->wall.taken_ms < SAMPLE_TTL_MS) {
             low[count] = p->wall.offsets.low_ms;
             high[count++] = p->wall.offsets.high_ms;
         }

@@ -6,43 +6,43 @@
 
 enum { HEAD_BYTES = 1 + 3 * 8 };
 
-static struct answer_form query_answer(slice_t asked)
+static struct reply_format query_format(slice_t asked)
 {
     switch (asked.len > 0 ? asked.ptr[0] : 0) {
     case CACHE_QUERY_SCAN:
-        return (struct answer_form){.text = "bq[s]"};
+        return (struct reply_format){.text = "bq[s]"};
     case CACHE_QUERY_STATE:
-        return (struct answer_form){.text = "bqqbbw[w]"};
+        return (struct reply_format){.text = "bqqbbw[w]"};
     case CACHE_QUERY_COUNT:
-        return (struct answer_form){.text = "bqq"};
-    case CACHE_QUERY_WHEN:
-        return (struct answer_form){.text = "bbq"};
+        return (struct reply_format){.text = "bqq"};
+    case CACHE_QUERY_EXPIRETIME:
+        return (struct reply_format){.text = "bbq"};
     case CACHE_QUERY_WATCH:
-        return (struct answer_form){.text = "bqb"};
+        return (struct reply_format){.text = "bqb"};
     case CACHE_QUERY_PART:
-        return (struct answer_form){.text = "bs"};
+        return (struct reply_format){.text = "bs"};
     default:
-        return (struct answer_form){.text = "*"};
+        return (struct reply_format){.text = "*"};
     }
 }
 
-struct answer_form cache_answer(bool query, slice_t asked)
+struct reply_format cache_reply_format(bool query, slice_t asked)
 {
     static const char written[] = "q[=rqqbbq]";
     if (query) {
-        return query_answer(asked);
+        return query_format(asked);
     }
     switch (asked.len > HEAD_BYTES ? asked.ptr[0] : 0) {
     case CACHE_ENTRY_BATCH:
-        return (struct answer_form){written, asked.len >= HEAD_BYTES + 12 ? le32_get(asked.ptr + HEAD_BYTES + 8) : 0};
+        return (struct reply_format){written, asked.len >= HEAD_BYTES + 12 ? le32_get(asked.ptr + HEAD_BYTES + 8) : 0};
     case CACHE_ENTRY_ATOMIC:
-        return (struct answer_form){
+        return (struct reply_format){
             asked.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" /* doors/script_pipeline.c */ : written, 1};
     case CACHE_ENTRY_LEASE:
-        return (struct answer_form){"[=sqqb]", 1};
+        return (struct reply_format){"[=sqqb]", 1};
     case CACHE_ENTRY_PART:
-        return (struct answer_form){"[=rqqb]", 1};
+        return (struct reply_format){"[=rqqb]", 1};
     default:
-        return (struct answer_form){.text = "q[rqqbbq]"};
+        return (struct reply_format){.text = "q[rqqbbq]"};
     }
 }

@@ -4,6 +4,6 @@
 
 #include "nodes/base_node/answers.h"
 
-struct answer_form cache_answer(bool query, slice_t asked); /* asked: without the service byte */
+struct reply_format cache_reply_format(bool query, slice_t asked); /* asked: without the service byte */
 
 #endif

@@ -33,15 +33,15 @@ struct scripts *cache_scripts(struct node *n)
 
 static void *create(struct node *n, uint32_t group)
 {
-    uint32_t members = consensus_doubts(n->opt.protocol) ? n->opt.n_members : 0;
+    uint32_t members = consensus_is_bft(n->opt.protocol) ? n->opt.n_members : 0;
     struct cache_sm_options o = {.members = members,
                                  .group = group,
                                  .hash_key = n->opt.cluster_key,
                                  .own_key = n->hash_key,
                                  .scripts = cache_scripts(n),
                                  .memory_bytes = MEMORY_AT_FIRST / node_groups_of(n, SERVICE_CACHE).count,
-                                 .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
-                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS),
+                                 .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
+                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
                                  .bounds = n->opt.bounds,
                                  .other = cache_call_other,
                                  .other_type = cache_sm_other_type,
@@ -55,10 +55,10 @@ static void destroy(void *sm)
     cache_sm_free(sm);
 }
 
-static void set_rules(void *sm, uint32_t rules, uint64_t log_ms)
+static void set_version(void *sm, uint32_t cluster_version, uint64_t log_ms)
 {
     (void)log_ms;
-    cache_sm_set_rules(sm, rules);
+    cache_sm_set_version(sm, cluster_version);
 }
 
 static void set_downtime(void *sm, uint64_t downtime_ms)
@@ -83,19 +83,19 @@ static uint64_t weight(const void *sm)
     return s.bytes + s.fill_bytes;
 }
 
-static void begin_cut(void *sm, uint32_t rules, struct buf *head, struct buf *files)
+static void begin_snapshot(void *sm, uint32_t cluster_version, struct buf *head, struct buf *files)
 {
     (void)head, (void)files;
-    cache_sm_snapshot_begin(sm, rules);
+    cache_sm_snapshot_begin(sm, cluster_version);
 }
 
-static bool step_cut(void *sm, size_t bytes, struct buf *out, uint8_t *id)
+static bool step_snapshot(void *sm, size_t bytes, struct buf *out, uint8_t *id)
 {
     *id = SERVICE_CACHE;
     return cache_sm_snapshot_step(sm, bytes, out);
 }
 
-static void abort_cut(void *sm)
+static void abort_snapshot(void *sm)
 {
     cache_sm_snapshot_abort(sm);
 }
@@ -111,17 +111,17 @@ static bool restore_end(void *sm)
     return cache_sm_restore_end(sm);
 }
 
-static const struct machine MACHINE = {
+static const struct machine_ops MACHINE = {
     .create = create,
     .free = destroy,
-    .set_rules = set_rules,
+    .set_version = set_version,
     .set_downtime = set_downtime,
     .digest = digest,
-    .weight = weight,
+    .snapshot_bytes = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut,
-    .cut_step = step_cut,
-    .cut_abort = abort_cut,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = abort_snapshot,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
 };
@@ -148,7 +148,7 @@ bool cache_delays_shutdown(struct node *n, uint64_t since_ms)
 
 void cache_on_peer_frame(struct node *n, struct node_peer *p, const struct peer_msg *m)
 {
-    if (cache_here(n)->ordered) {
+    if (cache_here(n)->is_bft) {
         metrics_refused(&n->metrics, REFUSED_PEER);
     } else {
         node_stay_awake(n);
@@ -158,7 +158,7 @@ void cache_on_peer_frame(struct node *n, struct node_peer *p, const struct peer_
 
 void cache_set_tracing(struct node *n, bool on)
 {
-    cacher_watch(cache_here(n)->cacher, on);
+    cacher_set_trace(cache_here(n)->cacher, on);
 }
 
 void cache_check_invariants(const struct node *n, const struct node_group *g)
@@ -221,27 +221,28 @@ static slice_t operation(slice_t payload)
 static enum space_need space_needed(slice_t payload)
 {
     slice_t op = operation(payload);
-    return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_GIVES : SPACE_TAKES;
+    return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_FREES : SPACE_CONSUMES;
 }
 
 /* Without lines nobody has to be asked before, and a home is not there to be told. */
-static bool intercept_write(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
+static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                            enum forward_status *st)
 {
     if (script_budget_defers(g, operation(a->payload))) {
         *st = FORWARD_NOT_READY;
         return true;
     }
-    if (cache_here(n)->ordered) {
-        cache_say_order(n, g);
+    if (cache_here(n)->is_bft) {
+        cache_propose_scan_order(n, g);
         return false;
     }
     *st = cache_take(n, g, a->payload);
     return *st != FORWARD_OK;
 }
 
-static void write_proposed(struct node *n, struct node_group *g, const struct asked *a)
+static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
 {
-    if (!cache_here(n)->ordered) {
+    if (!cache_here(n)->is_bft) {
         cache_proposed(n, g, a->from, a->payload);
     }
 }
@@ -252,19 +253,19 @@ static void write_proposed(struct node *n, struct node_group *g, const struct as
 static bool must_settle(const struct node *n, const struct node_group *g, slice_t query)
 {
     struct reader r = reader_of(query);
-    if (reader_u8(&r) != CACHE_QUERY_WATCH || cache_here(n)->ordered) {
+    if (reader_u8(&r) != CACHE_QUERY_WATCH || cache_here(n)->is_bft) {
         return false;
     }
     struct home *h = group_cache(g)->home;
     slice_t key = reader_bytes(&r);
-    return h == NULL || (n->opt.cache_back && !home_settle(h, key)) || !home_is_read_anew(h, key);
+    return h == NULL || (n->opt.cache_back && !home_settle(h, key)) || !home_has_no_stale_copy(h, key);
 }
 
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
-                               enum answer_kind *kind)
+                               enum reply_kind *kind)
 {
     if (must_settle(n, g, operation(buf_slice(&rd->query)))) {
-        reads_come_again(n, rd);
+        reads_retry_later(n, rd);
         return QUERY_LATER;
     }
     return cache_query_execute(n, g, operation(buf_slice(&rd->query)), reply, kind) ? QUERY_DONE : QUERY_LATER;
@@ -282,9 +283,9 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;
 }
 
-static struct answer_form reply_form(bool query, slice_t asked)
+static struct reply_format reply_form(bool query, slice_t asked)
 {
-    return cache_answer(query, operation(asked));
+    return cache_reply_format(query, operation(asked));
 }
 
 bool cache_write_is_retryable(slice_t op)
@@ -292,10 +293,10 @@ bool cache_write_is_retryable(slice_t op)
     return op.len == 0 || op.ptr[0] != CACHE_ENTRY_BATCH;
 }
 
-static bool authorize(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
-    bool too_new = e->op.len > 0 && e->op.ptr[0] == CACHE_ENTRY_REFILL && g->rules < RULES_SCRIPT_BUDGET;
-    return !too_new && cache_may_ask(e->op, e->origin);
+    bool too_new = e->op.len > 0 && e->op.ptr[0] == CACHE_ENTRY_REFILL && g->cluster_version < FEATURE_SCRIPT_BUDGET;
+    return !too_new && cache_authorize(e->op, e->origin);
 }
 
 const struct service CACHE_SERVICE = {
@@ -303,9 +304,9 @@ const struct service CACHE_SERVICE = {
     .node_type = "cache_node",
     .id = SERVICE_CACHE,
     .machine = &MACHINE,
-    .counter = &cache_counter,
+    .api = &cache_api,
     .view = &CACHE_VIEW,
-    .transacts = &CACHE_TRANSACTS,
+    .txn_ops = &CACHE_TXN_OPS,
     .any_first_byte = true,
     .cached_remotely = true,
     .node_bytes = sizeof(struct node_cache),
@@ -331,5 +332,5 @@ const struct service CACHE_SERVICE = {
     .query = query,
     .reply_form = reply_form,
     .inspect = cache_inspect,
-    .reseed = cache_renew,
+    .reseed = cache_reseed,
 };

@@ -36,7 +36,7 @@ void cache_count(struct node *n, struct node_group *g, bool ours)
     if (cache_machine(g) != NULL) {
         cache_sm_stats(cache_machine(g), &now);
         has_nothing(&now);
-        counts_take(&cache_here(n)->counted, &group_cache(g)->seen, &now, sizeof now, ours);
+        counts_add_delta(&cache_here(n)->counted, &group_cache(g)->seen, &now, sizeof now, ours);
     }
 }
 
@@ -46,8 +46,8 @@ void cache_led_counts(struct node *n, struct cache_sm_stats *out)
     *out = (struct cache_sm_stats){0};
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
-        cache_count(n, g, g->counts);
-        if (group_is_led(g)) {
+        cache_count(n, g, g->counts_metrics);
+        if (group_is_primary(g)) {
             cache_sm_stats(cache_machine(g), &of);
             of.expired = of.flushes_refused = 0;
             counts_add(out, &of, sizeof of);

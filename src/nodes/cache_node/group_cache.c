@@ -37,7 +37,7 @@ void cache_drop_held(struct group_cache *q)
 void cache_leader_changed(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
-    q->due = q->bound = q->order = q->refill = (struct own_entry){0};
+    q->due = q->bound = q->order = q->refill = (struct leader_entry){0};
     buf_clear(&q->proposed);
     buf_clear(&q->rights_asked);
     cache_drop_held(q);
@@ -66,11 +66,11 @@ static node_id_t node_of_origin(const struct node *n, uint64_t origin)
 }
 
 /* The answer begins with it. Epoch 0 is no home's: by such an answer a write is done, and nobody owns a line. */
-static uint64_t epoch_for(const struct group_cache *q, struct request_id asker)
+static uint64_t epoch_for(const struct group_cache *q, struct request_id requester)
 {
     uint64_t epoch = cache_group_of(q)->term;
-    const struct node_peer *p = node_peer_of(q->n, node_of_origin(q->n, asker.origin & ~(uint64_t)1));
-    bool misread = (uint8_t)epoch == '-' && p != NULL && !answer_tells_kind(q->n, p) && !MUTANT("S67-upgrade");
+    const struct node_peer *p = node_peer_of(q->n, node_of_origin(q->n, requester.origin & ~(uint64_t)1));
+    bool misread = (uint8_t)epoch == '-' && p != NULL && !reply_kind_is_sent(q->n, p) && !MUTANT("S67-upgrade");
     return misread ? 0 : epoch;
 }
 
@@ -105,7 +105,7 @@ static void held_send(struct group_cache *q, struct cache_held *h)
         buf_put_u64(&out, 0);
     }
     if (h->req.origin != 0) { /* else it is a part of a transaction, which is answered as one */
-        settled_answer(n, cache_group_of(q), h->ticket, h->req, answer_result(buf_slice(&out)));
+        settled_reply(n, cache_group_of(q), h->ticket, h->req, reply_result(buf_slice(&out)));
     }
     buf_fini(&out);
     held_free(h);
@@ -194,8 +194,8 @@ static void each_key(const struct buf *keys, void (*fn)(struct home *h, node_id_
     struct reader r = reader_of(buf_slice(keys));
     uint32_t n = reader_u32(&r);
     for (uint32_t i = 0; i < n; i++) {
-        if (i % HOME_EXPECTED_MAX == 0 && n - i > 1) {
-            home_expect(h, r);
+        if (i % HOME_PREFETCH_MAX == 0 && n - i > 1) {
+            home_prefetch(h, r);
         }
         fn(h, writer, reader_bytes(&r), arg);
     }
@@ -233,22 +233,22 @@ static bool all_settled(struct home *h, const struct buf *keys)
     return all;
 }
 
-static void propose_number(struct group_cache *q, struct own_entry *o, enum cache_entry_kind kind, uint64_t v)
+static void propose_number(struct group_cache *q, struct leader_entry *o, enum cache_entry_kind kind, uint64_t v)
 {
     struct buf e = {0};
     buf_put_u8(&e, SERVICE_CACHE);
     cache_put_head(&e, kind, (struct request_id){0}, 0);
     buf_put_u64(&e, v);
-    own_entry_propose(q->n, cache_group_of(q), o, buf_slice(&e));
+    leader_entry_propose(q->n, cache_group_of(q), o, buf_slice(&e));
     buf_fini(&e);
 }
 
 /* The order of keys, which SCAN shows and all replicas share, is made from the settings at first. A client that guesses them can choose keys that all collide: before
  * there are any, and again when there are none, a leader gives the group a secret instead. */
-void cache_say_order(struct node *n, struct node_group *g)
+void cache_propose_scan_order(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
-    if (own_entry_may(n, g, &q->order) && rules_of(n, g) > RULES_FIRST && cache_sm_wants_order(cache_machine(g))) {
+    if (leader_entry_can_propose(n, g, &q->order) && cluster_version_of(n, g) > CLUSTER_VERSION_FIRST && cache_sm_wants_order(cache_machine(g))) {
         propose_number(q, &q->order, CACHE_ENTRY_ORDER, hash_u64(hash_u64(n->hash_key ^ g->id) ^ hash_u64(n->hash_key + g->term)));
     }
 }
@@ -269,7 +269,7 @@ enum forward_status cache_take(struct node *n, struct node_group *g, slice_t pay
     if (right_key(op, &key)) {
         return !n->opt.cache_back || home_settle(q->home, key) ? FORWARD_OK : FORWARD_NOT_READY;
     }
-    cache_say_order(n, g);
+    cache_propose_scan_order(n, g);
     bool ok = op.len > 0 && cache_write_keys(op, &keys) && (op.ptr[0] != CACHE_ENTRY_ATOMIC || !n->opt.cache_back || all_settled(q->home, &keys));
     buf_fini(&keys);
     return ok ? FORWARD_OK : FORWARD_NOT_READY;
@@ -414,8 +414,8 @@ static void notify_home(struct node *n, struct group_cache *q, uint64_t index, s
     case CACHE_ENTRY_PART:
     case CACHE_ENTRY_LEASE:
         right_applied(n, q, op);
-        settled_answer(n, cache_group_of(q), index, res->req,
-                       answer_result(slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len)));
+        settled_reply(n, cache_group_of(q), index, res->req,
+                       reply_result(slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len)));
         break;
     case CACHE_ENTRY_FLUSH: flush_applied(q, index, op, res); break;
     case CACHE_ENTRY_FENCE:
@@ -464,7 +464,7 @@ void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t
 }
 
 /* H3 */
-void cache_apply(struct node *n, struct node_group *g, const struct applied *e)
+void cache_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     uint64_t index = e->index;
     slice_t op = e->op;
@@ -476,20 +476,20 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied *e)
     cache_sm_apply(cache_machine(cache_group_of(q)), index, g->applied_time, op, out);
     costly_add_work(n, scripts_work_done(cache_here(n)->scripts) - work_before);
     q->applying = NULL;
-    if (n->observer.put_out != NULL) {
-        n->observer.put_out(n->observer.arg, g->id, e, out, 0);
+    if (n->observer.on_output != NULL) {
+        n->observer.on_output(n->observer.arg, g->id, e, out, 0);
     }
     if (q->home != NULL && out->n_results > 0) {
         notify_home(n, q, index, op, &out->results[0]);
     } else if (q->home != NULL) {
         write_dropped(n, q, index, op);
-    } else if (cache_here(n)->ordered && out->n_results > 0) {
-        cache_ordered_applied(n, g, op, &out->results[0]);
+    } else if (cache_here(n)->is_bft && out->n_results > 0) {
+        cache_bft_applied(n, g, op, &out->results[0]);
     }
-    own_entry_applied(g, &q->due);
-    own_entry_applied(g, &q->bound);
-    own_entry_applied(g, &q->order);
-    own_entry_applied(g, &q->refill);
+    leader_entry_applied(g, &q->due);
+    leader_entry_applied(g, &q->bound);
+    leader_entry_applied(g, &q->order);
+    leader_entry_applied(g, &q->refill);
     node_discard(n, cache_large_free, cache_sm_gone_larges(cache_machine(g)));
 }
 
@@ -497,14 +497,14 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied *e)
 static void say_bound(struct node *n, struct group_cache *q)
 {
     uint64_t want = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
-    if (want != 0 && own_entry_may(n, cache_group_of(q), &q->bound) && cache_sm_bound(cache_machine(cache_group_of(q))) != want) {
+    if (want != 0 && leader_entry_can_propose(n, cache_group_of(q), &q->bound) && cache_sm_bound(cache_machine(cache_group_of(q))) != want) {
         propose_number(q, &q->bound, CACHE_ENTRY_BOUND, want);
     }
 }
 
 void cache_lead(struct node *n, struct node_group *g)
 {
-    if (!g->may.lend) {
+    if (!g->may.grant_leases) {
         return;
     }
     struct group_cache *q = group_cache(g);
@@ -532,21 +532,21 @@ uint64_t cache_next_due_ms(const struct node_group *g)
 
 uint64_t cache_wake_ms(const struct node *n, const struct node_group *g)
 {
-    return own_entry_wake_ms(n, g, &group_cache(g)->due, cache_next_due_ms(g));
+    return leader_entry_wake_ms(n, g, &group_cache(g)->due, cache_next_due_ms(g));
 }
 
 void cache_propose_due(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
     uint64_t now = group_duty_now(n, g);
-    if (!own_entry_may(n, g, &q->due) || cache_sm_next_due_ms(cache_machine(g)) > now || !own_entry_has_room(n, &q->due)) {
+    if (!leader_entry_can_propose(n, g, &q->due) || cache_sm_next_due_ms(cache_machine(g)) > now || !leader_entry_has_room(n, &q->due)) {
         return;
     }
     struct buf e = {0};
     buf_put_u8(&e, SERVICE_CACHE);
     cache_put_head(&e, CACHE_ENTRY_DUE, (struct request_id){0}, 0);
     buf_put_u64(&e, now);
-    own_entry_propose(n, g, &q->due, buf_slice(&e));
+    leader_entry_propose(n, g, &q->due, buf_slice(&e));
     buf_fini(&e);
 }
 
@@ -564,13 +564,13 @@ void cache_home_timers(struct node *n, struct node_group *g)
 /* Nodes that have left the cluster are no longer waited for, once their leases are over; a bound that the log did not take is proposed again. */
 void cache_housekeeping(struct node *n, struct node_group *g)
 {
-    if (cache_here(n)->ordered) {
+    if (cache_here(n)->is_bft) {
         cache_vote_bound(n, g);
         return;
     }
     if (group_cache(g)->home != NULL) {
         say_bound(n, group_cache(g));
-        cache_say_order(n, g);
+        cache_propose_scan_order(n, g);
     }
     node_id_t holders[CACHE_HOLDERS_MAX];
     uint32_t count = group_cache(g)->home != NULL ? cache_sm_holders(cache_machine(g), holders) : 0;

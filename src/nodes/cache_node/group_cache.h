@@ -42,13 +42,13 @@ struct group_cache {
     struct buf proposed;        /* flushes in our log: u64 index, u32 node each */
     struct buf written;         /* keys of the write that is told of */
     struct buf rights_asked;         /* keys that LEASE entries in our log are about: u64 hash each, in the order of the log */
-    struct own_entry due, bound, order; /* DUE, BOUND, ORDER */
-    struct own_entry refill;    /* REFILL (script_budget.c) */
+    struct leader_entry due, bound, order; /* DUE, BOUND, ORDER */
+    struct leader_entry refill;    /* REFILL (script_budget.c) */
     uint64_t refill_by_ms;      /* when that is proposed at the latest; 0: none is needed */
     struct cache_sm_stats seen; /* as counted when cache_count last looked */
     struct cache_batch *batch;  /* this turn's; NULL: none */
     uint64_t absence_changed;   /* the newest entry that changed what an absent key reads as, but not its version */
-    const struct applied *applying; /* the entry that memory is given; NULL: none */
+    const struct applied_op *applying; /* the entry that memory is given; NULL: none */
 };
 
 /* What homes and memories count, of all groups of a node. */
@@ -60,7 +60,7 @@ struct cache_counts {
 
 struct node_cache {
     struct cacher *cacher;
-    bool ordered;               /* no node holds lines, each command on a key goes through the log (ordered.c) */
+    bool is_bft;               /* no node holds lines, each command on a key goes through the log (ordered.c) */
     uint64_t reads, writes;     /* that did */
     struct scripts *scripts;    /* NULL: nobody has asked for it (cache_scripts) */
     struct buf reply;
@@ -69,7 +69,7 @@ struct node_cache {
     struct cache_out out;
     struct list batches;        /* all that are under way */
     struct list filling;        /* ... and not sent yet */
-    struct pace pace;           /* when those leave */
+    struct write_pacer pace;           /* when those leave */
     struct buf self[2];         /* messages of this node to itself */
     struct buf to[NODE_PEERS_MAX]; /* this turn's messages, by number of peer */
     struct cache_change change;
@@ -81,15 +81,15 @@ struct cache_step { enum mesi_state from, to; const char *bus, *why; }; /* as ca
 void cache_trace_line(struct node *n, uint32_t group, slice_t key, const struct cache_step *s);
 
 static inline struct cache_sm *cache_machine(const struct node_group *g) { return g->machine[SERVICE_CACHE]; }
-static inline struct group_cache *group_cache(const struct node_group *g) { return g->kept[SERVICE_CACHE]; }
-static inline struct node_cache *cache_here(const struct node *n) { return n->kept[SERVICE_CACHE]; }
+static inline struct group_cache *group_cache(const struct node_group *g) { return g->priv[SERVICE_CACHE]; }
+static inline struct node_cache *cache_here(const struct node *n) { return n->priv[SERVICE_CACHE]; }
 static inline struct node_group *cache_group_of(const struct group_cache *q) { return &q->n->groups[q->group]; }
 
 /* cache_node/group_cache.c: the group's replica */
-void cache_apply(struct node *n, struct node_group *g, const struct applied *e);
+void cache_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 void cache_dropped(struct node *n, struct node_group *g, uint64_t index, slice_t op); /* this entry, of a transaction that is not done */
 void cache_drop_held(struct group_cache *q);                /* who waits for these replies asks the next leader */
-void cache_say_order(struct node *n, struct node_group *g); /* before its first key */
+void cache_propose_scan_order(struct node *n, struct node_group *g); /* before its first key */
 void cache_lead(struct node *n, struct node_group *g);      /* ready: the home begins */
 void cache_leader_changed(struct node *n, struct node_group *g);
 enum forward_status cache_take(struct node *n, struct node_group *g, slice_t payload); /* before it is proposed */
@@ -106,7 +106,7 @@ void cache_home_timers(struct node *n, struct node_group *g);
 void cache_housekeeping(struct node *n, struct node_group *g);
 void cache_vouched(struct node *n, struct node_group *g, slice_t query);
 /* False: nobody waits for it. *kind is left alone but for an error. */
-bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, struct buf *reply, enum answer_kind *kind);
+bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, struct buf *reply, enum reply_kind *kind);
 
 /* cache_node/counts.c */
 void cache_counts(const struct node *n, struct cache_counts *out);
@@ -136,8 +136,8 @@ uint64_t cache_deadline(const struct node *n);
 void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, enum cache_access access, uint64_t cookie, uint64_t who);
 /* The state of this node's line, and the version of the value that was just read here. */
 enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version);
-void cache_batch_read(struct node *n, const struct cache_batch *b, struct answer a);
-void cache_ordered_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res);
+void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply a);
+void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res);
 void cache_vote_bound(struct node *n, struct node_group *g);
 
 /* write_batches.c */
@@ -153,21 +153,21 @@ enum cache_query_kind {
     CACHE_QUERY_STATE,          /* key: u8 1, u64 epoch, u64 version, u8 exists, u8 home_state, u32 owner, u32 n, u32 sharers */
     CACHE_QUERY_COUNT,          /* u64 keys, u64 bytes */
     CACHE_QUERY_RANDOM,         /* u64 any: u8 found, key */
-    CACHE_QUERY_WHEN,           /* key: u8 1, u8 exists, u64 Unix time when it goes, 0: never. Not known to who speaks RULES_FIRST */
-    CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before RULES_TRANSACTIONS */
-    CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory. Not before RULES_LARGE */
+    CACHE_QUERY_EXPIRETIME,           /* key: u8 1, u8 exists, u64 Unix time when it goes, 0: never. Not known to who speaks CLUSTER_VERSION_FIRST */
+    CACHE_QUERY_WATCH,          /* key: u8 1, u64 index of the newest entry, u8 exists. Not before FEATURE_TRANSACTIONS */
+    CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory. Not before FEATURE_LARGE_VALUES */
 };
 
 /* cache_node/inspect.c */
 void cache_inspect(const struct node *n, struct inspection *out);
 
 /* cache_node/renew.c */
-void cache_renew(struct node *n, struct node_group *g, struct renewal *renewal);
+void cache_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* cache_node/doors/cache_door.c, cache_poll.c, track.c */
 void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp);
 /* False: whoever reads this large value has no room for it, and asks again later. */
-bool doors_cache_takes(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
+bool doors_cache_can_reply(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
 void track_flush(struct node *n);                           /* answers leave at once, when a client hears of a write: before others do */
 bool doors_cache_waits(const struct node *n);               /* somebody here waits for a right to fill */
 void doors_cache_gone(struct node *n, slice_t key);         /* this node's copy is old, or no more */

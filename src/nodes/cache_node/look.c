@@ -26,18 +26,18 @@ bool node_cache_memory(const struct node *n, slice_t key, struct cache_item *ite
 
 void node_cache_value(const struct node *n, const struct cache_item *item, struct buf *out)
 {
-    struct cache_stand_in s;
-    if (!item->large || !cache_get_stand_in(item->value, &s)) {
+    struct cache_large_ref s;
+    if (!item->large || !cache_get_large_ref(item->value, &s)) {
         buf_append_slice(out, item->value);
         return;
     }
-    struct cache_large *l = cache_sm_hold_large(cache_machine(&n->groups[cache_stand_in_group(&s)]), &s);
+    struct cache_large *l = cache_sm_hold_large(cache_machine(&n->groups[cache_large_ref_group(&s)]), &s);
     for (uint64_t at = 0; l != NULL && at < s.bytes;) {
         slice_t part = cache_large_bytes(l, at);
         buf_append_slice(out, part);
         at += part.len;
     }
-    bool last = l != NULL && cache_large_let_go(l);
+    bool last = l != NULL && cache_large_release(l);
     syn_assert(!last); /* memory has it, as the key has */
 }
 
@@ -55,7 +55,7 @@ bool node_cache_quiet(const struct node *n)
 {
     const struct cache_doors *d = cache_doors(n);
     bool quiet = cacher_quiet(cache_here(n)->cacher) && list_empty(&cache_here(n)->batches) && list_empty(&cache_here(n)->filling) &&
-                 list_empty(&d->coming) && list_empty(&d->leaving) && d->parts_on_way == 0;
+                 list_empty(&d->uploads) && list_empty(&d->downloads) && d->parts_in_flight == 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct group_cache *q = group_cache(&n->groups[i]);
         const struct cache_sm *m = cache_machine(&n->groups[i]);

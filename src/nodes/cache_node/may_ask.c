@@ -10,35 +10,40 @@
 #include "nodes/cache_node/machine/cache_sm.h"
 
 static const uint8_t KINDS[CACHE_ENTRY_MAX] = {
-    [CACHE_ENTRY_BATCH] = CACHE_ASK_CLIENT,  [CACHE_ENTRY_ATOMIC] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_FLUSH] = CACHE_ASK_NOBODY, /* any value, acknowledged long ago */
-    [CACHE_ENTRY_FENCE] = CACHE_ASK_NOBODY,  [CACHE_ENTRY_HOLD] = CACHE_ASK_NOBODY,
-    [CACHE_ENTRY_UNHOLD] = CACHE_ASK_NOBODY, [CACHE_ENTRY_DUE] = CACHE_ASK_BARE, /* takes what is over by log time */
-    [CACHE_ENTRY_CLEAR] = CACHE_ASK_CLIENT,  [CACHE_ENTRY_LEASE] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_UNFILL] = CACHE_ASK_CLIENT, /* as DEL does */
-    [CACHE_ENTRY_BOUND] = CACHE_ASK_NOBODY,  /* VOTE takes its place */
-    [CACHE_ENTRY_ORDER] = CACHE_ASK_BARE,    /* once, before the first key. It is secret to clients; whoever is a member
-                                                knows it in any case */
-    [CACHE_ENTRY_VOTE] = CACHE_ASK_CLIENT,   [CACHE_ENTRY_PART] = CACHE_ASK_CLIENT,
-    [CACHE_ENTRY_REFILL] = CACHE_ASK_BARE, /* a lying node can only make other entries wait for scripts */
+    [CACHE_ENTRY_BATCH] = CACHE_ALLOW_CLIENT,
+    [CACHE_ENTRY_ATOMIC] = CACHE_ALLOW_CLIENT,
+    [CACHE_ENTRY_FLUSH] = CACHE_ALLOW_NOBODY, /* any value, acknowledged long ago */
+    [CACHE_ENTRY_FENCE] = CACHE_ALLOW_NOBODY,
+    [CACHE_ENTRY_HOLD] = CACHE_ALLOW_NOBODY,
+    [CACHE_ENTRY_UNHOLD] = CACHE_ALLOW_NOBODY,
+    [CACHE_ENTRY_DUE] = CACHE_ALLOW_ANY_NODE, /* takes what is over by log time */
+    [CACHE_ENTRY_CLEAR] = CACHE_ALLOW_CLIENT,
+    [CACHE_ENTRY_LEASE] = CACHE_ALLOW_CLIENT,
+    [CACHE_ENTRY_UNFILL] = CACHE_ALLOW_CLIENT,  /* as DEL does */
+    [CACHE_ENTRY_BOUND] = CACHE_ALLOW_NOBODY,   /* VOTE takes its place */
+    [CACHE_ENTRY_ORDER] = CACHE_ALLOW_ANY_NODE, /* once, before the first key. It is secret to clients; whoever is a
+                                             member knows it in any case */
+    [CACHE_ENTRY_VOTE] = CACHE_ALLOW_CLIENT,
+    [CACHE_ENTRY_PART] = CACHE_ALLOW_CLIENT,
+    [CACHE_ENTRY_REFILL] = CACHE_ALLOW_ANY_NODE, /* a lying node can only make other entries wait for scripts */
 };
 
-enum cache_may_ask cache_may_ask_kind(uint32_t kind)
+enum cache_authorization cache_authorization_of(uint32_t kind)
 {
-    return kind < CACHE_ENTRY_MAX ? (enum cache_may_ask)KINDS[kind] : CACHE_ASK_UNSAID;
+    return kind < CACHE_ENTRY_MAX ? (enum cache_authorization)KINDS[kind] : CACHE_ALLOW_UNSET;
 }
 
 /* What a transaction does to keys is asked for as a part of it (nodes/transactions/), never alone. */
 static bool is_transaction(slice_t op)
 {
     enum { MULTI_AT = 1 + 3 * 8 };
-    return op.len > MULTI_AT && op.ptr[0] == CACHE_ENTRY_ATOMIC && op.ptr[MULTI_AT] == CACHE_MULTI_ALL;
+    return op.len > MULTI_AT && op.ptr[0] == CACHE_ENTRY_ATOMIC && op.ptr[MULTI_AT] == CACHE_MULTI_TXN;
 }
 
-bool cache_may_ask(slice_t op, uint64_t origin)
+bool cache_authorize(slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
-    enum cache_may_ask may = cache_may_ask_kind(reader_u8(&r));
+    enum cache_authorization may = cache_authorization_of(reader_u8(&r));
     return !is_transaction(op) &&
-           (may == CACHE_ASK_BARE || (may == CACHE_ASK_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
+           (may == CACHE_ALLOW_ANY_NODE || (may == CACHE_ALLOW_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
 }

@@ -8,15 +8,15 @@
 #include <stdint.h>
 
 /* Of each kind of entry. A kind that the table leaves out is asked for by nobody, and test_cache_may_ask says so. */
-enum cache_may_ask {
-    CACHE_ASK_UNSAID,
-    CACHE_ASK_NOBODY, /* what only a home or a leader says */
-    CACHE_ASK_CLIENT, /* what its clients, or its settings, may ask for */
-    CACHE_ASK_BARE,   /* the replicated state alone says what follows */
+enum cache_authorization {
+    CACHE_ALLOW_UNSET,
+    CACHE_ALLOW_NOBODY,   /* what only a home or a leader says */
+    CACHE_ALLOW_CLIENT,   /* what its clients, or its settings, may ask for */
+    CACHE_ALLOW_ANY_NODE, /* the replicated state alone says what follows */
 };
-enum cache_may_ask cache_may_ask_kind(uint32_t kind);
+enum cache_authorization cache_authorization_of(uint32_t kind);
 
 /* op: an entry as the log has it, asked for by the node whose present life is `origin` (base_node/asker.h). */
-bool cache_may_ask(slice_t op, uint64_t origin);
+bool cache_authorize(slice_t op, uint64_t origin);
 
 #endif

@@ -44,7 +44,7 @@ void cache_send(struct node *n, node_id_t to, const struct cache_msg *m)
     }
     struct buf *b = &cache_here(n)->to[p - n->peers];
     struct cache_msg known = *m;
-    known.dirty = m->dirty && (m->kind != CACHE_MSG_GRANT || p->speaks > RULES_FIRST);
+    known.dirty = m->dirty && (m->kind != CACHE_MSG_GRANT || p->version_max > CLUSTER_VERSION_FIRST);
     cache_msg_put(b, &known);
     if (b->len > MESSAGES_BYTES_MAX) {
         cache_flush_links(n);
@@ -141,7 +141,7 @@ static void on_reply(void *arg, uint64_t cookie, slice_t resp)
 
 static bool on_takes(void *arg, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes)
 {
-    return doors_cache_takes(arg, cookie, group, key, op, bytes);
+    return doors_cache_can_reply(arg, cookie, group, key, op, bytes);
 }
 
 static void on_gone(void *arg, uint32_t group, slice_t key)
@@ -175,7 +175,7 @@ static void on_moved(void *arg, uint32_t group, slice_t key, enum mesi_state fro
 static bool batches_leave(struct node *n)
 {
     struct node_cache *c = cache_here(n);
-    if (list_empty(&c->filling) || !pace_leaves(&c->pace, n->opt.bounds, n->now_ms)) {
+    if (list_empty(&c->filling) || !pacer_try_flush(&c->pace, n->opt.bounds, n->now_ms)) {
         return false;
     }
     struct list wave; /* a refusal comes at once, and may bring a write of the next one */
@@ -215,7 +215,7 @@ void cache_timers(struct node *n)
 
 uint64_t cache_deadline(const struct node *n)
 {
-    uint64_t at = cacher_deadline(cache_here(n)->cacher), wave = pace_deadline_ms(&cache_here(n)->pace);
+    uint64_t at = cacher_deadline(cache_here(n)->cacher), wave = pacer_deadline_ms(&cache_here(n)->pace);
     at = wave < at ? wave : at;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct home *h = group_cache(&n->groups[i])->home;
@@ -235,7 +235,7 @@ void cacher_open(struct node *n)
     list_init(&cache_here(n)->batches);
     list_init(&cache_here(n)->filling);
     cache_out_init(&cache_here(n)->out);
-    cache_here(n)->ordered = consensus_doubts(o->protocol);
+    cache_here(n)->is_bft = consensus_is_bft(o->protocol);
     cache_here(n)->cacher = cacher_new(&co, &io);
     cacher_clock(cache_here(n)->cacher, n->now_ms, n->wall_ms);
 }

@@ -25,7 +25,7 @@ static uint32_t reader_bit(struct cache_place at, uint64_t who)
 void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, enum cache_access access,
                uint64_t cookie, uint64_t who)
 {
-    if (!cache_here(n)->ordered) {
+    if (!cache_here(n)->is_bft) {
         cacher_op_at(cache_here(n)->cacher, at, key, op, access, cookie);
         return;
     }
@@ -50,7 +50,7 @@ enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t
 {
     struct node_group *g = &n->groups[group];
     struct cache_item item;
-    if (!cache_here(n)->ordered) {
+    if (!cache_here(n)->is_bft) {
         return cacher_state(cache_here(n)->cacher, group, key, version);
     }
     cache_sm_get(cache_machine(g), key, g->applied_time, &item, version);
@@ -75,25 +75,25 @@ static void read_here(struct node *n, struct node_group *g, uint64_t cookie, sli
     uint64_t version;
     cache_sm_get(cache_machine(g), key, g->applied_time, &item, &version);
     if (item.value.len < bound_of(n->opt.bounds, BOUND_LARGE_BYTES) ||
-        doors_cache_takes(n, cookie, g->id, key, op, item.value.len)) {
+        doors_cache_can_reply(n, cookie, g->id, key, op, item.value.len)) {
         buf_clear(&c->reply);
         cache_op_run(op, &item, (struct cache_clock){g->applied_time, n->wall_ms}, &c->change, &c->reply);
         doors_cache_reply(n, cookie, buf_slice(&c->reply));
     }
 }
 
-void cache_batch_read(struct node *n, const struct cache_batch *b, struct answer a)
+void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply a)
 {
     struct reader r = reader_of(buf_slice(&b->reads));
     struct buf error = {0};
-    if (a.kind == ANSWER_UNCERTAIN) { /* of a read that says nothing */
+    if (a.kind == REPLY_UNCERTAIN) { /* of a read that says nothing */
         route_no_leader(n, &error);
         a.bytes = buf_slice(&error);
     }
     while (reader_left(&r) > 0) {
         uint64_t cookie = reader_u64(&r);
         slice_t key = reader_bytes(&r), op = reader_bytes(&r);
-        if (a.kind == ANSWER_RESULT) {
+        if (a.kind == REPLY_RESULT) {
             read_here(n, &n->groups[b->group], cookie, key, op);
         } else {
             doors_cache_reply(n, cookie, a.bytes);
@@ -103,7 +103,7 @@ void cache_batch_read(struct node *n, const struct cache_batch *b, struct answer
 }
 
 /* As a home answers (cache_node/group_cache.c): nobody owns a line. */
-static void answer(struct node *n, struct node_group *g, struct request_id req, slice_t replies)
+static void send_result(struct node *n, struct node_group *g, struct request_id req, slice_t replies)
 {
     struct buf *out = &group_cache(g)->written;
     struct reader r = reader_of(replies);
@@ -123,7 +123,7 @@ static void answer(struct node *n, struct node_group *g, struct request_id req, 
 }
 
 /* Whoever waits here for a right to fill one of its keys looks again. */
-static void tell_waiters(struct node *n, struct node_group *g, slice_t op)
+static void wake_fill_waiters(struct node *n, struct node_group *g, slice_t op)
 {
     struct buf *keys = &group_cache(g)->written;
     struct reader r = reader_of(op);
@@ -143,11 +143,11 @@ static void tell_waiters(struct node *n, struct node_group *g, slice_t op)
     }
 }
 
-void cache_ordered_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res)
+void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res)
 {
     slice_t replies = slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len);
     if (doors_cache_waits(n)) {
-        tell_waiters(n, g, op);
+        wake_fill_waiters(n, g, op);
     }
     if ((res->req.origin & ~(uint64_t)1) != n->origin) {
         return;
@@ -155,7 +155,7 @@ void cache_ordered_applied(struct node *n, struct node_group *g, slice_t op, con
     if (op.ptr[0] == CACHE_ENTRY_LEASE || op.ptr[0] == CACHE_ENTRY_PART) {
         group_send_result(n, g, res->req, replies);
     } else {
-        answer(n, g, res->req, replies);
+        send_result(n, g, res->req, replies);
     }
 }
 
@@ -165,14 +165,14 @@ void cache_vote_bound(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
     uint64_t want = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
-    if (want == 0 || !own_entry_may(n, g, &q->bound) ||
-        cache_sm_vote(cache_machine(g), origin_place(n->origin)) == want) {
+    if (want == 0 || !leader_entry_can_propose(n, g, &q->bound) ||
+        cache_sm_vote(cache_machine(g), origin_slot(n->origin)) == want) {
         return;
     }
     struct buf e = {0};
     buf_put_u8(&e, SERVICE_CACHE);
     cache_put_head(&e, CACHE_ENTRY_VOTE, (struct request_id){.origin = n->origin}, 0);
     buf_put_u64(&e, want);
-    own_entry_propose(n, g, &q->bound, buf_slice(&e));
+    leader_entry_propose(n, g, &q->bound, buf_slice(&e));
     buf_fini(&e);
 }

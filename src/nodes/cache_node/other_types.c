@@ -7,8 +7,9 @@
 const char *cache_other_type(const struct node_group *g, slice_t key, bool named)
 {
     services_each (s) {
-        const struct keys *k = (*s)->keys;
-        if (k != NULL && g->rules >= k->rules && k->has(g, key) >= (named ? KEY_NAMED : KEY_THERE)) {
+        const struct key_type_ops *k = (*s)->keys;
+        if (k != NULL && g->cluster_version >= k->min_version &&
+            k->lookup(g, key) >= (named ? KEY_RESERVED : KEY_EXISTS)) {
             return k->type;
         }
     }

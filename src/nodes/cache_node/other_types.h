@@ -1,4 +1,4 @@
-/* Keys of other types than strings, in the same replica of a group (struct keys of service.h). */
+/* Keys of other types than strings, in the same replica of a group (struct key_type_ops of service.h). */
 #ifndef SYN_NODES_CACHE_NODE_OTHER_TYPES_H
 #define SYN_NODES_CACHE_NODE_OTHER_TYPES_H
 

@@ -22,7 +22,7 @@ static void scan_key(void *arg, slice_t key)
     s->n++;
 }
 
-/* Who asks says it behind the rest from RULES_DATABASES on. False: all databases are meant. */
+/* Who asks says it behind the rest from FEATURE_DATABASES on. False: all databases are meant. */
 static bool asked_database(struct reader *r, uint32_t *database)
 {
     bool one = reader_left(r) > 0;
@@ -103,17 +103,17 @@ static void answer_watch(struct node_group *g, uint64_t now, struct reader *r, s
 /* It may just have been replaced: then there is nothing. */
 static void answer_part(struct node *n, struct node_group *g, struct reader *r, struct buf *reply)
 {
-    struct cache_stand_in s;
-    bool ok = cache_get_stand_in(reader_take(r, CACHE_STAND_IN_BYTES), &s);
+    struct cache_large_ref s;
+    bool ok = cache_get_large_ref(reader_take(r, CACHE_LARGE_REF_BYTES), &s);
     uint64_t from = reader_u64(r);
     struct cache_large *l = ok && r->ok && from < s.bytes ? cache_sm_hold_large(cache_machine(g), &s) : NULL;
     buf_put_bytes(reply, l != NULL ? cache_large_bytes(l, from) : SLICE_NONE);
-    if (l != NULL && cache_large_let_go(l)) {
+    if (l != NULL && cache_large_release(l)) {
         node_discard(n, cache_large_free, l);
     }
 }
 
-bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, struct buf *reply, enum answer_kind *kind)
+bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, struct buf *reply, enum reply_kind *kind)
 {
     struct reader r = reader_of(query);
     uint64_t now = group_log_now(n, g);
@@ -122,13 +122,13 @@ bool cache_query_execute(struct node *n, struct node_group *g, slice_t query, st
     case CACHE_QUERY_VOUCH: cache_vouched(n, g, query); return false;
     case CACHE_QUERY_SCAN: answer_scan(g, now, &r, reply); return true;
     case CACHE_QUERY_STATE: answer_state(g, now, &r, reply); return true;
-    case CACHE_QUERY_WHEN: answer_when(n, g, now, &r, reply); return true;
+    case CACHE_QUERY_EXPIRETIME: answer_when(n, g, now, &r, reply); return true;
     case CACHE_QUERY_WATCH: answer_watch(g, now, &r, reply); return true;
     case CACHE_QUERY_PART: answer_part(n, g, &r, reply); return true;
     case CACHE_QUERY_COUNT: answer_count(g, &r, reply); return true;
     default:
         buf_clear(reply);
-        *kind = ANSWER_REFUSED;
+        *kind = REPLY_REFUSED;
         resp_error(reply, "ERR", "the leader does not know this query: it may run an older version (CLUSTER.NODES)");
         return true;
     }

@@ -4,16 +4,16 @@
 
 #include "nodes/cache_node/group_cache.h"
 
-void cache_renew(struct node *n, struct node_group *g, struct renewal *renewal)
+void cache_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
 {
     uint32_t holders[CACHE_HOLDERS_MAX], count = cache_sm_holders(cache_machine(g), holders);
     struct buf op = {0};
-    (void)renewal;
+    (void)reseed;
     for (uint32_t i = 0; i < count; i++) {
         buf_clear(&op);
         cache_put_head(&op, CACHE_ENTRY_UNHOLD, (struct request_id){0}, 0);
         buf_put_u32(&op, holders[i]);
-        renew_apply(n, g, SERVICE_CACHE, buf_slice(&op));
+        reseed_apply(n, g, SERVICE_CACHE, buf_slice(&op));
     }
     buf_fini(&op);
 }

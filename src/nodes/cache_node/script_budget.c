@@ -17,7 +17,7 @@ static bool has_script(slice_t op)
     reader_u64(&r), reader_u64(&r), reader_u64(&r); /* the request's head */
     uint8_t kind = reader_u8(&r);
     reader_u64(&r); /* the wall time */
-    for (uint32_t left = kind == CACHE_MULTI_ALL ? reader_u32(&r) : 0; left > 0 && r.ok; left--) {
+    for (uint32_t left = kind == CACHE_MULTI_TXN ? reader_u32(&r) : 0; left > 0 && r.ok; left--) {
         reader_bytes(&r);
         slice_t command = reader_bytes(&r);
         if (command.len > 1 && command.ptr[0] == CACHE_SEVERAL && command.ptr[1] == CACHE_MULTI_SCRIPT) {
@@ -37,7 +37,7 @@ bool script_budget_is_costly(const struct node_group *g, slice_t op)
     return has_script(op) && !cache_sm_scripts_must_wait(cache_machine(g));
 }
 
-void script_budget_apply(struct node *n, struct node_group *g, const struct applied *e)
+void script_budget_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     if (!script_budget_defers(g, e->op)) {
         cache_apply(n, g, e);
@@ -65,14 +65,14 @@ void script_budget_refill(struct node *n, struct node_group *g)
     }
     /* While this node is behind with the scripts of any group, more of them would only add to its backlog. */
     q->refill_by_ms = q->refill_by_ms != 0 ? q->refill_by_ms : n->now_ms + REFILL_DELAY_MS_MAX;
-    if (!own_entry_may(n, g, &q->refill) || (n->now_ms < q->refill_by_ms && costly_has_backlog(n))) {
+    if (!leader_entry_can_propose(n, g, &q->refill) || (n->now_ms < q->refill_by_ms && costly_has_backlog(n))) {
         return;
     }
     struct buf e = {0};
     buf_put_u8(&e, SERVICE_CACHE);
     cache_put_head(&e, CACHE_ENTRY_REFILL, (struct request_id){0}, 0);
     buf_put_u64(&e, account.refills);
-    if (own_entry_propose(n, g, &q->refill, buf_slice(&e))) {
+    if (leader_entry_propose(n, g, &q->refill, buf_slice(&e))) {
         q->refill_by_ms = 0;
     }
     buf_fini(&e);

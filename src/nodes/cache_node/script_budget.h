@@ -16,7 +16,7 @@ bool script_budget_defers(const struct node_group *g, slice_t op);
 bool script_budget_is_costly(const struct node_group *g, slice_t op);
 
 /* Applies an entry of the cache, or skips it if the budget is spent (service.apply). */
-void script_budget_apply(struct node *n, struct node_group *g, const struct applied *e);
+void script_budget_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 
 /* Proposes a refill if one is needed and this node leads the group. */
 void script_budget_refill(struct node *n, struct node_group *g);

@@ -7,10 +7,10 @@
 #include "communication/resp.h"
 #include "nodes/scripts/called.h"
 
-static const struct callable *find(slice_t name)
+static const struct script_command *find(slice_t name)
 {
     services_each (s) {
-        const struct callable *c = (*s)->transacts != NULL ? (*s)->transacts->callables : NULL;
+        const struct script_command *c = (*s)->txn_ops != NULL ? (*s)->txn_ops->script_commands : NULL;
         for (; c != NULL && c->name != NULL; c++) {
             if (slice_ieq(name, c->name)) {
                 return c;
@@ -23,7 +23,7 @@ static const struct callable *find(slice_t name)
 const char *cache_callable_name(uint32_t i)
 {
     services_each (s) {
-        const struct callable *c = (*s)->transacts != NULL ? (*s)->transacts->callables : NULL;
+        const struct script_command *c = (*s)->txn_ops != NULL ? (*s)->txn_ops->script_commands : NULL;
         for (; c != NULL && c->name != NULL; c++) {
             if (i-- == 0) {
                 return c->name;
@@ -33,20 +33,20 @@ const char *cache_callable_name(uint32_t i)
     return NULL;
 }
 
-bool cache_call_other(void *arg, const struct called *c, struct buf *reply)
+bool cache_call_other(void *arg, const struct script_host_call *c, struct buf *reply)
 {
     struct group_cache *q = group_cache(arg);
-    const struct callable *of = find(c->argv[0]);
+    const struct script_command *of = find(c->argv[0]);
     if (of == NULL) {
         return false;
     }
     if (c->argc < of->argc_min) {
         resp_error(reply, "ERR", "Wrong number of args calling Redis command from script");
-    } else if (c->reads_only && !of->reads) {
+    } else if (c->read_only && !of->read_only) {
         resp_error(reply, "ERR", "Write commands are not allowed from read-only scripts.");
     } else {
         syn_assert(q->applying != NULL);
-        if (!of->reads) {
+        if (!of->read_only) {
             settled_raise_barrier(arg, q->applying->index);
         }
         of->run(q->n, arg, q->applying, c, reply);

@@ -4,10 +4,10 @@
 
 #include "utils/buf.h"
 
-struct called;
+struct script_host_call;
 
 /* arg: the struct node_group whose entry is applied. False: no service knows it. */
-bool cache_call_other(void *arg, const struct called *c, struct buf *reply);
+bool cache_call_other(void *arg, const struct script_host_call *c, struct buf *reply);
 const char *cache_callable_name(uint32_t i); /* NULL: there are not so many */
 
 #endif

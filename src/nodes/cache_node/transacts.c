@@ -18,7 +18,7 @@ static void count(struct buf *all)
     le32_put(all->ptr + COUNT_AT, le32_get(all->ptr + COUNT_AT) + 1);
 }
 
-void cache_together_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms)
+void cache_txn_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms)
 {
     cache_put_head(all, CACHE_ENTRY_ATOMIC, (struct request_id){0}, 0);
     buf_put_u8(all, (uint8_t)kind);
@@ -27,7 +27,7 @@ void cache_together_begin(struct buf *all, enum cache_multi kind, uint64_t wall_
 }
 
 /* Its keys are named behind it. */
-void cache_together_add(struct buf *all, slice_t atomic)
+void cache_txn_add(struct buf *all, slice_t atomic)
 {
     static const uint8_t named = CACHE_NAMED;
     struct reader r = reader_of(slice_of(atomic.ptr + HEAD_BYTES, atomic.len - HEAD_BYTES)),
@@ -50,10 +50,10 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
 {
     (void)query;
     if (all->len == 0) {
-        cache_together_begin(all, CACHE_MULTI_ALL, n->wall_ms);
+        cache_txn_begin(all, CACHE_MULTI_TXN, n->wall_ms);
     }
     if (op.ptr[0] == CACHE_ENTRY_ATOMIC) {
-        cache_together_add(all, op);
+        cache_txn_add(all, op);
     } else if (op.ptr[0] == CACHE_ENTRY_BATCH) {
         buf_append_slice(all, slice_of(op.ptr + 1, op.len - 1));
         count(all);
@@ -63,7 +63,7 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
 
 /* Its head names nobody: the transaction is answered, not this part. One with another node's number would answer a
  * request of that node. */
-static bool may_ask(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     static const uint8_t nobody[HEAD_BYTES - 1];
     (void)g;
@@ -90,15 +90,15 @@ static bool is_named(struct reader r, uint32_t n, slice_t key)
 
 /* What has the name may be no key yet, and become one in the same entry, before or after the command: by another
  * service's part of the transaction. */
-static bool is_or_becomes_other(const struct node_group *g, const struct applied *e, slice_t key, slice_t op)
+static bool is_or_becomes_other(const struct node_group *g, const struct applied_op *e, slice_t key, slice_t op)
 {
     bool is = cache_other_type(g, key, false) != NULL;
     return is ? !cache_op_asks_other(op)
-              : cache_other_type(g, key, true) != NULL && transaction_makes_key(e->together, g, key);
+              : cache_other_type(g, key, true) != NULL && transaction_creates_key(e->txn, g, key);
 }
 
 /* A command for keys of any type would change nothing where another service has the key. */
-static bool meets_other_key(const struct node_group *g, const struct applied *e, struct buf *why)
+static bool meets_other_key(const struct node_group *g, const struct applied_op *e, struct buf *why)
 {
     struct reader r = reader_of(e->op), all;
     if (reader_take(&r, COUNT_AT).len < COUNT_AT) {
@@ -125,44 +125,44 @@ static bool meets_other_key(const struct node_group *g, const struct applied *e,
     return false;
 }
 
-static enum standing stands(const struct node_group *g, const struct applied *e, struct buf *why)
+static enum txn_verdict validate(const struct node_group *g, const struct applied_op *e, struct buf *why)
 {
     if (script_budget_defers(g, e->op)) {
-        return STANDS_LATER;
+        return TXN_DEFERRED;
     }
     if (meets_other_key(g, e, why)) {
-        return STANDS_REFUSED;
+        return TXN_REFUSED;
     }
-    switch (cache_sm_stands(cache_machine(g), e->time_ms, e->op)) {
-    case CACHE_STANDS:
-        return STANDS;
-    case CACHE_HAS_CHANGED:
-        return STANDS_NOT;
-    case CACHE_IS_FENCED:
+    switch (cache_sm_validate(cache_machine(g), e->time_ms, e->op)) {
+    case CACHE_TXN_OK:
+        return TXN_OK;
+    case CACHE_TXN_WATCH_FAILED:
+        return TXN_WATCH_FAILED;
+    case CACHE_TXN_FENCED:
         resp_error(
             why, "FENCED",
             "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction was done");
-        return STANDS_REFUSED;
-    case CACHE_HAS_NO_ROOM:
+        return TXN_REFUSED;
+    case CACHE_TXN_OOM:
         resp_error(why, "OOM",
                    "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
-        return STANDS_REFUSED;
-    case CACHE_SAYS_TOO_MUCH:
+        return TXN_REFUSED;
+    case CACHE_TXN_REPLY_LIMIT:
         resp_error(why, "LIMIT",
                    "the answers of the transaction would have more than 3 MiB: nothing was done, read less at a time");
-        return STANDS_REFUSED;
-    case CACHE_DOES_TOO_MUCH:
+        return TXN_REFUSED;
+    case CACHE_TXN_WORK_LIMIT:
         resp_error(why, "LIMIT",
                    "the transaction would go through more than 64 MiB of values: nothing was done, do it in parts");
-        return STANDS_REFUSED;
-    case CACHE_IS_NONE:
+        return TXN_REFUSED;
+    case CACHE_TXN_MALFORMED:
         resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
-        return STANDS_REFUSED;
+        return TXN_REFUSED;
     }
     SYN_UNREACHABLE();
 }
 
-static void apply(struct node *n, struct node_group *g, const struct applied *e, struct buf *answers)
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
 {
     cache_apply(n, g, e);
     const struct cache_out *out = &cache_here(n)->out;
@@ -172,7 +172,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e,
     buf_append_slice(answers, reader_bytes(&r));
 }
 
-static void dropped(struct node *n, struct node_group *g, const struct applied *e)
+static void dropped(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     cache_dropped(n, g, e->index, e->op);
 }
@@ -180,14 +180,18 @@ static void dropped(struct node *n, struct node_group *g, const struct applied *
 static void heard(struct node *n, struct conn *c, slice_t all, uint64_t index)
 {
     struct cache_conn *k = cache_conn(c);
-    if (k->tracks_together) {
-        k->tracks_together = false;
-        track_together(n, c, slice_of(all.ptr + COUNT_AT + 4, all.len - COUNT_AT - 4), index);
+    if (k->tracks_txn) {
+        k->tracks_txn = false;
+        track_txn(n, c, slice_of(all.ptr + COUNT_AT + 4, all.len - COUNT_AT - 4), index);
     }
 }
 
-const struct transacts CACHE_TRANSACTS = {
-    .join = join, .may_ask = may_ask, .stands = stands, .apply = apply, .dropped = dropped, .heard = heard};
+const struct txn_ops CACHE_TXN_OPS = {.add_op = join,
+                                      .authorize = authorize,
+                                      .validate = validate,
+                                      .apply = apply,
+                                      .on_abort = dropped,
+                                      .on_reply = heard};
 
 void cache_put_one(struct buf *out, slice_t key, slice_t op)
 {
@@ -195,9 +199,9 @@ void cache_put_one(struct buf *out, slice_t key, slice_t op)
     cache_put_op(out, key, op);
 }
 
-void cache_put_still(struct buf *out, slice_t key, uint64_t index, uint8_t was)
+void cache_put_watched(struct buf *out, slice_t key, uint64_t index, uint8_t was)
 {
-    uint8_t still[10] = {CACHE_STILL};
+    uint8_t still[10] = {CACHE_WATCHED};
     le64_put(still + 1, index);
     still[9] = was;
     cache_put_one(out, key, slice_of(still, sizeof still));

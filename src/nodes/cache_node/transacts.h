@@ -5,13 +5,13 @@
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/service.h"
 
-extern const struct transacts CACHE_TRANSACTS;
+extern const struct txn_ops CACHE_TXN_OPS;
 /* An ATOMIC entry of several commands over several keys each, which are ATOMIC entries themselves. kind: ALL or
  * SCRIPTS. */
-void cache_together_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms);
-void cache_together_add(struct buf *all, slice_t atomic);
+void cache_txn_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms);
+void cache_txn_add(struct buf *all, slice_t atomic);
 void cache_put_one(struct buf *out, slice_t key, slice_t op);
 /* Instead of an op: the key is as it was when the group had applied this entry, or nothing is done. */
-void cache_put_still(struct buf *out, slice_t key, uint64_t index, uint8_t was /* CACHE_WAS_* */);
+void cache_put_watched(struct buf *out, slice_t key, uint64_t index, uint8_t was /* CACHE_WAS_* */);
 
 #endif

@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-enum { BATCH_BYTES_MAX = 512 * 1024, EXPECTED = 32 };
+enum { BATCH_BYTES_MAX = 512 * 1024, PREFETCH_COUNT = 32 };
 
 void cache_batch_free(struct node *n, struct cache_batch *b)
 {
@@ -33,14 +33,14 @@ static bool refused_by_memory(slice_t resp, uint64_t before, uint64_t version)
 }
 
 static void write_failed(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op,
-                         struct answer a)
+                         struct reply a)
 {
-    bool unsure = a.kind == ANSWER_UNCERTAIN;
+    bool unsure = a.kind == REPLY_UNCERTAIN;
     if (unsure) {
         doors_cache_told(n, key, false, 0);
     }
     doors_cache_reply(n, cookie, a.bytes);
-    if (!cache_here(n)->ordered) {
+    if (!cache_here(n)->is_bft) {
         cacher_wrote(cache_here(n)->cacher, b->group, key, op, unsure ? CACHER_UNSURE : CACHER_NOT_DONE, 0, 0, 0, 0);
     }
 }
@@ -59,7 +59,7 @@ static void write_done(struct node *n, const struct cache_batch *b, uint64_t coo
         doors_cache_told(n, key, false, cookie);
     }
     doors_cache_reply(n, cookie, resp);
-    if (cache_here(n)->ordered) {
+    if (cache_here(n)->is_bft) {
         return;
     }
     enum cacher_outcome done = owned ? CACHER_DONE_OWNED : CACHER_DONE;
@@ -68,32 +68,32 @@ static void write_done(struct node *n, const struct cache_batch *b, uint64_t coo
 }
 
 /* Their lines have left the processor's caches while the writes were on their way. */
-static void expect_lines(const struct cacher *c, uint32_t group, struct reader ops)
+static void prefetch_lines(const struct cacher *c, uint32_t group, struct reader ops)
 {
-    uint32_t hashes[EXPECTED], n = 0;
-    for (; n < EXPECTED && reader_left(&ops) > 0; reader_bytes(&ops)) {
+    uint32_t hashes[PREFETCH_COUNT], n = 0;
+    for (; n < PREFETCH_COUNT && reader_left(&ops) > 0; reader_bytes(&ops)) {
         hashes[n++] = cacher_place(c, group, reader_bytes(&ops)).hash;
     }
     cacher_expect(c, hashes, n);
 }
 
-static void done_batch(struct node *n, struct request *r, struct answer a)
+static void done_batch(struct node *n, struct request *r, struct reply a)
 {
     struct cache_batch *b = (struct cache_batch *)(uintptr_t)r->arg;
     struct reader in = reader_of(a.bytes), ops = reader_of(buf_slice(&b->ops));
     uint64_t epoch = 0;
-    pace_answered(&cache_here(n)->pace, b->wave, b->n);
-    if (a.kind == ANSWER_RESULT) {
+    pacer_on_done(&cache_here(n)->pace, b->wave, b->n);
+    if (a.kind == REPLY_RESULT) {
         epoch = reader_u64(&in);
         reader_u32(&in); /* as many as were asked */
     }
     for (uint32_t i = 0; i < b->n; i++) {
-        if (i % EXPECTED == 0 && b->n - i > 1 && !cache_here(n)->ordered) {
-            expect_lines(cache_here(n)->cacher, b->group, ops);
+        if (i % PREFETCH_COUNT == 0 && b->n - i > 1 && !cache_here(n)->is_bft) {
+            prefetch_lines(cache_here(n)->cacher, b->group, ops);
         }
         slice_t key = reader_bytes(&ops), op = reader_bytes(&ops);
         uint64_t cookie = le64_get(b->cookies.ptr + (size_t)i * 8);
-        if (a.kind == ANSWER_RESULT) {
+        if (a.kind == REPLY_RESULT) {
             write_done(n, b, cookie, key, op, epoch, r->tries > 0, &in);
         } else {
             write_failed(n, b, cookie, key, op, a);
@@ -153,7 +153,7 @@ void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64
     buf_put_u64(&b->cookies, cookie);
     b->n++;
     b->wave =
-        cache_here(n)->ordered ? 0 : pace_add(&cache_here(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
+        cache_here(n)->is_bft ? 0 : pacer_add(&cache_here(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
     if (b->ops.len > BATCH_BYTES_MAX) {
         group_cache(&n->groups[group])->batch = NULL; /* the next begins another; both leave together */
     }

@@ -11,8 +11,8 @@
 
 bool access_is_open(const struct node *n)
 {
-    const struct access_here *h = access_here(n);
-    return h->known && n->opt.requirepass[0] == '\0' && h->of_default->on && h->of_default->nopass &&
+    const struct access_node *h = access_node(n);
+    return h->loaded && n->opt.requirepass[0] == '\0' && h->default_account->on && h->default_account->nopass &&
            !h->default_locked;
 }
 
@@ -23,7 +23,7 @@ slice_t access_user(const struct conn *c)
 
 uint64_t access_id_user(const struct call *c)
 {
-    return c->n->rules >= RULES_SCOPED_IDS ? idem_user(access_user(c->conn)) : 0;
+    return c->n->cluster_version >= FEATURE_SCOPED_IDS ? idem_user(access_user(c->conn)) : 0;
 }
 
 bool access_path_is_open(const struct http_request *r)
@@ -35,7 +35,7 @@ bool access_path_is_open(const struct http_request *r)
            (r->path.len >= sizeof console && memcmp(r->path.ptr, console, sizeof console - 1) == 0);
 }
 
-bool access_has_outside(const struct http_request *r)
+bool access_path_has_public_part(const struct http_request *r)
 {
     slice_t details;
     return slice_eq(r->path, SLICE_LIT("/health")) ||
@@ -48,9 +48,9 @@ bool access_may(const struct node *n, const struct conn *c, const char *command,
         return c->authenticated;
     }
     const slice_t argv[] = {slice_str(command), name != NULL ? *name : SLICE_NONE};
-    const struct access_catalogue *k = access_here(n)->catalogue;
+    const struct access_catalogue *k = access_node(n)->catalogue;
     struct access_refusal no;
-    return access_rights_allow(&c->account->rights, k, k->entries[access_number(k, argv[0])].cmd, argv,
+    return access_rights_allow(&c->account->rights, k, k->entries[access_command_id(k, argv[0])].cmd, argv,
                                name != NULL ? 2 : 1, &no);
 }
 
@@ -59,7 +59,7 @@ bool access_may_push(struct node *n, struct conn *c, const char *command, const 
     return admission_allows_push(n, c) && access_may(n, c, command, name);
 }
 
-bool access_does_all(const struct conn *c)
+bool access_is_unrestricted(const struct conn *c)
 {
     return c->authenticated && c->account->rights.all;
 }
@@ -77,11 +77,11 @@ bool access_reads_all(const struct conn *c)
 /* In RESP2 a subscribed client could not tell an answer from a message. */
 static bool refuse_subscribed(struct call *c)
 {
-    if (c->conn->proto == 3 || c->cmd->flags & CMD_SUBSCRIBED) {
+    if (c->conn->proto == 3 || c->cmd->flags & CMD_SUBSCRIBED_OK) {
         return false;
     }
     char name[COMMAND_NAME_MAX + 1];
-    command_lower(c->cmd, name);
+    command_lower_name(c->cmd, name);
     call_error(
         c, "ERR",
         "Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
@@ -89,12 +89,12 @@ static bool refuse_subscribed(struct call *c)
     return true;
 }
 
-static bool refuse_stranger(struct call *c)
+static bool refuse_unauthenticated(struct call *c)
 {
-    if (access_is_known(c->n)) {
+    if (access_is_loaded(c->n)) {
         call_error(c, "NOAUTH", "Authentication required.");
     } else {
-        call_error(c, "LOADING", ACCESS_UNKNOWN);
+        call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT);
     }
     return true;
 }
@@ -107,7 +107,7 @@ static bool refuse_by_rights(struct call *c)
                                               [ACCESS_NO_CHANNEL] = ACL_REASON_CHANNEL};
     const struct access_account *a = c->conn->account;
     struct access_refusal no;
-    if (access_rights_allow(&a->rights, access_here(c->n)->catalogue, c->cmd, c->argv, c->argc, &no)) {
+    if (access_rights_allow(&a->rights, access_node(c->n)->catalogue, c->cmd, c->argv, c->argc, &no)) {
         return false;
     }
     c->conn->multi_refused = true;
@@ -132,12 +132,12 @@ bool access_refuses(struct call *c)
         return true;
     }
     if (!conn->authenticated && !(c->cmd->flags & CMD_NO_AUTH)) {
-        return refuse_stranger(c);
+        return refuse_unauthenticated(c);
     }
     if (c->n->divergence.found && command_operation(c->cmd) != METRIC_OPERATION_OTHER) {
         call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, ask another node");
         return true;
     }
     return (conn->authenticated && !conn->account->rights.all && refuse_by_rights(c)) ||
-           (conn_hears(conn) && refuse_subscribed(c));
+           (conn_is_subscriber(conn) && refuse_subscribed(c));
 }

@@ -10,7 +10,7 @@
 /* Whom it is taken for. */
 slice_t access_user(const struct conn *c);
 /* Returns the user to whom the IDEM ids and message IDs of this call belong (state_machine/idem.h), or 0 while the
- * cluster version is below RULES_SCOPED_IDS. */
+ * cluster version is below FEATURE_SCOPED_IDS. */
 uint64_t access_id_user(const struct call *c);
 struct access_account;
 
@@ -19,7 +19,7 @@ bool access_is_open(const struct node *n);
 /* A path for machines that know no password. */
 bool access_path_is_open(const struct http_request *r);
 /* One that says a little without the password, and the rest with it. */
-bool access_has_outside(const struct http_request *r);
+bool access_path_has_public_part(const struct http_request *r);
 /* May it run this command, with this name if there is one? For what shows the same without a command: pages, and what
  * is pushed. */
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name);
@@ -30,7 +30,7 @@ bool access_reads_all(const struct conn *c);
 /* Has it selectors, so that what it may do with one name it may not do with another? */
 bool access_depends_on_names(const struct conn *c);
 /* Is there nothing that it may not do? */
-bool access_does_all(const struct conn *c);
+bool access_is_unrestricted(const struct conn *c);
 /* Asked before each command, whatever the door: may c's client have c->cmd done with these arguments, as its connection
  * is now? True: no, and the error is in the reply. */
 bool access_refuses(struct call *c);
@@ -49,7 +49,7 @@ enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t passw
 void login_users_changed(struct node *n, struct conn *c);
 /* An answer that conn_clock.c waits for is due. False: it is none of a login that is being looked at. */
 bool login_overdue(struct node *n, struct conn *c);
-#define ACCESS_UNKNOWN ADMISSION_UNCONFIRMED "; nothing was done, retry or ask another node"
+#define ACCESS_UNCONFIRMED_TEXT ADMISSION_UNCONFIRMED "; nothing was done, retry or ask another node"
 
 /* acl_log.c: refusals, newest first, as ACL LOG shows them */
 struct acl_log;

@@ -84,7 +84,7 @@ static bool only_gives_up_state(const struct call *c)
 static bool logs_in_locally(const struct node *n, slice_t user)
 {
     return n->opt.requirepass[0] != '\0' && slice_eq(user, SLICE_LIT("default")) &&
-           access_here(n)->of_default->passwords.len == 0 && !access_is_behind(n);
+           access_node(n)->default_account->passwords.len == 0 && !access_table_missing(n);
 }
 
 /* Lists what may be answered without current rules. An operator needs the status commands to find out what is wrong. */
@@ -101,14 +101,14 @@ static bool needs_no_current_rules(const struct call *c)
     if (!conn->authenticated) {
         return c->n->opt.requirepass[0] != '\0'; /* The answer is NOAUTH under any rules. */
     }
-    return conn->account == access_here(c->n)->of_default && !access_is_behind(c->n) && is_status_command(c);
+    return conn->account == access_node(c->n)->default_account && !access_table_missing(c->n) && is_status_command(c);
 }
 
 static bool selects_too_early(const struct call *c)
 {
     uint32_t database;
-    return c->n->rules < RULES_DATABASES && c->conn->authenticated && !c->conn->multi && is_command(c, "SELECT") &&
-           database_number(c->argv[1], &database) && database != 0;
+    return c->n->cluster_version < FEATURE_DATABASES && c->conn->authenticated && !c->conn->multi &&
+           is_command(c, "SELECT") && database_number(c->argv[1], &database) && database != 0;
 }
 
 /* Holds the connection until the rules are confirmed, or for at most poll_ms. Returns false once it has waited for
@@ -119,7 +119,7 @@ static bool hold(struct node *n, struct conn *c, uint64_t poll_ms)
     if (a->deadline_ms == 0 || n->now_ms >= a->deadline_ms + n->opt.request_timeout_ms + RESUME_SLACK_MS) {
         a->deadline_ms = n->now_ms + n->opt.request_timeout_ms;
     }
-    access_here(n)->freshness.awaited |= !freshness_is_current(n);
+    access_node(n)->freshness.awaited |= !freshness_is_current(n);
     a->held = n->now_ms < a->deadline_ms && !n->divergence.found;
     if (a->held) {
         a->wake_ms = a->deadline_ms - n->now_ms > poll_ms ? n->now_ms + poll_ms : a->deadline_ms;
@@ -138,11 +138,11 @@ static void refuse_unconfirmed(struct call *c)
 {
     if (c->n->divergence.found) {
         call_error(c, "NOQUORUM", DIVERGED_TEXT ": nothing was done, ask another node");
-    } else if (members_linked(c->n) < members_needed(c->n)) {
+    } else if (members_linked(c->n) < members_quorum(c->n)) {
         buf_clear(c->reply);
         route_no_leader(c->n, c->reply);
     } else {
-        call_error(c, "LOADING", ACCESS_UNKNOWN);
+        call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT);
     }
 }
 
@@ -188,12 +188,12 @@ static bool decide(struct call *c, bool current)
     if (unconfirmed) {
         refuse_unconfirmed(c);
     } else {
-        call_error(c, "LOADING", DATABASES_LATER);
+        call_error(c, "LOADING", DATABASES_UNAVAILABLE_TEXT);
     }
     conn->admission.unmet |= state_set_by(c);
     conn->multi_refused = true;
     if (conn->multi && is_command(c, "EXEC")) {
-        bundle_end(c->n, conn);
+        multi_state_reset(c->n, conn);
     }
     return false;
 }
@@ -201,7 +201,8 @@ static bool decide(struct call *c, bool current)
 bool admission_allows(struct call *c)
 {
     bool current = freshness_use(c->n);
-    return (current && c->conn->admission.unmet == 0 && c->n->rules >= RULES_DATABASES) || decide(c, current);
+    return (current && c->conn->admission.unmet == 0 && c->n->cluster_version >= FEATURE_DATABASES) ||
+           decide(c, current);
 }
 
 void admission_selected(struct conn *c)
@@ -211,7 +212,7 @@ void admission_selected(struct conn *c)
 
 static bool is_status_path(const struct http_request *r)
 {
-    return access_has_outside(r) || slice_eq(r->path, SLICE_LIT("/cluster")) ||
+    return access_path_has_public_part(r) || slice_eq(r->path, SLICE_LIT("/cluster")) ||
            slice_eq(r->path, SLICE_LIT("/raft/state")) || slice_eq(r->path, SLICE_LIT("/consensus/state")) ||
            slice_eq(r->path, SLICE_LIT("/openapi.json"));
 }
@@ -222,10 +223,11 @@ enum admission admission_of_http(struct node *n, struct conn *c, const struct ht
         return ADMISSION_YES;
     }
     /* Health probes and strangers do not start renewals, and are never held. */
-    if (user == NULL && (access_has_outside(r) || n->opt.requirepass[0] != '\0')) {
-        return access_is_behind(n) && n->opt.requirepass[0] == '\0' ? ADMISSION_NO : ADMISSION_YES;
+    if (user == NULL && (access_path_has_public_part(r) || n->opt.requirepass[0] != '\0')) {
+        return access_table_missing(n) && n->opt.requirepass[0] == '\0' ? ADMISSION_NO : ADMISSION_YES;
     }
-    if (freshness_use(n) || (is_status_path(r) && (user != NULL ? logs_in_locally(n, *user) : !access_is_behind(n)))) {
+    if (freshness_use(n) ||
+        (is_status_path(r) && (user != NULL ? logs_in_locally(n, *user) : !access_table_missing(n)))) {
         return ADMISSION_YES;
     }
     return hold(n, c, UINT64_MAX) ? ADMISSION_LATER : ADMISSION_NO;
@@ -252,7 +254,7 @@ bool admission_allows_push(struct node *n, struct conn *c)
 void admission_logged_in(struct node *n, struct conn *c)
 {
     c->admission.provisional = c->kind == DOOR_RESP && c->authenticated && !freshness_use(n);
-    access_here(n)->freshness.awaited |= c->admission.provisional;
+    access_node(n)->freshness.awaited |= c->admission.provisional;
 }
 
 void admission_timers(struct node *n, struct conn *c)
@@ -268,7 +270,7 @@ void admission_timers(struct node *n, struct conn *c)
 static void check_provisional_login(struct node *n, struct conn *c)
 {
     c->admission.provisional = false;
-    if (c->account != NULL && (c->let_in ? !access_is_open(n) : !c->account->on)) {
+    if (c->account != NULL && (c->implicit_login ? !access_is_open(n) : !c->account->on)) {
         conn_log_in(n, c, NULL);
         conn_clock_data(n, c);
     }
@@ -290,7 +292,7 @@ void admission_rules_confirmed(struct node *n)
 
 void admission_rules_lapsed(struct node *n)
 {
-    if (access_here(n)->freshness.confirmed && access_is_known(n)) {
+    if (access_node(n)->freshness.confirmed && access_is_loaded(n)) {
         node_log(n, LOG_WARN, ABOUT(AUDIT), "clients are refused: %s", ADMISSION_UNCONFIRMED);
     }
     list_each_safe (it, &n->doors->all) {

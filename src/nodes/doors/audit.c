@@ -14,7 +14,7 @@
 
 #include <stdlib.h>
 
-enum { WORD_BYTES = 256, LINE_BYTES = 1536 }; /* of a word, of a line: beyond it stands "..." */
+enum { ARG_BYTES = 256, LINE_BYTES = 1536 }; /* of a word, of a line: beyond it stands "..." */
 
 struct audit {
     struct list link; /* doors.audits */
@@ -24,11 +24,11 @@ struct audit {
 
 /* As it is, or in quotes with its own quotes doubled: nobody can write a word that reads as two, or as another field.
  */
-static void put_word(struct buf *b, slice_t s)
+static void put_arg(struct buf *b, slice_t s)
 {
     static const char plain[] =
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.,:;@/{}[]+*-_%~&#!<>()$|^";
-    size_t n = s.len < WORD_BYTES ? s.len : WORD_BYTES;
+    size_t n = s.len < ARG_BYTES ? s.len : ARG_BYTES;
     bool quoted = n == 0 || s.ptr[n - 1] == ':';
     for (size_t i = 0; i < n && !quoted; i++) {
         quoted = s.ptr[i] == 0 || strchr(plain, s.ptr[i]) == NULL;
@@ -51,12 +51,12 @@ static void put_word(struct buf *b, slice_t s)
 void audit_who(struct buf *b, const struct conn *c)
 {
     buf_append_str(b, " user=");
-    put_word(b, access_user(c));
+    put_arg(b, access_user(c));
     buf_append_str(b, " addr=");
-    put_word(b, slice_str(c->remote));
+    put_arg(b, slice_str(c->remote));
     if (c->name[0] != '\0') {
         buf_append_str(b, " name=");
-        put_word(b, slice_str(c->name));
+        put_arg(b, slice_str(c->name));
     }
 }
 
@@ -79,7 +79,7 @@ void audit_what(struct buf *b, const struct call *c)
             buf_put_u8(b, c->argv[i].ptr[0]);
             buf_append_str(b, "***");
         } else {
-            put_word(b, c->argv[i]);
+            put_arg(b, c->argv[i]);
         }
     }
 }
@@ -100,7 +100,7 @@ void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
     if (failed) {
         const uint8_t *end = memchr(reply.ptr, '\r', reply.len);
         buf_append_str(&line, " error=");
-        put_word(&line, slice_of(reply.ptr + 1, end != NULL ? (size_t)(end - reply.ptr) - 1 : reply.len - 1));
+        put_arg(&line, slice_of(reply.ptr + 1, end != NULL ? (size_t)(end - reply.ptr) - 1 : reply.len - 1));
     }
     buf_append_str(&line, ": ");
     buf_append_slice(&line, what);
@@ -119,7 +119,7 @@ static void audit_forget(struct audit *a)
     free(a);
 }
 
-void audit_done(struct node *n, struct request *r, struct answer answer)
+void audit_done(struct node *n, struct request *r, struct reply answer)
 {
     list_each_safe (it, &n->doors->audits) {
         struct audit *a = CONTAINER_OF(it, struct audit, link);
@@ -132,7 +132,7 @@ void audit_done(struct node *n, struct request *r, struct answer answer)
     door_done(n, r, answer);
 }
 
-void audit_asked(struct call *c, struct request *r)
+void audit_attach(struct call *c, struct request *r)
 {
     struct audit *a = xcalloc(1, sizeof *a);
     a->seq = r->seq;
@@ -145,7 +145,7 @@ void audit_asked(struct call *c, struct request *r)
 void audit_call(struct call *c)
 {
     struct buf who = {0}, what = {0};
-    if (c->looked || !c->conn->authenticated) { /* what strangers try is counted (synaxis_refused_total) */
+    if (c->skip_audit || !c->conn->authenticated) { /* what strangers try is counted (synaxis_refused_total) */
         return;
     }
     audit_who(&who, c->conn);

@@ -6,9 +6,9 @@
 
 /* Of a command with CMD_AUDITED whose request is on its way: its line is written with the answer, also when the client
  * has left by then. */
-void audit_asked(struct call *c, struct request *r);
-/* The `done` that audit_asked sets: writes the line and answers the client. A handler with its own `done` calls it. */
-void audit_done(struct node *n, struct request *r, struct answer answer);
+void audit_attach(struct call *c, struct request *r);
+/* The `done` that audit_attach sets: writes the line and answers the client. A handler with its own `done` calls it. */
+void audit_done(struct node *n, struct request *r, struct reply answer);
 /* Of one that was answered at once: the reply is in c->reply. */
 void audit_call(struct call *c);
 /* By hand, where the answer is no request's: who and what as the command comes, the line when it is answered. */

@@ -20,7 +20,7 @@ enum {
 static uint64_t weight_of(const struct conn *c)
 {
     uint64_t weight = conn_held(c) * (c->authenticated ? 1 : LIMIT_VALUE_BYTES / LIMIT_PREAUTH_ARG_BYTES);
-    return c->kept_last ? 0 : weight;
+    return c->no_evict ? 0 : weight;
 }
 
 struct candidate {
@@ -84,7 +84,7 @@ void client_memory_enforce(struct node *n)
     qsort(all, count, sizeof *all, heaviest_first);
     /* Clients that sent CLIENT NO-EVICT are closed to keep the bound, but not for headroom. */
     uint64_t target = held > bound ? bound - bound / HEADROOM_SHARE : bound;
-    for (; closed < count && held > (all[closed].conn->kept_last ? bound : target); closed++) {
+    for (; closed < count && held > (all[closed].conn->no_evict ? bound : target); closed++) {
         held -= all[closed].held;
         evict(n, all[closed].conn);
     }

@@ -17,11 +17,11 @@ static void put_words(struct buf *out, slice_t list, size_t skip)
 {
     uint32_t n = 0;
     slice_t rest = list, w;
-    while (access_next_word(&rest).len > 0) {
+    while (access_next_token(&rest).len > 0) {
         n++;
     }
     resp_array(out, n);
-    while ((w = access_next_word(&list)).len > 0) {
+    while ((w = access_next_token(&list)).len > 0) {
         resp_bulk(out, slice_of(w.ptr + skip, w.len - skip));
     }
 }
@@ -100,7 +100,7 @@ static void put_list(const struct node *n, const struct access_table *t, bool na
     }
 }
 
-static void reply(struct node *n, const struct access_errand *e, slice_t resp3)
+static void reply(struct node *n, const struct acl_update *e, slice_t resp3)
 {
     struct conn *c = conn_find(n, e->conn);
     if (c != NULL) {
@@ -108,10 +108,10 @@ static void reply(struct node *n, const struct access_errand *e, slice_t resp3)
     }
 }
 
-static void show(struct node *n, struct access_errand *e, struct buf *out)
+static void show(struct node *n, struct acl_update *e, struct buf *out)
 {
     struct access_table *t = &e->change.table;
-    struct reader r = reader_of(buf_slice(&e->change.words));
+    struct reader r = reader_of(buf_slice(&e->change.args));
     slice_t name = reader_bytes(&r);
     if (access_table_find(t, SLICE_LIT("default")) == NULL) {
         access_table_put(t, SLICE_LIT("default"), slice_str(access_default_line));
@@ -131,51 +131,51 @@ static void show(struct node *n, struct access_errand *e, struct buf *out)
 
 /* --- the file */
 
-struct filing {
+struct acl_file_job {
     conn_id_t conn;
     uint64_t slot;
     const struct node_acl_file *file;
     bool writes, ok;
-    struct buf text, why, who, told;
+    struct buf text, why, who, command;
 };
 
 static void file_work(void *what)
 {
-    struct filing *f = what;
+    struct acl_file_job *f = what;
     f->ok = f->writes ? f->file->write(f->file->path, buf_slice(&f->text), &f->why)
                       : f->file->read(f->file->path, &f->text, &f->why);
 }
 
 static void file_discard(void *what)
 {
-    struct filing *f = what;
+    struct acl_file_job *f = what;
     sodium_memzero(f->text.ptr, f->text.len);
     buf_fini(&f->text);
     buf_fini(&f->why);
     buf_fini(&f->who);
-    buf_fini(&f->told);
+    buf_fini(&f->command);
     free(f);
 }
 
-static void over(struct node *n, struct access_errand *e, slice_t error);
+static void update_done(struct node *n, struct acl_update *e, slice_t error);
 
-static void load_text(struct node *n, struct filing *f)
+static void load_text(struct node *n, struct acl_file_job *f)
 {
-    struct access_errand *e = errand_new(n, over);
+    struct acl_update *e = acl_update_new(n, update_done);
     e->change.kind = CHANGE_ALL;
     e->what = LOAD_FILE;
     e->conn = f->conn;
     e->slot = f->slot;
-    buf_swap(&e->who, &f->who);
-    buf_swap(&e->told, &f->told);
+    buf_swap(&e->audit_user, &f->who);
+    buf_swap(&e->audit_text, &f->command);
     buf_append_str(&e->change.file, f->file->path);
-    buf_put_bytes(&e->change.words, buf_slice(&f->text));
-    errand_start(n, e);
+    buf_put_bytes(&e->change.args, buf_slice(&f->text));
+    acl_update_start(n, e);
 }
 
-static void filed(struct node *n, void *what)
+static void file_done(struct node *n, void *what)
 {
-    struct filing *f = what;
+    struct acl_file_job *f = what;
     struct conn *c = conn_find(n, f->conn);
     struct buf out = {0};
     if (!f->ok && f->writes) {
@@ -190,7 +190,7 @@ static void filed(struct node *n, void *what)
         load_text(n, f);
     }
     if (!f->ok && !f->writes) {
-        audit_write(n, buf_slice(&out), buf_slice(&f->who), buf_slice(&f->told));
+        audit_write(n, buf_slice(&out), buf_slice(&f->who), buf_slice(&f->command));
     }
     if (out.len > 0 && c != NULL) {
         conn_reply(n, c, f->slot, buf_slice(&out));
@@ -198,17 +198,17 @@ static void filed(struct node *n, void *what)
     buf_fini(&out);
 }
 
-static struct filing *file_begin(struct node *n, conn_id_t conn, uint64_t slot)
+static struct acl_file_job *file_begin(struct node *n, conn_id_t conn, uint64_t slot)
 {
-    struct filing *f = xcalloc(1, sizeof *f);
-    *f = (struct filing){.conn = conn, .slot = slot, .file = n->opt.acl_file};
-    node_work(n, &(struct node_work){file_work, filed, file_discard}, f);
+    struct acl_file_job *f = xcalloc(1, sizeof *f);
+    *f = (struct acl_file_job){.conn = conn, .slot = slot, .file = n->opt.acl_file};
+    node_work(n, &(struct node_work){file_work, file_done, file_discard}, f);
     return f;
 }
 
 /* --- the end of an errand */
 
-static void put_reply(struct node *n, struct access_errand *e, struct buf *out)
+static void put_reply(struct node *n, struct acl_update *e, struct buf *out)
 {
     if (e->what <= SHOW_LIST) {
         show(n, e, out);
@@ -219,12 +219,12 @@ static void put_reply(struct node *n, struct access_errand *e, struct buf *out)
     }
 }
 
-static void over(struct node *n, struct access_errand *e, slice_t error)
+static void update_done(struct node *n, struct acl_update *e, slice_t error)
 {
     struct buf out = {0};
     buf_append_slice(&out, error);
     if (error.len == 0 && e->what == SAVE_FILE) {
-        struct filing *f = file_begin(n, e->conn, e->slot);
+        struct acl_file_job *f = file_begin(n, e->conn, e->slot);
         f->writes = true;
         put_file(&e->change.table, &f->text);
         return;
@@ -233,7 +233,7 @@ static void over(struct node *n, struct access_errand *e, slice_t error)
         put_reply(n, e, &out);
     }
     if (e->what > SAVE_FILE) {
-        audit_write(n, buf_slice(&out), buf_slice(&e->who), buf_slice(&e->told));
+        audit_write(n, buf_slice(&out), buf_slice(&e->audit_user), buf_slice(&e->audit_text));
     }
     reply(n, e, buf_slice(&out));
     buf_fini(&out);
@@ -241,19 +241,19 @@ static void over(struct node *n, struct access_errand *e, slice_t error)
 
 static void begin(struct call *c, int what, enum change_kind kind)
 {
-    struct access_errand *e = errand_new(c->n, over);
+    struct acl_update *e = acl_update_new(c->n, update_done);
     e->what = what;
-    e->reads = what <= SAVE_FILE;
+    e->read_only = what <= SAVE_FILE;
     e->change.kind = kind;
     e->conn = c->conn->id;
     e->slot = c->slot;
     for (uint32_t i = 2; i < c->argc; i++) {
-        buf_put_bytes(&e->change.words, c->argv[i]);
+        buf_put_bytes(&e->change.args, c->argv[i]);
     }
-    audit_who(&e->who, c->conn);
-    audit_what(&e->told, c);
+    audit_who(&e->audit_user, c->conn);
+    audit_what(&e->audit_text, c);
     c->later = true;
-    errand_start(c->n, e);
+    acl_update_start(c->n, e);
 }
 
 static void acl_getuser(struct call *c)
@@ -298,9 +298,9 @@ static void acl_load(struct call *c)
 {
     if (!lacks_file(c)) {
         c->later = true;
-        struct filing *f = file_begin(c->n, c->conn->id, c->slot);
+        struct acl_file_job *f = file_begin(c->n, c->conn->id, c->slot);
         audit_who(&f->who, c->conn);
-        audit_what(&f->told, c);
+        audit_what(&f->command, c);
     }
 }
 
@@ -313,7 +313,7 @@ static void acl_whoami(struct call *c)
 
 static void acl_cat(struct call *c)
 {
-    const struct access_catalogue *k = access_here(c->n)->catalogue;
+    const struct access_catalogue *k = access_node(c->n)->catalogue;
     enum access_category category;
     if (c->argc == 2) {
         resp_array(c->reply, CATEGORY_COUNT);
@@ -336,11 +336,11 @@ static void acl_genpass(struct call *c)
             "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096");
         return;
     }
-    uint8_t dice[64];
+    uint8_t entropy[64];
     char text[2 * 4096 / 8 + 1];
-    for (size_t at = 0; at < sizeof text - 1; at += 2 * sizeof dice) {
-        node_dice(c->n, dice, sizeof dice);
-        sodium_bin2hex(text + at, 2 * sizeof dice + 1, dice, sizeof dice);
+    for (size_t at = 0; at < sizeof text - 1; at += 2 * sizeof entropy) {
+        node_entropy(c->n, entropy, sizeof entropy);
+        sodium_bin2hex(text + at, 2 * sizeof entropy + 1, entropy, sizeof entropy);
     }
     resp_bulk(c->reply, slice_of(text, (bits + 3) / 4));
     sodium_memzero(text, sizeof text);
@@ -366,17 +366,18 @@ static void refuse_dryrun(struct call *c, const struct access_refusal *no)
 static void acl_dryrun(struct call *c)
 {
     const struct access_account *a = access_account(c->n, c->argv[2]);
-    const struct access_catalogue *k = access_here(c->n)->catalogue;
-    uint32_t number = access_number(k, c->argv[3]);
+    const struct access_catalogue *k = access_node(c->n)->catalogue;
+    uint32_t number = access_command_id(k, c->argv[3]);
     bool has_sub = number != UINT32_MAX && k->entries[number].subs > 0;
     struct access_refusal no;
     if (a == NULL) {
         call_error(c, "ERR", "User '%.*s' not found", shown_length(c->argv[2]), (const char *)c->argv[2].ptr);
-    } else if (number == UINT32_MAX || (has_sub && c->argc > 4 && access_sub_number(k, number, c->argv[4]) == number)) {
+    } else if (number == UINT32_MAX ||
+               (has_sub && c->argc > 4 && access_subcommand_id(k, number, c->argv[4]) == number)) {
         call_error(c, "ERR", "Command '%.*s' not found", shown_length(c->argv[3]), (const char *)c->argv[3].ptr);
-    } else if (!command_takes(k->entries[number].cmd, c->argc - 3)) {
+    } else if (!command_arity_ok(k->entries[number].cmd, c->argc - 3)) {
         char name[COMMAND_NAME_MAX + 1];
-        command_lower(k->entries[number].cmd, name);
+        command_lower_name(k->entries[number].cmd, name);
         call_error(c, "ERR", "wrong number of arguments for '%s' command", name);
     } else if (access_rights_allow(&a->rights, k, k->entries[number].cmd, c->argv + 3, c->argc - 3, &no)) {
         resp_simple(c->reply, "OK");
@@ -461,7 +462,7 @@ static void acl_help(struct call *c)
 static void handle_acl(struct call *c)
 {
     const struct sub *s = SUBS;
-    c->looked = true;
+    c->skip_audit = true;
     while (s < SUBS + N_SUBS && !slice_ieq(c->argv[1], s->name)) {
         s++;
     }
@@ -475,7 +476,7 @@ static void handle_acl(struct call *c)
         }
         call_error(c, "ERR", "wrong number of arguments for 'acl|%s' command", name);
     } else {
-        c->looked = s->fn != acl_setuser && s->fn != acl_deluser && s->fn != acl_load;
+        c->skip_audit = s->fn != acl_setuser && s->fn != acl_deluser && s->fn != acl_load;
         s->fn(c);
     }
 }
@@ -488,4 +489,4 @@ static const struct command ROWS[] = {
      "GENPASS [bits] | LOAD | SAVE | HELP>",
      "0.4.0", NO_NAMES},
 };
-const struct command_rows cmd_acl_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_acl_rows = COMMAND_TABLE(ROWS);

@@ -33,7 +33,7 @@ bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t
 bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
 {
     if (s.len == 0 || s.len > max) {
-        size_t before = name_before(c->conn, s);
+        size_t before = name_db_prefix_len(c->conn, s);
         call_error(c, s.len == 0 ? "ERR" : "LIMIT", "%s must have between 1 and %zu bytes, not %zu", what, max - before, s.len - before);
         return false;
     }
@@ -42,11 +42,11 @@ bool arg_name(struct call *c, slice_t s, const char *what, size_t max)
 
 bool arg_needs_version(struct call *c, const char *what, uint32_t version)
 {
-    if (c->n->rules < version) {
+    if (c->n->cluster_version < version) {
         call_error(c, "LOADING",
                    "%s needs version %u of the cluster, which has %u: retry if it was started just now, else upgrade "
                    "every node and send CLUSTER.UPGRADE",
-                   what, version, c->n->rules);
+                   what, version, c->n->cluster_version);
     }
-    return c->n->rules >= version;
+    return c->n->cluster_version >= version;
 }

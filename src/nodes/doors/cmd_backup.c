@@ -11,7 +11,7 @@ static void put_members(const struct node *n, struct buf *out)
 
 /* Groups that others are made to agree with, in the order in which they are to be cut, behind all others: the first of
  * each class. */
-static void put_last(const struct served *s, struct buf *out)
+static void put_last(const struct service_layout *s, struct buf *out)
 {
     resp_array(out, s->n_classes > 0 ? s->n_classes : 1);
     for (uint32_t i = s->n_classes; i > 1; i--) {
@@ -28,30 +28,30 @@ static void put_settings(struct call *c)
     resp_bulk_str(c->reply, "groups");
     resp_u64(c->reply, c->n->opt.groups);
     resp_bulk_str(c->reply, "last");
-    put_last(&c->n->served, c->reply);
+    put_last(&c->n->layout, c->reply);
     resp_bulk_str(c->reply, "version");
-    resp_u64(c->reply, c->n->rules);
+    resp_u64(c->reply, c->n->cluster_version);
     resp_bulk_str(c->reply, "settings");
-    resp_bulk_str(c->reply, c->n->opt.created);
+    resp_bulk_str(c->reply, c->n->opt.creation_settings);
     resp_bulk_str(c->reply, "members");
     resp_bulk(c->reply, buf_slice(&members));
     buf_fini(&members);
 }
 
-static void ask_cut(struct call *c)
+static void request_snapshot(struct call *c)
 {
     uint64_t group, index;
     if (arg_u64(c, c->argv[2], "the group", 0, c->n->opt.groups - 1, &group) &&
         arg_u64(c, c->argv[3], "the index", 0, UINT64_MAX, &index)) {
         struct request *r = call_request(c, (uint32_t)group, REQUEST_READ, false);
         buf_put_u8(&r->payload, SERVICE_ADMIN);
-        buf_put_u8(&r->payload, BACKUP_CUT);
+        buf_put_u8(&r->payload, BACKUP_SNAPSHOT);
         buf_put_u64(&r->payload, index);
         call_submit(c, r);
     }
 }
 
-static void ask_read(struct call *c)
+static void request_read(struct call *c)
 {
     uint64_t group, source, index, offset;
     if (arg_u64(c, c->argv[2], "the group", 0, c->n->opt.groups - 1, &group) &&
@@ -71,16 +71,16 @@ static void ask_read(struct call *c)
 
 static void handle_backup(struct call *c)
 {
-    if (consensus_doubts(c->n->opt.protocol)) {
+    if (consensus_is_bft(c->n->opt.protocol)) {
         call_error(c, "ERR",
                    "with CONSENSUS_TYPE=pbft a backup is a copy of all data directories, made while no node runs: see "
                    "\"Backing up\" in docs/operating.md");
     } else if (slice_ieq(c->argv[1], "SETTINGS") && c->argc == 2) {
         put_settings(c);
     } else if (slice_ieq(c->argv[1], "CUT") && c->argc == 4) {
-        ask_cut(c);
+        request_snapshot(c);
     } else if (slice_ieq(c->argv[1], "READ") && c->argc == 6) {
-        ask_read(c);
+        request_read(c);
     } else {
         call_error(c, "ERR",
                    "syntax error: CLUSTER.BACKUP SETTINGS, CUT group index, or READ group origin index offset");
@@ -88,8 +88,8 @@ static void handle_backup(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BULKY, handle_backup, "cluster",
+    {"CLUSTER.BACKUP", -2, CMD_READ | CMD_ADMIN | CMD_BIG_REPLY, handle_backup, "cluster",
      "What synaxis backup asks: the cluster's settings, a snapshot of a group as it is, and that snapshot's bytes.",
      "SETTINGS | CUT group index | READ group origin index offset", "0.4.0", NO_NAMES},
 };
-const struct command_rows cmd_backup_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_backup_rows = COMMAND_TABLE(ROWS);

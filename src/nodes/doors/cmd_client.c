@@ -15,7 +15,7 @@ static bool name_ok(slice_t s)
     return true;
 }
 
-bool client_takes_name(struct call *c, slice_t s)
+bool client_try_set_name(struct call *c, slice_t s)
 {
     if (!name_ok(s) || s.len >= sizeof c->conn->name) {
         call_error(c, "ERR",
@@ -59,7 +59,7 @@ static void client_getname(struct call *c)
 
 static void client_setname(struct call *c)
 {
-    if (client_takes_name(c, c->argv[2])) {
+    if (client_try_set_name(c, c->argv[2])) {
         resp_simple(c->reply, "OK");
     }
 }
@@ -74,7 +74,7 @@ static bool on_or_off(struct call *c)
 static void client_no_evict(struct call *c)
 {
     if (on_or_off(c)) {
-        c->conn->kept_last = slice_ieq(c->argv[2], "ON");
+        c->conn->no_evict = slice_ieq(c->argv[2], "ON");
     }
 }
 
@@ -96,7 +96,7 @@ static void client_unpause(struct call *c)
     resp_simple(c->reply, "OK"); /* nobody is paused */
 }
 
-void client_speaks(struct call *c)
+void client_enable_replies(struct call *c)
 {
     c->conn->mute = false;
     conn_slot(c->conn, c->slot)->silent = false;
@@ -106,7 +106,7 @@ static void client_reply(struct call *c)
 {
     slice_t how = c->argv[2];
     if (slice_ieq(how, "ON")) {
-        client_speaks(c);
+        client_enable_replies(c);
         resp_simple(c->reply, "OK");
     } else if (slice_ieq(how, "OFF")) {
         c->conn->mute = conn_slot(c->conn, c->slot)->silent = true;
@@ -123,7 +123,7 @@ bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
 {
     for (uint64_t slot = o->first_slot; slot < o->next_slot; slot++) {
         bool done = o->slots[slot & (o->slots_cap - 1)].done;
-        counters_each (k) {
+        apis_each (k) {
             if (!done && k->unblock != NULL && k->unblock(n, o, slot, how)) {
                 return true;
             }
@@ -157,7 +157,7 @@ static void client_unblock_id(struct call *c)
 
 static void client_help(struct call *c);
 
-static const struct client_word own_words[] = {
+static const struct client_subcommand own_subcommands[] = {
     {"getname", "", 2, 2, client_getname},
     {"help", "", 2, 2, client_help},
     {"id", "", 2, 2, client_id},
@@ -179,31 +179,31 @@ static const struct client_word own_words[] = {
 };
 
 /* The next one, of the services, too; NULL: there are no more. */
-static const struct client_word *next_word(const struct client_word *w, const struct counter **of)
+static const struct client_subcommand *next_subcommand(const struct client_subcommand *w, const struct service_api **of)
 {
-    const struct client_word *next = w != NULL ? w + 1 : own_words;
+    const struct client_subcommand *next = w != NULL ? w + 1 : own_subcommands;
     while (next == NULL || next->name == NULL) {
-        *of = counter_next(*of);
+        *of = api_next(*of);
         if (*of == NULL) {
             return NULL;
         }
-        next = (*of)->client;
+        next = (*of)->client_subcommands;
     }
     return next;
 }
 
 static void client_help(struct call *c)
 {
-    const struct counter *of = NULL;
+    const struct service_api *of = NULL;
     uint32_t n = 0;
-    for (const struct client_word *w = NULL; (w = next_word(w, &of)) != NULL;) {
+    for (const struct client_subcommand *w = NULL; (w = next_subcommand(w, &of)) != NULL;) {
         n++;
     }
     resp_array(c->reply, n + 1);
     resp_simple(c->reply, "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
-    for (const struct client_word *w = NULL; (w = next_word(w, &of)) != NULL;) {
+    for (const struct client_subcommand *w = NULL; (w = next_subcommand(w, &of)) != NULL;) {
         char line[160];
-        snprintf(line, sizeof line, "%s %s", w->name, w->words);
+        snprintf(line, sizeof line, "%s %s", w->name, w->syntax);
         resp_simple(c->reply, line);
     }
 }
@@ -211,9 +211,9 @@ static void client_help(struct call *c)
 static void handle_client(struct call *c)
 {
     slice_t sub = c->argv[1];
-    const struct counter *of = NULL;
-    const struct client_word *w = NULL;
-    while ((w = next_word(w, &of)) != NULL && !slice_ieq(sub, w->name)) {
+    const struct service_api *of = NULL;
+    const struct client_subcommand *w = NULL;
+    while ((w = next_subcommand(w, &of)) != NULL && !slice_ieq(sub, w->name)) {
     }
     if (w == NULL) {
         call_error(c, "ERR", "unknown subcommand '%.*s'. Try CLIENT HELP.", shown_length(sub), (const char *)sub.ptr);
@@ -228,7 +228,7 @@ static void handle_client(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"CLIENT", -2, CMD_READ | CMD_CLIENT, handle_client, "connection", "Names, lists and closes client connections.",
-     "subcommand [argument ...]", "0.1.0", NO_NAMES},
+    {"CLIENT", -2, CMD_READ | CMD_KEEPS_CACHING, handle_client, "connection",
+     "Names, lists and closes client connections.", "subcommand [argument ...]", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_client_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_client_rows = COMMAND_TABLE(ROWS);

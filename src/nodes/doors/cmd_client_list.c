@@ -23,18 +23,18 @@ struct filter {
 void client_describe(struct node *n, const struct conn *c, struct buf *out)
 {
     slice_t user = c->account != NULL ? buf_slice(&c->account->name) : SLICE_LIT("default");
-    struct client_view v = {.redirect = -1};
+    struct client_list_fields v = {.redirect = -1};
     snprintf(v.flags, sizeof v.flags, "%s%s%s%s",
              !list_empty(&c->monitors) ? "O"
-             : conn_hears(c)           ? "P"
+             : conn_is_subscriber(c)   ? "P"
                                        : "",
-             c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_NOT) ? "b" : "", c->kept_last ? "e" : "");
-    counters_call(client_view, c, &v);
+             c->multi ? "x" : "", client_unblock(n, c, UNBLOCK_PROBE) ? "b" : "", c->no_evict ? "e" : "");
+    apis_call(client_list_fields, c, &v);
     char cmd[COMMAND_NAME_MAX + 1] = "NULL";
     if (c->last_command != NULL) {
-        command_lower(c->last_command, cmd);
+        command_lower_name(c->last_command, cmd);
     }
-    int queued = !c->multi ? -1 : c->bundle != NULL ? (int)c->bundle->n : 0;
+    int queued = !c->multi ? -1 : c->multi_state != NULL ? (int)c->multi_state->n : 0;
     buf_printf(
         out,
         "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s db=%u sub=%d psub=%u ssub=0 multi=%d "
@@ -63,14 +63,14 @@ void client_info(struct call *c)
 
 static bool fits(const struct call *c, const struct conn *o, const struct filter *f)
 {
-    bool type = f->type == ANY_TYPE || f->type == (conn_hears(o) ? PUBSUB : NORMAL);
+    bool type = f->type == ANY_TYPE || f->type == (conn_is_subscriber(o) ? PUBSUB : NORMAL);
     return type && (f->id == 0 || f->id == o->id) && (f->addr.ptr == NULL || slice_eq(f->addr, slice_str(o->remote))) &&
            (f->laddr.ptr == NULL || slice_eq(f->laddr, slice_str(o->local))) &&
            c->n->now_ms - o->opened_ms >= f->age_ms && (f->user == NULL || f->user == o->account) &&
            !(f->skip_me && o == c->conn);
 }
 
-static bool take_type(struct call *c, slice_t word, enum client_type *out)
+static bool parse_type(struct call *c, slice_t word, enum client_type *out)
 {
     static const struct {
         const char *name;
@@ -125,7 +125,7 @@ void client_list(struct call *c)
     } else if (c->argc != 2 && !by_type) {
         call_error(c, "ERR", "syntax error");
         ok = false;
-    } else if (!by_type || (ok = take_type(c, c->argv[3], &f.type))) {
+    } else if (!by_type || (ok = parse_type(c, c->argv[3], &f.type))) {
         list_all(c, &f, &b);
     }
     if (ok) {
@@ -135,7 +135,7 @@ void client_list(struct call *c)
 }
 
 /* One option of CLIENT KILL and its value. False: refused. */
-static bool take_option(struct call *c, slice_t name, slice_t value, struct filter *f)
+static bool parse_option(struct call *c, slice_t name, slice_t value, struct filter *f)
 {
     int64_t number;
     if (slice_ieq(name, "ID") || slice_ieq(name, "MAXAGE")) {
@@ -151,7 +151,7 @@ static bool take_option(struct call *c, slice_t name, slice_t value, struct filt
         return true;
     }
     if (slice_ieq(name, "TYPE")) {
-        return take_type(c, value, &f->type);
+        return parse_type(c, value, &f->type);
     }
     if (slice_ieq(name, "ADDR") || slice_ieq(name, "LADDR")) {
         *(slice_ieq(name, "ADDR") ? &f->addr : &f->laddr) = value;
@@ -199,7 +199,7 @@ void client_kill(struct call *c)
         return;
     }
     for (uint32_t i = 2; i < c->argc; i += 2) {
-        if (!take_option(c, c->argv[i], c->argv[i + 1], &f)) {
+        if (!parse_option(c, c->argv[i], c->argv[i + 1], &f)) {
             return;
         }
     }

@@ -27,7 +27,7 @@ static void put_number(struct buf *b, const char *name, uint64_t value)
 static void put_types(struct buf *b, const char *name, uint32_t services)
 {
     struct buf names = {0};
-    served_names(services, ',', &names);
+    layout_service_names(services, ',', &names);
     resp_bulk_str(b, name);
     resp_bulk(b, buf_slice(&names));
     buf_fini(&names);
@@ -59,8 +59,8 @@ static void put_member(struct node *n, struct buf *b, const struct node_member *
     put_field(b, "state", self ? "self" : linked ? "up" : "down");
     put_number(b, "groups_led", linked ? groups_led_by(n, m->id) : 0); /* what it led when it was heard last is others' by now */
     put_number(b, "silent_ms", self || p == NULL ? 0 : n->now_ms - p->heard_ms);
-    put_number(b, "newest_version", self ? n->opt.rules_max : p != NULL ? p->speaks : 0);
-    put_types(b, "node_type", types_of(n, m));
+    put_number(b, "newest_version", self ? n->opt.version_max : p != NULL ? p->version_max : 0);
+    put_types(b, "node_type", node_types_of(n, m));
 }
 
 void cluster_nodes(struct node *n, struct buf *b)
@@ -80,7 +80,7 @@ static void put_replicas(struct node *n, struct buf *b, const struct node_group 
     resp_array(b, c->count);
     for (uint32_t i = 0; i < c->count; i++) {
         uint64_t match = 0;
-        const char *state = g->reigns || c->members[i].id == n->opt.self ? "self" : "unknown";
+        const char *state = g->is_primary || c->members[i].id == n->opt.self ? "self" : "unknown";
         for (uint32_t k = 0; k < count; k++) {
             if (ps[k].id == c->members[i].id) {
                 match = ps[k].match;
@@ -97,7 +97,7 @@ static void put_replicas(struct node *n, struct buf *b, const struct node_group 
 
 static void put_group(struct node *n, struct buf *b, const struct node_group *g)
 {
-    struct consensus_status st = {.leader = group_leader_there(n, g), .term = g->term, .why_no_leader = "this node has no replica of it, and hears of no leader"};
+    struct consensus_status st = {.leader = group_reachable_leader(n, g), .term = g->term, .why_no_leader = "this node has no replica of it, and hears of no leader"};
     if (g->hosted) {
         consensus_status(g->consensus, &st);
     }
@@ -114,7 +114,7 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     resp_bulk_str(b, "quiesced");
     resp_bool(b, st.quiesced);
     put_field(b, "why_no_leader", st.leader == 0 && st.why_no_leader != NULL ? st.why_no_leader : "");
-    put_types(b, "serves", served_in(&n->served, g->id));
+    put_types(b, "serves", layout_group_services(&n->layout, g->id));
     put_replicas(n, b, g);
 }
 
@@ -155,7 +155,7 @@ static void members_call(struct call *c, struct request *r, uint8_t what, const 
 /* Where replicas may lie nobody changes who they are, nor who leads. True: the answer is given. */
 static bool is_fixed(struct call *c)
 {
-    bool fixed = consensus_doubts(c->n->opt.protocol);
+    bool fixed = consensus_is_bft(c->n->opt.protocol);
     if (fixed) {
         call_error(c, "ERR", "with CONSENSUS_TYPE=pbft the members are fixed, and they choose their primary themselves: start a new machine under the name of the one that is lost");
     }
@@ -252,11 +252,11 @@ static void handle_cluster_transfer(struct call *c)
 
 static void handle_cluster_upgrade(struct call *c)
 {
-    if (consensus_doubts(c->n->opt.protocol)) {
+    if (consensus_is_bft(c->n->opt.protocol)) {
         call_error(c, "ERR", "with CONSENSUS_TYPE=pbft this happens by itself, as soon as all nodes run a newer program");
         return;
     }
-    if (rules_leader_is_older(c->n, c->reply)) {
+    if (cluster_version_leader_is_older(c->n, c->reply)) {
         return;
     }
     struct request *r = call_request(c, 0, REQUEST_ADMIN, false);
@@ -309,4 +309,4 @@ static const struct command ROWS[] = {
     {"CLUSTER", -2, CMD_READ, handle_cluster, "cluster", "Redis Cluster's command: answers that cluster mode is off; see CLUSTER.NODES.",
      "subcommand", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_cluster_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cluster_rows = COMMAND_TABLE(ROWS);

@@ -39,12 +39,12 @@ static const struct {
 static const char *const EVICTION[] = {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
                                        "allkeys-lru",  "allkeys-lfu",  "allkeys-random"};
 
-uint64_t clients_most(const struct node *n)
+uint64_t clients_limit(const struct node *n)
 {
     return n->opt.clients_max != 0 ? n->opt.clients_max : LIMIT_CONNECTIONS;
 }
 
-struct looked {
+struct config_lookup {
     const struct call *call;
     struct buf out; /* of CONFIG GET */
     uint32_t count;
@@ -52,40 +52,41 @@ struct looked {
     char value[64];
     const char *why; /* NULL: there is no such setting */
 };
-typedef void (*setting_fn)(struct looked *l, const char *name, const char *value, const char *why);
+typedef void (*setting_fn)(struct config_lookup *l, const char *name, const char *value, const char *why);
 
-static void number(struct looked *l, setting_fn take, const char *name, uint64_t value)
+static void number(struct config_lookup *l, setting_fn take, const char *name, uint64_t value)
 {
     char text[24];
     snprintf(text, sizeof text, "%llu", (unsigned long long)value);
     take(l, name, text, BY_ENVIRONMENT);
 }
 
-static void settings_each(const struct node *n, struct looked *l, setting_fn take)
+static void settings_each(const struct node *n, struct config_lookup *l, setting_fn take)
 {
     const struct {
         const char *name;
         uint64_t value;
-    } live[] = {{"proto-max-bulk-len", n->rules >= RULES_LARGE ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES},
-                {"maxclients", clients_most(n)},
-                {"port", n->opt.resp_port},
-                {"tcp-keepalive", n->opt.tcp_keepalive_ms / 1000},
-                {"maxmemory-clients", n->opt.client_memory_bytes},
-                {"request-timeout", n->opt.request_timeout_ms},
-                {"heartbeat-interval", n->opt.heartbeat_ms},
-                {"election-timeout-min", n->opt.election_ms_min},
-                {"election-timeout-max", n->opt.election_ms_max},
-                {"groups", n->opt.groups}};
+    } live[] = {
+        {"proto-max-bulk-len", n->cluster_version >= FEATURE_LARGE_VALUES ? LIMIT_LARGE_BYTES : LIMIT_VALUE_BYTES},
+        {"maxclients", clients_limit(n)},
+        {"port", n->opt.resp_port},
+        {"tcp-keepalive", n->opt.tcp_keepalive_ms / 1000},
+        {"maxmemory-clients", n->opt.client_memory_bytes},
+        {"request-timeout", n->opt.request_timeout_ms},
+        {"heartbeat-interval", n->opt.heartbeat_ms},
+        {"election-timeout-min", n->opt.election_ms_min},
+        {"election-timeout-max", n->opt.election_ms_max},
+        {"groups", n->opt.groups}};
     for (size_t i = 0; i < sizeof FIXED / sizeof FIXED[0]; i++) {
         take(l, FIXED[i].name, FIXED[i].value, FIXED[i].why);
     }
     for (size_t i = 0; i < sizeof live / sizeof live[0]; i++) {
         number(l, take, live[i].name, live[i].value);
     }
-    counters_each (k) {
-        for (const struct live_setting *s = k->config; s != NULL && s->name != NULL; s++) {
+    apis_each (k) {
+        for (const struct config_setting *s = k->config; s != NULL && s->name != NULL; s++) {
             uint64_t value;
-            memcpy(&value, (const char *)&n->opt + s->at, sizeof value);
+            memcpy(&value, (const char *)&n->opt + s->offset, sizeof value);
             number(l, take, s->name, value);
         }
     }
@@ -93,7 +94,7 @@ static void settings_each(const struct node *n, struct looked *l, setting_fn tak
 
 /* --- GET */
 
-static bool asks_for(const struct call *c, const char *name)
+static bool matches_pattern(const struct call *c, const char *name)
 {
     bool match = false;
     for (uint32_t i = 2; i < c->argc && !match; i++) {
@@ -108,10 +109,10 @@ static bool asks_for(const struct call *c, const char *name)
     return match;
 }
 
-static void take_shown(struct looked *l, const char *name, const char *value, const char *why)
+static void append_if_matched(struct config_lookup *l, const char *name, const char *value, const char *why)
 {
     (void)why;
-    if (asks_for(l->call, name)) {
+    if (matches_pattern(l->call, name)) {
         resp_bulk_str(&l->out, name);
         resp_bulk_str(&l->out, value);
         l->count++;
@@ -120,8 +121,8 @@ static void take_shown(struct looked *l, const char *name, const char *value, co
 
 static void config_get(struct call *c)
 {
-    struct looked l = {.call = c};
-    settings_each(c->n, &l, take_shown);
+    struct config_lookup l = {.call = c};
+    settings_each(c->n, &l, append_if_matched);
     resp_map(c->reply, l.count);
     buf_append_slice(c->reply, buf_slice(&l.out));
     buf_fini(&l.out);
@@ -129,7 +130,7 @@ static void config_get(struct call *c)
 
 /* --- SET */
 
-static void take_named(struct looked *l, const char *name, const char *value, const char *why)
+static void find_by_name(struct config_lookup *l, const char *name, const char *value, const char *why)
 {
     if (slice_ieq(l->name, name)) {
         snprintf(l->value, sizeof l->value, "%s", value);
@@ -158,7 +159,7 @@ static void refuse_policy(struct call *c, slice_t name, slice_t policy)
 }
 
 /* As it is already: programs set what they need without looking. */
-static bool is_same(const struct looked *l, slice_t value)
+static bool is_same(const struct config_lookup *l, slice_t value)
 {
     uint64_t bytes;
     bool is_number = l->value[0] >= '0' && l->value[0] <= '9';
@@ -168,8 +169,8 @@ static bool is_same(const struct looked *l, slice_t value)
 
 static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout)
 {
-    struct looked l = {.name = c->argv[i]};
-    settings_each(c->n, &l, take_named);
+    struct config_lookup l = {.name = c->argv[i]};
+    settings_each(c->n, &l, find_by_name);
     for (uint32_t k = 2; k < i; k += 2) {
         if (slice_eq(c->argv[k], l.name)) {
             refuse(c, l.name, "duplicate parameter");
@@ -262,4 +263,4 @@ static const struct command ROWS[] = {
      "RESETSTAT begins to count commands and errors anew.",
      "<GET pattern ... | SET name value ... | RESETSTAT>", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_config_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_config_rows = COMMAND_TABLE(ROWS);

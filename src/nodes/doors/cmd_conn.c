@@ -17,7 +17,7 @@ static bool authenticate(struct call *c, slice_t user, slice_t password)
     switch (login_try(c->n, c->conn, user, password)) {
     case LOGIN_YES: return true;
     case LOGIN_LATER: c->again = true; return false;
-    case LOGIN_UNKNOWN: call_error(c, "LOADING", ACCESS_UNKNOWN); return false;
+    case LOGIN_UNKNOWN: call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT); return false;
     case LOGIN_NO: break;
     }
     c->later = conn_login_failed(c->n, c->conn, c->slot);
@@ -47,7 +47,7 @@ static void handle_ping(struct call *c)
 {
     if (c->argc > 2) {
         call_error(c, "ERR", "wrong number of arguments for 'ping' command");
-    } else if (conn_hears(c->conn) && c->conn->proto < 3) {
+    } else if (conn_is_subscriber(c->conn) && c->conn->proto < 3) {
         resp_array(c->reply, 2);
         resp_bulk_str(c->reply, "pong");
         resp_bulk(c->reply, c->argc == 2 ? c->argv[1] : SLICE_NONE);
@@ -75,18 +75,18 @@ static void handle_quit(struct call *c)
 
 static void handle_reset(struct call *c)
 {
-    counters_call(conn_reset, c->n, c->conn);
-    c->conn->subscribed = c->conn->kept_last = false;
+    apis_call(conn_reset, c->n, c->conn);
+    c->conn->subscribed = c->conn->no_evict = false;
     events_end(c->conn);
     list_remove(&c->conn->monitors);
-    bundle_end(c->n, c->conn);
+    multi_state_reset(c->n, c->conn);
     c->conn->proto = 2;
     c->conn->db = 0;
     c->conn->selected = false;
     c->conn->name[0] = '\0';
-    conn_log_in_first(c->n, c->conn);
+    conn_log_in_default(c->n, c->conn);
     if (c->conn->mute) {
-        client_speaks(c);
+        client_enable_replies(c);
     }
     resp_simple(c->reply, "RESET");
 }
@@ -142,8 +142,8 @@ static void handle_hello(struct call *c)
     if (login != NULL && !authenticate(c, login[0], login[1])) {
         return;
     }
-    if (!c->conn->authenticated && !access_is_known(c->n)) {
-        call_error(c, "LOADING", ACCESS_UNKNOWN);
+    if (!c->conn->authenticated && !access_is_loaded(c->n)) {
+        call_error(c, "LOADING", ACCESS_UNCONFIRMED_TEXT);
         return;
     }
     if (!c->conn->authenticated) {
@@ -152,7 +152,7 @@ static void handle_hello(struct call *c)
                                 "version at the same time");
         return;
     }
-    if (name != NULL && !client_takes_name(c, *name)) {
+    if (name != NULL && !client_try_set_name(c, *name)) {
         return;
     }
     c->conn->proto = proto;
@@ -160,12 +160,12 @@ static void handle_hello(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PING", -1, CMD_TOGETHER | CMD_FAST | CMD_SUBSCRIBED, handle_ping, "connection", "Answers PONG, or the message.", "[message]", "0.1.0", NO_NAMES},
-    {"ECHO", 2, CMD_TOGETHER | CMD_FAST, handle_echo, "connection", "Answers the message.", "message", "0.1.0", NO_NAMES},
+    {"PING", -1, CMD_TXN_OK | CMD_FAST | CMD_SUBSCRIBED_OK, handle_ping, "connection", "Answers PONG, or the message.", "[message]", "0.1.0", NO_NAMES},
+    {"ECHO", 2, CMD_TXN_OK | CMD_FAST, handle_echo, "connection", "Answers the message.", "message", "0.1.0", NO_NAMES},
     {"HELLO", -1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE, handle_hello, "connection", "Chooses the protocol version; may authenticate and name.",
      "[protover [AUTH username password] [SETNAME clientname]]", "0.1.0", NO_NAMES},
     {"AUTH", -2, CMD_FAST | CMD_NO_AUTH, handle_auth, "connection", "Authenticates the connection.", "[username] password", "0.1.0", NO_NAMES},
-    {"QUIT", -1, CMD_FAST | CMD_NO_AUTH | CMD_IN_MULTI | CMD_SUBSCRIBED, handle_quit, "connection", "Closes the connection.", "", "0.1.0", NO_NAMES},
-    {"RESET", 1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE | CMD_IN_MULTI | CMD_SUBSCRIBED, handle_reset, "connection", "Brings the connection back to its first state.", "", "0.1.0", NO_NAMES},
+    {"QUIT", -1, CMD_FAST | CMD_NO_AUTH | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_quit, "connection", "Closes the connection.", "", "0.1.0", NO_NAMES},
+    {"RESET", 1, CMD_FAST | CMD_NO_AUTH | CMD_ALONE | CMD_NOT_QUEUED | CMD_SUBSCRIBED_OK, handle_reset, "connection", "Brings the connection back to its first state.", "", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_conn_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_conn_rows = COMMAND_TABLE(ROWS);

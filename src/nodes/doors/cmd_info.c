@@ -24,9 +24,9 @@ static void info_server(struct node *n, struct buf *b)
     buf_printf(b,
                "# Server\r\nredis_version:%s\r\nsynaxis_version:%s\r\nredis_mode:standalone\r\nserver_name:synaxis\r\n",
                REDIS_VERSION, SYNAXIS_VERSION);
-    buf_printf(b, "cluster_version:%u\r\n", n->rules);
+    buf_printf(b, "cluster_version:%u\r\n", n->cluster_version);
     buf_append_str(b, "node_type:");
-    served_names(types_here(n), ',', b);
+    layout_service_names(node_types_effective(n), ',', b);
     buf_append_str(b, "\r\n");
     buf_printf(b,
                "node_id:%s\r\nrun_id:%016llx%016llx\r\ntcp_port:%u\r\nhttp_port:%u\r\nuptime_in_seconds:%llu\r\nuptime_"
@@ -40,7 +40,7 @@ static void info_clients(struct node *n, struct buf *b)
 {
     buf_printf(b, "# Clients\r\nconnected_clients:%llu\r\nblocked_clients:%llu\r\nmaxclients:%llu\r\n",
                (unsigned long long)n->doors->n_conns, (unsigned long long)n->n_requests,
-               (unsigned long long)clients_most(n));
+               (unsigned long long)clients_limit(n));
 }
 
 static void info_stats(struct node *n, struct buf *b)
@@ -53,7 +53,7 @@ static void info_stats(struct node *n, struct buf *b)
                (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_IN_TOTAL),
                (unsigned long long)metrics_get(&n->metrics, METRIC_BYTES_OUT_TOTAL), (unsigned long long)n->n_requests,
                (unsigned long long)n->n_parked);
-    counters_each (k) {
+    apis_each (k) {
         if (k->stats != NULL) {
             k->stats(n, b);
         }
@@ -64,8 +64,8 @@ static void info_synaxis(struct node *n, struct buf *b)
 {
     uint32_t led = 0, without = 0, linked = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        led += n->groups[i].hosted && n->groups[i].reigns;
-        without += group_leader_there(n, &n->groups[i]) == 0;
+        led += n->groups[i].hosted && n->groups[i].is_primary;
+        without += group_reachable_leader(n, &n->groups[i]) == 0;
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         linked += peer_linked(&n->peers[i]);
@@ -126,7 +126,7 @@ static void info_cluster(struct node *n, struct buf *b)
 static void info_keyspace(struct node *n, struct buf *b)
 {
     buf_append_str(b, "# Keyspace\r\n");
-    counters_each (k) {
+    apis_each (k) {
         if (k->keyspace != NULL) {
             k->keyspace(n, b);
         }
@@ -153,7 +153,7 @@ static void handle_info(struct call *c)
                                                  {"cluster", info_cluster},           {"keyspace", info_keyspace}};
     struct buf b = {0};
     put_sections(c, before, sizeof before / sizeof before[0], &b);
-    counters_each (k) {
+    apis_each (k) {
         put_sections(c, &k->info, 1, &b);
     }
     put_sections(c, behind, sizeof behind / sizeof behind[0], &b);
@@ -167,4 +167,4 @@ static const struct command ROWS[] = {
      "with it, in steps of a millisecond.",
      "[section ...]", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_info_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_info_rows = COMMAND_TABLE(ROWS);

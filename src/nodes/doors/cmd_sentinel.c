@@ -7,12 +7,12 @@
 
 #define NOT_SERVING "this node does not serve now: GET /readyz?verbose says why"
 
-struct facts {
+struct sentinel_node_info {
     const char *name, *host, *flags, *node;
     uint16_t port;
 };
 
-static void put_fact(struct buf *b, const char *name, const char *value)
+static void put_field(struct buf *b, const char *name, const char *value)
 {
     resp_bulk_str(b, name);
     resp_bulk_str(b, value);
@@ -23,17 +23,17 @@ static void put_count(struct buf *b, const char *name, uint32_t value)
 {
     char text[16];
     snprintf(text, sizeof text, "%u", value);
-    put_fact(b, name, text);
+    put_field(b, name, text);
 }
 
-static void put_facts(struct buf *b, const struct facts *f, uint32_t more)
+static void put_node_info(struct buf *b, const struct sentinel_node_info *f, uint32_t more)
 {
     resp_map(b, 5 + more);
-    put_fact(b, "name", f->name);
-    put_fact(b, "ip", f->host);
+    put_field(b, "name", f->name);
+    put_field(b, "ip", f->host);
     put_count(b, "port", f->port);
-    put_fact(b, "runid", f->node);
-    put_fact(b, "flags", f->flags);
+    put_field(b, "runid", f->node);
+    put_field(b, "flags", f->flags);
 }
 
 static uint32_t count_others(struct node *n)
@@ -48,12 +48,12 @@ static uint32_t count_others(struct node *n)
 
 static void put_master(struct node *n, struct buf *b)
 {
-    const struct facts f = {.name = SENTINEL_MASTER,
-                            .host = n->opt.client_host,
-                            .port = n->opt.resp_port,
-                            .node = node_name_of(n, n->opt.self),
-                            .flags = sentinel_serves(n) ? "master" : "s_down,o_down,master"};
-    put_facts(b, &f, 3);
+    const struct sentinel_node_info f = {.name = SENTINEL_MASTER,
+                                         .host = n->opt.client_host,
+                                         .port = n->opt.resp_port,
+                                         .node = node_name_of(n, n->opt.self),
+                                         .flags = sentinel_serves(n) ? "master" : "s_down,o_down,master"};
+    put_node_info(b, &f, 3);
     put_count(b, "num-slaves", 0);
     put_count(b, "num-other-sentinels", count_others(n));
     put_count(b, "quorum", 1);
@@ -95,13 +95,13 @@ static void sentinel_sentinels(struct call *c)
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
         if (p != NULL && peer_linked(p)) {
-            put_facts(c->reply,
-                      &(struct facts){.name = p->member.name,
-                                      .host = p->client_host,
-                                      .port = p->resp_port,
-                                      .node = p->member.name,
-                                      .flags = "sentinel"},
-                      0);
+            put_node_info(c->reply,
+                          &(struct sentinel_node_info){.name = p->member.name,
+                                                       .host = p->client_host,
+                                                       .port = p->resp_port,
+                                                       .node = p->member.name,
+                                                       .flags = "sentinel"},
+                          0);
         }
     }
 }
@@ -167,4 +167,4 @@ static const struct command ROWS[] = {
      "<GET-MASTER-ADDR-BY-NAME name | MASTER name | MASTERS | SENTINELS name | REPLICAS name | CKQUORUM name | MYID>",
      "0.4.0", NO_NAMES},
 };
-const struct command_rows cmd_sentinel_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_sentinel_rows = COMMAND_TABLE(ROWS);

@@ -47,7 +47,7 @@ static bool is_integer(struct call *c, slice_t argument)
 static void handle_wait(struct call *c)
 {
     if (is_integer(c, c->argv[1]) && is_integer(c, c->argv[2])) {
-        resp_int(c->reply, factor_of(c->n) / 2);
+        resp_int(c->reply, replication_factor_of(c->n) / 2);
     }
 }
 
@@ -145,4 +145,4 @@ static const struct command ROWS[] = {
     {"MODULE", -2, CMD_ADMIN, handle_module, "server", "Lists modules: there are none.", "<LIST | HELP>", "0.1.0", NO_NAMES},
     {"SHUTDOWN", -1, CMD_ADMIN | CMD_AUDITED, handle_shutdown, "server", "Hands over leaderships and stops this node. The options make no difference, and ABORT is an error.", "[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_server_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_server_rows = COMMAND_TABLE(ROWS);

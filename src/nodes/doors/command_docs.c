@@ -40,7 +40,7 @@ static void put_categories(struct buf *b, uint32_t categories)
 static void put_info(struct buf *b, const struct access_catalogue *k, const struct command *cmd)
 {
     char name[COMMAND_NAME_MAX + 1];
-    command_lower(cmd, name);
+    command_lower_name(cmd, name);
     resp_array(b, 10);
     resp_bulk_str(b, name);
     resp_int(b, cmd->arity);
@@ -48,7 +48,7 @@ static void put_info(struct buf *b, const struct access_catalogue *k, const stru
     resp_int(b, cmd->first_key);
     resp_int(b, cmd->last_key);
     resp_int(b, cmd->key_step);
-    put_categories(b, k->entries[access_number(k, slice_str(cmd->name))].categories);
+    put_categories(b, k->entries[access_command_id(k, slice_str(cmd->name))].categories);
     resp_array(b, 0);
     resp_array(b, 0);
     resp_array(b, 0);
@@ -115,7 +115,7 @@ static void put_argument(struct buf *b, slice_t w)
 static void put_docs(struct buf *b, const struct command *cmd)
 {
     char name[COMMAND_NAME_MAX + 1];
-    command_lower(cmd, name);
+    command_lower_name(cmd, name);
     resp_bulk_str(b, name);
     uint32_t args = count_words(cmd->syntax);
     resp_map(b, args > 0 ? 5 : 4);
@@ -170,7 +170,7 @@ static void command_info(struct call *c, uint32_t from)
         if (cmd == NULL) {
             resp_null(c->reply);
         } else {
-            put_info(c->reply, access_here(c->n)->catalogue, cmd);
+            put_info(c->reply, access_node(c->n)->catalogue, cmd);
         }
     }
 }
@@ -178,7 +178,7 @@ static void command_info(struct call *c, uint32_t from)
 /* FILTERBY ACLCAT category, PATTERN pattern or MODULE module. */
 static void command_list_some(struct call *c)
 {
-    const struct access_catalogue *k = access_here(c->n)->catalogue;
+    const struct access_catalogue *k = access_node(c->n)->catalogue;
     enum access_category category;
     bool pattern = slice_ieq(c->argv[3], "PATTERN"), module = slice_ieq(c->argv[3], "MODULE");
     struct buf names = {0};
@@ -218,7 +218,7 @@ static void command_list(struct call *c)
     resp_array(c->reply, n);
     for (uint32_t i = 0; i < n; i++) {
         char name[COMMAND_NAME_MAX + 1];
-        command_lower(command_at(i), name);
+        command_lower_name(command_at(i), name);
         resp_bulk_str(c->reply, name);
     }
 }
@@ -239,13 +239,13 @@ static void command_getkeys(struct call *c)
         call_error(c, "ERR", "The command has no key arguments");
         return;
     }
-    if (!command_takes(cmd, c->argc - 2)) {
+    if (!command_arity_ok(cmd, c->argc - 2)) {
         call_error(c, "ERR", "Invalid number of arguments specified for command");
         return;
     }
-    struct names_run run = {0};
-    bool none = !command_names(cmd, c->argv + 2, c->argc - 2, &run) || run.kind != cmd->names[0].kind;
-    if (none && !cmd->names[0].counted) {
+    struct name_range run = {0};
+    bool none = !command_next_names(cmd, c->argv + 2, c->argc - 2, &run) || run.kind != cmd->names[0].kind;
+    if (none && !cmd->names[0].has_count) {
         call_error(c, "ERR", "Invalid arguments specified for command");
         return;
     }
@@ -280,4 +280,4 @@ static const struct command ROWS[] = {
     {"COMMAND", -1, CMD_READ, handle_command, "server", "Describes the commands.", "[COUNT | LIST | INFO | DOCS | GETKEYS] [argument ...]",
      "0.1.0", NO_NAMES},
 };
-const struct command_rows command_docs_rows = COMMAND_ROWS(ROWS);
+const struct command_table command_docs_rows = COMMAND_TABLE(ROWS);

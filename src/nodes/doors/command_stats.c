@@ -7,12 +7,12 @@
 
 #include <string.h>
 
-void command_answered(struct node *n, const struct door_slot *s, bool failed)
+void command_stats_record(struct node *n, const struct door_slot *s, bool failed)
 {
-    if (s->counted != NULL) {
-        s->counted->calls++;
-        s->counted->failed += failed;
-        s->counted->ms += n->now_ms - s->began_ms;
+    if (s->stats != NULL) {
+        s->stats->calls++;
+        s->stats->failed += failed;
+        s->stats->ms += n->now_ms - s->began_ms;
     }
 }
 
@@ -26,7 +26,7 @@ void info_commandstats(struct node *n, struct buf *b)
         if (s->calls + s->rejected == 0) {
             continue;
         }
-        command_lower(d->table[i], name);
+        command_lower_name(d->table[i], name);
         buf_printf(b, "cmdstat_%s:calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu\r\n",
                    name, (unsigned long long)s->calls, (unsigned long long)s->ms * 1000,
                    s->calls > 0 ? (double)s->ms * 1000 / (double)s->calls : 0, (unsigned long long)s->rejected,

@@ -11,7 +11,7 @@ struct command_stats {
     uint64_t ms;            /* from each to its answer */
 };
 
-void command_answered(struct node *n, const struct door_slot *s, bool failed);
+void command_stats_record(struct node *n, const struct door_slot *s, bool failed);
 void command_stats_reset(struct doors *d);
 void info_commandstats(struct node *n, struct buf *b);
 void info_errorstats(struct node *n, struct buf *b);

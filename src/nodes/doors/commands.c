@@ -16,8 +16,8 @@
 
 const struct command *command_at(uint32_t i)
 {
-    counters_each(k) {
-        for (const struct command_rows *const *file = k->commands; *file != NULL; file++) {
+    apis_each(k) {
+        for (const struct command_table *const *file = k->commands; *file != NULL; file++) {
             if (i < (*file)->n) {
                 return &(*file)->rows[i];
             }
@@ -69,8 +69,8 @@ void commands_build(const struct node *n, struct doors *d)
     d->stats = calloc(size, sizeof *d->stats);
     syn_assert(d->table != NULL && d->stats != NULL);
     d->table_mask = size - 1;
-    counters_each(k) {
-        for (const struct command_rows *const *file = k->commands; counter_unserved(n, k) == NULL && *file != NULL; file++) {
+    apis_each(k) {
+        for (const struct command_table *const *file = k->commands; api_missing_service(n, k) == NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++) {
                 commands_add(d, &(*file)->rows[i]);
             }
@@ -130,7 +130,7 @@ static void unknown_command(struct call *c)
     buf_fini(&t);
 }
 
-void command_lower(const struct command *cmd, char *out)
+void command_lower_name(const struct command *cmd, char *out)
 {
     size_t i = 0;
     for (; cmd->name[i] != '\0'; i++) {
@@ -142,11 +142,11 @@ void command_lower(const struct command *cmd, char *out)
 static void wrong_arity(struct call *c)
 {
     char name[COMMAND_NAME_MAX + 1];
-    command_lower(c->cmd, name);
+    command_lower_name(c->cmd, name);
     call_error(c, "ERR", "wrong number of arguments for '%s' command", name);
 }
 
-bool command_takes(const struct command *cmd, uint32_t argc)
+bool command_arity_ok(const struct command *cmd, uint32_t argc)
 {
     return cmd->arity >= 0 ? argc == (uint32_t)cmd->arity : argc >= (uint32_t)-cmd->arity;
 }
@@ -157,8 +157,8 @@ struct request *call_request(struct call *c, uint32_t group, enum request_kind k
     r->conn = c->conn->id;
     r->metric = c->cmd->flags & CMD_WRITE ? METRIC_REQUEST_WRITE : METRIC_REQUEST_READ;
     r->operation = command_operation(c->cmd);
-    if (c->cmd->flags & CMD_AUDITED && !c->looked) {
-        audit_asked(c, r);
+    if (c->cmd->flags & CMD_AUDITED && !c->skip_audit) {
+        audit_attach(c, r);
     }
     return r;
 }
@@ -168,7 +168,7 @@ void call_submit(struct call *c, struct request *r)
 {
     c->later = true;
     if (c->transaction != NULL) {
-        transaction_take(c, r);
+        transaction_add_request(c, r);
         return;
     }
     r->slot = c->slot;
@@ -179,13 +179,13 @@ void call_submit(struct call *c, struct request *r)
 void call_send(struct call *c, struct request *r)
 {
     if (c->transaction != NULL) {
-        transaction_take(c, r);
+        transaction_add_request(c, r);
     } else {
         request_submit(c->n, r);
     }
 }
 
-void door_done(struct node *n, struct request *r, struct answer a)
+void door_done(struct node *n, struct request *r, struct reply a)
 {
     metrics_request(&n->metrics, r->metric, r->operation, a.bytes, n->now_ms - r->began_ms);
     struct conn *c = conn_find(n, r->conn);
@@ -215,21 +215,21 @@ bool call_alone(struct call *c)
     }
     c->again = conn->kind == DOOR_RESP && conn->first_slot + 1 < conn->next_slot;
     conn->alone = true;
-    conn->joining = false;
+    conn->batching = false;
     return !c->again;
 }
 
 /* False: what came before it leaves at the end of this turn, and it cannot go with that. */
 static bool may_follow(struct call *c)
 {
-    return !c->conn->joining || c->cmd->flags & CMD_JOINS || call_alone(c);
+    return !c->conn->batching || c->cmd->flags & CMD_BATCHABLE || call_alone(c);
 }
 
 /* A connection asks for one command more often than not. */
 static uint32_t place_again(const struct doors *d, const struct conn *c, slice_t name)
 {
-    const struct command *last = d->table[c->last_place];
-    return last != NULL && slice_ieq(name, last->name) ? c->last_place : place_of(d, name);
+    const struct command *last = d->table[c->last_table_index];
+    return last != NULL && slice_ieq(name, last->name) ? c->last_table_index : place_of(d, name);
 }
 
 /* What is beyond the bounds of most commands. True: of this one, too. */
@@ -239,24 +239,24 @@ static bool refuse_large(struct call *c)
     for (uint32_t i = 0; i < c->argc; i++) {
         bytes += c->argv[i].len;
     }
-    if (c->cmd->flags & CMD_MANY || (c->cmd->flags & CMD_WORDS && bytes <= LIMIT_COMMAND_BYTES)) {
+    if (c->cmd->flags & CMD_MANY_BYTES || (c->cmd->flags & CMD_MANY_ARGS && bytes <= LIMIT_COMMAND_BYTES)) {
         return false;
     }
     if (bytes > LIMIT_COMMAND_BYTES) {
         call_error(c, "LIMIT", "%s of %zu bytes: the most is %d", c->cmd->name, bytes, LIMIT_COMMAND_BYTES);
     } else {
-        call_error(c, "LIMIT", "%s of %u words: the most is %d", c->cmd->name, c->argc, LIMIT_WORDS);
+        call_error(c, "LIMIT", "%s of %u words: the most is %d", c->cmd->name, c->argc, LIMIT_COMMAND_ARGS);
     }
     return true;
 }
 
-bool command_is_usable(struct call *c)
+bool command_resolve(struct call *c)
 {
-    c->conn->last_place = place_again(c->n->doors, c->conn, c->argv[0]);
-    c->cmd = c->n->doors->table[c->conn->last_place];
-    if (c->cmd == NULL && !command_unserved(c)) {
+    c->conn->last_table_index = place_again(c->n->doors, c->conn, c->argv[0]);
+    c->cmd = c->n->doors->table[c->conn->last_table_index];
+    if (c->cmd == NULL && !command_refuse_missing_service(c)) {
         unknown_command(c);
-    } else if (c->cmd != NULL && !command_takes(c->cmd, c->argc)) {
+    } else if (c->cmd != NULL && !command_arity_ok(c->cmd, c->argc)) {
         wrong_arity(c);
         return false;
     }
@@ -268,7 +268,7 @@ static void begin(struct call *c)
 {
     struct door_slot *s = conn_slot(c->conn, c->slot);
     c->conn->last_command = c->cmd;
-    s->counted = &c->n->doors->stats[c->conn->last_place];
+    s->stats = &c->n->doors->stats[c->conn->last_table_index];
     s->began_ms = c->n->now_ms;
 }
 
@@ -278,24 +278,24 @@ bool command_execute(struct call *c)
     struct conn *conn = c->conn;
     c->reply = &n->doors->scratch;
     buf_clear(c->reply);
-    c->slot = conn_take_slot(conn);
+    c->slot = conn_alloc_slot(conn);
     n->doors->total_commands++;
     conn->commands++;
-    if (!command_is_usable(c) || (c->large && refuse_large(c))) {
+    if (!command_resolve(c) || (c->large && refuse_large(c))) {
         conn->multi_refused = true;
-    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !bundle_keeps(c) && order_may_begin(c) && (!(c->cmd->flags & CMD_BULKY) || call_bulk(c))) {
+    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_queue_command(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
         begin(c);
         call_run(c);
         if (!c->again) {
-            monitors_tell(c, conn->db);
+            monitors_feed(c, conn->db);
         }
         if (c->later && !c->again) {
-            order_begun(c);
+            pipeline_begun(c);
         }
-        conn->others += !c->again && !(c->cmd->flags & CMD_CLIENT) && !conn->multi; /* what was said before MULTI is about all up to EXEC */
+        conn->non_client_commands += !c->again && !(c->cmd->flags & CMD_KEEPS_CACHING) && !conn->multi; /* what was said before MULTI is about all up to EXEC */
     }
     if (c->again) {
-        conn_bulk_not_begun(conn, c->slot);
+        conn_big_reply_cancel(conn, c->slot);
         conn->next_slot--;
         return true;
     }
@@ -304,8 +304,8 @@ bool command_execute(struct call *c)
             audit_call(c);
         }
         slice_t reply = buf_slice(c->reply);
-        if (conn_slot(conn, c->slot)->counted == NULL && c->cmd != NULL && reply.len > 0 && reply.ptr[0] == '-') {
-            n->doors->stats[conn->last_place].rejected++;
+        if (conn_slot(conn, c->slot)->stats == NULL && c->cmd != NULL && reply.len > 0 && reply.ptr[0] == '-') {
+            n->doors->stats[conn->last_table_index].rejected++;
         }
         metrics_request(&n->metrics, METRIC_REQUEST_LOCAL, c->cmd != NULL ? command_operation(c->cmd) : METRIC_OPERATION_OTHER, reply, 0);
         conn_reply(n, conn, c->slot, reply);

@@ -51,9 +51,9 @@ static struct conn *conn_new(const struct doors *d)
     syn_assert(c != NULL);
     uint8_t *at = (uint8_t *)c + part_bytes(sizeof *c);
     services_each(s) {
-        if ((*s)->counter != NULL) {
-            c->kept[(*s)->id] = at;
-            at += part_bytes((*s)->counter->conn_bytes);
+        if ((*s)->api != NULL) {
+            c->priv[(*s)->id] = at;
+            at += part_bytes((*s)->api->conn_bytes);
         }
     }
     return c;
@@ -63,10 +63,10 @@ static void keep_for_services(struct doors *d)
 {
     d->conn_bytes = part_bytes(sizeof(struct conn));
     services_each(s) {
-        if ((*s)->counter != NULL) {
-            d->kept[(*s)->id] = calloc(1, (*s)->counter->doors_bytes + 1);
-            syn_assert(d->kept[(*s)->id] != NULL);
-            d->conn_bytes += part_bytes((*s)->counter->conn_bytes);
+        if ((*s)->api != NULL) {
+            d->priv[(*s)->id] = calloc(1, (*s)->api->doors_bytes + 1);
+            syn_assert(d->priv[(*s)->id] != NULL);
+            d->conn_bytes += part_bytes((*s)->api->conn_bytes);
         }
     }
 }
@@ -80,7 +80,7 @@ struct doors *doors_new(struct node *n)
     list_init(&d->dirty);
     list_init(&d->gathers);
     list_init(&d->audits);
-    list_init(&d->strangers);
+    list_init(&d->unauthenticated);
     list_init(&d->watchers);
     list_init(&d->monitors);
     list_init(&d->logins);
@@ -91,7 +91,7 @@ struct doors *doors_new(struct node *n)
     list_init(&d->throttle.waiting);
     list_init(&d->gate.waiting);
     list_init(&d->gate.admitted);
-    d->bulk_bytes = 64 * 1024;
+    d->big_reply_bytes = 64 * 1024;
     d->output_max = bound_of(n->opt.bounds, BOUND_OUTPUT_BYTES);
     d->large_min = bound_of(n->opt.bounds, BOUND_LARGE_BYTES);
     d->turn_max = bound_of(n->opt.bounds, BOUND_TURN_BYTES);
@@ -100,7 +100,7 @@ struct doors *doors_new(struct node *n)
     commands_build(n, d);
     keep_for_services(d);
     n->doors = d;
-    counters_call(open, n);
+    apis_call(open, n);
     return d;
 }
 
@@ -117,19 +117,19 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char 
     snprintf(c->local, sizeof c->local, "%.*s", (int)local.len, local.len > 0 ? (const char *)local.ptr : "");
     list_init(&c->dirty);
     list_init(&c->monitors);
-    list_init(&c->stranger);
+    list_init(&c->unauthenticated);
     list_init(&c->throttled);
     list_init(&c->at_gate);
     conn_output_opened(n, c);
     resp_parser_init(&c->resp, &(struct resp_limits){0});
     conn_set_authenticated(n, c, false);
-    conn_log_in_first(n, c);
+    conn_log_in_default(n, c);
     map_insert(&d->conns, &c->by_id, hash_u64(id));
     list_push_back(&d->all, &c->all);
     d->n_conns++;
     d->total_conns++;
     metrics_add_at(&n->metrics, METRIC_CONNECTIONS_TOTAL, kind == DOOR_RESP ? METRIC_DOOR_RESP : METRIC_DOOR_HTTP, 1);
-    counters_call(conn_opened, c);
+    apis_call(conn_opened, c);
     conn_clock_opened(n, c);
     sentinel_conn_opened(n, c);
 }
@@ -137,9 +137,9 @@ void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char 
 static void conn_free(struct node *n, struct conn *c)
 {
     struct doors *d = n->doors;
-    bundle_end(n, c);
+    multi_state_reset(n, c);
     buf_fini(&c->long_error);
-    buf_fini(&c->aside);
+    buf_fini(&c->held_pushes);
     buf_fini(&c->long_tail);
     map_remove(&d->conns, &c->by_id);
     d->recent[c->id % RECENT_CONNS] = NULL;
@@ -147,7 +147,7 @@ static void conn_free(struct node *n, struct conn *c)
     list_remove(&c->dirty);
     list_remove(&c->monitors);
     list_remove(&c->ready);
-    list_remove(&c->stranger);
+    list_remove(&c->unauthenticated);
     d->n_conns--;
     d->owed_bytes -= conn_held(c);
     d->evicted_bytes -= c->evicted_bytes;
@@ -182,7 +182,7 @@ void conn_notify(struct node *n, struct conn *c, slice_t resp3)
 {
     if (!c->closing) {
         c->notified_bytes += resp3.len;
-        resp_convert(c->answers_long ? &c->aside : &c->out, resp3, c->proto);
+        resp_convert(c->partial_reply ? &c->held_pushes : &c->out, resp3, c->proto);
         conn_touch(n, c);
     }
 }
@@ -191,7 +191,7 @@ void conn_push(struct node *n, struct conn *c, slice_t resp3)
 {
     if (c->proto == 3 && !c->closing) {
         c->notified_bytes += resp3.len;
-        buf_append_slice(c->answers_long ? &c->aside : &c->out, resp3);
+        buf_append_slice(c->partial_reply ? &c->held_pushes : &c->out, resp3);
         conn_touch(n, c);
     }
 }
@@ -206,26 +206,26 @@ void conn_close(struct node *n, struct conn *c)
 
 void conn_pause(struct node *n, struct conn *c)
 {
-    if (!c->paused || c->reads_on) {
+    if (!c->paused || c->reads_while_paused) {
         c->paused = true;
-        c->reads_on = false;
+        c->reads_while_paused = false;
         effects_add(n->fx, EF_PAUSE_CONN)->conn = c->id;
     }
 }
 
 static bool waits_alone(const struct conn *c)
 {
-    return c->alone && !c->joining && c->first_slot < c->next_slot;
+    return c->alone && !c->batching && c->first_slot < c->next_slot;
 }
 
 /* Pauses a connection that has `unread` bytes of commands left. Behind a blocked command the socket is still read for a
  * while, because a client that hangs up must lose its place in the queue of a lock or topic. */
 static void pause_commands(struct node *n, struct conn *c, size_t unread)
 {
-    if (!waits_alone(c) || !order_is_blocked(c) || unread >= BLOCKED_READ_BYTES) {
+    if (!waits_alone(c) || !pipeline_is_blocked(c) || unread >= BLOCKED_READ_BYTES) {
         conn_pause(n, c);
     } else if (!c->paused) {
-        c->paused = c->reads_on = true;
+        c->paused = c->reads_while_paused = true;
     }
 }
 
@@ -236,7 +236,7 @@ void conn_resume(struct node *n, struct conn *c)
         return;
     }
     if (c->paused && !c->closing && !c->retry && !c->long_waits && !waits_alone(c) && c->login_answer_ms == 0 && c->next_slot - c->first_slot < most && conn_has_room(c)) {
-        c->paused = c->reads_on = false;
+        c->paused = c->reads_while_paused = false;
         effects_add(n->fx, EF_RESUME_CONN)->conn = c->id;
     }
 }
@@ -245,7 +245,7 @@ void conn_refuse(struct node *n, struct conn *c, enum refused_reason counted, co
 {
     struct buf b = {0};
     resp_error(&b, word, "%s", text);
-    uint64_t slot = conn_take_slot(c);
+    uint64_t slot = conn_alloc_slot(c);
     conn_answer(n, c, slot, buf_slice(&b));
     buf_fini(&b);
     metrics_refused(&n->metrics, counted);
@@ -258,7 +258,7 @@ static void conn_protocol_error(struct node *n, struct conn *c, const char *reas
     snprintf(text, sizeof text, "Protocol error: %s", reason);
     bool http = strncmp(reason, "HTTP ", 5) == 0;
     if (!c->authenticated) {
-        stranger_log(n, c, text);
+        log_unauthenticated(n, c, text);
     }
     conn_refuse(n, c, http ? REFUSED_CROSS_PROTOCOL : REFUSED_RESP, "ERR", text);
 }
@@ -268,7 +268,7 @@ static void refuse_skipped(struct node *n, struct conn *c, const char *reason)
     struct buf b = {0};
     resp_error(&b, "LIMIT", "%s", reason);
     c->multi_refused = true;
-    conn_reply(n, c, conn_take_slot(c), buf_slice(&b));
+    conn_reply(n, c, conn_alloc_slot(c), buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -294,7 +294,7 @@ static void read_ahead(struct node *n, struct ahead *a, slice_t data)
         a->end += k->words.size;
         k->placed = false;
     }
-    counters_call(ahead, n, a->commands, a->n);
+    apis_call(read_ahead, n, a->commands, a->n);
 }
 
 /* The next command into the call; argc 0: nothing to do. */
@@ -317,7 +317,7 @@ static enum resp_status read_next(struct ahead *a, slice_t data, struct call *c,
     if (st == RESP_OK) {
         c->argv = p->argv;
         c->argc = p->argc;
-        c->large = *size > LIMIT_COMMAND_BYTES || p->argc > LIMIT_WORDS;
+        c->large = *size > LIMIT_COMMAND_BYTES || p->argc > LIMIT_COMMAND_ARGS;
     }
     if (st == RESP_OK || st == RESP_SKIPPED) {
         a->end += *size;
@@ -348,7 +348,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
             break;
         }
         if (st == RESP_LONG || st == RESP_PART) {
-            size = st == RESP_LONG ? long_word_begin(&call, size) : long_word_take(n, c, slice_of(data.ptr + at, data.len - at));
+            size = st == RESP_LONG ? long_arg_begin(&call, size) : long_arg_consume(n, c, slice_of(data.ptr + at, data.len - at));
             ahead.end = at += size;
             if (size > 0) {
                 continue;
@@ -358,7 +358,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
         }
         if (st == RESP_SKIPPED) {
             at += size;
-            long_word_end(n, c);
+            long_arg_end(n, c);
             refuse_skipped(n, c, reason);
             continue;
         }
@@ -370,7 +370,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
             break;
         }
         size_t output_before = c->out.len + c->held_bytes;
-        enum long_word word = c->resp.long_at > 0 ? long_word_ready(&call) : LONG_READY;
+        enum long_arg_status word = c->resp.long_at > 0 ? long_arg_ready(&call) : LONG_READY;
         bool again = word == LONG_WAITS || (word == LONG_READY && call.argc > 0 && command_execute(&call));
         throttle_charge_output(n, c, output_before);
         if (call.large) {
@@ -382,7 +382,7 @@ static size_t resp_door_data(struct node *n, struct conn *c, slice_t data)
             break;
         }
         if (c->resp.long_at > 0) {
-            long_word_end(n, c);
+            long_arg_end(n, c);
         }
         at += size;
     }
@@ -410,7 +410,7 @@ size_t doors_data(struct node *n, conn_id_t id, slice_t data)
     c->credit = 0;
     n->doors->owed_bytes += data.len - used - c->seen_bytes;
     c->seen_bytes = data.len - used;
-    conn_holds_words(n, c);
+    conn_update_argv_bytes(n, c);
     input_gate_check(n, c, used > 0);
     conn_clock_data(n, c);
     if (c->input_ended && !c->paused) {
@@ -426,13 +426,13 @@ static bool waits_for_others(const struct doors *d, struct conn *c)
     bool waits = false;
     for (uint64_t i = c->first_slot; i < c->next_slot && !waits; i++) {
         const struct door_slot *s = conn_slot(c, i);
-        waits = !s->done && s->counted != NULL && d->table[s->counted - d->stats]->flags & CMD_BLOCKING;
+        waits = !s->done && s->stats != NULL && d->table[s->stats - d->stats]->flags & CMD_BLOCKING;
     }
     return waits;
 }
 
 /* What it asked for is answered, then the connection closes. */
-bool doors_ended(struct node *n, conn_id_t id)
+bool doors_input_ended(struct node *n, conn_id_t id)
 {
     struct conn *c = conn_find(n, id);
     if (c == NULL) {
@@ -463,9 +463,9 @@ void doors_closed(struct node *n, conn_id_t id)
         }
     }
     watcher_end(n, c);
-    long_word_end(n, c);
+    long_arg_end(n, c);
     conn_output_closed(n, c);
-    counters_call(conn_closed, n, c);
+    apis_call(conn_closed, n, c);
     conn_free(n, c);
 }
 
@@ -505,7 +505,7 @@ void doors_free(struct node *n)
         conn_output_closed(n, CONTAINER_OF(it, struct conn, all));
     }
     deferred_parts_free(n);
-    counters_call(close, n);
+    apis_call(close, n);
     list_each_safe(it, &d->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         conn_free(n, c);
@@ -517,16 +517,16 @@ void doors_free(struct node *n)
     logins_free(d);
     buf_fini(&d->scratch);
     buf_fini(&d->stored_names);
-    buf_fini(&d->stored_words);
-    buf_fini(&d->said);
+    buf_fini(&d->stored_argv);
+    buf_fini(&d->stripped_reply);
     for (uint32_t i = 0; i < SERVICE_IDS; i++) {
-        free(d->kept[i]);
+        free(d->priv[i]);
     }
     free(d);
 }
 
 void doors_turn(struct node *n)
 {
-    counters_call(turn, n);
+    apis_call(turn, n);
     deferred_turn(n);
 }

@@ -26,7 +26,7 @@ static void reply_used(struct door_slot *s)
     buf_clear(&s->reply);
 }
 
-uint64_t conn_take_slot(struct conn *c)
+uint64_t conn_alloc_slot(struct conn *c)
 {
     uint64_t used = c->next_slot - c->first_slot;
     if (used == c->slots_cap) {
@@ -47,9 +47,9 @@ uint64_t conn_take_slot(struct conn *c)
     return c->next_slot++;
 }
 
-uint64_t conn_take_part(struct conn *c, struct gather *g, uint32_t part)
+uint64_t conn_alloc_part_slot(struct conn *c, struct gather *g, uint32_t part)
 {
-    uint64_t slot = conn_take_slot(c);
+    uint64_t slot = conn_alloc_slot(c);
     struct door_slot *s = conn_slot(c, slot);
     s->silent = true;
     s->part_of = g;
@@ -104,7 +104,7 @@ void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
         gather_answer(n, g, part, resp3);
         return;
     }
-    resp3 = s->db != 0 ? reply_as_said(n, s, resp3) : resp3;
+    resp3 = s->db != 0 ? reply_strip_db_prefix(n, s, resp3) : resp3;
     if (resp3.len > 0 && resp3.ptr[0] == '-') {
         count_refusal(n, resp3);
     }
@@ -112,7 +112,7 @@ void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 }
 
 /* D1: the oldest is written, and so is everything behind it that was waiting only for that. */
-static inline void write_on(struct node *n, struct conn *c)
+static inline void flush_done_slots(struct node *n, struct conn *c)
 {
     c->first_slot++;
     while (c->first_slot < c->next_slot) {
@@ -128,14 +128,14 @@ static inline void write_on(struct node *n, struct conn *c)
     conn_touch(n, c);
 }
 
-static inline struct door_slot *slot_answered(struct node *n, struct conn *c, uint64_t slot, uint64_t bytes)
+static inline struct door_slot *slot_complete(struct node *n, struct conn *c, uint64_t slot, uint64_t bytes)
 {
     struct door_slot *s = conn_slot(c, slot);
     syn_assert(!s->done);
     s->done = true;
     s->req = 0;
-    if (s->bulky) {
-        conn_bulk_came(n, c, s, bytes);
+    if (s->big_reply) {
+        conn_big_reply_done(n, c, s, bytes);
     }
     if (bytes >= n->doors->large_min) {
         n->doors->turn_bytes += bytes;
@@ -144,36 +144,36 @@ static inline struct door_slot *slot_answered(struct node *n, struct conn *c, ui
 }
 
 /* What an answer cost to make: of an error nobody knows, but that a frame was too small for what had been gathered. */
-static uint64_t answer_bytes(const struct conn *c, uint64_t slot, slice_t resp3)
+static uint64_t reply_cost_bytes(const struct conn *c, uint64_t slot, slice_t resp3)
 {
     if (resp3.len == 0 || resp3.ptr[0] != '-') {
         return resp3.len;
     }
-    return resp3.len > 6 && memcmp(resp3.ptr, "-LIMIT", 6) == 0 && c->slots[slot & (c->slots_cap - 1)].bulky
+    return resp3.len > 6 && memcmp(resp3.ptr, "-LIMIT", 6) == 0 && c->slots[slot & (c->slots_cap - 1)].big_reply
                ? LIMIT_FRAME_BYTES
                : 0;
 }
 
 void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
 {
-    struct door_slot *s = slot_answered(n, c, slot, answer_bytes(c, slot, resp3));
-    command_answered(n, s, resp3.len > 0 && resp3.ptr[0] == '-');
+    struct door_slot *s = slot_complete(n, c, slot, reply_cost_bytes(c, slot, resp3));
+    command_stats_record(n, s, resp3.len > 0 && resp3.ptr[0] == '-');
     if (slot != c->first_slot) {
         conn_holds(n, c, (int64_t)resp3.len);
         buf_append_slice(&s->reply, resp3);
-        order_answered(n, c);
+        pipeline_on_reply(n, c);
         return;
     }
     write_reply(n, c, s, resp3);
-    write_on(n, c);
+    flush_done_slots(n, c);
 }
 
-void conn_unsay(struct node *n, struct conn *c, uint64_t slot)
+void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot)
 {
     struct door_slot *s = conn_slot(c, slot);
     syn_assert(slot != c->first_slot);
     if (!s->done) {
-        s->counted = NULL;
+        s->stats = NULL;
         conn_answer(n, c, slot, SLICE_NONE);
     }
     s->silent = true;
@@ -184,10 +184,10 @@ void conn_unsay(struct node *n, struct conn *c, uint64_t slot)
 void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from)
 {
     syn_assert(slot == c->first_slot && from <= c->out.len);
-    const struct door_slot *s = slot_answered(n, c, slot, c->out.len - from);
-    command_answered(n, s, false);
+    const struct door_slot *s = slot_complete(n, c, slot, c->out.len - from);
+    command_stats_record(n, s, false);
     if (s->silent) {
         c->out.len = from;
     }
-    write_on(n, c);
+    flush_done_slots(n, c);
 }

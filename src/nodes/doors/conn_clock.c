@@ -60,7 +60,7 @@ uint64_t conn_host_hash(const struct node *n, const struct conn *c)
 
 static struct failed_logins *failed_logins_of(struct node *n, const struct conn *c)
 {
-    struct failed_logins *g = &n->doors->failed_logins[conn_host_hash(n, c) % LOGIN_PLACES];
+    struct failed_logins *g = &n->doors->failed_logins[conn_host_hash(n, c) % LOGIN_BUCKETS];
     uint64_t forgiven = (n->now_ms - g->at_ms) / FAILED_MS;
     g->count -= forgiven < g->count ? (uint32_t)forgiven : g->count;
     g->at_ms += forgiven * FAILED_MS;
@@ -76,7 +76,7 @@ bool conn_login_failed(struct node *n, struct conn *c, uint64_t slot)
 {
     struct failed_logins *g = failed_logins_of(n, c);
     metrics_refused(&n->metrics, REFUSED_AUTH);
-    stranger_log(n, c, "wrong user or password");
+    log_unauthenticated(n, c, "wrong user or password");
     g->count += g->count < FAILED_MAX;
     if (g->count <= FAILED_FREE) {
         return false;
@@ -122,13 +122,13 @@ static void conn_timers(struct node *n, struct conn *c)
         if (c->authenticated) {
             conn_refuse(n, c, REFUSED_SLOW, "ERR", "Protocol error: the command was not complete within 60 s");
         } else {
-            stranger_log(n, c, "not authenticated within 5 s");
+            log_unauthenticated(n, c, "not authenticated within 5 s");
             conn_refuse(n, c, REFUSED_NOAUTH, "NOAUTH", "not authenticated within 5 s: connect again and begin with AUTH");
         }
     }
     admission_timers(n, c);
     sentinel_check_subscriber(n, c);
-    counters_call(conn_timers, n, c);
+    apis_call(conn_timers, n, c);
     if (c->login_answer_ms != 0) {
         doors_wake(n, c->login_answer_ms);
     }
@@ -146,7 +146,7 @@ void doors_timers(struct node *n)
         conn_timers(n, CONTAINER_OF(it, struct conn, all));
     }
     parked_calls_run(n, &d->put_off);
-    counters_call(timers, n);
+    apis_call(timers, n);
 }
 
 uint64_t doors_deadline(const struct node *n)
@@ -154,7 +154,7 @@ uint64_t doors_deadline(const struct node *n)
     const struct doors *d = n->doors;
     bool waits = !list_empty(&d->ready) || !list_empty(&d->parts);
     services_each(s) {
-        waits = waits || ((*s)->counter != NULL && (*s)->counter->goes_on != NULL && (*s)->counter->goes_on(n));
+        waits = waits || ((*s)->api != NULL && (*s)->api->has_pending_work != NULL && (*s)->api->has_pending_work(n));
     }
     uint64_t at = throttle_deadline_ms(n);
     at = !list_empty(&d->gate.waiting) && d->gate.check_ms < at ? d->gate.check_ms : at;

@@ -1,11 +1,11 @@
 /* What clients are owed and have not read: how much that may be, for one connection and for all of them.
  *
  * Invariants: D7 a connection that is owed OUTPUT_BYTES (bounds.h) or more has no further command begun, and none whose
- * answer may be large (CMD_BULKY) while such answers are being made that might together be more. How large they are is
- * learned from the last ones, and so is how many begin in one turn. What waits for others (BLOCK) holds nobody up. D8 a
- * large value that a client has no room for yet is not copied: its answer is deferred, and made when its turn comes
- * (deferred_turn). So all that clients hold of a node's memory is what they are owed, whatever they asked for. D9 is in
- * client_memory.c. D14 who has sent a part of its pipeline, and reads nothing before the rest is sent, is owed
+ * answer may be large (CMD_BIG_REPLY) while such answers are being made that might together be more. How large they are
+ * is learned from the last ones, and so is how many begin in one turn. What waits for others (BLOCK) holds nobody up.
+ * D8 a large value that a client has no room for yet is not copied: its answer is deferred, and made when its turn
+ * comes (deferred_turn). So all that clients hold of a node's memory is what they are owed, whatever they asked for. D9
+ * is in client_memory.c. D14 who has sent a part of its pipeline, and reads nothing before the rest is sent, is owed
  * OWED_TIMES as much, and so on until it reads: most libraries work like that.
  *
  * A deferred read sees what is there when it is done, which is still between question and answer. What the same client
@@ -18,7 +18,7 @@
 #include "utils/limits.h"
 
 enum {
-    BULK_BYTES_LEAST = 1024, /* expected of any such answer: LIMIT_PIPELINE of them are OUTPUT_BYTES */
+    BIG_REPLY_BYTES_MIN = 1024, /* expected of any such answer: LIMIT_PIPELINE of them are OUTPUT_BYTES */
     OWED_TIMES = 8,
     KEEP_BYTES = 128 * 1024, /* a buffer that was larger is given back */
     PAUSE_MS = 10, /* between turns that copy as much as they may, while entries are on their way to a majority ... */
@@ -27,7 +27,7 @@ enum {
 
 void conn_output_opened(const struct node *n, struct conn *c)
 {
-    c->bulk_bytes = n->doors->output_max;
+    c->big_reply_bytes = n->doors->output_max;
     list_init(&c->ready);
 }
 
@@ -44,20 +44,20 @@ void conn_holds_long(struct node *n, struct conn *c, int64_t more)
 }
 
 /* In unread answers, before a large one waits. */
-static uint64_t owed_most(const struct node *n, const struct conn *c)
+static uint64_t owed_limit(const struct node *n, const struct conn *c)
 {
     return c->output_max > n->doors->output_max ? c->output_max : n->doors->output_max;
 }
 
-bool conn_has_bulk_room(const struct node *n, const struct conn *c)
+bool conn_has_big_reply_room(const struct node *n, const struct conn *c)
 {
-    return c->n_bulky == 0 || conn_owed(c) + (c->n_bulky + 1) * c->bulk_bytes <= owed_most(n, c);
+    return c->n_big_replies == 0 || conn_owed(c) + (c->n_big_replies + 1) * c->big_reply_bytes <= owed_limit(n, c);
 }
 
 /* Of the work that an answer is: what this connection's were like, or anybody's while it had none. */
 static uint64_t expected_bytes(const struct node *n, const struct conn *c)
 {
-    return c->bulk_known ? c->bulk_bytes : n->doors->bulk_bytes;
+    return c->big_reply_measured ? c->big_reply_bytes : n->doors->big_reply_bytes;
 }
 
 static bool waits_for_others(const struct call *c)
@@ -69,12 +69,12 @@ static bool waits_for_others(const struct call *c)
     return blocks;
 }
 
-bool call_bulk(struct call *c)
+bool call_admit_big_reply(struct call *c)
 {
     struct conn *conn = c->conn;
     bool turn = c->n->doors->turn_bytes < c->n->doors->turn_max;
-    if (conn->kind == DOOR_RESP && (!turn || !conn_has_bulk_room(c->n, conn))) {
-        conn->bulk_waits = true;
+    if (conn->kind == DOOR_RESP && (!turn || !conn_has_big_reply_room(c->n, conn))) {
+        conn->big_reply_waits = true;
         if (!turn && list_empty(&conn->ready)) {
             list_push_back(&c->n->doors->ready, &conn->ready);
         }
@@ -83,42 +83,42 @@ bool call_bulk(struct call *c)
     }
     c->n->doors->turn_bytes += expected_bytes(c->n, conn);
     if (!waits_for_others(c)) {
-        conn_slot(conn, c->slot)->bulky = true;
-        conn->n_bulky++;
+        conn_slot(conn, c->slot)->big_reply = true;
+        conn->n_big_replies++;
     }
     return true;
 }
 
-void conn_bulk_not_begun(struct conn *c, uint64_t slot)
+void conn_big_reply_cancel(struct conn *c, uint64_t slot)
 {
     struct door_slot *s = conn_slot(c, slot);
-    c->n_bulky -= s->bulky;
-    s->bulky = false;
+    c->n_big_replies -= s->big_reply;
+    s->big_reply = false;
 }
 
-static void bulk_goes_on(struct node *n, struct conn *c)
+static void resume_big_reply(struct node *n, struct conn *c)
 {
-    if (c->bulk_waits) {
-        c->bulk_waits = c->retry = false;
+    if (c->big_reply_waits) {
+        c->big_reply_waits = c->retry = false;
         conn_resume(n, c);
     }
 }
 
-static uint64_t learned(uint64_t thought, uint64_t bytes)
+static uint64_t update_estimate(uint64_t thought, uint64_t bytes)
 {
     uint64_t now = bytes > thought / 2 ? bytes : thought / 2;
-    return now > BULK_BYTES_LEAST ? now : BULK_BYTES_LEAST;
+    return now > BIG_REPLY_BYTES_MIN ? now : BIG_REPLY_BYTES_MIN;
 }
 
-void conn_bulk_came(struct node *n, struct conn *c, struct door_slot *s, uint64_t bytes)
+void conn_big_reply_done(struct node *n, struct conn *c, struct door_slot *s, uint64_t bytes)
 {
-    s->bulky = false;
-    c->n_bulky--;
-    bulk_goes_on(n, c);
+    s->big_reply = false;
+    c->n_big_replies--;
+    resume_big_reply(n, c);
     if (bytes > 0) { /* an error does not say how much was gathered for it */
-        c->bulk_known = true;
-        c->bulk_bytes = learned(c->bulk_bytes, bytes);
-        n->doors->bulk_bytes = learned(n->doors->bulk_bytes, bytes);
+        c->big_reply_measured = true;
+        c->big_reply_bytes = update_estimate(c->big_reply_bytes, bytes);
+        n->doors->big_reply_bytes = update_estimate(n->doors->big_reply_bytes, bytes);
     }
 }
 
@@ -136,18 +136,18 @@ void conn_writes(struct conn *c, uint64_t slot, uint32_t hash)
 {
     if (slot >= c->first_slot && slot < c->next_slot) { /* else it is a portion of somebody who is gone */
         struct door_slot *s = conn_slot(c, slot);
-        s->writes_more |= s->writes && s->written != hash;
+        s->writes_many |= s->writes && s->name_hash != hash;
         s->writes = true;
-        s->written = hash;
+        s->name_hash = hash;
     }
 }
 
-bool conn_writes_behind(struct conn *c, uint64_t slot, uint32_t hash)
+bool conn_writes_after(struct conn *c, uint64_t slot, uint32_t hash)
 {
     bool written = false;
     for (uint64_t i = slot + 1; i < c->next_slot && !written; i++) {
         const struct door_slot *s = conn_slot(c, i);
-        written = s->writes && (s->writes_more || s->written == hash);
+        written = s->writes && (s->writes_many || s->name_hash == hash);
     }
     return written;
 }
@@ -156,9 +156,9 @@ void conn_reads(struct conn *c, uint64_t slot, uint32_t hash)
 {
     if (slot >= c->first_slot && slot < c->next_slot) {
         struct door_slot *s = conn_slot(c, slot);
-        s->reads_more |= s->reads && s->written != hash;
+        s->reads_many |= s->reads && s->name_hash != hash;
         s->reads = true;
-        s->written = hash;
+        s->name_hash = hash;
     }
 }
 
@@ -167,8 +167,8 @@ bool conn_is_busy(struct conn *c, uint64_t slot, uint32_t hash, bool reads)
     bool busy = false;
     for (uint64_t i = c->first_slot; i < slot && !busy; i++) {
         const struct door_slot *s = conn_slot(c, i);
-        busy = !s->done && ((s->writes && (s->writes_more || s->written == hash)) ||
-                            (reads && s->reads && (s->reads_more || s->written == hash)));
+        busy = !s->done && ((s->writes && (s->writes_many || s->name_hash == hash)) ||
+                            (reads && s->reads && (s->reads_many || s->name_hash == hash)));
     }
     return busy;
 }
@@ -181,18 +181,19 @@ uint32_t name_hash(const struct node *n, slice_t name)
 void conn_note_ready(struct node *n, struct conn *c)
 {
     bool oldest = c->n_deferred > 0 && conn_slot(c, c->first_slot)->deferred != NULL;
-    if (oldest && c->unsent_bytes + c->out.len < owed_most(n, c) && list_empty(&c->ready)) {
+    if (oldest && c->unsent_bytes + c->out.len < owed_limit(n, c) && list_empty(&c->ready)) {
         list_push_back(&n->doors->ready, &c->ready);
     }
 }
 
-bool conn_takes(const struct node *n, const struct conn *c, uint64_t slot, bool part, size_t bytes)
+bool conn_can_reply_now(const struct node *n, const struct conn *c, uint64_t slot, bool part, size_t bytes)
 {
-    bool room = part || (c->n_deferred == 0 && slot == c->first_slot && c->unsent_bytes + c->out.len < owed_most(n, c));
-    return room && doors_turn_takes(n, bytes);
+    bool room =
+        part || (c->n_deferred == 0 && slot == c->first_slot && c->unsent_bytes + c->out.len < owed_limit(n, c));
+    return room && doors_turn_has_room(n, bytes);
 }
 
-void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct deferred *take_d)
+void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct deferred_reply *take_d)
 {
     take_d->conn = c->id;
     c->n_deferred++;
@@ -206,7 +207,7 @@ void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct
 }
 
 /* Once it has come to this it is answered, whatever that takes: none waits for ever. */
-static void make_now(struct node *n, struct deferred *d)
+static void make_now(struct node *n, struct deferred_reply *d)
 {
     struct conn *c = conn_find(n, d->conn);
     if (c != NULL) {
@@ -219,7 +220,7 @@ void deferred_turn(struct node *n)
 {
     struct doors *d = n->doors;
     while (!list_empty(&d->parts) && d->turn_bytes < d->turn_max) {
-        struct deferred *part = CONTAINER_OF(d->parts.next, struct deferred, link);
+        struct deferred_reply *part = CONTAINER_OF(d->parts.next, struct deferred_reply, link);
         list_remove(&part->link);
         make_now(n, part);
     }
@@ -227,13 +228,13 @@ void deferred_turn(struct node *n)
     while (!list_empty(&d->ready) && d->turn_bytes + resumed < d->turn_max) {
         struct conn *c = CONTAINER_OF(d->ready.next, struct conn, ready);
         list_remove(&c->ready);
-        struct deferred *oldest = c->n_deferred > 0 ? conn_slot(c, c->first_slot)->deferred : NULL;
+        struct deferred_reply *oldest = c->n_deferred > 0 ? conn_slot(c, c->first_slot)->deferred : NULL;
         if (oldest != NULL) {
             conn_slot(c, c->first_slot)->deferred = NULL;
             make_now(n, oldest);
         }
-        resumed += c->bulk_waits ? expected_bytes(n, c) : 0;
-        bulk_goes_on(n, c);
+        resumed += c->big_reply_waits ? expected_bytes(n, c) : 0;
+        resume_big_reply(n, c);
         conn_note_ready(n, c);
     }
 }
@@ -241,41 +242,41 @@ void deferred_turn(struct node *n)
 void deferred_parts_free(struct node *n)
 {
     while (!list_empty(&n->doors->parts)) {
-        struct deferred *part = CONTAINER_OF(n->doors->parts.next, struct deferred, link);
+        struct deferred_reply *part = CONTAINER_OF(n->doors->parts.next, struct deferred_reply, link);
         list_remove(&part->link);
-        part->forget(n, part);
+        part->discard(n, part);
     }
 }
 
 void conn_output_closed(struct node *n, struct conn *c)
 {
     for (uint64_t i = c->first_slot; c->n_deferred > 0 && i < c->next_slot; i++) {
-        struct deferred *d = conn_slot(c, i)->deferred;
+        struct deferred_reply *d = conn_slot(c, i)->deferred;
         if (d != NULL) {
-            d->forget(n, d);
+            d->discard(n, d);
             conn_slot(c, i)->deferred = NULL;
             c->n_deferred--;
         }
     }
 }
 
-void conn_answers_long(struct conn *c, bool yes)
+void conn_set_partial_reply(struct conn *c, bool yes)
 {
-    c->answers_long = yes;
+    c->partial_reply = yes;
     if (!yes) {
-        buf_append_slice(&c->out, buf_slice(&c->aside));
-        buf_fini(&c->aside);
+        buf_append_slice(&c->out, buf_slice(&c->held_pushes));
+        buf_fini(&c->held_pushes);
     }
 }
 
-void doors_stuck(struct node *n, conn_id_t id)
+void doors_client_stalled(struct node *n, conn_id_t id)
 {
     struct conn *c = conn_find(n, id);
     if (c == NULL || !c->authenticated || conn_owed(c) < c->output_max) {
         return; /* it waits for something else */
     }
     c->output_max = conn_owed(c) * OWED_TIMES;
-    bulk_goes_on(n, c);
+    resume_big_reply(n, c);
     conn_note_ready(n, c);
     conn_resume(n, c);
 }
@@ -284,7 +285,7 @@ void doors_stuck(struct node *n, conn_id_t id)
 
 uint64_t conn_held(const struct conn *c)
 {
-    return c->unsent_bytes + c->held_bytes + c->seen_bytes + c->words_bytes + c->bundle_bytes + c->long_bytes;
+    return c->unsent_bytes + c->held_bytes + c->seen_bytes + c->argv_bytes + c->multi_bytes + c->long_bytes;
 }
 
 void doors_check(const struct node *n)
@@ -296,11 +297,11 @@ void doors_check(const struct node *n)
     syn_assert(held == n->doors->owed_bytes); /* else clients are refused for what nobody holds */
 }
 
-void conn_holds_words(struct node *n, struct conn *c)
+void conn_update_argv_bytes(struct node *n, struct conn *c)
 {
     size_t bytes = resp_parser_bytes(&c->resp);
-    n->doors->owed_bytes += bytes - c->words_bytes;
-    c->words_bytes = bytes;
+    n->doors->owed_bytes += bytes - c->argv_bytes;
+    c->argv_bytes = bytes;
 }
 
 void conn_end(struct node *n, struct conn *c)
@@ -322,7 +323,7 @@ static void conn_flush(struct node *n, struct conn *c)
         door_buf_used(&c->out);
         client_memory_trim(n, &c->out);
     }
-    if ((c->notified_bytes > LIMIT_OUTPUT_BYTES || c->aside.len > LIMIT_OUTPUT_BYTES) && c->close_ms == 0) {
+    if ((c->notified_bytes > LIMIT_OUTPUT_BYTES || c->held_pushes.len > LIMIT_OUTPUT_BYTES) && c->close_ms == 0) {
         metrics_refused(&n->metrics, REFUSED_OUTPUT);
         c->closing = true;
         conn_close_now(n, c);
@@ -341,10 +342,10 @@ static bool entries_wait(const struct node *n)
 }
 
 /* Several turns may pass before anybody else is heard: they share what one may copy. */
-void doors_turn_begins(struct node *n, uint64_t look)
+void doors_turn_begins(struct node *n, uint64_t poll_no)
 {
     struct doors *d = n->doors;
-    if (look == 0 || look != d->look) {
+    if (poll_no == 0 || poll_no != d->poll_no) {
         if (d->pause_until_ms == 0 && d->turn_bytes >= d->turn_max) {
             d->copied_ms = n->now_ms;
         }
@@ -353,13 +354,13 @@ void doors_turn_begins(struct node *n, uint64_t look)
         d->turn_bytes = pause ? d->turn_max : 0;
         d->throttle.turn_work = d->throttle.turn_credit = 0;
     }
-    d->look = look;
+    d->poll_no = poll_no;
 }
 
 void doors_flush(struct node *n)
 {
     struct doors *d = n->doors;
-    counters_call(flush, n);
+    apis_call(flush, n);
     while (!list_empty(&d->dirty)) {
         struct conn *c = CONTAINER_OF(d->dirty.next, struct conn, dirty);
         list_remove(&c->dirty);

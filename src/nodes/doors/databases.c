@@ -12,9 +12,9 @@
 /* How many bytes all names take with their prefix. */
 static size_t names_bytes(const struct call *c)
 {
-    struct names_run run = {0};
+    struct name_range run = {0};
     size_t bytes = 0;
-    while (command_names(c->cmd, c->argv, c->argc, &run)) {
+    while (command_next_names(c->cmd, c->argv, c->argc, &run)) {
         for (uint32_t i = 0; i < run.n; i++) {
             bytes += DATABASE_PREFIX_MAX + c->argv[run.at + i * run.step].len;
         }
@@ -23,29 +23,29 @@ static size_t names_bytes(const struct call *c)
 }
 
 /* c->argv becomes the words as they are stored. An empty topic or resource stays empty: it is refused. */
-static void store_names(struct call *c)
+static void prefix_names(struct call *c)
 {
     struct doors *d = c->n->doors;
-    struct names_run run = {0};
+    struct name_range run = {0};
     uint8_t prefix[DATABASE_PREFIX_MAX];
     size_t n = database_prefix(c->conn->db, prefix);
     buf_clear(&d->stored_names);
-    buf_clear(&d->stored_words);
+    buf_clear(&d->stored_argv);
     buf_reserve(&d->stored_names, names_bytes(c) + 1); /* it does not move any more */
-    buf_append(&d->stored_words, c->argv, c->argc * sizeof *c->argv);
-    slice_t *words = (slice_t *)(void *)d->stored_words.ptr;
-    while (command_names(c->cmd, c->argv, c->argc, &run)) {
+    buf_append(&d->stored_argv, c->argv, c->argc * sizeof *c->argv);
+    slice_t *argv_copy = (slice_t *)(void *)d->stored_argv.ptr;
+    while (command_next_names(c->cmd, c->argv, c->argc, &run)) {
         for (uint32_t i = 0; i < run.n; i++) {
-            slice_t *word = &words[run.at + i * run.step];
+            slice_t *word = &argv_copy[run.at + i * run.step];
             size_t at = d->stored_names.len;
-            if (!run.as_said && (word->len > 0 || run.kind == NAME_KEY)) {
+            if (!run.no_db_prefix && (word->len > 0 || run.kind == NAME_KEY)) {
                 buf_append(&d->stored_names, prefix, n);
                 buf_append_slice(&d->stored_names, *word);
                 *word = slice_of(d->stored_names.ptr + at, n + word->len);
             }
         }
     }
-    c->argv = words;
+    c->argv = argv_copy;
     c->placed = false; /* it was read ahead as a name of database 0 */
 }
 
@@ -55,25 +55,25 @@ void call_run(struct call *c)
         c->cmd->fn(c);
         return;
     }
-    const slice_t *said = c->argv;
-    conn_slot(c->conn, c->slot)->shows = c->cmd->names[0].shows;
-    store_names(c);
+    const slice_t *original = c->argv;
+    conn_slot(c->conn, c->slot)->reply_names = c->cmd->names[0].reply_names;
+    prefix_names(c);
     c->cmd->fn(c);
-    c->argv = said;
+    c->argv = original;
     door_buf_used(&c->n->doors->stored_names);
-    door_buf_used(&c->n->doors->stored_words);
+    door_buf_used(&c->n->doors->stored_argv);
 }
 
 /* --- answers */
 
-struct saying {
+struct prefix_stripper {
     struct reader r;
     struct buf *out;
     uint32_t database;
 };
 
 /* The next value, or the head of several; name: a string is one, or begins with one. */
-static bool say_next(struct saying *s, bool name, struct resp_value *v)
+static bool strip_next(struct prefix_stripper *s, bool name, struct resp_value *v)
 {
     const uint8_t *at = s->r.p;
     if (!resp_next(&s->r, v)) {
@@ -90,7 +90,7 @@ static bool say_next(struct saying *s, bool name, struct resp_value *v)
     return true;
 }
 
-static bool say_whole(struct saying *s)
+static bool copy_value(struct prefix_stripper *s)
 {
     const uint8_t *at = s->r.p;
     bool ok = resp_skip(&s->r);
@@ -99,58 +99,58 @@ static bool say_whole(struct saying *s)
 }
 
 /* A map's fields: one is a name, what else it has may be anybody's text. */
-static bool say_fields(struct saying *s, uint32_t fields, const char *name)
+static bool strip_fields(struct prefix_stripper *s, uint32_t fields, const char *name)
 {
     struct resp_value key, value;
     bool ok = true;
     for (uint32_t i = 0; i < fields && ok; i++) {
-        ok =
-            say_next(s, false, &key) && (slice_eq(key.str, slice_str(name)) ? say_next(s, true, &value) : say_whole(s));
+        ok = strip_next(s, false, &key) &&
+             (slice_eq(key.str, slice_str(name)) ? strip_next(s, true, &value) : copy_value(s));
     }
     return ok;
 }
 
 /* RESP3 has a map of streams, RESP2 an array of pairs. */
-static bool say_streams(struct saying *s)
+static bool strip_streams(struct prefix_stripper *s)
 {
     struct resp_value all, v;
-    bool ok = say_next(s, false, &all);
+    bool ok = strip_next(s, false, &all);
     for (uint32_t i = 0; i < all.count && ok; i++) {
-        ok = (all.type == RT_MAP || say_next(s, false, &v)) && say_next(s, true, &v) && say_whole(s);
+        ok = (all.type == RT_MAP || strip_next(s, false, &v)) && strip_next(s, true, &v) && copy_value(s);
     }
     return ok;
 }
 
-static bool say(struct saying *s, const char *shows)
+static bool strip(struct prefix_stripper *s, const char *shows)
 {
     struct resp_value v;
-    bool ok = true, strings = strcmp(shows, SHOWS_STRINGS) == 0;
-    if (strcmp(shows, SHOWS_STREAMS) == 0) {
-        return say_streams(s);
+    bool ok = true, strings = strcmp(shows, REPLY_NAMES_STRINGS) == 0;
+    if (strcmp(shows, REPLY_NAMES_STREAMS) == 0) {
+        return strip_streams(s);
     }
     while (reader_left(&s->r) > 0 && ok) {
-        ok = say_next(s, strings, &v) && (v.type != RT_MAP || say_fields(s, v.count, shows));
+        ok = strip_next(s, strings, &v) && (v.type != RT_MAP || strip_fields(s, v.count, shows));
     }
     return ok;
 }
 
-slice_t reply_as_said(struct node *n, const struct door_slot *slot, slice_t reply)
+slice_t reply_strip_db_prefix(struct node *n, const struct door_slot *slot, slice_t reply)
 {
-    struct saying s = {.r = reader_of(reply), .out = &n->doors->said, .database = slot->db};
+    struct prefix_stripper s = {.r = reader_of(reply), .out = &n->doors->stripped_reply, .database = slot->db};
     bool error = reply.len > 0 && reply.ptr[0] == '-';
-    if (!error && slot->shows == NULL) {
+    if (!error && slot->reply_names == NULL) {
         return reply;
     }
     door_buf_used(s.out);
-    return say(&s, error ? SHOWS_STRINGS : slot->shows) ? buf_slice(s.out) : reply;
+    return strip(&s, error ? REPLY_NAMES_STRINGS : slot->reply_names) ? buf_slice(s.out) : reply;
 }
 
-slice_t name_told(const struct conn *c, slice_t stored)
+slice_t name_strip_db_prefix(const struct conn *c, slice_t stored)
 {
     return c->selected ? database_name(stored) : stored;
 }
 
-size_t name_before(const struct conn *c, slice_t stored)
+size_t name_db_prefix_len(const struct conn *c, slice_t stored)
 {
     return c->db != 0 ? stored.len - database_name(stored).len : 0;
 }
@@ -168,7 +168,7 @@ struct group_span database_groups(const struct node *n, uint8_t service, uint32_
 /* An older node's FLUSHDB and SCAN would take all databases for one. */
 bool conn_select(const struct node *n, struct conn *c, uint32_t database)
 {
-    if (database != 0 && n->rules < RULES_DATABASES) {
+    if (database != 0 && n->cluster_version < FEATURE_DATABASES) {
         return false;
     }
     c->db = (uint8_t)database;
@@ -190,7 +190,7 @@ static void handle_select(struct call *c)
                    digits && (s.len == 1 || s.ptr[0] != '0') ? "DB index is out of range"
                                                              : "value is not an integer or out of range");
     } else if (!conn_select(c->n, c->conn, database)) {
-        call_error(c, "LOADING", DATABASES_LATER);
+        call_error(c, "LOADING", DATABASES_UNAVAILABLE_TEXT);
     } else {
         resp_simple(c->reply, "OK");
     }
@@ -212,10 +212,10 @@ static void handle_swapdb(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"SELECT", 2, CMD_TOGETHER | CMD_FAST, handle_select, "connection",
+    {"SELECT", 2, CMD_TXN_OK | CMD_FAST, handle_select, "connection",
      "Chooses a database: each has names of its own. All names of one from 1 to 15 live in one group.", "index",
      "0.1.0", NO_NAMES},
     {"SWAPDB", 3, CMD_WRITE | CMD_FAST, handle_swapdb, "server",
      "Is refused: clients SELECT the other database instead.", "database database", "0.4.0", NO_NAMES},
 };
-const struct command_rows databases_rows = COMMAND_ROWS(ROWS);
+const struct command_table databases_rows = COMMAND_TABLE(ROWS);

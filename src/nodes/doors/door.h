@@ -8,7 +8,7 @@
 #include "utils/errors.h"
 
 /* Wrong passwords by address; addresses may share a place. Connections by number likewise. */
-enum { LOGIN_PLACES = 256, RECENT_CONNS = 256 };
+enum { LOGIN_BUCKETS = 256, RECENT_CONNS = 256 };
 
 struct failed_logins {
     uint32_t count; /* one is forgiven each second */
@@ -40,35 +40,35 @@ struct doors {
     struct list dirty;
     struct list ready, parts;  /* conn_output.c */
     uint64_t output_max, large_min, turn_max; /* OUTPUT_BYTES, LARGE_BYTES and TURN_BYTES of bounds.h */
-    uint64_t look;             /* at the sockets, for which turn_bytes counts */
+    uint64_t poll_no;             /* at the sockets, for which turn_bytes counts */
     uint64_t copied_ms;        /* when a turn copied as much as it may */
     uint64_t pause_until_ms;   /* 0: large values may be copied; else not in this turn, and perhaps not before then */
     uint64_t turn_bytes;       /* of large values that this turn has copied */
-    uint64_t bulk_bytes;       /* as a connection's, of all */
+    uint64_t big_reply_bytes;       /* as a connection's, of all */
     uint64_t owed_bytes;       /* what all connections hold: unsent, held and seen bytes */
     uint64_t evicted_bytes;    /* the part of owed_bytes that connections being evicted are about to free */
     struct throttle throttle;
     struct input_gate gate;
     uint64_t n_conns;
     size_t conn_bytes;         /* of a connection, with what services keep of it */
-    void *kept[SERVICE_IDS];   /* what each service keeps of clients (counter.h), by its id */
+    void *priv[SERVICE_IDS];   /* what each service keeps of clients (counter.h), by its id */
     const struct command **table; /* open addressing by hash of the lower-case name */
     uint32_t table_mask;
     struct command_stats *stats; /* command_stats.h */
     uint64_t errors[ERROR_WORD_COUNT]; /* answered, by their first word */
     struct buf scratch;
-    struct buf stored_names, stored_words, said; /* databases.c */
+    struct buf stored_names, stored_argv, stripped_reply; /* databases.c */
     struct list gathers;       /* commands that ask several groups (gather.h) */
     struct list audits;        /* what is logged once it is answered (audit.c) */
-    struct log_limit audit_refused, strangers_log;
-    struct list strangers;     /* who has not authenticated, the oldest first (strangers.c) */
+    struct log_limit audit_refused, unauthenticated_log;
+    struct list unauthenticated;     /* who has not authenticated, the oldest first (strangers.c) */
     struct list transactions;  /* that are under way (exec.c) */
     struct list put_off;       /* transactions that begin later (exec_again.c) */
     struct list monitors;      /* who has sent MONITOR (monitor.c) */
     struct list watchers;      /* who reads GET /events (http_events.c) */
     uint32_t n_watchers;
     uint64_t next_timer_ms;
-    struct failed_logins failed_logins[LOGIN_PLACES];
+    struct failed_logins failed_logins[LOGIN_BUCKETS];
     uint64_t total_conns, total_commands;
     struct sentinel *sentinel; /* sentinel_failover.c */
     struct acl_log *acl_log;   /* NULL: nobody was refused */
@@ -84,39 +84,39 @@ static inline uint64_t conn_owed(const struct conn *c) { return c->unsent_bytes 
 /* For the answer of a further command. */
 static inline bool conn_has_room(const struct conn *c) { return conn_owed(c) < c->output_max && c->n_deferred == 0; }
 /* False: this turn has copied enough large values; the cache is asked, and defers it. */
-static inline bool doors_turn_takes(const struct node *n, size_t bytes) { return bytes < n->doors->large_min || n->doors->turn_bytes < n->doors->turn_max; }
+static inline bool doors_turn_has_room(const struct node *n, size_t bytes) { return bytes < n->doors->large_min || n->doors->turn_bytes < n->doors->turn_max; }
 /* May an answer of so many bytes be made now? part: of several, to a command that was begun as there was room. */
-bool conn_takes(const struct node *n, const struct conn *c, uint64_t slot, bool part, size_t bytes);
-void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct deferred *take_d);
+bool conn_can_reply_now(const struct node *n, const struct conn *c, uint64_t slot, bool part, size_t bytes);
+void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct deferred_reply *take_d);
 void deferred_turn(struct node *n);                                   /* makes those that have room now */
 void deferred_parts_free(struct node *n);
 void conn_output_opened(const struct node *n, struct conn *c);
 void conn_output_closed(struct node *n, struct conn *c);
 uint64_t conn_held(const struct conn *c);                             /* its part of doors.owed_bytes */
-void conn_holds_words(struct node *n, struct conn *c);                /* changes words_bytes */
+void conn_update_argv_bytes(struct node *n, struct conn *c);                /* changes argv_bytes */
 void conn_holds(struct node *n, struct conn *c, int64_t more);        /* changes held_bytes */
 void conn_holds_long(struct node *n, struct conn *c, int64_t more);   /* changes long_bytes */
 void conn_note_ready(struct node *n, struct conn *c);                 /* if its oldest answer is a deferred read, and there is room now */
 void conn_writes(struct conn *c, uint64_t slot, uint32_t hash);         /* that command, the name with this hash */
-bool conn_writes_behind(struct conn *c, uint64_t slot, uint32_t hash); /* a later one of the same client does, perhaps */
+bool conn_writes_after(struct conn *c, uint64_t slot, uint32_t hash); /* a later one of the same client does, perhaps */
 void conn_reads(struct conn *c, uint64_t slot, uint32_t hash);
 /* An earlier one that is not answered yet writes it, or (reads) looks at it. */
 bool conn_is_busy(struct conn *c, uint64_t slot, uint32_t hash, bool reads);
 /* Names that commands of several services may mean. A service may have another hash for commands that only its own ones wait for. */
 uint32_t name_hash(const struct node *n, slice_t name);
-bool conn_has_bulk_room(const struct node *n, const struct conn *c);  /* the same if that may be large */
-bool call_bulk(struct call *c);                                       /* of CMD_BULKY. False: it is put off until there is room */
-void conn_bulk_not_begun(struct conn *c, uint64_t slot);              /* the handler put its command off */
-void conn_bulk_came(struct node *n, struct conn *c, struct door_slot *s, uint64_t bytes);
+bool conn_has_big_reply_room(const struct node *n, const struct conn *c);  /* the same if that may be large */
+bool call_admit_big_reply(struct call *c);                                       /* of CMD_BIG_REPLY. False: it is put off until there is room */
+void conn_big_reply_cancel(struct conn *c, uint64_t slot);              /* the handler put its command off */
+void conn_big_reply_done(struct node *n, struct conn *c, struct door_slot *s, uint64_t bytes);
 void door_buf_used(struct buf *b);                                    /* empties it, and keeps its memory only if that is little */
 
 /* long_words.c. The parser has found a long argument: */
-size_t long_word_begin(struct call *c, size_t used);                  /* returns that */
-size_t long_word_take(struct node *n, struct conn *c, slice_t input); /* some of it; 0: there is no room, and the connection is to be paused */
-enum long_word { LONG_READY, LONG_WAITS, LONG_FAILED /* the command is answered */ };
-enum long_word long_word_ready(struct call *c);                       /* its command is complete: may it be executed? */
-void long_word_end(struct node *n, struct conn *c);                   /* its command was; nothing if there is none */
-void conn_long_goes_on(struct node *n, struct conn *c, slice_t error); /* its taker has room, or is ready, or has failed: an error, else nothing */
+size_t long_arg_begin(struct call *c, size_t used);                  /* returns that */
+size_t long_arg_consume(struct node *n, struct conn *c, slice_t input); /* some of it; 0: there is no room, and the connection is to be paused */
+enum long_arg_status { LONG_READY, LONG_WAITS, LONG_FAILED /* the command is answered */ };
+enum long_arg_status long_arg_ready(struct call *c);                       /* its command is complete: may it be executed? */
+void long_arg_end(struct node *n, struct conn *c);                   /* its command was; nothing if there is none */
+void long_arg_resume(struct node *n, struct conn *c, slice_t error); /* its taker has room, or is ready, or has failed: an error, else nothing */
 
 /* conn_clock.c */
 #define WRONG_PASSWORD "WRONGPASS invalid username-password pair or user is disabled."
@@ -129,10 +129,10 @@ bool conn_login_failed(struct node *n, struct conn *c, uint64_t slot);
 uint32_t conn_failed_logins(struct node *n, const struct conn *c);    /* of late, from its address */
 
 /* strangers.c: a line about one, at most once a second */
-void stranger_log(struct node *n, const struct conn *c, const char *what);
+void log_unauthenticated(struct node *n, const struct conn *c, const char *what);
 
 /* CLIENT UNBLOCK, of the command that a reply place is for: as if its time were over, or with an error; or it is only asked whether it waits. */
-enum unblock { UNBLOCK_NOT, UNBLOCK_TIMEOUT, UNBLOCK_ERROR };
+enum unblock { UNBLOCK_PROBE, UNBLOCK_TIMEOUT, UNBLOCK_ERROR };
 #define UNBLOCKED_REPLY SLICE_LIT("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n")
 
 /* sentinel_events.c */
@@ -142,10 +142,10 @@ void events_unsubscribe(struct call *c, bool pattern);
 void events_end(struct conn *c);
 
 /* cmd_client.c */
-bool client_takes_name(struct call *c, slice_t name);                 /* false: Redis would not, and the error is in the reply */
+bool client_try_set_name(struct call *c, slice_t name);                 /* false: Redis would not, and the error is in the reply */
 bool client_number(slice_t s, int64_t *out);                          /* as Redis prints it and no other way */
 bool client_unblock(struct node *n, const struct conn *o, enum unblock how); /* the oldest command of it that waits; false: none does */
-void client_speaks(struct call *c);                                   /* CLIENT REPLY OFF is over, and this command is answered whatever it said */
+void client_enable_replies(struct call *c);                                   /* CLIENT REPLY OFF is over, and this command is answered whatever it said */
 
 /* cmd_client_list.c */
 void client_list(struct call *c);
@@ -153,10 +153,10 @@ void client_info(struct call *c);
 void client_kill(struct call *c);
 void client_describe(struct node *n, const struct conn *c, struct buf *out); /* one line */
 
-extern const struct command_rows cmd_acl_rows, cmd_cluster_rows, cmd_sentinel_rows, sentinel_events_rows, cmd_backup_rows, cmd_config_rows, cmd_conn_rows, cmd_client_rows, databases_rows, cmd_info_rows, monitor_rows, multi_rows, command_docs_rows, cmd_server_rows;
+extern const struct command_table cmd_acl_rows, cmd_cluster_rows, cmd_sentinel_rows, sentinel_events_rows, cmd_backup_rows, cmd_config_rows, cmd_conn_rows, cmd_client_rows, databases_rows, cmd_info_rows, monitor_rows, multi_rows, command_docs_rows, cmd_server_rows;
 
 /* cmd_config.c */
-uint64_t clients_most(const struct node *n);                          /* that this node takes */
+uint64_t clients_limit(const struct node *n);                          /* that this node takes */
 
 /* commands.c */
 void commands_build(const struct node *n, struct doors *d);
@@ -165,7 +165,7 @@ const struct command *command_find(const struct doors *d, slice_t name);
 struct command_stats *command_stats_of(const struct doors *d, slice_t name); /* there is such a command */
 
 /* monitor.c: this command is being done, in that database */
-void monitors_tell(const struct call *c, uint32_t database);
+void monitors_feed(const struct call *c, uint32_t database);
 
 /* cmd_cluster.c: RESP3, for both doors */
 void cluster_nodes(struct node *n, struct buf *b);

@@ -50,7 +50,7 @@ static void error_answer(struct http_answer *a, slice_t resp3)
     a->status = known ? error_http_status(word) : 500;
     http_write_error(&a->body, code, text);
     if (known) {
-        counters_call(error_fields, &a->body, word, text);
+        apis_call(error_fields, &a->body, word, text);
     }
     buf_put_u8(&a->body, '}');
 }
@@ -132,13 +132,13 @@ void http_command_as(struct http_call *h, const struct command *cmd, const slice
     struct door_slot *s = conn_slot(h->conn, h->slot);
     s->view = view;
     if (!access_refuses(&c)) {
-        s->counted = command_stats_of(n->doors, slice_str(cmd->name));
+        s->stats = command_stats_of(n->doors, slice_str(cmd->name));
         s->began_ms = n->now_ms;
-        if (cmd->flags & CMD_BULKY) {
-            call_bulk(&c);
+        if (cmd->flags & CMD_BIG_REPLY) {
+            call_admit_big_reply(&c);
         }
         call_run(&c);
-        monitors_tell(&c, h->conn->db);
+        monitors_feed(&c, h->conn->db);
     }
     syn_assert(!c.again); /* only locks of a RESP connection's own session are put off */
     if (!c.later) {
@@ -153,8 +153,8 @@ void http_command_as(struct http_call *h, const struct command *cmd, const slice
 bool http_lacks_right(struct http_call *h, const char *command)
 {
     slice_t argv = slice_str(command);
-    const struct access_catalogue *k = access_here(h->n)->catalogue; /* also of services that this cluster does not have */
-    struct call c = {.n = h->n, .conn = h->conn, .cmd = k->entries[access_number(k, argv)].cmd, .argc = 1, .argv = &argv, .reply = &h->n->doors->scratch, .slot = h->slot};
+    const struct access_catalogue *k = access_node(h->n)->catalogue; /* also of services that this cluster does not have */
+    struct call c = {.n = h->n, .conn = h->conn, .cmd = k->entries[access_command_id(k, argv)].cmd, .argc = 1, .argv = &argv, .reply = &h->n->doors->scratch, .slot = h->slot};
     if (!h->conn->authenticated || !access_refuses(&c)) {
         return false;
     }
@@ -193,7 +193,7 @@ static enum login log_in(struct node *n, struct conn *c, const struct http_reque
     struct buf scratch = {0};
     slice_t user = SLICE_NONE, password = SLICE_NONE;
     enum login l = LOGIN_YES;
-    conn_log_in_first(n, c);
+    conn_log_in_default(n, c);
     bool named = req->authorization.len > 0 && !access_path_is_open(req), whole = named && take_credentials(n, req->authorization, &scratch, &user, &password);
     enum admission admitted = admission_of_http(n, c, req, whole ? &user : NULL);
     if (admitted != ADMISSION_YES) {
@@ -215,9 +215,9 @@ static bool authorized(struct http_call *h, enum login l)
         }
         return false;
     }
-    bool may = h->conn->authenticated || access_path_is_open(h->req) || (h->req->authorization.len == 0 && access_has_outside(h->req));
-    if (!may && (l == LOGIN_UNKNOWN || !access_is_known(h->n))) {
-        http_refuse(h, 503, "LOADING", NULL, "%s", ACCESS_UNKNOWN);
+    bool may = h->conn->authenticated || access_path_is_open(h->req) || (h->req->authorization.len == 0 && access_path_has_public_part(h->req));
+    if (!may && (l == LOGIN_UNKNOWN || !access_is_loaded(h->n))) {
+        http_refuse(h, 503, "LOADING", NULL, "%s", ACCESS_UNCONFIRMED_TEXT);
     } else if (!may) {
         metrics_refused(&h->n->metrics, REFUSED_NOAUTH);
         http_refuse(h, 401, "NOAUTH", NULL, "the cluster has a password: send it as Authorization: Basic (user default) or Bearer");
@@ -246,7 +246,7 @@ static bool in_its_database(struct http_call *h, bool sound, bool there)
     if (!sound) {
         http_refuse(h, 400, "ERR", NULL, "db must be a number from 0 to %d", DATABASES - 1);
     } else if (!there) {
-        http_refuse(h, 503, "LOADING", NULL, DATABASES_LATER);
+        http_refuse(h, 503, "LOADING", NULL, DATABASES_UNAVAILABLE_TEXT);
     }
     return sound && there;
 }
@@ -256,7 +256,7 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
     slice_t named;
     uint32_t database = 0;
     bool sound = !http_query(req, "db", &named) || database_number(named, &database), there = conn_select(n, c, sound ? database : 0);
-    struct http_call h = {.n = n, .conn = c, .req = req, .slot = conn_take_slot(c)};
+    struct http_call h = {.n = n, .conn = c, .req = req, .slot = conn_alloc_slot(c)};
     struct door_slot *s = conn_slot(c, h.slot);
     s->http_close = !req->keep_alive || n->stopping || req->long_bytes > 0;
     s->http_head = req->method == METHOD_HEAD;
@@ -276,7 +276,7 @@ static void serve(struct node *n, struct conn *c, const struct http_request *req
 static void refuse_connection(struct node *n, struct conn *c, int status, const char *reason)
 {
     struct http_request none = {0};
-    struct http_call h = {.n = n, .conn = c, .req = &none, .slot = conn_take_slot(c)};
+    struct http_call h = {.n = n, .conn = c, .req = &none, .slot = conn_alloc_slot(c)};
     conn_slot(c, h.slot)->http_close = true;
     conn_close(n, c);
     http_refuse(&h, status, "ERR", status == 405 ? "Allow: GET, HEAD, POST, PUT, DELETE\r\n" : NULL, "%s", reason);
@@ -295,7 +295,7 @@ static bool body_may_come(struct node *n, struct conn *c)
         conn_pause(n, c);
         return false;
     }
-    struct http_call h = {.n = n, .conn = c, .req = &head, .slot = conn_take_slot(c)};
+    struct http_call h = {.n = n, .conn = c, .req = &head, .slot = conn_alloc_slot(c)};
     conn_slot(c, h.slot)->http_close = true;
     bool passed = authorized(&h, l);
     if (passed && c->authenticated) {
@@ -314,7 +314,7 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
     size_t at = 0;
     if (c->http == NULL) {
         c->http = http_parser_new();
-        http_parser_take_long(c->http);
+        http_parser_accept_long(c->http);
     }
     http_parser_note_time(c->http, n->now_ms);
     while (at < data.len && !c->closing) {
@@ -330,7 +330,7 @@ size_t http_door_data(struct node *n, struct conn *c, slice_t data)
             break;
         }
         c->alone = false;
-        if (c->login_answer_ms != 0 || c->next_slot - c->first_slot >= LIMIT_HTTP_PIPELINE || !conn_has_room(c) || !conn_has_bulk_room(n, c)) {
+        if (c->login_answer_ms != 0 || c->next_slot - c->first_slot >= LIMIT_HTTP_PIPELINE || !conn_has_room(c) || !conn_has_big_reply_room(n, c)) {
             conn_pause(n, c);
             break;
         }

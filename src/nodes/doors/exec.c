@@ -19,7 +19,7 @@ struct part {
     uint32_t number;
     uint8_t service;
     struct request *request;
-    struct answer_form form;
+    struct reply_format form;
 };
 
 struct transaction {
@@ -29,15 +29,15 @@ struct transaction {
     uint64_t slot;  /* of EXEC */
     uint64_t first; /* of its first command; the others follow */
     uint32_t commands;
-    uint32_t group;              /* of all parts, once there are some */
-    uint8_t db;                  /* the connection's before it: SELECT counts as done when the rest is */
-    bool any, placed, crosses;   /* something is asked for; of one group and no other; of several groups */
-    bool unfit;                  /* a command is one that cannot be part of a transaction with these words */
+    uint32_t group;                       /* of all parts, once there are some */
+    uint8_t db;                           /* the connection's before it: SELECT counts as done when the rest is */
+    bool has_ops, has_group, cross_group; /* something is asked for; of one group and no other; of several groups */
+    bool unsupported;                     /* a command is one that cannot be part of a transaction with these words */
     struct buf error;            /* of a command that could not even be asked for now, or not here: then none is */
     struct buf all[SERVICE_IDS]; /* what the services are asked for, by first byte */
     struct part *parts;
     uint32_t n_parts, cap_parts;
-    struct bundle bundle; /* of one that may have to begin anew; else empty */
+    struct multi_state multi_state; /* of one that may have to begin anew; else empty */
 };
 
 static void transaction_free(struct transaction *t)
@@ -45,14 +45,14 @@ static void transaction_free(struct transaction *t)
     list_remove(&t->link);
     for (uint32_t i = 0; i < t->n_parts; i++) {
         if (t->parts[i].request != NULL) {
-            request_free_aside(t->n, t->parts[i].request);
+            request_free_detached(t->n, t->parts[i].request);
         }
     }
     for (uint32_t i = 0; i < SERVICE_IDS; i++) {
         buf_fini(&t->all[i]);
     }
     buf_fini(&t->error);
-    bundle_fini(&t->bundle);
+    multi_state_fini(&t->multi_state);
     free(t->parts);
     free(t);
 }
@@ -66,49 +66,49 @@ void transactions_free(struct doors *d)
 
 static void joins(struct transaction *t, uint32_t group, bool anywhere, uint8_t service, bool query, slice_t op)
 {
-    t->crosses = t->crosses || (t->placed && !anywhere && group != t->group);
-    t->group = t->any && anywhere ? t->group : group;
-    t->placed = t->placed || !anywhere;
-    t->any = true;
-    t->unfit = !service_by_id(service)->transacts->join(t->n, &t->all[service], query, op) || t->unfit;
+    t->cross_group = t->cross_group || (t->has_group && !anywhere && group != t->group);
+    t->group = t->has_ops && anywhere ? t->group : group;
+    t->has_group = t->has_group || !anywhere;
+    t->has_ops = true;
+    t->unsupported = !service_by_id(service)->txn_ops->add_op(t->n, &t->all[service], query, op) || t->unsupported;
 }
 
 void transaction_join(struct transaction *t, const struct transaction_step *s)
 {
-    joins(t, s->group, s->anywhere, s->service, s->query, s->op);
+    joins(t, s->group, s->any_group, s->service, s->query, s->op);
     struct part *p = array_push(t->parts, t->n_parts, t->cap_parts);
     *p = (struct part){
         .slot = s->slot, .join = s->join, .number = s->number, .service = s->service, .request = s->request};
-    const struct transacts *of = service_by_id(s->service)->transacts;
-    if (s->request != NULL && of->form != NULL) {
-        p->form = of->form(s->query, buf_slice(&s->request->payload));
+    const struct txn_ops *of = service_by_id(s->service)->txn_ops;
+    if (s->request != NULL && of->reply_format != NULL) {
+        p->form = of->reply_format(s->query, buf_slice(&s->request->payload));
     }
 }
 
-void transaction_take(struct call *c, struct request *r)
+void transaction_add_request(struct call *c, struct request *r)
 {
     slice_t payload = buf_slice(&r->payload);
     syn_assert(payload.len > 1);
     r->slot = c->slot;
-    request_set_aside(c->n, r);
-    r->done = service_by_id(payload.ptr[0])->transacts->form == NULL ? door_done : r->done;
+    request_detach(c->n, r);
+    r->done = service_by_id(payload.ptr[0])->txn_ops->reply_format == NULL ? door_done : r->done;
     transaction_join(c->transaction, &(struct transaction_step){.service = payload.ptr[0],
                                                                 .query = r->kind == REQUEST_READ,
                                                                 .group = r->group,
-                                                                .anywhere = c->anywhere,
+                                                                .any_group = c->any_group,
                                                                 .op = slice_of(payload.ptr + 1, payload.len - 1),
                                                                 .request = r});
 }
 
 /* --- the answer */
 
-static void answer_part(struct node *n, struct conn *c, struct part *p, struct answer a)
+static void reply_part(struct node *n, struct conn *c, struct part *p, struct reply a)
 {
     struct request *r = p->request;
     slice_t reply = a.bytes;
     p->request = NULL;
     if (r != NULL) {
-        request_end_aside(n, r, a);
+        request_finish_detached(n, r, a);
     } else if (p->join != NULL) {
         gather_answer(n, p->join, p->number, reply);
     } else if (c != NULL) {
@@ -117,20 +117,20 @@ static void answer_part(struct node *n, struct conn *c, struct part *p, struct a
 }
 
 /* Nothing was done: the places of the commands stay empty. */
-static void take_back(struct node *n, struct conn *c, struct transaction *t)
+static void discard_replies(struct node *n, struct conn *c, struct transaction *t)
 {
     for (uint32_t i = 0; i < t->n_parts; i++) {
-        answer_part(n, NULL, &t->parts[i], (struct answer){ANSWER_REFUSED, SLICE_LIT("-ERR not done\r\n")});
+        reply_part(n, NULL, &t->parts[i], (struct reply){REPLY_REFUSED, SLICE_LIT("-ERR not done\r\n")});
     }
     for (uint32_t i = 0; c != NULL && i < t->commands; i++) {
-        conn_unsay(n, c, t->first + i);
+        conn_discard_reply(n, c, t->first + i);
     }
     if (c != NULL) {
         c->db = t->db;
     }
 }
 
-static void answer_none(struct node *n, struct conn *c)
+static void reply_null(struct node *n, struct conn *c)
 {
     size_t from = c->out.len;
     buf_append_str(&c->out, c->proto == 3 ? "_\r\n" : "*-1\r\n");
@@ -138,20 +138,20 @@ static void answer_none(struct node *n, struct conn *c)
 }
 
 /* A response of HTTP is one piece: what the commands were answered is put together. */
-static void answer_together(struct node *n, struct conn *c, const struct transaction *t)
+static void reply_as_array(struct node *n, struct conn *c, const struct transaction *t)
 {
     struct buf all = {0};
     resp_array(&all, t->commands);
     for (uint32_t i = 0; i < t->commands; i++) {
         buf_append_slice(&all, buf_slice(&conn_slot(c, t->first + i)->reply));
-        conn_unsay(n, c, t->first + i);
+        conn_discard_reply(n, c, t->first + i);
     }
     conn_reply(n, c, t->slot, buf_slice(&all));
     buf_fini(&all);
 }
 
 /* All was done, and nobody hears of it: the service takes back what it gives to who is there alone, as a lock. */
-static void tell_unheard(struct node *n, struct transaction *t)
+static void release_orphaned_grants(struct node *n, struct transaction *t)
 {
     for (uint32_t i = 0; i < t->n_parts; i++) {
         if (t->parts[i].request != NULL) {
@@ -160,22 +160,22 @@ static void tell_unheard(struct node *n, struct transaction *t)
     }
 }
 
-static void tell_heard(struct node *n, struct conn *c, const struct transaction *t, uint64_t index)
+static void notify_committed(struct node *n, struct conn *c, const struct transaction *t, uint64_t index)
 {
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
-        const struct transacts *x = t->all[id].len > 0 ? service_by_id((uint8_t)id)->transacts : NULL;
-        if (x != NULL && x->heard != NULL) {
-            x->heard(n, c, buf_slice(&t->all[id]), index);
+        const struct txn_ops *x = t->all[id].len > 0 ? service_by_id((uint8_t)id)->txn_ops : NULL;
+        if (x != NULL && x->on_reply != NULL) {
+            x->on_reply(n, c, buf_slice(&t->all[id]), index);
         }
     }
 }
 
-static void answer_all(struct node *n, struct conn *c, struct transaction *t, slice_t answers)
+static void reply_all(struct node *n, struct conn *c, struct transaction *t, slice_t answers)
 {
     struct reader r = reader_of(answers);
     bool together = c != NULL && c->kind == DOOR_HTTP;
     if (c == NULL) {
-        tell_unheard(n, t);
+        release_orphaned_grants(n, t);
     }
     if (c != NULL && !together) {
         size_t from = c->out.len;
@@ -185,12 +185,12 @@ static void answer_all(struct node *n, struct conn *c, struct transaction *t, sl
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
         for (uint32_t i = 0; t->all[id].len > 0 && i < t->n_parts; i++) {
             if (t->parts[i].service == id) {
-                answer_part(n, c, &t->parts[i], answer_result(reader_bytes(&r)));
+                reply_part(n, c, &t->parts[i], reply_result(reader_bytes(&r)));
             }
         }
     }
     if (together) {
-        answer_together(n, c, t);
+        reply_as_array(n, c, t);
     }
 }
 
@@ -201,8 +201,8 @@ static bool is_whole(const struct transaction *t, slice_t answers)
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
         for (uint32_t i = 0; t->all[id].len > 0 && i < t->n_parts && r.ok; i++) {
             if (t->parts[i].service == id) {
-                struct answer one = answer_result(reader_bytes(&r));
-                r.ok = r.ok && answer_fits(&t->parts[i].form, t->n->opt.groups, one);
+                struct reply one = reply_result(reader_bytes(&r));
+                r.ok = r.ok && reply_matches_format(&t->parts[i].form, t->n->opt.groups, one);
             }
         }
     }
@@ -211,61 +211,61 @@ static bool is_whole(const struct transaction *t, slice_t answers)
 
 /* A topic that it names was deleted, made again, or is still being made: nobody has done anything wrong, and nothing
  * was done. */
-static bool begins_anew(const struct transaction *t, struct answer a)
+static bool should_retry(const struct transaction *t, struct reply a)
 {
     enum error_word w;
-    return a.kind == ANSWER_REFUSED && t->bundle.n > 0 && t->n->now_ms < t->bundle.until_ms &&
+    return a.kind == REPLY_REFUSED && t->multi_state.n > 0 && t->n->now_ms < t->multi_state.until_ms &&
            error_find(a.bytes, &w) && w == ERROR_NOTOPIC;
 }
 
-static void begin_anew(struct node *n, struct conn *c, struct transaction *t)
+static void retry(struct node *n, struct conn *c, struct transaction *t)
 {
     if (c->next_slot == t->first + t->commands) {
         c->next_slot = t->first;
     }
-    t->bundle.exec_ms = 0;
-    exec_put_off(n, c, t->slot, &t->bundle);
+    t->multi_state.exec_ms = 0;
+    exec_put_off(n, c, t->slot, &t->multi_state);
 }
 
 /* What was known here of what it names may be old. */
-static void tell_refused(struct node *n, const struct transaction *t)
+static void notify_refused(struct node *n, const struct transaction *t)
 {
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
-        const struct transacts *x = t->all[id].len > 0 ? service_by_id((uint8_t)id)->transacts : NULL;
-        if (x != NULL && x->refused != NULL) {
-            x->refused(n, buf_slice(&t->all[id]));
+        const struct txn_ops *x = t->all[id].len > 0 ? service_by_id((uint8_t)id)->txn_ops : NULL;
+        if (x != NULL && x->on_refused != NULL) {
+            x->on_refused(n, buf_slice(&t->all[id]));
         }
     }
 }
 
-static void exec_done(struct node *n, struct request *r, struct answer a)
+static void exec_done(struct node *n, struct request *r, struct reply a)
 {
     struct transaction *t = (struct transaction *)(uintptr_t)r->arg;
     struct conn *c = conn_find(n, t->conn);
     struct reader in = reader_of(a.bytes);
-    uint8_t outcome = a.kind == ANSWER_RESULT ? reader_u8(&in) : TRANSACTION_CHANGED;
-    bool changed = a.kind == ANSWER_RESULT && outcome == TRANSACTION_CHANGED,
+    uint8_t outcome = a.kind == REPLY_RESULT ? reader_u8(&in) : TRANSACTION_WATCH_FAILED;
+    bool changed = a.kind == REPLY_RESULT && outcome == TRANSACTION_WATCH_FAILED,
          done = outcome == TRANSACTION_DONE || outcome == TRANSACTION_DONE_AT;
     uint64_t index = outcome == TRANSACTION_DONE_AT ? reader_u64(&in) : 0;
     slice_t answers = slice_of(in.p, reader_left(&in));
-    if (a.kind == ANSWER_RESULT && !changed && (!done || !is_whole(t, answers))) {
-        a = answer_not_understood();
+    if (a.kind == REPLY_RESULT && !changed && (!done || !is_whole(t, answers))) {
+        a = reply_malformed();
         done = false;
     }
-    metrics_request(&n->metrics, r->metric, r->operation, a.kind == ANSWER_RESULT ? SLICE_LIT("+") : a.bytes,
+    metrics_request(&n->metrics, r->metric, r->operation, a.kind == REPLY_RESULT ? SLICE_LIT("+") : a.bytes,
                     n->now_ms - r->began_ms);
     if (done) {
-        answer_all(n, c, t, answers);
+        reply_all(n, c, t, answers);
         if (c != NULL && index != 0) {
-            tell_heard(n, c, t, index);
+            notify_committed(n, c, t, index);
         }
     } else {
-        tell_refused(n, t);
-        take_back(n, c, t);
-        if (c != NULL && begins_anew(t, a)) {
-            begin_anew(n, c, t);
+        notify_refused(n, t);
+        discard_replies(n, c, t);
+        if (c != NULL && should_retry(t, a)) {
+            retry(n, c, t);
         } else if (c != NULL && changed) {
-            answer_none(n, c);
+            reply_null(n, c);
         } else if (c != NULL) {
             conn_reply(n, c, t->slot, a.bytes);
         }
@@ -300,7 +300,7 @@ void transaction_abort(struct transaction *t, slice_t error)
     }
 }
 
-static uint32_t next_words(struct reader *r, slice_t *argv)
+static uint32_t next_argv(struct reader *r, slice_t *argv)
 {
     uint32_t argc = reader_u32(r);
     for (uint32_t i = 0; i < argc; i++) {
@@ -310,18 +310,19 @@ static uint32_t next_words(struct reader *r, slice_t *argv)
 }
 
 /* False: it cannot be run yet. */
-static bool run_one(struct call *exec, struct transaction *t, const struct bundle *m, struct reader *r, slice_t *argv)
+static bool run_one(struct call *exec, struct transaction *t, const struct multi_state *m, struct reader *r,
+                    slice_t *argv)
 {
     struct call c = {.n = exec->n,
                      .conn = exec->conn,
                      .argv = argv,
-                     .argc = next_words(r, argv),
+                     .argc = next_argv(r, argv),
                      .reply = &exec->n->doors->scratch,
                      .transaction = t,
                      .began_ms = m->exec_ms};
     c.cmd = command_find(c.n->doors, argv[0]);
-    c.slot = conn_take_slot(c.conn);
-    conn_slot(c.conn, c.slot)->counted = command_stats_of(c.n->doors, argv[0]);
+    c.slot = conn_alloc_slot(c.conn);
+    conn_slot(c.conn, c.slot)->stats = command_stats_of(c.n->doors, argv[0]);
     conn_slot(c.conn, c.slot)->began_ms = c.n->now_ms;
     t->commands++;
     buf_clear(c.reply);
@@ -338,9 +339,9 @@ static bool run_one(struct call *exec, struct transaction *t, const struct bundl
     return !c.again;
 }
 
-static uint32_t most_words(const struct bundle *m)
+static uint32_t max_argc(const struct multi_state *m)
 {
-    struct reader r = reader_of(buf_slice(&m->words));
+    struct reader r = reader_of(buf_slice(&m->commands));
     uint32_t most = 0;
     for (uint32_t i = 0; i < m->n; i++) {
         uint32_t argc = reader_u32(&r);
@@ -352,15 +353,15 @@ static uint32_t most_words(const struct bundle *m)
     return most;
 }
 
-static bool run_all(struct call *c, struct transaction *t, const struct bundle *m)
+static bool run_all(struct call *c, struct transaction *t, const struct multi_state *m)
 {
-    struct reader watched = reader_of(buf_slice(&m->watched)), r = reader_of(buf_slice(&m->words));
+    struct reader watched = reader_of(buf_slice(&m->watched)), r = reader_of(buf_slice(&m->commands));
     while (reader_left(&watched) > 0) {
         uint32_t group = reader_u32(&watched);
         uint8_t service = reader_u8(&watched);
         joins(t, group, false, service, false, reader_bytes(&watched));
     }
-    slice_t *argv = xmalloc((most_words(m) + 1) * sizeof *argv);
+    slice_t *argv = xmalloc((max_argc(m) + 1) * sizeof *argv);
     bool all = true;
     for (uint32_t i = 0; i < m->n && all; i++) {
         all = run_one(c, t, m, &r, argv);
@@ -369,24 +370,24 @@ static bool run_all(struct call *c, struct transaction *t, const struct bundle *
     return all;
 }
 
-static void tell_asked(const struct call *exec)
+static void notify_prepared(const struct call *exec)
 {
     services_each (s) {
-        if ((*s)->transacts != NULL && (*s)->transacts->asked != NULL) {
-            (*s)->transacts->asked(exec->n, exec->conn);
+        if ((*s)->txn_ops != NULL && (*s)->txn_ops->on_submit != NULL) {
+            (*s)->txn_ops->on_submit(exec->n, exec->conn);
         }
     }
 }
 
 /* As in Redis: they are seen when they are done, before EXEC. */
-static void tell_monitors(const struct call *exec, const struct transaction *t, const struct bundle *m)
+static void feed_monitors(const struct call *exec, const struct transaction *t, const struct multi_state *m)
 {
-    struct reader r = reader_of(buf_slice(&m->words));
-    slice_t *argv = xmalloc((most_words(m) + 1) * sizeof *argv);
+    struct reader r = reader_of(buf_slice(&m->commands));
+    slice_t *argv = xmalloc((max_argc(m) + 1) * sizeof *argv);
     for (uint32_t i = 0; i < m->n; i++) {
-        struct call c = {.n = exec->n, .conn = exec->conn, .argv = argv, .argc = next_words(&r, argv)};
+        struct call c = {.n = exec->n, .conn = exec->conn, .argv = argv, .argc = next_argv(&r, argv)};
         c.cmd = command_find(c.n->doors, argv[0]);
-        monitors_tell(&c, conn_slot(c.conn, t->first + i)->db);
+        monitors_feed(&c, conn_slot(c.conn, t->first + i)->db);
     }
     free(argv);
 }
@@ -402,11 +403,11 @@ static void submit(struct call *c, struct transaction *t)
 }
 
 /* Some service may take something for known that is not so any more. */
-static bool may_begin_anew(const struct transaction *t)
+static bool may_retry(const struct transaction *t)
 {
     bool may = false;
     for (uint32_t id = 0; id < SERVICE_IDS && !may; id++) {
-        may = t->all[id].len > 0 && service_by_id((uint8_t)id)->transacts->refused != NULL;
+        may = t->all[id].len > 0 && service_by_id((uint8_t)id)->txn_ops->on_refused != NULL;
     }
     return may;
 }
@@ -416,15 +417,15 @@ static void refuse(struct call *c, const struct transaction *t)
     if (t->error.len > 0) {
         buf_clear(c->reply);
         buf_append_slice(c->reply, buf_slice(&t->error));
-    } else if (t->unfit) {
+    } else if (t->unsupported) {
         call_error(c, "ERR", "a command has an option that cannot be part of a transaction: nothing was done");
     } else {
         call_error(c, "CROSSGROUP",
-                   "the names of this transaction live in different groups: nothing was done. " CROSSGROUP_TODO);
+                   "the names of this transaction live in different groups: nothing was done. " CROSSGROUP_HINT);
     }
 }
 
-void exec_begin(struct call *c, struct bundle *m)
+void exec_begin(struct call *c, struct multi_state *m)
 {
     m->exec_ms = m->exec_ms != 0 ? m->exec_ms : c->n->now_ms;
     struct transaction *t = xcalloc(1, sizeof *t);
@@ -432,31 +433,31 @@ void exec_begin(struct call *c, struct bundle *m)
         .n = c->n, .conn = c->conn->id, .slot = c->slot, .first = c->conn->next_slot, .db = c->conn->db};
     list_push_back(&c->n->doors->transactions, &t->link);
     if (!run_all(c, t, m)) {
-        take_back(c->n, c->conn, t);
+        discard_replies(c->n, c->conn, t);
         c->conn->next_slot = t->first;
         c->conn->multi_refused = false; /* a right that is missing now was there when the command came */
         c->again = true;
         transaction_free(t);
         return;
     }
-    tell_asked(c);
+    notify_prepared(c);
     if (m->until_ms == 0 && !list_empty(&c->n->doors->monitors)) {
-        tell_monitors(c, t, m);
+        feed_monitors(c, t, m);
     }
     m->until_ms = m->until_ms != 0 ? m->until_ms : c->n->now_ms + c->n->opt.request_timeout_ms;
-    if (t->error.len > 0 || t->unfit || t->crosses) {
-        take_back(c->n, c->conn, t);
+    if (t->error.len > 0 || t->unsupported || t->cross_group) {
+        discard_replies(c->n, c->conn, t);
         refuse(c, t);
-    } else if (t->any) {
-        if (may_begin_anew(t)) {
-            t->bundle = *m;
-            *m = (struct bundle){0};
+    } else if (t->has_ops) {
+        if (may_retry(t)) {
+            t->multi_state = *m;
+            *m = (struct multi_state){0};
         }
         submit(c, t);
         return;
     } else { /* nothing but what this node answers by itself */
         c->later = true;
-        answer_all(c->n, c->conn, t, SLICE_NONE);
+        reply_all(c->n, c->conn, t, SLICE_NONE);
     }
     transaction_free(t);
 }

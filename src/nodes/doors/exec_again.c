@@ -8,18 +8,18 @@ enum { AGAIN_MS = 5 };
 
 struct parked_exec {
     struct parked_call call;
-    struct bundle bundle;
+    struct multi_state bundle;
 };
 
-void bundle_fini(struct bundle *m)
+void multi_state_fini(struct multi_state *m)
 {
-    buf_fini(&m->words);
+    buf_fini(&m->commands);
     buf_fini(&m->watched);
 }
 
 static void run(struct call *c, struct parked_call *p)
 {
-    struct bundle *m = &((struct parked_exec *)p)->bundle;
+    struct multi_state *m = &((struct parked_exec *)p)->bundle;
     c->conn->db = conn_slot(c->conn, c->slot)->db; /* An earlier attempt may have run a SELECT. */
     exec_begin(c, m);
     if (c->again) {
@@ -30,26 +30,26 @@ static void run(struct call *c, struct parked_call *p)
 
 static void fini(struct parked_call *p)
 {
-    bundle_fini(&((struct parked_exec *)p)->bundle);
+    multi_state_fini(&((struct parked_exec *)p)->bundle);
 }
 
-static struct parked_call *parked_exec_new(struct node *n, struct conn *conn, uint64_t slot, struct bundle *take_m)
+static struct parked_call *parked_exec_new(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m)
 {
     static const struct parked_kind KIND = {.size = sizeof(struct parked_exec), .run = run, .fini = fini};
     struct call c = {.n = n, .conn = conn, .cmd = command_find(n->doors, SLICE_LIT("EXEC")), .slot = slot};
     struct parked_exec *x = parked_call_new(&c, &KIND);
     x->bundle = *take_m;
-    *take_m = (struct bundle){0};
+    *take_m = (struct multi_state){0};
     return &x->call;
 }
 
-void exec_put_off(struct node *n, struct conn *conn, uint64_t slot, struct bundle *take_m)
+void exec_put_off(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m)
 {
     list_push_back(&n->doors->put_off, &parked_exec_new(n, conn, slot, take_m)->link);
     doors_wake(n, n->now_ms + AGAIN_MS);
 }
 
-void exec_run(struct node *n, struct conn *conn, uint64_t slot, struct bundle *take_m)
+void exec_run(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m)
 {
     parked_call_run(n, parked_exec_new(n, conn, slot, take_m));
 }

@@ -92,15 +92,15 @@ void gather_go(struct node *n, struct gather *g)
     gather_took(n, g);
 }
 
-void gather_done(struct node *n, struct request *r, struct answer a)
+void gather_done(struct node *n, struct request *r, struct reply a)
 {
     struct gather *g = (struct gather *)(uintptr_t)r->arg;
     uint32_t number = (uint32_t)r->arg2;
-    if (a.kind == ANSWER_RESULT && !g->over) {
+    if (a.kind == REPLY_RESULT && !g->over) {
         g->kind->take(n, g, number, a.bytes);
-    } else if (a.kind != ANSWER_RESULT && g->kind->refused != NULL) {
+    } else if (a.kind != REPLY_RESULT && g->kind->refused != NULL) {
         g->kind->refused(n, g, number, a.bytes);
-    } else if (a.kind != ANSWER_RESULT) {
+    } else if (a.kind != REPLY_RESULT) {
         gather_fail(g, a.bytes);
     }
     gather_took(n, g);

@@ -50,7 +50,7 @@ struct request *gather_ask(struct node *n, struct gather *g, uint32_t group, uin
 /* Awaits a request that the caller has created with gather_done() as its callback. */
 void gather_await(struct gather *g, struct request *r, uint32_t number);
 /* Passes the answer of an awaited request to its gather, which may end. */
-void gather_done(struct node *n, struct request *r, struct answer a);
+void gather_done(struct node *n, struct request *r, struct reply a);
 /* Awaits answers that do not come from requests. Each must be passed to gather_answer() or gather_cancel(). */
 void gather_expect(struct gather *g, uint32_t answers);
 /* Delivers one answer that gather_expect() announced. The gather may end. */

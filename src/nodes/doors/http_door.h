@@ -29,12 +29,12 @@ struct route {
 };
 
 /* What stands in one file, behind its handlers, for its counter (counter.h). Paths before prefixes. */
-struct route_rows {
+struct route_table {
     const struct route *rows;
     uint32_t n;
 };
-#define ROUTE_ROWS(table) {table, sizeof table / sizeof *table}
-extern const struct route_rows http_transaction_routes, http_events_routes, http_status_routes, http_metrics_routes, http_page_routes;
+#define ROUTE_TABLE(table) {table, sizeof table / sizeof *table}
+extern const struct route_table http_transaction_routes, http_events_routes, http_status_routes, http_metrics_routes, http_page_routes;
 
 struct http_answer {
     struct node *n;

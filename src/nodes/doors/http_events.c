@@ -77,9 +77,9 @@ static void put_events(const struct node *n, struct watcher *w, struct buf *b)
 {
     const struct trace *t = &n->trace;
     uint64_t passed = w->next < t->first ? t->first - w->next : 0;
-    uint64_t lost = t->lost_before - w->lost + passed;
+    uint64_t lost = t->total_lost - w->lost + passed;
     w->next += passed;
-    w->lost = t->lost_before;
+    w->lost = t->total_lost;
     if (w->next == t->next && lost == 0) {
         return;
     }
@@ -124,7 +124,7 @@ static void watcher_go_on(struct node *n, struct watcher *w)
     buf_fini(&b);
 }
 
-void doors_watchers(struct node *n)
+void doors_update_watchers(struct node *n)
 {
     list_each_safe (it, &n->doors->watchers) {
         struct watcher *w = CONTAINER_OF(it, struct watcher, link);
@@ -259,11 +259,11 @@ static void http_events(struct http_call *h)
     conn_close(n, h->conn); /* after this response, and nothing more is read */
     watch_for_all(n);
     w->next = n->trace.next;
-    w->lost = n->trace.lost_before;
+    w->lost = n->trace.total_lost;
     watcher_go_on(n, w);
 }
 
 static const struct route ROUTES[] = {
     {"/events", METHOD_GET, http_events, NULL},
 };
-const struct route_rows http_events_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_events_routes = ROUTE_TABLE(ROUTES);

@@ -28,7 +28,7 @@ void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, 
         put_bulk(&c->long_tail, argv[i]);
     }
     if (resp_parse(&c->resp, buf_slice(&head), &used, &reason) == RESP_LONG) {
-        long_word_begin(&call, used);
+        long_arg_begin(&call, used);
     }
     buf_fini(&head);
     if (c->resp.long_at == 0) {
@@ -53,7 +53,7 @@ static void finish(struct call *call)
     } else {
         http_command(&h, call->argv, call->argc, conn_slot(c, h.slot)->view);
     }
-    long_word_end(call->n, c);
+    long_arg_end(call->n, c);
     conn_close(call->n, c);
 }
 
@@ -62,7 +62,7 @@ size_t http_long_data(struct node *n, struct conn *c, slice_t data)
     size_t at = 0, used;
     const char *reason;
     if (c->resp.long_left > 0) {
-        at = long_word_take(n, c, data);
+        at = long_arg_consume(n, c, data);
         if (c->resp.long_left > 0) {
             if (at == 0) {
                 conn_pause(n, c);
@@ -76,7 +76,7 @@ size_t http_long_data(struct node *n, struct conn *c, slice_t data)
     syn_assert(st == RESP_OK);
     call.argv = c->resp.argv;
     call.argc = c->resp.argc;
-    if (c->long_error.len == 0 && long_word_ready(&call) == LONG_WAITS) {
+    if (c->long_error.len == 0 && long_arg_ready(&call) == LONG_WAITS) {
         conn_pause(n, c);
         return at;
     }
@@ -89,6 +89,6 @@ void http_long_ended(struct node *n, struct conn *c)
     if (c->kind == DOOR_HTTP && c->resp.long_left > 0) {
         conn_reply(n, c, c->next_slot - 1,
                    SLICE_LIT("-ERR the client ended before its whole body had come: nothing was done\r\n"));
-        long_word_end(n, c);
+        long_arg_end(n, c);
     }
 }

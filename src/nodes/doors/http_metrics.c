@@ -14,9 +14,9 @@ static void fill_groups(struct node *n)
         }
         struct consensus_status st;
         consensus_status(g->consensus, &st);
-        led += group_is_led(g);
-        elections += g->may.keeps ? 0 : st.elections;
-        views += g->may.keeps ? st.elections : 0;
+        led += group_is_primary(g);
+        elections += g->may.keeps_proposals ? 0 : st.elections;
+        views += g->may.keeps_proposals ? st.elections : 0;
         for (uint32_t k = 0; k < CONSENSUS_REFUSALS; k++) {
             metrics_set_at(&n->metrics, METRIC_CONSENSUS_REFUSED_TOTAL, k, st.refused[k]);
         }
@@ -64,7 +64,7 @@ static void fill_node(struct node *n)
 
 void metrics_text(struct node *n, struct buf *out)
 {
-    counters_each(k) {
+    apis_each(k) {
         if (k->metrics != NULL) {
             k->metrics(n, out);
         }
@@ -85,4 +85,4 @@ static void http_metrics(struct http_call *h)
 static const struct route ROUTES[] = {
     {"/metrics", METHOD_GET, http_metrics, NULL},
 };
-const struct route_rows http_metrics_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_metrics_routes = ROUTE_TABLE(ROUTES);

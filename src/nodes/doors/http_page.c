@@ -188,4 +188,4 @@ static const struct route ROUTES[] = {
     {"/docs/", METHOD_GET, http_manual, NULL},
     {"/console/", METHOD_GET, http_console, NULL},
 };
-const struct route_rows http_page_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_page_routes = ROUTE_TABLE(ROUTES);

@@ -32,7 +32,7 @@ static void allow(struct allowed *a, enum http_method m)
     a->len += (size_t)snprintf(a->text + a->len, sizeof a->text - a->len, "%s%s%s", a->len > 0 ? ", " : "Allow: ", method_name(m), m == METHOD_GET ? ", HEAD" : "");
 }
 
-static const struct route *find_among(const struct route_rows *file, const struct http_request *req, slice_t *rest, struct allowed *a)
+static const struct route *find_among(const struct route_table *file, const struct http_request *req, slice_t *rest, struct allowed *a)
 {
     enum http_method method = req->method == METHOD_HEAD ? METHOD_GET : req->method;
     for (uint32_t i = 0; i < file->n; i++) {
@@ -46,11 +46,11 @@ static const struct route *find_among(const struct route_rows *file, const struc
     return NULL;
 }
 
-static const struct route *route_find(const struct http_request *req, slice_t *rest, struct allowed *a, const struct counter **of)
+static const struct route *route_find(const struct http_request *req, slice_t *rest, struct allowed *a, const struct service_api **of)
 {
     const struct route *r = NULL;
-    counters_each(k) {
-        for (const struct route_rows *const *file = k->routes; file != NULL && *file != NULL && r == NULL; file++) {
+    apis_each(k) {
+        for (const struct route_table *const *file = k->routes; file != NULL && *file != NULL && r == NULL; file++) {
             r = find_among(*file, req, rest, a);
             *of = k;
         }
@@ -61,7 +61,7 @@ static const struct route *route_find(const struct http_request *req, slice_t *r
 static void refuse_unserved(struct http_call *h, const struct service *s)
 {
     struct buf text = {0};
-    unserved_text(h->n, s, &text);
+    missing_service_message(h->n, s, &text);
     http_refuse(h, 501, "NOSERVICE", NULL, "%.*s", (int)text.len, (const char *)text.ptr);
     buf_fini(&text);
 }
@@ -69,14 +69,14 @@ static void refuse_unserved(struct http_call *h, const struct service *s)
 void http_route(struct http_call *h)
 {
     struct allowed a = {.len = 0};
-    const struct counter *of = NULL;
+    const struct service_api *of = NULL;
     const struct route *r = route_find(h->req, &h->rest, &a, &of);
-    const struct service *unserved = r != NULL ? counter_unserved(h->n, of) : NULL;
+    const struct service *unserved = r != NULL ? api_missing_service(h->n, of) : NULL;
     if (unserved != NULL) {
         refuse_unserved(h, unserved);
     } else if (r != NULL && r->name != NULL && (!http_query(h->req, r->name, &h->rest) || h->rest.len == 0)) {
         http_refuse(h, 400, "ERR", NULL, "say which: %s/NAME, or %s?%s=NAME", r->path, r->path, r->name);
-    } else if (r != NULL && h->req->long_bytes > 0 && of->long_words == NULL) {
+    } else if (r != NULL && h->req->long_bytes > 0 && of->long_args == NULL) {
         http_refuse(h, 413, "LIMIT", NULL, "the body is larger than 1 MiB");
     } else if (r != NULL) {
         r->fn(h);

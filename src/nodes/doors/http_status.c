@@ -32,8 +32,8 @@ static bool group_unready(struct node *n, const struct node_group *g, char *why,
         snprintf(why, size, "group %u: %s", g->id, st.why_no_leader != NULL ? st.why_no_leader : "no leader");
         return true;
     }
-    if (consensus_doubts(n->opt.protocol) && members_linked(n) < members_needed(n)) { /* a primary that is alone has nothing that ends its view */
-        snprintf(why, size, "group %u: this node reaches %u of %u members and needs %u", g->id, members_linked(n), n->opt.n_members, members_needed(n));
+    if (consensus_is_bft(n->opt.protocol) && members_linked(n) < members_quorum(n)) { /* a primary that is alone has nothing that ends its view */
+        snprintf(why, size, "group %u: this node reaches %u of %u members and needs %u", g->id, members_linked(n), n->opt.n_members, members_quorum(n));
         return true;
     }
     if (st.overdue) {
@@ -64,7 +64,7 @@ static const char *outside(const struct node *n)
     if (n->divergence.found) {
         return DIVERGED_TEXT;
     }
-    if (n->founding.waits || n->founding.sealed != 0) {
+    if (n->bootstrap.waiting || n->bootstrap.sealed_seq != 0) {
         return NEWCOMER;
     }
     return node_is_member(n, n->opt.self) ? NULL : NO_MEMBER;
@@ -93,7 +93,7 @@ static uint32_t unready_reasons(struct node *n, struct buf *b)
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, "the disk is full: writes are refused");
     }
-    if (n->store_reach != REACH_ANSWERS) {
+    if (n->store_reach != REACH_OK) {
         buf_append_str(b, count++ > 0 ? "," : "");
         json_put_str(b, NO_STORE);
     }
@@ -112,7 +112,7 @@ bool node_is_ready(struct node *n)
     return ready;
 }
 
-void node_sentence(struct node *n, char *out, size_t size)
+void node_status_line(struct node *n, char *out, size_t size)
 {
     if (!n->begun) { /* its groups stand in its data, and are not here yet */
         snprintf(out, size, "starting");
@@ -120,7 +120,7 @@ void node_sentence(struct node *n, char *out, size_t size)
     }
     char why[256];
     const char *reason = outside(n) != NULL ? outside(n) : n->space_low ? "the disk is full: writes are refused" : NULL;
-    reason = n->store_reach != REACH_ANSWERS ? NO_STORE : reason;
+    reason = n->store_reach != REACH_OK ? NO_STORE : reason;
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (reason == NULL && group_unready(n, &n->groups[i], why, sizeof why)) {
@@ -160,7 +160,7 @@ static void write_verbose(struct node *n, struct buf *b)
     if (outside(n) != NULL) {
         buf_printf(b, "[-] %s\n", outside(n));
     }
-    if (n->store_reach != REACH_ANSWERS) {
+    if (n->store_reach != REACH_OK) {
         buf_append_str(b, "[-] " NO_STORE "\n");
     }
     if (freshness_has_lapsed(n)) {
@@ -228,7 +228,7 @@ static void put_node(struct node *n, struct buf *b, const char *key, node_id_t i
 
 static struct consensus_status status_of(struct node *n, const struct node_group *g)
 {
-    struct consensus_status st = {.leader = group_leader_there(n, g), .term = g->term};
+    struct consensus_status st = {.leader = group_reachable_leader(n, g), .term = g->term};
     if (g->hosted) {
         consensus_status(g->consensus, &st);
     }
@@ -250,7 +250,7 @@ static void http_consensus_state(struct http_call *h)
     buf_printf(b, "{\"protocol\":\"%s\",", consensus_name(n->opt.protocol));
     put_node(n, b, "node_id", n->opt.self);
     buf_printf(b, ",\"role\":\"%s\",", g->hosted ? st.role_name : "NONE");
-    put_node(n, b, g->may.keeps ? "primary" : "leader", st.leader);
+    put_node(n, b, g->may.keeps_proposals ? "primary" : "leader", st.leader);
     buf_printf(b, ",\"term\":%llu,\"commit_index\":%llu,\"applied_index\":%llu", (unsigned long long)st.term, (unsigned long long)st.commit, (unsigned long long)g->applied);
     uint32_t count = g->hosted ? consensus_facts(g->consensus, facts, sizeof facts / sizeof facts[0]) : 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -274,7 +274,7 @@ static void http_raft_state(struct http_call *h)
     struct buf *b = &a.body;
     buf_put_u8(b, '{');
     put_node(n, b, "node_id", n->opt.self);
-    buf_printf(b, ",\"role\":\"%s\",\"term\":%llu,", g->reigns && st.leads ? "LEADER" : st.stands ? "CANDIDATE" : "FOLLOWER", (unsigned long long)st.term);
+    buf_printf(b, ",\"role\":\"%s\",\"term\":%llu,", g->is_primary && st.leads ? "LEADER" : st.stands ? "CANDIDATE" : "FOLLOWER", (unsigned long long)st.term);
     put_node(n, b, "leader", st.leader);
     buf_printf(b, ",\"commit_index\":%llu,\"applied_index\":%llu", (unsigned long long)st.commit, (unsigned long long)g->applied);
     put_groups(n, b);
@@ -319,4 +319,4 @@ static const struct route ROUTES[] = {
     {"/consensus/state", METHOD_GET, http_consensus_state, NULL},
     {"/cluster", METHOD_GET, http_cluster, NULL},
 };
-const struct route_rows http_status_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_status_routes = ROUTE_TABLE(ROUTES);

@@ -16,7 +16,7 @@ static void view_results(struct http_answer *a, slice_t reply)
 }
 
 /* As behind MULTI: what cannot be part of a transaction is refused before anything is asked for. */
-static bool add(struct http_call *h, struct bundle *m, slice_t words, uint32_t n)
+static bool add(struct http_call *h, struct multi_state *m, slice_t words, uint32_t n)
 {
     struct call c = {.n = h->n, .conn = h->conn, .argc = n, .slot = h->slot, .reply = &h->n->doors->scratch};
     slice_t *argv = xmalloc(n * sizeof *argv);
@@ -26,7 +26,7 @@ static bool add(struct http_call *h, struct bundle *m, slice_t words, uint32_t n
     }
     c.argv = argv;
     buf_clear(c.reply);
-    bool ok = command_is_usable(&c) && !access_refuses(&c) && bundle_add(&c, m);
+    bool ok = command_resolve(&c) && !access_refuses(&c) && multi_state_add(&c, m);
     free(argv);
     return ok;
 }
@@ -35,7 +35,7 @@ static void http_txn(struct http_call *h)
 {
     static const char *const fields[] = {"commands", NULL};
     struct json_in in;
-    struct bundle m = {0};
+    struct multi_state m = {0};
     struct buf words = {0};
     size_t n = 0;
     bool read = http_body(h, &in, fields), taken = true;
@@ -47,7 +47,7 @@ static void http_txn(struct http_call *h)
     for (size_t i = 0; i < n && ok && taken; i++) {
         uint32_t count;
         buf_clear(&words);
-        ok = json_list_words(&in, "commands", i, LIMIT_WORDS, &words, &count);
+        ok = json_list_args(&in, "commands", i, LIMIT_COMMAND_ARGS, &words, &count);
         taken = !ok || add(h, &m, buf_slice(&words), count);
     }
     if (read && !ok) {
@@ -60,11 +60,11 @@ static void http_txn(struct http_call *h)
         conn_slot(h->conn, h->slot)->view = view_results;
         exec_run(h->n, h->conn, h->slot, &m);
     } else {
-        bundle_fini(&m);
+        multi_state_fini(&m);
     }
     buf_fini(&words);
     json_end(&in);
 }
 
 static const struct route ROUTES[] = {{"/txn", METHOD_POST, http_txn, NULL}};
-const struct route_rows http_transaction_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_transaction_routes = ROUTE_TABLE(ROUTES);

@@ -33,8 +33,8 @@ struct login_work {
 static bool is_let_in(const struct node *n, const struct access_account *a, slice_t password)
 {
     slice_t now = slice_str(n->opt.requirepass), old = slice_str(n->opt.requirepass_old);
-    if (a != access_here(n)->of_default || now.len == 0) {
-        return a->nopass && !(a == access_here(n)->of_default && access_here(n)->default_locked);
+    if (a != access_node(n)->default_account || now.len == 0) {
+        return a->nopass && !(a == access_node(n)->default_account && access_node(n)->default_locked);
     }
     bool is_now = secret_equal(now, password), is_old = old.len > 0 && secret_equal(old, password);
     return is_now || is_old;
@@ -50,7 +50,7 @@ static enum login let_in(struct node *n, struct conn *c, struct access_account *
 static bool has_slow(const struct access_account *a)
 {
     slice_t rest = buf_slice(&a->passwords), w;
-    while ((w = access_next_word(&rest)).len > 0) {
+    while ((w = access_next_token(&rest)).len > 0) {
         if (password_hash_is_slow(slice_of(w.ptr + 1, w.len - 1))) {
             return true;
         }
@@ -59,9 +59,9 @@ static bool has_slow(const struct access_account *a)
 }
 
 /* The connection is read again, and what it asked for is looked at anew. */
-static void go_on(struct node *n, struct conn *c)
+static void resume(struct node *n, struct conn *c)
 {
-    c->login.waits = c->retry = false;
+    c->login.pending = c->retry = false;
     c->login_answer_ms = 0;
     conn_resume(n, c);
 }
@@ -69,32 +69,32 @@ static void go_on(struct node *n, struct conn *c)
 static void refuse(struct node *n, struct conn *c)
 {
     c->login.refused = true;
-    go_on(n, c);
+    resume(n, c);
 }
 
 /* --- at the leader */
 
-static void on_newest(struct node *n, struct request *r, struct answer a)
+static void on_newest(struct node *n, struct request *r, struct reply a)
 {
     struct conn *c = conn_find(n, r->arg);
-    bool heard = a.kind == ANSWER_RESULT && access_hear(n, a.bytes);
-    if (c == NULL || !c->login.waits) {
+    bool heard = a.kind == REPLY_RESULT && access_receive_table(n, a.bytes);
+    if (c == NULL || !c->login.pending) {
         return;
     }
     uint64_t newest = access_table_of(n)->version;
     if (!heard || newest <= c->login.version) {
         refuse(n, c);
-    } else if (newest == access_here(n)->version) {
-        go_on(n, c);
+    } else if (newest == access_node(n)->version) {
+        resume(n, c);
     } else { /* it is taken in this turn (access_refresh) */
         c->login_answer_ms = n->now_ms + n->opt.request_timeout_ms;
         doors_wake(n, c->login_answer_ms);
     }
 }
 
-static void ask_leader(struct node *n, struct conn *c)
+static void query_leader(struct node *n, struct conn *c)
 {
-    c->login.asked = true;
+    c->login.leader_queried = true;
     struct request *r = request_new(n, 0, REQUEST_READ, false, on_newest);
     r->arg = c->id;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
@@ -104,7 +104,7 @@ static void ask_leader(struct node *n, struct conn *c)
 
 bool login_overdue(struct node *n, struct conn *c)
 {
-    if (!c->login.waits) {
+    if (!c->login.pending) {
         return false;
     }
     refuse(n, c);
@@ -113,28 +113,28 @@ bool login_overdue(struct node *n, struct conn *c)
 
 void login_users_changed(struct node *n, struct conn *c)
 {
-    if (c->login.waits && c->login_answer_ms != UINT64_MAX) {
-        go_on(n, c);
+    if (c->login.pending && c->login_answer_ms != UINT64_MAX) {
+        resume(n, c);
     }
 }
 
 /* --- on another thread */
 
-static void look(void *what)
+static void check_password(void *what)
 {
     struct login_work *w = what;
     slice_t rest = buf_slice(&w->hashes), hash;
-    while ((hash = access_next_word(&rest)).len > 0 && !w->right) {
+    while ((hash = access_next_token(&rest)).len > 0 && !w->right) {
         w->right = password_matches(buf_slice(&w->password), slice_of(hash.ptr + 1, hash.len - 1));
     }
     if (w->hashes.len == 0) {
-        password_pretend(buf_slice(&w->password));
+        password_dummy_check(buf_slice(&w->password));
     }
 }
 
 static void hash_next(struct node *n);
 
-static void looked(struct node *n, void *what)
+static void password_checked(struct node *n, void *what)
 {
     struct login_work *w = what;
     n->doors->hashing = false;
@@ -142,17 +142,17 @@ static void looked(struct node *n, void *what)
     struct access_account *a = access_account(n, buf_slice(&w->user));
     struct conn *c = conn_find(n, w->conn);
     if (w->right && a != NULL && slice_eq(buf_slice(&a->passwords), buf_slice(&w->hashes))) {
-        account_prove(a, w->mac);
+        account_mark_verified(a, w->mac);
     }
-    if (c == NULL || !c->login.waits) {
+    if (c == NULL || !c->login.pending) {
         return;
     }
     if (w->right) {
-        go_on(n, c);
-    } else if (c->login.asked) {
+        resume(n, c);
+    } else if (c->login.leader_queried) {
         refuse(n, c);
     } else {
-        ask_leader(n, c);
+        query_leader(n, c);
     }
 }
 
@@ -167,7 +167,7 @@ static void forget(void *what)
 }
 
 /* Of those whose client still waits. */
-static struct login_work *take_next(struct node *n)
+static struct login_work *pick_next(struct node *n)
 {
     struct login_work *next = NULL;
     uint32_t fewest = UINT32_MAX;
@@ -188,11 +188,11 @@ static struct login_work *take_next(struct node *n)
 
 static void hash_next(struct node *n)
 {
-    struct login_work *w = n->doors->hashing ? NULL : take_next(n);
+    struct login_work *w = n->doors->hashing ? NULL : pick_next(n);
     if (w != NULL) {
         list_remove(&w->link);
         n->doors->hashing = true;
-        node_work(n, &(struct node_work){look, looked, forget}, w);
+        node_work(n, &(struct node_work){check_password, password_checked, forget}, w);
     }
 }
 
@@ -213,8 +213,8 @@ static enum login begin(struct node *n, struct conn *c, const struct access_acco
     buf_append_slice(&w->password, password);
     buf_append_slice(&w->hashes, a != NULL && a->on ? buf_slice(&a->passwords) : SLICE_NONE);
     memcpy(w->mac, mac, sizeof w->mac);
-    c->login.waits = true;
-    c->login.version = access_here(n)->version;
+    c->login.pending = true;
+    c->login.version = access_node(n)->version;
     c->login.user = hash_bytes(n->hash_key, user);
     memcpy(c->login.mac, mac, sizeof c->login.mac);
     c->login_answer_ms = UINT64_MAX;
@@ -225,21 +225,22 @@ static enum login begin(struct node *n, struct conn *c, const struct access_acco
 
 enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t password)
 {
-    if (!access_is_known(n)) {
+    if (!access_is_loaded(n)) {
         return LOGIN_UNKNOWN;
     }
     struct access_account *a = access_account(n, user);
-    if (a != NULL && a->on && (is_let_in(n, a, password) || account_quick(a, password))) {
+    if (a != NULL && a->on && (is_let_in(n, a, password) || account_check_fast_hash(a, password))) {
         return let_in(n, c, a);
     }
     uint8_t mac[ACCOUNT_MAC_BYTES];
     account_mac(n, password, mac);
-    if (a != NULL && a->on && account_has_proven(a, mac)) {
+    if (a != NULL && a->on && account_is_verified(a, mac)) {
         return let_in(n, c, a);
     }
     bool same = c->login.user == hash_bytes(n->hash_key, user) && sodium_memcmp(c->login.mac, mac, sizeof mac) == 0;
     c->login = same ? c->login : (struct conn_login){0};
-    if (c->login.refused || n->rules < RULES_ACCESS || (a == access_here(n)->of_default && !has_slow(a))) {
+    if (c->login.refused || n->cluster_version < FEATURE_ACCESS ||
+        (a == access_node(n)->default_account && !has_slow(a))) {
         c->login = (struct conn_login){0};
         acl_log_add(n, c, ACL_REASON_AUTH, user, c->kind == DOOR_HTTP ? SLICE_LIT("HTTP") : SLICE_LIT("AUTH"));
         return LOGIN_NO;
@@ -250,17 +251,17 @@ enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t passw
 void conn_log_in(struct node *n, struct conn *c, struct access_account *a)
 {
     c->account = a;
-    c->let_in = false;
+    c->implicit_login = false;
     if (c->authenticated != (a != NULL)) {
         conn_set_authenticated(n, c, a != NULL);
     }
     admission_logged_in(n, c);
 }
 
-void conn_log_in_first(struct node *n, struct conn *c)
+void conn_log_in_default(struct node *n, struct conn *c)
 {
-    conn_log_in(n, c, access_is_open(n) ? access_here(n)->of_default : NULL);
-    c->let_in = c->authenticated;
+    conn_log_in(n, c, access_is_open(n) ? access_node(n)->default_account : NULL);
+    c->implicit_login = c->authenticated;
 }
 
 /* Who has an errand under way hears of its end. */
@@ -268,17 +269,17 @@ static void user_gone(struct node *n, struct conn *c)
 {
     conn_log_in(n, c, NULL);
     watcher_end(n, c);
-    errand_is_of(n, c->id) ? conn_close(n, c) : conn_end(n, c);
+    acl_update_pending_for(n, c->id) ? conn_close(n, c) : conn_end(n, c);
 }
 
 void doors_users_changed(struct node *n)
 {
     list_each_safe (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
-        if (c->account != NULL && c->account->gone) {
+        if (c->account != NULL && c->account->deleted) {
             user_gone(n, c);
         } else if (!c->authenticated && !c->closing) {
-            conn_log_in_first(n, c);
+            conn_log_in_default(n, c);
             login_users_changed(n, c);
         }
         if (c->watcher != NULL) {

@@ -7,11 +7,11 @@
 #include "nodes/doors/counter.h"
 #include "nodes/doors/doors.h"
 
-static const struct long_taker *taker_of(const struct command *cmd)
+static const struct long_arg_ops *ops_of(const struct command *cmd)
 {
-    counters_each (k) {
-        if (k->long_words != NULL && cmd != NULL && cmd->flags & CMD_LONG) {
-            return k->long_words;
+    apis_each (k) {
+        if (k->long_args != NULL && cmd != NULL && cmd->flags & CMD_LONG_ARG) {
+            return k->long_args;
         }
     }
     return NULL;
@@ -24,7 +24,7 @@ static void fail(struct conn *c, slice_t error)
     c->multi_refused = true;
 }
 
-size_t long_word_begin(struct call *c, size_t used)
+size_t long_arg_begin(struct call *c, size_t used)
 {
     struct conn *conn = c->conn;
     c->argv = conn->resp.argv;
@@ -32,8 +32,8 @@ size_t long_word_begin(struct call *c, size_t used)
     c->cmd = command_find(c->n->doors, c->argv[0]);
     c->reply = &c->n->doors->scratch;
     buf_clear(c->reply);
-    const struct long_taker *t = taker_of(c->cmd);
-    if (t == NULL || !t->wants(c, conn->resp.long_left)) {
+    const struct long_arg_ops *t = ops_of(c->cmd);
+    if (t == NULL || !t->accepts(c, conn->resp.long_left)) {
         resp_long_skip(&conn->resp);
         return used;
     }
@@ -45,25 +45,25 @@ size_t long_word_begin(struct call *c, size_t used)
     } else if (access_refuses(c)) {
         fail(conn, buf_slice(c->reply));
     } else {
-        conn->taker = t;
+        conn->long_arg_ops = t;
         t->begin(c, conn->resp.long_left);
     }
     return used;
 }
 
-size_t long_word_take(struct node *n, struct conn *c, slice_t input)
+size_t long_arg_consume(struct node *n, struct conn *c, slice_t input)
 {
     slice_t part = slice_of(input.ptr, resp_long_bytes(&c->resp, input));
-    size_t took = c->taker != NULL && c->long_error.len == 0 ? c->taker->take(n, c, part) : part.len;
-    resp_long_took(&c->resp, took);
+    size_t took = c->long_arg_ops != NULL && c->long_error.len == 0 ? c->long_arg_ops->consume(n, c, part) : part.len;
+    resp_long_consumed(&c->resp, took);
     c->long_waits = took == 0;
     return took;
 }
 
-enum long_word long_word_ready(struct call *c)
+enum long_arg_status long_arg_ready(struct call *c)
 {
     struct conn *conn = c->conn;
-    if (conn->long_error.len == 0 && !conn->taker->ready(c->n, conn, &conn->resp.argv[conn->resp.long_at])) {
+    if (conn->long_error.len == 0 && !conn->long_arg_ops->ready(c->n, conn, &conn->resp.argv[conn->resp.long_at])) {
         conn->long_waits = true;
         return LONG_WAITS;
     }
@@ -71,23 +71,23 @@ enum long_word long_word_ready(struct call *c)
         c->long_at = conn->resp.long_at;
         return LONG_READY;
     }
-    conn_reply(c->n, conn, conn_take_slot(conn), buf_slice(&conn->long_error));
-    long_word_end(c->n, conn);
+    conn_reply(c->n, conn, conn_alloc_slot(conn), buf_slice(&conn->long_error));
+    long_arg_end(c->n, conn);
     return LONG_FAILED;
 }
 
-void long_word_end(struct node *n, struct conn *c)
+void long_arg_end(struct node *n, struct conn *c)
 {
-    if (c->taker != NULL) {
-        c->taker->end(n, c);
-        c->taker = NULL;
+    if (c->long_arg_ops != NULL) {
+        c->long_arg_ops->end(n, c);
+        c->long_arg_ops = NULL;
     }
     c->long_waits = false;
     buf_fini(&c->long_error);
     resp_long_end(&c->resp);
 }
 
-void conn_long_goes_on(struct node *n, struct conn *c, slice_t error)
+void long_arg_resume(struct node *n, struct conn *c, slice_t error)
 {
     if (error.len > 0 && c->long_error.len == 0) {
         fail(c, error);

@@ -5,7 +5,7 @@
 
 #include "utils/limits.h"
 
-static void put_word(struct buf *b, slice_t s)
+static void put_arg(struct buf *b, slice_t s)
 {
     static const char odd[] = "\n\r\t\a\b\\\"", short_for[] = "nrtab\\\"";
     buf_append_str(b, " \"");
@@ -29,7 +29,7 @@ static bool is_secret(const struct call *c, uint32_t i)
     return i > 1 && strcmp(c->cmd->group, "lock") == 0 && slice_ieq(c->argv[i - 1], "KEY");
 }
 
-void monitors_tell(const struct call *c, uint32_t database)
+void monitors_feed(const struct call *c, uint32_t database)
 {
     struct doors *d = c->n->doors;
     if (list_empty(&d->monitors) || c->cmd->flags & (CMD_ADMIN | CMD_NO_AUTH | CMD_SECRETS)) {
@@ -39,7 +39,7 @@ void monitors_tell(const struct call *c, uint32_t database)
     buf_printf(&line, "+%llu.%06llu [%u %s]", (unsigned long long)c->n->wall_ms / 1000,
                (unsigned long long)(c->n->wall_ms % 1000) * 1000, database, c->conn->remote);
     for (uint32_t i = 0; i < c->argc; i++) {
-        put_word(&line, is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
+        put_arg(&line, is_secret(c, i) ? SLICE_LIT("(redacted)") : c->argv[i]);
     }
     buf_append_str(&line, "\r\n");
     list_each_safe (it, &d->monitors) {
@@ -63,4 +63,4 @@ static const struct command ROWS[] = {
      "Shows every command that clients of this node send from now on, until RESET or the end of the connection.", "",
      "0.4.0", NO_NAMES},
 };
-const struct command_rows monitor_rows = COMMAND_ROWS(ROWS);
+const struct command_table monitor_rows = COMMAND_TABLE(ROWS);

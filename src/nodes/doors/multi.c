@@ -11,43 +11,43 @@
 
 #include <stdlib.h>
 
-static struct bundle *bundle_of(struct conn *c)
+static struct multi_state *multi_state_of(struct conn *c)
 {
-    if (c->bundle == NULL) {
-        c->bundle = xcalloc(1, sizeof *c->bundle);
+    if (c->multi_state == NULL) {
+        c->multi_state = xcalloc(1, sizeof *c->multi_state);
     }
-    return c->bundle;
+    return c->multi_state;
 }
 
-void bundle_end(struct node *n, struct conn *c)
+void multi_state_reset(struct node *n, struct conn *c)
 {
-    struct bundle *m = c->bundle;
+    struct multi_state *m = c->multi_state;
     c->multi = c->multi_refused = false;
     if (m != NULL) {
-        n->doors->owed_bytes -= c->bundle_bytes;
-        c->bundle_bytes = 0;
-        buf_fini(&m->words);
+        n->doors->owed_bytes -= c->multi_bytes;
+        c->multi_bytes = 0;
+        buf_fini(&m->commands);
         buf_fini(&m->watched);
         free(m);
-        c->bundle = NULL;
+        c->multi_state = NULL;
     }
 }
 
 static void hold(struct node *n, struct conn *c)
 {
-    size_t bytes = c->bundle->words.len + c->bundle->watched.len;
-    n->doors->owed_bytes += bytes - c->bundle_bytes;
-    c->bundle_bytes = bytes;
+    size_t bytes = c->multi_state->commands.len + c->multi_state->watched.len;
+    n->doors->owed_bytes += bytes - c->multi_bytes;
+    c->multi_bytes = bytes;
 }
 
-bool bundle_watches_much(const struct conn *c)
+bool multi_watch_is_full(const struct conn *c)
 {
-    return c->bundle != NULL && c->bundle->watched.len > LIMIT_VALUE_BYTES;
+    return c->multi_state != NULL && c->multi_state->watched.len > LIMIT_VALUE_BYTES;
 }
 
-void bundle_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op)
+void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op)
 {
-    struct buf *w = &bundle_of(c)->watched;
+    struct buf *w = &multi_state_of(c)->watched;
     buf_put_u32(w, group);
     buf_put_u8(w, service);
     buf_put_bytes(w, op);
@@ -55,17 +55,17 @@ void bundle_watch(struct node *n, struct conn *c, uint32_t group, uint8_t servic
 }
 
 /* True: it cannot be a part of a transaction, or this cluster has none yet. */
-static bool refuse(struct call *c, const struct bundle *m, size_t bytes)
+static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
 {
     char name[COMMAND_NAME_MAX + 1];
-    command_lower(c->cmd, name);
-    uint32_t rules = consensus_doubts(c->n->opt.protocol) ? RULES_TRANSACTIONS_DOUBTED : RULES_TRANSACTIONS;
-    if (c->n->rules < rules) {
+    command_lower_name(c->cmd, name);
+    uint32_t cluster_version = consensus_is_bft(c->n->opt.protocol) ? FEATURE_BFT_TRANSACTIONS : FEATURE_TRANSACTIONS;
+    if (c->n->cluster_version < cluster_version) {
         call_error(c, "LOADING",
                    "not done: transactions need version %u of the cluster, which has %u: retry if it was started just "
                    "now, else upgrade every node and send CLUSTER.UPGRADE",
-                   rules, c->n->rules);
-    } else if (!(c->cmd->flags & CMD_TOGETHER)) {
+                   cluster_version, c->n->cluster_version);
+    } else if (!(c->cmd->flags & CMD_TXN_OK)) {
         call_error(c, "ERR", "not done: '%s' cannot be part of a transaction; send it without MULTI", name);
     } else if (m->n == LIMIT_TRANSACTION_COMMANDS || bytes > LIMIT_COMMAND_BYTES) {
         call_error(c, "LIMIT", "not done: a transaction has at most %d commands and %d MiB", LIMIT_TRANSACTION_COMMANDS,
@@ -76,31 +76,31 @@ static bool refuse(struct call *c, const struct bundle *m, size_t bytes)
     return true;
 }
 
-bool bundle_add(struct call *c, struct bundle *m)
+bool multi_state_add(struct call *c, struct multi_state *m)
 {
     size_t bytes = sizeof(uint32_t);
     for (uint32_t i = 0; i < c->argc; i++) {
         bytes += sizeof(uint32_t) + c->argv[i].len;
     }
-    if (refuse(c, m, m->words.len + bytes)) {
+    if (refuse(c, m, m->commands.len + bytes)) {
         return false;
     }
-    buf_put_u32(&m->words, c->argc);
+    buf_put_u32(&m->commands, c->argc);
     for (uint32_t i = 0; i < c->argc; i++) {
-        buf_put_bytes(&m->words, c->argv[i]);
+        buf_put_bytes(&m->commands, c->argv[i]);
     }
     m->n++;
     return true;
 }
 
-bool bundle_keeps(struct call *c)
+bool multi_queue_command(struct call *c)
 {
     struct conn *conn = c->conn;
-    if (!conn->multi || c->cmd->flags & CMD_IN_MULTI) {
+    if (!conn->multi || c->cmd->flags & CMD_NOT_QUEUED) {
         return false;
     }
-    struct bundle *m = bundle_of(conn);
-    if (bundle_add(c, m)) {
+    struct multi_state *m = multi_state_of(conn);
+    if (multi_state_add(c, m)) {
         hold(c->n, conn);
         resp_simple(c->reply, "QUEUED");
     } else {
@@ -122,7 +122,7 @@ static void handle_multi(struct call *c)
 
 static void handle_exec(struct call *c)
 {
-    struct bundle *m = c->conn->bundle;
+    struct multi_state *m = c->conn->multi_state;
     if (!c->conn->multi) {
         call_error(c, "ERR", "EXEC without MULTI");
         return;
@@ -135,7 +135,7 @@ static void handle_exec(struct call *c)
         exec_begin(c, m);
     }
     if (!c->again) {
-        bundle_end(c->n, c->conn);
+        multi_state_reset(c->n, c->conn);
     }
 }
 
@@ -145,29 +145,29 @@ static void handle_discard(struct call *c)
         call_error(c, "ERR", "DISCARD without MULTI");
         return;
     }
-    bundle_end(c->n, c->conn);
+    multi_state_reset(c->n, c->conn);
     resp_simple(c->reply, "OK");
 }
 
 static void handle_unwatch(struct call *c)
 {
-    if (c->conn->bundle != NULL && !c->conn->multi) {
-        bundle_end(c->n, c->conn);
+    if (c->conn->multi_state != NULL && !c->conn->multi) {
+        multi_state_reset(c->n, c->conn);
     }
     resp_simple(c->reply, "OK");
 }
 
 static const struct command ROWS[] = {
-    {"MULTI", 1, CMD_FAST | CMD_IN_MULTI, handle_multi, "transactions",
+    {"MULTI", 1, CMD_FAST | CMD_NOT_QUEUED, handle_multi, "transactions",
      "Begins a transaction: the commands up to EXEC are done together or not at all. Their names must share a group.",
      "", "0.4.0", NO_NAMES},
-    {"EXEC", 1, CMD_IN_MULTI | CMD_ALONE, handle_exec, "transactions",
+    {"EXEC", 1, CMD_NOT_QUEUED | CMD_ALONE, handle_exec, "transactions",
      "Does what came since MULTI, as one entry of the log, and returns all replies; nothing and null if a watched key "
      "has changed.",
      "", "0.4.0", NO_NAMES},
-    {"DISCARD", 1, CMD_FAST | CMD_IN_MULTI, handle_discard, "transactions",
+    {"DISCARD", 1, CMD_FAST | CMD_NOT_QUEUED, handle_discard, "transactions",
      "Forgets what came since MULTI, and what was watched.", "", "0.4.0", NO_NAMES},
-    {"UNWATCH", 1, CMD_FAST | CMD_TOGETHER, handle_unwatch, "transactions", "Watches no keys any more.", "", "0.4.0",
+    {"UNWATCH", 1, CMD_FAST | CMD_TXN_OK, handle_unwatch, "transactions", "Watches no keys any more.", "", "0.4.0",
      NO_NAMES},
 };
-const struct command_rows multi_rows = COMMAND_ROWS(ROWS);
+const struct command_table multi_rows = COMMAND_TABLE(ROWS);

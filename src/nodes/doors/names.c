@@ -9,7 +9,7 @@
 
 #include <strings.h>
 
-static bool plain(const struct names *s, uint32_t argc, struct names_run *run)
+static bool plain(const struct name_spec *s, uint32_t argc, struct name_range *run)
 {
     uint32_t last = s->last == 0 ? s->first : s->last < 0 ? argc - (uint32_t)-s->last : (uint32_t)s->last;
     run->at = s->first;
@@ -18,7 +18,7 @@ static bool plain(const struct names *s, uint32_t argc, struct names_run *run)
     return false;
 }
 
-static bool counted(const struct names *s, const slice_t *argv, uint32_t argc, struct names_run *run)
+static bool counted(const struct name_spec *s, const slice_t *argv, uint32_t argc, struct name_range *run)
 {
     uint64_t n;
     slice_t behind;
@@ -42,7 +42,7 @@ static uint32_t values_of(const char *options, slice_t word)
 }
 
 /* So many words follow a number and itself; more than there are: all. */
-static uint32_t behind_counted(const slice_t *argv, uint32_t argc, uint32_t at)
+static uint32_t skip_counted(const slice_t *argv, uint32_t argc, uint32_t at)
 {
     uint64_t n;
     slice_t unit;
@@ -51,40 +51,40 @@ static uint32_t behind_counted(const slice_t *argv, uint32_t argc, uint32_t at)
 }
 
 /* True: the word may come again. */
-static bool announced(const struct names *s, const slice_t *argv, uint32_t argc, struct names_run *run)
+static bool find_after_keyword(const struct name_spec *s, const slice_t *argv, uint32_t argc, struct name_range *run)
 {
-    uint32_t i = run->next > 0 ? run->next : s->counted ? behind_counted(argv, argc, s->first) : s->first;
+    uint32_t i = run->next > 0 ? run->next : s->has_count ? skip_counted(argv, argc, s->first) : s->first;
     run->until = run->next > 0 ? run->until : i;
     while (i < argc) {
-        if (s->each && i == run->until) {
-            run->until = behind_counted(argv, argc, i + 1);
+        if (s->per_message && i == run->until) {
+            run->until = skip_counted(argv, argc, i + 1);
             i += 2;
             continue;
         }
-        if (slice_ieq(argv[i], s->behind)) {
+        if (slice_ieq(argv[i], s->keyword)) {
             break;
         }
         i += 1 + values_of(s->options, argv[i]);
     }
     run->at = i + 1;
-    run->n = run->at >= argc ? 0 : s->half ? (argc - run->at) / 2 : 1;
+    run->n = run->at >= argc ? 0 : s->first_half ? (argc - run->at) / 2 : 1;
     run->next = run->n > 0 ? run->at + values_of(s->options, argv[i]) : 0;
-    return !s->half && run->n > 0;
+    return !s->first_half && run->n > 0;
 }
 
-bool command_names(const struct command *cmd, const slice_t *argv, uint32_t argc, struct names_run *run)
+bool command_next_names(const struct command *cmd, const slice_t *argv, uint32_t argc, struct name_range *run)
 {
     enum { SPECS = sizeof cmd->names / sizeof cmd->names[0] };
     run->n = 0;
-    while (run->n == 0 && run->of < SPECS && cmd->names[run->of].kind != 0) {
-        const struct names *s = &cmd->names[run->of];
+    while (run->n == 0 && run->spec < SPECS && cmd->names[run->spec].kind != 0) {
+        const struct name_spec *s = &cmd->names[run->spec];
         run->kind = s->kind;
-        run->as_said = s->as_said;
+        run->no_db_prefix = s->no_db_prefix;
         run->step = 1;
-        bool again = s->behind != NULL ? announced(s, argv, argc, run)
-                     : s->counted      ? counted(s, argv, argc, run)
-                                       : plain(s, argc, run);
-        run->of += !again;
+        bool again = s->keyword != NULL ? find_after_keyword(s, argv, argc, run)
+                     : s->has_count     ? counted(s, argv, argc, run)
+                                        : plain(s, argc, run);
+        run->spec += !again;
         run->next = again ? run->next : 0;
     }
     return run->n > 0;

@@ -38,7 +38,7 @@ static enum lane lane_of(const struct command *cmd)
     if (strcmp(cmd->group, "session") == 0) {
         return LANE_RESOURCES;
     }
-    return cmd->flags & (CMD_FAST | CMD_CLIENT) ? LANE_NONE : LANE_ALONE;
+    return cmd->flags & (CMD_FAST | CMD_KEEPS_CACHING) ? LANE_NONE : LANE_ALONE;
 }
 
 static bool compares_names(enum lane lane)
@@ -54,8 +54,8 @@ struct footprint {
 
 static struct footprint footprint_of(const struct call *c)
 {
-    struct names_run run = {0};
-    if (!command_names(c->cmd, c->argv, c->argc, &run) || run.n > 1) {
+    struct name_range run = {0};
+    if (!command_next_names(c->cmd, c->argv, c->argc, &run) || run.n > 1) {
         return (struct footprint){.all = true};
     }
     return (struct footprint){.hash = name_hash(c->n, c->argv[run.at])};
@@ -75,12 +75,12 @@ static bool depends_on(const struct call *c, struct footprint names, const struc
     if (earlier->done || !(earlier->writes || (earlier->reads && c->cmd->flags & CMD_WRITE))) {
         return false;
     }
-    if (earlier->blocks && c->cmd->flags & CMD_PASSES) {
+    if (earlier->blocks && c->cmd->flags & CMD_SKIPS_BLOCKED) {
         return false;
     }
-    bool same_names = names.all || earlier->writes_more || earlier->reads_more || earlier->written == names.hash;
+    bool same_names = names.all || earlier->writes_many || earlier->reads_many || earlier->name_hash == names.hash;
     const struct doors *d = c->n->doors;
-    bool repeats = c->cmd->flags & CMD_REPEATS && d->table[earlier->counted - d->stats] == c->cmd;
+    bool repeats = c->cmd->flags & CMD_SELF_ORDERED && d->table[earlier->stats - d->stats] == c->cmd;
     return same_names && (!repeats || earlier->may_retry);
 }
 
@@ -101,26 +101,26 @@ static bool may_overtake_retry(const struct call *c)
 {
     const struct node *n = c->n;
     bool rerouted = n->rerouted_ms != 0 && n->now_ms - n->rerouted_ms < REROUTED_MS;
-    return rerouted && c->cmd->flags & CMD_WRITE && c->conn->order.turn != n->turn_no && !order_is_blocked(c->conn);
+    return rerouted && c->cmd->flags & CMD_WRITE && c->conn->order.turn != n->turn_no && !pipeline_is_blocked(c->conn);
 }
 
 static bool may_overlap(const struct call *c, enum lane lane)
 {
-    const struct conn_order *o = &c->conn->order;
+    const struct conn_pipeline *o = &c->conn->order;
     if (lane != o->lane || may_overtake_retry(c)) {
         return false;
     }
     if (!compares_names(lane)) {
         return true;
     }
-    bool repeats = o->only == c->cmd && (c->cmd->flags & CMD_REPEATS || !(c->cmd->flags & CMD_WRITE));
+    bool repeats = o->same_command == c->cmd && (c->cmd->flags & CMD_SELF_ORDERED || !(c->cmd->flags & CMD_WRITE));
     return repeats || is_independent(c);
 }
 
 /* A release, renewal or acknowledgement must not wait for a blocked command, whatever that command waits for. */
 static bool passes_blocked_commands(const struct call *c)
 {
-    bool passes = c->cmd->flags & CMD_PASSES;
+    bool passes = c->cmd->flags & CMD_SKIPS_BLOCKED;
     for (uint64_t slot = c->conn->first_slot; passes && slot < c->slot; slot++) {
         const struct door_slot *earlier = conn_slot(c->conn, slot);
         passes = earlier->done || earlier->blocks;
@@ -128,11 +128,11 @@ static bool passes_blocked_commands(const struct call *c)
     return passes;
 }
 
-bool order_may_begin(struct call *c)
+bool pipeline_may_begin(struct call *c)
 {
     enum lane lane = lane_of(c->cmd);
-    struct conn_order *o = &c->conn->order;
-    o->asks_again = false;
+    struct conn_pipeline *o = &c->conn->order;
+    o->recheck = false;
     if (lane == LANE_ALONE || c->cmd->flags & CMD_ALONE) {
         return call_alone(c);
     }
@@ -143,45 +143,45 @@ bool order_may_begin(struct call *c)
         o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE; /* No other command overlaps with two lanes. */
         return true;
     }
-    o->asks_again = (lane == o->lane || c->cmd->flags & CMD_PASSES) && order_is_blocked(c->conn);
+    o->recheck = (lane == o->lane || c->cmd->flags & CMD_SKIPS_BLOCKED) && pipeline_is_blocked(c->conn);
     return call_alone(c);
 }
 
-void order_answered(struct node *n, struct conn *c)
+void pipeline_on_reply(struct node *n, struct conn *c)
 {
-    if (c->order.asks_again) {
-        c->order.asks_again = c->alone = false;
+    if (c->order.recheck) {
+        c->order.recheck = c->alone = false;
         conn_resume(n, c);
     }
 }
 
-void order_begun(const struct call *c)
+void pipeline_begun(const struct call *c)
 {
     struct conn *conn = c->conn;
-    struct conn_order *o = &conn->order;
+    struct conn_pipeline *o = &conn->order;
     enum lane lane = lane_of(c->cmd);
     if (conn->kind != DOOR_RESP || c->slot < conn->first_slot || lane == LANE_NONE) {
         return;
     }
     if (o->end <= conn->first_slot) {
-        *o = (struct conn_order){.lane = (uint8_t)lane, .only = c->cmd, .turn = c->n->turn_no};
+        *o = (struct conn_pipeline){.lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no};
     }
     struct door_slot *s = conn_slot(conn, c->slot);
-    o->only = o->only == c->cmd && !s->may_retry ? c->cmd : NULL;
+    o->same_command = o->same_command == c->cmd && !s->may_retry ? c->cmd : NULL;
     o->end = conn->next_slot;
     s->blocks = asks_to_block(c);
     o->blocking_end = s->blocks ? o->end : o->blocking_end;
     if (compares_names(lane)) {
         struct footprint names = footprint_of(c);
-        s->written = names.hash;
+        s->name_hash = names.hash;
         s->writes = c->cmd->flags & CMD_WRITE;
         s->reads = !s->writes;
-        s->writes_more = s->writes && names.all;
-        s->reads_more = s->reads && names.all;
+        s->writes_many = s->writes && names.all;
+        s->reads_many = s->reads && names.all;
     }
 }
 
-bool order_is_blocked(const struct conn *c)
+bool pipeline_is_blocked(const struct conn *c)
 {
     return c->order.blocking_end > c->first_slot;
 }

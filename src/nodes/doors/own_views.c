@@ -17,7 +17,7 @@ enum { LAG_OK = 1000 };
 static void put_serves(struct node *n, struct buf *b, const struct node_member *m)
 {
     struct buf names = {0};
-    served_names(types_of(n, m), ',', &names);
+    layout_service_names(node_types_of(n, m), ',', &names);
     buf_append_str(b, ",\"serves\":[");
     for (size_t at = 0; at < names.len;) {
         const uint8_t *comma = memchr(names.ptr + at, ',', names.len - at);
@@ -78,7 +78,7 @@ static void put_lag(struct node *n, struct buf *b, const struct node_group *g, n
                     const struct consensus_status *st)
 {
     struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
-    uint32_t count = g->hosted && group_is_led(g) ? consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX) : 0;
+    uint32_t count = g->hosted && group_is_primary(g) ? consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX) : 0;
     uint64_t has = id == n->opt.self ? g->applied : UINT64_MAX;
     for (uint32_t i = 0; i < count; i++) {
         has = ps[i].id == id && id != n->opt.self ? ps[i].match : has;
@@ -101,7 +101,7 @@ static const char *role_of(const struct node *n, const struct node_group *g, con
 
 static void put_group(struct node *n, struct buf *b, const struct node_group *g)
 {
-    struct consensus_status st = {.leader = group_leader_there(n, g), .term = g->term};
+    struct consensus_status st = {.leader = group_reachable_leader(n, g), .term = g->term};
     if (g->hosted) {
         consensus_status(g->consensus, &st);
     }
@@ -128,7 +128,7 @@ static void put_led(struct node *n, struct buf *b)
     uint32_t count = 0;
     buf_append_str(b, "{\"groups\":[");
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        if (views_tell_of(n, &n->groups[i])) {
+        if (views_reports_group(n, &n->groups[i])) {
             buf_append_str(b, count++ > 0 ? "," : "");
             put_group(n, b, &n->groups[i]);
         }
@@ -138,36 +138,36 @@ static void put_led(struct node *n, struct buf *b)
 
 /* Groups whose leader told nothing, or which have none, as they look from here; and the state of it all in a sentence.
  */
-static void joined(struct node *n, struct json_join *all)
+static void joined(struct node *n, struct json_merge *all)
 {
     uint32_t led = 0, missing = 0;
     struct buf more = {0};
     buf_append_str(&more, "{\"groups\":[");
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        led += group_leader_there(n, &n->groups[i]) != 0;
-        if (!json_join_has(all, "groups", "group", i)) {
+        led += group_reachable_leader(n, &n->groups[i]) != 0;
+        if (!json_merge_has(all, "groups", "group", i)) {
             buf_append_str(&more, missing++ > 0 ? "," : "");
             put_group(n, &more, &n->groups[i]);
         }
     }
     buf_append_str(&more, "]}");
-    json_join_add(all, buf_slice(&more));
+    json_merge_add(all, buf_slice(&more));
     buf_fini(&more);
-    json_join_order(all, "groups", NODE_GROUPS_MAX);
-    uint64_t lag = json_join_greatest(all, "lag");
+    json_merge_sort(all, "groups", NODE_GROUPS_MAX);
+    uint64_t lag = json_merge_max(all, "lag");
     char sentence[128];
     snprintf(sentence, sizeof sentence, "%u of %u nodes up, %u of %u groups have a leader, largest lag %llu",
              members_linked(n), n->opt.n_members, led, n->opt.groups, (unsigned long long)lag);
-    json_join_text(all, "sentence", sentence);
-    json_join_flag(all, "ok", members_linked(n) == n->opt.n_members && led == n->opt.groups && lag < LAG_OK);
+    json_merge_set_string(all, "sentence", sentence);
+    json_merge_set_bool(all, "ok", members_linked(n) == n->opt.n_members && led == n->opt.groups && lag < LAG_OK);
 }
 
 static const struct view CLUSTER = {.name = "cluster",
                                     .command = "CLUSTER.NODES",
                                     .kind = VIEW_JOINED,
                                     .put = put_led,
-                                    .put_here = put_here,
-                                    .joined = joined};
+                                    .put_local = put_here,
+                                    .after_join = joined};
 
 /* --- metrics */
 
@@ -231,4 +231,4 @@ static void put_metrics(struct node *n, struct buf *b)
 
 static const struct view METRICS = {.name = "metrics", .command = "INFO", .kind = VIEW_EACH, .put = put_metrics};
 
-const struct view *const OWN_VIEWS[] = {&CLUSTER, &METRICS, NULL};
+const struct view *const CLUSTER_VIEWS[] = {&CLUSTER, &METRICS, NULL};

@@ -159,10 +159,10 @@ static void handle_punsubscribe(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"PSUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED, handle_psubscribe, "connection",
+    {"PSUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED_OK, handle_psubscribe, "connection",
      "Subscribes to the events of Redis Sentinel, such as +switch-master, by pattern; there are no other channels.",
      "pattern [pattern ...]", "0.4.0", NO_NAMES},
-    {"PUNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED, handle_punsubscribe, "connection", "Ends PSUBSCRIBE.",
+    {"PUNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED_OK, handle_punsubscribe, "connection", "Ends PSUBSCRIBE.",
      "[pattern [pattern ...]]", "0.4.0", NO_NAMES},
 };
-const struct command_rows sentinel_events_rows = COMMAND_ROWS(ROWS);
+const struct command_table sentinel_events_rows = COMMAND_TABLE(ROWS);

@@ -124,7 +124,7 @@ static void announce_switch(struct node *n, const struct node_peer *from, const 
  * because the members that it reaches are cut off as well. */
 static const struct node_peer *successor(struct node *n)
 {
-    if (members_linked(n) < members_needed(n)) {
+    if (members_linked(n) < members_quorum(n)) {
         return NULL;
     }
     const struct node_peer *found = NULL;
@@ -183,7 +183,7 @@ static bool disconnect_drivers(struct node *n, const struct sentinel *s)
 static void watch_peers(struct node *n, struct sentinel *s)
 {
     bool may_announce =
-        s->state == SENTINEL_UP && n->now_ms >= s->announce_from_ms && members_linked(n) >= members_needed(n);
+        s->state == SENTINEL_UP && n->now_ms >= s->announce_from_ms && members_linked(n) >= members_quorum(n);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         const struct node_peer *p = &n->peers[i];
         bool watched = s->watched[i] != 0 && s->watched[i] == p->member.id;

@@ -20,7 +20,7 @@ static void set_limits(const struct node *n, struct conn *c)
         .skip_bytes_max = known ? LIMIT_SKIP_BYTES : 0,
     };
     resp_parser_set_limits(&c->resp, &l);
-    c->resp.takes_long = known;
+    c->resp.accepts_long = known;
     c->output_max = known ? n->doors->output_max : LIMIT_PREAUTH_BYTES;
 }
 
@@ -31,17 +31,17 @@ void conn_set_authenticated(struct node *n, struct conn *c, bool yes)
     }
     c->authenticated = yes;
     if (yes) {
-        list_remove(&c->stranger);
-    } else if (list_empty(&c->stranger)) {
-        list_push_back(&n->doors->strangers, &c->stranger);
+        list_remove(&c->unauthenticated);
+    } else if (list_empty(&c->unauthenticated)) {
+        list_push_back(&n->doors->unauthenticated, &c->unauthenticated);
     }
     set_limits(n, c);
 }
 
-void stranger_log(struct node *n, const struct conn *c, const char *what)
+void log_unauthenticated(struct node *n, const struct conn *c, const char *what)
 {
     uint64_t before;
-    if (!log_limit_pass(&n->doors->strangers_log, n->now_ms, &before)) {
+    if (!log_limit_pass(&n->doors->unauthenticated_log, n->now_ms, &before)) {
         metrics_add(&n->metrics, METRIC_LOG_LINES_HELD_BACK_TOTAL, 1);
     } else if (before > 0) {
         node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s (and %llu others before it)", c->remote, what,
@@ -51,14 +51,14 @@ void stranger_log(struct node *n, const struct conn *c, const char *what)
     }
 }
 
-bool doors_make_room(struct node *n)
+bool doors_evict_unauthenticated(struct node *n)
 {
-    if (list_empty(&n->doors->strangers)) {
+    if (list_empty(&n->doors->unauthenticated)) {
         return false;
     }
-    struct conn *c = CONTAINER_OF(n->doors->strangers.next, struct conn, stranger);
+    struct conn *c = CONTAINER_OF(n->doors->unauthenticated.next, struct conn, unauthenticated);
     metrics_refused(&n->metrics, REFUSED_CONNECTIONS);
-    stranger_log(n, c, "closed without having authenticated: all places for clients are taken");
+    log_unauthenticated(n, c, "closed without having authenticated: all places for clients are taken");
     conn_end(n, c);
     return true;
 }

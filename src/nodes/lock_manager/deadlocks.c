@@ -21,9 +21,9 @@
 #include <stdlib.h>
 
 enum {
-    CALM_MS = 50,
+    QUIET_MS = 50,
     BUSY_MS = 1000,
-    AGAIN_MS = 1000,       /* after a search that some leader did not answer */
+    RETRY_MS = 1000,       /* after a search that some leader did not answer */
     BYTES_PER_MS = 1000,   /* the pace of searches over many waiters */
     CYCLE_TEXT_BYTES = 900 /* and one step more */
 };
@@ -33,20 +33,20 @@ struct deadlock_search {
     uint64_t key; /* of the owners' hashes: another one each time, so that no names collide for ever */
     uint64_t bytes;
     bool partial;
-    struct wait_graph *graph;
+    struct deadlock_graph *graph;
     struct wait_step *steps;
     uint32_t n_steps;
-    struct buf *said; /* of each step; NULL: the groups are still asked who waits */
+    struct buf *step_replies; /* of each step; NULL: the groups are still asked who waits */
 };
 
 static void search_fini(struct gather *g)
 {
     struct deadlock_search *s = (struct deadlock_search *)g;
-    for (uint32_t i = 0; s->said != NULL && i < s->n_steps; i++) {
-        buf_fini(&s->said[i]);
+    for (uint32_t i = 0; s->step_replies != NULL && i < s->n_steps; i++) {
+        buf_fini(&s->step_replies[i]);
     }
-    wait_graph_free(s->graph);
-    free(s->said);
+    deadlock_graph_free(s->graph);
+    free(s->step_replies);
     free(s->steps);
 }
 
@@ -54,15 +54,16 @@ static void search_end(struct node *n, bool again)
 {
     struct deadlocks *d = &locks_here(n)->deadlocks;
     uint64_t pause = d->search->bytes / BYTES_PER_MS;
-    if (d->search->partial && pause < AGAIN_MS) {
-        pause = AGAIN_MS;
+    if (d->search->partial && pause < RETRY_MS) {
+        pause = RETRY_MS;
     }
     d->next_ms = n->now_ms + pause;
     d->again = again || d->search->partial;
     d->search = NULL;
 }
 
-static void ask(struct node *n, struct deadlock_search *s, uint32_t group, const struct lock_query *q, uint32_t number)
+static void send_query(struct node *n, struct deadlock_search *s, uint32_t group, const struct lock_query *q,
+                       uint32_t number)
 {
     struct request *r = gather_ask(n, &s->g, group, number);
     buf_put_u8(&r->payload, SERVICE_LOCKS);
@@ -83,7 +84,7 @@ static bool cycle_text(const struct deadlock_search *s, struct buf *text)
 {
     slice_t last = SLICE_NONE;
     for (uint32_t i = 0; i <= s->n_steps; i++) {
-        struct reader r = reader_of(buf_slice(&s->said[i % s->n_steps]));
+        struct reader r = reader_of(buf_slice(&s->step_replies[i % s->n_steps]));
         slice_t owner = reader_bytes(&r), resource = reader_bytes(&r), other = reader_bytes(&r);
         if (!reader_done(&r) || (i > 0 && !slice_eq(owner, last))) {
             return false;
@@ -98,7 +99,7 @@ static bool cycle_text(const struct deadlock_search *s, struct buf *text)
     return true;
 }
 
-static void judge(struct node *n, struct deadlock_search *s)
+static void abort_victim(struct node *n, struct deadlock_search *s)
 {
     struct buf text = {0};
     if (cycle_text(s, &text)) {
@@ -109,19 +110,19 @@ static void judge(struct node *n, struct deadlock_search *s)
 }
 
 /* All groups have answered: the steps of a cycle are asked about again. */
-static void look(struct node *n, struct deadlock_search *s)
+static void find_cycle(struct node *n, struct deadlock_search *s)
 {
-    s->n_steps = wait_graph_cycle(s->graph, &s->steps);
+    s->n_steps = deadlock_graph_find_cycle(s->graph, &s->steps);
     if (s->n_steps == 0) {
         search_end(n, false);
         return;
     }
-    s->said = xcalloc(s->n_steps, sizeof *s->said);
+    s->step_replies = xcalloc(s->n_steps, sizeof *s->step_replies);
     struct buf scratch = {0};
     for (uint32_t i = 0; i < s->n_steps; i++) {
         struct lock_query q;
-        wait_step_query(&s->steps[i], s->key, &q, &scratch);
-        ask(n, s, s->steps[i].group, &q, i);
+        deadlock_query_for_step(&s->steps[i], s->key, &q, &scratch);
+        send_query(n, s, s->steps[i].group, &q, i);
     }
     buf_fini(&scratch);
 }
@@ -130,16 +131,16 @@ static void all_answered(struct node *n, struct gather *g, struct buf *reply)
 {
     (void)reply;
     struct deadlock_search *s = (struct deadlock_search *)g;
-    if (s->said == NULL) {
-        look(n, s);
+    if (s->step_replies == NULL) {
+        find_cycle(n, s);
     } else {
-        judge(n, s);
+        abort_victim(n, s);
     }
 }
 
-static void ask_waits(struct node *n, struct deadlock_search *s, uint32_t group, uint64_t cursor)
+static void query_group(struct node *n, struct deadlock_search *s, uint32_t group, uint64_t cursor)
 {
-    ask(n, s, group, &(struct lock_query){.kind = LOCK_Q_WAITS, .token = s->key, .cursor = cursor}, group);
+    send_query(n, s, group, &(struct lock_query){.kind = LOCK_Q_WAITS, .token = s->key, .cursor = cursor}, group);
 }
 
 static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
@@ -148,12 +149,12 @@ static void take(struct node *n, struct gather *g, uint32_t number, slice_t resu
     slice_t said = bulk_of(result);
     uint64_t next = 0;
     s->bytes += result.len;
-    if (s->said != NULL) {
-        buf_append_slice(&s->said[number], said);
-    } else if (said.len == 0 || !wait_graph_add(s->graph, number, said, &next)) {
+    if (s->step_replies != NULL) {
+        buf_append_slice(&s->step_replies[number], said);
+    } else if (said.len == 0 || !deadlock_graph_add(s->graph, number, said, &next)) {
         s->partial = true; /* of an older program */
     } else if (next != 0) {
-        ask_waits(n, s, number, next);
+        query_group(n, s, number, next);
     }
 }
 
@@ -162,7 +163,7 @@ static void no_leader(struct node *n, struct gather *g, uint32_t number, slice_t
     (void)n, (void)number;
     struct deadlock_search *s = (struct deadlock_search *)g;
     s->bytes += error.len;
-    s->partial |= s->said == NULL;
+    s->partial |= s->step_replies == NULL;
 }
 
 static const struct gather_kind SEARCH = {.size = sizeof(struct deadlock_search),
@@ -175,13 +176,13 @@ static void search_begin(struct node *n)
 {
     struct deadlocks *d = &locks_here(n)->deadlocks;
     struct deadlock_search *s = d->search = gather_new(n, &SEARCH, NULL);
-    s->key = hash_u64(n->hash_key ^ ++d->no);
-    s->graph = wait_graph_new();
+    s->key = hash_u64(n->hash_key ^ ++d->search_no);
+    s->graph = deadlock_graph_new();
     d->since_ms = 0;
     d->again = false;
     struct group_span of = node_groups_of(n, SERVICE_LOCKS);
     for (uint32_t i = 0; i < of.count; i++) {
-        ask_waits(n, s, of.first + i, 0);
+        query_group(n, s, of.first + i, 0);
     }
     gather_go(n, &s->g);
 }
@@ -199,7 +200,7 @@ static bool waits_are_new(struct node *n, bool *calm, bool *waits_here)
         *waits_here |= waits != 0;
         if (waits != 0 && (waits != group_locks(g)->waits_searched || g->term != group_locks(g)->waits_term)) {
             any = true;
-            *calm = *calm && group_log_now(n, g) >= since + CALM_MS;
+            *calm = *calm && group_log_now(n, g) >= since + QUIET_MS;
         }
     }
     return any;

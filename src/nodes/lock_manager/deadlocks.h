@@ -10,7 +10,7 @@ struct deadlock_search;
 
 struct deadlocks {
     struct deadlock_search *search; /* under way; NULL: none */
-    uint64_t no;                    /* of the newest search */
+    uint64_t search_no;             /* of the newest search */
     uint64_t next_ms;               /* when there may be another one */
     uint64_t since_ms;              /* when a wait began that no search has seen; 0: there is none */
     bool again;                     /* the last one could not see everything, or found something */

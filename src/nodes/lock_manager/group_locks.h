@@ -12,9 +12,9 @@
 #include "nodes/node_state.h"
 
 struct group_locks {
-    struct own_entry due;     /* LOCK_OP_DUE, or ANEW */
-    bool anew;                /* nobody could renew for a while: TTLs are to run in full again before anything ends */
-    uint64_t waiting_look_ms; /* when to ask next whose requests wait here */
+    struct leader_entry due;   /* LOCK_OP_DUE, or ANEW */
+    bool restart_ttls;         /* nobody could renew for a while: TTLs are to run in full again before anything ends */
+    uint64_t waiting_check_ms; /* when to ask next whose requests wait here */
     uint64_t waits_searched,
         waits_term;            /* what lock_sm_waits said when deadlocks were looked for last, and our term then */
     struct lock_sm_stats past; /* counted by replicas that have ended here: what a node counts never falls */
@@ -27,26 +27,26 @@ struct node_locks {
     uint32_t observed_events;     /* of out */
     struct buf owner;             /* scratch: the name of one that its request leaves out */
     struct deadlocks deadlocks;
-    struct carry ends; /* of sessions, to the groups that hold something of them */
+    struct outbox_state ends; /* of sessions, to the groups that hold something of them */
 };
 
 extern const struct view LOCK_VIEW; /* doors/lock_view.c, as the next */
 void locks_trace(struct node *n, const struct node_group *g, const struct lock_out *out);
 const char *lock_event_name(enum lock_event_kind kind); /* doors/watch.c */
-extern const struct transacts LOCK_TRANSACTS;           /* transacts.c */
+extern const struct txn_ops LOCK_TXN_OPS;               /* transacts.c */
 
-extern const struct callable lock_callables[]; /* doors/script_locks.c */
+extern const struct script_command lock_callables[]; /* doors/script_locks.c */
 static inline struct lock_sm *lock_machine(const struct node_group *g)
 {
     return g->machine[SERVICE_LOCKS];
 }
 static inline struct group_locks *group_locks(const struct node_group *g)
 {
-    return g->kept[SERVICE_LOCKS];
+    return g->priv[SERVICE_LOCKS];
 }
 static inline struct node_locks *locks_here(const struct node *n)
 {
-    return n->kept[SERVICE_LOCKS];
+    return n->priv[SERVICE_LOCKS];
 }
 
 struct lock_out *locks_out(struct node *n); /* where applying puts what it has to say */
@@ -78,7 +78,7 @@ void route_victim(struct node *n, uint32_t group, struct request_id victim, slic
 void locks_inspect(const struct node *n, struct inspection *out);
 
 /* lock_manager/renew.c */
-void locks_renew(struct node *n, struct node_group *g, struct renewal *renewal);
+void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* doors/watch.c */
 void doors_lock_events(struct node *n, struct node_group *g, const struct lock_out *out);

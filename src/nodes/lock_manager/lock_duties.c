@@ -6,13 +6,13 @@
 static bool due_op(struct node *n, struct node_group *g, struct buf *op)
 {
     uint64_t now = group_duty_now(n, g);
-    bool first = rules_of(n, g) == RULES_FIRST, anew = group_locks(g)->anew;
-    group_locks(g)->anew = false;
-    if (anew && !first && lock_sm_next_due_ms(lock_machine(g)) != UINT64_MAX) {
-        lock_op_encode(op, &(struct lock_op){.kind = LOCK_OP_ANEW});
+    bool first = cluster_version_of(n, g) == CLUSTER_VERSION_FIRST, restart_ttls = group_locks(g)->restart_ttls;
+    group_locks(g)->restart_ttls = false;
+    if (restart_ttls && !first && lock_sm_next_due_ms(lock_machine(g)) != UINT64_MAX) {
+        lock_op_encode(op, &(struct lock_op){.kind = LOCK_OP_RESTART_TTLS});
         return true;
     }
-    if (anew && first) {
+    if (restart_ttls && first) {
         lock_sm_lead(lock_machine(g), now);
     }
     if (lock_sm_next_due_ms(lock_machine(g)) > now) {
@@ -28,15 +28,15 @@ static bool due_op(struct node *n, struct node_group *g, struct buf *op)
 /* Behind everything else that this turn brought. */
 void locks_propose_due(struct node *n, struct node_group *g)
 {
-    struct own_entry *due = &group_locks(g)->due;
-    if (!own_entry_may(n, g, due)) {
+    struct leader_entry *due = &group_locks(g)->due;
+    if (!leader_entry_can_propose(n, g, due)) {
         return;
     }
-    bool anew = group_locks(g)->anew;
+    bool restart_ttls = group_locks(g)->restart_ttls;
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_LOCKS);
-    if (due_op(n, g, &op) && !own_entry_propose(n, g, due, buf_slice(&op))) {
-        group_locks(g)->anew = anew;
+    if (due_op(n, g, &op) && !leader_entry_propose(n, g, due, buf_slice(&op))) {
+        group_locks(g)->restart_ttls = restart_ttls;
     }
     buf_fini(&op);
 }

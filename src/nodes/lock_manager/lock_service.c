@@ -20,12 +20,12 @@ static void *create(struct node *n, uint32_t group)
         .group = group,
         .hash_key = n->hash_key,
         .default_ttl_ms = n->opt.lock_ttl_ms,
-        .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
-        .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS),
+        .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
+        .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
         .retained_count = (uint32_t)bound_of(n->opt.bounds, BOUND_FREE_LOCKS),
         .loose_count = n->opt.loose_locks,
         .bounds = n->opt.bounds,
-        .doubts = consensus_doubts(n->opt.protocol),
+        .is_bft = consensus_is_bft(n->opt.protocol),
     };
     return lock_sm_new(&o);
 }
@@ -35,9 +35,9 @@ static void destroy(void *sm)
     lock_sm_free(sm);
 }
 
-static void set_rules(void *sm, uint32_t rules, uint64_t log_ms)
+static void set_version(void *sm, uint32_t cluster_version, uint64_t log_ms)
 {
-    lock_sm_set_rules(sm, rules, log_ms);
+    lock_sm_set_version(sm, cluster_version, log_ms);
 }
 
 static uint64_t digest(const void *sm)
@@ -62,19 +62,19 @@ static uint64_t weight(const void *sm)
     return s.bytes;
 }
 
-static void begin_cut(void *sm, uint32_t rules, struct buf *head, struct buf *files)
+static void begin_snapshot(void *sm, uint32_t cluster_version, struct buf *head, struct buf *files)
 {
     (void)head, (void)files;
-    lock_sm_snapshot_begin(sm, rules);
+    lock_sm_snapshot_begin(sm, cluster_version);
 }
 
-static bool step_cut(void *sm, size_t bytes, struct buf *out, uint8_t *id)
+static bool step_snapshot(void *sm, size_t bytes, struct buf *out, uint8_t *id)
 {
     *id = SERVICE_LOCKS;
     return lock_sm_snapshot_step(sm, bytes, out);
 }
 
-static void abort_cut(void *sm)
+static void abort_snapshot(void *sm)
 {
     lock_sm_snapshot_abort(sm);
 }
@@ -90,17 +90,17 @@ static bool restore_end(void *sm)
     return lock_sm_restore_end(sm);
 }
 
-static const struct machine MACHINE = {
+static const struct machine_ops MACHINE = {
     .create = create,
     .free = destroy,
-    .set_rules = set_rules,
+    .set_version = set_version,
     .digest = digest,
     .state_hash = state_hash,
-    .weight = weight,
+    .snapshot_bytes = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut,
-    .cut_step = step_cut,
-    .cut_abort = abort_cut,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = abort_snapshot,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
 };
@@ -122,7 +122,7 @@ void lock_counts(const struct node *n, const struct node_group *g, struct lock_s
     if (!group_takes_part(n, g)) {
         has_nothing(out);
     }
-    counts_keep(out, &group_locks(g)->past, sizeof *out);
+    counts_merge_max(out, &group_locks(g)->past, sizeof *out);
 }
 
 void locks_count(struct node *n, struct node_group *g, bool ours)
@@ -130,7 +130,7 @@ void locks_count(struct node *n, struct node_group *g, bool ours)
     struct lock_sm_stats now;
     lock_counts(n, g, &now);
     has_nothing(&now);
-    counts_take(&locks_here(n)->counted, &group_locks(g)->seen, &now, sizeof now, ours);
+    counts_add_delta(&locks_here(n)->counted, &group_locks(g)->seen, &now, sizeof now, ours);
 }
 
 const struct lock_sm *node_locks(const struct node *n, uint32_t group)
@@ -162,14 +162,14 @@ static void close_replica(struct node *n, struct node_group *g)
 static void leader_changed(struct node *n, struct node_group *g)
 {
     (void)n;
-    group_locks(g)->due = (struct own_entry){0};
+    group_locks(g)->due = (struct leader_entry){0};
 }
 
 /* Nobody could renew for a while: locks and sessions have their TTL in full. Under PBFT locks_view_changed does this.
  */
 void locks_restart_ttls(struct node *n, struct node_group *g)
 {
-    group_locks(g)->anew = !consensus_doubts(n->opt.protocol);
+    group_locks(g)->restart_ttls = !consensus_is_bft(n->opt.protocol);
 }
 
 void locks_view_changed(struct node_group *g)
@@ -183,30 +183,30 @@ static void cron(struct node *n, struct node_group *g)
     locks_waiting_duty(n, g);
 }
 
-static bool authorize(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
-    return locks_may_ask(e->op, e->origin, g->rules);
+    return locks_authorize(e->op, e->origin, g->cluster_version);
 }
 
 struct lock_out *locks_out(struct node *n)
 {
     struct lock_out *out = &locks_here(n)->out;
-    out->want_events = n->trace.on || doors_want_events(n) || n->observer.put_out != NULL;
+    out->want_events = n->trace.on || doors_want_events(n) || n->observer.on_output != NULL;
     return out;
 }
 
-static void apply(struct node *n, struct node_group *g, const struct applied *e)
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     lock_sm_apply(lock_machine(g), e->index, e->term, e->time_ms, e->op, locks_out(n));
-    own_entry_applied(g, &group_locks(g)->due);
+    leader_entry_applied(g, &group_locks(g)->due);
 }
 
 void locks_report_events(struct node *n, struct node_group *g, uint64_t index)
 {
     struct node_locks *l = locks_here(n);
     if (l->out.n_events > l->observed_events) {
-        n->observer.put_out(n->observer.arg, g->id, &(struct applied){.index = index, .id = SERVICE_LOCKS}, &l->out,
-                            l->observed_events);
+        n->observer.on_output(n->observer.arg, g->id, &(struct applied_op){.index = index, .id = SERVICE_LOCKS},
+                              &l->out, l->observed_events);
         l->observed_events = l->out.n_events;
     }
 }
@@ -223,11 +223,11 @@ static void send_results(struct node *n, struct node_group *g)
     for (uint32_t i = 0; i < out->n_results; i++) {
         const struct lock_result *r = &out->results[i];
         if (r->code == LOCK_NEED_ATTACH) {
-            group_send_unknown(n, g, r->req);
+            group_send_unregistered(n, g, r->req);
         } else {
-            group_send_answer(
+            group_send_reply(
                 n, g, r->req,
-                (struct answer){r->code == LOCK_ERROR ? ANSWER_REFUSED : ANSWER_RESULT, lock_out_reply(out, r)});
+                (struct reply){r->code == LOCK_ERROR ? REPLY_REFUSED : REPLY_RESULT, lock_out_reply(out, r)});
         }
     }
     if (out->n_events > 0 && n->trace.on) {
@@ -252,7 +252,7 @@ static uint64_t idle_limit_ms(const struct node_group *g)
 
 static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
-    return own_entry_wake_ms(n, g, &group_locks(g)->due, next_due_ms(g));
+    return leader_entry_wake_ms(n, g, &group_locks(g)->due, next_due_ms(g));
 }
 
 bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_t token, uint64_t *newest)
@@ -267,33 +267,33 @@ static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
     bool gives = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
-                 kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HERE;
-    return gives ? SPACE_GIVES : SPACE_TAKES;
+                 kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HEARTBEAT;
+    return gives ? SPACE_FREES : SPACE_CONSUMES;
 }
 
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
-                               enum answer_kind *kind)
+                               enum reply_kind *kind)
 {
     struct lock_query q;
     if (!lock_query_decode(slice_of(rd->query.ptr + 1, rd->query.len - 1), &q)) {
         return QUERY_UNKNOWN;
     }
     lock_sm_query(lock_machine(g), group_log_now(n, g), &q, reply);
-    *kind = answer_resp(buf_slice(reply)).kind;
+    *kind = reply_from_resp(buf_slice(reply)).kind;
     return QUERY_DONE;
 }
 
 void locks_request_failed(struct node *n, const struct request *r)
 {
     if (r->waits) {
-        route_cancel_waiter(n, r, request_done_unwatched);
+        route_cancel_waiter(n, r, request_done_ignore);
     }
 }
 
 void locks_request_abandoned(struct node *n, struct request *r)
 {
-    if (!unheard_request(n, r) && r->waits) {
-        route_cancel_waiter(n, r, request_done_unwatched);
+    if (!orphaned_grant_release(n, r) && r->waits) {
+        route_cancel_waiter(n, r, request_done_ignore);
         request_drop(n, r->seq);
     }
 }
@@ -303,9 +303,9 @@ const struct service LOCK_SERVICE = {
     .node_type = "lock_manager",
     .id = SERVICE_LOCKS,
     .machine = &MACHINE,
-    .counter = &lock_counter,
+    .api = &lock_api,
     .view = &LOCK_VIEW,
-    .transacts = &LOCK_TRANSACTS,
+    .txn_ops = &LOCK_TXN_OPS,
     .node_bytes = sizeof(struct node_locks),
     .group_bytes = sizeof(struct group_locks),
     .open = open_locks,
@@ -316,7 +316,7 @@ const struct service LOCK_SERVICE = {
     .leader_ready = locks_restart_ttls,
     .cron = cron,
     .inspect = locks_inspect,
-    .reseed = locks_renew,
+    .reseed = locks_reseed,
     .authorize = authorize,
     .apply = apply,
     .send_results = send_results,

@@ -14,49 +14,50 @@
 enum { BARE_BYTES = 5 }; /* the kind, and a mask that names no field */
 
 static const uint8_t KINDS[LOCK_OP_MAX] = {
-    [LOCK_OP_ACQUIRE] = MAY_ASK_CLIENT,
-    [LOCK_OP_RELEASE] = MAY_ASK_CLIENT,
-    [LOCK_OP_RENEW] = MAY_ASK_CLIENT,
-    [LOCK_OP_CONVERT] = MAY_ASK_CLIENT,
-    [LOCK_OP_FORCE] = MAY_ASK_CLIENT,
-    [LOCK_OP_CANCEL] = MAY_ASK_OWN,
-    [LOCK_OP_ORIGIN_GONE] = MAY_ASK_PAST,
-    [LOCK_OP_SESSION_CREATE] = MAY_ASK_CLIENT,
-    [LOCK_OP_SESSION_KEEPALIVE] = MAY_ASK_CLIENT,
-    [LOCK_OP_SESSION_END] = MAY_ASK_CLIENT,
-    [LOCK_OP_SESSION_ATTACH] = MAY_ASK_NOBODY,
-    [LOCK_OP_SESSION_ADOPT] = MAY_ASK_NOBODY,
-    [LOCK_OP_SESSION_DROP] = MAY_ASK_NOBODY,
-    [LOCK_OP_SESSION_DETACHED] = MAY_ASK_NOBODY,
-    [LOCK_OP_DUE] = MAY_ASK_BARE,
-    [LOCK_OP_VICTIM] = MAY_ASK_NOBODY,
-    [LOCK_OP_ANEW] = MAY_ASK_NOBODY,
-    [LOCK_OP_HERE] = MAY_ASK_CLIENT,
+    [LOCK_OP_ACQUIRE] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_RELEASE] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_RENEW] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_CONVERT] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_FORCE] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_CANCEL] = LOCK_ALLOW_OWN_ORIGIN,
+    [LOCK_OP_ORIGIN_GONE] = LOCK_ALLOW_PAST_ORIGIN,
+    [LOCK_OP_SESSION_CREATE] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_SESSION_KEEPALIVE] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_SESSION_END] = LOCK_ALLOW_CLIENT,
+    [LOCK_OP_SESSION_ATTACH] = LOCK_ALLOW_NOBODY,
+    [LOCK_OP_SESSION_ADOPT] = LOCK_ALLOW_NOBODY,
+    [LOCK_OP_SESSION_DROP] = LOCK_ALLOW_NOBODY,
+    [LOCK_OP_SESSION_DETACHED] = LOCK_ALLOW_NOBODY,
+    [LOCK_OP_DUE] = LOCK_ALLOW_EMPTY,
+    [LOCK_OP_VICTIM] = LOCK_ALLOW_NOBODY,
+    [LOCK_OP_RESTART_TTLS] = LOCK_ALLOW_NOBODY,
+    [LOCK_OP_HEARTBEAT] = LOCK_ALLOW_CLIENT,
 };
 
-enum may_ask locks_may_ask_kind(uint32_t kind)
+enum lock_authorization locks_authorization_of(uint32_t kind)
 {
-    return kind < LOCK_OP_MAX ? (enum may_ask)KINDS[kind] : MAY_ASK_UNSAID;
+    return kind < LOCK_OP_MAX ? (enum lock_authorization)KINDS[kind] : LOCK_ALLOW_UNSET;
 }
 
 /* Doors refuse longer names of sessions, and so do snapshots. */
-static bool door_takes(const struct lock_op *op)
+static bool within_door_limits(const struct lock_op *op)
 {
     return op->kind != LOCK_OP_SESSION_CREATE || op->owner.len <= LIMIT_SESSION_NAME_BYTES;
 }
 
-bool locks_may_ask(slice_t bytes, uint64_t origin, uint32_t rules)
+bool locks_authorize(slice_t bytes, uint64_t origin, uint32_t cluster_version)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES];
     struct lock_op op;
-    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) || (op.user != 0 && rules < RULES_SCOPED_IDS)) {
+    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) ||
+        (op.user != 0 && cluster_version < FEATURE_SCOPED_IDS)) {
         return false;
     }
-    enum may_ask may = locks_may_ask_kind(op.kind);
+    enum lock_authorization may = locks_authorization_of(op.kind);
     bool own = origin_is(op.req.origin, origin);
-    return may == MAY_ASK_BARE     ? bytes.len == BARE_BYTES
-           : may == MAY_ASK_CLIENT ? own && door_takes(&op)
-           : may == MAY_ASK_OWN    ? own && origin_is(op.target.origin, origin)
-           : may == MAY_ASK_PAST   ? own && origin_ended_by(op.target.origin, origin)
-                                   : false;
+    return may == LOCK_ALLOW_EMPTY         ? bytes.len == BARE_BYTES
+           : may == LOCK_ALLOW_CLIENT      ? own && within_door_limits(&op)
+           : may == LOCK_ALLOW_OWN_ORIGIN  ? own && origin_is(op.target.origin, origin)
+           : may == LOCK_ALLOW_PAST_ORIGIN ? own && origin_superseded_by(op.target.origin, origin)
+                                           : false;
 }

@@ -10,13 +10,13 @@ struct ids {
     const struct lock_sm *sessions;
 };
 
-static void take_origin(void *arg, uint64_t origin, uint64_t heard_ms)
+static void collect_origin(void *arg, uint64_t origin, uint64_t heard_ms)
 {
     (void)heard_ms;
     buf_put_u64(&((struct ids *)arg)->v, origin);
 }
 
-static void take_ended(void *arg, const struct lock_session *s)
+static void collect_ended(void *arg, const struct lock_session *s)
 {
     struct ids *ids = arg;
     if (!lock_sm_has_session(ids->sessions, s->id)) {
@@ -32,20 +32,20 @@ static void apply_each(struct node *n, struct node_group *g, struct ids *ids, en
         buf_clear(&op);
         lock_op_encode(&op, kind == LOCK_OP_ORIGIN_GONE ? &(struct lock_op){.kind = kind, .target = {.origin = id}}
                                                         : &(struct lock_op){.kind = kind, .session = id});
-        renew_apply(n, g, SERVICE_LOCKS, buf_slice(&op));
+        reseed_apply(n, g, SERVICE_LOCKS, buf_slice(&op));
     }
     buf_clear(&ids->v);
     buf_fini(&op);
 }
 
-void locks_renew(struct node *n, struct node_group *g, struct renewal *renewal)
+void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
 {
     struct ids ids = {.sessions = lock_machine(&n->groups[0])};
-    (void)renewal;
-    lock_sm_waiting(lock_machine(g), take_origin, &ids);
+    (void)reseed;
+    lock_sm_waiting(lock_machine(g), collect_origin, &ids);
     apply_each(n, g, &ids, LOCK_OP_ORIGIN_GONE);
     if (g->id != 0) {
-        lock_sm_sessions(lock_machine(g), take_ended, &ids);
+        lock_sm_sessions(lock_machine(g), collect_ended, &ids);
         apply_each(n, g, &ids, LOCK_OP_SESSION_DROP);
     }
     buf_fini(&ids.v);

@@ -33,7 +33,7 @@ void route_lock_op(struct node *n, uint32_t group, struct lock_op *op, request_d
 
 void route_internal(struct node *n, uint32_t group, struct lock_op *op)
 {
-    route_lock_op(n, group, op, request_done_unwatched, 0, 0);
+    route_lock_op(n, group, op, request_done_ignore, 0, 0);
 }
 
 void route_cancel_waiter(struct node *n, const struct request *r, request_done_fn done)
@@ -42,18 +42,18 @@ void route_cancel_waiter(struct node *n, const struct request *r, request_done_f
     route_lock_op(n, r->group, &op, done, r->seq, 0);
 }
 
-static void done_adopt(struct node *n, struct request *r, struct answer a)
+static void done_adopt(struct node *n, struct request *r, struct reply a)
 {
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         request_refuse(n, r->arg, a.bytes);
     } else {
         request_again(n, r->arg);
     }
 }
 
-static void done_attach(struct node *n, struct request *r, struct answer a)
+static void done_attach(struct node *n, struct request *r, struct reply a)
 {
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         request_refuse(n, r->arg, a.bytes);
         return;
     }
@@ -84,20 +84,20 @@ bool route_attach(struct node *n, struct request *r)
     return true;
 }
 
-static struct carry *ends_here(const struct node *n) { return &locks_here(n)->ends; }
+static struct outbox_state *ends_here(const struct node *n) { return &locks_here(n)->ends; }
 
-static void put_detached(struct node *n, struct request *r, const struct carried *c)
+static void put_detached(struct node *n, struct request *r, const struct outbox_item *c)
 {
-    put_op(n, r, &(struct lock_op){.kind = LOCK_OP_SESSION_DETACHED, .session = c->what, .group = c->group});
+    put_op(n, r, &(struct lock_op){.kind = LOCK_OP_SESSION_DETACHED, .session = c->id, .group = c->group});
 }
 
-static const struct carry_kind SESSION_ENDS = {.service = SERVICE_LOCKS, .pause_ms = 200, .confirm = put_detached, .state = ends_here};
+static const struct outbox_ops SESSION_ENDS = {.service = SERVICE_LOCKS, .interval_ms = 200, .confirm = put_detached, .state = ends_here};
 
 static void carry_end(void *arg, uint64_t session, uint32_t group)
 {
     struct node *n = arg;
     if (group < n->opt.groups) {
-        struct request *r = carry_to(n, &SESSION_ENDS, group, session, 0);
+        struct request *r = outbox_add(n, &SESSION_ENDS, group, session, 0);
         put_op(n, r, &(struct lock_op){.kind = LOCK_OP_SESSION_DROP, .session = session});
         request_submit(n, r);
     }
@@ -105,7 +105,7 @@ static void carry_end(void *arg, uint64_t session, uint32_t group)
 
 void locks_session_duty(struct node *n, struct node_group *g)
 {
-    if (carry_begins(n, g, &SESSION_ENDS)) {
+    if (outbox_begin_round(n, g, &SESSION_ENDS)) {
         lock_sm_unconfirmed(lock_machine(g), ENDS_MAX, carry_end, n);
     }
 }
@@ -119,7 +119,7 @@ static void say_gone(struct node *n, uint32_t group, uint64_t origin)
 /* A node instance is gone for good (restarted, or silent for long): the groups led here forget its waiters. */
 void route_origin_gone(struct node *n, uint64_t origin)
 {
-    for (uint32_t i = 0; i < n->opt.groups && !consensus_doubts(n->opt.protocol); i++) {
+    for (uint32_t i = 0; i < n->opt.groups && !consensus_is_bft(n->opt.protocol); i++) {
         for (uint64_t w = 0; w < 2 && group_leads(&n->groups[i]); w++) {
             say_gone(n, i, origin | w);
         }
@@ -155,19 +155,19 @@ static void look_at(void *arg, uint64_t origin, uint64_t heard_ms)
 static void look_at_own(void *arg, uint64_t origin, uint64_t heard_ms)
 {
     const struct looking *l = arg;
-    if (origin_ended_by(origin, l->n->origin)) {
+    if (origin_superseded_by(origin, l->n->origin)) {
         say_gone(l->n, l->g->id, origin);
-    } else if (origin_is(origin, l->n->origin) && group_log_now(l->n, l->g) >= heard_ms + LOCK_HERE_MS) {
-        route_internal(l->n, l->g->id, &(struct lock_op){.kind = LOCK_OP_HERE});
+    } else if (origin_is(origin, l->n->origin) && group_log_now(l->n, l->g) >= heard_ms + LOCK_HEARTBEAT_MS) {
+        route_internal(l->n, l->g->id, &(struct lock_op){.kind = LOCK_OP_HEARTBEAT});
     }
 }
 
 /* Who was led by nobody, or by another node, when an origin went, hears it from here. So does a cluster whose nodes all ended at once. */
 void locks_waiting_duty(struct node *n, struct node_group *g)
 {
-    if (group_leads(g) && g->ready && n->now_ms >= group_locks(g)->waiting_look_ms) {
-        group_locks(g)->waiting_look_ms = n->now_ms + WAITING_LOOK_MS;
-        lock_sm_waiting(lock_machine(g), consensus_doubts(n->opt.protocol) ? look_at_own : look_at, &(struct looking){n, g});
+    if (group_leads(g) && g->ready && n->now_ms >= group_locks(g)->waiting_check_ms) {
+        group_locks(g)->waiting_check_ms = n->now_ms + WAITING_LOOK_MS;
+        lock_sm_waiting(lock_machine(g), consensus_is_bft(n->opt.protocol) ? look_at_own : look_at, &(struct looking){n, g});
     }
 }
 
@@ -175,5 +175,5 @@ void locks_waiting_duty(struct node *n, struct node_group *g)
 void route_victim(struct node *n, uint32_t group, struct request_id victim, slice_t cycle)
 {
     struct lock_op op = {.kind = LOCK_OP_VICTIM, .target = victim, .reason = cycle};
-    route_lock_op(n, group, &op, request_done_unwatched, 0, 0);
+    route_lock_op(n, group, &op, request_done_ignore, 0, 0);
 }

@@ -23,11 +23,11 @@ static void release(struct node *n, uint32_t group, slice_t grant)
     route_internal(n, group, &op);
 }
 
-static void done_unheard(struct node *n, struct request *r, struct answer a)
+static void done_orphaned(struct node *n, struct request *r, struct reply a)
 {
     struct reader rd = reader_of(a.bytes);
     struct resp_value v;
-    if (a.kind != ANSWER_RESULT || !resp_next(&rd, &v)) {
+    if (a.kind != REPLY_RESULT || !resp_next(&rd, &v)) {
         return;
     }
     if (v.type == RT_MAP) {
@@ -43,18 +43,18 @@ static void done_unheard(struct node *n, struct request *r, struct answer a)
     }
 }
 
-static void done_cancelled(struct node *n, struct request *cancel, struct answer a)
+static void done_cancelled(struct node *n, struct request *cancel, struct reply a)
 {
     struct reader rd = reader_of(a.bytes);
     struct resp_value left;
-    if (a.kind == ANSWER_RESULT && resp_next(&rd, &left) && left.type == RT_INT && left.num == 0) {
+    if (a.kind == REPLY_RESULT && resp_next(&rd, &left) && left.type == RT_INT && left.num == 0) {
         request_again(n, cancel->arg);
     } else {
         request_drop(n, cancel->arg);
     }
 }
 
-bool unheard_request(struct node *n, struct request *r)
+bool orphaned_grant_release(struct node *n, struct request *r)
 {
     slice_t names[LIMIT_ACQUIREALL_NAMES], bytes = buf_slice(&r->payload);
     struct lock_op op;
@@ -67,7 +67,7 @@ bool unheard_request(struct node *n, struct request *r)
         request_drop(n, r->seq); /* never sent to a log */
         return true;
     }
-    r->done = done_unheard;
+    r->done = done_orphaned;
     if (r->waits) {
         route_cancel_waiter(n, r, done_cancelled);
     }

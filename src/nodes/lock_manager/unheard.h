@@ -10,6 +10,6 @@ struct request;
 
 /* The client of r is gone. True: r asked for a lock and is taken care of; it may have been freed. Not with an IDEM id:
  * who has one asks again under it, and is given the answer. */
-bool unheard_request(struct node *n, struct request *r);
+bool orphaned_grant_release(struct node *n, struct request *r);
 
 #endif

@@ -31,7 +31,7 @@ struct wait_edge {
     uint32_t to, next;
 };
 
-struct wait_graph {
+struct deadlock_graph {
     struct wait_node *nodes;
     uint32_t n_nodes, cap_nodes;
     struct wait_edge *edges;
@@ -40,13 +40,13 @@ struct wait_graph {
     uint32_t mask;
 };
 
-struct wait_graph *wait_graph_new(void)
+struct deadlock_graph *deadlock_graph_new(void)
 {
-    struct wait_graph *g = xcalloc(1, sizeof *g);
+    struct deadlock_graph *g = xcalloc(1, sizeof *g);
     return g;
 }
 
-void wait_graph_free(struct wait_graph *g)
+void deadlock_graph_free(struct deadlock_graph *g)
 {
     if (g != NULL) {
         free(g->nodes);
@@ -56,7 +56,7 @@ void wait_graph_free(struct wait_graph *g)
     }
 }
 
-static uint32_t node_add(struct wait_graph *g, struct wait_node node)
+static uint32_t node_add(struct deadlock_graph *g, struct wait_node node)
 {
     array_reserve(g->nodes, g->cap_nodes, g->n_nodes + 1);
     node.holds = node.waits = NO_GROUP;
@@ -70,7 +70,7 @@ static uint64_t hash_of(const struct wait_node *n)
     return n->req.origin != 0 ? hash_u64(n->req.origin ^ hash_u64(n->req.seq)) : n->key;
 }
 
-static void table_put(struct wait_graph *g, uint32_t node)
+static void table_put(struct deadlock_graph *g, uint32_t node)
 {
     uint64_t at = hash_of(&g->nodes[node]);
     while (g->table[at & g->mask] != NO_NODE) {
@@ -79,7 +79,7 @@ static void table_put(struct wait_graph *g, uint32_t node)
     g->table[at & g->mask] = node;
 }
 
-static void table_grow(struct wait_graph *g)
+static void table_grow(struct deadlock_graph *g)
 {
     uint32_t size = g->table == NULL ? TABLE_FIRST : (g->mask + 1) * 2, old = g->table == NULL ? 0 : g->mask + 1;
     uint32_t *was = g->table;
@@ -102,7 +102,7 @@ static bool same(const struct wait_node *a, const struct wait_node *b)
 }
 
 /* The owner or request; *added when it was not known. */
-static uint32_t node_get(struct wait_graph *g, struct wait_node node, bool *added)
+static uint32_t node_get(struct deadlock_graph *g, struct wait_node node, bool *added)
 {
     if (g->table == NULL || g->n_nodes >= g->mask / 2) {
         table_grow(g);
@@ -122,13 +122,13 @@ static uint32_t node_get(struct wait_graph *g, struct wait_node node, bool *adde
     }
 }
 
-static uint32_t owner_get(struct wait_graph *g, uint64_t key)
+static uint32_t owner_get(struct deadlock_graph *g, uint64_t key)
 {
     bool added;
     return node_get(g, (struct wait_node){.key = key != 0 ? key : 1}, &added);
 }
 
-static void edge_add(struct wait_graph *g, uint32_t from, uint32_t to)
+static void edge_add(struct deadlock_graph *g, uint32_t from, uint32_t to)
 {
     array_reserve(g->edges, g->cap_edges, g->n_edges + 1);
     g->edges[g->n_edges] = (struct wait_edge){to, g->nodes[from].edge};
@@ -140,7 +140,7 @@ static void note_group(uint32_t *where, uint32_t group)
     *where = *where == NO_GROUP || *where == group ? group : MANY_GROUPS;
 }
 
-struct told { /* a resource, while it is taken */
+struct resource_report { /* a resource, while it is taken */
     uint32_t group;
     bool exclusive;
     const uint8_t *holders;
@@ -148,12 +148,12 @@ struct told { /* a resource, while it is taken */
     uint32_t all; /* the node that leads to each holder; NO_NODE: not needed yet */
 };
 
-static uint64_t holder_key(const struct told *t, uint32_t i)
+static uint64_t holder_key(const struct resource_report *t, uint32_t i)
 {
     return le64_get(t->holders + 8 * (size_t)i);
 }
 
-static void edges_to_holders(struct wait_graph *g, const struct told *t, uint32_t from, uint32_t but)
+static void edges_to_holders(struct deadlock_graph *g, const struct resource_report *t, uint32_t from, uint32_t but)
 {
     for (uint32_t i = 0; i < t->n_holders; i++) {
         uint32_t o = owner_get(g, holder_key(t, i));
@@ -165,7 +165,8 @@ static void edges_to_holders(struct wait_graph *g, const struct told *t, uint32_
 
 /* Two owners that hold a resource and wait for the other's part are refused inside their group: few waiters have edges
  * of their own. */
-static void edges_of_place(struct wait_graph *g, struct told *t, uint32_t request, uint32_t owner, uint8_t flags)
+static void edges_of_place(struct deadlock_graph *g, struct resource_report *t, uint32_t request, uint32_t owner,
+                           uint8_t flags)
 {
     if (t->n_holders == 0 || (!t->exclusive && !(flags & WAIT_EXCLUSIVE))) {
         return;
@@ -181,7 +182,7 @@ static void edges_of_place(struct wait_graph *g, struct told *t, uint32_t reques
     edge_add(g, request, t->all);
 }
 
-static void add_place(struct wait_graph *g, struct told *t, struct reader *r, uint32_t *ahead)
+static void add_place(struct deadlock_graph *g, struct resource_report *t, struct reader *r, uint32_t *ahead)
 {
     struct wait_node node = {.group = t->group};
     node.req.origin = reader_u64(r);
@@ -198,7 +199,7 @@ static void add_place(struct wait_graph *g, struct told *t, struct reader *r, ui
         edge_add(g, owner, request);
         note_group(&g->nodes[owner].waits, t->group);
     }
-    if (!(flags & WAIT_AGAIN)) {
+    if (!(flags & WAIT_REENTRANT)) {
         edges_of_place(g, t, request, owner, flags);
         if (*ahead != NO_NODE && !MUTANT("K8")) {
             edge_add(g, request, *ahead);
@@ -207,9 +208,10 @@ static void add_place(struct wait_graph *g, struct told *t, struct reader *r, ui
     *ahead = request;
 }
 
-static void add_resource(struct wait_graph *g, uint32_t group, struct reader *r)
+static void add_resource(struct deadlock_graph *g, uint32_t group, struct reader *r)
 {
-    struct told t = {.group = group, .exclusive = reader_u8(r) != 0, .n_holders = reader_u32(r), .all = NO_NODE};
+    struct resource_report t = {
+        .group = group, .exclusive = reader_u8(r) != 0, .n_holders = reader_u32(r), .all = NO_NODE};
     t.holders = reader_take(r, 8 * (size_t)t.n_holders).ptr;
     for (uint32_t i = 0; r->ok && i < t.n_holders; i++) {
         uint32_t owner = owner_get(g, holder_key(&t, i)); /* may move the nodes */
@@ -221,7 +223,7 @@ static void add_resource(struct wait_graph *g, uint32_t group, struct reader *r)
     }
 }
 
-bool wait_graph_add(struct wait_graph *g, uint32_t group, slice_t waits, uint64_t *next)
+bool deadlock_graph_add(struct deadlock_graph *g, uint32_t group, slice_t waits, uint64_t *next)
 {
     struct reader r = reader_of(waits);
     *next = reader_u64(&r);
@@ -244,7 +246,7 @@ static bool newer(const struct wait_node *a, const struct wait_node *b)
 }
 
 /* From `last` back to `first`, which it leads to: the nodes in their order. Returns how many. */
-static uint32_t cycle_nodes(const struct wait_graph *g, uint32_t first, uint32_t last, uint32_t **nodes)
+static uint32_t cycle_nodes(const struct deadlock_graph *g, uint32_t first, uint32_t last, uint32_t **nodes)
 {
     uint32_t n = 1;
     for (uint32_t at = last; at != first; at = g->nodes[at].from) {
@@ -259,7 +261,7 @@ static uint32_t cycle_nodes(const struct wait_graph *g, uint32_t first, uint32_t
 
 /* The node whose request is to go, or NO_NODE when all of the cycle lies in one group: that one has judged it already.
  */
-static uint32_t victim_of(const struct wait_graph *g, const uint32_t *nodes, uint32_t n)
+static uint32_t victim_of(const struct deadlock_graph *g, const uint32_t *nodes, uint32_t n)
 {
     uint32_t victim = NO_NODE, where = NO_GROUP;
     for (uint32_t i = 0; i < n; i++) {
@@ -272,7 +274,7 @@ static uint32_t victim_of(const struct wait_graph *g, const uint32_t *nodes, uin
     return where == MANY_GROUPS ? victim : NO_NODE;
 }
 
-static uint32_t steps_of(const struct wait_graph *g, const uint32_t *nodes, uint32_t n, uint32_t victim,
+static uint32_t steps_of(const struct deadlock_graph *g, const uint32_t *nodes, uint32_t n, uint32_t victim,
                          struct wait_step **steps)
 {
     uint32_t count = 0;
@@ -292,7 +294,7 @@ static uint32_t steps_of(const struct wait_graph *g, const uint32_t *nodes, uint
 }
 
 /* Depth first, without recursion: `from` is the way back. */
-static uint32_t search(struct wait_graph *g, uint32_t start, struct wait_step **steps)
+static uint32_t search(struct deadlock_graph *g, uint32_t start, struct wait_step **steps)
 {
     uint32_t at = start;
     g->nodes[at].colour = GREY;
@@ -321,7 +323,7 @@ static uint32_t search(struct wait_graph *g, uint32_t start, struct wait_step **
     return 0;
 }
 
-uint32_t wait_graph_cycle(struct wait_graph *g, struct wait_step **steps)
+uint32_t deadlock_graph_find_cycle(struct deadlock_graph *g, struct wait_step **steps)
 {
     uint32_t n = 0;
     *steps = NULL;

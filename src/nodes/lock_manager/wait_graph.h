@@ -7,13 +7,13 @@
 
 #include "nodes/lock_manager/machine/lock_waits.h"
 
-struct wait_graph;
-struct wait_graph *wait_graph_new(void);
-void wait_graph_free(struct wait_graph *g);
+struct deadlock_graph;
+struct deadlock_graph *deadlock_graph_new(void);
+void deadlock_graph_free(struct deadlock_graph *g);
 /* Takes a page of one group's waits; *next is the cursor of the next one, 0 when that was all. False: malformed. */
-bool wait_graph_add(struct wait_graph *g, uint32_t group, slice_t waits, uint64_t *next);
+bool deadlock_graph_add(struct deadlock_graph *g, uint32_t group, slice_t waits, uint64_t *next);
 /* Once, when all was added. The steps of a cycle over two groups or more, beginning with the one whose request should
  * be refused: its newest. Returns how many, 0 when there is no such cycle. The caller frees *steps. */
-uint32_t wait_graph_cycle(struct wait_graph *g, struct wait_step **steps);
+uint32_t deadlock_graph_find_cycle(struct deadlock_graph *g, struct wait_step **steps);
 
 #endif

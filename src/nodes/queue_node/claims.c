@@ -47,7 +47,7 @@ struct parked_link {
 
 struct parked {
     struct list all;
-    struct map_node by_req, by_asker;
+    struct map_node by_req, by_requester;
     struct request_id req;
     node_id_t from;      /* 0: our own request */
     uint64_t seq;
@@ -60,7 +60,7 @@ struct parked {
 };
 
 struct at_key { uint64_t topic; uint32_t partition; };
-struct asker_key { node_id_t from; uint64_t seq; };
+struct requester_key { node_id_t from; uint64_t seq; };
 
 static bool at_eq(const struct map_node *m, const void *key)
 {
@@ -80,14 +80,14 @@ static uint64_t req_hash(struct request_id r)
     return hash_u64(r.origin ^ hash_u64(r.seq));
 }
 
-static bool asker_eq(const struct map_node *m, const void *key)
+static bool requester_eq(const struct map_node *m, const void *key)
 {
-    const struct parked *p = CONTAINER_OF(m, struct parked, by_asker);
-    const struct asker_key *k = key;
+    const struct parked *p = CONTAINER_OF(m, struct parked, by_requester);
+    const struct requester_key *k = key;
     return p->from == k->from && p->seq == k->seq;
 }
 
-static uint64_t asker_hash(node_id_t from, uint64_t seq)
+static uint64_t requester_hash(node_id_t from, uint64_t seq)
 {
     return hash_u64(from ^ hash_u64(seq));
 }
@@ -195,7 +195,7 @@ static void parked_free(struct group_queue *q, struct parked *p)
             wait_queue_free(q, w);
         }
     }
-    map_remove(&q->parked_by_asker, &p->by_asker);
+    map_remove(&q->parked_by_requester, &p->by_requester);
     list_remove(&p->all);
     map_remove(&q->parked_by_req, &p->by_req);
     syn_assert(q->n_parked > 0);
@@ -239,7 +239,7 @@ static struct parked *parked_new(struct group_queue *q, node_id_t from, uint64_t
     }
     list_push_back(&q->parked, &p->all);
     map_insert(&q->parked_by_req, &p->by_req, req_hash(p->req));
-    map_insert(&q->parked_by_asker, &p->by_asker, asker_hash(from, seq));
+    map_insert(&q->parked_by_requester, &p->by_requester, requester_hash(from, seq));
     q->n_parked++;
     return p;
 }
@@ -336,12 +336,12 @@ enum forward_status queue_claim_take(struct node *n, struct node_group *g, node_
 
 void queue_claim_cancel(struct node *n, struct node_group *g, node_id_t from, uint64_t seq)
 {
-    struct asker_key k = {from, seq};
-    struct map_node *m = map_find(&group_queue(g)->parked_by_asker, asker_hash(from, seq), &k, asker_eq);
+    struct requester_key k = {from, seq};
+    struct map_node *m = map_find(&group_queue(g)->parked_by_requester, requester_hash(from, seq), &k, requester_eq);
     if (m == NULL) {
         return;
     }
-    struct parked *p = CONTAINER_OF(m, struct parked, by_asker);
+    struct parked *p = CONTAINER_OF(m, struct parked, by_requester);
     p->wait = false;
     if (!p->proposed) {
         answer_nothing(n, g, p);
@@ -478,7 +478,7 @@ void claim_withdraw(struct node *n, uint64_t seq)
         wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms);
     }
     if (r->state == REQUEST_PARKED && r->uncertain == 0) {
-        request_answer(n, seq, answer_result(slice_of(nothing, sizeof nothing)));
+        request_answer(n, seq, reply_result(slice_of(nothing, sizeof nothing)));
     } else if (r->state == REQUEST_PROPOSED) {
         queue_claim_cancel(n, &n->groups[r->group], 0, seq);
     } else if (r->state == REQUEST_SENT) {

@@ -48,7 +48,7 @@ struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct qu
         .write = on_write,
         .read = on_read,
         .needed = on_needed,
-        .digest = consensus_doubts(n->opt.protocol) ? chunks_digest : NULL,
+        .digest = consensus_is_bft(n->opt.protocol) ? chunks_digest : NULL,
     };
     return queue_log_new(&o);
 }
@@ -57,7 +57,7 @@ struct queue_log *queue_log_make(struct node *n, struct node_group *g, struct qu
 static struct queue_log *coming_log(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = g->install.machine[SERVICE_QUEUE];
-    return m != NULL && consensus_doubts(n->opt.protocol) ? m->log : NULL;
+    return m != NULL && consensus_is_bft(n->opt.protocol) ? m->log : NULL;
 }
 
 void queue_on_disk(struct node *n, struct node_group *g, const struct event *ev)

@@ -9,7 +9,7 @@
 #include "nodes/cache_node/string_keys.h"
 #include "nodes/queue_node/group_queue.h"
 
-static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied *e)
+static struct queue_out *out_for(struct node *n, const struct node_group *g, const struct applied_op *e)
 {
     struct queue_out *out = &queue_here(n)->out;
     queue_sm_set_wall(queue_machine(g)->sm, e->wall_ms);
@@ -47,33 +47,33 @@ static void tell_keys(struct node *n, struct node_group *g, struct queue_out *ou
     buf_clear(&out->keys);
 }
 
-static void apply_queue(struct node *n, struct node_group *g, const struct applied *e)
+static void apply_queue(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct queue_out *out = out_for(n, g, e);
     uint32_t first = out->n_results;
     queue_sm_apply(queue_machine(g)->sm, e->index, e->term, e->time_ms, e->op, out);
-    if (n->observer.put_out != NULL) {
-        n->observer.put_out(n->observer.arg, g->id, e, out, first);
+    if (n->observer.on_output != NULL) {
+        n->observer.on_output(n->observer.arg, g->id, e, out, first);
     }
     take_messages(n, g, out);
     tell_keys(n, g, out, e->index);
 }
 
-void queue_apply_all(struct node *n, struct node_group *g, const struct applied *e, struct buf *answers)
+void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
 {
     struct queue_out *out = out_for(n, g, e);
-    queue_sm_apply_all(queue_machine(g)->sm, e->index, e->term, e->time_ms, e->op, out, answers);
+    queue_sm_apply_txn(queue_machine(g)->sm, e->index, e->term, e->time_ms, e->op, out, answers);
     take_messages(n, g, out);
     tell_keys(n, g, out, e->index);
 }
 
-static void apply_topics(struct node *n, struct node_group *g, const struct applied *e)
+static void apply_topics(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct topics_out *out = &queue_here(n)->topics_out;
     uint32_t first = out->n_results;
     topics_apply(queue_machine(g)->topics, e->index, e->term, e->time_ms, e->op, out);
-    if (n->observer.put_out != NULL) {
-        n->observer.put_out(n->observer.arg, g->id, e, out, first);
+    if (n->observer.on_output != NULL) {
+        n->observer.on_output(n->observer.arg, g->id, e, out, first);
     }
 }
 
@@ -116,12 +116,12 @@ static void put_opened(void *arg, const struct topic_row *row, uint32_t group, b
     buf_append(&o->confirms, &c, sizeof c);
 }
 
-static void open_here(struct node *n, struct node_group *g, const struct applied *e)
+static void open_here(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct opened o = {0};
     topics_unconfirmed(queue_machine(g)->topics, UINT32_MAX, put_opened, &o);
     if (o.op.len > 0) {
-        struct applied a = *e;
+        struct applied_op a = *e;
         a.id = SERVICE_QUEUE;
         a.op = buf_slice(&o.op);
         apply_queue(n, g, &a);
@@ -135,13 +135,13 @@ static void open_here(struct node *n, struct node_group *g, const struct applied
     buf_fini(&o.confirms);
 }
 
-void queue_apply(struct node *n, struct node_group *g, const struct applied *e)
+void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     if (e->id == SERVICE_QUEUE) {
         apply_queue(n, g, e);
     } else if (e->id == SERVICE_TOPICS && queue_machine(g)->topics != NULL) {
         apply_topics(n, g, e);
-        if (consensus_doubts(n->opt.protocol)) {
+        if (consensus_is_bft(n->opt.protocol)) {
             open_here(n, g, e);
         }
     } else {
@@ -207,7 +207,7 @@ static void deliver_topics(struct node *n, struct node_group *g)
         const struct topics_changed *c = &out->changed[i];
         slice_t name = slice_of(out->names.ptr + c->group_off, c->group_len);
         doors_group_changed(n, c->topic, name, c->generation);
-        if (group_leads(g) && g->may.answer) {
+        if (group_leads(g) && g->may.reply) {
             struct tell t = {.n = n, .msg = {.kind = PEER_QUEUE_CHANGED}};
             t.msg.u.queue_changed.topic = c->topic;
             t.msg.u.queue_changed.group = name;
@@ -233,8 +233,8 @@ void queue_deliver(struct node *n, struct node_group *g)
     if (queue_machine(g)->topics != NULL) {
         deliver_topics(n, g);
     }
-    own_entry_applied(g, &group_queue(g)->due);
-    own_entry_applied(g, &group_queue(g)->topics_due);
+    leader_entry_applied(g, &group_queue(g)->due);
+    leader_entry_applied(g, &group_queue(g)->topics_due);
 }
 
 uint64_t queue_next_due_ms(const struct node_group *g)
@@ -250,31 +250,31 @@ void queue_propose_due(struct node *n, struct node_group *g)
     const struct queue_machine *m = queue_machine(g);
     uint64_t now = group_duty_now(n, g);
     struct buf op = {0};
-    if (own_entry_may(n, g, &q->due) && queue_sm_next_due_ms(m->sm) <= now && own_entry_has_room(n, &q->due)) {
+    if (leader_entry_can_propose(n, g, &q->due) && queue_sm_next_due_ms(m->sm) <= now && leader_entry_has_room(n, &q->due)) {
         buf_put_u8(&op, SERVICE_QUEUE);
         queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_TICK, .wall_ms = n->wall_ms});
-        own_entry_propose(n, g, &q->due, buf_slice(&op));
+        leader_entry_propose(n, g, &q->due, buf_slice(&op));
         buf_clear(&op);
     }
-    if (m->topics != NULL && own_entry_may(n, g, &q->topics_due) && topics_next_due_ms(m->topics) <= now && own_entry_has_room(n, &q->topics_due)) {
+    if (m->topics != NULL && leader_entry_can_propose(n, g, &q->topics_due) && topics_next_due_ms(m->topics) <= now && leader_entry_has_room(n, &q->topics_due)) {
         buf_put_u8(&op, SERVICE_TOPICS);
         topic_put_head(&op, &(struct topic_head){.kind = TOPIC_OP_TICK});
-        own_entry_propose(n, g, &q->topics_due, buf_slice(&op));
+        leader_entry_propose(n, g, &q->topics_due, buf_slice(&op));
     }
     buf_fini(&op);
 }
 
-static struct carry *topics_carried(const struct node *n) { return &queue_here(n)->topics; }
+static struct outbox_state *topics_carried(const struct node *n) { return &queue_here(n)->topics; }
 static bool is_done(slice_t result) { return result.ptr[0] == QUEUE_DONE; }
 
-static void put_confirm(struct node *n, struct request *r, const struct carried *c)
+static void put_confirm(struct node *n, struct request *r, const struct outbox_item *c)
 {
     buf_put_u8(&r->payload, SERVICE_TOPICS);
     topic_put_head(&r->payload, &(struct topic_head){.kind = TOPIC_OP_CONFIRM, .req = request_id_of(n, r), .low = request_low(n, topics_group(n), false)});
-    topic_put_confirm(&r->payload, &(struct topic_confirm){.topic = c->what, .version = c->version, .group = c->group});
+    topic_put_confirm(&r->payload, &(struct topic_confirm){.topic = c->id, .version = c->version, .group = c->group});
 }
 
-static const struct carry_kind TOPICS_CARRIED = {.service = SERVICE_QUEUE, .pause_ms = 50, .heard = is_done, .confirm = put_confirm, .state = topics_carried};
+static const struct outbox_ops TOPICS_CARRIED = {.service = SERVICE_QUEUE, .interval_ms = 50, .is_ack = is_done, .confirm = put_confirm, .state = topics_carried};
 
 static void carry(void *arg, const struct topic_row *row, uint32_t group, bool open)
 {
@@ -282,7 +282,7 @@ static void carry(void *arg, const struct topic_row *row, uint32_t group, bool o
     if (group >= n->opt.groups) {
         return;
     }
-    struct request *r = carry_to(n, &TOPICS_CARRIED, group, row->id, row->version);
+    struct request *r = outbox_add(n, &TOPICS_CARRIED, group, row->id, row->version);
     struct queue_head h = {.kind = open ? QUEUE_OP_OPEN : QUEUE_OP_DROP, .req = request_id_of(n, r), .low = request_low(n, group, false),
                            .wall_ms = n->wall_ms};
     buf_put_u8(&r->payload, SERVICE_QUEUE);
@@ -293,7 +293,7 @@ static void carry(void *arg, const struct topic_row *row, uint32_t group, bool o
 /* The row must not be looked at while requests are made of it: submitting one may apply nothing, but answers may come at once. */
 void queue_carry_duty(struct node *n, struct node_group *g)
 {
-    if (queue_machine(g)->topics != NULL && carry_begins(n, g, &TOPICS_CARRIED)) {
+    if (queue_machine(g)->topics != NULL && outbox_begin_round(n, g, &TOPICS_CARRIED)) {
         topics_unconfirmed(queue_machine(g)->topics, CARRY_MAX, carry, n);
     }
 }

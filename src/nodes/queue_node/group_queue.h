@@ -19,18 +19,18 @@ struct queue_machine {
     struct queue_sm *sm;
     struct queue_log *log;
     struct topics *topics;      /* in the queue's first group; elsewhere NULL */
-    bool cut_topics;            /* a snapshot is being made, and has the directory of topics first */
+    bool snap_topics;            /* a snapshot is being made, and has the directory of topics first */
     /* Where replicas may lie (queue_chunks.c): */
-    struct buf table, places;   /* of the newest cut, until they are taken; table: also that of a snapshot whose chunks are still to come */
+    struct buf table, locations;   /* of the newest cut, until they are taken; table: also that of a snapshot whose chunks are still to come */
     bool filling;               /* chunks come before the state that needs them */
 };
 
 struct group_queue {
     uint32_t logs_made;         /* numbers of backlog files differ between them */
-    struct own_entry due, topics_due; /* TICK */
+    struct leader_entry due, topics_due; /* TICK */
     uint64_t tidy_ms;
     struct list parked;         /* leader: claims that found nothing, or are in the log (queue_node/claims.c) */
-    struct map parked_by_req, parked_by_asker, parked_at;
+    struct map parked_by_req, parked_by_requester, parked_at;
     struct list queues_to_check; /* wait queues whose first claim may have something to take */
     uint64_t publishes;         /* counts the PUBLISH operations that were proposed while claims waited */
     uint32_t n_parked;
@@ -48,15 +48,15 @@ struct node_queue {
     struct topics_out topics_out;
     struct queue_sm_stats counted; /* by the groups' machines while this node led */
     struct topics_stats topics_counted;
-    struct carry topics;        /* OPEN and DROP, to the groups of their partitions */
+    struct outbox_state topics;        /* OPEN and DROP, to the groups of their partitions */
 };
 
 extern const struct view QUEUE_VIEW; /* doors/queue_console.c, as the next */
 void queue_trace(struct node *n, const struct node_group *g, const struct queue_out *out);
 
 static inline struct queue_machine *queue_machine(const struct node_group *g) { return g->machine[SERVICE_QUEUE]; }
-static inline struct group_queue *group_queue(const struct node_group *g) { return g->kept[SERVICE_QUEUE]; }
-static inline struct node_queue *queue_here(const struct node *n) { return n->kept[SERVICE_QUEUE]; }
+static inline struct group_queue *group_queue(const struct node_group *g) { return g->priv[SERVICE_QUEUE]; }
+static inline struct node_queue *queue_here(const struct node *n) { return n->priv[SERVICE_QUEUE]; }
 /* Which group has the directory of topics: what is said of group 0 in this folder is said of this one. */
 static inline uint32_t topics_group(const struct node *n) { return node_groups_of(n, SERVICE_QUEUE).first; }
 
@@ -80,15 +80,15 @@ enum { CLAIM_OP_AT = 2 };
 enum named { NAMED_NONE, NAMED_STREAM /* there is such a key */, NAMED_STRING };
 enum queue_query_kind {
     QQ_TOPIC = 1, QQ_LIST, QQ_GROUPS, QQ_MEMBERS, QQ_INFO, QQ_RANGE, QQ_DEAD, QQ_SEEK, QQ_PENDING, QQ_CONSUMERS, QQ_RESOLVE, QQ_FETCH,
-    QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from RULES_STREAM_KEYS on */
-    QQ_HELD,                                  /* from RULES_HELD on */
+    QQ_KEY, QQ_KEYS, QQ_KEY_COUNT, QQ_EXPIRY, /* from FEATURE_STREAM_KEYS on */
+    QQ_HELD,                                  /* from FEATURE_HELD_QUERY on */
     QQ_MAX
 };
 enum expiry { EXPIRY_NEVER = 0, EXPIRY_SET, EXPIRY_NO_STREAM };
 struct queue_query {
     enum queue_query_kind kind;
     slice_t name;               /* TOPIC, KEY: of the topic. MEMBERS, DEAD, PENDING, CONSUMERS, HELD: of the consumer group; INFO: that group only.
-                                 * RANGE: of a topic that is not there yet, with 0 as its id (from RULES_AWAITED on) */
+                                 * RANGE: of a topic that is not there yet, with 0 as its id (from FEATURE_AWAIT_STREAM on) */
     uint64_t topic;
     uint32_t partition;         /* KEYS, KEY_COUNT: the database; KEYS: DATABASES: all */
     bool by_id, reverse;        /* RANGE: first and last are stream ids. PENDING by_id: the message `first` alone; older programs begin there.
@@ -107,15 +107,15 @@ void queue_counts(const struct node *n, const struct node_group *g, struct queue
 void queue_count(struct node *n, struct node_group *g, bool ours); /* service.collect_stats */
 
 /* queue_machine.c */
-extern const struct machine QUEUE_MACHINE;
+extern const struct machine_ops QUEUE_MACHINE;
 
 /* group_queue.c: what a replica applies and answers */
 void queue_carry_duty(struct node *n, struct node_group *g);
-void queue_apply(struct node *n, struct node_group *g, const struct applied *e);
-void queue_apply_all(struct node *n, struct node_group *g, const struct applied *e, struct buf *answers); /* a transaction's */
-extern const struct transacts QUEUE_TRANSACTS; /* transacts.c */
-extern const struct callable queue_callables[]; /* doors/script_queues.c */
-struct answer_form queue_form(bool query, slice_t asked); /* service.reply_form */
+void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e);
+void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers); /* a transaction's */
+extern const struct txn_ops QUEUE_TXN_OPS; /* transacts.c */
+extern const struct script_command queue_callables[]; /* doors/script_queues.c */
+struct reply_format queue_reply_format(bool query, slice_t asked); /* service.reply_form */
 void queue_deliver(struct node *n, struct node_group *g);   /* results and wake-ups of what was applied since */
 void queue_propose_due(struct node *n, struct node_group *g);
 uint64_t queue_next_due_ms(const struct node_group *g);     /* log time */
@@ -155,7 +155,7 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
 void queue_put_carried(struct buf *out, const struct queue_head *h, const struct topic_row *row, uint32_t group);
 
 /* queue_node/renew.c */
-void queue_renew(struct node *n, struct node_group *g, struct renewal *renewal);
+void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* queue_node/inspect.c */
 void queue_inspect(const struct node *n, struct inspection *out);

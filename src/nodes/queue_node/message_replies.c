@@ -343,7 +343,7 @@ static bool reply_step(struct node *n, struct node_group *g, struct message_repl
         return false;
     }
     if (f->is_query) {
-        settled_answer_read(n, g, g->settled.barrier, f->seq, f->from, answer_result(buf_slice(&f->out)));
+        settled_reply_read(n, g, g->settled.barrier, f->seq, f->from, reply_result(buf_slice(&f->out)));
     } else {
         group_send_result(n, g, f->req, buf_slice(&f->out));
     }
@@ -357,7 +357,7 @@ static bool wanted(struct node *n, struct node_group *g, struct request_id req, 
     if (origin == n->origin) {
         return true;
     }
-    if (!g->may.answer) {
+    if (!g->may.reply) {
         return false;
     }
     const struct consensus_config *c = consensus_config_now(g->consensus);
@@ -470,7 +470,7 @@ void replies_drop(struct node *n, struct node_group *g, node_id_t from, bool rea
         struct message_reply *f = CONTAINER_OF(it, struct message_reply, link);
         if (f->is_query && (from == 0 || f->from == from)) {
             if (from == 0 && f->from != 0) {
-                reads_not_taken(n, f->seq, f->from);
+                reads_redirect(n, f->seq, f->from);
             } else if (from == 0) {
                 request_park(n, f->seq);
             }

@@ -9,7 +9,7 @@
 #define ROW "qqspwqqqwwb(g)" /* a topic: its configuration, then a group for each partition */
 #define ASSIGNMENT "q[wq]"
 
-static struct answer_form operation_answer(slice_t asked)
+static struct reply_format operation_format(slice_t asked)
 {
     static const char *const forms[QUEUE_OP_MAX] = {
         /* *: what a refusal says beside its code, too */
@@ -32,16 +32,16 @@ static struct answer_form operation_answer(slice_t asked)
     struct reader r = reader_of(asked);
     struct queue_head h;
     struct queue_settle s;
-    struct answer_form form = {.text = queue_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
+    struct reply_format form = {.text = queue_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
     if (r.ok && h.kind == QUEUE_OP_PUBLISH) {
-        form.asked = reader_u32(&r);
+        form.n_requested = reader_u32(&r);
     } else if (r.ok && h.kind == QUEUE_OP_SETTLE && queue_get_settle(&r, &s)) {
-        form.asked = s.n;
+        form.n_requested = s.n;
     }
     return form;
 }
 
-static struct answer_form topics_answer(slice_t asked)
+static struct reply_format topics_format(slice_t asked)
 {
     static const char *const forms[TOPIC_OP_MAX] = {
         [TOPIC_OP_CREATE] = "b{" ROW "b}",
@@ -58,14 +58,14 @@ static struct answer_form topics_answer(slice_t asked)
     };
     struct reader r = reader_of(asked);
     struct topic_head h;
-    struct answer_form form = {.text = topic_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
+    struct reply_format form = {.text = topic_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
     if (r.ok && (h.kind == TOPIC_OP_JOIN || h.kind == TOPIC_OP_RENEW)) {
-        form.asked = reader_u32(&r);
+        form.n_requested = reader_u32(&r);
     }
     return form;
 }
 
-static struct answer_form query_answer(slice_t asked)
+static struct reply_format query_format(slice_t asked)
 {
     static const char *const forms[QQ_MAX] = {
         [QQ_TOPIC] = "b{" ROW "}",
@@ -88,12 +88,12 @@ static struct answer_form query_answer(slice_t asked)
     };
     struct queue_query q;
     bool ok = queue_query_decode(asked, &q);
-    return (struct answer_form){.text = ok ? forms[q.kind] : "*", .asked = ok ? q.count : 0};
+    return (struct reply_format){.text = ok ? forms[q.kind] : "*", .n_requested = ok ? q.count : 0};
 }
 
-struct answer_form queue_answer(enum queue_asked what, slice_t asked)
+struct reply_format queue_reply_format_of(enum queue_request_kind what, slice_t asked)
 {
-    return what == QUEUE_ASKED_OPERATION ? operation_answer(asked)
-           : what == QUEUE_ASKED_TOPICS  ? topics_answer(asked)
-                                         : query_answer(asked);
+    return what == QUEUE_REQUEST_OPERATION ? operation_format(asked)
+           : what == QUEUE_REQUEST_TOPICS  ? topics_format(asked)
+                                           : query_format(asked);
 }

@@ -4,7 +4,8 @@
 
 #include "nodes/base_node/answers.h"
 
-enum queue_asked { QUEUE_ASKED_OPERATION, QUEUE_ASKED_TOPICS, QUEUE_ASKED_QUERY };
-struct answer_form queue_answer(enum queue_asked what, slice_t asked); /* asked: without the service byte */
+enum queue_request_kind { QUEUE_REQUEST_OPERATION, QUEUE_REQUEST_TOPICS, QUEUE_REQUEST_QUERY };
+struct reply_format queue_reply_format_of(enum queue_request_kind what,
+                                          slice_t asked); /* asked: without the service byte */
 
 #endif

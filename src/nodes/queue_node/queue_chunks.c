@@ -21,25 +21,25 @@ void chunks_digest(void *arg, slice_t bytes, uint8_t *out)
     consensus_digest(m->n->opt.crypto, bytes, out);
 }
 
-static void take_named(void *machine, struct buf *digests, struct buf *places)
+static void take_named(void *machine, struct buf *digests, struct buf *locations)
 {
     struct queue_machine *m = machine;
     bool ok = queue_table_digests(buf_slice(&m->table), digests);
     syn_assert(ok);
-    buf_append_slice(places, buf_slice(&m->places));
+    buf_append_slice(locations, buf_slice(&m->locations));
     buf_fini(&m->table);
-    buf_fini(&m->places);
+    buf_fini(&m->locations);
 }
 
-static void cut_passed(void *machine)
+static void snapshot_skipped(void *machine)
 {
-    queue_log_close(((struct queue_machine *)machine)->log);
+    queue_log_close_chunks(((struct queue_machine *)machine)->log);
 }
 
-static bool restore(void *machine, slice_t places)
+static bool restore(void *machine, slice_t locations)
 {
     struct queue_machine *m = machine;
-    bool ok = queue_log_restore_cut(m->log, buf_slice(&m->table), places);
+    bool ok = queue_log_bft_restore(m->log, buf_slice(&m->table), locations);
     buf_fini(&m->table);
     return ok;
 }
@@ -51,51 +51,51 @@ static void adopt(void *machine, void *old, slice_t digests, uint8_t *here)
     queue_log_adopt(m->log, ((struct queue_machine *)old)->log, digests, here);
 }
 
-static bool take(void *machine, slice_t chunk)
+static bool import_chunk(void *machine, slice_t chunk)
 {
     struct queue_machine *m = machine;
     m->filling = true;
-    return queue_log_take(m->log, chunk);
+    return queue_log_import(m->log, chunk);
 }
 
-static uint64_t taking_bytes(const void *machine)
+static uint64_t importing_bytes(const void *machine)
 {
     return queue_log_young_bytes(((const struct queue_machine *)machine)->log);
 }
 
 bool chunks_restored(struct queue_machine *m)
 {
-    struct buf table = {0}, places = {0}, files = {0};
+    struct buf table = {0}, locations = {0}, files = {0};
     bool same = true;
     if (m->table.len > 0) {
-        queue_log_describe(m->log, &table, &places, &files);
+        queue_log_describe(m->log, &table, &locations, &files);
         same = slice_eq(buf_slice(&table), buf_slice(&m->table));
     }
     if (same && m->filling) {
         m->filling = false;
-        queue_log_complete(m->log);
+        queue_log_import_done(m->log);
     }
     buf_fini(&m->table);
     buf_fini(&table);
-    buf_fini(&places);
+    buf_fini(&locations);
     buf_fini(&files);
     return same;
 }
 
-static void place(void *machine, struct buf *places, struct buf *files)
+static void get_locations(void *machine, struct buf *locations, struct buf *files)
 {
     struct queue_machine *m = machine;
     struct buf table = {0};
-    queue_log_describe(m->log, &table, places, files);
+    queue_log_describe(m->log, &table, locations, files);
     buf_fini(&table);
 }
 
-static void read_chunk(struct node *n, struct node_group *g, slice_t places, uint32_t number, chunk_read_fn done,
+static void read_chunk(struct node *n, struct node_group *g, slice_t locations, uint32_t number, chunk_read_fn done,
                        uint64_t arg)
 {
     struct chunk_read *r = xcalloc(1, sizeof *r);
     *r = (struct chunk_read){.done = done, .arg = arg};
-    bool there = queue_place_at(places, number, &r->file, &r->at, &r->bytes);
+    bool there = queue_chunk_location(locations, number, &r->file, &r->at, &r->bytes);
     syn_assert(there);
     list_push_back(&group_queue(g)->chunk_reads, &r->link);
     struct effect *e = effects_add(n->fx, EF_BACKLOG_READ);
@@ -126,12 +126,12 @@ void chunks_free(struct group_queue *q)
 }
 
 const struct machine_chunks QUEUE_CHUNKS = {
-    .take_named = take_named,
-    .cut_passed = cut_passed,
+    .get_manifest = take_named,
+    .snapshot_skipped = snapshot_skipped,
     .restore = restore,
-    .adopt = adopt,
-    .take = take,
-    .taking_bytes = taking_bytes,
-    .place = place,
+    .reuse = adopt,
+    .receive = import_chunk,
+    .unwritten_bytes = importing_bytes,
+    .get_locations = get_locations,
     .read = read_chunk,
 };

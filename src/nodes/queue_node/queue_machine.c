@@ -1,8 +1,8 @@
 /* The replicated state of the queue in one group (service.h): its partitions, in group 0 the directory of topics, and
  * the table of this replica's messages.
  *
- * In a snapshot's head stand two parts: the directory, if RULES_FIRST wrote it, else nothing, and the table of message
- * chunks. */
+ * In a snapshot's head stand two parts: the directory, if CLUSTER_VERSION_FIRST wrote it, else nothing, and the table
+ * of message chunks. */
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/rules.h"
@@ -24,7 +24,7 @@ static bool lock_fence(void *arg, slice_t resource, uint64_t token, uint64_t *ne
 static bool has_string(void *arg, slice_t name)
 {
     const struct node_group *g = arg;
-    return g->rules >= RULES_STREAM_KEYS && cache_has_string(g, name);
+    return g->cluster_version >= FEATURE_STREAM_KEYS && cache_has_string(g, name);
 }
 
 static bool topic_assigned(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition,
@@ -45,15 +45,15 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
 {
     struct queue_sm_options o = {.group = group,
                                  .hash_key = n->hash_key,
-                                 .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
-                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS),
+                                 .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
+                                 .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
                                  .bounds = n->opt.bounds,
                                  .lock_fence = lock_fence,
                                  .has_string = has_string,
                                  .lock_arg = &n->groups[group],
                                  .assigned_arg = &n->groups[group]};
-    o.assigned = consensus_doubts(n->opt.protocol) ? topic_assigned : NULL;
-    o.full = consensus_doubts(n->opt.protocol) ? chunks_full : NULL;
+    o.assigned = consensus_is_bft(n->opt.protocol) ? topic_assigned : NULL;
+    o.full = consensus_is_bft(n->opt.protocol) ? chunks_full : NULL;
     return queue_sm_new(&o);
 }
 
@@ -64,8 +64,8 @@ static struct topics *new_topics(const struct node *n)
                                .first = of.first,
                                .count = of.count,
                                .hash_key = n->hash_key,
-                               .dedup_ms = bound_of(n->opt.bounds, BOUND_ANSWERS_MS),
-                               .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_ANSWERS),
+                               .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
+                               .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
                                .bounds = n->opt.bounds};
     return topics_new(&o);
 }
@@ -90,17 +90,17 @@ static void destroy(void *machine)
         topics_free(m->topics);
     }
     buf_fini(&m->table);
-    buf_fini(&m->places);
+    buf_fini(&m->locations);
     free(m);
 }
 
-static void set_rules(void *machine, uint32_t rules, uint64_t log_ms)
+static void set_version(void *machine, uint32_t cluster_version, uint64_t log_ms)
 {
     struct queue_machine *m = machine;
     (void)log_ms;
-    queue_sm_set_rules(m->sm, rules);
+    queue_sm_set_version(m->sm, cluster_version);
     if (m->topics != NULL) {
-        topics_set_rules(m->topics, rules);
+        topics_set_version(m->topics, cluster_version);
     }
 }
 
@@ -141,43 +141,43 @@ static uint64_t weight(const void *machine)
     return s.memory;
 }
 
-static void begin_cut(void *machine, uint32_t rules, struct buf *head, struct buf *files)
+static void begin_snapshot(void *machine, uint32_t cluster_version, struct buf *head, struct buf *files)
 {
     struct queue_machine *m = machine;
     struct buf part = {0};
-    m->cut_topics = m->topics != NULL && rules > RULES_FIRST;
-    if (m->cut_topics) {
+    m->snap_topics = m->topics != NULL && cluster_version > CLUSTER_VERSION_FIRST;
+    if (m->snap_topics) {
         topics_snapshot_begin(m->topics);
     } else if (m->topics != NULL) {
         topics_save(m->topics, &part);
     }
     buf_put_bytes(head, buf_slice(&part));
     buf_clear(&part);
-    if (files != NULL && consensus_doubts(m->n->opt.protocol)) {
+    if (files != NULL && consensus_is_bft(m->n->opt.protocol)) {
         buf_clear(&m->table);
-        buf_clear(&m->places);
-        queue_log_cut(m->log, &m->table, &m->places, files);
+        buf_clear(&m->locations);
+        queue_log_bft_snapshot(m->log, &m->table, &m->locations, files);
         buf_put_bytes(head, buf_slice(&m->table));
     } else if (files != NULL) {
         queue_log_snapshot(m->log, &part, files);
         buf_put_bytes(head, buf_slice(&part));
     }
     buf_fini(&part);
-    queue_sm_snapshot_begin(m->sm, rules);
+    queue_sm_snapshot_begin(m->sm, cluster_version);
 }
 
-static bool step_cut(void *machine, size_t bytes, struct buf *out, uint8_t *id)
+static bool step_snapshot(void *machine, size_t bytes, struct buf *out, uint8_t *id)
 {
     struct queue_machine *m = machine;
-    *id = m->cut_topics ? SERVICE_TOPICS : SERVICE_QUEUE;
-    if (m->cut_topics) {
-        m->cut_topics = !topics_snapshot_step(m->topics, bytes, out);
+    *id = m->snap_topics ? SERVICE_TOPICS : SERVICE_QUEUE;
+    if (m->snap_topics) {
+        m->snap_topics = !topics_snapshot_step(m->topics, bytes, out);
         return false;
     }
     return queue_sm_snapshot_step(m->sm, bytes, out);
 }
 
-static void abort_cut(void *machine)
+static void abort_snapshot(void *machine)
 {
     struct queue_machine *m = machine;
     queue_sm_snapshot_abort(m->sm);
@@ -189,7 +189,7 @@ static void abort_cut(void *machine)
 static bool restore_head(void *machine, uint32_t part, slice_t bytes)
 {
     struct queue_machine *m = machine;
-    if (part == HEAD_TABLE && consensus_doubts(m->n->opt.protocol)) {
+    if (part == HEAD_TABLE && consensus_is_bft(m->n->opt.protocol)) {
         buf_clear(&m->table);
         buf_append_slice(&m->table, bytes);
         return true;
@@ -211,19 +211,19 @@ static bool restore_end(void *machine)
     return (m->topics == NULL || topics_restore_end(m->topics)) && queue_sm_restore_end(m->sm) && chunks_restored(m);
 }
 
-const struct machine QUEUE_MACHINE = {
+const struct machine_ops QUEUE_MACHINE = {
     .create = create,
     .free = destroy,
-    .set_rules = set_rules,
+    .set_version = set_version,
     .set_downtime = set_downtime,
     .digest = digest,
     .state_hash = state_hash,
-    .weight = weight,
+    .snapshot_bytes = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut,
-    .cut_step = step_cut,
-    .cut_abort = abort_cut,
-    .head_parts = HEAD_PARTS,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = abort_snapshot,
+    .n_head_parts = HEAD_PARTS,
     .restore_head = restore_head,
     .restore_piece = restore_piece,
     .restore_end = restore_end,

@@ -27,7 +27,7 @@ void queue_counts(const struct node *n, const struct node_group *g, struct queue
     if (!group_takes_part(n, g)) {
         has_nothing(out);
     }
-    counts_keep(out, &group_queue(g)->past, sizeof *out);
+    counts_merge_max(out, &group_queue(g)->past, sizeof *out);
 }
 
 static void topics_count(struct node *n, struct node_group *g, bool ours)
@@ -36,7 +36,7 @@ static void topics_count(struct node *n, struct node_group *g, bool ours)
     if (queue_machine(g) != NULL && queue_machine(g)->topics != NULL) {
         topics_stats(queue_machine(g)->topics, &now);
         now.topics = now.groups = now.members = 0;
-        counts_take(&queue_here(n)->topics_counted, &group_queue(g)->topics_seen, &now, sizeof now, ours);
+        counts_add_delta(&queue_here(n)->topics_counted, &group_queue(g)->topics_seen, &now, sizeof now, ours);
     }
 }
 
@@ -45,7 +45,7 @@ void queue_count(struct node *n, struct node_group *g, bool ours)
     struct queue_sm_stats now;
     queue_counts(n, g, &now);
     has_nothing(&now);
-    counts_take(&queue_here(n)->counted, &group_queue(g)->seen, &now, sizeof now, ours);
+    counts_add_delta(&queue_here(n)->counted, &group_queue(g)->seen, &now, sizeof now, ours);
     topics_count(n, g, ours);
 }
 
@@ -87,12 +87,12 @@ static void run_timers(struct node *n)
 {
     local_members_timers(n);
     consume_timers(n);
-    hands_timers(n);
+    prefetch_timers(n);
 }
 
 void queue_on_peer(struct node *n, const struct peer_msg *m)
 {
-    if (!consensus_doubts(n->opt.protocol)) { /* Under PBFT this node's own replica reports the change. */
+    if (!consensus_is_bft(n->opt.protocol)) { /* Under PBFT this node's own replica reports the change. */
         doors_group_changed(n, m->u.queue_changed.topic, m->u.queue_changed.group, m->u.queue_changed.generation);
     }
 }
@@ -131,7 +131,7 @@ static void open_replica(struct node *n, struct node_group *g)
     list_init(&q->chunk_reads);
     list_init(&q->queues_to_check);
     map_init(&q->parked_by_req);
-    map_init(&q->parked_by_asker);
+    map_init(&q->parked_by_requester);
     map_init(&q->parked_at);
 }
 
@@ -145,7 +145,7 @@ static void close_replica(struct node *n, struct node_group *g)
     replies_free(q);
     chunks_free(q);
     map_fini(&q->parked_by_req);
-    map_fini(&q->parked_by_asker);
+    map_fini(&q->parked_by_requester);
     map_fini(&q->parked_at);
     *q = (struct group_queue){.logs_made = q->logs_made, .past = past, .seen = past};
 }
@@ -158,7 +158,7 @@ void queue_before_install(struct node *n, struct node_group *g)
 
 static void leader_changed(struct node *n, struct node_group *g)
 {
-    group_queue(g)->due = group_queue(g)->topics_due = (struct own_entry){0};
+    group_queue(g)->due = group_queue(g)->topics_due = (struct leader_entry){0};
     queue_claims_drop(g, 0);
     replies_drop(n, g, 0, true);
 }
@@ -200,9 +200,9 @@ static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = queue_machine(g);
     const struct group_queue *q = group_queue(g);
-    uint64_t at = own_entry_wake_ms(n, g, &q->due, queue_sm_next_due_ms(m->sm)), fills = replies_deadline(q);
+    uint64_t at = leader_entry_wake_ms(n, g, &q->due, queue_sm_next_due_ms(m->sm)), fills = replies_deadline(q);
     uint64_t topics =
-        m->topics != NULL ? own_entry_wake_ms(n, g, &q->topics_due, topics_next_due_ms(m->topics)) : UINT64_MAX;
+        m->topics != NULL ? leader_entry_wake_ms(n, g, &q->topics_due, topics_next_due_ms(m->topics)) : UINT64_MAX;
     at = topics < at ? topics : at;
     return fills < at ? fills : at;
 }
@@ -214,8 +214,8 @@ uint64_t queue_unwritten_bytes(const struct node_group *g)
 
 void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t *after_snapshot)
 {
-    struct queue_log_waste w;
-    queue_log_waste(queue_machine(g)->log, &w);
+    struct queue_log_reclaimable w;
+    queue_log_reclaimable(queue_machine(g)->log, &w);
     *now = w.gone;
     *after_snapshot = w.pinned;
 }
@@ -240,17 +240,18 @@ static enum space_need space_needed(slice_t payload)
     default:
         break;
     }
-    return gives ? SPACE_GIVES : SPACE_TAKES;
+    return gives ? SPACE_FREES : SPACE_CONSUMES;
 }
 
 static bool is_publish(slice_t payload)
 {
     bool queue = payload.len > 1 && payload.ptr[0] == SERVICE_QUEUE;
     return queue &&
-           (payload.ptr[1] == QUEUE_OP_PUBLISH || queue_together_publishes(slice_of(payload.ptr + 1, payload.len - 1)));
+           (payload.ptr[1] == QUEUE_OP_PUBLISH || queue_txn_publishes(slice_of(payload.ptr + 1, payload.len - 1)));
 }
 
-static bool intercept_write(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
+static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                            enum forward_status *st)
 {
     if (a->payload.ptr[0] == SERVICE_CLAIM) {
         *st = queue_claim_take(n, g, a->from, a->seq, a->payload);
@@ -265,7 +266,7 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct a
     return is_publish(a->payload) && node_memory_above(n, 4);
 }
 
-static void write_proposed(struct node *n, struct node_group *g, const struct asked *a)
+static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
 {
     if (a->payload.ptr[0] == SERVICE_QUEUE) {
         queue_claims_behind(n, g, slice_of(a->payload.ptr + 1, a->payload.len - 1));
@@ -273,7 +274,7 @@ static void write_proposed(struct node *n, struct node_group *g, const struct as
 }
 
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
-                               enum answer_kind *kind)
+                               enum reply_kind *kind)
 {
     struct queue_query q;
     (void)kind;
@@ -287,32 +288,32 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return QUERY_DONE;
 }
 
-struct answer_form queue_form(bool query, slice_t asked)
+struct reply_format queue_reply_format(bool query, slice_t asked)
 {
     uint8_t id = asked.ptr[0];
     size_t head = id == SERVICE_CLAIM ? CLAIM_OP_AT : 1;
     slice_t op = asked.len > head ? slice_of(asked.ptr + head, asked.len - head) : SLICE_NONE;
-    return queue_answer(id == SERVICE_TOPICS ? QUEUE_ASKED_TOPICS
-                        : query              ? QUEUE_ASKED_QUERY
-                                             : QUEUE_ASKED_OPERATION,
-                        op);
+    return queue_reply_format_of(id == SERVICE_TOPICS ? QUEUE_REQUEST_TOPICS
+                                 : query              ? QUEUE_REQUEST_QUERY
+                                                      : QUEUE_REQUEST_OPERATION,
+                                 op);
 }
 
-static bool authorize(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
-    return e->id == SERVICE_QUEUE ? queue_may_ask(queue_machine(g)->sm, e->op, e->origin)
-                                  : e->id == SERVICE_TOPICS && topics_may_ask(e->op, e->origin, e->asker);
+    return e->id == SERVICE_QUEUE ? queue_authorize(queue_machine(g)->sm, e->op, e->origin)
+                                  : e->id == SERVICE_TOPICS && topics_authorize(e->op, e->origin, e->requester);
 }
 
 const struct service QUEUE_SERVICE = {
     .name = "queue",
     .node_type = "queue_node",
     .id = SERVICE_QUEUE,
-    .more_ids = {SERVICE_TOPICS, SERVICE_CLAIM, SERVICE_CLAIM_CANCEL},
+    .extra_ids = {SERVICE_TOPICS, SERVICE_CLAIM, SERVICE_CLAIM_CANCEL},
     .machine = &QUEUE_MACHINE,
-    .counter = &queue_counter,
+    .api = &queue_api,
     .view = &QUEUE_VIEW,
-    .transacts = &QUEUE_TRANSACTS,
+    .txn_ops = &QUEUE_TXN_OPS,
     .keys = &STREAM_KEYS,
     .node_bytes = sizeof(struct node_queue),
     .group_bytes = sizeof(struct group_queue),
@@ -334,10 +335,10 @@ const struct service QUEUE_SERVICE = {
     .leader_wake_ms = leader_wake_ms,
     .idle_limit_ms = idle_limit_ms,
     .inspect = queue_inspect,
-    .reseed = queue_renew,
+    .reseed = queue_reseed,
     .space_needed = space_needed,
     .intercept_write = intercept_write,
     .write_proposed = write_proposed,
     .query = query,
-    .reply_form = queue_form,
+    .reply_form = queue_reply_format,
 };

@@ -7,19 +7,19 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
 {
     (void)n;
     if (!query) {
-        queue_together_join(all, op);
+        queue_txn_add(all, op);
     }
     return !query;
 }
 
-static bool may_ask(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
-    return queue_together_may_ask(queue_machine(g)->sm, e->op, e->origin);
+    return queue_txn_authorize(queue_machine(g)->sm, e->op, e->origin);
 }
 
-static enum standing stands(const struct node_group *g, const struct applied *e, struct buf *why)
+static enum txn_verdict validate(const struct node_group *g, const struct applied_op *e, struct buf *why)
 {
-    return queue_sm_stands(queue_machine(g)->sm, e->op, why) ? STANDS : STANDS_REFUSED;
+    return queue_sm_validate(queue_machine(g)->sm, e->op, why) ? TXN_OK : TXN_REFUSED;
 }
 
 struct named_topic {
@@ -40,30 +40,30 @@ static void look_for_name(void *arg, uint64_t topic)
 static bool makes_key(const struct node_group *g, slice_t all, slice_t name)
 {
     struct named_topic of = {.sm = queue_machine(g)->sm, .name = name};
-    queue_together_topics(all, look_for_name, &of);
+    queue_txn_topics(all, look_for_name, &of);
     return of.is;
 }
 
 /* A topic that was deleted and made again has another number: whoever names it next asks for that. */
-static void doubt(void *arg, uint64_t topic)
+static void invalidate(void *arg, uint64_t topic)
 {
     struct topic_ref *t = topic_by_id(arg, topic);
     if (t != NULL) {
-        topic_doubt(t, topic);
+        topic_invalidate(t, topic);
     }
 }
 
 static void refused(struct node *n, slice_t all)
 {
-    queue_together_topics(all, doubt, n);
+    queue_txn_topics(all, invalidate, n);
 }
 
-const struct transacts QUEUE_TRANSACTS = {.join = join,
-                                          .may_ask = may_ask,
-                                          .stands = stands,
-                                          .makes_key = makes_key,
-                                          .apply = queue_apply_all,
-                                          .asked = topics_looked,
-                                          .refused = refused,
-                                          .form = queue_form,
-                                          .callables = queue_callables};
+const struct txn_ops QUEUE_TXN_OPS = {.add_op = join,
+                                      .authorize = authorize,
+                                      .validate = validate,
+                                      .creates_key = makes_key,
+                                      .apply = queue_apply_txn,
+                                      .on_submit = topics_release_txn,
+                                      .on_refused = refused,
+                                      .reply_format = queue_reply_format,
+                                      .script_commands = queue_callables};

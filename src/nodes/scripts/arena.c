@@ -113,9 +113,9 @@ static void release(struct arena *a, uint32_t at)
         before = block_at(a, at)->before;
     }
     if (at + size < a->end && (block_at(a, at + size)->size & FREE)) {
-        uint32_t behind = at + size;
-        list_drop(a, behind);
-        size += block_at(a, behind)->size;
+        uint32_t after = at + size;
+        list_drop(a, after);
+        size += block_at(a, after)->size;
     }
     if (at + size == a->end) {
         a->end = at;
@@ -129,7 +129,7 @@ static void release(struct arena *a, uint32_t at)
 }
 
 /* What a block in use has beyond `size` becomes free. */
-static void cut(struct arena *a, uint32_t at, uint32_t size)
+static void split(struct arena *a, uint32_t at, uint32_t size)
 {
     struct block *b = block_at(a, at);
     uint32_t rest = b->size - size;
@@ -150,7 +150,7 @@ static uint32_t size_for(size_t bytes)
     return size < 2 * GRAIN ? 2 * GRAIN : size;
 }
 
-void *arena_take(struct arena *a, size_t bytes)
+void *arena_alloc(struct arena *a, size_t bytes)
 {
     if (bytes > a->bytes) {
         return NULL;
@@ -159,7 +159,7 @@ void *arena_take(struct arena *a, size_t bytes)
     if (at != 0) {
         list_drop(a, at);
         a->used += block_at(a, at)->size;
-        cut(a, at, size);
+        split(a, at, size);
     } else if (a->bytes - a->end >= size) {
         at = a->end;
         block_at(a, at)->size = size;
@@ -173,7 +173,7 @@ void *arena_take(struct arena *a, size_t bytes)
     return (uint8_t *)block_at(a, at) + HEAD;
 }
 
-static uint32_t place_of(const struct arena *a, const void *block)
+static uint32_t offset_of(const struct arena *a, const void *block)
 {
     return (uint32_t)((const uint8_t *)block - HEAD - (const uint8_t *)a);
 }
@@ -183,22 +183,22 @@ bool arena_is_fixed(const struct arena *a, const void *p)
     return (const uint8_t *)p < (const uint8_t *)a + a->fixed && (const uint8_t *)p >= (const uint8_t *)a;
 }
 
-void arena_give(struct arena *a, void *block)
+void arena_free(struct arena *a, void *block)
 {
     if (block != NULL && !arena_is_fixed(a, block)) {
-        release(a, place_of(a, block));
+        release(a, offset_of(a, block));
     }
 }
 
-void *arena_resize(struct arena *a, void *block, size_t bytes)
+void *arena_realloc(struct arena *a, void *block, size_t bytes)
 {
     if (block == NULL || bytes > a->bytes) {
-        return block == NULL ? arena_take(a, bytes) : NULL;
+        return block == NULL ? arena_alloc(a, bytes) : NULL;
     }
-    uint32_t at = place_of(a, block), had = block_at(a, at)->size, size = size_for(bytes);
+    uint32_t at = offset_of(a, block), had = block_at(a, at)->size, size = size_for(bytes);
     if (size <= had) {
         if (at >= a->fixed) {
-            cut(a, at, size);
+            split(a, at, size);
         }
         return block;
     }
@@ -209,10 +209,10 @@ void *arena_resize(struct arena *a, void *block, size_t bytes)
         a->used += size - had;
         return block;
     }
-    void *moved = arena_take(a, bytes);
+    void *moved = arena_alloc(a, bytes);
     if (moved != NULL) {
         memcpy(moved, block, had - HEAD);
-        arena_give(a, block);
+        arena_free(a, block);
     }
     return moved;
 }
@@ -247,7 +247,7 @@ void arena_check(const struct arena *a)
 /* Address space is taken piece by piece, untouched but for a link to the piece before, until one of them has the wanted
  * place: the system gives large pieces next to each other, downwards. All others go back. One piece of 4 GB would do as
  * well, but systems refuse what is larger than their memory. */
-static uint8_t *find_place(size_t bytes, void **piece)
+static uint8_t *find_aligned_memory(size_t bytes, void **piece)
 {
     enum { PIECE = 80 << 20 };
     const uintptr_t half = (uintptr_t)1 << 32;
@@ -273,19 +273,19 @@ static uint8_t *find_place(size_t bytes, void **piece)
 void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t bytes))
 {
     *o = (struct arena_owner){0};
-    o->arena = memory != NULL ? memory(bytes) : (void *)find_place(bytes, &o->piece);
+    o->arena = memory != NULL ? memory(bytes) : (void *)find_aligned_memory(bytes, &o->piece);
     *o->arena = (struct arena){.bytes = (uint32_t)bytes, .end = start_of()};
 }
 
 void arena_fini(struct arena_owner *o)
 {
     free(o->piece);
-    free(o->kept);
+    free(o->image);
     *o = (struct arena_owner){0};
 }
 
 /* Free blocks among those that are kept belong to no list any more, as if they were in use. */
-void arena_keep(struct arena_owner *o)
+void arena_save_image(struct arena_owner *o)
 {
     struct arena *a = o->arena;
     for (uint32_t list = 0; list < LISTS; list++) {
@@ -294,13 +294,13 @@ void arena_keep(struct arena_owner *o)
         }
     }
     a->fixed = a->end;
-    free(o->kept);
-    o->kept_bytes = a->end;
-    o->kept = xmalloc(o->kept_bytes);
-    memcpy(o->kept, a, o->kept_bytes);
+    free(o->image);
+    o->image_bytes = a->end;
+    o->image = xmalloc(o->image_bytes);
+    memcpy(o->image, a, o->image_bytes);
 }
 
 void arena_restore(struct arena_owner *o)
 {
-    memcpy(o->arena, o->kept, o->kept_bytes);
+    memcpy(o->arena, o->image, o->image_bytes);
 }

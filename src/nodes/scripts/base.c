@@ -31,12 +31,12 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
 bool script_load(lua_State *L, slice_t text, const char *name)
 {
     enum { WORK_LETTER = 16, SQUARE_SHARE = 128 };
-    meter_pay(WORK_LETTER * text.len + text.len * text.len / SQUARE_SHARE);
+    meter_charge(WORK_LETTER * text.len + text.len * text.len / SQUARE_SHARE);
     meter->text_bytes += text.len;
     struct source source = {text, text.len > 0 && text.ptr[0] == LUA_SIGNATURE[0], false};
     lua_gc(L, LUA_GCSTOP, 0);
     int status = lua_load(L, read_source, &source, name);
-    if (meter->collects) {
+    if (meter->gc_running) {
         lua_gc(L, LUA_GCRESTART, 0);
     }
     return status == 0;
@@ -161,7 +161,7 @@ static int base_collectgarbage(lua_State *L)
     enum { COLLECT, COUNT, STEP };
     switch (luaL_checkoption(L, 1, "collect", words)) {
     case COLLECT:
-        meter_pay(arena_used(meter->arena) / 4);
+        meter_charge(arena_used(meter->arena) / 4);
         lua_pushinteger(L, lua_gc(L, LUA_GCCOLLECT, 0));
         return 1;
     case COUNT:

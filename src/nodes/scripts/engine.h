@@ -28,8 +28,8 @@ struct scripts {
     uint64_t random;                /* state of math.random */
     int failed_line;                /* 0: no error, or none of the script's lines */
     char failed_chunk[64];
-    struct buf answer; /* of the host */
-    struct buf text;   /* strings that functions make; each leaves it as long as it was */
+    struct buf reply; /* of the host */
+    struct buf text;  /* strings that functions make; each leaves it as long as it was */
 };
 static inline struct scripts *script_running(void)
 {
@@ -56,7 +56,7 @@ int luaopen_struct(lua_State *L);
 int luaopen_cmsgpack(lua_State *L);
 
 /* Takes the line #!lua, if there is one, from the text. False: `error` has one RESP error. */
-bool first_line_read(slice_t *text, bool *no_writes, struct buf *error);
+bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error);
 
 /* Compiles text and leaves a function, or a message with false. Only text: Lua trusts bytecode, which can do anything
  * to it. */
@@ -69,8 +69,8 @@ void text_push(lua_State *L, struct buf *out, size_t from);
 
 /* values.c. One RESP3 value at r becomes one value on top of the stack, as Redis gives it to a script of that protocol.
  */
-void push_value(lua_State *L, struct reader *r, int resp);
+void resp_to_lua(lua_State *L, struct reader *r, int resp);
 /* The value on top leaves the stack and is appended. False: it is too large or too deep, and `out` has a part of it. */
-bool put_value(lua_State *L, struct buf *out, size_t bytes_max, int resp);
+bool lua_to_resp(lua_State *L, struct buf *out, size_t bytes_max, int resp);
 
 #endif

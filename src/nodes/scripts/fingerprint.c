@@ -54,7 +54,7 @@ uint64_t scripts_fingerprint(struct scripts *s)
     for (size_t i = 0; i < sizeof PROBES / sizeof PROBES[0]; i++) {
         int64_t work = SCRIPT_WORK;
         size_t from = results.len;
-        scripts_run(s, &(struct script_ask){.text = slice_str(PROBES[i]), .work = &work},
+        scripts_run(s, &(struct script_request){.text = slice_str(PROBES[i]), .work = &work},
                     &(struct script_host){.call = echo_last_argument}, &results);
         syn_assert(results.ptr[from] != '-'); /* a probe that stops early would hide the differences after that point */
         buf_put_u64(&results, (uint64_t)work);

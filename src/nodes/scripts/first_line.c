@@ -7,7 +7,7 @@ static const char *const FLAGS[] = {"no-writes", "allow-oom", "allow-stale", "no
 enum { FLAGS_COUNT = sizeof FLAGS / sizeof FLAGS[0], SHOWN_BYTES = 128 };
 
 /* What stands before the next of these two, which goes too. */
-static slice_t cut_at(slice_t *rest, char one, char other)
+static slice_t split_at(slice_t *rest, char one, char other)
 {
     size_t n = 0;
     while (n < rest->len && rest->ptr[n] != (uint8_t)one && rest->ptr[n] != (uint8_t)other) {
@@ -19,10 +19,10 @@ static slice_t cut_at(slice_t *rest, char one, char other)
     return part;
 }
 
-static bool refuse(struct buf *error, const char *words, slice_t what)
+static bool refuse(struct buf *error, const char *message, slice_t what)
 {
     int shown = what.len < SHOWN_BYTES ? (int)what.len : SHOWN_BYTES;
-    resp_error(error, "ERR", "%s%.*s", words, shown, shown > 0 ? (const char *)what.ptr : "");
+    resp_error(error, "ERR", "%s%.*s", message, shown, shown > 0 ? (const char *)what.ptr : "");
     return false;
 }
 
@@ -31,7 +31,7 @@ static bool read_flags(slice_t list, bool *no_writes, struct buf *error)
 {
     for (bool more = list.len > 0; more;) {
         size_t had = list.len;
-        slice_t flag = cut_at(&list, ',', ',');
+        slice_t flag = split_at(&list, ',', ',');
         more = flag.len < had;
         uint32_t i = 0;
         while (i < FLAGS_COUNT && !slice_eq(flag, slice_str(FLAGS[i]))) {
@@ -45,7 +45,7 @@ static bool read_flags(slice_t list, bool *no_writes, struct buf *error)
     return true;
 }
 
-bool first_line_read(slice_t *text, bool *no_writes, struct buf *error)
+bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
 {
     *no_writes = false;
     if (text->len < 2 || memcmp(text->ptr, "#!", 2) != 0) {
@@ -58,12 +58,12 @@ bool first_line_read(slice_t *text, bool *no_writes, struct buf *error)
     slice_t line = slice_of(text->ptr, (size_t)(end - text->ptr));
     *text = slice_of(end, text->len - line.len); /* the end of the line stays, for the numbers of the others */
     line.len -= line.ptr[line.len - 1] == '\r';
-    slice_t word = cut_at(&line, ' ', '\t');
+    slice_t word = split_at(&line, ' ', '\t');
     if (!slice_eq(word, SLICE_LIT("#!lua"))) {
         return refuse(error, "Unexpected engine in script shebang: ", word);
     }
     while (line.len > 0) {
-        word = cut_at(&line, ' ', '\t');
+        word = split_at(&line, ' ', '\t');
         if (word.len >= 6 && memcmp(word.ptr, "flags=", 6) == 0) {
             if (!read_flags(slice_of(word.ptr + 6, word.len - 6), no_writes, error)) {
                 return false;
@@ -75,11 +75,11 @@ bool first_line_read(slice_t *text, bool *no_writes, struct buf *error)
     return true;
 }
 
-bool scripts_only_reads(slice_t text)
+bool scripts_is_read_only(slice_t text)
 {
     bool no_writes = false;
     struct buf error = {0};
-    bool ok = first_line_read(&text, &no_writes, &error);
+    bool ok = shebang_parse(&text, &no_writes, &error);
     buf_fini(&error);
     return ok && no_writes;
 }

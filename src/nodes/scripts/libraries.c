@@ -28,13 +28,13 @@ static int no_such_global(lua_State *L)
  * once. */
 static void collect(lua_State *L, struct meter *m)
 {
-    if (!m->collects) {
-        m->collects = true;
+    if (!m->gc_running) {
+        m->gc_running = true;
         m->collect_at = SCRIPT_MEMORY_BYTES / 2;
         lua_gc(L, LUA_GCRESTART, 0);
         return;
     }
-    meter_pay(arena_used(m->arena) / 4);
+    meter_charge(arena_used(m->arena) / 4);
     lua_gc(L, LUA_GCCOLLECT, 0);
     size_t used = arena_used(m->arena), half = SCRIPT_MEMORY_BYTES / 2;
     m->collect_at = used < half / 2 ? half : used + (SCRIPT_MEMORY_BYTES - used) / 2;
@@ -43,7 +43,7 @@ static void collect(lua_State *L, struct meter *m)
 static void on_instructions(lua_State *L, lua_Debug *at)
 {
     (void)at;
-    meter_pay(HOOK_INSTRUCTIONS * WORK_INSTRUCTION);
+    meter_charge(HOOK_INSTRUCTIONS * WORK_INSTRUCTION);
     if (arena_used(meter->arena) > meter->collect_at) {
         collect(L, meter);
     }
@@ -99,14 +99,14 @@ static int open_all(lua_State *L)
 }
 
 /* lua_inside.h says where Lua keeps things; this library says so too. */
-static void check_inside(lua_State *L)
+static void check_internals(lua_State *L)
 {
     lua_createtable(L, 5, 3);
     const struct lua_table *t = lua_topointer(L, -1);
     syn_assert(t->type == LUA_TTABLE && t->log2_nodes == 2 && t->array_size == 5 && t->metatable == NULL);
     lua_pushliteral(L, "a text of 20 letters");
     const char *letters = lua_tostring(L, -1);
-    const struct lua_text *text = (const void *)(letters - sizeof *text);
+    const struct lua_string *text = (const void *)(letters - sizeof *text);
     lua_pushnumber(L, 7.5);
     lua_rawset(L, -3);
     syn_assert(text->type == LUA_TSTRING && text->size == 20);
@@ -114,26 +114,26 @@ static void check_inside(lua_State *L)
     syn_assert(n->key == (uintptr_t)text && n->key_type == LUA_TSTRING && n->value.as.number == 7.5 && n->next == NULL);
     const struct lua_thread *thread = (const void *)L;
     syn_assert(thread->top == thread->stack + 2 && thread->base == thread->top - 1 && thread->c_calls == 0);
-    syn_assert(thread->common->texts_size > 0 && thread->common->texts_used < 4096);
+    syn_assert(thread->global->strings_size > 0 && thread->global->strings_used < 4096);
     lua_settop(L, 0);
 }
 
 static int panic(lua_State *L)
 {
     (void)L;
-    meter_end(SCRIPT_HAS_FAILED);
+    meter_abort(SCRIPT_PANICKED);
 }
 
 lua_State *libraries_open(struct meter *m)
 {
     m->left = INT64_MAX;
     meter = m;
-    int why = setjmp(m->out);
-    syn_assert(why == SCRIPT_ENDS_WELL);
-    lua_State *L = lua_newstate(lua_memory, NULL);
+    int why = setjmp(m->abort_jump);
+    syn_assert(why == SCRIPT_NOT_ABORTED);
+    lua_State *L = lua_newstate(metered_lua_alloc, NULL);
     syn_assert(L != NULL);
     lua_atpanic(L, panic);
-    check_inside(L);
+    check_internals(L);
     syn_assert(lua_cpcall(L, (lua_CFunction)(void (*)(void))open_all, NULL) == 0);
     lua_gc(L, LUA_GCCOLLECT, 0);
     lua_gc(L, LUA_GCSTOP, 0);

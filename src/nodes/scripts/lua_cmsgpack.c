@@ -153,7 +153,7 @@ static int cmsgpack_pack(lua_State *L)
 
 /* Reading: any bytes may come. An error of the input leaves by lua_error. */
 
-static uint64_t take(lua_State *L, slice_t *in, size_t bytes)
+static uint64_t read_uint(lua_State *L, slice_t *in, size_t bytes)
 {
     if (in->len < bytes) {
         luaL_error(L, "Missing bytes in input.");
@@ -166,7 +166,7 @@ static uint64_t take(lua_State *L, slice_t *in, size_t bytes)
     return value;
 }
 
-static void take_text(lua_State *L, slice_t *in, uint64_t size)
+static void decode_string(lua_State *L, slice_t *in, uint64_t size)
 {
     if (in->len < size) {
         luaL_error(L, "Missing bytes in input.");
@@ -175,33 +175,33 @@ static void take_text(lua_State *L, slice_t *in, uint64_t size)
     *in = slice_of(in->ptr + size, in->len - size);
 }
 
-static void take_any(lua_State *L, slice_t *in);
+static void decode_value(lua_State *L, slice_t *in);
 
-static void take_list(lua_State *L, slice_t *in, uint64_t n)
+static void decode_array(lua_State *L, slice_t *in, uint64_t n)
 {
     luaL_checkstack(L, 2, "in function mp_decode_to_lua_array");
     lua_newtable(L);
     for (uint64_t i = 1; i <= n; i++) {
         lua_pushnumber(L, (double)i);
-        take_any(L, in);
+        decode_value(L, in);
         lua_rawset(L, -3);
     }
 }
 
-static void take_map(lua_State *L, slice_t *in, uint64_t n)
+static void decode_map(lua_State *L, slice_t *in, uint64_t n)
 {
     luaL_checkstack(L, 3, "in function mp_decode_to_lua_hash");
     lua_newtable(L);
     for (uint64_t i = 0; i < n; i++) {
-        take_any(L, in);
-        take_any(L, in);
+        decode_value(L, in);
+        decode_value(L, in);
         lua_rawset(L, -3);
     }
 }
 
-static void take_real(lua_State *L, slice_t *in, size_t bytes)
+static void decode_float(lua_State *L, slice_t *in, size_t bytes)
 {
-    uint64_t raw = take(L, in, bytes);
+    uint64_t raw = read_uint(L, in, bytes);
     uint32_t half = (uint32_t)raw;
     float f;
     double d;
@@ -210,14 +210,14 @@ static void take_real(lua_State *L, slice_t *in, size_t bytes)
     lua_pushnumber(L, bytes == 4 ? (double)f : d);
 }
 
-static void take_signed(lua_State *L, slice_t *in, size_t bytes)
+static void decode_signed(lua_State *L, slice_t *in, size_t bytes)
 {
-    uint64_t raw = take(L, in, bytes), sign = 1ULL << (8 * bytes - 1);
+    uint64_t raw = read_uint(L, in, bytes), sign = 1ULL << (8 * bytes - 1);
     lua_pushnumber(L, (double)(int64_t)((raw ^ sign) - sign));
 }
 
 /* Heads from 0xc0 to 0xdf. */
-static void take_long_form(lua_State *L, slice_t *in, uint8_t head)
+static void decode_long_form(lua_State *L, slice_t *in, uint8_t head)
 {
     switch (head) {
     case 0xc0:
@@ -230,35 +230,35 @@ static void take_long_form(lua_State *L, slice_t *in, uint8_t head)
         lua_pushboolean(L, 1);
         break;
     case 0xca:
-        take_real(L, in, 4);
+        decode_float(L, in, 4);
         break;
     case 0xcb:
-        take_real(L, in, 8);
+        decode_float(L, in, 8);
         break;
     case 0xcc:
     case 0xcd:
     case 0xce:
     case 0xcf:
-        lua_pushnumber(L, (double)take(L, in, (size_t)1 << (head - 0xcc)));
+        lua_pushnumber(L, (double)read_uint(L, in, (size_t)1 << (head - 0xcc)));
         break;
     case 0xd0:
     case 0xd1:
     case 0xd2:
     case 0xd3:
-        take_signed(L, in, (size_t)1 << (head - 0xd0));
+        decode_signed(L, in, (size_t)1 << (head - 0xd0));
         break;
     case 0xd9:
     case 0xda:
     case 0xdb:
-        take_text(L, in, take(L, in, (size_t)1 << (head - 0xd9)));
+        decode_string(L, in, read_uint(L, in, (size_t)1 << (head - 0xd9)));
         break;
     case 0xdc:
     case 0xdd:
-        take_list(L, in, take(L, in, (size_t)2 << (head - 0xdc)));
+        decode_array(L, in, read_uint(L, in, (size_t)2 << (head - 0xdc)));
         break;
     case 0xde:
     case 0xdf:
-        take_map(L, in, take(L, in, (size_t)2 << (head - 0xde)));
+        decode_map(L, in, read_uint(L, in, (size_t)2 << (head - 0xde)));
         break;
     default:
         luaL_error(L,
@@ -266,20 +266,20 @@ static void take_long_form(lua_State *L, slice_t *in, uint8_t head)
     }
 }
 
-static void take_any(lua_State *L, slice_t *in)
+static void decode_value(lua_State *L, slice_t *in)
 {
     luaL_checkstack(L, 1, "in function mp_decode_to_lua_type");
-    uint8_t head = (uint8_t)take(L, in, 1);
+    uint8_t head = (uint8_t)read_uint(L, in, 1);
     if (head < 0x80 || head >= 0xe0) {
         lua_pushnumber(L, (int8_t)head);
     } else if (head < 0x90) {
-        take_map(L, in, head & 15);
+        decode_map(L, in, head & 15);
     } else if (head < 0xa0) {
-        take_list(L, in, head & 15);
+        decode_array(L, in, head & 15);
     } else if (head < 0xc0) {
-        take_text(L, in, head & 31);
+        decode_string(L, in, head & 31);
     } else {
-        take_long_form(L, in, head);
+        decode_long_form(L, in, head);
     }
 }
 
@@ -299,7 +299,7 @@ static int unpack(lua_State *L, int max, int from)
     int n = 0;
     lua_settop(L, 1);
     while (in.len > 0 && (all || n < max)) {
-        take_any(L, &in);
+        decode_value(L, &in);
         n++;
     }
     if (all) {

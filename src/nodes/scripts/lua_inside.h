@@ -6,7 +6,7 @@
 
 #include <stdint.h>
 
-enum { INSIDE_DEAD_KEY = 11 }; /* the type of a key whose object is gone; its address is still there */
+enum { LUA_DEAD_KEY_TYPE = 11 }; /* the type of a key whose object is gone; its address is still there */
 
 struct lua_value {
     union {
@@ -31,22 +31,22 @@ struct lua_table {
     void *gray;
     int32_t array_size;
 };
-struct lua_text {
-    struct lua_text *next;
+struct lua_string {
+    struct lua_string *next;
     uint8_t type, marked, reserved;
     uint32_t hash;
     uint64_t size;
 };
-struct lua_common {
-    struct lua_text **texts;
-    uint32_t texts_used;
-    int32_t texts_size;
+struct lua_global_state {
+    struct lua_string **strings;
+    uint32_t strings_used;
+    int32_t strings_size;
 };
 struct lua_thread {
     void *next;
     uint8_t type, marked, status;
     struct lua_value *top, *base;
-    struct lua_common *common;
+    struct lua_global_state *global;
     void *call;
     const uint32_t *saved_pc;
     struct lua_value *stack_last, *stack;

@@ -81,7 +81,7 @@ static size_t padding(const struct form *f, char option, size_t size, size_t at)
     return size == 0 || option == 'c' ? 0 : (align - (at & (align - 1))) & (align - 1);
 }
 
-static void steer(struct form *f, char option)
+static void apply_control_option(struct form *f, char option)
 {
     if (option == '<' || option == '>') {
         f->is_big = option == '>';
@@ -173,14 +173,14 @@ static int struct_pack(lua_State *L)
         } else if (option == 'c' || option == 's') {
             put_text(L, out, option, size, arg++);
         } else {
-            steer(&f, option);
+            apply_control_option(&f, option);
         }
     }
     text_push(L, out, from);
     return 1;
 }
 
-static uint64_t take_bytes(const uint8_t *at, size_t size, bool is_big)
+static uint64_t read_bytes(const uint8_t *at, size_t size, bool is_big)
 {
     uint64_t value = 0;
     for (size_t i = 0; i < size; i++) {
@@ -227,18 +227,18 @@ static size_t counted(lua_State *L, slice_t data, size_t at, int *n)
 }
 
 /* Pushes what the option says, and returns its size. */
-static size_t take_option(struct form *f, char option, size_t size, slice_t data, size_t at, int *n)
+static size_t unpack_option(struct form *f, char option, size_t size, slice_t data, size_t at, int *n)
 {
     lua_State *L = f->L;
     if (is_integer(option)) {
-        push_integer(L, take_bytes(data.ptr + at, size, f->is_big), size, is_small_letter(option));
+        push_integer(L, read_bytes(data.ptr + at, size, f->is_big), size, is_small_letter(option));
     } else if (option == 'f' || option == 'd') {
-        push_real(L, take_bytes(data.ptr + at, size, f->is_big), size);
+        push_real(L, read_bytes(data.ptr + at, size, f->is_big), size);
     } else if (option == 'c') {
         size = size == 0 ? counted(L, data, at, n) : size;
         lua_pushlstring(L, (const char *)data.ptr + at, size);
     } else if (option == 's') {
-        meter_pay((data.len - at) / 8);
+        meter_charge((data.len - at) / 8);
         const uint8_t *end = memchr(data.ptr + at, 0, data.len - at);
         if (end == NULL) {
             luaL_error(L, "unfinished string in data");
@@ -247,7 +247,7 @@ static size_t take_option(struct form *f, char option, size_t size, slice_t data
         lua_pushlstring(L, (const char *)data.ptr + at, size++);
     } else {
         if (option != 'x') {
-            steer(f, option);
+            apply_control_option(f, option);
         }
         return size;
     }
@@ -270,7 +270,7 @@ static int struct_unpack(lua_State *L)
         at += padding(&f, option, size, at);
         check_room(L, slice_of(text, length), at, size);
         luaL_checkstack(L, 2, "too many results");
-        at += take_option(&f, option, size, slice_of(text, length), at, &n);
+        at += unpack_option(&f, option, size, slice_of(text, length), at, &n);
     }
     lua_pushinteger(L, (lua_Integer)at + 1);
     return n + 1;
@@ -287,7 +287,7 @@ static int struct_size(lua_State *L)
         luaL_argcheck(L, option != 's', 1, "option 's' has no fixed size");
         luaL_argcheck(L, option != 'c' || size > 0, 1, "option 'c0' has no fixed size");
         if (!is_decimal_digit(option) && !is_small_letter(option | 32)) {
-            steer(&f, option);
+            apply_control_option(&f, option);
         }
         at += size;
     }

@@ -14,34 +14,34 @@
 
 struct lua_table;
 
-enum script_end {
-    SCRIPT_ENDS_WELL,
-    SCRIPT_HAS_WORKED,
-    SCRIPT_HAS_NO_MEMORY,
-    SCRIPT_HAS_FAILED /* an error that no call protects against: a bug of ours */
+enum script_abort_reason {
+    SCRIPT_NOT_ABORTED,
+    SCRIPT_OUT_OF_WORK,
+    SCRIPT_OUT_OF_MEMORY,
+    SCRIPT_PANICKED /* an error that no call protects against: a bug of ours */
 };
 
 struct meter {
     int64_t left;
     struct arena *arena;
-    bool guards;                     /* tables of the libraries may not be changed */
-    bool collects;                   /* garbage: most runs end before there is enough of it */
+    bool libraries_read_only;        /* tables of the libraries may not be changed */
+    bool gc_running;                 /* garbage: most runs end before there is enough of it */
     size_t collect_at;               /* bytes in use */
     uint64_t text_bytes;             /* of all that was compiled in this run */
     const struct lua_table *growing; /* Lua adds a key to it, and may need more nodes */
-    jmp_buf out;
+    jmp_buf abort_jump;
 };
 
 /* Lua's functions for memory, strings and tables are told no more than what they are to do, so the run of a thread is
  * known by this alone. */
 extern _Thread_local struct meter *meter;
 
-__attribute__((noreturn, cold)) void meter_end(enum script_end why);
+__attribute__((noreturn, cold)) void meter_abort(enum script_abort_reason why);
 
-static inline void meter_pay(uint64_t work)
+static inline void meter_charge(uint64_t work)
 {
     if (__builtin_expect((meter->left -= (int64_t)work) < 0, 0)) {
-        meter_end(SCRIPT_HAS_WORKED);
+        meter_abort(SCRIPT_OUT_OF_WORK);
     }
 }
 

@@ -22,11 +22,11 @@ enum {
     WORK_LETTER = 4
 }; /* the first two: log2 of the nodes of a table. In a smaller one no chain is long, no growth slow */
 
-static uint32_t place_of(uint32_t log2_nodes, uint64_t key, int32_t type)
+static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
 {
     uint32_t last = (1U << log2_nodes) - 1, half = (uint32_t)key;
     if (type == LUA_TSTRING) {
-        return ((const struct lua_text *)(uintptr_t)key)->hash & last;
+        return ((const struct lua_string *)(uintptr_t)key)->hash & last;
     }
     if (type == LUA_TBOOLEAN) {
         return half & last;
@@ -43,21 +43,21 @@ static const struct lua_node *walk(const struct lua_table *t, uint64_t key, int3
     if (type == LUA_TNUMBER && key << 1 == 0) {
         key = 0; /* there is one zero */
     }
-    const struct lua_node *n = &t->nodes[place_of(t->log2_nodes, key, type)];
+    const struct lua_node *n = &t->nodes[main_position(t->log2_nodes, key, type)];
     uint64_t hops = 0;
-    while (n != NULL && (n->key != key || (n->key_type != type && n->key_type != INSIDE_DEAD_KEY))) {
+    while (n != NULL && (n->key != key || (n->key_type != type && n->key_type != LUA_DEAD_KEY_TYPE))) {
         n = n->next;
         if ((++hops & 1023) == 0) {
-            meter_pay(1024 * WORK_HOP);
+            meter_charge(1024 * WORK_HOP);
         }
     }
-    meter_pay((hops & 1023) * WORK_HOP);
+    meter_charge((hops & 1023) * WORK_HOP);
     return n;
 }
 
-static void pay_for_key(const struct lua_table *t, uint64_t key, int32_t type)
+static void charge_key(const struct lua_table *t, uint64_t key, int32_t type)
 {
-    meter_pay(WORK_CALL);
+    meter_charge(WORK_CALL);
     if (t->log2_nodes >= CHAINS_FROM && type != LUA_TNIL) {
         walk(t, key, type);
     }
@@ -70,52 +70,52 @@ static uint64_t bits_of(double number)
     return bits;
 }
 
-static void pay_for_number(const struct lua_table *t, int key)
+static void charge_number(const struct lua_table *t, int key)
 {
     if ((unsigned)key - 1U < (unsigned)t->array_size) {
-        meter_pay(WORK_CALL);
+        meter_charge(WORK_CALL);
     } else {
-        pay_for_key(t, bits_of(key), LUA_TNUMBER);
+        charge_key(t, bits_of(key), LUA_TNUMBER);
     }
 }
 
-const struct lua_value *luaH_getstr(struct lua_table *t, struct lua_text *key)
+const struct lua_value *luaH_getstr(struct lua_table *t, struct lua_string *key)
 {
-    pay_for_key(t, (uintptr_t)key, LUA_TSTRING);
+    charge_key(t, (uintptr_t)key, LUA_TSTRING);
     return core_luaH_getstr(t, key);
 }
 
 const struct lua_value *luaH_getnum(struct lua_table *t, int key)
 {
-    pay_for_number(t, key);
+    charge_number(t, key);
     return core_luaH_getnum(t, key);
 }
 
 const struct lua_value *luaH_get(struct lua_table *t, const struct lua_value *key)
 {
-    pay_for_key(t, key->as.bits, key->type);
+    charge_key(t, key->as.bits, key->type);
     return core_luaH_get(t, key);
 }
 
 /* Keys that lie apart in a table of one size may all come together in the next, where each is compared with all before
  * it. So this is paid when Lua has memory for the new nodes and has not moved the keys yet. */
-static void pay_for_growth(const struct lua_table *t, uint32_t log2_nodes)
+static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
 {
     enum { BUCKETS = 4096 };
     uint32_t used[BUCKETS] = {0}, nodes = 1U << t->log2_nodes;
     uint64_t pairs = 0, keys = 0;
     for (uint32_t i = 0; i < nodes; i++) {
         if (t->nodes[i].value.type != LUA_TNIL) {
-            pairs += used[place_of(log2_nodes, t->nodes[i].key, t->nodes[i].key_type) % BUCKETS]++;
+            pairs += used[main_position(log2_nodes, t->nodes[i].key, t->nodes[i].key_type) % BUCKETS]++;
             keys++;
         }
     }
     uint64_t fair =
         keys * keys / BUCKETS; /* in a table with more nodes than buckets, each of these has keys of several places */
-    meter_pay(nodes + (pairs > fair ? (pairs - fair) * WORK_HOP : 0));
+    meter_charge(nodes + (pairs > fair ? (pairs - fair) * WORK_HOP : 0));
 }
 
-void *lua_memory(void *unused, void *block, size_t had, size_t bytes)
+void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes)
 {
     (void)unused;
     (void)had;
@@ -125,7 +125,7 @@ void *lua_memory(void *unused, void *block, size_t had, size_t bytes)
     }
     size_t nodes = bytes / sizeof(struct lua_node);
     if (block == NULL && meter->growing != NULL && bytes % sizeof(struct lua_node) == 0 && (nodes & (nodes - 1)) == 0) {
-        pay_for_growth(meter->growing, (uint32_t)__builtin_ctzll(nodes));
+        charge_growth(meter->growing, (uint32_t)__builtin_ctzll(nodes));
     }
     return metered_realloc(block, bytes);
 }
@@ -141,7 +141,7 @@ static void begin_key(const struct lua_table *t, uint64_t key, int32_t type)
 
 static void may_change(struct lua_State *L, const struct lua_table *t)
 {
-    if (meter->guards && arena_is_fixed(meter->arena, t)) {
+    if (meter->libraries_read_only && arena_is_fixed(meter->arena, t)) {
         luaG_runerror(L, "Attempt to modify a readonly table");
     }
 }
@@ -149,35 +149,35 @@ static void may_change(struct lua_State *L, const struct lua_table *t)
 struct lua_value *luaH_set(struct lua_State *L, struct lua_table *t, const struct lua_value *key)
 {
     may_change(L, t);
-    meter_pay(WORK_CALL);
+    meter_charge(WORK_CALL);
     if (key->type != LUA_TNIL && (key->type != LUA_TNUMBER || !isnan(key->as.number))) {
         begin_key(t, key->as.bits, key->type);
     }
-    struct lua_value *place = core_luaH_set(L, t, key);
+    struct lua_value *slot = core_luaH_set(L, t, key);
     meter->growing = NULL;
-    return place;
+    return slot;
 }
 
 struct lua_value *luaH_setnum(struct lua_State *L, struct lua_table *t, int key)
 {
     may_change(L, t);
-    meter_pay(WORK_CALL);
+    meter_charge(WORK_CALL);
     if ((unsigned)key - 1U >= (unsigned)t->array_size) {
         begin_key(t, bits_of(key), LUA_TNUMBER);
     }
-    struct lua_value *place = core_luaH_setnum(L, t, key);
+    struct lua_value *slot = core_luaH_setnum(L, t, key);
     meter->growing = NULL;
-    return place;
+    return slot;
 }
 
-struct lua_value *luaH_setstr(struct lua_State *L, struct lua_table *t, struct lua_text *key)
+struct lua_value *luaH_setstr(struct lua_State *L, struct lua_table *t, struct lua_string *key)
 {
     may_change(L, t);
-    meter_pay(WORK_CALL);
+    meter_charge(WORK_CALL);
     begin_key(t, (uintptr_t)key, LUA_TSTRING);
-    struct lua_value *place = core_luaH_setstr(L, t, key);
+    struct lua_value *slot = core_luaH_setstr(L, t, key);
     meter->growing = NULL;
-    return place;
+    return slot;
 }
 
 /* Where a traversal is after this key. */
@@ -199,7 +199,7 @@ int luaH_next(struct lua_State *L, struct lua_table *t, struct lua_value *key)
     uint64_t from = index_of(t, key);
     int found = core_luaH_next(L, t, key);
     uint64_t to = found ? index_of(t, key) : (uint64_t)t->array_size + (1ULL << t->log2_nodes);
-    meter_pay(WORK_CALL + (to > from ? to - from : 0));
+    meter_charge(WORK_CALL + (to > from ? to - from : 0));
     return found;
 }
 
@@ -213,24 +213,24 @@ int luaH_getn(struct lua_table *t)
         }
     }
     int n = core_luaH_getn(t);
-    meter_pay(WORK_CALL + (tried > INT_MAX ? (uint64_t)n * WORK_CALL : 0));
+    meter_charge(WORK_CALL + (tried > INT_MAX ? (uint64_t)n * WORK_CALL : 0));
     return n;
 }
 
 /* All strings hang in one table, newest first; one that is made is compared with all of its chain. */
-struct lua_text *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size)
+struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size)
 {
     enum { WORK_TEXT = 4 /* a hop to another piece of memory */, LARGE_BYTES = 4096 };
-    struct lua_text *text = core_luaS_newlstr(L, bytes, size);
-    const struct lua_common *all = ((const struct lua_thread *)L)->common;
+    struct lua_string *text = core_luaS_newlstr(L, bytes, size);
+    const struct lua_global_state *all = ((const struct lua_thread *)L)->global;
     uint64_t hops = 0;
-    const struct lua_text *at = all->texts[text->hash & ((uint32_t)all->texts_size - 1)];
-    const struct lua_text *end = at == text ? NULL : text;
+    const struct lua_string *at = all->strings[text->hash & ((uint32_t)all->strings_size - 1)];
+    const struct lua_string *end = at == text ? NULL : text;
     while (at != end) {
         at = at->next;
         hops++;
     }
-    meter_pay(WORK_CALL + hops * WORK_TEXT);
+    meter_charge(WORK_CALL + hops * WORK_TEXT);
     if (size >= LARGE_BYTES && arena_used(meter->arena) > meter->collect_at) {
         lua_sethook(L, lua_gethook(L), LUA_MASKCOUNT, 1); /* a few more of these, and there is no room to collect in */
     }
@@ -238,41 +238,41 @@ struct lua_text *luaS_newlstr(struct lua_State *L, const char *bytes, size_t siz
 }
 
 /* Calls and returns move their values; there may be as many as memory holds. */
-static void pay_for_values(const struct lua_State *L, const struct lua_value *first)
+static void charge_values(const struct lua_State *L, const struct lua_value *first)
 {
     int64_t n = ((const struct lua_thread *)L)->top - first;
-    meter_pay(WORK_CALL + (n > 0 ? (uint64_t)n : 0));
+    meter_charge(WORK_CALL + (n > 0 ? (uint64_t)n : 0));
 }
 
 int luaD_precall(struct lua_State *L, struct lua_value *function, int results)
 {
-    pay_for_values(L, function);
+    charge_values(L, function);
     return core_luaD_precall(L, function, results);
 }
 
 int luaD_poscall(struct lua_State *L, struct lua_value *first)
 {
-    pay_for_values(L, first);
+    charge_values(L, first);
     return core_luaD_poscall(L, first);
 }
 
 /* Libraries make strings with these, in loops that may add nothing for a long time. */
 void luaL_addlstring(luaL_Buffer *b, const char *bytes, size_t size)
 {
-    meter_pay(WORK_CALL + size);
+    meter_charge(WORK_CALL + size);
     core_luaL_addlstring(b, bytes, size);
 }
 
 char *luaL_prepbuffer(luaL_Buffer *b)
 {
-    meter_pay(LUAL_BUFFERSIZE);
+    meter_charge(LUAL_BUFFERSIZE);
     return core_luaL_prepbuffer(b);
 }
 
 /* For as many values that are about to be pushed. */
 int lua_checkstack(lua_State *L, int size)
 {
-    meter_pay(size > 0 ? (uint64_t)size * WORK_HOP : 0);
+    meter_charge(size > 0 ? (uint64_t)size * WORK_HOP : 0);
     return core_lua_checkstack(L, size);
 }
 
@@ -280,14 +280,14 @@ int lua_checkstack(lua_State *L, int size)
 const char *metered_lua_tolstring(lua_State *L, int index, size_t *size)
 {
     const char *text = lua_tolstring(L, index, size);
-    meter_pay(text != NULL && size != NULL ? *size * WORK_LETTER : 0);
+    meter_charge(text != NULL && size != NULL ? *size * WORK_LETTER : 0);
     return text;
 }
 
 const char *metered_luaL_checklstring(lua_State *L, int index, size_t *size)
 {
     const char *text = luaL_checklstring(L, index, size);
-    meter_pay(size != NULL ? *size * WORK_LETTER : 0);
+    meter_charge(size != NULL ? *size * WORK_LETTER : 0);
     return text;
 }
 
@@ -301,7 +301,7 @@ lua_Integer lua_tointeger(lua_State *L, int index)
 /* To name what was wrong, Lua reads the function's instructions from its first on. */
 void luaD_throw(struct lua_State *L, int status)
 {
-    meter_pay(WORK_CALL + meter->text_bytes / 2);
+    meter_charge(WORK_CALL + meter->text_bytes / 2);
     core_luaD_throw(L, status);
 }
 

@@ -7,32 +7,32 @@
 #include <lua.h>
 
 struct lua_table;
-struct lua_text;
+struct lua_string;
 struct lua_value;
 
-void *lua_memory(void *unused, void *block, size_t had, size_t bytes); /* for lua_newstate */
+void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes); /* for lua_newstate */
 
-const struct lua_value *luaH_getstr(struct lua_table *t, struct lua_text *key);
+const struct lua_value *luaH_getstr(struct lua_table *t, struct lua_string *key);
 const struct lua_value *luaH_getnum(struct lua_table *t, int key);
 const struct lua_value *luaH_get(struct lua_table *t, const struct lua_value *key);
 struct lua_value *luaH_set(struct lua_State *L, struct lua_table *t, const struct lua_value *key);
 struct lua_value *luaH_setnum(struct lua_State *L, struct lua_table *t, int key);
-struct lua_value *luaH_setstr(struct lua_State *L, struct lua_table *t, struct lua_text *key);
+struct lua_value *luaH_setstr(struct lua_State *L, struct lua_table *t, struct lua_string *key);
 int luaH_next(struct lua_State *L, struct lua_table *t, struct lua_value *key);
 int luaH_getn(struct lua_table *t);
-struct lua_text *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size);
+struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size);
 int luaD_precall(struct lua_State *L, struct lua_value *function, int results);
 int luaD_poscall(struct lua_State *L, struct lua_value *first);
 
-extern const struct lua_value *core_luaH_getstr(struct lua_table *t, struct lua_text *key);
+extern const struct lua_value *core_luaH_getstr(struct lua_table *t, struct lua_string *key);
 extern const struct lua_value *core_luaH_getnum(struct lua_table *t, int key);
 extern const struct lua_value *core_luaH_get(struct lua_table *t, const struct lua_value *key);
 extern struct lua_value *core_luaH_set(struct lua_State *L, struct lua_table *t, const struct lua_value *key);
 extern struct lua_value *core_luaH_setnum(struct lua_State *L, struct lua_table *t, int key);
-extern struct lua_value *core_luaH_setstr(struct lua_State *L, struct lua_table *t, struct lua_text *key);
+extern struct lua_value *core_luaH_setstr(struct lua_State *L, struct lua_table *t, struct lua_string *key);
 extern int core_luaH_next(struct lua_State *L, struct lua_table *t, struct lua_value *key);
 extern int core_luaH_getn(struct lua_table *t);
-extern struct lua_text *core_luaS_newlstr(struct lua_State *L, const char *bytes, size_t size);
+extern struct lua_string *core_luaS_newlstr(struct lua_State *L, const char *bytes, size_t size);
 extern int core_luaD_precall(struct lua_State *L, struct lua_value *function, int results);
 extern int core_luaD_poscall(struct lua_State *L, struct lua_value *first);
 __attribute__((noreturn)) void luaD_throw(struct lua_State *L, int status);

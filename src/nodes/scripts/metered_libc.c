@@ -19,20 +19,20 @@ enum {
 
 int metered_memcmp(const void *a, const void *b, size_t n)
 {
-    meter_pay(n / WORK_BYTES);
+    meter_charge(n / WORK_BYTES);
     return memcmp(a, b, n);
 }
 
 void *metered_memcpy(void *to, const void *from, size_t n)
 {
-    meter_pay(n / WORK_BYTES);
+    meter_charge(n / WORK_BYTES);
     return memcpy(to, from, n);
 }
 
 int metered_strcoll(const char *a, const char *b)
 {
     size_t n = strlen(a);
-    meter_pay(WORK_BLOCK + n / 4);
+    meter_charge(WORK_BLOCK + n / 4);
     return strcmp(a, b);
 }
 
@@ -41,7 +41,7 @@ double metered_strtod(const char *text, const char **end)
     double value;
     size_t length = decimal_parse(text, &value);
     *end = text + length;
-    meter_pay(WORK_NUMBER_TEXT + 8 * (uint64_t)length);
+    meter_charge(WORK_NUMBER_TEXT + 8 * (uint64_t)length);
     return value;
 }
 
@@ -50,7 +50,7 @@ unsigned long metered_strtoul(const char *text, const char **end, int base)
     uint64_t value;
     size_t length = decimal_parse_unsigned(text, base, &value);
     *end = text + length;
-    meter_pay(WORK_BLOCK + 4 * (uint64_t)length);
+    meter_charge(WORK_BLOCK + 4 * (uint64_t)length);
     return value;
 }
 
@@ -61,7 +61,7 @@ int metered_sprintf_chk(char *out, int flag __attribute__((unused)), size_t room
     va_start(list, format);
     int n = script_format(out, room, true, format, list);
     va_end(list);
-    meter_pay(WORK_NUMBER_TEXT + (uint64_t)n * WORK_DIGIT);
+    meter_charge(WORK_NUMBER_TEXT + (uint64_t)n * WORK_DIGIT);
     return n;
 }
 
@@ -72,16 +72,16 @@ int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)
     va_start(list, format);
     int n = script_format(out, room < has ? room : has, false, format, list);
     va_end(list);
-    meter_pay(WORK_NUMBER_TEXT);
+    meter_charge(WORK_NUMBER_TEXT);
     return n;
 }
 
 void *metered_realloc(void *block, size_t n)
 {
-    meter_pay(WORK_OBJECT + n / WORK_BYTES);
-    void *moved = arena_resize(meter->arena, block, n);
+    meter_charge(WORK_OBJECT + n / WORK_BYTES);
+    void *moved = arena_realloc(meter->arena, block, n);
     if (moved == NULL) {
-        meter_end(SCRIPT_HAS_NO_MEMORY);
+        meter_abort(SCRIPT_OUT_OF_MEMORY);
     }
     return moved;
 }
@@ -93,5 +93,5 @@ void *metered_malloc(size_t n)
 
 void metered_free(void *block)
 {
-    arena_give(meter->arena, block);
+    arena_free(meter->arena, block);
 }

@@ -17,7 +17,7 @@ static bool is_letter(uint8_t c)
 {
     return between(c, 'a', 'z') || between(c, 'A', 'Z');
 }
-static bool is_mark(uint8_t c)
+static bool is_punctuation(uint8_t c)
 {
     return between(c, '!', '~') && !is_letter(c) && !between(c, '0', '9');
 }
@@ -40,7 +40,7 @@ static bool is_of_class(uint8_t c, uint8_t class)
         is_in = between(c, 'a', 'z');
         break;
     case 'p':
-        is_in = is_mark(c);
+        is_in = is_punctuation(c);
         break;
     case 's':
         is_in = c == ' ' || between(c, '\t', '\r');
@@ -91,7 +91,7 @@ static bool is_in_set(uint8_t c, const uint8_t *set, const uint8_t *end)
     const uint8_t *last = end - 1;
     bool is_in = set[1] != '^';
     for (const uint8_t *p = set + (is_in ? 1 : 2); p < last;) {
-        meter_pay(1);
+        meter_charge(1);
         if (*p == '%') {
             if (is_of_class(c, p[1])) {
                 return is_in;
@@ -109,9 +109,9 @@ static bool is_in_set(uint8_t c, const uint8_t *set, const uint8_t *end)
     return !is_in;
 }
 
-static bool takes(const struct matcher *m, const uint8_t *s, const uint8_t *item, const uint8_t *end)
+static bool item_matches(const struct matcher *m, const uint8_t *s, const uint8_t *item, const uint8_t *end)
 {
-    meter_pay(WORK_ITEM);
+    meter_charge(WORK_ITEM);
     if (s >= m->text_end) {
         return false;
     }
@@ -127,10 +127,10 @@ static bool takes(const struct matcher *m, const uint8_t *s, const uint8_t *item
     }
 }
 
-static const uint8_t *most_first(struct matcher *m, const uint8_t *s, const uint8_t *item, const uint8_t *end)
+static const uint8_t *match_greedy(struct matcher *m, const uint8_t *s, const uint8_t *item, const uint8_t *end)
 {
     const uint8_t *to = s;
-    while (takes(m, to, item, end)) {
+    while (item_matches(m, to, item, end)) {
         to++;
     }
     for (; to >= s; to--) {
@@ -142,11 +142,11 @@ static const uint8_t *most_first(struct matcher *m, const uint8_t *s, const uint
     return NULL;
 }
 
-static const uint8_t *least_first(struct matcher *m, const uint8_t *s, const uint8_t *item, const uint8_t *end)
+static const uint8_t *match_lazy(struct matcher *m, const uint8_t *s, const uint8_t *item, const uint8_t *end)
 {
     for (;; s++) {
         const uint8_t *found = pattern_match(m, s, end + 1);
-        if (found != NULL || !takes(m, s, item, end)) {
+        if (found != NULL || !item_matches(m, s, item, end)) {
             return found;
         }
     }
@@ -181,7 +181,7 @@ static const uint8_t *close_capture(struct matcher *m, const uint8_t *s, const u
 }
 
 /* %1: the same bytes again. */
-static const uint8_t *match_again(const struct matcher *m, const uint8_t *s, uint8_t digit)
+static const uint8_t *match_backreference(const struct matcher *m, const uint8_t *s, uint8_t digit)
 {
     int i = digit - '1';
     if (i < 0 || i >= m->captured || m->captures[i].size == OPEN) {
@@ -191,7 +191,7 @@ static const uint8_t *match_again(const struct matcher *m, const uint8_t *s, uin
     if ((size_t)(m->text_end - s) < size) {
         return NULL;
     }
-    meter_pay(size / 16);
+    meter_charge(size / 16);
     return memcmp(m->captures[i].at, s, size) == 0 ? s + size : NULL;
 }
 
@@ -205,7 +205,7 @@ static const uint8_t *match_balanced(const struct matcher *m, const uint8_t *s, 
         return NULL;
     }
     for (size_t open = 1; ++s < m->text_end;) {
-        meter_pay(1);
+        meter_charge(1);
         if (*s == two[1]) {
             if (--open == 0) {
                 return s + 1;
@@ -220,8 +220,8 @@ static const uint8_t *match_balanced(const struct matcher *m, const uint8_t *s, 
 /* %f[set]: between a byte that is not of the set and one that is; a zero stands before the text and behind it. */
 static bool is_frontier(const struct matcher *m, const uint8_t *s, const uint8_t *set, const uint8_t *end)
 {
-    uint8_t before = s > m->text ? s[-1] : 0, behind = s < m->text_end ? *s : 0;
-    return !is_in_set(before, set, end) && is_in_set(behind, set, end);
+    uint8_t before = s > m->text ? s[-1] : 0, after = s < m->text_end ? *s : 0;
+    return !is_in_set(before, set, end) && is_in_set(after, set, end);
 }
 
 /* An item and what says how often it may come. True: it came once, and the pattern goes on at *p; else *found is the
@@ -232,23 +232,23 @@ static bool match_item(struct matcher *m, const uint8_t **s, const uint8_t **p, 
     *found = NULL;
     switch (*end) {
     case '*':
-        *found = most_first(m, *s, item, end);
+        *found = match_greedy(m, *s, item, end);
         return false;
     case '-':
-        *found = least_first(m, *s, item, end);
+        *found = match_lazy(m, *s, item, end);
         return false;
     case '+':
-        *found = takes(m, *s, item, end) ? most_first(m, *s + 1, item, end) : NULL;
+        *found = item_matches(m, *s, item, end) ? match_greedy(m, *s + 1, item, end) : NULL;
         return false;
     case '?':
-        if (takes(m, *s, item, end)) {
+        if (item_matches(m, *s, item, end)) {
             *found = pattern_match(m, *s + 1, end + 1);
         }
         *p = end + 1;
         return *found == NULL;
     default:
         *p = end;
-        return takes(m, (*s)++, item, end);
+        return item_matches(m, (*s)++, item, end);
     }
 }
 
@@ -256,7 +256,7 @@ static const uint8_t *match_rest(struct matcher *m, const uint8_t *s, const uint
 {
     const uint8_t *found = NULL;
     while (*p != 0) {
-        meter_pay(WORK_ITEM);
+        meter_charge(WORK_ITEM);
         if (*p == '(') {
             return p[1] == ')' ? open_capture(m, s, p + 2, POSITION) : open_capture(m, s, p + 1, OPEN);
         }
@@ -267,7 +267,7 @@ static const uint8_t *match_rest(struct matcher *m, const uint8_t *s, const uint
             return s == m->text_end ? s : NULL;
         }
         if (*p == '%' && (p[1] == 'b' || between(p[1], '0', '9'))) {
-            s = p[1] == 'b' ? match_balanced(m, s, p + 2) : match_again(m, s, p[1]);
+            s = p[1] == 'b' ? match_balanced(m, s, p + 2) : match_backreference(m, s, p[1]);
             if (s == NULL) {
                 return NULL;
             }

@@ -209,7 +209,7 @@ static double rounded(struct pair a, int power)
 
 double metered_exp(double x)
 {
-    meter_pay(WORK_REAL);
+    meter_charge(WORK_REAL);
     if (isnan(x) || fabs(x) > 1000) {
         return isnan(x) ? x : x > 0 ? INFINITY : 0;
     }
@@ -220,7 +220,7 @@ double metered_exp(double x)
 
 static bool has_logarithm(double x, double *value)
 {
-    meter_pay(WORK_REAL);
+    meter_charge(WORK_REAL);
     *value = isnan(x) || x == INFINITY ? x : x == 0 ? -INFINITY : NAN;
     return x > 0 && x < INFINITY;
 }
@@ -253,7 +253,7 @@ static double plain_power(double x, double y, bool is_odd)
 
 double metered_pow(double x, double y)
 {
-    meter_pay(x == 2 || y == 2 ? WORK_CALL : 2 * WORK_REAL);
+    meter_charge(x == 2 || y == 2 ? WORK_CALL : 2 * WORK_REAL);
     if (y == 0 || x == 1) {
         return 1;
     }
@@ -282,7 +282,7 @@ double metered_pow(double x, double y)
 
 static bool has_circle(double x)
 {
-    meter_pay(4 * WORK_REAL);
+    meter_charge(4 * WORK_REAL);
     return !isnan(x) && !isinf(x);
 }
 
@@ -330,7 +330,7 @@ static double signed_angle(struct pair a, double y, bool is_left)
 
 double metered_atan2(double y, double x)
 {
-    meter_pay(4 * WORK_REAL);
+    meter_charge(4 * WORK_REAL);
     double a = fabs(y), b = fabs(x);
     if (isnan(a) || isnan(b)) {
         return NAN;
@@ -355,7 +355,7 @@ double metered_atan(double x)
 /* Of a point on the circle: the other side of x. */
 static struct pair other_side(double x)
 {
-    meter_pay(4 * WORK_REAL);
+    meter_charge(4 * WORK_REAL);
     return root(multiply(exact_sum(1, x), exact_sum(1, -x)));
 }
 
@@ -385,7 +385,7 @@ static double half_sum(double x, int sign)
 
 double metered_sinh(double x)
 {
-    meter_pay(4 * WORK_REAL);
+    meter_charge(4 * WORK_REAL);
     if (isnan(x) || fabs(x) < 0.5) {
         return isnan(x) || is_tiny(x) ? x : rounded(series(one(x), 1, false), 0);
     }
@@ -394,13 +394,13 @@ double metered_sinh(double x)
 
 double metered_cosh(double x)
 {
-    meter_pay(4 * WORK_REAL);
+    meter_charge(4 * WORK_REAL);
     return isnan(x) ? x : half_sum(fabs(x), 1);
 }
 
 double metered_tanh(double x)
 {
-    meter_pay(4 * WORK_REAL);
+    meter_charge(4 * WORK_REAL);
     if (isnan(x) || is_tiny(x) || fabs(x) > 25) {
         return isnan(x) || is_tiny(x) ? x : copysign(1, x);
     }

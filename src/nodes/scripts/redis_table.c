@@ -29,56 +29,56 @@ static int fail(lua_State *L, const char *text)
 
 /* Arguments as strings. Numbers are written so that they can be read back exactly, as Redis does it, and replace what
  * was on the stack, where they live until the command is done. */
-static bool take_words(lua_State *L, slice_t *argv, int n)
+static bool collect_args(lua_State *L, slice_t *argv, int n)
 {
     uint64_t bytes = 0;
     for (int i = 1; i <= n; i++) {
         if (lua_type(L, i) == LUA_TNUMBER) {
             char text[DECIMAL_TEXT_BYTES];
-            meter_pay(WORK_NUMBER_TEXT);
+            meter_charge(WORK_NUMBER_TEXT);
             lua_pushlstring(L, text, decimal_print(text, lua_tonumber(L, i), 'g', 17, false));
             lua_replace(L, i);
         } else if (lua_type(L, i) != LUA_TSTRING) {
             return false;
         }
         size_t len = 0;
-        const char *word = lua_tolstring(L, i, &len);
-        argv[i - 1] = slice_of(word, len);
+        const char *argument = lua_tolstring(L, i, &len);
+        argv[i - 1] = slice_of(argument, len);
         bytes += len;
     }
-    meter_pay(bytes / 4 + (uint64_t)n * WORK_CALL);
+    meter_charge(bytes / 4 + (uint64_t)n * WORK_CALL);
     return true;
 }
 
-static int ask(lua_State *L, bool raises)
+static int call_host(lua_State *L, bool raises)
 {
     struct scripts *s = script_running();
     int n = lua_gettop(L);
     const char *wrong = n == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
     slice_t *argv = wrong == NULL ? lua_newuserdata(L, (size_t)n * sizeof *argv) : NULL; /* one above the arguments */
-    if (wrong == NULL && !take_words(L, argv, n)) {
+    if (wrong == NULL && !collect_args(L, argv, n)) {
         wrong = "ERR Lua redis lib command arguments must be strings or integers";
     }
     if (wrong != NULL) {
         return raises ? fail(L, wrong) : push_error(L, wrong);
     }
-    buf_clear(&s->answer);
+    buf_clear(&s->reply);
     s->host_work = 0;
-    s->host->call(s->host->arg, argv, (uint32_t)n, &s->answer);
-    meter_pay(WORK_COMMAND + s->answer.len / 4 + s->host_work);
-    syn_assert(resp_reply_size(buf_slice(&s->answer)) == s->answer.len);
-    struct reader r = reader_of(buf_slice(&s->answer));
-    push_value(L, &r, s->resp);
-    return raises && s->answer.ptr[0] == '-' ? lua_error(L) : 1;
+    s->host->call(s->host->arg, argv, (uint32_t)n, &s->reply);
+    meter_charge(WORK_COMMAND + s->reply.len / 4 + s->host_work);
+    syn_assert(resp_reply_size(buf_slice(&s->reply)) == s->reply.len);
+    struct reader r = reader_of(buf_slice(&s->reply));
+    resp_to_lua(L, &r, s->resp);
+    return raises && s->reply.ptr[0] == '-' ? lua_error(L) : 1;
 }
 
 static int redis_call(lua_State *L)
 {
-    return ask(L, true);
+    return call_host(L, true);
 }
 static int redis_pcall(lua_State *L)
 {
-    return ask(L, false);
+    return call_host(L, false);
 }
 
 static int reply_of(lua_State *L, const char *field)
@@ -123,7 +123,7 @@ static int redis_sha1hex(lua_State *L)
     }
     size_t len = 0;
     const char *text = lua_tolstring(L, 1, &len);
-    meter_pay(WORK_COMMAND + len * 2);
+    meter_charge(WORK_COMMAND + len * 2);
     char hex[SCRIPT_SHA_BYTES + 1];
     script_sha(slice_of(text, len), hex);
     lua_pushstring(L, hex);

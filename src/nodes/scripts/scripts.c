@@ -9,14 +9,14 @@
 #include "utils/assert.h"
 
 #define CHUNK_NAME "@user_script"
-enum { ANSWER_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024 /* with them Lua begins to collect */ };
+enum { REPLY_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024 /* with them Lua begins to collect */ };
 
 _Thread_local struct meter *meter;
 static _Thread_local struct script_memory *shared;
 
-void meter_end(enum script_end why)
+void meter_abort(enum script_abort_reason why)
 {
-    longjmp(meter->out, (int)why);
+    longjmp(meter->abort_jump, (int)why);
 }
 
 struct scripts *scripts_new(void *(*memory)(size_t bytes))
@@ -26,14 +26,14 @@ struct scripts *scripts_new(void *(*memory)(size_t bytes))
     return s;
 }
 
-static void take_memory(struct scripts *s)
+static void acquire_memory(struct scripts *s)
 {
     if (shared == NULL) {
         shared = xcalloc(1, sizeof *shared);
         arena_init(&shared->arena, SCRIPT_MEMORY_BYTES, s->find_memory);
         s->meter.arena = shared->arena.arena;
         shared->lua = libraries_open(&s->meter);
-        arena_keep(&shared->arena);
+        arena_save_image(&shared->arena);
     }
     shared->users++;
     s->memory = shared;
@@ -41,7 +41,7 @@ static void take_memory(struct scripts *s)
     s->lua = shared->lua;
 }
 
-static void give_memory(struct scripts *s)
+static void release_memory(struct scripts *s)
 {
     if (s->memory != NULL && --s->memory->users == 0) {
         shared = shared == s->memory ? NULL : shared;
@@ -53,8 +53,8 @@ static void give_memory(struct scripts *s)
 void scripts_free(struct scripts *s)
 {
     if (s != NULL) {
-        give_memory(s);
-        buf_fini(&s->answer);
+        release_memory(s);
+        buf_fini(&s->reply);
         buf_fini(&s->text);
         free(s);
     }
@@ -86,12 +86,12 @@ static void run_begin(struct scripts *s, const struct script_host *host)
 {
     syn_assert(meter == NULL);
     if (s->memory == NULL) {
-        take_memory(s);
+        acquire_memory(s);
     }
     arena_restore(&s->memory->arena);
     s->meter.left = SCRIPT_WORK;
-    s->meter.guards = false;
-    s->meter.collects = false;
+    s->meter.libraries_read_only = false;
+    s->meter.gc_running = false;
     s->meter.collect_at = GARBAGE_BYTES;
     s->meter.growing = NULL;
     s->meter.text_bytes = 0;
@@ -106,10 +106,10 @@ static void run_end(struct scripts *s)
 {
     meter = NULL;
     s->host = NULL;
-    if (s->answer.cap > ANSWER_KEPT_BYTES) {
-        buf_fini(&s->answer);
+    if (s->reply.cap > REPLY_KEPT_BYTES) {
+        buf_fini(&s->reply);
     }
-    if (s->text.cap > ANSWER_KEPT_BYTES) {
+    if (s->text.cap > REPLY_KEPT_BYTES) {
         buf_fini(&s->text);
     }
 }
@@ -151,8 +151,8 @@ static void put_error(struct scripts *s, slice_t text, struct buf *reply)
         buf_append_str(&line, "ERR ");
     }
     if (lua_isstring(L, -1)) {
-        const char *words = lua_tostring(L, -1);
-        buf_append(&line, words, strnlen(words, SCRIPT_ERROR_BYTES));
+        const char *message = lua_tostring(L, -1);
+        buf_append(&line, message, strnlen(message, SCRIPT_ERROR_BYTES));
     } else if (lua_isboolean(L, -1)) {
         buf_append_str(&line, lua_toboolean(L, -1) ? "true" : "false");
     } else if (line.len == 4) {
@@ -170,7 +170,7 @@ static void put_error(struct scripts *s, slice_t text, struct buf *reply)
 static bool compile(struct scripts *s, slice_t text, struct buf *error)
 {
     bool no_writes = false;
-    if (!first_line_read(&text, &no_writes, error)) {
+    if (!shebang_parse(&text, &no_writes, error)) {
         return false;
     }
     if (script_load(s->lua, text, CHUNK_NAME)) {
@@ -180,23 +180,23 @@ static bool compile(struct scripts *s, slice_t text, struct buf *error)
     return false;
 }
 
-static void run(struct scripts *s, const struct script_ask *ask, struct buf *reply)
+static void run(struct scripts *s, const struct script_request *request, struct buf *reply)
 {
     lua_State *L = s->lua;
-    put_list_global(L, "KEYS", ask->keys, ask->n_keys);
-    put_list_global(L, "ARGV", ask->args, ask->n_args);
-    s->meter.guards = true;
+    put_list_global(L, "KEYS", request->keys, request->n_keys);
+    put_list_global(L, "ARGV", request->args, request->n_args);
+    s->meter.libraries_read_only = true;
     lua_pushcfunction(L, on_error);
-    if (!compile(s, ask->text, reply)) {
+    if (!compile(s, request->text, reply)) {
         return;
     }
     s->failed_line = 0;
     if (lua_pcall(L, 0, 1, 1) != 0) {
-        put_error(s, ask->text, reply);
+        put_error(s, request->text, reply);
         return;
     }
     size_t from = reply->len;
-    if (!put_value(L, reply, SCRIPT_REPLY_BYTES, s->resp)) {
+    if (!lua_to_resp(L, reply, SCRIPT_REPLY_BYTES, s->resp)) {
         reply->len = from;
         resp_error(reply, "ERR",
                    "the script's reply is larger than %d bytes, or deeper than %d tables; what it wrote stays",
@@ -204,14 +204,14 @@ static void run(struct scripts *s, const struct script_ask *ask, struct buf *rep
     }
 }
 
-static void put_end(enum script_end why, slice_t text, struct buf *reply)
+static void put_abort_error(enum script_abort_reason why, slice_t text, struct buf *reply)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
     script_sha(text, sha);
-    const char *words = why == SCRIPT_HAS_WORKED      ? "it did more work than a script may do"
-                        : why == SCRIPT_HAS_NO_MEMORY ? "it needs more memory than a script may have"
-                                                      : "Lua has failed";
-    resp_error(reply, "ERR", "the script was ended: %s. What it wrote stays. script: %s", words, sha);
+    const char *message = why == SCRIPT_OUT_OF_WORK     ? "it did more work than a script may do"
+                          : why == SCRIPT_OUT_OF_MEMORY ? "it needs more memory than a script may have"
+                                                        : "Lua has failed";
+    resp_error(reply, "ERR", "the script was ended: %s. What it wrote stays. script: %s", message, sha);
 }
 
 static bool is_too_long(slice_t text, struct buf *error)
@@ -222,24 +222,25 @@ static bool is_too_long(slice_t text, struct buf *error)
     return text.len > SCRIPT_TEXT_BYTES;
 }
 
-void scripts_run(struct scripts *s, const struct script_ask *ask, const struct script_host *host, struct buf *reply)
+void scripts_run(struct scripts *s, const struct script_request *request, const struct script_host *host,
+                 struct buf *reply)
 {
-    if (is_too_long(ask->text, reply)) {
+    if (is_too_long(request->text, reply)) {
         return;
     }
     size_t from = reply->len;
     run_begin(s, host);
-    s->meter.left = ask->work != NULL ? *ask->work : SCRIPT_WORK;
-    int why = setjmp(s->meter.out);
-    if (why == SCRIPT_ENDS_WELL) {
-        run(s, ask, reply);
+    s->meter.left = request->work != NULL ? *request->work : SCRIPT_WORK;
+    int why = setjmp(s->meter.abort_jump);
+    if (why == SCRIPT_NOT_ABORTED) {
+        run(s, request, reply);
     } else {
         reply->len = from;
-        put_end((enum script_end)why, ask->text, reply);
+        put_abort_error((enum script_abort_reason)why, request->text, reply);
     }
-    s->work_done += (uint64_t)((ask->work != NULL ? *ask->work : SCRIPT_WORK) - s->meter.left);
-    if (ask->work != NULL) {
-        *ask->work = s->meter.left;
+    s->work_done += (uint64_t)((request->work != NULL ? *request->work : SCRIPT_WORK) - s->meter.left);
+    if (request->work != NULL) {
+        *request->work = s->meter.left;
     }
     run_end(s);
 }
@@ -251,11 +252,11 @@ bool scripts_compile(struct scripts *s, slice_t text, struct buf *error)
     }
     size_t from = error->len;
     run_begin(s, NULL);
-    int why = setjmp(s->meter.out);
-    if (why == SCRIPT_ENDS_WELL) {
+    int why = setjmp(s->meter.abort_jump);
+    if (why == SCRIPT_NOT_ABORTED) {
         compile(s, text, error);
     } else {
-        put_end((enum script_end)why, text, error);
+        put_abort_error((enum script_abort_reason)why, text, error);
     }
     s->work_done += (uint64_t)(SCRIPT_WORK - s->meter.left);
     run_end(s);

@@ -26,7 +26,7 @@ struct script_host {
  * as BITCOUNT over a long value is. The script may end behind the call. */
 void scripts_add_work(struct scripts *s, uint64_t work);
 
-struct script_ask {
+struct script_request {
     slice_t text;
     const slice_t *keys;
     uint32_t n_keys;
@@ -36,7 +36,8 @@ struct script_ask {
                       for it alone */
 };
 /* Appends one RESP3 value or one error to reply, never more than SCRIPT_REPLY_BYTES. */
-void scripts_run(struct scripts *s, const struct script_ask *ask, const struct script_host *host, struct buf *reply);
+void scripts_run(struct scripts *s, const struct script_request *request, const struct script_host *host,
+                 struct buf *reply);
 
 /* At a door, before anything is asked of a group: does the text compile? False: `error` has one RESP error in Redis'
  * words. It changes nothing. */
@@ -51,7 +52,7 @@ uint64_t scripts_work_done(const struct scripts *s);
 
 /* Its first line is #!lua with the flag no-writes: the host is to refuse writes, in Redis' words "ERR Write commands
  * are not allowed from read-only scripts." */
-bool scripts_only_reads(slice_t text);
+bool scripts_is_read_only(slice_t text);
 
 /* Bounds of one run. SCRIPT_WORK is counted in units of about a nanosecond: an instruction of Lua's is 8 of them,
  * whatever may take longer counts as what it takes. */

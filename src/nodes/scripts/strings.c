@@ -35,7 +35,7 @@ static size_t start_arg(lua_State *L, size_t size)
 
 static int find_plain(lua_State *L, slice_t text, slice_t wanted, size_t start)
 {
-    meter_pay(WORK_CALL + (text.len - start) / 2 + wanted.len);
+    meter_charge(WORK_CALL + (text.len - start) / 2 + wanted.len);
     const uint8_t *found =
         wanted.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, wanted.ptr, wanted.len);
     if (found == NULL) {
@@ -114,7 +114,7 @@ static int string_gmatch(lua_State *L)
 static void add_template(struct matcher *m, struct buf *out, const uint8_t *from, const uint8_t *to)
 {
     slice_t template = text_arg(m->L, 3);
-    meter_pay(template.len);
+    meter_charge(template.len);
     for (size_t i = 0; i < template.len; i++) {
         uint8_t c = template.ptr[i];
         if (c != '%') {
@@ -198,9 +198,9 @@ static int string_gsub(lua_State *L)
 
 void text_add(struct buf *out, const void *bytes, size_t size)
 {
-    meter_pay(WORK_CALL + size / 16);
+    meter_charge(WORK_CALL + size / 16);
     if (out->len + size > SCRIPT_MEMORY_BYTES) {
-        meter_end(SCRIPT_HAS_NO_MEMORY);
+        meter_abort(SCRIPT_OUT_OF_MEMORY);
     }
     buf_append(out, bytes, size);
 }

@@ -22,7 +22,7 @@ static void push_list(lua_State *L, struct reader *r, uint32_t n, int resp)
 {
     lua_createtable(L, (int)n, 0);
     for (uint32_t i = 1; i <= n; i++) {
-        push_value(L, r, resp);
+        resp_to_lua(L, r, resp);
         lua_rawseti(L, -2, (int)i);
     }
 }
@@ -32,11 +32,11 @@ static void push_map(lua_State *L, struct reader *r, uint32_t n, bool is_set)
     lua_createtable(L, 0, 1);
     lua_createtable(L, 0, (int)n);
     for (uint32_t i = 0; i < n; i++) {
-        push_value(L, r, 3);
+        resp_to_lua(L, r, 3);
         if (is_set) {
             lua_pushboolean(L, 1);
         } else {
-            push_value(L, r, 3);
+            resp_to_lua(L, r, 3);
         }
         if (lua_isnil(L, -2)) {
             lua_pop(L, 2);
@@ -80,7 +80,7 @@ static void push_text(lua_State *L, const struct resp_value *v, int resp)
 }
 
 /* No deeper than resp_reply_size lets an answer be. */
-void push_value(lua_State *L, struct reader *r, int resp)
+void resp_to_lua(lua_State *L, struct reader *r, int resp)
 {
     struct resp_value v;
     syn_assert(resp_next(r, &v));
@@ -325,7 +325,7 @@ static bool put_any(struct writer *w)
     return ok;
 }
 
-bool put_value(lua_State *L, struct buf *out, size_t bytes_max, int resp)
+bool lua_to_resp(lua_State *L, struct buf *out, size_t bytes_max, int resp)
 {
     struct writer w = {L, out, out->len + bytes_max, resp, 0};
     return put_any(&w);

@@ -12,7 +12,7 @@ void counts_add(void *to, const void *from, size_t size)
     }
 }
 
-void counts_keep(void *now, const void *past, size_t size)
+void counts_merge_max(void *now, const void *past, size_t size)
 {
     uint64_t *counts = now;
     const uint64_t *was = past;
@@ -21,7 +21,7 @@ void counts_keep(void *now, const void *past, size_t size)
     }
 }
 
-void counts_take(void *total, void *seen, const void *now, size_t size, bool ours)
+void counts_add_delta(void *total, void *seen, const void *now, size_t size, bool ours)
 {
     uint64_t *sum = total, *was = seen;
     const uint64_t *v = now;

@@ -46,7 +46,7 @@ void dedup_init(struct dedup *d, uint64_t hash_key, uint64_t window_ms, uint32_t
         map_init(maps[i]);
         list_init(lists[i]);
     }
-    dedup_join(d, &d->own, 1, 1);
+    dedup_join(d, &d->idle_writer, 1, 1);
 }
 
 struct origin *dedup_origin_find(struct dedup *d, uint64_t id)
@@ -70,7 +70,7 @@ struct origin *dedup_origin(struct dedup *d, uint64_t id, uint64_t now_ms)
     o->active_ms = now_ms;
     list_init(&o->records);
     list_init(&o->waiters);
-    cut_add(d->cut, &d->origins_all, &o->all);
+    snap_add(d->snap_writer, &d->origins_all, &o->all);
     map_insert(&d->origins, &o->by_id, hash_u64(id));
     return o;
 }
@@ -86,7 +86,7 @@ static void record_free(struct dedup *d, struct record *r)
 {
     map_remove(&d->records, &r->by_request);
     list_remove(&r->in_origin);
-    cut_leave(d->cut, &d->tables[RECORDS], &r->in_age);
+    snap_remove(d->snap_writer, &d->tables[RECORDS], &r->in_age);
     d->n_records--;
     free(r);
 }
@@ -94,19 +94,19 @@ static void record_free(struct dedup *d, struct record *r)
 static void idem_free(struct dedup *d, struct idem *i)
 {
     map_remove(&d->idems, &i->by_id);
-    cut_leave(d->cut, &d->tables[IDEMS], &i->in_age);
+    snap_remove(d->snap_writer, &d->tables[IDEMS], &i->in_age);
     d->n_idems--;
     free(i);
 }
 
 static bool too_many(const struct dedup *d, uint64_t n)
 {
-    return n > d->window_count && (d->bounds == NULL || bound_reached(d->bounds, BOUND_ANSWERS, n));
+    return n > d->window_count && (d->bounds == NULL || bound_reached(d->bounds, BOUND_IDEM_ENTRIES, n));
 }
 
 static bool too_old(const struct dedup *d, uint64_t age_ms)
 {
-    return age_ms >= d->window_ms && (d->bounds == NULL || bound_reached(d->bounds, BOUND_ANSWERS_MS, age_ms));
+    return age_ms >= d->window_ms && (d->bounds == NULL || bound_reached(d->bounds, BOUND_IDEM_MS, age_ms));
 }
 
 static void forget_records(struct dedup *d, uint64_t now_ms)
@@ -140,11 +140,11 @@ static void forget_origin(struct dedup *d, uint64_t now_ms)
     if (now_ms - o->active_ms < d->window_ms) {
         return;
     }
-    cut_leave(d->cut, &d->tables[ORIGINS], &o->all);
+    snap_remove(d->snap_writer, &d->tables[ORIGINS], &o->all);
     if (list_empty(&o->records) && list_empty(&o->waiters)) {
         origin_free(d, o);
     } else {
-        cut_add(d->cut, &d->origins_all, &o->all);
+        snap_add(d->snap_writer, &d->origins_all, &o->all);
     }
 }
 
@@ -158,11 +158,11 @@ void dedup_advance(struct dedup *d, struct request_id req, uint64_t low, uint64_
     }
     struct origin *o = dedup_origin(d, req.origin, now_ms);
     if (o->active_ms != now_ms) {
-        cut_leave(d->cut, &d->tables[ORIGINS], &o->all);
+        snap_remove(d->snap_writer, &d->tables[ORIGINS], &o->all);
         o->active_ms = now_ms;
-        cut_add(d->cut, &d->origins_all, &o->all);
+        snap_add(d->snap_writer, &d->origins_all, &o->all);
     }
-    cut_touch(d->cut, &d->tables[ORIGINS], &o->all);
+    snap_touch(d->snap_writer, &d->tables[ORIGINS], &o->all);
     low = low < req.seq ? low : req.seq;
     o->low = low > o->low ? low : o->low;
     for (int i = 0; i < FORGET_PER_APPLY && !list_empty(&o->records); i++) {
@@ -202,7 +202,7 @@ void dedup_add(struct dedup *d, struct request_id req, uint64_t now_ms, uint8_t 
     }
     map_insert(&d->records, &r->by_request, request_hash(req));
     list_push_back(&dedup_origin(d, req.origin, now_ms)->records, &r->in_origin);
-    cut_add(d->cut, &d->records_all, &r->in_age);
+    snap_add(d->snap_writer, &d->records_all, &r->in_age);
     d->n_records++;
 }
 
@@ -216,7 +216,7 @@ void dedup_add_idem(struct dedup *d, struct idem_key key, uint64_t now_ms, uint8
     memcpy(x->bytes, id.ptr, id.len);
     memcpy(x->bytes + id.len, reply.ptr, reply.len);
     map_insert(&d->idems, &x->by_id, hash_bytes(d->hash_key, id));
-    cut_add(d->cut, &d->idems_all, &x->in_age);
+    snap_add(d->snap_writer, &d->idems_all, &x->in_age);
     d->n_idems++;
 }
 
@@ -239,7 +239,7 @@ uint64_t dedup_hash(const struct dedup *d)
     return h;
 }
 
-static void save_origin(const struct cut_item *x, struct buf *out)
+static void save_origin(const struct snap_item *x, struct buf *out)
 {
     const struct origin *o = CONTAINER_OF(x, struct origin, all);
     buf_put_u64(out, o->id);
@@ -247,7 +247,7 @@ static void save_origin(const struct cut_item *x, struct buf *out)
     buf_put_u64(out, o->active_ms);
 }
 
-static void save_record(const struct cut_item *x, struct buf *out)
+static void save_record(const struct snap_item *x, struct buf *out)
 {
     const struct record *r = CONTAINER_OF(x, struct record, in_age);
     buf_put_u64(out, r->req.origin);
@@ -257,7 +257,7 @@ static void save_record(const struct cut_item *x, struct buf *out)
     buf_put_bytes(out, slice_of(r->reply, r->len));
 }
 
-static void save_idem(const struct cut_item *x, struct buf *out)
+static void save_idem(const struct snap_item *x, struct buf *out)
 {
     const struct idem *i = CONTAINER_OF(x, struct idem, in_age);
     buf_put_u64(out, i->time_ms);
@@ -272,19 +272,19 @@ static const struct list *table_of(const struct dedup *d, unsigned which)
     return which == ORIGINS ? &d->origins_all : which == RECORDS ? &d->records_all : &d->idems_all;
 }
 
-void dedup_join(struct dedup *d, struct cut *cut, uint8_t place, uint8_t kind)
+void dedup_join(struct dedup *d, struct snap_writer *cut, uint8_t place, uint8_t kind)
 {
-    static void (*const save[DEDUP_TABLES])(const struct cut_item *, struct buf *) = {save_origin, save_record, save_idem};
+    static void (*const save[DEDUP_TABLES])(const struct snap_item *, struct buf *) = {save_origin, save_record, save_idem};
     syn_assert(list_empty(&d->origins_all) && list_empty(&d->idems_all));
-    d->cut = cut;
+    d->snap_writer = cut;
     for (uint8_t i = 0; i < DEDUP_TABLES; i++) {
-        d->tables[i] = (struct cut_table){(uint8_t)(place + i), (uint8_t)(kind + i), save[i]};
+        d->tables[i] = (struct snap_table){(uint8_t)(place + i), (uint8_t)(kind + i), save[i]};
     }
 }
 
 bool dedup_write(struct dedup *d, unsigned which, size_t max)
 {
-    return cut_write(d->cut, &d->tables[which], table_of(d, which), max);
+    return snap_write(d->snap_writer, &d->tables[which], table_of(d, which), max);
 }
 
 void dedup_save(const struct dedup *d, struct buf *out, uint8_t first_kind)
@@ -292,7 +292,7 @@ void dedup_save(const struct dedup *d, struct buf *out, uint8_t first_kind)
     for (unsigned i = 0; i < DEDUP_TABLES; i++) {
         list_each(it, (struct list *)table_of(d, i)) {
             size_t body = record_begin(out, (uint8_t)(first_kind + i));
-            d->tables[i].save(CONTAINER_OF(it, struct cut_item, link), out);
+            d->tables[i].save(CONTAINER_OF(it, struct snap_item, link), out);
             record_end(out, body);
         }
     }

@@ -25,7 +25,7 @@ struct origin {
     struct map_node by_id;
     struct list records;     /* struct record, in the order of applying */
     struct list waiters;     /* of the owner of this table: what waits for an answer of this origin */
-    struct cut_item all;     /* dedup.origins_all, least recently active first */
+    struct snap_item all;     /* dedup.origins_all, least recently active first */
     uint64_t id;
     uint64_t low;            /* requests before this were answered, or given up by the origin */
     uint64_t active_ms;
@@ -35,7 +35,7 @@ struct origin {
 struct record {
     struct map_node by_request;
     struct list in_origin;
-    struct cut_item in_age;  /* dedup.records_all */
+    struct snap_item in_age;  /* dedup.records_all */
     struct request_id req;
     uint64_t time_ms;
     uint8_t code;
@@ -46,7 +46,7 @@ struct record {
 /* An answer under a client's own id. */
 struct idem {
     struct map_node by_id;
-    struct cut_item in_age;  /* dedup.idems_all */
+    struct snap_item in_age;  /* dedup.idems_all */
     struct idem_scope scope;
     uint64_t time_ms;
     uint8_t code;
@@ -68,15 +68,15 @@ struct dedup {
     struct list origins_all, records_all, idems_all;
     uint32_t n_records, n_idems;
     struct origin *recent;   /* the one that was found last: a request looks for its own several times */
-    struct cut *cut;         /* of the machine that it is a part of */
-    struct cut_table tables[DEDUP_TABLES];
-    struct cut own;          /* never active: until dedup_join */
+    struct snap_writer *snap_writer;         /* of the machine that it is a part of */
+    struct snap_table tables[DEDUP_TABLES];
+    struct snap_writer idle_writer;          /* never active: until dedup_join */
 };
 
 void dedup_init(struct dedup *d, uint64_t hash_key, uint64_t window_ms, uint32_t window_count);
 /* Its tables are three of the machine's, with places and kinds from these on. Before anything is in them. */
-void dedup_join(struct dedup *d, struct cut *cut, uint8_t place, uint8_t kind);
-/* cut_write for the table `which` of them. */
+void dedup_join(struct dedup *d, struct snap_writer *cut, uint8_t place, uint8_t kind);
+/* snap_write for the table `which` of them. */
 bool dedup_write(struct dedup *d, unsigned which, size_t max);
 void dedup_fini(struct dedup *d);
 struct origin *dedup_origin(struct dedup *d, uint64_t id, uint64_t now_ms);      /* made when missing */

@@ -58,12 +58,12 @@ void history_entry(struct history *h, const struct entry *e)
     }
     entry_encode(&h->open, e->term, e->type, e->payload);
     h->last = e->index;
-    h->logged += bytes;
+    h->logged_bytes += bytes;
 }
 
 static uint32_t runs_since(const struct history *h, uint64_t index)
 {
-    uint32_t at = history_run_behind(h, index);
+    uint32_t at = history_run_after(h, index);
     return at == UINT32_MAX ? 0 : h->n_runs - at;
 }
 
@@ -76,7 +76,7 @@ static bool is_wanted(const struct history *h)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < h->n_members; i++) {
-        n += h->member[i].wants;
+        n += h->member[i].wants_snapshot;
     }
     return n > faulty(h);
 }
@@ -84,15 +84,16 @@ static bool is_wanted(const struct history *h)
 bool history_mark(struct history *h)
 {
     uint64_t least = h->agreed.bytes > h->o.log_least ? h->agreed.bytes : h->o.log_least;
-    bool due = h->cutting == 0 && (h->logged >= least || runs_since(h, h->agreed.index) >= RUNS_MAX || is_wanted(h));
+    bool due = h->pending_index == 0 &&
+               (h->logged_bytes >= least || runs_since(h, h->agreed.index) >= RUNS_MAX || is_wanted(h));
     if (due || h->open.len >= h->o.run_bytes / MARK_SHARE) {
         close_run(h);
     }
     if (due) {
-        h->cutting = h->last;
-        h->logged = 0;
+        h->pending_index = h->last;
+        h->logged_bytes = 0;
         for (uint32_t i = 0; i < h->n_members; i++) {
-            h->member[i].wants = false;
+            h->member[i].wants_snapshot = false;
         }
     }
     return due;
@@ -112,10 +113,10 @@ static struct history_member *member(struct history *h, node_id_t node)
     return &h->member[at];
 }
 
-void history_wants(struct history *h, node_id_t by)
+void history_request_snapshot(struct history *h, node_id_t by)
 {
-    if (h->cutting == 0) { /* else one is on its way */
-        member(h, by)->wants = true;
+    if (h->pending_index == 0) { /* else one is on its way */
+        member(h, by)->wants_snapshot = true;
     }
 }
 
@@ -137,7 +138,7 @@ static bool same(const struct history_snapshot *a, const struct history_snapshot
 /* Those before the agreed snapshot are covered by it. */
 static void forget_runs(struct history *h)
 {
-    uint32_t at = history_run_behind(h, h->agreed.index);
+    uint32_t at = history_run_after(h, h->agreed.index);
     syn_assert(at != UINT32_MAX);
     h->n_runs -= at;
     if (h->n_runs > 0) {
@@ -146,29 +147,29 @@ static void forget_runs(struct history *h)
     h->from = h->agreed.index + 1;
 }
 
-bool history_made(struct history *h, node_id_t by, const struct history_snapshot *s)
+bool history_vote_snapshot(struct history *h, node_id_t by, const struct history_snapshot *s)
 {
-    if (h->cutting == 0 || s->index != h->cutting) {
+    if (h->pending_index == 0 || s->index != h->pending_index) {
         return false;
     }
     struct history_member *m = member(h, by);
-    if (m->made.index != s->index) { /* its first word counts */
-        m->made = *s;
+    if (m->vote.index != s->index) { /* its first word counts */
+        m->vote = *s;
     }
     uint32_t agree = 0, quorum = MUTANT("HISTORY_QUORUM") ? 1 : h->o.members - faulty(h);
     for (uint32_t i = 0; i < h->n_members; i++) {
-        agree += same(&h->member[i].made, &m->made);
+        agree += same(&h->member[i].vote, &m->vote);
     }
     if (agree < quorum) {
         return false;
     }
-    h->agreed = m->made;
-    h->cutting = 0;
+    h->agreed = m->vote;
+    h->pending_index = 0;
     forget_runs(h);
     return true;
 }
 
-uint32_t history_speaks(struct history *h, node_id_t by, uint32_t version)
+uint32_t history_report_version(struct history *h, node_id_t by, uint32_t version)
 {
     member(h, by)->version = version;
     uint32_t least = version;
@@ -178,7 +179,7 @@ uint32_t history_speaks(struct history *h, node_id_t by, uint32_t version)
     return h->n_members == h->o.members ? least : 0;
 }
 
-uint32_t history_run_behind(const struct history *h, uint64_t index)
+uint32_t history_run_after(const struct history *h, uint64_t index)
 {
     uint32_t low = 0, high = h->n_runs;
     while (low < high) {
@@ -195,7 +196,7 @@ uint32_t history_run_behind(const struct history *h, uint64_t index)
 
 struct history_run *history_runs(const struct history *h, uint32_t *n)
 {
-    uint32_t at = history_run_behind(h, h->agreed.index);
+    uint32_t at = history_run_after(h, h->agreed.index);
     if (at == UINT32_MAX) {
         return NULL;
     }
@@ -214,7 +215,7 @@ struct history_run *history_runs(const struct history *h, uint32_t *n)
  * (base_node/proof.c): only what members speak is left. */
 void history_save(const struct history *h, struct buf *out)
 {
-    syn_assert(h->cutting == h->last && h->open.len == 0);
+    syn_assert(h->pending_index == h->last && h->open.len == 0);
     buf_put_u32(out, h->n_members);
     for (uint32_t i = 0; i < h->n_members; i++) {
         buf_put_u32(out, h->member[i].node);
@@ -226,7 +227,7 @@ bool history_load(struct history *h, uint64_t index, slice_t bytes)
 {
     struct reader r = reader_of(bytes);
     history_fini(h);
-    h->cutting = h->last = index;
+    h->pending_index = h->last = index;
     h->from = index + 1;
     uint32_t n = reader_u32(&r);
     bool ok = r.ok && n <= h->o.members;

@@ -29,8 +29,8 @@ struct history_snapshot {
 struct history_member {
     node_id_t node;
     uint32_t version;
-    bool wants; /* the next snapshot early */
-    struct history_snapshot made;
+    bool wants_snapshot; /* the next snapshot early */
+    struct history_snapshot vote;
 };
 
 struct history_options {
@@ -43,8 +43,8 @@ struct history_options {
 struct history {
     struct history_options o;
     struct history_snapshot agreed;                      /* index 0: none yet, the state before the first entry */
-    uint64_t cutting;                                    /* entry behind which the next one is made; 0: none is */
-    uint64_t logged;                                     /* bytes of the entries since the later of both */
+    uint64_t pending_index;                              /* entry behind which the next one is made; 0: none is */
+    uint64_t logged_bytes;                               /* bytes of the entries since the later of both */
     struct history_member member[CONSENSUS_MEMBERS_MAX]; /* that have said something, by rising node id */
     uint32_t n_members;
     uint64_t last;            /* entry that it was told of */
@@ -63,12 +63,12 @@ void history_entry(struct history *h, const struct entry *e);
 bool history_mark(struct history *h);
 /* A member made the snapshot that is due. True: a quorum has said the same, and it is the agreed one from this entry
  * on. */
-bool history_made(struct history *h, node_id_t by, const struct history_snapshot *s);
+bool history_vote_snapshot(struct history *h, node_id_t by, const struct history_snapshot *s);
 /* A member's disk has no room for a longer log. With f+1 of them the next mark is the place of a snapshot: one of them
  * tells the truth. */
-void history_wants(struct history *h, node_id_t by);
+void history_request_snapshot(struct history *h, node_id_t by);
 /* A member's program knows these rules. The newest that all members know; 0: not all have said so. */
-uint32_t history_speaks(struct history *h, node_id_t by, uint32_t version);
+uint32_t history_report_version(struct history *h, node_id_t by, uint32_t version);
 const struct history_member *history_member(const struct history *h, node_id_t node); /* NULL: it has said nothing */
 
 /* Those since the agreed snapshot, the open one as it is; to be freed. NULL: they are not known yet, after
@@ -76,7 +76,7 @@ const struct history_member *history_member(const struct history *h, node_id_t n
 struct history_run *history_runs(const struct history *h, uint32_t *n);
 /* Where the runs behind the entry `index` begin among the closed ones; n_runs: there are none; UINT32_MAX: no run
  * begins there. */
-uint32_t history_run_behind(const struct history *h, uint64_t index);
+uint32_t history_run_after(const struct history *h, uint64_t index);
 
 /* What a snapshot behind the last entry has of it, for that is the one that is being made; and back. False: malformed.
  */

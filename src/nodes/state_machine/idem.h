@@ -1,7 +1,8 @@
 /* Ids that clients give their requests so that a retry takes effect once: IDEM of locks, ID of messages.
  *
- * An id belongs to the user who sent it. An operation that was encoded before the cluster had RULES_SCOPED_IDS names no
- * user. Its id matches that of every user, so that a retry which spans the upgrade is recognised in both directions. */
+ * An id belongs to the user who sent it. An operation that was encoded before the cluster had FEATURE_SCOPED_IDS names
+ * no user. Its id matches that of every user, so that a retry which spans the upgrade is recognised in both directions.
+ */
 #ifndef SYN_NODES_STATE_MACHINE_IDEM_H
 #define SYN_NODES_STATE_MACHINE_IDEM_H
 

@@ -24,13 +24,13 @@ static uint64_t record_bytes(slice_t s)
     return s.len < HEAD_BYTES ? HEAD_BYTES : HEAD_BYTES + (uint64_t)le32_get(s.ptr + 1);
 }
 
-static void take(struct records *r, slice_t record, record_fn fn, void *arg)
+static void deliver(struct record_reader *r, slice_t record, record_fn fn, void *arg)
 {
     r->refused = !fn(arg, record.ptr[0], slice_of(record.ptr + HEAD_BYTES, record.len - HEAD_BYTES));
 }
 
 /* Of the piece as much as the unfinished record lacks. */
-static void complete(struct records *r, slice_t *piece, record_fn fn, void *arg)
+static void complete(struct record_reader *r, slice_t *piece, record_fn fn, void *arg)
 {
     while (r->part.len > 0 && piece->len > 0) {
         uint64_t lacks = record_bytes(buf_slice(&r->part)) - r->part.len;
@@ -38,20 +38,20 @@ static void complete(struct records *r, slice_t *piece, record_fn fn, void *arg)
         buf_append(&r->part, piece->ptr, n);
         *piece = slice_of(piece->ptr + n, piece->len - n);
         if (r->part.len >= HEAD_BYTES && r->part.len == record_bytes(buf_slice(&r->part))) {
-            take(r, buf_slice(&r->part), fn, arg);
+            deliver(r, buf_slice(&r->part), fn, arg);
             buf_clear(&r->part);
         }
     }
 }
 
-bool records_read(struct records *r, slice_t piece, record_fn fn, void *arg)
+bool record_reader_feed(struct record_reader *r, slice_t piece, record_fn fn, void *arg)
 {
     if (!r->refused) {
         complete(r, &piece, fn, arg);
     }
     while (!r->refused && piece.len >= HEAD_BYTES && piece.len >= record_bytes(piece)) {
         size_t n = (size_t)record_bytes(piece);
-        take(r, slice_of(piece.ptr, n), fn, arg);
+        deliver(r, slice_of(piece.ptr, n), fn, arg);
         piece = slice_of(piece.ptr + n, piece.len - n);
     }
     if (!r->refused) {
@@ -60,12 +60,12 @@ bool records_read(struct records *r, slice_t piece, record_fn fn, void *arg)
     return !r->refused;
 }
 
-bool records_whole(const struct records *r)
+bool record_reader_done(const struct record_reader *r)
 {
     return !r->refused && r->part.len == 0;
 }
 
-void records_fini(struct records *r)
+void record_reader_fini(struct record_reader *r)
 {
     buf_fini(&r->part);
 }

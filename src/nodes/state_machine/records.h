@@ -12,16 +12,16 @@ size_t record_begin(struct buf *out, uint8_t kind);
 void record_end(struct buf *out, size_t body);
 
 /* A reader of pieces. Zeroed: nothing was read yet. It holds no more than one unfinished record. */
-struct records {
+struct record_reader {
     struct buf part; /* of a record that goes on in the next piece */
     bool refused;
 };
 /* One whole record; the body is borrowed for the call. False: it is refused, and so is all that follows. */
 typedef bool (*record_fn)(void *arg, uint8_t kind, slice_t body);
 /* False: a record was refused, in this piece or in an earlier one. */
-bool records_read(struct records *r, slice_t piece, record_fn fn, void *arg);
+bool record_reader_feed(struct record_reader *r, slice_t piece, record_fn fn, void *arg);
 /* Nothing was refused and the last record is complete. */
-bool records_whole(const struct records *r);
-void records_fini(struct records *r);
+bool record_reader_done(const struct record_reader *r);
+void record_reader_fini(struct record_reader *r);
 
 #endif

@@ -1,14 +1,14 @@
 /* See transactions.h. */
 #include "nodes/transactions/transactions.h"
 
-static bool take_part(struct reader *r, uint8_t before, struct transaction_part *p)
+static bool decode_part(struct reader *r, uint8_t before, struct transaction_part *p)
 {
     p->payload = reader_bytes(r);
     if (!r->ok || p->payload.len < 2 || p->payload.ptr[0] <= before) {
         return false;
     }
     p->service = service_by_id(p->payload.ptr[0]);
-    return p->service != NULL && p->service->id == p->payload.ptr[0] && p->service->transacts != NULL;
+    return p->service != NULL && p->service->id == p->payload.ptr[0] && p->service->txn_ops != NULL;
 }
 
 bool transaction_decode(slice_t op, struct transaction_entry *e)
@@ -18,7 +18,7 @@ bool transaction_decode(slice_t op, struct transaction_entry *e)
     e->req.seq = reader_u64(&r);
     e->low = reader_u64(&r);
     for (uint8_t before = 0; r.ok && reader_left(&r) > 0; before = e->parts[e->n++].payload.ptr[0]) {
-        if (e->n == SERVICE_IDS || !take_part(&r, before, &e->parts[e->n])) {
+        if (e->n == SERVICE_IDS || !decode_part(&r, before, &e->parts[e->n])) {
             return false;
         }
     }

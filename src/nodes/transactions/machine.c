@@ -4,47 +4,47 @@
 enum { REC_HEAD = 1, REC_ORIGIN, REC_END = REC_ORIGIN + DEDUP_TABLES };
 
 void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds,
-                               bool forgets)
+                               bool no_dedup)
 {
-    *m = (struct transactions_machine){.forgets = forgets};
-    dedup_init(&m->dedup, hash_key, bound_of(bounds, BOUND_ANSWERS_MS), (uint32_t)bound_of(bounds, BOUND_ANSWERS));
+    *m = (struct transactions_machine){.no_dedup = no_dedup};
+    dedup_init(&m->dedup, hash_key, bound_of(bounds, BOUND_IDEM_MS), (uint32_t)bound_of(bounds, BOUND_IDEM_ENTRIES));
     m->dedup.bounds = bounds;
-    dedup_join(&m->dedup, &m->cut, 1, REC_ORIGIN);
+    dedup_join(&m->dedup, &m->snap_writer, 1, REC_ORIGIN);
 }
 
 void transactions_machine_fini(struct transactions_machine *m)
 {
-    cut_abort(&m->cut);
+    snap_abort(&m->snap_writer);
     dedup_fini(&m->dedup);
-    records_fini(&m->in);
+    record_reader_fini(&m->in);
 }
 
-void transactions_cut(struct transactions_machine *m)
+void transactions_snapshot_begin(struct transactions_machine *m)
 {
-    cut_begin(&m->cut, 0);
+    snap_begin(&m->snap_writer, 0);
     m->table = 0;
     m->empty = m->digest == 0;
     if (m->empty) {
         return;
     }
-    size_t at = record_begin(&m->cut.out, REC_HEAD);
-    buf_put_u64(&m->cut.out, m->now_ms);
-    buf_put_u64(&m->cut.out, m->digest);
-    record_end(&m->cut.out, at);
+    size_t at = record_begin(&m->snap_writer.out, REC_HEAD);
+    buf_put_u64(&m->snap_writer.out, m->now_ms);
+    buf_put_u64(&m->snap_writer.out, m->digest);
+    record_end(&m->snap_writer.out, at);
 }
 
-bool transactions_cut_step(struct transactions_machine *m, size_t bytes, struct buf *out)
+bool transactions_snapshot_step(struct transactions_machine *m, size_t bytes, struct buf *out)
 {
-    struct cut *c = &m->cut;
+    struct snap_writer *c = &m->snap_writer;
     while (c->active && (m->empty || dedup_write(&m->dedup, m->table, bytes))) {
         if (++m->table == DEDUP_TABLES || m->empty) {
             if (!m->empty) {
                 record_end(&c->out, record_begin(&c->out, REC_END));
             }
-            cut_end(c);
+            snap_end(c);
         }
     }
-    return cut_take(c, bytes, out);
+    return snap_drain(c, bytes, out);
 }
 
 static bool load(void *arg, uint8_t kind, slice_t body)
@@ -66,10 +66,10 @@ static bool load(void *arg, uint8_t kind, slice_t body)
 
 bool transactions_restore(struct transactions_machine *m, slice_t piece)
 {
-    return records_read(&m->in, piece, load, m);
+    return record_reader_feed(&m->in, piece, load, m);
 }
 
 bool transactions_restore_end(const struct transactions_machine *m)
 {
-    return m->head == m->end && records_whole(&m->in);
+    return m->head == m->end && record_reader_done(&m->in);
 }

@@ -9,21 +9,21 @@
 
 struct transactions_machine {
     struct dedup dedup;
-    struct cut cut;
+    struct snap_writer snap_writer;
     uint8_t table;           /* of the dedup's, that the cut is at */
     bool empty;              /* the cut: nothing was done before it */
     uint64_t now_ms, digest; /* log time of the newest transaction; of all of them and what they were answered */
-    struct records in;
+    struct record_reader in;
     bool head, end; /* of what is restored */
-    bool forgets;   /* the protocol lets nothing come twice: what is remembered would be memory for a liar to fill */
+    bool no_dedup;  /* the protocol lets nothing come twice: what is remembered would be memory for a liar to fill */
 };
 
 void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds,
-                               bool forgets);
+                               bool no_dedup);
 void transactions_machine_fini(struct transactions_machine *m);
 /* A group without transactions writes nothing: programs that know none read its snapshot, too. */
-void transactions_cut(struct transactions_machine *m);
-bool transactions_cut_step(struct transactions_machine *m, size_t bytes, struct buf *out);
+void transactions_snapshot_begin(struct transactions_machine *m);
+bool transactions_snapshot_step(struct transactions_machine *m, size_t bytes, struct buf *out);
 bool transactions_restore(struct transactions_machine *m, slice_t piece);
 bool transactions_restore_end(const struct transactions_machine *m);
 

@@ -32,7 +32,7 @@ static void *create(struct node *n, uint32_t group)
 {
     (void)group;
     struct transactions_machine *m = xmalloc(sizeof *m);
-    transactions_machine_init(m, n->hash_key, n->opt.bounds, consensus_doubts(n->opt.protocol));
+    transactions_machine_init(m, n->hash_key, n->opt.bounds, consensus_is_bft(n->opt.protocol));
     return m;
 }
 
@@ -62,21 +62,21 @@ static void reset_digest(void *machine)
     m->digest = m->digest != 0;
 }
 
-static void begin_cut(void *m, uint32_t rules, struct buf *head, struct buf *files)
+static void begin_snapshot(void *m, uint32_t version, struct buf *head, struct buf *files)
 {
-    (void)rules, (void)head, (void)files;
-    transactions_cut(m);
+    (void)version, (void)head, (void)files;
+    transactions_snapshot_begin(m);
 }
 
-static bool step_cut(void *m, size_t bytes, struct buf *out, uint8_t *id)
+static bool step_snapshot(void *m, size_t bytes, struct buf *out, uint8_t *id)
 {
     *id = SERVICE_TRANSACTIONS;
-    return transactions_cut_step(m, bytes, out);
+    return transactions_snapshot_step(m, bytes, out);
 }
 
-static void abort_cut(void *m)
+static void abort_snapshot(void *m)
 {
-    cut_abort(&((struct transactions_machine *)m)->cut);
+    snap_abort(&((struct transactions_machine *)m)->snap_writer);
 }
 
 static bool restore_piece(void *m, uint8_t id, slice_t bytes)
@@ -90,49 +90,49 @@ static bool restore_end(void *m)
     return transactions_restore_end(m);
 }
 
-static const struct machine MACHINE = {
+static const struct machine_ops MACHINE = {
     .create = create,
     .free = destroy,
     .digest = digest,
     .state_hash = state_hash,
-    .weight = weight,
+    .snapshot_bytes = weight,
     .reset_digest = reset_digest,
-    .cut_begin = begin_cut,
-    .cut_step = step_cut,
-    .cut_abort = abort_cut,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = abort_snapshot,
     .restore_piece = restore_piece,
     .restore_end = restore_end,
 };
 
 /* --- applying */
 
-static struct applied part_of(const struct applied *e, const struct transaction_entry *t, uint32_t i)
+static struct applied_op part_of(const struct applied_op *e, const struct transaction_entry *t, uint32_t i)
 {
     const struct transaction_part *p = &t->parts[i];
-    struct applied part = *e;
-    part.together = t;
+    struct applied_op part = *e;
+    part.txn = t;
     part.id = p->payload.ptr[0];
-    part.op = part_operation(p);
+    part.op = transaction_part_op(p);
     return part;
 }
 
-bool transaction_makes_key(const struct transaction_entry *t, const struct node_group *g, slice_t name)
+bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g, slice_t name)
 {
     bool makes = false;
     for (uint32_t i = 0; i < t->n && !makes; i++) {
-        const struct transacts *x = t->parts[i].service->transacts;
-        makes = x->makes_key != NULL && x->makes_key(g, part_operation(&t->parts[i]), name);
+        const struct txn_ops *x = t->parts[i].service->txn_ops;
+        makes = x->creates_key != NULL && x->creates_key(g, transaction_part_op(&t->parts[i]), name);
     }
     return makes;
 }
 
-static enum standing all_stand(const struct node_group *g, const struct applied *e, const struct transaction_entry *t,
-                               struct buf *why)
+static enum txn_verdict validate_all(const struct node_group *g, const struct applied_op *e,
+                                     const struct transaction_entry *t, struct buf *why)
 {
-    enum standing s = STANDS;
-    for (uint32_t i = 0; i < t->n && s == STANDS; i++) {
-        struct applied part = part_of(e, t, i);
-        s = t->parts[i].service->transacts->stands(g, &part, why);
+    enum txn_verdict s = TXN_OK;
+    for (uint32_t i = 0; i < t->n && s == TXN_OK; i++) {
+        struct applied_op part = part_of(e, t, i);
+        s = t->parts[i].service->txn_ops->validate(g, &part, why);
     }
     return s;
 }
@@ -148,56 +148,58 @@ static bool has_cached_part(const struct transaction_entry *t)
 }
 
 /* T3 */
-static void answer(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t,
-                   bool refused, slice_t bytes)
+static void send_reply(struct node *n, struct node_group *g, const struct applied_op *e,
+                       const struct transaction_entry *t, bool refused, slice_t bytes)
 {
-    if (group_leads(g) || machine_of(g)->forgets) {
+    if (group_leads(g) || machine_of(g)->no_dedup) {
         uint64_t reveals = has_cached_part(t) ? e->index : g->settled.barrier;
-        settled_answer(n, g, reveals, t->req, (struct answer){refused ? ANSWER_REFUSED : ANSWER_RESULT, bytes});
+        settled_reply(n, g, reveals, t->req, (struct reply){refused ? REPLY_REFUSED : REPLY_RESULT, bytes});
     }
 }
 
-static void do_all(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t,
-                   struct buf *answers)
+static void apply_all(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct transaction_entry *t, struct buf *replies)
 {
     if (t->n > 1 && has_cached_part(t)) {
         settled_raise_barrier(g, e->index);
     }
     for (uint32_t i = 0; i < t->n; i++) {
-        struct applied part = part_of(e, t, i);
-        t->parts[i].service->transacts->apply(n, g, &part, answers);
+        struct applied_op part = part_of(e, t, i);
+        t->parts[i].service->txn_ops->apply(n, g, &part, replies);
     }
 }
 
 /* Services look ahead as far as they can. What still does not fit a frame must not be sent: whoever leads next would be
  * asked for it again. */
-static bool say_less(struct buf *answers)
+static bool replace_oversized_reply(struct buf *replies)
 {
-    if (answers->len <= LIMIT_FRAME_BYTES) {
+    if (replies->len <= LIMIT_FRAME_BYTES) {
         return false;
     }
-    buf_fini(answers);
+    buf_fini(replies);
     resp_error(
-        answers, "LIMIT",
+        replies, "LIMIT",
         "all of the transaction was done, but its answers have more than %d MiB and are left out: read less at a time",
         LIMIT_FRAME_BYTES >> 20);
     return true;
 }
 
 /* What was proposed of it, and will not be done. */
-static void drop_all(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t)
+static void abort_all(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct transaction_entry *t)
 {
     for (uint32_t i = 0; i < t->n; i++) {
-        struct applied part = part_of(e, t, i);
-        const struct transacts *x = t->parts[i].service->transacts;
-        if (x->dropped != NULL) {
-            x->dropped(n, g, &part);
+        struct applied_op part = part_of(e, t, i);
+        const struct txn_ops *x = t->parts[i].service->txn_ops;
+        if (x->on_abort != NULL) {
+            x->on_abort(n, g, &part);
         }
     }
 }
 
 /* T2 */
-static bool was_done(struct node *n, struct node_group *g, const struct applied *e, const struct transaction_entry *t)
+static bool is_duplicate(struct node *n, struct node_group *g, const struct applied_op *e,
+                         const struct transaction_entry *t)
 {
     struct transactions_machine *m = machine_of(g);
     dedup_advance(&m->dedup, t->req, t->low, e->time_ms);
@@ -205,15 +207,15 @@ static bool was_done(struct node *n, struct node_group *g, const struct applied 
     if (old == NULL && !dedup_too_old(&m->dedup, t->req)) {
         return false;
     }
-    drop_all(n, g, e, t);
+    abort_all(n, g, e, t);
     m->digest = hash_u64(m->digest ^ e->index);
     if (old != NULL) {
-        answer(n, g, e, t, old->code != 0, slice_of(old->reply, old->len));
+        send_reply(n, g, e, t, old->code != 0, slice_of(old->reply, old->len));
     }
     return true;
 }
 
-static void apply(struct node *n, struct node_group *g, const struct applied *e)
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct transactions_machine *m = machine_of(g);
     struct transaction_entry t;
@@ -222,64 +224,67 @@ static void apply(struct node *n, struct node_group *g, const struct applied *e)
         return;
     }
     m->now_ms = e->time_ms;
-    if (!m->forgets && was_done(n, g, e, &t)) {
+    if (!m->no_dedup && is_duplicate(n, g, e, &t)) {
         return;
     }
     struct buf reply = {0};
-    enum standing s = all_stand(g, e, &t, &reply);
-    if (s == STANDS_UNKNOWN) { /* it comes again, and was not here */
+    enum txn_verdict s = validate_all(g, e, &t, &reply);
+    if (s == TXN_UNREGISTERED) { /* it comes again, and was not here */
         buf_fini(&reply);
-        drop_all(n, g, e, &t);
+        abort_all(n, g, e, &t);
         m->digest = hash_u64(m->digest ^ e->index); /* its origin is known now, in snapshots, too */
-        group_send_unknown(n, g, t.req);
+        group_send_unregistered(n, g, t.req);
         return;
     }
-    if (s == STANDS_LATER) {
+    if (s == TXN_DEFERRED) {
         buf_fini(&reply);
-        drop_all(n, g, e, &t);
+        abort_all(n, g, e, &t);
         m->digest = hash_u64(m->digest ^ e->index);
         group_send_deferred(n, g, e, t.req);
         return;
     }
-    bool refused = s == STANDS_REFUSED;
-    bool says_at = s == STANDS && g->rules >= RULES_DONE_AT;
+    bool refused = s == TXN_REFUSED;
+    bool includes_index = s == TXN_OK && g->cluster_version >= FEATURE_TXN_INDEX;
     if (!refused) {
-        buf_put_u8(&reply, says_at ? TRANSACTION_DONE_AT : s == STANDS ? TRANSACTION_DONE : TRANSACTION_CHANGED);
+        buf_put_u8(&reply, includes_index ? TRANSACTION_DONE_AT
+                           : s == TXN_OK  ? TRANSACTION_DONE
+                                          : TRANSACTION_WATCH_FAILED);
     }
-    if (says_at) {
+    if (includes_index) {
         buf_put_u64(&reply, e->index);
     }
-    if (s == STANDS) {
-        do_all(n, g, e, &t, &reply);
-        refused = say_less(&reply);
+    if (s == TXN_OK) {
+        apply_all(n, g, e, &t, &reply);
+        refused = replace_oversized_reply(&reply);
     } else {
-        drop_all(n, g, e, &t);
+        abort_all(n, g, e, &t);
     }
     m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
-    if (!m->forgets) {
+    if (!m->no_dedup) {
         dedup_add(&m->dedup, t.req, e->time_ms, refused, buf_slice(&reply));
     }
-    answer(n, g, e, &t, refused, buf_slice(&reply));
+    send_reply(n, g, e, &t, refused, buf_slice(&reply));
     buf_fini(&reply);
 }
 
 /* Where replicas may lie: of a node that asks in its own name, by rules that all members know, for what each service
  * would do for it alone. */
-static bool authorize(const struct node_group *g, const struct applied *e)
+static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     struct transaction_entry t;
-    bool may =
-        g->rules >= RULES_TRANSACTIONS_DOUBTED && transaction_decode(e->op, &t) && origin_is(t.req.origin, e->origin);
+    bool may = g->cluster_version >= FEATURE_BFT_TRANSACTIONS && transaction_decode(e->op, &t) &&
+               origin_is(t.req.origin, e->origin);
     for (uint32_t i = 0; may && i < t.n; i++) {
-        struct applied part = part_of(e, &t, i);
-        may = t.parts[i].service->transacts->may_ask(g, &part);
+        struct applied_op part = part_of(e, &t, i);
+        may = t.parts[i].service->txn_ops->authorize(g, &part);
     }
     return may;
 }
 
 /* --- asking: each service with something to say of its part says it, as of a request to it alone */
 
-static bool intercept_write(struct node *n, struct node_group *g, const struct asked *a, enum forward_status *st)
+static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                            enum forward_status *st)
 {
     struct transaction_entry t;
     bool taken = !transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
@@ -287,20 +292,21 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct a
     for (uint32_t i = 0; i < t.n && !taken; i++) {
         const struct service *s = t.parts[i].service;
         taken = s->intercept_write != NULL &&
-                s->intercept_write(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload},
-                                   st);
+                s->intercept_write(
+                    n, g, &(struct leader_request){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload}, st);
     }
     return taken;
 }
 
-static void write_proposed(struct node *n, struct node_group *g, const struct asked *a)
+static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
 {
     struct transaction_entry t;
     bool ok = transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
     for (uint32_t i = 0; i < t.n && ok; i++) {
         const struct service *s = t.parts[i].service;
         if (s->write_proposed != NULL) {
-            s->write_proposed(n, g, &(struct asked){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload});
+            s->write_proposed(n, g,
+                              &(struct leader_request){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload});
         }
     }
 }
@@ -310,16 +316,16 @@ bool transaction_register_session(struct node *n, struct request *r)
     struct transaction_entry t;
     bool any = false, ok = transaction_decode(slice_of(r->payload.ptr + 1, r->payload.len - 1), &t);
     for (uint32_t i = 0; i < t.n && ok && !any; i++) {
-        const struct transacts *x = t.parts[i].service->transacts;
-        any = x->introduce != NULL && x->introduce(n, r, part_operation(&t.parts[i]));
+        const struct txn_ops *x = t.parts[i].service->txn_ops;
+        any = x->register_missing != NULL && x->register_missing(n, r, transaction_part_op(&t.parts[i]));
     }
     return any;
 }
 
-static struct answer_form reply_form(bool query, slice_t asked)
+static struct reply_format reply_form(bool query, slice_t request)
 {
-    (void)query, (void)asked;
-    return (struct answer_form){.text = "b*"}; /* looked at where it is read (doors/exec.c) */
+    (void)query, (void)request;
+    return (struct reply_format){.text = "b*"}; /* looked at where it is read (doors/exec.c) */
 }
 
 const struct service TRANSACTION_SERVICE = {

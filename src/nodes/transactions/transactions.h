@@ -13,15 +13,15 @@
 enum { SERVICE_TRANSACTIONS = 11 }; /* service.h */
 enum transaction_outcome {
     TRANSACTION_DONE,
-    TRANSACTION_CHANGED /* since WATCH: nothing was done */,
-    TRANSACTION_DONE_AT /* u64 index of its entry; instead of DONE from RULES_DONE_AT on */
+    TRANSACTION_WATCH_FAILED /* since WATCH: nothing was done */,
+    TRANSACTION_DONE_AT /* u64 index of its entry; instead of DONE from FEATURE_TXN_INDEX on */
 };
 
 struct transaction_part {
     const struct service *service;
     slice_t payload; /* its first byte and operation, as a request to that service alone */
 };
-static inline slice_t part_operation(const struct transaction_part *p)
+static inline slice_t transaction_part_op(const struct transaction_part *p)
 {
     return slice_of(p->payload.ptr + 1, p->payload.len - 1);
 }
@@ -36,8 +36,8 @@ struct transaction_entry {
 bool transaction_decode(slice_t op, struct transaction_entry *e);
 /* all: by first byte, the empty ones are left out. */
 void transaction_encode(struct buf *out, struct request_id req, uint64_t low, const struct buf all[SERVICE_IDS]);
-bool transaction_makes_key(const struct transaction_entry *t, const struct node_group *g,
-                           slice_t name); /* some part of it may */
+bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g,
+                             slice_t name); /* some part of it may */
 
 /* Handles FORWARD_NEED_ATTACH for the transaction `r`: the part that names a session registers it with the group and
  * sends `r` again. Returns false if no part names one. */

@@ -47,7 +47,7 @@ static enum store_status refuse(struct upkeep_side *s, uint32_t group, uint64_t 
 {
     char name[FILE_NAME_BYTES];
     backlog_name(name, group, file);
-    snprintf(s->trouble.text, ERROR_BYTES, "%s: %s", name, why);
+    snprintf(s->error.text, ERROR_BYTES, "%s: %s", name, why);
     return STORE_CORRUPT;
 }
 
@@ -55,7 +55,7 @@ static enum store_status refuse(struct upkeep_side *s, uint32_t group, uint64_t 
 static enum store_status append_failed(struct upkeep_side *s, const char *name, int fd, uint64_t offset, int err)
 {
     int cut = s->files.truncate(s->files.ctx, fd, offset);
-    return io_error(&s->trouble, true, cut == 0 ? "write" : "cut back", name, cut == 0 ? err : cut);
+    return io_error(&s->error, true, cut == 0 ? "write" : "cut back", name, cut == 0 ? err : cut);
 }
 
 enum store_status backlog_write(struct upkeep_side *s, uint32_t group, uint64_t file, uint64_t offset, slice_t data)
@@ -63,7 +63,7 @@ enum store_status backlog_write(struct upkeep_side *s, uint32_t group, uint64_t 
     const struct files *f = &s->files;
     char name[FILE_NAME_BYTES];
     syn_assert(group < s->options.groups && data.len > 0 && offset % BACKLOG_ALIGN == 0);
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     backlog_name(name, group, file);
@@ -72,14 +72,14 @@ enum store_status backlog_write(struct upkeep_side *s, uint32_t group, uint64_t 
         return refuse(s, group, file, "an append found no file");
     }
     if (fd < 0) {
-        return io_error(&s->trouble, true, "open", name, fd);
+        return io_error(&s->error, true, "open", name, fd);
     }
     int64_t size = f->size(f->ctx, fd);
     enum store_status st = STORE_OK;
     if (size >= 0 && (uint64_t)size != offset) {
         st = refuse(s, group, file, "an append did not begin at its end");
     } else if (size < 0) {
-        st = io_error(&s->trouble, false, "look at", name, (int)size);
+        st = io_error(&s->error, false, "look at", name, (int)size);
     } else {
         ssize_t w = f->pwrite(f->ctx, fd, data.ptr, data.len, offset);
         st = w < 0 ? append_failed(s, name, fd, offset, (int)w) : STORE_OK;
@@ -113,7 +113,7 @@ enum store_status backlog_read(struct upkeep_side *s, uint32_t group, uint64_t f
 {
     char name[FILE_NAME_BYTES];
     syn_assert(group < s->options.groups);
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     int err = read_file(s, group, file, offset, bytes, out);
@@ -121,7 +121,7 @@ enum store_status backlog_read(struct upkeep_side *s, uint32_t group, uint64_t f
         return refuse(s, group, file, "it is missing or too short");
     }
     backlog_name(name, group, file);
-    return err == 0 ? STORE_OK : io_error(&s->trouble, false, "read", name, err);
+    return err == 0 ? STORE_OK : io_error(&s->error, false, "read", name, err);
 }
 
 struct keeping {
@@ -174,7 +174,7 @@ enum store_status backlog_keep(struct upkeep_side *s, uint32_t group, const uint
     const struct files *f = &s->files;
     struct keeping k = {.group = group};
     syn_assert(group < s->options.groups);
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     collect_kept(s, &k, files, n);
@@ -188,7 +188,7 @@ enum store_status backlog_keep(struct upkeep_side *s, uint32_t group, const uint
     }
     free(k.gone);
     free(k.kept);
-    return err == 0 ? STORE_OK : io_error(&s->trouble, false, "remove", "a backlog file", err);
+    return err == 0 ? STORE_OK : io_error(&s->error, false, "remove", "a backlog file", err);
 }
 
 enum store_status backlog_sync(struct upkeep_side *s, uint32_t group, slice_t attached)
@@ -212,11 +212,11 @@ enum store_status backlog_sync(struct upkeep_side *s, uint32_t group, slice_t at
             return refuse(s, group, pair_number(attached, i), "the snapshot needs more of it than there is");
         }
         if (err != 0) {
-            return io_error(&s->trouble, false, "sync", name, err);
+            return io_error(&s->error, false, "sync", name, err);
         }
     }
     err = attached.len > 0 ? f->sync_dir(f->ctx) : 0;
-    return err == 0 ? STORE_OK : io_error(&s->trouble, false, "sync", "the data directory", err);
+    return err == 0 ? STORE_OK : io_error(&s->error, false, "sync", "the data directory", err);
 }
 
 /* The file in which the virtual sequence has byte `at`, and where in it. */

@@ -7,8 +7,8 @@
 static struct embedded *enter(struct store *base)
 {
     struct embedded *s = (struct embedded *)base;
-    if (!s->apart) {
-        embedded_meet(s, STORE_BOTH);
+    if (!s->threaded) {
+        embedded_handoff(s, STORE_BOTH);
     }
     return s;
 }
@@ -24,21 +24,21 @@ static struct upkeep_side *upkeep_of(struct store *s)
 
 static void apart(struct store *s, bool apart)
 {
-    enter(s)->apart = apart;
+    enter(s)->threaded = apart;
     enter(s);
 }
 
 static const struct store_state *meet(struct store *base, enum store_side side)
 {
     struct embedded *s = (struct embedded *)base;
-    embedded_meet(s, s->apart ? side : STORE_BOTH);
-    return &s->between.state;
+    embedded_handoff(s, s->threaded ? side : STORE_BOTH);
+    return &s->handoff.state;
 }
 
 static const char *error(const struct store *base, enum store_side side)
 {
     const struct embedded *s = (const struct embedded *)base;
-    return side == STORE_LOG ? s->log.trouble.text : s->upkeep.trouble.text;
+    return side == STORE_LOG ? s->log.error.text : s->upkeep.error.text;
 }
 
 static enum store_status append(struct store *s, slice_t records)
@@ -53,9 +53,9 @@ static enum store_status sync(struct store *s)
 static enum store_status prepare(struct store *s, bool *low)
 {
     struct upkeep_side *u = upkeep_of(s);
-    int gone = u->files.shared && !u->trouble.failed ? u->files.sync_dir(u->files.ctx) : 0;
+    int gone = u->files.shared && !u->error.failed ? u->files.sync_dir(u->files.ctx) : 0;
     enum store_status st =
-        gone == 0 ? segments_prepare(u) : io_error(&u->trouble, false, "rely on", "what was written", gone);
+        gone == 0 ? segments_prepare(u) : io_error(&u->error, false, "rely on", "what was written", gone);
     if (low != NULL && st != STORE_FAILED) {
         *low = room_is_low(u) || st == STORE_FULL;
     }
@@ -66,9 +66,9 @@ static enum store_status trim(struct store *s, const uint64_t *indexes)
 {
     return segments_trim(upkeep_of(s), indexes);
 }
-static enum store_status set_known(struct store *s, slice_t known, bool sealed)
+static enum store_status set_cluster_meta(struct store *s, slice_t cluster_meta, bool sealed)
 {
-    return write_known(upkeep_of(s), known, sealed);
+    return upkeep_write_cluster_meta(upkeep_of(s), cluster_meta, sealed);
 }
 static enum store_status drop(struct store *s, uint32_t group)
 {
@@ -140,17 +140,17 @@ static enum store_status keep_backlog(struct store *s, uint32_t group, const uin
 
 const struct store_table embedded_table = {
     .peek = embedded_peek,
-    .remake = embedded_remake,
+    .reinit = embedded_reinit,
     .open = embedded_open,
     .close = embedded_close,
-    .apart = apart,
-    .meet = meet,
+    .set_threaded = apart,
+    .handoff = meet,
     .error = error,
     .append = append,
     .sync = sync,
     .prepare = prepare,
     .trim = trim,
-    .known_write = set_known,
+    .cluster_meta_write = set_cluster_meta,
     .drop = drop,
     .log_read = read_log,
     .log_replay = replay,
@@ -165,7 +165,7 @@ const struct store_table embedded_table = {
     .backlog_keep = keep_backlog,
 };
 
-struct store_place embedded_place(const struct files *files)
+struct store_location embedded_location(const struct files *files)
 {
-    return (struct store_place){&embedded_table, files};
+    return (struct store_location){&embedded_table, files};
 }

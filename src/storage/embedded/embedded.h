@@ -7,9 +7,10 @@
 #include "storage/store.h"
 
 /* The directory that these file operations reach. */
-struct store_place embedded_place(const struct files *files);
+struct store_location embedded_location(const struct files *files);
 /* Whether store_open would take the directory for these options', without a change to it. Otherwise *error says why
  * not. */
-enum store_status embedded_look(const struct files *f, const struct store_options *options, struct buf *error);
+enum store_status embedded_check_identity(const struct files *f, const struct store_options *options,
+                                          struct buf *error);
 
 #endif

@@ -23,7 +23,7 @@ enum {
 #define SPARE_NAME "spare.tmp"
 #define PREPARE_NAME "prepare.tmp"
 
-struct trouble { /* a side's own */
+struct side_error { /* a side's own */
     const struct files *files; /* the side's: they say what their errors mean */
     bool failed;     /* for good; text says why, and stays */
     char text[ERROR_BYTES];
@@ -60,7 +60,7 @@ struct log_group { /* what the next preamble will say */
 struct log_side {
     struct files files;
     struct store_options options;
-    struct trouble trouble;
+    struct side_error error;
     uint64_t node_uuid;
     struct segment_file file;
     struct segment_file next; /* zeroed, synced, named; the upkeep side made it */
@@ -104,17 +104,17 @@ struct snapshot {
     uint64_t bytes;
     struct buf attached;    /* pairs: backlog files that it needs, and how much of each */
     bool verified;          /* all of it was read and found whole since it was opened or made */
-    struct snapshot_place read_at; /* where its content was read last; off 0: it was not */
+    struct snapshot_position read_at; /* where its content was read last; off 0: it was not */
     struct snapshot_writer writer;
 };
 
 /* Where reading a group's entries goes on, and what was read ahead of what was asked for. */
-struct log_place { uint64_t segment, off; };
+struct log_position { uint64_t segment, off; };
 struct log_reader {
     uint32_t group;
-    struct log_place at;   /* segment 0: nowhere */
+    struct log_position at;   /* segment 0: nowhere */
     uint64_t used;         /* greater: later */
-    uint64_t life;         /* the block in which the last replica ended: what is before that is not this one's; 0: none did */
+    uint64_t ended_block;         /* the block in which the last replica ended: what is before that is not this one's; 0: none did */
     bool begun;            /* that end was read */
     struct replay held;
 };
@@ -122,7 +122,7 @@ struct log_reader {
 struct upkeep_side {
     struct files files;
     struct store_options options;
-    struct trouble trouble;
+    struct side_error error;
     struct identity identity;     /* its floor is filled in for each write from `synced` */
     struct snapshot *snapshots;   /* per group */
     struct log_reader readers[LOG_READERS];
@@ -141,8 +141,8 @@ struct upkeep_side {
     uint64_t synced;
 };
 
-struct between { /* meet.c's: what one side has told and the other has not heard yet */
-    struct trouble trouble;
+struct store_handoff { /* meet.c's: what one side has told and the other has not heard yet */
+    struct side_error error;
     struct segment_list segments;
     struct ended *ended;
     uint64_t synced;
@@ -155,10 +155,10 @@ struct between { /* meet.c's: what one side has told and the other has not heard
 
 struct embedded {
     struct store base;
-    bool apart;                   /* two threads use it, which meet when they will; otherwise each call begins with it */
+    bool threaded;                   /* two threads use it, which meet when they will; otherwise each call begins with it */
     struct log_side log;
     struct upkeep_side upkeep;
-    struct between between;
+    struct store_handoff handoff;
 };
 
 void segment_name(char out[FILE_NAME_BYTES], uint64_t number);
@@ -172,7 +172,7 @@ void segment_list_put(struct segment_list *l, const struct segment *g, uint32_t 
 void segment_list_fini(struct segment_list *l);
 
 /* Turns a failed file operation into a status: FULL for lack of room when may_be_full, otherwise the store has failed. */
-enum store_status io_error(struct trouble *t, bool may_be_full, const char *what, const char *path, int err);
+enum store_status io_error(struct side_error *t, bool may_be_full, const char *what, const char *path, int err);
 
 /* log_write.c */
 enum store_status log_append(struct log_side *s, slice_t records);
@@ -184,7 +184,7 @@ void log_begin_segment(struct log_side *s, uint64_t number, uint64_t bytes, uint
 void log_group_apply(struct log_side *s, const struct log_record *r);
 
 /* meet.c */
-void embedded_meet(struct embedded *s, enum store_side side);
+void embedded_handoff(struct embedded *s, enum store_side side);
 
 /* embedded.c */
 extern const struct store_table embedded_table;
@@ -195,7 +195,7 @@ void embedded_close(struct store *base, bool clean);
 
 /* peek.c */
 uint32_t embedded_peek(const void *at, struct buf *known);
-int embedded_remake(const void *at, uint64_t cluster_key, uint32_t groups);
+int embedded_reinit(const void *at, uint64_t cluster_key, uint32_t groups);
 
 /* segments.c */
 void segments_let_go(struct upkeep_side *s, uint32_t group); /* what it has in segments before the one in which its last replica ended is nobody's */
@@ -203,7 +203,7 @@ enum store_status segments_prepare(struct upkeep_side *s);
 enum store_status segments_trim(struct upkeep_side *s, const uint64_t *snapshot_index_per_group);
 uint64_t segment_next_bytes(const struct upkeep_side *s);    /* of the one that comes after the current one */
 enum store_status write_floor(struct upkeep_side *s);
-enum store_status write_known(struct upkeep_side *s, slice_t known, bool sealed);
+enum store_status upkeep_write_cluster_meta(struct upkeep_side *s, slice_t known, bool sealed);
 
 /* log_read.c */
 enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from, uint64_t upto, struct buf *run, uint32_t *n_entries);

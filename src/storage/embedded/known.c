@@ -7,21 +7,25 @@
 
 #include <errno.h>
 
-enum { KNOWN_MAGIC = 0x4b4e5953 /* "SYNK" */, KNOWN_BYTES_MAX = 128 * 1024, KNOWN_FRAME_BYTES = 12 };
+enum {
+    CLUSTER_META_MAGIC = 0x4b4e5953 /* "SYNK" */,
+    CLUSTER_META_BYTES_MAX = 128 * 1024,
+    CLUSTER_META_FRAME_BYTES = 12
+};
 
-int known_read(const struct files *f, struct buf *out)
+int cluster_meta_read(const struct files *f, struct buf *out)
 {
     int fd = f->open(f->ctx, "KNOWN", false);
     if (fd < 0) {
         return fd == -ENOENT ? 0 : fd;
     }
     struct buf all = {0};
-    ssize_t n = f->pread(f->ctx, fd, buf_reserve(&all, KNOWN_BYTES_MAX), KNOWN_BYTES_MAX, 0);
+    ssize_t n = f->pread(f->ctx, fd, buf_reserve(&all, CLUSTER_META_BYTES_MAX), CLUSTER_META_BYTES_MAX, 0);
     f->close(f->ctx, fd);
     int err = n < 0 ? (int)n : -EBADMSG;
-    if (n >= KNOWN_FRAME_BYTES && le32_get(all.ptr) == KNOWN_MAGIC) {
+    if (n >= CLUSTER_META_FRAME_BYTES && le32_get(all.ptr) == CLUSTER_META_MAGIC) {
         size_t len = le32_get(all.ptr + 4);
-        if (len == (size_t)n - KNOWN_FRAME_BYTES && crc32c(0, all.ptr, len + 8) == le32_get(all.ptr + len + 8)) {
+        if (len == (size_t)n - CLUSTER_META_FRAME_BYTES && crc32c(0, all.ptr, len + 8) == le32_get(all.ptr + len + 8)) {
             buf_append(out, all.ptr + 8, len);
             err = 0;
         }
@@ -30,13 +34,13 @@ int known_read(const struct files *f, struct buf *out)
     return err;
 }
 
-int known_write(const struct files *f, slice_t body)
+int cluster_meta_write(const struct files *f, slice_t body)
 {
-    if (body.len > KNOWN_BYTES_MAX - KNOWN_FRAME_BYTES) {
+    if (body.len > CLUSTER_META_BYTES_MAX - CLUSTER_META_FRAME_BYTES) {
         return -EFBIG;
     }
     struct buf b = {0};
-    buf_put_u32(&b, KNOWN_MAGIC);
+    buf_put_u32(&b, CLUSTER_META_MAGIC);
     buf_put_bytes(&b, body);
     buf_put_u32(&b, crc32c(0, b.ptr, b.len));
     int err = file_replace(f, "KNOWN", buf_slice(&b));

@@ -8,8 +8,8 @@
 
 /* Appends the body to out; nothing when there is no such file. 0, or a negative errno: -EBADMSG when its checksum is
  * wrong. */
-int known_read(const struct files *f, struct buf *out);
+int cluster_meta_read(const struct files *f, struct buf *out);
 /* Atomic and durable. 0 or a negative errno; the former one stays then. */
-int known_write(const struct files *f, slice_t body);
+int cluster_meta_write(const struct files *f, slice_t body);
 
 #endif

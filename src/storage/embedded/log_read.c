@@ -19,7 +19,7 @@
 static void reader_begin(struct log_reader *r, uint32_t group, uint64_t from, uint64_t segment, uint64_t life)
 {
     replay_fini(&r->held);
-    *r = (struct log_reader){.group = group, .at = {segment, 0}, .life = life};
+    *r = (struct log_reader){.group = group, .at = {segment, 0}, .ended_block = life};
     r->held = (struct replay){.left = from - 1, .base = from - 1, .mark_index = from - 1, .hold_bytes = UINT64_MAX};
 }
 
@@ -49,7 +49,7 @@ static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group,
     uint64_t life = s->ended[group].block;
     for (size_t i = 0; i < LOG_READERS; i++) {
         struct log_reader *r = &s->readers[i];
-        if (r->at.segment > 0 && r->group == group && r->life == life && r->held.base + 1 == from &&
+        if (r->at.segment > 0 && r->group == group && r->ended_block == life && r->held.base + 1 == from &&
             find_segment(s, group, 0, r->at.segment, &g)) {
             return r;
         }
@@ -63,23 +63,23 @@ static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group,
 }
 
 /* False: it cannot follow what was read. */
-static bool take_record(struct log_reader *r, const struct log_record *rec, uint64_t block)
+static bool apply_record(struct log_reader *r, const struct log_record *rec, uint64_t block)
 {
     if (rec->type == LOG_HARD_STATE && rec->commit == STORE_ENDED) {
-        r->begun = r->begun || block == r->life;
+        r->begun = r->begun || block == r->ended_block;
         return true;
     }
-    bool ours = block > r->life || (block == r->life && r->begun),
+    bool ours = block > r->ended_block || (block == r->ended_block && r->begun),
          old = rec->type == LOG_SNAPSHOT_MARK && rec->index <= r->held.mark_index;
     return !ours || old || rec->type == LOG_NOTES || replay_apply(&r->held, rec, false) == NULL;
 }
 
-static bool take_records(struct upkeep_side *s, struct log_reader *r, uint64_t block)
+static bool apply_records(struct upkeep_side *s, struct log_reader *r, uint64_t block)
 {
     struct reader in = reader_of(buf_slice(&s->read_body));
     struct log_record rec;
     while (log_record_next(&in, s->options.groups, &rec)) {
-        if (rec.group == r->group && !take_record(r, &rec, block)) {
+        if (rec.group == r->group && !apply_record(r, &rec, block)) {
             return false;
         }
     }
@@ -89,7 +89,7 @@ static bool take_records(struct upkeep_side *s, struct log_reader *r, uint64_t b
 enum next { NEXT_BLOCK, NEXT_END, NEXT_BAD };
 
 /* Reads the next block of the open segment into read_body. END: there is no further durable one in it. */
-static enum next next_block(struct upkeep_side *s, struct log_place *at, int fd, uint64_t size, uint64_t *number)
+static enum next next_block(struct upkeep_side *s, struct log_position *at, int fd, uint64_t size, uint64_t *number)
 {
     const struct files *f = &s->files;
     uint8_t header[BLOCK_HEADER_BYTES];
@@ -147,7 +147,7 @@ static enum next read_segment(struct upkeep_side *s, struct log_reader *r, uint6
     enum next st = fd < 0 ? NEXT_BAD : NEXT_BLOCK;
     while (st == NEXT_BLOCK && settled(r, upto) <= r->held.base) {
         st = next_block(s, &r->at, fd, size, &number);
-        st = st == NEXT_BLOCK && !take_records(s, r, number) ? NEXT_BAD : st;
+        st = st == NEXT_BLOCK && !apply_records(s, r, number) ? NEXT_BAD : st;
     }
     if (fd >= 0) {
         s->files.close(s->files.ctx, fd);
@@ -155,9 +155,9 @@ static enum next read_segment(struct upkeep_side *s, struct log_reader *r, uint6
     return st;
 }
 
-static enum store_status not_there(struct upkeep_side *s, uint32_t group, uint64_t from)
+static enum store_status entries_missing(struct upkeep_side *s, uint32_t group, uint64_t from)
 {
-    snprintf(s->trouble.text, ERROR_BYTES,
+    snprintf(s->error.text, ERROR_BYTES,
              "entries of group %" PRIu32 " from %" PRIu64 " on cannot be read back from the log", group, from);
     return STORE_CORRUPT;
 }
@@ -166,7 +166,7 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
                            uint32_t *n_entries)
 {
     syn_assert(group < s->options.groups && from > 0 && from <= upto);
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     struct log_reader *r = reader_of_group(s, group, from);
@@ -175,7 +175,7 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
     while (st == NEXT_BLOCK) {
         st = read_segment(s, r, upto);
         if (st == NEXT_END && find_segment(s, group, 0, r->at.segment + 1, &next)) {
-            r->at = (struct log_place){r->at.segment + 1, 0};
+            r->at = (struct log_position){r->at.segment + 1, 0};
             st = NEXT_BLOCK;
         } else if (st == NEXT_BLOCK) {
             break;
@@ -186,7 +186,7 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
         if (r != NULL) {
             r->at.segment = 0;
         }
-        return not_there(s, group, from);
+        return entries_missing(s, group, from);
     }
     r->used = ++s->reads;
     *n_entries = replay_take(&r->held, to, run);
@@ -195,7 +195,7 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
 }
 
 /* Gives out what is settled; all that is asked for when the log has no more. False: the receiver has enough. */
-static bool give(struct upkeep_side *s, struct log_reader *r, uint64_t upto, bool end, const struct log_receiver *to)
+static bool deliver(struct upkeep_side *s, struct log_reader *r, uint64_t upto, bool end, const struct log_receiver *to)
 {
     uint64_t sure = end && replay_last(&r->held) >= upto ? upto : settled(r, upto), first = r->held.base + 1;
     if (sure < first) {
@@ -204,7 +204,7 @@ static bool give(struct upkeep_side *s, struct log_reader *r, uint64_t upto, boo
     buf_clear(&s->read_body);
     uint32_t n = replay_take(&r->held, sure, &s->read_body);
     r->held.mark_index = sure;
-    return to->take(to->arg, r->group, first, n, buf_slice(&s->read_body));
+    return to->on_entries(to->arg, r->group, first, n, buf_slice(&s->read_body));
 }
 
 struct walk {
@@ -222,12 +222,12 @@ static enum next walk_block(struct walk *w, uint64_t segment, uint64_t number)
     struct log_record rec;
     while (log_record_next(&in, w->s->options.groups, &rec)) {
         struct log_reader *r = &w->readers[rec.group];
-        if (r->at.segment > 0 && r->at.segment <= segment && !take_record(r, &rec, number)) {
+        if (r->at.segment > 0 && r->at.segment <= segment && !apply_record(r, &rec, number)) {
             return NEXT_BAD;
         }
     }
     for (uint32_t g = 0; g < w->s->options.groups && !w->enough; g++) {
-        w->enough = w->readers[g].at.segment > 0 && !give(w->s, &w->readers[g], w->upto[g], false, w->to);
+        w->enough = w->readers[g].at.segment > 0 && !deliver(w->s, &w->readers[g], w->upto[g], false, w->to);
     }
     return NEXT_BLOCK;
 }
@@ -235,7 +235,7 @@ static enum next walk_block(struct walk *w, uint64_t segment, uint64_t number)
 /* BAD: a block cannot be read. END: there is no further segment. */
 static enum next walk(struct walk *w)
 {
-    struct log_place at = {w->segment, 0};
+    struct log_position at = {w->segment, 0};
     struct segment next;
     enum next st = NEXT_END;
     do {
@@ -249,7 +249,7 @@ static enum next walk(struct walk *w)
         if (fd >= 0) {
             w->s->files.close(w->s->files.ctx, fd);
         }
-        at = (struct log_place){at.segment + 1, 0};
+        at = (struct log_position){at.segment + 1, 0};
     } while (st == NEXT_END && find_segment(w->s, 0, 0, at.segment, &next));
     return st;
 }
@@ -270,8 +270,8 @@ enum store_status log_replay(struct upkeep_side *s, const uint64_t *from, const 
     for (uint32_t g = 0; g < s->options.groups; g++) {
         struct log_reader *r = &w.readers[g];
         bool wanted = from[g] <= upto[g] && st == STORE_OK && !w.enough;
-        w.enough = w.enough || (wanted && r->at.segment > 0 && end == NEXT_END && !give(s, r, upto[g], true, to));
-        st = wanted && !w.enough && r->held.base < upto[g] ? not_there(s, g, r->held.base + 1) : st;
+        w.enough = w.enough || (wanted && r->at.segment > 0 && end == NEXT_END && !deliver(s, r, upto[g], true, to));
+        st = wanted && !w.enough && r->held.base < upto[g] ? entries_missing(s, g, r->held.base + 1) : st;
         replay_fini(&r->held);
     }
     free(w.readers);

@@ -20,7 +20,7 @@ static bool is_full(int err)
     return err == -ENOSPC || err == -EDQUOT || err == -EMFILE || err == -ENFILE;
 }
 
-enum store_status io_error(struct trouble *t, bool may_be_full, const char *what, const char *path, int err)
+enum store_status io_error(struct side_error *t, bool may_be_full, const char *what, const char *path, int err)
 {
     syn_assert(err < 0);
     bool full = may_be_full && is_full(err);
@@ -88,7 +88,7 @@ void log_group_apply(struct log_side *s, const struct log_record *r)
         }
         break;
     case LOG_NOTES:
-        if (r->anew) {
+        if (r->replace) {
             buf_clear(&g->notes);
         }
         buf_append_slice(&g->notes, r->run);
@@ -174,7 +174,7 @@ static enum store_status write_block(struct log_side *s, enum block_kind kind, c
         segment_name(name, f->number);
         s->scratch_end = off + b->len;
         s->scratch_segment = f->number;
-        return io_error(&s->trouble, true, "write", name, (int)n);
+        return io_error(&s->error, true, "write", name, (int)n);
     }
     syn_assert((size_t)n == b->len);
     return STORE_OK;
@@ -203,7 +203,7 @@ static enum store_status extend(struct log_side *s, struct segment_file *f, uint
         char name[FILE_NAME_BYTES];
         segment_name(name, f->number);
         s->files.truncate(s->files.ctx, f->fd, f->bytes);
-        return io_error(&s->trouble, true, "extend", name, err);
+        return io_error(&s->error, true, "extend", name, err);
     }
     f->bytes = bytes;
     return STORE_OK;
@@ -250,7 +250,7 @@ static enum store_status append_longer(struct log_side *s, slice_t records)
     uint64_t end = s->off + block_span(records.len), bytes = s->file.bytes + SEGMENT_ZERO_SLICE;
     bytes = bytes < end ? end : bytes;
     if (!room_for(&s->files, bytes - s->file.bytes, s->reserve)) {
-        return io_error(&s->trouble, true, "extend", "the log", -ENOSPC);
+        return io_error(&s->error, true, "extend", "the log", -ENOSPC);
     }
     enum store_status st = extend(s, &s->file, bytes);
     s->begun.bytes += s->file.bytes - current_segment(s)->bytes;
@@ -260,7 +260,7 @@ static enum store_status append_longer(struct log_side *s, slice_t records)
 
 enum store_status log_append(struct log_side *s, slice_t records)
 {
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     check_records(s, records);
@@ -278,7 +278,7 @@ enum store_status log_append(struct log_side *s, slice_t records)
 
 enum store_status log_sync(struct log_side *s)
 {
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     if (!s->dirty) {
@@ -291,7 +291,7 @@ enum store_status log_sync(struct log_side *s)
     if (err != 0) {
         char name[FILE_NAME_BYTES];
         segment_name(name, s->file.number);
-        return io_error(&s->trouble, false, "sync", name, err);
+        return io_error(&s->error, false, "sync", name, err);
     }
     s->dirty = false;
     s->synced = s->next_block - 1;

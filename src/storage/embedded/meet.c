@@ -1,8 +1,8 @@
 /* What the two sides of the store tell each other (docs/internals/disk.md, "Threads").
  *
- * Each owns its struct and works without looking at the other's. Here, and only here, `struct between` is touched: a
- * side puts there what the other must know, and takes what the other has put. Their driver sees to it that only one is
- * here at a time. No file operations: nobody waits long. */
+ * Each owns its struct and works without looking at the other's. Here, and only here, `struct store_handoff` is
+ * touched: a side puts there what the other must know, and takes what the other has put. Their driver sees to it that
+ * only one is here at a time. No file operations: nobody waits long. */
 #include "storage/embedded/embedded_private.h"
 
 #include "utils/assert.h"
@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 /* The first failure is everybody's. */
-static void share_trouble(struct trouble *mine, struct trouble *between)
+static void share_error(struct side_error *mine, struct side_error *between)
 {
     if (mine->failed && !between->failed) {
         *between = *mine;
@@ -19,7 +19,7 @@ static void share_trouble(struct trouble *mine, struct trouble *between)
     }
 }
 
-static void meet_log(struct between *b, struct log_side *s)
+static void handoff_log(struct store_handoff *b, struct log_side *s)
 {
     uint32_t groups = s->options.groups;
     for (size_t i = 0; i < s->recent.n; i++) {
@@ -38,10 +38,10 @@ static void meet_log(struct between *b, struct log_side *s)
         s->next = b->ready;
         b->ready.fd = -1;
     }
-    share_trouble(&s->trouble, &b->trouble);
+    share_error(&s->error, &b->error);
 }
 
-static void meet_upkeep(struct between *b, struct upkeep_side *s)
+static void handoff_upkeep(struct store_handoff *b, struct upkeep_side *s)
 {
     uint32_t groups = s->options.groups;
     for (size_t i = 0; i < b->segments.n; i++) {
@@ -59,24 +59,24 @@ static void meet_upkeep(struct between *b, struct upkeep_side *s)
         b->ready = s->ready;
         s->ready.fd = -1;
     }
-    share_trouble(&s->trouble, &b->trouble);
+    share_error(&s->error, &b->error);
 }
 
-void embedded_meet(struct embedded *s, enum store_side side)
+void embedded_handoff(struct embedded *s, enum store_side side)
 {
-    struct between *b = &s->between;
+    struct store_handoff *b = &s->handoff;
     if (side & STORE_LOG) {
-        meet_log(b, &s->log);
+        handoff_log(b, &s->log);
     }
     if (side & STORE_UPKEEP) {
-        meet_upkeep(b, &s->upkeep);
+        handoff_upkeep(b, &s->upkeep);
     }
     if (side == STORE_BOTH) {
-        meet_log(b, &s->log); /* it has heard nothing of the upkeep side yet */
+        handoff_log(b, &s->log); /* it has heard nothing of the upkeep side yet */
     }
     b->state.blocks = b->synced;
     b->state.log_bytes = b->begun.bytes - b->gone.bytes;
     b->state.segments = b->begun.segments - b->gone.segments;
     b->state.shared = s->log.files.shared;
-    b->state.needs_prepare = b->made <= b->newest && !b->trouble.failed;
+    b->state.needs_prepare = b->made <= b->newest && !b->error.failed;
 }

@@ -60,7 +60,7 @@ static enum store_status salvaged(struct opening *o, enum store_status st)
         buf_put_u8(&o->damage, '\n');
     }
     buf_clear(o->error);
-    o->s->upkeep.trouble = o->s->log.trouble = (struct trouble){0};
+    o->s->upkeep.error = o->s->log.error = (struct side_error){0};
     return STORE_OK;
 }
 
@@ -142,7 +142,7 @@ static enum store_status check_identity(struct opening *o)
     return found == IDENTITY_IO ? io_failed(o, "read", "IDENTITY", err) : judge(found, id, err, &o->s->upkeep.options, o->error);
 }
 
-enum store_status embedded_look(const struct files *f, const struct store_options *options, struct buf *error)
+enum store_status embedded_check_identity(const struct files *f, const struct store_options *options, struct buf *error)
 {
     struct identity id;
     int err = 0;
@@ -208,7 +208,7 @@ static enum store_status check_backlogs(struct opening *o)
         st = backlog_sync(&o->s->upkeep, g, buf_slice(&o->s->upkeep.snapshots[g].attached));
         st = st == STORE_OK && some[g] ? backlog_keep(&o->s->upkeep, g, NULL, 0) : st;
         if (st != STORE_OK) {
-            buf_append_str(o->error, o->s->upkeep.trouble.text);
+            buf_append_str(o->error, o->s->upkeep.error.text);
             buf_append_str(o->error, st == STORE_CORRUPT ? ADVICE : "");
             st = salvaged(o, st);
         }
@@ -244,7 +244,7 @@ static enum store_status find_snapshots(struct opening *o)
 static enum store_status log_result(struct opening *o, enum store_status st)
 {
     if (st != STORE_OK) {
-        buf_append_str(o->error, o->s->log.trouble.text);
+        buf_append_str(o->error, o->s->log.error.text);
     }
     return st;
 }
@@ -255,10 +255,10 @@ static enum store_status create_log(struct opening *o)
     s->log.next_block = 1;
     enum store_status st = segments_prepare(&s->upkeep);
     if (st != STORE_OK) {
-        buf_append_str(o->error, s->upkeep.trouble.text);
+        buf_append_str(o->error, s->upkeep.error.text);
         return st;
     }
-    embedded_meet(s, STORE_BOTH);
+    embedded_handoff(s, STORE_BOTH);
     st = log_append(&s->log, SLICE_NONE);
     return log_result(o, st == STORE_OK ? log_sync(&s->log) : st);
 }
@@ -291,13 +291,13 @@ static enum store_status drop_ended(struct opening *o)
 {
     enum store_status st = STORE_OK;
     struct upkeep_side *s = &o->s->upkeep;
-    embedded_meet(o->s, STORE_BOTH);
+    embedded_handoff(o->s, STORE_BOTH);
     for (uint32_t g = 0; st == STORE_OK && g < s->options.groups; g++) {
         segments_let_go(s, g);
         st = o->groups[g].commit == STORE_ENDED && !MUTANT("W14") ? snapshot_drop(s, g) : STORE_OK;
     }
     if (st != STORE_OK) {
-        buf_append_str(o->error, s->trouble.text);
+        buf_append_str(o->error, s->error.text);
     }
     return st;
 }
@@ -342,7 +342,7 @@ static enum store_status write_conclusions(struct opening *o)
 
 static enum store_status read_known(struct opening *o)
 {
-    int err = known_read(&o->s->upkeep.files, &o->known);
+    int err = cluster_meta_read(&o->s->upkeep.files, &o->known);
     if (err == -EBADMSG) {
         buf_printf(o->error, "KNOWN, offset 0: its checksum is wrong" ADVICE);
         return salvaged(o, STORE_CORRUPT);
@@ -399,12 +399,12 @@ static uint64_t log_bytes_behind(const struct embedded *s, uint32_t group, uint6
 static void hand_over(struct opening *o, struct store_recovery *out)
 {
     const struct upkeep_side *s = &o->s->upkeep;
-    embedded_meet(o->s, STORE_BOTH);
+    embedded_handoff(o->s, STORE_BOTH);
     *out = (struct store_recovery){.fresh = o->fresh, .node_uuid = s->identity.node_uuid,
                                    .incarnation = s->identity.incarnation, .torn_bytes = o->torn_bytes,
                                    .blocks = o->s->log.next_block - 1,
                                    .segments = (uint32_t)s->segments.n, .n_groups = s->options.groups};
-    buf_swap(&out->known, &o->known);
+    buf_swap(&out->cluster_meta, &o->known);
     buf_swap(&out->damage, &o->damage);
     out->self = s->identity.self;
     buf_append_slice(&out->node_name, buf_slice(&s->identity.node_name));
@@ -439,9 +439,9 @@ static struct embedded *embedded_new(const struct files *files, const struct sto
                                .groups = per_group(o, sizeof *s->log.groups), .ended = per_group(o, sizeof *s->log.ended)};
     s->upkeep = (struct upkeep_side){.files = *files, .options = *o, .ready.fd = -1, .room = UINT64_MAX,
                                      .snapshots = per_group(o, sizeof *s->upkeep.snapshots), .ended = per_group(o, sizeof *s->upkeep.ended)};
-    s->log.trouble.files = &s->log.files;
-    s->upkeep.trouble.files = &s->upkeep.files;
-    s->between = (struct between){.ready.fd = -1, .ended = per_group(o, sizeof *s->between.ended)};
+    s->log.error.files = &s->log.files;
+    s->upkeep.error.files = &s->upkeep.files;
+    s->handoff = (struct store_handoff){.ready.fd = -1, .ended = per_group(o, sizeof *s->handoff.ended)};
     for (uint32_t g = 0; g < o->groups; g++) {
         s->upkeep.snapshots[g].writer.fd = -1;
     }
@@ -470,12 +470,12 @@ static void upkeep_fini(struct upkeep_side *s)
 void embedded_close(struct store *base, bool clean)
 {
     struct embedded *s = (struct embedded *)base;
-    embedded_meet(s, STORE_BOTH);
-    if (clean && !s->log.trouble.failed && log_end(&s->log)) {
-        embedded_meet(s, STORE_BOTH);
+    embedded_handoff(s, STORE_BOTH);
+    if (clean && !s->log.error.failed && log_end(&s->log)) {
+        embedded_handoff(s, STORE_BOTH);
         write_floor(&s->upkeep);
     }
-    int fds[] = {s->log.file.fd, s->log.next.fd, s->between.ready.fd, s->upkeep.ready.fd};
+    int fds[] = {s->log.file.fd, s->log.next.fd, s->handoff.ready.fd, s->upkeep.ready.fd};
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
         if (fds[i] >= 0) {
             s->log.files.close(s->log.files.ctx, fds[i]);
@@ -483,14 +483,14 @@ void embedded_close(struct store *base, bool clean)
     }
     upkeep_fini(&s->upkeep);
     segment_list_fini(&s->log.recent);
-    segment_list_fini(&s->between.segments);
+    segment_list_fini(&s->handoff.segments);
     buf_fini(&s->log.block);
     for (uint32_t g = 0; g < s->log.options.groups; g++) {
         buf_fini(&s->log.groups[g].notes);
     }
     free(s->log.groups);
     free(s->log.ended);
-    free(s->between.ended);
+    free(s->handoff.ended);
     free(s);
 }
 

@@ -2,7 +2,7 @@
 #include "storage/embedded/embedded_private.h"
 #include "storage/embedded/known.h"
 
-uint32_t embedded_peek(const void *at, struct buf *known)
+uint32_t embedded_peek(const void *at, struct buf *cluster_meta)
 {
     const struct files *f = at;
     struct identity id;
@@ -10,13 +10,13 @@ uint32_t embedded_peek(const void *at, struct buf *known)
     bool made = identity_read(f, &id, &err) == IDENTITY_OK && id.floor > 0;
     uint32_t groups = made ? id.groups : 0;
     if (made) {
-        known_read(f, known); /* store_open says what is wrong with it */
+        cluster_meta_read(f, cluster_meta); /* store_open says what is wrong with it */
     }
     identity_fini(&id);
     return groups;
 }
 
-int embedded_remake(const void *at, uint64_t cluster_key, uint32_t groups)
+int embedded_reinit(const void *at, uint64_t cluster_key, uint32_t groups)
 {
     const struct files *f = at;
     struct identity id;

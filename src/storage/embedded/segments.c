@@ -189,7 +189,7 @@ static enum store_status make_next(struct upkeep_side *s)
         if (!s->have_spare) {
             s->files.unlink(s->files.ctx, from);
         }
-        return io_error(&s->trouble, true, "prepare a segment as", from, err);
+        return io_error(&s->error, true, "prepare a segment as", from, err);
     }
     s->have_spare = false;
     s->ready = f;
@@ -199,7 +199,7 @@ static enum store_status make_next(struct upkeep_side *s)
 
 enum store_status segments_prepare(struct upkeep_side *s)
 {
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     if (s->made > newest_number(s)) {
@@ -219,16 +219,16 @@ enum store_status write_floor(struct upkeep_side *s)
     struct identity id = s->identity;
     id.floor = s->synced;
     int err = identity_write(&s->files, &id);
-    return err == 0 ? STORE_OK : io_error(&s->trouble, true, "write", "IDENTITY", err);
+    return err == 0 ? STORE_OK : io_error(&s->error, true, "write", "IDENTITY", err);
 }
 
-enum store_status write_known(struct upkeep_side *s, slice_t known, bool sealed)
+enum store_status upkeep_write_cluster_meta(struct upkeep_side *s, slice_t known, bool sealed)
 {
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
-    int err = known_write(&s->files, known);
-    enum store_status st = err == 0 ? STORE_OK : io_error(&s->trouble, true, "write", "KNOWN", err);
+    int err = cluster_meta_write(&s->files, known);
+    enum store_status st = err == 0 ? STORE_OK : io_error(&s->error, true, "write", "KNOWN", err);
     if (st == STORE_OK && sealed && s->identity.format < IDENTITY_FORMAT) {
         uint16_t former = s->identity.format;
         s->identity.format = IDENTITY_FORMAT;
@@ -281,12 +281,12 @@ static enum store_status retire(struct upkeep_side *s, uint64_t number, uint64_t
     }
     err = err == 0 && recycle ? cut_spare(s, bytes) : err;
     s->have_spare = s->have_spare || (recycle && err == 0);
-    return err == 0 ? STORE_OK : io_error(&s->trouble, false, "retire", name, err);
+    return err == 0 ? STORE_OK : io_error(&s->error, false, "retire", name, err);
 }
 
 enum store_status segments_trim(struct upkeep_side *s, const uint64_t *snapshot_index_per_group)
 {
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     uint64_t *limit = calloc(s->options.groups, sizeof *limit);

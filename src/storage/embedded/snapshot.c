@@ -25,7 +25,7 @@ static enum store_status refuse(struct upkeep_side *s, uint32_t group, uint64_t 
 {
     char name[FILE_NAME_BYTES];
     snapshot_name(name, group, index);
-    snprintf(s->trouble.text, ERROR_BYTES, "%s, offset %" PRIu64 ": %s", name, at, why);
+    snprintf(s->error.text, ERROR_BYTES, "%s, offset %" PRIu64 ": %s", name, at, why);
     return STORE_CORRUPT;
 }
 
@@ -52,7 +52,7 @@ static enum store_status write_failed(struct upkeep_side *s, uint32_t group, con
 {
     char tmp[FILE_NAME_BYTES];
     tmp_name(tmp, group, s->snapshots[group].writer.index);
-    enum store_status st = io_error(&s->trouble, true, what, tmp, err);
+    enum store_status st = io_error(&s->error, true, what, tmp, err);
     snapshot_abort(s, group);
     return st;
 }
@@ -122,14 +122,14 @@ static enum store_status publish(struct upkeep_side *s, uint32_t group)
         err = f->sync_dir(f->ctx);
     }
     if (err != 0) {
-        return io_error(&s->trouble, false, "rename", tmp, err);
+        return io_error(&s->error, false, "rename", tmp, err);
     }
     f->close(f->ctx, n->writer.fd);
     n->writer.fd = -1;
     n->bytes = n->writer.file_bytes;
     n->term = n->writer.term;
     n->verified = n->writer.raw;
-    n->read_at = (struct snapshot_place){0};
+    n->read_at = (struct snapshot_position){0};
     buf_clear(&n->attached);
     buf_append_slice(&n->attached, buf_slice(&n->writer.attached));
     buf_clear(&n->writer.attached);
@@ -139,7 +139,7 @@ static enum store_status publish(struct upkeep_side *s, uint32_t group)
     if (err == 0 && before > 0 && before != n->writer.index) {
         err = f->sync_dir(f->ctx);
     }
-    return err == 0 ? STORE_OK : io_error(&s->trouble, false, "remove", old, err);
+    return err == 0 ? STORE_OK : io_error(&s->error, false, "remove", old, err);
 }
 
 enum store_status snapshot_write(struct upkeep_side *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset,
@@ -147,7 +147,7 @@ enum store_status snapshot_write(struct upkeep_side *s, uint32_t group, uint64_t
 {
     syn_assert(group < s->options.groups && index > 0);
     struct snapshot_writer *w = &s->snapshots[group].writer;
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     if (index < s->snapshots[group].index) {
@@ -183,7 +183,7 @@ enum store_status snapshot_attach(struct upkeep_side *s, uint32_t group, uint64_
 {
     syn_assert(group < s->options.groups && index > 0 && snapshot_list_bad(pairs) == NULL);
     struct snapshot_writer *w = &s->snapshots[group].writer;
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     snapshot_abort(s, group);
@@ -251,7 +251,7 @@ enum store_status snapshot_write_raw(struct upkeep_side *s, uint32_t group, uint
     }
     struct snapshot *n = &s->snapshots[group];
     struct snapshot_writer *w = &n->writer;
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     if (index < n->index) {
@@ -282,16 +282,16 @@ enum store_status snapshot_write_raw(struct upkeep_side *s, uint32_t group, uint
     }
     if (r == SNAPSHOT_OK) {
         err = backlog_publish(s, group, buf_slice(&w->attached));
-        return err == 0 ? publish(s, group) : io_error(&s->trouble, false, "rename", "a received backlog file", err);
+        return err == 0 ? publish(s, group) : io_error(&s->error, false, "rename", "a received backlog file", err);
     }
     snapshot_abort(s, group);
-    return r == SNAPSHOT_IO ? io_error(&s->trouble, false, "read", "a received snapshot", err)
+    return r == SNAPSHOT_IO ? io_error(&s->error, false, "read", "a received snapshot", err)
                             : refuse(s, group, index, at, why);
 }
 
 static enum store_status newest_open(struct upkeep_side *s, uint32_t group, uint64_t index, int *fd)
 {
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     if (group >= s->options.groups || index == 0 || index != s->snapshots[group].index) {
@@ -303,7 +303,7 @@ static enum store_status newest_open(struct upkeep_side *s, uint32_t group, uint
     if (*fd == -ENOENT) {
         return refuse(s, group, index, 0, "the file was deleted");
     }
-    return *fd < 0 ? io_error(&s->trouble, false, "open", name, *fd) : STORE_OK;
+    return *fd < 0 ? io_error(&s->error, false, "open", name, *fd) : STORE_OK;
 }
 
 static enum store_status walk_newest(struct upkeep_side *s, int fd, uint32_t group, bool (*fn)(void *arg, slice_t piece), void *arg)
@@ -314,7 +314,7 @@ static enum store_status walk_newest(struct upkeep_side *s, int fd, uint32_t gro
     uint64_t index = n->index, at = 0;
     enum snapshot_result r = snapshot_walk(&s->files, fd, group, index, n->term, fn, arg, &at, &why, &err);
     if (r == SNAPSHOT_IO) {
-        return io_error(&s->trouble, false, "read", "a snapshot", err);
+        return io_error(&s->error, false, "read", "a snapshot", err);
     }
     return r == SNAPSHOT_OK ? STORE_OK : refuse(s, group, index, at, why);
 }
@@ -365,7 +365,7 @@ enum store_status snapshot_read_raw(struct upkeep_side *s, uint32_t group, uint6
         int err = read_virtual(s, group, fd, offset, want, out);
         *last = err == 0 && offset + want == total;
         st = err == -ENODATA ? refuse(s, group, index, 0, "the file, or one of its backlog files, was cut") :
-             err != 0 ? io_error(&s->trouble, false, "read", "a snapshot", err) : STORE_OK;
+             err != 0 ? io_error(&s->error, false, "read", "a snapshot", err) : STORE_OK;
     } else if (st == STORE_OK) {
         st = refuse(s, group, index, 0, "the offset lies beyond its end");
     }
@@ -382,13 +382,13 @@ enum store_status snapshot_read(struct upkeep_side *s, uint32_t group, uint64_t 
     }
     struct snapshot *n = &s->snapshots[group];
     if (n->read_at.off == 0 || n->read_at.raw > offset) {
-        n->read_at = (struct snapshot_place){.off = SNAPSHOT_HEADER_BYTES + (n->attached.len > 0 ? n->attached.len + 4 : 0)};
+        n->read_at = (struct snapshot_position){.off = SNAPSHOT_HEADER_BYTES + (n->attached.len > 0 ? n->attached.len + 4 : 0)};
     }
     const char *why = NULL;
     int err = 0;
     enum snapshot_result r = snapshot_read_part(&s->files, fd, n->bytes - SNAPSHOT_END_BYTES, &n->read_at, offset, max, out, &why, &err);
     s->files.close(s->files.ctx, fd);
-    return r == SNAPSHOT_IO ? io_error(&s->trouble, false, "read", "a snapshot", err) : r == SNAPSHOT_BAD ? refuse(s, group, index, 0, why) : STORE_OK;
+    return r == SNAPSHOT_IO ? io_error(&s->error, false, "read", "a snapshot", err) : r == SNAPSHOT_BAD ? refuse(s, group, index, 0, why) : STORE_OK;
 }
 
 enum store_status snapshot_load(struct upkeep_side *s, uint32_t group, uint64_t index,
@@ -409,7 +409,7 @@ enum store_status snapshot_drop(struct upkeep_side *s, uint32_t group)
     syn_assert(group < s->options.groups);
     struct snapshot *n = &s->snapshots[group];
     uint64_t index = n->index;
-    if (s->trouble.failed) {
+    if (s->error.failed) {
         return STORE_FAILED;
     }
     snapshot_abort(s, group);
@@ -419,7 +419,7 @@ enum store_status snapshot_drop(struct upkeep_side *s, uint32_t group)
         int err = s->files.unlink(s->files.ctx, name);
         err = err == 0 ? s->files.sync_dir(s->files.ctx) : err;
         if (err != 0) {
-            return io_error(&s->trouble, false, "remove", name, err);
+            return io_error(&s->error, false, "remove", name, err);
         }
     }
     n->index = 0;

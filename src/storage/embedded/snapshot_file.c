@@ -254,9 +254,9 @@ static bool skip_chunk(struct walk *w, uint64_t offset, int *e)
     return true;
 }
 
-static struct snapshot_place place_of(const struct walk *w) { return (struct snapshot_place){w->off, w->raw_bytes, w->chunks}; }
+static struct snapshot_position place_of(const struct walk *w) { return (struct snapshot_position){w->off, w->raw_bytes, w->chunks}; }
 
-enum snapshot_result snapshot_read_part(const struct files *f, int fd, uint64_t end, struct snapshot_place *at, uint64_t offset, size_t max, struct buf *out,
+enum snapshot_result snapshot_read_part(const struct files *f, int fd, uint64_t end, struct snapshot_position *at, uint64_t offset, size_t max, struct buf *out,
                                         const char **why, int *err)
 {
     struct walk w = {.f = f, .fd = fd, .off = at->off, .end = end, .raw_bytes = at->raw, .chunks = at->chunk, .stored = malloc(ZSTD_compressBound(SNAPSHOT_CHUNK_MAX)),

@@ -35,9 +35,9 @@ enum snapshot_result snapshot_walk(const struct files *f, int fd, uint32_t group
                                    bool (*fn)(void *arg, slice_t piece), void *arg, uint64_t *at, const char **why, int *err);
 
 /* Where a chunk begins: in the file, and in the content. */
-struct snapshot_place { uint64_t off, raw; uint32_t chunk; };
+struct snapshot_position { uint64_t off, raw; uint32_t chunk; };
 /* Appends bytes of the content from offset on, at most max, less at its end. *at is a chunk at or before offset, and becomes the one where the next bytes are; end: of the chunks. */
-enum snapshot_result snapshot_read_part(const struct files *f, int fd, uint64_t end, struct snapshot_place *at, uint64_t offset, size_t max, struct buf *out,
+enum snapshot_result snapshot_read_part(const struct files *f, int fd, uint64_t end, struct snapshot_position *at, uint64_t offset, size_t max, struct buf *out,
                                         const char **why, int *err);
 
 #endif

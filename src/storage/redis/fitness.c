@@ -5,7 +5,7 @@
 
 enum { OLDEST_VERSION = 5 }; /* the first whose scripts may be replicated by what they change */
 
-slice_t redis_info(slice_t info, const char *name)
+slice_t redis_info_field(slice_t info, const char *name)
 {
     size_t n = strlen(name);
     for (const uint8_t *p = info.ptr, *end = info.ptr + info.len; p < end;) {
@@ -27,23 +27,25 @@ static bool is(slice_t v, const char *word)
     return slice_eq(v, slice_str(word));
 }
 
-bool redis_is_fit(slice_t info, struct redis_fitness *out, struct buf *error)
+bool redis_check_server(slice_t info, struct redis_durability *out, struct buf *error)
 {
-    slice_t version = redis_info(info, "redis_version"), policy = redis_info(info, "maxmemory_policy"), rest;
+    slice_t version = redis_info_field(info, "redis_version"), policy = redis_info_field(info, "maxmemory_policy"),
+            rest;
     uint64_t major = 0;
     if (!units_digits(version, &major, &rest) || major < OLDEST_VERSION) {
         buf_printf(error, "the server at REDIS_URL is Redis %.*s: version %d or later is needed", (int)version.len,
                    (const char *)version.ptr, OLDEST_VERSION);
         return false;
     }
-    if (redis_info(info, "synaxis_version").len > 0) {
+    if (redis_info_field(info, "synaxis_version").len > 0) {
         buf_append_str(error, "the server at REDIS_URL is a node of Synaxis: give the address of a Redis");
         return false;
     }
-    if (is(redis_info(info, "role"), "slave")) {
-        buf_printf(error, "the server at REDIS_URL is a replica: give the address of its master, %.*s:%.*s",
-                   (int)redis_info(info, "master_host").len, (const char *)redis_info(info, "master_host").ptr,
-                   (int)redis_info(info, "master_port").len, (const char *)redis_info(info, "master_port").ptr);
+    if (is(redis_info_field(info, "role"), "slave")) {
+        buf_printf(
+            error, "the server at REDIS_URL is a replica: give the address of its master, %.*s:%.*s",
+            (int)redis_info_field(info, "master_host").len, (const char *)redis_info_field(info, "master_host").ptr,
+            (int)redis_info_field(info, "master_port").len, (const char *)redis_info_field(info, "master_port").ptr);
         return false;
     }
     if (policy.len >= 7 && memcmp(policy.ptr, "allkeys", 7) == 0) {
@@ -53,32 +55,32 @@ bool redis_is_fit(slice_t info, struct redis_fitness *out, struct buf *error)
                    (int)policy.len, (const char *)policy.ptr);
         return false;
     }
-    out->appends = is(redis_info(info, "aof_enabled"), "1");
+    out->aof_enabled = is(redis_info_field(info, "aof_enabled"), "1");
     return true;
 }
 
-void redis_note_flushes(slice_t answer, struct redis_fitness *out)
+void redis_parse_appendfsync(slice_t reply, struct redis_durability *out)
 {
-    slice_t value = answer; /* "appendfsync", a new line, and how */
-    const uint8_t *line = answer.len > 0 ? memchr(answer.ptr, '\n', answer.len) : NULL;
+    slice_t value = reply; /* "appendfsync", a new line, and how */
+    const uint8_t *line = reply.len > 0 ? memchr(reply.ptr, '\n', reply.len) : NULL;
     if (line != NULL) {
-        value = slice_of(line + 1, answer.len - (size_t)(line + 1 - answer.ptr));
+        value = slice_of(line + 1, reply.len - (size_t)(line + 1 - reply.ptr));
     }
-    out->told = value.len > 0;
-    out->every_write = is(value, "always");
+    out->fsync_known = value.len > 0;
+    out->fsync_always = is(value, "always");
 }
 
-void redis_fitness_warnings(const struct redis_fitness *f, struct buf *out)
+void redis_durability_warnings(const struct redis_durability *f, struct buf *out)
 {
-    if (!f->appends) {
+    if (!f->aof_enabled) {
         buf_append_str(out, "Redis keeps no log of its writes (appendonly no): when it restarts, what this node was "
                             "told is durable is gone. "
                             "Set appendonly yes and appendfsync always there\n");
-    } else if (f->told && !f->every_write) {
+    } else if (f->fsync_known && !f->fsync_always) {
         buf_append_str(out, "Redis does not flush each write (appendfsync is not always): when its machine loses "
                             "power, the last second of what was "
                             "acknowledged may be gone. Set appendfsync always there\n");
-    } else if (!f->told) {
+    } else if (!f->fsync_known) {
         buf_append_str(out, "Redis does not say how often it flushes its log: only with appendfsync always is what was "
                             "acknowledged on its disk\n");
     }

@@ -5,17 +5,17 @@
 
 #include "utils/buf.h"
 
-struct redis_fitness {
-    bool appends, every_write, told;
+struct redis_durability {
+    bool aof_enabled, fsync_always, fsync_known;
 };
 
 /* What stands behind `name:` in the text that INFO answers; empty: nothing. */
-slice_t redis_info(slice_t info, const char *name);
+slice_t redis_info_field(slice_t info, const char *name);
 /* False: it is not fit, and error says why and what to do. */
-bool redis_is_fit(slice_t info, struct redis_fitness *out, struct buf *error);
+bool redis_check_server(slice_t info, struct redis_durability *out, struct buf *error);
 /* What CONFIG GET appendfsync answered. */
-void redis_note_flushes(slice_t answer, struct redis_fitness *out);
+void redis_parse_appendfsync(slice_t reply, struct redis_durability *out);
 /* What this server may forget, a line each. */
-void redis_fitness_warnings(const struct redis_fitness *f, struct buf *out);
+void redis_durability_warnings(const struct redis_durability *f, struct buf *out);
 
 #endif

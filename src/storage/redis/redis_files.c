@@ -114,7 +114,7 @@ static int read_page(struct redis_files *f, struct handle *h, uint64_t off, size
     int err = run(f, &c, &h->ahead);
     slice_t rest = SLICE_NONE;
     if (err == 0 && (!units_digits(buf_slice(&h->ahead), &h->size, &rest) || rest.len == 0 || rest.ptr[0] != ' ')) {
-        err = redis_session_bad_answer(&f->session);
+        err = redis_session_bad_reply(&f->session);
     }
     if (err != 0) {
         buf_clear(&h->ahead);
@@ -208,7 +208,7 @@ static int64_t files_size(void *ctx, int fd)
     redis_command_add(&c, slice_str(handle_of(f, fd)->id));
     int err = run(f, &c, &text);
     if (err == 0 && !whole_number(buf_slice(&text), &size)) {
-        err = redis_session_bad_answer(&f->session);
+        err = redis_session_bad_reply(&f->session);
     }
     buf_fini(&text);
     return err == 0 ? (int64_t)size : err;

@@ -15,9 +15,9 @@ enum { REDIS_ID_BYTES = 48 };
 
 /* How far Redis has acknowledged the writes of one lane. */
 struct redis_position {
-    char place_id[REDIS_ID_BYTES]; /* Changes when the place is deleted and created again. */
-    char run_id[REDIS_ID_BYTES];   /* The Redis process in which the place was taken. */
-    char owner[REDIS_ID_BYTES];    /* Empty if nothing is known. */
+    char namespace_id[REDIS_ID_BYTES]; /* Changes when the place is deleted and created again. */
+    char run_id[REDIS_ID_BYTES];       /* The Redis process in which the place was taken. */
+    char owner[REDIS_ID_BYTES];        /* Empty if nothing is known. */
     uint64_t writes;
 };
 

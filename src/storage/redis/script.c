@@ -33,7 +33,7 @@
     "if done > number then return 'S' end\n"                                                                           \
     "local what, a, b, c = ARGV[6], ARGV[7], ARGV[8], ARGV[9]\n"
 
-const char script_read[] = STATE CHECK
+const char store_script_read[] = STATE CHECK
     "if done ~= number then return lost() end\n"
     "if what == 'find' then\n"
     "  local id = redis.call('HGET', place, 'f:' .. a)\n"
@@ -56,7 +56,7 @@ const char script_read[] = STATE CHECK
 
 /* The first change is one that Redis refuses when it has no memory left, unless the whole gives some back: after the
  * first it refuses none. */
-const char script_write[] = STATE CHECK
+const char store_script_write[] = STATE CHECK
     "if done == number then\n" /* The answer was lost, not the write. */
     "  return redis.call('HGET', place, 'absent' .. lane) == ARGV[3] and '0' or '+'\n"
     "end\n"
@@ -105,10 +105,10 @@ const char script_write[] = STATE CHECK
     "redis.call('HSET', place, 'write' .. lane, number)\n"
     "return '+'\n";
 
-const char script_look[] = STATE "return '+' .. state()\n";
+const char store_script_state[] = STATE "return '+' .. state()\n";
 
 /* The previous owner may still be writing, so more writes than were seen are fine. Fewer mean a failover. */
-const char script_take[] = STATE
+const char store_script_claim[] = STATE
     "local fields = '^%S+ (%S+) (%d+) (%d+) (%d)$'\n"
     "local owner, write1, write2, lost = string.match(state(), fields)\n"
     "local seen, seen1, seen2 = string.match(ARGV[1], fields)\n"
@@ -120,6 +120,6 @@ const char script_take[] = STATE
     "redis.call('HSET', place, 'id', ARGV[3], 'owner', ARGV[2], 'write1', 0, 'write2', 0, 'absent1', 0, 'absent2', 0)\n"
     "return '+'\n";
 
-const char script_mark[] = STATE "if state() ~= ARGV[1] then return 'S' end\n" IGNORE_MEMORY_LIMIT
-                                 "redis.call('HSET', place, 'lost', ARGV[2])\n"
-                                 "return '+'\n";
+const char store_script_mark_lost[] = STATE "if state() ~= ARGV[1] then return 'S' end\n" IGNORE_MEMORY_LIMIT
+                                            "redis.call('HSET', place, 'lost', ARGV[2])\n"
+                                            "return '+'\n";

@@ -18,10 +18,10 @@
     "replica that was behind)"
 
 /* A command begins with: EVALSHA sha 1 place owner lane number other force. */
-enum { FORCE_ARGUMENT = 8, FIRST_ARGUMENT = 9, STATE_BYTES = 160, TAKE_ATTEMPTS = 100 };
+enum { FORCE_ARGUMENT = 8, FIRST_ARGUMENT = 9, STATE_BYTES = 160, CLAIM_ATTEMPTS = 100 };
 
 /* A place as the scripts describe it. Fields that the hash does not have are "-" or 0. */
-struct place_state {
+struct namespace_state {
     char text[STATE_BYTES];
     char id[REDIS_ID_BYTES], owner[REDIS_ID_BYTES];
     uint64_t writes[REDIS_LANES];
@@ -67,7 +67,7 @@ static int session_fail(struct redis_session *s, int err, const char *why, const
     return err;
 }
 
-int redis_session_bad_answer(struct redis_session *s)
+int redis_session_bad_reply(struct redis_session *s)
 {
     return session_fail(s, -EIO, "Redis gave an answer that makes no sense: is something else at REDIS_URL?", "");
 }
@@ -97,12 +97,12 @@ static int wait_for_redis(struct redis_session *s, unsigned lane, const char *wh
     if (atomic_load(&s->failed)) {
         return s->failure;
     }
-    return s->link.again(s->link.ctx, lane) ? 0
+    return s->link.retry(s->link.ctx, lane) ? 0
                                             : session_fail(s, -EIO, "Redis did not do its work for too long: ", why);
 }
 
 /* Repeats a request until its answer is not an error. Returns 0 or a negative errno. */
-static int send_request(struct redis_session *s, unsigned lane, struct redis_request *r, struct redis_answer *out)
+static int send_request(struct redis_session *s, unsigned lane, struct redis_request *r, struct redis_reply *out)
 {
     for (;;) {
         char why[400];
@@ -138,7 +138,7 @@ static int send_request(struct redis_session *s, unsigned lane, struct redis_req
     }
 }
 
-static char answer_code(const struct redis_answer *a)
+static char reply_status(const struct redis_reply *a)
 {
     return a->kind == REDIS_TEXT && a->text.len > 0 ? (char)a->text.ptr[0] : '?';
 }
@@ -150,7 +150,7 @@ static bool parse_number(slice_t text, uint64_t *out)
 }
 
 /* Parses what follows the code of an answer. */
-static bool parse_state(const struct redis_answer *a, struct place_state *out)
+static bool parse_state(const struct redis_reply *a, struct namespace_state *out)
 {
     char writes[REDIS_LANES][24], lost;
     if (a->text.len > sizeof out->text) {
@@ -166,12 +166,13 @@ static bool parse_state(const struct redis_answer *a, struct place_state *out)
 
 /* Marks the place as lost if it still is in this state. Returns false if the caller must look again: a replica that is
  * behind refuses the mark, and its state proves nothing. */
-static bool mark_lost(struct redis_session *s, unsigned lane, const struct place_state *state)
+static bool mark_lost(struct redis_session *s, unsigned lane, const struct namespace_state *state)
 {
-    slice_t argv[] = {SLICE_LIT("EVAL"),   slice_str(script_mark), SLICE_LIT("1"),
-                      slice_str(s->place), slice_str(state->text), slice_str(s->token)};
-    struct redis_answer a;
-    if (!s->link.call(s->link.ctx, lane, argv, 6, &a) || answer_code(&a) != ANSWER_DONE) {
+    slice_t argv[] = {SLICE_LIT("EVAL"),      slice_str(store_script_mark_lost),
+                      SLICE_LIT("1"),         slice_str(s->namespace_key),
+                      slice_str(state->text), slice_str(s->token)};
+    struct redis_reply a;
+    if (!s->link.call(s->link.ctx, lane, argv, 6, &a) || reply_status(&a) != STORE_SCRIPT_DONE) {
         return false;
     }
     session_fail(s, -ENOTRECOVERABLE, LOST_WRITES, "");
@@ -181,9 +182,9 @@ static bool mark_lost(struct redis_session *s, unsigned lane, const struct place
     return true;
 }
 
-static bool is_other_place(const struct place_state *state, const struct redis_position *p)
+static bool is_other_namespace(const struct namespace_state *state, const struct redis_position *p)
 {
-    return strcmp(state->id, "-") != 0 && strcmp(state->id, p->place_id) != 0;
+    return strcmp(state->id, "-") != 0 && strcmp(state->id, p->namespace_id) != 0;
 }
 
 static int fail_as_replaced(struct redis_session *s)
@@ -191,14 +192,14 @@ static int fail_as_replaced(struct redis_session *s)
     return session_fail(s, -ESTALE, "another process with this NODE_ID has taken this node's place in Redis since", "");
 }
 
-/* Handles ANSWER_LOST. Returns 0 if the request is to be sent again. */
-static int confirm_loss(struct redis_session *s, unsigned lane, const struct redis_answer *a)
+/* Handles STORE_SCRIPT_LOST. Returns 0 if the request is to be sent again. */
+static int confirm_loss(struct redis_session *s, unsigned lane, const struct redis_reply *a)
 {
-    struct place_state state;
+    struct namespace_state state;
     if (!parse_state(a, &state)) {
-        return redis_session_bad_answer(s);
+        return redis_session_bad_reply(s);
     }
-    if (is_other_place(&state, &s->taken)) {
+    if (is_other_namespace(&state, &s->claimed)) {
         return fail_as_replaced(s);
     }
     return mark_lost(s, lane, &state) ? -ENOTRECOVERABLE : wait_for_redis(s, lane, "it lacks acknowledged writes");
@@ -223,7 +224,7 @@ static void record_write(struct redis_session *s, unsigned lane, uint64_t number
 {
     atomic_store(&s->done[lane], number);
     if (s->witness != NULL) {
-        struct redis_position position = s->taken;
+        struct redis_position position = s->claimed;
         position.writes = number;
         s->witness->save(s->witness->ctx, lane, &position);
     }
@@ -236,31 +237,31 @@ static int run_on_lane(struct redis_session *s, unsigned lane, struct redis_comm
     snprintf(numbers[0], sizeof numbers[0], "%u", lane + 1);
     snprintf(numbers[1], sizeof numbers[1], "%" PRIu64, number);
     snprintf(numbers[2], sizeof numbers[2], "%" PRIu64, atomic_load(&s->done[1 - lane]));
-    slice_t head[FIRST_ARGUMENT] = {SLICE_LIT("EVALSHA"),  slice_str(s->sha[c->write]), SLICE_LIT("1"),
-                                    slice_str(s->place),   slice_str(s->taken.owner),   slice_str(numbers[0]),
-                                    slice_str(numbers[1]), slice_str(numbers[2]),       SLICE_LIT("0")};
+    slice_t head[FIRST_ARGUMENT] = {SLICE_LIT("EVALSHA"),        slice_str(s->sha[c->write]), SLICE_LIT("1"),
+                                    slice_str(s->namespace_key), slice_str(s->claimed.owner), slice_str(numbers[0]),
+                                    slice_str(numbers[1]),       slice_str(numbers[2]),       SLICE_LIT("0")};
     memcpy(c->argv, head, sizeof head);
-    struct redis_request request = {.argv = c->argv, .argc = c->argc, .script = script_read};
+    struct redis_request request = {.argv = c->argv, .argc = c->argc, .script = store_script_read};
     if (c->write) {
-        request.script = script_write;
+        request.script = store_script_write;
         request.force = &c->argv[FORCE_ARGUMENT];
         request.forced = s->starting;
     }
-    struct redis_answer a;
+    struct redis_reply a;
     int err = send_request(s, lane, &request, &a);
-    while (err == 0 && answer_code(&a) == ANSWER_LOST) {
+    while (err == 0 && reply_status(&a) == STORE_SCRIPT_LOST) {
         err = confirm_loss(s, lane, &a);
         err = err == 0 ? send_request(s, lane, &request, &a) : err;
     }
     if (err != 0) {
         return err;
     }
-    char code = answer_code(&a);
-    if (code == ANSWER_TAKEN) {
+    char code = reply_status(&a);
+    if (code == STORE_SCRIPT_REPLACED) {
         return fail_as_replaced(s);
     }
-    if ((code != ANSWER_DONE && code != ANSWER_ABSENT) || (c->write && a.text.len != 1)) {
-        return redis_session_bad_answer(s);
+    if ((code != STORE_SCRIPT_DONE && code != STORE_SCRIPT_ABSENT) || (c->write && a.text.len != 1)) {
+        return redis_session_bad_reply(s);
     }
     if (c->write) {
         record_write(s, lane, number);
@@ -268,7 +269,7 @@ static int run_on_lane(struct redis_session *s, unsigned lane, struct redis_comm
     if (out != NULL) {
         buf_append(out, a.text.ptr + 1, a.text.len - 1);
     }
-    return code == ANSWER_ABSENT ? -ENOENT : 0;
+    return code == STORE_SCRIPT_ABSENT ? -ENOENT : 0;
 }
 
 int redis_session_run(struct redis_session *s, struct redis_command *c, struct buf *out)
@@ -289,17 +290,17 @@ uint64_t redis_session_room(struct redis_session *s)
     }
     unsigned lane = lane_enter(s);
     slice_t argv[] = {SLICE_LIT("INFO"), SLICE_LIT("memory")};
-    struct redis_answer a;
+    struct redis_reply a;
     uint64_t used = 0, limit = 0;
     bool known = send_request(s, lane, &(struct redis_request){.argv = argv, .argc = 2}, &a) == 0 &&
-                 parse_number(redis_info(a.text, "maxmemory"), &limit) && limit != 0 &&
-                 parse_number(redis_info(a.text, "used_memory"), &used);
+                 parse_number(redis_info_field(a.text, "maxmemory"), &limit) && limit != 0 &&
+                 parse_number(redis_info_field(a.text, "used_memory"), &used);
     lane_leave(s, lane);
     return !known ? UINT64_MAX : used < limit ? limit - used : 0;
 }
 
 /* Sends one of the requests that open the session. A node's start waits where a full Redis refuses it. */
-static int send_opening(struct redis_session *s, slice_t *argv, size_t argc, struct redis_answer *out)
+static int send_opening(struct redis_session *s, slice_t *argv, size_t argc, struct redis_reply *out)
 {
     return send_request(s, 0, &(struct redis_request){.argv = argv, .argc = argc, .forced = s->starting}, out);
 }
@@ -307,10 +308,10 @@ static int send_opening(struct redis_session *s, slice_t *argv, size_t argc, str
 static int load_script(struct redis_session *s, const char *script, char sha[REDIS_SHA_BYTES])
 {
     slice_t argv[] = {SLICE_LIT("SCRIPT"), SLICE_LIT("LOAD"), slice_str(script)};
-    struct redis_answer a;
+    struct redis_reply a;
     int err = send_opening(s, argv, 3, &a);
     if (err == 0 && (a.kind != REDIS_TEXT || a.text.len == 0 || a.text.len >= REDIS_SHA_BYTES)) {
-        err = redis_session_bad_answer(s);
+        err = redis_session_bad_reply(s);
     }
     if (err == 0) {
         memcpy(sha, a.text.ptr, a.text.len);
@@ -327,29 +328,30 @@ static uint64_t owner_number(const char *owner)
 }
 
 /* Returns true if the place lacks a write that the witness saw acknowledged on this lane. */
-static bool is_behind_witness(const struct redis_session *s, const struct place_state *state, unsigned lane)
+static bool is_behind_witness(const struct redis_session *s, const struct namespace_state *state, unsigned lane)
 {
     const struct redis_position *p = &s->witness->found[lane];
     uint64_t has = owner_number(state->owner), saw = owner_number(p->owner);
-    if (saw == 0 || is_other_place(state, p)) {
+    if (saw == 0 || is_other_namespace(state, p)) {
         return false;
     }
     if (has == 0) {
         /* Deleting the keys is how an operator asks for an empty start. A different server has lost them instead. */
-        return strcmp(p->run_id, s->taken.run_id) != 0;
+        return strcmp(p->run_id, s->claimed.run_id) != 0;
     }
     return has < saw || (has == saw && (strcmp(state->owner, p->owner) != 0 || state->writes[lane] < p->writes));
 }
 
 /* Reads the place, and takes it unless it changes meanwhile. Returns 0, -EAGAIN or the session's failure. */
-static int try_to_take(struct redis_session *s)
+static int try_to_claim(struct redis_session *s)
 {
-    slice_t look[] = {SLICE_LIT("EVAL"), slice_str(script_look), SLICE_LIT("1"), slice_str(s->place)};
-    struct redis_answer a;
-    struct place_state state;
-    int err = send_opening(s, look, 4, &a);
-    if (err != 0 || answer_code(&a) != ANSWER_DONE || !parse_state(&a, &state)) {
-        return err != 0 ? err : redis_session_bad_answer(s);
+    slice_t state_argv[] = {SLICE_LIT("EVAL"), slice_str(store_script_state), SLICE_LIT("1"),
+                            slice_str(s->namespace_key)};
+    struct redis_reply a;
+    struct namespace_state state;
+    int err = send_opening(s, state_argv, 4, &a);
+    if (err != 0 || reply_status(&a) != STORE_SCRIPT_DONE || !parse_state(&a, &state)) {
+        return err != 0 ? err : redis_session_bad_reply(s);
     }
     if (state.lost || (s->witness != NULL && (is_behind_witness(s, &state, 0) || is_behind_witness(s, &state, 1)))) {
         if (!mark_lost(s, 0, &state)) {
@@ -357,23 +359,24 @@ static int try_to_take(struct redis_session *s)
         }
         return -ENOTRECOVERABLE;
     }
-    struct redis_position *own = &s->taken;
+    struct redis_position *own = &s->claimed;
     snprintf(own->owner, sizeof own->owner, "%" PRIu64 "-%s", owner_number(state.owner) + 1, s->token);
-    snprintf(own->place_id, sizeof own->place_id, "%s", strcmp(state.id, "-") != 0 ? state.id : s->token);
-    slice_t take[] = {SLICE_LIT("EVAL"),     slice_str(script_take), SLICE_LIT("1"),          slice_str(s->place),
-                      slice_str(state.text), slice_str(own->owner),  slice_str(own->place_id)};
-    err = send_opening(s, take, 7, &a);
-    if (err != 0 || answer_code(&a) == ANSWER_STALE) {
+    snprintf(own->namespace_id, sizeof own->namespace_id, "%s", strcmp(state.id, "-") != 0 ? state.id : s->token);
+    slice_t claim_argv[] = {SLICE_LIT("EVAL"),           slice_str(store_script_claim), SLICE_LIT("1"),
+                            slice_str(s->namespace_key), slice_str(state.text),         slice_str(own->owner),
+                            slice_str(own->namespace_id)};
+    err = send_opening(s, claim_argv, 7, &a);
+    if (err != 0 || reply_status(&a) == STORE_SCRIPT_STALE) {
         return err != 0 ? err : -EAGAIN;
     }
-    return answer_code(&a) == ANSWER_DONE && a.text.len == 1 ? 0 : redis_session_bad_answer(s);
+    return reply_status(&a) == STORE_SCRIPT_DONE && a.text.len == 1 ? 0 : redis_session_bad_reply(s);
 }
 
-static int take_place(struct redis_session *s)
+static int claim_namespace(struct redis_session *s)
 {
     int err = -EAGAIN;
-    for (int i = 0; i < TAKE_ATTEMPTS && err == -EAGAIN; i++) {
-        err = try_to_take(s);
+    for (int i = 0; i < CLAIM_ATTEMPTS && err == -EAGAIN; i++) {
+        err = try_to_claim(s);
     }
     for (unsigned lane = 0; err == 0 && lane < REDIS_LANES; lane++) {
         record_write(s, lane, 0);
@@ -382,19 +385,19 @@ static int take_place(struct redis_session *s)
 }
 
 /* Returns 0, -EINVAL after writing to `error` why the server is not fit, or the session's failure. */
-static int check_server(struct redis_session *s, struct redis_fitness *fit, struct buf *error)
+static int check_server(struct redis_session *s, struct redis_durability *durability, struct buf *error)
 {
     slice_t info[] = {SLICE_LIT("INFO")}, flushes[] = {SLICE_LIT("CONFIG"), SLICE_LIT("GET"), SLICE_LIT("appendfsync")};
-    struct redis_answer a;
+    struct redis_reply a;
     int err = send_opening(s, info, 1, &a);
-    if (err != 0 || !redis_is_fit(a.text, fit, error)) {
+    if (err != 0 || !redis_check_server(a.text, durability, error)) {
         return err != 0 ? err : -EINVAL;
     }
-    slice_t run_id = redis_info(a.text, "run_id");
+    slice_t run_id = redis_info_field(a.text, "run_id");
     run_id = run_id.len > 0 ? run_id : SLICE_LIT("-");
-    snprintf(s->taken.run_id, sizeof s->taken.run_id, "%.*s", (int)run_id.len, (const char *)run_id.ptr);
+    snprintf(s->claimed.run_id, sizeof s->claimed.run_id, "%.*s", (int)run_id.len, (const char *)run_id.ptr);
     if (s->link.call(s->link.ctx, 0, flushes, 3, &a) && a.kind == REDIS_TEXT) { /* Some servers refuse CONFIG. */
-        redis_note_flushes(a.text, fit);
+        redis_parse_appendfsync(a.text, durability);
     }
     return 0;
 }
@@ -402,20 +405,20 @@ static int check_server(struct redis_session *s, struct redis_fitness *fit, stru
 enum store_status redis_session_open(struct redis_session *s, const struct redis_link *link,
                                      const struct redis_files_options *o, struct buf *warnings, struct buf *error)
 {
-    syn_assert(o->prefix.len + o->node_name.len + 4 < sizeof s->place);
+    syn_assert(o->prefix.len + o->node_name.len + 4 < sizeof s->namespace_key);
     s->link = *link;
     s->witness = o->witness;
     s->starting = o->starting;
-    snprintf(s->place, sizeof s->place, "%.*s:{%.*s}", (int)o->prefix.len, (const char *)o->prefix.ptr,
+    snprintf(s->namespace_key, sizeof s->namespace_key, "%.*s:{%.*s}", (int)o->prefix.len, (const char *)o->prefix.ptr,
              (int)o->node_name.len, (const char *)o->node_name.ptr);
     snprintf(s->token, sizeof s->token, "%016" PRIx64, o->token);
-    struct redis_fitness fit = {0};
-    int err = check_server(s, &fit, error);
-    err = err == 0 ? load_script(s, script_read, s->sha[0]) : err;
-    err = err == 0 ? load_script(s, script_write, s->sha[1]) : err;
-    err = err == 0 ? take_place(s) : err;
+    struct redis_durability durability = {0};
+    int err = check_server(s, &durability, error);
+    err = err == 0 ? load_script(s, store_script_read, s->sha[0]) : err;
+    err = err == 0 ? load_script(s, store_script_write, s->sha[1]) : err;
+    err = err == 0 ? claim_namespace(s) : err;
     if (err == 0) {
-        redis_fitness_warnings(&fit, warnings);
+        redis_durability_warnings(&durability, warnings);
         return STORE_OK;
     }
     if (err != -EINVAL) {
@@ -426,7 +429,7 @@ enum store_status redis_session_open(struct redis_session *s, const struct redis
                    "; if the other nodes still have their data, let this one start with nothing and the others fill "
                    "it, one node at a time: redis-cli --scan --pattern '%s*' | xargs -n 100 redis-cli UNLINK; if all "
                    "nodes report this, delete nothing and read \"State in Redis\" in the operating manual",
-                   s->place);
+                   s->namespace_key);
     }
     return err == -ENOTRECOVERABLE ? STORE_CORRUPT : err == -ENOSPC ? STORE_FULL : STORE_FAILED;
 }

@@ -14,9 +14,9 @@ enum { REDIS_PAGES_AT_ONCE = 16, REDIS_ARGUMENTS_MAX = 16 + 3 * (REDIS_PAGES_AT_
 struct redis_session {
     struct redis_link link;
     const struct redis_witness *witness;
-    char place[192], token[24];
-    struct redis_position taken;         /* The place right after this process took it. */
-    char sha[2][REDIS_SHA_BYTES];        /* The SHA-1 hashes of script_read and script_write. */
+    char namespace_key[192], token[24];
+    struct redis_position claimed;       /* The place right after this process took it. */
+    char sha[2][REDIS_SHA_BYTES];        /* The SHA-1 hashes of store_script_read and store_script_write. */
     bool starting;                       /* See redis_files_options.starting. */
     _Atomic uint64_t calls[REDIS_LANES]; /* Counts beginnings and ends of calls, so it is odd during one. */
     _Atomic uint64_t done[REDIS_LANES];  /* The number of the last write that was answered. */
@@ -26,7 +26,7 @@ struct redis_session {
     char why[400];
 };
 
-/* One operation of script_read or script_write. Its arguments are borrowed until it has run. */
+/* One operation of store_script_read or store_script_write. Its arguments are borrowed until it has run. */
 struct redis_command {
     slice_t argv[REDIS_ARGUMENTS_MAX];
     size_t argc, numbers_used;
@@ -50,7 +50,7 @@ int redis_session_run(struct redis_session *s, struct redis_command *c, struct b
 uint64_t redis_session_room(struct redis_session *s);
 
 /* Fails the session because of a malformed answer, and returns -EIO. */
-int redis_session_bad_answer(struct redis_session *s);
+int redis_session_bad_reply(struct redis_session *s);
 
 /* Explains an error that a function of the session has returned. */
 const char *redis_session_why(struct redis_session *s, int err);

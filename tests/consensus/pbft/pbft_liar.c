@@ -2,7 +2,7 @@
  * (enum lie). */
 #include "pbft_net.h"
 
-static void sign(const struct pbft *r, enum pbft_kind kind, uint64_t a, uint64_t b, slice_t bytes, struct buf *out)
+static void sign(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uint64_t b, slice_t bytes, struct buf *out)
 {
     struct pbft_digest d;
     struct pbft_sig sig;
@@ -26,7 +26,7 @@ static void lie_pre_prepare(struct net *k, uint32_t from, uint32_t to, slice_t b
     if ((d->lies & LIE_TIME) != 0 && m.seq % 3 == 0) {
         b.time_ms += m.seq % 2 == 0 ? SLACK_MS * 5 : -SLACK_MS * 5;
     }
-    pbft_batch_put(&batch, b.made_view, b.time_ms, b.n_runs, b.runs);
+    pbft_batch_put(&batch, b.batch_view, b.time_ms, b.n_runs, b.runs);
     m.batch = buf_slice(&batch);
     struct pbft_digest digest;
     pbft_hash(d->r, m.batch, &digest);
@@ -42,7 +42,7 @@ static void lie_vote(struct net *k, uint32_t from, uint32_t to, enum pbft_type t
     pbft_vote_get(bytes, type, &m);
     struct pbft *other = k->nodes[to].r;
     const struct pbft_slot *s = other != NULL ? pbft_slot(other, m.seq) : NULL;
-    if (s != NULL && s->proposed && s->view == m.view) {
+    if (s != NULL && s->pre_prepared && s->view == m.view) {
         m.digest = s->digest;
         pbft_sign(k->nodes[from].r, PBFT_SIGN_VOTE, m.view, m.seq, &m.digest, &m.sig);
     }
@@ -83,7 +83,7 @@ static void lie_view_change(struct net *k, uint32_t from, slice_t bytes, struct 
     pbft_cert_put(out, &c.stable);
     buf_put_u16(out, n);
     buf_append_slice(out, buf_slice(&certs));
-    sign(d->r, PBFT_SIGN_CHANGE, c.view, c.stable.seq, buf_slice(out), out);
+    sign(d->r, PBFT_SIGN_VIEW_CHANGE, c.view, c.stable.seq, buf_slice(out), out);
     buf_fini(&certs);
 }
 
@@ -109,11 +109,11 @@ static void lie_new_view(struct net *k, uint32_t from, uint32_t to, slice_t byte
         buf_put_u64(&other, c.view);
         pbft_cert_put(&other, &c.stable);
         buf_put_u16(&other, 0);
-        sign(k->nodes[from].r, PBFT_SIGN_CHANGE, c.view, c.stable.seq, buf_slice(&other), &other);
+        sign(k->nodes[from].r, PBFT_SIGN_VIEW_CHANGE, c.view, c.stable.seq, buf_slice(&other), &other);
         buf_put_bytes(out, buf_slice(&other));
         buf_fini(&other);
     }
-    sign(k->nodes[from].r, PBFT_SIGN_VIEW, m.view, 0, buf_slice(out), out);
+    sign(k->nodes[from].r, PBFT_SIGN_NEW_VIEW, m.view, 0, buf_slice(out), out);
 }
 
 /* A valid proof in which its own part shows nothing. */
@@ -135,7 +135,7 @@ static void hide_in_new_view(struct net *k, uint32_t from, slice_t bytes, struct
         buf_put_bytes(out, c.replica == from ? buf_slice(&own) : one);
         buf_fini(&own);
     }
-    sign(k->nodes[from].r, PBFT_SIGN_VIEW, m.view, 0, buf_slice(out), out);
+    sign(k->nodes[from].r, PBFT_SIGN_NEW_VIEW, m.view, 0, buf_slice(out), out);
 }
 
 /* Every second listener gets two requests where the others get one, each time in good order. */
@@ -193,8 +193,8 @@ static void change(struct net *k, uint32_t from, uint32_t to, uint32_t type, sli
     if (type == PBFT_STATUS && (lies & LIE_STATUS) != 0) {
         struct pbft_status_msg m;
         pbft_status_get(bytes, &m);
-        m.h += 1000 * (uint64_t)k->options.interval;
-        m.executed += m.h;
+        m.low_watermark += 1000 * (uint64_t)k->options.interval;
+        m.executed += m.low_watermark;
         buf_clear(out);
         pbft_status_put(out, &m);
     }

@@ -133,15 +133,15 @@ void net_start(struct net *k, uint32_t id, bool lost)
     }
     d->r->pre_vote = (k->pre_vote >> id & 1) != 0;
     memset(&d->now, 0, sizeof d->now);
-    bool found = d->r->h == 0;
+    bool found = d->r->low_watermark == 0;
     for (uint32_t i = 0; i < STATES_KEPT; i++) {
-        if (d->r->h > 0 && d->states[i].seq == d->r->h) {
+        if (d->r->low_watermark > 0 && d->states[i].seq == d->r->low_watermark) {
             d->now = d->states[i];
             found = true;
         }
     }
     if (!found) {
-        net_fail(k, "%u has no state of %llu", id, (unsigned long long)d->r->h);
+        net_fail(k, "%u has no state of %llu", id, (unsigned long long)d->r->low_watermark);
     }
     d->view_seen = UINT64_MAX;
     net_pump(k, id);
@@ -211,9 +211,9 @@ static void name_state(struct net *k, uint32_t id, uint64_t seq)
         buf_append(&digests, one.b, sizeof one.b);
     }
     pbft_checkpoint(d->r, seq, buf_slice(&digests));
-    const struct pbft_mark *m = pbft_mark(d->r, seq);
-    if (m != NULL && m->named) {
-        oracle_root(k, id, seq, &m->root);
+    const struct pbft_own_checkpoint *m = pbft_own_checkpoint(d->r, seq);
+    if (m != NULL && m->has_digest) {
+        oracle_root(k, id, seq, &m->digest);
     }
     buf_fini(&digests);
 }
@@ -221,7 +221,7 @@ static void name_state(struct net *k, uint32_t id, uint64_t seq)
 static void install(struct net *k, uint32_t id, const struct pbft_install *in)
 {
     struct net_node *d = &k->nodes[id];
-    if (in->kind == PBFT_INSTALL_HEAD) {
+    if (in->kind == PBFT_INSTALL_MANIFEST) {
         uint8_t want[BUCKETS] = {0};
         if (in->bytes.len != sizeof want * PBFT_DIGEST_BYTES) {
             net_fail(k, "%u got a list of %zu bytes", id, in->bytes.len);
@@ -233,7 +233,7 @@ static void install(struct net *k, uint32_t id, const struct pbft_install *in)
             fake_hash(NULL, bucket(&d->now, i, bytes), &one);
             want[i] = memcmp(one.b, in->bytes.ptr + (size_t)i * PBFT_DIGEST_BYTES, sizeof one.b) != 0;
         }
-        pbft_want(d->r, want, BUCKETS);
+        pbft_request_parts(d->r, want, BUCKETS);
     } else if (in->kind == PBFT_INSTALL_PART) {
         bool some = in->bytes.len == 16;
         d->taken.chain[in->part - 1] = some ? le64_get(in->bytes.ptr) : 0;
@@ -266,10 +266,10 @@ static void take_write(struct net *k, uint32_t id, const struct pbft_write *w)
     d->writes = realloc(d->writes, (d->n_writes + 1) * sizeof *d->writes);
     uint64_t last = d->n_writes > 0 ? d->writes[d->n_writes - 1].at_ms : k->now_ms;
     struct net_write *to = &d->writes[d->n_writes++];
-    *to = (struct net_write){.no = w->no, .anew = w->anew, .at_ms = last + prng_below(&k->prng, k->disk_ms_max + 1)};
+    *to = (struct net_write){.no = w->no, .anew = w->replace, .at_ms = last + prng_below(&k->prng, k->disk_ms_max + 1)};
     buf_append_slice(&to->bytes, w->records);
     if (k->trace != NULL) {
-        buf_printf(k->trace, "  %u writes #%llu%s\n", id, (unsigned long long)w->no, w->anew ? " anew" : "");
+        buf_printf(k->trace, "  %u writes #%llu%s\n", id, (unsigned long long)w->no, w->replace ? " anew" : "");
     }
 }
 
@@ -358,7 +358,7 @@ static bool take_all(struct net *k, uint32_t id)
         }
     }
     for (; pbft_take_committed(r, &a); any = true) {
-        if (a.kind == PBFT_NAME_STATE) {
+        if (a.kind == PBFT_TAKE_CHECKPOINT) {
             name_state(k, id, a.seq);
             continue;
         }
@@ -385,7 +385,7 @@ static void show_view(struct net *k, struct net_node *d, uint32_t id)
         buf_printf(k->trace, "  %u %s view %llu", id, d->r->active ? "is in" : "asks for",
                    (unsigned long long)d->r->view);
         buf_printf(k->trace, d->r->active && d->r->view > 0 ? ", which carries over (%llu, %llu]\n" : "\n",
-                   (unsigned long long)d->r->min, (unsigned long long)d->r->max);
+                   (unsigned long long)d->r->min_s, (unsigned long long)d->r->max_s);
     }
     k->views += d->r->active && d->view_seen != d->r->view;
     d->view_seen = d->r->view;
@@ -403,9 +403,9 @@ void net_pump(struct net *k, uint32_t id)
         }
         pbft_turn(d->r);
         show_view(k, d, id);
-        if (d->due != 0 && d->r->base.seq >= d->due) {
+        if (d->due != 0 && d->r->exec.seq >= d->due) {
             d->due = 0;
-            pbft_due(d->r, false);
+            pbft_set_batch_due(d->r, false);
         }
     } while (take_all(k, id));
     pbft_check(d->r);

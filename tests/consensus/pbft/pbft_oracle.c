@@ -163,28 +163,28 @@ static void decided(struct net *k, uint32_t id, const struct pbft_slot *s)
         k->canon = realloc(k->canon, k->cap_canon * sizeof *k->canon);
         memset(k->canon + n, 0, (k->cap_canon - n) * sizeof *k->canon);
     }
-    if (k->canon[s->seq].there && !pbft_digest_eq(&k->canon[s->seq].d, &s->final)) {
+    if (k->canon[s->seq].there && !pbft_digest_eq(&k->canon[s->seq].d, &s->decided_digest)) {
         net_fail(k, "A1: %u decided another batch at %llu", id, (unsigned long long)s->seq);
     }
     for (uint32_t i = 0; i < k->n; i++) {
         uint32_t n = 0;
         for (uint32_t j = 0; j < k->n; j++) {
-            n += s->commits[j].there && s->commits[j].view == s->commits[i].view &&
-                 pbft_digest_eq(&s->commits[j].digest, &s->final);
+            n += s->commits[j].present && s->commits[j].view == s->commits[i].view &&
+                 pbft_digest_eq(&s->commits[j].digest, &s->decided_digest);
         }
         if (n >= 2 * ((k->n - 1) / 3) + 1 && (!k->canon[s->seq].there || s->commits[i].view < k->canon[s->seq].view)) {
             k->canon[s->seq].there = true;
             k->canon[s->seq].view = s->commits[i].view;
-            k->canon[s->seq].d = s->final;
+            k->canon[s->seq].d = s->decided_digest;
         }
     }
 }
 
 static void carried(struct net *k, uint32_t id, const struct pbft *r)
 {
-    for (uint64_t seq = r->min + 1; seq < k->cap_canon && seq <= r->min + r->window; seq++) {
+    for (uint64_t seq = r->min_s + 1; seq < k->cap_canon && seq <= r->min_s + r->window; seq++) {
         if (k->canon[seq].there && k->canon[seq].view < r->view &&
-            (seq > r->max || !pbft_digest_eq(&r->chosen[seq - r->min - 1].digest, &k->canon[seq].d))) {
+            (seq > r->max_s || !pbft_digest_eq(&r->reproposals[seq - r->min_s - 1].digest, &k->canon[seq].d))) {
             net_fail(k, "A3: view %llu of %u does not carry over %llu", (unsigned long long)r->view, id,
                      (unsigned long long)seq);
         }
@@ -214,8 +214,8 @@ void oracle_view(struct net *k, uint32_t id)
 /* T2: a batch that correct replicas voted for is not from the future. */
 static void timely(struct net *k, uint32_t id, const struct pbft *r)
 {
-    if (r->base.time_ms > WALL_MS + k->now_ms + SLACK_MS + SLACK_MS / 4) {
-        net_fail(k, "T2: %u executed a batch of %llu ms", id, (unsigned long long)(r->base.time_ms - WALL_MS));
+    if (r->exec.time_ms > WALL_MS + k->now_ms + SLACK_MS + SLACK_MS / 4) {
+        net_fail(k, "T2: %u executed a batch of %llu ms", id, (unsigned long long)(r->exec.time_ms - WALL_MS));
     }
 }
 
@@ -243,9 +243,10 @@ void oracle_replica(struct net *k, uint32_t id)
         if (s->decided) {
             decided(k, id, s);
         }
-        if (s->cert.signers != 0) {
-            one_word(k, 99, PBFT_PREPARE, s->cert.view, s->seq, short_of(&s->cert.digest)); /* A2: whoever holds it */
+        if (s->prepared.signers != 0) {
+            one_word(k, 99, PBFT_PREPARE, s->prepared.view, s->seq,
+                     short_of(&s->prepared.digest)); /* A2: whoever holds it */
         }
     }
-    k->proofs += r->proofs > 0;
+    k->proofs += r->equivocations > 0;
 }

@@ -22,7 +22,7 @@ static void print_vote(struct buf *out, enum pbft_type type, slice_t bytes)
     buf_printf(out, "%s%llu", type == PBFT_CHECKPOINT ? " " : "", (unsigned long long)m.seq);
     if (m.batch.len > 0 && pbft_batch_get(m.batch, &b)) {
         buf_printf(out, " with %u runs", b.n_runs);
-    } else if (pbft_digest_eq(&m.digest, &PBFT_NULL)) {
+    } else if (pbft_digest_eq(&m.digest, &PBFT_NULL_DIGEST)) {
         buf_append_str(out, " null");
     }
 }
@@ -56,7 +56,7 @@ void net_print_msg(struct buf *out, uint32_t type, slice_t bytes)
              reader_left(&in) > 0 && pbft_view_change_get(reader_bytes(&in), &c);) {
             buf_printf(out, " %u", c.replica);
         }
-    } else if ((type == PBFT_STATE || type == PBFT_STATE_ASK) && pbft_part_get(bytes, type == PBFT_STATE, &part)) {
+    } else if ((type == PBFT_STATE || type == PBFT_FETCH_STATE) && pbft_part_get(bytes, type == PBFT_STATE, &part)) {
         buf_printf(out, " %llu part %u", (unsigned long long)part.seq, part.part);
     } else if (type == PBFT_STABLE) {
         struct reader in = reader_of(bytes);

@@ -149,10 +149,10 @@ static void print(struct script *s)
             continue;
         }
         buf_printf(&s->trace, "  %u %s view %llu h %llu executed %llu operations %llu log time %llu%s%s%s\n", i,
-                   r->active ? "in" : "waits for", (unsigned long long)r->view, (unsigned long long)r->h,
-                   (unsigned long long)r->base.seq, (unsigned long long)r->base.index,
-                   (unsigned long long)r->base.log_ms, r->lost ? ", says nothing: lost its disk" : "",
-                   r->proofs > 0 ? ", has proof of a lie" : "", pbft_overdue(r) ? ", overdue" : "");
+                   r->active ? "in" : "waits for", (unsigned long long)r->view, (unsigned long long)r->low_watermark,
+                   (unsigned long long)r->exec.seq, (unsigned long long)r->exec.index,
+                   (unsigned long long)r->exec.log_ms, r->lost ? ", says nothing: lost its disk" : "",
+                   r->equivocations > 0 ? ", has proof of a lie" : "", pbft_overdue(r) ? ", overdue" : "");
     }
 }
 
@@ -225,8 +225,8 @@ static void command(struct script *s)
         s->k.nodes[id_at(s, 1)].clock_off_ms = strtoll(s->words[2], NULL, 10);
     } else if (is(s, 0, "due")) {
         for (int i = 1; i < s->n; i++) {
-            s->k.nodes[id_at(s, i)].due = s->k.nodes[id_at(s, i)].r->base.seq + 1;
-            pbft_due(s->k.nodes[id_at(s, i)].r, true);
+            s->k.nodes[id_at(s, i)].due = s->k.nodes[id_at(s, i)].r->exec.seq + 1;
+            pbft_set_batch_due(s->k.nodes[id_at(s, i)].r, true);
             net_pump(&s->k, id_at(s, i));
         }
     } else if (is(s, 0, "resign")) {
@@ -238,7 +238,7 @@ static void command(struct script *s)
         }
     } else if (is(s, 0, "leave")) {
         struct pbft *r = s->k.nodes[id_at(s, 1)].r;
-        pbft_ask_view(r, r->view + 1, false);
+        pbft_start_view_change(r, r->view + 1, false);
         net_pump(&s->k, id_at(s, 1));
     } else if (is(s, 0, "quiet")) {
         s->k.trace = is(s, 1, "on") ? NULL : &s->trace;

@@ -80,8 +80,8 @@ static void heal(struct net *k)
 static bool settled(const struct net *k, const uint64_t *wanted)
 {
     for (uint32_t i = 0; i < k->n; i++) {
-        if (k->nodes[i].lies == 0 &&
-            (k->last_done[i] < wanted[i] || k->nodes[i].r->base.index < k->n_ops || k->nodes[i].r->state_wrong)) {
+        if (k->nodes[i].lies == 0 && (k->last_done[i] < wanted[i] || k->nodes[i].r->exec.index < k->n_ops ||
+                                      k->nodes[i].r->needs_state_transfer)) {
             return false;
         }
     }
@@ -96,10 +96,11 @@ static void print_state(const struct net *k)
                 "  %u lies %x view %llu %s h %llu executed %llu/%llu target %llu next %llu max %llu lost %d until %llu "
                 "bar %llu/%llu wrong %d done %llu of %llu attempts %u\n",
                 i, k->nodes[i].lies, (unsigned long long)r->view, r->active ? "active" : "waits",
-                (unsigned long long)r->h, (unsigned long long)r->base.seq, (unsigned long long)r->base.index,
-                (unsigned long long)(r->target.signers ? r->target.seq : 0), (unsigned long long)r->next_seq,
-                (unsigned long long)r->max, r->lost, (unsigned long long)r->lost_until, (unsigned long long)r->bar_view,
-                (unsigned long long)r->bar_seq, r->state_wrong, (unsigned long long)k->last_done[i],
+                (unsigned long long)r->low_watermark, (unsigned long long)r->exec.seq,
+                (unsigned long long)r->exec.index, (unsigned long long)(r->target.signers ? r->target.seq : 0),
+                (unsigned long long)r->next_seq, (unsigned long long)r->max_s, r->lost,
+                (unsigned long long)r->lost_until, (unsigned long long)r->no_vote_view,
+                (unsigned long long)r->no_vote_seq, r->needs_state_transfer, (unsigned long long)k->last_done[i],
                 (unsigned long long)k->counter[i], r->attempts);
     }
 }
@@ -150,8 +151,8 @@ static void quiet(struct net *k)
         bool waits = false;
         uint64_t number;
         for (uint32_t i = 0; i < k->n; i++) {
-            waits = waits ||
-                    (k->nodes[i].lies == 0 && (k->nodes[i].r->lost || pbft_waits_since(k->nodes[i].r) != UINT64_MAX));
+            waits = waits || (k->nodes[i].lies == 0 &&
+                              (k->nodes[i].r->lost || pbft_waiting_since_ms(k->nodes[i].r) != UINT64_MAX));
             uint32_t by = next_correct(k, i);
             if (k->nodes[i].r->lost && net_propose(k, by, &number)) {
                 net_pump(k, by); /* the primary may be a liar, and is replaced for a request only */
@@ -212,7 +213,7 @@ void pbft_seed(uint64_t seed, uint32_t lies, struct pbft_totals *t)
     struct plan p;
     net_init(&k, seed % 4 == 3 ? 7 : 4, 4, seed);
     k.options.interval_bytes = seed % 5 == 0 ? 200 : 0;
-    k.options.early_bytes = seed % 3 == 0 ? 0 : 300;
+    k.options.linger_bytes = seed % 3 == 0 ? 0 : 300;
     choose(&k, lies, &p);
     uint32_t lost = p.lost;
     for (uint32_t i = 0; i < k.n; i++) {

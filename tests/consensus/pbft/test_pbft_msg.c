@@ -57,7 +57,7 @@ static void test_cut_short(void **state)
     for (uint32_t type = 1; type < PBFT_TYPES; type++) {
         slice_t all = buf_slice(&h.bytes[type]);
         if (all.len == 0) {
-            assert_true(type == PBFT_STATE || type == PBFT_STATE_ASK || type == PBFT_FETCH || type == PBFT_BATCH);
+            assert_true(type == PBFT_STATE || type == PBFT_FETCH_STATE || type == PBFT_FETCH || type == PBFT_BATCH);
             continue;
         }
         assert_null(pbft_msg_invalid(type, all));
@@ -98,7 +98,7 @@ static void test_garbage(void **state)
     assert_true(net_propose(&k, 1, &number));
     net_pump(&k, 1);
     net_run(&k, 20000);
-    assert_true(k.n_ops > before && k.nodes[1].r->base.index == k.n_ops);
+    assert_true(k.n_ops > before && k.nodes[1].r->exec.index == k.n_ops);
     for (uint32_t type = 1; type < PBFT_TYPES; type++) {
         buf_fini(&h.bytes[type]);
     }
@@ -154,15 +154,15 @@ static void test_flood(void **state)
     net_run(&k, 100);
     struct pbft *r = k.nodes[0].r;
     struct buf b = {0};
-    pbft_vote_put(&b, PBFT_FETCH, &(struct pbft_vote_msg){.seq = 1, .digest = r->slots[1].final});
+    pbft_vote_put(&b, PBFT_FETCH, &(struct pbft_vote_msg){.seq = 1, .digest = r->slots[1].decided_digest});
     for (int i = 0; i < 1000000; i++) {
         assert_null(pbft_step(r, 2, PBFT_FETCH, buf_slice(&b)));
     }
     size_t held = 0;
-    for (uint32_t i = 0; i < r->n_held; i++) {
-        held += r->held[i].bytes.len;
+    for (uint32_t i = 0; i < r->n_pending; i++) {
+        held += r->pending[i].bytes.len;
     }
-    assert_in_range(held, 1, 2 * PBFT_GIVEN_BYTES_MAX);
+    assert_in_range(held, 1, 2 * PBFT_SERVED_BYTES_MAX);
     buf_fini(&b);
     net_fini(&k);
 }
@@ -171,8 +171,8 @@ static void test_flood(void **state)
 static void ask_part(struct pbft *r, uint32_t from, uint32_t part)
 {
     struct buf b = {0};
-    pbft_part_put(&b, &(struct pbft_part){.seq = r->h, .part = part}, false);
-    assert_null(pbft_step(r, from, PBFT_STATE_ASK, buf_slice(&b)));
+    pbft_part_put(&b, &(struct pbft_part){.seq = r->low_watermark, .part = part}, false);
+    assert_null(pbft_step(r, from, PBFT_FETCH_STATE, buf_slice(&b)));
     buf_fini(&b);
 }
 
@@ -190,7 +190,7 @@ static void test_parts_in_turn(void **state)
         net_run(&k, 200);
     }
     struct pbft *r = k.nodes[0].r;
-    assert_true(r->h > 0);
+    assert_true(r->low_watermark > 0);
     ask_part(r, 1, 1);
     ask_part(r, 3, 2);
     assert_true(pbft_wants_part(r, &to, &seq, &part) && to == 1 && part == 1);
@@ -221,9 +221,9 @@ static void test_epoch_ends(void **state)
     (void)state;
     start(&k);
     for (uint32_t i = 0; i < 4; i++) {
-        k.nodes[i].r->base.done[1] = (UINT64_C(1) << 32) + UINT32_MAX - 2 * PBFT_RUN_REQUESTS_MAX - 1;
+        k.nodes[i].r->exec.last_request[1] = (UINT64_C(1) << 32) + UINT32_MAX - 2 * PBFT_RUN_REQUESTS_MAX - 1;
     }
-    k.nodes[1].r->next_number = k.nodes[1].r->base.done[1] + 1;
+    k.nodes[1].r->next_number = k.nodes[1].r->exec.last_request[1] + 1;
     assert_true(net_propose(&k, 1, &number));
     assert_int_equal(pbft_epoch(number), 1);
     net_pump(&k, 1);
@@ -268,13 +268,13 @@ static void test_sodium(void **state)
     struct pbft_sig sig;
     pbft_hash(a, SLICE_LIT("batch"), &d);
     pbft_sign(a, PBFT_SIGN_VOTE, 3, 4, &d, &sig);
-    assert_true(pbft_signed(b, 0, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
-    assert_false(pbft_signed(b, 1, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
-    assert_false(pbft_signed(b, 0, PBFT_SIGN_CHECKPOINT, 3, 4, &d, &sig));
-    assert_false(pbft_signed(b, 0, PBFT_SIGN_VOTE, 4, 3, &d, &sig));
-    assert_false(pbft_signed(other, 0, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
+    assert_true(pbft_verify(b, 0, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
+    assert_false(pbft_verify(b, 1, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
+    assert_false(pbft_verify(b, 0, PBFT_SIGN_CHECKPOINT, 3, 4, &d, &sig));
+    assert_false(pbft_verify(b, 0, PBFT_SIGN_VOTE, 4, 3, &d, &sig));
+    assert_false(pbft_verify(other, 0, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
     d.b[31] ^= 1;
-    assert_false(pbft_signed(b, 0, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
+    assert_false(pbft_verify(b, 0, PBFT_SIGN_VOTE, 3, 4, &d, &sig));
     pbft_free(a);
     pbft_free(b);
     pbft_free(other);

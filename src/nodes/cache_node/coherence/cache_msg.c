@@ -41,8 +41,8 @@ static bool get_item(struct reader *r, struct cache_item *it)
     it->guard = reader_bytes(r);
     it->value = reader_bytes(r);
     bool fits = it->guard.len <= LIMIT_KEY_BYTES && it->value.len <= LIMIT_VALUE_BYTES;
-    struct cache_stand_in s;
-    return r->ok && what <= OTHER && (it->exists || it->value.len == 0) && (!it->large || cache_get_stand_in(it->value, &s)) && fits;
+    struct cache_large_ref s;
+    return r->ok && what <= OTHER && (it->exists || it->value.len == 0) && (!it->large || cache_get_large_ref(it->value, &s)) && fits;
 }
 
 void cache_msg_put(struct buf *out, const struct cache_msg *m)

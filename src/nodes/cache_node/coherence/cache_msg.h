@@ -18,7 +18,7 @@ enum cache_msg_kind {
     CACHE_MSG_UNUSED,   /* a number that is refused */
     CACHE_MSG_LEASE,    /* cacher: txn (its clock), seq (its number as a listener), asks */
     CACHE_MSG_GRANT,    /* home: txn (that clock), seq (the greatest number it has of it), version = milliseconds that are left; dirty: with low, the number of
-                         * the lease, another than before when it had ended (not to who speaks RULES_FIRST) */
+                         * the lease, another than before when it had ended (not to who speaks CLUSTER_VERSION_FIRST) */
     CACHE_MSG_EPOCH,    /* home: it leads now and wants a report; cacher: answered with by a newer one */
     CACHE_MSG_REPORT,   /* cacher: nothing of an older epoch is left here */
     CACHE_MSG_LOOK,     /* any node to any: what state is your line of key in? txn; dirty: and give it up when it is clean */
@@ -29,7 +29,7 @@ enum cache_msg_kind {
 };
 
 enum cache_note { CACHE_NOTE_KEY = 0, CACHE_NOTE_OWN /* by a client of who is told */, CACHE_NOTE_ALL /* every key of the group */ };
-enum cache_inv { CACHE_INV_UNSAID = 0, CACHE_INV_RDX, CACHE_INV_UPGR }; /* by whom it is written: one without a copy, or with one */
+enum cache_inv { CACHE_INV_UNSPECIFIED = 0, CACHE_INV_RDX, CACHE_INV_UPGR }; /* by whom it is written: one without a copy, or with one */
 enum cache_grant { CACHE_GRANT_S = 1, CACHE_GRANT_E, CACHE_GRANT_M };
 
 struct cache_msg {

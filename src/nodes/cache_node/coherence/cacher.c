@@ -113,7 +113,7 @@ static void run(struct cacher *c, struct line *l, slice_t op, uint64_t cookie)
 
 static bool is_taken(struct cacher *c, const struct line *l, slice_t op, uint64_t cookie, size_t bytes)
 {
-    return bytes < c->o.large_bytes || c->io.takes == NULL || c->io.takes(c->io.arg, cookie, l->group, line_key(l), op, bytes);
+    return bytes < c->o.large_bytes || c->io.can_reply == NULL || c->io.can_reply(c->io.arg, cookie, l->group, line_key(l), op, bytes);
 }
 
 /* What the op changed, into the line. True: it changed something. */
@@ -306,8 +306,8 @@ void cacher_step(struct cacher *c, struct line *l, enum mesi_event ev, const str
         ack(c, l, m, (act & ACT_ACKD) != 0);
     }
     line_set_state(c, l, cell->next);
-    if (c->watched) {
-        line_tell_step(c, l, from, ev, m);
+    if (c->tracing) {
+        line_trace_step(c, l, from, ev, m);
     }
     if (is_readable(from) && !is_readable(cell->next)) {
         tell_gone(c, l);
@@ -374,8 +374,8 @@ static void op_on_line(struct cacher *c, struct line *l, slice_t op, enum cache_
         run(c, l, op, cookie);
         if (take_change(c, l)) {
             if (l->state != cell->next) { /* else it is dirty already */
-                if (c->watched) {
-                    line_tell_write(c, l, cell->next);
+                if (c->tracing) {
+                    line_trace_write(c, l, cell->next);
                 }
                 line_set_state(c, l, cell->next);
                 line_set_dirty(c, l, true);
@@ -387,8 +387,8 @@ static void op_on_line(struct cacher *c, struct line *l, slice_t op, enum cache_
     if (is_readable(l->state) && !is_readable(cell->next)) {
         tell_gone(c, l);
     }
-    if (c->watched) {
-        line_tell_write(c, l, cell->next);
+    if (c->tracing) {
+        line_trace_write(c, l, cell->next);
     }
     line_set_state(c, l, cell->next);
     if (act & ACT_STALL) {

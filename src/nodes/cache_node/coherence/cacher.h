@@ -35,7 +35,7 @@ struct cacher_io {
     /* While it is watched: a line went from one of the states I, S, E, M to another. bus: the transaction that did it, NULL: none. May be NULL. */
     void (*moved)(void *arg, uint32_t group, slice_t key, enum mesi_state from, enum mesi_state to, const char *bus, const char *why);
     /* Before a value of large_bytes or more answers a read. False: it is not answered now, and asked again with the same cookie. May be NULL. */
-    bool (*takes)(void *arg, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
+    bool (*can_reply)(void *arg, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes);
 };
 
 enum cacher_outcome { CACHER_DONE, CACHER_DONE_OWNED, CACHER_NOT_DONE, CACHER_UNSURE };
@@ -84,7 +84,7 @@ void cacher_listen(struct cacher *c, bool on);
 bool cacher_hears(const struct cacher *c);               /* of all groups, now */
 void cacher_timers(struct cacher *c);
 uint64_t cacher_deadline(const struct cacher *c);
-void cacher_watch(struct cacher *c, bool yes);           /* io.moved is called, or no more */
+void cacher_set_trace(struct cacher *c, bool yes);           /* io.moved is called, or no more */
 /* Writes every dirty line to memory and gives all up, before a shutdown; true: nothing dirty is left. */
 bool cacher_flush_all(struct cacher *c);
 /* After cacher_flush_all: what was dirty then is memory's when cacher_flushed says so of this mark, whatever was written since. */

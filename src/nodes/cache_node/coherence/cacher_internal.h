@@ -94,7 +94,7 @@ struct cacher {
     uint64_t next_txn;
     uint64_t listen_seq;     /* our number as a listener, growing over all lives; odd: we listen */
     const struct line *fresh; /* ownership of it has just come, with what memory has now; NULL: of none */
-    bool watched;            /* io.moved is to be called */
+    bool tracing;            /* io.moved is to be called */
     uint64_t next_retry_ms;  /* no flight is due before */
     struct buf reply;
     struct cache_change change;
@@ -120,9 +120,9 @@ void flight_end(struct cacher *c, struct line *l);                      /* nobod
 /* cacher.c: what a cell says is done */
 void cacher_step(struct cacher *c, struct line *l, enum mesi_event ev, const struct cache_msg *m);
 /* cacher_watch.c: requires watched */
-void line_tell_step(struct cacher *c, const struct line *l, uint8_t from, enum mesi_event ev, const struct cache_msg *m);
-void line_tell_write(struct cacher *c, const struct line *l, uint8_t next); /* here: from E without a word to anybody; state is still the old one */
-void line_tell_lapsed(struct cacher *c, const struct line *l);
+void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum mesi_event ev, const struct cache_msg *m);
+void line_trace_write(struct cacher *c, const struct line *l, uint8_t next); /* here: from E without a word to anybody; state is still the old one */
+void line_trace_lapsed(struct cacher *c, const struct line *l);
 /* cacher_listen.c */
 void listen_on_grant(struct cacher *c, const struct cache_msg *m);
 void listen_on_note(struct cacher *c, const struct cache_msg *m);

@@ -27,8 +27,8 @@ struct line *line_find_at(struct cacher *c, struct cache_place at, slice_t key)
         /* Its lease is over: it has been I since (lines_lapse), with nobody who looked. */
         const struct mesi_cell *cell = &MESI_TABLE[l->state][MESI_LOST];
         syn_assert(cell->next < CELL_UNREAD && cell->next == MESI_I);
-        if (c->watched) {
-            line_tell_lapsed(c, l);
+        if (c->tracing) {
+            line_trace_lapsed(c, l);
         }
         line_free(c, l);
         return NULL;

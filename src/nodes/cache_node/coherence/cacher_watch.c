@@ -23,8 +23,8 @@ static enum mesi_state shown_as(uint8_t state)
     }
 }
 
-static void tell(const struct cacher *c, const struct line *l, enum mesi_state from, enum mesi_state to,
-                 const char *bus, const char *why)
+static void trace(const struct cacher *c, const struct line *l, enum mesi_state from, enum mesi_state to,
+                  const char *bus, const char *why)
 {
     if (from != to) {
         c->io.moved(c->io.arg, l->group, line_key(l), from, to, bus, why);
@@ -32,13 +32,13 @@ static void tell(const struct cacher *c, const struct line *l, enum mesi_state f
 }
 
 /* It is ours by a write: M by the transaction that the write was. */
-static void tell_owned(struct cacher *c, const struct line *l, enum mesi_state was, bool through)
+static void trace_owned(struct cacher *c, const struct line *l, enum mesi_state was, bool through)
 {
     if (was != MESI_M) {
-        tell(c, l, was, MESI_M, was == MESI_S ? "BusUpgr" : "BusRdX", "write");
+        trace(c, l, was, MESI_M, was == MESI_S ? "BusUpgr" : "BusRdX", "write");
     }
     if (through) {
-        tell(c, l, MESI_M, MESI_E, "Flush", "written through");
+        trace(c, l, MESI_M, MESI_E, "Flush", "written through");
     }
 }
 
@@ -48,59 +48,60 @@ static const char *snooped(const struct cache_msg *m)
     return m->version == CACHE_INV_UPGR ? "BusUpgr" : "BusRdX";
 }
 
-void line_tell_step(struct cacher *c, const struct line *l, uint8_t from, enum mesi_event ev, const struct cache_msg *m)
+void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum mesi_event ev,
+                     const struct cache_msg *m)
 {
     enum mesi_state was = shown_as(from), is = shown_as(l->state);
     switch (ev) {
     case MESI_DATA_S:
     case MESI_DATA_E:
-        tell(c, l, was, is, "BusRd", "read");
+        trace(c, l, was, is, "BusRd", "read");
         break;
     case MESI_DATA_M:
-        tell_owned(c, l, was, false);
+        trace_owned(c, l, was, false);
         break;
     case MESI_DONE_E:
-        tell_owned(c, l, was, true);
+        trace_owned(c, l, was, true);
         break;
     case MESI_INV:
-        tell(c, l, was, is, was == MESI_M ? "Flush" : snooped(m), "written elsewhere");
+        trace(c, l, was, is, was == MESI_M ? "Flush" : snooped(m), "written elsewhere");
         break;
     case MESI_DOWN:
-        tell(c, l, was, is, was == MESI_M ? "Flush" : "BusRd", "read elsewhere");
+        trace(c, l, was, is, was == MESI_M ? "Flush" : "BusRd", "read elsewhere");
         break;
     case MESI_FLUSHED:
-        tell(c, l, was, is, "Flush", "interval");
+        trace(c, l, was, is, "Flush", "interval");
         break;
     case MESI_EVICT:
-        tell(c, l, was, is, was == MESI_M ? "Flush" : NULL, "evicted");
+        trace(c, l, was, is, was == MESI_M ? "Flush" : NULL, "evicted");
         break;
     case MESI_LOST:
-        tell(c, l, was, is, was == MESI_M ? "Flush" : NULL, "lease");
+        trace(c, l, was, is, was == MESI_M ? "Flush" : NULL, "lease");
         break;
     case MESI_REFUSED:
-        tell(c, l, was, is, NULL, "memory has a newer value");
+        trace(c, l, was, is, NULL, "memory has a newer value");
         break;
     default:
-        tell(c, l, was, is, NULL, "written");
+        trace(c, l, was, is, NULL, "written");
         break; /* a write through that is over, and others have it */
     }
 }
 
-void line_tell_write(struct cacher *c, const struct line *l, uint8_t next)
+void line_trace_write(struct cacher *c, const struct line *l, uint8_t next)
 {
     if (l->state == MESI_E && next == MESI_SM) {
-        tell(c, l, MESI_E, MESI_S, NULL, "write");    /* of a key that does not exist: memory is asked first */
+        trace(c, l, MESI_E, MESI_S, NULL, "write");   /* of a key that does not exist: memory is asked first */
     } else if (l->state == MESI_E && l != c->fresh) { /* else it was told as M already */
-        tell(c, l, MESI_E, MESI_M, NULL, "write");
+        trace(c, l, MESI_E, MESI_M, NULL, "write");
     }
 }
 
-void line_tell_lapsed(struct cacher *c, const struct line *l)
+void line_trace_lapsed(struct cacher *c, const struct line *l)
 {
-    tell(c, l, shown_as(l->state), MESI_I, NULL, "lease");
+    trace(c, l, shown_as(l->state), MESI_I, NULL, "lease");
 }
 
-void cacher_watch(struct cacher *c, bool yes)
+void cacher_set_trace(struct cacher *c, bool yes)
 {
-    c->watched = yes && c->io.moved != NULL;
+    c->tracing = yes && c->io.moved != NULL;
 }

@@ -34,14 +34,14 @@ struct home_key *home_key_find(struct home *h, slice_t key)
     return n != NULL ? CONTAINER_OF(n, struct home_key, by_key) : NULL;
 }
 
-void home_expect(const struct home *h, struct reader keys)
+void home_prefetch(const struct home *h, struct reader keys)
 {
-    uint64_t hashes[HOME_EXPECTED_MAX];
+    uint64_t hashes[HOME_PREFETCH_MAX];
     size_t n = 0;
-    while (n < HOME_EXPECTED_MAX && keys.ok && reader_left(&keys) > 0) {
+    while (n < HOME_PREFETCH_MAX && keys.ok && reader_left(&keys) > 0) {
         hashes[n++] = hash_bytes(h->o.hash_key, reader_bytes(&keys));
     }
-    map_expect(&h->keys, hashes, n, sizeof(struct home_key));
+    map_prefetch(&h->keys, hashes, n, sizeof(struct home_key));
 }
 
 static uint64_t bit(uint8_t slot)
@@ -529,7 +529,7 @@ void home_applied_all(struct home *h, uint64_t ticket)
     }
 }
 
-bool home_is_read_anew(struct home *h, slice_t key)
+bool home_has_no_stale_copy(struct home *h, slice_t key)
 {
     const struct home_key *k = home_key_find(h, key);
     return h->active && (k == NULL || list_empty(&k->tickets));

@@ -61,9 +61,9 @@ void home_timers(struct home *h);
 uint64_t home_deadline(const struct home *h);
 bool home_is_listened(const struct home *h);          /* somebody wants to hear of every write */
 
-/* The first of these keys, each as by buf_put_bytes, will be asked for soon (map_expect). */
-enum { HOME_EXPECTED_MAX = 32 };
-void home_expect(const struct home *h, struct reader keys);
+/* The first of these keys, each as by buf_put_bytes, will be asked for soon (map_prefetch). */
+enum { HOME_PREFETCH_MAX = 32 };
+void home_prefetch(const struct home *h, struct reader keys);
 
 /* Writes through. Each key of a write: home_proposed when its entry is in the log, home_applied when memory has it, home_owned when its reply leaves. `writer`
  * is the node whose client wrote; 0: nobody's, all copies go (expiry, FLUSHALL, commands over several keys). again: memory has this write already. */
@@ -86,7 +86,7 @@ void home_fenced(struct home *h, slice_t key);
 bool home_settle(struct home *h, slice_t key);
 void home_unreserve(struct home *h, slice_t key);
 /* True: what memory has of the key is the oldest that anybody can read. */
-bool home_is_read_anew(struct home *h, slice_t key);
+bool home_has_no_stale_copy(struct home *h, slice_t key);
 
 struct home_key_info { enum home_state state; node_id_t owner; node_id_t sharers[64]; uint32_t n_sharers; };
 void home_info(struct home *h, slice_t key, struct home_key_info *out);

@@ -1,22 +1,22 @@
 /* What clients may ask of the cache. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-static const struct command_rows *const COMMANDS[] = {
-    &cmd_cache_lease_rows, &cmd_cache_rows,      &cmd_cache_when_rows,  &cmd_cache_watch_rows,
-    &cmd_cache_look_rows,  &cmd_cache_keys_rows, &cmd_cache_fence_rows, &cmd_cache_flush_rows,
-    &cmd_cache_clear_rows, &cmd_script_rows,     &cmd_tracking_rows,    NULL};
+static const struct command_table *const COMMANDS[] = {
+    &cmd_cache_lease_rows,   &cmd_cache_rows,      &cmd_cache_expiretime_rows, &cmd_cache_watch_rows,
+    &cmd_cache_look_rows,    &cmd_cache_keys_rows, &cmd_cache_fence_rows,      &cmd_cache_flush_rows,
+    &cmd_cache_flushdb_rows, &cmd_script_rows,     &cmd_tracking_rows,         NULL};
 
-static const struct route_rows *const ROUTES[] = {&http_cache_routes, NULL};
+static const struct route_table *const ROUTES[] = {&http_cache_routes, NULL};
 
 static void close_doors(struct node *n)
 {
     list_each (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         track_forget(n, c);
-        large_out_closed(n, c);
+        large_download_closed(n, c);
         buf_fini(&cache_conn(c)->prefixes);
     }
-    large_in_free(cache_doors(n));
+    large_upload_free(cache_doors(n));
     cache_doors_free(cache_doors(n));
 }
 
@@ -32,7 +32,7 @@ static void conn_opened(struct conn *c)
 static void conn_closed(struct node *n, struct conn *c)
 {
     tracking_off(n, c);
-    large_out_closed(n, c);
+    large_download_closed(n, c);
     list_remove(&cache_conn(c)->no_room);
     buf_fini(&cache_conn(c)->prefixes);
 }
@@ -67,18 +67,18 @@ static bool goes_on(const struct node *n)
     return cache_manys_wait(n) || key_asks_wait(n);
 }
 
-static const struct live_setting CONFIG[] = {{"maxmemory", offsetof(struct node_options, cache_memory_bytes)},
-                                             {NULL, 0}};
+static const struct config_setting CONFIG[] = {{"maxmemory", offsetof(struct node_options, cache_memory_bytes)},
+                                               {NULL, 0}};
 
-const struct counter cache_counter = {
+const struct service_api cache_api = {
     .commands = COMMANDS,
     .routes = ROUTES,
     .info = {"cache", cache_info},
     .stats = cache_info_stats,
     .keyspace = cache_info_keyspace,
     .metrics = cache_metrics,
-    .client = tracking_words,
-    .client_view = tracking_view,
+    .client_subcommands = tracking_subcommands,
+    .client_list_fields = tracking_list_fields,
     .unblock = right_unblock,
     .config = CONFIG,
     .doors_bytes = sizeof(struct cache_doors),
@@ -89,9 +89,9 @@ const struct counter cache_counter = {
     .conn_reset = tracking_off,
     .conn_closed = conn_closed,
     .timers = cache_doors_timers,
-    .goes_on = goes_on,
+    .has_pending_work = goes_on,
     .flush = back_pressure_turn,
-    .ahead = read_ahead,
-    .long_words = &large_taker,
+    .read_ahead = read_ahead,
+    .long_args = &large_upload_ops,
     .turn = turn,
 };

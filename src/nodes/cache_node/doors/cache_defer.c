@@ -6,39 +6,39 @@
 #include <stdlib.h>
 
 struct deferred_read {
-    struct deferred answer; /* the first: it is what the doors know of it */
+    struct deferred_reply answer; /* the first: it is what the doors know of it */
     uint64_t cookie;
     uint32_t group, key_len, op_len;
     uint8_t text[]; /* the key, then the operation */
 };
 
 /* Even if its line is gone again and must be asked for. */
-static void read_now(struct node *n, struct deferred *take_d)
+static void read_now(struct node *n, struct deferred_reply *take_d)
 {
     struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, answer);
     cache_ask_again(n, r->cookie, r->group, slice_of(r->text, r->key_len), slice_of(r->text + r->key_len, r->op_len));
     free(r);
 }
 
-static void forget(struct node *n, struct deferred *take_d)
+static void forget(struct node *n, struct deferred_reply *take_d)
 {
     struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, answer);
     cache_ask_forget(n, r->cookie);
     free(r);
 }
 
-bool doors_cache_takes(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes)
+bool doors_cache_can_reply(struct node *n, uint64_t cookie, uint32_t group, slice_t key, slice_t op, size_t bytes)
 {
     struct cache_ask *a = cache_ask_find(cache_doors(n), cookie);
     struct conn *c = a != NULL ? conn_find(n, a->conn) : NULL;
     if (c == NULL || a->right != NULL || a->deferred || !a->large ||
-        conn_writes_behind(c, a->slot, cacher_place(cache_here(n)->cacher, group, key).hash) ||
-        conn_takes(n, c, a->slot, a->join != NULL, bytes)) {
+        conn_writes_after(c, a->slot, cacher_place(cache_here(n)->cacher, group, key).hash) ||
+        conn_can_reply_now(n, c, a->slot, a->join != NULL, bytes)) {
         return true;
     }
     bound_reached(n->opt.bounds, BOUND_LARGE_BYTES, bytes);
     struct deferred_read *r = xmalloc(sizeof *r + key.len + op.len);
-    *r = (struct deferred_read){.answer = {.make = read_now, .forget = forget},
+    *r = (struct deferred_read){.answer = {.make = read_now, .discard = forget},
                                 .cookie = cookie,
                                 .group = group,
                                 .key_len = (uint32_t)key.len,

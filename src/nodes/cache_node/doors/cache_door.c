@@ -14,12 +14,12 @@ void cache_doors_open(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);
     d->free_ask = NO_ASK;
-    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->no_room, &d->bcast, &d->bcast_waits, &d->key_asks, &d->script_runs, &d->coming, &d->leaving};
+    struct list *lists[] = {&d->waiting, &d->polls, &d->manys, &d->flushes, &d->tracked_all, &d->no_room, &d->bcast, &d->bcast_waits, &d->key_asks, &d->script_runs, &d->uploads, &d->downloads};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
     map_init(&d->tracked);
-    script_texts_init(&d->scripts);
+    script_cache_init(&d->scripts);
     right_init(d);
 }
 
@@ -32,10 +32,10 @@ void cache_doors_free(struct cache_doors *d)
     script_runs_free(d);
     for (uint32_t i = 0; i < d->cap_asks; i++) {
         free(d->asks[i].used ? d->asks[i].key : NULL);
-        free(d->asks[i].used ? d->asks[i].words : NULL);
+        free(d->asks[i].used ? d->asks[i].args : NULL);
     }
     map_fini(&d->tracked);
-    script_texts_fini(&d->scripts);
+    script_cache_fini(&d->scripts);
     right_fini(d);
     buf_fini(&d->op);
     free(d->asks);
@@ -60,7 +60,7 @@ struct cache_place call_place(const struct call *c)
 bool cache_key_ok(struct call *c, slice_t key)
 {
     if (key.len > LIMIT_KEY_BYTES) {
-        size_t before = name_before(c->conn, key);
+        size_t before = name_db_prefix_len(c->conn, key);
         call_error(c, "ERR", "the key has %zu bytes, the most is %zu", key.len - before, LIMIT_KEY_BYTES - before);
         return false;
     }
@@ -139,9 +139,9 @@ static void ask_free(struct node *n, uint32_t i)
 void cache_reply_to(struct node *n, conn_id_t id, uint64_t slot, slice_t reply)
 {
     struct conn *conn = conn_find(n, id);
-    struct cache_extract x;
-    if (conn != NULL && cache_get_extract(reply, &x)) {
-        large_out_begin(n, conn, slot, &x);
+    struct cache_large_range x;
+    if (conn != NULL && cache_get_large_range(reply, &x)) {
+        large_download_begin(n, conn, slot, &x);
     } else if (conn != NULL) {
         conn_reply(n, conn, slot, reply);
     }
@@ -157,9 +157,9 @@ static bool takes_parts(const struct node *n, const struct cache_join *j)
 /* Other answers are made into one as a whole. */
 static slice_t whole_answer(slice_t resp, struct buf *error)
 {
-    struct cache_extract x;
-    if (cache_get_extract(resp, &x)) {
-        cache_say_large(error);
+    struct cache_large_range x;
+    if (cache_get_large_range(resp, &x)) {
+        cache_put_too_large_error(error);
         return buf_slice(error);
     }
     return resp;
@@ -196,9 +196,9 @@ void cache_ask_forget(struct node *n, uint64_t cookie)
     struct cache_ask *a = cache_ask_find(cache_doors(n), cookie);
     syn_assert(a != NULL);
     free(a->key);
-    free(a->words);
+    free(a->args);
     a->key = NULL;
-    a->words = NULL;
+    a->args = NULL;
     ask_free(n, (uint32_t)cookie);
 }
 
@@ -206,11 +206,11 @@ void cache_ask_forget(struct node *n, uint64_t cookie)
 static bool asks_others(struct node *n, const struct cache_ask *a, uint64_t cookie, slice_t resp)
 {
     const struct cache_doors *d = cache_doors(n);
-    bool now = d->argv != NULL && d->cookie == cookie, asks = (now || a->words != NULL) && key_is_absent(resp);
+    bool now = d->argv != NULL && d->cookie == cookie, asks = (now || a->args != NULL) && key_is_absent(resp);
     if (asks) {
-        key_ask_begin(n, a, now ? key_words_new(d->argv, d->argc) : a->words, resp);
+        key_ask_begin(n, a, now ? key_args_new(d->argv, d->argc) : a->args, resp);
     } else {
-        free(a->words);
+        free(a->args);
     }
     return asks;
 }
@@ -255,11 +255,11 @@ void doors_cache_reply(struct node *n, uint64_t cookie, slice_t resp)
 }
 
 /* A value in parts is never dirty in a line: with CACHE_WRITE_POLICY=back, too, its command is done in memory. */
-static void done_one(struct node *n, struct request *r, struct answer a)
+static void done_one(struct node *n, struct request *r, struct reply a)
 {
     struct reader in = reader_of(a.bytes);
     reader_u64(&in), reader_u32(&in);
-    slice_t resp = a.kind == ANSWER_RESULT ? reader_bytes(&in) : a.bytes;
+    slice_t resp = a.kind == REPLY_RESULT ? reader_bytes(&in) : a.bytes;
     metrics_request(&n->metrics, r->metric, r->operation, resp, n->now_ms - r->began_ms);
     cache_reply_to(n, r->conn, r->slot, resp);
 }
@@ -274,7 +274,7 @@ static void submit_one(struct call *c, slice_t key, slice_t op)
     buf_put_u32(&r->payload, 1);
     cache_put_op(&r->payload, key, op);
     conn_writes(c->conn, c->slot, cache_place(c->n, key).hash);
-    large_in_sent(c->conn);
+    large_upload_sent(c->conn);
     call_submit(c, r);
 }
 
@@ -291,7 +291,7 @@ static void join_transaction(struct call *c, slice_t key, struct cache_join *joi
 {
     struct buf op = {0};
     cache_put_one(&op, key, buf_slice(&cache_doors(c->n)->op));
-    cache_conn(c->conn)->tracks_together = track_wants(c->conn);
+    cache_conn(c->conn)->tracks_txn = track_wants(c->conn);
     c->later = true;
     transaction_join(c->transaction, &(struct transaction_step){.service = SERVICE_CACHE, .group = cache_group(c->n, key), .op = buf_slice(&op), .slot = c->slot,
                                                                 .join = join != NULL ? &join->g : NULL, .number = part});
@@ -336,7 +336,7 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
     struct cache_place at = argv == c->argv && !is_object ? call_place(c) : cache_place(c->n, key);
     c->later = true;
     if (c->long_at > 0) {
-        large_in_sent(c->conn);
+        large_upload_sent(c->conn);
     }
     uint64_t cookie = ask_new(c->n, c->conn->id, c->slot, access == CACHE_WRITES, join, part);
     if (access == CACHE_READS && track_wants(c->conn)) {
@@ -346,9 +346,9 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
         conn_writes(c->conn, c->slot, at.hash);
         cache_ask_set_work(c->n, &d->asks[(uint32_t)cookie], 1 + (uint32_t)(d->op.len / WORK_UNIT_BYTES));
     } else {
-        d->asks[(uint32_t)cookie].large = c->cmd->flags & (CMD_BULKY | CMD_DEFERS);
+        d->asks[(uint32_t)cookie].large = c->cmd->flags & (CMD_BIG_REPLY | CMD_DEFERS_REPLY);
     }
-    bool any_key = c->cmd->flags & CMD_ANY_KEY && c->conn->kind == DOOR_RESP && keys_beside_strings(c->n, 0) != NULL;
+    bool any_key = c->cmd->flags & CMD_ANY_TYPE && c->conn->kind == DOOR_RESP && keys_beside_strings(c->n, 0) != NULL;
     if (any_key) {
         if (access == CACHE_READS) {
             conn_reads(c->conn, c->slot, at.hash);
@@ -363,7 +363,7 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
     d->argv = NULL;
     struct cache_ask *waits = any_key ? cache_ask_find(d, cookie) : NULL;
     if (waits != NULL) {
-        waits->words = key_words_new(argv, argc);
+        waits->args = key_args_new(argv, argc);
     }
 }
 
@@ -459,7 +459,7 @@ static void begin_parts(struct node *n, struct cache_join *j)
         buf_fini(&j->replies[i]);
     }
     if (conn != NULL) {
-        large_out_array(n, conn, j->g.slot, j->n, buf_slice(&all));
+        large_download_array(n, conn, j->g.slot, j->n, buf_slice(&all));
     }
     buf_fini(&all);
     gather_leave(&j->g);
@@ -497,9 +497,9 @@ static void join_end(struct node *n, struct gather *g, struct buf *out)
         resp_simple(out, "OK");
     } else if (j->kind == JOIN_ENTRY) {
         put_entry(n, j, out);
-    } else if (j->kind == JOIN_WHEN) {
+    } else if (j->kind == JOIN_EXPIRETIME) {
         buf_append_slice(out, buf_slice(&j->replies[0]));
-        cache_when_ask(n, j);
+        cache_expiretime_query(n, j);
     } else if (j->kind == JOIN_LCS) {
         lcs_reply(value_of(&j->replies[0]), value_of(&j->replies[1]), &j->lcs, out);
     } else if (j->large) {
@@ -520,18 +520,18 @@ static void join_take(struct node *n, struct gather *g, uint32_t part, slice_t r
         return;
     }
     if (part == j->n) {
-        cache_when_take(j, reply);
+        cache_expiretime_on_reply(j, reply);
     } else if (reply.len > 0 && reply.ptr[0] == '-') {
         join_fail(n, j, j->kind == JOIN_LCS && reply_refuses_other(reply) ? SLICE_LIT("-ERR The specified keys must contain string values\r\n") : reply);
     } else if (j->replies != NULL) {
-        struct cache_extract x;
-        j->large |= cache_get_extract(reply, &x);
+        struct cache_large_range x;
+        j->large |= cache_get_large_range(reply, &x);
         buf_append_slice(&j->replies[part], reply);
         join_holds(n, j, (int64_t)reply.len);
         n->doors->turn_bytes += reply.len >= n->doors->large_min ? reply.len : 0;
-        if (j->bytes > LIMIT_ANSWER_BYTES) {
+        if (j->bytes > LIMIT_REPLY_BYTES) {
             struct buf error = {0};
-            resp_error(&error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time", LIMIT_ANSWER_BYTES >> 20);
+            resp_error(&error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time", LIMIT_REPLY_BYTES >> 20);
             join_fail(n, j, buf_slice(&error));
             buf_fini(&error);
         }
@@ -598,8 +598,8 @@ void cache_doors_timers(struct node *n)
     if (!list_empty(&d->waiting)) {
         doors_wake(n, n->now_ms + timeout / 4 + 1);
     }
-    large_in_timers(n);
-    large_out_timers(n);
+    large_upload_timers(n);
+    large_download_timers(n);
     cache_polls_timers(n);
     back_pressure_timers(n);
     cache_flushes_timers(n);

@@ -12,10 +12,10 @@
 #include "utils/hash_ring.h"
 
 /* One command's answers, from several keys, groups or nodes. */
-enum cache_join_kind { JOIN_SUM, JOIN_ARRAY, JOIN_OK, JOIN_ENTRY /* one value, with what this node knows of it */, JOIN_LCS, JOIN_WHEN };
+enum cache_join_kind { JOIN_SUM, JOIN_ARRAY, JOIN_OK, JOIN_ENTRY /* one value, with what this node knows of it */, JOIN_LCS, JOIN_EXPIRETIME };
 
 struct right_wait;
-struct key_words;
+struct key_args;
 struct key_ask;
 
 struct cache_join {
@@ -26,7 +26,7 @@ struct cache_join {
     int64_t sum;
     bool failed;
     struct buf key;             /* ENTRY, WHEN */
-    bool seconds, told;         /* WHEN: what is asked for; the home has answered */
+    bool seconds, home_replied;         /* WHEN: what is asked for; the home has answered */
     struct lcs_options lcs;
     struct cache_many *many;    /* whose portion it is; NULL: a command by itself */
     struct buf *replies;        /* of each part, but for SUM and OK */
@@ -48,7 +48,7 @@ struct cache_ask {
     struct right_wait *right;   /* who is told instead (fill_right.c); NULL: nobody */
     struct key_ask *renamed;    /* the same (other_keys.c) */
     uint32_t part;
-    struct key_words *words;    /* of a command for keys of any type (other_keys.c), else NULL; owned */
+    struct key_args *args;    /* of a command for keys of any type (other_keys.c), else NULL; owned */
     uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_together.c); 0: it has */
     uint8_t *key;               /* of a read that is tracked, else NULL; owned */
     uint32_t key_len;
@@ -71,9 +71,9 @@ struct cache_poll {
     struct buf home;            /* what it answered to CACHE_QUERY_STATE; empty: nothing */
 };
 
-extern const struct counter cache_counter;
-extern const struct route_rows http_cache_routes;
-extern const struct command_rows cmd_cache_rows, cmd_cache_lease_rows, cmd_cache_when_rows, cmd_cache_watch_rows, cmd_cache_look_rows, cmd_cache_keys_rows, cmd_cache_fence_rows, cmd_cache_flush_rows, cmd_cache_clear_rows,
+extern const struct service_api cache_api;
+extern const struct route_table http_cache_routes;
+extern const struct command_table cmd_cache_rows, cmd_cache_lease_rows, cmd_cache_expiretime_rows, cmd_cache_watch_rows, cmd_cache_look_rows, cmd_cache_keys_rows, cmd_cache_fence_rows, cmd_cache_flush_rows, cmd_cache_flushdb_rows,
     cmd_script_rows, cmd_tracking_rows;
 
 /* cache_facts.c */
@@ -87,11 +87,11 @@ struct cache_doors {
     uint32_t n_asks, cap_asks, free_ask;
     struct list waiting, polls, flushes;
     struct list manys;          /* cache_many.c */
-    struct list coming;         /* large_in.c */
-    uint32_t parts_on_way;
-    uint64_t values_begun;
-    struct list leaving;        /* large_out.c */
-    uint64_t answers_begun;
+    struct list uploads;         /* large_in.c */
+    uint32_t parts_in_flight;
+    uint64_t uploads_begun;
+    struct list downloads;        /* large_out.c */
+    uint64_t downloads_begun;
     struct map tracked;         /* track.c */
     struct list tracked_all;    /* oldest first */
     struct list no_room;        /* back_pressure.c */
@@ -106,17 +106,17 @@ struct cache_doors {
     uint32_t argc;
     uint64_t cookie;            /* ... and its number */
     bool told;                  /* this turn has pushes for clients that keep copies */
-    struct script_texts scripts;
+    struct script_cache scripts;
     struct list script_runs;    /* script_pipeline.c */
     struct buf op;
     uint64_t next_txn;
 };
-static inline struct cache_doors *cache_doors(const struct node *n) { return n->doors->kept[SERVICE_CACHE]; }
+static inline struct cache_doors *cache_doors(const struct node *n) { return n->doors->priv[SERVICE_CACHE]; }
 
 /* What is kept of a connection. */
 struct cache_conn {
     struct conn *conn;
-    struct large_in *coming;    /* a value in parts; NULL: none is */
+    struct large_upload *upload;    /* a value in parts; NULL: none is */
     struct list no_room;        /* cache_doors.no_room while its last command waits for room in the cache, ... */
     uint64_t no_room_since_ms;  /* ... and since when; 0: it does not */
     struct list tracked;        /* struct tracker.of_conn (track.c) */
@@ -125,14 +125,14 @@ struct cache_conn {
     bool track_broken;          /* whom it redirects to is gone */
     uint8_t caching;            /* CLIENT CACHING: 1 yes, 2 no; ... */
     uint64_t caching_at;        /* ... as long as conn.others is this */
-    bool tracks_together;       /* what its transaction reads */
+    bool tracks_txn;       /* what its transaction reads */
     conn_id_t track_redirect;   /* 0: to itself */
     struct buf prefixes;        /* n_prefixes, buf_put_bytes each */
     uint32_t n_prefixes;
     struct list of_bcast;       /* cache_doors.bcast */
     struct script_run *scripts; /* that leave at the end of this turn, while conn.joining is set */
 };
-static inline struct cache_conn *cache_conn(const struct conn *c) { return c->kept[SERVICE_CACHE]; }
+static inline struct cache_conn *cache_conn(const struct conn *c) { return c->priv[SERVICE_CACHE]; }
 
 void cache_doors_open(struct node *n);
 void handle_cache_op(struct call *c); /* cmd_cache.c: any command on one key that changes or reads its value alone */
@@ -153,17 +153,17 @@ void cache_ask_set_work(struct node *n, struct cache_ask *a, uint32_t work); /* 
 void cache_ask_forget(struct node *n, uint64_t cookie);              /* nobody waits for it any more */
 void cache_reply_to(struct node *n, conn_id_t id, uint64_t slot, slice_t reply); /* if it is still there */
 /* cmd_cache.c. An ATOMIC entry, whose result is the command's reply; what follows the wall time is still to be written. */
-struct answer cache_atomic_answer(struct answer a); /* the RESP reply in the result of a CACHE_ENTRY_ATOMIC */
+struct reply cache_atomic_answer(struct reply a); /* the RESP reply in the result of a CACHE_ENTRY_ATOMIC */
 struct request *cache_atomic_begin(struct call *c, uint32_t group, enum cache_multi multi);
-void cache_done_atomic(struct node *n, struct request *r, struct answer a);
-/* other_keys.c: commands for keys of any type (CMD_ANY_KEY), when no string has the key */
+void cache_done_atomic(struct node *n, struct request *r, struct reply a);
+/* other_keys.c: commands for keys of any type (CMD_ANY_TYPE), when no string has the key */
 const struct service *keys_beside_strings(const struct node *n, uint32_t i); /* a service that has such keys in this cluster; NULL: there are not so many */
-struct key_words *key_words_new(const slice_t *argv, uint32_t argc);   /* a copy; the caller's, free */
+struct key_args *key_args_new(const slice_t *argv, uint32_t argc);   /* a copy; the caller's, free */
 bool key_is_absent(slice_t reply);                                     /* the reply may mean that no string has it */
-void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_words *take_words, slice_t absent); /* answers a, with `absent` if nobody has the key */
+void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_args *take_words, slice_t absent); /* answers a, with `absent` if nobody has the key */
 void key_asks_turn(struct node *n);
 /* RENAME, RENAMENX, MOVE and COPY of strings, which go by one entry: its answer is looked at first. */
-void key_ask_behind(struct call *c, struct request *r, slice_t to);
+void key_ask_after(struct call *c, struct request *r, slice_t to);
 void key_string_gone(struct node *n, struct key_ask *k, slice_t reply);
 bool key_asks_wait(const struct node *n);                              /* one could go on in the next turn */
 void key_asks_free(struct cache_doors *d);
@@ -180,24 +180,24 @@ bool cache_has_no_room(struct call *c);
 void back_pressure_turn(struct node *n);
 void back_pressure_timers(struct node *n);
 /* cmd_cache_when.c. The line has answered: if there is an expiry the home is asked when it is, as one part more. */
-void cache_when_ask(struct node *n, struct cache_join *j);
-void cache_when_take(struct cache_join *j, slice_t result);
+void cache_expiretime_query(struct node *n, struct cache_join *j);
+void cache_expiretime_on_reply(struct cache_join *j, slice_t result);
 /* cmd_cache_flush.c */
 void cache_flushes_timers(struct node *n);
 /* large_in.c */
-extern const struct long_taker large_taker;
-void large_in_sent(struct conn *c);                         /* the command that its value came for */
+extern const struct long_arg_ops large_upload_ops;
+void large_upload_sent(struct conn *c);                         /* the command that its value came for */
 enum { CACHE_PART_PATIENCE = 9 }; /* a part has ten times REQUEST_TIMEOUT while its group has a leader: megabytes wait for disks that others use, and for snapshots */
-void large_in_timers(struct node *n);
-void large_in_free(struct cache_doors *d);
+void large_upload_timers(struct node *n);
+void large_upload_free(struct cache_doors *d);
 /* large_out.c: the answer, or a part of one, that is written as it is read */
-void large_out_begin(struct node *n, struct conn *c, uint64_t slot, const struct cache_extract *x);
-void large_out_array(struct node *n, struct conn *c, uint64_t slot, uint32_t count, slice_t elements); /* RESP3, some of them such values */
-void large_out_timers(struct node *n);
-void large_out_closed(struct node *n, const struct conn *c);
+void large_download_begin(struct node *n, struct conn *c, uint64_t slot, const struct cache_large_range *x);
+void large_download_array(struct node *n, struct conn *c, uint64_t slot, uint32_t count, slice_t elements); /* RESP3, some of them such values */
+void large_download_timers(struct node *n);
+void large_download_closed(struct node *n, const struct conn *c);
 /* http_cache.c: the head of the response, if the slot's is the value as it is. */
 bool http_value_head(const struct node *n, const struct door_slot *s, uint64_t bytes, struct buf *out);
-void cache_say_large(struct buf *out);                      /* where such a value cannot be a part of the answer */
+void cache_put_too_large_error(struct buf *out);                      /* where such a value cannot be a part of the answer */
 /* cache_poll.c */
 void cache_poll_begin(struct call *c, slice_t key, bool drop);
 void cache_polls_timers(struct node *n);
@@ -234,7 +234,7 @@ void track_read(struct node *n, struct conn *c, slice_t key);         /* its val
 void track_forget(struct node *n, struct conn *c);                    /* the keys it has read; it does not track any more */
 
 /* track_together.c: ops: (key, op) each, as an ATOMIC entry of a transaction or of scripts has them; index: of that entry */
-void track_together(struct node *n, struct conn *c, slice_t ops, uint64_t index);
+void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index);
 void track_since(struct node *n, struct conn *c, slice_t key, uint64_t index); /* it was read then, and this node has just asked for it */
 void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t index); /* cache_door.c: asks for it, then track_since */
 
@@ -244,8 +244,8 @@ void bcast_end(struct node *n, struct conn *c);
 void bcast_timers(struct node *n);
 
 /* cmd_tracking.c */
-extern const struct client_word tracking_words[];
-void tracking_view(const struct conn *c, struct client_view *v);
+extern const struct client_subcommand tracking_subcommands[];
+void tracking_list_fields(const struct conn *c, struct client_list_fields *v);
 void tracking_off(struct node *n, struct conn *c);
 
 #endif

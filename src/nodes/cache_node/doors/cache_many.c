@@ -88,7 +88,7 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
 {
     struct conn nobody = {.kind = DOOR_RESP};
     struct cache_conn none = {.conn = &nobody};
-    nobody.kept[SERVICE_CACHE] = &none;
+    nobody.priv[SERVICE_CACHE] = &none;
     struct call call = {.n = n,
                         .conn = conn != NULL ? conn : &nobody,
                         .cmd = m->call.cmd,
@@ -98,7 +98,7 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
     uint8_t caching = k->caching;
     uint64_t caching_at = k->caching_at;
     k->caching = m->caching;
-    k->caching_at = call.conn->others;
+    k->caching_at = call.conn->non_client_commands;
     uint32_t keys = portion_keys(m);
     struct cache_join *j = cache_join_new(&call, m->kind, keys);
     j->many = m;
@@ -138,9 +138,9 @@ void cache_many_joined(struct node *n, struct cache_join *j, uint64_t bytes)
         buf_append_slice(&m->replies, buf_slice(&j->replies[i]));
     }
     conn_holds(n, conn, (int64_t)(m->replies.len - before));
-    if (m->replies.len > LIMIT_ANSWER_BYTES) {
+    if (m->replies.len > LIMIT_REPLY_BYTES) {
         resp_error(&m->error, "LIMIT", "the answer would have more than %d MiB: ask for fewer keys at a time",
-                   LIMIT_ANSWER_BYTES >> 20);
+                   LIMIT_REPLY_BYTES >> 20);
     }
 }
 
@@ -152,7 +152,7 @@ static void many_end(struct node *n, struct cache_many *m, struct conn *conn)
     if (conn != NULL && m->error.len > 0) {
         conn_reply(n, conn, m->call.slot, buf_slice(&m->error));
     } else if (conn != NULL && m->large) {
-        large_out_array(n, conn, m->call.slot, m->keys, buf_slice(&m->replies));
+        large_download_array(n, conn, m->call.slot, m->keys, buf_slice(&m->replies));
     } else if (conn != NULL && m->kind == JOIN_ARRAY) {
         size_t from = conn->out.len;
         resp_array(&conn->out, m->keys);
@@ -219,11 +219,11 @@ void cache_many_clear(struct node *n, struct conn *c, const struct cache_clear *
     c->alone = true;
 }
 
-static void page_done(struct node *n, struct request *r, struct answer a)
+static void page_done(struct node *n, struct request *r, struct reply a)
 {
     struct cache_many *m = (struct cache_many *)(uintptr_t)r->arg;
     m->busy = false;
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         cache_many_fail(m, a.bytes);
         return;
     }

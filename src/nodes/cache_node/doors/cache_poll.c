@@ -62,7 +62,7 @@ static void put_state(struct node *n, const struct cache_poll *p, struct buf *ou
     resp_bulk_str(out, "group");
     resp_int(out, p->group);
     resp_bulk_str(out, "home");
-    g->leader != 0 && !cache_here(n)->ordered ? resp_bulk_str(out, node_name_of(n, g->leader)) : resp_null(out);
+    g->leader != 0 && !cache_here(n)->is_bft ? resp_bulk_str(out, node_name_of(n, g->leader)) : resp_null(out);
     put_home(n, p, out);
     resp_bulk_str(out, "nodes");
     resp_array(out, p->n_nodes);
@@ -102,13 +102,13 @@ static void poll_take(struct node *n, struct gather *g, uint32_t number, slice_t
 static const struct gather_kind POLL = {.size = sizeof(struct cache_poll), .take = poll_take, .end = poll_end, .fini = poll_fini};
 
 /* Answers come in later turns, or at the end of this one: never before all are asked. */
-static void done_home(struct node *n, struct request *r, struct answer a)
+static void done_home(struct node *n, struct request *r, struct reply a)
 {
     list_each(it, &cache_doors(n)->polls) {
         struct cache_poll *p = CONTAINER_OF(it, struct cache_poll, link);
         if (p->txn == r->arg && p->home_asked != 0) {
             p->home_asked = 0;
-            gather_answer(n, &p->g, 0, a.kind == ANSWER_RESULT ? a.bytes : SLICE_NONE);
+            gather_answer(n, &p->g, 0, a.kind == REPLY_RESULT ? a.bytes : SLICE_NONE);
             return;
         }
     }
@@ -116,7 +116,7 @@ static void done_home(struct node *n, struct request *r, struct answer a)
 
 static void ask_home(struct node *n, struct cache_poll *p)
 {
-    node_id_t home = cache_here(n)->ordered ? n->opt.self : n->groups[p->group].leader;
+    node_id_t home = cache_here(n)->is_bft ? n->opt.self : n->groups[p->group].leader;
     if (home == 0 || !can_ask(n, home)) {
         return;
     }
@@ -132,7 +132,7 @@ static void ask_home(struct node *n, struct cache_poll *p)
 
 static void add_node(struct node *n, struct cache_poll *p, node_id_t node)
 {
-    bool known = cache_here(n)->ordered, asked = !known && can_ask(n, node); /* it has no line */
+    bool known = cache_here(n)->is_bft, asked = !known && can_ask(n, node); /* it has no line */
     p->nodes[p->n_nodes].node = node;
     p->nodes[p->n_nodes++].answer = known ? POLL_SEEN : asked ? POLL_WAITS : POLL_UNREACHABLE;
     gather_expect(&p->g, asked);
@@ -142,9 +142,9 @@ static void add_node(struct node *n, struct cache_poll *p, node_id_t node)
     }
 }
 
-static void done_unfill(struct node *n, struct request *r, struct answer a)
+static void done_unfill(struct node *n, struct request *r, struct reply a)
 {
-    door_done(n, r, a.kind == ANSWER_RESULT ? answer_resp(SLICE_LIT(":0\r\n")) : a);
+    door_done(n, r, a.kind == REPLY_RESULT ? reply_from_resp(SLICE_LIT(":0\r\n")) : a);
 }
 
 /* Without lines: there are no copies, and the right to fill the key ends. */
@@ -161,7 +161,7 @@ static void unfill(struct call *c, slice_t key)
 void cache_poll_begin(struct call *c, slice_t key, bool drop)
 {
     struct node *n = c->n;
-    if (drop && cache_here(n)->ordered) {
+    if (drop && cache_here(n)->is_bft) {
         unfill(c, key);
         return;
     }

@@ -18,7 +18,7 @@ static bool get_hits(struct call *c)
 {
     struct cache_item item;
     node_stay_awake(c->n);
-    if (!cacher_hit(cache_here(c->n)->cacher, call_place(c), c->argv[1], &item) || item.large || !doors_turn_takes(c->n, item.value.len)) {
+    if (!cacher_hit(cache_here(c->n)->cacher, call_place(c), c->argv[1], &item) || item.large || !doors_turn_has_room(c->n, item.value.len)) {
         return false;
     }
     struct buf *out = call_output(c);
@@ -41,7 +41,7 @@ static bool get_hits(struct call *c)
 
 static void handle_cache_get(struct call *c)
 {
-    if (cache_key_ok(c, c->argv[1]) && (cache_here(c->n)->ordered || c->transaction != NULL || !get_hits(c))) {
+    if (cache_key_ok(c, c->argv[1]) && (cache_here(c->n)->is_bft || c->transaction != NULL || !get_hits(c))) {
         cache_submit(c, c->argv, c->argc, NULL, 0);
     }
 }
@@ -103,15 +103,15 @@ static void handle_cache_mset(struct call *c)
 /* --- several keys in one step: one entry of the group that they share */
 
 /* The reply of an entry, which comes as that of a batch of one (cache_node/group_cache.c). */
-struct answer cache_atomic_answer(struct answer a)
+struct reply cache_atomic_answer(struct reply a)
 {
     struct reader in = reader_of(a.bytes);
     reader_u64(&in), reader_u32(&in);
     slice_t resp = reader_bytes(&in);
-    return a.kind == ANSWER_RESULT ? answer_resp(resp) : a;
+    return a.kind == REPLY_RESULT ? reply_from_resp(resp) : a;
 }
 
-void cache_done_atomic(struct node *n, struct request *r, struct answer a)
+void cache_done_atomic(struct node *n, struct request *r, struct reply a)
 {
     door_done(n, r, cache_atomic_answer(a));
 }
@@ -139,7 +139,7 @@ static bool one_group(struct call *c, uint32_t last, uint32_t step)
 {
     for (uint32_t i = 1 + step; i <= last; i += step) {
         if (cache_group(c->n, c->argv[i]) != cache_group(c->n, c->argv[1])) {
-            call_error(c, "CROSSGROUP", "the keys live in different groups: nothing was done. " CROSSGROUP_TODO);
+            call_error(c, "CROSSGROUP", "the keys live in different groups: nothing was done. " CROSSGROUP_HINT);
             return false;
         }
     }
@@ -153,21 +153,21 @@ static bool says_no_key(slice_t reply)
 }
 
 /* As RENAMENX, but that there is no such key is no error. */
-static void done_move(struct node *n, struct request *r, struct answer a)
+static void done_move(struct node *n, struct request *r, struct reply a)
 {
     struct reader in = reader_of(a.bytes);
     reader_u64(&in), reader_u32(&in);
-    if (a.kind == ANSWER_RESULT && says_no_key(reader_bytes(&in))) {
-        door_done(n, r, answer_resp(SLICE_LIT(":0\r\n")));
+    if (a.kind == REPLY_RESULT && says_no_key(reader_bytes(&in))) {
+        door_done(n, r, reply_from_resp(SLICE_LIT(":0\r\n")));
     } else {
         cache_done_atomic(n, r, a);
     }
 }
 
 /* In a transaction, whose parts are answered with nothing but the reply. */
-static void done_move_together(struct node *n, struct request *r, struct answer a)
+static void done_move_txn(struct node *n, struct request *r, struct reply a)
 {
-    door_done(n, r, says_no_key(a.bytes) ? answer_resp(SLICE_LIT(":0\r\n")) : a);
+    door_done(n, r, says_no_key(a.bytes) ? reply_from_resp(SLICE_LIT(":0\r\n")) : a);
 }
 
 static void two_keys(struct call *c, enum cache_multi multi, slice_t to, request_done_fn done)
@@ -177,12 +177,12 @@ static void two_keys(struct call *c, enum cache_multi multi, slice_t to, request
     cache_put_op(&r->payload, c->argv[1], SLICE_NONE);
     cache_put_op(&r->payload, to, SLICE_NONE);
     if (c->transaction == NULL && c->conn->kind == DOOR_RESP && keys_beside_strings(c->n, 0) != NULL) {
-        key_ask_behind(c, r, to);
+        key_ask_after(c, r, to);
         return;
     }
     call_submit(c, r);
     if (c->transaction != NULL && done == done_move) { /* else it may be answered and gone */
-        r->done = done_move_together;
+        r->done = done_move_txn;
     }
 }
 
@@ -210,8 +210,8 @@ static bool other_database(struct call *c, slice_t number, uint32_t *database)
         call_error(c, "ERR", digits ? "DB index is out of range" : "value is not an integer or out of range");
         return false;
     }
-    if (*database != 0 && c->n->rules < RULES_DATABASES) {
-        call_error(c, "LOADING", DATABASES_LATER);
+    if (*database != 0 && c->n->cluster_version < FEATURE_DATABASES) {
+        call_error(c, "LOADING", DATABASES_UNAVAILABLE_TEXT);
         return false;
     }
     return true;
@@ -352,58 +352,58 @@ static void handle_cache_stats(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"GET", 2, CMD_READ | CMD_FAST | CMD_DEFERS | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_get, "string", "Returns the value of a key.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"SETNX", 3, CMD_WRITE | CMD_LONG | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Sets a key that does not exist.", "key value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"SETEX", 4, CMD_WRITE | CMD_LONG | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Sets a key with a time to live in seconds.", "key seconds value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PSETEX", 4, CMD_WRITE | CMD_LONG | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Sets a key with a time to live in milliseconds.", "key milliseconds value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"GETSET", 3, CMD_WRITE | CMD_LONG | CMD_BULKY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Sets a key and returns what it had.", "key value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"GETDEL", 2, CMD_WRITE | CMD_BULKY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Returns a value and deletes the key.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"GETEX", -2, CMD_WRITE | CMD_BULKY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Returns a value and sets its time to live.",
+    {"GET", 2, CMD_READ | CMD_FAST | CMD_DEFERS_REPLY | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_get, "string", "Returns the value of a key.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"SETNX", 3, CMD_WRITE | CMD_LONG_ARG | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Sets a key that does not exist.", "key value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"SETEX", 4, CMD_WRITE | CMD_LONG_ARG | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Sets a key with a time to live in seconds.", "key seconds value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"PSETEX", 4, CMD_WRITE | CMD_LONG_ARG | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Sets a key with a time to live in milliseconds.", "key milliseconds value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"GETSET", 3, CMD_WRITE | CMD_LONG_ARG | CMD_BIG_REPLY | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Sets a key and returns what it had.", "key value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"GETDEL", 2, CMD_WRITE | CMD_BIG_REPLY | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Returns a value and deletes the key.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"GETEX", -2, CMD_WRITE | CMD_BIG_REPLY | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Returns a value and sets its time to live.",
      "key [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | PERSIST]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"APPEND", 3, CMD_WRITE | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Appends to a value; returns its length.", "key value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"STRLEN", 2, CMD_READ | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "string", "Returns the length of a value.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"SETRANGE", 4, CMD_WRITE | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Overwrites a part of a value.", "key offset value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"GETRANGE", 4, CMD_READ | CMD_BULKY | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "string", "Returns a part of a value.", "key start end", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"SUBSTR", 4, CMD_READ | CMD_BULKY | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "string", "The same as GETRANGE.", "key start end", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"INCR", 2, CMD_WRITE | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Adds one to an integer.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"DECR", 2, CMD_WRITE | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Takes one from an integer.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"INCRBY", 3, CMD_WRITE | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Adds to an integer.", "key increment", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"DECRBY", 3, CMD_WRITE | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Takes from an integer.", "key decrement", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"INCRBYFLOAT", 3, CMD_WRITE | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "string", "Adds to a number with a fraction.", "key increment", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"MGET", -2, CMD_READ | CMD_MANY | CMD_BULKY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_mget, "string", "Returns the values of several keys.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
-    {"MSET", -3, CMD_WRITE | CMD_MANY | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_mset, "string", "Sets several keys, each by itself.", "key value [key value ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 2)},
-    {"MSETNX", -3, CMD_WRITE | CMD_WORDS | CMD_ALONE | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_msetnx, "string", "Sets several keys of one group in one step, if none exists.",
+    {"APPEND", 3, CMD_WRITE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Appends to a value; returns its length.", "key value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"STRLEN", 2, CMD_READ | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "string", "Returns the length of a value.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"SETRANGE", 4, CMD_WRITE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Overwrites a part of a value.", "key offset value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"GETRANGE", 4, CMD_READ | CMD_BIG_REPLY | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "string", "Returns a part of a value.", "key start end", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"SUBSTR", 4, CMD_READ | CMD_BIG_REPLY | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "string", "The same as GETRANGE.", "key start end", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"INCR", 2, CMD_WRITE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Adds one to an integer.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"DECR", 2, CMD_WRITE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Takes one from an integer.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"INCRBY", 3, CMD_WRITE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Adds to an integer.", "key increment", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"DECRBY", 3, CMD_WRITE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Takes from an integer.", "key decrement", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"INCRBYFLOAT", 3, CMD_WRITE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "string", "Adds to a number with a fraction.", "key increment", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"MGET", -2, CMD_READ | CMD_MANY_BYTES | CMD_BIG_REPLY | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_mget, "string", "Returns the values of several keys.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+    {"MSET", -3, CMD_WRITE | CMD_MANY_BYTES | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_mset, "string", "Sets several keys, each by itself.", "key value [key value ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 2)},
+    {"MSETNX", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_ALONE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_msetnx, "string", "Sets several keys of one group in one step, if none exists.",
      "key value [key value ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 2)},
-    {"DEL", -2, CMD_WRITE | CMD_ANY_KEY | CMD_MANY | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_del, "generic", "Deletes keys, each by itself; returns how many there were.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
-    {"UNLINK", -2, CMD_WRITE | CMD_ANY_KEY | CMD_MANY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_del, "generic", "The same as DEL.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
-    {"DELEX", -2, CMD_WRITE | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "generic", "Deletes a key, perhaps only if its value is, or is not, a given one.",
+    {"DEL", -2, CMD_WRITE | CMD_ANY_TYPE | CMD_MANY_BYTES | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_del, "generic", "Deletes keys, each by itself; returns how many there were.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+    {"UNLINK", -2, CMD_WRITE | CMD_ANY_TYPE | CMD_MANY_BYTES | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_del, "generic", "The same as DEL.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+    {"DELEX", -2, CMD_WRITE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "generic", "Deletes a key, perhaps only if its value is, or is not, a given one.",
      "key [IFEQ value | IFNE value]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"EXISTS", -2, CMD_READ | CMD_ANY_KEY | CMD_MANY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_exists, "generic", "Counts the keys that exist.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
-    {"TOUCH", -2, CMD_READ | CMD_ANY_KEY | CMD_MANY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_exists, "generic", "Counts the keys that exist, and uses them.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
-    {"TYPE", 2, CMD_READ | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "generic", "Says string, stream or none.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"EXPIRE", -3, CMD_WRITE | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "generic", "Sets a time to live in seconds.", "key seconds [NX | XX | GT | LT] [IFEQ value [ADD]]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PEXPIRE", -3, CMD_WRITE | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "generic", "Sets a time to live in milliseconds; IFEQ: if it has this value; ADD: to what is left.", "key milliseconds [NX | XX | GT | LT] [IFEQ value [ADD]]",
+    {"EXISTS", -2, CMD_READ | CMD_ANY_TYPE | CMD_MANY_BYTES | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_exists, "generic", "Counts the keys that exist.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+    {"TOUCH", -2, CMD_READ | CMD_ANY_TYPE | CMD_MANY_BYTES | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_exists, "generic", "Counts the keys that exist, and uses them.", "key [key ...]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+    {"TYPE", 2, CMD_READ | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "generic", "Says string, stream or none.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"EXPIRE", -3, CMD_WRITE | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "generic", "Sets a time to live in seconds.", "key seconds [NX | XX | GT | LT] [IFEQ value [ADD]]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"PEXPIRE", -3, CMD_WRITE | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "generic", "Sets a time to live in milliseconds; IFEQ: if it has this value; ADD: to what is left.", "key milliseconds [NX | XX | GT | LT] [IFEQ value [ADD]]",
      "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"EXPIREAT", -3, CMD_WRITE | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "generic", "Sets when a key goes, in Unix seconds.", "key unix-seconds [NX | XX | GT | LT] [IFEQ value]",
+    {"EXPIREAT", -3, CMD_WRITE | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "generic", "Sets when a key goes, in Unix seconds.", "key unix-seconds [NX | XX | GT | LT] [IFEQ value]",
      "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PEXPIREAT", -3, CMD_WRITE | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "generic", "Sets when a key goes, in Unix milliseconds.",
+    {"PEXPIREAT", -3, CMD_WRITE | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "generic", "Sets when a key goes, in Unix milliseconds.",
      "key unix-milliseconds [NX | XX | GT | LT] [IFEQ value]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"TTL", 2, CMD_READ | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "generic", "Returns the seconds that a key has left.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PTTL", 2, CMD_READ | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "generic", "Returns the milliseconds that a key has left.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PERSIST", 2, CMD_WRITE | CMD_ANY_KEY | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "generic", "Takes a key's time to live away.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"RENAME", 3, CMD_WRITE | CMD_ALONE | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_rename, "generic", "Renames a key; both names must share a group.", "key newkey", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
-    {"RENAMENX", 3, CMD_WRITE | CMD_ALONE | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_renamenx, "generic", "Renames a key to a name that does not exist.", "key newkey", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
-    {"COPY", -3, CMD_WRITE | CMD_ALONE | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_copy, "generic", "Copies a value to another key of its group.", "source destination [DB database] [REPLACE]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
-    {"MOVE", 3, CMD_WRITE | CMD_FAST | CMD_ALONE | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_move, "generic", "Moves a key to another database, if that lives in the same group.", "key database", "0.4.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"SETBIT", 4, CMD_WRITE | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_op, "bitmap", "Sets one bit of a value; returns what it was.", "key offset value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"GETBIT", 3, CMD_READ | CMD_FAST | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "bitmap", "Returns one bit of a value.", "key offset", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"BITCOUNT", -2, CMD_READ | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "bitmap", "Counts the bits that are set.", "key [start end [BYTE | BIT]]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"BITPOS", -3, CMD_READ | CMD_TOGETHER | CMD_IS(CACHE_READ), handle_cache_op, "bitmap", "Finds the first bit that is set, or clear.", "key bit [start [end [BYTE | BIT]]]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"CACHE.GET", 2, CMD_READ | CMD_BULKY | CMD_FAST | CMD_IS(CACHE_READ), handle_cache_look, "cache", "Returns a value with its version, and the state of this node's line.", "key",
-     "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .shows = "key")},
-    {"CACHE.STATE", 2, CMD_READ | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_state, "cache", "Shows memory and directory of a key at its home, and its line on every node.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .shows = "key")},
-    {"CACHE.INVALIDATE", 2, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_invalidate, "cache", "Drops the copies of a key on all nodes; returns how many there were.", "key",
+    {"TTL", 2, CMD_READ | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "generic", "Returns the seconds that a key has left.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"PTTL", 2, CMD_READ | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "generic", "Returns the milliseconds that a key has left.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"PERSIST", 2, CMD_WRITE | CMD_ANY_TYPE | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "generic", "Takes a key's time to live away.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"RENAME", 3, CMD_WRITE | CMD_ALONE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_rename, "generic", "Renames a key; both names must share a group.", "key newkey", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
+    {"RENAMENX", 3, CMD_WRITE | CMD_ALONE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_renamenx, "generic", "Renames a key to a name that does not exist.", "key newkey", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
+    {"COPY", -3, CMD_WRITE | CMD_ALONE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_copy, "generic", "Copies a value to another key of its group.", "source destination [DB database] [REPLACE]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 2, 1)},
+    {"MOVE", 3, CMD_WRITE | CMD_FAST | CMD_ALONE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_move, "generic", "Moves a key to another database, if that lives in the same group.", "key database", "0.4.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"SETBIT", 4, CMD_WRITE | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_op, "bitmap", "Sets one bit of a value; returns what it was.", "key offset value", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"GETBIT", 3, CMD_READ | CMD_FAST | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "bitmap", "Returns one bit of a value.", "key offset", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"BITCOUNT", -2, CMD_READ | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "bitmap", "Counts the bits that are set.", "key [start end [BYTE | BIT]]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"BITPOS", -3, CMD_READ | CMD_TXN_OK | CMD_METRIC(CACHE_READ), handle_cache_op, "bitmap", "Finds the first bit that is set, or clear.", "key bit [start [end [BYTE | BIT]]]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+    {"CACHE.GET", 2, CMD_READ | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CACHE_READ), handle_cache_look, "cache", "Returns a value with its version, and the state of this node's line.", "key",
+     "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
+    {"CACHE.STATE", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_state, "cache", "Shows memory and directory of a key at its home, and its line on every node.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1, .reply_names = "key")},
+    {"CACHE.INVALIDATE", 2, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_invalidate, "cache", "Drops the copies of a key on all nodes; returns how many there were.", "key",
      "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
     {"CACHE.STATS", 1, CMD_READ, handle_cache_stats, "cache", "Counts lines, hits, misses, bus transactions and leases of this node.", "", "0.3.0", NO_NAMES},
 };
-const struct command_rows cmd_cache_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cache_rows = COMMAND_TABLE(ROWS);

@@ -1,6 +1,6 @@
 /* FLUSHALL and FLUSHDB. All strings of a group go in one step, which is also how database 0 goes while it has the group
  * for itself; else a database's are deleted in portions (cache_many.c). Services that have other keys delete them by
- * themselves (struct keys of service.h). */
+ * themselves (struct key_type_ops of service.h). */
 #include "nodes/base_node/rules.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/database.h"
@@ -77,7 +77,7 @@ static void clear(struct call *c, uint32_t database)
     if (database == 0 || database == DATABASES) {
         struct group_span of = node_groups_of(c->n, SERVICE_CACHE);
         for (uint32_t g = of.first; g < of.first + of.count; g++) {
-            clear_group(c->n, x, g, database == 0 && c->n->rules >= RULES_DATABASES);
+            clear_group(c->n, x, g, database == 0 && c->n->cluster_version >= FEATURE_DATABASES);
         }
     } else {
         buf_put_u32(&x->shared, database_groups(c->n, SERVICE_CACHE, database).first);
@@ -114,9 +114,9 @@ static void handle_cache_flushdb(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"FLUSHALL", -1, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_flushall, "server",
+    {"FLUSHALL", -1, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushall, "server",
      "Deletes all keys of all databases.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
-    {"FLUSHDB", -1, CMD_WRITE | CMD_ALONE | CMD_IS(CACHE_WRITE), handle_cache_flushdb, "server",
+    {"FLUSHDB", -1, CMD_WRITE | CMD_ALONE | CMD_METRIC(CACHE_WRITE), handle_cache_flushdb, "server",
      "Deletes all keys of this database.", "[ASYNC | SYNC]", "0.3.0", NO_NAMES},
 };
-const struct command_rows cmd_cache_clear_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cache_flushdb_rows = COMMAND_TABLE(ROWS);

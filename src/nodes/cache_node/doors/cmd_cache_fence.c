@@ -4,7 +4,7 @@
 #include "nodes/base_node/rules.h"
 #include "nodes/doors/audit.h"
 
-static void reset_done(struct node *n, struct request *r, struct answer a)
+static void reset_done(struct node *n, struct request *r, struct reply a)
 {
     audit_done(n, r, cache_atomic_answer(a));
 }
@@ -15,7 +15,7 @@ static void handle_cache_resetfence(struct call *c)
     uint64_t token;
     if (!cache_key_ok(c, key) || !arg_name(c, resource, "the resource", LIMIT_KEY_BYTES) ||
         !arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &token) ||
-        !arg_needs_version(c, "CACHE.RESETFENCE", RULES_RESET_FENCE)) {
+        !arg_needs_version(c, "CACHE.RESETFENCE", FEATURE_RESET_FENCE)) {
         return;
     }
     struct buf op = {0};
@@ -30,11 +30,11 @@ static void handle_cache_resetfence(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"CACHE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_ALONE | CMD_IS(CACHE_WRITE),
+    {"CACHE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_ALONE | CMD_METRIC(CACHE_WRITE),
      handle_cache_resetfence, "cache",
      "Lowers the newest FENCE token that a key has seen of a resource to this one. Replies 1, or 0 if the key has "
      "seen no greater token.",
      "key resource token", "0.5.0",
-     NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 2, .as_said = true})},
+     NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 2, .no_db_prefix = true})},
 };
-const struct command_rows cmd_cache_fence_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cache_fence_rows = COMMAND_TABLE(ROWS);

@@ -1,4 +1,4 @@
-/* SCAN, KEYS, RANDOMKEY and DBSIZE: what the groups have of a database, strings and then what other services have (struct keys of service.h), asked of one leader after the other. Databases 1 to 15 have one group each. With write-back a key that only its owner has is not
+/* SCAN, KEYS, RANDOMKEY and DBSIZE: what the groups have of a database, strings and then what other services have (struct key_type_ops of service.h), asked of one leader after the other. Databases 1 to 15 have one group each. With write-back a key that only its owner has is not
  * among them until it is flushed. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/rules.h"
@@ -20,7 +20,7 @@ struct keys_walk {
     enum keys_kind kind;
     uint8_t db;
     uint32_t of;                /* whose keys it is at: 0 strings, i + 1 keys_beside_strings(i) ... */
-    const struct keys *keys;    /* ... which are these; NULL: strings */
+    const struct key_type_ops *keys;    /* ... which are these; NULL: strings */
     uint32_t left;              /* so many of those are still to come, this one too */
     uint32_t first, end;        /* groups that have those of the database; end: the one behind the last */
     uint32_t group, asked;
@@ -64,7 +64,7 @@ static bool take_keys(struct keys_walk *w, struct reader *r)
     w->cursor = reader_u64(r);
     uint32_t n = reader_u32(r);
     for (uint32_t i = 0; i < n && r->ok; i++) {
-        slice_t key = w->keys != NULL ? w->keys->take(r) : reader_bytes(r);
+        slice_t key = w->keys != NULL ? w->keys->decode_key(r) : reader_bytes(r);
         if (w->kind == KEYS_RANDOM && i != w->pick % n) {
             continue;
         }
@@ -142,7 +142,7 @@ static void walk_ask(struct node *n, struct keys_walk *w)
 {
     struct request *r = gather_ask(n, &w->g, w->group, 0);
     if (w->keys != NULL) {
-        w->kind == KEYS_COUNT ? w->keys->ask_count(&r->payload, w->db) : w->keys->ask_page(&r->payload, w->db, w->cursor, page(w));
+        w->kind == KEYS_COUNT ? w->keys->encode_count_query(&r->payload, w->db) : w->keys->encode_page_query(&r->payload, w->db, w->cursor, page(w));
         request_submit(n, r);
         return;
     }
@@ -152,7 +152,7 @@ static void walk_ask(struct node *n, struct keys_walk *w)
         buf_put_u64(&r->payload, w->cursor);
         buf_put_u32(&r->payload, page(w));
     }
-    if (n->rules >= RULES_DATABASES) {
+    if (n->cluster_version >= FEATURE_DATABASES) {
         buf_put_u8(&r->payload, w->db);
     }
     request_submit(n, r);
@@ -164,7 +164,7 @@ static void walk_take(struct node *n, struct gather *g, uint32_t number, slice_t
     struct keys_walk *w = (struct keys_walk *)g;
     struct reader r = reader_of(slice_of(result.ptr + 1, result.len - 1));
     bool over = take(n, w, &r);
-    if (w->out.len > LIMIT_ANSWER_BYTES) {
+    if (w->out.len > LIMIT_REPLY_BYTES) {
         gather_fail(g, slice_str("-LIMIT the reply would be too large: use SCAN\r\n"));
     } else if (!over && gather_is_wanted(n, g)) {
         walk_ask(n, w);
@@ -282,9 +282,9 @@ static void handle_scan(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"RANDOMKEY", 1, CMD_READ | CMD_ALONE | CMD_IS(CACHE_READ), handle_randomkey, "generic", "Returns some key.", "", "0.3.0", NAMES(0, 0, 0, {.shows = SHOWS_STRINGS})},
-    {"KEYS", 2, CMD_READ | CMD_ALONE | CMD_IS(CACHE_READ), handle_keys, "generic", "Lists the keys that match a pattern.", "pattern", "0.3.0", NAMES(0, 0, 0, {.shows = SHOWS_STRINGS})},
-    {"SCAN", -2, CMD_READ | CMD_ALONE | CMD_IS(CACHE_READ), handle_scan, "generic", "Lists keys page by page.", "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", NAMES(0, 0, 0, {.shows = SHOWS_STRINGS})},
-    {"DBSIZE", 1, CMD_READ | CMD_ALONE | CMD_IS(CACHE_READ), handle_dbsize, "server", "Counts the keys.", "", "0.1.0", NO_NAMES},
+    {"RANDOMKEY", 1, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_randomkey, "generic", "Returns some key.", "", "0.3.0", NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})},
+    {"KEYS", 2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_keys, "generic", "Lists the keys that match a pattern.", "pattern", "0.3.0", NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})},
+    {"SCAN", -2, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_scan, "generic", "Lists keys page by page.", "cursor [MATCH pattern] [COUNT count] [TYPE type]", "0.3.0", NAMES(0, 0, 0, {.reply_names = REPLY_NAMES_STRINGS})},
+    {"DBSIZE", 1, CMD_READ | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_dbsize, "server", "Counts the keys.", "", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_cache_keys_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cache_keys_rows = COMMAND_TABLE(ROWS);

@@ -106,7 +106,7 @@ static uint32_t find_fill(const slice_t *argv, uint32_t argc)
     return 0;
 }
 
-/* As GETSET, which is CMD_BULKY. A word that is a value may look like it: then the command waits for room without need. */
+/* As GETSET, which is CMD_BIG_REPLY. A word that is a value may look like it: then the command waits for room without need. */
 static bool answers_value(const struct call *c)
 {
     bool found = false;
@@ -121,7 +121,7 @@ static void handle_cache_set(struct call *c)
 {
     uint32_t at = find_fill(c->argv, c->argc);
     uint64_t token;
-    if (c->transaction == NULL /* whose answer has a bound of its own */ && answers_value(c) && !call_bulk(c)) {
+    if (c->transaction == NULL /* whose answer has a bound of its own */ && answers_value(c) && !call_admit_big_reply(c)) {
         return;
     }
     if (at == 0) {
@@ -153,12 +153,12 @@ static void handle_cache_set(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"SET", -3, CMD_WRITE | CMD_LONG | CMD_TOGETHER | CMD_IS(CACHE_WRITE), handle_cache_set, "string", "Sets a key, whatever it had; or only under a condition.",
+    {"SET", -3, CMD_WRITE | CMD_LONG_ARG | CMD_TXN_OK | CMD_METRIC(CACHE_WRITE), handle_cache_set, "string", "Sets a key, whatever it had; or only under a condition.",
      "key value [NX | XX | IFEQ value | IFNE value] [GET] [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | KEEPTTL] "
      "[FENCE resource token] [FILL token]",
-     "0.3.0", NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 3, .behind = "FENCE", .options = "EX PX EXAT PXAT IFEQ IFNE FENCE FENCE FILL", .as_said = true})},
-    {"CACHE.LEASE", -2, CMD_WRITE | CMD_BLOCKING | CMD_IS(CACHE_READ), handle_cache_lease, "cache",
+     "0.3.0", NAMES(1, 1, 1, {.kind = NAME_KEY, .first = 1}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = "EX PX EXAT PXAT IFEQ IFNE FENCE FENCE FILL", .no_db_prefix = true})},
+    {"CACHE.LEASE", -2, CMD_WRITE | CMD_BLOCKING | CMD_METRIC(CACHE_READ), handle_cache_lease, "cache",
      "Returns a value; of a key that is missing it gives one caller the right to fill it, with SET ... FILL, and lets the others wait.",
      "key [WAIT milliseconds] [STALE milliseconds] [FILL milliseconds] [ABANDON token]", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
 };
-const struct command_rows cmd_cache_lease_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cache_lease_rows = COMMAND_TABLE(ROWS);

@@ -29,10 +29,10 @@ static void take(struct node *n, struct gather *g, uint32_t number, slice_t resu
     if (c != NULL) {
         slice_t key = key_at(w, number);
         struct buf op = {0};
-        bool owned = n->opt.cache_back && n->rules >= RULES_CHANGES;
-        cache_put_still(&op, key, index,
-                        (uint8_t)((reader_u8(&r) != 0 ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0)));
-        bundle_watch(n, c, cache_group(n, key), SERVICE_CACHE, buf_slice(&op));
+        bool owned = n->opt.cache_back && n->cluster_version >= FEATURE_ABSENT_KEY_CHANGES;
+        cache_put_watched(&op, key, index,
+                          (uint8_t)((reader_u8(&r) != 0 ? CACHE_WAS_THERE : 0) | (owned ? CACHE_WAS_OWNED : 0)));
+        multi_watch(n, c, cache_group(n, key), SERVICE_CACHE, buf_slice(&op));
         buf_fini(&op);
     }
 }
@@ -62,7 +62,7 @@ static void handle_watch(struct call *c)
         call_error(c, "ERR", "WATCH inside MULTI is not allowed");
         return;
     }
-    if (bundle_watches_much(c->conn)) {
+    if (multi_watch_is_full(c->conn)) {
         call_error(c, "LIMIT", "this connection watches too many keys: send UNWATCH or EXEC first");
         return;
     }
@@ -81,8 +81,8 @@ static void handle_watch(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_IN_MULTI | CMD_IS(CACHE_READ), handle_watch, "transactions",
-     "Has the next transaction done only if these keys are still as they are now.", "key [key ...]", "0.4.0",
-     PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
+    {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_NOT_QUEUED | CMD_METRIC(CACHE_READ), handle_watch,
+     "transactions", "Has the next transaction done only if these keys are still as they are now.", "key [key ...]",
+     "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
 };
-const struct command_rows cmd_cache_watch_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cache_watch_rows = COMMAND_TABLE(ROWS);

@@ -11,14 +11,14 @@
 #include "communication/resp.h"
 #include "utils/assert.h"
 
-static void handle_cache_when(struct call *c)
+static void handle_cache_expiretime(struct call *c)
 {
     if (!cache_key_ok(c, c->argv[1])) {
         return;
     }
     struct cache_join *j = NULL;
-    if (!c->n->opt.cache_back && c->n->rules > RULES_FIRST && !cache_here(c->n)->ordered) {
-        j = cache_join_new(c, JOIN_WHEN, 1);
+    if (!c->n->opt.cache_back && c->n->cluster_version > CLUSTER_VERSION_FIRST && !cache_here(c->n)->is_bft) {
+        j = cache_join_new(c, JOIN_EXPIRETIME, 1);
         j->seconds = slice_ieq(c->argv[0], "EXPIRETIME");
         buf_append_slice(&j->key, c->argv[1]);
     }
@@ -26,7 +26,7 @@ static void handle_cache_when(struct call *c)
 }
 
 /* u8 1, u8 exists, u64 Unix milliseconds or 0 */
-void cache_when_take(struct cache_join *j, slice_t result)
+void cache_expiretime_on_reply(struct cache_join *j, slice_t result)
 {
     struct reader in = reader_of(result);
     reader_u8(&in);
@@ -34,27 +34,27 @@ void cache_when_take(struct cache_join *j, slice_t result)
     uint64_t at_ms = reader_u64(&in);
     buf_clear(&j->replies[0]);
     resp_int(&j->replies[0], !exists ? -2 : at_ms == 0 ? -1 : (int64_t)(j->seconds ? (at_ms + 500) / 1000 : at_ms));
-    j->told = true;
+    j->home_replied = true;
 }
 
-void cache_when_ask(struct node *n, struct cache_join *j)
+void cache_expiretime_query(struct node *n, struct cache_join *j)
 {
     struct reader r = reader_of(buf_slice(&j->replies[0]));
     struct resp_value v;
-    if (j->told || !resp_next(&r, &v) || v.type != RT_INT || v.num < 0) {
+    if (j->home_replied || !resp_next(&r, &v) || v.type != RT_INT || v.num < 0) {
         return;
     }
     struct request *q = gather_ask(n, &j->g, cache_group(n, buf_slice(&j->key)), j->n);
     buf_put_u8(&q->payload, SERVICE_CACHE);
-    buf_put_u8(&q->payload, CACHE_QUERY_WHEN);
+    buf_put_u8(&q->payload, CACHE_QUERY_EXPIRETIME);
     buf_put_bytes(&q->payload, buf_slice(&j->key));
     request_submit(n, q);
 }
 
 static const struct command ROWS[] = {
-    {"EXPIRETIME", 2, CMD_READ | CMD_ANY_KEY | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_when, "generic",
+    {"EXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime, "generic",
      "Returns when a key goes, in Unix seconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
-    {"PEXPIRETIME", 2, CMD_READ | CMD_ANY_KEY | CMD_ALONE | CMD_IS(CACHE_READ), handle_cache_when, "generic",
+    {"PEXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime, "generic",
      "Returns when a key goes, in Unix milliseconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
 };
-const struct command_rows cmd_cache_when_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_cache_expiretime_rows = COMMAND_TABLE(ROWS);

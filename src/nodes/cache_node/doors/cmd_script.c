@@ -12,7 +12,7 @@
 
 enum { SHORT_TEXT_BYTES = 4096 };
 
-static bool may_with_all(const struct call *c, const char *command, const struct script_words *w)
+static bool may_with_all(const struct call *c, const char *command, const struct script_args *w)
 {
     bool may = true;
     for (uint32_t i = 0; i < w->n_keys && may; i++) {
@@ -23,7 +23,7 @@ static bool may_with_all(const struct call *c, const char *command, const struct
 }
 
 /* The commands that this client may not send, or not with one of the keys: a script must not do them for it. */
-static void put_denied_of(const struct call *c, const struct script_words *w, const char *(*at)(uint32_t i), struct buf *out)
+static void put_denied_of(const struct call *c, const struct script_args *w, const char *(*at)(uint32_t i), struct buf *out)
 {
     const char *name;
     for (uint32_t i = 0; (name = at(i)) != NULL; i++) {
@@ -34,19 +34,19 @@ static void put_denied_of(const struct call *c, const struct script_words *w, co
     }
 }
 
-static void put_denied(const struct call *c, const struct script_words *w, struct buf *out)
+static void put_denied(const struct call *c, const struct script_args *w, struct buf *out)
 {
-    if (!access_does_all(c->conn)) {
+    if (!access_is_unrestricted(c->conn)) {
         put_denied_of(c, w, cache_script_command, out);
         put_denied_of(c, w, cache_callable_name, out);
     }
 }
 
-static bool one_group(struct call *c, const struct script_words *w)
+static bool one_group(struct call *c, const struct script_args *w)
 {
     for (uint32_t i = 1; i < w->n_keys; i++) {
         if (cache_group(c->n, w->keys[i]) != cache_group(c->n, w->keys[0])) {
-            call_error(c, "CROSSGROUP", "the keys of this script live in different groups. " CROSSGROUP_TODO);
+            call_error(c, "CROSSGROUP", "the keys of this script live in different groups. " CROSSGROUP_HINT);
             return false;
         }
     }
@@ -55,15 +55,15 @@ static bool one_group(struct call *c, const struct script_words *w)
 
 static bool may_run(struct call *c)
 {
-    if (c->n->rules < RULES_SCRIPTS) {
+    if (c->n->cluster_version < FEATURE_SCRIPTS) {
         call_error(c, "LOADING", "scripts need version %u of the cluster, which has %u: retry if it was started just now, else upgrade every node and send CLUSTER.UPGRADE. "
-                                 "Those of known lock libraries run before", RULES_SCRIPTS, c->n->rules);
+                                 "Those of known lock libraries run before", FEATURE_SCRIPTS, c->n->cluster_version);
         return false;
     }
     return true;
 }
 
-static void run(struct call *c, slice_t text, const struct script_words *w, slice_t denied, bool reads_only)
+static void run(struct call *c, slice_t text, const struct script_args *w, slice_t denied, bool reads_only)
 {
     uint8_t bytes[DATABASE_PREFIX_MAX];
     slice_t prefix = slice_of(bytes, database_prefix(c->conn->db, bytes));
@@ -77,15 +77,15 @@ static void run(struct call *c, slice_t text, const struct script_words *w, slic
         script_pipeline(c, group, &script);
         return;
     }
-    cache_conn(c->conn)->tracks_together = track_wants(c->conn);
+    cache_conn(c->conn)->tracks_txn = track_wants(c->conn);
     struct request *r = cache_atomic_begin(c, group, CACHE_MULTI_SCRIPT);
     cache_put_script(&r->payload, &script);
-    c->anywhere = w->n_keys == 0;
+    c->any_group = w->n_keys == 0;
     call_submit(c, r);
 }
 
 /* argv: name, script or hash, numkeys, keys, arguments. */
-static bool words_of(struct call *c, struct script_words *w)
+static bool words_of(struct call *c, struct script_args *w)
 {
     slice_t count = c->argv[2];
     bool negative = count.len > 1 && count.ptr[0] == '-';
@@ -97,7 +97,7 @@ static bool words_of(struct call *c, struct script_words *w)
     } else if (n > c->argc - 3) {
         call_error(c, "ERR", "Number of keys can't be greater than number of args");
     } else {
-        *w = (struct script_words){.keys = c->argv + 3, .n_keys = (uint32_t)n, .args = c->argv + 3 + n, .n_args = c->argc - 3 - (uint32_t)n};
+        *w = (struct script_args){.keys = c->argv + 3, .n_keys = (uint32_t)n, .args = c->argv + 3 + n, .n_args = c->argc - 3 - (uint32_t)n};
         for (uint32_t i = 0; i < n; i++) {
             if (!cache_key_ok(c, w->keys[i])) {
                 return false;
@@ -110,13 +110,13 @@ static bool words_of(struct call *c, struct script_words *w)
 
 static void eval(struct call *c, const struct known_script *known, slice_t text, bool reads_only)
 {
-    struct script_words w;
+    struct script_args w;
     struct buf denied = {0};
     if (!words_of(c, &w)) {
         return;
     }
     put_denied(c, &w, &denied);
-    if (known != NULL && c->conn->joining && !call_alone(c)) { /* it may be an operation of another kind */
+    if (known != NULL && c->conn->batching && !call_alone(c)) { /* it may be an operation of another kind */
         buf_fini(&denied);
         return;
     }
@@ -144,21 +144,21 @@ static bool compile_here(struct call *c, slice_t text, struct buf *error)
 static bool waits_for_turn(struct call *c)
 {
     const struct doors *d = c->n->doors;
-    return d->turn_bytes >= d->turn_max && c->transaction == NULL && c->kept == NULL && !call_bulk(c);
+    return d->turn_bytes >= d->turn_max && c->transaction == NULL && c->deferred == NULL && !call_admit_big_reply(c);
 }
 
 /* NULL: the text cannot be run, and takes no other's place. */
-static const struct script_text *learn(struct call *c, slice_t text)
+static const struct cached_script *learn(struct call *c, slice_t text)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
     struct buf error = {0};
     script_sha(text, sha);
-    const struct script_text *s = script_texts_find(&cache_doors(c->n)->scripts, slice_str(sha));
+    const struct cached_script *s = script_cache_find(&cache_doors(c->n)->scripts, slice_str(sha));
     /* A transaction cannot wait for its turn. A long text then goes unchecked, and fails when it runs if it is wrong. */
     const struct doors *d = c->n->doors;
     bool unchecked = c->transaction != NULL && text.len > SHORT_TEXT_BYTES && text.len <= SCRIPT_TEXT_BYTES && d->turn_bytes >= d->turn_max;
     if (s == NULL && !waits_for_turn(c) && (unchecked || compile_here(c, text, &error))) {
-        s = script_texts_add(&cache_doors(c->n)->scripts, text);
+        s = script_cache_add(&cache_doors(c->n)->scripts, text);
     }
     buf_fini(&error);
     return s;
@@ -166,7 +166,7 @@ static const struct script_text *learn(struct call *c, slice_t text)
 
 static void eval_text(struct call *c, bool reads_only)
 {
-    const struct script_text *s = learn(c, c->argv[1]);
+    const struct cached_script *s = learn(c, c->argv[1]);
     if (!c->again) {
         eval(c, s != NULL ? s->known : NULL, c->argv[1], reads_only);
     }
@@ -174,7 +174,7 @@ static void eval_text(struct call *c, bool reads_only)
 
 static void eval_sha(struct call *c, bool reads_only)
 {
-    const struct script_text *s = script_texts_find(&cache_doors(c->n)->scripts, c->argv[1]);
+    const struct cached_script *s = script_cache_find(&cache_doors(c->n)->scripts, c->argv[1]);
     const struct known_script *known = s != NULL ? s->known : known_script_by_sha(c->argv[1]);
     if (s == NULL && known == NULL) {
         call_error(c, "NOSCRIPT", "No matching script. Please use EVAL.");
@@ -192,14 +192,14 @@ static void script_exists(struct call *c)
 {
     resp_array(c->reply, c->argc - 2);
     for (uint32_t i = 2; i < c->argc; i++) {
-        resp_int(c->reply, script_texts_find(&cache_doors(c->n)->scripts, c->argv[i]) != NULL || known_script_by_sha(c->argv[i]) != NULL);
+        resp_int(c->reply, script_cache_find(&cache_doors(c->n)->scripts, c->argv[i]) != NULL || known_script_by_sha(c->argv[i]) != NULL);
     }
 }
 
 static void script_load(struct call *c)
 {
     if (!waits_for_turn(c) && compile_here(c, c->argv[2], c->reply)) {
-        resp_bulk_str(c->reply, script_texts_add(&cache_doors(c->n)->scripts, c->argv[2])->sha);
+        resp_bulk_str(c->reply, script_cache_add(&cache_doors(c->n)->scripts, c->argv[2])->sha);
     }
 }
 
@@ -229,7 +229,7 @@ static void handle_script(struct call *c)
     } else if (slice_ieq(sub, "EXISTS") && c->argc > 2) {
         script_exists(c);
     } else if (slice_ieq(sub, "FLUSH") && (c->argc == 2 || mode)) {
-        script_texts_clear(&cache_doors(c->n)->scripts);
+        script_cache_clear(&cache_doors(c->n)->scripts);
         resp_simple(c->reply, "OK");
     } else if (slice_ieq(sub, "FLUSH") && c->argc == 3) {
         call_error(c, "ERR", "SCRIPT FLUSH only support SYNC|ASYNC option");
@@ -247,21 +247,21 @@ static void handle_function(struct call *c)
     call_error(c, "ERR", "there are no functions here: send the script with EVAL, or SCRIPT LOAD and EVALSHA");
 }
 
-#define KEYS_BEHIND NAMES(0, 0, 0, {.kind = NAME_KEY, .first = 2, .counted = true})
+#define KEYS_BEHIND NAMES(0, 0, 0, {.kind = NAME_KEY, .first = 2, .has_count = true})
 
 static const struct command ROWS[] = {
-    {"EVAL", -3, CMD_WRITE | CMD_WORDS | CMD_TOGETHER | CMD_JOINS | CMD_IS(CACHE_WRITE), handle_eval, "script", "Runs a Lua script on keys of one group, in one step.",
+    {"EVAL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_eval, "script", "Runs a Lua script on keys of one group, in one step.",
      "script numkeys [key [key ...]] [arg [arg ...]]", "0.3.0", KEYS_BEHIND},
-    {"EVAL_RO", -3, CMD_READ | CMD_WORDS | CMD_TOGETHER | CMD_JOINS | CMD_IS(CACHE_READ), handle_eval_ro, "script", "The same; the script may not write.",
+    {"EVAL_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_eval_ro, "script", "The same; the script may not write.",
      "script numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
-    {"EVALSHA", -3, CMD_WRITE | CMD_WORDS | CMD_TOGETHER | CMD_JOINS | CMD_IS(CACHE_WRITE), handle_evalsha, "script", "Runs a script that this node knows by the SHA-1 of its text.",
+    {"EVALSHA", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_WRITE), handle_evalsha, "script", "Runs a script that this node knows by the SHA-1 of its text.",
      "sha1 numkeys [key [key ...]] [arg [arg ...]]", "0.3.0", KEYS_BEHIND},
-    {"EVALSHA_RO", -3, CMD_READ | CMD_WORDS | CMD_TOGETHER | CMD_JOINS | CMD_IS(CACHE_READ), handle_evalsha_ro, "script", "The same; the script may not write.",
+    {"EVALSHA_RO", -3, CMD_READ | CMD_MANY_ARGS | CMD_TXN_OK | CMD_BATCHABLE | CMD_METRIC(CACHE_READ), handle_evalsha_ro, "script", "The same; the script may not write.",
      "sha1 numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
-    {"SCRIPT", -2, CMD_READ | CMD_TOGETHER, handle_script, "script", "Has this node learn a script, says whether it knows one, or has it forget all.",
+    {"SCRIPT", -2, CMD_READ | CMD_TXN_OK, handle_script, "script", "Has this node learn a script, says whether it knows one, or has it forget all.",
      "<LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC] | KILL | HELP>", "0.3.0", NO_NAMES},
     {"FUNCTION", -2, CMD_READ, handle_function, "script", "Is refused: there are no functions.", "subcommand [arg [arg ...]]", "0.4.0", NO_NAMES},
     {"FCALL", -3, CMD_WRITE, handle_function, "script", "Is refused: there are no functions.", "function numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
     {"FCALL_RO", -3, CMD_READ, handle_function, "script", "Is refused: there are no functions.", "function numkeys [key [key ...]] [arg [arg ...]]", "0.4.0", KEYS_BEHIND},
 };
-const struct command_rows cmd_script_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_script_rows = COMMAND_TABLE(ROWS);

@@ -152,10 +152,10 @@ static void prefix_insert(struct cache_conn *k, slice_t prefix)
 /* True: it said so. Whoever asked for it would keep copies that nobody calls back. */
 static bool is_refused(struct call *c)
 {
-    if (cache_here(c->n)->ordered) {
+    if (cache_here(c->n)->is_bft) {
         call_error(c, "ERR", "there is no CLIENT TRACKING with CONSENSUS_TYPE=pbft: a node that lies would not tell of a write. Read keys when you need them");
     }
-    return cache_here(c->n)->ordered;
+    return cache_here(c->n)->is_bft;
 }
 
 static void tracking_on(struct call *c, const struct tracking *t)
@@ -231,7 +231,7 @@ static void client_caching(struct call *c)
                                    "CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
     } else {
         k->caching = yes ? 1 : 2;
-        k->caching_at = c->conn->others;
+        k->caching_at = c->conn->non_client_commands;
         resp_simple(c->reply, "OK");
     }
 }
@@ -279,7 +279,7 @@ static void client_getredir(struct call *c)
     k->tracking ? resp_u64(c->reply, k->track_redirect) : resp_int(c->reply, -1);
 }
 
-const struct client_word tracking_words[] = {
+const struct client_subcommand tracking_subcommands[] = {
     {"caching", "<YES | NO>", 3, 3, client_caching},
     {"getredir", "", 2, 2, client_getredir},
     {"tracking", "<ON | OFF> [REDIRECT client-id] [BCAST [PREFIX prefix ...]] [OPTIN | OPTOUT] [NOLOOP]", 3, 0, client_tracking},
@@ -287,7 +287,7 @@ const struct client_word tracking_words[] = {
     {NULL, NULL, 0, 0, NULL},
 };
 
-void tracking_view(const struct conn *c, struct client_view *v)
+void tracking_list_fields(const struct conn *c, struct client_list_fields *v)
 {
     const struct cache_conn *k = cache_conn(c);
     size_t n = strlen(v->flags);
@@ -337,8 +337,8 @@ static void handle_unsubscribe(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"SUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED, handle_subscribe, "connection", "Takes the invalidations of CLIENT TRACKING ... REDIRECT; there are no other channels.",
+    {"SUBSCRIBE", -2, CMD_FAST | CMD_SUBSCRIBED_OK, handle_subscribe, "connection", "Takes the invalidations of CLIENT TRACKING ... REDIRECT; there are no other channels.",
      "channel [channel ...]", "0.3.0", NO_NAMES},
-    {"UNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED, handle_unsubscribe, "connection", "Ends SUBSCRIBE.", "[channel [channel ...]]", "0.3.0", NO_NAMES},
+    {"UNSUBSCRIBE", -1, CMD_FAST | CMD_SUBSCRIBED_OK, handle_unsubscribe, "connection", "Ends SUBSCRIBE.", "[channel [channel ...]]", "0.3.0", NO_NAMES},
 };
-const struct command_rows cmd_tracking_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_tracking_rows = COMMAND_TABLE(ROWS);

@@ -93,7 +93,7 @@ static struct request *entry_begin(struct node *n, enum cache_entry_kind kind, u
 /* L1: whom it was for is gone. Should this be lost, the right ends by its time. */
 static void give_up(struct node *n, const struct right_wait *w, uint64_t token)
 {
-    struct request *r = entry_begin(n, CACHE_ENTRY_ATOMIC, w->group, request_done_unwatched);
+    struct request *r = entry_begin(n, CACHE_ENTRY_ATOMIC, w->group, request_done_ignore);
     right_put_fill(&r->payload, CACHE_MULTI_ABANDON, n->wall_ms, right_key(w), token, SLICE_NONE);
     request_submit(n, r);
 }
@@ -195,18 +195,18 @@ static void on_given(struct node *n, struct right_wait *w, uint64_t token, uint6
     round_end(n, w, left_ms, again);
 }
 
-static void right_failed(struct node *n, struct right_wait *w, struct answer a)
+static void right_failed(struct node *n, struct right_wait *w, struct reply a)
 {
     right_answer_round(n, w, a.bytes);
     set_due(n, w, RIGHT_DUE);
 }
 
-static void done_right(struct node *n, struct request *r, struct answer answer)
+static void done_right(struct node *n, struct request *r, struct reply answer)
 {
     struct right_wait *w = (struct right_wait *)(uintptr_t)r->arg;
     syn_assert(w->state == RIGHT_ASKING);
-    metrics_request(&n->metrics, r->metric, r->operation, answer.kind == ANSWER_RESULT ? SLICE_LIT("+OK\r\n") : answer.bytes, n->now_ms - r->began_ms);
-    if (answer.kind != ANSWER_RESULT) {
+    metrics_request(&n->metrics, r->metric, r->operation, answer.kind == REPLY_RESULT ? SLICE_LIT("+OK\r\n") : answer.bytes, n->now_ms - r->began_ms);
+    if (answer.kind != REPLY_RESULT) {
         right_failed(n, w, answer);
         return;
     }
@@ -227,8 +227,8 @@ static void done_right(struct node *n, struct request *r, struct answer answer)
         h.value = reader_bytes(&a);
         on_held(n, w, &h);
         return;
-    case CACHE_LEASE_ERROR: right_failed(n, w, answer_resp(said)); return;
-    default: right_failed(n, w, answer_not_understood());
+    case CACHE_LEASE_ERROR: right_failed(n, w, reply_from_resp(said)); return;
+    default: right_failed(n, w, reply_malformed());
     }
 }
 

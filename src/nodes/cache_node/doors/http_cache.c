@@ -170,4 +170,4 @@ static const struct route ROUTES[] = {
     {"/value/", METHOD_PUT, http_value_put, NULL},
     {"/stats", METHOD_GET, http_stats, NULL},
 };
-const struct route_rows http_cache_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_cache_routes = ROUTE_TABLE(ROUTES);

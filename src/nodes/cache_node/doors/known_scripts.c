@@ -81,7 +81,7 @@ const struct known_script *known_script_by_sha(slice_t sha)
     return NULL;
 }
 
-static void one_key(struct call *c, const struct known_script *k, const struct script_words *w)
+static void one_key(struct call *c, const struct known_script *k, const struct script_args *w)
 {
     bool adds = k->kind == SCRIPT_EXTEND && slice_eq(w->args[2], slice_str("0"));
     const slice_t release[] = {SLICE_LIT("DELEX"), w->keys[0], SLICE_LIT("IFEQ"), w->args[0]};
@@ -94,7 +94,7 @@ static void one_key(struct call *c, const struct known_script *k, const struct s
 }
 
 /* redlock's scripts may name several keys. */
-static void all_keys(struct call *c, const struct known_script *k, const struct script_words *w)
+static void all_keys(struct call *c, const struct known_script *k, const struct script_args *w)
 {
     struct cache_join *j = cache_join_new(c, JOIN_SUM, w->n_keys);
     for (uint32_t i = 0; i < w->n_keys; i++) {
@@ -110,7 +110,7 @@ static void all_keys(struct call *c, const struct known_script *k, const struct 
 }
 
 /* Several keys are given back one by one: no step of it needs the others. To take them is one step or none. */
-bool known_script_run(struct call *c, const struct known_script *k, const struct script_words *w)
+bool known_script_run(struct call *c, const struct known_script *k, const struct script_args *w)
 {
     bool fits = w->n_args >= k->argc && (w->n_keys == 1 || (k->kind == SCRIPT_RELEASE_ALL && w->n_keys > 0));
     if (fits && k->kind <= SCRIPT_REACQUIRE) {

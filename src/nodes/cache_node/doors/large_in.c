@@ -14,32 +14,32 @@
 
 #include <stdlib.h>
 
-enum { PARTS_AT_ONCE = 4, LOOK_MS = 50 };
+enum { PARTS_AT_ONCE = 4, POLL_MS = 50 };
 
-struct large_in {
+struct large_upload {
     struct list link; /* cache_doors.coming */
     conn_id_t conn;
-    uint32_t group, on_way;
-    uint64_t on_way_bytes;
+    uint32_t group, in_flight;
+    uint64_t in_flight_bytes;
     bool blocked; /* its client is not read until there is room */
     bool sent;    /* the command is on its way, and has the value */
-    struct cache_stand_in value;
-    uint64_t taken;
+    struct cache_large_ref value;
+    uint64_t received;
     struct buf part;     /* what has come of the next one, ... */
     uint64_t part_bytes; /* ... and how long that will be; 0: it has not begun */
-    uint8_t word[CACHE_STAND_IN_BYTES];
+    uint8_t arg[CACHE_LARGE_REF_BYTES];
     uint64_t waits_since_ms; /* for room among all clients; 0: it does not */
 };
 
-static struct large_in *of_conn(const struct conn *c)
+static struct large_upload *of_conn(const struct conn *c)
 {
-    return cache_conn(c)->coming;
+    return cache_conn(c)->upload;
 }
 
-static struct large_in *find(struct node *n, uint64_t number)
+static struct large_upload *find(struct node *n, uint64_t number)
 {
-    list_each (it, &cache_doors(n)->coming) {
-        struct large_in *l = CONTAINER_OF(it, struct large_in, link);
+    list_each (it, &cache_doors(n)->uploads) {
+        struct large_upload *l = CONTAINER_OF(it, struct large_upload, link);
         if (l->value.number == number) {
             return l;
         }
@@ -47,7 +47,7 @@ static struct large_in *find(struct node *n, uint64_t number)
     return NULL;
 }
 
-static void in_free(struct large_in *l)
+static void in_free(struct large_upload *l)
 {
     list_remove(&l->link);
     buf_fini(&l->part);
@@ -56,44 +56,44 @@ static void in_free(struct large_in *l)
 
 /* --- parts */
 
-static void goes_on(struct node *n, struct large_in *l, slice_t error)
+static void resume(struct node *n, struct large_upload *l, slice_t error)
 {
     struct conn *c = conn_find(n, l->conn);
     if (c != NULL) {
-        conn_long_goes_on(n, c, error);
+        long_arg_resume(n, c, error);
     }
 }
 
 /* Whoever waited longest goes first, and stands behind the others then. */
-static void blocked_go_on(struct node *n)
+static void resume_blocked(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);
-    uint32_t room = d->parts_on_way < PARTS_AT_ONCE ? PARTS_AT_ONCE - d->parts_on_way : 0;
-    struct list *last = d->coming.prev;
-    for (struct list *it = d->coming.next, *next; room > 0 && it != &d->coming; it = next) {
-        struct large_in *l = CONTAINER_OF(it, struct large_in, link);
-        next = it == last ? &d->coming : it->next;
+    uint32_t room = d->parts_in_flight < PARTS_AT_ONCE ? PARTS_AT_ONCE - d->parts_in_flight : 0;
+    struct list *last = d->uploads.prev;
+    for (struct list *it = d->uploads.next, *next; room > 0 && it != &d->uploads; it = next) {
+        struct large_upload *l = CONTAINER_OF(it, struct large_upload, link);
+        next = it == last ? &d->uploads : it->next;
         if (l->blocked) {
             l->blocked = false;
             list_remove(&l->link);
-            list_push_back(&d->coming, &l->link);
-            goes_on(n, l, SLICE_NONE);
+            list_push_back(&d->uploads, &l->link);
+            resume(n, l, SLICE_NONE);
             room--;
         }
     }
 }
 
 /* Nothing was done to the key, whatever became of the part. */
-static void say_error(const struct node *n, uint32_t group, struct answer a, struct buf *out)
+static void put_error(const struct node *n, uint32_t group, struct reply a, struct buf *out)
 {
     struct reader in = reader_of(a.bytes);
-    if (a.kind == ANSWER_UNCERTAIN && group_leader_hint(n, &n->groups[group]) != 0 &&
-        members_linked(n) >= members_needed(n)) {
+    if (a.kind == REPLY_UNCERTAIN && group_leader_hint(n, &n->groups[group]) != 0 &&
+        members_linked(n) >= members_quorum(n)) {
         resp_error(out, "BUSY",
                    "the disks take a value of this size too slowly: nothing was done, send it again later");
-    } else if (a.kind == ANSWER_UNCERTAIN) {
+    } else if (a.kind == REPLY_UNCERTAIN) {
         route_no_leader(n, out);
-    } else if (a.kind == ANSWER_REFUSED) {
+    } else if (a.kind == REPLY_REFUSED) {
         buf_append_slice(out, a.bytes);
     } else {
         reader_u32(&in);
@@ -102,95 +102,95 @@ static void say_error(const struct node *n, uint32_t group, struct answer a, str
     }
 }
 
-static void part_done(struct node *n, struct request *r, struct answer a)
+static void part_done(struct node *n, struct request *r, struct reply a)
 {
-    struct large_in *l = find(n, r->arg);
+    struct large_upload *l = find(n, r->arg);
     struct buf error = {0};
-    cache_doors(n)->parts_on_way--;
-    blocked_go_on(n);
+    cache_doors(n)->parts_in_flight--;
+    resume_blocked(n);
     if (l != NULL) {
-        l->on_way--;
-        l->on_way_bytes -= r->arg2;
+        l->in_flight--;
+        l->in_flight_bytes -= r->arg2;
         conn_holds_long(n, conn_find(n, l->conn), -(int64_t)r->arg2);
-        say_error(n, l->group, a, &error);
-        goes_on(n, l, buf_slice(&error));
+        put_error(n, l->group, a, &error);
+        resume(n, l, buf_slice(&error));
     }
     buf_fini(&error);
 }
 
-static void put_part(struct node *n, struct request *r, const struct large_in *l, slice_t bytes)
+static void put_part(struct node *n, struct request *r, const struct large_upload *l, slice_t bytes)
 {
     buf_reserve(&r->payload, bytes.len + 64);
     buf_put_u8(&r->payload, SERVICE_CACHE);
     cache_put_head(&r->payload, CACHE_ENTRY_PART, request_id_of(n, r), request_low(n, r->group, false));
-    cache_put_part(&r->payload, l->value.number, l->taken - bytes.len, bytes);
+    cache_put_part(&r->payload, l->value.number, l->received - bytes.len, bytes);
 }
 
-static void send_part(struct node *n, struct large_in *l)
+static void send_part(struct node *n, struct large_upload *l)
 {
     struct request *r = request_new(n, l->group, REQUEST_WRITE, false, part_done);
     r->arg = l->value.number;
     r->arg2 = l->part.len;
     r->metric = METRIC_REQUEST_WRITE;
     r->operation = METRIC_OPERATION_CACHE_WRITE;
-    r->patience = CACHE_PART_PATIENCE;
+    r->timeout_extensions = CACHE_PART_PATIENCE;
     put_part(n, r, l, buf_slice(&l->part));
-    l->on_way_bytes += l->part.len;
+    l->in_flight_bytes += l->part.len;
     l->part_bytes = 0;
     buf_clear(&l->part);
-    l->on_way++;
-    cache_doors(n)->parts_on_way++;
+    l->in_flight++;
+    cache_doors(n)->parts_in_flight++;
     request_submit(n, r);
 }
 
 /* Memory need not wait until it sees that no more comes. */
-static void withdraw(struct node *n, const struct large_in *l)
+static void withdraw(struct node *n, const struct large_upload *l)
 {
-    struct request *r = request_new(n, l->group, REQUEST_WRITE, false, request_done_unwatched);
+    struct request *r = request_new(n, l->group, REQUEST_WRITE, false, request_done_ignore);
     put_part(n, r, l, SLICE_NONE);
     request_submit(n, r);
 }
 
 /* --- what the doors ask (nodes/doors/counter.h) */
 
-static bool wants(struct call *c, uint64_t bytes)
+static bool accepts(struct call *c, uint64_t bytes)
 {
     uint32_t at = slice_ieq(c->argv[0], "SETEX") || slice_ieq(c->argv[0], "PSETEX") ? 3 : 2;
-    return c->argc == at && bytes <= LIMIT_LARGE_BYTES && c->n->rules >= RULES_LARGE;
+    return c->argc == at && bytes <= LIMIT_LARGE_BYTES && c->n->cluster_version >= FEATURE_LARGE_VALUES;
 }
 
 static void begin(struct call *c, uint64_t bytes)
 {
     struct node *n = c->n;
-    struct large_in *l = xcalloc(1, sizeof *l);
+    struct large_upload *l = xcalloc(1, sizeof *l);
     bound_reached(n->opt.bounds, BOUND_VALUE_BYTES, bytes);
     l->conn = c->conn->id;
     l->group = c->conn->db != 0 ? database_groups(n, SERVICE_CACHE, c->conn->db).first : cache_group(n, c->argv[1]);
-    l->value = (struct cache_stand_in){n->origin, (uint64_t)l->group << 48 | ++cache_doors(n)->values_begun, bytes};
-    list_push_back(&cache_doors(n)->coming, &l->link);
-    cache_conn(c->conn)->coming = l;
+    l->value = (struct cache_large_ref){n->origin, (uint64_t)l->group << 48 | ++cache_doors(n)->uploads_begun, bytes};
+    list_push_back(&cache_doors(n)->uploads, &l->link);
+    cache_conn(c->conn)->upload = l;
     if (c->argv[1].len > LIMIT_KEY_BYTES) {
         cache_key_ok(c, c->argv[1]);
-        conn_long_goes_on(n, c->conn, buf_slice(c->reply));
+        long_arg_resume(n, c->conn, buf_slice(c->reply));
     }
 }
 
-static bool has_room(struct node *n, struct large_in *l, uint64_t bytes)
+static bool has_room(struct node *n, struct large_upload *l, uint64_t bytes)
 {
     bool full = n->opt.client_memory_bytes != 0 && n->doors->owed_bytes + bytes > n->opt.client_memory_bytes / 2;
     l->waits_since_ms = !full ? 0 : l->waits_since_ms != 0 ? l->waits_since_ms : n->now_ms;
-    l->blocked = full || cache_doors(n)->parts_on_way >= PARTS_AT_ONCE;
+    l->blocked = full || cache_doors(n)->parts_in_flight >= PARTS_AT_ONCE;
     if (l->blocked) {
-        doors_wake(n, n->now_ms + LOOK_MS); /* whoever has the room may have nothing to send */
+        doors_wake(n, n->now_ms + POLL_MS); /* whoever has the room may have nothing to send */
     }
     return !l->blocked;
 }
 
-static size_t take(struct node *n, struct conn *c, slice_t bytes)
+static size_t consume(struct node *n, struct conn *c, slice_t bytes)
 {
-    struct large_in *l = of_conn(c);
+    struct large_upload *l = of_conn(c);
     if (l->part_bytes == 0) {
-        uint64_t most = bound_of(n->opt.bounds, BOUND_VALUE_PART_BYTES), left = l->value.bytes - l->taken,
+        uint64_t most = bound_of(n->opt.bounds, BOUND_VALUE_PART_BYTES), left = l->value.bytes - l->received,
                  next = left < most ? left : most;
         if (!has_room(n, l, next)) {
             return 0;
@@ -200,7 +200,7 @@ static size_t take(struct node *n, struct conn *c, slice_t bytes)
     }
     size_t left = (size_t)l->part_bytes - l->part.len, took = bytes.len < left ? bytes.len : left;
     buf_append(&l->part, bytes.ptr, took);
-    l->taken += took;
+    l->received += took;
     if (l->part.len == l->part_bytes) {
         bound_reached(n->opt.bounds, BOUND_VALUE_PART_BYTES, l->part_bytes);
         send_part(n, l);
@@ -210,56 +210,57 @@ static size_t take(struct node *n, struct conn *c, slice_t bytes)
 
 static bool ready(struct node *n, struct conn *c, slice_t *word)
 {
-    struct large_in *l = of_conn(c);
+    struct large_upload *l = of_conn(c);
     struct buf b = {0};
     (void)n;
-    if (l->on_way > 0) {
+    if (l->in_flight > 0) {
         return false;
     }
-    cache_put_stand_in(&b, &l->value);
-    memcpy(l->word, b.ptr, sizeof l->word);
+    cache_put_large_ref(&b, &l->value);
+    memcpy(l->arg, b.ptr, sizeof l->arg);
     buf_fini(&b);
-    *word = slice_of(l->word, sizeof l->word);
+    *word = slice_of(l->arg, sizeof l->arg);
     return true;
 }
 
-void large_in_sent(struct conn *c)
+void large_upload_sent(struct conn *c)
 {
     of_conn(c)->sent = true;
 }
 
 static void end(struct node *n, struct conn *c)
 {
-    struct large_in *l = of_conn(c);
-    cache_conn(c)->coming = NULL;
-    conn_holds_long(n, c, -(int64_t)(l->part_bytes + l->on_way_bytes));
+    struct large_upload *l = of_conn(c);
+    cache_conn(c)->upload = NULL;
+    conn_holds_long(n, c, -(int64_t)(l->part_bytes + l->in_flight_bytes));
     if (!l->sent) {
         withdraw(n, l);
     }
     in_free(l);
 }
 
-const struct long_taker large_taker = {.wants = wants, .begin = begin, .take = take, .ready = ready, .end = end};
+const struct long_arg_ops large_upload_ops = {
+    .accepts = accepts, .begin = begin, .consume = consume, .ready = ready, .end = end};
 
 /* --- time */
 
-void large_in_timers(struct node *n)
+void large_upload_timers(struct node *n)
 {
-    list_each_safe (it, &cache_doors(n)->coming) {
-        struct large_in *l = CONTAINER_OF(it, struct large_in, link);
+    list_each_safe (it, &cache_doors(n)->uploads) {
+        struct large_upload *l = CONTAINER_OF(it, struct large_upload, link);
         if (l->waits_since_ms != 0 && n->now_ms >= l->waits_since_ms + n->opt.request_timeout_ms) {
             l->waits_since_ms = 0;
-            goes_on(n, l,
-                    SLICE_LIT("-BUSY clients of this node hold too much memory for a value of this size "
-                              "(CLIENT_MEMORY): nothing was done, send it again later\r\n"));
+            resume(n, l,
+                   SLICE_LIT("-BUSY clients of this node hold too much memory for a value of this size "
+                             "(CLIENT_MEMORY): nothing was done, send it again later\r\n"));
         }
     }
-    blocked_go_on(n);
+    resume_blocked(n);
 }
 
-void large_in_free(struct cache_doors *d)
+void large_upload_free(struct cache_doors *d)
 {
-    list_each_safe (it, &d->coming) {
-        in_free(CONTAINER_OF(it, struct large_in, link));
+    list_each_safe (it, &d->uploads) {
+        in_free(CONTAINER_OF(it, struct large_upload, link));
     }
 }

@@ -12,50 +12,50 @@
 
 #include <stdlib.h>
 
-enum { LOOK_MS = 1000 };
+enum { POLL_MS = 1000 };
 
-struct large_out {
-    struct deferred answer; /* the first: it is what the doors know of it */
-    struct list link;       /* cache_doors.leaving */
+struct large_download {
+    struct deferred_reply reply; /* the first: it is what the doors know of it */
+    struct list link;            /* cache_doors.leaving */
     conn_id_t conn;
     uint64_t slot, number; /* a request finds it by that */
-    struct cache_extract left;
+    struct cache_large_range left;
     uint64_t from;            /* where it began */
     struct cache_large *held; /* in this node's replica; NULL: not found there yet */
     uint64_t counted;         /* of its bytes, as held by the connection */
     bool begun;               /* some of the answer was written: now all of it must come */
     /* Of an array that has such values, as MGET answers: */
     struct buf before,
-        behind; /* elements between this value and the one before; behind the last one. As the client gets them */
-    struct large_out *next; /* the next value; NULL: this is the last */
+        after; /* elements between this value and the one before; behind the last one. As the client gets them */
+    struct large_download *next; /* the next value; NULL: this is the last */
 };
 
-static uint64_t held_by_client(const struct large_out *o)
+static uint64_t held_by_client(const struct large_download *o)
 {
-    return o->counted + o->before.len + o->behind.len;
+    return o->counted + o->before.len + o->after.len;
 }
 
-static void out_free(struct node *n, struct large_out *o)
+static void out_free(struct node *n, struct large_download *o)
 {
     struct conn *c = conn_find(n, o->conn);
     if (c != NULL) {
         conn_holds_long(n, c, -(int64_t)held_by_client(o));
     }
     buf_fini(&o->before);
-    buf_fini(&o->behind);
-    if (o->held != NULL && cache_large_let_go(o->held)) {
+    buf_fini(&o->after);
+    if (o->held != NULL && cache_large_release(o->held)) {
         node_discard(n, cache_large_free, o->held);
     }
     list_remove(&o->link);
     free(o);
 }
 
-static void forget(struct node *n, struct deferred *take_d)
+static void forget(struct node *n, struct deferred_reply *take_d)
 {
-    out_free(n, CONTAINER_OF(take_d, struct large_out, answer));
+    out_free(n, CONTAINER_OF(take_d, struct large_download, reply));
 }
 
-static void put_head(const struct node *n, struct conn *c, struct large_out *o)
+static void put_head(const struct node *n, struct conn *c, struct large_download *o)
 {
     if (c->kind == DOOR_RESP) {
         buf_append_slice(&c->out, buf_slice(&o->before));
@@ -68,13 +68,13 @@ static void put_head(const struct node *n, struct conn *c, struct large_out *o)
 }
 
 /* Some of the value: the rest when the client has room for more. */
-static void write_bytes(struct node *n, struct conn *c, struct large_out *o, slice_t bytes)
+static void write_bytes(struct node *n, struct conn *c, struct large_download *o, slice_t bytes)
 {
     size_t len = o->left.bytes < bytes.len ? (size_t)o->left.bytes : bytes.len, from = c->out.len;
     if (o->left.from == o->from) {
         put_head(n, c, o);
         o->begun = true;
-        conn_answers_long(c, true);
+        conn_set_partial_reply(c, true);
     }
     len = o->left.bytes < len ? (size_t)o->left.bytes : len;
     buf_append(&c->out, bytes.ptr, len);
@@ -83,24 +83,24 @@ static void write_bytes(struct node *n, struct conn *c, struct large_out *o, sli
     o->left.bytes -= len;
     if (o->left.bytes > 0) {
         conn_touch(n, c);
-        conn_defer(n, c, o->slot, false, &o->answer);
+        conn_defer(n, c, o->slot, false, &o->reply);
         return;
     }
     buf_append(&c->out, "\r\n", c->kind == DOOR_RESP ? 2 : 0);
     if (o->next != NULL) {
         o->next->begun = true;
         conn_touch(n, c);
-        conn_defer(n, c, o->slot, false, &o->next->answer);
+        conn_defer(n, c, o->slot, false, &o->next->reply);
     } else {
-        buf_append_slice(&c->out, buf_slice(&o->behind));
-        conn_answers_long(c, false);
+        buf_append_slice(&c->out, buf_slice(&o->after));
+        conn_set_partial_reply(c, false);
         conn_written(n, c, o->slot, from);
     }
     out_free(n, o);
 }
 
 /* A command that writes has done so: GETDEL, SET ... GET. */
-static void fail(struct node *n, struct conn *c, struct large_out *o, slice_t error)
+static void fail(struct node *n, struct conn *c, struct large_download *o, slice_t error)
 {
     if (!o->begun) {
         bool done = conn_slot(c, o->slot)->writes;
@@ -113,17 +113,17 @@ static void fail(struct node *n, struct conn *c, struct large_out *o, slice_t er
                  c->remote, (int)error.len, (const char *)error.ptr);
         conn_end(n, c);
     }
-    for (struct large_out *next; o != NULL; o = next) {
+    for (struct large_download *next; o != NULL; o = next) {
         next = o->next;
         out_free(n, o);
     }
 }
 
-static void bytes_came(struct node *n, struct request *r, struct answer a)
+static void on_part(struct node *n, struct request *r, struct reply a)
 {
-    struct large_out *o = NULL;
-    list_each (it, &cache_doors(n)->leaving) {
-        o = CONTAINER_OF(it, struct large_out, link);
+    struct large_download *o = NULL;
+    list_each (it, &cache_doors(n)->downloads) {
+        o = CONTAINER_OF(it, struct large_download, link);
         if (o->number == r->arg) {
             break;
         }
@@ -135,8 +135,8 @@ static void bytes_came(struct node *n, struct request *r, struct answer a)
     }
     struct reader in = reader_of(a.bytes);
     reader_u8(&in);
-    slice_t bytes = a.kind == ANSWER_RESULT ? reader_bytes(&in) : SLICE_NONE;
-    if (a.kind != ANSWER_RESULT) {
+    slice_t bytes = a.kind == REPLY_RESULT ? reader_bytes(&in) : SLICE_NONE;
+    if (a.kind != REPLY_RESULT) {
         fail(n, c, o, a.bytes);
     } else if (bytes.len == 0) {
         fail(n, c, o,
@@ -147,23 +147,23 @@ static void bytes_came(struct node *n, struct request *r, struct answer a)
     }
 }
 
-static void ask(struct node *n, const struct large_out *o)
+static void request_part(struct node *n, const struct large_download *o)
 {
-    struct request *r = request_new(n, cache_stand_in_group(&o->left.of), REQUEST_READ, false, bytes_came);
+    struct request *r = request_new(n, cache_large_ref_group(&o->left.of), REQUEST_READ, false, on_part);
     r->arg = o->number;
-    r->patience = CACHE_PART_PATIENCE;
+    r->timeout_extensions = CACHE_PART_PATIENCE;
     buf_put_u8(&r->payload, SERVICE_CACHE);
     buf_put_u8(&r->payload, CACHE_QUERY_PART);
-    cache_put_stand_in(&r->payload, &o->left.of);
+    cache_put_large_ref(&r->payload, &o->left.of);
     buf_put_u64(&r->payload, o->left.from);
     request_submit(n, r);
 }
 
 /* This replica may still come to it. */
-static void make(struct node *n, struct deferred *take_d)
+static void make(struct node *n, struct deferred_reply *take_d)
 {
-    struct large_out *o = CONTAINER_OF(take_d, struct large_out, answer);
-    const struct node_group *g = &n->groups[cache_stand_in_group(&o->left.of)];
+    struct large_download *o = CONTAINER_OF(take_d, struct large_download, reply);
+    const struct node_group *g = &n->groups[cache_large_ref_group(&o->left.of)];
     struct conn *c = conn_find(n, o->conn);
     if (o->held == NULL && cache_machine(g) != NULL) {
         o->held = cache_sm_hold_large(cache_machine(g), &o->left.of);
@@ -171,22 +171,23 @@ static void make(struct node *n, struct deferred *take_d)
     if (o->held != NULL) {
         write_bytes(n, c, o, cache_large_bytes(o->held, o->left.from));
     } else {
-        ask(n, o);
+        request_part(n, o);
     }
 }
 
-static struct large_out *out_new(struct node *n, const struct conn *c, uint64_t slot, const struct cache_extract *x)
+static struct large_download *out_new(struct node *n, const struct conn *c, uint64_t slot,
+                                      const struct cache_large_range *x)
 {
     struct cache_doors *d = cache_doors(n);
-    struct large_out *o = xcalloc(1, sizeof *o);
-    *o = (struct large_out){.answer = {.make = make, .forget = forget},
-                            .conn = c->id,
-                            .slot = slot,
-                            .number = ++d->answers_begun,
-                            .left = *x,
-                            .from = x->from};
-    list_push_back(&d->leaving, &o->link);
-    const struct node_group *g = &n->groups[cache_stand_in_group(&x->of)];
+    struct large_download *o = xcalloc(1, sizeof *o);
+    *o = (struct large_download){.reply = {.make = make, .discard = forget},
+                                 .conn = c->id,
+                                 .slot = slot,
+                                 .number = ++d->downloads_begun,
+                                 .left = *x,
+                                 .from = x->from};
+    list_push_back(&d->downloads, &o->link);
+    const struct node_group *g = &n->groups[cache_large_ref_group(&x->of)];
     o->held = cache_machine(g) != NULL ? cache_sm_hold_large(cache_machine(g), &x->of)
                                        : NULL; /* before the key's next value */
     return o;
@@ -195,28 +196,28 @@ static struct large_out *out_new(struct node *n, const struct conn *c, uint64_t 
 static void refuse(struct node *n, struct conn *c, uint64_t slot)
 {
     struct buf error = {0};
-    cache_say_large(&error);
+    cache_put_too_large_error(&error);
     conn_reply(n, c, slot, buf_slice(&error));
     buf_fini(&error);
 }
 
-void large_out_begin(struct node *n, struct conn *c, uint64_t slot, const struct cache_extract *x)
+void large_download_begin(struct node *n, struct conn *c, uint64_t slot, const struct cache_large_range *x)
 {
     struct buf head = {0};
     bool http = c->kind == DOOR_HTTP && http_value_head(n, conn_slot(c, slot), 0, &head);
     buf_fini(&head);
     if ((c->kind != DOOR_RESP && !http) || conn_slot(c, slot)->silent ||
-        cache_stand_in_group(&x->of) >= n->opt.groups) {
+        cache_large_ref_group(&x->of) >= n->opt.groups) {
         refuse(n, c, slot);
         return;
     }
-    conn_defer(n, c, slot, false, &out_new(n, c, slot, x)->answer);
-    doors_wake(n, n->now_ms + LOOK_MS);
+    conn_defer(n, c, slot, false, &out_new(n, c, slot, x)->reply);
+    doors_wake(n, n->now_ms + POLL_MS);
 }
 
-void large_out_array(struct node *n, struct conn *c, uint64_t slot, uint32_t count, slice_t elements)
+void large_download_array(struct node *n, struct conn *c, uint64_t slot, uint32_t count, slice_t elements)
 {
-    struct large_out *first = NULL, *last = NULL;
+    struct large_download *first = NULL, *last = NULL;
     struct buf between = {0};
     if (conn_slot(c, slot)->silent) {
         refuse(n, c, slot);
@@ -225,14 +226,14 @@ void large_out_array(struct node *n, struct conn *c, uint64_t slot, uint32_t cou
     resp_array(&between, count);
     for (size_t at = 0, len; at < elements.len; at += len) {
         slice_t rest = slice_of(elements.ptr + at, elements.len - at);
-        struct cache_extract x;
+        struct cache_large_range x;
         len = resp_reply_size(rest);
         syn_assert(len > 0 && len <= rest.len);
-        if (!cache_get_extract(slice_of(rest.ptr, len), &x) || cache_stand_in_group(&x.of) >= n->opt.groups) {
+        if (!cache_get_large_range(slice_of(rest.ptr, len), &x) || cache_large_ref_group(&x.of) >= n->opt.groups) {
             resp_convert(&between, slice_of(rest.ptr, len), c->proto);
             continue;
         }
-        struct large_out *o = out_new(n, c, slot, &x);
+        struct large_download *o = out_new(n, c, slot, &x);
         buf_swap(&o->before, &between);
         *(last != NULL ? &last->next : &first) = o;
         last = o;
@@ -242,15 +243,15 @@ void large_out_array(struct node *n, struct conn *c, uint64_t slot, uint32_t cou
         refuse(n, c, slot);
         return;
     }
-    buf_swap(&last->behind, &between);
-    for (const struct large_out *o = first; o != NULL; o = o->next) {
+    buf_swap(&last->after, &between);
+    for (const struct large_download *o = first; o != NULL; o = o->next) {
         conn_holds_long(n, c, (int64_t)held_by_client(o));
     }
-    conn_defer(n, c, slot, false, &first->answer);
-    doors_wake(n, n->now_ms + LOOK_MS);
+    conn_defer(n, c, slot, false, &first->reply);
+    doors_wake(n, n->now_ms + POLL_MS);
 }
 
-void cache_say_large(struct buf *out)
+void cache_put_too_large_error(struct buf *out)
 {
     resp_error(
         out, "LIMIT",
@@ -258,22 +259,22 @@ void cache_say_large(struct buf *out)
         LIMIT_VALUE_BYTES);
 }
 
-void large_out_timers(struct node *n)
+void large_download_timers(struct node *n)
 {
-    list_each (it, &cache_doors(n)->leaving) {
-        struct large_out *o = CONTAINER_OF(it, struct large_out, link);
+    list_each (it, &cache_doors(n)->downloads) {
+        struct large_download *o = CONTAINER_OF(it, struct large_download, link);
         if (o->held != NULL && o->counted == 0 && cache_large_is_gone(o->held)) {
             o->counted = o->left.of.bytes;
             conn_holds_long(n, conn_find(n, o->conn), (int64_t)o->counted);
         }
-        doors_wake(n, n->now_ms + LOOK_MS);
+        doors_wake(n, n->now_ms + POLL_MS);
     }
 }
 
-void large_out_closed(struct node *n, const struct conn *c)
+void large_download_closed(struct node *n, const struct conn *c)
 {
-    list_each_safe (it, &cache_doors(n)->leaving) {
-        struct large_out *o = CONTAINER_OF(it, struct large_out, link);
+    list_each_safe (it, &cache_doors(n)->downloads) {
+        struct large_download *o = CONTAINER_OF(it, struct large_download, link);
         if (o->conn == c->id) {
             out_free(n, o);
         }

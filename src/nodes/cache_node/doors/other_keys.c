@@ -1,5 +1,5 @@
-/* Commands for keys of any type whose key no string has: services that have other keys are asked (struct keys of
- * service.h).
+/* Commands for keys of any type whose key no string has: services that have other keys are asked (struct key_type_ops
+ * of service.h).
  *
  * Each waits until what its client did to that name before is answered, so a pipeline sees its own commands in their
  * order. */
@@ -14,7 +14,7 @@
 enum { AGAIN_MS = 5 };
 
 /* A command with its words, copied. */
-struct key_words {
+struct key_args {
     uint32_t argc;
     slice_t argv[];
 };
@@ -29,19 +29,19 @@ struct key_ask {
     uint64_t slot;
     struct cache_join *join; /* whose part `part` it is; NULL: it is the command */
     uint32_t part;
-    struct key_words *words; /* owned */
+    struct key_args *args;   /* owned */
     struct buf absent;       /* what is answered when nobody has the key */
     uint32_t asked;          /* services that do not have it */
     request_done_fn strings; /* RENAME and its like: how the strings' answer is answered */
 };
 
-struct key_words *key_words_new(const slice_t *argv, uint32_t argc)
+struct key_args *key_args_new(const slice_t *argv, uint32_t argc)
 {
     size_t bytes = 0;
     for (uint32_t i = 0; i < argc; i++) {
         bytes += argv[i].len;
     }
-    struct key_words *w = xmalloc(sizeof *w + argc * sizeof *argv + bytes);
+    struct key_args *w = xmalloc(sizeof *w + argc * sizeof *argv + bytes);
     w->argc = argc;
     uint8_t *at = (uint8_t *)&w->argv[argc];
     for (uint32_t i = 0; i < argc; i++) {
@@ -57,11 +57,11 @@ struct key_words *key_words_new(const slice_t *argv, uint32_t argc)
 const struct service *keys_beside_strings(const struct node *n, uint32_t i)
 {
     services_each (s) {
-        if ((*s)->keys == NULL || n->rules < (*s)->keys->rules) {
+        if ((*s)->keys == NULL || n->cluster_version < (*s)->keys->min_version) {
             continue;
         }
-        uint32_t bit = served_bit(*s);
-        if ((bit == 0 || bit & n->served.all) && i-- == 0) {
+        uint32_t bit = layout_service_bit(*s);
+        if ((bit == 0 || bit & n->layout.all) && i-- == 0) {
             return *s;
         }
     }
@@ -87,7 +87,7 @@ static void ask_free(struct key_ask *k)
 {
     list_remove(&k->link);
     buf_fini(&k->absent);
-    free(k->words);
+    free(k->args);
     free(k);
 }
 
@@ -101,7 +101,7 @@ void key_asks_free(struct cache_doors *d)
 static void answer(struct node *n, struct key_ask *take_k, slice_t reply)
 {
     if (take_k->join != NULL) {
-        take_k->join->told = true; /* EXPIRETIME: no string's home need say it */
+        take_k->join->home_replied = true; /* EXPIRETIME: no string's home need say it */
         gather_answer(n, &take_k->join->g, take_k->part, reply);
     } else {
         cache_reply_to(n, take_k->conn, take_k->slot, reply);
@@ -186,13 +186,13 @@ static bool only_new(const struct key_ask *k)
     return is(k, "RENAMENX") || is(k, "MOVE");
 }
 
-static void string_known(struct node *n, struct request *r, struct answer a)
+static void string_known(struct node *n, struct request *r, struct reply a)
 {
     struct key_ask *k = (struct key_ask *)(uintptr_t)r->arg;
     struct reader in = reader_of(a.bytes);
     reader_u8(&in), reader_u64(&in);
     bool there = reader_u8(&in) != 0;
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         answer(n, k, a.bytes);
     } else if (there && !only_new(k)) {
         answer_absent(n, k); /* it was refused: no other key is meant */
@@ -216,7 +216,7 @@ static bool changes(const struct node *n, const struct key_ask *k)
 {
     const struct service *s = keys_beside_strings(n, 0);
     const struct key_command *c = s != NULL ? command_of(s, k->call.argv[0]) : NULL;
-    return c != NULL && c->changes;
+    return c != NULL && c->writes;
 }
 
 static bool has_turn(const struct node *n, struct key_ask *k)
@@ -252,20 +252,20 @@ static void look(struct node *n, struct key_ask *k)
     }
 }
 
-static struct key_ask *ask_new(struct node *n, struct key_words *take_words, conn_id_t conn, uint64_t slot)
+static struct key_ask *ask_new(struct node *n, struct key_args *take_words, conn_id_t conn, uint64_t slot)
 {
     struct key_ask *k = xcalloc(1, sizeof *k);
     *k = (struct key_ask){
         .conn = conn,
         .slot = slot,
-        .words = take_words,
-        .call = {.argv = take_words->argv, .argc = take_words->argc, .done = answered, .again = look_again}};
+        .args = take_words,
+        .call = {.argv = take_words->argv, .argc = take_words->argc, .done = answered, .retry = look_again}};
     k->call.key = take_words->argv[cache_op_is_object(take_words->argv[0]) ? 2 : 1];
     list_push_back(&cache_doors(n)->key_asks, &k->link);
     return k;
 }
 
-void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_words *take_words, slice_t absent)
+void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_args *take_words, slice_t absent)
 {
     struct key_ask *k = ask_new(n, take_words, a->conn, a->slot);
     k->join = a->join;
@@ -274,13 +274,13 @@ void key_ask_begin(struct node *n, const struct cache_ask *a, struct key_words *
     look(n, k);
 }
 
-static void strings_answered(struct node *n, struct request *r, struct answer a)
+static void strings_answered(struct node *n, struct request *r, struct reply a)
 {
     struct key_ask *k = (struct key_ask *)(uintptr_t)r->arg;
     static const char no_key[] = "-ERR no such key";
     struct reader in = reader_of(a.bytes);
     reader_u64(&in), reader_u32(&in);
-    slice_t reply = a.kind == ANSWER_RESULT ? reader_bytes(&in) : SLICE_NONE;
+    slice_t reply = a.kind == REPLY_RESULT ? reader_bytes(&in) : SLICE_NONE;
     bool absent = is(k, "COPY") ? slice_eq(reply, SLICE_LIT(":0\r\n"))
                                 : reply.len >= sizeof no_key - 1 && memcmp(reply.ptr, no_key, sizeof no_key - 1) == 0;
     if (!absent) {
@@ -293,10 +293,10 @@ static void strings_answered(struct node *n, struct request *r, struct answer a)
     look(n, k);
 }
 
-void key_ask_behind(struct call *c, struct request *r, slice_t to)
+void key_ask_after(struct call *c, struct request *r, slice_t to)
 {
     const slice_t words[] = {c->argv[0], c->argv[1], to};
-    struct key_ask *k = ask_new(c->n, key_words_new(words, 3), c->conn->id, c->slot);
+    struct key_ask *k = ask_new(c->n, key_args_new(words, 3), c->conn->id, c->slot);
     k->strings = r->done;
     r->done = strings_answered;
     r->arg = (uintptr_t)k;

@@ -84,18 +84,18 @@ static void run_add(const struct node *n, struct script_run *s, const struct cac
     struct buf op = {0};
     put_atomic(n, script, &op);
     if (s->all.len == 0) {
-        cache_together_begin(&s->all, CACHE_MULTI_SCRIPTS, n->wall_ms);
+        cache_txn_begin(&s->all, CACHE_MULTI_SCRIPTS, n->wall_ms);
     }
     if (s->n == 2 && s->one.len > 0) {
-        cache_together_add(&s->all, buf_slice(&s->one));
+        cache_txn_add(&s->all, buf_slice(&s->one));
     }
-    cache_together_add(&s->all, buf_slice(&op));
+    cache_txn_add(&s->all, buf_slice(&op));
     buf_fini(&op);
 }
 
 void script_pipeline(struct call *c, uint32_t group, const struct cache_script *script)
 {
-    struct script_run *s = c->conn->joining ? cache_conn(c->conn)->scripts : NULL;
+    struct script_run *s = c->conn->batching ? cache_conn(c->conn)->scripts : NULL;
     bool next =
         s != NULL &&
         c->slot == s->slot + s->n; /* else a command between them was refused at once, and has its place there */
@@ -107,18 +107,18 @@ void script_pipeline(struct call *c, uint32_t group, const struct cache_script *
     s = joins ? s : run_begin(c, group);
     run_add(c->n, s, script);
     c->later = true;
-    c->conn->alone = c->conn->joining = true;
+    c->conn->alone = c->conn->batching = true;
 }
 
 /* --- the answers */
 
-static void answer(struct node *n, const struct request *r, uint32_t number, slice_t resp)
+static void reply_one(struct node *n, const struct request *r, uint32_t number, slice_t resp)
 {
     metrics_request(&n->metrics, r->metric, r->operation, resp, n->now_ms - r->began_ms);
     cache_reply_to(n, r->conn, r->slot + number, resp);
 }
 
-static void ask(struct node *n, struct request *r, slice_t ops)
+static void send_request(struct node *n, struct request *r, slice_t ops)
 {
     struct conn *c = conn_find(n, r->conn);
     buf_put_u8(&r->payload, SERVICE_CACHE);
@@ -130,7 +130,7 @@ static void ask(struct node *n, struct request *r, slice_t ops)
     request_submit(n, r);
 }
 
-static void done_all(struct node *n, struct request *r, struct answer a);
+static void done_all(struct node *n, struct request *r, struct reply a);
 
 /* Those from this one on were not run: the entry had enough to do. */
 static void send_rest(struct node *n, const struct request *r, uint32_t done)
@@ -158,12 +158,12 @@ static void send_rest(struct node *n, const struct request *r, uint32_t done)
     buf_put_u64(&rest, n->wall_ms);
     buf_put_u32(&rest, count);
     buf_append_slice(&rest, slice_of(from, (size_t)(in.end - from)));
-    ask(n, next, buf_slice(&rest));
+    send_request(n, next, buf_slice(&rest));
     buf_fini(&rest);
 }
 
 /* Returns how many have their answers; *rest: the others were not run. */
-static uint32_t take_answers(struct node *n, const struct request *r, slice_t result, bool *rest)
+static uint32_t parse_replies(struct node *n, const struct request *r, slice_t result, bool *rest)
 {
     struct reader in = reader_of(result);
     reader_u64(&in), reader_u32(&in);
@@ -175,7 +175,7 @@ static uint32_t take_answers(struct node *n, const struct request *r, slice_t re
             *rest = answers.ok && resp.len == 0 && done > 0;
             break;
         }
-        answer(n, r, done, resp);
+        reply_one(n, r, done, resp);
     }
     return done;
 }
@@ -187,15 +187,15 @@ static void track_all(struct node *n, const struct request *r, slice_t result)
     struct conn *c = conn_find(n, r->conn);
     reader_u64(&in), reader_u32(&in), reader_bytes(&in), reader_u64(&in);
     if (c != NULL) {
-        track_together(n, c, slice_of(r->payload.ptr + 1 + OPS_AT, r->payload.len - 1 - OPS_AT), reader_u64(&in));
+        track_txn(n, c, slice_of(r->payload.ptr + 1 + OPS_AT, r->payload.len - 1 - OPS_AT), reader_u64(&in));
     }
 }
 
-static void done_all(struct node *n, struct request *r, struct answer a)
+static void done_all(struct node *n, struct request *r, struct reply a)
 {
     bool rest = false;
-    uint32_t done = a.kind == ANSWER_RESULT ? take_answers(n, r, a.bytes, &rest) : 0;
-    slice_t error = a.kind == ANSWER_RESULT ? answer_not_understood().bytes : a.bytes;
+    uint32_t done = a.kind == REPLY_RESULT ? parse_replies(n, r, a.bytes, &rest) : 0;
+    slice_t error = a.kind == REPLY_RESULT ? reply_malformed().bytes : a.bytes;
     if (done > 0 && r->arg2 != 0) {
         track_all(n, r, a.bytes);
     }
@@ -204,19 +204,19 @@ static void done_all(struct node *n, struct request *r, struct answer a)
         return;
     }
     for (; done < r->arg; done++) {
-        answer(n, r, done, error);
+        reply_one(n, r, done, error);
     }
 }
 
 /* From now on its client waits for all of them. */
-static void leave(struct node *n, struct script_run *s)
+static void submit_run(struct node *n, struct script_run *s)
 {
     struct conn *c = conn_find(n, s->conn);
     struct request *r = request_new(n, s->group, REQUEST_WRITE, false, s->all.len > 0 ? done_all : cache_done_atomic);
     const struct buf *ops = s->all.len > 0 ? &s->all : &s->one;
     if (c != NULL) {
         c->alone = true;
-        c->joining = false;
+        c->batching = false;
         cache_conn(c)->scripts = NULL;
     }
     r->conn = s->conn;
@@ -225,7 +225,7 @@ static void leave(struct node *n, struct script_run *s)
     r->arg2 = s->tracks;
     r->metric = s->flags & CMD_WRITE ? METRIC_REQUEST_WRITE : METRIC_REQUEST_READ;
     r->operation = (enum metric_operation)(s->flags >> 24);
-    ask(n, r, slice_of(ops->ptr + HEAD_BYTES, ops->len - HEAD_BYTES));
+    send_request(n, r, slice_of(ops->ptr + HEAD_BYTES, ops->len - HEAD_BYTES));
     run_free(s);
 }
 
@@ -233,6 +233,6 @@ void script_runs_turn(struct node *n)
 {
     struct list *runs = &cache_doors(n)->script_runs;
     while (!list_empty(runs)) {
-        leave(n, CONTAINER_OF(runs->next, struct script_run, link));
+        submit_run(n, CONTAINER_OF(runs->next, struct script_run, link));
     }
 }

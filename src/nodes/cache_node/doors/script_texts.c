@@ -12,14 +12,14 @@
 
 enum { TEXTS_MAX = 10 * 1000, TEXTS_BYTES = 16 * 1024 * 1024 };
 
-void script_texts_init(struct script_texts *t)
+void script_cache_init(struct script_cache *t)
 {
     map_init(&t->by_sha);
     list_init(&t->all);
     t->bytes = 0;
 }
 
-static void forget(struct script_texts *t, struct script_text *s)
+static void forget(struct script_cache *t, struct cached_script *s)
 {
     map_remove(&t->by_sha, &s->by_sha);
     list_remove(&s->link);
@@ -27,25 +27,25 @@ static void forget(struct script_texts *t, struct script_text *s)
     free(s);
 }
 
-void script_texts_clear(struct script_texts *t)
+void script_cache_clear(struct script_cache *t)
 {
     while (!list_empty(&t->all)) {
-        forget(t, CONTAINER_OF(t->all.next, struct script_text, link));
+        forget(t, CONTAINER_OF(t->all.next, struct cached_script, link));
     }
 }
 
-void script_texts_fini(struct script_texts *t)
+void script_cache_fini(struct script_cache *t)
 {
-    script_texts_clear(t);
+    script_cache_clear(t);
     map_fini(&t->by_sha);
 }
 
 static bool has_sha(const struct map_node *m, const void *sha)
 {
-    return memcmp(CONTAINER_OF(m, struct script_text, by_sha)->sha, sha, SCRIPT_SHA_BYTES) == 0;
+    return memcmp(CONTAINER_OF(m, struct cached_script, by_sha)->sha, sha, SCRIPT_SHA_BYTES) == 0;
 }
 
-struct script_text *script_texts_find(struct script_texts *t, slice_t sha)
+struct cached_script *script_cache_find(struct script_cache *t, slice_t sha)
 {
     char low[SCRIPT_SHA_BYTES];
     if (sha.len != sizeof low) {
@@ -58,22 +58,22 @@ struct script_text *script_texts_find(struct script_texts *t, slice_t sha)
     if (m == NULL) {
         return NULL;
     }
-    struct script_text *s = CONTAINER_OF(m, struct script_text, by_sha);
+    struct cached_script *s = CONTAINER_OF(m, struct cached_script, by_sha);
     list_remove(&s->link);
     list_push_back(&t->all, &s->link);
     return s;
 }
 
-struct script_text *script_texts_add(struct script_texts *t, slice_t text)
+struct cached_script *script_cache_add(struct script_cache *t, slice_t text)
 {
     char sha[SCRIPT_SHA_BYTES + 1];
     script_sha(text, sha);
-    struct script_text *s = script_texts_find(t, slice_str(sha));
+    struct cached_script *s = script_cache_find(t, slice_str(sha));
     if (s != NULL) {
         return s;
     }
     while (!list_empty(&t->all) && (t->by_sha.count >= TEXTS_MAX || t->bytes + text.len > TEXTS_BYTES)) {
-        forget(t, CONTAINER_OF(t->all.next, struct script_text, link));
+        forget(t, CONTAINER_OF(t->all.next, struct cached_script, link));
     }
     s = xmalloc(sizeof *s + text.len);
     memcpy(s->sha, sha, sizeof sha);

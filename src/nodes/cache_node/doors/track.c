@@ -88,7 +88,7 @@ void track_push(struct node *n, struct conn *c, const slice_t *key)
     }
     if (key != NULL) {
         resp_array(&b, 1);
-        resp_bulk(&b, name_told(c, *key));
+        resp_bulk(&b, name_strip_db_prefix(c, *key));
     } else {
         resp_null(&b);
     }
@@ -146,7 +146,7 @@ void doors_cache_lost(struct node *n, uint32_t group)
 /* What CLIENT CACHING said of the command that is executed now; 0: nothing. */
 uint8_t track_caching(const struct cache_conn *k)
 {
-    return k->caching_at == k->conn->others ? k->caching : 0;
+    return k->caching_at == k->conn->non_client_commands ? k->caching : 0;
 }
 
 bool track_wants(const struct conn *c)

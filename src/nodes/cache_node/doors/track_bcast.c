@@ -49,7 +49,7 @@ void doors_cache_told(struct node *n, slice_t key, bool all, uint64_t cookie)
     conn_id_t writer = !list_empty(&d->bcast) && cookie != 0 ? cache_asker(d, cookie) : 0;
     list_each(it, &d->bcast) {
         struct conn *c = CONTAINER_OF(it, struct cache_conn, of_bcast)->conn;
-        const slice_t name = all ? key : name_told(c, key);
+        const slice_t name = all ? key : name_strip_db_prefix(c, key);
         if (cache_conn(c)->bcast_ready && (all || (wants(c, name) && access_may_push(n, c, "GET", &name))) && !(cache_conn(c)->track_noloop && writer == c->id)) {
             track_push(n, c, all ? NULL : &key);
         }

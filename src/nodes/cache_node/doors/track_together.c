@@ -33,7 +33,7 @@ static void track(struct node *n, struct conn *c, slice_t key, uint64_t index)
     }
 }
 
-void track_together(struct node *n, struct conn *c, slice_t ops, uint64_t index)
+void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index)
 {
     struct reader r = reader_of(ops);
     bool script = false;
@@ -42,8 +42,8 @@ void track_together(struct node *n, struct conn *c, slice_t ops, uint64_t index)
         uint8_t first = op.len > 0 ? op.ptr[0] : 0;
         script =
             first == CACHE_NAMED ? script : first == CACHE_SEVERAL && op.len > 1 && op.ptr[1] == CACHE_MULTI_SCRIPT;
-        if (r.ok && (script || (first != CACHE_NAMED && first != CACHE_SEVERAL && first != CACHE_STILL && op.len > 0 &&
-                                cache_op_reads(op)))) {
+        if (r.ok && (script || (first != CACHE_NAMED && first != CACHE_SEVERAL && first != CACHE_WATCHED &&
+                                op.len > 0 && cache_op_reads(op)))) {
             track(n, c, key, index);
         }
     }

@@ -46,10 +46,10 @@ struct cache_sm *cache_sm_new(const struct cache_sm_options *o)
     m->bound = o->memory_bytes;
     m->order = o->hash_key;
     m->table = table_new(m->order);
-    graves_init(&m->graves, &m->cut, o->own_key);
+    graves_init(&m->graves, &m->snap_writer, o->own_key);
     dedup_init(&m->dedup, o->own_key, o->dedup_ms, o->dedup_count);
     m->dedup.bounds = o->bounds;
-    dedup_join(&m->dedup, &m->cut, AT_ORIGINS, REC_ORIGIN);
+    dedup_join(&m->dedup, &m->snap_writer, AT_ORIGINS, REC_ORIGIN);
     list_init(&m->cleared);
     sm_fills_init(m);
     sm_larges_init(m);
@@ -181,13 +181,13 @@ static struct cell *rewrite(struct cache_sm *m, struct cell *c, slice_t key, con
 struct cell *sm_put(struct cache_sm *m, struct cell *c, slice_t key, const struct cache_item *item, uint64_t version)
 {
     bool filled = c != NULL && c->key_bits & CELL_FILLED;
-    struct cache_stand_in had;
-    bool leaves = c != NULL && c->key_bits & CELL_LARGE && cache_get_stand_in(cell_item(c).value, &had);
+    struct cache_large_ref had;
+    bool leaves = c != NULL && c->key_bits & CELL_LARGE && cache_get_large_ref(cell_item(c).value, &had);
     if (item->exists && item->large) {
-        sm_large_taken(m, item->value);
+        sm_large_ref(m, item->value);
     }
     if (leaves) {
-        sm_large_left(m, &had);
+        sm_large_unref(m, &had);
     }
     if (version == m->index) {
         sm_fill_end(m, key); /* F2; a key that is due keeps its version, and whoever fills it */
@@ -247,7 +247,7 @@ void sm_set_bound(struct cache_sm *m, uint64_t bytes)
  * Every replica counts it, because each may become the leader, and because all must refuse the same writes. */
 static uint64_t directory_cost(const struct cache_sm *m, uint64_t keys, uint64_t key_bytes)
 {
-    if (m->rules < RULES_DIRECTORY_COST || keys == 0) {
+    if (m->cluster_version < FEATURE_DIRECTORY_COST || keys == 0) {
         return 0;
     }
     uint64_t entries = m->opt.directory_keys;
@@ -304,7 +304,7 @@ void sm_clear_step(struct cache_sm *m)
 {
     list_each_safe(it, &m->cleared) {
         struct cleared *x = CONTAINER_OF(it, struct cleared, link);
-        if (m->cut.active && m->snap.walk == x->table) {
+        if (m->snap_writer.active && m->snap.walk == x->table) {
             continue;
         }
         bool cells_gone = table_free_some(x->table, CLEAR_BUCKETS), due_gone = due_free_some(&x->due, CLEAR_DUE);

@@ -8,7 +8,7 @@
 #include "nodes/cache_node/ops/cache_ops.h"
 #include "nodes/state_machine/dedup.h"
 
-struct called;
+struct script_host_call;
 
 enum cache_entry_kind {
     CACHE_ENTRY_BATCH = 1, /* request head, u64 wall_ms, u32 n, n times (key, op): executed in order, all of it or, when it is damaged, nothing */
@@ -18,32 +18,32 @@ enum cache_entry_kind {
     CACHE_ENTRY_HOLD,      /* u32 node: it may have a lease from now on */
     CACHE_ENTRY_UNHOLD,    /* u32 node: it has left the cluster */
     CACHE_ENTRY_DUE,       /* u64 now: what has expired by then goes, at most DUE_MAX of them */
-    CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from RULES_DATABASES on: that is done if all keys are of database 0, else the reply is :0 */
+    CACHE_ENTRY_CLEAR,     /* request head: everything goes (FLUSHALL). Then perhaps u8 0, from FEATURE_DATABASES on: that is done if all keys are of database 0, else the reply is :0 */
     CACHE_ENTRY_LEASE,     /* request head, key, u64 fill_ms, u64 stale_ms: wants the right to fill the key */
     CACHE_ENTRY_UNFILL,    /* request head, key: the right to fill it ends: somebody is to own its line, or wants it to (CACHE.INVALIDATE) */
     CACHE_ENTRY_BOUND,     /* u64 bytes: the bound of memory from now on, 0: none */
-    CACHE_ENTRY_ORDER,     /* u64 secret: the order that SCAN goes by from now on; only while there are no keys. Not by RULES_FIRST */
+    CACHE_ENTRY_ORDER,     /* u64 secret: the order that SCAN goes by from now on; only while there are no keys. Not by CLUSTER_VERSION_FIRST */
     CACHE_ENTRY_VOTE,      /* request head, u64 bytes: the bound of memory as that member wants it. Only where replicas may lie, instead of BOUND */
-    CACHE_ENTRY_PART,      /* request head, u64 number, u64 place, bytes: of a value in parts (cache_large.h). Not before RULES_LARGE */
-    CACHE_ENTRY_REFILL,    /* u64 refills so far: the budget of scripts is whole again. Not before RULES_SCRIPT_BUDGET */
+    CACHE_ENTRY_PART,      /* request head, u64 number, u64 place, bytes: of a value in parts (cache_large.h). Not before FEATURE_LARGE_VALUES */
+    CACHE_ENTRY_REFILL,    /* u64 refills so far: the budget of scripts is whole again. Not before FEATURE_SCRIPT_BUDGET */
     CACHE_ENTRY_MAX
 };
 /* MSETNX has an op for each key, which writes it; FILL and ABANDON have one; the others have the source and the destination, with empty ops. */
 enum cache_multi { CACHE_MULTI_MSETNX = 1, CACHE_MULTI_RENAME, CACHE_MULTI_RENAMENX, CACHE_MULTI_COPY, CACHE_MULTI_COPY_REPLACE,
                    CACHE_MULTI_FILL,    /* one key; op: u64 token of the right, then the op that writes it: -STALEFILL when the right is over */
                    CACHE_MULTI_ABANDON, /* one key; op: u64 token: the right ends; 1, or 0 when it was over */
-                   CACHE_MULTI_ALL,     /* a transaction's: any ops, done in order; a key may come several times. Its reply is no RESP: u32 length and RESP3 of each */
-                   CACHE_MULTI_SCRIPT,  /* the keys that a script names; the first has the script (cache_put_script). Not before RULES_SCRIPTS */
+                   CACHE_MULTI_TXN,     /* a transaction's: any ops, done in order; a key may come several times. Its reply is no RESP: u32 length and RESP3 of each */
+                   CACHE_MULTI_SCRIPT,  /* the keys that a script names; the first has the script (cache_put_script). Not before FEATURE_SCRIPTS */
                    CACHE_MULTI_SCRIPTS, /* several of them in their order, each by itself: as ALL, with SEVERAL and NAMED. An empty answer: it was not run, and is to be sent again */
-                   CACHE_MULTI_ONE,     /* one key; op: any, as in a batch, but that no line has it first. Not before RULES_LARGE */
-                   CACHE_MULTI_RESET_FENCE, /* one key; op: u64 token, then the resource. Not before RULES_RESET_FENCE */
+                   CACHE_MULTI_ONE,     /* one key; op: any, as in a batch, but that no line has it first. Not before FEATURE_LARGE_VALUES */
+                   CACHE_MULTI_RESET_FENCE, /* one key; op: u64 token, then the resource. Not before FEATURE_RESET_FENCE */
                    CACHE_MULTI_MAX };
 /* In ALL, instead of an op, by its first byte. STILL: u64 index, u8 CACHE_WAS_*: the key has not changed since that entry (WATCH). SEVERAL: one of the others, with its
  * kind and all that follows; its further keys come behind it with NAMED, which says nothing more. STILL and NAMED have no reply. */
-enum { CACHE_NAMED = 253, CACHE_SEVERAL, CACHE_STILL };
-/* OWNED, from RULES_CHANGES on: it may have had owners since, of whose values memory never heard when all was cleared. */
+enum { CACHE_NAMED = 253, CACHE_SEVERAL, CACHE_WATCHED };
+/* OWNED, from FEATURE_ABSENT_KEY_CHANGES on: it may have had owners since, of whose values memory never heard when all was cleared. */
 enum { CACHE_WAS_THERE = 1, CACHE_WAS_OWNED = 2 };
-enum cache_stands { CACHE_STANDS, CACHE_HAS_CHANGED, CACHE_IS_FENCED, CACHE_HAS_NO_ROOM, CACHE_SAYS_TOO_MUCH, CACHE_DOES_TOO_MUCH, CACHE_IS_NONE /* it is something else, or damaged */ };
+enum cache_txn_verdict { CACHE_TXN_OK, CACHE_TXN_WATCH_FAILED, CACHE_TXN_FENCED, CACHE_TXN_OOM, CACHE_TXN_REPLY_LIMIT, CACHE_TXN_WORK_LIMIT, CACHE_TXN_MALFORMED /* it is something else, or damaged */ };
 /* What a LEASE is answered: u8 kind, u64 token, u64 left_ms; HELD: u8 has a last value, u64 its age_ms, u64 its version, value. ERROR: a RESP error, of which
  * the kind is the first byte. */
 enum cache_lease_kind { CACHE_LEASE_HIT = 1, CACHE_LEASE_GIVEN, CACHE_LEASE_HELD, CACHE_LEASE_ERROR = '-' };
@@ -56,7 +56,7 @@ enum { CACHE_HOLDERS_MAX = 64, CACHE_VOTERS_MAX = 16, CACHE_DUE_MAX = 256, CACHE
  * group's first ORDER stays. */
 struct cache_sm_options { uint64_t directory_keys; /* the most entries that the group's directory can have; 0: it has none */
                           uint32_t group; uint64_t hash_key, own_key, memory_bytes; uint32_t members; struct scripts *scripts; /* lent; runs what SCRIPT entries say */ uint64_t dedup_ms; uint32_t dedup_count; const struct bounds *bounds; /* of answers; NULL */
-                          bool (*other)(void *arg, const struct called *c, struct buf *reply); void *other_arg; /* what a script calls that is about no key's value; false: nobody knows it. NULL */
+                          bool (*other)(void *arg, const struct script_host_call *c, struct buf *reply); void *other_arg; /* what a script calls that is about no key's value; false: nobody knows it. NULL */
                           const char *(*other_type)(void *arg, slice_t key); /* of the key that another service has by this name in the same replicated state; arg: other_arg. NULL: none */ };
 
 /* One key that an entry changed: for the home, which invalidates copies, and for the simulator's checkers. */
@@ -78,7 +78,7 @@ struct scripts;
 struct cache_sm;
 struct cache_sm *cache_sm_new(const struct cache_sm_options *o);
 void cache_sm_free(struct cache_sm *m);
-void cache_sm_set_rules(struct cache_sm *m, uint32_t rules);        /* of the cluster, which do not fall; also of an empty one that is to be restored */
+void cache_sm_set_version(struct cache_sm *m, uint32_t cluster_version);        /* of the cluster, which do not fall; also of an empty one that is to be restored */
 /* Sets how far key time is ahead of log time; it must not decrease. Expiries are stored in key time, so raising it
  * brings all of them forward at once. Every time that crosses this interface is log time. */
 void cache_sm_set_downtime(struct cache_sm *m, uint64_t downtime_ms);
@@ -86,7 +86,7 @@ void cache_sm_set_downtime(struct cache_sm *m, uint64_t downtime_ms);
  * gets the same reply again (repeated). HOLD, UNHOLD and DUE have a result with request 0. index grows, now_ms does not fall. */
 void cache_sm_apply(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t entry, struct cache_out *out);
 /* May this ATOMIC entry with ALL be done now? Then every op of it will be. */
-enum cache_stands cache_sm_stands(struct cache_sm *m, uint64_t now_ms, slice_t entry);
+enum cache_txn_verdict cache_sm_validate(struct cache_sm *m, uint64_t now_ms, slice_t entry);
 bool cache_sm_knows(struct cache_sm *m, struct request_id req);    /* it was answered before, or its origin has its answer: applied again it changes nothing */
 
 /* Looking. The item is borrowed until the next apply; one that has expired at now_ms does not exist. version: of the value, or when it is absent, the greatest
@@ -116,9 +116,9 @@ void cache_put_item(struct buf *out, const struct cache_item *item);
 bool cache_get_item(struct reader *r, struct cache_item *item);
 /* A script as it comes behind kind and wall time of an ATOMIC entry. Its keys all begin with `prefix`, which it does not see; without keys it belongs to where `prefix` does. */
 struct cache_script { slice_t prefix, text; slice_t denied /* commands that it may not call, each with a space behind it */; const slice_t *keys; uint32_t n_keys; const slice_t *args; uint32_t n_args; bool reads_only;
-                      uint64_t user; /* who sent it (idem_user), or 0; not before RULES_SCOPED_IDS */ };
+                      uint64_t user; /* who sent it (idem_user), or 0; not before FEATURE_SCOPED_IDS */ };
 void cache_put_script(struct buf *out, const struct cache_script *s);
-/* The work of scripts since the last CACHE_ENTRY_REFILL, and the number of those. Both are 0 before RULES_SCRIPT_BUDGET. */
+/* The work of scripts since the last CACHE_ENTRY_REFILL, and the number of those. Both are 0 before FEATURE_SCRIPT_BUDGET. */
 struct script_account { uint64_t spent, refills; };
 struct script_account cache_sm_script_account(const struct cache_sm *m);
 /* Returns true if the budget is spent: the caller must not apply an entry that runs a script. */
@@ -127,7 +127,7 @@ const char *cache_script_command(uint32_t i); /* that a script may call, in uppe
 void cache_put_lease(struct buf *out, slice_t key, uint64_t fill_ms, uint64_t stale_ms); /* what follows the head */
 
 /* Snapshots in slices while applying goes on, exactly as lock_sm_snapshot_* and lock_sm_restore_* do it (what is seen is the state at _begin). */
-void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t rules);
+void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t cluster_version);
 bool cache_sm_snapshot_step(struct cache_sm *m, size_t bytes, struct buf *out); /* true: that was all */
 void cache_sm_snapshot_abort(struct cache_sm *m);
 bool cache_sm_restore_piece(struct cache_sm *m, slice_t piece);

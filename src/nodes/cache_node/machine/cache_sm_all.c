@@ -1,4 +1,4 @@
-/* What a transaction does to keys (CACHE_MULTI_ALL): one op after the other, all of them or none. Whether there is
+/* What a transaction does to keys (CACHE_MULTI_TXN): one op after the other, all of them or none. Whether there is
  * room, also for the answers, is looked at before the first. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
@@ -26,15 +26,15 @@ static struct reader several(slice_t op)
     return reader_of(slice_of(op.ptr + 1, op.len - 1));
 }
 
-bool all_op_valid(const struct cache_sm *m, slice_t op)
+bool txn_op_valid(const struct cache_sm *m, slice_t op)
 {
     switch (first_of(op)) {
-    case CACHE_STILL:
+    case CACHE_WATCHED:
         return op.len == STILL_BYTES;
     case CACHE_NAMED:
         return op.len == 1;
     case CACHE_SEVERAL:
-        return op.len > 1 && op.ptr[1] != CACHE_MULTI_ALL && op.ptr[1] != CACHE_MULTI_SCRIPTS &&
+        return op.len > 1 && op.ptr[1] != CACHE_MULTI_TXN && op.ptr[1] != CACHE_MULTI_SCRIPTS &&
                multi_valid(m, several(op));
     default:
         return cache_op_valid(op);
@@ -64,7 +64,7 @@ static bool is_fenced(const struct cache_sm *m, const struct batch_op *o)
 static uint64_t growth(const struct batch_op *o)
 {
     switch (first_of(o->op)) {
-    case CACHE_STILL:
+    case CACHE_WATCHED:
     case CACHE_NAMED:
         return 0;
     case CACHE_SEVERAL:
@@ -179,7 +179,7 @@ static uint64_t several_leave(struct lengths *l, slice_t op)
 }
 
 /* An answer travels in one frame, and every replica remembers it. */
-static enum cache_stands is_bounded(const struct cache_sm *m, struct reader r, const struct multi *x)
+static enum cache_txn_verdict is_bounded(const struct cache_sm *m, struct reader r, const struct multi *x)
 {
     struct lengths l = {.m = m};
     struct batch_op o;
@@ -188,52 +188,52 @@ static enum cache_stands is_bounded(const struct cache_sm *m, struct reader r, c
         uint8_t first = first_of(o.op);
         if (first == CACHE_SEVERAL) {
             passed += several_leave(&l, o.op);
-        } else if (first != CACHE_STILL && first != CACHE_NAMED) {
+        } else if (first != CACHE_WATCHED && first != CACHE_NAMED) {
             size_t before = length(&l, o.key);
             bytes += cache_op_shows(o.op, before) + ANSWER_MORE_BYTES;
             passed += passes(&l, &o, before);
             *longest(&l, o.key) = (uint32_t)cache_op_leaves(o.op, before);
         }
     }
-    return bytes > ANSWERS_BYTES ? CACHE_SAYS_TOO_MUCH : passed > PASSED_BYTES ? CACHE_DOES_TOO_MUCH : CACHE_STANDS;
+    return bytes > ANSWERS_BYTES ? CACHE_TXN_REPLY_LIMIT : passed > PASSED_BYTES ? CACHE_TXN_WORK_LIMIT : CACHE_TXN_OK;
 }
 
-enum cache_stands cache_sm_stands(struct cache_sm *m, uint64_t now_ms, slice_t entry)
+enum cache_txn_verdict cache_sm_validate(struct cache_sm *m, uint64_t now_ms, slice_t entry)
 {
     struct reader r = reader_of(entry);
     struct multi x;
     struct batch_op o;
     bool atomic =
         reader_take(&r, HEAD_BYTES).len == HEAD_BYTES && entry.ptr[0] == CACHE_ENTRY_ATOMIC && multi_valid(m, r);
-    if (!atomic || !get_multi(&r, &x) || x.kind != CACHE_MULTI_ALL) {
-        return CACHE_IS_NONE;
+    if (!atomic || !get_multi(&r, &x) || x.kind != CACHE_MULTI_TXN) {
+        return CACHE_TXN_MALFORMED;
     }
     m->now_ms = now_ms + m->downtime_ms;
     struct reader at = r;
     for (uint32_t i = 0; i < x.n && next_op(&at, &o); i++) {
-        if (first_of(o.op) == CACHE_STILL && has_changed(m, &o)) {
-            return CACHE_HAS_CHANGED;
+        if (first_of(o.op) == CACHE_WATCHED && has_changed(m, &o)) {
+            return CACHE_TXN_WATCH_FAILED;
         }
         if (is_fenced(m, &o)) {
-            return CACHE_IS_FENCED;
+            return CACHE_TXN_FENCED;
         }
     }
-    enum cache_stands bounded = is_bounded(m, r, &x);
-    if (bounded != CACHE_STANDS) {
+    enum cache_txn_verdict bounded = is_bounded(m, r, &x);
+    if (bounded != CACHE_TXN_OK) {
         return bounded;
     }
-    return has_room_for_all(m, r, &x) ? CACHE_STANDS : CACHE_HAS_NO_ROOM;
+    return has_room_for_all(m, r, &x) ? CACHE_TXN_OK : CACHE_TXN_OOM;
 }
 
-bool all_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out)
+bool txn_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out)
 {
     struct batch_op o;
     bool changed = false;
     size_t from = out->len;
-    m->has_room = m->answers_together = true;
+    m->has_room = m->combined_reply = true;
     for (uint32_t i = 0; i < x->n && next_op(&r, &o); i++) {
         uint8_t first = first_of(o.op);
-        if (first == CACHE_STILL || first == CACHE_NAMED) {
+        if (first == CACHE_WATCHED || first == CACHE_NAMED) {
             continue;
         }
         buf_put_u32(out, 0);
@@ -244,6 +244,6 @@ bool all_run(struct cache_sm *m, struct reader r, const struct multi *x, struct 
         }
         le32_put(out->ptr + at - 4, (uint32_t)(out->len - at));
     }
-    m->has_room = m->answers_together = false;
+    m->has_room = m->combined_reply = false;
     return changed;
 }

@@ -113,7 +113,7 @@ void sm_say_full(struct buf *out)
 /* A command whose answer is a part of another one's cannot show a value in parts, nor may a script see its stand-in. */
 static bool shows_part(const struct cache_sm *m, const struct cell *c, slice_t op, struct buf *out)
 {
-    bool shows = m->answers_together && c != NULL && c->key_bits & CELL_LARGE && cell_lives(c, m->now_ms) && cache_op_shows(op, 1) > 0;
+    bool shows = m->combined_reply && c != NULL && c->key_bits & CELL_LARGE && cell_lives(c, m->now_ms) && cache_op_shows(op, 1) > 0;
     if (shows) {
         resp_error(out, "LIMIT", "the value has more than %d bytes: read it by a command of its own, outside of transactions and scripts", LIMIT_VALUE_BYTES);
     }
@@ -137,7 +137,7 @@ static bool lacks_parts(struct cache_sm *m, bool puts, slice_t value, struct buf
 /* Alone such a command is answered that no string has the key, and its node asks further; here nobody would. */
 static bool is_about_other(const struct cache_sm *m, const struct batch_op *o, struct buf *out)
 {
-    const char *type = m->answers_together && cache_op_is_any_key(o->op) ? sm_other_type(m, o->key) : NULL;
+    const char *type = m->combined_reply && cache_op_is_any_key(o->op) ? sm_other_type(m, o->key) : NULL;
     if (type != NULL) {
         cache_op_on_other(o->op, type, out);
     }
@@ -349,17 +349,17 @@ static bool get_entry(slice_t bytes, struct entry *e)
     return r->ok && e->kind > 0 && e->kind < CACHE_ENTRY_MAX;
 }
 
-bool sm_has_rules(const struct cache_sm *m, uint32_t rules)
+bool sm_has_version(const struct cache_sm *m, uint32_t cluster_version)
 {
-    return m->rules == 0 || m->rules >= rules;
+    return m->cluster_version == 0 || m->cluster_version >= cluster_version;
 }
 
 /* A liar may ask for what programs of the cluster's version do not know yet. All replicas must leave that alone. */
-static bool has_rules(const struct cache_sm *m, const struct entry *e)
+static bool has_version(const struct cache_sm *m, const struct entry *e)
 {
     struct reader r = e->body;
     bool newer = (e->kind == CACHE_ENTRY_ATOMIC && reader_u8(&r) >= CACHE_MULTI_SCRIPT) || (e->kind == CACHE_ENTRY_CLEAR && reader_left(&r) > 0);
-    return !newer || sm_has_rules(m, RULES_SCRIPTS);
+    return !newer || sm_has_version(m, FEATURE_SCRIPTS);
 }
 
 /* The whole body is what the kind says. */
@@ -382,7 +382,7 @@ static bool is_valid(const struct cache_sm *m, const struct entry *e)
     case CACHE_ENTRY_BOUND:
     case CACHE_ENTRY_ORDER: reader_u64(&r); return reader_done(&r);
     case CACHE_ENTRY_CLEAR: return reader_left(&r) == 0 || (reader_u8(&r) == 0 && reader_done(&r));
-    case CACHE_ENTRY_REFILL: reader_u64(&r); return reader_done(&r) && m->rules >= RULES_SCRIPT_BUDGET;
+    case CACHE_ENTRY_REFILL: reader_u64(&r); return reader_done(&r) && m->cluster_version >= FEATURE_SCRIPT_BUDGET;
     case CACHE_ENTRY_PART: return sm_part_valid(r);
     case CACHE_ENTRY_VOTE: reader_u64(&r); return reader_done(&r) && m->opt.members > 0;
     case CACHE_ENTRY_MAX: break;
@@ -446,7 +446,7 @@ static void dispatch(struct cache_sm *m, const struct entry *e)
         answer(m, sm_part_run(m, e->req.origin, r) ? "+OK\r\n" : "-OOM command not allowed when used memory > 'maxmemory'.\r\n", 0, 0, false);
         break;
     case CACHE_ENTRY_VOTE:
-        sm_vote(m, origin_place(e->req.origin), reader_u64(&r));
+        sm_vote(m, origin_slot(e->req.origin), reader_u64(&r));
         answer(m, "+OK\r\n", 0, 0, false);
         break;
     case CACHE_ENTRY_REFILL:
@@ -510,7 +510,7 @@ void cache_sm_apply(struct cache_sm *m, uint64_t index, uint64_t now_ms, slice_t
     m->history = hash_u64(hash_bytes(m->history, entry) ^ index);
     buf_clear(&m->names);
     sm_stale_step(m);
-    if (get_entry(entry, &e) && has_rules(m, &e) && is_valid(m, &e)) {
+    if (get_entry(entry, &e) && has_version(m, &e) && is_valid(m, &e)) {
         run(m, &e);
     }
     table_step(m->table);

@@ -2,7 +2,7 @@
  * absent key says less: after FLUSHALL, and when many keys were deleted, all absent keys have a new one
  * (cache_sm_graves.c).
  *
- * From RULES_CHANGES on. What changed before is taken for a change of all keys. */
+ * From FEATURE_ABSENT_KEY_CHANGES on. What changed before is taken for a change of all keys. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/rules.h"
@@ -10,26 +10,26 @@
 
 #include <stdlib.h>
 
-enum { PLACES = 4096, FLOOR = PLACES /* behind them: the least that is true of all */ };
+enum { BUCKETS = 4096, FLOOR = BUCKETS /* behind them: the least that is true of all */ };
 
-static uint64_t *place(const struct cache_sm *m, slice_t key)
+static uint64_t *bucket(const struct cache_sm *m, slice_t key)
 {
-    return &m->changes[grave_hash(key) % PLACES];
+    return &m->changes[grave_hash(key) % BUCKETS];
 }
 
-void cache_sm_set_rules(struct cache_sm *m, uint32_t rules)
+void cache_sm_set_version(struct cache_sm *m, uint32_t cluster_version)
 {
-    m->rules = rules;
-    if (rules < RULES_CHANGES || m->changes != NULL) {
+    m->cluster_version = cluster_version;
+    if (cluster_version < FEATURE_ABSENT_KEY_CHANGES || m->changes != NULL) {
         return;
     }
-    m->changes = xcalloc(PLACES + 1, sizeof *m->changes);
+    m->changes = xcalloc(BUCKETS + 1, sizeof *m->changes);
     m->changes[FLOOR] = m->index;
 }
 
 void sm_changes_note(struct cache_sm *m, slice_t key, uint64_t version)
 {
-    uint64_t *at = m->changes != NULL ? place(m, key) : NULL;
+    uint64_t *at = m->changes != NULL ? bucket(m, key) : NULL;
     if (at != NULL && *at < version) {
         *at = version;
     }
@@ -40,19 +40,19 @@ bool sm_changed_after(struct cache_sm *m, slice_t key, uint64_t index)
     if (m->changes == NULL) {
         return sm_version(m, key, sm_cell(m, key)) > index;
     }
-    return m->changes[FLOOR] > index || *place(m, key) > index;
+    return m->changes[FLOOR] > index || *bucket(m, key) > index;
 }
 
 /* Those that are 0 are left out: most of them, in a group that is hardly used. */
 void sm_changes_save(struct cache_sm *m)
 {
-    struct buf *out = &m->cut.out;
+    struct buf *out = &m->snap_writer.out;
     if (m->changes == NULL) {
         return;
     }
     size_t at = record_begin(out, REC_CHANGES);
     buf_put_u64(out, m->changes[FLOOR]);
-    for (uint32_t i = 0; i < PLACES; i++) {
+    for (uint32_t i = 0; i < BUCKETS; i++) {
         if (m->changes[i] != 0) {
             buf_put_u16(out, (uint16_t)i);
             buf_put_u64(out, m->changes[i]);
@@ -72,7 +72,7 @@ bool sm_changes_restore(struct cache_sm *m, struct reader *r)
     while (ok && reader_left(r) > 0) {
         int32_t at = reader_u16(r);
         uint64_t index = reader_u64(r);
-        ok = r->ok && at > before && at < PLACES && index > 0 && index <= m->index;
+        ok = r->ok && at > before && at < BUCKETS && index > 0 && index <= m->index;
         if (ok) {
             m->changes[at] = index;
             before = at;

@@ -44,8 +44,8 @@ bool cache_get_item(struct reader *r, struct cache_item *item)
     item->token = reader_u64(r);
     item->guard = reader_bytes(r);
     item->value = reader_bytes(r);
-    struct cache_stand_in s;
-    return r->ok && exists <= 2 && (item->exists || item->value.len == 0) && (!item->large || cache_get_stand_in(item->value, &s)) && item->guard.len <= LIMIT_KEY_BYTES;
+    struct cache_large_ref s;
+    return r->ok && exists <= 2 && (item->exists || item->value.len == 0) && (!item->large || cache_get_large_ref(item->value, &s)) && item->guard.len <= LIMIT_KEY_BYTES;
 }
 
 void cache_put_lease(struct buf *out, slice_t key, uint64_t fill_ms, uint64_t stale_ms)

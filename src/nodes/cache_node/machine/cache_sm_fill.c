@@ -23,7 +23,7 @@ enum {
 static slice_t fill_key(const struct fill *f);
 static slice_t stale_key(const struct stale *s);
 
-static void save_fill(const struct cut_item *x, struct buf *out)
+static void save_fill(const struct snap_item *x, struct buf *out)
 {
     const struct fill *f = CONTAINER_OF(x, struct fill, in_age);
     buf_put_u64(out, f->token);
@@ -31,7 +31,7 @@ static void save_fill(const struct cut_item *x, struct buf *out)
     buf_put_bytes(out, fill_key(f));
 }
 
-static void save_stale(const struct cut_item *x, struct buf *out)
+static void save_stale(const struct snap_item *x, struct buf *out)
 {
     const struct stale *s = CONTAINER_OF(x, struct stale, in_age);
     buf_put_u64(out, s->version);
@@ -40,7 +40,7 @@ static void save_stale(const struct cut_item *x, struct buf *out)
     buf_put_bytes(out, slice_of(s->bytes + s->key_len, s->value_len));
 }
 
-const struct cut_table table_fills = {AT_FILLS, REC_FILL, save_fill}, table_stales = {AT_STALES, REC_STALE, save_stale};
+const struct snap_table table_fills = {AT_FILLS, REC_FILL, save_fill}, table_stales = {AT_STALES, REC_STALE, save_stale};
 
 static uint64_t key_hash(const struct cache_sm *m, slice_t key)
 {
@@ -84,7 +84,7 @@ static void fill_add(struct cache_sm *m, slice_t key, uint64_t token, uint64_t u
     f->key_len = (uint32_t)key.len;
     memcpy(f->key, key.ptr, key.len);
     map_insert(&m->fills.by_key, &f->by_key, key_hash(m, key));
-    cut_add(&m->cut, &m->fills.all, &f->in_age);
+    snap_add(&m->snap_writer, &m->fills.all, &f->in_age);
     m->fills.n++;
     m->fills.bytes += fill_cost(key.len);
     m->fills.sum += fill_digest(f);
@@ -93,7 +93,7 @@ static void fill_add(struct cache_sm *m, slice_t key, uint64_t token, uint64_t u
 static void fill_free(struct cache_sm *m, struct fill *f)
 {
     map_remove(&m->fills.by_key, &f->by_key);
-    cut_leave(&m->cut, &table_fills, &f->in_age);
+    snap_remove(&m->snap_writer, &table_fills, &f->in_age);
     m->fills.n--;
     m->fills.bytes -= fill_cost(f->key_len);
     m->fills.sum -= fill_digest(f);
@@ -109,8 +109,8 @@ static void fills_sweep(struct cache_sm *m)
         if (m->now_ms >= f->until_ms && m->now_ms - f->until_ms >= keep_ms) {
             fill_free(m, f);
         } else {
-            cut_leave(&m->cut, &table_fills, &f->in_age);
-            cut_add(&m->cut, &m->fills.all, &f->in_age);
+            snap_remove(&m->snap_writer, &table_fills, &f->in_age);
+            snap_add(&m->snap_writer, &m->fills.all, &f->in_age);
         }
     }
 }
@@ -159,7 +159,7 @@ static uint64_t stale_digest(const struct stale *s)
 static void stale_free(struct cache_sm *m, struct stale *s)
 {
     map_remove(&m->stales.by_key, &s->by_key);
-    cut_leave(&m->cut, &table_stales, &s->in_age);
+    snap_remove(&m->snap_writer, &table_stales, &s->in_age);
     m->stales.n--;
     m->stales.bytes -= stale_cost(s->key_len, s->value_len);
     m->stales.sum -= stale_digest(s);
@@ -188,7 +188,7 @@ static void stale_add(struct cache_sm *m, slice_t key, slice_t value, uint64_t v
     memcpy(s->bytes, key.ptr, key.len);
     memcpy(s->bytes + key.len, value.ptr, value.len);
     map_insert(&m->stales.by_key, &s->by_key, key_hash(m, key));
-    cut_add(&m->cut, &m->stales.all, &s->in_age);
+    snap_add(&m->snap_writer, &m->stales.all, &s->in_age);
     m->stales.n++;
     m->stales.bytes += stale_cost(key.len, value.len);
     m->stales.sum += stale_digest(s);
@@ -366,11 +366,11 @@ void sm_fills_save(const struct cache_sm *m, struct buf *out)
 {
     buf_put_u32(out, m->fills.n);
     list_each(it, (struct list *)&m->fills.all) {
-        save_fill(CONTAINER_OF(it, struct cut_item, link), out);
+        save_fill(CONTAINER_OF(it, struct snap_item, link), out);
     }
     buf_put_u32(out, m->stales.n);
     list_each(it, (struct list *)&m->stales.all) {
-        save_stale(CONTAINER_OF(it, struct cut_item, link), out);
+        save_stale(CONTAINER_OF(it, struct snap_item, link), out);
     }
 }
 

@@ -11,18 +11,18 @@
 
 struct grave {
     struct map_node by_hash;
-    struct cut_item in_age;
+    struct snap_item in_age;
     uint64_t hash, version;
 };
 
-static void save(const struct cut_item *i, struct buf *out)
+static void save(const struct snap_item *i, struct buf *out)
 {
     const struct grave *x = CONTAINER_OF(i, struct grave, in_age);
     buf_put_u64(out, x->hash);
     buf_put_u64(out, x->version);
 }
 
-const struct cut_table table_graves = {AT_GRAVES, REC_GRAVE, save};
+const struct snap_table table_graves = {AT_GRAVES, REC_GRAVE, save};
 
 static uint64_t digest_of(const struct grave *x)
 {
@@ -41,9 +41,9 @@ uint64_t grave_hash(slice_t key)
     return hash_bytes(0x6772617665732e31u, key);
 }
 
-void graves_init(struct cache_graves *g, struct cut *cut, uint64_t hash_key)
+void graves_init(struct cache_graves *g, struct snap_writer *snap_writer, uint64_t hash_key)
 {
-    *g = (struct cache_graves){.cut = cut, .hash_key = hash_key};
+    *g = (struct cache_graves){.snap_writer = snap_writer, .hash_key = hash_key};
     map_init(&g->by_hash);
     list_init(&g->all);
 }
@@ -51,7 +51,7 @@ void graves_init(struct cache_graves *g, struct cut *cut, uint64_t hash_key)
 static void grave_free(struct cache_graves *g, struct grave *x)
 {
     map_remove(&g->by_hash, &x->by_hash);
-    cut_leave(g->cut, &table_graves, &x->in_age);
+    snap_remove(g->snap_writer, &table_graves, &x->in_age);
     g->sum -= digest_of(x);
     g->n--;
     free(x);
@@ -89,7 +89,7 @@ void graves_add(struct cache_graves *g, uint64_t hash, uint64_t version)
     x->hash = hash;
     x->version = version;
     map_insert(&g->by_hash, &x->by_hash, place_of(g, hash));
-    cut_add(g->cut, &g->all, &x->in_age);
+    snap_add(g->snap_writer, &g->all, &x->in_age);
     g->sum += digest_of(x);
     if (g->n++ == GRAVES_MAX) {
         struct grave *oldest = CONTAINER_OF(g->all.next, struct grave, in_age);
@@ -101,7 +101,7 @@ void graves_add(struct cache_graves *g, uint64_t hash, uint64_t version)
 void graves_clear(struct cache_graves *g, uint64_t version)
 {
     graves_fini(g);
-    graves_init(g, g->cut, g->hash_key);
+    graves_init(g, g->snap_writer, g->hash_key);
     g->forgotten = version;
 }
 
@@ -119,7 +119,7 @@ void graves_save(const struct cache_graves *g, bool all, struct buf *out)
         if (!all) {
             break;
         }
-        save(CONTAINER_OF(it, struct cut_item, link), out);
+        save(CONTAINER_OF(it, struct snap_item, link), out);
     }
 }
 

@@ -101,11 +101,11 @@ struct cache_graves {
     uint32_t n;
     uint64_t forgotten;        /* greatest version among those that are not remembered any more */
     uint64_t sum;              /* of hashes, for the digest */
-    struct cut *cut;
+    struct snap_writer *snap_writer;
     uint64_t hash_key;
 };
-extern const struct cut_table table_graves;
-void graves_init(struct cache_graves *g, struct cut *cut, uint64_t hash_key);
+extern const struct snap_table table_graves;
+void graves_init(struct cache_graves *g, struct snap_writer *snap_writer, uint64_t hash_key);
 void graves_fini(struct cache_graves *g);
 void graves_add(struct cache_graves *g, uint64_t hash, uint64_t version);
 void graves_clear(struct cache_graves *g, uint64_t version);        /* every key that is not there had at most this version */
@@ -118,10 +118,10 @@ void graves_check(const struct cache_graves *g);
 uint64_t grave_hash(slice_t key);                                   /* equal on all replicas */
 
 /* cache_sm_fill.c: rights to fill a key that is absent, and last values of keys that were filled */
-extern const struct cut_table table_fills, table_stales;
+extern const struct snap_table table_fills, table_stales;
 struct fill {
     struct map_node by_key;
-    struct cut_item in_age;
+    struct snap_item in_age;
     uint64_t token;            /* index of the entry that gave it */
     uint64_t until_ms;         /* from then on the next who asks gets it */
     uint32_t key_len;
@@ -130,7 +130,7 @@ struct fill {
 struct cache_fills { struct map by_key; struct list all; uint32_t n; uint64_t bytes, sum; };
 struct stale {
     struct map_node by_key;
-    struct cut_item in_age;
+    struct snap_item in_age;
     uint64_t version, gone_ms; /* when it expired or was deleted */
     uint32_t key_len, value_len;
     uint8_t bytes[];           /* key, value */
@@ -149,10 +149,10 @@ struct cache_larges {
     uint64_t n, bytes;
     struct cache_large *gone;  /* to be freed */
 };
-struct cut_large { struct cache_large *large; uint64_t due_ms; uint8_t where; };
-struct larges_cut { struct cut_large *all; uint64_t n, at, index, from /* place of the next part */; bool begun; };
+struct snap_large { struct cache_large *large; uint64_t due_ms; uint8_t where; };
+struct larges_snap { struct snap_large *all; uint64_t n, at, index, from /* place of the next part */; bool begun; };
 
-struct placed_cell { struct cut_place at; struct cell *cell; };
+struct placed_cell { struct snap_position at; struct cell *cell; };
 struct cache_snap {
     uint8_t table;             /* the one that is being written */
     uint16_t number;           /* as marked in cells */
@@ -162,10 +162,10 @@ struct cache_snap {
     bool walked;
     struct placed_cell *group; /* owned: the cells that the cursor is at */
     size_t n_group, cap_group;
-    struct larges_cut larges;
+    struct larges_snap larges;
 };
 struct cache_restore {
-    struct records in;
+    struct record_reader in;
     uint64_t expected_sum, expected_graves;
     bool head, done;
     struct cache_large *large; /* whose parts come */
@@ -193,18 +193,18 @@ struct cache_sm {
     struct cache_sm_stats stats;
     struct cache_database others[DATABASES]; /* of stats, what databases 1 to 15 have */
     struct list cleared;
-    struct cut cut;
+    struct snap_writer snap_writer;
     struct cache_snap snap;
     struct cache_restore restore;
     struct cache_change change;
-    uint32_t rules;            /* 0: nobody has said */
+    uint32_t cluster_version;            /* 0: nobody has said */
     uint64_t *changes;         /* cache_sm_changes.c; NULL: by older rules */
     struct buf names;          /* of touched keys */
     struct cache_out *out;     /* during an apply */
     int64_t script_work;       /* likewise: that is left for scripts */
     uint32_t calls;            /* likewise: that scripts made of other services */
     uint64_t beyond;           /* likewise: the bound, by so much */
-    bool answers_together;     /* likewise: what ops answer are parts of one answer */
+    bool combined_reply;     /* likewise: what ops answer are parts of one answer */
     bool has_room;             /* likewise: for all that comes, since it was looked at as a whole */
 };
 
@@ -247,15 +247,15 @@ void sm_say_full(struct buf *out);                                  /* the error
 bool sm_run(struct cache_sm *m, const struct batch_op *o, uint64_t wall_ms, struct buf *out);
 /* cache_sm_multi.c: what follows the head of an atomic entry; true: something has changed. */
 /* Returns true if the cluster version of this machine is at least `rules`, or was never set. */
-bool sm_has_rules(const struct cache_sm *m, uint32_t rules);
+bool sm_has_version(const struct cache_sm *m, uint32_t cluster_version);
 bool multi_valid(const struct cache_sm *m, struct reader r);
 bool multi_run(struct cache_sm *m, struct reader r, struct buf *out);
 
 struct multi { enum cache_multi kind; uint64_t wall_ms; uint32_t n; };
 bool get_multi(struct reader *r, struct multi *x);                  /* r: at its ops, then */
-/* cache_sm_all.c: CACHE_MULTI_ALL */
-bool all_op_valid(const struct cache_sm *m, slice_t op);
-bool all_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
+/* cache_sm_all.c: CACHE_MULTI_TXN */
+bool txn_op_valid(const struct cache_sm *m, slice_t op);
+bool txn_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* cache_sm_script.c: CACHE_MULTI_SCRIPT; r: at its ops */
 bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n);
@@ -265,7 +265,7 @@ bool scripts_op_valid(const struct cache_sm *m, slice_t op);
 void scripts_refill(struct cache_sm *m, uint64_t refills);           /* CACHE_ENTRY_REFILL */
 void scripts_account_save(struct cache_sm *m);                       /* into the snapshot that begins */
 bool scripts_account_restore(struct cache_sm *m, struct reader *r);  /* false: the record is damaged */
-bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
+bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* cache_sm_fill.c */
 struct cache_lease_ask { slice_t key; uint64_t fill_ms, stale_ms; };
@@ -291,8 +291,8 @@ void sm_fills_check(const struct cache_sm *m);
 bool sm_part_valid(struct reader r);
 bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r); /* false: there is no room */
 bool sm_large_is_there(struct cache_sm *m, slice_t value);          /* as a whole: a key may have it */
-void sm_large_taken(struct cache_sm *m, slice_t value);             /* by one more key */
-void sm_large_left(struct cache_sm *m, const struct cache_stand_in *s); /* by one that had it */
+void sm_large_ref(struct cache_sm *m, slice_t value);             /* by one more key */
+void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s); /* by one that had it */
 void sm_large_refused(struct cache_sm *m, slice_t value);           /* the key that it came for does not take it */
 void sm_larges_clear(struct cache_sm *m);                           /* no key has any */
 uint64_t sm_larges_due_ms(const struct cache_sm *m);
@@ -300,8 +300,8 @@ void sm_larges_due(struct cache_sm *m, uint64_t until_ms);
 bool sm_large_gives_way(struct cache_sm *m);                        /* the oldest that no key has any more goes; false: there is none */
 void sm_larges_init(struct cache_sm *m);
 void sm_larges_fini(struct cache_sm *m);
-void sm_larges_cut_begin(struct cache_sm *m);
-void sm_larges_cut_end(struct cache_sm *m);
+void sm_larges_snapshot_begin(struct cache_sm *m);
+void sm_larges_snapshot_end(struct cache_sm *m);
 bool sm_larges_write(struct cache_sm *m, size_t max);               /* true: all are written */
 bool sm_large_restore(struct cache_sm *m, struct reader *r);
 bool sm_part_restore(struct cache_sm *m, struct reader *r);

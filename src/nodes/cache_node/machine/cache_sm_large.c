@@ -14,13 +14,13 @@
 #include <stdlib.h>
 
 enum { PART_COST = 64, PARTS_MAX = 64 * 1024 };
-enum where { KEPT, COMING, LEFT };
+enum where { REFERENCED, UPLOADING, UNREFERENCED };
 
 struct part {
     uint32_t len;
     uint8_t bytes[];
 };
-struct placed_part {
+struct stored_part {
     uint64_t at, index /* of its entry */;
     struct part *part;
 };
@@ -28,29 +28,29 @@ struct placed_part {
 struct cache_large {
     struct map_node by_id;
     struct list link;
-    struct cache_stand_in id; /* bytes: as many as have come */
+    struct cache_large_ref id; /* bytes: as many as have come */
     enum where where;
     uint64_t keys;             /* that have it */
     uint64_t due_ms;           /* while none has: then it goes */
-    struct placed_part *parts; /* by their places */
+    struct stored_part *parts; /* by their places */
     uint32_t n, cap;
     atomic_uint holders; /* memory, a snapshot, readers */
     atomic_bool gone;
     struct cache_large *next; /* among those that are to be freed */
 };
 
-static uint64_t id_hash(const struct cache_sm *m, const struct cache_stand_in *id)
+static uint64_t id_hash(const struct cache_sm *m, const struct cache_large_ref *id)
 {
     return hash_u64(hash_u64(m->opt.own_key ^ id->origin) ^ id->number);
 }
 
 static bool id_eq(const struct map_node *x, const void *key)
 {
-    const struct cache_stand_in *a = &CONTAINER_OF(x, struct cache_large, by_id)->id, *b = key;
+    const struct cache_large_ref *a = &CONTAINER_OF(x, struct cache_large, by_id)->id, *b = key;
     return a->origin == b->origin && a->number == b->number;
 }
 
-static struct cache_large *find(struct cache_sm *m, const struct cache_stand_in *id)
+static struct cache_large *find(struct cache_sm *m, const struct cache_large_ref *id)
 {
     struct map_node *x = map_find(&m->larges.by_id, id_hash(m, id), id, id_eq);
     return x != NULL ? CONTAINER_OF(x, struct cache_large, by_id) : NULL;
@@ -58,8 +58,8 @@ static struct cache_large *find(struct cache_sm *m, const struct cache_stand_in 
 
 static struct cache_large *of_value(struct cache_sm *m, slice_t value)
 {
-    struct cache_stand_in s;
-    return cache_get_stand_in(value, &s) ? find(m, &s) : NULL;
+    struct cache_large_ref s;
+    return cache_get_large_ref(value, &s) ? find(m, &s) : NULL;
 }
 
 static void move(struct cache_sm *m, struct cache_large *l, enum where to)
@@ -67,13 +67,13 @@ static void move(struct cache_sm *m, struct cache_large *l, enum where to)
     list_remove(&l->link);
     list_push_back(&m->larges.lists[to], &l->link);
     l->where = to;
-    l->due_ms = to == KEPT ? 0 : m->now_ms + bound_of(m->larges.bounds, BOUND_VALUE_IDLE_MS);
+    l->due_ms = to == REFERENCED ? 0 : m->now_ms + bound_of(m->larges.bounds, BOUND_VALUE_IDLE_MS);
 }
 
-static struct cache_large *make(struct cache_sm *m, const struct cache_stand_in *id, enum where where)
+static struct cache_large *make(struct cache_sm *m, const struct cache_large_ref *id, enum where where)
 {
     struct cache_large *l = xcalloc(1, sizeof *l);
-    l->id = (struct cache_stand_in){id->origin, id->number, 0};
+    l->id = (struct cache_large_ref){id->origin, id->number, 0};
     atomic_init(&l->holders, 1);
     atomic_init(&l->gone, false);
     list_init(&l->link);
@@ -95,7 +95,7 @@ void cache_large_free(void *all)
     }
 }
 
-bool cache_large_let_go(struct cache_large *l)
+bool cache_large_release(struct cache_large *l)
 {
     return atomic_fetch_sub(&l->holders, 1) == 1;
 }
@@ -112,9 +112,9 @@ struct cache_large *cache_sm_gone_larges(struct cache_sm *m)
     return all;
 }
 
-static void let_go(struct cache_sm *m, struct cache_large *l)
+static void release(struct cache_sm *m, struct cache_large *l)
 {
-    if (cache_large_let_go(l)) {
+    if (cache_large_release(l)) {
         l->next = m->larges.gone;
         m->larges.gone = l;
     }
@@ -132,7 +132,7 @@ static void drop(struct cache_sm *m, struct cache_large *l)
     map_remove(&m->larges.by_id, &l->by_id);
     list_remove(&l->link);
     atomic_store(&l->gone, true);
-    let_go(m, l);
+    release(m, l);
 }
 
 /* --- parts */
@@ -144,12 +144,12 @@ void cache_put_part(struct buf *out, uint64_t number, uint64_t at, slice_t bytes
     buf_put_bytes(out, bytes);
 }
 
-struct part_ask {
+struct part_request {
     uint64_t number, at;
     slice_t bytes;
 };
 
-static bool get_part(struct reader r, struct part_ask *a)
+static bool get_part(struct reader r, struct part_request *a)
 {
     a->number = reader_u64(&r);
     a->at = reader_u64(&r);
@@ -159,12 +159,12 @@ static bool get_part(struct reader r, struct part_ask *a)
 
 bool sm_part_valid(struct reader r)
 {
-    struct part_ask a;
+    struct part_request a;
     return get_part(r, &a);
 }
 
 /* The first one behind that place. */
-static uint32_t place_behind(const struct cache_large *l, uint64_t at)
+static uint32_t first_after(const struct cache_large *l, uint64_t at)
 {
     uint32_t from = 0, to = l->n;
     while (from < to) {
@@ -180,13 +180,13 @@ static uint32_t place_behind(const struct cache_large *l, uint64_t at)
 
 static uint32_t first_from(const struct cache_large *l, uint64_t at)
 {
-    return at > 0 ? place_behind(l, at - 1) : 0;
+    return at > 0 ? first_after(l, at - 1) : 0;
 }
 
 /* Parts may come in any order, and twice. */
 static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t bytes)
 {
-    uint32_t i = place_behind(l, at);
+    uint32_t i = first_after(l, at);
     if (i > 0 && l->parts[i - 1].at == at) {
         return;
     }
@@ -205,22 +205,22 @@ static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t 
 
 bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
 {
-    struct part_ask a;
+    struct part_request a;
     bool ok = get_part(r, &a);
     syn_assert(ok);
-    struct cache_stand_in id = {.origin = origin, .number = a.number};
+    struct cache_large_ref id = {.origin = origin, .number = a.number};
     struct cache_large *l = find(m, &id);
     if (a.bytes.len == 0) {
-        if (l != NULL && l->where == COMING) {
+        if (l != NULL && l->where == UPLOADING) {
             drop(m, l);
         }
         return true;
     }
-    if ((l != NULL && (l->where != COMING || l->n == PARTS_MAX)) || !sm_has_room(m, 0, a.bytes.len + PART_COST)) {
+    if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) || !sm_has_room(m, 0, a.bytes.len + PART_COST)) {
         return false;
     }
-    l = l != NULL ? l : make(m, &id, COMING);
-    move(m, l, COMING);
+    l = l != NULL ? l : make(m, &id, UPLOADING);
+    move(m, l, UPLOADING);
     add(m, l, a.at, a.bytes);
     return true;
 }
@@ -242,50 +242,50 @@ static bool is_whole(const struct cache_large *l)
 
 bool sm_large_is_there(struct cache_sm *m, slice_t value)
 {
-    struct cache_stand_in s;
-    const struct cache_large *l = cache_get_stand_in(value, &s) ? find(m, &s) : NULL;
-    return l != NULL && l->id.bytes == s.bytes && (l->where != COMING || is_whole(l));
+    struct cache_large_ref s;
+    const struct cache_large *l = cache_get_large_ref(value, &s) ? find(m, &s) : NULL;
+    return l != NULL && l->id.bytes == s.bytes && (l->where != UPLOADING || is_whole(l));
 }
 
-void sm_large_taken(struct cache_sm *m, slice_t value)
+void sm_large_ref(struct cache_sm *m, slice_t value)
 {
-    struct cache_stand_in s;
-    bool ok = cache_get_stand_in(value, &s);
+    struct cache_large_ref s;
+    bool ok = cache_get_large_ref(value, &s);
     syn_assert(ok);
     struct cache_large *l = find(m, &s);
     bool follows = l == NULL && m->restore.head &&
                    !m->restore.done; /* a key that changed during the snapshot may stand before it */
     syn_assert(l != NULL || follows);
-    l = follows ? make(m, &s, KEPT) : l;
-    if (l->where != KEPT) {
-        move(m, l, KEPT);
+    l = follows ? make(m, &s, REFERENCED) : l;
+    if (l->where != REFERENCED) {
+        move(m, l, REFERENCED);
     }
     l->keys++;
 }
 
-void sm_large_left(struct cache_sm *m, const struct cache_stand_in *s)
+void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s)
 {
     struct cache_large *l = find(m, s);
     syn_assert(l != NULL && l->keys > 0);
     if (--l->keys == 0) {
-        move(m, l, LEFT);
+        move(m, l, UNREFERENCED);
     }
 }
 
 void sm_large_refused(struct cache_sm *m, slice_t value)
 {
     struct cache_large *l = of_value(m, value);
-    if (l != NULL && l->where == COMING) {
+    if (l != NULL && l->where == UPLOADING) {
         drop(m, l);
     }
 }
 
 void sm_larges_clear(struct cache_sm *m)
 {
-    while (!list_empty(&m->larges.lists[KEPT])) {
-        struct cache_large *l = CONTAINER_OF(m->larges.lists[KEPT].next, struct cache_large, link);
+    while (!list_empty(&m->larges.lists[REFERENCED])) {
+        struct cache_large *l = CONTAINER_OF(m->larges.lists[REFERENCED].next, struct cache_large, link);
         l->keys = 0;
-        move(m, l, LEFT);
+        move(m, l, UNREFERENCED);
     }
 }
 
@@ -299,14 +299,14 @@ static struct cache_large *oldest(const struct cache_sm *m, enum where where)
 
 uint64_t sm_larges_due_ms(const struct cache_sm *m)
 {
-    const struct cache_large *a = oldest(m, COMING), *b = oldest(m, LEFT);
+    const struct cache_large *a = oldest(m, UPLOADING), *b = oldest(m, UNREFERENCED);
     uint64_t first = a != NULL ? a->due_ms : UINT64_MAX;
     return b != NULL && b->due_ms < first ? b->due_ms : first;
 }
 
 void sm_larges_due(struct cache_sm *m, uint64_t until_ms)
 {
-    for (enum where w = COMING; w <= LEFT && !MUTANT("G2"); w++) {
+    for (enum where w = UPLOADING; w <= UNREFERENCED && !MUTANT("G2"); w++) {
         for (struct cache_large *l = oldest(m, w); l != NULL && l->due_ms <= until_ms; l = oldest(m, w)) {
             drop(m, l);
         }
@@ -315,7 +315,7 @@ void sm_larges_due(struct cache_sm *m, uint64_t until_ms)
 
 bool sm_large_gives_way(struct cache_sm *m)
 {
-    struct cache_large *l = oldest(m, LEFT);
+    struct cache_large *l = oldest(m, UNREFERENCED);
     if (l != NULL) {
         drop(m, l);
     }
@@ -324,7 +324,7 @@ bool sm_large_gives_way(struct cache_sm *m)
 
 /* --- readers */
 
-struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_stand_in *s)
+struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_large_ref *s)
 {
     struct cache_large *l = find(m, s);
     if (l == NULL || l->id.bytes != s->bytes || !is_whole(l)) {
@@ -337,7 +337,7 @@ struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_s
 slice_t cache_large_bytes(const struct cache_large *l, uint64_t from)
 {
     syn_assert(from < l->id.bytes);
-    const struct placed_part *p = &l->parts[place_behind(l, from) - 1];
+    const struct stored_part *p = &l->parts[first_after(l, from) - 1];
     uint64_t in = from - p->at;
     return slice_of(p->part->bytes + in, p->part->len - (size_t)in);
 }
@@ -345,7 +345,7 @@ slice_t cache_large_bytes(const struct cache_large *l, uint64_t from)
 uint64_t cache_sm_idle_larges(const struct cache_sm *m)
 {
     uint64_t n = 0;
-    for (enum where w = COMING; w <= LEFT; w++) {
+    for (enum where w = UPLOADING; w <= UNREFERENCED; w++) {
         list_each (it, &m->larges.lists[w]) {
             n++;
         }
@@ -355,31 +355,31 @@ uint64_t cache_sm_idle_larges(const struct cache_sm *m)
 
 /* --- snapshots: all values stand before the keys, with those parts that had come */
 
-void sm_larges_cut_begin(struct cache_sm *m)
+void sm_larges_snapshot_begin(struct cache_sm *m)
 {
-    struct larges_cut *s = &m->snap.larges;
-    *s = (struct larges_cut){.index = m->index, .all = m->larges.n > 0 ? xmalloc(m->larges.n * sizeof *s->all) : NULL};
-    for (enum where w = KEPT; w <= LEFT; w++) {
+    struct larges_snap *s = &m->snap.larges;
+    *s = (struct larges_snap){.index = m->index, .all = m->larges.n > 0 ? xmalloc(m->larges.n * sizeof *s->all) : NULL};
+    for (enum where w = REFERENCED; w <= UNREFERENCED; w++) {
         list_each (it, &m->larges.lists[w]) {
             struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
             syn_assert(s->all != NULL);
             atomic_fetch_add(&l->holders, 1);
-            s->all[s->n++] = (struct cut_large){l, l->due_ms, (uint8_t)w};
+            s->all[s->n++] = (struct snap_large){l, l->due_ms, (uint8_t)w};
         }
     }
 }
 
-void sm_larges_cut_end(struct cache_sm *m)
+void sm_larges_snapshot_end(struct cache_sm *m)
 {
-    struct larges_cut *s = &m->snap.larges;
+    struct larges_snap *s = &m->snap.larges;
     for (; s->at < s->n; s->at++) {
-        let_go(m, s->all[s->at].large);
+        release(m, s->all[s->at].large);
     }
     free(s->all);
-    *s = (struct larges_cut){0};
+    *s = (struct larges_snap){0};
 }
 
-static void save_head(const struct cut_large *x, struct buf *out)
+static void save_head(const struct snap_large *x, struct buf *out)
 {
     size_t at = record_begin(out, REC_LARGE);
     buf_put_u64(out, x->large->id.origin);
@@ -389,7 +389,7 @@ static void save_head(const struct cut_large *x, struct buf *out)
     record_end(out, at);
 }
 
-static void save_part(const struct placed_part *p, struct buf *out)
+static void save_part(const struct stored_part *p, struct buf *out)
 {
     size_t at = record_begin(out, REC_PART);
     buf_put_u64(out, p->at);
@@ -399,35 +399,35 @@ static void save_part(const struct placed_part *p, struct buf *out)
 
 bool sm_larges_write(struct cache_sm *m, size_t max)
 {
-    struct larges_cut *s = &m->snap.larges;
+    struct larges_snap *s = &m->snap.larges;
     for (; s->at < s->n; s->at++, s->from = 0, s->begun = false) {
-        const struct cut_large *x = &s->all[s->at];
+        const struct snap_large *x = &s->all[s->at];
         if (!s->begun) {
-            save_head(x, &m->cut.out);
+            save_head(x, &m->snap_writer.out);
             s->begun = true;
         }
         for (uint32_t i = first_from(x->large, s->from); i < x->large->n; i++) {
-            const struct placed_part *p = &x->large->parts[i];
-            if (cut_waits(&m->cut, max)) {
+            const struct stored_part *p = &x->large->parts[i];
+            if (snap_output_full(&m->snap_writer, max)) {
                 return false;
             }
             s->from = p->at + 1;
             if (p->index <= s->index) { /* else it came since, perhaps between others */
-                save_part(p, &m->cut.out);
+                save_part(p, &m->snap_writer.out);
             }
         }
-        let_go(m, x->large);
+        release(m, x->large);
     }
     return true;
 }
 
 bool sm_large_restore(struct cache_sm *m, struct reader *r)
 {
-    struct cache_stand_in id = {.origin = reader_u64(r)};
+    struct cache_large_ref id = {.origin = reader_u64(r)};
     id.number = reader_u64(r);
     uint8_t where = reader_u8(r);
     uint64_t due_ms = reader_u64(r);
-    if (!reader_done(r) || where > LEFT) {
+    if (!reader_done(r) || where > UNREFERENCED) {
         return false;
     }
     struct cache_large *l = find(m, &id);
@@ -456,7 +456,7 @@ bool sm_part_restore(struct cache_sm *m, struct reader *r)
 
 bool sm_larges_restored(const struct cache_sm *m)
 {
-    list_each (it, &m->larges.lists[KEPT]) {
+    list_each (it, &m->larges.lists[REFERENCED]) {
         const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
         if (l->keys == 0 || !is_whole(l)) {
             return false;
@@ -471,14 +471,14 @@ void sm_larges_init(struct cache_sm *m)
 {
     m->larges.bounds = bounds_or_default(m->opt.bounds);
     map_init(&m->larges.by_id);
-    for (enum where w = KEPT; w <= LEFT; w++) {
+    for (enum where w = REFERENCED; w <= UNREFERENCED; w++) {
         list_init(&m->larges.lists[w]);
     }
 }
 
 void sm_larges_fini(struct cache_sm *m)
 {
-    for (enum where w = KEPT; w <= LEFT; w++) {
+    for (enum where w = REFERENCED; w <= UNREFERENCED; w++) {
         for (struct cache_large *l = oldest(m, w); l != NULL; l = oldest(m, w)) {
             drop(m, l);
         }
@@ -490,11 +490,11 @@ void sm_larges_fini(struct cache_sm *m)
 void sm_larges_check(const struct cache_sm *m, uint64_t keys)
 {
     uint64_t n = 0, bytes = 0, had = 0;
-    for (enum where w = KEPT; w <= LEFT; w++) {
+    for (enum where w = REFERENCED; w <= UNREFERENCED; w++) {
         uint64_t due_ms = 0;
         list_each (it, &m->larges.lists[w]) {
             const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
-            syn_assert(l->where == w && (l->keys > 0) == (w == KEPT) && l->due_ms >= due_ms); /* G1, G2 */
+            syn_assert(l->where == w && (l->keys > 0) == (w == REFERENCED) && l->due_ms >= due_ms); /* G1, G2 */
             due_ms = l->due_ms;
             had += l->keys;
             bytes += cost(l);

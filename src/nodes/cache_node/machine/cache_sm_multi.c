@@ -14,7 +14,7 @@ static bool is_of_one(enum cache_multi kind)
 
 static bool is_any_number(enum cache_multi kind)
 {
-    return kind == CACHE_MULTI_MSETNX || kind == CACHE_MULTI_ALL || kind == CACHE_MULTI_SCRIPT || kind == CACHE_MULTI_SCRIPTS;
+    return kind == CACHE_MULTI_MSETNX || kind == CACHE_MULTI_TXN || kind == CACHE_MULTI_SCRIPT || kind == CACHE_MULTI_SCRIPTS;
 }
 
 bool get_multi(struct reader *r, struct multi *x)
@@ -30,11 +30,11 @@ static bool op_valid(const struct cache_sm *m, enum cache_multi kind, slice_t op
     switch (kind) {
     case CACHE_MULTI_ONE:
     case CACHE_MULTI_MSETNX: return cache_op_valid(op);
-    case CACHE_MULTI_ALL: return all_op_valid(m, op);
+    case CACHE_MULTI_TXN: return txn_op_valid(m, op);
     case CACHE_MULTI_SCRIPTS: return scripts_op_valid(m, op);
     case CACHE_MULTI_FILL: return op.len > 8 && cache_op_valid(slice_of(op.ptr + 8, op.len - 8));
     case CACHE_MULTI_ABANDON: return op.len == 8;
-    case CACHE_MULTI_RESET_FENCE: return op.len > 8 && sm_has_rules(m, RULES_RESET_FENCE);
+    case CACHE_MULTI_RESET_FENCE: return op.len > 8 && sm_has_version(m, FEATURE_RESET_FENCE);
     default: return op.len == 0;
     }
 }
@@ -213,14 +213,14 @@ bool multi_run(struct cache_sm *m, struct reader r, struct buf *out)
     if (x.kind == CACHE_MULTI_MSETNX) {
         return msetnx(m, r, &x, out);
     }
-    if (x.kind == CACHE_MULTI_ALL) {
-        return all_run(m, r, &x, out);
+    if (x.kind == CACHE_MULTI_TXN) {
+        return txn_run(m, r, &x, out);
     }
     if (x.kind == CACHE_MULTI_SCRIPT) {
         return script_run(m, r, &x, out);
     }
     if (x.kind == CACHE_MULTI_SCRIPTS) {
-        return scripts_in_turn(m, r, &x, out);
+        return scripts_run_batch(m, r, &x, out);
     }
     ok = next_op(&r, &a) && (is_of_one(x.kind) || next_op(&r, &b));
     syn_assert(ok);
@@ -234,7 +234,7 @@ bool multi_run(struct cache_sm *m, struct reader r, struct buf *out)
     case CACHE_MULTI_ONE: return sm_run(m, &a, x.wall_ms, out);
     case CACHE_MULTI_RESET_FENCE: return reset_fence(m, &a, out);
     case CACHE_MULTI_MSETNX:
-    case CACHE_MULTI_ALL:
+    case CACHE_MULTI_TXN:
     case CACHE_MULTI_SCRIPT:
     case CACHE_MULTI_SCRIPTS:
     case CACHE_MULTI_MAX: break;

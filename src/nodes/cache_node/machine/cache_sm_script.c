@@ -100,7 +100,7 @@ bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n)
     struct script_op s;
     struct batch_op o;
     bool ok = next_op(&r, &o) && get_script(o.op, &s) && begins(o.key, s.prefix) && (s.flags & KEYED || n == 1);
-    ok = ok && (!(s.flags & HAS_USER) || sm_has_rules(m, RULES_SCOPED_IDS));
+    ok = ok && (!(s.flags & HAS_USER) || sm_has_version(m, FEATURE_SCOPED_IDS));
     for (uint32_t i = 1; i < n && ok; i++) {
         ok = next_op(&r, &o) && o.op.len == 0 && begins(o.key, s.prefix);
     }
@@ -299,7 +299,7 @@ static void run_ping(struct script_run *s, const slice_t *argv, uint32_t argc, s
 
 /* Commands that are no op of one key. last: the last word that is a key, counted from the end when it is below 0; 0:
  * there are none. */
-static const struct script_command {
+static const struct script_key_command {
     const char *name;
     uint32_t argc_min, argc_max, step;
     int last;
@@ -321,7 +321,7 @@ static const struct script_command {
     {"ECHO", 2, 2, 1, 0, 0, run_ping},
 };
 
-static const struct script_command *find(slice_t name)
+static const struct script_key_command *find(slice_t name)
 {
     for (size_t i = 0; i < sizeof COMMANDS / sizeof COMMANDS[0]; i++) {
         if (slice_ieq(name, COMMANDS[i].name)) {
@@ -352,7 +352,7 @@ static bool is_denied(slice_t denied, slice_t name)
     return false;
 }
 
-static bool takes(const struct script_command *c, uint32_t argc, struct buf *reply)
+static bool takes(const struct script_key_command *c, uint32_t argc, struct buf *reply)
 {
     if (argc < c->argc_min || argc > c->argc_max) {
         wrong_number(reply);
@@ -394,7 +394,7 @@ static enum cache_multi copy_options(const struct script_run *s, const slice_t *
     return copy;
 }
 
-static void run_several(struct script_run *s, const struct script_command *c, slice_t *argv, uint32_t argc,
+static void run_several(struct script_run *s, const struct script_key_command *c, slice_t *argv, uint32_t argc,
                         struct buf *reply)
 {
     uint32_t last = c->last < 0 ? argc - (uint32_t)-c->last : (uint32_t)c->last;
@@ -441,15 +441,15 @@ static bool stored_name(void *arg, slice_t *name, struct buf *reply)
 /* A command that is about no key's value. */
 static void run_other(struct script_run *s, const slice_t *argv, uint32_t argc, struct buf *reply)
 {
-    const struct called c = {.argv = argv,
-                             .argc = argc,
-                             .wall_ms = s->x->wall_ms,
-                             .number = ++s->m->calls,
-                             .database = database_of(s->op->prefix),
-                             .reads_only = s->op->flags & READS_ONLY,
-                             .user = s->op->user,
-                             .stored = stored_name,
-                             .arg = s};
+    const struct script_host_call c = {.argv = argv,
+                                       .argc = argc,
+                                       .wall_ms = s->x->wall_ms,
+                                       .number = ++s->m->calls,
+                                       .database = database_of(s->op->prefix),
+                                       .read_only = s->op->flags & READS_ONLY,
+                                       .user = s->op->user,
+                                       .resolve_key = stored_name,
+                                       .arg = s};
     scripts_add_work(s->m->opt.scripts, WORK_OTHER);
     if (s->m->opt.other == NULL || !s->m->opt.other(s->m->opt.other_arg, &c, reply)) {
         resp_error(reply, "ERR", "%s", why_not(argv[0]));
@@ -477,7 +477,7 @@ static void call(void *arg, const slice_t *argv, uint32_t argc, struct buf *repl
     struct script_run *s = arg;
     slice_t few[FEW_WORDS], *words = argc <= FEW_WORDS ? few : xmalloc(argc * sizeof *words);
     memcpy(words, argv, argc * sizeof *words); /* keys among them become those of the entry */
-    const struct script_command *c = find(words[0]);
+    const struct script_key_command *c = find(words[0]);
     if (is_denied(s->op->denied, words[0])) {
         resp_error(reply, "ERR", "The user executing the script can't run this command or subcommand");
     } else if (c != NULL) {
@@ -495,7 +495,7 @@ bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, stru
     struct script_op op;
     struct script_run s = {.m = m, .x = x, .op = &op};
     struct batch_op o;
-    bool ok = next_op(&r, &o) && get_script(o.op, &op), has_room = m->has_room, together = m->answers_together;
+    bool ok = next_op(&r, &o) && get_script(o.op, &op), has_room = m->has_room, together = m->combined_reply;
     syn_assert(ok); /* script_valid */
     if (m->opt.scripts == NULL) {
         resp_error(out, "ERR", "this memory runs no scripts");
@@ -513,25 +513,26 @@ bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, stru
     s.keys = words;
     s.n_keys = n_keys;
     place_keys(&s);
-    op.flags |= scripts_only_reads(op.text) ? READS_ONLY : 0;
+    op.flags |= scripts_is_read_only(op.text) ? READS_ONLY : 0;
     m->has_room = false;
-    m->answers_together = true;
+    m->combined_reply = true;
     s.full = !sm_has_room(m, 0, 1);
     m->beyond = BEYOND_BYTES; /* who began finds room to the end, as in Redis: else the bound would part what belongs
                                  together */
     int64_t work_before = m->script_work;
     scripts_run(m->opt.scripts,
-                &(struct script_ask){.text = op.text,
-                                     .keys = words,
-                                     .n_keys = n_keys,
-                                     .args = words + n_keys,
-                                     .n_args = op.n_args,
-                                     .work = &m->script_work},
+                &(struct script_request){.text = op.text,
+                                         .keys = words,
+                                         .n_keys = n_keys,
+                                         .args = words + n_keys,
+                                         .n_args = op.n_args,
+                                         .work = &m->script_work},
                 &(struct script_host){.arg = &s, .call = call}, out);
-    m->script_account.spent += m->rules >= RULES_SCRIPT_BUDGET ? (uint64_t)(work_before - m->script_work) : 0;
+    m->script_account.spent +=
+        m->cluster_version >= FEATURE_SCRIPT_BUDGET ? (uint64_t)(work_before - m->script_work) : 0;
     m->beyond = 0;
     m->has_room = has_room;
-    m->answers_together = together;
+    m->combined_reply = together;
     free(words);
     free(s.places);
     buf_fini(&s.code);

@@ -22,7 +22,7 @@ bool scripts_op_valid(const struct cache_sm *m, slice_t op)
                   : op.len == 1 && op.ptr[0] == CACHE_NAMED;
 }
 
-bool scripts_in_turn(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out)
+bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out)
 {
     struct batch_op o;
     bool changed = false;
@@ -66,10 +66,10 @@ void scripts_refill(struct cache_sm *m, uint64_t refills)
 void scripts_account_save(struct cache_sm *m)
 {
     if (m->script_account.spent > 0 || m->script_account.refills > 0) {
-        size_t at = record_begin(&m->cut.out, REC_SCRIPT_ACCOUNT);
-        buf_put_u64(&m->cut.out, m->script_account.spent);
-        buf_put_u64(&m->cut.out, m->script_account.refills);
-        record_end(&m->cut.out, at);
+        size_t at = record_begin(&m->snap_writer.out, REC_SCRIPT_ACCOUNT);
+        buf_put_u64(&m->snap_writer.out, m->script_account.spent);
+        buf_put_u64(&m->snap_writer.out, m->script_account.refills);
+        record_end(&m->snap_writer.out, at);
     }
 }
 

@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-enum { WALKS_PER_STEP = 1024, COPIES_BYTES = 64 * 1024 * 1024, RULES_WHOLE = 1 /* the last that has GRAVES and FILLS whole */ };
+enum { WALKS_PER_STEP = 1024, COPIES_BYTES = 64 * 1024 * 1024, LAST_VERSION_WHOLE = 1 /* the last that has GRAVES and FILLS whole */ };
 
 static void forget_mark(void *arg, struct cell *c)
 {
@@ -19,7 +19,7 @@ static void forget_mark(void *arg, struct cell *c)
 
 static void write_head(struct cache_sm *m, bool whole)
 {
-    struct buf *out = &m->cut.out;
+    struct buf *out = &m->snap_writer.out;
     size_t at = record_begin(out, REC_HEAD);
     const uint64_t fields[] = {m->index, m->now_ms, m->history, m->sum, m->graves.sum, m->stats.expired, m->stats.flushes_refused};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
@@ -65,22 +65,22 @@ static void save_cell(struct cache_sm *m, struct cell *c, struct buf *out)
 }
 
 /* Two keys that share an order are told apart by another hash. */
-static struct cut_place place_of(const struct cache_sm *m, const struct cell *c)
+static struct snap_position place_of(const struct cache_sm *m, const struct cell *c)
 {
     slice_t key = cell_key(c);
-    return (struct cut_place){{(uint64_t)AT_CELLS << 56, table_order(m->snap.walk, key), grave_hash(key)}};
+    return (struct snap_position){{(uint64_t)AT_CELLS << 56, table_order(m->snap.walk, key), grave_hash(key)}};
 }
 
 void sm_snap_touch(struct cache_sm *m, struct cell *c)
 {
-    if (!m->cut.active || c->saved == m->snap.number) {
+    if (!m->snap_writer.active || c->saved == m->snap.number) {
         return;
     }
-    if (m->cut.copied > COPIES_BYTES && m->opt.members == 0) {
-        save_cell(m, c, &m->cut.out);
+    if (m->snap_writer.copied_bytes > COPIES_BYTES && m->opt.members == 0) {
+        save_cell(m, c, &m->snap_writer.out);
     } else {
-        save_cell(m, c, cut_scratch(&m->cut));
-        cut_keep(&m->cut, place_of(m, c));
+        save_cell(m, c, snap_scratch(&m->snap_writer));
+        snap_defer_scratch(&m->snap_writer, place_of(m, c));
     }
 }
 
@@ -102,7 +102,7 @@ static void collect(void *arg, struct cell *c)
 static int by_place(const void *a, const void *b)
 {
     const struct placed_cell *x = a, *y = b;
-    return cut_before(&x->at, &y->at) ? -1 : cut_before(&y->at, &x->at);
+    return snap_position_before(&x->at, &y->at) ? -1 : snap_position_before(&y->at, &x->at);
 }
 
 /* The cells at the cursor: a few. */
@@ -116,81 +116,81 @@ static void write_group(struct cache_sm *m)
         qsort(s->group, s->n_group, sizeof *s->group, by_place);
     }
     for (size_t i = 0; i < s->n_group; i++) {
-        cut_reach(&m->cut, s->group[i].at, SIZE_MAX);
-        save_cell(m, s->group[i].cell, &m->cut.out);
+        snap_advance_to(&m->snap_writer, s->group[i].at, SIZE_MAX);
+        save_cell(m, s->group[i].cell, &m->snap_writer.out);
     }
 }
 
 static bool write_cells(struct cache_sm *m, size_t max)
 {
     for (int i = 0; !m->snap.walked; i++) {
-        if (i == WALKS_PER_STEP || cut_waits(&m->cut, max)) {
+        if (i == WALKS_PER_STEP || snap_output_full(&m->snap_writer, max)) {
             return false;
         }
         write_group(m);
     }
-    return cut_reach(&m->cut, (struct cut_place){{(uint64_t)AT_END << 56, 0, 0}}, max);
+    return snap_advance_to(&m->snap_writer, (struct snap_position){{(uint64_t)AT_END << 56, 0, 0}}, max);
 }
 
 /* True: the table is complete. */
 static bool write_table(struct cache_sm *m, size_t max)
 {
-    struct cut *c = &m->cut;
+    struct snap_writer *c = &m->snap_writer;
     switch (m->snap.table) {
     case AT_LARGES: return sm_larges_write(m, max);
-    case AT_GRAVES: return cut_write(c, &table_graves, &m->graves.all, max);
-    case AT_FILLS: return cut_write(c, &table_fills, &m->fills.all, max);
-    case AT_STALES: return cut_write(c, &table_stales, &m->stales.all, max);
+    case AT_GRAVES: return snap_write(c, &table_graves, &m->graves.all, max);
+    case AT_FILLS: return snap_write(c, &table_fills, &m->fills.all, max);
+    case AT_STALES: return snap_write(c, &table_stales, &m->stales.all, max);
     case AT_CELLS: return write_cells(m, max);
     default: return dedup_write(&m->dedup, m->snap.table - AT_ORIGINS, max);
     }
 }
 
-void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t rules)
+void cache_sm_snapshot_begin(struct cache_sm *m, uint32_t cluster_version)
 {
     struct cache_snap *s = &m->snap;
-    cut_begin(&m->cut, rules <= RULES_WHOLE ? 1u << AT_GRAVES | 1u << AT_FILLS | 1u << AT_STALES : 0);
+    snap_begin(&m->snap_writer, cluster_version <= LAST_VERSION_WHOLE ? 1u << AT_GRAVES | 1u << AT_FILLS | 1u << AT_STALES : 0);
     uint16_t before = s->number++;
     if (s->number == s->complete) { /* after 65535 in a row that were given up: marks of the last time round would look like this one's */
         table_each(m->table, forget_mark, &before);
     }
-    sm_larges_cut_begin(m);
+    sm_larges_snapshot_begin(m);
     s->table = AT_LARGES;
     s->walk = m->table;
     s->walked = false;
     s->cursor = 0;
     s->count = m->table->count;
-    write_head(m, rules <= RULES_WHOLE);
+    write_head(m, cluster_version <= LAST_VERSION_WHOLE);
 }
 
 bool cache_sm_snapshot_step(struct cache_sm *m, size_t bytes, struct buf *out)
 {
-    struct cut *c = &m->cut;
+    struct snap_writer *c = &m->snap_writer;
     while (c->active && write_table(m, bytes)) {
         if (++m->snap.table == AT_END) {
             size_t at = record_begin(&c->out, REC_END);
             buf_put_u64(&c->out, m->snap.count);
             record_end(&c->out, at);
-            cut_end(c);
-            sm_larges_cut_end(m);
+            snap_end(c);
+            sm_larges_snapshot_end(m);
             m->snap.complete = m->snap.number;
             m->snap.walk = NULL;
         }
     }
-    return cut_take(c, bytes, out);
+    return snap_drain(c, bytes, out);
 }
 
 void cache_sm_snapshot_abort(struct cache_sm *m)
 {
-    cut_abort(&m->cut);
-    sm_larges_cut_end(m);
+    snap_abort(&m->snap_writer);
+    sm_larges_snapshot_end(m);
     m->snap.walk = NULL;
 }
 
 void sm_snapshot_fini(struct cache_sm *m)
 {
     free(m->snap.group);
-    records_fini(&m->restore.in);
+    record_reader_fini(&m->restore.in);
 }
 
 static bool load_head(struct cache_sm *m, struct reader *r)
@@ -277,10 +277,10 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
 
 bool cache_sm_restore_piece(struct cache_sm *m, slice_t piece)
 {
-    return records_read(&m->restore.in, piece, load_any, m);
+    return record_reader_feed(&m->restore.in, piece, load_any, m);
 }
 
 bool cache_sm_restore_end(const struct cache_sm *m)
 {
-    return m->restore.done && records_whole(&m->restore.in);
+    return m->restore.done && record_reader_done(&m->restore.in);
 }

@@ -54,12 +54,12 @@ void sm_votes_save(struct cache_sm *m)
     for (uint32_t i = 0; i < m->opt.members; i++) {
         any |= m->votes[i] != m->opt.memory_bytes;
     }
-    size_t at = any ? record_begin(&m->cut.out, REC_VOTES) : 0;
+    size_t at = any ? record_begin(&m->snap_writer.out, REC_VOTES) : 0;
     for (uint32_t i = 0; any && i < m->opt.members; i++) {
-        buf_put_u64(&m->cut.out, m->votes[i]);
+        buf_put_u64(&m->snap_writer.out, m->votes[i]);
     }
     if (any) {
-        record_end(&m->cut.out, at);
+        record_end(&m->snap_writer.out, at);
     }
 }
 

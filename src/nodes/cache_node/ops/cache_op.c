@@ -337,9 +337,9 @@ bool run_too_long(struct op_run *r, uint64_t n)
 
 void run_value(struct op_run *r)
 {
-    struct cache_stand_in s;
-    if (r->lives && r->in->large && cache_get_stand_in(r->value, &s)) {
-        run_extract(r, 0, s.bytes);
+    struct cache_large_ref s;
+    if (r->lives && r->in->large && cache_get_large_ref(r->value, &s)) {
+        run_large_range(r, 0, s.bytes);
     } else if (r->lives) {
         resp_bulk(r->reply, r->value);
     } else {

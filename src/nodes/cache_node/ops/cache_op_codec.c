@@ -95,11 +95,11 @@ static bool is_bit_offset(int64_t a)
 
 static bool is_sound(const struct op *o)
 {
-    struct cache_stand_in s;
+    struct cache_large_ref s;
     switch (o->kind) {
     case OP_SET:
         return at_most_one(o->flags & (OP_NX | OP_XX | OP_IFEQ | OP_IFNE)) && at_most_one(o->flags & (OP_OLD | OP_COUNT)) &&
-               (!(o->flags & OP_LARGE) || cache_get_stand_in(o->value, &s));
+               (!(o->flags & OP_LARGE) || cache_get_large_ref(o->value, &s));
     case OP_DELEX: return o->flags != 0 && at_most_one(o->flags);
     case OP_EXPIRE:
         return (!(o->flags & OP_NX) || (o->flags & (OP_XX | OP_GT | OP_LT)) == 0) && at_most_one(o->flags & (OP_GT | OP_LT)) &&

@@ -105,7 +105,7 @@ void run_value(struct op_run *r);                /* replies the value, or null *
 
 /* cache_op_large.c: whatever is not alike for all values. False: it is. */
 bool run_on_large(struct op_run *r);
-void run_extract(struct op_run *r, uint64_t from, uint64_t bytes);
+void run_large_range(struct op_run *r, uint64_t from, uint64_t bytes);
 uint64_t run_length(const struct op_run *r);
 static inline bool run_equals(const struct op_run *r, slice_t other) { return r->lives && !r->in->large && slice_eq(r->value, other); }
 

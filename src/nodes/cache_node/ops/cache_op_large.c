@@ -6,10 +6,10 @@
 #include "utils/assert.h"
 #include "utils/limits.h"
 
-enum { EXTRACT_BYTES = CACHE_STAND_IN_BYTES + 2 * 8 };
+enum { EXTRACT_BYTES = CACHE_LARGE_REF_BYTES + 2 * 8 };
 static const char FORMAT[] = "prt:"; /* a verbatim string, of which no value of a client is one */
 
-void cache_put_extract(struct buf *reply, const struct cache_extract *x)
+void cache_put_large_range(struct buf *reply, const struct cache_large_range *x)
 {
     uint8_t text[EXTRACT_BYTES];
     const uint64_t fields[] = {x->of.origin, x->of.number, x->of.bytes, x->from, x->bytes};
@@ -19,7 +19,7 @@ void cache_put_extract(struct buf *reply, const struct cache_extract *x)
     resp_verbatim(reply, "prt", slice_of(text, sizeof text));
 }
 
-bool cache_get_extract(slice_t reply, struct cache_extract *x)
+bool cache_get_large_range(slice_t reply, struct cache_large_range *x)
 {
     enum { HEAD = sizeof "=44\r\n" - 1, TEXT_AT = HEAD + sizeof FORMAT - 1 };
     if (reply.len != TEXT_AT + EXTRACT_BYTES + 2 || reply.ptr[0] != '=' ||
@@ -27,9 +27,9 @@ bool cache_get_extract(slice_t reply, struct cache_extract *x)
         return false;
     }
     const uint8_t *at = reply.ptr + TEXT_AT;
-    x->from = le64_get(at + CACHE_STAND_IN_BYTES);
-    x->bytes = le64_get(at + CACHE_STAND_IN_BYTES + 8);
-    return cache_get_stand_in(slice_of(at, CACHE_STAND_IN_BYTES), &x->of) && x->from < x->of.bytes && x->bytes > 0 &&
+    x->from = le64_get(at + CACHE_LARGE_REF_BYTES);
+    x->bytes = le64_get(at + CACHE_LARGE_REF_BYTES + 8);
+    return cache_get_large_ref(slice_of(at, CACHE_LARGE_REF_BYTES), &x->of) && x->from < x->of.bytes && x->bytes > 0 &&
            x->bytes <= x->of.bytes - x->from;
 }
 
@@ -57,16 +57,16 @@ bool cache_op_large(slice_t op, slice_t *value)
 
 uint64_t run_length(const struct op_run *r)
 {
-    struct cache_stand_in s;
-    return r->lives && r->in->large && cache_get_stand_in(r->value, &s) ? s.bytes : r->value.len;
+    struct cache_large_ref s;
+    return r->lives && r->in->large && cache_get_large_ref(r->value, &s) ? s.bytes : r->value.len;
 }
 
-void run_extract(struct op_run *r, uint64_t from, uint64_t bytes)
+void run_large_range(struct op_run *r, uint64_t from, uint64_t bytes)
 {
-    struct cache_extract x = {.from = from, .bytes = bytes};
-    bool ok = cache_get_stand_in(r->value, &x.of);
+    struct cache_large_range x = {.from = from, .bytes = bytes};
+    bool ok = cache_get_large_ref(r->value, &x.of);
     syn_assert(ok);
-    cache_put_extract(r->reply, &x);
+    cache_put_large_range(r->reply, &x);
 }
 
 bool run_on_large(struct op_run *r)

@@ -63,7 +63,7 @@ void run_getrange(struct op_run *r)
     if (from > to) {
         resp_bulk(r->reply, SLICE_NONE);
     } else if (r->in->large) {
-        run_extract(r, (uint64_t)from, (uint64_t)(to - from + 1));
+        run_large_range(r, (uint64_t)from, (uint64_t)(to - from + 1));
     } else {
         resp_bulk(r->reply, slice_of(r->value.ptr + from, (size_t)(to - from + 1)));
     }

@@ -11,7 +11,7 @@
 /* A value as it lies in memory or in a line. Times are milliseconds of the clock that `cache_clock.now_ms` shows. */
 struct cache_item {
     bool exists;
-    bool other;           /* it does not, and another service has a key of this name (struct keys of service.h) */
+    bool other;           /* it does not, and another service has a key of this name (struct key_type_ops of service.h) */
     bool large;           /* value is a stand-in for one that lies in memory in parts */
     slice_t value;
     uint64_t expire_ms;   /* 0: never; at this time and later it does not exist */
@@ -38,20 +38,20 @@ struct cache_change {
     uint64_t token;
 };
 
-/* A value of more than LIMIT_VALUE_BYTES lies in memory in parts that never change (machine/cache_large.h). Keys, lines and ops have CACHE_STAND_IN_BYTES instead that name
+/* A value of more than LIMIT_VALUE_BYTES lies in memory in parts that never change (machine/cache_large.h). Keys, lines and ops have CACHE_LARGE_REF_BYTES instead that name
  * it; what a command says of its bytes is a reply that names them, too, and the door where the client is brings them. */
-struct cache_stand_in { uint64_t origin, number /* its top 16 bits are the group */, bytes; };
-static inline uint32_t cache_stand_in_group(const struct cache_stand_in *s) { return (uint32_t)(s->number >> 48); }
-struct cache_extract { struct cache_stand_in of; uint64_t from, bytes; };
-enum { CACHE_STAND_IN_BYTES = 24 };
-static inline void cache_put_stand_in(struct buf *out, const struct cache_stand_in *s)
+struct cache_large_ref { uint64_t origin, number /* its top 16 bits are the group */, bytes; };
+static inline uint32_t cache_large_ref_group(const struct cache_large_ref *s) { return (uint32_t)(s->number >> 48); }
+struct cache_large_range { struct cache_large_ref of; uint64_t from, bytes; };
+enum { CACHE_LARGE_REF_BYTES = 24 };
+static inline void cache_put_large_ref(struct buf *out, const struct cache_large_ref *s)
 {
     buf_put_u64(out, s->origin);
     buf_put_u64(out, s->number);
     buf_put_u64(out, s->bytes);
 }
 /* False: it is none. */
-static inline bool cache_get_stand_in(slice_t value, struct cache_stand_in *s)
+static inline bool cache_get_large_ref(slice_t value, struct cache_large_ref *s)
 {
     struct reader r = reader_of(value);
     s->origin = reader_u64(&r);
@@ -59,8 +59,8 @@ static inline bool cache_get_stand_in(slice_t value, struct cache_stand_in *s)
     s->bytes = reader_u64(&r);
     return reader_done(&r) && s->bytes > 0 && s->bytes <= LIMIT_LARGE_BYTES;
 }
-void cache_put_extract(struct buf *reply, const struct cache_extract *x);
-bool cache_get_extract(slice_t reply, struct cache_extract *x);          /* false: the reply is another one */
+void cache_put_large_range(struct buf *reply, const struct cache_large_range *x);
+bool cache_get_large_range(slice_t reply, struct cache_large_range *x);          /* false: the reply is another one */
 
 /* What an op needs of a key. */
 enum cache_access { CACHE_READS, CACHE_WRITES };

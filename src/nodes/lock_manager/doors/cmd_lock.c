@@ -70,7 +70,7 @@ static bool option_key(struct call *c, slice_t v, slice_t *key)
         call_error(c, "ERR", "KEY must have %d to %d bytes that nobody can guess, as from: openssl rand -hex 16", LIMIT_LOCK_KEY_BYTES_MIN, LIMIT_LOCK_KEY_BYTES);
         return false;
     }
-    return arg_needs_version(c, "KEY", RULES_KEYS);
+    return arg_needs_version(c, "KEY", FEATURE_LOCK_KEYS);
 }
 
 static bool acquire_option(struct call *c, uint32_t *i, struct acquire_options *o)
@@ -137,7 +137,7 @@ static bool acquire_options(struct call *c, uint32_t from, struct acquire_option
         call_error(c, "ERR", "syntax error: KEY goes with neither SESSION nor CONNECTION, whose end needs no key");
         return false;
     }
-    return !o->once || arg_needs_version(c, "ONCE", RULES_ONCE);
+    return !o->once || arg_needs_version(c, "ONCE", FEATURE_LOCK_ONCE);
 }
 
 /* CONNECTION: the connection's own session, made at its first use; until it is there the command is not consumed. */
@@ -148,7 +148,7 @@ static bool use_connection_session(struct call *c, struct acquire_options *o)
         return true;
     }
     if (own->id == 0 && !own->failed) {
-        session_ask(c->n, c->conn); /* the answer may come at once */
+        conn_session_request(c->n, c->conn); /* the answer may come at once */
     }
     if (own->failed) {
         own->failed = false;
@@ -249,7 +249,7 @@ static void handle_lock_acquireall(struct call *c)
             return;
         }
         if (lock_home(c->n, name) != lock_home(c->n, c->argv[3])) {
-            call_error(c, "CROSSGROUP", "the resources live in different groups: nothing was done. " CROSSGROUP_TODO);
+            call_error(c, "CROSSGROUP", "the resources live in different groups: nothing was done. " CROSSGROUP_HINT);
             return;
         }
     }
@@ -390,24 +390,24 @@ static void handle_session_end(struct call *c)
     "[OWNER owner [ONCE]] [SESSION session | CONNECTION] [TTL milliseconds] [MAXHOLD milliseconds] [WAIT milliseconds] [META bytes] [IDEM id] [KEY secret]"
 
 static const struct command ROWS[] = {
-    {"LOCK.ACQUIRE", -3, CMD_WRITE | CMD_BLOCKING | CMD_TOGETHER | CMD_REPEATS | CMD_IS(LOCK_ACQUIRE), handle_lock_acquire, "lock",
+    {"LOCK.ACQUIRE", -3, CMD_WRITE | CMD_BLOCKING | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(LOCK_ACQUIRE), handle_lock_acquire, "lock",
      "Takes a lock, or waits for it in the order of arrival. Replies with its lock_id and fencing token.",
-     "resource <SHARED | EXCLUSIVE> " OPTIONS_ACQUIRE, "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .shows = "resource")},
-    {"LOCK.ACQUIREALL", -4, CMD_WRITE | CMD_WORDS | CMD_BLOCKING | CMD_TOGETHER | CMD_REPEATS | CMD_IS(LOCK_ACQUIRE), handle_lock_acquireall, "lock",
+     "resource <SHARED | EXCLUSIVE> " OPTIONS_ACQUIRE, "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource")},
+    {"LOCK.ACQUIREALL", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_BLOCKING | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(LOCK_ACQUIRE), handle_lock_acquireall, "lock",
      "Takes several locks in one step, all or none. The resources must share a group: give them one {tag}, or use a database from 1 to 15.",
-     "<SHARED | EXCLUSIVE> numresources resource [resource ...] " OPTIONS_ACQUIRE, "0.1.0", NAMES(3, 3, 1, {.kind = NAME_RESOURCE, .first = 2, .counted = true, .shows = "resource"})},
-    {"LOCK.RELEASE", -3, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(LOCK_RELEASE), handle_lock_release, "lock", "Releases a lock by its lock_id or token, from any connection.",
+     "<SHARED | EXCLUSIVE> numresources resource [resource ...] " OPTIONS_ACQUIRE, "0.1.0", NAMES(3, 3, 1, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .reply_names = "resource"})},
+    {"LOCK.RELEASE", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(LOCK_RELEASE), handle_lock_release, "lock", "Releases a lock by its lock_id or token, from any connection.",
      "resource lock_id [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.RENEW", -3, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(LOCK_RENEW), handle_lock_renew, "lock", "Gives a held lock a new time to live.",
+    {"LOCK.RENEW", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(LOCK_RENEW), handle_lock_renew, "lock", "Gives a held lock a new time to live.",
      "resource lock_id [TTL milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.CONVERT", -4, CMD_WRITE | CMD_BLOCKING | CMD_TOGETHER | CMD_IS(LOCK_ACQUIRE), handle_lock_convert, "lock",
+    {"LOCK.CONVERT", -4, CMD_WRITE | CMD_BLOCKING | CMD_TXN_OK | CMD_METRIC(LOCK_ACQUIRE), handle_lock_convert, "lock",
      "Upgrades a held lock to EXCLUSIVE (perhaps waiting for the other readers) or downgrades it to SHARED, in place.",
-     "resource lock_id <SHARED | EXCLUSIVE> [WAIT milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .shows = "resource")},
-    {"LOCK.FORCE", -4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_IS(LOCK_RELEASE), handle_lock_force, "lock", "Frees a resource from its holders by name. The reason is logged.",
+     "resource lock_id <SHARED | EXCLUSIVE> [WAIT milliseconds] [IDEM id] [KEY secret]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource")},
+    {"LOCK.FORCE", -4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_METRIC(LOCK_RELEASE), handle_lock_force, "lock", "Frees a resource from its holders by name. The reason is logged.",
      "resource REASON reason [IDEM id]", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"SESSION.CREATE", -1, CMD_WRITE | CMD_REPEATS | CMD_IS(SESSION), handle_session_create, "session", "Begins a session; what it holds ends with it.",
+    {"SESSION.CREATE", -1, CMD_WRITE | CMD_SELF_ORDERED | CMD_METRIC(SESSION), handle_session_create, "session", "Begins a session; what it holds ends with it.",
      "[TTL milliseconds] [NAME name] [IDEM id]", "0.1.0", NO_NAMES},
-    {"SESSION.KEEPALIVE", 2, CMD_WRITE | CMD_REPEATS | CMD_PASSES | CMD_IS(SESSION), handle_session_keepalive, "session", "Renews a session for its time to live.", "session", "0.1.0", NO_NAMES},
-    {"SESSION.END", 2, CMD_WRITE | CMD_REPEATS | CMD_PASSES | CMD_IS(SESSION), handle_session_end, "session", "Ends a session and frees everything it holds.", "session", "0.1.0", NO_NAMES},
+    {"SESSION.KEEPALIVE", 2, CMD_WRITE | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(SESSION), handle_session_keepalive, "session", "Renews a session for its time to live.", "session", "0.1.0", NO_NAMES},
+    {"SESSION.END", 2, CMD_WRITE | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(SESSION), handle_session_end, "session", "Ends a session and frees everything it holds.", "session", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_lock_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_lock_rows = COMMAND_TABLE(ROWS);

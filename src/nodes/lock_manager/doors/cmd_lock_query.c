@@ -33,7 +33,7 @@ static void handle_lock_verify(struct call *c)
         arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token) && arg_mode(c, c->argv[3], &q.mode) &&
         arg_name(c, q.owner, "the owner", 4 * LIMIT_OWNER_BYTES) &&
         (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES)) &&
-        arg_needs_version(c, "LOCK.VERIFY", RULES_VERIFY)) {
+        arg_needs_version(c, "LOCK.VERIFY", FEATURE_LOCK_VERIFY)) {
         ask(c, lock_home(c->n, q.resource), &q);
     }
 }
@@ -129,22 +129,22 @@ static void handle_lock_unwatch(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"LOCK.CHECK", 3, CMD_READ | CMD_TOGETHER | CMD_IS(LOCK_READ), handle_lock_check, "lock", "Replies 1 while no newer token of the resource was granted, even if the time of this one is over; else 0 and the newest.", "resource token",
+    {"LOCK.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "Replies 1 while no newer token of the resource was granted, even if the time of this one is over; else 0 and the newest.", "resource token",
      "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"FENCE.CHECK", 3, CMD_READ | CMD_TOGETHER | CMD_IS(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.VERIFY", -5, CMD_READ | CMD_IS(LOCK_READ), handle_lock_verify, "lock",
+    {"FENCE.CHECK", 3, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_check, "lock", "The same as LOCK.CHECK.", "resource token", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+    {"LOCK.VERIFY", -5, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_verify, "lock",
      "Replies for how many more milliseconds this owner holds the lock with this token, in this mode or a stronger "
      "one, and with this META if one is given; 0 if it does not. Under PBFT, believe f+1 nodes.",
      "resource token <SHARED | EXCLUSIVE> owner [META bytes]", "0.5.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.INFO", 2, CMD_READ | CMD_TOGETHER | CMD_IS(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .shows = "resource")},
-    {"LOCK.LIST", -1, CMD_READ | CMD_BULKY | CMD_IS(LOCK_READ), handle_lock_list, "lock", "Lists locks that are held or waited for, page by page.",
-     "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.shows = "resource"})},
-    {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BULKY | CMD_IS(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",
-     "[DOT] [GROUP group]", "0.1.0", NAMES(0, 0, 0, {.shows = "resource"})},
-    {"LOCK.WATCH", 2, CMD_READ | CMD_IS(LOCK_READ), handle_lock_watch, "lock",
+    {"LOCK.INFO", 2, CMD_READ | CMD_TXN_OK | CMD_METRIC(LOCK_READ), handle_lock_info, "lock", "Shows holders, waiters and the newest token of a resource.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1, .reply_names = "resource")},
+    {"LOCK.LIST", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_list, "lock", "Lists locks that are held or waited for, page by page.",
+     "[MATCH pattern] [GROUP group] [CURSOR cursor] [COUNT count]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
+    {"LOCK.WAITGRAPH", -1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(LOCK_READ), handle_lock_waitgraph, "lock", "Shows who waits for whom, as edges or as Graphviz text.",
+     "[DOT] [GROUP group]", "0.1.0", NAMES(0, 0, 0, {.reply_names = "resource"})},
+    {"LOCK.WATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_watch, "lock",
      "Pushes what happens to a resource (RESP3): granted, released, expired, forced, contended, converted. After moved this node has no part in it any "
      "more: watch from another.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"LOCK.UNWATCH", 2, CMD_READ | CMD_IS(LOCK_READ), handle_lock_unwatch, "lock", "Ends LOCK.WATCH.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
-    {"SESSION.LIST", 1, CMD_READ | CMD_BULKY | CMD_IS(SESSION), handle_session_list, "session", "Lists the sessions.", "", "0.1.0", NO_NAMES},
+    {"LOCK.UNWATCH", 2, CMD_READ | CMD_METRIC(LOCK_READ), handle_lock_unwatch, "lock", "Ends LOCK.WATCH.", "resource", "0.1.0", PLAIN_NAMES(NAME_RESOURCE, 1, 1, 1)},
+    {"SESSION.LIST", 1, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(SESSION), handle_session_list, "session", "Lists the sessions.", "", "0.1.0", NO_NAMES},
 };
-const struct command_rows cmd_lock_query_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_lock_query_rows = COMMAND_TABLE(ROWS);

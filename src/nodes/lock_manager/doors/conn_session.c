@@ -35,14 +35,14 @@ static bool is_error(slice_t reply, const char *word)
     return reply.len > strlen(word) && memcmp(reply.ptr, word, strlen(word)) == 0;
 }
 
-static void done_renewed(struct node *n, struct request *r, struct answer a)
+static void done_renewed(struct node *n, struct request *r, struct reply a)
 {
     struct conn *c = conn_find(n, r->arg);
     if (c == NULL || session_of(c)->id != r->arg2 || c->closing) {
         return;
     }
-    if (a.kind == ANSWER_RESULT) {
-        session_of(c)->sure_ms = r->began_ms + TTL_MS;
+    if (a.kind == REPLY_RESULT) {
+        session_of(c)->valid_until_ms = r->began_ms + TTL_MS;
     } else if (is_error(a.bytes, "-NOSESSION ")) {
         lost(n, c);
     }
@@ -62,7 +62,7 @@ static void end_session(struct node *n, uint64_t session)
 }
 
 /* The answer of an internal SESSION_CREATE for a connection's own locks. */
-static void done_conn_session(struct node *n, struct request *r, struct answer a)
+static void done_conn_session(struct node *n, struct request *r, struct reply a)
 {
     struct conn *c = conn_find(n, r->arg);
     struct reader rd = reader_of(a.bytes);
@@ -83,13 +83,13 @@ static void done_conn_session(struct node *n, struct request *r, struct answer a
     session_of(c)->asked = id != 0;
     session_of(c)->failed = id == 0;
     session_of(c)->renew_ms = n->now_ms + TTL_MS / 3;
-    session_of(c)->sure_ms = r->began_ms + TTL_MS;
+    session_of(c)->valid_until_ms = r->began_ms + TTL_MS;
     doors_wake(n, session_of(c)->renew_ms);
     c->retry = false;
     conn_resume(n, c);
 }
 
-void session_ask(struct node *n, struct conn *c)
+void conn_session_request(struct node *n, struct conn *c)
 {
     if (session_of(c)->asked) {
         return;
@@ -105,22 +105,23 @@ void session_ask(struct node *n, struct conn *c)
     request_submit(n, r);
 }
 
-void session_timers(struct node *n, struct conn *c)
+void conn_session_timers(struct node *n, struct conn *c)
 {
     if (c->closing || session_of(c)->id == 0) {
         return;
     }
-    if (n->now_ms >= session_of(c)->sure_ms) {
+    if (n->now_ms >= session_of(c)->valid_until_ms) {
         lost(n, c);
         return;
     }
     if (n->now_ms >= session_of(c)->renew_ms) {
         renew(n, c);
     }
-    doors_wake(n, session_of(c)->renew_ms < session_of(c)->sure_ms ? session_of(c)->renew_ms : session_of(c)->sure_ms);
+    doors_wake(n, session_of(c)->renew_ms < session_of(c)->valid_until_ms ? session_of(c)->renew_ms
+                                                                          : session_of(c)->valid_until_ms);
 }
 
-void session_closed(struct node *n, struct conn *c)
+void conn_session_closed(struct node *n, struct conn *c)
 {
     if (session_of(c)->id != 0) {
         end_session(n, session_of(c)->id);

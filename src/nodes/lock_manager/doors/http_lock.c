@@ -524,4 +524,4 @@ static const struct route ROUTES[] = {
     {"/session/", METHOD_DELETE, http_session_end, NULL},
     {"/sessions", METHOD_GET, http_sessions, NULL},
 };
-const struct route_rows http_lock_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_lock_routes = ROUTE_TABLE(ROUTES);

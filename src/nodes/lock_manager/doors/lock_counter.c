@@ -1,9 +1,9 @@
 /* What clients may ask of the lock manager. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
-static const struct command_rows *const COMMANDS[] = {&cmd_lock_rows, &cmd_lock_query_rows, NULL};
+static const struct command_table *const COMMANDS[] = {&cmd_lock_rows, &cmd_lock_query_rows, NULL};
 
-static const struct route_rows *const ROUTES[] = {&http_lock_routes, NULL};
+static const struct route_table *const ROUTES[] = {&http_lock_routes, NULL};
 
 static void open_doors(struct node *n)
 {
@@ -25,13 +25,13 @@ static void conn_opened(struct conn *c)
 
 static void conn_closed(struct node *n, struct conn *c)
 {
-    session_closed(n, c);
+    conn_session_closed(n, c);
     watch_drop_all(n, c);
 }
 
-static const struct live_setting CONFIG[] = {{"lock-ttl", offsetof(struct node_options, lock_ttl_ms)}, {NULL, 0}};
+static const struct config_setting CONFIG[] = {{"lock-ttl", offsetof(struct node_options, lock_ttl_ms)}, {NULL, 0}};
 
-const struct counter lock_counter = {
+const struct service_api lock_api = {
     .commands = COMMANDS,
     .routes = ROUTES,
     .info = {"locks", lock_info},
@@ -46,5 +46,5 @@ const struct counter lock_counter = {
     .conn_opened = conn_opened,
     .conn_reset = watch_drop_all,
     .conn_closed = conn_closed,
-    .conn_timers = session_timers,
+    .conn_timers = conn_session_timers,
 };

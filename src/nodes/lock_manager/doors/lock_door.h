@@ -6,9 +6,9 @@
 #include "nodes/lock_manager/group_locks.h"
 #include "utils/hash_ring.h"
 
-extern const struct counter lock_counter;
-extern const struct route_rows http_lock_routes;
-extern const struct command_rows cmd_lock_rows, cmd_lock_query_rows;
+extern const struct service_api lock_api;
+extern const struct route_table http_lock_routes;
+extern const struct command_table cmd_lock_rows, cmd_lock_query_rows;
 
 /* What is kept of clients: watches by resource. */
 struct lock_doors {
@@ -17,7 +17,7 @@ struct lock_doors {
 };
 static inline struct lock_doors *lock_doors(const struct node *n)
 {
-    return n->doors->kept[SERVICE_LOCKS];
+    return n->doors->priv[SERVICE_LOCKS];
 }
 
 /* ... and of a connection. */
@@ -27,12 +27,12 @@ struct lock_conn {
         uint64_t id;      /* 0: none yet */
         bool asked, failed;
         uint64_t renew_ms;
-        uint64_t sure_ms; /* until then nobody else can have its locks */
+        uint64_t valid_until_ms; /* until then nobody else can have its locks */
     } session;
 };
 static inline struct lock_conn *lock_conn(const struct conn *c)
 {
-    return c->kept[SERVICE_LOCKS];
+    return c->priv[SERVICE_LOCKS];
 }
 
 static inline uint32_t lock_home(const struct node *n, slice_t resource)
@@ -49,9 +49,9 @@ bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
 bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
 /* conn_session.c */
-void session_ask(struct node *n, struct conn *c); /* the connection is resumed when it is there */
-void session_timers(struct node *n, struct conn *c);
-void session_closed(struct node *n, struct conn *c);
+void conn_session_request(struct node *n, struct conn *c); /* the connection is resumed when it is there */
+void conn_session_timers(struct node *n, struct conn *c);
+void conn_session_closed(struct node *n, struct conn *c);
 
 /* cmd_walk.c */
 /* Asks group after group, beginning with q's cursor, and fills the call's reply place with their answers as one (LIST

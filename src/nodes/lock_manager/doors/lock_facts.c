@@ -21,10 +21,10 @@ void lock_metrics(struct node *n, struct buf *out)
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
-        locks_count(n, g, g->counts);
+        locks_count(n, g, g->counts_metrics);
         lock_counts(n, g, &of);
         bytes += of.bytes;
-        if (group_is_led(g)) {
+        if (group_is_primary(g)) {
             counts_add(&sum, &of, sizeof of);
         }
     }

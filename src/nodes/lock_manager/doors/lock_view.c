@@ -7,11 +7,11 @@
 
 static void put_locks(struct node *n, struct buf *b)
 {
-    struct lock_shown s = {.max_bytes = VIEW_BYTES, .rows = views_rows(n)};
+    struct lock_summary s = {.max_bytes = VIEW_BYTES, .rows = views_rows(n)};
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct node_group *g = &n->groups[i];
-        if (views_tell_of(n, g)) {
-            lock_sm_show(lock_machine(g), group_log_now(n, g), &s);
+        if (views_reports_group(n, g)) {
+            lock_sm_summarize(lock_machine(g), group_log_now(n, g), &s);
         }
     }
     buf_printf(b, "{\"held\":%llu,\"waiting\":%llu,\"resources\":[", (unsigned long long)s.held,
@@ -24,14 +24,14 @@ static void put_locks(struct node *n, struct buf *b)
     buf_fini(&s.graph);
 }
 
-static void joined(struct node *n, struct json_join *all)
+static void joined(struct node *n, struct json_merge *all)
 {
-    json_join_order(all, "resources", VIEW_ROWS);
-    views_put_unseen(n, all, SERVICE_LOCKS);
+    json_merge_sort(all, "resources", VIEW_ROWS);
+    views_put_unreported(n, all, SERVICE_LOCKS);
 }
 
 const struct view LOCK_VIEW = {
-    .name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .joined = joined};
+    .name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .after_join = joined};
 
 /* What stands before `word` in the text; the text goes on behind it. Without the word that is all of it. */
 static slice_t part_before(slice_t *text, slice_t word)

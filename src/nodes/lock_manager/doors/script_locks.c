@@ -19,11 +19,11 @@ static bool bad(struct buf *reply, const char *text)
 }
 
 /* argv[1]; *name as it is stored. */
-static bool resource(struct node *n, const struct node_group *g, const struct called *c, slice_t *name,
+static bool resource(struct node *n, const struct node_group *g, const struct script_host_call *c, slice_t *name,
                      struct buf *reply)
 {
     *name = c->argv[1];
-    if (!c->stored(c->arg, name, reply)) {
+    if (!c->resolve_key(c->arg, name, reply)) {
         return false;
     }
     if (name->len == 0) {
@@ -31,28 +31,28 @@ static bool resource(struct node *n, const struct node_group *g, const struct ca
     }
     if (lock_home(n, *name) != g->id) {
         resp_error(reply, "CROSSGROUP",
-                   "the lock '%.*s' lives in another group than the keys of this script. " CROSSGROUP_TODO,
+                   "the lock '%.*s' lives in another group than the keys of this script. " CROSSGROUP_HINT,
                    shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
         return false;
     }
     return true;
 }
 
-static void run(struct node *n, struct node_group *g, const struct applied *e, const struct called *c, bool query,
-                slice_t op, struct buf *reply)
+static void run(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
+                bool query, slice_t op, struct buf *reply)
 {
     struct buf all = {0}, answers = {0};
-    const struct door_slot slot = {.db = (uint8_t)c->database, .shows = "resource"};
-    lock_together_join(&all, query, op);
-    lock_sm_apply_all(lock_machine(g), e->index, e->term, e->time_ms, buf_slice(&all), locks_out(n), &answers);
+    const struct door_slot slot = {.db = (uint8_t)c->database, .reply_names = "resource"};
+    lock_txn_add(&all, query, op);
+    lock_sm_apply_txn(lock_machine(g), e->index, e->term, e->time_ms, buf_slice(&all), locks_out(n), &answers);
     struct reader r = reader_of(buf_slice(&answers));
     slice_t said = reader_bytes(&r);
-    buf_append_slice(reply, c->database != 0 ? reply_as_said(n, &slot, said) : said);
+    buf_append_slice(reply, c->database != 0 ? reply_strip_db_prefix(n, &slot, said) : said);
     buf_fini(&all);
     buf_fini(&answers);
 }
 
-static void run_op(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+static void run_op(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
                    const struct lock_op *op, struct buf *reply)
 {
     struct buf b = {0};
@@ -61,8 +61,8 @@ static void run_op(struct node *n, struct node_group *g, const struct applied *e
     buf_fini(&b);
 }
 
-static void run_query(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                      const struct lock_query *q, struct buf *reply)
+static void run_query(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct script_host_call *c, const struct lock_query *q, struct buf *reply)
 {
     struct buf b = {0};
     lock_query_encode(&b, q);
@@ -70,8 +70,8 @@ static void run_query(struct node *n, struct node_group *g, const struct applied
     buf_fini(&b);
 }
 
-static void call_check(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                       struct buf *reply)
+static void call_check(struct node *n, struct node_group *g, const struct applied_op *e,
+                       const struct script_host_call *c, struct buf *reply)
 {
     struct lock_query q = {.kind = LOCK_Q_CHECK};
     if (!digits_u64(c->argv[2], &q.token)) {
@@ -81,8 +81,8 @@ static void call_check(struct node *n, struct node_group *g, const struct applie
     }
 }
 
-static void call_info(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                      struct buf *reply)
+static void call_info(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct script_host_call *c, struct buf *reply)
 {
     struct lock_query q = {.kind = LOCK_Q_INFO};
     if (resource(n, g, c, &q.resource, reply)) {
@@ -95,7 +95,7 @@ static bool option_ms(slice_t v, uint64_t *ms, struct buf *reply)
     return (digits_u64(v, ms) && *ms > 0 && *ms <= LIMIT_TTL_MS) || bad(reply, "TTL and MAXHOLD are milliseconds");
 }
 
-static bool acquire_option(const struct called *c, uint32_t *i, struct lock_op *op, struct buf *reply)
+static bool acquire_option(const struct script_host_call *c, uint32_t *i, struct lock_op *op, struct buf *reply)
 {
     slice_t word = c->argv[*i], v = *i + 1 < c->argc ? c->argv[*i + 1] : SLICE_NONE;
     bool value = *i + 1 < c->argc;
@@ -135,8 +135,8 @@ static bool mode_of(slice_t word, enum lock_mode *mode, struct buf *reply)
     return *mode == LOCK_SHARED || slice_ieq(word, "EXCLUSIVE") || bad(reply, "the mode must be SHARED or EXCLUSIVE");
 }
 
-static void call_acquire(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                         struct buf *reply)
+static void call_acquire(struct node *n, struct node_group *g, const struct applied_op *e,
+                         const struct script_host_call *c, struct buf *reply)
 {
     char owner[64];
     slice_t name;
@@ -153,8 +153,8 @@ static void call_acquire(struct node *n, struct node_group *g, const struct appl
 }
 
 /* RELEASE and RENEW: the lock_id, then TTL perhaps. */
-static void change_held(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                        enum lock_op_kind kind, struct buf *reply)
+static void change_held(struct node *n, struct node_group *g, const struct applied_op *e,
+                        const struct script_host_call *c, enum lock_op_kind kind, struct buf *reply)
 {
     slice_t name;
     struct lock_op op = {.kind = kind, .n = 1, .resources = &name};
@@ -169,20 +169,20 @@ static void change_held(struct node *n, struct node_group *g, const struct appli
     }
 }
 
-static void call_release(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                         struct buf *reply)
+static void call_release(struct node *n, struct node_group *g, const struct applied_op *e,
+                         const struct script_host_call *c, struct buf *reply)
 {
     change_held(n, g, e, c, LOCK_OP_RELEASE, reply);
 }
 
-static void call_renew(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                       struct buf *reply)
+static void call_renew(struct node *n, struct node_group *g, const struct applied_op *e,
+                       const struct script_host_call *c, struct buf *reply)
 {
     change_held(n, g, e, c, LOCK_OP_RENEW, reply);
 }
 
-static void call_convert(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                         struct buf *reply)
+static void call_convert(struct node *n, struct node_group *g, const struct applied_op *e,
+                         const struct script_host_call *c, struct buf *reply)
 {
     slice_t name;
     struct lock_op op = {.kind = LOCK_OP_CONVERT, .n = 1, .resources = &name};
@@ -195,7 +195,7 @@ static void call_convert(struct node *n, struct node_group *g, const struct appl
     }
 }
 
-const struct callable lock_callables[] = {
+const struct script_command lock_callables[] = {
     {"LOCK.CHECK", 3, true, call_check},
     {"LOCK.INFO", 2, true, call_info},
     {"LOCK.ACQUIRE", 3, false, call_acquire},

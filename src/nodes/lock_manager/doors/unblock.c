@@ -5,26 +5,26 @@
 
 #include "utils/errors.h"
 
-static void done_unblocked(struct node *n, struct request *r, struct answer a)
+static void done_unblocked(struct node *n, struct request *r, struct reply a)
 {
     enum error_word word;
     door_done(n, r,
-              error_find(a.bytes, &word) && word == ERROR_UNBLOCKED ? (struct answer){a.kind, UNBLOCKED_REPLY} : a);
+              error_find(a.bytes, &word) && word == ERROR_UNBLOCKED ? (struct reply){a.kind, UNBLOCKED_REPLY} : a);
 }
 
-static void done_over(struct node *n, struct request *r, struct answer a)
+static void done_over(struct node *n, struct request *r, struct reply a)
 {
     enum error_word word;
     bool over = error_find(a.bytes, &word) && word == ERROR_UNBLOCKED;
     door_done(n, r,
-              over ? (struct answer){a.kind, SLICE_LIT("-TIMEOUT not granted before CLIENT UNBLOCK ended the wait\r\n")}
+              over ? (struct reply){a.kind, SLICE_LIT("-TIMEOUT not granted before CLIENT UNBLOCK ended the wait\r\n")}
                    : a);
 }
 
-static void done_withdrawn(struct node *n, struct request *cancel, struct answer a)
+static void done_withdrawn(struct node *n, struct request *cancel, struct reply a)
 {
     struct request *r = request_find(n, cancel->arg);
-    if (a.kind == ANSWER_RESULT) {
+    if (a.kind == REPLY_RESULT) {
         request_again(n, cancel->arg);
     } else if (r != NULL && r->conn != 0) {
         r->done = door_done; /* no leader heard of it: the client waits on, and may be unblocked again */
@@ -37,10 +37,10 @@ bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unbl
     if (r == NULL || !r->waits || r->done != door_done || r->payload.ptr[0] != SERVICE_LOCKS) {
         return false;
     }
-    if (how != UNBLOCK_NOT) {
+    if (how != UNBLOCK_PROBE) {
         r->done = how == UNBLOCK_ERROR ? done_unblocked : done_over;
         if (r->state == REQUEST_PARKED && r->uncertain == 0) { /* never sent to a log */
-            request_answer(n, r->seq, (struct answer){ANSWER_REFUSED, UNBLOCKED_REPLY});
+            request_answer(n, r->seq, (struct reply){REPLY_REFUSED, UNBLOCKED_REPLY});
         } else {
             route_cancel_waiter(n, r, done_withdrawn);
         }

@@ -129,7 +129,7 @@ static void put_push(struct buf *push, slice_t name, const char *event, uint64_t
 static void watch_tell(struct node *n, const struct watch *w, enum lock_event_kind kind, uint64_t token, slice_t owner)
 {
     struct conn *c = conn_find(n, w->conn);
-    const slice_t name = c != NULL ? name_told(c, slice_of(w->name, w->name_len)) : SLICE_NONE;
+    const slice_t name = c != NULL ? name_strip_db_prefix(c, slice_of(w->name, w->name_len)) : SLICE_NONE;
     if (c != NULL && access_may_push(n, c, "LOCK.WATCH", &name)) {
         struct buf push = {0};
         put_push(&push, name, lock_event_name(kind), token, owner);
@@ -186,7 +186,7 @@ void doors_group_ended(struct node *n, struct node_group *g)
             struct watch *w = CONTAINER_OF(of_conn, struct watch, of_conn);
             slice_t name = slice_of(w->name, w->name_len);
             if (lock_home(n, name) == g->id) {
-                put_push(&push, name_told(c, name), "moved", 0, SLICE_NONE);
+                put_push(&push, name_strip_db_prefix(c, name), "moved", 0, SLICE_NONE);
                 conn_push(n, c, buf_slice(&push));
                 watch_free(lock_doors(n), w);
             }

@@ -123,7 +123,7 @@ void lock_op_encode(struct buf *out, const struct lock_op *op)
         buf_put_u64(out, op->user);
     }
     buf_append_slice(out, op->key);
-    buf_append_slice(out, op->proof);
+    buf_append_slice(out, op->signature);
 }
 
 static void take_resources(struct reader *r, struct lock_op *op, slice_t *resources, uint32_t max)
@@ -190,8 +190,8 @@ bool lock_op_decode(slice_t bytes, struct lock_op *op, slice_t *resources, uint3
     op->user = m & F_USER ? reader_u64(&r) : 0;
     r.ok = r.ok && (!(m & F_USER) || op->user != 0);
     op->key = m & F_KEY ? reader_take(&r, LOCK_KEY_BYTES) : SLICE_NONE;
-    op->proven = slice_of(bytes.ptr, bytes.len - reader_left(&r));
-    op->proof = m & F_KEY ? reader_take(&r, LOCK_PROOF_BYTES) : SLICE_NONE;
+    op->signed_bytes = slice_of(bytes.ptr, bytes.len - reader_left(&r));
+    op->signature = m & F_KEY ? reader_take(&r, LOCK_SIGNATURE_BYTES) : SLICE_NONE;
     bool durations = op->ttl_ms <= LIMIT_TTL_MS_MAX && op->maxhold_ms <= LIMIT_TTL_MS_MAX &&
                      (op->wait_ms <= LIMIT_WAIT_MS_MAX || op->wait_ms == LOCK_WAIT_FOREVER);
     return reader_done(&r) && durations && op_valid(op);

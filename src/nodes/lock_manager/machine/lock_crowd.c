@@ -11,58 +11,59 @@
 
 #include <stdlib.h>
 
-enum { CROWD = 64 };
+enum { INDEX_THRESHOLD = 64 };
 
-struct crowd_row {
+struct holder_index_row {
     uint64_t token;
     struct holder *holder; /* NULL: it has gone */
 };
 
-struct crowd {
+struct holder_index {
     struct map_node by_resource;
     const struct resource *resource;
     uint32_t n, cap, gone;
-    struct crowd_row *rows;
+    struct holder_index_row *rows;
 };
 
-static bool crowd_eq(const struct map_node *n, const void *resource)
+static bool index_eq(const struct map_node *n, const void *resource)
 {
-    return CONTAINER_OF(n, struct crowd, by_resource)->resource == resource;
+    return CONTAINER_OF(n, struct holder_index, by_resource)->resource == resource;
 }
 
-static struct crowd *crowd_of(struct lock_sm *sm, const struct resource *r)
+static struct holder_index *index_of(struct lock_sm *sm, const struct resource *r)
 {
-    struct map_node *n = sm->crowds.count > 0 ? map_find(&sm->crowds, hash_u64((uintptr_t)r), r, crowd_eq) : NULL;
-    return n != NULL ? CONTAINER_OF(n, struct crowd, by_resource) : NULL;
+    struct map_node *n =
+        sm->holder_indexes.count > 0 ? map_find(&sm->holder_indexes, hash_u64((uintptr_t)r), r, index_eq) : NULL;
+    return n != NULL ? CONTAINER_OF(n, struct holder_index, by_resource) : NULL;
 }
 
-static void crowd_drop(struct lock_sm *sm, struct crowd *c)
+static void index_drop(struct lock_sm *sm, struct holder_index *c)
 {
-    map_remove(&sm->crowds, &c->by_resource);
+    map_remove(&sm->holder_indexes, &c->by_resource);
     free(c->rows);
     free(c);
 }
 
-static void crowd_add(struct crowd *c, struct holder *h)
+static void index_add(struct holder_index *c, struct holder *h)
 {
     array_reserve(c->rows, c->cap, c->n + 1);
     syn_assert(c->n == 0 || c->rows[c->n - 1].token < h->token);
-    c->rows[c->n++] = (struct crowd_row){h->token, h};
+    c->rows[c->n++] = (struct holder_index_row){h->token, h};
 }
 
-static struct crowd *crowd_new(struct lock_sm *sm, const struct resource *r)
+static struct holder_index *index_new(struct lock_sm *sm, const struct resource *r)
 {
-    struct crowd *c = xcalloc(1, sizeof *c);
+    struct holder_index *c = xcalloc(1, sizeof *c);
     c->resource = r;
-    map_insert(&sm->crowds, &c->by_resource, hash_u64((uintptr_t)r));
+    map_insert(&sm->holder_indexes, &c->by_resource, hash_u64((uintptr_t)r));
     for (const struct list *it = r->holders.next; it != &r->holders; it = it->next) {
-        crowd_add(c, CONTAINER_OF(it, struct holder, in_resource));
+        index_add(c, CONTAINER_OF(it, struct holder, in_resource));
     }
     return c;
 }
 
 /* The first row whose token is not smaller; NULL: there is none. */
-static struct crowd_row *crowd_row(const struct crowd *c, uint64_t token)
+static struct holder_index_row *index_lower_bound(const struct holder_index *c, uint64_t token)
 {
     uint32_t from = 0, to = c->n;
     while (from < to) {
@@ -78,9 +79,9 @@ static struct crowd_row *crowd_row(const struct crowd *c, uint64_t token)
 
 struct holder *holder_find(struct lock_sm *sm, const struct resource *r, uint64_t lock_id)
 {
-    if (r->n_holders > CROWD) {
-        struct crowd *c = crowd_of(sm, r);
-        const struct crowd_row *row = crowd_row(c != NULL ? c : crowd_new(sm, r), lock_id);
+    if (r->n_holders > INDEX_THRESHOLD) {
+        struct holder_index *c = index_of(sm, r);
+        const struct holder_index_row *row = index_lower_bound(c != NULL ? c : index_new(sm, r), lock_id);
         struct holder *h = row != NULL ? row->holder : NULL;
         return h != NULL && (h->lock_id == lock_id || h->token == lock_id) ? h : NULL;
     }
@@ -93,25 +94,25 @@ struct holder *holder_find(struct lock_sm *sm, const struct resource *r, uint64_
     return NULL;
 }
 
-void crowd_joined(struct lock_sm *sm, struct holder *h)
+void holder_index_on_grant(struct lock_sm *sm, struct holder *h)
 {
-    struct crowd *c = h->resource->n_holders > CROWD ? crowd_of(sm, h->resource) : NULL;
+    struct holder_index *c = h->resource->n_holders > INDEX_THRESHOLD ? index_of(sm, h->resource) : NULL;
     if (c != NULL) {
-        crowd_add(c, h);
+        index_add(c, h);
     }
 }
 
-void crowd_left(struct lock_sm *sm, const struct holder *h)
+void holder_index_on_release(struct lock_sm *sm, const struct holder *h)
 {
-    struct crowd *c = crowd_of(sm, h->resource);
+    struct holder_index *c = index_of(sm, h->resource);
     if (c == NULL) {
         return;
     }
-    if (h->resource->n_holders <= CROWD) {
-        crowd_drop(sm, c);
+    if (h->resource->n_holders <= INDEX_THRESHOLD) {
+        index_drop(sm, c);
         return;
     }
-    crowd_row(c, h->token)->holder = NULL;
+    index_lower_bound(c, h->token)->holder = NULL;
     if (++c->gone > c->n / 2) {
         uint32_t n = 0;
         for (uint32_t i = 0; i < c->n; i++) {
@@ -124,11 +125,11 @@ void crowd_left(struct lock_sm *sm, const struct holder *h)
     }
 }
 
-void crowds_fini(struct lock_sm *sm)
+void holder_indexes_fini(struct lock_sm *sm)
 {
     struct map_node *n;
-    while ((n = map_first(&sm->crowds)) != NULL) {
-        crowd_drop(sm, CONTAINER_OF(n, struct crowd, by_resource));
+    while ((n = map_first(&sm->holder_indexes)) != NULL) {
+        index_drop(sm, CONTAINER_OF(n, struct holder_index, by_resource));
     }
-    map_fini(&sm->crowds);
+    map_fini(&sm->holder_indexes);
 }

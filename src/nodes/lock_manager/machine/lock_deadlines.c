@@ -56,7 +56,7 @@ static bool comes_before(const void *first, const void *second)
 
 static void deadline_moved(void *item, uint32_t index)
 {
-    ((struct deadline *)item)->mark->place = index + 1;
+    ((struct deadline *)item)->mark->heap_pos = index + 1;
 }
 
 static const struct heap_type DEADLINE_HEAP = {sizeof(struct deadline), comes_before, deadline_moved};
@@ -64,13 +64,13 @@ static const struct heap_type DEADLINE_HEAP = {sizeof(struct deadline), comes_be
 void due_clear(struct lock_sm *sm, struct due *due)
 {
     struct deadlines *d = &sm->deadlines;
-    if (due->mark.place == 0) {
+    if (due->mark.heap_pos == 0) {
         return;
     }
     snap_due(sm, due);
-    uint32_t at = due->mark.place - 1;
+    uint32_t at = due->mark.heap_pos - 1;
     syn_assert(at < d->n && d->items[at].mark == &due->mark);
-    due->mark.place = 0;
+    due->mark.heap_pos = 0;
     heap_remove(&DEADLINE_HEAP, d->items, &d->n, at);
     if (d->cap > CAP_MIN && d->n < d->cap / 4) {
         d->cap /= 2;
@@ -90,8 +90,8 @@ void due_set(struct lock_sm *sm, struct due *due, uint64_t at_ms)
 
 void due_moved(struct lock_sm *sm, struct due_mark *mark)
 {
-    if (mark->place != 0) {
-        sm->deadlines.items[mark->place - 1].mark = mark;
+    if (mark->heap_pos != 0) {
+        sm->deadlines.items[mark->heap_pos - 1].mark = mark;
     }
 }
 
@@ -110,12 +110,12 @@ struct due *due_first(struct lock_sm *sm, uint64_t now_ms)
 uint64_t lock_sm_next_due_ms(const struct lock_sm *sm)
 {
     uint64_t at = sm->deadlines.n > 0 ? sm->deadlines.items[0].at_ms : UINT64_MAX;
-    return at < sm->silence_ms ? at : sm->silence_ms;
+    return at < sm->origin_timeout_ms ? at : sm->origin_timeout_ms;
 }
 
 bool lock_sm_has_deadlines(const struct lock_sm *sm)
 {
-    return sm->deadlines.n > 0 || (sm->opt.doubts && !list_empty(&sm->waiters_all));
+    return sm->deadlines.n > 0 || (sm->opt.is_bft && !list_empty(&sm->waiters_all));
 }
 
 void deadlines_check(const struct lock_sm *sm)
@@ -125,7 +125,7 @@ void deadlines_check(const struct lock_sm *sm)
         const struct due_mark *m = d->items[i].mark;
         uint64_t at_ms =
             m->packed ? packed_due_ms(CONTAINER_OF(m, struct packed, due)) : CONTAINER_OF(m, struct due, mark)->at_ms;
-        syn_assert(m->place == i + 1 && at_ms == d->items[i].at_ms);
+        syn_assert(m->heap_pos == i + 1 && at_ms == d->items[i].at_ms);
         syn_assert(i == 0 || comes_before(&d->items[heap_parent(i)], &d->items[i]));
     }
 }

@@ -3,7 +3,7 @@
  * A DUE entry stands behind what the leader had read when it was time: who renewed in time is not late because the leader was. When nobody could
  * renew for a while, since there was no leader or it stood still, every TTL runs in full again (lead_ms).
  *
- * Under RULES_FIRST the leader names what ends: the lock_id and its count of renewals, the request and its deadline, the session and its count of
+ * Under CLUSTER_VERSION_FIRST the leader names what ends: the lock_id and its count of renewals, the request and its deadline, the session and its count of
  * renewals. What changed since is left alone at apply. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
@@ -189,17 +189,17 @@ void lock_end_due(struct lock_sm *sm)
             end_one(sm, d);
         }
     }
-    lock_end_silent(sm, LIMIT_DUE_PER_ENTRY - i);
+    origin_timeout_expire(sm, LIMIT_DUE_PER_ENTRY - i);
 }
 
-/* Leaders of RULES_FIRST put deadlines off for themselves: replicas do not agree on them. What is made of the rest of the state is the same. */
-void lock_sm_set_rules(struct lock_sm *sm, uint32_t rules, uint64_t now_log_ms)
+/* Leaders of CLUSTER_VERSION_FIRST put deadlines off for themselves: replicas do not agree on them. What is made of the rest of the state is the same. */
+void lock_sm_set_version(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms)
 {
-    if (rules <= sm->rules) {
+    if (cluster_version <= sm->cluster_version) {
         return;
     }
-    bool first = sm->rules == RULES_FIRST;
-    sm->rules = rules;
+    bool first = sm->cluster_version == CLUSTER_VERSION_FIRST;
+    sm->cluster_version = cluster_version;
     if (!first) {
         return;
     }

@@ -129,12 +129,12 @@ static void put_node(struct buf *out, const struct graph_node *at)
 }
 
 /* The path was recorded backwards, from the closing node to the start. The start, which is refused, comes first, and what is cut of a long cycle is the
- * middle; by RULES_FIRST it was the beginning. */
-static void put_cycle(const struct search *s, uint32_t rules, struct buf *out)
+ * middle; by CLUSTER_VERSION_FIRST it was the beginning. */
+static void put_cycle(const struct search *s, uint32_t cluster_version, struct buf *out)
 {
     enum { SHOWN = 2 * LIMIT_DEADLOCK_NAMES };
     const struct graph_node *path[SHOWN];
-    bool first = rules == RULES_FIRST;
+    bool first = cluster_version == CLUSTER_VERSION_FIRST;
     uint32_t n = 0;
     for (const struct graph_node *at = s->last.from; at != s->start && !(first && n == SHOWN); at = at->from) {
         path[n++ % SHOWN] = at;
@@ -174,7 +174,7 @@ bool graph_cycle(struct lock_sm *sm, struct waiter *w, bool newest, struct buf *
     w->node = (struct graph_node){.mark = s.number};
     for (struct graph_node *next = s.start; next != NULL; next = next->next) {
         if (visit(&s, next)) {
-            put_cycle(&s, sm->rules, out);
+            put_cycle(&s, sm->cluster_version, out);
             return true;
         }
     }

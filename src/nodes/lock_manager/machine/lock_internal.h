@@ -22,7 +22,7 @@ enum due_kind { DUE_HOLDER = 1, DUE_WAITER, DUE_SESSION };
 
 /* A deadline in log time (lock_due.c). */
 struct due_mark {
-    uint32_t place;          /* in sm.deadlines, from 1; 0: not armed */
+    uint32_t heap_pos;          /* in sm.deadlines, from 1; 0: not armed */
     uint8_t kind;
     bool packed;             /* it is part of a struct packed, */
     uint16_t renewals;       /* which has these here */
@@ -65,7 +65,7 @@ struct owner {
 
 struct resource {
     struct map_node by_name;
-    struct cut_item all;   /* sm.resources_all, in the order of creation: `order` is its serial, LOCK.LIST's cursor; sm.retained while it is free */
+    struct snap_item all;   /* sm.resources_all, in the order of creation: `order` is its serial, LOCK.LIST's cursor; sm.retained while it is free */
     struct list loose;     /* sm.loose; unlinked while it is free */
     struct list holders;   /* holder.in_resource, in the order of granting */
     struct list places;    /* place.in_resource: converters, then the others, each in the order of arrival */
@@ -93,14 +93,14 @@ struct holder {
     uint32_t renewals;
     uint32_t count;          /* re-entrance */
     uint8_t mode;
-    uint32_t saved;          /* as in struct cut_item */
+    uint32_t saved;          /* as in struct snap_item */
     struct lock_bytes *meta; /* owned; NULL: none */
 };
 
 /* A resource, its only holder and the holder's name in one block, as most of many locks are: lock_pack.c. */
 struct packed {
     struct map_node by_name; /* as in struct resource, and so is the next one */
-    struct cut_item all;     /* own: lengths of the names; the owner's has his key in it */
+    struct snap_item all;     /* own: lengths of the names; the owner's has his key in it */
     struct due_mark due;
     uint32_t ttl_ms;
     uint32_t renewed_ms;     /* after granted_ms: when its TTL began */
@@ -126,7 +126,7 @@ struct place {
 struct waiter {
     struct due due;
     struct map_node by_request, by_idem;
-    struct cut_item all;     /* sm.waiters_all, in the order of serials, as in the three lists below */
+    struct snap_item all;     /* sm.waiters_all, in the order of serials, as in the three lists below */
     struct list in_owner, in_session, in_origin;
     struct graph_node node;
     struct owner *owner;
@@ -149,7 +149,7 @@ struct waiter {
 struct session {
     struct due due;
     struct map_node by_id;
-    struct cut_item all;     /* sm.sessions_all, or sm.sessions_ended */
+    struct snap_item all;     /* sm.sessions_all, or sm.sessions_ended */
     struct list holders;     /* holder.in_session */
     struct list waiters;     /* waiter.in_session */
     uint64_t id;
@@ -175,9 +175,9 @@ struct lock_snap {
 
 struct lock_sm {
     struct lock_sm_options opt;
-    uint32_t rules;          /* nodes/base_node/rules.h */
+    uint32_t cluster_version;          /* nodes/base_node/rules.h */
     struct map resources, owners, sessions, waiters, waiting_idems;
-    struct map crowds;       /* of resources that many hold */
+    struct map holder_indexes;       /* of resources that many hold */
     struct dedup dedup;      /* answered requests; an origin's waiters hang on it */
     struct list resources_all, waiters_all;
     struct list loose;       /* held resources that are not packed, in the order in which they may be */
@@ -188,8 +188,8 @@ struct lock_sm {
     uint64_t floor;          /* tokens of forgotten free resources are at most this */
     struct list sessions_all, sessions_ended;
     struct deadlines deadlines;
-    uint64_t silence_ms;     /* no node that something waits for was silent for LOCK_SILENT_MS before; no part of the replicated state */
-    uint64_t lead_ms;        /* log time of the newest LOCK_OP_ANEW (under RULES_FIRST: when this replica became leader) */
+    uint64_t origin_timeout_ms;     /* no node that something waits for was silent for LOCK_ORIGIN_TIMEOUT_MS before; no part of the replicated state */
+    uint64_t lead_ms;        /* log time of the newest LOCK_OP_RESTART_TTLS (under CLUSTER_VERSION_FIRST: when this replica became leader) */
     uint64_t index, term, time_ms;
     uint64_t digest;
     uint64_t next_serial;
@@ -199,7 +199,7 @@ struct lock_sm {
     struct owner *rechecks;
     struct lock_out *out;    /* during an apply */
     struct buf *answers;     /* during a step of a transaction: where its reply goes; else NULL */
-    struct cut cut;
+    struct snap_writer snap_writer;
     struct lock_snap snap;
     struct lock_restore *restore;
     struct lock_sm_stats stats;
@@ -232,8 +232,8 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 uint64_t holder_ttl_left(const struct holder *h, uint64_t now); /* 0: it has no end, or it is over */
 /* lock_pack.c */
 static inline uint64_t packed_due_ms(const struct packed *p) { return p->granted_ms + p->renewed_ms + p->ttl_ms; }
-static inline bool is_packed(const struct cut_item *x) { return x->own[0] != 0; } /* x: the `all` of a resource */
-slice_t item_name(const struct cut_item *x);
+static inline bool is_packed(const struct snap_item *x) { return x->priv[0] != 0; } /* x: the `all` of a resource */
+slice_t item_name(const struct snap_item *x);
 struct resource *lock_unpack(struct lock_sm *sm, struct packed *p);
 void lock_pack_some(struct lock_sm *sm);      /* a few, if many are loose; between operations: nobody has a resource, holder or owner in hand */
 /* A resource to look at, packed or not. */
@@ -242,8 +242,8 @@ struct lock_view {
     union { struct owner owner; uint8_t owner_bytes[sizeof(struct owner) + PACKED_OWNER_BYTES_MAX]; };
     struct holder holder;
 };
-const struct resource *resource_seen(const struct cut_item *x, struct lock_view *v);
-const struct resource *resource_look(const struct lock_sm *sm, slice_t name, struct lock_view *v); /* NULL: unknown */
+const struct resource *resource_peek(const struct snap_item *x, struct lock_view *v);
+const struct resource *resource_peek_by_name(const struct lock_sm *sm, slice_t name, struct lock_view *v); /* NULL: unknown */
 /* lock_table.c */
 struct resource *resource_find(struct lock_sm *sm, slice_t name);
 struct resource *resource_get(struct lock_sm *sm, slice_t name);    /* made when missing */
@@ -271,9 +271,9 @@ void lock_op_convert(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_force(struct lock_sm *sm, const struct lock_op *op);
 /* lock_manager/machine/lock_crowd.c */
 struct holder *holder_find(struct lock_sm *sm, const struct resource *r, uint64_t lock_id); /* by lock_id or token */
-void crowd_joined(struct lock_sm *sm, struct holder *h);     /* once it is complete, the last of its resource */
-void crowd_left(struct lock_sm *sm, const struct holder *h); /* its resource does not count it any more */
-void crowds_fini(struct lock_sm *sm);
+void holder_index_on_grant(struct lock_sm *sm, struct holder *h);     /* once it is complete, the last of its resource */
+void holder_index_on_release(struct lock_sm *sm, const struct holder *h); /* its resource does not count it any more */
+void holder_indexes_fini(struct lock_sm *sm);
 /* lock_wait.c */
 struct waiter *waiter_find(struct lock_sm *sm, struct request_id req);
 struct waiter *waiter_find_idem(struct lock_sm *sm, struct idem_key idem);
@@ -331,8 +331,8 @@ void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key id
 void lock_withdraw(struct lock_sm *sm, struct request_id req);
 void lock_op_origin_gone(struct lock_sm *sm, const struct lock_op *op);
 /* lock_silence.c */
-void silence_from(struct lock_sm *sm, const struct origin *o);      /* something waits for o */
-void lock_end_silent(struct lock_sm *sm, uint32_t max);             /* at most so many waiters */
+void origin_timeout_arm(struct lock_sm *sm, const struct origin *o);      /* something waits for o */
+void origin_timeout_expire(struct lock_sm *sm, uint32_t max);             /* at most so many waiters */
 /* lock_deadlines.c */
 void due_set(struct lock_sm *sm, struct due *d, uint64_t at_ms); /* armed or not */
 void due_clear(struct lock_sm *sm, struct due *d);

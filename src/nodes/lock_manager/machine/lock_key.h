@@ -13,7 +13,7 @@
 
 #include <stdbool.h>
 
-enum { LOCK_KEY_BYTES = 32, LOCK_PROOF_BYTES = 64, LOCK_KEYED_IDEM_BYTES = 1 + LIMIT_IDEM_BYTES + LOCK_KEY_BYTES };
+enum { LOCK_KEY_BYTES = 32, LOCK_SIGNATURE_BYTES = 64, LOCK_KEYED_IDEM_BYTES = 1 + LIMIT_IDEM_BYTES + LOCK_KEY_BYTES };
 
 struct lock_op;
 /* lock_op_encode with the key of this secret; without one when the secret is empty. */
@@ -21,7 +21,7 @@ void lock_op_encode_signed(struct buf *out, const struct lock_op *op, slice_t se
 /* op: encoded with a key. It becomes this secret's. */
 void lock_op_sign(uint8_t *op, size_t len, slice_t secret);
 /* Requires that it has a key. */
-bool lock_op_is_proven(const struct lock_op *op);
+bool lock_op_verify(const struct lock_op *op);
 /* The IDEM id under which its answer is remembered. With a key it is longer than any id without one, so that nobody
  * else can ask under it first. */
 slice_t lock_op_idem(const struct lock_op *op, uint8_t room[LOCK_KEYED_IDEM_BYTES]);

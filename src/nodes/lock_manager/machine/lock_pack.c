@@ -2,7 +2,7 @@
  *
  * A resource, its holder and its owner are three records with a list for everything that may become of them. While
  * nothing does, one block has all that is known of such a lock (struct packed), in a third of the memory. Whatever is
- * about to change it, or to wait for it, unpacks it first; who only looks at it gets a copy (resource_seen). The newest
+ * about to change it, or to wait for it, unpacks it first; who only looks at it gets a copy (resource_peek). The newest
  * are left loose, so that locks which come and go are never packed.
  *
  * A packed lock is in the map, in the list of all resources, among the deadlines and in snapshots exactly as it was
@@ -19,13 +19,13 @@
 
 #include <stdlib.h>
 
-enum { LOOKS = 4 };
+enum { SCAN_MAX = 4 };
 
 _Static_assert(offsetof(struct packed, by_name) == offsetof(struct resource, by_name) &&
                    offsetof(struct packed, all) == offsetof(struct resource, all),
                "both are found by the same map and list");
 
-static struct packed *packed_of(const struct cut_item *x)
+static struct packed *packed_of(const struct snap_item *x)
 {
     syn_assert(is_packed(x));
     return CONTAINER_OF(x, struct packed, all);
@@ -33,12 +33,12 @@ static struct packed *packed_of(const struct cut_item *x)
 
 static size_t packed_bytes(const struct packed *p)
 {
-    return sizeof *p + p->all.own[0] + p->all.own[1];
+    return sizeof *p + p->all.priv[0] + p->all.priv[1];
 }
 
-slice_t item_name(const struct cut_item *x)
+slice_t item_name(const struct snap_item *x)
 {
-    return is_packed(x) ? slice_of(packed_of(x)->names, x->own[0])
+    return is_packed(x) ? slice_of(packed_of(x)->names, x->priv[0])
                         : resource_name(CONTAINER_OF(x, struct resource, all));
 }
 
@@ -47,7 +47,7 @@ static bool is_plain(const struct resource *r, const struct holder *h)
 {
     uint64_t began_ms = h->due.at_ms - h->ttl_ms;
     return h->session == NULL && h->meta == NULL && h->count == 1 && h->maxhold_ms == 0 && h->ttl_ms != 0 &&
-           h->due.mark.place != 0 && h->lock_id == h->token && h->token == r->token && h->renewals <= UINT16_MAX &&
+           h->due.mark.heap_pos != 0 && h->lock_id == h->token && h->token == r->token && h->renewals <= UINT16_MAX &&
            h->granted_ms >> 48 == 0 && began_ms >= h->granted_ms && began_ms - h->granted_ms <= UINT32_MAX;
 }
 
@@ -57,14 +57,15 @@ static bool may_pack(const struct lock_sm *sm, const struct resource *r)
         return false;
     }
     const struct holder *h = CONTAINER_OF(r->holders.next, struct holder, in_resource);
-    return is_plain(r, h) && !cut_lacks(&sm->cut, h->saved) && !cut_lacks(&sm->cut, r->all.saved);
+    return is_plain(r, h) && !snap_needs_copy(&sm->snap_writer, h->saved) &&
+           !snap_needs_copy(&sm->snap_writer, r->all.generation);
 }
 
 /* The list of all resources, and a snapshot that is on its way through it. */
-static void replace_item(struct lock_sm *sm, struct cut_item *old, struct cut_item *x)
+static void replace_item(struct lock_sm *sm, struct snap_item *old, struct snap_item *x)
 {
     list_replace(&old->link, &x->link);
-    sm->cut.next = sm->cut.next == &old->link ? &x->link : sm->cut.next;
+    sm->snap_writer.next = sm->snap_writer.next == &old->link ? &x->link : sm->snap_writer.next;
 }
 
 static void lock_pack(struct lock_sm *sm, struct resource *r)
@@ -82,8 +83,8 @@ static void lock_pack(struct lock_sm *sm, struct resource *r)
                          .granted_ms = h->granted_ms & UINT64_MAX >> 16,
                          .mode = h->mode,
                          .has_key = o->has_key};
-    p->all.own[0] = r->name_len;
-    p->all.own[1] = (uint16_t)owner_len;
+    p->all.priv[0] = r->name_len;
+    p->all.priv[1] = (uint16_t)owner_len;
     p->due.packed = true;
     p->due.renewals = (uint16_t)h->renewals;
     memcpy(p->names, r->name, r->name_len);
@@ -104,7 +105,8 @@ static void lock_pack(struct lock_sm *sm, struct resource *r)
 
 void lock_pack_some(struct lock_sm *sm)
 {
-    for (int i = 0; i < LOOKS && sm->n_loose > sm->opt.loose_count && sm->rules > RULES_FIRST; i++) {
+    for (int i = 0; i < SCAN_MAX && sm->n_loose > sm->opt.loose_count && sm->cluster_version > CLUSTER_VERSION_FIRST;
+         i++) {
         struct resource *r = CONTAINER_OF(sm->loose.next, struct resource, loose);
         if (may_pack(sm, r)) {
             lock_pack(sm, r);
@@ -119,8 +121,8 @@ void lock_pack_some(struct lock_sm *sm)
 static void fill_resource(struct resource *r, const struct packed *p)
 {
     *r = (struct resource){
-        .all = p->all, .token = p->lock_id, .n_holders = 1, .name_len = p->all.own[0], .mode = p->mode};
-    r->all.own[0] = r->all.own[1] = 0;
+        .all = p->all, .token = p->lock_id, .n_holders = 1, .name_len = p->all.priv[0], .mode = p->mode};
+    r->all.priv[0] = r->all.priv[1] = 0;
     memcpy(r->name, p->names, r->name_len);
     list_init(&r->holders);
     list_init(&r->places);
@@ -139,7 +141,7 @@ static void fill_holder(struct holder *h, struct resource *r, struct owner *o, c
                          .renewals = p->due.renewals,
                          .count = 1,
                          .mode = p->mode,
-                         .saved = p->all.saved};
+                         .saved = p->all.generation};
     h->due.mark.packed = false;
     list_push_back(&r->holders, &h->in_resource);
     list_init(&h->in_owner);
@@ -148,14 +150,14 @@ static void fill_holder(struct holder *h, struct resource *r, struct owner *o, c
 
 static slice_t owner_part(const struct packed *p, size_t from, size_t to)
 {
-    return slice_of(p->names + p->all.own[0] + from, to - from);
+    return slice_of(p->names + p->all.priv[0] + from, to - from);
 }
 
 struct resource *lock_unpack(struct lock_sm *sm, struct packed *p)
 {
-    size_t all = p->all.own[1], name_len = all - (p->has_key ? LOCK_KEY_BYTES : 0);
+    size_t all = p->all.priv[1], name_len = all - (p->has_key ? LOCK_KEY_BYTES : 0);
     struct owner *o = owner_get(sm, owner_part(p, 0, name_len), owner_part(p, name_len, all));
-    struct resource *r = xmalloc(sizeof *r + p->all.own[0]);
+    struct resource *r = xmalloc(sizeof *r + p->all.priv[0]);
     struct holder *h = xmalloc(sizeof *h);
     fill_resource(r, p);
     fill_holder(h, r, o, p);
@@ -172,17 +174,17 @@ struct resource *lock_unpack(struct lock_sm *sm, struct packed *p)
     return r;
 }
 
-const struct resource *resource_seen(const struct cut_item *x, struct lock_view *v)
+const struct resource *resource_peek(const struct snap_item *x, struct lock_view *v)
 {
     if (!is_packed(x)) {
         return CONTAINER_OF(x, struct resource, all);
     }
     const struct packed *p = packed_of(x);
-    size_t all = x->own[1];
+    size_t all = x->priv[1];
     fill_resource(&v->resource, p);
     v->owner = (struct owner){
         .n_holds = 1, .name_len = (uint16_t)(all - (p->has_key ? LOCK_KEY_BYTES : 0)), .has_key = p->has_key};
-    memcpy(v->owner.name, p->names + x->own[0], all);
+    memcpy(v->owner.name, p->names + x->priv[0], all);
     fill_holder(&v->holder, &v->resource, &v->owner, p);
     return &v->resource;
 }

@@ -41,7 +41,7 @@ void reply_grants(struct lock_sm *sm, struct request_id req, struct idem_key ide
 
 static uint64_t ttl_left(const struct due *d, uint64_t now)
 {
-    return d->mark.place != 0 && d->at_ms > now ? d->at_ms - now : 0;
+    return d->mark.heap_pos != 0 && d->at_ms > now ? d->at_ms - now : 0;
 }
 
 uint64_t holder_ttl_left(const struct holder *h, uint64_t now)
@@ -90,7 +90,7 @@ static void put_waiter(struct buf *b, const struct waiter *w, uint64_t now)
 static void query_info(const struct lock_sm *sm, uint64_t now, slice_t name, struct buf *b)
 {
     struct lock_view v;
-    const struct resource *r = resource_look(sm, name, &v);
+    const struct resource *r = resource_peek_by_name(sm, name, &v);
     const char *state = r == NULL || r->n_holders == 0 ? "FREE" : mode_name(r->mode);
     resp_map(b, 6);
     resp_bulk_str(b, "resource");
@@ -121,7 +121,7 @@ static void query_info(const struct lock_sm *sm, uint64_t now, slice_t name, str
 bool lock_sm_is_current(const struct lock_sm *sm, slice_t resource, uint64_t token, uint64_t *newest)
 {
     struct lock_view v;
-    const struct resource *r = resource_look(sm, resource, &v);
+    const struct resource *r = resource_peek_by_name(sm, resource, &v);
     const struct holder *h = r != NULL ? holder_find((struct lock_sm *)sm, r, token) : NULL;
     *newest = r != NULL ? r->token : token > sm->floor ? 0 : sm->floor;
     return (h != NULL && h->token == token) || (r != NULL && token == *newest && token != 0);
@@ -142,9 +142,9 @@ static void query_check(const struct lock_sm *sm, slice_t name, uint64_t token, 
 /* A lock ends with its own TTL or MAXHOLD, or with its session, whichever comes first. */
 static uint64_t holder_time_left(const struct holder *h, uint64_t now)
 {
-    uint64_t own = h->due.mark.place != 0 ? ttl_left(&h->due, now) : UINT64_MAX;
+    uint64_t own = h->due.mark.heap_pos != 0 ? ttl_left(&h->due, now) : UINT64_MAX;
     const struct session *s = h->session;
-    uint64_t session = s != NULL && s->due.mark.place != 0 ? ttl_left(&s->due, now) : UINT64_MAX;
+    uint64_t session = s != NULL && s->due.mark.heap_pos != 0 ? ttl_left(&s->due, now) : UINT64_MAX;
     uint64_t left = own < session ? own : session;
     return left != UINT64_MAX ? left : 1; /* Only group 0 knows when a session expires. */
 }
@@ -152,7 +152,7 @@ static uint64_t holder_time_left(const struct holder *h, uint64_t now)
 static void query_verify(const struct lock_sm *sm, uint64_t now, const struct lock_query *q, struct buf *b)
 {
     struct lock_view v;
-    const struct resource *r = resource_look(sm, q->resource, &v);
+    const struct resource *r = resource_peek_by_name(sm, q->resource, &v);
     const struct holder *h = r != NULL ? holder_find((struct lock_sm *)sm, r, q->token) : NULL;
     bool held = h != NULL && h->token == q->token && h->mode >= q->mode && slice_eq(owner_name(h->owner), q->owner);
     if (held && q->meta.len > 0) {
@@ -164,7 +164,7 @@ static void query_verify(const struct lock_sm *sm, uint64_t now, const struct lo
 bool lock_sm_fenced(const struct lock_sm *sm, slice_t resource, uint64_t token, uint64_t *newest)
 {
     struct lock_view v;
-    const struct resource *r = resource_look(sm, resource, &v);
+    const struct resource *r = resource_peek_by_name(sm, resource, &v);
     const struct holder *h = r != NULL ? holder_find((struct lock_sm *)sm, r, token) : NULL;
     if (r == NULL || token >= r->token || (h != NULL && h->token == token)) {
         return false;
@@ -202,7 +202,7 @@ static void query_list(const struct lock_sm *sm, const struct lock_query *q, str
     uint64_t last = 0, next = 0;
     struct lock_view v;
     list_each(it, (struct list *)&sm->resources_all) {
-        const struct cut_item *x = CONTAINER_OF(it, struct cut_item, link);
+        const struct snap_item *x = CONTAINER_OF(it, struct snap_item, link);
         if (x->order <= q->cursor) {
             continue;
         }
@@ -212,7 +212,7 @@ static void query_list(const struct lock_sm *sm, const struct lock_query *q, str
         }
         last = x->order;
         if (q->match.len == 0 || glob_match(q->match, item_name(x))) {
-            put_lock_row(&rows, resource_seen(x, &v));
+            put_lock_row(&rows, resource_peek(x, &v));
             n++;
         }
     }
@@ -341,7 +341,7 @@ void lock_sm_held(const struct lock_sm *sm, void (*fn)(void *arg, const struct l
 {
     struct lock_view v;
     list_each(it, (struct list *)&sm->resources_all) {
-        const struct resource *r = resource_seen(CONTAINER_OF(it, struct cut_item, link), &v);
+        const struct resource *r = resource_peek(CONTAINER_OF(it, struct snap_item, link), &v);
         for (const struct list *at = r->holders.next; at != &r->holders; at = at->next) {
             const struct holder *h = CONTAINER_OF(at, struct holder, in_resource);
             fn(arg, &(struct lock_held){.resource = resource_name(r), .owner = owner_name(h->owner), .token = h->token, .session = h->session ? h->session->id : 0,
@@ -396,8 +396,8 @@ void lock_sm_query(const struct lock_sm *sm, uint64_t now, const struct lock_que
     case LOCK_Q_DOT: query_waitgraph(sm, now, true, b); break;
     case LOCK_Q_SESSIONS: query_sessions(sm, now, q, b); break;
     case LOCK_Q_STATS: query_stats(sm, b); break;
-    case LOCK_Q_WAITS: query_waits(sm, q, b); break;
-    case LOCK_Q_WAIT_STEP: query_wait_step(sm, q, b); break;
+    case LOCK_Q_WAITS: deadlock_query_waits(sm, q, b); break;
+    case LOCK_Q_WAIT_STEP: deadlock_query_step(sm, q, b); break;
     case LOCK_Q_MAX: SYN_UNREACHABLE();
     }
 }

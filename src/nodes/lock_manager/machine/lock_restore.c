@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 struct lock_restore {
-    struct records in;
+    struct record_reader in;
     struct map waiters;      /* by serial */
     struct resource *resource; /* the holders and the queue that come are of this one */
     uint64_t resources;      /* read so far */
@@ -59,7 +59,7 @@ static bool load_session(struct lock_sm *sm, struct reader *r)
         s->ended = true;
         sm->stats.sessions--;
         list_remove(&s->all.link);
-        cut_add(&sm->cut, &sm->sessions_ended, &s->all);
+        snap_add(&sm->snap_writer, &sm->sessions_ended, &s->all);
     } else if (due != 0) {
         due_set(sm, &s->due, due);
     }
@@ -188,7 +188,7 @@ static bool load_place(struct lock_sm *sm, struct resource *res, struct reader *
 
 static bool by_serial(const struct list *a, const struct list *b)
 {
-    return CONTAINER_OF(a, struct cut_item, link)->order < CONTAINER_OF(b, struct cut_item, link)->order;
+    return CONTAINER_OF(a, struct snap_item, link)->order < CONTAINER_OF(b, struct snap_item, link)->order;
 }
 
 /* The one that was read before this record has somebody who holds it or waits for it. */
@@ -219,7 +219,7 @@ static bool load_serial(struct lock_restore *re, struct resource *res, struct re
     res->all.order = serial;
     re->unsorted = re->unsorted || serial <= re->resource_serial;
     re->resource_serial = serial;
-    return serial < CUT_ORDER_END;
+    return serial < SNAP_ORDER_END;
 }
 
 static bool load_free(struct lock_sm *sm, struct reader *r)
@@ -339,13 +339,13 @@ bool lock_sm_restore_piece(struct lock_sm *sm, slice_t piece)
         syn_assert(sm->restore != NULL);
         map_init(&sm->restore->waiters);
     }
-    return records_read(&sm->restore->in, piece, load_any, sm);
+    return record_reader_feed(&sm->restore->in, piece, load_any, sm);
 }
 
 void lock_restore_drop(struct lock_sm *sm)
 {
     if (sm->restore != NULL) {
-        records_fini(&sm->restore->in);
+        record_reader_fini(&sm->restore->in);
         map_fini(&sm->restore->waiters);
         free(sm->restore);
         sm->restore = NULL;
@@ -355,7 +355,7 @@ void lock_restore_drop(struct lock_sm *sm)
 bool lock_sm_restore_end(struct lock_sm *sm)
 {
     const struct lock_restore *re = sm->restore;
-    bool ok = re != NULL && re->done && records_whole(&re->in);
+    bool ok = re != NULL && re->done && record_reader_done(&re->in);
     lock_restore_drop(sm);
     return ok;
 }

@@ -37,7 +37,7 @@ struct session *session_new(struct lock_sm *sm, uint64_t id, uint64_t ttl_ms, sl
         memcpy(s->name, name.ptr, name.len);
     }
     map_insert(&sm->sessions, &s->by_id, hash_u64(id));
-    cut_add(&sm->cut, &sm->sessions_all, &s->all);
+    snap_add(&sm->snap_writer, &sm->sessions_all, &s->all);
     sm->stats.sessions++;
     return s;
 }
@@ -67,7 +67,7 @@ static struct session *session_tombstone(struct lock_sm *sm, uint64_t id)
     snap_leave_session(sm, s);
     s->ended = true;
     s->ended_ms = sm->time_ms;
-    cut_add(&sm->cut, &sm->sessions_ended, &s->all);
+    snap_add(&sm->snap_writer, &sm->sessions_ended, &s->all);
     return s;
 }
 
@@ -110,7 +110,7 @@ void session_end(struct lock_sm *sm, struct session *s)
     s->ended_ms = sm->time_ms;
     sm->stats.sessions--;
     due_clear(sm, &s->due);
-    cut_add(&sm->cut, &sm->sessions_ended, &s->all);
+    snap_add(&sm->snap_writer, &sm->sessions_ended, &s->all);
     while (!list_empty(&s->waiters) && !MUTANT("S43")) {
         waiter_refuse(sm, CONTAINER_OF(s->waiters.next, struct waiter, in_session), "NOSESSION", "the session ended while its request waited");
     }

@@ -1,4 +1,4 @@
-/* What a console shows of a group's locks (lock_sm_show): what is waited for stands first, in the order in which
+/* What a console shows of a group's locks (lock_sm_summarize): what is waited for stands first, in the order in which
  * waiting began.
  *
  * A node may have millions of locks, and is asked once a second: nothing here looks at more than a few hundred. */
@@ -6,7 +6,7 @@
 
 #include "communication/json.h"
 
-enum { PEOPLE_MAX = 20 /* holders, and waiters, of one resource */, LOOKS_MAX = 1000, EDGES_BYTES = 16 * 1024 };
+enum { OWNERS_SHOWN = 20 /* holders, and waiters, of one resource */, SCAN_MAX = 1000, EDGES_BYTES = 16 * 1024 };
 
 static void put_name(struct buf *b, const char *key, slice_t name)
 {
@@ -18,7 +18,7 @@ static void put_holders(struct buf *b, const struct resource *r, uint64_t now)
 {
     uint32_t n = 0;
     buf_append_str(b, ",\"holders\":[");
-    for (const struct list *it = r->holders.next; it != &r->holders && n < PEOPLE_MAX; it = it->next, n++) {
+    for (const struct list *it = r->holders.next; it != &r->holders && n < OWNERS_SHOWN; it = it->next, n++) {
         const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
         put_name(b, n > 0 ? ",{\"owner\":" : "{\"owner\":", owner_name(h->owner));
         buf_printf(b, ",\"lock_id\":\"%llu\",\"ttl_ms\":%llu}", (unsigned long long)h->lock_id,
@@ -31,7 +31,7 @@ static void put_waiters(struct buf *b, const struct resource *r, uint64_t now)
 {
     uint32_t n = 0;
     buf_append_str(b, ",\"waiters\":[");
-    for (const struct list *it = r->places.next; it != &r->places && n < PEOPLE_MAX; it = it->next, n++) {
+    for (const struct list *it = r->places.next; it != &r->places && n < OWNERS_SHOWN; it = it->next, n++) {
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
         put_name(b, n > 0 ? ",{\"owner\":" : "{\"owner\":", owner_name(w->owner));
         buf_printf(b, ",\"mode\":\"%s\",\"waited_ms\":%llu}", mode_name(w->mode),
@@ -40,7 +40,7 @@ static void put_waiters(struct buf *b, const struct resource *r, uint64_t now)
     buf_put_u8(b, ']');
 }
 
-static void put_resource(struct lock_shown *out, const struct resource *r, uint64_t now)
+static void put_resource(struct lock_summary *out, const struct resource *r, uint64_t now)
 {
     struct buf *b = &out->resources;
     put_name(b, b->len > 0 ? ",{\"resource\":" : "{\"resource\":", resource_name(r));
@@ -66,10 +66,10 @@ static void put_edge(struct buf *b, const struct owner *waits, const struct reso
 static void put_edges(struct buf *b, const struct resource *r)
 {
     uint32_t n = 0;
-    for (const struct list *it = r->places.next; it != &r->places && n < PEOPLE_MAX; it = it->next, n++) {
+    for (const struct list *it = r->places.next; it != &r->places && n < OWNERS_SHOWN; it = it->next, n++) {
         const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
         uint32_t holders = 0;
-        for (const struct list *at = r->holders.next; at != &r->holders && holders < PEOPLE_MAX;
+        for (const struct list *at = r->holders.next; at != &r->holders && holders < OWNERS_SHOWN;
              at = at->next, holders++) {
             const struct holder *h = CONTAINER_OF(at, struct holder, in_resource);
             if (holder_blocks(h, w)) {
@@ -82,19 +82,19 @@ static void put_edges(struct buf *b, const struct resource *r)
     }
 }
 
-static bool has_room(const struct lock_shown *out)
+static bool has_room(const struct lock_summary *out)
 {
     return out->rows > 0 && out->resources.len < out->max_bytes;
 }
 
-void lock_sm_show(const struct lock_sm *sm, uint64_t now, struct lock_shown *out)
+void lock_sm_summarize(const struct lock_sm *sm, uint64_t now, struct lock_summary *out)
 {
     struct lock_sm_stats s;
     struct lock_view v;
-    uint32_t looks = 0, before = out->rows;
+    uint32_t scanned = 0, before = out->rows;
     lock_sm_stats(sm, &s);
-    for (const struct list *it = sm->waiters_all.next; it != &sm->waiters_all && has_room(out) && looks < LOOKS_MAX;
-         it = it->next, looks++) {
+    for (const struct list *it = sm->waiters_all.next; it != &sm->waiters_all && has_room(out) && scanned < SCAN_MAX;
+         it = it->next, scanned++) {
         const struct waiter *w = CONTAINER_OF(it, struct waiter, all);
         for (uint32_t i = 0; i < w->n && has_room(out); i++) {
             const struct place *p = &w->places[i];
@@ -104,10 +104,10 @@ void lock_sm_show(const struct lock_sm *sm, uint64_t now, struct lock_shown *out
             }
         }
     }
-    looks = 0;
-    for (const struct list *it = sm->resources_all.next; it != &sm->resources_all && has_room(out) && looks < LOOKS_MAX;
-         it = it->next, looks++) {
-        const struct resource *r = resource_seen(CONTAINER_OF(it, struct cut_item, link), &v);
+    scanned = 0;
+    for (const struct list *it = sm->resources_all.next;
+         it != &sm->resources_all && has_room(out) && scanned < SCAN_MAX; it = it->next, scanned++) {
+        const struct resource *r = resource_peek(CONTAINER_OF(it, struct snap_item, link), &v);
         if (r->n_places == 0) {
             put_resource(out, r, now);
         }

@@ -2,8 +2,8 @@
  *
  * Under Raft the leader says who is (LOCK_OP_ORIGIN_GONE). Where replicas may lie a node is believed about itself
  * alone, and silence speaks of the others: what a node asked for waits no longer once no operation of it was applied
- * for LOCK_SILENT_MS. Log time stands still while there is no primary, and a lying one can hold a node's requests back
- * only until it is replaced, so a node that lives keeps its places. */
+ * for LOCK_ORIGIN_TIMEOUT_MS. Log time stands still while there is no primary, and a lying one can hold a node's
+ * requests back only until it is replaced, so a node that lives keeps its places. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 /* Requests that wait are numbered apart: its others count as well. */
@@ -13,27 +13,27 @@ static uint64_t heard_ms(const struct lock_sm *sm, const struct origin *o)
     return other != NULL && other->active_ms > o->active_ms ? other->active_ms : o->active_ms;
 }
 
-void silence_from(struct lock_sm *sm, const struct origin *o)
+void origin_timeout_arm(struct lock_sm *sm, const struct origin *o)
 {
-    uint64_t at = sm->opt.doubts ? o->active_ms + LOCK_SILENT_MS : UINT64_MAX;
-    sm->silence_ms = at < sm->silence_ms ? at : sm->silence_ms;
+    uint64_t at = sm->opt.is_bft ? o->active_ms + LOCK_ORIGIN_TIMEOUT_MS : UINT64_MAX;
+    sm->origin_timeout_ms = at < sm->origin_timeout_ms ? at : sm->origin_timeout_ms;
 }
 
-void lock_end_silent(struct lock_sm *sm, uint32_t max)
+void origin_timeout_expire(struct lock_sm *sm, uint32_t max)
 {
-    if (sm->time_ms < sm->silence_ms) {
+    if (sm->time_ms < sm->origin_timeout_ms) {
         return;
     }
-    sm->silence_ms = UINT64_MAX;
+    sm->origin_timeout_ms = UINT64_MAX;
     list_each (it, &sm->dedup.origins_all) {
         struct origin *o = CONTAINER_OF(it, struct origin, all);
-        uint64_t at = list_empty(&o->waiters) ? UINT64_MAX : heard_ms(sm, o) + LOCK_SILENT_MS;
+        uint64_t at = list_empty(&o->waiters) ? UINT64_MAX : heard_ms(sm, o) + LOCK_ORIGIN_TIMEOUT_MS;
         for (; at <= sm->time_ms && max > 0 && !list_empty(&o->waiters); max--) {
             waiter_refuse(sm, CONTAINER_OF(o->waiters.next, struct waiter, in_origin), "UNBLOCKED",
                           "the cluster heard nothing of this node for 15 s, and gave its place away: ask again");
         }
-        if (!list_empty(&o->waiters) && at < sm->silence_ms) {
-            sm->silence_ms = at;
+        if (!list_empty(&o->waiters) && at < sm->origin_timeout_ms) {
+            sm->origin_timeout_ms = at;
         }
     }
 }

@@ -49,8 +49,8 @@ struct lock_sm *lock_sm_new(const struct lock_sm_options *o)
     syn_assert(sm != NULL && o->default_ttl_ms > 0);
     sm->opt = *o;
     sm->opt.bounds = bounds_or_default(o->bounds);
-    sm->rules = RULES_FIRST;
-    struct map *maps[] = {&sm->resources, &sm->owners, &sm->sessions, &sm->waiters, &sm->waiting_idems, &sm->crowds};
+    sm->cluster_version = CLUSTER_VERSION_FIRST;
+    struct map *maps[] = {&sm->resources, &sm->owners, &sm->sessions, &sm->waiters, &sm->waiting_idems, &sm->holder_indexes};
     for (size_t i = 0; i < sizeof maps / sizeof maps[0]; i++) {
         map_init(maps[i]);
     }
@@ -62,7 +62,7 @@ struct lock_sm *lock_sm_new(const struct lock_sm_options *o)
     sm->dedup.bounds = sm->opt.bounds;
     lock_snapshot_init(sm);
     sm->next_serial = 1;
-    sm->silence_ms = UINT64_MAX;
+    sm->origin_timeout_ms = UINT64_MAX;
     return sm;
 }
 
@@ -74,7 +74,7 @@ static void free_waiter(struct waiter *w)
 }
 
 /* A holder of it, or, when it has none, the resource. */
-static void free_of_resource(struct cut_item *x)
+static void free_of_resource(struct snap_item *x)
 {
     struct resource *r = CONTAINER_OF(x, struct resource, all);
     if (is_packed(x) || list_empty(&r->holders)) {
@@ -95,7 +95,7 @@ static bool free_one(struct lock_sm *sm, size_t *at)
     if (sm->waiters.count > 0) {
         free_waiter(CONTAINER_OF(map_take(&sm->waiters, at), struct waiter, by_request));
     } else if (!list_empty(resources)) {
-        free_of_resource(CONTAINER_OF(resources->next, struct cut_item, link));
+        free_of_resource(CONTAINER_OF(resources->next, struct snap_item, link));
     } else if (sm->owners.count > 0) {
         struct owner *o = CONTAINER_OF(map_take(&sm->owners, at), struct owner, by_name);
         free(o->waits);
@@ -117,7 +117,7 @@ void lock_sm_free(struct lock_sm *sm)
     while (free_one(sm, &at)) {
     }
     dedup_fini(&sm->dedup);
-    crowds_fini(sm);
+    holder_indexes_fini(sm);
     map_fini(&sm->resources);
     map_fini(&sm->owners);
     map_fini(&sm->sessions);
@@ -212,8 +212,8 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 /* Programs of older rules do not know it. */
 static bool is_too_new(const struct lock_sm *sm, const struct lock_op *op)
 {
-    return (op->kind == LOCK_OP_ANEW && sm->rules == RULES_FIRST) || (op->kind == LOCK_OP_HERE && sm->rules < RULES_DOUBTS) ||
-           (op->key.len > 0 && sm->rules < RULES_KEYS) || (op->user != 0 && sm->rules < RULES_SCOPED_IDS);
+    return (op->kind == LOCK_OP_RESTART_TTLS && sm->cluster_version == CLUSTER_VERSION_FIRST) || (op->kind == LOCK_OP_HEARTBEAT && sm->cluster_version < FEATURE_BFT) ||
+           (op->key.len > 0 && sm->cluster_version < FEATURE_LOCK_KEYS) || (op->user != 0 && sm->cluster_version < FEATURE_SCOPED_IDS);
 }
 
 void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)
@@ -226,9 +226,9 @@ void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)
     case LOCK_OP_FORCE: lock_op_force(sm, op); break;
     case LOCK_OP_CANCEL: lock_op_cancel(sm, op); break;
     case LOCK_OP_ORIGIN_GONE: lock_op_origin_gone(sm, op); break;
-    case LOCK_OP_DUE: sm->rules > RULES_FIRST ? lock_end_due(sm) : lock_op_due(sm, op->items); break;
-    case LOCK_OP_ANEW: lock_sm_lead(sm, sm->time_ms); break;
-    case LOCK_OP_HERE: reply_ok(sm, op); break;
+    case LOCK_OP_DUE: sm->cluster_version > CLUSTER_VERSION_FIRST ? lock_end_due(sm) : lock_op_due(sm, op->items); break;
+    case LOCK_OP_RESTART_TTLS: lock_sm_lead(sm, sm->time_ms); break;
+    case LOCK_OP_HEARTBEAT: reply_ok(sm, op); break;
     case LOCK_OP_VICTIM: lock_op_victim(sm, op); break;
     case LOCK_OP_SESSION_CREATE:
     case LOCK_OP_SESSION_KEEPALIVE:
@@ -268,7 +268,7 @@ void lock_sm_apply(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t t
     uint8_t idem[LOCK_KEYED_IDEM_BYTES];
     struct lock_op op;
     lock_apply_begin(sm, index, term, time_ms, bytes, out);
-    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) || is_too_new(sm, &op) || (op.key.len > 0 && !lock_op_is_proven(&op))) {
+    if (!lock_op_decode(bytes, &op, names, LIMIT_ACQUIREALL_NAMES) || is_too_new(sm, &op) || (op.key.len > 0 && !lock_op_verify(&op))) {
         sm->stats.refused_malformed++;
         sm->out = NULL;
         return;
@@ -355,7 +355,7 @@ uint64_t lock_sm_state_hash(const struct lock_sm *sm)
     const struct list *lists[] = {&sm->resources_all, &sm->retained};
     for (int i = 0; i < 2; i++) {
         list_each(it, (struct list *)lists[i]) {
-            sum += hash_resource(resource_seen(CONTAINER_OF(it, struct cut_item, link), &v));
+            sum += hash_resource(resource_peek(CONTAINER_OF(it, struct snap_item, link), &v));
         }
     }
     const struct list *sessions[] = {&sm->sessions_all, &sm->sessions_ended};
@@ -364,10 +364,10 @@ uint64_t lock_sm_state_hash(const struct lock_sm *sm)
             sum += hash_session(CONTAINER_OF(it, struct session, all));
         }
     }
-    for (uint32_t i = 0; sm->rules > RULES_FIRST && i < sm->deadlines.n; i++) {
+    for (uint32_t i = 0; sm->cluster_version > CLUSTER_VERSION_FIRST && i < sm->deadlines.n; i++) {
         sum += hash_u64(sm->deadlines.items[i].at_ms ^ (uint64_t)sm->deadlines.items[i].mark->kind << 56);
     }
-    return sum + dedup_hash(&sm->dedup) + (sm->rules > RULES_FIRST ? hash_u64(sm->lead_ms) : 0);
+    return sum + dedup_hash(&sm->dedup) + (sm->cluster_version > CLUSTER_VERSION_FIRST ? hash_u64(sm->lead_ms) : 0);
 }
 
 static void check_resource(const struct resource *r)
@@ -410,8 +410,8 @@ void lock_sm_check(const struct lock_sm *sm)
     struct lock_view v;
     uint64_t packed = 0, before = 0;
     list_each(it, (struct list *)&sm->resources_all) {
-        const struct cut_item *x = CONTAINER_OF(it, struct cut_item, link);
-        check_resource(resource_seen(x, &v));
+        const struct snap_item *x = CONTAINER_OF(it, struct snap_item, link);
+        check_resource(resource_peek(x, &v));
         syn_assert(x->order > before);
         before = x->order;
         packed += is_packed(x);

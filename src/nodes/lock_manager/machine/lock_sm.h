@@ -31,10 +31,10 @@ enum lock_op_kind {
     LOCK_OP_SESSION_DROP,     /* session: another group frees everything of an ended session; idempotent */
     LOCK_OP_SESSION_DETACHED, /* session, group: group 0 records that `group` has confirmed the end */
     LOCK_OP_DUE,              /* leader, nothing but its log time: lock TTLs, MAXHOLDs, waits and sessions end whose time came, at most
-                               * LIMIT_DUE_PER_ENTRY. Under RULES_FIRST those in items (lock_sm_due) */
+                               * LIMIT_DUE_PER_ENTRY. Under CLUSTER_VERSION_FIRST those in items (lock_sm_due) */
     LOCK_OP_VICTIM,           /* leader: refuse the waiting request `target` as deadlocked across groups; reason = the cycle */
-    LOCK_OP_ANEW,             /* leader: nobody could renew for a while, every TTL runs in full again; not under RULES_FIRST */
-    LOCK_OP_HERE,             /* the node that asks is there: what it asked for goes on waiting; not before RULES_DOUBTS */
+    LOCK_OP_RESTART_TTLS,             /* leader: nobody could renew for a while, every TTL runs in full again; not under CLUSTER_VERSION_FIRST */
+    LOCK_OP_HEARTBEAT,             /* the node that asks is there: what it asked for goes on waiting; not before FEATURE_BFT */
     LOCK_OP_MAX
 };
 
@@ -45,12 +45,12 @@ struct lock_op {
     struct request_id req;
     uint64_t low;             /* origin's lowest sequence number without an answer: older dedup records may go */
     slice_t idem;             /* IDEM id given by the client, or empty */
-    uint64_t user;            /* who gave it (idem_user), or 0; not before RULES_SCOPED_IDS */
+    uint64_t user;            /* who gave it (idem_user), or 0; not before FEATURE_SCOPED_IDS */
     uint32_t n;
     const slice_t *resources; /* n of them (decode: points into the caller's scratch array) */
     enum lock_mode mode;
     slice_t owner;            /* never empty for ACQUIRE: the door chooses one when the client names none */
-    bool once;                /* ACQUIRE: refused when the owner has the lock, or waits for it; not before RULES_ONCE */
+    bool once;                /* ACQUIRE: refused when the owner has the lock, or waits for it; not before FEATURE_LOCK_ONCE */
     uint64_t session;         /* 0: none, the lock lives by its own TTL */
     uint64_t ttl_ms;          /* never 0 for an ACQUIRE without a session: the door writes its node's LOCK_TTL */
     uint64_t maxhold_ms;      /* 0: unbounded */
@@ -61,9 +61,9 @@ struct lock_op {
     struct request_id target;
     uint32_t group;
     slice_t items;            /* LOCK_OP_DUE: encoded by lock_sm_due */
-    slice_t key;              /* of the lock (lock_key.h), or empty; not before RULES_KEYS */
-    slice_t proof;            /* with a key: that the sender knows its secret */
-    slice_t proven;           /* decode: what the proof is about */
+    slice_t key;              /* of the lock (lock_key.h), or empty; not before FEATURE_LOCK_KEYS */
+    slice_t signature;            /* with a key: that the sender knows its secret */
+    slice_t signed_bytes;           /* decode: what the proof is about */
 };
 
 void lock_op_encode(struct buf *out, const struct lock_op *op);
@@ -113,43 +113,43 @@ struct lock_sm_options {
     uint32_t group;             /* 0 is the meta group: sessions live there */
     uint64_t hash_key;          /* for tables keyed by client bytes; may differ between replicas */
     uint64_t epoch;             /* cluster epoch: token = epoch << 48 | log index */
-    uint64_t default_ttl_ms;    /* LOCK_TTL: what 3d04532 gives locks whose ACQUIRE has no TTL, under RULES_FIRST */
+    uint64_t default_ttl_ms;    /* LOCK_TTL: what 3d04532 gives locks whose ACQUIRE has no TTL, under CLUSTER_VERSION_FIRST */
     uint64_t dedup_ms;          /* IDEM window by log time, default 120000 */
     uint32_t dedup_count;       /* and by count, default 100000 */
     uint32_t retained_count;    /* free resources whose newest token is remembered for CHECK, default 100000 */
     uint32_t loose_count;       /* held resources that are ready for changes; what exceeds them takes a third of the memory, if one owner has it and nobody waits */
-    bool doubts;                /* nobody is believed who says that another node is gone: what waits for it leaves after LOCK_SILENT_MS */
+    bool is_bft;                /* nobody is believed who says that another node is gone: what waits for it leaves after LOCK_ORIGIN_TIMEOUT_MS */
     const struct bounds *bounds; /* outlives the machine; NULL: those of every day */
 };
 
-/* By log time: what waits for a node that nothing was heard of for so long leaves; a node that has nothing else to say says LOCK_OP_HERE as often. */
-enum { LOCK_SILENT_MS = 15000, LOCK_HERE_MS = 3000 };
+/* By log time: what waits for a node that nothing was heard of for so long leaves; a node that has nothing else to say says LOCK_OP_HEARTBEAT as often. */
+enum { LOCK_ORIGIN_TIMEOUT_MS = 15000, LOCK_HEARTBEAT_MS = 3000 };
 
 struct lock_sm;
 struct lock_sm *lock_sm_new(const struct lock_sm_options *o);
 void lock_sm_free(struct lock_sm *sm);
 
-/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new machine has RULES_FIRST. now_log_ms: of the group's newest
+/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new machine has CLUSTER_VERSION_FIRST. now_log_ms: of the group's newest
  * entry. Raising them is as a change of leader: every TTL and session counts in full from now. */
-void lock_sm_set_rules(struct lock_sm *sm, uint32_t rules, uint64_t now_log_ms);
+void lock_sm_set_version(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms);
 /* Applies one committed operation. Malformed bytes are a no-op that counts (an older or newer version wrote them). */
 void lock_sm_apply(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct lock_out *out);
 
 /* lock_together.c: what a transaction does to locks. all: its operations and queries, put together by _join. */
-void lock_together_join(struct buf *all, bool query, slice_t op);
-void lock_together_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg); /* that it names */
-bool lock_together_ask(slice_t all, bool (*may)(slice_t op, uint64_t origin, uint32_t rules), uint64_t origin,
-                       uint32_t rules); /* of each operation; false, too, of damaged ones */
-enum lock_stands { LOCK_STANDS, LOCK_STANDS_NOT /* why */, LOCK_NEEDS_SESSION /* as LOCK_NEED_ATTACH */ };
+void lock_txn_add(struct buf *all, bool query, slice_t op);
+void lock_txn_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg); /* that it names */
+bool lock_txn_authorize(slice_t all, bool (*may)(slice_t op, uint64_t origin, uint32_t cluster_version), uint64_t origin,
+                       uint32_t cluster_version); /* of each operation; false, too, of damaged ones */
+enum lock_txn_verdict { LOCK_TXN_OK, LOCK_TXN_REFUSED /* why */, LOCK_TXN_NEEDS_SESSION /* as LOCK_NEED_ATTACH */ };
 /* A LOCK_Q_CHECK that is not true makes the whole impossible. */
-enum lock_stands lock_sm_stands(const struct lock_sm *sm, slice_t all, struct buf *why);
+enum lock_txn_verdict lock_sm_validate(const struct lock_sm *sm, slice_t all, struct buf *why);
 /* Does it, if it stands. answers: u32 length and RESP3 of each. Nobody waits in a transaction. */
-void lock_sm_apply_all(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct lock_out *out, struct buf *answers);
+void lock_sm_apply_txn(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct lock_out *out, struct buf *answers);
 
-/* RULES_FIRST, on becoming leader: what LOCK_OP_ANEW does, for this replica alone (K5, "a new leader never shortens a TTL"). */
+/* CLUSTER_VERSION_FIRST, on becoming leader: what LOCK_OP_RESTART_TTLS does, for this replica alone (K5, "a new leader never shortens a TTL"). */
 void lock_sm_lead(struct lock_sm *sm, uint64_t now_log_ms);
 enum { LOCK_DUE_ITEMS_MAX = 256 };
-/* RULES_FIRST, leader. Encodes one LOCK_OP_DUE with at most max items whose time has come; false when nothing is due. Items name what they saw
+/* CLUSTER_VERSION_FIRST, leader. Encodes one LOCK_OP_DUE with at most max items whose time has come; false when nothing is due. Items name what they saw
  * (lock_id, renewal count), so that one that was renewed meanwhile is left alone at apply. Proposing the same item again
  * before it is applied is prevented by the caller through a fresh call only after the former one was applied or lost. */
 bool lock_sm_due(struct lock_sm *sm, uint64_t now_log_ms, uint32_t max, struct buf *out);
@@ -197,13 +197,13 @@ bool lock_sm_fenced(const struct lock_sm *sm, slice_t resource, uint64_t token, 
 void lock_sm_query(const struct lock_sm *sm, uint64_t now_log_ms, const struct lock_query *q, struct buf *reply);
 
 /* For a console: first what is waited for, then what is held, at most `rows` resources and about max_bytes; O(rows), however many there are. */
-struct lock_shown {
+struct lock_summary {
     struct buf resources, graph; /* JSON objects, with commas between them (docs/http.md) */
     uint64_t held, waiting, more; /* more: resources that are not shown */
     uint32_t rows;               /* that are left */
     size_t max_bytes;
 };
-void lock_sm_show(const struct lock_sm *sm, uint64_t now_log_ms, struct lock_shown *out);
+void lock_sm_summarize(const struct lock_sm *sm, uint64_t now_log_ms, struct lock_summary *out);
 
 /* Calls fn for each lock that is held, in the order in which their resources were made. */
 struct lock_held { slice_t resource, owner; uint64_t token, session; uint32_t waiters; enum lock_mode mode; };
@@ -227,7 +227,7 @@ void lock_sm_stats(const struct lock_sm *sm, struct lock_sm_stats *out);
 
 /* Snapshots that never stop the loop: begin marks a consistent cut, step appends at most max bytes of it, true when it is complete. Applies
  * may come between steps: what they change is written as it was. `rules` are the group's (docs/internals/snapshots.md). abort forgets. */
-void lock_sm_snapshot_begin(struct lock_sm *sm, uint32_t rules);
+void lock_sm_snapshot_begin(struct lock_sm *sm, uint32_t cluster_version);
 bool lock_sm_snapshot_step(struct lock_sm *sm, size_t max_bytes, struct buf *out);
 void lock_sm_snapshot_abort(struct lock_sm *sm);
 /* Restores from pieces (cut anywhere) into a new, empty state machine. False: malformed. end checks completeness. */

@@ -7,18 +7,18 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "nodes/state_machine/records.h"
 
-enum { LOOKS_PER_STEP = 4096, RULES_NESTED = 1 /* the last that has holders within their resource's record */ };
+enum { LOOKS_PER_STEP = 4096, LAST_VERSION_NESTED = 1 /* the last that has holders within their resource's record */ };
 enum { AT_SESSIONS = 1, AT_ENDED, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_WAITERS, AT_FREE, AT_RESOURCES, AT_END };
 enum { OF_RESOURCE, OF_HOLDER, OF_QUEUE }; /* records of one resource, in this order */
 
-static void save_session(const struct cut_item *x, struct buf *out)
+static void save_session(const struct snap_item *x, struct buf *out)
 {
     const struct session *s = CONTAINER_OF(x, struct session, all);
     buf_put_u64(out, s->id);
     buf_put_u64(out, s->ttl_ms);
     buf_put_u64(out, s->created_ms);
     buf_put_u64(out, s->ended_ms);
-    buf_put_u64(out, s->due.mark.place != 0 ? s->due.at_ms : 0);
+    buf_put_u64(out, s->due.mark.heap_pos != 0 ? s->due.at_ms : 0);
     buf_put_u32(out, s->renewals);
     buf_put_u8(out, s->ended);
     buf_put_bytes(out, slice_of(s->name, s->name_len));
@@ -33,7 +33,7 @@ static void put_bytes(struct buf *out, const struct lock_bytes *b)
     buf_put_bytes(out, b ? slice_of(b->bytes, b->len) : SLICE_NONE);
 }
 
-static void save_waiter(const struct cut_item *x, struct buf *out)
+static void save_waiter(const struct snap_item *x, struct buf *out)
 {
     const struct waiter *w = CONTAINER_OF(x, struct waiter, all);
     buf_put_u64(out, w->serial);
@@ -61,7 +61,7 @@ static void save_holder(const struct holder *h, struct buf *out)
     buf_put_u64(out, h->lock_id);
     buf_put_u64(out, h->token);
     buf_put_u64(out, h->granted_ms);
-    buf_put_u64(out, h->due.mark.place != 0 ? h->due.at_ms : 0);
+    buf_put_u64(out, h->due.mark.heap_pos != 0 ? h->due.at_ms : 0);
     buf_put_u32(out, h->ttl_ms);
     buf_put_u32(out, h->maxhold_ms);
     buf_put_u32(out, h->renewals);
@@ -86,10 +86,10 @@ static void save_queue(const struct resource *r, struct buf *out)
     }
 }
 
-static void save_whole(const struct cut_item *x, struct buf *out)
+static void save_whole(const struct snap_item *x, struct buf *out)
 {
     struct lock_view v;
-    const struct resource *r = resource_seen(x, &v);
+    const struct resource *r = resource_peek(x, &v);
     buf_put_bytes(out, resource_name(r));
     buf_put_u64(out, r->token);
     buf_put_u64(out, x->order);
@@ -100,27 +100,27 @@ static void save_whole(const struct cut_item *x, struct buf *out)
     save_queue(r, out);
 }
 
-static void save_free(const struct cut_item *x, struct buf *out)
+static void save_free(const struct snap_item *x, struct buf *out)
 {
     const struct resource *r = CONTAINER_OF(x, struct resource, all);
     buf_put_bytes(out, resource_name(r));
     buf_put_u64(out, r->token);
 }
 
-static void save_resource(const struct cut_item *x, struct buf *out)
+static void save_resource(const struct snap_item *x, struct buf *out)
 {
     save_free(x, out);
     buf_put_u64(out, x->order);
 }
 
-static const struct cut_table sessions = {AT_SESSIONS, REC_SESSION, save_session}, ended = {AT_ENDED, REC_SESSION, save_session},
+static const struct snap_table sessions = {AT_SESSIONS, REC_SESSION, save_session}, ended = {AT_ENDED, REC_SESSION, save_session},
                               waiters = {AT_WAITERS, REC_WAITER, save_waiter}, resources = {AT_RESOURCES, REC_RESOURCE, save_resource},
                               free_ones = {AT_FREE, REC_FREE, save_free}, resources_whole = {AT_RESOURCES, REC_RESOURCE_WHOLE, save_whole},
                               free_ones_whole = {AT_FREE, REC_RESOURCE_WHOLE, save_whole};
 
-static struct cut_place place_of(const struct resource *r, uint64_t what, uint64_t token)
+static struct snap_position place_of(const struct resource *r, uint64_t what, uint64_t token)
 {
-    struct cut_place p = cut_place_of(&resources, &r->all);
+    struct snap_position p = snap_position_of(&resources, &r->all);
     p.at[1] = what;
     p.at[2] = token; /* of a resource's holders it ascends (K2) */
     return p;
@@ -130,18 +130,18 @@ static struct cut_place place_of(const struct resource *r, uint64_t what, uint64
 static void copy_queue(struct lock_sm *sm, const struct resource *r)
 {
     if (r->n_places > 0) {
-        struct buf *out = cut_scratch(&sm->cut);
+        struct buf *out = snap_scratch(&sm->snap_writer);
         size_t body = record_begin(out, REC_QUEUE);
         save_queue(r, out);
         record_end(out, body);
-        cut_keep(&sm->cut, place_of(r, OF_QUEUE, 0));
+        snap_defer_scratch(&sm->snap_writer, place_of(r, OF_QUEUE, 0));
     }
 }
 
 void snap_resource(struct lock_sm *sm, struct resource *r)
 {
-    if (cut_lacks(&sm->cut, r->all.saved)) {
-        cut_touch(&sm->cut, sm->snap.whole ? &resources_whole : &resources, &r->all);
+    if (snap_needs_copy(&sm->snap_writer, r->all.generation)) {
+        snap_touch(&sm->snap_writer, sm->snap.whole ? &resources_whole : &resources, &r->all);
         if (!sm->snap.whole) {
             copy_queue(sm, r);
         }
@@ -152,19 +152,19 @@ void snap_holder(struct lock_sm *sm, struct holder *h)
 {
     if (sm->snap.whole) {
         snap_resource(sm, h->resource);
-    } else if (cut_lacks(&sm->cut, h->saved)) {
-        h->saved = sm->cut.number;
-        struct buf *out = cut_scratch(&sm->cut);
+    } else if (snap_needs_copy(&sm->snap_writer, h->saved)) {
+        h->saved = sm->snap_writer.generation;
+        struct buf *out = snap_scratch(&sm->snap_writer);
         size_t body = record_begin(out, REC_HOLDER);
         save_holder(h, out);
         record_end(out, body);
-        cut_keep(&sm->cut, place_of(h->resource, OF_HOLDER, h->token));
+        snap_defer_scratch(&sm->snap_writer, place_of(h->resource, OF_HOLDER, h->token));
     }
 }
 
 void snap_session(struct lock_sm *sm, struct session *s)
 {
-    cut_touch(&sm->cut, s->ended ? &ended : &sessions, &s->all);
+    snap_touch(&sm->snap_writer, s->ended ? &ended : &sessions, &s->all);
 }
 
 void snap_due(struct lock_sm *sm, struct due *d)
@@ -178,24 +178,24 @@ void snap_due(struct lock_sm *sm, struct due *d)
 
 void snap_leave_session(struct lock_sm *sm, struct session *s)
 {
-    cut_leave(&sm->cut, s->ended ? &ended : &sessions, &s->all);
+    snap_remove(&sm->snap_writer, s->ended ? &ended : &sessions, &s->all);
 }
 
 void snap_leave_waiter(struct lock_sm *sm, struct waiter *w)
 {
-    cut_leave(&sm->cut, &waiters, &w->all);
+    snap_remove(&sm->snap_writer, &waiters, &w->all);
 }
 
 void snap_leave_free(struct lock_sm *sm, struct resource *r)
 {
-    cut_leave(&sm->cut, sm->snap.whole ? &free_ones_whole : &free_ones, &r->all);
+    snap_remove(&sm->snap_writer, sm->snap.whole ? &free_ones_whole : &free_ones, &r->all);
 }
 
 void snap_leave_resource(struct lock_sm *sm, struct resource *r)
 {
     snap_resource(sm, r);
     sm->snap.resource = sm->snap.resource == r ? NULL : sm->snap.resource;
-    cut_leave(&sm->cut, &resources, &r->all);
+    snap_remove(&sm->snap_writer, &resources, &r->all);
 }
 
 void snap_leave_holder(struct lock_sm *sm, struct holder *h)
@@ -208,7 +208,7 @@ void snap_leave_holder(struct lock_sm *sm, struct holder *h)
 
 static void write_head(struct lock_sm *sm)
 {
-    struct buf *out = &sm->cut.out;
+    struct buf *out = &sm->snap_writer.out;
     size_t at = record_begin(out, REC_HEAD);
     buf_put_u64(out, sm->index);
     buf_put_u64(out, sm->term);
@@ -236,14 +236,14 @@ static bool write_holders(struct lock_sm *sm, size_t max, int *looks)
         if (--*looks < 0) {
             return false;
         }
-        if (h->saved != sm->cut.number) {
-            if (cut_waits(&sm->cut, max) || !cut_reach(&sm->cut, place_of(s->resource, OF_HOLDER, h->token), max)) {
+        if (h->saved != sm->snap_writer.generation) {
+            if (snap_output_full(&sm->snap_writer, max) || !snap_advance_to(&sm->snap_writer, place_of(s->resource, OF_HOLDER, h->token), max)) {
                 return false;
             }
-            h->saved = sm->cut.number;
-            size_t body = record_begin(&sm->cut.out, REC_HOLDER);
-            save_holder(h, &sm->cut.out);
-            record_end(&sm->cut.out, body);
+            h->saved = sm->snap_writer.generation;
+            size_t body = record_begin(&sm->snap_writer.out, REC_HOLDER);
+            save_holder(h, &sm->snap_writer.out);
+            record_end(&sm->snap_writer.out, body);
         }
     }
     s->resource = NULL;
@@ -251,15 +251,15 @@ static bool write_holders(struct lock_sm *sm, size_t max, int *looks)
 }
 
 /* Both records of a packed one. */
-static bool write_packed(struct cut *c, struct cut_item *x, size_t max)
+static bool write_packed(struct snap_writer *c, struct snap_item *x, size_t max)
 {
     struct lock_view v;
-    if (x->saved != c->number) {
-        const struct resource *r = resource_seen(x, &v);
-        if (!cut_reach(c, place_of(r, OF_RESOURCE, 0), max)) {
+    if (x->generation != c->generation) {
+        const struct resource *r = resource_peek(x, &v);
+        if (!snap_advance_to(c, place_of(r, OF_RESOURCE, 0), max)) {
             return false;
         }
-        x->saved = c->number;
+        x->generation = c->generation;
         size_t body = record_begin(&c->out, REC_RESOURCE);
         save_resource(&r->all, &c->out);
         record_end(&c->out, body);
@@ -274,16 +274,16 @@ static bool write_packed(struct cut *c, struct cut_item *x, size_t max)
 /* The record of the resource whose turn it is; its holders are next. */
 static bool write_resource(struct lock_sm *sm, size_t max)
 {
-    struct cut *c = &sm->cut;
+    struct snap_writer *c = &sm->snap_writer;
     struct resource *r = CONTAINER_OF(c->next, struct resource, all);
     if (is_packed(&r->all)) {
         return write_packed(c, &r->all, max);
     }
-    if (r->all.saved != c->number) {
-        if (!cut_reach(c, place_of(r, OF_RESOURCE, 0), max)) {
+    if (r->all.generation != c->generation) {
+        if (!snap_advance_to(c, place_of(r, OF_RESOURCE, 0), max)) {
             return false;
         }
-        r->all.saved = c->number;
+        r->all.generation = c->generation;
         size_t body = record_begin(&c->out, REC_RESOURCE);
         save_resource(&r->all, &c->out);
         record_end(&c->out, body);
@@ -297,15 +297,15 @@ static bool write_resource(struct lock_sm *sm, size_t max)
 
 static bool write_resources(struct lock_sm *sm, size_t max)
 {
-    struct cut *c = &sm->cut;
+    struct snap_writer *c = &sm->snap_writer;
     int looks = LOOKS_PER_STEP;
     c->next = c->next != NULL ? c->next : sm->resources_all.next;
     do {
-        if ((sm->snap.resource != NULL && !write_holders(sm, max, &looks)) || cut_waits(c, max) || --looks < 0) {
+        if ((sm->snap.resource != NULL && !write_holders(sm, max, &looks)) || snap_output_full(c, max) || --looks < 0) {
             return false;
         }
     } while (c->next != &sm->resources_all && write_resource(sm, max));
-    if (c->next != &sm->resources_all || !cut_reach(c, (struct cut_place){{(uint64_t)AT_END << 56, 0, 0}}, max)) {
+    if (c->next != &sm->resources_all || !snap_advance_to(c, (struct snap_position){{(uint64_t)AT_END << 56, 0, 0}}, max)) {
         return false;
     }
     c->next = NULL;
@@ -315,45 +315,45 @@ static bool write_resources(struct lock_sm *sm, size_t max)
 /* True: the table is complete. */
 static bool write_table(struct lock_sm *sm, size_t max)
 {
-    struct cut *c = &sm->cut;
+    struct snap_writer *c = &sm->snap_writer;
     switch (sm->snap.table) {
-    case AT_SESSIONS: return cut_write(c, &sessions, &sm->sessions_all, max);
-    case AT_ENDED: return cut_write(c, &ended, &sm->sessions_ended, max);
-    case AT_WAITERS: return cut_write(c, &waiters, &sm->waiters_all, max);
-    case AT_FREE: return cut_write(c, sm->snap.whole ? &free_ones_whole : &free_ones, &sm->retained, max);
-    case AT_RESOURCES: return sm->snap.whole ? cut_write(c, &resources_whole, &sm->resources_all, max) : write_resources(sm, max);
+    case AT_SESSIONS: return snap_write(c, &sessions, &sm->sessions_all, max);
+    case AT_ENDED: return snap_write(c, &ended, &sm->sessions_ended, max);
+    case AT_WAITERS: return snap_write(c, &waiters, &sm->waiters_all, max);
+    case AT_FREE: return snap_write(c, sm->snap.whole ? &free_ones_whole : &free_ones, &sm->retained, max);
+    case AT_RESOURCES: return sm->snap.whole ? snap_write(c, &resources_whole, &sm->resources_all, max) : write_resources(sm, max);
     default: return dedup_write(&sm->dedup, sm->snap.table - AT_ORIGINS, max);
     }
 }
 
 void lock_snapshot_init(struct lock_sm *sm)
 {
-    dedup_join(&sm->dedup, &sm->cut, AT_ORIGINS, REC_ORIGIN);
+    dedup_join(&sm->dedup, &sm->snap_writer, AT_ORIGINS, REC_ORIGIN);
 }
 
-void lock_sm_snapshot_begin(struct lock_sm *sm, uint32_t rules)
+void lock_sm_snapshot_begin(struct lock_sm *sm, uint32_t cluster_version)
 {
-    cut_begin(&sm->cut, 0);
-    sm->snap = (struct lock_snap){.whole = rules <= RULES_NESTED, .table = AT_SESSIONS, .count = sm->resources.count};
+    snap_begin(&sm->snap_writer, 0);
+    sm->snap = (struct lock_snap){.whole = cluster_version <= LAST_VERSION_NESTED, .table = AT_SESSIONS, .count = sm->resources.count};
     write_head(sm);
 }
 
 bool lock_sm_snapshot_step(struct lock_sm *sm, size_t max_bytes, struct buf *out)
 {
-    struct cut *c = &sm->cut;
+    struct snap_writer *c = &sm->snap_writer;
     while (c->active && write_table(sm, max_bytes)) {
         if (++sm->snap.table == AT_END) {
             size_t body = record_begin(&c->out, REC_END);
             buf_put_u64(&c->out, sm->snap.count);
             record_end(&c->out, body);
-            cut_end(c);
+            snap_end(c);
         }
     }
-    return cut_take(c, max_bytes, out);
+    return snap_drain(c, max_bytes, out);
 }
 
 void lock_sm_snapshot_abort(struct lock_sm *sm)
 {
-    cut_abort(&sm->cut);
+    snap_abort(&sm->snap_writer);
     sm->snap = (struct lock_snap){0};
 }

@@ -27,10 +27,10 @@ struct resource *resource_find(struct lock_sm *sm, slice_t name)
     return find(sm, name, hash_bytes(sm->opt.hash_key, name));
 }
 
-const struct resource *resource_look(const struct lock_sm *sm, slice_t name, struct lock_view *v)
+const struct resource *resource_peek_by_name(const struct lock_sm *sm, slice_t name, struct lock_view *v)
 {
     struct map_node *n = map_find((struct map *)(uintptr_t)&sm->resources, hash_bytes(sm->opt.hash_key, name), &name, resource_eq);
-    return n != NULL ? resource_seen(&CONTAINER_OF(n, struct resource, by_name)->all, v) : NULL;
+    return n != NULL ? resource_peek(&CONTAINER_OF(n, struct resource, by_name)->all, v) : NULL;
 }
 
 static bool is_free(const struct resource *r)
@@ -40,7 +40,7 @@ static bool is_free(const struct resource *r)
 
 static void enter_all(struct lock_sm *sm, struct resource *r)
 {
-    cut_add(&sm->cut, &sm->resources_all, &r->all);
+    snap_add(&sm->snap_writer, &sm->resources_all, &r->all);
     r->all.order = sm->next_serial++;
     list_push_back(&sm->loose, &r->loose);
     sm->n_loose++;
@@ -104,7 +104,7 @@ void resource_rest(struct lock_sm *sm, struct resource *r)
         resource_free(sm, r);
         return;
     }
-    cut_add(&sm->cut, &sm->retained, &r->all);
+    snap_add(&sm->snap_writer, &sm->retained, &r->all);
     sm->n_retained++;
     while (sm->n_retained > sm->opt.retained_count) {
         struct resource *oldest = CONTAINER_OF(sm->retained.next, struct resource, all);
@@ -158,7 +158,7 @@ struct holder *holder_new(struct lock_sm *sm, struct resource *r, struct owner *
 {
     struct holder *h = malloc(sizeof *h);
     syn_assert(h != NULL);
-    *h = (struct holder){.resource = r, .owner = o, .session = s, .mode = mode, .count = 1, .saved = sm->cut.number};
+    *h = (struct holder){.resource = r, .owner = o, .session = s, .mode = mode, .count = 1, .saved = sm->snap_writer.generation};
     h->due.mark.kind = DUE_HOLDER;
     list_push_back(&r->holders, &h->in_resource);
     list_push_back(&o->holds, &h->in_owner);
@@ -199,7 +199,7 @@ void holder_free(struct lock_sm *sm, struct holder *h)
         h->session->n_holders--;
     }
     r->n_holders--;
-    crowd_left(sm, h);
+    holder_index_on_release(sm, h);
     h->owner->n_holds--;
     count_mode(sm, h->mode, -1);
     owner_rest(sm, h->owner);
@@ -284,10 +284,10 @@ struct holder *lock_grant(struct lock_sm *sm, const struct lock_grant *g)
     snap_resource(sm, r);
     h = holder_new(sm, r, g->owner, g->session, g->mode);
     h->lock_id = h->token = r->token = token;
-    crowd_joined(sm, h);
+    holder_index_on_grant(sm, h);
     h->granted_ms = sm->time_ms;
     h->maxhold_ms = (uint32_t)g->maxhold_ms;
-    h->ttl_ms = (uint32_t)(g->ttl_ms ? g->ttl_ms : g->session ? 0 : sm->rules > RULES_FIRST ? LOCK_TTL_MS_DEFAULT : sm->opt.default_ttl_ms);
+    h->ttl_ms = (uint32_t)(g->ttl_ms ? g->ttl_ms : g->session ? 0 : sm->cluster_version > CLUSTER_VERSION_FIRST ? LOCK_TTL_MS_DEFAULT : sm->opt.default_ttl_ms);
     h->meta = lock_bytes_new(g->meta);
     holder_arm(sm, h);
     lock_event(sm, LOCK_EV_GRANTED, r, g->owner, h->lock_id, h->token);
@@ -368,7 +368,7 @@ static void refuse_limit(struct lock_sm *sm, const struct lock_op *op, uint64_t 
 /* One more would share a resource than may. By rules 1 only those that had to wait were counted. */
 static bool crowded(const struct lock_sm *sm, struct resource **rs, uint32_t n, struct owner *o)
 {
-    for (uint32_t i = 0; i < n && sm->rules > RULES_FIRST; i++) {
+    for (uint32_t i = 0; i < n && sm->cluster_version > CLUSTER_VERSION_FIRST; i++) {
         if (holder_of(rs[i], o) == NULL && bound_reached(sm->opt.bounds, BOUND_SHARERS, rs[i]->n_holders)) {
             return true;
         }

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-void lock_together_join(struct buf *all, bool query, slice_t op)
+void lock_txn_add(struct buf *all, bool query, slice_t op)
 {
     buf_put_u8(all, query);
     buf_put_bytes(all, op);
@@ -33,8 +33,8 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
                  s->op.kind >= LOCK_OP_ACQUIRE && s->op.kind <= LOCK_OP_CONVERT;
     s->op.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
     s->op.wait_ms = 0;
-    known = known && (s->op.user == 0 || sm->rules >= RULES_SCOPED_IDS);
-    return known && (s->op.key.len == 0 || (sm->rules >= RULES_KEYS && lock_op_is_proven(&s->op)));
+    known = known && (s->op.user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
+    return known && (s->op.key.len == 0 || (sm->cluster_version >= FEATURE_LOCK_KEYS && lock_op_verify(&s->op)));
 }
 
 /* A client's own id may stand for what was done before. */
@@ -56,47 +56,47 @@ static void run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers
     sm->answers = NULL;
 }
 
-static enum lock_stands step_stands(const struct lock_sm *sm, const struct step *s, struct buf *why)
+static enum lock_txn_verdict validate_step(const struct lock_sm *sm, const struct step *s, struct buf *why)
 {
     uint64_t newest;
     if (!s->query) {
         bool unknown =
             s->op.session != 0 && sm->opt.group != 0 && session_find((struct lock_sm *)sm, s->op.session) == NULL;
-        return unknown ? LOCK_NEEDS_SESSION : LOCK_STANDS;
+        return unknown ? LOCK_TXN_NEEDS_SESSION : LOCK_TXN_OK;
     }
     if (s->q.kind != LOCK_Q_CHECK || lock_sm_is_current(sm, s->q.resource, s->q.token, &newest)) {
-        return LOCK_STANDS;
+        return LOCK_TXN_OK;
     }
     resp_error(why, "FENCED", "the newest token of %.*s is %llu, and the transaction checks %llu: nothing was done",
                (int)(s->q.resource.len < 128 ? s->q.resource.len : 128), (const char *)s->q.resource.ptr,
                (unsigned long long)newest, (unsigned long long)s->q.token);
-    return LOCK_STANDS_NOT;
+    return LOCK_TXN_REFUSED;
 }
 
-enum lock_stands lock_sm_stands(const struct lock_sm *sm, slice_t all, struct buf *why)
+enum lock_txn_verdict lock_sm_validate(const struct lock_sm *sm, slice_t all, struct buf *why)
 {
     struct reader r = reader_of(all);
     struct step s;
-    enum lock_stands st = LOCK_STANDS;
-    while (st == LOCK_STANDS && reader_left(&r) > 0) {
+    enum lock_txn_verdict st = LOCK_TXN_OK;
+    while (st == LOCK_TXN_OK && reader_left(&r) > 0) {
         if (!next_step(sm, &r, &s)) {
             resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
-            return LOCK_STANDS_NOT;
+            return LOCK_TXN_REFUSED;
         }
-        st = step_stands(sm, &s, why);
+        st = validate_step(sm, &s, why);
     }
     return st;
 }
 
-bool lock_together_ask(slice_t all, bool (*may)(slice_t op, uint64_t origin, uint32_t rules), uint64_t origin,
-                       uint32_t rules)
+bool lock_txn_authorize(slice_t all, bool (*may)(slice_t op, uint64_t origin, uint32_t cluster_version),
+                        uint64_t origin, uint32_t cluster_version)
 {
     struct reader r = reader_of(all);
     bool ok = true;
     while (ok && reader_left(&r) > 0) {
         bool query = reader_u8(&r) != 0;
         slice_t op = reader_bytes(&r);
-        ok = r.ok && (query || may(op, origin, rules));
+        ok = r.ok && (query || may(op, origin, cluster_version));
     }
     return ok;
 }
@@ -108,7 +108,7 @@ static int by_number(const void *a, const void *b)
 }
 
 /* Each once: whoever introduces one sends the whole transaction again. */
-void lock_together_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg)
+void lock_txn_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg)
 {
     struct reader r = reader_of(all);
     struct buf found = {0};
@@ -135,7 +135,7 @@ void lock_together_sessions(slice_t all, void (*fn)(void *arg, uint64_t session)
     buf_fini(&found);
 }
 
-void lock_sm_apply_all(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
+void lock_sm_apply_txn(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
                        struct lock_out *out, struct buf *answers)
 {
     struct reader r = reader_of(all);

@@ -33,10 +33,10 @@ void waiter_list(struct lock_sm *sm, struct waiter *w)
     if (w->idem != NULL) {
         map_insert(&sm->waiting_idems, &w->by_idem, hash_bytes(sm->opt.hash_key, waiter_idem(w).id));
     }
-    cut_add(&sm->cut, &sm->waiters_all, &w->all);
+    snap_add(&sm->snap_writer, &sm->waiters_all, &w->all);
     struct origin *from = dedup_origin(&sm->dedup, w->req.origin, sm->time_ms);
     list_push_back(&from->waiters, &w->in_origin);
-    silence_from(sm, from);
+    origin_timeout_arm(sm, from);
     struct owner_waits *ow = owner_waits_get(w->owner);
     list_push_back(&ow->list, &w->in_owner);
     ow->n++;
@@ -75,7 +75,7 @@ struct waiter *waiter_find_idem(struct lock_sm *sm, struct idem_key idem)
 void waiter_take_over(struct lock_sm *sm, struct waiter *w, struct request_id req)
 {
     struct request_id old = w->req;
-    bool ends = w->due.mark.place != 0;
+    bool ends = w->due.mark.heap_pos != 0;
     for (uint32_t i = 0; i < w->n; i++) {
         snap_resource(sm, w->places[i].resource); /* while its queue knows this one by its old serial */
     }

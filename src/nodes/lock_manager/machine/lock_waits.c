@@ -12,7 +12,7 @@ static uint8_t flags_of(struct resource *r, const struct waiter *w)
 {
     const struct holder *own = holder_of(r, w->owner);
     return (uint8_t)((w->mode == LOCK_EXCLUSIVE ? WAIT_EXCLUSIVE : 0) | (own != NULL ? WAIT_HOLDS : 0) |
-                     (own != NULL && own->mode >= w->mode ? WAIT_AGAIN : 0));
+                     (own != NULL && own->mode >= w->mode ? WAIT_REENTRANT : 0));
 }
 
 static void put_resource(struct resource *r, uint64_t key, struct buf *out)
@@ -32,7 +32,7 @@ static void put_resource(struct resource *r, uint64_t key, struct buf *out)
     }
 }
 
-void query_waits(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply)
+void deadlock_query_waits(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply)
 {
     struct buf out = {0};
     uint64_t next = 0;
@@ -58,7 +58,7 @@ void query_waits(const struct lock_sm *sm, const struct lock_query *q, struct bu
     buf_fini(&out);
 }
 
-void wait_step_query(const struct wait_step *s, uint64_t key, struct lock_query *q, struct buf *scratch)
+void deadlock_query_for_step(const struct wait_step *s, uint64_t key, struct lock_query *q, struct buf *scratch)
 {
     const uint64_t v[] = {s->req.origin, s->req.seq, s->ahead.origin, s->ahead.seq, s->holder};
     buf_clear(scratch);
@@ -71,7 +71,7 @@ void wait_step_query(const struct wait_step *s, uint64_t key, struct lock_query 
 /* Who stands in the way at this place, if it is the one that is asked about. */
 static const struct owner *blocker(const struct waiter *w, struct place *p, const struct wait_step *s, uint64_t key)
 {
-    if (flags_of(p->resource, w) & WAIT_AGAIN) {
+    if (flags_of(p->resource, w) & WAIT_REENTRANT) {
         return NULL;
     }
     if (s->ahead.origin != 0) {
@@ -90,7 +90,7 @@ static const struct owner *blocker(const struct waiter *w, struct place *p, cons
     return NULL;
 }
 
-void query_wait_step(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply)
+void deadlock_query_step(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply)
 {
     struct reader r = reader_of(q->match);
     struct wait_step s = {0};

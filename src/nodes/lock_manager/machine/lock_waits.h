@@ -11,8 +11,8 @@
 
 enum wait_flag {
     WAIT_EXCLUSIVE = 1,
-    WAIT_HOLDS = 2, /* its owner holds the resource, too */
-    WAIT_AGAIN = 4, /* and as much as it asks for: it waits for nobody here */
+    WAIT_HOLDS = 2,     /* its owner holds the resource, too */
+    WAIT_REENTRANT = 4, /* and as much as it asks for: it waits for nobody here */
 };
 
 /* One step on a cycle: a request, and what it waits for. */
@@ -24,10 +24,10 @@ struct wait_step {
 };
 
 /* Is it still so? The answer is a bulk string: empty, or owner, resource and the other owner, each as buf_put_bytes. */
-void wait_step_query(const struct wait_step *s, uint64_t key, struct lock_query *q, struct buf *scratch);
+void deadlock_query_for_step(const struct wait_step *s, uint64_t key, struct lock_query *q, struct buf *scratch);
 
 struct lock_sm;
-void query_waits(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply);
-void query_wait_step(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply);
+void deadlock_query_waits(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply);
+void deadlock_query_step(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply);
 
 #endif

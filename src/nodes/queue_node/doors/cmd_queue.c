@@ -81,7 +81,7 @@ static bool config_option(struct call *c, uint32_t i, struct topic_config *o)
         return true;
     }
     if (slice_ieq(word, "REPLICAS")) {
-        uint32_t has = factor_of(c->n);
+        uint32_t has = replication_factor_of(c->n);
         if (!arg_u64(c, v, "REPLICAS", 1, 15, &x)) {
             return false;
         }
@@ -133,7 +133,7 @@ static void topic_changed(struct multi *m, uint32_t part, slice_t reply)
     struct topic_ref *t = m->topic;
     topic_take_row(m->n, t, reply);
     m->keep_errors = true;
-    for (uint32_t g = 0; t->state == TOPIC_KNOWN && groups_are_told(m->n) && g < m->n->opt.groups; g++) {
+    for (uint32_t g = 0; t->state == TOPIC_KNOWN && groups_need_notify(m->n) && g < m->n->opt.groups; g++) {
         if (topic_has_group(t, g)) {
             struct request *r = multi_op(m, g, QUEUE_OP_OPEN, g);
             topic_put_open(&r->payload, t, g);
@@ -189,7 +189,7 @@ static void deleted(struct multi *m, uint32_t part, slice_t reply)
         m->topic->state = TOPIC_NOT_ASKED;
     }
     m->keep_errors = true;
-    for (uint32_t g = 0; groups_are_told(m->n) && g < m->n->opt.groups; g++) {
+    for (uint32_t g = 0; groups_need_notify(m->n) && g < m->n->opt.groups; g++) {
         if (m->parts_asked[g / 64] >> (g % 64) & 1) {
             struct request *r = multi_op(m, g, QUEUE_OP_DROP, g);
             queue_put_drop(&r->payload, m->args[0]);
@@ -227,7 +227,7 @@ static void handle_queue_delete(struct call *c)
     multi_begin(m);
 }
 
-/* Options with what follows them (struct names). */
+/* Options with what follows them (struct name_spec). */
 #define PUBLISH_VALUES "KEY ID IDEM DELAY FENCE FENCE HEADER HEADER"
 
 struct publish_options {
@@ -381,7 +381,7 @@ static void publish_many(struct call *c)
 }
 
 const struct command queue_publish_many = {
-    .name = "QUEUE.PUBLISH", .flags = CMD_WRITE, .fn = publish_many, .names = {{.kind = NAME_STREAM, .first = 1, .shows = SHOWS_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .each = true, .behind = "FENCE", .options = PUBLISH_VALUES}}};
+    .name = "QUEUE.PUBLISH", .flags = CMD_WRITE, .fn = publish_many, .names = {{.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .per_message = true, .keyword = "FENCE", .options = PUBLISH_VALUES}}};
 
 /* GROUP g at the place where every command but PUBLISH has it. */
 bool arg_group(struct call *c, uint32_t at, slice_t *group)
@@ -462,7 +462,7 @@ static void handle_queue_consume(struct call *c)
     if (!local_member_options(c, &m, true)) {
         return;
     }
-    struct topic_ref *t = call_topic(c, c->argv[1], c->kept != NULL && c->kept->topic_gone ? WANT_TOPIC : WANT_OR_CREATE); /* who deletes it need not end its consumers first */
+    struct topic_ref *t = call_topic(c, c->argv[1], c->deferred != NULL && c->deferred->topic_gone ? WANT_TOPIC : WANT_OR_CREATE); /* who deletes it need not end its consumers first */
     if (t != NULL) {
         consume_begin(c, member_of(c->n, t, &m), &m.o);
     }
@@ -521,7 +521,7 @@ static void handle_queue_join(struct call *c)
     }
     struct local_member *member = member_of(c->n, t, &o);
     member->conn = c->conn->id;
-    member->anew = true;
+    member->force_join = true;
     local_member_join(c->n, member); /* this node keeps it alive from now on */
     struct multi *m = multi_new(c, t, joined, end_joined);
     m->args[0] = TOPIC_OP_JOIN;
@@ -575,7 +575,7 @@ static void handle_queue_leave(struct call *c)
             has |= t->groups[p] == g;
         }
         if (has) {
-            struct request *rel = queue_request(n, g, QUEUE_OP_RELEASE, request_done_unwatched);
+            struct request *rel = queue_request(n, g, QUEUE_OP_RELEASE, request_done_ignore);
             queue_put_release(&rel->payload, &(struct queue_release){.topic = t->id, .group = o.group, .consumer = o.consumer});
             request_submit(n, rel);
         }
@@ -584,26 +584,26 @@ static void handle_queue_leave(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.CREATE", -2, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_create, "queue", "Makes a topic; again with the same options it changes nothing. REPLICAS is only checked: all topics have REPLICATION_FACTOR copies.",
+    {"QUEUE.CREATE", -2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_create, "queue", "Makes a topic; again with the same options it changes nothing. REPLICAS is only checked: all topics have REPLICATION_FACTOR copies.",
      "topic [PARTITIONS count] [REPLICAS count] [MAXDELIVER count] [VISIBILITY milliseconds] [RETENTION bytes] [MAXAGE milliseconds] "
      "[BACKOFF milliseconds] [BACKOFFMAX milliseconds] [ORDERED <key | none>]",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.ALTER", -4, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_alter, "queue", "Changes a topic's options, all but PARTITIONS and ORDERED.",
+    {"QUEUE.ALTER", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_alter, "queue", "Changes a topic's options, all but PARTITIONS and ORDERED.",
      "topic [REPLICAS count] [MAXDELIVER count] [VISIBILITY milliseconds] [RETENTION bytes] [MAXAGE milliseconds] [BACKOFF milliseconds] "
      "[BACKOFFMAX milliseconds]",
      "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.DELETE", 2, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_IS(PUBLISH), handle_queue_publish, "queue",
+    {"QUEUE.DELETE", 2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_delete, "queue", "Deletes a topic with all its messages and consumer groups.", "topic", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"QUEUE.PUBLISH", -3, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publish, "queue",
      "Publishes a message; answered topic:partition:offset once a majority has it on disk. Makes the topic if there is none.",
-     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .shows = SHOWS_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .behind = "FENCE", .options = PUBLISH_VALUES})},
-    {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_WORDS | CMD_TOGETHER | CMD_REPEATS | CMD_IS(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, each with its own answer.",
-     "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .shows = SHOWS_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .counted = true, .behind = "FENCE", .options = PUBLISH_VALUES})},
-    {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BULKY | CMD_BLOCKING | CMD_IS(CONSUME), handle_queue_consume, "queue",
+     "topic payload [KEY key] [ID id | IDEM id] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 3, .keyword = "FENCE", .options = PUBLISH_VALUES})},
+    {"QUEUE.PUBLISHBATCH", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(PUBLISH), handle_queue_publishbatch, "queue", "Publishes several messages, each with its own answer.",
+     "topic numpayloads payload [payload ...] [KEY key] [DELAY milliseconds] [HEADER name value [HEADER name value ...]] [FENCE resource token]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .reply_names = REPLY_NAMES_STRINGS}, {.kind = NAME_RESOURCE, .first = 2, .has_count = true, .keyword = "FENCE", .options = PUBLISH_VALUES})},
+    {"QUEUE.CONSUME", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_queue_consume, "queue",
      "Takes messages for a consumer of a group, which joins by itself; they come again unless acknowledged in time.",
-     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .shows = "id")},
-    {"QUEUE.JOIN", -6, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_join, "queue", "Makes a consumer a member of its group and shows its partitions.",
+     "topic GROUP group CONSUMER consumer [COUNT count] [BLOCK milliseconds] [VISIBILITY milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
+    {"QUEUE.JOIN", -6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_join, "queue", "Makes a consumer a member of its group and shows its partitions.",
      "topic GROUP group CONSUMER consumer [TTL milliseconds] [MAXPOLL milliseconds]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_leave, "queue", "Takes a consumer out of its group; what it has in flight is available at once.",
+    {"QUEUE.LEAVE", 6, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_leave, "queue", "Takes a consumer out of its group; what it has in flight is available at once.",
      "topic GROUP group CONSUMER consumer", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
-const struct command_rows cmd_queue_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_queue_rows = COMMAND_TABLE(ROWS);

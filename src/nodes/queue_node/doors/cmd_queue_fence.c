@@ -41,7 +41,7 @@ static void handle_queue_resetfence(struct call *c)
     struct queue_reset_fence op = {.resource = c->argv[2]};
     if (!arg_name(c, op.resource, "the resource", LIMIT_KEY_BYTES) ||
         !arg_u64(c, c->argv[3], "the token", 0, UINT64_MAX, &op.token) ||
-        !arg_needs_version(c, "QUEUE.RESETFENCE", RULES_RESET_FENCE)) {
+        !arg_needs_version(c, "QUEUE.RESETFENCE", FEATURE_RESET_FENCE)) {
         return;
     }
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_FRESH);
@@ -64,11 +64,11 @@ static void handle_queue_resetfence(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_IS(QUEUE_CHANGE), handle_queue_resetfence,
+    {"QUEUE.RESETFENCE", 4, CMD_WRITE | CMD_ADMIN | CMD_AUDITED | CMD_METRIC(QUEUE_CHANGE), handle_queue_resetfence,
      "queue",
      "Lowers the newest FENCE token that a topic has seen of a resource to this one. Replies 1, or 0 if the topic "
      "has seen no greater token.",
      "topic resource token", "0.5.0",
      NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1}, {.kind = NAME_RESOURCE, .first = 2})},
 };
-const struct command_rows cmd_queue_fence_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_queue_fence_rows = COMMAND_TABLE(ROWS);

@@ -413,7 +413,7 @@ static void group_info(struct call *c)
     multi_begin(m);
 }
 
-const struct command queue_group_info = {.name = "QUEUE.GROUPS", .flags = CMD_READ | CMD_IS(QUEUE_READ), .fn = group_info, .names = {{.kind = NAME_STREAM, .first = 1, .shows = "topic"}}};
+const struct command queue_group_info = {.name = "QUEUE.GROUPS", .flags = CMD_READ | CMD_METRIC(QUEUE_READ), .fn = group_info, .names = {{.kind = NAME_STREAM, .first = 1, .reply_names = "topic"}}};
 
 static void take_peek(struct multi *m, uint32_t partition, slice_t reply)
 {
@@ -534,16 +534,16 @@ static void handle_queue_dlq(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.LIST", 1, CMD_READ | CMD_IS(QUEUE_READ), handle_queue_list, "queue", "Lists the topics.", "", "0.2.0", NAMES(0, 0, 0, {.shows = "topic"})},
-    {"QUEUE.GROUPS", -2, CMD_READ | CMD_IS(QUEUE_READ), handle_queue_groups, "queue", "Lists a topic's consumer groups, or the members of one.",
+    {"QUEUE.LIST", 1, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_list, "queue", "Lists the topics.", "", "0.2.0", NAMES(0, 0, 0, {.reply_names = "topic"})},
+    {"QUEUE.GROUPS", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_groups, "queue", "Lists a topic's consumer groups, or the members of one.",
      "topic [MEMBERS group]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.LAG", 4, CMD_READ | CMD_IS(QUEUE_READ), handle_queue_lag, "queue", "Shows how far behind a consumer group is, in messages and time.",
+    {"QUEUE.LAG", 4, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_lag, "queue", "Shows how far behind a consumer group is, in messages and time.",
      "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.INFO", 2, CMD_READ | CMD_IS(QUEUE_READ), handle_queue_info, "queue", "Shows a topic, its partitions and the positions of its consumer groups.", "topic",
-     "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .shows = "topic")},
-    {"QUEUE.PEEK", -4, CMD_READ | CMD_BULKY | CMD_IS(QUEUE_READ), handle_queue_peek, "queue", "Reads messages of a partition without taking them.",
-     "topic partition offset [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .shows = "id")},
-    {"QUEUE.DLQ", -4, CMD_READ | CMD_BULKY | CMD_IS(QUEUE_READ), handle_queue_dlq, "queue", "Lists the dead letters of a consumer group with count and reason.",
-     "topic GROUP group [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .shows = "id")},
+    {"QUEUE.INFO", 2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_queue_info, "queue", "Shows a topic, its partitions and the positions of its consumer groups.", "topic",
+     "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "topic")},
+    {"QUEUE.PEEK", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_peek, "queue", "Reads messages of a partition without taking them.",
+     "topic partition offset [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
+    {"QUEUE.DLQ", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_queue_dlq, "queue", "Lists the dead letters of a consumer group with count and reason.",
+     "topic GROUP group [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1, .reply_names = "id")},
 };
-const struct command_rows cmd_queue_query_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_queue_query_rows = COMMAND_TABLE(ROWS);

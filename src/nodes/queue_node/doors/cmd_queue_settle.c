@@ -328,19 +328,19 @@ static void handle_queue_forget(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"QUEUE.ACK", -5, CMD_WRITE | CMD_WORDS | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(ACK), handle_queue_ack, "queue", "Acknowledges deliveries: their messages are done for the group. Replies how many; STALERECEIPT when none was left to acknowledge.",
+    {"QUEUE.ACK", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_ack, "queue", "Acknowledges deliveries: their messages are done for the group. Replies how many; STALERECEIPT when none was left to acknowledge.",
      "topic GROUP group receipt [receipt ...]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.NACK", -5, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_IS(NACK), handle_queue_nack, "queue",
+    {"QUEUE.NACK", -5, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_METRIC(NACK), handle_queue_nack, "queue",
      "Gives a delivery back: after a delay, uncounted (SILENT), or to the dead letters at once (FATAL).",
      "topic GROUP group receipt [DELAY milliseconds] [SILENT | FAIL | FATAL] [REASON reason]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TOGETHER | CMD_REPEATS | CMD_PASSES | CMD_IS(ACK), handle_queue_extend, "queue", "Moves the visibility deadline of a delivery to so long from now.",
+    {"QUEUE.EXTEND", 6, CMD_WRITE | CMD_TXN_OK | CMD_SELF_ORDERED | CMD_SKIPS_BLOCKED | CMD_METRIC(ACK), handle_queue_extend, "queue", "Moves the visibility deadline of a delivery to so long from now.",
      "topic GROUP group receipt milliseconds", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.SEEK", -5, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_seek, "queue",
+    {"QUEUE.SEEK", -5, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_seek, "queue",
      "Moves a consumer group to the beginning, the end, an offset, or a time (Unix milliseconds).",
      "topic GROUP group <BEGIN | END | OFFSET offset | TIME time | offset-or-time> [PARTITION partition]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.FORGET", 4, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_forget, "queue",
+    {"QUEUE.FORGET", 4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_forget, "queue",
      "Forgets a consumer group without members: its position, and what was kept for it only.", "topic GROUP group", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_queue_redrive, "queue", "Makes dead letters available again, oldest first.",
+    {"QUEUE.REDRIVE", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_queue_redrive, "queue", "Makes dead letters available again, oldest first.",
      "topic GROUP group [COUNT count]", "0.2.0", HIDDEN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
-const struct command_rows cmd_queue_settle_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_queue_settle_rows = COMMAND_TABLE(ROWS);

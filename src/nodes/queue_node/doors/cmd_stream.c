@@ -13,7 +13,7 @@ bool stream_in_turn(struct call *c, enum stream_kind kind)
         return true; /* it stands alone */
     }
     struct conn *conn = c->conn;
-    if (c->kept != NULL || conn->kind != DOOR_RESP) {
+    if (c->deferred != NULL || conn->kind != DOOR_RESP) {
         return true;
     }
     if (queue_conn(conn)->stream_end > conn->first_slot && (kind == STREAM_ONE || kind != queue_conn(conn)->stream_kind)) {
@@ -136,13 +136,13 @@ static bool add_id(struct call *c, slice_t s, struct publish_item *it)
 }
 
 /* XADD MINID: which offset the id is, then the trim, beside the addition. */
-static void minid_found(struct node *n, struct request *r, struct answer a)
+static void minid_found(struct node *n, struct request *r, struct reply a)
 {
     struct reader rd = reader_of(a.bytes);
     uint8_t code = reader_u8(&rd);
     uint64_t start = reader_u64(&rd);
-    if (a.kind == ANSWER_RESULT && code == QUEUE_DONE && rd.ok) {
-        struct request *t = queue_request(n, r->group, QUEUE_OP_TRIM, request_done_unwatched);
+    if (a.kind == REPLY_RESULT && code == QUEUE_DONE && rd.ok) {
+        struct request *t = queue_request(n, r->group, QUEUE_OP_TRIM, request_done_ignore);
         queue_put_trim(&t->payload, &(struct queue_trim){.topic = r->arg, .start = start});
         request_submit(n, t);
     }
@@ -244,7 +244,7 @@ static void end_sum(struct multi *m, struct buf *reply)
 
 static void handle_xlen(struct call *c)
 {
-    if (!stream_in_turn(c, STREAM_LOOKS)) {
+    if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
     struct topic_ref *t = call_stream(c, c->argv[1], WANT_IF_THERE);
@@ -333,7 +333,7 @@ static void range(struct call *c, bool reverse)
 
 static void handle_xrange(struct call *c)
 {
-    if (!stream_in_turn(c, STREAM_LOOKS)) {
+    if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
     range(c, false);
@@ -341,7 +341,7 @@ static void handle_xrange(struct call *c)
 
 static void handle_xrevrange(struct call *c)
 {
-    if (!stream_in_turn(c, STREAM_LOOKS)) {
+    if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
     range(c, true);
@@ -556,16 +556,16 @@ static void handle_xsetid(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"XADD", -5, CMD_WRITE | CMD_WORDS | CMD_FAST | CMD_TOGETHER | CMD_IS(PUBLISH), handle_xadd, "stream", "Appends an entry to a stream, which is made if there is none.",
+    {"XADD", -5, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(PUBLISH), handle_xadd, "stream", "Appends an entry to a stream, which is made if there is none.",
      "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field value [field value ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XLEN", 2, CMD_READ | CMD_FAST | CMD_IS(QUEUE_READ), handle_xlen, "stream", "Counts the entries of a stream.", "key", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XRANGE", -4, CMD_READ | CMD_BULKY | CMD_IS(QUEUE_READ), handle_xrange, "stream", "Reads entries between two ids.", "key start end [COUNT count]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XREVRANGE", -4, CMD_READ | CMD_BULKY | CMD_IS(QUEUE_READ), handle_xrevrange, "stream", "Reads entries between two ids, newest first.", "key end start [COUNT count]",
+    {"XLEN", 2, CMD_READ | CMD_FAST | CMD_METRIC(QUEUE_READ), handle_xlen, "stream", "Counts the entries of a stream.", "key", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"XRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrange, "stream", "Reads entries between two ids.", "key start end [COUNT count]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"XREVRANGE", -4, CMD_READ | CMD_BIG_REPLY | CMD_METRIC(QUEUE_READ), handle_xrevrange, "stream", "Reads entries between two ids, newest first.", "key end start [COUNT count]",
      "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XDEL", -3, CMD_WRITE | CMD_WORDS | CMD_FAST | CMD_IS(QUEUE_CHANGE), handle_xdel, "stream", "Deletes entries.", "key id [id ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XTRIM", -4, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_xtrim, "stream", "Deletes the oldest entries.", "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]",
+    {"XDEL", -3, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xdel, "stream", "Deletes entries.", "key id [id ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"XTRIM", -4, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xtrim, "stream", "Deletes the oldest entries.", "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]",
      "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XSETID", -3, CMD_WRITE | CMD_FAST | CMD_IS(QUEUE_CHANGE), handle_xsetid, "stream", "Sets a stream's last id.",
+    {"XSETID", -3, CMD_WRITE | CMD_FAST | CMD_METRIC(QUEUE_CHANGE), handle_xsetid, "stream", "Sets a stream's last id.",
      "key last-id [ENTRIESADDED count] [MAXDELETEDID id]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
-const struct command_rows cmd_stream_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_stream_rows = COMMAND_TABLE(ROWS);

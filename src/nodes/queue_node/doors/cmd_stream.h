@@ -5,7 +5,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 /* Commands of one kind may be on their way together, since none sees what another does; but for STREAM_ONE. */
-enum stream_kind { STREAM_ONE, STREAM_ADDS, STREAM_SETTLES, STREAM_LOOKS };
+enum stream_kind { STREAM_ONE, STREAM_ADDS, STREAM_SETTLES, STREAM_READS };
 
 /* cmd_stream.c */
 /* A pipeline is carried out in its order. False: the command is put off until what its connection sent before is answered. */
@@ -35,8 +35,8 @@ void ask_pending(struct multi *m, uint32_t step, slice_t group, slice_t consumer
 
 /* cmd_stream_several.c: XREADGROUP of several streams. The words are known to be right but for the names of streams and groups. */
 struct read_options { uint32_t count; bool block, no_ack; uint64_t block_ms; uint32_t keys_at, n_keys; slice_t group, consumer; };
-void read_several(struct call *c, const struct read_options *o);
-bool read_is_late(const struct call *c); /* it is of one of several, which were answered without it: nothing may be taken any more */
+void multi_read_begin(struct call *c, const struct read_options *o);
+bool multi_read_is_late(const struct call *c); /* it is of one of several, which were answered without it: nothing may be taken any more */
 
 /* cmd_stream_group.c */
 void call_no_group(struct call *c, slice_t key, slice_t group);

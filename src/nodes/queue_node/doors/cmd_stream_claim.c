@@ -411,10 +411,10 @@ static void handle_xautoclaim(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"XCLAIM", -6, CMD_WRITE | CMD_WORDS | CMD_BULKY | CMD_FAST | CMD_IS(CONSUME), handle_xclaim, "stream", "Takes over pending entries.",
+    {"XCLAIM", -6, CMD_WRITE | CMD_MANY_ARGS | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xclaim, "stream", "Takes over pending entries.",
      "key group consumer min-idle-time id [id ...] [IDLE milliseconds] [TIME unix-time] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
      "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XAUTOCLAIM", -6, CMD_WRITE | CMD_BULKY | CMD_FAST | CMD_IS(CONSUME), handle_xautoclaim, "stream", "Takes over pending entries that are idle for long.",
+    {"XAUTOCLAIM", -6, CMD_WRITE | CMD_BIG_REPLY | CMD_FAST | CMD_METRIC(CONSUME), handle_xautoclaim, "stream", "Takes over pending entries that are idle for long.",
      "key group consumer min-idle-time start [COUNT count] [JUSTID]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
 };
-const struct command_rows cmd_stream_claim_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_stream_claim_rows = COMMAND_TABLE(ROWS);

@@ -251,8 +251,8 @@ static void handle_xack(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"XACK", -4, CMD_WRITE | CMD_WORDS | CMD_FAST | CMD_TOGETHER | CMD_IS(ACK), handle_xack, "stream", "Acknowledges entries.", "key group id [id ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XGROUP", -2, CMD_WRITE | CMD_IS(QUEUE_CHANGE), handle_xgroup, "stream", "Makes, moves and destroys consumer groups; makes and deletes consumers.",
+    {"XACK", -4, CMD_WRITE | CMD_MANY_ARGS | CMD_FAST | CMD_TXN_OK | CMD_METRIC(ACK), handle_xack, "stream", "Acknowledges entries.", "key group id [id ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
+    {"XGROUP", -2, CMD_WRITE | CMD_METRIC(QUEUE_CHANGE), handle_xgroup, "stream", "Makes, moves and destroys consumer groups; makes and deletes consumers.",
      "subcommand [argument ...]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1)},
 };
-const struct command_rows cmd_stream_group_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_stream_group_rows = COMMAND_TABLE(ROWS);

@@ -213,7 +213,7 @@ static bool stream_options(struct call *c)
 
 static void handle_xinfo(struct call *c)
 {
-    if (!stream_in_turn(c, STREAM_LOOKS)) {
+    if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
     static const struct { multi_part_fn part; multi_end_fn end; } ANSWERS[XINFO_COUNT] = {
@@ -360,7 +360,7 @@ static bool pending_filter(struct call *c, struct pending_filter *f, int64_t *co
 
 static void handle_xpending(struct call *c)
 {
-    if (!stream_in_turn(c, STREAM_LOOKS)) {
+    if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
     int64_t count = 0;
@@ -389,9 +389,9 @@ static void handle_xpending(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"XPENDING", -3, CMD_READ | CMD_IS(QUEUE_READ), handle_xpending, "stream", "Shows what was delivered and not acknowledged.",
+    {"XPENDING", -3, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xpending, "stream", "Shows what was delivered and not acknowledged.",
      "key group [[IDLE milliseconds] start end count [consumer]]", "0.2.0", PLAIN_NAMES(NAME_STREAM, 1, 1, 1)},
-    {"XINFO", -2, CMD_READ | CMD_IS(QUEUE_READ), handle_xinfo, "stream", "Shows a stream, its groups or their consumers.", "<STREAM | GROUPS | CONSUMERS> key [group]",
+    {"XINFO", -2, CMD_READ | CMD_METRIC(QUEUE_READ), handle_xinfo, "stream", "Shows a stream, its groups or their consumers.", "<STREAM | GROUPS | CONSUMERS> key [group]",
      "0.2.0", PLAIN_NAMES(NAME_STREAM, 2, 2, 1)},
 };
-const struct command_rows cmd_stream_info_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_stream_info_rows = COMMAND_TABLE(ROWS);

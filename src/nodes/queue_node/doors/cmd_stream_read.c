@@ -93,7 +93,7 @@ static struct xread_key *keys_of(struct multi *m)
 static void ask_key(struct multi *m, uint32_t i, uint32_t step)
 {
     struct xread_key *k = &keys_of(m)[i];
-    slice_t name = k->topic == NULL ? m->kept->call.argv[k->word] : SLICE_NONE;
+    slice_t name = k->topic == NULL ? m->deferred->call.argv[k->word] : SLICE_NONE;
     struct queue_query q = {.kind = QQ_RANGE, .topic = k->topic_id, .name = name, .by_id = true, .first = k->after,
                             .last = {UINT64_MAX, UINT64_MAX}, .count = m->want};
     if (++q.first.seq == 0 && ++q.first.ms == 0) {
@@ -177,23 +177,23 @@ static void next_round(struct multi *m)
  * not waited for. */
 static void read_anew(struct multi *m)
 {
-    struct kept_call *kept = m->kept;
+    struct deferred_call *kept = m->deferred;
     bool was_new = m->row_is_new, waits = m->args[1] && !(was_new && m->n->now_ms >= m->args[2]);
     for (uint32_t i = 0; i < m->args[3]; i++) { /* the next time all rows are new */
         if (keys_of(m)[i].topic != NULL) {
-            topic_doubt(keys_of(m)[i].topic, keys_of(m)[i].topic_id);
+            topic_invalidate(keys_of(m)[i].topic, keys_of(m)[i].topic_id);
         }
     }
     if (was_new && !waits) {
         return; /* there is nothing yet */
     }
-    m->kept = NULL;
+    m->deferred = NULL;
     gather_leave(&m->g);
     kept->row_is_new = true;
     if (was_new) {
-        kept_call_defer(m->n, kept);
+        deferred_call_retry_later(m->n, kept);
     } else {
-        kept_call_anew(m->n, kept);
+        deferred_call_restart(m->n, kept);
     }
 }
 
@@ -248,12 +248,12 @@ static void take_end(struct multi *m, uint32_t i, slice_t reply)
             return;
         }
     } else if (!stream_last_id(reply, &last) && !e->row_is_new) {
-        topic_doubt(e->topic, e->topic_id);
+        topic_invalidate(e->topic, e->topic_id);
         ask_end(m, i);
         return;
     }
     int len = snprintf(e->id, sizeof e->id, "%llu-%llu", (unsigned long long)last.ms, (unsigned long long)last.seq);
-    m->kept->call.argv[e->word] = slice_of(e->id, (size_t)len);
+    m->deferred->call.argv[e->word] = slice_of(e->id, (size_t)len);
 }
 
 static void read_from_ends(struct call *c, const struct read_options *o)
@@ -299,21 +299,21 @@ static bool xread_ids(struct call *c, const struct read_options *o, struct xread
 /* The stream that this word names, the i-th of the command; *t stays NULL where there is none. False: put off, or answered. */
 static bool xread_topic(struct call *c, uint32_t word, uint32_t i, bool waits, struct topic_ref **t)
 {
-    bool makes = waits && c->n->rules < RULES_AWAITED;
-    if (c->kept != NULL && c->kept->absent >> i & 1) {
+    bool makes = waits && c->n->cluster_version < FEATURE_AWAIT_STREAM;
+    if (c->deferred != NULL && c->deferred->absent >> i & 1) {
         return true;
     }
     c->missing = false;
     *t = call_stream(c, c->argv[word], makes ? WANT_OR_CREATE_STREAM : WANT_IF_THERE);
     if (*t == NULL && c->missing) {
-        c->kept->absent |= 1ull << i; /* what is missing was asked for, so this is no first run */
+        c->deferred->absent |= 1ull << i; /* what is missing was asked for, so this is no first run */
     }
     return *t != NULL || c->missing;
 }
 
 static void handle_xread(struct call *c)
 {
-    if (!stream_in_turn(c, STREAM_LOOKS)) {
+    if (!stream_in_turn(c, STREAM_READS)) {
         return;
     }
     struct read_options o;
@@ -348,7 +348,7 @@ static void handle_xread(struct call *c)
         return;
     }
     struct multi *m = multi_new(c, NULL, take_xread, end_xread);
-    m->kept = call_keep(c);
+    m->deferred = deferred_call_new(c);
     m->sees_missing = true;
     m->want = o.count;
     m->args[1] = o.block;
@@ -401,7 +401,7 @@ static void ask_history_messages(struct multi *m)
 /* Each counts one delivery more, as in Redis; they are shown even when that cannot be written now. */
 static void count_again(struct multi *m, slice_t group, slice_t consumer, slice_t offsets)
 {
-    if (offsets.len == 0 || !m->topic->config.stream || m->n->rules < RULES_AGAIN) {
+    if (offsets.len == 0 || !m->topic->config.stream || m->n->cluster_version < FEATURE_REDELIVERY) {
         return;
     }
     m->keep_errors = true;
@@ -487,7 +487,7 @@ static void handle_xreadgroup(struct call *c)
     if (!stream_in_turn(c, STREAM_ONE)) {
         return;
     }
-    if (read_is_late(c)) {
+    if (multi_read_is_late(c)) {
         resp_null(c->reply);
         return;
     }
@@ -514,7 +514,7 @@ static void handle_xreadgroup(struct call *c)
         return;
     }
     if (o.n_keys > 1) {
-        read_several(c, &o);
+        multi_read_begin(c, &o);
         return;
     }
     slice_t key = c->argv[o.keys_at];
@@ -536,9 +536,9 @@ static void handle_xreadgroup(struct call *c)
 }
 
 static const struct command ROWS[] = {
-    {"XREAD", -4, CMD_READ | CMD_BULKY | CMD_BLOCKING | CMD_IS(CONSUME), handle_xread, "stream", "Reads entries of streams behind given ids; may wait for them.",
-     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .behind = "STREAMS", .options = "COUNT BLOCK", .half = true, .shows = SHOWS_STREAMS})},
-    {"XREADGROUP", -7, CMD_WRITE | CMD_BULKY | CMD_BLOCKING | CMD_IS(CONSUME), handle_xreadgroup, "stream", "Reads new or own pending entries for a consumer of a group.",
-     "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .behind = "STREAMS", .options = "GROUP GROUP COUNT BLOCK", .half = true, .shows = SHOWS_STREAMS})},
+    {"XREAD", -4, CMD_READ | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xread, "stream", "Reads entries of streams behind given ids; may wait for them.",
+     "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .keyword = "STREAMS", .options = "COUNT BLOCK", .first_half = true, .reply_names = REPLY_NAMES_STREAMS})},
+    {"XREADGROUP", -7, CMD_WRITE | CMD_BIG_REPLY | CMD_BLOCKING | CMD_METRIC(CONSUME), handle_xreadgroup, "stream", "Reads new or own pending entries for a consumer of a group.",
+     "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]", "0.2.0", NAMES(0, 0, 0, {.kind = NAME_STREAM, .first = 1, .keyword = "STREAMS", .options = "GROUP GROUP COUNT BLOCK", .first_half = true, .reply_names = REPLY_NAMES_STREAMS})},
 };
-const struct command_rows cmd_stream_read_rows = COMMAND_ROWS(ROWS);
+const struct command_table cmd_stream_read_rows = COMMAND_TABLE(ROWS);

@@ -12,12 +12,12 @@
 
 #include <stdlib.h>
 
-enum { LATE_MS = 100, WORDS_MAX = 12 };
+enum { LATE_MS = 100, ARGS_MAX = 12 };
 
-struct several {
+struct multi_read {
     struct gather g;
-    struct list link;        /* queue_doors.several */
-    struct kept_call *words; /* owned: what `o` points to */
+    struct list link;           /* queue_doors.several */
+    struct deferred_call *call; /* owned: what `o` points to */
     struct read_options o;
     uint64_t until_ms;    /* BLOCK; UINT64_MAX: for ever */
     uint64_t late_ms;     /* something is here, and the others are not waited for beyond this; 0: nothing is here */
@@ -30,26 +30,25 @@ struct several {
     struct buf *replies; /* owned */
 };
 
-static void several_fini(struct gather *g)
+static void multi_read_fini(struct gather *g)
 {
-    struct several *x = (struct several *)g;
+    struct multi_read *x = (struct multi_read *)g;
     list_remove(&x->link);
     for (uint32_t i = 0; i < x->o.n_keys; i++) {
         buf_fini(&x->replies[i]);
     }
-    kept_call_free(x->words);
+    deferred_call_free(x->call);
     buf_fini(&x->error);
     free(x->slots);
     free(x->replies);
 }
 
 /* Each is a command of its own, in a reply place of its own. */
-static void read_one(struct node *n, struct several *x, struct conn *conn, uint32_t i)
+static void read_one(struct node *n, struct multi_read *x, struct conn *conn, uint32_t i)
 {
     char count[16], ms[24];
     uint64_t left = x->until_ms == UINT64_MAX ? 0 : x->until_ms > n->now_ms ? x->until_ms - n->now_ms : 1;
-    slice_t argv[WORDS_MAX] = {x->words->call.argv[0], SLICE_LIT("GROUP"), x->o.group, x->o.consumer,
-                               SLICE_LIT("COUNT")};
+    slice_t argv[ARGS_MAX] = {x->call->call.argv[0], SLICE_LIT("GROUP"), x->o.group, x->o.consumer, SLICE_LIT("COUNT")};
     uint32_t argc = 5;
     argv[argc++] = slice_of(count, (size_t)snprintf(count, sizeof count, "%u", x->o.count));
     if (x->waits) {
@@ -60,19 +59,19 @@ static void read_one(struct node *n, struct several *x, struct conn *conn, uint3
         argv[argc++] = SLICE_LIT("NOACK");
     }
     argv[argc++] = SLICE_LIT("STREAMS");
-    argv[argc++] = x->words->call.argv[x->o.keys_at + i];
-    argv[argc++] = x->words->call.argv[x->o.keys_at + x->o.n_keys + i];
+    argv[argc++] = x->call->call.argv[x->o.keys_at + i];
+    argv[argc++] = x->call->call.argv[x->o.keys_at + x->o.n_keys + i];
     struct buf reply = {0};
-    struct kept_call begins = {.since_ms = n->now_ms}; /* it waits for no other command of its connection */
+    struct deferred_call begins = {.since_ms = n->now_ms}; /* it waits for no other command of its connection */
     struct call c = {.n = n,
                      .conn = conn,
-                     .cmd = x->words->call.cmd,
+                     .cmd = x->call->call.cmd,
                      .argc = argc,
                      .argv = argv,
                      .reply = &reply,
-                     .kept = &begins,
+                     .deferred = &begins,
                      .began_ms = n->now_ms};
-    c.slot = x->slots[i] = conn_take_part(conn, &x->g, i);
+    c.slot = x->slots[i] = conn_alloc_part_slot(conn, &x->g, i);
     c.cmd->fn(&c);
     if (!c.later) {
         conn_reply(n, conn, c.slot, buf_slice(&reply));
@@ -80,7 +79,7 @@ static void read_one(struct node *n, struct several *x, struct conn *conn, uint3
     buf_fini(&reply);
 }
 
-static void read_all(struct node *n, struct several *x, struct conn *conn)
+static void read_all(struct node *n, struct multi_read *x, struct conn *conn)
 {
     for (uint32_t i = 0; i < x->o.n_keys; i++) {
         read_one(n, x, conn, i);
@@ -88,7 +87,7 @@ static void read_all(struct node *n, struct several *x, struct conn *conn)
 }
 
 /* Nobody waits for more than what is here. True: nothing is left to wait for. */
-static bool hurry(struct node *n, struct several *x)
+static bool hurry(struct node *n, struct multi_read *x)
 {
     const struct conn *conn = conn_find(n, x->g.conn);
     bool all = true;
@@ -102,9 +101,9 @@ static bool hurry(struct node *n, struct several *x)
     return all;
 }
 
-static void several_take(struct node *n, struct gather *g, uint32_t i, slice_t reply)
+static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, slice_t reply)
 {
-    struct several *x = (struct several *)g;
+    struct multi_read *x = (struct multi_read *)g;
     x->slots[i] = 0;
     if (reply.len > 0 && reply.ptr[0] == '-') {
         if (x->error.len == 0 || i < x->error_of) {
@@ -126,7 +125,7 @@ static void several_take(struct node *n, struct gather *g, uint32_t i, slice_t r
 }
 
 /* In the order in which the streams were named; each answer is that of one, with a head of its own. */
-static void put_all(const struct node *n, const struct several *x, struct buf *reply)
+static void put_all(const struct node *n, const struct multi_read *x, struct buf *reply)
 {
     const struct conn *c = conn_find(n, x->g.conn);
     struct buf one = {0};
@@ -141,9 +140,9 @@ static void put_all(const struct node *n, const struct several *x, struct buf *r
     buf_fini(&one);
 }
 
-static void several_end(struct node *n, struct gather *g, struct buf *reply)
+static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
 {
-    struct several *x = (struct several *)g;
+    struct multi_read *x = (struct multi_read *)g;
     struct conn *conn = conn_find(n, g->conn);
     if (x->found > 0) {
         put_all(n, x, reply);
@@ -159,40 +158,40 @@ static void several_end(struct node *n, struct gather *g, struct buf *reply)
     }
 }
 
-static const struct gather_kind SEVERAL = {
-    .size = sizeof(struct several), .take = several_take, .end = several_end, .fini = several_fini};
+static const struct gather_kind MULTI_READ = {
+    .size = sizeof(struct multi_read), .take = multi_read_on_reply, .end = multi_read_end, .fini = multi_read_fini};
 
-void read_several(struct call *c, const struct read_options *o)
+void multi_read_begin(struct call *c, const struct read_options *o)
 {
-    struct several *x = gather_new(c->n, &SEVERAL, c);
+    struct multi_read *x = gather_new(c->n, &MULTI_READ, c);
     uint32_t group = 0, consumer = 0;
     for (uint32_t i = 1; i < o->keys_at; i++) {
         group = c->argv[i].ptr == o->group.ptr ? i : group;
         consumer = c->argv[i].ptr == o->consumer.ptr ? i : consumer;
     }
-    x->words = call_keep(c);
+    x->call = deferred_call_new(c);
     x->o = *o;
-    x->o.group = x->words->call.argv[group];
-    x->o.consumer = x->words->call.argv[consumer];
+    x->o.group = x->call->call.argv[group];
+    x->o.consumer = x->call->call.argv[consumer];
     x->until_ms = o->block && o->block_ms > 0 ? x->g.began_ms + o->block_ms : UINT64_MAX;
     x->slots = xcalloc(o->n_keys, sizeof *x->slots);
     x->replies = xcalloc(o->n_keys, sizeof *x->replies);
-    list_push_back(&queue_doors(c->n)->several, &x->link);
+    list_push_back(&queue_doors(c->n)->multi_reads, &x->link);
     c->conn->alone = true; /* its streams have reply places behind its own */
     read_all(c->n, x, c->conn);
     gather_go(c->n, &x->g);
 }
 
-bool read_is_late(const struct call *c)
+bool multi_read_is_late(const struct call *c)
 {
     const struct gather *g = conn_slot(c->conn, c->slot)->part_of;
     return g != NULL && g->over;
 }
 
-void several_timers(struct node *n)
+void multi_read_timers(struct node *n)
 {
-    list_each_safe (it, &queue_doors(n)->several) {
-        struct several *x = CONTAINER_OF(it, struct several, link);
+    list_each_safe (it, &queue_doors(n)->multi_reads) {
+        struct multi_read *x = CONTAINER_OF(it, struct multi_read, link);
         if (x->late_ms == 0 || x->g.over) {
             continue;
         }
@@ -203,7 +202,7 @@ void several_timers(struct node *n)
         x->late_ms = n->now_ms + LATE_MS;
         doors_wake(n, x->late_ms);
         gather_expect(&x->g, 1);               /* it lives until this is done */
-        if (hurry(n, x) && x->g.awaited > 1) { /* what is left has taken nothing, and will not (read_is_late) */
+        if (hurry(n, x) && x->g.awaited > 1) { /* what is left has taken nothing, and will not (multi_read_is_late) */
             struct buf reply = {0};
             put_all(n, x, &reply);
             gather_reply(n, &x->g, buf_slice(&reply));
@@ -213,14 +212,14 @@ void several_timers(struct node *n)
     }
 }
 
-bool several_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
+bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
 {
-    struct several *x = NULL;
-    list_each (it, &queue_doors(n)->several) {
-        struct several *of = CONTAINER_OF(it, struct several, link);
+    struct multi_read *x = NULL;
+    list_each (it, &queue_doors(n)->multi_reads) {
+        struct multi_read *of = CONTAINER_OF(it, struct multi_read, link);
         x = of->g.conn == c->id && of->g.slot == slot && of->waits && !of->over ? of : x;
     }
-    if (x == NULL || how == UNBLOCK_NOT) {
+    if (x == NULL || how == UNBLOCK_PROBE) {
         return x != NULL;
     }
     x->unblocked = how == UNBLOCK_ERROR;

@@ -14,7 +14,7 @@ struct args {
     slice_t *v;
     uint32_t n, cap;
     struct made { struct made *next; } *made;
-    bool named; /* a delivery by its message: for queue_settle_named */
+    bool named; /* a delivery by its message: for queue_settle_by_id */
 };
 
 static void arg(struct args *a, slice_t s)
@@ -93,7 +93,7 @@ static void post(struct http_call *h, const struct post *p)
         if (!p->fill(h, &in, &a)) {
             http_bad_field(h, &in);
         } else if (a.named) {
-            http_command_as(h, &queue_settle_named, a.v, a.n, p->view);
+            http_command_as(h, &queue_settle_by_id, a.v, a.n, p->view);
         } else {
             http_command(h, a.v, a.n, p->view);
         }
@@ -300,7 +300,7 @@ static bool delivery_fields(struct json_in *in, struct delivery_named *d)
     return true;
 }
 
-/* Command, topic, GROUP, group, and the receipt if there is one: the arguments of the command, or those of queue_settle_named. */
+/* Command, topic, GROUP, group, and the receipt if there is one: the arguments of the command, or those of queue_settle_by_id. */
 static bool fill_delivery(struct json_in *in, struct args *a, const char *command, bool *has)
 {
     struct delivery_named d = {0};
@@ -523,4 +523,4 @@ static const struct route ROUTES[] = {
     {"/group", METHOD_GET, http_group, "group"},
     {"/group/", METHOD_GET, http_group, NULL},
 };
-const struct route_rows http_queue_routes = ROUTE_ROWS(ROUTES);
+const struct route_table http_queue_routes = ROUTE_TABLE(ROUTES);

@@ -59,7 +59,7 @@ struct local_member *local_member_get(struct node *n, struct topic_ref *t, slice
         memcpy(m->bytes, group.ptr, group.len);
         memcpy(m->bytes + group.len, consumer.ptr, consumer.len);
         list_init(&m->consumes);
-        list_init(&m->hands);
+        list_init(&m->prefetched);
         topic_hold(t);
         map_insert(&queue_doors(n)->members, &m->by_key, key_hash(n, &k));
         list_push_back(&queue_doors(n)->members_all, &m->all);
@@ -72,14 +72,14 @@ static void release(struct queue_doors *d, struct local_member *m)
 {
     map_remove(&d->members, &m->by_key);
     list_remove(&m->all);
-    topic_let_go(d, m->topic);
+    topic_release(d, m->topic);
     free(m->parts);
     free(m);
 }
 
 static void local_member_free(struct node *n, struct local_member *m)
 {
-    hands_drop(n, m);
+    prefetch_drop(n, m);
     release(queue_doors(n), m);
 }
 
@@ -150,13 +150,13 @@ struct join {
 
 static bool renews(const struct node *n, const struct local_member *m)
 {
-    return m->joined && !m->anew && n->rules >= RULES_AGAIN;
+    return m->joined && !m->force_join && n->cluster_version >= FEATURE_REDELIVERY;
 }
 
 /* It was no member any more when it was renewed. Who was heard of within its TTL has left, by another node; else it was given up, and comes back. */
 static void local_member_lost(struct node *n, struct local_member *m)
 {
-    bool left = !m->anew && n->now_ms - m->sure_ms < m->ttl_ms - m->ttl_ms / 8;
+    bool left = !m->force_join && n->now_ms - m->join_sent_ms < m->ttl_ms - m->ttl_ms / 8;
     m->rejoin = false;
     m->joined = false;
     if (left) {
@@ -185,7 +185,7 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
         m->joined = false;
         consumes_of_member(n, m, error);
     } else if (code == TOPIC_UNKNOWN) {
-        topic_doubt(m->topic, m->topic_id);
+        topic_invalidate(m->topic, m->topic_id);
         consumes_topic_gone(n, m);
         local_member_free(n, m);
         return;
@@ -209,22 +209,22 @@ static void join_answer(struct node *n, struct local_member *m, uint8_t code, ui
     }
 }
 
-static void join_done(struct node *n, struct request *r, struct answer a)
+static void join_done(struct node *n, struct request *r, struct reply a)
 {
     struct join *j = (struct join *)(uintptr_t)r->arg;
     struct reader rd = reader_of(a.bytes);
     uint8_t all = reader_u8(&rd);
-    bool ok = a.kind == ANSWER_RESULT && all == TOPIC_DONE && reader_u32(&rd) == j->n;
-    slice_t error = a.kind == ANSWER_RESULT ? SLICE_NONE : a.bytes;
+    bool ok = a.kind == REPLY_RESULT && all == TOPIC_DONE && reader_u32(&rd) == j->n;
+    slice_t error = a.kind == REPLY_RESULT ? SLICE_NONE : a.bytes;
     list_remove(&j->link);
     for (uint32_t i = 0; i < j->n; i++) {
         struct local_member *m = j->members[i];
         uint64_t before = m->generation;
         uint8_t code = all;
         ok = ok && take_joined(n, m, &rd, &code);
-        m->sure_ms = ok && code == TOPIC_DONE ? j->sent_ms : m->sure_ms;
-        m->anew = m->anew && (j->renew || !ok || code != TOPIC_DONE);
-        error = ok || all != TOPIC_DONE ? error : answer_not_understood().bytes;
+        m->join_sent_ms = ok && code == TOPIC_DONE ? j->sent_ms : m->join_sent_ms;
+        m->force_join = m->force_join && (j->renew || !ok || code != TOPIC_DONE);
+        error = ok || all != TOPIC_DONE ? error : reply_malformed().bytes;
         join_answer(n, m, code, before, error);
     }
     free(j);

@@ -6,8 +6,8 @@
 
 static void run(struct call *c, struct parked_call *p)
 {
-    c->kept = (struct kept_call *)p;
-    if (c->kept->resumes) {
+    c->deferred = (struct deferred_call *)p;
+    if (c->deferred->resumes) {
         conn_resume(c->n, c->conn);
         c->later = true; /* It holds no reply slot. */
     } else {
@@ -15,35 +15,35 @@ static void run(struct call *c, struct parked_call *p)
     }
 }
 
-struct kept_call *call_keep(const struct call *c)
+struct deferred_call *deferred_call_new(const struct call *c)
 {
-    static const struct parked_kind KIND = {.size = sizeof(struct kept_call), .run = run, .counted = true};
-    struct kept_call *k = parked_call_new(c, &KIND);
+    static const struct parked_kind KIND = {.size = sizeof(struct deferred_call), .run = run, .counted = true};
+    struct deferred_call *k = parked_call_new(c, &KIND);
     k->since_ms = c->n->now_ms;
-    if (c->kept != NULL) {
-        k->row_is_new = c->kept->row_is_new;
-        k->topic_gone = c->kept->topic_gone;
-        k->since_ms = c->kept->since_ms;
-        k->absent = c->kept->absent;
+    if (c->deferred != NULL) {
+        k->row_is_new = c->deferred->row_is_new;
+        k->topic_gone = c->deferred->topic_gone;
+        k->since_ms = c->deferred->since_ms;
+        k->absent = c->deferred->absent;
     }
     return k;
 }
 
-void kept_call_free(struct kept_call *k)
+void deferred_call_free(struct deferred_call *k)
 {
     if (k != NULL) {
         parked_call_free(&k->call);
     }
 }
 
-void kept_call_anew(struct node *n, struct kept_call *take_k)
+void deferred_call_restart(struct node *n, struct deferred_call *take_k)
 {
     take_k->since_ms = n->now_ms;
     take_k->absent = 0;
     parked_call_run(n, &take_k->call);
 }
 
-void kept_call_defer(struct node *n, struct kept_call *take_k)
+void deferred_call_retry_later(struct node *n, struct deferred_call *take_k)
 {
     take_k->since_ms = n->now_ms;
     take_k->absent = 0;
@@ -54,7 +54,7 @@ void kept_call_defer(struct node *n, struct kept_call *take_k)
 
 void call_defer(struct call *c, struct topic_ref *t)
 {
-    list_push_back(&t->put_off, &call_keep(c)->call.link);
+    list_push_back(&t->put_off, &deferred_call_new(c)->call.link);
     c->later = true;
 }
 
@@ -63,7 +63,7 @@ void conn_resume_with(const struct call *c, struct topic_ref *t)
 {
     struct call bare = *c;
     bare.argc = 0;
-    struct kept_call *k = call_keep(&bare);
+    struct deferred_call *k = deferred_call_new(&bare);
     k->resumes = true;
     list_push_back(&t->put_off, &k->call.link);
 }
@@ -73,7 +73,7 @@ void put_off_timers(struct node *n)
     struct list now;
     list_init(&now);
     list_each_safe (it, &queue_doors(n)->put_off) {
-        struct kept_call *k = CONTAINER_OF(it, struct kept_call, call.link);
+        struct deferred_call *k = CONTAINER_OF(it, struct deferred_call, call.link);
         if (k->at_ms <= n->now_ms) {
             list_remove(it);
             list_push_back(&now, it);

@@ -12,26 +12,26 @@
 #include <stdlib.h>
 
 enum {
-    LOOKS = 5000 /* at partitions and positions, for all topics together */,
+    SCAN_MAX = 5000 /* at partitions and positions, for all topics together */,
     PARTITIONS_SHOWN = 64,
     MEMBERS_SHOWN = 20
 };
 
-struct at_part {
+struct partition_lag {
     slice_t group;
     uint32_t partition;
     uint64_t lag, in_flight, dead;
 };
 
-struct showing {
+struct topics_writer {
     struct node *n;
     struct buf *b;
-    uint32_t looks; /* that are left */
+    uint32_t scan_budget; /* that are left */
     const struct queue_sm *sm;
     uint64_t topic;
     uint32_t group; /* whose partitions are looked at */
     uint32_t count;
-    struct at_part *rows;
+    struct partition_lag *rows;
     uint32_t n_rows;
 };
 
@@ -43,22 +43,22 @@ static void put_name(struct buf *b, const char *key, slice_t name)
 
 static void put_partition(void *arg, uint32_t number)
 {
-    struct showing *s = arg;
+    struct topics_writer *s = arg;
     if (s->count < PARTITIONS_SHOWN) {
         buf_printf(s->b, "%s{\"partition\":%u,\"group\":%u,\"depth\":%llu}", s->count++ > 0 ? "," : "", number,
                    s->group, (unsigned long long)queue_sm_depth(s->sm, s->topic, number));
     }
 }
 
-static void take_lag(void *arg, const struct group_lag *l)
+static void collect_lag(void *arg, const struct group_lag *l)
 {
-    struct showing *s = arg;
-    s->rows[s->n_rows++] = (struct at_part){l->name, l->partition, l->lag, l->in_flight, l->dead};
+    struct topics_writer *s = arg;
+    s->rows[s->n_rows++] = (struct partition_lag){l->name, l->partition, l->lag, l->in_flight, l->dead};
 }
 
 static int by_group(const void *a, const void *b)
 {
-    const struct at_part *x = a, *y = b;
+    const struct partition_lag *x = a, *y = b;
     size_t least = x->group.len < y->group.len ? x->group.len : y->group.len;
     int order = memcmp(x->group.ptr, y->group.ptr, least);
     order = order != 0 ? order : (x->group.len > y->group.len) - (x->group.len < y->group.len);
@@ -67,7 +67,7 @@ static int by_group(const void *a, const void *b)
 
 static void put_member(void *arg, const struct topic_member_info *m)
 {
-    struct showing *s = arg;
+    struct topics_writer *s = arg;
     if (s->count < MEMBERS_SHOWN) {
         buf_append_str(s->b, s->count++ > 0 ? "," : "");
         json_put_string(s->b, m->consumer);
@@ -75,22 +75,22 @@ static void put_member(void *arg, const struct topic_member_info *m)
 }
 
 /* The directory's leader knows them. */
-static void put_members(struct showing *s, slice_t group)
+static void put_members(struct topics_writer *s, slice_t group)
 {
     const struct node_group *g = &s->n->groups[topics_group(s->n)];
     s->count = 0;
     buf_append_str(s->b, ",\"members\":[");
-    if (views_tell_of(s->n, g) && s->looks > 0) {
+    if (views_reports_group(s->n, g) && s->scan_budget > 0) {
         topics_members(queue_machine(g)->topics, s->topic, group, put_member, s);
     }
     buf_put_u8(s->b, ']');
 }
 
 /* The rows of one consumer group; returns how many. */
-static uint32_t put_group(struct showing *s, const struct at_part *rows, uint32_t left)
+static uint32_t put_group(struct topics_writer *s, const struct partition_lag *rows, uint32_t left)
 {
     uint32_t n = 0;
-    struct at_part sum = {0};
+    struct partition_lag sum = {0};
     for (; n < left && slice_eq(rows[n].group, rows[0].group); n++) {
         sum.lag += rows[n].lag;
         sum.in_flight += rows[n].in_flight;
@@ -111,7 +111,7 @@ static uint32_t put_group(struct showing *s, const struct at_part *rows, uint32_
 }
 
 /* All that is led here of one topic: its partitions, then its consumer groups. */
-static void put_topic(struct showing *s, const struct topic_sizes *t)
+static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
 {
     uint32_t positions = 0;
     uint64_t messages = 0;
@@ -120,7 +120,7 @@ static void put_topic(struct showing *s, const struct topic_sizes *t)
     struct buf *b = s->b;
     for (uint32_t i = 0; i < s->n->opt.groups; i++) {
         struct topic_sizes here;
-        s->sm = views_tell_of(s->n, &s->n->groups[i]) ? queue_machine(&s->n->groups[i])->sm : NULL;
+        s->sm = views_reports_group(s->n, &s->n->groups[i]) ? queue_machine(&s->n->groups[i])->sm : NULL;
         if (s->sm != NULL && queue_sm_sizes(s->sm, t->id, &here)) {
             messages += here.messages;
             positions += queue_sm_positions(s->sm, t->id);
@@ -128,18 +128,18 @@ static void put_topic(struct showing *s, const struct topic_sizes *t)
     }
     put_name(b, "{\"topic\":", t->name);
     buf_printf(b, ",\"messages\":%llu,\"partitions\":[", (unsigned long long)messages);
-    bool within = positions < s->looks;
+    bool within = positions < s->scan_budget;
     s->rows = within ? xcalloc(positions + 1, sizeof *s->rows) : NULL;
     for (uint32_t i = 0; within && i < s->n->opt.groups; i++) {
-        if (views_tell_of(s->n, &s->n->groups[i])) {
+        if (views_reports_group(s->n, &s->n->groups[i])) {
             s->sm = queue_machine(&s->n->groups[i])->sm;
             s->group = i;
             queue_sm_partitions(s->sm, t->id, put_partition, s);
-            queue_sm_lags(s->sm, t->id, take_lag, s);
+            queue_sm_lags(s->sm, t->id, collect_lag, s);
         }
     }
     uint32_t looked = s->n_rows + s->count + 1;
-    s->looks -= looked < s->looks ? looked : s->looks;
+    s->scan_budget -= looked < s->scan_budget ? looked : s->scan_budget;
     buf_append_str(b, "],\"groups\":[");
     qsort(s->rows, s->n_rows, sizeof *s->rows, by_group);
     for (uint32_t i = 0; i < s->n_rows && b->len < VIEW_BYTES;) {
@@ -155,28 +155,28 @@ static void put_queues(struct node *n, struct buf *b)
 {
     struct topic_sizes topics[QUEUE_LARGEST_MAX];
     struct topics_stats all = {0};
-    struct showing s = {.n = n, .b = b, .looks = LOOKS};
+    struct topics_writer s = {.n = n, .b = b, .scan_budget = SCAN_MAX};
     const struct node_group *directory = &n->groups[topics_group(n)];
-    uint32_t count = queue_largest(n, topics), shown = 0, rows = views_rows(n);
+    uint32_t count = queue_largest_topics(n, topics), shown = 0, rows = views_rows(n);
     buf_append_str(b, "{\"topics\":[");
     for (; shown < count && shown < rows && b->len < VIEW_BYTES; shown++) {
         buf_append_str(b, shown > 0 ? "," : "");
         put_topic(&s, &topics[shown]);
     }
-    if (views_tell_of(n, directory)) {
+    if (views_reports_group(n, directory)) {
         topics_stats(queue_machine(directory)->topics, &all);
     }
     buf_printf(b, "],\"more\":%llu}", (unsigned long long)(all.topics > shown ? all.topics - shown : 0));
 }
 
-static void joined(struct node *n, struct json_join *all)
+static void joined(struct node *n, struct json_merge *all)
 {
-    json_join_order(all, "topics", VIEW_ROWS);
-    views_put_unseen(n, all, SERVICE_QUEUE);
+    json_merge_sort(all, "topics", VIEW_ROWS);
+    views_put_unreported(n, all, SERVICE_QUEUE);
 }
 
 const struct view QUEUE_VIEW = {
-    .name = "queues", .command = "QUEUE.LIST", .kind = VIEW_JOINED, .put = put_queues, .joined = joined};
+    .name = "queues", .command = "QUEUE.LIST", .kind = VIEW_JOINED, .put = put_queues, .after_join = joined};
 
 void queue_trace(struct node *n, const struct node_group *g, const struct queue_out *out)
 {

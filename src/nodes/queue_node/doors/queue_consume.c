@@ -10,14 +10,14 @@
 void consume_free(struct queue_doors *d, struct consume *x)
 {
     syn_assert(x->n_sent == 0);
-    hands_free(d, &x->hands);
-    topic_let_go(d, x->topic);
+    prefetch_free_list(d, &x->prefetched);
+    topic_release(d, x->topic);
     list_remove(&x->all);
     list_remove(&x->of_member);
     list_remove(&x->of_conn);
     buf_fini(&x->group);
     buf_fini(&x->consumer);
-    kept_call_free(x->kept);
+    deferred_call_free(x->deferred);
     free(x->sent);
     free(x);
 }
@@ -50,11 +50,11 @@ void consume_reply(struct node *n, struct consume *x, slice_t reply)
 
 void consume_topic_gone(struct node *n, struct consume *x)
 {
-    struct kept_call *k = x->kept;
-    x->kept = NULL;
+    struct deferred_call *k = x->deferred;
+    x->deferred = NULL;
     k->topic_gone = x->waited_there;
     consume_end(n, x);
-    kept_call_anew(n, k);
+    deferred_call_restart(n, k);
 }
 
 /* Every way out of these rooms' code ends here: freed now, or when the last claim has come back. */
@@ -98,10 +98,10 @@ void consume_begin(struct call *c, struct local_member *m, const struct consume_
     struct consume *x = calloc(1, sizeof *x);
     syn_assert(x != NULL);
     *x = (struct consume){.conn = c->conn->id, .slot = c->slot, .member = m, .topic = m->topic, .topic_id = m->topic_id, .o = *o,
-                          .began_ms = c->began_ms != 0 ? c->began_ms : n->now_ms, .state = CONSUME_JOINING, .kept = call_keep(c)};
+                          .began_ms = c->began_ms != 0 ? c->began_ms : n->now_ms, .state = CONSUME_JOINING, .deferred = deferred_call_new(c)};
     x->until_ms = o->block && o->block_ms > 0 ? x->began_ms + o->block_ms : UINT64_MAX;
     timer_init(&x->timer);
-    list_init(&x->hands);
+    list_init(&x->prefetched);
     buf_append_slice(&x->group, local_member_group(m));
     buf_append_slice(&x->consumer, local_member_consumer(m));
     topic_hold(x->topic);
@@ -226,7 +226,7 @@ bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum u
         struct consume *of = CONTAINER_OF(it, struct consume, of_conn);
         x = of->slot == slot && of->o.block && !of->over ? of : x;
     }
-    if (x == NULL || how == UNBLOCK_NOT) {
+    if (x == NULL || how == UNBLOCK_PROBE) {
         return x != NULL;
     }
     x->busy++;

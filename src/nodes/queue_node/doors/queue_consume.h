@@ -12,7 +12,7 @@ enum consume_state {
     CONSUME_ENDED,   /* answered, or its client is gone: claims are being withdrawn */
 };
 
-struct claim_sent { uint64_t seq; uint32_t group; bool look; /* no claim: queue_hand.c */ };
+struct claim_sent { uint64_t seq; uint32_t group; bool is_check; /* no claim: queue_hand.c */ };
 struct claimed { uint32_t group; slice_t reply; }; /* a claim's answer, with messages */
 
 struct consume {
@@ -27,14 +27,14 @@ struct consume {
     struct buf group, consumer; /* names: its member may have left when deliveries come */
     struct consume_options o;
     uint64_t began_ms, until_ms;
-    struct kept_call *kept;   /* owned: its topic may have been deleted, and made again */
+    struct deferred_call *deferred;   /* owned: its topic may have been deleted, and made again */
     bool waited_there;        /* its topic was there after it had begun */
     uint32_t tried;
     uint32_t first;            /* of the groups that are asked, in turn */
     bool restart;             /* its member's assignment changed while it waited */
     bool gone;                /* its client */
-    struct list hands;        /* queue_hand.c: what is to be its answer, while groups are asked about it */
-    uint32_t looks;           /* ... on their way */
+    struct list prefetched;        /* queue_hand.c: what is to be its answer, while groups are asked about it */
+    uint32_t n_checks;           /* ... on their way */
     bool over;                /* its time is up ... */
     bool unblocked;           /* ... since CLIENT UNBLOCK said ERROR: it hears that when there is nothing */
     bool withdrawn;           /* X3: its claims were asked to come back */
@@ -55,15 +55,15 @@ void consume_start(struct node *n, struct consume *x);    /* asks the groups of 
 /* Asks for its claims back. Answers may come at once: x may be freed behind the last of them unless it is busy. */
 void consume_withdraw(struct node *n, struct consume *x);
 void consume_sent(struct consume *x, const struct request *r, bool look); /* it ends no sooner than the answer is there */
-void consume_heard(struct consume *x, uint64_t seq);
+void consume_on_reply(struct consume *x, uint64_t seq);
 void consume_reply_messages(struct node *n, struct consume *x, const struct claimed *of, uint32_t n_of);
 /* All deliveries of a claim's answer, unseen. */
 void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, slice_t reply);
 
 /* queue_hand.c */
 /* Takes what this member's consume of these options got too much. False: it has to be given back. */
-bool hand_keep(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group, uint32_t count, slice_t reply);
-bool hand_take(struct node *n, struct consume *x);     /* True: something lay there, and its groups are asked about it */
-void hands_free(struct queue_doors *d, struct list *hands);
+bool prefetch_store(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group, uint32_t count, slice_t reply);
+bool prefetch_deliver(struct node *n, struct consume *x);     /* True: something lay there, and its groups are asked about it */
+void prefetch_free_list(struct queue_doors *d, struct list *hands);
 
 #endif

@@ -11,7 +11,7 @@ void consume_withdraw(struct node *n, struct consume *x)
     uint64_t *seqs = malloc((x->n_sent + 1) * sizeof *seqs);
     syn_assert(seqs != NULL);
     for (uint32_t i = 0; i < x->n_sent; i++) {
-        if (!x->sent[i].look) {
+        if (!x->sent[i].is_check) {
             seqs[count++] = x->sent[i].seq;
         }
     }
@@ -23,7 +23,7 @@ void consume_withdraw(struct node *n, struct consume *x)
 
 void queue_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, uint32_t count, slice_t items)
 {
-    struct request *r = queue_request(n, group, QUEUE_OP_SETTLE, request_done_unwatched);
+    struct request *r = queue_request(n, group, QUEUE_OP_SETTLE, request_done_ignore);
     queue_put_settle(&r->payload, topic, consumer_group, count);
     buf_append_slice(&r->payload, items);
     request_submit(n, r);
@@ -92,7 +92,7 @@ void consume_reply_messages(struct node *n, struct consume *x, const struct clai
     buf_fini(&b);
 }
 
-void consume_heard(struct consume *x, uint64_t seq)
+void consume_on_reply(struct consume *x, uint64_t seq)
 {
     for (uint32_t i = 0; i < x->n_sent; i++) {
         if (x->sent[i].seq == seq) {
@@ -125,7 +125,7 @@ static uint32_t member_group_from(const struct local_member *m, uint32_t k)
     return at;
 }
 
-static void claim_done(struct node *n, struct request *r, struct answer a);
+static void claim_done(struct node *n, struct request *r, struct reply a);
 
 void consume_sent(struct consume *x, const struct request *r, bool look)
 {
@@ -134,7 +134,7 @@ void consume_sent(struct consume *x, const struct request *r, bool look)
         x->sent = realloc(x->sent, x->cap_sent * sizeof *x->sent);
         syn_assert(x->sent != NULL);
     }
-    x->sent[x->n_sent++] = (struct claim_sent){.seq = r->seq, .group = r->group, .look = look};
+    x->sent[x->n_sent++] = (struct claim_sent){.seq = r->seq, .group = r->group, .is_check = look};
 }
 
 static void send_claim(struct node *n, struct consume *x, uint32_t first, bool wait)
@@ -203,7 +203,7 @@ void consume_start(struct node *n, struct consume *x)
         return;
     }
     x->state = CONSUME_TRYING;
-    if (x->looks == 0 && hand_take(n, x)) {
+    if (x->n_checks == 0 && prefetch_deliver(n, x)) {
         return;
     }
     if (m->idle && x->o.block && !x->over) {
@@ -274,7 +274,7 @@ static void claim_brought_none(struct node *n, struct consume *x, uint8_t code, 
 static void came_late(struct node *n, struct consume *x, uint32_t group, uint32_t count, slice_t reply)
 {
     struct local_member *m = x->topic->id == x->topic_id ? local_member_find(n, x->topic, buf_slice(&x->group), buf_slice(&x->consumer)) : NULL;
-    if (x->gone || m == NULL || !hand_keep(n, m, &x->o, group, count, reply)) {
+    if (x->gone || m == NULL || !prefetch_store(n, m, &x->o, group, count, reply)) {
         consume_give_back(n, group, x->topic_id, buf_slice(&x->group), reply); /* X2 */
         if (m != NULL) {
             m->idle = false; /* more than one group has something */
@@ -282,14 +282,14 @@ static void came_late(struct node *n, struct consume *x, uint32_t group, uint32_
     }
 }
 
-static void claim_done(struct node *n, struct request *r, struct answer a)
+static void claim_done(struct node *n, struct request *r, struct reply a)
 {
     struct consume *x = (struct consume *)(uintptr_t)r->arg;
     uint32_t group = r->group;
-    consume_heard(x, r->seq);
+    consume_on_reply(x, r->seq);
     struct reader rd = reader_of(a.bytes);
     uint8_t code = reader_u8(&rd);
-    uint32_t count = a.kind == ANSWER_RESULT && code == QUEUE_DONE ? reader_u32(&rd) : 0;
+    uint32_t count = a.kind == REPLY_RESULT && code == QUEUE_DONE ? reader_u32(&rd) : 0;
     if (x->state == CONSUME_ENDED) {
         if (count > 0) {
             came_late(n, x, group, count, a.bytes);
@@ -300,7 +300,7 @@ static void claim_done(struct node *n, struct request *r, struct answer a)
         return;
     }
     x->busy++;
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         consume_reply(n, x, a.bytes);
     } else if (count > 0) {
         consume_reply_messages(n, x, &(struct claimed){group, a.bytes}, 1);

@@ -1,18 +1,18 @@
 /* What clients may ask of the queue. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-static const struct command_rows *const COMMANDS[] = {
+static const struct command_table *const COMMANDS[] = {
     &cmd_queue_rows,       &cmd_queue_settle_rows, &cmd_queue_fence_rows,  &cmd_queue_query_rows, &cmd_stream_rows,
     &cmd_stream_read_rows, &cmd_stream_group_rows, &cmd_stream_claim_rows, &cmd_stream_info_rows, NULL};
 
-static const struct route_rows *const ROUTES[] = {&http_queue_routes, NULL};
+static const struct route_table *const ROUTES[] = {&http_queue_routes, NULL};
 
 static void open_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches, &d->batches_sent,
-                            &d->publish_retries, &d->members_all,   &d->joins,   &d->consumes,
-                            &d->hands,           &d->topics_all,    &d->several};
+    struct list *lists[] = {&d->put_off,         &d->put_off_fresh, &d->batches,    &d->batches_sent,
+                            &d->publish_retries, &d->members_all,   &d->joins,      &d->consumes,
+                            &d->prefetched,      &d->topics_all,    &d->multi_reads};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         list_init(lists[i]);
     }
@@ -25,7 +25,7 @@ static void open_doors(struct node *n)
 static void close_doors(struct node *n)
 {
     struct queue_doors *d = queue_doors(n);
-    hands_fini(d);
+    prefetch_fini(d);
     queue_consume_fini(d);
     local_members_fini(d);
     queue_publish_fini(d);
@@ -35,7 +35,7 @@ static void close_doors(struct node *n)
 
 static void conn_closed(struct node *n, struct conn *c)
 {
-    topics_looked(n, c);
+    topics_release_txn(n, c);
     consumes_closed(n, c);
 }
 
@@ -47,16 +47,16 @@ static void conn_opened(struct conn *c)
 static void timers(struct node *n)
 {
     put_off_timers(n);
-    several_timers(n);
+    multi_read_timers(n);
     publish_timers(n);
 }
 
 static bool unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how)
 {
-    return several_unblock(n, c, slot, how) || consume_unblock(n, c, slot, how) || xread_unblock(n, c, slot, how);
+    return multi_read_unblock(n, c, slot, how) || consume_unblock(n, c, slot, how) || xread_unblock(n, c, slot, how);
 }
 
-const struct counter queue_counter = {
+const struct service_api queue_api = {
     .commands = COMMANDS,
     .routes = ROUTES,
     .info = {"queues", queue_info},

@@ -12,17 +12,17 @@
 
 #include <stdio.h>
 
-extern const struct counter queue_counter;
-extern const struct route_rows http_queue_routes;
-extern const struct command_rows cmd_queue_rows, cmd_queue_fence_rows, cmd_queue_settle_rows, cmd_queue_query_rows, cmd_stream_rows, cmd_stream_read_rows, cmd_stream_group_rows,
+extern const struct service_api queue_api;
+extern const struct route_table http_queue_routes;
+extern const struct command_table cmd_queue_rows, cmd_queue_fence_rows, cmd_queue_settle_rows, cmd_queue_query_rows, cmd_stream_rows, cmd_stream_read_rows, cmd_stream_group_rows,
     cmd_stream_claim_rows, cmd_stream_info_rows;
 
 /* queue_facts.c */
 void queue_info(struct node *n, struct buf *b);
 void queue_metrics(struct node *n, struct buf *out);
 /* queue_largest.c; messages: all that this node leads */
-void queue_largest_metrics(struct node *n, uint64_t messages);
-uint32_t queue_largest(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX]); /* of all groups that have a replica here */
+void queue_topic_metrics(struct node *n, uint64_t messages);
+uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX]); /* of all groups that have a replica here */
 
 /* What is kept of clients ... */
 struct queue_doors {
@@ -40,22 +40,22 @@ struct queue_doors {
     struct list members_all, joins;
     uint64_t members_ms;
     struct list consumes;
-    struct list hands;         /* queue_hand.c: all that lies there, ... */
-    size_t hand_bytes;         /* ... and its size */
+    struct list prefetched;         /* queue_hand.c: all that lies there, ... */
+    size_t prefetch_bytes;         /* ... and its size */
     struct timer_wheel consume_wheel;
     struct buf body;           /* a message being encoded */
-    struct list several;       /* cmd_stream_several.c */
+    struct list multi_reads;       /* cmd_stream_several.c */
 };
-static inline struct queue_doors *queue_doors(const struct node *n) { return n->doors->kept[SERVICE_QUEUE]; }
+static inline struct queue_doors *queue_doors(const struct node *n) { return n->doors->priv[SERVICE_QUEUE]; }
 
 /* ... and of a connection. */
 struct queue_conn {
     struct list consumes;    /* struct consume.of_conn */
-    struct buf looked;       /* struct topic_ref *, held: what its transaction has asked for, until it has all */
+    struct buf txn_topics;       /* struct topic_ref *, held: what its transaction has asked for, until it has all */
     uint8_t stream_kind;     /* of its newest command on streams (cmd_stream.h) ... */
     uint64_t stream_end;     /* ... and the slot behind it */
 };
-static inline struct queue_conn *queue_conn(const struct conn *c) { return c->kept[SERVICE_QUEUE]; }
+static inline struct queue_conn *queue_conn(const struct conn *c) { return c->priv[SERVICE_QUEUE]; }
 
 enum { RETRY_TOPIC_MS = 5 }; /* a group that does not know a topic yet is asked again after so long */
 
@@ -93,7 +93,7 @@ extern const struct command queue_publish_many; /* for the HTTP door */
 extern const struct command queue_group_info;
 
 /* queue_settle_named.c: command, topic, GROUP, group or "", message id, receipt or "", and what follows a receipt */
-extern const struct command queue_settle_named;
+extern const struct command queue_settle_by_id;
 bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *offset); /* topic:partition:offset */
 
 /* queue_topics.c */
@@ -108,17 +108,17 @@ enum topic_want {
 struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want);
 struct topic_ref *topic_named(struct node *n, slice_t name);   /* asked for or not; until this call ends, unless it is held */
 void topic_hold(struct topic_ref *t);
-void topic_let_go(struct queue_doors *d, struct topic_ref *t);        /* may free it */
+void topic_release(struct queue_doors *d, struct topic_ref *t);        /* may free it */
 bool topic_has_group(const struct topic_ref *t, uint32_t group);
 uint32_t queue_group_of(const struct node *n, slice_t name); /* where a stream of this name is, or would be */
-void topics_looked(struct node *n, struct conn *c);                   /* a transaction of c needs no further row: lets go what it has asked for */
+void topics_release_txn(struct node *n, struct conn *c);                   /* a transaction of c needs no further row: lets go what it has asked for */
 /* The groups of a topic hear of it by OPEN and DROP. Else there is one alone, whose partitions come and go with the entry that changes the topic (group_queue.c). */
-bool groups_are_told(const struct node *n);
+bool groups_need_notify(const struct node *n);
 void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group); /* OPEN for a group of its */
 struct topic_ref *topic_by_id(struct node *n, uint64_t id);
 void topic_learn(struct node *n, struct topic_ref *t, const struct topic_row *row);
 void topic_make(struct node *n, struct topic_ref *t, bool stream); /* asks for its row, and for the topic if there is none */
-void topic_doubt(struct topic_ref *t, uint64_t id);          /* a group did not know it by this id: who needs the row next asks for it */
+void topic_invalidate(struct topic_ref *t, uint64_t id);          /* a group did not know it by this id: who needs the row next asks for it */
 void topic_refresh(struct node *n, struct topic_ref *t);     /* a group did not know it: asks for its row beside what goes on */
 /* Takes group 0's answer about its row. False: there is no such topic. */
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result);
@@ -131,13 +131,13 @@ void queue_topics_fini(struct queue_doors *d);
 void topic_code_error(struct buf *b, uint8_t code, slice_t topic);
 void queue_limit_error(struct buf *b, slice_t which); /* which: what follows QUEUE_LIMIT */
 
-extern const struct keys STREAM_KEYS; /* stream_keys.c */
+extern const struct key_type_ops STREAM_KEYS; /* stream_keys.c */
 void streams_clear(struct node *n, uint32_t database, struct gather *g, uint32_t number); /* keys.clear */
 
 #define IS_STRING "WRONGTYPE Operation against a key holding the wrong kind of value"
 
 /* queue_again.c */
-struct kept_call {
+struct deferred_call {
     struct parked_call call;
     uint64_t at_ms;
     uint64_t since_ms;         /* what group 0 said of topics from then on is an answer to it */
@@ -146,10 +146,10 @@ struct kept_call {
     bool resumes;              /* nothing is run: its connection is read again, whose last command was not consumed */
     bool topic_gone;           /* its topic was deleted while it waited there */
 };
-struct kept_call *call_keep(const struct call *c);             /* a copy; the caller's */
-void kept_call_free(struct kept_call *k);
-void kept_call_anew(struct node *n, struct kept_call *take_k); /* runs it as if it came now; answers its place, now or later */
-void kept_call_defer(struct node *n, struct kept_call *take_k); /* runs it in RETRY_TOPIC_MS */
+struct deferred_call *deferred_call_new(const struct call *c);             /* a copy; the caller's */
+void deferred_call_free(struct deferred_call *k);
+void deferred_call_restart(struct node *n, struct deferred_call *take_k); /* runs it as if it came now; answers its place, now or later */
+void deferred_call_retry_later(struct node *n, struct deferred_call *take_k); /* runs it in RETRY_TOPIC_MS */
 void conn_resume_with(const struct call *c, struct topic_ref *t); /* a call of a transaction, which comes again when the topic is known */
 void call_defer(struct call *c, struct topic_ref *t);        /* runs it when the topic is known */
 void put_off_timers(struct node *n);
@@ -172,13 +172,13 @@ struct local_member {
     struct topic_ref *topic;
     uint64_t topic_id;
     bool joined, joining, rejoin;
-    bool anew;                  /* a client asks for its JOIN: it may have left by another node */
+    bool force_join;                  /* a client asks for its JOIN: it may have left by another node */
     bool stream;                /* of a bare stream: no assignment, no generations */
     uint64_t generation;
     struct local_member_part *parts;  /* owned; sorted by group, then partition */
     uint32_t n_parts;
     uint64_t ttl_ms, heard_ms, used_ms;
-    uint64_t sure_ms;           /* when the newest JOIN that was answered with DONE left here */
+    uint64_t join_sent_ms;           /* when the newest JOIN that was answered with DONE left here */
     conn_id_t conn;             /* while it is open, the member lives, as long as it keeps polling */
     uint64_t polled_ms;         /* when its last CONSUME ended, or it joined */
     uint64_t max_poll_ms;       /* MAXPOLL; 0: the default, which follows the visibility time */
@@ -186,7 +186,7 @@ struct local_member {
     uint32_t rotate;
     bool idle;                  /* all its groups are asked at once; else one after the other, until none has anything */
     struct list consumes;       /* struct consume.of_member */
-    struct list hands;          /* queue_hand.c */
+    struct list prefetched;          /* queue_hand.c */
     uint16_t group_len, consumer_len;
     char bytes[];               /* group, consumer */
 };
@@ -213,17 +213,17 @@ void consumes_closed(struct node *n, struct conn *c);
 bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 /* Its answer is wanted now: what is still on its way is given back, or with NOACK waited for. False: none of this reply place waits. */
 bool consume_hurry(struct node *n, const struct conn *c, uint64_t slot);
-bool several_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_several.c */
-void several_timers(struct node *n);
+bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_several.c */
+void multi_read_timers(struct node *n);
 bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_read.c */
 uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 
 /* queue_hand.c */
-void hands_drop(struct node *n, struct local_member *m); /* what lies there for it is given back */
-void hands_timers(struct node *n);
-uint64_t hands_deadline(const struct node *n);
-void hands_fini(struct queue_doors *d);
+void prefetch_drop(struct node *n, struct local_member *m); /* what lies there for it is given back */
+void prefetch_timers(struct node *n);
+uint64_t prefetch_deadline(const struct node *n);
+void prefetch_fini(struct queue_doors *d);
 
 /* queue_consume_claims.c */
 /* Deliveries that nobody will handle are available again at once, uncounted. items: SETTLE items. */
@@ -253,8 +253,8 @@ struct multi {
     struct topic_ref *topic;     /* held */
     struct buf others;           /* struct topic_ref *, held as well */
     uint64_t topic_id;
-    struct kept_call *kept;      /* owned; the call, while it may have to be run again */
-    bool row_is_new;             /* as in struct kept_call */
+    struct deferred_call *deferred;      /* owned; the call, while it may have to be run again */
+    bool row_is_new;             /* as in struct deferred_call */
     bool missing_ok;             /* a group that does not know the topic (yet) counts as one that has nothing */
     bool sees_missing;           /* its handler looks for NO_TOPIC itself */
     bool again;                  /* when all answers are in, `kept` is run instead of a reply */

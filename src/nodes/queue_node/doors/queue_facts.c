@@ -42,10 +42,10 @@ static void sum_led(struct node *n, struct queue_sm_stats *sum, struct topics_st
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
         const struct queue_machine *q = queue_machine(g);
-        queue_count(n, g, g->counts);
+        queue_count(n, g, g->counts_metrics);
         queue_counts(n, g, &of);
         *young += q != NULL ? queue_log_young_bytes(q->log) : 0;
-        if (!group_is_led(g)) {
+        if (!group_is_primary(g)) {
             of = (struct queue_sm_stats){.memory = of.memory};
         } else if (q->topics != NULL) {
             topics_stats(q->topics, topics);
@@ -89,7 +89,7 @@ void queue_metrics(struct node *n, struct buf *out)
     metrics_set(m, METRIC_QUEUE_CONSUMER_GROUPS, t.groups);
     metrics_set(m, METRIC_QUEUE_MEMBERS, t.members);
     put_counted(m, &queue_here(n)->counted, &queue_here(n)->topics_counted);
-    queue_largest_metrics(n, s.messages);
+    queue_topic_metrics(n, s.messages);
 }
 
 void queue_info(struct node *n, struct buf *b)

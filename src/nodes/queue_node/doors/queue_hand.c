@@ -11,15 +11,15 @@
 #include <stdlib.h>
 
 enum {
-    HAND_MS = 100,
-    HAND_PART_OF_VISIBILITY = 20,
-    HAND_BYTES_MAX = 16 << 20,
-    LOOKS_MAX = 64,
-    TOGETHER_BYTES_MAX = 2 << 20 /* in one answer, as of a group */
+    PREFETCH_MS = 100,
+    VISIBILITY_FACTOR = 20,
+    PREFETCH_BYTES_MAX = 16 << 20,
+    CHECKS_MAX = 64,
+    REPLY_BYTES_MAX = 2 << 20 /* in one answer, as of a group */
 };
 
 /* A claim's answer. */
-struct hand {
+struct prefetch {
     struct list link; /* local_member.hands, or consume.hands while its group is asked */
     struct list all;  /* queue_doors.hands while it is a member's: they are due in this order */
     struct local_member *member;
@@ -31,42 +31,42 @@ struct hand {
     struct buf reply;
 };
 
-static void hand_free(struct queue_doors *d, struct hand *h)
+static void prefetch_free(struct queue_doors *d, struct prefetch *h)
 {
-    d->hand_bytes -= h->reply.len;
+    d->prefetch_bytes -= h->reply.len;
     list_remove(&h->link);
     list_remove(&h->all);
     buf_fini(&h->reply);
     free(h);
 }
 
-void hands_free(struct queue_doors *d, struct list *hands)
+void prefetch_free_list(struct queue_doors *d, struct list *prefetched)
 {
-    while (!list_empty(hands)) {
-        hand_free(d, CONTAINER_OF(hands->next, struct hand, link));
+    while (!list_empty(prefetched)) {
+        prefetch_free(d, CONTAINER_OF(prefetched->next, struct prefetch, link));
     }
 }
 
-static void hand_give_back(struct node *n, struct hand *h)
+static void prefetch_give_back(struct node *n, struct prefetch *h)
 {
     consume_give_back(n, h->group, h->member->topic_id, local_member_group(h->member), buf_slice(&h->reply));
-    hand_free(queue_doors(n), h);
+    prefetch_free(queue_doors(n), h);
 }
 
 /* So that what its client sees of the time that it has for them is next to all of it. */
 static bool has_time(const struct local_member *m, const struct consume_options *o)
 {
     uint64_t ms = o->visibility_ms != 0 ? o->visibility_ms : m->topic->config.visibility_ms;
-    return ms == 0 || ms >= (uint64_t)HAND_MS * HAND_PART_OF_VISIBILITY;
+    return ms == 0 || ms >= (uint64_t)PREFETCH_MS * VISIBILITY_FACTOR;
 }
 
 /* All looks are back. True: what is still its own is its answer. */
-static bool answer_of(struct node *n, struct consume *x)
+static bool reply_prefetched(struct node *n, struct consume *x)
 {
-    struct claimed of[LOOKS_MAX];
+    struct claimed of[CHECKS_MAX];
     uint32_t count = 0;
-    list_each (it, &x->hands) {
-        const struct hand *h = CONTAINER_OF(it, struct hand, link);
+    list_each (it, &x->prefetched) {
+        const struct prefetch *h = CONTAINER_OF(it, struct prefetch, link);
         if (h->held && x->state != CONSUME_ENDED) {
             of[count++] = (struct claimed){h->group, buf_slice(&h->reply)};
         } else {
@@ -76,22 +76,22 @@ static bool answer_of(struct node *n, struct consume *x)
     if (count > 0) {
         consume_reply_messages(n, x, of, count);
     }
-    hands_free(queue_doors(n), &x->hands);
+    prefetch_free_list(queue_doors(n), &x->prefetched);
     return count > 0;
 }
 
-static void look_done(struct node *n, struct request *r, struct answer a)
+static void check_done(struct node *n, struct request *r, struct reply a)
 {
     struct consume *x = (struct consume *)(uintptr_t)r->arg;
     struct reader rd = reader_of(a.bytes);
-    bool held = a.kind == ANSWER_RESULT && reader_u8(&rd) == QUEUE_DONE && reader_u8(&rd) == 1;
-    list_each (it, &x->hands) {
-        struct hand *h = CONTAINER_OF(it, struct hand, link);
+    bool held = a.kind == REPLY_RESULT && reader_u8(&rd) == QUEUE_DONE && reader_u8(&rd) == 1;
+    list_each (it, &x->prefetched) {
+        struct prefetch *h = CONTAINER_OF(it, struct prefetch, link);
         h->held |= held && h->seq == r->seq;
     }
-    consume_heard(x, r->seq);
+    consume_on_reply(x, r->seq);
     x->busy++;
-    if (--x->looks == 0 && !answer_of(n, x) &&
+    if (--x->n_checks == 0 && !reply_prefetched(n, x) &&
         (x->state == CONSUME_TRYING || (x->state == CONSUME_WAITING && x->n_sent == 0))) {
         consume_start(n, x);
     }
@@ -100,7 +100,7 @@ static void look_done(struct node *n, struct request *r, struct answer a)
 
 /* Whether all of it is still in flight to this consumer: a SEEK, or the deadline of a delivery, may have come between.
  */
-static struct request *look(struct node *n, struct consume *x, struct hand *h)
+static struct request *check_request(struct node *n, struct consume *x, struct prefetch *h)
 {
     struct buf ids = {0};
     struct reader r = reader_of(buf_slice(&h->reply));
@@ -112,7 +112,7 @@ static struct request *look(struct node *n, struct consume *x, struct hand *h)
         syn_assert(ok);
         queue_put_held(&ids, &d.receipt);
     }
-    struct request *q = request_new(n, h->group, REQUEST_READ, false, look_done);
+    struct request *q = request_new(n, h->group, REQUEST_READ, false, check_done);
     q->arg = (uintptr_t)x;
     buf_put_u8(&q->payload, SERVICE_QUEUE);
     queue_query_encode(&q->payload, &(struct queue_query){.kind = QQ_HELD,
@@ -123,39 +123,39 @@ static struct request *look(struct node *n, struct consume *x, struct hand *h)
     buf_fini(&ids);
     h->seq = q->seq;
     consume_sent(x, q, true);
-    x->looks++;
+    x->n_checks++;
     return q;
 }
 
 /* Whether its consume may have it at all. */
-static bool fits(const struct hand *h, const struct consume_options *o)
+static bool fits(const struct prefetch *h, const struct consume_options *o)
 {
     return h->count <= o->count && h->o.visibility_ms == o->visibility_ms;
 }
 
-bool hand_take(struct node *n, struct consume *x)
+bool prefetch_deliver(struct node *n, struct consume *x)
 {
-    struct request *looks[LOOKS_MAX];
-    uint32_t n_looks = 0, left = x->o.count;
+    struct request *checks[CHECKS_MAX];
+    uint32_t n_checks = 0, left = x->o.count;
     size_t bytes = 0;
-    list_each_safe (it, &x->member->hands) {
-        struct hand *h = CONTAINER_OF(it, struct hand, link);
+    list_each_safe (it, &x->member->prefetched) {
+        struct prefetch *h = CONTAINER_OF(it, struct prefetch, link);
         if (!fits(h, &x->o)) {
-            hand_give_back(n, h);
-        } else if (h->count <= left && n_looks < LOOKS_MAX &&
-                   (bytes == 0 || bytes + h->reply.len <= TOGETHER_BYTES_MAX)) {
+            prefetch_give_back(n, h);
+        } else if (h->count <= left && n_checks < CHECKS_MAX &&
+                   (bytes == 0 || bytes + h->reply.len <= REPLY_BYTES_MAX)) {
             left -= h->count;
             bytes += h->reply.len;
             list_remove(&h->link);
             list_remove(&h->all);
-            list_push_back(&x->hands, &h->link);
-            looks[n_looks++] = look(n, x, h);
+            list_push_back(&x->prefetched, &h->link);
+            checks[n_checks++] = check_request(n, x, h);
         }
     }
-    for (uint32_t i = 0; i < n_looks; i++) {
-        request_submit(n, looks[i]); /* the answer may come at once */
+    for (uint32_t i = 0; i < n_checks; i++) {
+        request_submit(n, checks[i]); /* the answer may come at once */
     }
-    return n_looks > 0;
+    return n_checks > 0;
 }
 
 /* One that waits beside the consume that they came for. */
@@ -163,59 +163,60 @@ static void wake_another(struct node *n, struct local_member *m)
 {
     list_each (it, &m->consumes) {
         struct consume *x = CONTAINER_OF(it, struct consume, of_member);
-        if (x->state == CONSUME_WAITING && x->looks == 0) {
+        if (x->state == CONSUME_WAITING && x->n_checks == 0) {
             x->busy++;
-            hand_take(n, x);
+            prefetch_deliver(n, x);
             consume_leave(n, x);
             return;
         }
     }
 }
 
-bool hand_keep(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group, uint32_t count,
-               slice_t reply)
+bool prefetch_store(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group,
+                    uint32_t count, slice_t reply)
 {
     struct queue_doors *d = queue_doors(n);
-    if (n->rules < RULES_HELD || o->no_ack || d->hand_bytes + reply.len > HAND_BYTES_MAX || !has_time(m, o)) {
+    if (n->cluster_version < FEATURE_HELD_QUERY || o->no_ack || d->prefetch_bytes + reply.len > PREFETCH_BYTES_MAX ||
+        !has_time(m, o)) {
         return false;
     }
-    struct hand *h = xcalloc(1, sizeof *h);
-    *h = (struct hand){.member = m, .due_ms = n->now_ms + HAND_MS, .group = group, .count = count, .o = *o};
+    struct prefetch *h = xcalloc(1, sizeof *h);
+    *h = (struct prefetch){.member = m, .due_ms = n->now_ms + PREFETCH_MS, .group = group, .count = count, .o = *o};
     buf_append_slice(&h->reply, reply);
-    d->hand_bytes += h->reply.len;
-    list_push_back(&m->hands, &h->link);
-    list_push_back(&d->hands, &h->all);
+    d->prefetch_bytes += h->reply.len;
+    list_push_back(&m->prefetched, &h->link);
+    list_push_back(&d->prefetched, &h->all);
     wake_another(n, m);
     return true;
 }
 
-void hands_drop(struct node *n, struct local_member *m)
+void prefetch_drop(struct node *n, struct local_member *m)
 {
-    while (!list_empty(&m->hands)) {
-        hand_give_back(n, CONTAINER_OF(m->hands.next, struct hand, link));
+    while (!list_empty(&m->prefetched)) {
+        prefetch_give_back(n, CONTAINER_OF(m->prefetched.next, struct prefetch, link));
     }
 }
 
 /* A consumer that takes its time is served by one group after the other from then on. */
-void hands_timers(struct node *n)
+void prefetch_timers(struct node *n)
 {
-    struct list *all = &queue_doors(n)->hands;
-    while (!list_empty(all) && CONTAINER_OF(all->next, struct hand, all)->due_ms <= n->now_ms) {
-        struct hand *h = CONTAINER_OF(all->next, struct hand, all);
+    struct list *all = &queue_doors(n)->prefetched;
+    while (!list_empty(all) && CONTAINER_OF(all->next, struct prefetch, all)->due_ms <= n->now_ms) {
+        struct prefetch *h = CONTAINER_OF(all->next, struct prefetch, all);
         h->member->idle = false;
-        hand_give_back(n, h);
+        prefetch_give_back(n, h);
     }
 }
 
-uint64_t hands_deadline(const struct node *n)
+uint64_t prefetch_deadline(const struct node *n)
 {
-    const struct list *all = &queue_doors(n)->hands;
-    return list_empty(all) ? UINT64_MAX : CONTAINER_OF(all->next, struct hand, all)->due_ms;
+    const struct list *all = &queue_doors(n)->prefetched;
+    return list_empty(all) ? UINT64_MAX : CONTAINER_OF(all->next, struct prefetch, all)->due_ms;
 }
 
-void hands_fini(struct queue_doors *d)
+void prefetch_fini(struct queue_doors *d)
 {
-    while (!list_empty(&d->hands)) {
-        hand_free(d, CONTAINER_OF(d->hands.next, struct hand, all));
+    while (!list_empty(&d->prefetched)) {
+        prefetch_free(d, CONTAINER_OF(d->prefetched.next, struct prefetch, all));
     }
 }

@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-enum { LOOKS = 20000 /* at positions; consumer groups of topics that have more are left out */ };
+enum { SCAN_MAX = 20000 /* at positions; consumer groups of topics that have more are left out */ };
 
 struct lag_row {
     uint32_t topic;
@@ -55,7 +55,7 @@ static int by_lag(const void *a, const void *b)
 }
 
 /* Those of each group are put together; a topic has partitions in several. */
-uint32_t queue_largest(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX])
+uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX])
 {
     struct topic_sizes *all = xcalloc((size_t)n->opt.groups * QUEUE_LARGEST_MAX, sizeof *all);
     uint32_t found = 0, kept = 0;
@@ -89,8 +89,8 @@ static uint64_t put_topic(struct node *n, const struct topic_sizes *t)
         struct topic_sizes here;
         if (q != NULL && queue_sm_sizes(q->sm, t->id, &here)) {
             published += here.published;
-            messages += group_is_led(&n->groups[i]) ? here.messages : 0;
-            led = led || group_is_led(&n->groups[i]);
+            messages += group_is_primary(&n->groups[i]) ? here.messages : 0;
+            led = led || group_is_primary(&n->groups[i]);
         }
     }
     if (led) {
@@ -102,7 +102,7 @@ static uint64_t put_topic(struct node *n, const struct topic_sizes *t)
     return messages;
 }
 
-static void take_lag(void *arg, const struct group_lag *l)
+static void collect_lag(void *arg, const struct group_lag *l)
 {
     struct lag_rows *r = arg;
     r->rows[r->n++] = (struct lag_row){r->topic, l->name, l->lag, l->in_flight, l->dead};
@@ -115,13 +115,13 @@ static void collect_lags(const struct node *n, const struct topic_sizes *topics,
     for (r->topic = 0; r->topic < count; r->topic++) {
         uint32_t positions = 0;
         for (uint32_t i = 0; i < n->opt.groups; i++) {
-            positions += group_is_led(&n->groups[i])
+            positions += group_is_primary(&n->groups[i])
                              ? queue_sm_positions(queue_machine(&n->groups[i])->sm, topics[r->topic].id)
                              : 0;
         }
-        for (uint32_t i = 0; i < n->opt.groups && positions <= LOOKS - r->n; i++) {
-            if (group_is_led(&n->groups[i])) {
-                queue_sm_lags(queue_machine(&n->groups[i])->sm, topics[r->topic].id, take_lag, r);
+        for (uint32_t i = 0; i < n->opt.groups && positions <= SCAN_MAX - r->n; i++) {
+            if (group_is_primary(&n->groups[i])) {
+                queue_sm_lags(queue_machine(&n->groups[i])->sm, topics[r->topic].id, collect_lag, r);
             }
         }
     }
@@ -141,7 +141,7 @@ static void collect_lags(const struct node *n, const struct topic_sizes *topics,
 
 static void put_groups(struct node *n, const struct topic_sizes *topics, uint32_t count)
 {
-    struct lag_rows r = {.rows = xcalloc(LOOKS, sizeof(struct lag_row))};
+    struct lag_rows r = {.rows = xcalloc(SCAN_MAX, sizeof(struct lag_row))};
     collect_lags(n, topics, count, &r);
     qsort(r.rows, r.n, sizeof *r.rows, by_lag);
     for (uint32_t i = 0; i < r.n && i < QUEUE_LARGEST_MAX; i++) {
@@ -153,7 +153,7 @@ static void put_groups(struct node *n, const struct topic_sizes *topics, uint32_
     free(r.rows);
 }
 
-void queue_largest_metrics(struct node *n, uint64_t messages)
+void queue_topic_metrics(struct node *n, uint64_t messages)
 {
     struct topic_sizes topics[QUEUE_LARGEST_MAX];
     static const enum metric_id named[] = {METRIC_QUEUE_SIZE, METRIC_QUEUE_TOPIC_PUBLISHED_TOTAL,
@@ -162,7 +162,7 @@ void queue_largest_metrics(struct node *n, uint64_t messages)
     for (size_t i = 0; i < sizeof named / sizeof named[0]; i++) {
         metrics_forget_named(&n->metrics, named[i]);
     }
-    uint32_t count = queue_largest(n, topics);
+    uint32_t count = queue_largest_topics(n, topics);
     for (uint32_t i = 0; i < count; i++) {
         uint64_t of = put_topic(n, &topics[i]);
         messages -= of < messages ? of : messages;

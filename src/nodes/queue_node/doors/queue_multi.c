@@ -18,15 +18,15 @@ static void multi_fini(struct gather *g)
 {
     struct multi *m = (struct multi *)g;
     if (m->topic != NULL) {
-        topic_let_go(queue_doors(m->n), m->topic);
+        topic_release(queue_doors(m->n), m->topic);
     }
     for (size_t at = 0; at < m->others.len; at += sizeof(struct topic_ref *)) {
         struct topic_ref *t;
         memcpy(&t, m->others.ptr + at, sizeof t);
-        topic_let_go(queue_doors(m->n), t);
+        topic_release(queue_doors(m->n), t);
     }
     buf_fini(&m->others);
-    kept_call_free(m->kept);
+    deferred_call_free(m->deferred);
     buf_fini(&m->out);
     buf_fini(&m->side);
     buf_fini(&m->name);
@@ -43,22 +43,22 @@ void multi_no_topic(struct multi *m, bool harmless)
 static bool run_again(struct multi *m)
 {
     struct node *n = m->n;
-    struct kept_call *k = m->kept;
+    struct deferred_call *k = m->deferred;
     bool late = n->now_ms - m->g.began_ms >= n->opt.request_timeout_ms, missing = m->missing && (!m->row_is_new || (m->lacking && !late));
     if (!(m->again || missing)) {
         return false;
     }
-    m->kept = NULL;
+    m->deferred = NULL;
     gather_leave(&m->g);
     if (m->again) {
-        kept_call_anew(n, k);
+        deferred_call_restart(n, k);
     } else if (m->row_is_new) {
-        topic_doubt(m->topic, m->topic_id);
-        kept_call_defer(n, k);
+        topic_invalidate(m->topic, m->topic_id);
+        deferred_call_retry_later(n, k);
     } else {
         k->row_is_new = true;
-        topic_doubt(m->topic, m->topic_id);
-        kept_call_anew(n, k);
+        topic_invalidate(m->topic, m->topic_id);
+        deferred_call_restart(n, k);
     }
     return true;
 }
@@ -145,7 +145,7 @@ static void multi_take(struct node *n, struct gather *g, uint32_t part, slice_t 
     struct multi *m = (struct multi *)g;
     if (m->topic != NULL && !m->keep_errors && !m->sees_missing && result.ptr[0] == QUEUE_NO_TOPIC) { /* or TOPIC_UNKNOWN */
         static const uint8_t empty[9] = {QUEUE_DONE}; /* no rows, none of them */
-        bool key = m->topic->config.stream && n->rules >= RULES_STREAM_KEYS; /* it may have had another name, or have gone for one that has its name now */
+        bool key = m->topic->config.stream && n->cluster_version >= FEATURE_STREAM_KEYS; /* it may have had another name, or have gone for one that has its name now */
         multi_no_topic(m, m->missing_ok && !key);
         if (m->missing_ok) {
             m->part(m, part, slice_of(empty, sizeof empty));
@@ -164,11 +164,11 @@ struct multi *multi_new(struct call *c, struct topic_ref *t, multi_part_fn part,
     m->n = c->n;
     m->part = part;
     m->end = end;
-    m->row_is_new = c->kept != NULL && c->kept->row_is_new;
+    m->row_is_new = c->deferred != NULL && c->deferred->row_is_new;
     if (t != NULL) {
         m->topic = t;
         m->topic_id = t->id;
-        m->kept = call_keep(c);
+        m->deferred = deferred_call_new(c);
         topic_hold(t);
     }
     return m;

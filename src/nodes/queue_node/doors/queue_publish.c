@@ -125,7 +125,7 @@ static struct publish_batch *batch_of(struct node *n, uint32_t group)
     return b;
 }
 
-static void batch_done(struct node *n, struct request *r, struct answer a);
+static void batch_done(struct node *n, struct request *r, struct reply a);
 
 static struct request *batch_request(struct node *n, struct publish_batch *b)
 {
@@ -173,7 +173,7 @@ static void join_transaction(struct call *c, uint32_t group, const struct publis
     target_add(b, t);
     queue_put_item(&b->items, it);
     list_push_back(&queue_doors(c->n)->batches_sent, &b->link);
-    transaction_take(c, batch_request(c->n, b));
+    transaction_add_request(c, batch_request(c->n, b));
 }
 
 void publish_add(struct call *c, struct topic_ref *t, struct publish_item *it, enum publish_view view, struct gather *all, uint32_t at)
@@ -212,7 +212,7 @@ static void target_reply(struct node *n, const struct publish_target *t, slice_t
             conn_reply(n, c, t->slot, reply);
         }
     }
-    topic_let_go(queue_doors(n), t->topic);
+    topic_release(queue_doors(n), t->topic);
 }
 
 static void put_id(struct buf *b, const struct publish_target *t, uint64_t offset, struct stream_id id)
@@ -317,10 +317,10 @@ static bool any_to_walk(slice_t reply)
     return false;
 }
 
-static void batch_done(struct node *n, struct request *r, struct answer a)
+static void batch_done(struct node *n, struct request *r, struct reply a)
 {
     struct publish_batch *b = (struct publish_batch *)(uintptr_t)r->arg;
-    if (a.kind == ANSWER_RESULT) {
+    if (a.kind == REPLY_RESULT) {
         struct reader items = reader_of(slice_of(r->payload.ptr + r->payload.len - b->items.len, b->items.len));
         queue_doors(n)->walking_items = any_to_walk(a.bytes);
         batch_answers(n, b, items, a.bytes);
@@ -405,7 +405,7 @@ void publish_timers(struct node *n)
 
 uint64_t doors_queue_deadline(const struct node *n)
 {
-    uint64_t members = local_members_deadline(n), consumes = consume_deadline(n), hands = hands_deadline(n);
+    uint64_t members = local_members_deadline(n), consumes = consume_deadline(n), hands = prefetch_deadline(n);
     uint64_t first = members < consumes ? members : consumes;
     return first < hands ? first : hands;
 }

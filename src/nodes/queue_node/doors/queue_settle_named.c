@@ -77,7 +77,7 @@ static void take_groups(struct multi *m, slice_t reply)
 /* Has the call run again with what was found. */
 static void settle_this(struct multi *m, slice_t group, const struct receipt *receipt)
 {
-    struct kept_call *k = m->kept;
+    struct deferred_call *k = m->deferred;
     struct conn *conn = conn_find(m->n, k->call.conn);
     struct buf text = {0};
     struct resp_value v = {0};
@@ -98,11 +98,11 @@ static void settle_this(struct multi *m, slice_t group, const struct receipt *re
                      .argc = k->call.argc - 1,
                      .argv = argv,
                      .slot = k->call.slot,
-                     .kept = k,
+                     .deferred = k,
                      .began_ms = k->call.began_ms};
-    m->kept = call_keep(&c);
+    m->deferred = deferred_call_new(&c);
     m->again = true;
-    kept_call_free(k);
+    deferred_call_free(k);
     free(argv);
     buf_fini(&text);
 }
@@ -127,7 +127,7 @@ static void take_named(struct multi *m, uint32_t step, slice_t reply)
                             .offset = offset,
                             .delivery = reader_u64(&r)},
                    asked;
-    slice_t given = m->sum == 0 ? m->kept->call.argv[ARG_RECEIPT] : SLICE_NONE;
+    slice_t given = m->sum == 0 ? m->deferred->call.argv[ARG_RECEIPT] : SLICE_NONE;
     bool other = given.len > 0 && get_receipt(given, &asked) &&
                  (asked.generation != found.generation || asked.delivery != found.delivery);
     if (!r.ok || offset != m->args[1] || other) {
@@ -189,5 +189,5 @@ static void handle_settle_named(struct call *c)
     multi_begin(m);
 }
 
-const struct command queue_settle_named = {
+const struct command queue_settle_by_id = {
     .name = "QUEUE.ACK", .flags = CMD_WRITE, .fn = handle_settle_named, .names = {{.kind = NAME_STREAM, .first = 1}}};

@@ -47,7 +47,7 @@ static void topic_rest(struct queue_doors *d, struct topic_ref *t)
     }
 }
 
-void topic_let_go(struct queue_doors *d, struct topic_ref *t)
+void topic_release(struct queue_doors *d, struct topic_ref *t)
 {
     syn_assert(t->held > 0);
     t->held--;
@@ -153,9 +153,9 @@ bool topic_has_group(const struct topic_ref *t, uint32_t group)
     return false;
 }
 
-bool groups_are_told(const struct node *n)
+bool groups_need_notify(const struct node *n)
 {
-    return !consensus_doubts(n->opt.protocol);
+    return !consensus_is_bft(n->opt.protocol);
 }
 
 void topic_put_open(struct buf *out, const struct topic_ref *t, uint32_t group)
@@ -184,7 +184,7 @@ static void groups_opened(struct node *n, struct gather *g, struct buf *reply)
     (void)reply;
     t->state = t->state == TOPIC_ASKED ? TOPIC_KNOWN : t->state;
     parked_calls_run(n, &t->put_off);
-    topic_let_go(queue_doors(n), t);
+    topic_release(queue_doors(n), t);
 }
 
 /* A group that cannot be told now is told by group 0's leader. */
@@ -213,7 +213,7 @@ static void open_groups(struct node *n, struct topic_ref *t)
     gather_go(n, &o->g);
 }
 
-static void take_asked_row(struct node *n, struct topic_ref *t, const struct request *r, struct answer a)
+static void take_asked_row(struct node *n, struct topic_ref *t, const struct request *r, struct reply a)
 {
     uint32_t *groups = malloc(LIMIT_PARTITIONS * sizeof *groups);
     syn_assert(groups != NULL);
@@ -222,12 +222,12 @@ static void take_asked_row(struct node *n, struct topic_ref *t, const struct req
     struct topic_row row;
     buf_clear(&t->error);
     t->state = TOPIC_MISSING;
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         buf_append_slice(&t->error, a.bytes);
     } else if (code == TOPIC_DONE && topic_get_row(&rd, &row, groups)) {
         t->state = TOPIC_NOT_ASKED;
         topic_learn(n, t, &row);
-        if (r->arg2 != 0 && reader_u8(&rd) == 1 && groups_are_told(n)) {
+        if (r->arg2 != 0 && reader_u8(&rd) == 1 && groups_need_notify(n)) {
             open_groups(n, t);
         }
     } else {
@@ -236,7 +236,7 @@ static void take_asked_row(struct node *n, struct topic_ref *t, const struct req
     free(groups);
 }
 
-static void done_row(struct node *n, struct request *r, struct answer a);
+static void done_row(struct node *n, struct request *r, struct reply a);
 
 /* --- the directory knows none: a string may have the name. And a stream that was ended or renamed is there until its group has heard of that, for every command */
 
@@ -254,22 +254,22 @@ static void create(struct node *n, struct topic_ref *t, bool stream)
 static void put_off_all(struct node *n, struct topic_ref *t)
 {
     while (!list_empty(&t->put_off)) {
-        struct kept_call *k = CONTAINER_OF(t->put_off.next, struct kept_call, call.link);
+        struct deferred_call *k = CONTAINER_OF(t->put_off.next, struct deferred_call, call.link);
         list_remove(&k->call.link);
-        kept_call_defer(n, k);
+        deferred_call_retry_later(n, k);
     }
 }
 
-static void name_known(struct node *n, struct request *r, struct answer a)
+static void name_known(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     struct reader rd = reader_of(a.bytes);
     reader_u8(&rd);
-    enum named is = a.kind == ANSWER_RESULT ? (enum named)reader_u8(&rd) : NAMED_NONE;
+    enum named is = a.kind == REPLY_RESULT ? (enum named)reader_u8(&rd) : NAMED_NONE;
     bool makes = r->arg2 != 0;
     if (t->state != TOPIC_ASKED) { /* it was learned meanwhile */
         parked_calls_run(n, &t->put_off);
-    } else if (makes && a.kind == ANSWER_RESULT && is != NAMED_STRING) {
+    } else if (makes && a.kind == REPLY_RESULT && is != NAMED_STRING) {
         create(n, t, true);
     } else if (is == NAMED_STREAM) {
         t->state = TOPIC_NOT_ASKED;
@@ -277,7 +277,7 @@ static void name_known(struct node *n, struct request *r, struct answer a)
     } else {
         buf_clear(&t->error);
         t->state = TOPIC_MISSING;
-        if (a.kind != ANSWER_RESULT) {
+        if (a.kind != REPLY_RESULT) {
             buf_append_slice(&t->error, a.bytes);
         } else if (is == NAMED_STRING) {
             buf_append_str(&t->error, "-" IS_STRING "\r\n");
@@ -286,7 +286,7 @@ static void name_known(struct node *n, struct request *r, struct answer a)
         }
         parked_calls_run(n, &t->put_off);
     }
-    topic_let_go(queue_doors(n), t);
+    topic_release(queue_doors(n), t);
 }
 
 uint32_t queue_group_of(const struct node *n, slice_t name)
@@ -306,13 +306,13 @@ static void ask_for_name(struct node *n, struct topic_ref *t, bool makes)
     request_submit(n, r);
 }
 
-static void done_row(struct node *n, struct request *r, struct answer a)
+static void done_row(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
-    bool looked = r->arg2 == 0, unknown = a.kind == ANSWER_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
-    if (t->state == TOPIC_ASKED && looked && unknown && n->rules >= RULES_STREAM_KEYS) {
+    bool looked = r->arg2 == 0, unknown = a.kind == REPLY_RESULT && a.bytes.len > 0 && a.bytes.ptr[0] == TOPIC_UNKNOWN;
+    if (t->state == TOPIC_ASKED && looked && unknown && n->cluster_version >= FEATURE_STREAM_KEYS) {
         ask_for_name(n, t, false);
-        topic_let_go(queue_doors(n), t);
+        topic_release(queue_doors(n), t);
         return;
     }
     if (t->state == TOPIC_ASKED) { /* else it was learned meanwhile, by a call that looked for itself */
@@ -321,7 +321,7 @@ static void done_row(struct node *n, struct request *r, struct answer a)
     if (t->state != TOPIC_ASKED) {
         parked_calls_run(n, &t->put_off);
     }
-    topic_let_go(queue_doors(n), t);
+    topic_release(queue_doors(n), t);
 }
 
 bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result)
@@ -340,28 +340,28 @@ bool topic_take_row(struct node *n, struct topic_ref *t, slice_t result)
     return code != TOPIC_UNKNOWN;
 }
 
-static void done_refresh(struct node *n, struct request *r, struct answer a)
+static void done_refresh(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
     t->refreshing = false;
-    if (a.kind == ANSWER_RESULT) {
+    if (a.kind == REPLY_RESULT) {
         topic_take_row(n, t, a.bytes);
     }
-    topic_let_go(queue_doors(n), t);
+    topic_release(queue_doors(n), t);
 }
 
 /* One call's own look at the row. */
-static void done_fresh(struct node *n, struct request *r, struct answer a)
+static void done_fresh(struct node *n, struct request *r, struct reply a)
 {
     struct topic_ref *t = (struct topic_ref *)(uintptr_t)r->arg;
-    struct kept_call *k = (struct kept_call *)(uintptr_t)r->arg2;
-    if (a.kind == ANSWER_RESULT) {
+    struct deferred_call *k = (struct deferred_call *)(uintptr_t)r->arg2;
+    if (a.kind == REPLY_RESULT) {
         topic_take_row(n, t, a.bytes);
         parked_call_run(n, &k->call);
     } else {
         parked_call_reply(n, &k->call, a.bytes);
     }
-    topic_let_go(queue_doors(n), t);
+    topic_release(queue_doors(n), t);
 }
 
 struct request *topic_row_request(struct node *n, struct topic_ref *t, request_done_fn done)
@@ -375,7 +375,7 @@ struct request *topic_row_request(struct node *n, struct topic_ref *t, request_d
     return r;
 }
 
-void topic_doubt(struct topic_ref *t, uint64_t id)
+void topic_invalidate(struct topic_ref *t, uint64_t id)
 {
     if (t->state == TOPIC_KNOWN && t->id == id) {
         t->state = TOPIC_NOT_ASKED;
@@ -401,7 +401,7 @@ static void ask(struct node *n, struct topic_ref *t, enum topic_want want, bool 
         request_submit(n, topic_row_request(n, t, done_row));
         return;
     }
-    if (want == WANT_OR_CREATE_STREAM && !together && n->rules >= RULES_STREAM_KEYS) {
+    if (want == WANT_OR_CREATE_STREAM && !together && n->cluster_version >= FEATURE_STREAM_KEYS) {
         ask_for_name(n, t, true);
     } else {
         create(n, t, want == WANT_OR_CREATE_STREAM);
@@ -427,13 +427,13 @@ static struct topic_ref *answer_missing(struct call *c, const struct topic_ref *
     return NULL;
 }
 
-void topics_looked(struct node *n, struct conn *c)
+void topics_release_txn(struct node *n, struct conn *c)
 {
-    struct buf *looked = &queue_conn(c)->looked;
+    struct buf *looked = &queue_conn(c)->txn_topics;
     for (size_t at = 0; at < looked->len; at += sizeof(struct topic_ref *)) {
         struct topic_ref *t;
         memcpy(&t, looked->ptr + at, sizeof t);
-        topic_let_go(queue_doors(n), t);
+        topic_release(queue_doors(n), t);
     }
     buf_fini(looked);
 }
@@ -460,7 +460,7 @@ static struct topic_ref *topic_in_transaction(struct call *c, struct topic_ref *
     }
     c->again = true;
     topic_hold(t);
-    buf_append(&queue_conn(c->conn)->looked, &t, sizeof t);
+    buf_append(&queue_conn(c->conn)->txn_topics, &t, sizeof t);
     conn_resume_with(c, t);
     if (t->state != TOPIC_ASKED) {
         ask(c->n, t, want, c->transaction != NULL);
@@ -477,9 +477,9 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
     if (c->transaction != NULL) {
         return topic_in_transaction(c, t, want);
     }
-    if (t->state == TOPIC_KNOWN && want == WANT_FRESH && c->kept == NULL) {
+    if (t->state == TOPIC_KNOWN && want == WANT_FRESH && c->deferred == NULL) {
         struct request *r = topic_row_request(c->n, t, done_fresh);
-        struct kept_call *k = call_keep(c);
+        struct deferred_call *k = deferred_call_new(c);
         list_push_back(&queue_doors(c->n)->put_off_fresh, &k->call.link);
         r->arg2 = (uintptr_t)k;
         c->later = true;
@@ -490,7 +490,7 @@ struct topic_ref *call_topic(struct call *c, slice_t name, enum topic_want want)
         return t;
     }
     bool look = want < WANT_OR_CREATE;
-    bool answered = t->state == TOPIC_MISSING && c->kept != NULL && t->asked_ms >= c->kept->since_ms && (look || t->asked_create);
+    bool answered = t->state == TOPIC_MISSING && c->deferred != NULL && t->asked_ms >= c->deferred->since_ms && (look || t->asked_create);
     if (answered) {
         return answer_missing(c, t, want);
     }

@@ -20,11 +20,11 @@ static bool bad(struct buf *reply, const char *text)
 }
 
 /* argv[1]; NULL: there is none, or the answer is false, and the error is in the reply. */
-static bool find(const struct node_group *g, const struct called *c, bool stream, const struct topic **t,
+static bool find(const struct node_group *g, const struct script_host_call *c, bool stream, const struct topic **t,
                  struct buf *reply)
 {
     slice_t name = c->argv[1];
-    if (!c->stored(c->arg, &name, reply)) {
+    if (!c->resolve_key(c->arg, &name, reply)) {
         return false;
     }
     *t = queue_topic_named(queue_machine(g)->sm, name);
@@ -39,7 +39,7 @@ static bool find(const struct node_group *g, const struct called *c, bool stream
 }
 
 /* The same; NULL: the error is in the reply, also when there is none. */
-static const struct topic *find_or_refuse(const struct node_group *g, const struct called *c, bool stream,
+static const struct topic *find_or_refuse(const struct node_group *g, const struct script_host_call *c, bool stream,
                                           struct buf *reply)
 {
     const struct topic *t = NULL;
@@ -52,20 +52,20 @@ static const struct topic *find_or_refuse(const struct node_group *g, const stru
     return t;
 }
 
-static void run(struct node *n, struct node_group *g, const struct applied *e, struct buf *op, struct buf *answers)
+static void run(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *op, struct buf *answers)
 {
     struct buf all = {0};
-    struct applied part = *e;
-    queue_together_join(&all, buf_slice(op));
+    struct applied_op part = *e;
+    queue_txn_add(&all, buf_slice(op));
     part.id = SERVICE_QUEUE;
     part.op = buf_slice(&all);
-    queue_apply_all(n, g, &part, answers);
+    queue_apply_txn(n, g, &part, answers);
     buf_fini(&all);
 }
 
 /* --- publishing */
 
-static void put_id(const struct called *c, const struct publish_item *it, bool stream, struct reader r,
+static void put_id(const struct script_host_call *c, const struct publish_item *it, bool stream, struct reader r,
                    struct buf *reply)
 {
     char text[64];
@@ -108,7 +108,7 @@ static void put_refusal(enum publish_status st, struct buf *reply)
     }
 }
 
-static void publish(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+static void publish(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
                     const struct publish_item *it, bool stream, struct buf *reply)
 {
     struct buf op = {0}, answers = {0};
@@ -128,15 +128,15 @@ static void publish(struct node *n, struct node_group *g, const struct applied *
     buf_fini(&answers);
 }
 
-struct publish_words {
+struct publish_args {
     slice_t key;
     bool has_key;
     struct buf headers; /* slice_t each */
 };
 
 /* One option and what follows it. */
-static bool publish_option(const struct called *c, uint32_t *i, struct publish_item *it, struct publish_words *w,
-                           struct buf *reply)
+static bool publish_option(const struct script_host_call *c, uint32_t *i, struct publish_item *it,
+                           struct publish_args *w, struct buf *reply)
 {
     slice_t word = c->argv[*i], v = *i + 1 < c->argc ? c->argv[*i + 1] : SLICE_NONE;
     uint32_t left = c->argc - *i - 1;
@@ -157,7 +157,7 @@ static bool publish_option(const struct called *c, uint32_t *i, struct publish_i
     if (slice_ieq(word, "FENCE") && left > 1 && digits_u64(c->argv[*i], &it->token)) {
         *i += 1;
         it->guard = v;
-        return c->stored(c->arg, &it->guard, reply) &&
+        return c->resolve_key(c->arg, &it->guard, reply) &&
                (it->guard.len > 0 || bad(reply, "the resource of FENCE must not be empty"));
     }
     if (slice_ieq(word, "HEADER") && left > 1 && v.len > 0 && v.len <= LIMIT_KEY_BYTES &&
@@ -171,8 +171,9 @@ static bool publish_option(const struct called *c, uint32_t *i, struct publish_i
 }
 
 /* As a door chooses it, but that without a key it is one of this group. */
-static uint32_t partition_of(struct node *n, const struct topic *t, const struct applied *e, const struct called *c,
-                             const struct publish_item *it, const struct publish_words *w)
+static uint32_t partition_of(struct node *n, const struct topic *t, const struct applied_op *e,
+                             const struct script_host_call *c, const struct publish_item *it,
+                             const struct publish_args *w)
 {
     uint32_t partitions = queue_topic_partitions(t);
     if (partitions > 1 && (w->has_key || it->dedup.len > 0)) {
@@ -181,11 +182,11 @@ static uint32_t partition_of(struct node *n, const struct topic *t, const struct
     return queue_topic_part_here(t, e->index + c->number);
 }
 
-static void call_publish(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                         struct buf *reply)
+static void call_publish(struct node *n, struct node_group *g, const struct applied_op *e,
+                         const struct script_host_call *c, struct buf *reply)
 {
     struct publish_item it = {.trim_maxlen = UINT64_MAX};
-    struct publish_words w = {0};
+    struct publish_args w = {0};
     struct buf body = {0};
     bool ok = true;
     for (uint32_t i = 3; i < c->argc && ok;) {
@@ -207,7 +208,8 @@ static void call_publish(struct node *n, struct node_group *g, const struct appl
 }
 
 /* [NOMKSTREAM] [MAXLEN [= | ~] threshold] id, from 2 on. */
-static bool add_words(const struct called *c, uint32_t *i, struct publish_item *it, bool *no_make, struct buf *reply)
+static bool add_words(const struct script_host_call *c, uint32_t *i, struct publish_item *it, bool *no_make,
+                      struct buf *reply)
 {
     *no_make = slice_ieq(c->argv[*i], "NOMKSTREAM");
     *i += *no_make;
@@ -232,8 +234,8 @@ static bool add_words(const struct called *c, uint32_t *i, struct publish_item *
     return part || it->id.ms != 0 || it->id.seq != 0 || bad(reply, "The ID specified in XADD must be greater than 0-0");
 }
 
-static void call_xadd(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                      struct buf *reply)
+static void call_xadd(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct script_host_call *c, struct buf *reply)
 {
     struct publish_item it = {.flags = MESSAGE_FIELDS, .trim_maxlen = UINT64_MAX};
     struct buf body = {0};
@@ -265,8 +267,9 @@ static void call_xadd(struct node *n, struct node_group *g, const struct applied
 /* --- settling */
 
 /* How many of them were open. */
-static uint32_t settle(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                       const struct topic *t, slice_t group, uint32_t count, const struct buf *items)
+static uint32_t settle(struct node *n, struct node_group *g, const struct applied_op *e,
+                       const struct script_host_call *c, const struct topic *t, slice_t group, uint32_t count,
+                       const struct buf *items)
 {
     struct buf op = {0}, answers = {0};
     uint32_t done = 0;
@@ -283,8 +286,8 @@ static uint32_t settle(struct node *n, struct node_group *g, const struct applie
 }
 
 /* argv: name, topic, GROUP, group, receipts up to `to`, of which each is settled like this one. */
-static void settle_receipts(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                            uint32_t to, struct settle_item it, struct buf *reply)
+static void settle_receipts(struct node *n, struct node_group *g, const struct applied_op *e,
+                            const struct script_host_call *c, uint32_t to, struct settle_item it, struct buf *reply)
 {
     struct buf items = {0};
     bool ok = slice_ieq(c->argv[2], "GROUP") || bad(reply, "syntax error: GROUP name must follow the topic");
@@ -308,14 +311,14 @@ static void settle_receipts(struct node *n, struct node_group *g, const struct a
     buf_fini(&items);
 }
 
-static void call_ack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
+static void call_ack(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
                      struct buf *reply)
 {
     settle_receipts(n, g, e, c, c->argc, (struct settle_item){.kind = SETTLE_ACK}, reply);
 }
 
-static void call_extend(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                        struct buf *reply)
+static void call_extend(struct node *n, struct node_group *g, const struct applied_op *e,
+                        const struct script_host_call *c, struct buf *reply)
 {
     struct settle_item it = {.kind = SETTLE_EXTEND};
     if (c->argc != 6 || !digits_u64(c->argv[5], &it.delay_ms) || it.delay_ms > LIMIT_TTL_MS) {
@@ -325,8 +328,8 @@ static void call_extend(struct node *n, struct node_group *g, const struct appli
     settle_receipts(n, g, e, c, 5, it, reply);
 }
 
-static void call_nack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                      struct buf *reply)
+static void call_nack(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct script_host_call *c, struct buf *reply)
 {
     struct settle_item it = {.kind = SETTLE_NACK, .mode = NACK_FAIL, .delay_ms = SETTLE_DELAY_DEFAULT};
     bool ok = true;
@@ -351,8 +354,8 @@ static void call_nack(struct node *n, struct node_group *g, const struct applied
     settle_receipts(n, g, e, c, 5, it, reply);
 }
 
-static void call_xack(struct node *n, struct node_group *g, const struct applied *e, const struct called *c,
-                      struct buf *reply)
+static void call_xack(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct script_host_call *c, struct buf *reply)
 {
     struct buf items = {0};
     const struct topic *t = NULL;
@@ -368,7 +371,7 @@ static void call_xack(struct node *n, struct node_group *g, const struct applied
     buf_fini(&items);
 }
 
-const struct callable queue_callables[] = {
+const struct script_command queue_callables[] = {
     {"QUEUE.PUBLISH", 3, false, call_publish},
     {"QUEUE.ACK", 5, false, call_ack},
     {"QUEUE.NACK", 5, false, call_nack},

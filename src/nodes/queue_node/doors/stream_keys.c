@@ -1,5 +1,5 @@
-/* What commands for keys of any type do with a stream (struct keys of service.h; docs/internals/queue.md, "Streams are
- * keys").
+/* What commands for keys of any type do with a stream (struct key_type_ops of service.h; docs/internals/queue.md,
+ * "Streams are keys").
  *
  * The group of the stream's partition says whether it is there, and only of one that is there the directory of topics
  * is asked. */
@@ -31,9 +31,9 @@ static void answer_int(struct node *n, struct key_call *k, int64_t v)
 }
 
 /* A `done` of each step begins with this. True: there is an answer to go on with. */
-static bool heard(struct node *n, struct key_call *k, struct answer a)
+static bool heard(struct node *n, struct key_call *k, struct reply a)
 {
-    if (a.kind != ANSWER_RESULT) {
+    if (a.kind != REPLY_RESULT) {
         k->done(n, k, a.bytes);
         return false;
     }
@@ -90,15 +90,15 @@ static void object(struct node *n, struct key_call *k)
 
 static void memory(struct node *n, struct key_call *k)
 {
-    answer_int(n, k, (int64_t)(k->kept[BYTES] + k->key.len));
+    answer_int(n, k, (int64_t)(k->priv[BYTES] + k->key.len));
 }
 
 /* --- DEL */
 
-static void dropped(struct node *n, struct request *r, struct answer a)
+static void dropped(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
-    if (a.kind == ANSWER_RESULT) {
+    if (a.kind == REPLY_RESULT) {
         answer_int(n, k, 1);
     } else {
         answer_half_done(n, k);
@@ -108,20 +108,20 @@ static void dropped(struct node *n, struct request *r, struct answer a)
 /* The directory has ended it for this command: whoever asks next must not find its partition. */
 static void drop(struct node *n, struct key_call *k)
 {
-    struct topic_ref *t = topic_by_id(n, k->kept[TOPIC]);
+    struct topic_ref *t = topic_by_id(n, k->priv[TOPIC]);
     if (t != NULL) {
-        topic_doubt(t, k->kept[TOPIC]);
+        topic_invalidate(t, k->priv[TOPIC]);
     }
-    if (!groups_are_told(n)) {
+    if (!groups_need_notify(n)) {
         answer_int(n, k, 1);
         return;
     }
     struct request *r = queue_request(n, queue_group_of(n, k->key), QUEUE_OP_DROP, dropped);
-    queue_put_drop(&r->payload, k->kept[TOPIC]);
+    queue_put_drop(&r->payload, k->priv[TOPIC]);
     submit(n, r, k);
 }
 
-static void ended(struct node *n, struct request *r, struct answer a)
+static void ended(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
     if (heard(n, k, a)) {
@@ -129,7 +129,7 @@ static void ended(struct node *n, struct request *r, struct answer a)
         if (reader_u8(&in) == TOPIC_DONE && reader_u32(&in) > 0) {
             drop(n, k);
         } else {
-            k->again(n, k);
+            k->retry(n, k);
         }
     }
 }
@@ -137,13 +137,13 @@ static void ended(struct node *n, struct request *r, struct answer a)
 static void del(struct node *n, struct key_call *k)
 {
     struct request *r = topics_request(n, TOPIC_OP_END, ended);
-    topic_put_end(&r->payload, &k->kept[TOPIC], 1);
+    topic_put_end(&r->payload, &k->priv[TOPIC], 1);
     submit(n, r, k);
 }
 
 /* --- TTL and EXPIRE, and their like */
 
-static void expiry_known(struct node *n, struct request *r, struct answer a)
+static void expiry_known(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
     if (!heard(n, k, a)) {
@@ -152,18 +152,18 @@ static void expiry_known(struct node *n, struct request *r, struct answer a)
     struct reader in = reader_of(a.bytes);
     reader_u8(&in);
     uint8_t has = reader_u8(&in);
-    uint64_t left_ms = reader_u64(&in), unix_ms = reader_u64(&in), v = k->kept[HOW] & IN_UNIX_TIME ? unix_ms : left_ms;
+    uint64_t left_ms = reader_u64(&in), unix_ms = reader_u64(&in), v = k->priv[HOW] & IN_UNIX_TIME ? unix_ms : left_ms;
     if (has == EXPIRY_NO_STREAM) {
-        k->again(n, k);
+        k->retry(n, k);
         return;
     }
-    answer_int(n, k, has == EXPIRY_NEVER ? -1 : (int64_t)(k->kept[HOW] & IN_MS ? v : (v + 500) / 1000));
+    answer_int(n, k, has == EXPIRY_NEVER ? -1 : (int64_t)(k->priv[HOW] & IN_MS ? v : (v + 500) / 1000));
 }
 
 static void ask_for_expiry(struct node *n, struct key_call *k, uint64_t how)
 {
-    k->kept[HOW] = how;
-    query(n, k, topics_group(n), &(struct queue_query){.kind = QQ_EXPIRY, .topic = k->kept[TOPIC]}, expiry_known);
+    k->priv[HOW] = how;
+    query(n, k, topics_group(n), &(struct queue_query){.kind = QQ_EXPIRY, .topic = k->priv[TOPIC]}, expiry_known);
 }
 
 static void ttl(struct node *n, struct key_call *k)
@@ -183,7 +183,7 @@ static void pexpiretime(struct node *n, struct key_call *k)
     ask_for_expiry(n, k, IN_UNIX_TIME | IN_MS);
 }
 
-static void expire_done(struct node *n, struct request *r, struct answer a)
+static void expire_done(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
     if (!heard(n, k, a)) {
@@ -194,7 +194,7 @@ static void expire_done(struct node *n, struct request *r, struct answer a)
     if (what == EXPIRE_GONE) {
         drop(n, k);
     } else if (what == EXPIRE_NONE) {
-        k->again(n, k);
+        k->retry(n, k);
     } else {
         answer_int(n, k, what == EXPIRE_SET);
     }
@@ -233,7 +233,7 @@ static bool expire_flags(const struct key_call *k, uint8_t *flags)
 
 static void expire_by(struct node *n, struct key_call *k, uint64_t how)
 {
-    struct topic_expire e = {.topic = k->kept[TOPIC]};
+    struct topic_expire e = {.topic = k->priv[TOPIC]};
     int64_t v = 0;
     if (!number_parse(k->argv[2], &v) || !expire_flags(k, &e.flags)) {
         answer_int(n, k, 0);
@@ -264,20 +264,20 @@ static void pexpireat(struct node *n, struct key_call *k)
 
 static void persist(struct node *n, struct key_call *k)
 {
-    submit_expire(n, k, &(struct topic_expire){.topic = k->kept[TOPIC], .flags = EXPIRE_NEVER});
+    submit_expire(n, k, &(struct topic_expire){.topic = k->priv[TOPIC], .flags = EXPIRE_NEVER});
 }
 
 /* --- RENAME, RENAMENX and MOVE: words are the command, the old name and the new one */
 
 static void answer_renamed(struct node *n, struct key_call *k)
 {
-    k->done(n, k, k->kept[HOW] == ONLY_NEW ? SLICE_LIT(":1\r\n") : SLICE_LIT("+OK\r\n"));
+    k->done(n, k, k->priv[HOW] == ONLY_NEW ? SLICE_LIT(":1\r\n") : SLICE_LIT("+OK\r\n"));
 }
 
-static void opened(struct node *n, struct request *r, struct answer a)
+static void opened(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
-    if (a.kind == ANSWER_RESULT) {
+    if (a.kind == REPLY_RESULT) {
         answer_renamed(n, k);
     } else {
         answer_half_done(n, k);
@@ -288,15 +288,15 @@ static void refuse_rename(struct node *n, struct key_call *k, uint8_t code)
 {
     struct buf b = {0};
     if (code == TOPIC_UNKNOWN) {
-        k->again(n, k);
+        k->retry(n, k);
         return;
     }
-    if (code == TOPIC_EXISTS && k->kept[HOW] == ONLY_NEW) {
+    if (code == TOPIC_EXISTS && k->priv[HOW] == ONLY_NEW) {
         resp_int(&b, 0);
     } else if (code == TOPIC_EXISTS) {
         resp_error(&b, "ERR", "a topic has the new name, which is no key: nothing was done. QUEUE.DELETE deletes it");
     } else {
-        resp_error(&b, "CROSSGROUP", "the keys live in different groups: nothing was done. " CROSSGROUP_TODO);
+        resp_error(&b, "CROSSGROUP", "the keys live in different groups: nothing was done. " CROSSGROUP_HINT);
     }
     k->done(n, k, buf_slice(&b));
     buf_fini(&b);
@@ -313,7 +313,7 @@ static void open_renamed(struct node *n, struct key_call *k, const struct topic_
     submit(n, r, k);
 }
 
-static void renamed(struct node *n, struct request *r, struct answer a)
+static void renamed(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
     if (!heard(n, k, a)) {
@@ -328,11 +328,11 @@ static void renamed(struct node *n, struct request *r, struct answer a)
         refuse_rename(n, k, code);
         return;
     }
-    struct topic_ref *t = topic_by_id(n, k->kept[TOPIC]);
+    struct topic_ref *t = topic_by_id(n, k->priv[TOPIC]);
     if (t != NULL) {
-        topic_doubt(t, k->kept[TOPIC]);
+        topic_invalidate(t, k->priv[TOPIC]);
     }
-    if (groups_are_told(n)) {
+    if (groups_need_notify(n)) {
         open_renamed(n, k, &row, groups[0]);
     } else {
         answer_renamed(n, k);
@@ -342,11 +342,11 @@ static void renamed(struct node *n, struct request *r, struct answer a)
 static void rename_it(struct node *n, struct key_call *k)
 {
     struct request *r = topics_request(n, TOPIC_OP_RENAME, renamed);
-    topic_put_rename(&r->payload, k->kept[TOPIC], k->argv[2], k->kept[HOW] == ONLY_NEW, k->kept[INSTEAD]);
+    topic_put_rename(&r->payload, k->priv[TOPIC], k->argv[2], k->priv[HOW] == ONLY_NEW, k->priv[INSTEAD]);
     submit(n, r, k);
 }
 
-static void new_name_known(struct node *n, struct request *r, struct answer a)
+static void new_name_known(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
     if (!heard(n, k, a)) {
@@ -355,7 +355,7 @@ static void new_name_known(struct node *n, struct request *r, struct answer a)
     struct reader in = reader_of(a.bytes);
     reader_u8(&in);
     bool there = reader_u8(&in) != NAMED_NONE;
-    k->kept[INSTEAD] = reader_u64(&in);
+    k->priv[INSTEAD] = reader_u64(&in);
     if (there) {
         answer_int(n, k, 0);
     } else {
@@ -365,7 +365,7 @@ static void new_name_known(struct node *n, struct request *r, struct answer a)
 
 static void renamenx(struct node *n, struct key_call *k)
 {
-    k->kept[HOW] = ONLY_NEW;
+    k->priv[HOW] = ONLY_NEW;
     if (k->new_is_string) {
         answer_int(n, k, 0);
     } else {
@@ -406,7 +406,7 @@ static const struct key_command COMMANDS[] = {
     {NULL, false, NULL},
 };
 
-static void found(struct node *n, struct request *r, struct answer a)
+static void found(struct node *n, struct request *r, struct reply a)
 {
     struct key_call *k = call_of(r);
     if (!heard(n, k, a)) {
@@ -415,8 +415,8 @@ static void found(struct node *n, struct request *r, struct answer a)
     struct reader in = reader_of(a.bytes);
     reader_u8(&in);
     bool there = reader_u8(&in) == NAMED_STREAM;
-    k->kept[TOPIC] = reader_u64(&in);
-    k->kept[BYTES] = reader_u64(&in);
+    k->priv[TOPIC] = reader_u64(&in);
+    k->priv[BYTES] = reader_u64(&in);
     if (there) {
         k->command->run(n, k);
     } else {
@@ -455,20 +455,23 @@ static uint64_t count_keys(const struct node_group *g, uint32_t database)
     return m != NULL ? queue_sm_key_count(m->sm, database) : 0;
 }
 
-static enum key_there has(const struct node_group *g, slice_t key)
+static enum key_presence has(const struct node_group *g, slice_t key)
 {
     const struct queue_machine *m = queue_machine(g);
     struct stream_key stream = {0};
-    return m == NULL ? KEY_NONE : queue_sm_key(m->sm, key, &stream) ? KEY_THERE : stream.id != 0 ? KEY_NAMED : KEY_NONE;
+    return m == NULL                           ? KEY_NONE
+           : queue_sm_key(m->sm, key, &stream) ? KEY_EXISTS
+           : stream.id != 0                    ? KEY_RESERVED
+                                               : KEY_NONE;
 }
 
-const struct keys STREAM_KEYS = {.type = "stream",
-                                 .rules = RULES_STREAM_KEYS,
-                                 .commands = COMMANDS,
-                                 .find = find,
-                                 .ask_page = ask_page,
-                                 .ask_count = ask_count,
-                                 .take = take_key,
-                                 .clear = streams_clear,
-                                 .count = count_keys,
-                                 .has = has};
+const struct key_type_ops STREAM_KEYS = {.type = "stream",
+                                         .min_version = FEATURE_STREAM_KEYS,
+                                         .commands = COMMANDS,
+                                         .find = find,
+                                         .encode_page_query = ask_page,
+                                         .encode_count_query = ask_count,
+                                         .decode_key = take_key,
+                                         .clear = streams_clear,
+                                         .count = count_keys,
+                                         .lookup = has};

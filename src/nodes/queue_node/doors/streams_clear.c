@@ -63,7 +63,7 @@ static void ended(struct node *n, struct clear *x, struct reader *r)
     x->renamed = went < x->page.len / sizeof(uint64_t);
     buf_clear(&x->page);
     buf_append_slice(&x->page, reader_take(r, reader_left(r)));
-    if (!groups_are_told(n) || went == 0) {
+    if (!groups_need_notify(n) || went == 0) {
         next(n, x);
         return;
     }

@@ -100,7 +100,7 @@ static struct chunk *open_chunk(struct queue_log *q, struct part *p, const struc
     chunk_data_begin(&y->data);
     list_push_back(&q->open, &y->link);
     struct chunk *c = part_push(p);
-    q->equal_chunks++;
+    q->bft_chunks++;
     c->base = m->offset;
     c->bytes = CHUNK_HEAD_BYTES;
     c->state = CHUNK_OPEN;
@@ -155,7 +155,7 @@ void queue_log_append(struct queue_log *q, const struct queue_appended *m)
         q->may_retry = true;
     }
     if (p->equal) {
-        equal_close(q);
+        bft_close_chunks(q);
     }
     log_spill(q);
 }
@@ -191,6 +191,6 @@ void queue_log_trim(struct queue_log *q, uint64_t topic, uint32_t partition, uin
     release_unneeded(q, p, 0, again < TRIM_LOOKS ? again : TRIM_LOOKS);
     p->start = start > p->start ? start : p->start;
     if (p->equal) {
-        equal_trim(q, p, start);
+        bft_trim_chunks(q, p, start);
     }
 }

@@ -22,7 +22,7 @@ struct queue_log_options {
     void (*write)(void *arg, uint64_t file, uint64_t offset, struct buf *take_data);
     void (*read)(void *arg, uint64_t file, uint64_t offset, uint32_t bytes);         /* answered by queue_log_loaded */
     bool (*needed)(void *arg, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to); /* queue_sm_needs */
-    /* Where replicas may lie: 32 bytes that name these. All replicas then have the same chunks, and queue_log_cut of queue_log_equal.h takes the place of queue_log_snapshot. */
+    /* Where replicas may lie: 32 bytes that name these. All replicas then have the same chunks, and queue_log_bft_snapshot of queue_log_equal.h takes the place of queue_log_snapshot. */
     void (*digest)(void *arg, slice_t bytes, uint8_t *out);
 };
 struct queue_log;
@@ -67,8 +67,8 @@ bool queue_log_restore(struct queue_log *q, slice_t table);
  * with those of the newest durable snapshot, all that must be kept. */
 void queue_log_files(struct queue_log *q, struct buf *out);
 /* pinned: bytes of files in which nothing lives, that only the newest snapshot names. gone: of files that queue_log_files no longer named. */
-struct queue_log_waste { uint64_t pinned, gone; };
-void queue_log_waste(const struct queue_log *q, struct queue_log_waste *out);
+struct queue_log_reclaimable { uint64_t pinned, gone; };
+void queue_log_reclaimable(const struct queue_log *q, struct queue_log_reclaimable *out);
 /* Called now and then, looks at a few hundred chunks: those not needed go, wherever they are; those in files less than a quarter alive are
  * read and written anew; those that could not be read may be tried again, and so may writes. */
 void queue_log_tidy(struct queue_log *q);

@@ -13,20 +13,20 @@
 #include <stdlib.h>
 
 enum {
-    EQUAL_MAGIC = 0x31455153 /* "SQE1" */,
+    TABLE_MAGIC = 0x31455153 /* "SQE1" */,
     PART_ROW_BYTES = 16,
     CHUNK_ROW_BYTES = 52 + QUEUE_DIGEST_BYTES,
-    PLACE_BYTES = 16
+    LOCATION_BYTES = 16
 };
 
-void equal_close(struct queue_log *q)
+void bft_close_chunks(struct queue_log *q)
 {
-    while (q->open_bytes > (uint64_t)q->o.chunk_bytes * EQUAL_OPEN_CHUNKS) {
+    while (q->open_bytes > (uint64_t)q->o.chunk_bytes * BFT_OPEN_CHUNKS) {
         young_close(q, CONTAINER_OF(q->open.next, struct young, link));
     }
 }
 
-void equal_trim(struct queue_log *q, struct part *p, uint64_t start)
+void bft_trim_chunks(struct queue_log *q, struct part *p, uint64_t start)
 {
     const struct chunk *c = p->n > 0 ? part_chunk(p, p->n - 1) : NULL;
     if (c != NULL && c->state == CHUNK_OPEN && chunk_last(c) < start && !chunk_needed(q, p, c)) {
@@ -37,39 +37,39 @@ void equal_trim(struct queue_log *q, struct part *p, uint64_t start)
 /* Others that nobody needs are perhaps gone on another replica. */
 static void count_chunks(struct queue_log *q)
 {
-    q->equal_chunks = 0;
+    q->bft_chunks = 0;
     list_each (it, &q->parts) {
         const struct part *p = CONTAINER_OF(it, struct part, all);
         for (uint32_t i = 0; i < p->n; i++) {
             const struct chunk *c = part_chunk(p, i);
-            q->equal_chunks += c->state == CHUNK_OPEN || chunk_needed(q, p, c);
+            q->bft_chunks += c->state == CHUNK_OPEN || chunk_needed(q, p, c);
         }
     }
 }
 
 bool queue_log_full(struct queue_log *q, uint64_t most)
 {
-    if (q->equal_chunks >= most && q->counted_for == 0) {
+    if (q->bft_chunks >= most && q->counted_for == 0) {
         count_chunks(q);
         q->counted_for = (uint32_t)(most / 64);
     } else if (q->counted_for > 0) {
         q->counted_for--;
     }
-    return q->equal_chunks >= most;
+    return q->bft_chunks >= most;
 }
 
-void queue_log_complete(struct queue_log *q)
+void queue_log_import_done(struct queue_log *q)
 {
     count_chunks(q);
     q->counted_for = 0;
 }
 
-void queue_log_close(struct queue_log *q)
+void queue_log_close_chunks(struct queue_log *q)
 {
     while (!list_empty(&q->open)) {
         young_close(q, CONTAINER_OF(q->open.next, struct young, link));
     }
-    queue_log_complete(q);
+    queue_log_import_done(q);
 }
 
 static void drop_unneeded(struct queue_log *q)
@@ -109,12 +109,12 @@ static struct part **parts_sorted(const struct queue_log *q, uint32_t *n)
     return all;
 }
 
-static void put_row(const struct part *p, const struct chunk *c, struct buf *table, struct buf *places)
+static void put_row(const struct part *p, const struct chunk *c, struct buf *table, struct buf *locations)
 {
     uint32_t at;
-    buf_put_u64(places, chunk_place(c, &at)->number);
-    buf_put_u32(places, at);
-    buf_put_u32(places, c->bytes);
+    buf_put_u64(locations, chunk_location(c, &at)->number);
+    buf_put_u32(locations, at);
+    buf_put_u32(locations, c->bytes);
     buf_put_u64(table, c->base);
     buf_put_u32(table, c->span);
     buf_put_u32(table, c->count);
@@ -124,7 +124,7 @@ static void put_row(const struct part *p, const struct chunk *c, struct buf *tab
     buf_append(table, part_digest(p, c), QUEUE_DIGEST_BYTES);
 }
 
-void queue_log_describe(struct queue_log *q, struct buf *table, struct buf *places, struct buf *files)
+void queue_log_describe(struct queue_log *q, struct buf *table, struct buf *locations, struct buf *files)
 {
     uint32_t n;
     while (!list_empty(&q->closed)) {
@@ -132,26 +132,26 @@ void queue_log_describe(struct queue_log *q, struct buf *table, struct buf *plac
     }
     log_files_begin(q);
     struct part **all = parts_sorted(q, &n);
-    buf_put_u32(table, EQUAL_MAGIC);
+    buf_put_u32(table, TABLE_MAGIC);
     buf_put_u32(table, n);
     for (uint32_t i = 0; i < n; i++) {
         buf_put_u64(table, all[i]->topic);
         buf_put_u32(table, all[i]->partition);
         buf_put_u32(table, all[i]->n);
         for (uint32_t k = 0; k < all[i]->n; k++) {
-            put_row(all[i], part_chunk(all[i], k), table, places);
+            put_row(all[i], part_chunk(all[i], k), table, locations);
         }
     }
     free(all);
     log_files_end(q, files);
 }
 
-void queue_log_cut(struct queue_log *q, struct buf *table, struct buf *places, struct buf *files)
+void queue_log_bft_snapshot(struct queue_log *q, struct buf *table, struct buf *locations, struct buf *files)
 {
     syn_assert(q->o.digest != NULL);
-    queue_log_close(q);
+    queue_log_close_chunks(q);
     drop_unneeded(q);
-    queue_log_describe(q, table, places, files);
+    queue_log_describe(q, table, locations, files);
 }
 
 /* --- what comes from a disk, or from another replica */
@@ -186,7 +186,7 @@ static bool get_rows(struct reader *r, struct row *row, uint32_t n, row_fn fn, v
 static bool table_read(slice_t table, row_fn fn, void *arg)
 {
     struct reader r = reader_of(table);
-    bool ok = reader_u32(&r) == EQUAL_MAGIC;
+    bool ok = reader_u32(&r) == TABLE_MAGIC;
     uint32_t parts = reader_u32(&r);
     struct row row = {0};
     ok = ok && r.ok && parts <= reader_left(&r) / PART_ROW_BYTES;
@@ -214,41 +214,41 @@ bool queue_table_digests(slice_t table, struct buf *out)
 
 struct restoring {
     struct queue_log *q;
-    struct reader places;
+    struct reader locations;
 };
 
 static bool restore_row(void *arg, const struct row *row)
 {
     struct restoring *s = arg;
     struct chunk c = row->c;
-    uint64_t file = reader_u64(&s->places);
-    c.at = reader_u32(&s->places);
+    uint64_t file = reader_u64(&s->locations);
+    c.at = reader_u32(&s->locations);
     struct part *p = part_get(s->q, row->topic, row->partition);
-    if (reader_u32(&s->places) != row->bytes || !s->places.ok || !chunk_restore(s->q, p, c, file, row->bytes)) {
+    if (reader_u32(&s->locations) != row->bytes || !s->locations.ok || !chunk_restore(s->q, p, c, file, row->bytes)) {
         return false;
     }
     memcpy(part_digest(p, part_chunk(p, p->n - 1)), row->digest, QUEUE_DIGEST_BYTES);
-    s->q->equal_chunks++;
+    s->q->bft_chunks++;
     return true;
 }
 
-bool queue_log_restore_cut(struct queue_log *q, slice_t table, slice_t places)
+bool queue_log_bft_restore(struct queue_log *q, slice_t table, slice_t locations)
 {
     syn_assert(q->o.digest != NULL && list_empty(&q->parts) && list_empty(&q->files) && list_empty(&q->writes));
-    struct restoring s = {q, reader_of(places)};
-    bool ok = table_read(table, restore_row, &s) && reader_done(&s.places) && places_are_apart(q);
+    struct restoring s = {q, reader_of(locations)};
+    bool ok = table_read(table, restore_row, &s) && reader_done(&s.locations) && places_are_apart(q);
     if (!ok) {
         log_clear(q);
     }
     return ok;
 }
 
-bool queue_place_at(slice_t places, uint32_t number, uint64_t *file, uint32_t *at, uint32_t *bytes)
+bool queue_chunk_location(slice_t locations, uint32_t number, uint64_t *file, uint32_t *at, uint32_t *bytes)
 {
-    if (number >= places.len / PLACE_BYTES) {
+    if (number >= locations.len / LOCATION_BYTES) {
         return false;
     }
-    const uint8_t *p = places.ptr + (size_t)number * PLACE_BYTES;
+    const uint8_t *p = locations.ptr + (size_t)number * LOCATION_BYTES;
     *file = le64_get(p);
     *at = le32_get(p + 8);
     *bytes = le32_get(p + 12);

@@ -17,7 +17,7 @@ static bool room_for(const struct part *p, const struct chunk *c, uint32_t *i)
     return *i == p->n || part_chunk(p, *i)->base > chunk_last(c);
 }
 
-bool queue_log_take(struct queue_log *q, slice_t bytes)
+bool queue_log_import(struct queue_log *q, slice_t bytes)
 {
     uint64_t topic;
     uint32_t partition, i;
@@ -78,7 +78,7 @@ static struct known *known_chunks(const struct queue_log *q, size_t *n)
 static bool adopt(struct queue_log *q, const struct known *k)
 {
     if (k->chunk->state == CHUNK_WRITING) {
-        return queue_log_take(q, buf_slice(&k->chunk->young->data.bytes));
+        return queue_log_import(q, buf_slice(&k->chunk->young->data.bytes));
     }
     struct part *p = part_get(q, k->part->topic, k->part->partition);
     struct chunk c = *k->chunk;

@@ -127,7 +127,7 @@ struct queue_log {
     struct list parts;
     struct list open, closed;          /* struct young, oldest first */
     uint64_t next_serial;
-    uint32_t equal_chunks, counted_for;/* queue_log_full */
+    uint32_t bft_chunks, counted_for;/* queue_log_full */
     uint64_t young_bytes;              /* L2 */
     uint64_t writing_bytes, open_bytes;/* of them, those of WRITING and of OPEN chunks */
     struct map files_by_number;
@@ -214,14 +214,14 @@ void cache_forget(struct queue_log *q, const struct chunk *c); /* STORED: it is 
 void log_clear(struct queue_log *q); /* queue_log.c: as if new, with its options */
 
 /* queue_log_equal.c */
-void equal_close(struct queue_log *q);                                       /* the oldest open ones, while there is too much in all of them */
-void equal_trim(struct queue_log *q, struct part *p, uint64_t start);        /* the open one, if it ends below start */
+void bft_close_chunks(struct queue_log *q);                                       /* the oldest open ones, while there is too much in all of them */
+void bft_trim_chunks(struct queue_log *q, struct part *p, uint64_t start);        /* the open one, if it ends below start */
 
 /* queue_log_save.c */
 void put_id(struct buf *out, struct stream_id id);
 struct stream_id get_id(struct reader *r);
-void log_files_begin(struct queue_log *q);     /* a table is about to be made: chunk_place for each of its rows, then log_files_end */
-struct log_file *chunk_place(const struct chunk *c, uint32_t *at);
+void log_files_begin(struct queue_log *q);     /* a table is about to be made: chunk_location for each of its rows, then log_files_end */
+struct log_file *chunk_location(const struct chunk *c, uint32_t *at);
 void log_files_end(struct queue_log *q, struct buf *files);
 /* c, which is sound in itself, comes to the end of p with its place, as a table names it. False: it cannot be there. */
 bool chunk_restore(struct queue_log *q, struct part *p, struct chunk c, uint64_t number, uint32_t bytes);

@@ -158,7 +158,7 @@ void chunk_release(struct queue_log *q, struct part *p, struct chunk *c)
         syn_assert(q->young_bytes >= c->bytes);
         q->young_bytes -= c->bytes;
         q->open_bytes -= c->state == CHUNK_OPEN ? c->bytes : 0;
-        q->equal_chunks -= c->state == CHUNK_OPEN;
+        q->bft_chunks -= c->state == CHUNK_OPEN;
         if (c->state == CHUNK_WRITING) {
             q->writing_bytes -= c->bytes;
             write_forget(write_find(q, y->file->number, y->at));

@@ -34,7 +34,7 @@ void put_id(struct buf *out, struct stream_id id)
     buf_put_u64(out, id.seq);
 }
 
-struct log_file *chunk_place(const struct chunk *c, uint32_t *at)
+struct log_file *chunk_location(const struct chunk *c, uint32_t *at)
 {
     struct log_file *f = c->state == CHUNK_STORED ? c->file : c->young->file;
     *at = c->state == CHUNK_STORED ? c->at : c->young->at;
@@ -46,7 +46,7 @@ struct log_file *chunk_place(const struct chunk *c, uint32_t *at)
 static void put_chunk(struct buf *out, const struct chunk *c)
 {
     uint32_t at;
-    const struct log_file *f = chunk_place(c, &at);
+    const struct log_file *f = chunk_location(c, &at);
     buf_put_u64(out, f->number);
     buf_put_u32(out, at);
     buf_put_u32(out, c->bytes);
@@ -133,9 +133,9 @@ void queue_log_snapshot(struct queue_log *q, struct buf *out, struct buf *files)
     log_files_end(q, files);
 }
 
-void queue_log_waste(const struct queue_log *q, struct queue_log_waste *out)
+void queue_log_reclaimable(const struct queue_log *q, struct queue_log_reclaimable *out)
 {
-    *out = (struct queue_log_waste){.gone = q->gone_bytes};
+    *out = (struct queue_log_reclaimable){.gone = q->gone_bytes};
     list_each(it, (struct list *)&q->files) {
         const struct log_file *f = CONTAINER_OF(it, struct log_file, all);
         out->pinned += f->live == 0 && f->writes == 0 ? f->extent : 0;

@@ -11,31 +11,33 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {
-    [QUEUE_OP_OPEN] = QUEUE_MAY_NOBODY,    [QUEUE_OP_DROP] = QUEUE_MAY_NOBODY,
-    [QUEUE_OP_PUBLISH] = QUEUE_MAY_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_SETTLE] = QUEUE_MAY_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_TICK] = QUEUE_MAY_BARE,      [QUEUE_OP_GROUP] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_SEEK] = QUEUE_MAY_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_MAY_CLIENT,
-    [QUEUE_OP_TRIM] = QUEUE_MAY_STREAM,    [QUEUE_OP_ERASE] = QUEUE_MAY_STREAM,
-    [QUEUE_OP_SET_ID] = QUEUE_MAY_STREAM,  [QUEUE_OP_TAKE] = QUEUE_MAY_STREAM,
-    [QUEUE_OP_AGAIN] = QUEUE_MAY_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_MAY_CLIENT,
+    [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,    [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
+    [QUEUE_OP_PUBLISH] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_SETTLE] = QUEUE_ALLOW_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_TICK] = QUEUE_ALLOW_EMPTY,     [QUEUE_OP_GROUP] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_SEEK] = QUEUE_ALLOW_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,    [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
+    [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,  [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
+    [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
 };
 
 static const uint8_t TOPIC_KINDS[TOPIC_OP_MAX] = {
-    [TOPIC_OP_CREATE] = QUEUE_MAY_CLIENT,  [TOPIC_OP_ALTER] = QUEUE_MAY_CLIENT,  [TOPIC_OP_DELETE] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_CONFIRM] = QUEUE_MAY_NOBODY, [TOPIC_OP_JOIN] = QUEUE_MAY_SELF,     [TOPIC_OP_LEAVE] = QUEUE_MAY_CLIENT,
-    [TOPIC_OP_FORGET] = QUEUE_MAY_CLIENT,  [TOPIC_OP_TICK] = QUEUE_MAY_BARE,     [TOPIC_OP_RENEW] = QUEUE_MAY_SELF,
-    [TOPIC_OP_END] = QUEUE_MAY_CLIENT,     [TOPIC_OP_EXPIRE] = QUEUE_MAY_CLIENT, [TOPIC_OP_RENAME] = QUEUE_MAY_CLIENT,
+    [TOPIC_OP_CREATE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_ALTER] = QUEUE_ALLOW_CLIENT,
+    [TOPIC_OP_DELETE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_CONFIRM] = QUEUE_ALLOW_NOBODY,
+    [TOPIC_OP_JOIN] = QUEUE_ALLOW_OWN_NODE,  [TOPIC_OP_LEAVE] = QUEUE_ALLOW_CLIENT,
+    [TOPIC_OP_FORGET] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_TICK] = QUEUE_ALLOW_EMPTY,
+    [TOPIC_OP_RENEW] = QUEUE_ALLOW_OWN_NODE, [TOPIC_OP_END] = QUEUE_ALLOW_CLIENT,
+    [TOPIC_OP_EXPIRE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_RENAME] = QUEUE_ALLOW_CLIENT,
 };
 
-enum queue_may queue_may_ask_kind(uint32_t kind)
+enum queue_authorization queue_authorization_of(uint32_t kind)
 {
-    return kind < QUEUE_OP_MAX ? (enum queue_may)QUEUE_KINDS[kind] : QUEUE_MAY_UNSAID;
+    return kind < QUEUE_OP_MAX ? (enum queue_authorization)QUEUE_KINDS[kind] : QUEUE_ALLOW_UNSET;
 }
 
-enum queue_may topics_may_ask_kind(uint32_t kind)
+enum queue_authorization topics_authorization_of(uint32_t kind)
 {
-    return kind < TOPIC_OP_MAX ? (enum queue_may)TOPIC_KINDS[kind] : QUEUE_MAY_UNSAID;
+    return kind < TOPIC_OP_MAX ? (enum queue_authorization)TOPIC_KINDS[kind] : QUEUE_ALLOW_UNSET;
 }
 
 /* X commands take topics with one partition. One that is not there any more is the answer's matter. */
@@ -50,7 +52,7 @@ static bool may_publish(const struct queue_sm *sm, struct reader r)
     uint32_t n = reader_u32(&r);
     struct publish_item it;
     for (uint32_t i = 0; i < n; i++) {
-        if (!queue_take_item(sm, &r, &it)) {
+        if (!queue_parse_item(sm, &r, &it)) {
             return false;
         }
         bool as_stream = (it.flags & (MESSAGE_ID | MESSAGE_ID_AUTO_SEQ)) != 0 || it.trim_maxlen != UINT64_MAX;
@@ -88,19 +90,19 @@ static bool may_client(const struct queue_sm *sm, enum queue_op_kind kind, struc
                                      : true;
 }
 
-bool queue_may_ask(const struct queue_sm *sm, slice_t op, uint64_t origin)
+bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
     struct queue_head h;
-    if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->rules < RULES_RESET_FENCE)) {
+    if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->cluster_version < FEATURE_RESET_FENCE)) {
         return false;
     }
-    enum queue_may may = queue_may_ask_kind(h.kind);
+    enum queue_authorization may = queue_authorization_of(h.kind);
     bool own = origin_is(h.req.origin, origin);
-    return may == QUEUE_MAY_BARE     ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
-           : may == QUEUE_MAY_CLIENT ? own && may_client(sm, h.kind, r)
-           : may == QUEUE_MAY_STREAM ? own && one_partition(sm, reader_u64(&r))
-                                     : false;
+    return may == QUEUE_ALLOW_EMPTY    ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+           : may == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
+           : may == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
+                                       : false;
 }
 
 static bool names_only(struct reader r, uint64_t node)
@@ -115,17 +117,17 @@ static bool names_only(struct reader r, uint64_t node)
     return true;
 }
 
-bool topics_may_ask(slice_t op, uint64_t origin, uint64_t node)
+bool topics_authorize(slice_t op, uint64_t origin, uint64_t node)
 {
     struct reader r = reader_of(op);
     struct topic_head h;
     if (!topic_get_head(&r, &h)) {
         return false;
     }
-    enum queue_may may = topics_may_ask_kind(h.kind);
+    enum queue_authorization may = topics_authorization_of(h.kind);
     bool own = origin_is(h.req.origin, origin);
-    return may == QUEUE_MAY_BARE     ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
-           : may == QUEUE_MAY_CLIENT ? own
-           : may == QUEUE_MAY_SELF   ? own && names_only(r, node)
-                                     : false;
+    return may == QUEUE_ALLOW_EMPTY      ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+           : may == QUEUE_ALLOW_CLIENT   ? own
+           : may == QUEUE_ALLOW_OWN_NODE ? own && names_only(r, node)
+                                         : false;
 }

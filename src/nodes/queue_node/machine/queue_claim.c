@@ -108,7 +108,7 @@ static void claim_next(struct queue_sm *sm, struct claiming *cl)
 static void claim_again(struct queue_sm *sm, struct claiming *cl, struct pend *r)
 {
     cl->pos->next++;
-    if (r->state == PEND_IN_FLIGHT && cl->op->no_ack && sm->rules >= RULES_AGAIN) { /* it stays pending, with whoever has it */
+    if (r->state == PEND_IN_FLIGHT && cl->op->no_ack && sm->cluster_version >= FEATURE_REDELIVERY) { /* it stays pending, with whoever has it */
         count_delivery(sm, cl->pos, r->id, true);
         put_delivery(cl, r->offset, ++cl->pos->part->deliveries, 1, r->id);
     } else if (r->state == PEND_IN_FLIGHT) {

@@ -17,7 +17,7 @@
 
 /* Arrays of a partition in their order; then come its positions. */
 enum section { MARKS, KEYS, ERASED, DELAYED, IDS, SECTIONS };
-enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, LOOKS_PER_STEP = 4096 };
+enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, VISITS_PER_STEP = 4096 };
 /* at[2] of a place within a position: above its own record. */
 #define OF_CONSUMER (1ull << 62)
 #define OF_PEND (2ull << 62)
@@ -42,9 +42,9 @@ struct part_view {
     bool position_begun;
 };
 
-static struct cut_place place_of(const struct partition *p, uint64_t position, uint64_t what)
+static struct snap_position place_of(const struct partition *p, uint64_t position, uint64_t what)
 {
-    return (struct cut_place){{(uint64_t)QAT_PARTS << 56 | p->serial, position, what}};
+    return (struct snap_position){{(uint64_t)QAT_PARTS << 56 | p->serial, position, what}};
 }
 
 static void put_id(struct buf *out, struct stream_id id)
@@ -124,9 +124,9 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
 {
     struct part_view *v = xcalloc(1, sizeof *v);
     v->positions = xcalloc(p->n_positions + 1u, sizeof *v->positions);
-    syn_assert(p->view == NULL && p->saved != sm->cut.number);
+    syn_assert(p->view == NULL && p->saved != sm->snap_writer.generation);
     p->view = v;
-    p->saved = sm->cut.number;
+    p->saved = sm->snap_writer.generation;
     put_part(p, &v->heads);
     v->own = v->heads.len;
     list_each (it, &p->positions_all) {
@@ -194,7 +194,7 @@ static void put_item(const struct queue_sm *sm, struct partition *p, unsigned se
         buf_put_u64(out, v->erased != NULL ? v->erased[i] : *(uint64_t *)vec_at_held(&p->erased, i, sizeof(uint64_t)));
     } else if (section == DELAYED) {
         const struct delayed *d = *(struct delayed **)vec_at_held(&p->delayed, i, sizeof d);
-        if (!d->gone || d->in_snapshot == sm->cut.number) {
+        if (!d->gone || d->in_snapshot == sm->snap_writer.generation) {
             buf_put_u64(out, d->offset);
             buf_put_u64(out, d->due.timer.at_ms);
         }
@@ -234,20 +234,20 @@ void queue_view_leave(struct queue_sm *sm, struct partition *p)
     if (v == NULL) {
         return;
     }
-    struct buf *out = cut_scratch(&sm->cut);
+    struct buf *out = snap_scratch(&sm->snap_writer);
     if (!v->begun) {
         buf_append(out, v->heads.ptr, v->own);
     }
     while (put_items(sm, p, out)) {
     }
     if (out->len > 0) {
-        cut_keep(&sm->cut, place_of(p, 0, 0));
+        snap_defer_scratch(&sm->snap_writer, place_of(p, 0, 0));
     }
     for (uint32_t i = v->position; i < v->n_positions; i++) {
         struct view_position *at = &v->positions[i];
         if (i > v->position || !v->position_begun) {
-            buf_append(cut_scratch(&sm->cut), v->heads.ptr + at->record, at->len);
-            cut_keep(&sm->cut, place_of(p, i + 1, 0));
+            buf_append(snap_scratch(&sm->snap_writer), v->heads.ptr + at->record, at->len);
+            snap_defer_scratch(&sm->snap_writer, place_of(p, i + 1, 0));
         }
         struct position *pos = at->pos;
         for (struct list *it = pos != NULL ? pos->consumers.next : NULL; it != NULL && it != &pos->consumers;
@@ -274,10 +274,10 @@ void queue_views_close(struct queue_sm *sm)
 void queue_snap_pend(struct queue_sm *sm, struct pend *r)
 {
     const struct partition *p = r->pos->part;
-    if (p->view != NULL && r->saved != sm->cut.number) {
-        r->saved = sm->cut.number;
-        put_pend(r, cut_scratch(&sm->cut));
-        cut_keep(&sm->cut, place_of(p, r->pos->in_view + 1u, OF_PEND | r->offset));
+    if (p->view != NULL && r->saved != sm->snap_writer.generation) {
+        r->saved = sm->snap_writer.generation;
+        put_pend(r, snap_scratch(&sm->snap_writer));
+        snap_defer_scratch(&sm->snap_writer, place_of(p, r->pos->in_view + 1u, OF_PEND | r->offset));
     }
 }
 
@@ -288,10 +288,10 @@ void queue_snap_leave_pend(struct queue_sm *sm, struct pend *r)
 
 void queue_snap_consumer(struct queue_sm *sm, struct position *pos, struct consumer *c)
 {
-    if (pos->part->view != NULL && c->saved != sm->cut.number) {
-        c->saved = sm->cut.number;
-        put_consumer(c, cut_scratch(&sm->cut));
-        cut_keep(&sm->cut, place_of(pos->part, pos->in_view + 1u, OF_CONSUMER | c->order));
+    if (pos->part->view != NULL && c->saved != sm->snap_writer.generation) {
+        c->saved = sm->snap_writer.generation;
+        put_consumer(c, snap_scratch(&sm->snap_writer));
+        snap_defer_scratch(&sm->snap_writer, place_of(pos->part, pos->in_view + 1u, OF_CONSUMER | c->order));
     }
 }
 
@@ -310,53 +310,54 @@ void queue_snap_leave_position(struct position *pos)
 }
 
 /* Consumers and pends of a position from where it was left. False: the step is full. */
-static bool write_members(struct queue_sm *sm, struct position *pos, size_t max, int *looks)
+static bool write_members(struct queue_sm *sm, struct position *pos, size_t max, int *budget)
 {
     struct queue_snap *s = &sm->snap;
     for (s->consumer = s->consumer != NULL ? s->consumer : pos->consumers.next; s->consumer != &pos->consumers;
          s->consumer = s->consumer->next) {
         struct consumer *c = CONTAINER_OF(s->consumer, struct consumer, all);
-        if (--*looks < 0 || cut_waits(&sm->cut, max)) {
+        if (--*budget < 0 || snap_output_full(&sm->snap_writer, max)) {
             return false;
         }
-        if (c->saved != sm->cut.number) {
-            if (!cut_reach(&sm->cut, place_of(s->part, pos->in_view + 1u, OF_CONSUMER | c->order), max)) {
+        if (c->saved != sm->snap_writer.generation) {
+            if (!snap_advance_to(&sm->snap_writer, place_of(s->part, pos->in_view + 1u, OF_CONSUMER | c->order), max)) {
                 return false;
             }
-            c->saved = sm->cut.number;
-            put_consumer(c, &sm->cut.out);
+            c->saved = sm->snap_writer.generation;
+            put_consumer(c, &sm->snap_writer.out);
         }
     }
     for (s->pend = s->pend != NULL ? s->pend : pos->pends.next; s->pend != &pos->pends; s->pend = s->pend->next) {
         struct pend *r = CONTAINER_OF(s->pend, struct pend, all);
-        if (--*looks < 0 || cut_waits(&sm->cut, max)) {
+        if (--*budget < 0 || snap_output_full(&sm->snap_writer, max)) {
             return false;
         }
-        if (r->saved != sm->cut.number) {
-            if (!cut_reach(&sm->cut, place_of(s->part, pos->in_view + 1u, OF_PEND | r->offset), max)) {
+        if (r->saved != sm->snap_writer.generation) {
+            if (!snap_advance_to(&sm->snap_writer, place_of(s->part, pos->in_view + 1u, OF_PEND | r->offset), max)) {
                 return false;
             }
-            r->saved = sm->cut.number;
-            put_pend(r, &sm->cut.out);
+            r->saved = sm->snap_writer.generation;
+            put_pend(r, &sm->snap_writer.out);
         }
     }
     return true;
 }
 
-static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max, int *looks)
+static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max, int *budget)
 {
     struct part_view *v = p->view;
     for (; v->position < v->n_positions; v->position++, v->position_begun = false) {
         const struct view_position *at = &v->positions[v->position];
         if (!v->position_begun) {
-            if (cut_waits(&sm->cut, max) || !cut_reach(&sm->cut, place_of(p, v->position + 1u, 0), max)) {
+            if (snap_output_full(&sm->snap_writer, max) ||
+                !snap_advance_to(&sm->snap_writer, place_of(p, v->position + 1u, 0), max)) {
                 return false;
             }
-            buf_append(&sm->cut.out, v->heads.ptr + at->record, at->len);
+            buf_append(&sm->snap_writer.out, v->heads.ptr + at->record, at->len);
             v->position_begun = true;
             sm->snap.consumer = sm->snap.pend = NULL;
         }
-        if (at->pos != NULL && !write_members(sm, at->pos, max, looks)) {
+        if (at->pos != NULL && !write_members(sm, at->pos, max, budget)) {
             return false;
         }
     }
@@ -365,23 +366,23 @@ static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max
 
 /* Of the partition that is being written as much as fits. True: it is complete, but for copies that wait for their
  * turn. */
-static bool write_part(struct queue_sm *sm, size_t max, int *looks)
+static bool write_part(struct queue_sm *sm, size_t max, int *budget)
 {
     struct partition *p = sm->snap.part;
     struct part_view *v = p->view;
     if (!v->begun) {
-        if (!cut_reach(&sm->cut, place_of(p, 0, 0), max)) {
+        if (!snap_advance_to(&sm->snap_writer, place_of(p, 0, 0), max)) {
             return false;
         }
-        buf_append(&sm->cut.out, v->heads.ptr, v->own);
+        buf_append(&sm->snap_writer.out, v->heads.ptr, v->own);
         v->begun = true;
     }
     do {
-        if (cut_waits(&sm->cut, max) || --*looks < 0) {
+        if (snap_output_full(&sm->snap_writer, max) || --*budget < 0) {
             return false;
         }
-    } while (put_items(sm, p, &sm->cut.out));
-    if (!write_positions(sm, p, max, looks)) {
+    } while (put_items(sm, p, &sm->snap_writer.out));
+    if (!write_positions(sm, p, max, budget)) {
         return false;
     }
     view_close(p);
@@ -391,19 +392,19 @@ static bool write_part(struct queue_sm *sm, size_t max, int *looks)
 bool queue_write_parts(struct queue_sm *sm, size_t max)
 {
     struct queue_snap *s = &sm->snap;
-    int looks = LOOKS_PER_STEP;
+    int budget = VISITS_PER_STEP;
     s->next = s->next != NULL ? s->next : sm->partitions.next;
     for (;;) {
-        if ((s->part != NULL && !write_part(sm, max, &looks)) || --looks < 0) {
+        if ((s->part != NULL && !write_part(sm, max, &budget)) || --budget < 0) {
             return false;
         }
         s->part = NULL;
         if (s->next == &sm->partitions) {
-            return cut_reach(&sm->cut, (struct cut_place){{(uint64_t)QAT_END << 56, 0, 0}}, max);
+            return snap_advance_to(&sm->snap_writer, (struct snap_position){{(uint64_t)QAT_END << 56, 0, 0}}, max);
         }
         struct partition *p = CONTAINER_OF(s->next, struct partition, all);
         s->next = s->next->next;
-        if (p->saved != sm->cut.number) {
+        if (p->saved != sm->snap_writer.generation) {
             queue_view_open(sm, p);
         }
         s->part = p->view != NULL ? p : NULL; /* else it is younger than the snapshot */

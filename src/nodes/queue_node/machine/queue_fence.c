@@ -11,7 +11,7 @@ enum { FENCES_BYTES_MAX = 8 * 1024 * 1024, FENCE_COST = 32 /* its place in the m
 
 struct fence {
     struct map_node by_name;
-    struct cut_item in_use;    /* the one that was seen last is last */
+    struct snap_item in_use;    /* the one that was seen last is last */
     uint64_t topic, token;
     uint16_t len;
     uint8_t resource[];
@@ -25,7 +25,7 @@ static slice_t fence_resource(const struct fence *f)
     return slice_of(f->resource, f->len);
 }
 
-static void save(const struct cut_item *x, struct buf *out)
+static void save(const struct snap_item *x, struct buf *out)
 {
     const struct fence *f = CONTAINER_OF(x, struct fence, in_use);
     buf_put_u64(out, f->topic);
@@ -33,7 +33,7 @@ static void save(const struct cut_item *x, struct buf *out)
     buf_put_bytes(out, fence_resource(f));
 }
 
-const struct cut_table queue_table_fences = {QAT_FENCES, QREC_FENCE, save};
+const struct snap_table queue_table_fences = {QAT_FENCES, QREC_FENCE, save};
 
 static bool fence_is(const struct map_node *n, const void *arg)
 {
@@ -61,7 +61,7 @@ static uint64_t fence_cost(const struct fence *f)
 static void fence_free(struct queue_sm *sm, struct fence *f)
 {
     map_remove(&sm->fences.by_name, &f->by_name);
-    cut_leave(&sm->cut, &queue_table_fences, &f->in_use);
+    snap_remove(&sm->snap_writer, &queue_table_fences, &f->in_use);
     sm->fences.n--;
     sm->fences.bytes -= fence_cost(f);
     free(f);
@@ -76,7 +76,7 @@ static void fence_add(struct queue_sm *sm, const struct fence_name *name, uint64
     f->len = (uint16_t)name->resource.len;
     memcpy(f->resource, name->resource.ptr, name->resource.len);
     map_insert(&sm->fences.by_name, &f->by_name, name_hash(sm, name));
-    cut_add(&sm->cut, &sm->fences.in_use, &f->in_use);
+    snap_add(&sm->snap_writer, &sm->fences.in_use, &f->in_use);
     sm->fences.n++;
     sm->fences.bytes += fence_cost(f);
     while (sm->fences.bytes > FENCES_BYTES_MAX) { /* N2 */
@@ -106,9 +106,9 @@ bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *
     if (f == NULL) {
         fence_add(sm, &name, it->token);
     } else {
-        cut_leave(&sm->cut, &queue_table_fences, &f->in_use);
+        snap_remove(&sm->snap_writer, &queue_table_fences, &f->in_use);
         f->token = it->token > f->token ? it->token : f->token; /* N1 */
-        cut_add(&sm->cut, &sm->fences.in_use, &f->in_use);
+        snap_add(&sm->snap_writer, &sm->fences.in_use, &f->in_use);
     }
     return false;
 }
@@ -127,9 +127,9 @@ void queue_op_reset_fence(struct queue_sm *sm, struct reader *r)
     struct fence *f = fence_find(sm, &(struct fence_name){o.topic, o.resource});
     bool lowers = f != NULL && f->token > o.token;
     if (lowers) {
-        cut_leave(&sm->cut, &queue_table_fences, &f->in_use);
+        snap_remove(&sm->snap_writer, &queue_table_fences, &f->in_use);
         f->token = o.token;
-        cut_add(&sm->cut, &sm->fences.in_use, &f->in_use);
+        snap_add(&sm->snap_writer, &sm->fences.in_use, &f->in_use);
     }
     queue_reply_u64(sm, QUEUE_DONE, lowers);
 }
@@ -163,7 +163,7 @@ void queue_fences_save(const struct queue_sm *sm, struct buf *out)
 {
     buf_put_u32(out, sm->fences.n);
     list_each(it, (struct list *)&sm->fences.in_use) {
-        save(CONTAINER_OF(it, struct cut_item, link), out);
+        save(CONTAINER_OF(it, struct snap_item, link), out);
     }
 }
 

@@ -60,7 +60,7 @@ struct pend {
     uint64_t not_before_ms;    /* WAITING, BLOCKED: not due before this log time */
     uint32_t deliveries;
     uint32_t key;              /* 0: none, or the topic is not ORDERED */
-    uint32_t saved;            /* as in struct cut_item */
+    uint32_t saved;            /* as in struct snap_item */
     uint8_t state;
 };
 
@@ -79,7 +79,7 @@ struct consumer {
     struct list pends;
     uint32_t n_pends;
     bool held;                 /* somebody is walking its pends: not to be freed */
-    uint32_t saved;            /* as in struct cut_item */
+    uint32_t saved;            /* as in struct snap_item */
     uint64_t order;            /* ascends in position.consumers; this replica's own */
     uint64_t seen_ms;          /* log time of its last operation */
     uint64_t active_ms;        /* of its last delivery; UINT64_MAX: none */
@@ -179,7 +179,7 @@ struct partition {
     struct partition *next_dirty;
     bool dirty;
     uint64_t woken_index;      /* log index of the last apply that reported it as woken */
-    uint32_t saved;            /* as in struct cut_item */
+    uint32_t saved;            /* as in struct snap_item */
     struct part_view *view;    /* as it was when the snapshot began that has not written it yet; NULL: there is none (queue_cut.c) */
 };
 
@@ -189,10 +189,10 @@ struct topic {
     struct list of_streams;    /* sm.streams, in the order of creation */
     bool is_named;             /* in sm.streams_by_name */
     bool is_key;               /* counted in sm.keys */
-    bool told_key;             /* what queue_out.keys said of it last */
+    bool notified_is_key;             /* what queue_out.keys said of it last */
     struct map_node by_any_name; /* in sm.names, if no newer one has its name */
     struct topic *older;       /* of the same name, newest first (queue_names.c) */
-    struct cut_item all;       /* sm.topics_all, in the order of creation */
+    struct snap_item all;       /* sm.topics_all, in the order of creation */
     uint64_t id, version;
     struct topic_config config;
     struct partition **parts;  /* by number */
@@ -221,7 +221,7 @@ struct queue_snap {
 };
 
 struct queue_restore {
-    struct records in;
+    struct record_reader in;
     struct partition *part;    /* the positions that come are of this one */
     struct position *pos;      /* the consumers and pends that come are of this one */
     struct buf owner;          /* name of pos's owner; empty: it has none */
@@ -236,7 +236,7 @@ struct queue_restore {
 
 struct queue_sm {
     struct queue_sm_options opt;
-    uint32_t rules;            /* nodes/base_node/rules.h */
+    uint32_t cluster_version;            /* nodes/base_node/rules.h */
     uint64_t wall_ms_max;      /* of the next operation; 0: none. No part of the state */
     struct map topics, names, streams_by_name;
     struct list topics_all, partitions, streams;
@@ -250,7 +250,7 @@ struct queue_sm {
     struct queue_due **due;    /* scratch: what is due in this apply */
     uint32_t cap_due;
     uint64_t index, term, time_ms;
-    uint64_t age_ms;           /* the clock that ages are counted by: it runs with log time and never falls. Under RULES_FIRST the newest wall time
+    uint64_t age_ms;           /* the clock that ages are counted by: it runs with log time and never falls. Under CLUSTER_VERSION_FIRST the newest wall time
                                 * of any operation moved it, too */
     uint64_t digest, next_serial;
     struct partition *dirty;   /* their floor and start are to be looked at before the apply ends */
@@ -261,7 +261,7 @@ struct queue_sm {
     struct queue_out *out;     /* during an apply */
     struct buf *replies;       /* of a step of a transaction: where its reply goes; else NULL */
     struct queue_head head;    /* of the operation */
-    struct cut cut;
+    struct snap_writer snap_writer;
     struct queue_snap snap;
     struct queue_restore *restore;
     struct queue_sm_stats stats;
@@ -350,7 +350,7 @@ struct partition *part_or_refuse(struct queue_sm *sm, uint64_t topic, uint32_t n
 
 /* queue_sm.c: an apply in its parts (queue_together.c); op is what the digest covers */
 void queue_apply_begin(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, uint64_t wall_ms, slice_t op, struct queue_out *out);
-void queue_head_take(struct queue_sm *sm, const struct queue_head *h);
+void queue_head_apply(struct queue_sm *sm, const struct queue_head *h);
 void queue_dispatch(struct queue_sm *sm, struct reader *r);
 void queue_apply_end(struct queue_sm *sm);
 /* queue_settle.c: the item would settle its delivery now */
@@ -385,7 +385,7 @@ uint64_t part_bytes(const struct partition *p);
 uint64_t part_min_next(const struct partition *p); /* of its positions; UINT64_MAX: it has none */
 void part_fini(struct queue_sm *sm, struct partition *p);
 /* As queue_get_item, but an item that is newer than the machine's cluster version is malformed. */
-bool queue_take_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it);
+bool queue_parse_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it);
 void queue_op_publish(struct queue_sm *sm, struct reader *r);
 
 /* queue_position.c */
@@ -454,7 +454,7 @@ void queue_keys_add(struct queue_sm *sm, struct topic *t);     /* its configurat
 void queue_keys_leave(struct queue_sm *sm, struct topic *t);
 void queue_keys_name(struct queue_sm *sm, struct topic *t);    /* it has this name from now on */
 void queue_keys_unname(struct queue_sm *sm, struct topic *t);  /* before it gets another one */
-void queue_keys_tell(struct queue_sm *sm, struct topic *t);    /* the same, at once: who has read that there is no such key hears of it */
+void queue_keys_notify(struct queue_sm *sm, struct topic *t);    /* the same, at once: who has read that there is no such key hears of it */
 bool queue_keys_refused(const struct queue_sm *sm, const struct topic *t); /* it is no key, and may not become one: a string has its name */
 void queue_keys_count(struct queue_sm *sm, struct topic *t);   /* it may have become a key, or is none any more */
 void queue_keys_check(const struct queue_sm *sm);
@@ -477,6 +477,6 @@ void queue_snap_consumer(struct queue_sm *sm, struct position *pos, struct consu
 void queue_snap_leave_consumer(struct queue_sm *sm, struct position *pos, struct consumer *c);
 void queue_snap_leave_position(struct position *pos);
 void queue_restore_drop(struct queue_sm *sm);
-extern const struct cut_table queue_table_topics, queue_table_fences;
+extern const struct snap_table queue_table_topics, queue_table_fences;
 
 #endif

@@ -29,10 +29,10 @@ static bool is_key(const struct topic *t)
     return p->entries_added > 0 || p->last_id.ms > 0 || p->last_id.seq > 0 || p->n_positions > 0;
 }
 
-void queue_keys_tell(struct queue_sm *sm, struct topic *t)
+void queue_keys_notify(struct queue_sm *sm, struct topic *t)
 {
-    if (sm->out != NULL && is_key(t) != t->told_key) {
-        t->told_key = !t->told_key;
+    if (sm->out != NULL && is_key(t) != t->notified_is_key) {
+        t->notified_is_key = !t->notified_is_key;
         buf_put_bytes(&sm->out->keys, topic_name(t));
     }
 }
@@ -66,11 +66,11 @@ void queue_keys_name(struct queue_sm *sm, struct topic *t)
         map_remove(&sm->streams_by_name, &other->by_name);
         other->is_named = false;
         queue_keys_count(sm, other);
-        queue_keys_tell(sm, other);
+        queue_keys_notify(sm, other);
     }
     map_insert(&sm->streams_by_name, &t->by_name, hash_bytes(sm->opt.hash_key, topic_name(t)));
     t->is_named = true;
-    queue_keys_tell(sm, t);
+    queue_keys_notify(sm, t);
 }
 
 void queue_keys_unname(struct queue_sm *sm, struct topic *t)
@@ -82,7 +82,7 @@ void queue_keys_unname(struct queue_sm *sm, struct topic *t)
         sm->keys[database_of(topic_name(t))]--;
     }
     t->is_named = t->is_key = false;
-    queue_keys_tell(sm, t);
+    queue_keys_notify(sm, t);
 }
 
 void queue_keys_leave(struct queue_sm *sm, struct topic *t)

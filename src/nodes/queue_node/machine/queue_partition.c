@@ -122,7 +122,7 @@ void part_delayed_gone(struct queue_sm *sm, struct delayed *d)
     struct partition *p = d->part;
     if (!d->gone) {
         d->gone = true;
-        d->in_snapshot = p->delayed.keep ? sm->cut.number : 0;
+        d->in_snapshot = p->delayed.keep ? sm->snap_writer.generation : 0;
         wheel_cancel(&sm->wheel, &d->due.timer);
         p->n_delayed--;
     }
@@ -246,7 +246,7 @@ static void age_arm(struct queue_sm *sm, struct partition *p)
         return;
     }
     uint64_t old = add_sat(mark_at(p, 0)->last_ms, age), at = add_sat(sm->time_ms, old > sm->age_ms ? old - sm->age_ms : 0);
-    if (old < sm->age_ms && sm->rules > RULES_FIRST) {
+    if (old < sm->age_ms && sm->cluster_version > CLUSTER_VERSION_FIRST) {
         at -= at < sm->age_ms - old ? at : sm->age_ms - old; /* as it was set when it was still to come */
     }
     if (!timer_armed(&p->age.timer) || p->age.timer.at_ms != at) {
@@ -269,7 +269,7 @@ static void part_settle(struct queue_sm *sm, struct partition *p)
             front++;
         }
         part_raise(sm, p, p->floor + front);
-    } while (front > 0 && sm->rules >= RULES_GAP_ERASED);
+    } while (front > 0 && sm->cluster_version >= FEATURE_GAP_ERASED);
     uint64_t start = c->stream ? p->floor : part_lowest(p);
     if (start > p->start) {
         p->start = start;
@@ -365,8 +365,8 @@ static void part_append(struct queue_sm *sm, struct partition *p, const struct p
     p->last_id = id;
     p->entries_added++;
     p->published++;
-    if (p->topic->config.stream && !p->topic->told_key) {
-        queue_keys_tell(sm, p->topic);
+    if (p->topic->config.stream && !p->topic->notified_is_key) {
+        queue_keys_notify(sm, p->topic);
     }
     sm->stats.published++;
     queue_event(sm, QUEUE_EV_PUBLISHED, p->topic, NULL);
@@ -462,9 +462,9 @@ static enum publish_status publish_one(struct queue_sm *sm, const struct publish
     return PUBLISH_OK;
 }
 
-bool queue_take_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it)
+bool queue_parse_item(const struct queue_sm *sm, struct reader *r, struct publish_item *it)
 {
-    return queue_get_item(r, it) && (it->user == 0 || sm->rules >= RULES_SCOPED_IDS);
+    return queue_get_item(r, it) && (it->user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
 }
 
 void queue_op_publish(struct queue_sm *sm, struct reader *r)
@@ -473,7 +473,7 @@ void queue_op_publish(struct queue_sm *sm, struct reader *r)
     uint32_t n = reader_u32(r);
     struct reader whole = *r;
     for (uint32_t i = 0; i < n && r->ok; i++) {
-        r->ok = queue_take_item(sm, r, &it);
+        r->ok = queue_parse_item(sm, r, &it);
     }
     if (!reader_done(r)) {
         sm->stats.refused_malformed++;

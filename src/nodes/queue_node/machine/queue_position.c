@@ -53,7 +53,7 @@ struct position *position_new(struct queue_sm *sm, struct partition *p, slice_t 
     map_insert(&p->positions, &pos->by_name, hash_bytes(sm->opt.hash_key, name));
     list_push_back(&p->positions_all, &pos->all);
     p->n_positions++;
-    queue_keys_tell(sm, p->topic);
+    queue_keys_notify(sm, p->topic);
     return pos;
 }
 
@@ -117,7 +117,7 @@ void position_free(struct queue_sm *sm, struct position *pos)
     map_remove(&pos->part->positions, &pos->by_name);
     list_remove(&pos->all);
     pos->part->n_positions--;
-    queue_keys_tell(sm, pos->part->topic);
+    queue_keys_notify(sm, pos->part->topic);
     free(pos);
 }
 
@@ -137,8 +137,8 @@ struct consumer *consumer_get(struct queue_sm *sm, struct position *pos, slice_t
     syn_assert(c != NULL);
     c->seen_ms = sm->time_ms;
     c->active_ms = UINT64_MAX;
-    c->saved = sm->cut.number;
-    c->order = ++sm->cut.orders;
+    c->saved = sm->snap_writer.generation;
+    c->order = ++sm->snap_writer.last_order;
     c->name_len = (uint16_t)name.len;
     memcpy(c->name, name.ptr, name.len);
     list_init(&c->pends);
@@ -199,7 +199,7 @@ struct pend *pend_new(struct queue_sm *sm, struct position *pos, uint64_t offset
 struct pend *pend_new_near(struct queue_sm *sm, struct position *pos, uint64_t offset, struct stream_id id, struct list *near)
 {
     struct pend *r = pend_alloc(sm);
-    *r = (struct pend){.pos = pos, .offset = offset, .id = id, .saved = sm->cut.number};
+    *r = (struct pend){.pos = pos, .offset = offset, .id = id, .saved = sm->snap_writer.generation};
     r->due.kind = QDUE_PEND;
     timer_init(&r->due.timer);
     list_init(&r->in_consumer);
@@ -418,7 +418,7 @@ void pend_die(struct queue_sm *sm, struct pend *r, slice_t reason)
     }
     pend_leave(sm, r);
     pend_drop_key(sm, r);
-    pend_set_dead(sm, r, sm->rules > RULES_FIRST ? sm->head.wall_ms : sm->age_ms, reason);
+    pend_set_dead(sm, r, sm->cluster_version > CLUSTER_VERSION_FIRST ? sm->head.wall_ms : sm->age_ms, reason);
     consumer_rest(sm, pos, c);
 }
 

@@ -331,13 +331,13 @@ bool queue_sm_restore_piece(struct queue_sm *sm, slice_t piece)
         sm->restore = calloc(1, sizeof *sm->restore);
         syn_assert(sm->restore != NULL);
     }
-    return records_read(&sm->restore->in, piece, load_any, sm);
+    return record_reader_feed(&sm->restore->in, piece, load_any, sm);
 }
 
 void queue_restore_drop(struct queue_sm *sm)
 {
     if (sm->restore != NULL) {
-        records_fini(&sm->restore->in);
+        record_reader_fini(&sm->restore->in);
         buf_fini(&sm->restore->owner);
         free(sm->restore);
         sm->restore = NULL;
@@ -347,7 +347,7 @@ void queue_restore_drop(struct queue_sm *sm)
 bool queue_sm_restore_end(struct queue_sm *sm)
 {
     const struct queue_restore *re = sm->restore;
-    bool ok = re != NULL && re->done && records_whole(&re->in);
+    bool ok = re != NULL && re->done && record_reader_done(&re->in);
     queue_restore_drop(sm);
     return ok;
 }

@@ -1,7 +1,7 @@
 /* How a delivery ends: ACK, NACK, EXTEND, the visibility deadline, RELEASE; and REDRIVE, which begins a dead message anew.
  *
  * Invariants: Q6 only the newest delivery of a message can settle it, until its deadline, whoever has the partition by then (S51, S53; before
- * RULES_RECEIPTS under the position's generation alone); Q7 what is not acknowledged comes back, counted unless SILENT or released; Q8 a message is
+ * FEATURE_RECEIPTS under the position's generation alone); Q7 what is not acknowledged comes back, counted unless SILENT or released; Q8 a message is
  * dead exactly when its deliveries reached the limit or it was refused for good.
  *
  * Deadlines that pass in one entry are done in the order of (time, topic, partition, kind, position, offset), whatever order they were set in:
@@ -84,7 +84,7 @@ static struct pend *find_delivery(const struct queue_sm *sm, const struct positi
     if (r == NULL || r->state == PEND_DEAD || (r->state != PEND_IN_FLIGHT && !MUTANT("S53"))) {
         return NULL;
     }
-    bool moved = it->receipt.generation != pos->generation && (sm->rules < RULES_RECEIPTS || MUTANT("S51"));
+    bool moved = it->receipt.generation != pos->generation && (sm->cluster_version < FEATURE_RECEIPTS || MUTANT("S51"));
     bool former = (it->receipt.delivery != r->delivery || it->receipt.generation != r->generation) && !MUTANT("S53");
     return moved || former ? NULL : r;
 }

@@ -2,7 +2,7 @@
  *
  * Invariants: K12 nothing here depends on a clock, an address, a hash key or a table's order; every request is answered at most once
  * (R15) except a CLAIM that found nothing, which is not remembered; what is due is done with the TICK that the leader puts behind what came
- * before it (under RULES_FIRST before every entry). */
+ * before it (under CLUSTER_VERSION_FIRST before every entry). */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 #include "utils/hash.h"
@@ -90,7 +90,7 @@ struct queue_sm *queue_sm_new(const struct queue_sm_options *o)
     syn_assert(sm != NULL);
     sm->opt = *o;
     sm->opt.bounds = bounds_or_default(o->bounds);
-    sm->rules = RULES_FIRST;
+    sm->cluster_version = CLUSTER_VERSION_FIRST;
     map_init(&sm->topics);
     map_init(&sm->names);
     list_init(&sm->topics_all);
@@ -209,7 +209,7 @@ static void op_tick(struct queue_sm *sm, struct reader *r)
         sm->stats.refused_malformed++;
         return;
     }
-    if (sm->rules > RULES_FIRST) {
+    if (sm->cluster_version > CLUSTER_VERSION_FIRST) {
         queue_end_due(sm, LIMIT_DUE_PER_ENTRY);
     }
     queue_reply(sm, QUEUE_DONE);
@@ -236,15 +236,15 @@ void queue_dispatch(struct queue_sm *sm, struct reader *r)
 
 static void advance_time(struct queue_sm *sm, uint64_t time_ms, uint64_t wall_ms)
 {
-    bool doors = sm->rules == RULES_FIRST || MUTANT("Q12_AGE");
+    bool doors = sm->cluster_version == CLUSTER_VERSION_FIRST || MUTANT("Q12_AGE");
     uint64_t ran = add_sat(sm->age_ms, doors && sm->age_ms == 0 ? 0 : time_ms - sm->time_ms);
     sm->time_ms = time_ms;
     sm->age_ms = doors && wall_ms > ran ? wall_ms : ran;
 }
 
-void queue_sm_set_rules(struct queue_sm *sm, uint32_t rules)
+void queue_sm_set_version(struct queue_sm *sm, uint32_t cluster_version)
 {
-    sm->rules = rules;
+    sm->cluster_version = cluster_version;
 }
 
 void queue_sm_set_wall(struct queue_sm *sm, uint64_t wall_ms)
@@ -260,14 +260,14 @@ void queue_apply_begin(struct queue_sm *sm, uint64_t index, uint64_t term, uint6
     sm->out = out;
     sm->digest = hash_u64(sm->digest ^ hash_bytes(index, op));
     advance_time(sm, time_ms, wall_ms);
-    if (sm->rules == RULES_FIRST) {
+    if (sm->cluster_version == CLUSTER_VERSION_FIRST) {
         queue_end_due(sm, UINT32_MAX);
     } else {
         wheel_pass(&sm->wheel, time_ms);
     }
 }
 
-void queue_head_take(struct queue_sm *sm, const struct queue_head *h)
+void queue_head_apply(struct queue_sm *sm, const struct queue_head *h)
 {
     sm->head = *h;
     sm->head.wall_ms = sm->wall_ms_max != 0 && h->wall_ms > sm->wall_ms_max ? sm->wall_ms_max : h->wall_ms;
@@ -283,9 +283,9 @@ void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t
 {
     struct reader r = reader_of(op);
     struct queue_head h = {0};
-    bool ok = queue_get_head(&r, &h) && (h.kind != QUEUE_OP_AGAIN || sm->rules >= RULES_AGAIN) &&
-              (h.kind != QUEUE_OP_RESET_FENCE || sm->rules >= RULES_RESET_FENCE);
-    queue_head_take(sm, &h);
+    bool ok = queue_get_head(&r, &h) && (h.kind != QUEUE_OP_AGAIN || sm->cluster_version >= FEATURE_REDELIVERY) &&
+              (h.kind != QUEUE_OP_RESET_FENCE || sm->cluster_version >= FEATURE_RESET_FENCE);
+    queue_head_apply(sm, &h);
     queue_apply_begin(sm, index, term, time_ms, ok ? sm->head.wall_ms : 0, op, out);
     if (ok) {
         dedup_advance(&sm->dedup, sm->head.req, sm->head.low, time_ms);

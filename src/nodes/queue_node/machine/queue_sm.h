@@ -36,7 +36,7 @@ static inline uint64_t topic_renamed(uint64_t id) { return id + (1ull << TOPIC_R
 
 enum queue_op_kind {
     QUEUE_OP_OPEN = 1,    /* topic id, version, name, config, partitions of this group: made, or brought to a newer version */
-    QUEUE_OP_DROP,        /* topic id: everything of it goes; idempotent. From RULES_STREAM_KEYS on several */
+    QUEUE_OP_DROP,        /* topic id: everything of it goes; idempotent. From FEATURE_STREAM_KEYS on several */
     QUEUE_OP_PUBLISH,     /* a batch of messages for partitions of this group, of any topics */
     QUEUE_OP_CLAIM,       /* up to count messages for a consumer, from the partitions it was assigned */
     QUEUE_OP_SETTLE,      /* acks, nacks and extensions of deliveries of one consumer group */
@@ -49,8 +49,8 @@ enum queue_op_kind {
     QUEUE_OP_ERASE,       /* single offsets are deleted (XDEL) */
     QUEUE_OP_SET_ID,      /* XSETID */
     QUEUE_OP_TAKE,        /* XCLAIM, XAUTOCLAIM: pending messages change their consumer */
-    QUEUE_OP_AGAIN,       /* a consumer of a stream has read again what it has pending: one more delivery, now. From RULES_AGAIN on */
-    QUEUE_OP_RESET_FENCE, /* lowers the fencing token that a topic remembers. From RULES_RESET_FENCE on */
+    QUEUE_OP_AGAIN,       /* a consumer of a stream has read again what it has pending: one more delivery, now. From FEATURE_REDELIVERY on */
+    QUEUE_OP_RESET_FENCE, /* lowers the fencing token that a topic remembers. From FEATURE_RESET_FENCE on */
     QUEUE_OP_MAX
 };
 
@@ -78,7 +78,7 @@ struct publish_item {
     uint32_t key_hash;     /* of its key; 0: no key. Only ORDERED looks at it */
     struct stream_id id;
     slice_t dedup;         /* producer's id for this message, empty: none. The window is per group, by count and log time */
-    uint64_t user;         /* who gave that id (idem_user), or 0; not before RULES_SCOPED_IDS */
+    uint64_t user;         /* who gave that id (idem_user), or 0; not before FEATURE_SCOPED_IDS */
     uint64_t trim_maxlen;  /* XADD MAXLEN: UINT64_MAX: none */
     slice_t guard;         /* FENCE: the resource of `token`, empty: none */
     uint64_t token;        /* refused when a newer one of `guard` came with a publish to this topic in this group, or was granted there */
@@ -264,26 +264,26 @@ struct queue_sm_options {
 struct queue_sm;
 struct queue_sm *queue_sm_new(const struct queue_sm_options *o);
 void queue_sm_free(struct queue_sm *sm);
-/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new machine has RULES_FIRST. */
-void queue_sm_set_rules(struct queue_sm *sm, uint32_t rules);
+/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new machine has CLUSTER_VERSION_FIRST. */
+void queue_sm_set_version(struct queue_sm *sm, uint32_t cluster_version);
 /* From now on operations say no later wall time than this, whatever they say: ids and timestamps never fall, so that one from the future would spoil all that follow. 0: they are believed. */
 void queue_sm_set_wall(struct queue_sm *sm, uint64_t wall_ms);
-/* Applies one committed operation. What is due by time_ms is done by a TICK; under RULES_FIRST by every operation, first. */
+/* Applies one committed operation. What is due by time_ms is done by a TICK; under CLUSTER_VERSION_FIRST by every operation, first. */
 void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct queue_out *out);
 /* queue_together.c: what a transaction does. all: PUBLISH and SETTLE operations, put together by _join. It stands when each topic is there, no token is old and every
  * delivery is open; why: else a RESP error. replies: u32 length and the reply of each. */
-void queue_together_join(struct buf *all, slice_t op);
-void queue_together_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg); /* that it names */
-bool queue_together_publishes(slice_t all); /* false, too, of what is no transaction's */
-bool queue_together_may_ask(const struct queue_sm *sm, slice_t all, uint64_t origin); /* each of them: may_ask.h */
-bool queue_sm_stands(struct queue_sm *sm, slice_t all, struct buf *why);
+void queue_txn_add(struct buf *all, slice_t op);
+void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg); /* that it names */
+bool queue_txn_publishes(slice_t all); /* false, too, of what is no transaction's */
+bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin); /* each of them: may_ask.h */
+bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why);
 /* queue_names.c: of the topics that have partitions here. NULL: there is none of that name. */
 struct topic;
 const struct topic *queue_topic_named(const struct queue_sm *sm, slice_t name);
 uint64_t queue_topic_id(const struct topic *t);
 uint32_t queue_topic_partitions(const struct topic *t);                  /* everywhere */
 uint32_t queue_topic_part_here(const struct topic *t, uint64_t any);     /* the number of one that is here: of each in turn when `any` counts */
-void queue_sm_apply_all(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct queue_out *out, struct buf *replies);
+void queue_sm_apply_txn(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all, struct queue_out *out, struct buf *replies);
 /* Between applies, on a state that goes on as another cluster's: what is published and delivered from now on has offsets and numbers from `to` on. */
 void queue_sm_skip(struct queue_sm *sm, uint64_t to, struct queue_out *out);
 /* The reply to this request is remembered: proposing it again has it repeated. */
@@ -384,7 +384,7 @@ void queue_sm_lags(const struct queue_sm *sm, uint64_t topic, void (*fn)(void *a
 uint32_t queue_sm_positions(const struct queue_sm *sm, uint64_t topic); /* how often it would call fn */
 
 /* Snapshots: as in lock_sm.h. A consistent cut at begin; partitions changed meanwhile are saved first, as they were. */
-void queue_sm_snapshot_begin(struct queue_sm *sm, uint32_t rules);
+void queue_sm_snapshot_begin(struct queue_sm *sm, uint32_t cluster_version);
 bool queue_sm_snapshot_step(struct queue_sm *sm, size_t max_bytes, struct buf *out);
 void queue_sm_snapshot_abort(struct queue_sm *sm);
 bool queue_sm_restore_piece(struct queue_sm *sm, slice_t piece);

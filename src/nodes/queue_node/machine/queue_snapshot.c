@@ -7,7 +7,7 @@
 
 #include "utils/hash.h"
 
-enum { PARTITIONS_PER_STEP = 4096, RULES_WHOLE = 1 /* the last that writes partitions whole */ };
+enum { PARTITIONS_PER_STEP = 4096, LAST_VERSION_WHOLE = 1 /* the last that writes partitions whole */ };
 
 static void put_id(struct buf *out, struct stream_id id)
 {
@@ -37,13 +37,13 @@ static void save_head(const struct queue_sm *sm, struct buf *out)
 }
 
 /* A topic is written as the OPEN that would make it, without partitions. */
-static void put_topic(const struct cut_item *x, struct buf *out)
+static void put_topic(const struct snap_item *x, struct buf *out)
 {
     const struct topic *t = CONTAINER_OF(x, struct topic, all);
     queue_put_open(out, &(struct queue_open){.topic = t->id, .version = t->version, .name = topic_name(t), .config = t->config});
 }
 
-const struct cut_table queue_table_topics = {QAT_TOPICS, QREC_TOPIC, put_topic};
+const struct snap_table queue_table_topics = {QAT_TOPICS, QREC_TOPIC, put_topic};
 
 static void save_topic(const struct topic *t, struct buf *out)
 {
@@ -167,12 +167,12 @@ static void save_partition(const struct partition *p, struct buf *out)
 void queue_snap_touch(struct queue_sm *sm, struct partition *p)
 {
     queue_sizes_touch(sm, p);
-    if (!cut_lacks(&sm->cut, p->saved)) {
+    if (!snap_needs_copy(&sm->snap_writer, p->saved)) {
         return;
     }
     if (sm->snap.whole) {
-        p->saved = sm->cut.number;
-        save_partition(p, &sm->cut.out);
+        p->saved = sm->snap_writer.generation;
+        save_partition(p, &sm->snap_writer.out);
     } else {
         queue_view_open(sm, p);
     }
@@ -190,12 +190,12 @@ void queue_snap_leave(struct queue_sm *sm, struct partition *p)
 
 void queue_snapshot_init(struct queue_sm *sm)
 {
-    dedup_join(&sm->dedup, &sm->cut, QAT_ORIGINS, QREC_ORIGIN);
+    dedup_join(&sm->dedup, &sm->snap_writer, QAT_ORIGINS, QREC_ORIGIN);
 }
 
 static void write_tables_whole(struct queue_sm *sm)
 {
-    struct buf *out = &sm->cut.out;
+    struct buf *out = &sm->snap_writer.out;
     list_each(it, &sm->topics_all) {
         save_topic(CONTAINER_OF(it, struct topic, all), out);
     }
@@ -207,12 +207,12 @@ static void write_tables_whole(struct queue_sm *sm)
     }
 }
 
-void queue_sm_snapshot_begin(struct queue_sm *sm, uint32_t rules)
+void queue_sm_snapshot_begin(struct queue_sm *sm, uint32_t cluster_version)
 {
-    bool whole = rules <= RULES_WHOLE;
-    cut_begin(&sm->cut, whole ? UINT64_MAX : 0);
+    bool whole = cluster_version <= LAST_VERSION_WHOLE;
+    snap_begin(&sm->snap_writer, whole ? UINT64_MAX : 0);
     sm->snap = (struct queue_snap){.whole = whole, .table = whole ? QAT_PARTS : QAT_TOPICS, .count = sm->n_partitions};
-    save_head(sm, &sm->cut.out);
+    save_head(sm, &sm->snap_writer.out);
     if (whole) {
         write_tables_whole(sm);
     }
@@ -223,7 +223,7 @@ static bool write_parts_whole(struct queue_sm *sm, size_t max)
     struct queue_snap *s = &sm->snap;
     s->next = s->next != NULL ? s->next : sm->partitions.next;
     for (int i = 0; s->next != &sm->partitions; i++) {
-        if (i == PARTITIONS_PER_STEP || cut_waits(&sm->cut, max)) {
+        if (i == PARTITIONS_PER_STEP || snap_output_full(&sm->snap_writer, max)) {
             return false;
         }
         struct partition *p = CONTAINER_OF(s->next, struct partition, all);
@@ -237,8 +237,8 @@ static bool write_parts_whole(struct queue_sm *sm, size_t max)
 static bool write_table(struct queue_sm *sm, size_t max)
 {
     switch (sm->snap.table) {
-    case QAT_TOPICS: return cut_write(&sm->cut, &queue_table_topics, &sm->topics_all, max);
-    case QAT_FENCES: return cut_write(&sm->cut, &queue_table_fences, &sm->fences.in_use, max);
+    case QAT_TOPICS: return snap_write(&sm->snap_writer, &queue_table_topics, &sm->topics_all, max);
+    case QAT_FENCES: return snap_write(&sm->snap_writer, &queue_table_fences, &sm->fences.in_use, max);
     case QAT_PARTS: return sm->snap.whole ? write_parts_whole(sm, max) : queue_write_parts(sm, max);
     default: return dedup_write(&sm->dedup, sm->snap.table - QAT_ORIGINS, max);
     }
@@ -246,24 +246,24 @@ static bool write_table(struct queue_sm *sm, size_t max)
 
 bool queue_sm_snapshot_step(struct queue_sm *sm, size_t max_bytes, struct buf *out)
 {
-    struct cut *c = &sm->cut;
+    struct snap_writer *c = &sm->snap_writer;
     while (c->active && write_table(sm, max_bytes)) {
         if (++sm->snap.table == QAT_END) {
             size_t at = record_begin(&c->out, QREC_END);
             buf_put_u64(&c->out, sm->snap.count);
             record_end(&c->out, at);
-            cut_end(c);
+            snap_end(c);
         }
     }
-    return cut_take(c, max_bytes, out);
+    return snap_drain(c, max_bytes, out);
 }
 
 void queue_sm_snapshot_abort(struct queue_sm *sm)
 {
-    if (sm->cut.active) {
+    if (sm->snap_writer.active) {
         queue_views_close(sm);
     }
-    cut_abort(&sm->cut);
+    snap_abort(&sm->snap_writer);
     sm->snap = (struct queue_snap){0};
 }
 

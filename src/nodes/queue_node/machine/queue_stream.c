@@ -237,6 +237,6 @@ void queue_op_set_id(struct queue_sm *sm, struct reader *r)
     }
     p->last_id = o.id;
     p->entries_added = o.added != UINT64_MAX ? o.added : p->entries_added;
-    queue_keys_tell(sm, p->topic);
+    queue_keys_notify(sm, p->topic);
     queue_reply(sm, QUEUE_DONE);
 }

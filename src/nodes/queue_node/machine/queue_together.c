@@ -7,7 +7,7 @@
 
 enum { NO_KIND = 0 }; /* of queue_op_kind: whoever looks at all of it as at one operation finds none */
 
-void queue_together_join(struct buf *all, slice_t op)
+void queue_txn_add(struct buf *all, slice_t op)
 {
     if (all->len == 0) {
         buf_put_u8(all, NO_KIND);
@@ -22,13 +22,13 @@ static struct reader steps_of(slice_t all)
     return r;
 }
 
-bool queue_together_may_ask(const struct queue_sm *sm, slice_t all, uint64_t origin)
+bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin)
 {
     struct reader r = steps_of(all);
     bool ok = r.ok;
     while (ok && reader_left(&r) > 0) {
         slice_t op = reader_bytes(&r);
-        ok = r.ok && queue_may_ask(sm, op, origin);
+        ok = r.ok && queue_authorize(sm, op, origin);
     }
     return ok;
 }
@@ -48,7 +48,7 @@ static bool next_step(struct reader *r, struct step *s)
     return known;
 }
 
-bool queue_together_publishes(slice_t all)
+bool queue_txn_publishes(slice_t all)
 {
     struct reader r = steps_of(all);
     struct step s;
@@ -65,7 +65,7 @@ static bool say_no_topic(struct buf *why)
     return false;
 }
 
-void queue_together_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg)
+void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg)
 {
     struct reader r = steps_of(all);
     struct step s;
@@ -80,13 +80,13 @@ void queue_together_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), v
 }
 
 /* before: how many messages the transaction has before these. */
-static bool publish_stands(struct queue_sm *sm, struct reader r, uint32_t *before, struct buf *why)
+static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *before, struct buf *why)
 {
     uint32_t n = reader_u32(&r);
     struct publish_item it;
     bool ok = r.ok && n > 0;
     for (uint32_t i = 0; i < n && ok; i++) {
-        if (!queue_take_item(sm, &r, &it)) {
+        if (!queue_parse_item(sm, &r, &it)) {
             return false;
         }
         const struct topic *t = topic_live(sm, it.topic);
@@ -117,7 +117,7 @@ static bool publish_stands(struct queue_sm *sm, struct reader r, uint32_t *befor
     return ok && reader_done(&r);
 }
 
-static bool settle_stands(struct queue_sm *sm, struct reader r, struct buf *why)
+static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *why)
 {
     struct queue_settle o;
     struct settle_item it;
@@ -143,23 +143,23 @@ static bool settle_stands(struct queue_sm *sm, struct reader r, struct buf *why)
     return reader_done(&items);
 }
 
-bool queue_sm_stands(struct queue_sm *sm, slice_t all, struct buf *why)
+bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why)
 {
     struct reader r = steps_of(all);
     struct step s;
-    bool stands = r.ok;
+    bool valid = r.ok;
     uint32_t before = 0;
-    while (stands && reader_left(&r) > 0) {
-        stands = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? publish_stands(sm, s.body, &before, why)
-                                                                       : settle_stands(sm, s.body, why));
+    while (valid && reader_left(&r) > 0) {
+        valid = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? validate_publish(sm, s.body, &before, why)
+                                                                      : validate_settle(sm, s.body, why));
     }
-    if (!stands && why->len == 0) {
+    if (!valid && why->len == 0) {
         resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
     }
-    return stands;
+    return valid;
 }
 
-void queue_sm_apply_all(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
+void queue_sm_apply_txn(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
                         struct queue_out *out, struct buf *replies)
 {
     struct reader r = steps_of(all);
@@ -168,7 +168,7 @@ void queue_sm_apply_all(struct queue_sm *sm, uint64_t index, uint64_t term, uint
     while (reader_left(&r) > 0 && next_step(&r, &s)) {
         size_t at = replies->len;
         buf_put_u32(replies, 0);
-        queue_head_take(sm, &s.head);
+        queue_head_apply(sm, &s.head);
         dedup_advance(&sm->dedup, s.head.req, 0, time_ms); /* each may leave an id behind */
         sm->replies = replies;
         queue_dispatch(sm, &s.body);

@@ -30,7 +30,7 @@ struct topic *topic_find(const struct queue_sm *sm, uint64_t id)
 /* Its name is another's by now: it was ended or renamed, and this group has not heard of that. */
 static bool is_former(const struct queue_sm *sm, const struct topic *t)
 {
-    return t->config.stream && !t->is_named && sm->rules >= RULES_STREAM_KEYS && queue_newest_named(sm, topic_name(t)) != t;
+    return t->config.stream && !t->is_named && sm->cluster_version >= FEATURE_STREAM_KEYS && queue_newest_named(sm, topic_name(t)) != t;
 }
 
 struct topic *topic_live(const struct queue_sm *sm, uint64_t id)
@@ -64,7 +64,7 @@ struct topic *topic_new(struct queue_sm *sm, uint64_t id, slice_t name)
     set_name(t, name);
     map_insert(&sm->topics, &t->by_id, hash_u64(topic_root(id)));
     queue_names_add(sm, t);
-    cut_add(&sm->cut, &sm->topics_all, &t->all);
+    snap_add(&sm->snap_writer, &sm->topics_all, &t->all);
     sm->stats.topics++;
     queue_sizes_add(sm, t);
     return t;
@@ -102,7 +102,7 @@ struct partition *topic_add_part(struct queue_sm *sm, struct topic *t, uint32_t 
     timer_init(&p->age.timer);
     map_init(&p->positions);
     list_init(&p->positions_all);
-    p->saved = sm->cut.number;
+    p->saved = sm->snap_writer.generation;
     list_init(&p->changed);
     queue_sizes_touch(sm, p);
     list_push_back(&sm->partitions, &p->all);
@@ -130,7 +130,7 @@ void topic_free(struct queue_sm *sm, struct topic *t)
     queue_keys_leave(sm, t);
     queue_names_leave(sm, t);
     map_remove(&sm->topics, &t->by_id);
-    cut_leave(&sm->cut, &queue_table_topics, &t->all);
+    snap_remove(&sm->snap_writer, &queue_table_topics, &t->all);
     sm->stats.topics--;
     queue_sizes_leave(sm, t);
     free(t->name);
@@ -162,7 +162,7 @@ static void topic_configure(struct queue_sm *sm, struct topic *t, const struct q
 {
     uint8_t ordered = is_new ? o->config.ordered : t->config.ordered;
     uint8_t stream = is_new ? o->config.stream : t->config.stream;
-    cut_touch(&sm->cut, &queue_table_topics, &t->all);
+    snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
     t->version = o->version;
     t->config = o->config;
     t->config.ordered = ordered;
@@ -206,7 +206,7 @@ static void drop(struct queue_sm *sm, uint64_t id)
 /* Who waits there asks for its former name again. A stream that has the new name still was ended for this one. */
 static void topic_rename(struct queue_sm *sm, struct topic *t, const struct queue_open *o)
 {
-    cut_touch(&sm->cut, &queue_table_topics, &t->all);
+    snap_touch(&sm->snap_writer, &queue_table_topics, &t->all);
     for (uint32_t i = 0; i < t->n_parts; i++) {
         queue_emit_woken(sm, t->parts[i]);
     }
@@ -247,7 +247,7 @@ void queue_op_open(struct queue_sm *sm, struct reader *r)
 
 void queue_op_drop(struct queue_sm *sm, struct reader *r)
 {
-    bool several = sm->rules >= RULES_STREAM_KEYS && reader_left(r) % sizeof(uint64_t) == 0 && reader_left(r) > 0;
+    bool several = sm->cluster_version >= FEATURE_STREAM_KEYS && reader_left(r) % sizeof(uint64_t) == 0 && reader_left(r) > 0;
     if (!several && reader_left(r) != sizeof(uint64_t)) {
         sm->stats.refused_malformed++;
         return;

@@ -66,7 +66,7 @@ struct topics *topics_new(const struct topics_options *o)
     t->opt.bounds = bounds_or_default(o->bounds);
     t->opt.count = o->count > 0 ? o->count : o->groups;
     syn_assert(t->opt.first + t->opt.count <= o->groups);
-    t->rules = RULES_FIRST;
+    t->cluster_version = CLUSTER_VERSION_FIRST;
     dedup_init(&t->dedup, o->hash_key, o->dedup_ms, o->dedup_count);
     t->dedup.bounds = t->opt.bounds;
     struct map *maps[] = {&t->by_name, &t->by_id, &t->groups_by_name, &t->members_by_name};
@@ -79,7 +79,7 @@ struct topics *topics_new(const struct topics_options *o)
     wheel_init(&t->wheel, 0);
     wheel_init(&t->ends, 0);
     t->next_serial = 1;
-    topics_cut_init(t);
+    topics_snapshot_init(t);
     return t;
 }
 
@@ -107,7 +107,7 @@ void topics_free(struct topics *t)
     free(t);
 }
 
-void topic_tell_groups(struct topics *t, struct topic *x)
+void topic_notify_groups(struct topics *t, struct topic *x)
 {
     memset(x->unconfirmed, 0, t->opt.groups);
     t->n_unconfirmed -= x->n_unconfirmed;
@@ -119,7 +119,7 @@ void topic_tell_groups(struct topics *t, struct topic *x)
     t->n_unconfirmed += x->n_unconfirmed;
 }
 
-void topic_take_name(struct topics *t, struct topic *x, slice_t name)
+void topic_set_name(struct topics *t, struct topic *x, slice_t name)
 {
     free(x->name);
     x->name = malloc(name.len + 1);
@@ -146,10 +146,10 @@ struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const 
     for (uint32_t p = 0; p < config->partitions; p++) {
         x->groups[p] += t->opt.first;
     }
-    topic_tell_groups(t, x);
-    topic_take_name(t, x, name);
+    topic_notify_groups(t, x);
+    topic_set_name(t, x, name);
     map_insert(&t->by_id, &x->by_id, hash_u64(id));
-    cut_add(&t->cut, &t->all, &x->all);
+    snap_add(&t->snap_writer, &t->all, &x->all);
     t->n_topics++;
     return x;
 }
@@ -163,7 +163,7 @@ void topic_delete(struct topics *t, struct topic *x)
     map_remove(&t->by_name, &x->by_name);
     topic_leaves(t, x);
     stream_ends_at(t, x, 0, 0);
-    cut_add(&t->cut, &t->deleted, &x->all);
+    snap_add(&t->snap_writer, &t->deleted, &x->all);
     x->deleted = true;
     t->n_topics--;
 }
@@ -247,7 +247,7 @@ static void op_alter(struct topics *t, struct reader *r, struct buf *reply, size
         topic_changes(t, x);
         x->config = o.config;
         x->version = t->index;
-        topic_tell_groups(t, x);
+        topic_notify_groups(t, x);
         put_row(reply, x, true);
     }
 }
@@ -256,7 +256,7 @@ void topic_end(struct topics *t, struct topic *x)
 {
     topic_delete(t, x);
     x->version = t->index;
-    topic_tell_groups(t, x);
+    topic_notify_groups(t, x);
 }
 
 static void op_delete(struct topics *t, struct reader *r, struct buf *reply, size_t at)
@@ -309,7 +309,7 @@ static void execute(struct topics *t, enum topic_op_kind kind, struct reader *r,
     case TOPIC_OP_LEAVE: topic_op_leave(t, r, reply); break;
     case TOPIC_OP_FORGET: topic_op_forget(t, r, reply); break;
     case TOPIC_OP_TICK:
-        if (t->rules > RULES_FIRST) {
+        if (t->cluster_version > CLUSTER_VERSION_FIRST) {
             members_expire(t, LIMIT_DUE_PER_ENTRY);
             streams_expire(t, LIMIT_DUE_PER_ENTRY);
         }
@@ -334,14 +334,14 @@ static struct topics_result *add_result(struct topics_out *o, struct request_id 
     return r;
 }
 
-void topics_set_rules(struct topics *t, uint32_t rules)
+void topics_set_version(struct topics *t, uint32_t cluster_version)
 {
-    t->rules = rules;
+    t->cluster_version = cluster_version;
 }
 
-static uint32_t rules_for(enum topic_op_kind kind)
+static uint32_t version_for(enum topic_op_kind kind)
 {
-    return kind == TOPIC_OP_RENEW ? RULES_AGAIN : kind >= TOPIC_OP_END ? RULES_STREAM_KEYS : RULES_FIRST;
+    return kind == TOPIC_OP_RENEW ? FEATURE_REDELIVERY : kind >= TOPIC_OP_END ? FEATURE_STREAM_KEYS : CLUSTER_VERSION_FIRST;
 }
 
 void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct topics_out *out)
@@ -354,12 +354,12 @@ void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time
     t->time_ms = time_ms;
     t->out = out;
     t->digest = hash_u64(t->digest ^ hash_bytes(index, op));
-    if (t->rules == RULES_FIRST) {
+    if (t->cluster_version == CLUSTER_VERSION_FIRST) {
         members_expire(t, UINT32_MAX);
     }
     wheel_pass(&t->wheel, time_ms);
     wheel_pass(&t->ends, time_ms + t->downtime_ms);
-    if (!topic_get_head(&r, &h) || t->rules < rules_for(h.kind)) {
+    if (!topic_get_head(&r, &h) || t->cluster_version < version_for(h.kind)) {
         t->stats.refused_malformed++;
         t->out = NULL;
         return;

@@ -16,9 +16,9 @@ enum topic_op_kind {
     TOPIC_OP_JOIN,        /* n members: each joins, or is heard of again; replies what each is assigned */
     TOPIC_OP_LEAVE,       /* one member leaves cleanly */
     TOPIC_OP_FORGET,      /* a consumer group without members is forgotten; one of its name goes on above its generations */
-    TOPIC_OP_TICK,        /* nothing but its log time: members whose time is over leave; under RULES_FIRST with any operation */
-    TOPIC_OP_RENEW,       /* as JOIN, of members alone: who is none any more (NO_MEMBER) stays out. From RULES_AGAIN on */
-    TOPIC_OP_END,         /* ids: the streams among them go, as by DELETE. From RULES_STREAM_KEYS on, as the next */
+    TOPIC_OP_TICK,        /* nothing but its log time: members whose time is over leave; under CLUSTER_VERSION_FIRST with any operation */
+    TOPIC_OP_RENEW,       /* as JOIN, of members alone: who is none any more (NO_MEMBER) stays out. From FEATURE_REDELIVERY on */
+    TOPIC_OP_END,         /* ids: the streams among them go, as by DELETE. From FEATURE_STREAM_KEYS on, as the next */
     TOPIC_OP_EXPIRE,      /* when a stream goes by itself */
     TOPIC_OP_RENAME,      /* a stream gets another name of its group, and another id */
     TOPIC_OP_MAX
@@ -110,8 +110,8 @@ struct topics_options {
 struct topics;
 struct topics *topics_new(const struct topics_options *o);
 void topics_free(struct topics *t);
-/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new table has RULES_FIRST. */
-void topics_set_rules(struct topics *t, uint32_t rules);
+/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new table has CLUSTER_VERSION_FIRST. */
+void topics_set_version(struct topics *t, uint32_t cluster_version);
 void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct topics_out *out);
 uint64_t topics_next_due_ms(const struct topics *t);
 /* As topics_next_due_ms, for the members of consumer groups alone. */

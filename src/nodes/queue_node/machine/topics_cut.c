@@ -7,7 +7,7 @@
 #include "nodes/queue_node/machine/topics_records.h"
 #include "nodes/state_machine/records.h"
 
-enum { LOOKS_PER_STEP = 4096 };
+enum { VISITS_PER_STEP = 4096 };
 enum {
     TAT_TOPICS = 1,
     TAT_DELETED,
@@ -18,12 +18,12 @@ enum {
     TAT_END
 }; /* tables in their order */
 
-static void save_topic(const struct cut_item *x, struct buf *out)
+static void save_topic(const struct snap_item *x, struct buf *out)
 {
     topic_put_saved(CONTAINER_OF(x, struct topic, all), out);
 }
 
-static void save_group(const struct cut_item *x, struct buf *out)
+static void save_group(const struct snap_item *x, struct buf *out)
 {
     const struct consumer_group *g = CONTAINER_OF(x, struct consumer_group, of_topic);
     buf_put_u64(out, g->topic->id);
@@ -36,7 +36,7 @@ static void save_group(const struct cut_item *x, struct buf *out)
     }
 }
 
-static void save_member(const struct cut_item *x, struct buf *out)
+static void save_member(const struct snap_item *x, struct buf *out)
 {
     const struct member_row *m = CONTAINER_OF(x, struct member_row, of_group);
     buf_put_bytes(out, member_name(m));
@@ -46,25 +46,25 @@ static void save_member(const struct cut_item *x, struct buf *out)
     buf_put_u64(out, m->serial);
 }
 
-static const struct cut_table live = {TAT_TOPICS, TREC_TOPIC, save_topic},
-                              deleted = {TAT_DELETED, TREC_TOPIC, save_topic},
-                              groups = {TAT_GROUPS, TREC_GROUP, save_group},
-                              members = {TAT_GROUPS, TREC_MEMBER, save_member};
+static const struct snap_table live = {TAT_TOPICS, TREC_TOPIC, save_topic},
+                               deleted = {TAT_DELETED, TREC_TOPIC, save_topic},
+                               groups = {TAT_GROUPS, TREC_GROUP, save_group},
+                               members = {TAT_GROUPS, TREC_MEMBER, save_member};
 
 /* By topic, then by consumer group, which comes before its members. */
-static struct cut_place place_of(const struct consumer_group *g, uint64_t member)
+static struct snap_position place_of(const struct consumer_group *g, uint64_t member)
 {
-    return (struct cut_place){{cut_place_of(&groups, &g->topic->all).at[0], g->of_topic.order, member}};
+    return (struct snap_position){{snap_position_of(&groups, &g->topic->all).at[0], g->of_topic.order, member}};
 }
 
-void topics_cut_init(struct topics *t)
+void topics_snapshot_init(struct topics *t)
 {
-    dedup_join(&t->dedup, &t->cut, TAT_ORIGINS, TREC_ORIGIN);
+    dedup_join(&t->dedup, &t->snap_writer, TAT_ORIGINS, TREC_ORIGIN);
 }
 
 void topic_changes(struct topics *t, struct topic *x)
 {
-    cut_touch(&t->cut, x->deleted ? &deleted : &live, &x->all);
+    snap_touch(&t->snap_writer, x->deleted ? &deleted : &live, &x->all);
 }
 
 void topic_leaves(struct topics *t, struct topic *x)
@@ -74,13 +74,13 @@ void topic_leaves(struct topics *t, struct topic *x)
         s->topic = s->topic->next;
         s->group = s->member = NULL;
     }
-    cut_leave(&t->cut, x->deleted ? &deleted : &live, &x->all);
+    snap_remove(&t->snap_writer, x->deleted ? &deleted : &live, &x->all);
 }
 
 void consumer_group_changes(struct topics *t, struct consumer_group *g)
 {
-    if (cut_lacks(&t->cut, g->of_topic.saved)) {
-        cut_copy_at(&t->cut, &groups, &g->of_topic, place_of(g, 0));
+    if (snap_needs_copy(&t->snap_writer, g->of_topic.generation)) {
+        snap_copy_at(&t->snap_writer, &groups, &g->of_topic, place_of(g, 0));
     }
 }
 
@@ -97,8 +97,8 @@ void consumer_group_leaves(struct topics *t, struct consumer_group *g)
 
 void member_row_changes(struct topics *t, struct member_row *m)
 {
-    if (cut_lacks(&t->cut, m->of_group.saved)) {
-        cut_copy_at(&t->cut, &members, &m->of_group, place_of(m->group, m->of_group.order));
+    if (snap_needs_copy(&t->snap_writer, m->of_group.generation)) {
+        snap_copy_at(&t->snap_writer, &members, &m->of_group, place_of(m->group, m->of_group.order));
     }
 }
 
@@ -112,32 +112,33 @@ void member_row_leaves(struct topics *t, struct member_row *m)
 
 void topics_snapshot_begin(struct topics *t)
 {
-    cut_begin(&t->cut, 0);
+    snap_begin(&t->snap_writer, 0);
     t->snap = (struct topics_snap){.table = TAT_TOPICS, .count = t->n_topics + t->stats.groups + t->stats.members};
-    size_t at = record_begin(&t->cut.out, TREC_HEAD);
+    size_t at = record_begin(&t->snap_writer.out, TREC_HEAD);
     const uint64_t head[] = {
         t->index, t->term, t->time_ms, t->digest, t->next_serial, t->stats.rebalances, t->stats.expired_members};
     for (size_t i = 0; i < sizeof head / sizeof head[0]; i++) {
-        buf_put_u64(&t->cut.out, head[i]);
+        buf_put_u64(&t->snap_writer.out, head[i]);
     }
-    record_end(&t->cut.out, at);
+    record_end(&t->snap_writer.out, at);
 }
 
 /* Of snap.group and its members as much as fits. False: the step is full. */
-static bool write_group(struct topics *t, size_t max, int *looks)
+static bool write_group(struct topics *t, size_t max, int *budget)
 {
     struct topics_snap *s = &t->snap;
     struct consumer_group *g = CONTAINER_OF(s->group, struct consumer_group, of_topic);
     if (s->member == NULL) {
-        if (cut_waits(&t->cut, max) || !cut_write_at(&t->cut, &groups, &g->of_topic, place_of(g, 0), max)) {
+        if (snap_output_full(&t->snap_writer, max) ||
+            !snap_write_at(&t->snap_writer, &groups, &g->of_topic, place_of(g, 0), max)) {
             return false;
         }
         s->member = g->members.next;
     }
     for (; s->member != &g->members; s->member = s->member->next) {
         struct member_row *m = CONTAINER_OF(s->member, struct member_row, of_group);
-        if (--*looks < 0 || cut_waits(&t->cut, max) ||
-            !cut_write_at(&t->cut, &members, &m->of_group, place_of(g, m->of_group.order), max)) {
+        if (--*budget < 0 || snap_output_full(&t->snap_writer, max) ||
+            !snap_write_at(&t->snap_writer, &members, &m->of_group, place_of(g, m->of_group.order), max)) {
             return false;
         }
     }
@@ -148,21 +149,21 @@ static bool write_group(struct topics *t, size_t max, int *looks)
 static bool write_groups(struct topics *t, size_t max)
 {
     struct topics_snap *s = &t->snap;
-    int looks = LOOKS_PER_STEP;
+    int budget = VISITS_PER_STEP;
     for (s->topic = s->topic != NULL ? s->topic : t->all.next; s->topic != &t->all;
          s->topic = s->topic->next, s->group = NULL) {
         const struct topic *x = CONTAINER_OF(s->topic, struct topic, all);
         for (s->group = s->group != NULL ? s->group : x->consumer_groups.next; s->group != &x->consumer_groups;
              s->group = s->group->next) {
-            if (--looks < 0 || !write_group(t, max, &looks)) {
+            if (--budget < 0 || !write_group(t, max, &budget)) {
                 return false;
             }
         }
-        if (--looks < 0) {
+        if (--budget < 0) {
             return false;
         }
     }
-    return cut_reach(&t->cut, (struct cut_place){{(uint64_t)TAT_END << 56, 0, 0}}, max);
+    return snap_advance_to(&t->snap_writer, (struct snap_position){{(uint64_t)TAT_END << 56, 0, 0}}, max);
 }
 
 /* True: the table is complete. */
@@ -170,9 +171,9 @@ static bool write_table(struct topics *t, size_t max)
 {
     switch (t->snap.table) {
     case TAT_TOPICS:
-        return cut_write(&t->cut, &live, &t->all, max);
+        return snap_write(&t->snap_writer, &live, &t->all, max);
     case TAT_DELETED:
-        return cut_write(&t->cut, &deleted, &t->deleted, max);
+        return snap_write(&t->snap_writer, &deleted, &t->deleted, max);
     case TAT_GROUPS:
         return write_groups(t, max);
     default:
@@ -182,21 +183,21 @@ static bool write_table(struct topics *t, size_t max)
 
 bool topics_snapshot_step(struct topics *t, size_t max_bytes, struct buf *out)
 {
-    struct cut *c = &t->cut;
+    struct snap_writer *c = &t->snap_writer;
     while (c->active && write_table(t, max_bytes)) {
         if (++t->snap.table == TAT_END) {
             size_t at = record_begin(&c->out, TREC_END);
             buf_put_u64(&c->out, t->snap.count);
             record_end(&c->out, at);
-            cut_end(c);
+            snap_end(c);
             t->snap = (struct topics_snap){0};
         }
     }
-    return cut_take(c, max_bytes, out);
+    return snap_drain(c, max_bytes, out);
 }
 
 void topics_snapshot_abort(struct topics *t)
 {
-    cut_abort(&t->cut);
+    snap_abort(&t->snap_writer);
     t->snap = (struct topics_snap){0};
 }

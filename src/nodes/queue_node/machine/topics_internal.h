@@ -14,7 +14,7 @@
 
 struct topic {
     struct map_node by_name, by_id;
-    struct cut_item all;      /* topics.all by id; topics.deleted once it is */
+    struct snap_item all;      /* topics.all by id; topics.deleted once it is */
     uint64_t id, version;
     struct topic_config config;
     uint32_t *groups;         /* owned; config.partitions of them */
@@ -33,7 +33,7 @@ struct topic {
 
 struct consumer_group {
     struct map_node by_name;  /* key: topic id and name */
-    struct cut_item of_topic;
+    struct snap_item of_topic;
     struct topic *topic;
     uint64_t generation;
     uint64_t rebalances;
@@ -48,7 +48,7 @@ struct consumer_group {
 
 struct member_row {
     struct map_node by_name;  /* key: consumer group and name */
-    struct cut_item of_group;
+    struct snap_item of_group;
     struct timer timer;
     struct consumer_group *group;
     uint64_t node, ttl_ms, heard_ms;
@@ -69,7 +69,7 @@ struct topics_load;
 
 struct topics {
     struct topics_options opt;
-    uint32_t rules;           /* nodes/base_node/rules.h */
+    uint32_t cluster_version;           /* nodes/base_node/rules.h */
     struct dedup dedup;
     struct map by_name, by_id, groups_by_name, members_by_name;
     struct list all, deleted;
@@ -82,7 +82,7 @@ struct topics {
     uint64_t index, term, time_ms, digest, next_serial;
     struct topics_out *out;   /* during an apply */
     struct topics_stats stats;
-    struct cut cut;
+    struct snap_writer snap_writer;
     struct topics_snap snap;
     struct topics_load *load; /* owned; NULL: none of its records is being read */
     bool restored;
@@ -98,9 +98,9 @@ struct topic *topic_find_any(const struct topics *t, uint64_t id); /* deleted or
 struct topic *topics_new_row(struct topics *t, uint64_t id, slice_t name, const struct topic_config *config);
 struct topic_row topic_row_of(const struct topic *x);
 void topic_delete(struct topics *t, struct topic *x);
-void topic_take_name(struct topics *t, struct topic *x, slice_t name); /* into topics.by_name */
+void topic_set_name(struct topics *t, struct topic *x, slice_t name); /* into topics.by_name */
 struct topic *topic_named_in(const struct topics *t, slice_t name); /* NULL: none */
-void topic_tell_groups(struct topics *t, struct topic *x);    /* its groups are to hear of its new version */
+void topic_notify_groups(struct topics *t, struct topic *x);    /* its groups are to hear of its new version */
 void topic_refuse(struct buf *reply, size_t at, enum topic_code code); /* at: where the code of the reply stands */
 void topic_end(struct topics *t, struct topic *x);            /* the same, and its groups are to hear of it */
 void topic_drop(struct topics *t, struct topic *x);           /* nothing remembers it any more */
@@ -127,7 +127,7 @@ bool topic_get_saved(struct topics *t, slice_t body);
 /* What is wrong with an assignment, or NULL. One rule for what this node made (asserted) and for what came in a snapshot (refused). */
 const char *consumer_group_wrong(const struct consumer_group *g);
 /* queue_node/machine/topics_cut.c: before one of them changes, or goes. */
-void topics_cut_init(struct topics *t);
+void topics_snapshot_init(struct topics *t);
 void topic_changes(struct topics *t, struct topic *x);
 void topic_leaves(struct topics *t, struct topic *x);
 void consumer_group_changes(struct topics *t, struct consumer_group *g);

@@ -104,8 +104,8 @@ static enum topic_code rename_to(struct topics *t, struct topic *x, slice_t name
     x->id = topic_renamed(x->id);
     x->version = t->index;
     map_insert(&t->by_id, &x->by_id, hash_u64(x->id));
-    topic_take_name(t, x, name);
-    topic_tell_groups(t, x);
+    topic_set_name(t, x, name);
+    topic_notify_groups(t, x);
     return TOPIC_DONE;
 }
 

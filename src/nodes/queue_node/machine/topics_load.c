@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 struct topics_load {
-    struct records in;
+    struct record_reader in;
     struct consumer_group *group;     /* the members that come are of this one */
     uint64_t owner[LIMIT_PARTITIONS]; /* of its partitions: serials of members, 0: nobody */
     uint64_t serial;                  /* of its last member */
@@ -121,13 +121,13 @@ bool topics_restore_piece(struct topics *t, slice_t piece)
         syn_assert(t->index == 0 && list_empty(&t->all));
         t->load = xcalloc(1, sizeof *t->load);
     }
-    return records_read(&t->load->in, piece, load_any, t);
+    return record_reader_feed(&t->load->in, piece, load_any, t);
 }
 
 void topics_load_drop(struct topics *t)
 {
     if (t->load != NULL) {
-        records_fini(&t->load->in);
+        record_reader_fini(&t->load->in);
         free(t->load);
         t->load = NULL;
     }
@@ -135,7 +135,7 @@ void topics_load_drop(struct topics *t)
 
 bool topics_restore_end(struct topics *t)
 {
-    bool ok = t->restored || (t->load != NULL && t->load->done && records_whole(&t->load->in));
+    bool ok = t->restored || (t->load != NULL && t->load->done && record_reader_done(&t->load->in));
     topics_load_drop(t);
     return ok;
 }

@@ -54,7 +54,7 @@ struct consumer_group *consumer_group_new(struct topics *t, struct topic *x, sli
     list_init(&g->members);
     list_init(&g->changing);
     g->generation = x->floor;
-    cut_add(&t->cut, &x->consumer_groups, &g->of_topic);
+    snap_add(&t->snap_writer, &x->consumer_groups, &g->of_topic);
     x->n_consumer_groups++;
     t->stats.groups++;
     map_insert(&t->groups_by_name, &g->by_name, group_hash(t, x, name));
@@ -76,7 +76,7 @@ struct member_row *member_row_new(struct topics *t, struct consumer_group *g, sl
     m->name_len = (uint32_t)name.len;
     memcpy(m->name, name.ptr, name.len);
     timer_init(&m->timer);
-    cut_add(&t->cut, &g->members, &m->of_group);
+    snap_add(&t->snap_writer, &g->members, &m->of_group);
     g->n_members++;
     t->stats.members++;
     map_insert(&t->members_by_name, &m->by_name, member_hash(t, g, name));
