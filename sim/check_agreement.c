@@ -6,7 +6,7 @@
 #include "sim_cache.h"
 
 #include "communication/peer_codec.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/look.h"
 #include "storage/log_codec.h"
 #include "utils/hash.h"

@@ -5,7 +5,7 @@
  * C4: while all wall clocks are right, key time counts the time without a leader, to within one second. */
 #include "sim_internal.h"
 
-#include "nodes/base_node/group_clock.h"
+#include "nodes/base_node/clocks/group_clock.h"
 
 enum {
     LOST_MS_MAX = 1000,

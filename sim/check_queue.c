@@ -4,7 +4,7 @@
  * Messages name the publish they belong to, consumers and consumer groups the clients that use them. */
 #include "sim_queue.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/log/message.h"
 #include "nodes/queue_node/look.h"
 #include "nodes/queue_node/machine/topics.h"

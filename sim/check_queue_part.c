@@ -4,7 +4,7 @@
  * delivered again, dead, done, or was gone before the consumer group came. */
 #include "sim_queue.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/look.h"
 #include "utils/hash.h"
 

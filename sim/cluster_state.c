@@ -2,7 +2,7 @@
  * must, and whether everything came to rest (R16). */
 #include "sim_internal.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 #include <stdio.h>
 

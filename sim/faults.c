@@ -9,7 +9,7 @@
 #include "operators.h"
 #include "sim_queue.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 #include <stdlib.h>
 

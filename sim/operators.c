@@ -8,7 +8,7 @@
  * Invariants: O1 one act at a time. O2 while an act is under way, or its effects are, no other node loses its disk. */
 #include "operators.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "sim_cache.h"
 #include "sim_queue.h"
 #include "utils/alloc.h"

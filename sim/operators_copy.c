@@ -4,7 +4,7 @@
  * reaches nobody. */
 #include "operators.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "sim_internal.h"
 
 enum { LONELY_BLOCKS = 50, TRIES_MAX = 50 };

@@ -9,8 +9,8 @@
 #include "sim_cache.h"
 #include "sim_queue.h"
 
-#include "nodes/base_node/restore.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/recovery/node_restore.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/look.h"
 #include "nodes/lock_manager/look.h"
 #include "nodes/lock_manager/machine/lock_sm.h"

@@ -8,7 +8,7 @@
 #include "sim_cache.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 #include "utils/errors.h"
 

@@ -3,7 +3,7 @@
  * Some groups are on one node alone then, so nobody loses a disk or leaves, and all are there in the end. */
 #include "sim_internal.h"
 
-#include "nodes/base_node/served.h"
+#include "nodes/base_node/membership/service_layout.h"
 
 #include <stdio.h>
 

@@ -1,5 +1,5 @@
 /* Several JSON objects become one: each node tells its part of what a console shows, and whoever shows it puts the
- * parts together (nodes/base_node/views.h). Pure.
+ * parts together (nodes/base_node/observability/console_views.h). Pure.
  *
  * Parts come from other nodes: one that is no object, or nests deeper than LIMIT_JSON_DEPTH, is refused and changes
  * nothing. */

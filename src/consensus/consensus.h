@@ -32,7 +32,7 @@ const char *consensus_name(const struct protocol *p);
 bool consensus_is_bft(const struct protocol *p);
 
 /* Entry types. The log treats all alike; CONFIG entries carry an encoded struct consensus_config. RULES entries are the node's, like NORMAL
- * ones, and say by which rules they are applied (nodes/base_node/rules.h). Where replicas may lie, the protocol makes ASKED of both: whose request it was,
+ * ones, and say by which rules they are applied (nodes/base_node/membership/cluster_version.h). Where replicas may lie, the protocol makes ASKED of both: whose request it was,
  * and log time as all agree on it, take the place of what the proposer wrote (nodes/base_node/groups.h). A MARK (u64 number) changes nothing: the state
  * behind it is to be proven. */
 enum entry_type { ENTRY_NORMAL = 1, ENTRY_NOOP = 2, ENTRY_CONFIG = 3, ENTRY_VERSIONED = 4, ENTRY_REQUEST = 5, ENTRY_CHECKPOINT = 6 };

@@ -2,7 +2,7 @@
  * one's place as a whole. */
 #include "io/acl_file.h"
 
-#include "nodes/access/change.h"
+#include "nodes/access/access_change.h"
 #include "utils/limits.h"
 
 #include <errno.h>

@@ -3,7 +3,7 @@
 #include "io/offline.h"
 
 #include "io/restore.h"
-#include "nodes/base_node/inspect.h"
+#include "nodes/base_node/observability/inspection.h"
 
 #include <sys/stat.h>
 

@@ -4,8 +4,8 @@
 
 #include "io/files_over.h"
 #include "io/server.h"
-#include "nodes/base_node/renew.h"
-#include "nodes/base_node/restore.h"
+#include "nodes/base_node/recovery/reseed.h"
+#include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/queue_node/log/queue_log_verify.h"
 #include "storage/embedded/embedded.h"
 #include "storage/verify.h"

@@ -34,7 +34,8 @@ enum store_status offline_node_open(struct offline_node *o, const char *dir, int
                                     struct buf *error);
 void offline_node_close(struct offline_node *o);
 
-/* `synaxis inspect`, of a data directory or a backup: one RESP map (base_node/inspect.h), or an error. The exit code.
+/* `synaxis inspect`, of a data directory or a backup: one RESP map (base_node/observability/inspection.h), or an error.
+ * The exit code.
  */
 int inspect_directory(const char *dir, struct buf *reply, struct buf *error);
 

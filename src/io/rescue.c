@@ -9,7 +9,7 @@
 #include "io/fresh_place.h"
 #include "io/offline.h"
 #include "io/server.h"
-#include "nodes/base_node/renew.h"
+#include "nodes/base_node/recovery/reseed.h"
 #include "utils/config.h"
 
 #include <fcntl.h>

@@ -1,19 +1,19 @@
-/* The dispatch of a node's events (docs/internals/architecture.md, "The way of a command"); life.c makes and frees it.
+/* The dispatch of a node's events (docs/internals/architecture.md, "The way of a command"); node_lifecycle.c makes and frees it.
  *
  * Responsible for: handing each event to the room it belongs to, and the end of a turn, where batched effects leave in the
  * order that durability demands. Not for: what any of those rooms does.
  *
  * Invariants: effects of one step leave in list order; nothing in them depends on bytes that are not durable (R6: the
  * consensus keeps such messages back until EV_LOG_DONE); log time and clocks never fall inside a node. */
-#include "nodes/base_node/held_entries.h"
+#include "nodes/base_node/replica/entries_in_memory.h"
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/old_copy.h"
-#include "nodes/base_node/peers.h"
-#include "nodes/base_node/proof.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"

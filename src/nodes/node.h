@@ -172,7 +172,7 @@ struct node_member {
     char name[64];
     char host[256];
     uint16_t peer_port;
-    uint32_t services;                  /* its NODE_TYPE as the cluster has it (base_node/node_types.h); 0: not known yet */
+    uint32_t services;                  /* its NODE_TYPE as the cluster has it (base_node/membership/node_types.h); 0: not known yet */
 };
 
 struct node_options {
@@ -186,7 +186,7 @@ struct node_options {
     struct node_member members[NODE_MEMBERS_MAX];
     uint32_t groups;
     uint32_t replication_factor;      /* voters per group, when there are as many members */
-    uint32_t version_max;               /* newest rules that this node knows (base_node/rules.h); 0: the program's newest */
+    uint32_t version_max;               /* newest rules that this node knows (base_node/membership/cluster_version.h); 0: the program's newest */
     uint32_t virtual_nodes;
     uint32_t services;                  /* NODE_TYPE, a bit for each of its words in their order; 0: everything */
     uint32_t election_ms_min, election_ms_max, heartbeat_ms;
@@ -207,9 +207,9 @@ struct node_options {
     char requirepass[256];            /* empty: no password */
     char requirepass_old[256];        /* as good as that one; empty: none */
     char peer_secret[256];
-    char peer_secret_old[256];        /* for links with nodes that have no other yet (base_node/hello.c) */
+    char peer_secret_old[256];        /* for links with nodes that have no other yet (base_node/peers/hello.c) */
     bool certificate_suffices;            /* for a peer without secret and keys: while the cluster changes to TLS or back */
-    uint64_t log_bytes_least;         /* the log may be this long whatever the state is (base_node/snapshot_when.h); equal on all nodes where replicas may lie */
+    uint64_t log_bytes_least;         /* the log may be this long whatever the state is (base_node/snapshots/snapshot_policy.h); equal on all nodes where replicas may lie */
     uint64_t queue_young_bytes, queue_cache_bytes, queue_file_bytes; /* as in queue_log.h; 0: its defaults */
     uint32_t queue_chunk_bytes;
     bool cache_back, cache_s3fifo;    /* CACHE_WRITE_POLICY, CACHE_POLICY */
@@ -263,12 +263,12 @@ void node_status_line(struct node *n, char *out, size_t size);
 const struct consensus *node_consensus(const struct node *n, uint32_t group); /* NULL: not a replica of it */
 bool node_awaits_users(const struct node *n); /* the cluster may have none yet, as far as this node's disk knows: it would begin with those of acl_file */
 bool node_is_whole(const struct node *n); /* no replica here waits to join or rejoin its group (P8) */
-bool node_has_diverged(const struct node *n); /* a replica here differs from the majority (base_node/divergence.h) */
+bool node_has_diverged(const struct node *n); /* a replica here differs from the majority (base_node/replica/divergence.h) */
 uint64_t node_applied(const struct node *n, uint32_t group);
 uint64_t node_peer_blocks(const struct node *n, node_id_t peer, bool on_disk); /* of its log, as this node heard last */
 uint32_t node_member_services(const struct node *n, node_id_t member); /* its NODE_TYPE in the member list; 0: not known there */
 uint32_t node_cluster_version(const struct node *n); /* the cluster's version as this node knows it */
-uint32_t node_group_version(const struct node *n, uint32_t group); /* that its newest entry was applied by (base_node/rules.h) */
+uint32_t node_group_version(const struct node *n, uint32_t group); /* that its newest entry was applied by (base_node/membership/cluster_version.h) */
 uint64_t node_digest(const struct node *n, uint32_t group);     /* as `applied` below tells it */
 uint64_t node_state_hash(const struct node *n, uint32_t group); /* of what its machines have; O(n) */
 /* Of all that a snapshot of the group would say now and that its replicas have alike, byte for byte; O(n). False: one is being made, or there is no replica here. */

@@ -3,17 +3,17 @@
 #ifndef SYN_NODES_NODE_STATE_H
 #define SYN_NODES_NODE_STATE_H
 
-#include "nodes/base_node/costly.h"
-#include "nodes/base_node/created.h"
-#include "nodes/base_node/divergence.h"
-#include "nodes/base_node/factor.h"
-#include "nodes/base_node/founding.h"
+#include "nodes/base_node/replica/costly_entries.h"
+#include "nodes/base_node/membership/creation_settings.h"
+#include "nodes/base_node/replica/divergence.h"
+#include "nodes/base_node/membership/replication_factor.h"
+#include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/base_node/groups.h"
-#include "nodes/base_node/known.h"
+#include "nodes/base_node/membership/cluster_meta.h"
 #include "nodes/base_node/links.h"
-#include "nodes/base_node/served.h"
-#include "nodes/base_node/trace.h"
-#include "nodes/base_node/views.h"
+#include "nodes/base_node/membership/service_layout.h"
+#include "nodes/base_node/observability/protocol_trace.h"
+#include "nodes/base_node/observability/console_views.h"
 #include "nodes/node.h"
 #include "nodes/service.h"
 #include "utils/assert.h"
@@ -67,10 +67,10 @@ struct node {
     uint32_t *dirty, *dirty_next;
     uint32_t n_dirty;
 
-    struct node_peer
-        peers[NODE_PEERS_MAX]; /* members and others that a group still needs; id 0: free (base_node/peers.c) */
-    uint32_t n_peers;          /* places that were ever taken */
-    uint32_t cluster_version;  /* the cluster's version as this node knows it */
+    struct node_peer peers[NODE_PEERS_MAX]; /* members and others that a group still needs; id 0: free
+                                               (base_node/peers/peer_table.c) */
+    uint32_t n_peers;                       /* places that were ever taken */
+    uint32_t cluster_version;               /* the cluster's version as this node knows it */
     uint64_t acl_version;  /* newest version of the cluster's users that this node has or has heard of (nodes/access/);
                         0:  nobody has made any */
     uint64_t upgrade_term; /* in which this leader of group 0 proposed a newer one */

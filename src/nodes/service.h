@@ -14,7 +14,7 @@
 
 #include "communication/messages.h"
 #include "consensus/consensus.h"
-#include "nodes/base_node/answers.h"
+#include "nodes/base_node/routing/reply.h"
 #include "utils/buf.h"
 #include "utils/slice.h"
 
@@ -44,7 +44,7 @@ struct applied_op { /* an operation of a service, in a committed entry */
     node_id_t requester; /* whose node proposed it, where replicas may lie; 0: somebody who is believed */
     uint64_t wall_ms;    /* likewise: Unix time as the replicas agreed on it; 0: whatever the operation says */
     uint64_t ticket;     /* what that node's group_propose answered */
-    uint64_t origin;     /* of that node's present life: its requests bear it (base_node/asker.h) */
+    uint64_t origin;     /* of that node's present life: its requests bear it (base_node/routing/request_origin.h) */
     const struct transaction_entry *txn; /* what it is a part of; NULL: it stands alone */
 };
 
@@ -82,8 +82,8 @@ struct machine_ops {
     void (*free)(void *m); /* may take long, and runs on any thread */
     void (*set_version)(void *m, uint32_t cluster_version,
                         uint64_t log_ms); /* goes on by these; also of an empty one that is to be restored */
-    /* Sets how far key time is ahead of log time (base_node/group_clock.h). The node stores that value, and calls this
-     * after a snapshot is restored and whenever it changes. NULL: the machine has no keys. */
+    /* Sets how far key time is ahead of log time (base_node/clocks/group_clock.h). The node stores that value, and
+     * calls this after a snapshot is restored and whenever it changes. NULL: the machine has no keys. */
     void (*set_downtime)(void *m, uint64_t downtime_ms);
     uint64_t (*digest)(const void *m);         /* of all that was applied; O(1) */
     void (*reset_digest)(void *m);             /* makes it independent of earlier entries; NULL: it always is */
@@ -187,7 +187,7 @@ struct key_command {
 enum key_presence { KEY_NONE, KEY_RESERVED /* something has the name, and is no key yet */, KEY_EXISTS };
 struct key_type_ops {
     const char *type;     /* as TYPE says it */
-    uint32_t min_version; /* the cluster has none before this version (base_node/rules.h) */
+    uint32_t min_version; /* the cluster has none before this version (base_node/membership/cluster_version.h) */
     const struct key_command *commands;
     void (*find)(struct node *n, struct key_call *k); /* runs its command, or says that there is no such key */
     /* Questions for a group's leader. Behind the first byte of the answers: how many keys the database has there, u64;
@@ -218,7 +218,7 @@ struct service {
     const struct service_api *api;   /* Its commands and routes; NULL: it has none. */
     const struct txn_ops *txn_ops;   /* NULL: its commands cannot be part of a transaction. */
     const struct key_type_ops *keys; /* NULL: it has no keys of a type of its own. */
-    const struct view *view;         /* What the console shows of it (base_node/views.h). */
+    const struct view *view;         /* What the console shows of it (base_node/observability/console_views.h). */
 
     /* The sizes of the service's private memory, kept[id] of the node and of each group. The node allocates and zeroes
      * it, also for groups that have no replica here. */
@@ -228,7 +228,7 @@ struct service {
     bool any_first_byte;
 
     /* True if other nodes cache the service's state, so that output which reveals a write must wait until the write is
-     * settled (base_node/settled.h). */
+     * settled (base_node/replica/settled_index.h). */
     bool cached_remotely;
 
     /* --- The node. These hooks run on every node and must not change replicated state. */
@@ -343,12 +343,12 @@ struct service {
     /* --- Offline tools. These hooks run on a node that has loaded a data directory and handles no events. */
 
     /* Prepares the group's state to seed a new cluster, by applying operations of the service's own
-     * (base_node/renew.h). Called once for each group, group 0 first. The groups may have been saved at different
-     * moments, and the service must make them consistent. */
+     * (base_node/recovery/reseed.h). Called once for each group, group 0 first. The groups may have been saved at
+     * different moments, and the service must make them consistent. */
     void (*reseed)(struct node *n, struct node_group *g, struct reseed *r);
 
-    /* Adds rows that describe the service's machines to the output of `synaxis inspect` (base_node/inspect.h). Called
-     * once, and changes nothing else. */
+    /* Adds rows that describe the service's machines to the output of `synaxis inspect`
+     * (base_node/observability/inspection.h). Called once, and changes nothing else. */
     void (*inspect)(const struct node *n, struct inspection *out);
 };
 

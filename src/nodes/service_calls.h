@@ -64,11 +64,12 @@ void services_before_install(struct node *n, struct node_group *g);
  * replicated state. */
 void services_view_changed(struct node_group *g);
 
-/* Returns true if applying `payload`, an operation with its first byte, may take long now (base_node/costly.h). */
+/* Returns true if applying `payload`, an operation with its first byte, may take long now
+ * (base_node/replica/costly_entries.h). */
 bool services_entry_is_costly(const struct node_group *g, slice_t payload);
 
-/* On the leader, returns the newest applied index up to which no node can serve a replaced value (base_node/settled.h),
- * or 0 if that is not known yet. */
+/* On the leader, returns the newest applied index up to which no node can serve a replaced value
+ * (base_node/replica/settled_index.h), or 0 if that is not known yet. */
 uint64_t services_settled_index(const struct node_group *g);
 
 /* --- Files that a replica keeps beside its log and snapshot */
@@ -112,7 +113,7 @@ void services_txn_part_abandoned(struct node *n, struct request *r);
 
 /* --- Tracing and checks */
 
-/* Reports that the node has started or stopped tracing its events (base_node/trace.h). */
+/* Reports that the node has started or stopped tracing its events (base_node/observability/protocol_trace.h). */
 void services_set_tracing(struct node *n, bool on);
 
 /* Passes the events of the entry at `index` to the observer's put_out, unless the service did so while applying it.

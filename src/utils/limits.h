@@ -95,7 +95,7 @@ enum {
     LIMIT_CONSUMERS_PER_POSITION = 10 * 1000,      /* XREADGROUP makes them by name, nothing but XGROUP DELCONSUMER ends them */
     LIMIT_PARTS_PER_CLAIM = 4096,                  /* partitions of one topic in one group */
 
-    /* What ends by time. Part of what an entry does, the same on every node: another value needs newer rules (nodes/base_node/rules.h). */
+    /* What ends by time. Part of what an entry does, the same on every node: another value needs newer rules (nodes/base_node/membership/cluster_version.h). */
     LIMIT_DUE_PER_ENTRY = 1024,                    /* locks, waits and sessions, deliveries, members: some 2 ms; the rest with the next entry */
 
     /* Doors of one node. */

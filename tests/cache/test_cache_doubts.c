@@ -1,7 +1,7 @@
 /* Memory behind the cache where replicas may lie: what a node may ask for, of every kind; votes on the bound; the order
  * that stays; answers that are neither remembered nor too large; snapshots that are equal however much was written
  * meanwhile. */
-#include "nodes/base_node/asker.h"
+#include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/may_ask.h"
 
 #include "memory_world.h"

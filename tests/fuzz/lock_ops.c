@@ -1,8 +1,8 @@
 /* libFuzzer: the locks' machine where replicas may lie. The first byte chooses: what a lying node has ordered, after
  * which a snapshot must bring an equal machine; or such a snapshot with bytes changed, which restores to something
  * whole or is refused. */
-#include "nodes/base_node/asker.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/lock_manager/may_ask.h"
 #include "utils/assert.h"

@@ -2,7 +2,7 @@
 #include "lock_world.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 #include "utils/mutant.h"

@@ -37,7 +37,7 @@ struct world {
     struct buf text;          /* results of the last line */
     slice_t secret;           /* of the next request's KEY */
     bool keep_answers;        /* the origin never says that it has its answers */
-    uint32_t rules;           /* nodes/base_node/rules.h */
+    uint32_t rules;           /* nodes/base_node/membership/cluster_version.h */
 };
 
 void world_init(struct world *w, uint32_t group, uint32_t rules);

@@ -1,5 +1,5 @@
 /* Many at one lock: what a search for deadlocks looks at grows with them, not with the ways between them. */
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/prng.h"
 

@@ -1,7 +1,7 @@
 /* What ends by time: the same on every replica, whatever it is set to, restored or not, led or not (K5, K12). */
 #include "lock_world.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/limits.h"
 
 #include <setjmp.h>

@@ -1,7 +1,7 @@
 /* IDEM ids in the lock state machine: scoped by user, bound to one request, and kept so in snapshots. */
 #include "lock_world.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -2,7 +2,7 @@
  * of others' requests. */
 #include "lock_world.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include <setjmp.h>

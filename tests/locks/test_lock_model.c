@@ -8,7 +8,7 @@
 #include "lock_model.h"
 #include "lock_world.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 

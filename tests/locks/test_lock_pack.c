@@ -1,7 +1,7 @@
 /* Packed locks (lock_pack.c): which ones they are, and that nobody can tell. */
 #include "lock_world.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "utils/prng.h"
 

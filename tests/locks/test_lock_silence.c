@@ -2,8 +2,8 @@
  * entry on every replica. */
 #include "lock_world.h"
 
-#include "nodes/base_node/asker.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/limits.h"
 
 #include <setjmp.h>

@@ -7,7 +7,7 @@
  * through a snapshot and restore after each step, which must change nothing. */
 #include "lock_world.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/assert.h"
 
 #include <dirent.h>

@@ -2,7 +2,7 @@
  * last. */
 #include "lock_world.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

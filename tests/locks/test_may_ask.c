@@ -2,8 +2,8 @@
  * state that a snapshot restores. */
 #include "lock_world.h"
 
-#include "nodes/base_node/asker.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/may_ask.h"
 #include "utils/limits.h"
 #include "utils/prng.h"

@@ -5,7 +5,7 @@
 #include "lock_world.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/wait_graph.h"
 #include "utils/prng.h"
 

@@ -2,11 +2,11 @@
  * walk through the rules, and users that outlive their node's process. */
 #include "one_node.h"
 
-#include "nodes/access/change.h"
-#include "nodes/access/machine.h"
+#include "nodes/access/access_change.h"
+#include "nodes/access/access_machine.h"
 #include "nodes/access/password.h"
 #include "nodes/access/rights.h"
-#include "nodes/base_node/views.h"
+#include "nodes/base_node/observability/console_views.h"
 #include "nodes/doors/access.h"
 #include "utils/glob.h"
 #include "utils/prng.h"
@@ -248,7 +248,7 @@ static void test_each_command_has_its_kind(void **state)
         const struct access_entry *e = &catalogue->entries[i];
         bool by_sub = e->subs > 0 || e->sub.len > 0;
         if ((e->categories & ~manners) == 0 && !by_sub && strcmp(e->cmd->group, "server") != 0) {
-            fail_msg("%s is of group \"%s\", which has no category: see GROUPS of catalogue.c", e->cmd->name,
+            fail_msg("%s is of group \"%s\", which has no category: see GROUPS of command_catalogue.c", e->cmd->name,
                      e->cmd->group);
         }
         if ((e->denied_by & (1u << CATEGORY_FAST | 1u << CATEGORY_SLOW)) == 0) {

@@ -58,7 +58,7 @@ static uint64_t some_number(struct liar *l)
     return prng_chance(&l->g, 700000) ? prng_below(&l->g, 4) : prng_u64(&l->g) >> prng_below(&l->g, 64);
 }
 
-/* An answer of this form; returns where its text ends. `times` and `last` as in answers.h. */
+/* An answer of this form; returns where its text ends. `times` and `last` as in reply.h. */
 static const char *put_form(struct liar *l, struct buf *out, const char *at, const struct reply_format *form,
                             uint32_t *times, uint8_t *last, bool skip)
 {

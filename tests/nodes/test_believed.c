@@ -2,7 +2,7 @@
 #include "one_node.h"
 
 #include "consensus/protocol.h"
-#include "nodes/base_node/placement.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>

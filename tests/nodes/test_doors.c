@@ -1,5 +1,5 @@
 /* The RESP door of a node by itself: handshakes as drivers send them, order of replies, sessions of connections, pushes, refusals. */
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
 #include "one_node.h"

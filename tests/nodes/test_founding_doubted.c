@@ -1,7 +1,7 @@
 /* How a cluster began, as others tell it of whom one may lie. */
 #include "four_nodes.h"
 
-#include "nodes/base_node/founding.h"
+#include "nodes/base_node/membership/bootstrap.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>

@@ -3,8 +3,8 @@
 #include "../queue/queue_full.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "communication/peer_codec.h"
-#include "nodes/base_node/placement.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/look.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_sm.h"

@@ -4,7 +4,7 @@
  * reply that begins with '-' (45) for a RESP error and passes it to the client, so the leader must avoid that byte. */
 #include "four_nodes.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
-/* When writes leave a node (nodes/base_node/pace.h): few at once, many together, none late. */
-#include "nodes/base_node/pace.h"
+/* When writes leave a node (nodes/base_node/routing/write_pacer.h): few at once, many together, none late. */
+#include "nodes/base_node/routing/write_pacer.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,13 +1,13 @@
 /* A replica that was removed from its group: on whose word it ends, and when the group may have another one here
- * (src/nodes/base_node/retire.c).
+ * (src/nodes/base_node/membership/retire_replica.c).
  *
  * Node 2 is made up: it leads every group. */
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
-#include "nodes/base_node/admin.h"
-#include "nodes/base_node/placement.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/group_locks.h"
 
 #include "utils/hash_ring.h"

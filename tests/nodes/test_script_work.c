@@ -1,7 +1,7 @@
 /* Many long scripts at once (docs/internals/scripts.md): what is bounded per turn, and what a lock waits for. */
 #include "one_node.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/scripts/scripts.h"
 

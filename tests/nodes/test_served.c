@@ -3,7 +3,7 @@
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
-#include "nodes/base_node/node_types.h"
+#include "nodes/base_node/membership/node_types.h"
 #include "nodes/node_state.h"
 #include "utils/config.h"
 

@@ -4,8 +4,8 @@
  * Node 2 is made up: it leads a group in which this node votes, and falls silent. */
 #include "one_node.h"
 
-#include "nodes/base_node/admin.h"
-#include "nodes/base_node/placement.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/node_state.h"
 
 #include <setjmp.h>

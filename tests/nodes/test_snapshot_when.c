@@ -1,6 +1,6 @@
 /* The rule by which groups are snapshotted, played through with arithmetic alone: states from 1 MB to 100 GB, even and
  * uneven loads, disks that fill. */
-#include "nodes/base_node/snapshot_when.h"
+#include "nodes/base_node/snapshots/snapshot_policy.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

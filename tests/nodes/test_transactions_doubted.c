@@ -2,7 +2,7 @@
  * others. */
 #include "four_nodes.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/look.h"
 #include "nodes/lock_manager/look.h"
 #include "nodes/node_state.h"

@@ -1,5 +1,5 @@
 /* What time does to messages: log time alone, the same on every replica, a bounded part of it with each TICK (K12). */
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "queue_world.h"
 #include "utils/limits.h"
 

@@ -7,8 +7,8 @@
 
 #include "queue_world.h"
 
-#include "nodes/base_node/asker.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/may_ask.h"
 #include "nodes/queue_node/machine/topics.h"
 

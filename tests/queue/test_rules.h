@@ -1,9 +1,9 @@
-/* By which rules the state machines of a test work (nodes/base_node/rules.h): the newest, or those that SYN_RULES
- * names. */
+/* By which rules the state machines of a test work (nodes/base_node/membership/cluster_version.h): the newest, or those
+ * that SYN_RULES names. */
 #ifndef TESTS_QUEUE_TEST_RULES_H
 #define TESTS_QUEUE_TEST_RULES_H
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 
 #include <stdlib.h>
 

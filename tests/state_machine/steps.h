@@ -3,7 +3,7 @@
 #ifndef TESTS_STATE_MACHINE_STEPS_H
 #define TESTS_STATE_MACHINE_STEPS_H
 
-#include "nodes/state_machine/cut.h"
+#include "nodes/state_machine/snapshot_writer.h"
 
 #include "../utils/test.h"
 

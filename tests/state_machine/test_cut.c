@@ -1,8 +1,8 @@
 /* Records that are cut into pieces anywhere, and cuts of tables that go on changing: against plain arrays. */
 #include "../utils/test.h"
 
-#include "nodes/state_machine/cut.h"
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_writer.h"
+#include "nodes/state_machine/snapshot_records.h"
 #include "utils/prng.h"
 
 enum { RUNS = 200, ITEMS = 60, CHANGES = 400, KIND = 7 };

@@ -3,7 +3,7 @@
 #include "../utils/test.h"
 
 #include "consensus/pbft/pbft_crypto.h"
-#include "nodes/state_machine/history.h"
+#include "nodes/state_machine/log_history.h"
 #include "utils/prng.h"
 
 #include <stdlib.h>

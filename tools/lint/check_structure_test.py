@@ -56,7 +56,7 @@ PLANTED = [
     ('service', 'src/nodes/cache_node/queries.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
     ('service', 'src/nodes/queue_node/machine/publish.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
     ('service', 'src/nodes/queue_node/claims.c', HEAD + '#include "nodes/lock_manager/machine/lock_sm.h"\n'),
-    ('service', 'src/nodes/base_node/apply.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
+    ('service', 'src/nodes/base_node/replica/apply.c', HEAD + '#include "nodes/lock_manager/fencing.h"\n'),
     ('service', 'src/nodes/lock_manager/fencing.h', '#include "nodes/lock_manager/machine/lock_sm.h"\n'),
     ('service', 'src/nodes/service_calls.h', '#include "nodes/lock_manager/fencing.h"\n'),
     ('uv', 'src/cli/cli.c', HEAD + '#include <uv.h>\n'),

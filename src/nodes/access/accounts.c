@@ -4,9 +4,9 @@
  * A right password costs a slow hash once for each node and user; from then on its keyed hash is looked up. */
 #include "nodes/access/accounts.h"
 
-#include "nodes/access/change.h"
+#include "nodes/access/access_change.h"
 #include "nodes/access/password.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"

@@ -4,7 +4,7 @@
 
 #include "communication/messages.h"
 #include "nodes/access/freshness.h"
-#include "nodes/access/machine.h"
+#include "nodes/access/access_machine.h"
 #include "nodes/access/rights.h"
 #include "nodes/node.h"
 #include "utils/list.h"
@@ -48,7 +48,7 @@ struct access_node {
     uint32_t n_waiting;
     bool seeding;           /* ACL_FILE is on its way into the state, ... */
     uint64_t seed_retry_ms; /* ... and if that failed, not again before then */
-    struct list updates;    /* errand.h */
+    struct list updates;    /* acl_update.h */
     uint64_t last_update_id;
     uint8_t mac_key[32];
 };

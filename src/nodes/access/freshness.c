@@ -2,9 +2,9 @@
 #include "nodes/access/freshness.h"
 
 #include "nodes/access/accounts.h"
-#include "nodes/base_node/peers.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/admission.h"
 #include "nodes/node_state.h"
 

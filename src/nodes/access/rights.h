@@ -3,7 +3,7 @@
 #ifndef SYN_NODES_ACCESS_RIGHTS_H
 #define SYN_NODES_ACCESS_RIGHTS_H
 
-#include "nodes/access/catalogue.h"
+#include "nodes/access/command_catalogue.h"
 
 enum { RIGHTS_WORDS = ACCESS_COMMANDS_MAX / 64 };
 

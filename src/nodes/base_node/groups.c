@@ -1,22 +1,22 @@
 /* One group's replica inside a node: what it takes from its consensus object in a turn.
  *
  * Responsible for: log time, proposals, sending results to whoever asked, noticing changes of leadership. Not for: how entries are
- * applied (base_node/apply.c), where requests come from (base_node/requests.c), nor how agreement is reached (consensus.h).
+ * applied (base_node/replica/apply.c), where requests come from (base_node/requests.c), nor how agreement is reached (consensus.h).
  *
  * Invariants: G1 entries are applied in index order, each once. G2 log time never falls within a group, across leaders
  * (a new leader goes on from the newest time in its log). G3 a result is sent to a remote asker only by the leader, to a local
  * one by every replica that applies it: the second answer to a request finds it gone and is dropped. */
-#include "nodes/base_node/apply.h"
-#include "nodes/base_node/held_entries.h"
+#include "nodes/base_node/replica/apply.h"
+#include "nodes/base_node/replica/entries_in_memory.h"
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/old_copy.h"
-#include "nodes/base_node/peers.h"
-#include "nodes/base_node/placement.h"
-#include "nodes/base_node/proof.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

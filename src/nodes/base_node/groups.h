@@ -3,11 +3,11 @@
 #define SYN_NODES_BASE_NODE_GROUPS_H
 
 #include "consensus/consensus.h"
-#include "nodes/base_node/answers.h"
-#include "nodes/base_node/disk_space.h"
-#include "nodes/base_node/group_clock.h"
-#include "nodes/base_node/retire.h"
-#include "nodes/base_node/settled.h"
+#include "nodes/base_node/routing/reply.h"
+#include "nodes/base_node/snapshots/disk_space.h"
+#include "nodes/base_node/clocks/group_clock.h"
+#include "nodes/base_node/membership/retire_replica.h"
+#include "nodes/base_node/replica/settled_index.h"
 #include "nodes/base_node/snapshots.h"
 #include "nodes/service.h"
 #include "nodes/state_machine/dedup.h"
@@ -65,14 +65,15 @@ struct node_group {
 
     uint64_t applied, applied_term;
     uint64_t clock_warned_ms;
-    struct group_checkpoints *checkpoints; /* where replicas may lie (base_node/proof.h) */
-    uint64_t ticket;          /* newest entry of this node that was applied, as group_propose numbered it */
-    uint64_t ticket_proposed; /* newest that there is */
-    uint64_t applied_at_ms;   /* our clock when log time last moved */
-    uint32_t
-        cluster_version; /* newest that an entry was applied by: part of the replicated state (base_node/rules.h) */
-    struct group_digests *digests; /* base_node/divergence.c; NULL until the first comparison */
-    uint64_t waiting_since_ms; /* since when its next entry waits for its turn (base_node/costly.h); 0: it does not */
+    struct group_checkpoints *checkpoints; /* where replicas may lie (base_node/state_transfer/checkpoint.h) */
+    uint64_t ticket;               /* newest entry of this node that was applied, as group_propose numbered it */
+    uint64_t ticket_proposed;      /* newest that there is */
+    uint64_t applied_at_ms;        /* our clock when log time last moved */
+    uint32_t cluster_version;      /* newest that an entry was applied by: part of the replicated state
+                                      (base_node/membership/cluster_version.h) */
+    struct group_digests *digests; /* base_node/replica/divergence.c; NULL until the first comparison */
+    uint64_t waiting_since_ms; /* since when its next entry waits for its turn (base_node/replica/costly_entries.h); 0:
+                                  it does not */
     struct list reads;         /* struct pending_read */
     struct group_settled settled;
 
@@ -132,7 +133,7 @@ bool node_memory_above(const struct node *n,
 void group_turn(struct node *n, struct node_group *g); /* persist and messages; then apply, replies, duties */
 void group_deliver(struct node *n, struct node_group *g);
 /* Answers request `req` of whichever node asked: here by every replica, elsewhere by the leader only (G3).
- * The answer leaves once the group's barrier is settled (base_node/settled.h). */
+ * The answer leaves once the group's barrier is settled (base_node/replica/settled_index.h). */
 void group_send_result(struct node *n, struct node_group *g, struct request_id req, slice_t result);
 void group_send_reply(struct node *n, struct node_group *g, struct request_id req, struct reply a);
 /* The same: the group does not know something that the request names (services_register_session). */

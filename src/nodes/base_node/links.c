@@ -7,16 +7,16 @@
  * Invariants: L1 no message is handled before HELLO was accepted. L2 a frame is checked whole before any of it is acted upon.
  * L3 an older incarnation of a known data directory is refused; so is a second data directory under a number whose
  * link is alive (H1). */
-#include "nodes/base_node/hello.h"
-#include "nodes/base_node/admin.h"
+#include "nodes/base_node/peers/hello.h"
+#include "nodes/base_node/peers/admin_requests.h"
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/old_copy.h"
-#include "nodes/base_node/peers.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/take.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/routing/leader_admission.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

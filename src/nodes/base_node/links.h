@@ -5,8 +5,8 @@
 #include "communication/messages.h"
 #include "communication/peer_codec.h"
 #include "communication/peer_keys.h"
-#include "nodes/base_node/founding.h"
-#include "nodes/base_node/wall_clock.h"
+#include "nodes/base_node/membership/bootstrap.h"
+#include "nodes/base_node/clocks/wall_clock.h"
 #include "nodes/node.h"
 #include "utils/buf.h"
 #include "utils/map.h"
@@ -53,8 +53,8 @@ struct link {
     bool accepted;
     bool hello_sent_back;
     bool hello_seen;
-    bool authenticated;       /* its HELLO was good but for settings that one of the two can learn (created.c) */
-    bool layout_differs;      /* ... and these are not settings: it knows another division of the groups */
+    bool authenticated;  /* its HELLO was good but for settings that one of the two can learn (creation_settings.c) */
+    bool layout_differs; /* ... and these are not settings: it knows another division of the groups */
     bool first_message_seen;  /* its first message after HELLO is in: cluster_version_receive */
     bool ignored;             /* it comes from an old copy, which was told so */
     bool uses_old_secret;     /* this node proves itself by PEER_SECRET_OLD */
@@ -87,7 +87,7 @@ void links_timers(struct node *n);
 uint64_t links_deadline(const struct node *n);
 void links_fini(struct node *n);
 
-/* links_out.c */
+/* links_send.c */
 void links_send(struct node *n, struct node_peer *p,
                 const struct peer_msg *m); /* into this turn's frame; lost when down */
 void links_flush(struct node *n);

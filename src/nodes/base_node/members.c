@@ -2,12 +2,12 @@
  * which group (placement.c), replicas that lost their disk (rejoin.c). */
 #include "nodes/base_node/members.h"
 
-#include "nodes/base_node/admin.h"
-#include "nodes/base_node/node_types.h"
-#include "nodes/base_node/peers.h"
-#include "nodes/base_node/placement.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
@@ -94,7 +94,7 @@ bool member_decode(struct reader *r, struct node_member *m)
     return true;
 }
 
-/* The member list changed: links, placements. Who is no member any more stays a peer as long as a group needs it (peers.c). */
+/* The member list changed: links, placements. Who is no member any more stays a peer as long as a group needs it (peer_table.c). */
 static void members_changed(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.n_members; i++) {

@@ -17,7 +17,7 @@ enum {
     META_UPGRADE = 4,
     META_SNAPSHOT_VOTE = 5 /* u64 index, u64 bytes, digest */,
     META_VERSION_MAX = 6 /* u32 rules */,
-    META_SNAPSHOT_REQUEST = 7 /* nothing. All three: proof.h */,
+    META_SNAPSHOT_REQUEST = 7 /* nothing. All three: checkpoint.h */,
     META_CLOCK = 12 /* nothing, or a struct group_clock: group_clock.h */,
     META_NODE_TYPE = 8 /* u32 member, u32 services: node_types.h */
 };

@@ -3,14 +3,14 @@
  * A read waits twice: for the round (is this still the leader?), then until the state machine has applied the index that the
  * round names. Invariants: a read's index is at least the commit index at its arrival (R11); a context is never used twice;
  * reads of a lost leadership are never answered, their askers ask the next leader. */
-#include "nodes/base_node/backup.h"
+#include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/old_copy.h"
-#include "nodes/base_node/peers.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

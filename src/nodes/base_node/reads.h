@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_BASE_NODE_READS_H
 #define SYN_NODES_BASE_NODE_READS_H
 
-#include "nodes/base_node/answers.h"
+#include "nodes/base_node/routing/reply.h"
 #include "nodes/node.h"
 #include "utils/buf.h"
 #include "utils/list.h"

@@ -5,17 +5,17 @@
  * names this disk it is whole again: a learner's configuration is committed without it, by a majority of the others in a term at
  * least as high as any in which a forgotten vote could still elect somebody, and all that it forgot lies before (docs/internals/raft.md).
  * Configurations that name no disk, or an older one, prove nothing: they may be read again from the log. One that names this disk may be read again,
- * too, by a replica that was removed and came back (base_node/retire.c): so it is whole only with an entry of its own term, and then votes for nobody
+ * too, by a replica that was removed and came back (base_node/membership/retire_replica.c): so it is whole only with an entry of its own term, and then votes for nobody
  * who stood in that term or before, since their logs are older.
- * How a wholly new cluster begins is founding.c's. */
-#include "nodes/base_node/admin.h"
-#include "nodes/base_node/old_copy.h"
-#include "nodes/base_node/peers.h"
-#include "nodes/base_node/placement.h"
+ * How a wholly new cluster begins is bootstrap.c's. */
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
 enum { REJOIN_EVERY_MS = 300 };

@@ -4,18 +4,18 @@
  * again after a change of leader (the state machine knows a request by its number, so it happens once), giving up with the
  * right word: -LOADING or -NOQUORUM when it certainly was not done, -UNCERTAIN when it may have been. Also for carrying a session to
  * the groups that hold something of it (docs/internals/locks.md, "Sessions over groups"). Not for: what a request means, nor for what a leader does
- * with it (base_node/take.c).
+ * with it (base_node/routing/leader_admission.c).
  *
  * Invariants: Q1 every request is answered exactly once, or cancelled. Q2 a request keeps its number however often it is sent
  * (R15). Q3 only a request that was never sent or proposed is answered "certainly not done". */
-#include "nodes/base_node/admin.h"
-#include "nodes/base_node/old_copy.h"
-#include "nodes/base_node/peers.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
-#include "nodes/base_node/take.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/base_node/routing/leader_admission.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

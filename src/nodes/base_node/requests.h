@@ -3,7 +3,7 @@
 #define SYN_NODES_BASE_NODE_REQUESTS_H
 
 #include "communication/messages.h"
-#include "nodes/base_node/answers.h"
+#include "nodes/base_node/routing/reply.h"
 #include "nodes/node.h"
 #include "nodes/state_machine/dedup.h"
 #include "utils/buf.h"

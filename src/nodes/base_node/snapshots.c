@@ -5,17 +5,17 @@
  * refuses to read more than 80 MiB of one. The files that a machine names go with this one (EF_SNAP_ATTACH). A snapshot exists once the store says that it is durable; only then may the log
  * forget what it covers (W7), and only then is a received one acknowledged (S15). What is applied may be ahead of our own disk
  * (others made the majority): our own snapshot counts only once the log, too, is durable up to its index, so that the log has no gap. */
-#include "nodes/base_node/apply.h"
-#include "nodes/base_node/admin.h"
-#include "nodes/base_node/backup.h"
+#include "nodes/base_node/replica/apply.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/old_copy.h"
-#include "nodes/base_node/peers.h"
-#include "nodes/base_node/proof.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/rejoin.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 

@@ -3,7 +3,7 @@
 #define SYN_NODES_BASE_NODE_SNAPSHOTS_H
 
 #include "consensus/consensus.h"
-#include "nodes/base_node/group_clock.h"
+#include "nodes/base_node/clocks/group_clock.h"
 #include "nodes/service.h"
 #include "utils/buf.h"
 

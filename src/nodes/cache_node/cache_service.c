@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/reads.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_answers.h"
 #include "nodes/cache_node/cache_service.h"
 #include "nodes/cache_node/directory_cost.h"

@@ -6,7 +6,7 @@
  * Invariants: H1 a write is answered by the leader alone, and only by a home that is active (MC11). H2 each key of a write is told to the home when it is proposed,
  * when it is applied and when its reply leaves, once each. H3 a home sees every entry of the cache that is applied while it lives. */
 #include "nodes/base_node/links.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/cache_node/directory_cost.h"
 

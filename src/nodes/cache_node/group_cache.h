@@ -6,8 +6,8 @@
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
 #include "nodes/cache_node/look.h"
-#include "nodes/base_node/own_entry.h"
-#include "nodes/base_node/pace.h"
+#include "nodes/base_node/replica/leader_entry.h"
+#include "nodes/base_node/routing/write_pacer.h"
 #include "nodes/node_state.h"
 #include "utils/list.h"
 

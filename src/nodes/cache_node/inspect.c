@@ -1,5 +1,5 @@
 /* How many keys a replica of each group has, for `synaxis inspect`. */
-#include "nodes/base_node/inspect.h"
+#include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"
 #include "nodes/cache_node/group_cache.h"

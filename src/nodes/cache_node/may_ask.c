@@ -6,7 +6,7 @@
  * matters for EXPIREAT and its like alone: by another one the key goes when a client could have said. */
 #include "nodes/cache_node/may_ask.h"
 
-#include "nodes/base_node/asker.h"
+#include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/machine/cache_sm.h"
 
 static const uint8_t KINDS[CACHE_ENTRY_MAX] = {

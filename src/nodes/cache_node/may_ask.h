@@ -16,7 +16,8 @@ enum cache_authorization {
 };
 enum cache_authorization cache_authorization_of(uint32_t kind);
 
-/* op: an entry as the log has it, asked for by the node whose present life is `origin` (base_node/asker.h). */
+/* op: an entry as the log has it, asked for by the node whose present life is `origin`
+ * (base_node/routing/request_origin.h). */
 bool cache_authorize(slice_t op, uint64_t origin);
 
 #endif

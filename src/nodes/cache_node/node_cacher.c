@@ -6,7 +6,7 @@
  * Invariant: C1 a message to this node itself is handled in the turn in which it was made. */
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/group_cache.h"
 #include "nodes/scripts/scripts.h"
 

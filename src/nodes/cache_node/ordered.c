@@ -9,7 +9,7 @@
  * into a later entry than a read of the same client and key, and a node's entries are applied in its order. */
 #include "nodes/cache_node/group_cache.h"
 
-#include "nodes/base_node/asker.h"
+#include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/requests.h"
 #include "utils/hash.h"
 

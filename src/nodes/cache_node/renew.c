@@ -1,6 +1,6 @@
 /* Keys of a cluster that goes on from a backup. No node of the old one has a lease any more that a home would have to
  * wait for. */
-#include "nodes/base_node/renew.h"
+#include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/cache_node/group_cache.h"
 

@@ -9,7 +9,7 @@ struct node;
 struct node_group;
 
 /* Returns true if a string has this name in the replicated state of `g`. The caller's result may reveal the last write
- * of that key, so this raises the group's barrier to it (base_node/settled.h). */
+ * of that key, so this raises the group's barrier to it (base_node/replica/settled_index.h). */
 bool cache_has_string(const struct node_group *g, slice_t name);
 
 /* Tells the cache that the entry at `index` created or deleted a key of another type. Every replica calls it while it

@@ -6,7 +6,7 @@
 #include "nodes/doors/access.h"
 
 #include "nodes/access/accounts.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/state_machine/idem.h"
 
 bool access_is_open(const struct node *n)

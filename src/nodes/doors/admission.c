@@ -7,8 +7,8 @@
 #include "nodes/doors/admission.h"
 
 #include "nodes/access/accounts.h"
-#include "nodes/base_node/peers.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/access.h"
 #include "nodes/doors/transaction.h"
 #include "utils/database.h"

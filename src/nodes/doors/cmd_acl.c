@@ -1,8 +1,8 @@
 /* ACL: the cluster's users and what they may do, by Redis' own commands and words (docs/users.md). What reads or
- * changes users asks the leader of group 0 (nodes/access/errand.h). */
+ * changes users asks the leader of group 0 (nodes/access/acl_update.h). */
 #include "nodes/doors/access.h"
 
-#include "nodes/access/errand.h"
+#include "nodes/access/acl_update.h"
 #include "nodes/doors/audit.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"

@@ -1,5 +1,5 @@
 /* CLUSTER.BACKUP: what `synaxis backup` asks, of any node. */
-#include "nodes/base_node/backup.h"
+#include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/doors/door.h"
 
 static void put_members(const struct node *n, struct buf *out)

@@ -1,9 +1,9 @@
 /* CLUSTER.*: the members and groups as this node sees them, and the administrator's changes to them. */
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/admin.h"
-#include "nodes/base_node/node_types.h"
-#include "nodes/base_node/placement.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/door.h"
 
 #include "utils/config.h"

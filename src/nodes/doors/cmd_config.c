@@ -3,7 +3,7 @@
  *
  * Nobody drops a key but its clients and its own time to live: a policy of eviction would take what was acknowledged.
  */
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
 

@@ -1,6 +1,6 @@
 /* INFO: facts and counters of this node, under the names that Redis' tools look for; the services' own sections stand
  * between them. */
-#include "nodes/base_node/node_types.h"
+#include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/sentinel.h"

@@ -1,5 +1,5 @@
 /* The small server commands that clients and tools ask for. */
-#include "nodes/base_node/node_types.h"
+#include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/sentinel.h"
 #include "utils/number.h"

@@ -4,7 +4,7 @@
 #include "nodes/doors/door.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/admission.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"

@@ -1,12 +1,12 @@
 /* GET /events: what a console shows, as server-sent events (HTML standard, section 9.2), for as long as its client
  * reads.
  *
- * Views and the protocol's events are made once for all watchers (base_node/views.h, trace.h); here each is sent what
- * it has not seen. Invariant: a watcher gets nothing more before all that was sent has left, so one that reads slowly
- * costs what was sent at once, and what it misses is counted ("lost").
+ * Views and the protocol's events are made once for all watchers (base_node/observability/console_views.h,
+ * protocol_trace.h); here each is sent what it has not seen. Invariant: a watcher gets nothing more before all that was
+ * sent has left, so one that reads slowly costs what was sent at once, and what it misses is counted ("lost").
  *
  * The response ends with its connection: that holds for HTTP/1.0 and 1.1 alike. */
-#include "nodes/base_node/views.h"
+#include "nodes/base_node/observability/console_views.h"
 #include "nodes/doors/access.h"
 #include "nodes/doors/counter.h"
 #include "nodes/doors/doors.h"

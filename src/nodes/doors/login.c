@@ -9,10 +9,10 @@
 
 #include "communication/peer_auth.h"
 #include "nodes/access/accounts.h"
-#include "nodes/access/errand.h"
+#include "nodes/access/acl_update.h"
 #include "nodes/access/password.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/doors.h"
 
 #include "utils/alloc.h"

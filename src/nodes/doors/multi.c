@@ -5,7 +5,7 @@
  * nothing, as in Redis. */
 #include "nodes/doors/transaction.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 

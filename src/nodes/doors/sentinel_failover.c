@@ -9,7 +9,7 @@
 #include "nodes/doors/sentinel.h"
 
 #include "nodes/base_node/members.h"
-#include "nodes/base_node/peers.h"
+#include "nodes/base_node/peers/peer_table.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/http_door.h"
 #include "utils/alloc.h"

@@ -3,8 +3,8 @@
 #ifndef SYN_NODES_LOCK_MANAGER_GROUP_LOCKS_H
 #define SYN_NODES_LOCK_MANAGER_GROUP_LOCKS_H
 
-#include "nodes/base_node/carry.h"
-#include "nodes/base_node/own_entry.h"
+#include "nodes/base_node/routing/outbox.h"
+#include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/lock_manager/deadlocks.h"
 #include "nodes/lock_manager/look.h"

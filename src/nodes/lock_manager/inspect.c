@@ -1,5 +1,5 @@
 /* Locks and sessions for `synaxis inspect`. */
-#include "nodes/base_node/inspect.h"
+#include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"
 #include "nodes/lock_manager/group_locks.h"

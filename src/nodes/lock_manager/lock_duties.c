@@ -1,5 +1,5 @@
 /* What the leader of a group does for its locks by itself: it says when something is due (K5). */
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/group_locks.h"
 
 /* What is to be said about the locks' time, if anything. */

@@ -6,8 +6,8 @@
  * over. Every replica comes to the same answer, since it looks at the operation alone. */
 #include "nodes/lock_manager/may_ask.h"
 
-#include "nodes/base_node/asker.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/limits.h"
 

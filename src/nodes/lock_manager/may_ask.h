@@ -18,8 +18,9 @@ enum lock_authorization {
 };
 enum lock_authorization locks_authorization_of(uint32_t kind);
 
-/* op: an operation as the log has it, asked for by the node whose present life is `origin` (base_node/asker.h).
- * What cluster version `rules` does not have is refused, as an older program refuses what it cannot decode. */
+/* op: an operation as the log has it, asked for by the node whose present life is `origin`
+ * (base_node/routing/request_origin.h). What cluster version `rules` does not have is refused, as an older program
+ * refuses what it cannot decode. */
 bool locks_authorize(slice_t op, uint64_t origin, uint32_t cluster_version);
 
 #endif

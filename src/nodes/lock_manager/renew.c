@@ -1,7 +1,7 @@
 /* Locks and sessions of a cluster that goes on from a backup: who held a lock holds it still, for its time to live from
  * the start on. But what ended in group 0 since this group's moment ends here, too, and nobody waits any more: who did
  * was a client of the old cluster. */
-#include "nodes/base_node/renew.h"
+#include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/lock_manager/group_locks.h"
 

@@ -4,8 +4,8 @@
  * record the attachment, (2) has the group adopt the session, (3) sends the client's request again. When a session ends, group
  * 0's leader has each attached group drop what it held, and records each confirmation (docs/internals/locks.md, "Sessions over groups").
  * Every step is idempotent; a crash in between only means that a step is taken again. */
-#include "nodes/base_node/asker.h"
-#include "nodes/base_node/carry.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/links.h"
 #include "nodes/lock_manager/group_locks.h"
 

@@ -3,7 +3,7 @@
  * Not responsible for: consumers that wait (queue_node/claims.c), putting messages into answers (queue_node/message_replies.c), where messages lie
  * (queue_node/group_log.c). Invariants: a message is handed to queue_log in the step that applies it (Q3: nothing uncommitted is ever
  * readable, S56); a result goes to a local asker from every replica, to a remote one from the leader (G3). */
-#include "nodes/base_node/carry.h"
+#include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/links.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/string_keys.h"

@@ -2,8 +2,8 @@
 #ifndef SYN_NODES_QUEUE_NODE_GROUP_QUEUE_H
 #define SYN_NODES_QUEUE_NODE_GROUP_QUEUE_H
 
-#include "nodes/base_node/carry.h"
-#include "nodes/base_node/own_entry.h"
+#include "nodes/base_node/routing/outbox.h"
+#include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/log/queue_log.h"
 #include "nodes/queue_node/look.h"

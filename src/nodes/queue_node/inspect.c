@@ -1,5 +1,5 @@
 /* Topics for `synaxis inspect`: one row each, over all groups that have a replica here. */
-#include "nodes/base_node/inspect.h"
+#include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"
 #include "nodes/queue_node/group_queue.h"

@@ -6,7 +6,7 @@
  *
  * A result goes to a local asker from every replica. A remote asker whose node has a replica of the group gets a large one there, as soon as
  * that replica hears of the commit: the messages do not travel twice. */
-#include "nodes/base_node/placement.h"
+#include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/reads.h"
 #include "nodes/base_node/requests.h"
 #include "nodes/queue_node/group_queue.h"

@@ -1,8 +1,8 @@
-/* What an answer about the queue looks like when it is one (base_node/answers.h). */
+/* What an answer about the queue looks like when it is one (base_node/routing/reply.h). */
 #ifndef SYN_NODES_QUEUE_NODE_QUEUE_ANSWERS_H
 #define SYN_NODES_QUEUE_NODE_QUEUE_ANSWERS_H
 
-#include "nodes/base_node/answers.h"
+#include "nodes/base_node/routing/reply.h"
 
 enum queue_request_kind { QUEUE_REQUEST_OPERATION, QUEUE_REQUEST_TOPICS, QUEUE_REQUEST_QUERY };
 struct reply_format queue_reply_format_of(enum queue_request_kind what,

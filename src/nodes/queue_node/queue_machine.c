@@ -5,7 +5,7 @@
  * of message chunks. */
 #include "nodes/queue_node/group_queue.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/string_keys.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/queue_node/log/queue_log_equal.h"

@@ -2,7 +2,7 @@
  * loses its partitions; offsets and receipts go on far above those that the old cluster gave. Without it the partitions
  * say which topics there were. The members of consumer groups were clients of the old cluster: they leave, and keep
  * what they have in hand until its time is over. */
-#include "nodes/base_node/renew.h"
+#include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/look.h"

@@ -7,7 +7,7 @@
 #ifndef SYN_NODES_DEDUP_H
 #define SYN_NODES_DEDUP_H
 
-#include "nodes/state_machine/cut.h"
+#include "nodes/state_machine/snapshot_writer.h"
 #include "nodes/state_machine/idem.h"
 #include "utils/bounds.h"
 #include "utils/buf.h"

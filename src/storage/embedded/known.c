@@ -1,5 +1,5 @@
 /* The bytes of the file KNOWN: u32 magic, u32 length, the node's bytes, u32 CRC32C of all before it. What they mean is
- * the node's business (nodes/base_node/known.c). 3d04532 leaves the file alone. */
+ * the node's business (nodes/base_node/membership/cluster_meta.c). 3d04532 leaves the file alone. */
 #include "storage/embedded/known.h"
 
 #include "storage/embedded/identity.h"

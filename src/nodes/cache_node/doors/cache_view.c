@@ -1,6 +1,6 @@
 /* This node's part of the cache in a console: its lines by state, what became of reads; and each step of a line, as it
  * happens. */
-#include "nodes/base_node/views.h"
+#include "nodes/base_node/observability/console_views.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "communication/json.h"

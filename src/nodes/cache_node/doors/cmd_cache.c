@@ -1,7 +1,7 @@
 /* String, key and expiry commands: of one key on its line, of several keys joined from such, or as one entry of their group. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/database.h"
 #include "utils/limits.h"
 

@@ -1,7 +1,7 @@
 /* FLUSHALL and FLUSHDB. All strings of a group go in one step, which is also how database 0 goes while it has the group
  * for itself; else a database's are deleted in portions (cache_many.c). Services that have other keys delete them by
  * themselves (struct key_type_ops of service.h). */
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/database.h"
 

@@ -1,7 +1,7 @@
 /* CACHE.RESETFENCE: an operator lowers the fencing token that a key remembers. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/audit.h"
 
 static void reset_done(struct node *n, struct request *r, struct reply a)

@@ -1,7 +1,7 @@
 /* WATCH: what a key is like now, for a transaction that is done only if that is so still (nodes/doors/transaction.h).
  */
 #include "nodes/cache_node/doors/cache_door.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/transacts.h"
 #include "nodes/doors/transaction.h"
 

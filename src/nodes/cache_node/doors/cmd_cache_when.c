@@ -5,7 +5,7 @@
  * key's home says when: the same to every node, as long as it leads. The line has the last word where memory may not
  * know the expiry yet (CACHE_WRITE_POLICY back), and where an older program may lead; without lines each node says what
  * its own clock makes of the expiry. */
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "communication/resp.h"

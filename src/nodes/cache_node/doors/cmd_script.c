@@ -2,7 +2,7 @@
  * no replica has to remember any. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/script_calls.h"
 #include "nodes/doors/access.h"
 #include "nodes/scripts/scripts.h"

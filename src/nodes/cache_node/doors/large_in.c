@@ -6,8 +6,8 @@
  * all clients would hold more than half of CLIENT_MEMORY. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/base_node/peers.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/machine/cache_large.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"

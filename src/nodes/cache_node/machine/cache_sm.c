@@ -4,7 +4,7 @@
  * M1: sum, bytes and keys are those of the cells in the table; the heap has those with an expiry. cache_sm_check looks. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/directory_cost.h"
 #include "utils/hash.h"
 

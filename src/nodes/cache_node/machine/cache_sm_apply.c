@@ -6,8 +6,8 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/asker.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/hash.h"
 #include "utils/limits.h"

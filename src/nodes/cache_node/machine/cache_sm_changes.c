@@ -5,7 +5,7 @@
  * From FEATURE_ABSENT_KEY_CHANGES on. What changed before is taken for a change of all keys. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -6,8 +6,8 @@
 #define SYN_NODES_CACHE_CACHE_SM_INTERNAL_H
 
 #include "nodes/cache_node/machine/cache_sm.h"
-#include "nodes/state_machine/cut.h"
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_writer.h"
+#include "nodes/state_machine/snapshot_records.h"
 #include "utils/assert.h"
 #include "utils/database.h"
 #include "utils/limits.h"

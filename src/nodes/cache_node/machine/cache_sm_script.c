@@ -5,7 +5,7 @@
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/scripts/called.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/alloc.h"

@@ -1,4 +1,4 @@
-/* Snapshots of the cache's memory without stopping it, and restoring one (docs/internals/snapshots.md, state_machine/cut.h).
+/* Snapshots of the cache's memory without stopping it, and restoring one (docs/internals/snapshots.md, state_machine/snapshot_writer.h).
  *
  * Cells have no list: they are written in the order of a cursor that stays good while the table changes, which is that of their keys' hashes, alike on all
  * replicas. One that changes or goes before its turn is copied first, as it was; beyond COPIES_BYTES of such copies it is written at once, out of

@@ -1,7 +1,7 @@
 /* LOCK.* and SESSION.* commands that read: one query, answered by the group's leader after a confirmed read round. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/limits.h"
 
 static void ask(struct call *c, uint32_t group, const struct lock_query *q)

@@ -1,5 +1,5 @@
 /* The locks in a console: those of the groups that this node leads, and what happens to them. */
-#include "nodes/base_node/views.h"
+#include "nodes/base_node/observability/console_views.h"
 #include "nodes/lock_manager/group_locks.h"
 
 #include "communication/json.h"

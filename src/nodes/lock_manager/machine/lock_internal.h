@@ -5,9 +5,9 @@
 #ifndef SYN_NODES_LOCKS_LOCK_INTERNAL_H
 #define SYN_NODES_LOCKS_LOCK_INTERNAL_H
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
-#include "nodes/state_machine/cut.h"
+#include "nodes/state_machine/snapshot_writer.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 #include "utils/limits.h"
@@ -175,7 +175,7 @@ struct lock_snap {
 
 struct lock_sm {
     struct lock_sm_options opt;
-    uint32_t cluster_version;          /* nodes/base_node/rules.h */
+    uint32_t cluster_version;          /* nodes/base_node/membership/cluster_version.h */
     struct map resources, owners, sessions, waiters, waiting_idems;
     struct map holder_indexes;       /* of resources that many hold */
     struct dedup dedup;      /* answered requests; an origin's waiters hang on it */

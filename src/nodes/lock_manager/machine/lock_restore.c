@@ -3,7 +3,7 @@
  * Waiters come before the resources that queue them. By rules 1 resources came in any order, and LOCK.LIST walks them by serial: they are sorted then. */
 #include "nodes/lock_manager/machine/lock_records.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_records.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

@@ -129,7 +129,7 @@ struct lock_sm;
 struct lock_sm *lock_sm_new(const struct lock_sm_options *o);
 void lock_sm_free(struct lock_sm *sm);
 
-/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new machine has CLUSTER_VERSION_FIRST. now_log_ms: of the group's newest
+/* From now on operations are applied by these rules (nodes/base_node/membership/cluster_version.h); a new machine has CLUSTER_VERSION_FIRST. now_log_ms: of the group's newest
  * entry. Raising them is as a change of leader: every TTL and session counts in full from now. */
 void lock_sm_set_version(struct lock_sm *sm, uint32_t cluster_version, uint64_t now_log_ms);
 /* Applies one committed operation. Malformed bytes are a no-op that counts (an older or newer version wrote them). */

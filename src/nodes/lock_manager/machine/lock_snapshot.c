@@ -1,11 +1,11 @@
 /* Snapshots of the lock state machine without stopping it: what is written, in which order, and what must be copied before it changes
- * (docs/internals/snapshots.md, state_machine/cut.h). lock_restore.c reads them.
+ * (docs/internals/snapshots.md, state_machine/snapshot_writer.h). lock_restore.c reads them.
  *
  * An object's own record is complete once it was written or copied; the holders of a resource are objects of their own, so that one that thousands
  * share is written in steps, too. By rules 1 they are part of the resource's record, and so is its queue. */
 #include "nodes/lock_manager/machine/lock_records.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_records.h"
 
 enum { LOOKS_PER_STEP = 4096, LAST_VERSION_NESTED = 1 /* the last that has holders within their resource's record */ };
 enum { AT_SESSIONS = 1, AT_ENDED, AT_ORIGINS, AT_RECORDS, AT_IDEMS, AT_WAITERS, AT_FREE, AT_RESOURCES, AT_END };

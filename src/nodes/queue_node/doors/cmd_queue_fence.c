@@ -1,7 +1,7 @@
 /* QUEUE.RESETFENCE: an operator lowers the fencing token that a topic remembers, in every group of the topic. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/audit.h"
 
 static void take_result(struct multi *m, uint32_t group, slice_t reply)

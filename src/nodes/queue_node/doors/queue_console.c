@@ -1,8 +1,8 @@
 /* The queues in a console: the largest topics, with what this node leads of them, and what happens to messages.
  *
  * A topic has partitions in several groups, so several nodes tell of it: the numbers that they say are added where
- * somebody watches (base_node/views.h). */
-#include "nodes/base_node/views.h"
+ * somebody watches (base_node/observability/console_views.h). */
+#include "nodes/base_node/observability/console_views.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/json.h"

@@ -5,7 +5,7 @@
  * it, and in no answer. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

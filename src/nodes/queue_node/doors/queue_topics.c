@@ -4,7 +4,7 @@
  * stay in their order. Not responsible for what topics are (topics.h). */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/transaction.h"
 #include "utils/hash.h"
 

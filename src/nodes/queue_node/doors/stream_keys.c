@@ -5,7 +5,7 @@
  * is asked. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "utils/number.h"
 
 enum { /* of key_call.kept */

@@ -7,7 +7,7 @@
  * honest one may come too late and then needs an answer. */
 #include "nodes/queue_node/machine/may_ask.h"
 
-#include "nodes/base_node/asker.h"
+#include "nodes/base_node/routing/request_origin.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {

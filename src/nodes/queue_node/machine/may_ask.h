@@ -18,7 +18,8 @@ enum queue_authorization {
 enum queue_authorization queue_authorization_of(uint32_t kind);  /* enum queue_op_kind */
 enum queue_authorization topics_authorization_of(uint32_t kind); /* enum topic_op_kind */
 
-/* op: an operation as the log has it, asked for by the node whose present life is `origin` (base_node/asker.h). */
+/* op: an operation as the log has it, asked for by the node whose present life is `origin`
+ * (base_node/routing/request_origin.h). */
 bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin);
 bool topics_authorize(slice_t op, uint64_t origin, uint64_t node);
 

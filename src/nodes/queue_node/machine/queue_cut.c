@@ -5,7 +5,7 @@
  * consumer groups' positions), and how many items each of its arrays had. The arrays keep what is taken out at their
  * front until the view is closed; only what changes in place is copied: the last mark, the last block of ids, and the
  * erased offsets when one comes between them. Consumers and pends are objects of their own, copied one by one when they
- * change (state_machine/cut.h).
+ * change (state_machine/snapshot_writer.h).
  *
  * V1: a partition has a view exactly while something of it is to be written that may have changed. V2: consumers and
  * pends of a partition without one are never copied: they are as they were, or all were written. */

@@ -8,10 +8,10 @@
 #ifndef SYN_NODES_QUEUE_QUEUE_INTERNAL_H
 #define SYN_NODES_QUEUE_QUEUE_INTERNAL_H
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/queue_sm.h"
-#include "nodes/state_machine/cut.h"
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_writer.h"
+#include "nodes/state_machine/snapshot_records.h"
 #include "nodes/queue_node/machine/queue_vec.h"
 #include "utils/assert.h"
 #include "utils/database.h"
@@ -236,7 +236,7 @@ struct queue_restore {
 
 struct queue_sm {
     struct queue_sm_options opt;
-    uint32_t cluster_version;            /* nodes/base_node/rules.h */
+    uint32_t cluster_version;            /* nodes/base_node/membership/cluster_version.h */
     uint64_t wall_ms_max;      /* of the next operation; 0: none. No part of the state */
     struct map topics, names, streams_by_name;
     struct list topics_all, partitions, streams;

@@ -264,7 +264,7 @@ struct queue_sm_options {
 struct queue_sm;
 struct queue_sm *queue_sm_new(const struct queue_sm_options *o);
 void queue_sm_free(struct queue_sm *sm);
-/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new machine has CLUSTER_VERSION_FIRST. */
+/* From now on operations are applied by these rules (nodes/base_node/membership/cluster_version.h); a new machine has CLUSTER_VERSION_FIRST. */
 void queue_sm_set_version(struct queue_sm *sm, uint32_t cluster_version);
 /* From now on operations say no later wall time than this, whatever they say: ids and timestamps never fall, so that one from the future would spoil all that follow. 0: they are believed. */
 void queue_sm_set_wall(struct queue_sm *sm, uint64_t wall_ms);

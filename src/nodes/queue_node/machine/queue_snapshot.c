@@ -1,4 +1,4 @@
-/* Snapshots of the queue state machine without stopping it (docs/internals/snapshots.md, state_machine/cut.h): the head, the tables before the partitions, and partitions
+/* Snapshots of the queue state machine without stopping it (docs/internals/snapshots.md, state_machine/snapshot_writer.h): the head, the tables before the partitions, and partitions
  * by rules 1. queue_cut.c writes those of later rules, queue_restore.c and queue_load.c read them.
  *
  * By rules 1 everything but the partitions is written when the snapshot begins, and a partition is written whole: in its turn, or when it is about to change.

@@ -110,7 +110,7 @@ struct topics_options {
 struct topics;
 struct topics *topics_new(const struct topics_options *o);
 void topics_free(struct topics *t);
-/* From now on operations are applied by these rules (nodes/base_node/rules.h); a new table has CLUSTER_VERSION_FIRST. */
+/* From now on operations are applied by these rules (nodes/base_node/membership/cluster_version.h); a new table has CLUSTER_VERSION_FIRST. */
 void topics_set_version(struct topics *t, uint32_t cluster_version);
 void topics_apply(struct topics *t, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct topics_out *out);
 uint64_t topics_next_due_ms(const struct topics *t);

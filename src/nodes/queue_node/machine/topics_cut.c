@@ -1,11 +1,11 @@
 /* The topics of group 0 in snapshots: as they were when the snapshot began, written in steps, while they go on
- * (docs/internals/snapshots.md, state_machine/cut.h).
+ * (docs/internals/snapshots.md, state_machine/snapshot_writer.h).
  *
  * A consumer group and each of its members are objects of their own: who is heard of again changes one member. The
  * partitions name their members by serial, which does not change when another one leaves. */
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_records.h"
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_records.h"
 
 enum { VISITS_PER_STEP = 4096 };
 enum {

@@ -2,9 +2,9 @@
 #ifndef SYN_NODES_QUEUE_TOPICS_INTERNAL_H
 #define SYN_NODES_QUEUE_TOPICS_INTERNAL_H
 
-#include "nodes/base_node/rules.h"
+#include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/queue_node/machine/topics.h"
-#include "nodes/state_machine/cut.h"
+#include "nodes/state_machine/snapshot_writer.h"
 #include "utils/assert.h"
 #include "utils/limits.h"
 #include "utils/list.h"
@@ -69,7 +69,7 @@ struct topics_load;
 
 struct topics {
     struct topics_options opt;
-    uint32_t cluster_version;           /* nodes/base_node/rules.h */
+    uint32_t cluster_version;           /* nodes/base_node/membership/cluster_version.h */
     struct dedup dedup;
     struct map by_name, by_id, groups_by_name, members_by_name;
     struct list all, deleted;

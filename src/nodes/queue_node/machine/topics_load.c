@@ -2,7 +2,7 @@
  * never asserts. */
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_records.h"
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_records.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Topics saved whole and restored, as by rules 1 (queue_node/machine/topics_cut.c has the newest); hashed and checked. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
-#include "nodes/state_machine/records.h"
+#include "nodes/state_machine/snapshot_records.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

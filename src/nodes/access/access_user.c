@@ -1,0 +1,428 @@
+/* See access_user.h. The text of rules follows Redis: a rule takes the place of an earlier one about the same command,
+ * and of those about its subcommands. */
+#include "nodes/access/access_user.h"
+
+#include "nodes/access/password.h"
+#include "utils/array.h"
+#include "utils/assert.h"
+
+#include <stdlib.h>
+
+const char access_syntax_error[] = "Syntax error";
+const char access_no_password[] = "The password you are trying to remove from the user does not exist";
+const char access_unknown_command[] = "Unknown command or category name in ACL";
+const char access_bad_hash[] =
+    "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
+static const char KEYS_ARE_ALL[] =
+    "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. "
+    "Try 'resetkeys' to start with an empty list of patterns";
+static const char CHANNELS_ARE_ALL[] =
+    "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. "
+    "Try 'resetchannels' to start with an empty list of channels";
+
+static const char NO_FIRST_ARGUMENT[] = "Allowing first-arg of a subcommand is not supported";
+
+/* --- words */
+
+slice_t access_next_token(slice_t *rest)
+{
+    while (rest->len > 0 && rest->ptr[0] == ' ') {
+        *rest = slice_of(rest->ptr + 1, rest->len - 1);
+    }
+    size_t end = 0;
+    bool selector = rest->len > 0 && rest->ptr[0] == '(';
+    while (end < rest->len && (rest->ptr[end] != ' ' || (selector && rest->ptr[end - 1] != ')'))) {
+        end++;
+    }
+    slice_t word = slice_of(rest->ptr, end);
+    *rest = slice_of(rest->ptr + end, rest->len - end);
+    return word;
+}
+
+static void add_word(struct buf *list, slice_t word)
+{
+    buf_append_slice(list, word);
+    buf_put_u8(list, ' ');
+}
+
+/* Takes a word that lies in the list out of it. */
+static void remove_token(struct buf *list, slice_t word)
+{
+    size_t at = (size_t)(word.ptr - list->ptr), behind = at + word.len + 1;
+    memmove(list->ptr + at, list->ptr + behind, list->len - behind);
+    list->len -= word.len + 1;
+}
+
+static slice_t find_word(const struct buf *list, slice_t word)
+{
+    slice_t rest = buf_slice(list), w;
+    while ((w = access_next_token(&rest)).len > 0 && !slice_eq(w, word)) {
+    }
+    return w;
+}
+
+bool access_has_blanks(slice_t s)
+{
+    for (size_t i = 0; i < s.len; i++) {
+        if (s.ptr[i] == ' ' || s.ptr[i] == 0 || (s.ptr[i] >= '\t' && s.ptr[i] <= '\r')) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static slice_t behind(slice_t s, size_t n)
+{
+    return slice_of(s.ptr + n, s.len - n);
+}
+
+/* --- selectors */
+
+static void selector_fini(struct access_selector *s)
+{
+    buf_fini(&s->keys);
+    buf_fini(&s->channels);
+    buf_fini(&s->rules);
+}
+
+/* What stands before the pattern; 0: nothing that may. */
+static size_t key_prefix(slice_t word, bool *reads, bool *writes)
+{
+    *reads = *writes = word.ptr[0] == '~';
+    if (*reads) {
+        return 1;
+    }
+    for (size_t i = 1; i < word.len; i++) {
+        uint8_t ch = word.ptr[i] & 0xdf;
+        if (word.ptr[i] == '~') {
+            return *reads || *writes ? i + 1 : 0;
+        }
+        if (!(ch == 'R' && !*reads) && !(ch == 'W' && !*writes)) {
+            return 0;
+        }
+        *reads = *reads || ch == 'R';
+        *writes = *writes || ch == 'W';
+    }
+    return 0;
+}
+
+static void put_key(struct buf *list, slice_t pattern, bool reads, bool writes)
+{
+    buf_append_str(list, reads && writes ? "~" : reads ? "%R~" : "%W~");
+    add_word(list, pattern);
+}
+
+/* A pattern that is there already gets the right it lacks. */
+static const char *add_key(struct access_selector *s, slice_t word)
+{
+    bool reads, writes;
+    size_t at = key_prefix(word, &reads, &writes);
+    if (s->all_keys) {
+        return KEYS_ARE_ALL;
+    }
+    if (at == 0 || access_has_blanks(behind(word, at))) {
+        return access_syntax_error;
+    }
+    slice_t pattern = behind(word, at), rest = buf_slice(&s->keys), w;
+    if (reads && writes && slice_eq(pattern, SLICE_LIT("*"))) {
+        s->all_keys = true;
+        buf_clear(&s->keys);
+        return NULL;
+    }
+    struct buf put = {0};
+    bool there = false;
+    while ((w = access_next_token(&rest)).len > 0) {
+        bool r, wr;
+        size_t from = key_prefix(w, &r, &wr);
+        if (slice_eq(behind(w, from), pattern)) {
+            put_key(&put, pattern, reads || r, writes || wr);
+            there = true;
+        } else {
+            add_word(&put, w);
+        }
+    }
+    if (!there) {
+        put_key(&put, pattern, reads, writes);
+    }
+    buf_swap(&put, &s->keys);
+    buf_fini(&put);
+    return NULL;
+}
+
+static const char *add_channel(struct access_selector *s, slice_t word)
+{
+    if (s->all_channels) {
+        return CHANNELS_ARE_ALL;
+    }
+    if (access_has_blanks(word)) {
+        return access_syntax_error;
+    }
+    if (find_word(&s->channels, word).len == 0) {
+        add_word(&s->channels, word);
+    }
+    return NULL;
+}
+
+static bool is_about(slice_t rule, slice_t name)
+{
+    return rule.len >= name.len && memcmp(rule.ptr, name.ptr, name.len) == 0 &&
+           (rule.len == name.len || rule.ptr[name.len] == '|');
+}
+
+static void put_rule(struct access_selector *s, slice_t rule)
+{
+    slice_t name = behind(rule, 1), rest = buf_slice(&s->rules), w;
+    while ((w = access_next_token(&rest)).len > 0) {
+        if (is_about(behind(w, 1), name)) {
+            remove_token(&s->rules, w);
+            rest = slice_of(w.ptr, (size_t)(s->rules.ptr + s->rules.len - w.ptr));
+        }
+    }
+    add_word(&s->rules, rule);
+}
+
+/* +select|0 allows a command with this first argument alone; a subcommand has none. */
+static const char *why_unknown(const struct access_name_checker *checker, slice_t name, bool adds)
+{
+    size_t bar = name.len;
+    while (bar > 0 && name.ptr[bar - 1] != '|') {
+        bar--;
+    }
+    slice_t command = slice_of(name.ptr, bar > 0 ? bar - 1 : 0);
+    if (!adds || command.len == 0 || !checker->fn(checker->arg, command, false)) {
+        return access_unknown_command;
+    }
+    return memchr(command.ptr, '|', command.len) != NULL ? NO_FIRST_ARGUMENT
+           : bar == name.len                             ? access_syntax_error
+                                                         : access_unknown_command;
+}
+
+static const char *add_rule(struct access_selector *s, slice_t word, const struct access_name_checker *checker)
+{
+    struct buf lower = {0};
+    for (size_t i = 0; i < word.len; i++) {
+        buf_put_u8(&lower, (uint8_t)(word.ptr[i] >= 'A' && word.ptr[i] <= 'Z' ? word.ptr[i] + 32 : word.ptr[i]));
+    }
+    slice_t name = behind(buf_slice(&lower), 1);
+    bool ok = !access_has_blanks(name) && name.len > 0 &&
+              (checker == NULL || checker->fn(checker->arg, name, word.ptr[0] == '+'));
+    const char *why = ok                ? NULL
+                      : checker != NULL ? why_unknown(checker, name, word.ptr[0] == '+')
+                                        : access_unknown_command;
+    if (ok) {
+        put_rule(s, buf_slice(&lower));
+    }
+    buf_fini(&lower);
+    return why;
+}
+
+static void set_commands(struct access_selector *s, bool all)
+{
+    s->all_commands = all;
+    buf_clear(&s->rules);
+}
+
+static void set_keys(struct access_selector *s, bool all)
+{
+    s->all_keys = all;
+    buf_clear(&s->keys);
+}
+
+static void set_channels(struct access_selector *s, bool all)
+{
+    s->all_channels = all;
+    buf_clear(&s->channels);
+}
+
+static const char *selector_apply(struct access_selector *s, slice_t word, const struct access_name_checker *checker)
+{
+    static const struct {
+        const char *word;
+        void (*set)(struct access_selector *s, bool all);
+        bool all;
+    } whole[] = {{"allkeys", set_keys, true},         {"~*", set_keys, true},
+                 {"resetkeys", set_keys, false},      {"allchannels", set_channels, true},
+                 {"&*", set_channels, true},          {"resetchannels", set_channels, false},
+                 {"allcommands", set_commands, true}, {"+@all", set_commands, true},
+                 {"nocommands", set_commands, false}, {"-@all", set_commands, false}};
+    for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++) {
+        if (slice_ieq(word, whole[i].word)) {
+            whole[i].set(s, whole[i].all);
+            return NULL;
+        }
+    }
+    switch (word.len > 0 ? word.ptr[0] : 0) {
+    case '~':
+    case '%':
+        return add_key(s, word);
+    case '&':
+        return add_channel(s, word);
+    case '+':
+    case '-':
+        return add_rule(s, word, checker);
+    default:
+        return access_syntax_error;
+    }
+}
+
+/* --- users */
+
+static struct access_selector *add_selector(struct access_user *u)
+{
+    array_reserve(u->selectors, u->cap, u->n + 1);
+    u->selectors[u->n] = (struct access_selector){0};
+    return &u->selectors[u->n++];
+}
+
+static void clear_selectors(struct access_user *u)
+{
+    while (u->n > 1) {
+        selector_fini(&u->selectors[--u->n]);
+    }
+}
+
+void access_user_init(struct access_user *u)
+{
+    *u = (struct access_user){0};
+    add_selector(u);
+}
+
+void access_user_fini(struct access_user *u)
+{
+    clear_selectors(u);
+    selector_fini(&u->selectors[0]);
+    free(u->selectors);
+    buf_fini(&u->passwords);
+    *u = (struct access_user){0};
+}
+
+static const char *apply_selector(struct access_user *u, slice_t word, const struct access_name_checker *checker)
+{
+    if (word.len < 2 || word.ptr[word.len - 1] != ')') {
+        return access_syntax_error;
+    }
+    slice_t rest = slice_of(word.ptr + 1, word.len - 2), w;
+    struct access_selector *s = add_selector(u);
+    while ((w = access_next_token(&rest)).len > 0) {
+        const char *why = selector_apply(s, w, checker);
+        if (why != NULL) {
+            selector_fini(s);
+            u->n--;
+            return why;
+        }
+    }
+    return NULL;
+}
+
+static const char *apply_hash(struct access_user *u, slice_t word)
+{
+    slice_t hash = behind(word, 1);
+    if (!password_hash_is_valid(hash)) {
+        return access_bad_hash;
+    }
+    struct buf own = {0};
+    buf_put_u8(&own, '#');
+    buf_append_slice(&own, hash);
+    slice_t there = find_word(&u->passwords, buf_slice(&own));
+    const char *why = NULL;
+    if (word.ptr[0] == '!' && there.len == 0) {
+        why = access_no_password;
+    } else if (word.ptr[0] == '!') {
+        remove_token(&u->passwords, there);
+    } else {
+        u->nopass = false;
+        if (there.len == 0) {
+            add_word(&u->passwords, buf_slice(&own));
+        }
+    }
+    buf_fini(&own);
+    return why;
+}
+
+static void reset(struct access_user *u)
+{
+    access_user_fini(u);
+    access_user_init(u);
+}
+
+const char *access_user_apply(struct access_user *u, slice_t word, const struct access_name_checker *checker)
+{
+    if (word.len == 0) {
+        return NULL;
+    }
+    if (slice_ieq(word, "on") || slice_ieq(word, "off")) {
+        u->on = word.len == 2;
+    } else if (slice_ieq(word, "nopass") || slice_ieq(word, "resetpass")) {
+        u->nopass = word.ptr[0] == 'n' || word.ptr[0] == 'N';
+        buf_clear(&u->passwords);
+    } else if (slice_ieq(word, "reset")) {
+        reset(u);
+    } else if (slice_ieq(word, "clearselectors")) {
+        clear_selectors(u);
+    } else if (slice_ieq(word, "sanitize-payload") || slice_ieq(word, "skip-sanitize-payload")) {
+        return NULL; /* about RESTORE, which there is not */
+    } else if (word.len > 0 && (word.ptr[0] == '#' || word.ptr[0] == '!')) {
+        return apply_hash(u, word);
+    } else if (word.len > 0 && word.ptr[0] == '(') {
+        return apply_selector(u, word, checker);
+    } else {
+        return selector_apply(&u->selectors[0], word, checker);
+    }
+    return NULL;
+}
+
+const char *access_user_parse(struct access_user *u, slice_t line, const struct access_name_checker *checker)
+{
+    const char *why = NULL;
+    for (slice_t w; why == NULL && (w = access_next_token(&line)).len > 0;) {
+        why = access_user_apply(u, w, checker);
+    }
+    return why;
+}
+
+/* --- as text */
+
+static void put_list(struct buf *out, const struct buf *list)
+{
+    buf_append(out, list->ptr, list->len > 0 ? list->len - 1 : 0);
+}
+
+void access_put_commands(const struct access_selector *s, struct buf *out)
+{
+    buf_append_str(out, s->all_commands ? "+@all" : "-@all");
+    buf_append_str(out, s->rules.len > 0 ? " " : "");
+    put_list(out, &s->rules);
+}
+
+void access_put_keys(const struct access_selector *s, struct buf *out)
+{
+    s->all_keys ? buf_append_str(out, "~*") : put_list(out, &s->keys);
+}
+
+void access_put_channels(const struct access_selector *s, struct buf *out)
+{
+    s->all_channels ? buf_append_str(out, "&*") : put_list(out, &s->channels);
+}
+
+static void describe_selector(const struct access_selector *s, struct buf *out)
+{
+    access_put_keys(s, out);
+    buf_append_str(out, s->all_keys || s->keys.len > 0 ? " " : "");
+    buf_append_str(out, s->all_channels ? "" : "resetchannels ");
+    access_put_channels(s, out);
+    buf_append_str(out, s->all_channels || s->channels.len > 0 ? " " : "");
+    access_put_commands(s, out);
+}
+
+void access_user_describe(const struct access_user *u, struct buf *out)
+{
+    buf_append_str(out, u->on ? "on " : "off ");
+    buf_append_str(out, u->nopass ? "nopass " : "");
+    buf_append_slice(out, buf_slice(&u->passwords));
+    describe_selector(&u->selectors[0], out);
+    for (uint32_t i = 1; i < u->n; i++) {
+        buf_append_str(out, " (");
+        describe_selector(&u->selectors[i], out);
+        buf_put_u8(out, ')');
+    }
+}

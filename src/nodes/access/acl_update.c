@@ -1,0 +1,215 @@
+/* See acl_update.h. A request finds its errand by number: nothing of an errand is held by what is on its way. */
+#include "nodes/access/acl_update.h"
+
+#include "communication/resp.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+enum { TRIES = 32 };
+
+struct acl_update *acl_update_new(struct node *n, acl_update_done_fn done)
+{
+    struct access_node *h = access_node(n);
+    struct acl_update *e = xcalloc(1, sizeof *e);
+    e->id = ++h->last_update_id;
+    e->done = done;
+    e->change.catalogue = h->catalogue;
+    node_entropy(n, e->change.entropy, sizeof e->change.entropy);
+    list_push_back(&h->updates, &e->link);
+    return e;
+}
+
+static struct acl_update *find_update(const struct node *n, uint64_t id)
+{
+    list_each (it, &access_node(n)->updates) {
+        struct acl_update *e = CONTAINER_OF(it, struct acl_update, link);
+        if (e->id == id) {
+            return e;
+        }
+    }
+    return NULL;
+}
+
+bool acl_update_pending_for(const struct node *n, conn_id_t conn)
+{
+    list_each (it, &access_node(n)->updates) {
+        if (CONTAINER_OF(it, struct acl_update, link)->conn == conn) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void free_update(struct acl_update *e)
+{
+    list_remove(&e->link);
+    access_change_fini(&e->change);
+    buf_fini(&e->audit_user);
+    buf_fini(&e->audit_text);
+    free(e);
+}
+
+static void finish(struct node *n, struct acl_update *e, slice_t error)
+{
+    e->done(n, e, error);
+    free_update(e);
+}
+
+static void fail(struct node *n, struct acl_update *e, const char *word, slice_t text)
+{
+    struct buf b = {0};
+    buf_printf(&b, "-%s ", word);
+    buf_append_slice(&b, text);
+    buf_append_str(&b, "\r\n");
+    finish(n, e, buf_slice(&b));
+    buf_fini(&b);
+}
+
+/* --- 3: written */
+
+static void on_written(struct node *n, struct request *r, struct reply a)
+{
+    struct acl_update *e = find_update(n, r->arg);
+    if (e == NULL) {
+        return;
+    }
+    if (a.kind != REPLY_RESULT) {
+        finish(n, e, a.bytes);
+    } else if (slice_eq(a.bytes, SLICE_LIT(":1\r\n"))) {
+        e->until_ms = n->now_ms + n->opt.request_timeout_ms;
+    } else if (e->tries == TRIES) {
+        fail(n, e, "BUSY", SLICE_LIT("others change users all the time: nothing was done, retry"));
+    } else {
+        access_change_reset(&e->change);
+        acl_update_start(n, e);
+    }
+}
+
+static void write_change(struct node *n, struct acl_update *e)
+{
+    struct request *r = request_new(n, 0, REQUEST_WRITE, false, on_written);
+    r->arg = e->id;
+    buf_put_u8(&r->payload, SERVICE_ACCESS);
+    access_op_encode(request_id_of(n, r), e->change.table.version, &e->change.puts, &e->change.drops, &r->payload);
+    request_submit(n, r);
+}
+
+/* --- 2: worked out */
+
+static void on_computed(struct node *n, struct acl_update *e)
+{
+    const struct access_change *x = &e->change;
+    if (x->error.len > 0) {
+        fail(n, e, "ERR", buf_slice(&x->error));
+    } else if (x->puts.n + x->drops.n == 0) {
+        finish(n, e, SLICE_NONE);
+    } else {
+        write_change(n, e);
+    }
+}
+
+/* What the thread has is its own: the errand may end before it does. */
+struct working {
+    uint64_t update_id;
+    struct access_change change;
+};
+
+static void work(void *what)
+{
+    access_change_compute(&((struct working *)what)->change);
+}
+
+static void on_worked(struct node *n, void *what)
+{
+    struct working *w = what;
+    struct acl_update *e = find_update(n, w->update_id);
+    if (e != NULL) {
+        e->change = w->change;
+        w->change = (struct access_change){0};
+        on_computed(n, e);
+    }
+}
+
+static void discard(void *what)
+{
+    access_change_fini(&((struct working *)what)->change);
+    free(what);
+}
+
+static void compute_change(struct node *n, struct acl_update *e)
+{
+    if (access_change_is_fast(&e->change)) {
+        access_change_compute(&e->change);
+        on_computed(n, e);
+        return;
+    }
+    struct working *w = xmalloc(sizeof *w);
+    *w = (struct working){e->id, e->change};
+    e->change = (struct access_change){0};
+    node_work(n, &(struct node_work){work, on_worked, discard}, w);
+}
+
+/* --- 1: read */
+
+static void on_read(struct node *n, struct request *r, struct reply a)
+{
+    struct acl_update *e = find_update(n, r->arg);
+    if (e == NULL) {
+        return;
+    }
+    struct reader in = reader_of(a.bytes);
+    if (a.kind != REPLY_RESULT) {
+        finish(n, e, a.bytes);
+    } else if (!access_table_decode(&e->change.table, &in)) {
+        fail(n, e, "ERR",
+             SLICE_LIT(
+                 "the leader's users cannot be read: do the nodes run different versions? CLUSTER.NODES shows them"));
+    } else if (e->read_only) {
+        finish(n, e, SLICE_NONE);
+    } else {
+        compute_change(n, e);
+    }
+}
+
+void acl_update_start(struct node *n, struct acl_update *e)
+{
+    if (n->cluster_version < FEATURE_ACCESS && !e->read_only) {
+        struct buf text = {0};
+        buf_printf(&text, "the cluster has version %u, and users need %d: upgrade all nodes, then send CLUSTER.UPGRADE",
+                   n->cluster_version, FEATURE_ACCESS);
+        fail(n, e, "ERR", buf_slice(&text));
+        buf_fini(&text);
+        return;
+    }
+    if (n->cluster_version < FEATURE_ACCESS) { /* there is user default, and older programs cannot be asked */
+        finish(n, e, SLICE_NONE);
+        return;
+    }
+    e->tries++;
+    struct request *r = request_new(n, 0, REQUEST_READ, false, on_read);
+    r->arg = e->id;
+    buf_put_u8(&r->payload, SERVICE_ACCESS);
+    buf_put_u8(&r->payload, ACCESS_READ);
+    request_submit(n, r);
+}
+
+void acl_updates_poll(struct node *n)
+{
+    list_each_safe (it, &access_node(n)->updates) {
+        struct acl_update *e = CONTAINER_OF(it, struct acl_update, link);
+        if (e->until_ms != 0 && (access_node(n)->version > e->change.table.version || n->now_ms >= e->until_ms)) {
+            finish(n, e, SLICE_NONE);
+        }
+    }
+}
+
+void acl_updates_free(struct node *n)
+{
+    list_each_safe (it, &access_node(n)->updates) {
+        free_update(CONTAINER_OF(it, struct acl_update, link));
+    }
+}

@@ -1,0 +1,315 @@
+/* See command_catalogue.h. Most categories follow from a command's flags and its group; the tables have what does not,
+ * and the subcommands. */
+#include "nodes/access/command_catalogue.h"
+
+#include "communication/resp.h"
+#include "utils/alloc.h"
+#include "utils/assert.h"
+#include "utils/hash.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#define C(name) (1u << CATEGORY_##name)
+#define DANGER (C(ADMIN) | C(DANGEROUS) | C(SLOW))
+#define SCRIPTS (C(SCRIPTING) | C(SLOW)) /* what they call has categories of its own */
+
+const char *const access_category_names[CATEGORY_COUNT] = {
+#define X(name, text) text,
+    ACCESS_CATEGORIES(X)
+#undef X
+};
+
+static const struct {
+    const char *group;
+    uint32_t categories;
+} GROUPS[] = {{"string", C(STRING)}, {"bitmap", C(BITMAP)},         {"generic", C(KEYSPACE)},
+              {"stream", C(STREAM)}, {"connection", C(CONNECTION)}, {"script", C(SCRIPTING)},
+              {"lock", C(LOCK)},     {"session", C(LOCK)},          {"queue", C(QUEUE)},
+              {"cache", C(CACHE)},   {"cluster", C(CLUSTER)},       {"transactions", C(TRANSACTION)},
+              {"server", 0}};
+
+/* All categories of these commands. A command with subcommands has its rights by them. */
+static const struct {
+    const char *name;
+    uint32_t categories;
+} OVERRIDES[] = {
+    {"ACL", C(SLOW)},
+    {"CLIENT", C(SLOW)},
+    {"CLUSTER", C(SLOW)},
+    {"COMMAND", C(SLOW) | C(CONNECTION)},
+    {"CONFIG", C(SLOW)},
+    {"LATENCY", C(SLOW)},
+    {"MEMORY", C(SLOW)},
+    {"MODULE", C(SLOW)},
+    {"OBJECT", C(SLOW)},
+    {"SCRIPT", C(SLOW)},
+    {"SENTINEL", C(SLOW)},
+    {"SLOWLOG", C(SLOW)},
+    {"XGROUP", C(SLOW)},
+    {"XINFO", C(SLOW)},
+    {"DBSIZE", C(FAST) | C(KEYSPACE) | C(READ)},
+    {"FLUSHALL", C(DANGEROUS) | C(KEYSPACE) | C(SLOW) | C(WRITE)},
+    {"FLUSHDB", C(DANGEROUS) | C(KEYSPACE) | C(SLOW) | C(WRITE)},
+    {"SWAPDB", C(DANGEROUS) | C(FAST) | C(KEYSPACE) | C(WRITE)},
+    {"INFO", C(DANGEROUS) | C(SLOW)},
+    {"KEYS", C(DANGEROUS) | C(KEYSPACE) | C(READ) | C(SLOW)},
+    {"ROLE", C(ADMIN) | C(DANGEROUS) | C(FAST)},
+    {"EXPIRETIME", C(FAST) | C(KEYSPACE) | C(READ)},
+    {"PEXPIRETIME", C(FAST) | C(KEYSPACE) | C(READ)},
+    {"RENAMENX", C(FAST) | C(KEYSPACE) | C(WRITE)},
+    {"MULTI", C(FAST) | C(TRANSACTION)},
+    {"DISCARD", C(FAST) | C(TRANSACTION)},
+    {"EXEC", C(SLOW) | C(TRANSACTION)},
+    {"WATCH", C(FAST) | C(TRANSACTION)},
+    {"UNWATCH", C(FAST) | C(TRANSACTION)},
+    {"EVAL", SCRIPTS},
+    {"EVALSHA", SCRIPTS},
+    {"EVAL_RO", SCRIPTS},
+    {"EVALSHA_RO", SCRIPTS},
+    {"FCALL", SCRIPTS},
+    {"FCALL_RO", SCRIPTS},
+    {"FUNCTION", C(SLOW)},
+    {"SUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"UNSUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"PSUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"PUNSUBSCRIBE", C(PUBSUB) | C(SLOW)},
+    {"WAIT", C(CONNECTION) | C(SLOW)},
+    {"CACHE.FLUSH", C(CACHE) | C(WRITE) | DANGER},
+    {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)} /* anybody's, with all that it holds */,
+    {"QUEUE.DELETE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
+};
+
+static const struct {
+    const char *command, *words;
+    uint32_t categories;
+} SUBS[] = {
+    {"ACL", "cat genpass help whoami", C(SLOW)},
+    {"ACL", "deluser dryrun getuser list load log save setuser users", DANGER},
+    {"CLIENT", "caching getname getredir help id info no-touch reply setinfo setname tracking trackinginfo",
+     C(CONNECTION) | C(SLOW)},
+    {"CLIENT", "kill list no-evict pause unblock unpause", C(CONNECTION) | DANGER},
+    {"CLUSTER", "info keyslot myid nodes shards slots help", C(SLOW)},
+    {"COMMAND", "count docs getkeys help info list", C(CONNECTION) | C(SLOW)},
+    {"CONFIG", "get resetstat rewrite set", DANGER},
+    {"CONFIG", "help", C(SLOW)},
+    {"FUNCTION", "dump help kill list stats", C(SCRIPTING) | C(SLOW)},
+    {"FUNCTION", "delete flush load restore", C(SCRIPTING) | C(SLOW) | C(WRITE)},
+    {"LATENCY", "doctor graph histogram history latest reset", DANGER},
+    {"LATENCY", "help", C(SLOW)},
+    {"MEMORY", "doctor help malloc-stats purge stats", C(SLOW)},
+    {"MEMORY", "usage", C(READ) | C(SLOW)},
+    {"MODULE", "list load loadex unload", DANGER},
+    {"MODULE", "help", C(SLOW)},
+    {"OBJECT", "encoding freq idletime refcount", C(KEYSPACE) | C(READ) | C(SLOW)},
+    {"OBJECT", "help", C(KEYSPACE) | C(SLOW)},
+    {"SCRIPT", "debug exists flush help kill load", C(SCRIPTING) | C(SLOW)},
+    {"SENTINEL", "ckquorum get-master-addr-by-name master masters myid replicas sentinels slaves",
+     C(CONNECTION) | C(SLOW)},
+    {"SLOWLOG", "get len reset", DANGER},
+    {"SLOWLOG", "help", C(SLOW)},
+    {"XGROUP", "create createconsumer delconsumer destroy setid", C(SLOW) | C(STREAM) | C(WRITE)},
+    {"XGROUP", "help", C(SLOW) | C(STREAM)},
+    {"XINFO", "consumers groups stream", C(READ) | C(SLOW) | C(STREAM)},
+    {"XINFO", "help", C(SLOW) | C(STREAM)},
+};
+
+enum { NONE = 0, R = NEED_READ, W = NEED_WRITE, RW = R | W };
+
+/* Where it is not "reads" for a command that reads, and "writes" for one that writes. A consumer needs to read its
+ * topic, whatever that changes in its group. SET reads with GET alone (rights.c). */
+static const struct {
+    const char *names;
+    uint8_t first, rest;
+} NEEDS[] = {
+    {"EXISTS TOUCH TYPE STRLEN XLEN OBJECT MEMORY", NONE, NONE},
+    {"INCR DECR INCRBY DECRBY INCRBYFLOAT GETDEL GETEX GETSET SETBIT EVAL EVALSHA FCALL", RW, RW},
+    {"RENAME RENAMENX MOVE", RW, W},
+    {"COPY", R, W},
+    {"XREADGROUP QUEUE.CONSUME QUEUE.ACK QUEUE.NACK QUEUE.EXTEND QUEUE.JOIN QUEUE.LEAVE CACHE.LEASE", R, R},
+};
+
+static bool next(const char **words, slice_t *word)
+{
+    size_t n = strcspn(*words, " ");
+    *word = slice_of(*words, n);
+    *words += n;
+    *words += strspn(*words, " ");
+    return n > 0;
+}
+
+static uint32_t categories_of(const struct command *cmd)
+{
+    for (size_t i = 0; i < sizeof OVERRIDES / sizeof OVERRIDES[0]; i++) {
+        if (strcmp(cmd->name, OVERRIDES[i].name) == 0) {
+            return OVERRIDES[i].categories;
+        }
+    }
+    uint32_t c = cmd->flags & CMD_FAST ? C(FAST) : C(SLOW);
+    c |= cmd->flags & CMD_READ ? C(READ) : 0;
+    c |= cmd->flags & CMD_WRITE ? C(WRITE) : 0;
+    c |= cmd->flags & CMD_BLOCKING ? C(BLOCKING) : 0;
+    c |= cmd->flags & CMD_ADMIN ? C(ADMIN) | C(DANGEROUS) : 0;
+    for (size_t i = 0; i < sizeof GROUPS / sizeof GROUPS[0]; i++) {
+        c |= strcmp(cmd->group, GROUPS[i].group) == 0 ? GROUPS[i].categories : 0;
+    }
+    return c;
+}
+
+static void set_needs(struct access_entry *e)
+{
+    e->first_need = e->rest_need = e->cmd->flags & CMD_WRITE ? W : R;
+    for (size_t i = 0; i < sizeof NEEDS / sizeof NEEDS[0]; i++) {
+        const char *names = NEEDS[i].names;
+        for (slice_t name; next(&names, &name);) {
+            if (slice_eq(name, slice_str(e->cmd->name))) {
+                e->first_need = NEEDS[i].first;
+                e->rest_need = NEEDS[i].rest;
+            }
+        }
+    }
+}
+
+static uint64_t hash_name(slice_t name)
+{
+    uint8_t lower[COMMAND_NAME_MAX];
+    size_t n = name.len < sizeof lower ? name.len : sizeof lower;
+    for (size_t i = 0; i < n; i++) {
+        lower[i] = name.ptr[i] | 0x20;
+    }
+    return hash_bytes(0, slice_of(lower, n));
+}
+
+static void index_name(struct access_catalogue *c, uint32_t number)
+{
+    uint32_t size = 2 * ACCESS_COMMANDS_MAX, at = (uint32_t)hash_name(slice_str(c->entries[number].cmd->name)) % size;
+    while (c->by_name[at] != 0) {
+        at = (at + 1) % size;
+    }
+    c->by_name[at] = (uint16_t)(number + 1);
+}
+
+static struct access_entry *add(struct access_catalogue *c, const struct command *cmd, uint32_t categories)
+{
+    syn_assert(c->n < ACCESS_COMMANDS_MAX);
+    struct access_entry *e = &c->entries[c->n++];
+    *e = (struct access_entry){.cmd = cmd, .categories = categories, .denied_by = categories};
+    /* No ordinary category grants an administrative command of Synaxis, but -@write still takes CLUSTER.REMOVE away.
+     * The commands of Redis, which have no dot in their names, keep the categories that Redis gives them. */
+    if (categories & C(ADMIN) && strchr(cmd->name, '.') != NULL) {
+        e->categories = C(ADMIN) | C(DANGEROUS);
+    }
+    set_needs(e);
+    return e;
+}
+
+static void add_subs(struct access_catalogue *c, uint32_t of)
+{
+    c->entries[of].first_sub = (uint16_t)c->n;
+    for (size_t i = 0; i < sizeof SUBS / sizeof SUBS[0]; i++) {
+        const char *words = strcmp(SUBS[i].command, c->entries[of].cmd->name) == 0 ? SUBS[i].words : "";
+        for (slice_t word; next(&words, &word);) {
+            add(c, c->entries[of].cmd, SUBS[i].categories)->sub = word;
+        }
+    }
+    c->entries[of].subs = (uint16_t)(c->n - c->entries[of].first_sub);
+}
+
+struct access_catalogue *access_catalogue_new(void)
+{
+    struct access_catalogue *c = xcalloc(1, sizeof *c);
+    uint32_t commands = command_count();
+    for (uint32_t i = 0; i < commands; i++) {
+        add(c, command_at(i), categories_of(command_at(i)));
+        index_name(c, i);
+    }
+    for (uint32_t i = 0; i < commands; i++) {
+        add_subs(c, i);
+    }
+    return c;
+}
+
+uint32_t access_command_id(const struct access_catalogue *c, slice_t name)
+{
+    uint32_t size = 2 * ACCESS_COMMANDS_MAX;
+    for (uint32_t at = (uint32_t)hash_name(name) % size; c->by_name[at] != 0; at = (at + 1) % size) {
+        if (slice_ieq(name, c->entries[c->by_name[at] - 1].cmd->name)) {
+            return c->by_name[at] - 1u;
+        }
+    }
+    return UINT32_MAX;
+}
+
+uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t word)
+{
+    const struct access_entry *e = &c->entries[command];
+    for (uint32_t i = e->first_sub; i < e->first_sub + e->subs; i++) {
+        slice_t sub = c->entries[i].sub;
+        if (sub.len == word.len && strncasecmp((const char *)sub.ptr, (const char *)word.ptr, sub.len) == 0) {
+            return i;
+        }
+    }
+    return command;
+}
+
+void access_entry_name(const struct access_entry *e, char *out)
+{
+    command_lower_name(e->cmd, out);
+    size_t n = strlen(out);
+    if (e->sub.len > 0) {
+        snprintf(out + n, ENTRY_NAME_MAX - n, "|%.*s", (int)e->sub.len, (const char *)e->sub.ptr);
+    }
+}
+
+bool access_category_find(slice_t name, enum access_category *out)
+{
+    for (uint32_t i = 0; i < CATEGORY_COUNT; i++) {
+        if (slice_ieq(name, access_category_names[i])) {
+            *out = (enum access_category)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* As Redis has it: behind a command without subcommands stands a first argument, which may only be allowed. */
+static bool is_known(const void *arg, slice_t name, bool adds)
+{
+    const struct access_catalogue *c = arg;
+    enum access_category category;
+    if (name.ptr[0] == '@') {
+        return access_category_find(slice_of(name.ptr + 1, name.len - 1), &category);
+    }
+    const uint8_t *bar = memchr(name.ptr, '|', name.len);
+    uint32_t number = access_command_id(c, slice_of(name.ptr, bar != NULL ? (size_t)(bar - name.ptr) : name.len));
+    if (number == UINT32_MAX || bar == NULL) {
+        return number != UINT32_MAX;
+    }
+    slice_t suffix = slice_of(bar + 1, name.len - (size_t)(bar + 1 - name.ptr));
+    if (c->entries[number].subs > 0) {
+        return access_subcommand_id(c, number, suffix) != number;
+    }
+    return adds && suffix.len > 0 && memchr(suffix.ptr, '|', suffix.len) == NULL;
+}
+
+struct access_name_checker access_name_checker_of(const struct access_catalogue *c)
+{
+    return (struct access_name_checker){is_known, c};
+}
+
+void access_put_category(const struct access_catalogue *c, enum access_category category, struct buf *out)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < c->n; i++) {
+        n += c->entries[i].categories >> category & 1;
+    }
+    resp_array(out, n);
+    for (uint32_t i = 0; i < c->n; i++) {
+        if (c->entries[i].categories >> category & 1) {
+            char name[ENTRY_NAME_MAX];
+            access_entry_name(&c->entries[i], name);
+            resp_bulk_str(out, name);
+        }
+    }
+}

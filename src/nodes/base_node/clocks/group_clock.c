@@ -1,0 +1,316 @@
+/* See group_clock.h.
+ *
+ * Invariants:
+ * - Downtime changes only in an entry, and under Raft only in a leader's first one, before it serves anything.
+ * - Wall clocks never move log time up to a pending deadline, and never move it at all while a lock has one.
+ * - Under Raft, origin_ms errs on the late side, so a wrong estimate counts too little downtime and never too much. */
+#include "nodes/base_node/clocks/group_clock.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+
+enum {
+    TICK_MS = 601,           /* An idle leader writes a tick at the first multiple of TICK_GRID_MS after this long, */
+    TICK_GRID_MS = 300,      /* that is every 900 ms, and the ticks of several groups share one disk write. */
+    ORIGIN_SLACK_MS = 50,    /* The origin is corrected when it is off by more than this. */
+    RESUME_MARGIN_MS = 100,  /* A new leader counts this much less, to cover the slack and the drift of samples. */
+    CLOCKS_RETRY_MS = 50,    /* How often a new leader that knows no other clock asks for one. */
+    CLOCKS_WAIT_MS = 2000,   /* How long a node that has just started waits for the clocks of its peers. */
+    PBFT_STEP_MS_MAX = 2000, /* While ticks are due, a longer gap between two entries is an outage. */
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+void group_clock_save(const struct group_clock *c, uint32_t version, struct buf *out)
+{
+    if (version >= FEATURE_CLOCK) {
+        buf_put_u64(out, c->downtime_ms);
+        buf_put_u8(out, c->anchored);
+        buf_put_u64(out, (uint64_t)c->origin_ms);
+        buf_put_u64(out, c->batch_ms);
+        buf_put_u64(out, c->term);
+    }
+}
+
+bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r)
+{
+    const int64_t limit = INT64_C(1) << 61;
+    *c = (struct group_clock){0};
+    if (version >= FEATURE_CLOCK) {
+        c->downtime_ms = reader_u64(r);
+        c->anchored = reader_u8(r) != 0;
+        c->origin_ms = (int64_t)reader_u64(r);
+        c->batch_ms = reader_u64(r);
+        c->term = reader_u64(r);
+    }
+    return r->ok && c->downtime_ms < (uint64_t)limit && c->origin_ms < limit && c->origin_ms > -limit;
+}
+
+void group_clock_set(struct node_group *g, const struct group_clock *c)
+{
+    g->clock = *c;
+    services_each (s) {
+        if ((*s)->machine->set_downtime != NULL) {
+            (*s)->machine->set_downtime(g->machine[(*s)->id], c->downtime_ms);
+        }
+    }
+}
+
+/* Returns how long the group may go without an entry. UINT64_MAX: nothing depends on log time. */
+static uint64_t idle_limit_ms(const struct node_group *g)
+{
+    uint64_t limit = UINT64_MAX;
+    services_each (s) {
+        limit = (*s)->idle_limit_ms != NULL ? least(limit, (*s)->idle_limit_ms(g)) : limit;
+    }
+    return limit;
+}
+
+/* Returns the origin by which the group's log time `log_ms` corresponds to the Unix time `wall_ms`. */
+static int64_t origin_at(const struct group_clock *c, uint64_t log_ms, uint64_t wall_ms)
+{
+    return (int64_t)(wall_ms - log_ms - c->downtime_ms);
+}
+
+/* Returns how far the Unix time `wall_ms` is past the newest applied entry; 0 if it is not, or if that is unknown. */
+static uint64_t elapsed_ms(const struct node_group *g, uint64_t wall_ms)
+{
+    int64_t origin = origin_at(&g->clock, g->applied_time, wall_ms);
+    return g->clock.anchored && origin > g->clock.origin_ms ? (uint64_t)origin - (uint64_t)g->clock.origin_ms : 0;
+}
+
+static uint64_t wall_low_ms(const struct node *n)
+{
+    return n->now_ms + (uint64_t)n->wall.agreed.low_ms;
+}
+
+static uint64_t wall_high_ms(const struct node *n)
+{
+    return n->now_ms + (uint64_t)n->wall.agreed.high_ms;
+}
+
+/* Proposes a clock entry. Without a new clock it is a tick, which only records the log time. */
+static bool propose(struct node *n, struct node_group *g, const struct group_clock *c)
+{
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_META);
+    buf_put_u8(&op, META_CLOCK);
+    if (c != NULL) {
+        group_clock_save(c, FEATURE_CLOCK, &op);
+    }
+    bool proposed = leader_entry_propose(n, g, &g->clock_duty.entry, buf_slice(&op));
+    buf_fini(&op);
+    return proposed;
+}
+
+/* --- A new Raft leader */
+
+bool group_clock_is_resuming(const struct node *n, const struct node_group *g)
+{
+    /* The replica may not have applied its anchor yet, so only the cluster version can rule one out. */
+    return g->may.keep_time && !g->ready && !g->clock_duty.resumed && cluster_version_of(n, g) >= FEATURE_CLOCK;
+}
+
+/* After a restart of the whole cluster, the first majority may include a wrong clock, and a node that leads alone has
+ * no other clock yet. Downtime can only be counted once, so it is worth waiting a moment for more clocks. */
+static bool waits_for_clocks(const struct node *n)
+{
+    bool more_may_come = n->wall.clocks < n->opt.n_members && n->now_ms < n->started_ms + CLOCKS_WAIT_MS;
+    return more_may_come && !wall_clock_is_precise(n);
+}
+
+static bool leads_alone(const struct node_group *g)
+{
+    const struct consensus_config *config = consensus_config_now(g->consensus);
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < config->count; i++) {
+        voters += config->members[i].voter;
+    }
+    return voters == 1;
+}
+
+/* The previous leader may have been idle for up to the idle limit, so that much of the elapsed time is log time. The
+ * rest is downtime. */
+static void propose_resume(struct node *n, struct node_group *g)
+{
+    uint64_t elapsed = elapsed_ms(g, wall_low_ms(n));
+    elapsed -= least(elapsed, RESUME_MARGIN_MS);
+    uint64_t idle = least(elapsed, least(idle_limit_ms(g), CLOCK_IDLE_MS_MAX)), before = g->last_time;
+    struct group_clock c = g->clock;
+    c.downtime_ms += elapsed - idle;
+    g->last_time += idle;
+    int64_t origin = origin_at(&c, g->last_time, wall_high_ms(n));
+    c.origin_ms = origin > c.origin_ms ? origin : c.origin_ms;
+    if (!propose(n, g, &c)) {
+        g->last_time = before;
+        return;
+    }
+    g->clock_duty.resumed = true;
+    g->lead_time = g->last_time;
+    g->lead_at_ms = n->now_ms;
+}
+
+bool group_clock_resume(struct node *n, struct node_group *g)
+{
+    if (g->clock_duty.resumed) {
+        return g->clock_duty.entry.index == 0;
+    }
+    if (!g->may.keep_time || !g->clock.anchored) {
+        g->lead_time = g->last_time;
+        g->lead_at_ms = n->now_ms;
+        return true;
+    }
+    wall_clock_update(n);
+    if (!wall_clock_is_confirmed(n) && !leads_alone(g)) {
+        /* Going on would lose the downtime for good. The peers that elected this node can also report their clocks. */
+        n->wall.poll_ms = least(n->wall.poll_ms, n->now_ms + CLOCKS_RETRY_MS);
+    } else if (!waits_for_clocks(n)) {
+        propose_resume(n, g);
+    }
+    return false;
+}
+
+/* --- A ready leader */
+
+/* Returns true, with the corrected clock, if the group has no origin yet or the wall clocks have drifted or been set.
+ * Key time does not jump then: only the origin moves. */
+static bool needs_origin(const struct node *n, const struct node_group *g, struct group_clock *c)
+{
+    if (!g->may.keep_time || !wall_clock_is_confirmed(n)) {
+        return false;
+    }
+    uint64_t now = group_log_now(n, g);
+    int64_t low = origin_at(&g->clock, now, wall_low_ms(n)), high = origin_at(&g->clock, now, wall_high_ms(n));
+    bool late = !g->clock.anchored || g->clock.origin_ms - ORIGIN_SLACK_MS > high;
+    *c = (struct group_clock){.downtime_ms = g->clock.downtime_ms, .anchored = true, .origin_ms = late ? high : low};
+    return late || g->clock.origin_ms + ORIGIN_SLACK_MS < low;
+}
+
+/* Returns when the next tick is due, on this node's clock. */
+static uint64_t tick_at_ms(const struct node *n, const struct node_group *g)
+{
+    if (g->may.keeps_proposals) {
+        /* Every replica may propose the tick; each waits for those before it. */
+        uint64_t wait = TICK_MS + TICK_GRID_MS / 2 + (uint64_t)g->may.turn * DUTY_TURN_MS;
+        return idle_limit_ms(g) == UINT64_MAX ? UINT64_MAX : g->applied_at_ms + wait;
+    }
+    uint64_t written_ms = g->lead_at_ms + (g->last_time - g->lead_time);
+    if (n->now_ms < written_ms + TICK_MS) {
+        return written_ms + TICK_MS; /* A busy group does not ask its services in every turn. */
+    }
+    uint64_t limit = idle_limit_ms(g);
+    if (!wall_clock_is_precise(n) && group_next_due_ms(g) != UINT64_MAX) {
+        limit = 0; /* The next leader could not tell from the wall clocks how much time has passed. */
+    }
+    if (limit == UINT64_MAX) {
+        return UINT64_MAX;
+    }
+    uint64_t wait = limit > TICK_MS ? least(limit, CLOCK_IDLE_MS_MAX) : TICK_MS;
+    uint64_t at = written_ms + wait;
+    return (at + TICK_GRID_MS - 1) / TICK_GRID_MS * TICK_GRID_MS;
+}
+
+uint64_t group_clock_wake_ms(const struct node *n, const struct node_group *g)
+{
+    const struct leader_entry *entry = &g->clock_duty.entry;
+    struct group_clock unused;
+    if (cluster_version_of(n, g) < FEATURE_CLOCK || entry->index != 0) {
+        return UINT64_MAX;
+    }
+    uint64_t at = needs_origin(n, g, &unused) ? n->now_ms : tick_at_ms(n, g);
+    return at > entry->retry_ms ? at : entry->retry_ms;
+}
+
+void group_clock_duty(struct node *n, struct node_group *g)
+{
+    struct group_clock c;
+    if (g->ready && group_clock_wake_ms(n, g) <= n->now_ms && leader_entry_has_room(n, &g->clock_duty.entry)) {
+        propose(n, g, needs_origin(n, g, &c) ? &c : NULL);
+    }
+}
+
+void group_clock_tick(struct node *n, struct node_group *g)
+{
+    struct leader_entry *entry = &g->clock_duty.entry;
+    bool needed = cluster_version_of(n, g) >= FEATURE_CLOCK && leader_entry_can_propose(n, g, entry) &&
+                  idle_limit_ms(g) != UINT64_MAX;
+    if (needed && leader_entry_has_room(n, entry)) {
+        propose(n, g, NULL);
+    }
+}
+
+/* --- Applying entries */
+
+/* Under PBFT every entry carries a Unix time that a quorum has checked, so each replica derives both clocks from the
+ * log. The protocol's own time stands still during a view change, but not while all replicas are down. */
+uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms)
+{
+    if (e->requester == 0 || g->cluster_version < FEATURE_CLOCK) {
+        return entry_ms;
+    }
+    struct group_clock c = g->clock;
+    uint64_t previous = c.anchored ? c.batch_ms : g->applied_time;
+    uint64_t step = entry_ms > previous ? entry_ms - previous : 0, elapsed = elapsed_ms(g, e->wall_ms);
+    if (step > PBFT_STEP_MS_MAX || elapsed > step) {
+        uint64_t idle = least(elapsed, CLOCK_IDLE_MS_MAX);
+        step = idle_limit_ms(g) != UINT64_MAX ? least(step, PBFT_STEP_MS_MAX) : step > idle ? step : idle;
+    }
+    c.downtime_ms += elapsed > step ? elapsed - step : 0;
+    c.origin_ms = origin_at(&c, g->applied_time + step, e->wall_ms);
+    c.anchored = true;
+    c.batch_ms = entry_ms;
+    if (e->term != c.term) {
+        c.term = e->term;
+        services_view_changed(g);
+    }
+    group_clock_set(g, &c);
+    return g->applied_time + step;
+}
+
+bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    struct reader r = reader_of(e->op);
+    struct group_clock c;
+    if (reader_u8(&r) != META_CLOCK || g->cluster_version < FEATURE_CLOCK) {
+        return false;
+    }
+    leader_entry_applied(g, &g->clock_duty.entry);
+    if (reader_left(&r) == 0) {
+        return true;
+    }
+    /* Under PBFT no single replica may set the clock. */
+    bool valid = e->requester == 0 && group_clock_load(&c, g->cluster_version, &r) && reader_done(&r);
+    if (valid && c.downtime_ms >= g->clock.downtime_ms) {
+        group_clock_set(g, &c);
+    } else {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+    }
+    return true;
+}
+
+bool group_clock_inspect(const struct node *n, uint32_t group, struct clock_view *out)
+{
+    const struct node_group *g = &n->groups[group];
+    if (!group_leads(g) || !g->ready || !g->may.keep_time) {
+        return false;
+    }
+    const struct leader_entry *entry = &g->clock_duty.entry;
+    struct group_clock unused;
+    *out = (struct clock_view){
+        .term = g->term,
+        .log_ms = group_log_now(n, g),
+        .key_ms = group_log_now(n, g) + g->clock.downtime_ms,
+        .idle_limit_ms = idle_limit_ms(g),
+        .recorded =
+            g->clock.anchored && entry->index == 0 && entry->retry_ms <= n->now_ms && g->last_time == g->applied_time,
+        .precise = wall_clock_is_precise(n),
+        .in_step = wall_clock_is_precise(n) && !needs_origin(n, g, &unused),
+        .alone = n->wall.clocks == 1,
+    };
+    return true;
+}

@@ -1,0 +1,75 @@
+/* Keeps a group's time across idle periods, leader changes and downtime (docs/internals/time.md).
+ *
+ * A group has two clocks. Log time runs while the group has a leader, and drives locks and queues. Key time is log
+ * time plus the group's downtime, and drives the TTLs of keys. Before cluster version FEATURE_CLOCK they are equal. */
+#ifndef SYN_NODES_BASE_NODE_CLOCKS_GROUP_CLOCK_H
+#define SYN_NODES_BASE_NODE_CLOCKS_GROUP_CLOCK_H
+
+#include "nodes/base_node/replica/leader_entry.h"
+#include "utils/buf.h"
+
+struct applied_op;
+
+/* The replicated part of a group's clocks. It is stored in the head of a snapshot. */
+struct group_clock {
+    uint64_t downtime_ms; /* key time minus log time; never decreases */
+    bool anchored;        /* origin_ms is known */
+    int64_t origin_ms;    /* Unix time minus key time */
+    uint64_t batch_ms;    /* under PBFT: the protocol's time of the newest operation */
+    uint64_t term;        /* under PBFT: the term of that operation */
+};
+
+/* What a leader remembers about its own clock entries. It is zeroed at every leader change. */
+struct clock_duty {
+    struct leader_entry entry;
+    bool resumed; /* this leader has accounted for the time before its election, and log time is running */
+};
+
+/* The longest time for which a group with a pending deadline writes no entry. */
+enum { CLOCK_IDLE_MS_MAX = 60000 };
+
+/* Append and read the clock in a snapshot of these rules; older rules have none. group_clock_load returns false if the
+ * bytes are malformed. */
+void group_clock_save(const struct group_clock *c, uint32_t version, struct buf *out);
+bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r);
+
+/* Replaces the group's clock, and passes the downtime on to its state machines. */
+void group_clock_set(struct node_group *g, const struct group_clock *c);
+
+/* Called on a new leader once it has applied all entries of earlier terms. Proposes an entry that accounts for the
+ * time since the last of them, and returns false until that entry is applied. The leader must not serve until then. */
+bool group_clock_resume(struct node *n, struct node_group *g);
+
+/* Returns true if this leader must refuse writes for now, because group_clock_resume may still move the clocks. */
+bool group_clock_is_resuming(const struct node *n, const struct node_group *g);
+
+/* Returns when a ready leader has to call group_clock_duty next, on this node's clock. UINT64_MAX: never. */
+uint64_t group_clock_wake_ms(const struct node *n, const struct node_group *g);
+
+/* Proposes a clock entry if one is due. Call it after the services have proposed their own entries. */
+void group_clock_duty(struct node *n, struct node_group *g);
+
+/* Records the log time at once, if a deadline depends on it. */
+void group_clock_tick(struct node *n, struct node_group *g);
+
+/* Returns the log time of the operation that is applied next, given the time that its entry carries. Under PBFT this
+ * also advances the downtime, and notifies the services of a view change. */
+uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms);
+
+/* Applies an operation of SERVICE_META. Returns false if it is not META_CLOCK. */
+bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e);
+
+/* A Raft leader's clocks, for checkers. */
+struct clock_view {
+    uint64_t term, log_ms, key_ms;
+    uint64_t idle_limit_ms; /* as in struct service */
+    bool recorded;          /* the group has an origin, and no clock entry is due or in flight */
+    bool precise;           /* wall_clock_is_precise */
+    bool in_step;           /* Key time agrees with the wall clocks. */
+    bool alone;             /* no other node's wall clock is known */
+};
+
+/* Returns false unless this node is a ready Raft leader of the group. */
+bool group_clock_inspect(const struct node *n, uint32_t group, struct clock_view *out);
+
+#endif

@@ -1,0 +1,99 @@
+/* See wall_clock.h.
+ *
+ * A peer reads its clock between our question and our receipt of its answer. Those two moments bound the reading, so
+ * a delayed message or a paused process widens a sample but never makes it wrong. */
+#include "nodes/base_node/clocks/wall_clock.h"
+
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+#include <stdlib.h>
+
+enum {
+    POLL_MS = 2000,
+    SAMPLE_TTL_MS = 30000,
+    PRECISE_MS = 400,
+};
+
+/* Later times are refused, so that sums and differences of times cannot overflow. */
+static const uint64_t WALL_MS_MAX = UINT64_C(1) << 60;
+
+static void send_times(struct node *n, struct node_peer *p, uint8_t what, uint64_t requested_ms)
+{
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_ADMIN);
+    buf_put_u8(&op, what);
+    buf_put_u64(&op, requested_ms);
+    buf_put_u64(&op, n->wall_ms);
+    struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
+    links_send(n, p, &m);
+    buf_fini(&op);
+}
+
+void wall_clock_poll(struct node *n, struct node_peer *p)
+{
+    bool understood = n->opt.version_max >= FEATURE_CLOCK && p->version_max >= FEATURE_CLOCK;
+    if (understood && peer_linked(p) && !consensus_is_bft(n->opt.protocol)) {
+        send_times(n, p, ADMIN_CLOCK_REQUEST, n->now_ms);
+    }
+}
+
+bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload)
+{
+    struct reader r = reader_of(payload);
+    uint8_t service = reader_u8(&r), what = reader_u8(&r);
+    if (service != SERVICE_ADMIN || (what != ADMIN_CLOCK_REQUEST && what != ADMIN_CLOCK_REPLY)) {
+        return false;
+    }
+    uint64_t requested_ms = reader_u64(&r), wall_ms = reader_u64(&r);
+    if (!r.ok || (what == ADMIN_CLOCK_REPLY && (requested_ms > n->now_ms || wall_ms > WALL_MS_MAX))) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+    } else if (what == ADMIN_CLOCK_REQUEST) {
+        send_times(n, p, ADMIN_CLOCK_REPLY, requested_ms);
+    } else {
+        p->wall.offsets = (struct wall_offsets){(int64_t)(wall_ms - n->now_ms), (int64_t)(wall_ms - requested_ms)};
+        p->wall.taken_ms = n->now_ms;
+    }
+    return true;
+}
+
+static int ascending(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+void wall_clock_update(struct node *n)
+{
+    int64_t low[NODE_PEERS_MAX + 1], high[NODE_PEERS_MAX + 1];
+    uint32_t count = 1;
+    bool poll = n->now_ms >= n->wall.poll_ms;
+    n->wall.poll_ms = poll ? n->now_ms + POLL_MS : n->wall.poll_ms;
+    low[0] = high[0] = (int64_t)(n->wall_ms - n->now_ms);
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        struct node_peer *p = &n->peers[i];
+        if (poll) {
+            wall_clock_poll(n, p);
+        }
+        if (p->wall.taken_ms != 0 && n->now_ms - p->wall.taken_ms < SAMPLE_TTL_MS) {
+            low[count] = p->wall.offsets.low_ms;
+            high[count++] = p->wall.offsets.high_ms;
+        }
+    }
+    qsort(low, count, sizeof low[0], ascending);
+    qsort(high, count, sizeof high[0], ascending);
+    uint32_t majority = count / 2 + 1;
+    n->wall.agreed = (struct wall_offsets){low[count - majority], high[majority - 1]};
+    n->wall.clocks = count;
+}
+
+bool wall_clock_is_confirmed(const struct node *n)
+{
+    return n->wall.clocks > 1 || (n->wall.clocks == 1 && n->opt.n_members == 1);
+}
+
+bool wall_clock_is_precise(const struct node *n)
+{
+    return wall_clock_is_confirmed(n) && n->wall.agreed.high_ms - n->wall.agreed.low_ms <= PRECISE_MS;
+}

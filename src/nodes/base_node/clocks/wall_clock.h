@@ -1,0 +1,48 @@
+/* The Unix time that a majority of the nodes agrees on, under Raft (docs/internals/time.md, "Agreed wall time").
+ *
+ * Each node polls its peers' wall clocks and derives an interval from them and its own. The true time is in that
+ * interval as long as only a minority of the sampled clocks is wrong. */
+#ifndef SYN_NODES_BASE_NODE_CLOCKS_WALL_CLOCK_H
+#define SYN_NODES_BASE_NODE_CLOCKS_WALL_CLOCK_H
+
+#include "utils/slice.h"
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct node;
+struct node_peer;
+
+/* An interval of Unix time, stored as offsets from this node's monotonic clock so that it advances by itself. */
+struct wall_offsets {
+    int64_t low_ms, high_ms;
+};
+
+/* The last reading of one peer's wall clock. It outlives the link, so that a dead leader's clock still counts. */
+struct wall_sample {
+    struct wall_offsets offsets;
+    uint64_t taken_ms; /* 0: there is no reading */
+};
+
+struct wall_clock {
+    struct wall_offsets agreed;
+    uint32_t clocks; /* how many clocks `agreed` is derived from, including this node's */
+    uint64_t poll_ms;
+};
+
+/* Asks a linked peer for its wall clock. Does nothing under PBFT, or if either program is too old. */
+void wall_clock_poll(struct node *n, struct node_peer *p);
+
+/* Handles the payload of a FORWARD_ADMIN message. Returns false if it is not a question or an answer about clocks. */
+bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload);
+
+/* Derives the agreed interval from the current samples, and polls the peers when that is due. */
+void wall_clock_update(struct node *n);
+
+/* Returns true if another node's clock has contributed to the interval, or the cluster has no other member. */
+bool wall_clock_is_confirmed(const struct node *n);
+
+/* Returns true if the interval is confirmed and narrow enough to measure elapsed time with. */
+bool wall_clock_is_precise(const struct node *n);
+
+#endif

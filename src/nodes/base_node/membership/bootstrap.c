@@ -1,0 +1,479 @@
+/* A new cluster begins as a whole, and once: by an agreement of all members of CLUSTER_NODES before any group of theirs
+ * exists.
+ *
+ * A node with an empty directory hosts nothing. It tells the others what it would begin (its key) and whose directories
+ * it has heard so from (its set). When all tell the same key and the same set, that set is sealed: written to KNOWN,
+ * and then every group's log begins with the configuration that follows from it. Whoever has sealed a set never tells
+ * another one, and answers with it: a founder that has not heard everybody in time finds its own directory in there and
+ * begins as well. Who does not is a newcomer, or has lost its disk, and waits until a leader takes it in
+ * (base_node/rejoin.c).
+ *
+ * Invariants: F1 of two sets that share a living directory at most one is sealed. F2 a group's first entry is the same
+ * everywhere: it follows from the key alone. F3 no member begins whose directory may have held a promise. */
+#include "nodes/base_node/membership/bootstrap.h"
+
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/alloc.h"
+#include "utils/hash.h"
+#include "utils/mutant.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000 };
+
+static int by_node(const void *a, const void *b)
+{
+    const struct initial_member *x = a, *y = b;
+    return x->node < y->node ? -1 : x->node > y->node;
+}
+
+static uint64_t own_disk(const struct node *n)
+{
+    return n->opt.node_uuid;
+}
+
+/* All members and the directories that they have now, ascending; only those of peers that would begin the same. */
+static uint32_t collect_members(struct node *n, uint64_t key, struct initial_member out[NODE_MEMBERS_MAX])
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        node_id_t id = n->opt.members[i].id;
+        const struct node_peer *p = node_peer_of(n, id);
+        if (id == n->opt.self) {
+            out[count++] =
+                (struct initial_member){.node = id, .disk = own_disk(n), .services = node_types_configured(n)};
+        } else if (p != NULL && peer_linked(p) && p->bootstrap.key == key) {
+            out[count++] = (struct initial_member){
+                .node = id, .disk = p->uuid, .services = p->services != 0 ? p->services : layout_all_services()};
+        }
+    }
+    qsort(out, count, sizeof *out, by_node);
+    return count;
+}
+
+/* Members and REPLICATION_FACTOR; what else must be equal is in the cluster key of HELLO. */
+static uint64_t key_of(const struct node *n)
+{
+    struct initial_member all[NODE_MEMBERS_MAX] = {0};
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        all[i].node = n->opt.members[i].id;
+    }
+    qsort(all, n->opt.n_members, sizeof *all, by_node);
+    uint64_t h = hash_u64(n->opt.replication_factor);
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        h = hash_u64(h ^ all[i].node);
+    }
+    return h | 1;
+}
+
+static uint64_t set_of(const struct initial_member *d, uint32_t count)
+{
+    uint64_t h = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        h = hash_u64(h ^ d[i].node ^ hash_u64(d[i].disk));
+        h = d[i].services != layout_all_services() ? hash_u64(h ^ d[i].services) : h;
+    }
+    return h | 1;
+}
+
+static void send_state(struct node *n, struct node_peer *p, uint8_t what)
+{
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_ADMIN);
+    buf_put_u8(&op, ADMIN_BOOTSTRAP);
+    buf_put_u8(&op, what);
+    buf_put_u64(&op, key_of(n));
+    buf_put_u64(&op, n->bootstrap.set_hash);
+    uint32_t count = what == BOOTSTRAP_DONE ? n->meta.n_initial_members : 0;
+    buf_put_u32(&op, n->meta.replicas);
+    buf_put_u32(&op, count);
+    for (uint32_t i = 0; i < count; i++) {
+        buf_put_u32(&op, n->meta.initial_members[i].node);
+        buf_put_u64(&op, n->meta.initial_members[i].disk);
+    }
+    for (uint32_t i = 0; i < count && n->layout.n_classes > 0; i++) {
+        buf_put_u32(&op, n->meta.initial_members[i].services);
+    }
+    if (what == BOOTSTRAP_PROPOSE) {
+        node_types_encode(n, &op);
+    }
+    struct peer_msg m = {.kind = PEER_FORWARD};
+    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = 0, .payload = buf_slice(&op)};
+    links_send(n, p, &m);
+    buf_fini(&op);
+}
+
+static void broadcast_state(struct node *n)
+{
+    n->bootstrap.retry_ms = n->now_ms + SEND_INTERVAL_MS;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i])) {
+            send_state(n, &n->peers[i], BOOTSTRAP_PROPOSE);
+        }
+    }
+}
+
+static void seal(struct node *n, const struct initial_member *initial_members, uint32_t count, uint32_t replicas)
+{
+    memcpy(n->meta.initial_members, initial_members, count * sizeof *initial_members);
+    n->meta.n_initial_members = count;
+    n->meta.replicas = replicas;
+    n->bootstrap.waiting = false;
+    bool again = node_types_compute_layout(n, initial_members, count);
+    n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
+    n->bootstrap.restart_seq = again ? n->bootstrap.sealed_seq : 0;
+}
+
+/* Its first entry is the group's first configuration: no replica ever computes it again. */
+static void begin_group(struct node *n, struct node_group *g, const struct consensus_config *first)
+{
+    struct consensus_recovered r = {.term = n->opt.first_term > 1 ? n->opt.first_term : 1, .config = *first};
+    struct buf config = {0}, run = {0};
+    consensus_config_encode(first, &config);
+    entry_encode(&run, r.term, MUTANT("F4") ? ENTRY_NOOP : ENTRY_CONFIG,
+                 MUTANT("F4") ? SLICE_NONE : buf_slice(&config));
+    group_host(n, g, &r);
+    consensus_restore_entries(g->consensus, 1, buf_slice(&run), 1);
+    if (n->log_buf.len == 0) {
+        n->log_seq++;
+    }
+    log_put_hard_state(&n->log_buf, g->id, r.term, 0, 0);
+    log_put_entries(&n->log_buf, g->id, 1, 1, buf_slice(&run));
+    buf_fini(&config);
+    buf_fini(&run);
+    group_touch(n, g);
+}
+
+/* Where replicas may lie: the members are what the settings say, and whoever lost its disk has to know it. */
+static void begin_bft(struct node *n, bool lost)
+{
+    struct node_group *g = &n->groups[0];
+    struct consensus_recovered r = {.config = g->placement};
+    g->disk_lost = lost;
+    group_host(n, g, &r);
+    group_touch(n, g);
+    n->bootstrap.waiting = false;
+    if (lost) {
+        n->meta.bootstrapped = true;
+        cluster_meta_mark_dirty(n);
+        node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
+                 "this node's disk is empty, and the cluster has one: it takes over the state, and votes again once "
+                 "the others have gone on for a while");
+    }
+}
+
+/* By the sealed founders: the members may have changed since the others began. */
+static void first_configs(const struct node *n, struct consensus_config *out)
+{
+    struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
+    uint32_t replicas = n->meta.replicas;
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        nodes[i] = (struct layout_node){.id = n->meta.initial_members[i].node,
+                                        .services = n->meta.initial_members[i].services};
+    }
+    uint32_t *rows = xcalloc((size_t)n->opt.groups * replicas, sizeof *rows);
+    layout_place(&n->layout, nodes, n->meta.n_initial_members, n->opt.virtual_nodes, n->opt.groups, replicas, rows);
+    for (uint32_t g = 0; g < n->opt.groups; g++) {
+        config_from_row(&rows[(size_t)g * replicas], replicas, &out[g]);
+    }
+    free(rows);
+}
+
+static void begin(struct node *n)
+{
+    uint32_t mine = 0, replicas = n->meta.replicas;
+    struct consensus_config *first = xcalloc(n->opt.groups, sizeof *first);
+    first_configs(n, first);
+    if (consensus_is_bft(n->opt.protocol)) {
+        begin_bft(n, false);
+        mine = 1;
+    }
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (!n->groups[i].hosted && config_find(&first[i], n->opt.self) >= 0) {
+            begin_group(n, &n->groups[i], &first[i]);
+            mine++;
+        }
+    }
+    free(first);
+    n->bootstrap.sealed_seq = 0;
+    n->bootstrap.log_seq = n->log_seq;
+    n->replication = (struct replication_factor){n->opt.replication_factor, 1};
+    n->fresh = false;
+    node_types_on_bootstrap(n);
+    node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
+             "a new cluster of %u: this node holds %u of its %u groups, each on %u nodes, which survive the loss of %u",
+             n->meta.n_initial_members, mine, n->opt.groups, replicas,
+             consensus_is_bft(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
+}
+
+/* The next start finds in KNOWN how the groups are divided, and goes on from there. */
+static void request_restart(struct node *n)
+{
+    if (!n->stop_sent && cluster_meta_is_durable(n, n->bootstrap.restart_seq)) {
+        n->stop_sent = true;
+        node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
+                 "the cluster's nodes serve their NODE_TYPE each: starting again with that");
+        effects_add(n->fx, EF_STOP)->value = NODE_EXIT_RESTART;
+    }
+}
+
+void bootstrap_adopt_layout(struct node *n, slice_t settings)
+{
+    if (n->bootstrap.restart_seq != 0) {
+        return;
+    }
+    if (node_types_adopt_layout(n, settings)) {
+        n->bootstrap.restart_seq = cluster_meta_mark_dirty(n);
+    } else {
+        node_log(n, LOG_ERROR, ABOUT(VERSION),
+                 "the cluster has services that this program does not know: start a newer one");
+    }
+}
+
+/* Where groups are divided every program answers FOUND_NEW, and a group may have begun on this node alone: it waits for
+ * the answer however long that takes. */
+static bool expects_reply(const struct node *n)
+{
+    return n->layout.n_classes > 0 && !consensus_is_bft(n->opt.protocol);
+}
+
+void bootstrap_start(struct node *n, bool has_state)
+{
+    bool sealed = n->meta.n_initial_members > 0 && !n->meta.bootstrapped;
+    bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
+    n->bootstrap = (struct bootstrap){.waiting = !has_state && !sealed && (n->cluster_id == 0 || unanswered),
+                                      .warned_ms = n->now_ms};
+    if (sealed && !has_state) { /* it ended between the two */
+        n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
+    }
+}
+
+static void warn_missing_members(struct node *n, uint32_t there)
+{
+    if (n->now_ms - n->bootstrap.warned_ms < WARN_INTERVAL_MS) {
+        return;
+    }
+    n->bootstrap.warned_ms = n->now_ms;
+    char names[256] = "";
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct node_peer *p = &n->peers[i];
+        size_t len = strlen(names);
+        if (!peer_linked(p) || p->bootstrap.key == 0) {
+            snprintf(names + len, sizeof names - len, "%s%s", len > 0 ? ", " : "", p->member.name);
+        }
+    }
+    node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
+             "%u of %u members are here: a new cluster begins when all are, an existing one takes this node in; "
+             "waiting for %s",
+             there, n->opt.n_members,
+             names[0] != '\0' ? names : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR");
+}
+
+static void warn_too_few_groups(struct node *n)
+{
+    if (n->now_ms - n->bootstrap.warned_ms >= WARN_INTERVAL_MS) {
+        n->bootstrap.warned_ms = n->now_ms;
+        node_log(n, LOG_ERROR, ABOUT(BOOTSTRAP),
+                 "the nodes have several kinds of NODE_TYPE, and each kind needs a group of its own: GROUPS=%u is too "
+                 "few, unset it on every node",
+                 n->opt.groups);
+    }
+}
+
+static void try_seal(struct node *n)
+{
+    struct initial_member all[NODE_MEMBERS_MAX] = {0};
+    uint64_t key = key_of(n);
+    uint32_t count = collect_members(n, key, all);
+    if (MUTANT("F2")) {
+        for (uint32_t i = 0; i < n->opt.n_members; i++) {
+            all[i] = (struct initial_member){.node = n->opt.members[i].id, .disk = 1};
+        }
+        seal(n, all, n->opt.n_members, replication_factor_of(n));
+        return;
+    }
+    uint64_t set = count == n->opt.n_members ? set_of(all, count) : 0;
+    bool same = set != 0;
+    for (uint32_t i = 0; i < n->n_peers && same; i++) {
+        same = !node_is_member(n, n->peers[i].member.id) || n->peers[i].bootstrap.set_hash == set;
+    }
+    bool changed = set != n->bootstrap.set_hash;
+    n->bootstrap.set_hash = set;
+    if (changed || n->now_ms >= n->bootstrap.retry_ms) {
+        broadcast_state(n);
+    }
+    if (same && !node_types_can_bootstrap(n, all, count)) {
+        warn_too_few_groups(n);
+    } else if (same) {
+        seal(n, all, count, replication_factor_of(n));
+    } else {
+        warn_missing_members(n, count);
+    }
+}
+
+bool bootstrap_expects(const struct node *n, const struct node_peer *p)
+{
+    return (n->bootstrap.waiting && p->bootstrap.key == key_of(n)) || n->bootstrap.sealed_seq != 0;
+}
+
+/* Is somebody there who would begin, or has begun, the same cluster as this node, and has not said that it did so
+ * without it? */
+static bool is_begun_with(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i]) && bootstrap_expects(n, &n->peers[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void bootstrap_duty(struct node *n)
+{
+    struct bootstrap *f = &n->bootstrap;
+    if (f->restart_seq != 0) {
+        request_restart(n);
+        return;
+    }
+    if (f->waiting && n->cluster_id != 0 && !expects_reply(n) &&
+        !MUTANT("F2")) { /* a cluster is there; did it begin with this node? */
+        f->join_deadline_ms = f->join_deadline_ms != 0 ? f->join_deadline_ms : n->now_ms + JOIN_MS;
+        f->waiting = is_begun_with(n) && n->now_ms < f->join_deadline_ms;
+    }
+    if (f->waiting) {
+        try_seal(n);
+    }
+    if (f->sealed_seq != 0 && cluster_meta_is_durable(n, f->sealed_seq) && f->restart_seq == 0) {
+        begin(n);
+    }
+    if (f->log_seq != 0 && n->log_done >= f->log_seq) {
+        f->log_seq = 0;
+        n->meta.bootstrapped = true;
+        cluster_meta_mark_dirty(n);
+    }
+}
+
+uint64_t bootstrap_deadline(const struct node *n)
+{
+    return n->bootstrap.waiting ? n->bootstrap.retry_ms : UINT64_MAX;
+}
+
+static bool decode_initial_members(struct reader *r, struct initial_member out[NODE_MEMBERS_MAX], uint32_t *count)
+{
+    *count = reader_u32(r);
+    r->ok = r->ok && *count <= NODE_MEMBERS_MAX;
+    for (uint32_t i = 0; r->ok && i < *count; i++) {
+        out[i] =
+            (struct initial_member){.node = reader_u32(r), .disk = reader_u64(r), .services = layout_all_services()};
+    }
+    for (uint32_t i = 0, typed = reader_left(r) > 0; r->ok && typed && i < *count; i++) {
+        out[i].services = reader_u32(r) & layout_all_services();
+    }
+    return r->ok;
+}
+
+static void digest_initial_members(const struct node *n, const struct initial_member *initial_members, uint32_t count,
+                                   uint32_t replicas, uint8_t out[CONSENSUS_DIGEST_BYTES])
+{
+    struct buf b = {0};
+    buf_put_u32(&b, replicas);
+    for (uint32_t i = 0; i < count; i++) {
+        buf_put_u32(&b, initial_members[i].node);
+        buf_put_u64(&b, initial_members[i].disk);
+    }
+    consensus_digest(n->opt.crypto, buf_slice(&b), out);
+    buf_fini(&b);
+}
+
+/* How many others have said the same of a cluster that exists: that it began without this directory, or with it and
+ * these others. */
+static uint32_t agreeing(const struct node *n, const struct peer_bootstrap *with)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        const struct peer_bootstrap *f = &n->peers[i].bootstrap;
+        count += peer_linked(&n->peers[i]) && f->bootstrapped && f->includes_us == with->includes_us &&
+                 (!f->includes_us || memcmp(f->members_digest, with->members_digest, sizeof f->members_digest) == 0);
+    }
+    return count;
+}
+
+/* One of f+1 tells the truth. Who began with us goes on saying which set it sealed: the others may not have heard it
+ * before. */
+static void on_bft_report(struct node *n, struct node_peer *p, bool includes_us,
+                          const struct initial_member *initial_members, uint32_t count, uint32_t replicas)
+{
+    uint32_t faulty = (n->opt.n_members - 1) / 3;
+    p->bootstrap = (struct peer_bootstrap){.bootstrapped = true,
+                                           .includes_us = includes_us,
+                                           .key = includes_us ? key_of(n) : 0,
+                                           .set_hash = includes_us ? set_of(initial_members, count) : 0};
+    digest_initial_members(n, initial_members, count, replicas, p->bootstrap.members_digest);
+    if (!n->bootstrap.waiting || agreeing(n, &p->bootstrap) <= faulty) {
+        return;
+    }
+    if (includes_us) {
+        seal(n, initial_members, count, replicas);
+    } else {
+        begin_bft(n, true);
+    }
+}
+
+void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
+{
+    uint8_t what = reader_u8(r);
+    uint64_t key = reader_u64(r), set = reader_u64(r);
+    uint32_t replicas = reader_u32(r);
+    struct initial_member initial_members[NODE_MEMBERS_MAX] = {0};
+    uint32_t count = 0;
+    bool whole = decode_initial_members(r, initial_members, &count);
+    if (what == BOOTSTRAP_PROPOSE) {
+        node_types_decode(p, r);
+    }
+    if (!whole || !reader_done(r) ||
+        (count > 0 && (replicas == 0 || replicas > count || !node_types_can_bootstrap(n, initial_members, count))) ||
+        (what != BOOTSTRAP_PROPOSE && what != BOOTSTRAP_DONE)) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        return;
+    }
+    if (what == BOOTSTRAP_PROPOSE) {
+        p->bootstrap = (struct peer_bootstrap){.key = key, .set_hash = set};
+        if (!n->bootstrap.waiting) {
+            send_state(n, p, BOOTSTRAP_DONE);
+        }
+        return;
+    }
+    bool includes_us = false;
+    for (uint32_t i = 0; i < count; i++) {
+        includes_us = includes_us || (initial_members[i].node == n->opt.self && initial_members[i].disk == own_disk(n));
+    }
+    if (consensus_is_bft(n->opt.protocol)) {
+        on_bft_report(n, p, includes_us, initial_members, count, replicas);
+        return;
+    }
+    p->bootstrap = (struct peer_bootstrap){0};
+    bool waited = n->bootstrap.waiting;
+    n->bootstrap.waiting = false;
+    if (waited && includes_us) {
+        seal(n, initial_members, count, replicas);
+    }
+}
+
+bool bootstrap_config(const struct store_group *sg, struct consensus_config *out)
+{
+    struct reader r = reader_of(buf_slice(&sg->run));
+    struct entry e;
+    return !MUTANT("F4") && sg->snapshot_index == 0 && sg->first_index == 1 && sg->n_entries > 0 &&
+           entry_decode(&r, &e) && e.type == ENTRY_CONFIG && consensus_config_decode(e.payload, out);
+}

@@ -1,0 +1,163 @@
+/* The file KNOWN of a node (docs/internals/disk.md, "Known"): its bytes, and writing it one state at a time.
+ *
+ * Invariant: what depends on a fact waits for cluster_meta_is_durable. */
+#include "nodes/base_node/membership/cluster_meta.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/mutant.h"
+
+/* TYPES: each founder has its NODE_TYPE. Programs that do not divide groups by it must not start here. */
+enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2 };
+enum { FLAG_DIVERGED = 64 };
+
+static void encode(struct node *n, struct buf *out)
+{
+    struct buf members = {0};
+    members_snapshot(n, &members);
+    buf_put_u16(out, n->layout.n_classes > 0 ? META_FORMAT_WITH_TYPES : META_FORMAT);
+    buf_put_bytes(out, slice_str(n->opt.creation_settings));
+    buf_put_u32(out, n->cluster_version);
+    buf_put_u32(out, n->replication.current);
+    buf_put_u64(out, n->replication.epoch);
+    buf_put_u64(out, n->meta.disk);
+    buf_put_u8(out, (uint8_t)((n->meta.bootstrapped ? FLAG_BOOTSTRAPPED : 0) |
+                              (n->acl_version > 0 ? FLAG_HAS_USERS : 0) | (n->divergence.found ? FLAG_DIVERGED : 0)));
+    buf_put_u32(out, n->meta.replicas);
+    buf_put_u32(out, n->meta.n_initial_members);
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        buf_put_u32(out, n->meta.initial_members[i].node);
+        buf_put_u64(out, n->meta.initial_members[i].disk);
+        if (n->layout.n_classes > 0) {
+            buf_put_u32(out, n->meta.initial_members[i].services);
+        }
+    }
+    buf_put_bytes(out, buf_slice(&members));
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        struct node_peer *p = &n->peers[i];
+        if (p->member.id != 0) {
+            member_encode(&p->member, out);
+            buf_put_u64(out, p->uuid);
+            buf_put_u64(out, p->incarnation);
+            buf_put_u64(out, p->boot_id);
+            buf_put_u64(out, p->log_blocks);
+            p->log_blocks_persisted = p->log_blocks;
+        }
+    }
+    buf_fini(&members);
+}
+
+static void decode_initial_members(struct node *n, struct reader *r, bool typed)
+{
+    n->meta.replicas = reader_u32(r);
+    uint32_t count = reader_u32(r);
+    r->ok = r->ok && count <= NODE_MEMBERS_MAX && n->meta.replicas <= CONSENSUS_MEMBERS_MAX;
+    n->meta.n_initial_members = r->ok ? count : 0;
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        n->meta.initial_members[i].node = reader_u32(r);
+        n->meta.initial_members[i].disk = reader_u64(r);
+        n->meta.initial_members[i].services = typed ? reader_u32(r) : layout_all_services();
+    }
+}
+
+static void decode_peers(struct node *n, struct reader *r)
+{
+    struct node_member m;
+    while (r->ok && reader_left(r) > 0 && member_decode(r, &m)) {
+        uint64_t uuid = reader_u64(r), incarnation = reader_u64(r), boot_id = reader_u64(r), blocks = reader_u64(r);
+        if (node_peer_of(n, m.id) == NULL) {
+            links_add_peer(n, &m);
+        }
+        struct node_peer *p = node_peer_of(n, m.id);
+        if (r->ok && p != NULL) {
+            p->uuid = uuid;
+            p->incarnation = incarnation;
+            p->boot_id = boot_id;
+            p->log_blocks = p->log_blocks_persisted = blocks;
+        }
+    }
+}
+
+bool cluster_meta_load(struct node *n, slice_t bytes)
+{
+    if (bytes.len == 0) {
+        return true;
+    }
+    struct reader r = reader_of(bytes);
+    uint16_t version = reader_u16(&r);
+    reader_bytes(&r); /* its driver has taken them: cluster_meta_creation_settings */
+    uint32_t cluster_version = reader_u32(&r);
+    if (!r.ok || (version != META_FORMAT && version != META_FORMAT_WITH_TYPES) ||
+        cluster_version > n->opt.version_max) {
+        return false;
+    }
+    n->cluster_version = cluster_version;
+    struct replication_factor factor = {.current = reader_u32(&r), .epoch = reader_u64(&r)};
+    n->meta.disk = reader_u64(&r);
+    uint8_t flags = reader_u8(&r);
+    n->meta.bootstrapped = flags & FLAG_BOOTSTRAPPED;
+    n->divergence.found = flags & FLAG_DIVERGED;
+    n->acl_version = flags & FLAG_HAS_USERS ? 1 : 0;
+    decode_initial_members(n, &r, version == META_FORMAT_WITH_TYPES);
+    struct reader members = reader_of(reader_bytes(&r));
+    r.ok = r.ok && members_restore(n, &members);
+    if (n->cluster_id != 0 && factor.current > 0 &&
+        !MUTANT("F4")) { /* one that has not begun goes by today's REPLICATION_FACTOR */
+        n->replication = factor;
+        placement_compute(n);
+    }
+    decode_peers(n, &r);
+    return reader_done(&r);
+}
+
+slice_t cluster_meta_creation_settings(slice_t meta)
+{
+    struct reader r = reader_of(meta);
+    uint16_t version = reader_u16(&r);
+    slice_t settings = reader_bytes(&r);
+    return r.ok && (version == META_FORMAT || version == META_FORMAT_WITH_TYPES) ? settings : SLICE_NONE;
+}
+
+uint64_t cluster_meta_mark_dirty(struct node *n)
+{
+    return ++n->meta.seq;
+}
+
+bool cluster_meta_is_durable(const struct node *n, uint64_t seq)
+{
+    return n->meta.durable_seq >= seq;
+}
+
+void cluster_meta_turn(struct node *n)
+{
+    struct cluster_meta *k = &n->meta;
+    if (k->writing_seq != 0 || k->durable_seq == k->seq || n->now_ms < k->retry_ms) {
+        return;
+    }
+    k->writing_seq = k->seq;
+    struct effect *e = effects_add(n->fx, EF_CLUSTER_META);
+    e->index = k->seq;
+    e->last = n->cluster_version > CLUSTER_VERSION_FIRST;
+    encode(n, &e->data);
+}
+
+void cluster_meta_on_written(struct node *n, uint64_t seq, bool ok)
+{
+    struct cluster_meta *k = &n->meta;
+    k->writing_seq = 0;
+    k->durable_seq = ok ? seq : k->durable_seq;
+    k->retry_ms = ok ? 0 : n->now_ms + RETRY_MS;
+}
+
+uint64_t cluster_meta_deadline(const struct node *n)
+{
+    const struct cluster_meta *k = &n->meta;
+    return k->writing_seq == 0 && k->durable_seq != k->seq ? k->retry_ms : UINT64_MAX;
+}

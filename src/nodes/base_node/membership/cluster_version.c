@@ -1,0 +1,253 @@
+/* Raising a cluster to newer rules, and keeping programs out that do not know them.
+ *
+ * Invariants: a group's rules never fall. Only an entry of group 0 that every member could apply when it was written
+ * raises the cluster; the other groups' leaders follow when they hear of it. An entry of newer rules has a type of its
+ * own (ENTRY_VERSIONED), which 3d04532 takes neither from a link nor from a disk: it can refuse such an entry, but
+ * never apply it by the old rules. */
+#include "nodes/base_node/membership/cluster_version.h"
+
+#include "communication/resp.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/node_state.h"
+#include "utils/mutant.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+enum { ENGINE_RETRY_MS = 2000 };
+enum { EXIT_TOO_OLD = 65 /* EX_DATAERR, as for a directory of a newer version */ };
+
+uint32_t cluster_version_of(const struct node *n, const struct node_group *g)
+{
+    return g->cluster_version > n->cluster_version ? g->cluster_version : n->cluster_version;
+}
+
+/* The cluster's rules as this node knows them; all peers hear of it, since some have no replica of group 0. */
+void cluster_version_raise(struct node *n, uint32_t version)
+{
+    if (version <= n->cluster_version) {
+        return;
+    }
+    n->cluster_version = version;
+    cluster_meta_mark_dirty(n);
+    node_log(n, LOG_INFO, ABOUT(VERSION), "the cluster has version %u now: older programs cannot join it any more",
+             version);
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i])) {
+            cluster_version_send(n, &n->peers[i]);
+        }
+    }
+}
+
+void cluster_version_halt(struct node *n, const char *why)
+{
+    n->version_too_old = true;
+    node_log(n, LOG_ERROR, ABOUT(VERSION), "%s", why);
+    effects_add(n->fx, EF_STOP)->value = EXIT_TOO_OLD;
+}
+
+bool cluster_version_advance(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms)
+{
+    if (version > n->opt.version_max) {
+        cluster_version_halt(n, "the cluster has a newer version than this program knows: start a newer one");
+        return false;
+    }
+    if (version > g->cluster_version) {
+        g->cluster_version = version;
+        group_set_version(g->machine, version, time_ms);
+        if (g->id == 0) {
+            cluster_version_raise(n, version);
+        }
+    }
+    return true;
+}
+
+void cluster_version_note_acl(struct node *n, uint64_t acl_version)
+{
+    bool first = n->acl_version == 0 && acl_version > 0;
+    n->acl_version = acl_version > n->acl_version ? acl_version : n->acl_version;
+    if (!first) {
+        return;
+    }
+    cluster_meta_mark_dirty(n);
+    /* A peer that cannot reach the leader of group 0 must learn that its rules are out of date. An older program
+     * is not told, because it would log out its clients until it has the users. */
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_ACCESS_CONFIRM) {
+            cluster_version_send(n, &n->peers[i]);
+        }
+    }
+}
+
+void cluster_version_send(struct node *n, struct node_peer *p)
+{
+    if (n->opt.version_max == CLUSTER_VERSION_FIRST) {
+        return;
+    }
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_ADMIN);
+    buf_put_u8(&op, ADMIN_VERSION);
+    buf_put_u32(&op, n->opt.version_max);
+    buf_put_u32(&op, n->cluster_version);
+    buf_put_u64(&op, n->boot_id);
+    buf_put_u32(&op, n->opt.replication_factor);
+    buf_put_u32(&op, n->replication.current);
+    buf_put_u64(&op, n->replication.epoch);
+    buf_put_u64(&op, n->opt.log_blocks);
+    size_t types_at = op.len;
+    node_types_encode(n, &op);
+    bool has_engine = n->opt.version_max >= FEATURE_DIGESTS;
+    if ((n->acl_version > 0 || has_engine) && op.len == types_at) {
+        buf_put_u32(&op, layout_all_services());
+    }
+    if (n->acl_version > 0 || has_engine) {
+        buf_put_u64(&op, n->acl_version);
+    }
+    if (has_engine) {
+        buf_put_u64(&op, n->opt.script_fingerprint);
+    }
+    struct peer_msg m = {.kind = PEER_FORWARD};
+    m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .group = 0, .payload = buf_slice(&op)};
+    links_send(n, p, &m);
+    buf_fini(&op);
+}
+
+/* Both ends notice this in the other's first message, before they have handled any entry of the other. */
+static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
+{
+    char why[200];
+    snprintf(why, sizeof why,
+             "its script engine computes other results (fingerprint %016" PRIx64 ", here %016" PRIx64
+             "): install the same package on all nodes",
+             engine, n->opt.script_fingerprint);
+    metrics_refused(&n->metrics, REFUSED_PEER_ENGINE);
+    links_flush(n); /* the peer needs this node's fingerprint to log the reason too */
+    links_drop(n, p, why);
+    p->dial_at_ms = p->dial_at_ms != UINT64_MAX ? n->now_ms + ENGINE_RETRY_MS : UINT64_MAX;
+}
+
+void cluster_version_receive(struct node *n, struct node_peer *p, struct reader *r)
+{
+    uint32_t peer_max = reader_u32(r), cluster = reader_u32(r);
+    uint64_t boot_id = reader_u64(r);
+    uint32_t factor_set = reader_u32(r), factor = reader_u32(r);
+    uint64_t factor_epoch = reader_u64(r), began = reader_u64(r); /* what newer programs say behind it is theirs */
+    if (!r->ok || peer_max < CLUSTER_VERSION_FIRST || cluster > peer_max) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        return;
+    }
+    p->version_max = peer_max;
+    node_types_decode(p, r);
+    uint64_t users = reader_left(r) >= 8 ? reader_u64(r) : 0;
+    uint64_t engine = reader_left(r) >= 8 ? reader_u64(r) : 0;
+    if (peer_max >= FEATURE_DIGESTS && n->opt.version_max >= FEATURE_DIGESTS && engine != n->opt.script_fingerprint) {
+        refuse_engine(n, p, engine);
+        return;
+    }
+    n->divergence.repeat_ms = 0;                           /* the peer has none of this node's digests yet */
+    bool other = p->boot_id != 0 && p->boot_id != boot_id; /* two processes, one incarnation */
+    if (other || (p->boot_id == 0 && began < p->log_blocks && !MUTANT("F14"))) {
+        links_reject_old_copy(n, p);
+        return;
+    }
+    if (p->boot_id == 0) {
+        p->boot_id = boot_id;
+        cluster_meta_mark_dirty(n);
+    }
+    if (consensus_is_bft(n->opt.protocol)) {
+        return; /* the log says the rest */
+    }
+    if (cluster <= n->opt.version_max) {
+        cluster_version_raise(n, cluster);
+    }
+    wall_clock_poll(n, p); /* The answer then arrives before any vote of this peer. */
+    replication_factor_receive(n, p, factor_set, factor, factor_epoch);
+    cluster_version_note_acl(n, users);
+}
+
+const char *cluster_version_refusal(const struct node *n, const struct node_peer *p)
+{
+    return p->version_max < n->cluster_version ? "its program is older than the cluster's version: upgrade it" : NULL;
+}
+
+/* The name of a member that cannot be asked or does not speak these rules, NULL when all do. */
+static const char *first_member_lacking(struct node *n, uint32_t version, bool *away)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        const struct node_member *m = &n->opt.members[i];
+        const struct node_peer *p = m->id == n->opt.self ? NULL : node_peer_of(n, m->id);
+        *away = m->id != n->opt.self && (p == NULL || !peer_linked(p));
+        if (*away || (p != NULL && p->version_max < version)) {
+            return m->name;
+        }
+    }
+    return NULL;
+}
+
+static void refuse_older(struct buf *reply, const char *who, uint32_t version)
+{
+    resp_error(reply, "ERR", "the program of %s does not know version %u: upgrade that node first", who, version);
+}
+
+bool cluster_version_leader_is_older(struct node *n, struct buf *reply)
+{
+    const struct node_peer *p = node_peer_of(n, n->groups[0].leader);
+    if (p == NULL || !peer_linked(p) || p->version_max >= n->opt.version_max) {
+        return false;
+    }
+    refuse_older(reply, p->member.name, n->opt.version_max);
+    return true;
+}
+
+static void propose(struct node *n, struct node_group *g, uint32_t version)
+{
+    static const uint8_t op[] = {SERVICE_META, META_UPGRADE};
+    uint64_t index;
+    if (group_propose_versioned(n, g, version, slice_of(op, sizeof op), &index) == PROPOSE_OK) {
+        n->upgrade_term = g->term;
+    }
+}
+
+bool cluster_version_bootstrap(struct node *n, struct node_group *g)
+{
+    bool away, newest = first_member_lacking(n, n->opt.version_max, &away) == NULL;
+    if (newest && cluster_version_of(n, g) < n->opt.version_max) {
+        propose(n, g, n->opt.version_max);
+    }
+    return newest;
+}
+
+bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *reply)
+{
+    bool away;
+    uint32_t version = n->opt.version_max;
+    const char *who = first_member_lacking(n, version, &away);
+    if (n->cluster_version >= version) {
+        resp_simple(reply, "OK");
+        return true;
+    }
+    if (n->upgrade_term == g->term) {
+        return false;
+    }
+    if (who != NULL && away) {
+        resp_error(reply, "BUSY",
+                   "%s cannot be reached, and every member must know version %u: start it or remove it, then ask again",
+                   who, version);
+        return true;
+    }
+    if (who != NULL) {
+        refuse_older(reply, who, version);
+        return true;
+    }
+    if (g->ready) {
+        propose(n, g, version);
+    }
+    return false;
+}

@@ -1,0 +1,307 @@
+/* How NODE_TYPE gets into a cluster: with its founders, with who joins, and with a restart.
+ *
+ * What a node was started with is its wish. What counts is written in the member list, by entries of group 0: so all
+ * leaders place their groups alike.
+ *
+ * Invariants: T1 where names go is known before a node's first step and never changes in its life, and nodes that know
+ * it differently do not talk (layout_cluster_key). T2 what the cluster began with always has a member that serves it.
+ */
+#include "nodes/base_node/membership/node_types.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { WARN_INTERVAL_MS = 600000, ANNOUNCE_INTERVAL_MS = 3000 };
+
+uint32_t node_types_configured(const struct node *n)
+{
+    uint32_t all = layout_all_services(), own = n->opt.services & all;
+    return own != 0 ? own : all;
+}
+
+/* False: no program writes so much. */
+static bool append_setting(struct node *n, slice_t line)
+{
+    size_t len = strlen(n->opt.creation_settings);
+    if (len + line.len >= sizeof n->opt.creation_settings) {
+        return false;
+    }
+    snprintf(n->opt.creation_settings + len, sizeof n->opt.creation_settings - len, "%.*s", (int)line.len,
+             line.len > 0 ? (const char *)line.ptr : "");
+    return true;
+}
+
+static bool append_layout(struct node *n, const struct service_layout *s)
+{
+    struct buf line = {0};
+    layout_format(s, &line);
+    bool fits = append_setting(n, buf_slice(&line));
+    buf_fini(&line);
+    return fits;
+}
+
+/* Where replicas may lie no node is believed to say what it serves: all have one setting, as they have one group, or do
+ * not talk. */
+static void compute_bft_layout(struct node *n)
+{
+    struct layout_node all = {.id = n->opt.self, .services = node_types_configured(n)};
+    struct service_layout s;
+    bool fits = layout_compute(&all, 1, n->opt.groups, &s) && append_layout(n, &s);
+    syn_assert(fits);
+}
+
+bool node_types_init(struct node *n, slice_t stored_settings)
+{
+    slice_t line = layout_find_line(stored_settings);
+    if (layout_find_line(slice_str(n->opt.creation_settings)).len == 0 && !append_setting(n, line)) {
+        return false;
+    }
+    if (consensus_is_bft(n->opt.protocol) && stored_settings.len == 0 &&
+        layout_find_line(slice_str(n->opt.creation_settings)).len == 0) {
+        compute_bft_layout(n);
+    }
+    line = layout_find_line(slice_str(n->opt.creation_settings));
+    n->opt.cluster_key = layout_cluster_key(n->opt.cluster_key, line);
+    return layout_parse(line, n->opt.groups, &n->layout);
+}
+
+bool node_types_compatible(slice_t settings, uint32_t services, struct buf *why)
+{
+    struct service_layout s;
+    if (!layout_parse(layout_find_line(settings), 1, &s) || s.all == (services & layout_all_services())) {
+        return true; /* what cannot be read is refused by node_types_init */
+    }
+    buf_append_str(why, "NODE_TYPE=");
+    layout_service_names(services, ',', why);
+    buf_append_str(why, " is set, but the cluster was created with ");
+    layout_service_names(s.all, ',', why);
+    buf_append_str(why, " and keeps it with CONSENSUS_TYPE=pbft: set that");
+    return false;
+}
+
+void node_types_encode(const struct node *n, struct buf *op)
+{
+    if (node_types_configured(n) != layout_all_services()) {
+        buf_put_u32(op, node_types_configured(n));
+    }
+}
+
+void node_types_decode(struct node_peer *p, struct reader *r)
+{
+    uint32_t all = layout_all_services(), received = reader_left(r) >= 4 ? reader_u32(r) & all : 0;
+    p->services = received != 0 ? received : all;
+}
+
+static bool divide(const struct node *n, const struct initial_member *initial_members, uint32_t count,
+                   struct service_layout *out)
+{
+    struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
+    for (uint32_t i = 0; i < count; i++) {
+        nodes[i] = (struct layout_node){.id = initial_members[i].node, .services = initial_members[i].services};
+    }
+    return layout_compute(nodes, count, n->opt.groups, out);
+}
+
+bool node_types_can_bootstrap(const struct node *n, const struct initial_member *initial_members, uint32_t count)
+{
+    struct service_layout s;
+    return n->layout.n_classes > 0 || consensus_is_bft(n->opt.protocol) || divide(n, initial_members, count, &s);
+}
+
+bool node_types_compute_layout(struct node *n, const struct initial_member *initial_members, uint32_t count)
+{
+    struct service_layout s;
+    if (n->layout.n_classes > 0 || consensus_is_bft(n->opt.protocol) || !divide(n, initial_members, count, &s) ||
+        s.n_classes == 0) {
+        return false;
+    }
+    bool fits = append_layout(n, &s);
+    syn_assert(fits);
+    n->layout = s;
+    return true;
+}
+
+bool node_types_adopt_layout(struct node *n, slice_t settings)
+{
+    struct service_layout s;
+    slice_t line = layout_find_line(settings), own = layout_find_line(slice_str(n->opt.creation_settings));
+    if (!layout_parse(line, n->opt.groups, &s)) {
+        return false;
+    }
+    if (own.len > 0) { /* it is the last */
+        n->opt.creation_settings[strlen(n->opt.creation_settings) - own.len] = '\0';
+    }
+    n->layout = s;
+    return append_setting(n, line);
+}
+
+static struct node_member *member_of(struct node *n, node_id_t id)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        if (n->opt.members[i].id == id) {
+            return &n->opt.members[i];
+        }
+    }
+    return NULL;
+}
+
+void node_types_on_bootstrap(struct node *n)
+{
+    if (n->layout.n_classes == 0 || n->members_version > 0 || consensus_is_bft(n->opt.protocol)) {
+        return;
+    }
+    for (uint32_t i = 0; i < n->meta.n_initial_members; i++) {
+        struct node_member *m = member_of(n, n->meta.initial_members[i].node);
+        if (m != NULL) {
+            m->services = n->meta.initial_members[i].services;
+        }
+    }
+    n->members_version = 1; /* before any entry that changes the list: who is taken in later hears it like a change */
+    placement_compute(n);
+    n->members_meta_seq = cluster_meta_mark_dirty(n);
+}
+
+uint32_t node_member_services(const struct node *n, node_id_t member)
+{
+    const struct node_member *m = member_of((struct node *)n, member);
+    return m != NULL ? m->services : 0;
+}
+
+bool node_types_can_change(const struct node *n, node_id_t id, uint32_t services)
+{
+    uint32_t now = 0, then = 0;
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        const struct node_member *m = &n->opt.members[i];
+        now |= layout_node_services(&n->layout, m->services);
+        then |= layout_node_services(&n->layout, m->id == id ? services : m->services);
+    }
+    return n->layout.n_classes == 0 || (now & ~then) == 0;
+}
+
+uint32_t node_types_of(const struct node *n, const struct node_member *m)
+{
+    return consensus_is_bft(n->opt.protocol) ? n->layout.all : layout_node_services(&n->layout, m->services);
+}
+
+uint32_t node_types_effective(const struct node *n)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        if (n->opt.members[i].id == n->opt.self) {
+            return node_types_of(n, &n->opt.members[i]);
+        }
+    }
+    return 0;
+}
+
+static void warn(struct node *n, const struct node_member *m, uint32_t wanted, const char *what)
+{
+    struct buf names = {0};
+    if (n->now_ms < n->types_warn_ms) {
+        return;
+    }
+    n->types_warn_ms = n->now_ms + WARN_INTERVAL_MS;
+    layout_service_names(wanted, ',', &names);
+    node_log(n, LOG_WARN, ABOUT_PEER(MEMBER, m->id), "%s was started with NODE_TYPE=%.*s, %s", m->name, (int)names.len,
+             (const char *)names.ptr, what);
+    buf_fini(&names);
+}
+
+static void propose_type(struct node *n, struct node_group *g, const struct node_member *m, uint32_t services)
+{
+    uint64_t index;
+    struct buf op = {0};
+    buf_put_u8(&op, SERVICE_META);
+    buf_put_u8(&op, META_NODE_TYPE);
+    buf_put_u32(&op, m->id);
+    buf_put_u32(&op, services);
+    group_propose(n, g, buf_slice(&op), &index);
+    buf_fini(&op);
+}
+
+/* Leader of group 0. */
+static void check_member(struct node *n, struct node_group *g, const struct node_member *m)
+{
+    const struct node_peer *p = node_peer_of(n, m->id);
+    bool self = m->id == n->opt.self;
+    if (!self && (p == NULL || !peer_linked(p) || p->services == 0)) {
+        return;
+    }
+    uint32_t wanted = self ? node_types_configured(n) : p->services;
+    if (wanted == m->services) {
+        return;
+    }
+    if (node_types_can_change(n, m->id, wanted)) {
+        propose_type(n, g, m, wanted);
+    } else {
+        warn(n, m, wanted, "but nobody else serves what it did: it goes on with that until another node does");
+    }
+}
+
+/* What a type does not do, since the cluster began otherwise. */
+static void check_own_type(struct node *n)
+{
+    const struct node_member *m = member_of(n, n->opt.self);
+    uint32_t own = node_types_configured(n);
+    if (m == NULL || n->bootstrap.waiting || n->bootstrap.sealed_seq != 0 || n->cluster_id == 0 ||
+        own == layout_all_services()) {
+        return;
+    }
+    if (n->layout.n_classes == 0) {
+        warn(n, m, own,
+             "which changes nothing: this cluster was created with nodes that all serve everything, and goes on so");
+    } else if (m->services == own && node_types_of(n, m) != own) {
+        warn(n, m, own,
+             "and cannot serve all of that: in this cluster some of it is served together with more, or not at all "
+             "(CLUSTER.GROUPS)");
+    }
+}
+
+/* Peers hear it when they are linked, once: the leader of group 0 may have missed it. */
+static void announce_type(struct node *n)
+{
+    const struct node_member *m = member_of(n, n->opt.self);
+    if (n->layout.n_classes == 0 || m == NULL || m->services == node_types_configured(n) ||
+        n->now_ms < n->types_announce_ms) {
+        return;
+    }
+    n->types_announce_ms = n->now_ms + ANNOUNCE_INTERVAL_MS;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i])) {
+            cluster_version_send(n, &n->peers[i]);
+        }
+    }
+}
+
+void node_types_duty(struct node *n)
+{
+    struct node_group *g = &n->groups[0];
+    if (consensus_is_bft(n->opt.protocol)) {
+        return;
+    }
+    check_own_type(n);
+    announce_type(n);
+    for (uint32_t i = 0; i < n->opt.n_members && n->layout.n_classes > 0 && group_leads(g) && g->ready && !n->stopping;
+         i++) {
+        check_member(n, g, &n->opt.members[i]);
+    }
+}
+
+void node_types_apply(struct node *n, struct reader *r)
+{
+    struct node_member *m = member_of(n, reader_u32(r));
+    uint32_t services = reader_u32(r);
+    if (!reader_done(r) || m == NULL || !node_types_can_change(n, m->id, services)) {
+        return;
+    }
+    struct buf names = {0};
+    m->services = services;
+    layout_service_names(node_types_of(n, m), ',', &names);
+    node_log(n, LOG_INFO, ABOUT_PEER(MEMBER, m->id), "member %s serves %.*s", m->name, (int)names.len,
+             names.len > 0 ? (const char *)names.ptr : "");
+    buf_fini(&names);
+}

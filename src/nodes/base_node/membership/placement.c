@@ -1,0 +1,229 @@
+/* Which nodes hold which group, and how a group moves one server at a time.
+ *
+ * The hash ring over the members gives each group its replica set. The group's leader walks its configuration towards
+ * that set by learners: add a learner, wait until it has caught up, promote it, then demote and remove what is too much
+ * (docs/internals/raft.md, "Membership"). */
+#include "nodes/base_node/membership/placement.h"
+
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/node_state.h"
+
+#include "communication/resp.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000 };
+
+void config_from_row(const uint32_t *row, uint32_t most, struct consensus_config *out)
+{
+    out->count = 0;
+    while (out->count < most && row[out->count] != 0) {
+        out->members[out->count] = (struct consensus_member){.id = row[out->count], .voter = true};
+        out->count++;
+    }
+}
+
+void placement_compute(struct node *n)
+{
+    struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        nodes[i] = (struct layout_node){.id = n->opt.members[i].id, .services = n->opt.members[i].services};
+    }
+    uint32_t rf = replication_factor_of(n);
+    uint32_t *rows = xcalloc((size_t)n->opt.groups * rf, sizeof *rows);
+    layout_place(&n->layout, nodes, n->opt.n_members, n->opt.virtual_nodes, n->opt.groups, rf, rows);
+    for (uint32_t g = 0; g < n->opt.groups; g++) {
+        config_from_row(&rows[(size_t)g * rf], rf, &n->groups[g].placement);
+    }
+    free(rows);
+}
+
+int config_find(const struct consensus_config *c, node_id_t id)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        if (c->members[i].id == id) {
+            return (int)i;
+        }
+    }
+    return -1;
+}
+
+bool replica_status(const struct node_group *g, node_id_t id, struct consensus_peer_status *out)
+{
+    struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        if (ps[i].id == id) {
+            *out = ps[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool caught_up(const struct node_group *g, node_id_t id)
+{
+    struct consensus_status st;
+    struct consensus_peer_status ps;
+    consensus_status(g->consensus, &st);
+    return replica_status(g, id, &ps) && ps.active && ps.match > 0 && ps.match + CAUGHT_UP_ENTRIES >= st.last;
+}
+
+bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *what,
+                     node_id_t who)
+{
+    uint64_t index;
+    if (consensus_change_config(g->consensus, next, n->now_ms, &index) != PROPOSE_OK) {
+        return false;
+    }
+    node_log(n, LOG_INFO, ABOUT_GROUP_PEER(REPLICA, g->id, who), "group %u: %s %s", g->id, what, node_name_of(n, who));
+    group_touch(n, g);
+    return true;
+}
+
+/* Would a majority of these voters carry the group now? A configuration that waits for who is down, or has lost its
+ * disk, stops it. */
+bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c)
+{
+    uint32_t voters = 0, there = 0;
+    for (uint32_t i = 0; i < c->count; i++) {
+        struct consensus_peer_status ps;
+        node_id_t id = c->members[i].id;
+        voters += c->members[i].voter;
+        there += c->members[i].voter &&
+                 (id == n->opt.self || (replica_status(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
+    }
+    return there > voters / 2;
+}
+
+static bool config_add(struct consensus_config *c, node_id_t id, uint64_t disk)
+{
+    if (c->count == CONSENSUS_MEMBERS_MAX) {
+        return false;
+    }
+    c->members[c->count++] = (struct consensus_member){.id = id, .voter = false, .disk = disk};
+    return true;
+}
+
+static void config_drop(struct consensus_config *c, int at)
+{
+    for (uint32_t i = (uint32_t)at; i + 1 < c->count; i++) {
+        c->members[i] = c->members[i + 1];
+    }
+    c->count--;
+}
+
+/* One step from the configuration in force towards `want`; additions before removals. */
+static void step_towards(struct node *n, struct node_group *g, const struct consensus_config *want)
+{
+    struct consensus_config next = *consensus_config_now(g->consensus);
+    bool growing = false;
+    for (uint32_t i = 0; i < want->count; i++) {
+        node_id_t id = want->members[i].id;
+        int at = config_find(&next, id);
+        const struct node_peer *p = node_peer_of(n, id);
+        if (at < 0 && config_add(&next, id, p != NULL ? p->uuid : n->opt.node_uuid)) {
+            replicas_change(n, g, &next, "adding learner", id);
+            return;
+        }
+        if (at < 0 || !next.members[at].voter) {
+            growing = true;
+            if (at >= 0 && caught_up(g, id)) {
+                next.members[at].voter = true;
+                replicas_change(n, g, &next, "promoting", id);
+                return;
+            }
+        }
+    }
+    for (uint32_t i = 0; i < next.count; i++) {
+        node_id_t id = next.members[i].id;
+        if (config_find(want, id) >= 0 ||
+            (growing && next.members[i].voter)) { /* a learner counts for nothing, and takes room */
+            continue;
+        }
+        if (id == n->opt.self) {
+            node_id_t to = consensus_transfer_target(g->consensus);
+            if (to != 0 && config_find(want, to) >= 0) {
+                group_transfer(n, g, to);
+                group_touch(n, g);
+            }
+            continue;
+        }
+        config_drop(&next, (int)i);
+        if (!replicas_have_quorum(n, g, &next)) {
+            return;
+        }
+        replicas_change(n, g, &next, "removing", id);
+        return;
+    }
+}
+
+static bool config_is(const struct consensus_config *c, const struct consensus_config *want)
+{
+    bool same = c->count == want->count;
+    for (uint32_t i = 0; same && i < want->count; i++) {
+        int at = config_find(c, want->members[i].id);
+        same = at >= 0 && c->members[at].voter;
+    }
+    return same;
+}
+
+/* Leaders go where the ring wants them, so that they are spread over the nodes; never soon after a change (S7). */
+static void transfer_to_preferred(struct node *n, struct node_group *g)
+{
+    node_id_t preferred = g->placement.count > 0 ? g->placement.members[0].id : 0;
+    if (preferred == 0 || preferred == n->opt.self || n->stopping || n->now_ms - g->led_since_ms < STABLE_MS ||
+        n->now_ms < g->transfer_retry_ms) {
+        return;
+    }
+    struct consensus_peer_status ps;
+    struct consensus_status st;
+    consensus_status(g->consensus, &st);
+    if (replica_status(g, preferred, &ps) && ps.active && ps.voter && ps.match + 100 >= st.last &&
+        st.transferring_to == 0) {
+        g->transfer_retry_ms = n->now_ms + STABLE_MS;
+        node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, preferred),
+                 "group %u: handing leadership to %s, its place on the ring", g->id, node_name_of(n, preferred));
+        group_transfer(n, g, preferred);
+        group_touch(n, g);
+    }
+}
+
+void placement_duty(struct node *n, struct node_group *g)
+{
+    if (!config_is(consensus_config_now(g->consensus), &g->placement)) {
+        step_towards(n, g, &g->placement);
+    } else {
+        transfer_to_preferred(n, g);
+    }
+}
+
+bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, struct buf *reply)
+{
+    int at = config_find(consensus_config_now(g->consensus), to);
+    if (to == n->opt.self) {
+        resp_simple(reply, "OK");
+    } else if (at < 0 || !consensus_config_now(g->consensus)->members[at].voter) {
+        resp_error(reply, "ERR", "node %s is not a voter of group %u: see CLUSTER.GROUPS", node_name_of(n, to), g->id);
+    } else if (!group_transfer(n, g, to)) {
+        resp_error(reply, "BUSY", "a transfer is on its way, or %s cannot be reached: retry later",
+                   node_name_of(n, to));
+    } else {
+        g->transfer_retry_ms = n->now_ms + 10 * STABLE_MS;
+        group_touch(n, g);
+        resp_simple(reply, "OK");
+    }
+    return true;
+}
+
+void placement_rebalance(struct node *n, struct node_group *g)
+{
+    struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, request_done_ignore);
+    buf_put_u8(&r->payload, SERVICE_ADMIN);
+    buf_put_u8(&r->payload, ADMIN_TRANSFER);
+    buf_put_u32(&r->payload, g->placement.members[0].id);
+    request_submit(n, r);
+}

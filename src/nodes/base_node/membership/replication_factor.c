@@ -1,0 +1,61 @@
+/* REPLICATION_FACTOR over a rolling restart. While some leaders have the new setting and others the old one, each would
+ * move its groups to its own number, and hand them to nodes that move them back. So a new number is in force when every
+ * member is there and was started with it; until then the old one stays. Who joins takes the number that is in force.
+ */
+#include "nodes/base_node/membership/replication_factor.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+uint32_t replication_factor_of(const struct node *n)
+{
+    uint32_t rf = n->replication.current < n->opt.n_members ? n->replication.current : n->opt.n_members;
+    return rf < CONSENSUS_MEMBERS_MAX ? rf : CONSENSUS_MEMBERS_MAX;
+}
+
+static void adopt_factor(struct node *n, uint32_t current, uint64_t epoch)
+{
+    bool other = current != n->replication.current;
+    n->replication = (struct replication_factor){current, epoch};
+    cluster_meta_mark_dirty(n);
+    if (other) {
+        node_log(n, LOG_INFO, ABOUT(REPLICA), "groups have %u replicas from now on", replication_factor_of(n));
+        placement_compute(n);
+    }
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (peer_linked(&n->peers[i])) {
+            cluster_version_send(n, &n->peers[i]);
+        }
+    }
+}
+
+void replication_factor_receive(struct node *n, struct node_peer *p, uint32_t configured, uint32_t current,
+                                uint64_t epoch)
+{
+    p->configured_factor = configured;
+    if (epoch > n->replication.epoch && current > 0) {
+        adopt_factor(n, current, epoch);
+    }
+}
+
+void replication_factor_duty(struct node *n)
+{
+    bool agreed = n->opt.replication_factor != n->replication.current || n->replication.epoch == 0;
+    for (uint32_t i = 0; i < n->opt.n_members && agreed; i++) {
+        node_id_t id = n->opt.members[i].id;
+        const struct node_peer *p = node_peer_of(n, id);
+        agreed =
+            id == n->opt.self || (p != NULL && peer_linked(p) && p->configured_factor == n->opt.replication_factor);
+    }
+    if (agreed && n->opt.version_max > CLUSTER_VERSION_FIRST && node_is_member(n, n->opt.self) &&
+        !n->bootstrap.waiting) {
+        adopt_factor(n, n->opt.replication_factor, n->replication.epoch + 1);
+    }
+}

@@ -1,0 +1,179 @@
+/* The end of a replica that was removed from its group, and its return.
+ *
+ * A removed replica does not get the entry that removes it: from when that is in the leader's log nothing is sent to it
+ * any more. So it asks, as soon as the ring places the group elsewhere. The leader's word counts when its term is not
+ * behind ours and no leader has written to us since we asked: whoever made us a member again, and counts what we have,
+ * would have. Then everything goes but the term: first the log says so, durably, then the files are removed, and only
+ * then may the group have a replica here again. It begins as one that remembers nothing (base_node/rejoin.c).
+ *
+ * Invariants: E1 what a leader may still count is never dropped. E2 nothing is written of the group between its end and
+ * the removal of its files. E3 nobody waits for the replica's answer for ever: what its clients asked is sent to the
+ * leader anew. E4 a removed replica ends. */
+#include "nodes/base_node/membership/retire_replica.h"
+
+#include "communication/resp.h"
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+#include "utils/mutant.h"
+
+enum { QUERY_INTERVAL_MS = 1000 };
+
+static void done_query(struct node *n, struct request *r, struct reply a)
+{
+    struct node_group *g = &n->groups[r->group];
+    struct reader in = reader_of(a.bytes);
+    struct resp_value v;
+    g->retirement.next_query_ms = n->now_ms + QUERY_INTERVAL_MS;
+    if (resp_next(&in, &v) && v.type == RT_INT && v.num > 0 && r->arg == g->retirement.leader_msgs_at_query) {
+        g->retirement.removed_term = (uint64_t)v.num;
+        g->retirement.leader = r->sent_to;
+    }
+}
+
+static void query_membership(struct node *n, struct node_group *g)
+{
+    struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, done_query);
+    g->retirement.next_query_ms = UINT64_MAX; /* when this one has its answer */
+    g->retirement.leader_msgs_at_query = r->arg = g->leader_msgs;
+    buf_put_u8(&r->payload, SERVICE_ADMIN);
+    buf_put_u8(&r->payload, ADMIN_IS_MEMBER);
+    request_submit(n, r);
+}
+
+void retire_reply_is_member(struct node_group *g, uint32_t who, struct buf *reply)
+{
+    bool is_in = config_find(consensus_config_now(g->consensus), who) >= 0 ||
+                 config_find(consensus_config_applied(g->consensus), who) >= 0;
+    resp_u64(reply, g->ready && !is_in ? g->term : 0);
+}
+
+static void untouch(struct node *n, struct node_group *g)
+{
+    for (uint32_t i = 0; g->dirty; i++) {
+        syn_assert(i < n->n_dirty);
+        if (n->dirty[i] == g->id) {
+            n->dirty[i] = n->dirty[--n->n_dirty];
+            g->dirty = false;
+        }
+    }
+}
+
+static void move_list(struct list *to, struct list *from)
+{
+    list_init(to);
+    while (!list_empty(from)) {
+        struct list *it = from->next;
+        list_remove(it);
+        list_push_back(to, it);
+    }
+}
+
+/* What the node knows of a group that it has no replica of. */
+static void forget_replica(struct node *n, struct node_group *g)
+{
+    struct consensus_config placement = g->placement;
+    struct replica_retirement retirement = g->retirement;
+    uint64_t leader_msgs = g->leader_msgs;
+    struct list pending[2];
+    for (int w = 0; w < 2; w++) {
+        move_list(&pending[w], &g->pending[w]);
+    }
+    n->held_bytes -= g->held_bytes;
+    space_ended(n, g);
+    n->n_rejoin_writes -= g->rejoin_log_seq != 0;
+    group_unhost(n, g);
+    group_init(n, g->id);
+    g->placement = placement;
+    g->leader = retirement.leader;
+    g->term = retirement.removed_term;
+    g->retirement = retirement;
+    g->leader_msgs = leader_msgs;
+    for (int w = 0; w < 2; w++) {
+        move_list(&g->pending[w], &pending[w]);
+    }
+}
+
+static void end_replica(struct node *n, struct node_group *g, uint64_t term)
+{
+    if (n->log_buf.len == 0) {
+        n->log_seq++;
+    }
+    log_put_hard_state(&n->log_buf, g->id, term, 0, STORE_ENDED);
+    node_log(n, LOG_INFO, ABOUT_GROUP(REPLICA, g->id), "group %u: its replica here was removed and ends", g->id);
+    g->retirement.term = term;
+    g->retirement.end_seq = n->log_seq;
+    reads_drop(n, g);
+    services_call(leader_changed, n, g);
+    untouch(n, g);
+    forget_replica(n, g);
+    services_replica_removed(n, g);
+    route_leader_changed(n, g); /* E3 */
+}
+
+/* E1. While something is being read into it, its disk answers in pieces that could be taken for the next one's. */
+static bool may_end(const struct node_group *g, uint64_t term)
+{
+    return g->retirement.removed_term >= term && g->retirement.leader_msgs_at_query == g->leader_msgs &&
+           !g->install.loading;
+}
+
+void retire_duty(struct node *n, struct node_group *g)
+{
+    if (g->retirement.end_seq != 0 && n->log_done >= g->retirement.end_seq) {
+        g->retirement.end_seq = 0;
+        g->retirement.dropping = true;
+        effects_add(n->fx, EF_DROP)->group = g->id;
+    }
+    if (g->retirement.dropped) {
+        g->retirement.dropped = false;
+        snapshot_trim(n);
+    }
+    if (!g->hosted || g->leads || config_find(&g->placement, n->opt.self) >= 0 ||
+        n->cluster_version == CLUSTER_VERSION_FIRST) {
+        return;
+    }
+    struct consensus_status st;
+    consensus_status(g->consensus, &st);
+    if (g->retirement.removed_term != 0 && may_end(g, st.term) && !MUTANT("E4")) {
+        end_replica(n, g, st.term);
+    } else if (n->now_ms >= g->retirement.next_query_ms) {
+        g->retirement.removed_term = 0;
+        query_membership(n, g);
+    }
+}
+
+void retire_on_dropped(struct node_group *g)
+{
+    syn_assert(g->retirement.dropping && !g->hosted);
+    g->retirement.dropping = false;
+    g->retirement.dropped = true;
+}
+
+bool retire_rehost(struct node *n, struct node_group *g)
+{
+    if ((g->retirement.end_seq != 0 || g->retirement.dropping) && !MUTANT("E2")) {
+        return false; /* E2 */
+    }
+    struct consensus_recovered r = {.term = g->retirement.term}; /* its leader will fill it */
+    g->retirement = (struct replica_retirement){0};
+    group_host(n, g, &r);
+    rejoin_forgotten(n, g);
+    node_log(n, LOG_INFO, ABOUT_GROUP(REPLICA, g->id), "group %u: hosting a replica", g->id);
+    return true;
+}
+
+bool retire_recovered(struct node_group *g, const struct store_group *sg)
+{
+    if (sg->commit == STORE_ENDED) {
+        g->retirement.term = sg->term;
+    }
+    return sg->commit == STORE_ENDED;
+}

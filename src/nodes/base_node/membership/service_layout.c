@@ -1,0 +1,282 @@
+/* See service_layout.h. Everything here is a function of its arguments alone: it has to come to the same on every node.
+ *
+ * Not responsible for who has which NODE_TYPE, nor for changes of it (base_node/membership/node_types.c). */
+#include "nodes/base_node/membership/service_layout.h"
+
+#include "utils/alloc.h"
+#include "utils/assert.h"
+#include "utils/hash.h"
+#include "utils/hash_ring.h"
+
+#include <stdlib.h>
+
+#define LAYOUT_PREFIX "NODE_TYPES="
+
+/* Only services that some nodes may be without have a bit. */
+static const struct service *typed_service(uint32_t number)
+{
+    services_each (s) {
+        if ((*s)->node_type != NULL && number-- == 0) {
+            return *s;
+        }
+    }
+    return NULL;
+}
+
+uint32_t layout_all_services(void)
+{
+    uint32_t n = 0;
+    while (typed_service(n) != NULL) {
+        n++;
+    }
+    return (1u << n) - 1;
+}
+
+uint32_t layout_service_bit(const struct service *s)
+{
+    for (uint32_t i = 0; typed_service(i) != NULL; i++) {
+        if (typed_service(i) == s) {
+            return 1u << i;
+        }
+    }
+    return 0;
+}
+
+void layout_service_names(uint32_t services, char separator, struct buf *out)
+{
+    const struct service *s;
+    bool first = true;
+    for (uint32_t i = 0; (s = typed_service(i)) != NULL; i++) {
+        if (services >> i & 1) {
+            if (!first) {
+                buf_put_u8(out, (uint8_t)separator);
+            }
+            buf_append_str(out, s->node_type);
+            first = false;
+        }
+    }
+}
+
+/* Each service's groups, once the classes are there. */
+static void spread(struct service_layout *s, uint32_t groups)
+{
+    s->all = s->n_classes == 0 ? layout_all_services() : 0;
+    services_each (v) {
+        s->groups_of[(*v)->id] = (struct group_span){0, groups};
+    }
+    for (uint32_t i = 0; i < s->n_classes; i++) {
+        s->all |= s->classes[i].services;
+        services_each (v) {
+            if (s->classes[i].services & layout_service_bit(*v)) {
+                s->groups_of[(*v)->id] = s->classes[i].groups;
+            }
+        }
+    }
+}
+
+static uint64_t nodes_with(const struct layout_node *nodes, uint32_t n, uint32_t service)
+{
+    uint64_t set = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        set |= (uint64_t)(nodes[i].services >> service & 1) << i;
+    }
+    return set;
+}
+
+static uint32_t count_of(uint64_t set)
+{
+    return (uint32_t)__builtin_popcountll(set);
+}
+
+/* Each class has one group; one after the other goes where there are the most nodes for a group. */
+static void distribute_groups(struct service_layout *s, const uint64_t *sets, uint32_t groups)
+{
+    for (uint32_t left = groups - s->n_classes; left > 0 && s->n_classes > 0; left--) {
+        uint32_t most = 0;
+        for (uint32_t i = 1; i < s->n_classes; i++) {
+            bool more =
+                count_of(sets[i]) * s->classes[most].groups.count > count_of(sets[most]) * s->classes[i].groups.count;
+            most = more ? i : most;
+        }
+        s->classes[most].groups.count++;
+    }
+    for (uint32_t i = 1; i < s->n_classes; i++) {
+        s->classes[i].groups.first = s->classes[i - 1].groups.first + s->classes[i - 1].groups.count;
+    }
+}
+
+bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups, struct service_layout *out)
+{
+    uint64_t sets[SERVICE_IDS] = {0};
+    *out = (struct service_layout){0};
+    syn_assert(n <= NODE_MEMBERS_MAX);
+    for (uint32_t i = 0; typed_service(i) != NULL; i++) {
+        uint64_t set = nodes_with(nodes, n, i);
+        uint32_t at = 0;
+        while (at < out->n_classes && sets[at] != set) {
+            at++;
+        }
+        if (set != 0 && at == out->n_classes) {
+            sets[out->n_classes++] = set;
+            out->classes[at].groups.count = 1;
+        }
+        out->classes[at].services |= set != 0 ? 1u << i : 0;
+    }
+    if (out->n_classes > groups) {
+        return false;
+    }
+    distribute_groups(out, sets, groups);
+    if (out->n_classes == 1 && out->classes[0].services == layout_all_services()) {
+        *out = (struct service_layout){0};
+    }
+    spread(out, groups);
+    return true;
+}
+
+void layout_format(const struct service_layout *s, struct buf *out)
+{
+    for (uint32_t i = 0; i < s->n_classes; i++) {
+        buf_append_str(out, i == 0 ? LAYOUT_PREFIX : ",");
+        layout_service_names(s->classes[i].services, '+', out);
+        buf_printf(out, ":%u", s->classes[i].groups.count);
+    }
+    buf_append_str(out, s->n_classes > 0 ? "\n" : "");
+}
+
+slice_t layout_find_line(slice_t settings)
+{
+    size_t name = strlen(LAYOUT_PREFIX);
+    while (settings.len > 0) {
+        const uint8_t *end = memchr(settings.ptr, '\n', settings.len);
+        size_t len = end != NULL ? (size_t)(end - settings.ptr) + 1 : settings.len;
+        if (len > name && memcmp(settings.ptr, LAYOUT_PREFIX, name) == 0) {
+            return slice_of(settings.ptr, len);
+        }
+        settings = slice_of(settings.ptr + len, settings.len - len);
+    }
+    return SLICE_NONE;
+}
+
+/* What stands before one of `ends`, which goes too. */
+static slice_t next_token(slice_t *text, const char *ends)
+{
+    size_t len = 0;
+    while (len < text->len && strchr(ends, text->ptr[len]) == NULL) {
+        len++;
+    }
+    slice_t word = slice_of(text->ptr, len);
+    size_t gone = len < text->len ? len + 1 : len;
+    *text = slice_of(text->ptr + gone, text->len - gone);
+    return word;
+}
+
+static uint32_t bit_of_name(slice_t name)
+{
+    services_each (s) {
+        if ((*s)->node_type != NULL && slice_eq(name, slice_str((*s)->node_type))) {
+            return layout_service_bit(*s);
+        }
+    }
+    return 0;
+}
+
+/* "queue_node+cache_node:12" */
+static bool parse_class(slice_t text, struct layout_class *c)
+{
+    slice_t names = next_token(&text, ":");
+    while (names.len > 0) {
+        uint32_t bit = bit_of_name(next_token(&names, "+"));
+        if (bit == 0 || c->services & bit) {
+            return false;
+        }
+        c->services |= bit;
+    }
+    for (size_t i = 0; i < text.len && c->groups.count <= NODE_GROUPS_MAX; i++) {
+        if (text.ptr[i] < '0' || text.ptr[i] > '9') {
+            return false;
+        }
+        c->groups.count = c->groups.count * 10 + text.ptr[i] - '0';
+    }
+    return c->services != 0 && c->groups.count > 0 && c->groups.count <= NODE_GROUPS_MAX;
+}
+
+bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out)
+{
+    uint32_t next = 0, seen = 0;
+    *out = (struct service_layout){0};
+    if (line.len > 0) {
+        next_token(&line, "=");
+        line = next_token(&line, "\n");
+    }
+    while (line.len > 0) {
+        struct layout_class c = {.groups.first = next};
+        if (out->n_classes == SERVICE_IDS || !parse_class(next_token(&line, ","), &c) || seen & c.services) {
+            return false;
+        }
+        next += c.groups.count;
+        seen |= c.services;
+        out->classes[out->n_classes++] = c;
+    }
+    spread(out, groups);
+    return out->n_classes == 0 || next == groups;
+}
+
+uint64_t layout_cluster_key(uint64_t cluster_key, slice_t line)
+{
+    return line.len == 0 ? cluster_key : (cluster_key & UINT32_MAX) | hash_bytes(cluster_key, line) << 32;
+}
+
+uint32_t layout_group_services(const struct service_layout *s, uint32_t group)
+{
+    for (uint32_t i = 0; i < s->n_classes; i++) {
+        if (group - s->classes[i].groups.first < s->classes[i].groups.count) {
+            return s->classes[i].services;
+        }
+    }
+    return s->all;
+}
+
+uint32_t layout_node_services(const struct service_layout *s, uint32_t serves)
+{
+    uint32_t has = s->n_classes == 0 ? s->all : 0;
+    for (uint32_t i = 0; i < s->n_classes; i++) {
+        bool whole = (s->classes[i].services & ~serves) == 0;
+        has |= whole ? s->classes[i].services : 0;
+    }
+    return has;
+}
+
+static void place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, struct group_span groups, uint32_t replicas,
+                  uint32_t *rows)
+{
+    uint32_t most = replicas < n ? replicas : n;
+    uint32_t *placed = xcalloc((size_t)groups.count * most, sizeof *placed);
+    ring_place(ids, n, virtual_nodes, groups.count, most, placed);
+    for (uint32_t g = 0; g < groups.count; g++) {
+        memcpy(&rows[(size_t)(groups.first + g) * replicas], &placed[(size_t)g * most], most * sizeof *rows);
+    }
+    free(placed);
+}
+
+static uint32_t nodes_for(uint32_t services, const struct layout_node *nodes, uint32_t n, uint32_t *ids)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < n; i++) {
+        if ((services & ~nodes[i].services) == 0) {
+            ids[count++] = nodes[i].id;
+        }
+    }
+    return count;
+}
+
+void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
+                  uint32_t groups, uint32_t replicas, uint32_t *rows)
+{
+    const struct layout_class all = {.groups = {0, groups}}, *classes = s->n_classes > 0 ? s->classes : &all;
+    uint32_t ids[NODE_MEMBERS_MAX] = {0};
+    for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
+        uint32_t count = nodes_for(classes[i].services, nodes, n, ids);
+        count = count > 0 ? count : nodes_for(0, nodes, n, ids);
+        place(ids, count, virtual_nodes, classes[i].groups, replicas, rows);
+    }
+}

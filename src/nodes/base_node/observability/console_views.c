@@ -1,0 +1,320 @@
+/* See console_views.h. Not responsible for watchers and what they are sent (doors/http_events.c).
+ *
+ * The node where somebody watches asks all others once a second (PEER_WATCH) and has their parts a round trip later
+ * (PEER_VIEW). Whoever was asked goes on telling events until WATCH_MS after the last question, so that nobody has to
+ * say goodbye. Nodes of older programs are not asked. */
+#include "nodes/base_node/observability/console_views.h"
+
+#include "communication/json_join.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+enum { ROUND_MS = 1000, WAIT_MS = 500, FRESH_MS = 400, WATCH_MS = 3500, ROWS_JOINED = 400, ROWS_MIN = 10 };
+
+const struct view *view_at(uint32_t i)
+{
+    services_each (s) {
+        if ((*s)->view != NULL && i-- == 0) {
+            return (*s)->view;
+        }
+    }
+    for (const struct view *const *v = CLUSTER_VIEWS; *v != NULL; v++) {
+        if (i-- == 0) {
+            return *v;
+        }
+    }
+    return NULL;
+}
+
+uint32_t views_rows(const struct node *n)
+{
+    uint32_t rows = ROWS_JOINED / (n->opt.n_members > 0 ? n->opt.n_members : 1);
+    return rows > VIEW_ROWS ? VIEW_ROWS : rows > ROWS_MIN ? rows : ROWS_MIN;
+}
+
+bool views_reports_group(const struct node *n, const struct node_group *g)
+{
+    return consensus_is_bft(n->opt.protocol) ? g->hosted : group_is_primary(g) && g->ready;
+}
+
+static bool supports_views(const struct node_peer *p)
+{
+    return p->member.id != 0 && peer_linked(p) && p->version_max >= FEATURE_VIEWS;
+}
+
+static bool is_seen(struct node *n, const struct node_group *g)
+{
+    node_id_t leader = group_reachable_leader(n, g);
+    const struct node_peer *p = leader != 0 && leader != n->opt.self ? node_peer_of(n, leader) : NULL;
+    return views_reports_group(n, g) || (!consensus_is_bft(n->opt.protocol) && p != NULL && supports_views(p));
+}
+
+void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service)
+{
+    struct group_span of = node_groups_of(n, service);
+    struct buf b = {0};
+    uint32_t unseen = 0;
+    for (uint32_t i = 0; i < of.count; i++) {
+        unseen += !is_seen(n, &n->groups[of.first + i]);
+    }
+    buf_printf(&b, "{\"unseen\":%u}", unseen);
+    json_merge_add(all, buf_slice(&b));
+    buf_fini(&b);
+}
+
+/* Others' word about a replicated state is worth nothing where replicas may lie. */
+static uint32_t views_of_others(const struct node *n, uint32_t views)
+{
+    const struct view *v;
+    for (uint32_t i = 0; consensus_is_bft(n->opt.protocol) && (v = view_at(i)) != NULL; i++) {
+        views &= v->kind == VIEW_EACH ? UINT32_MAX : ~(1u << i);
+    }
+    return views;
+}
+
+static void make_own(struct node *n, uint32_t i)
+{
+    struct view_part *part = &n->views.own[i];
+    if (part->at_ms == 0 || n->now_ms - part->at_ms >= FRESH_MS) {
+        buf_clear(&part->text);
+        view_at(i)->put(n, &part->text);
+        part->at_ms = n->now_ms + (n->now_ms == 0);
+    }
+}
+
+/* --- here */
+
+static void join(struct node *n, uint32_t i)
+{
+    struct views *w = &n->views;
+    const struct view *v = view_at(i);
+    struct json_merge j = {0};
+    struct buf more = {0}, all = {0};
+    if (v->put_local != NULL) {
+        v->put_local(n, &more);
+        json_merge_add(&j, buf_slice(&more));
+    }
+    for (uint32_t at = 0; at < n->opt.n_members; at++) { /* in the order of members, so that nothing jumps */
+        const struct node_member *m = &n->opt.members[at];
+        const struct node_peer *p = m->id == n->opt.self ? NULL : node_peer_of(n, m->id);
+        const struct view_part *part = m->id == n->opt.self          ? &w->own[i]
+                                       : p != NULL && peer_linked(p) ? &w->parts[(p - n->peers) * VIEWS_MAX + i]
+                                                                     : NULL;
+        if (part == NULL || part->at_ms == 0 || n->now_ms - part->at_ms > WATCH_MS) {
+            continue;
+        }
+        bool taken = v->kind == VIEW_EACH ? json_merge_add_item(&j, "nodes", "node", m->name, buf_slice(&part->text))
+                                          : json_merge_add(&j, buf_slice(&part->text));
+        if (!taken) {
+            metrics_refused(&n->metrics, REFUSED_PEER);
+        }
+    }
+    if (v->after_join != NULL) {
+        v->after_join(n, &j);
+    }
+    json_merge_finish(&j, &all);
+    if (!slice_eq(buf_slice(&all), buf_slice(&w->shown[i]))) {
+        buf_swap(&all, &w->shown[i]);
+        w->version[i]++;
+    }
+    buf_fini(&all);
+    buf_fini(&more);
+}
+
+/* All parts that will come in time are there. */
+static void join_complete(struct node *n)
+{
+    struct views *w = &n->views;
+    for (uint32_t i = 0; view_at(i) != NULL; i++) {
+        bool complete = (w->pending & 1u << i) != 0;
+        for (uint32_t at = 0; complete && at < n->n_peers; at++) {
+            bool comes = supports_views(&n->peers[at]) && (views_of_others(n, w->pending) & 1u << i) != 0;
+            complete = !comes || w->parts[at * VIEWS_MAX + i].at_ms >= w->requested_ms ||
+                       n->now_ms - w->requested_ms >= WAIT_MS;
+        }
+        if (complete) {
+            w->pending &= ~(1u << i);
+            join(n, i);
+        }
+    }
+}
+
+static void put_names(struct buf *names, uint32_t views)
+{
+    const struct view *v;
+    for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
+        if (views & 1u << i) {
+            buf_append_str(names, names->len > 0 ? "," : "");
+            buf_append_str(names, v->name);
+        }
+    }
+    if (views & VIEW_PROTOCOL_BIT) {
+        buf_append_str(names, names->len > 0 ? "," VIEW_PROTOCOL : VIEW_PROTOCOL);
+    }
+}
+
+static void request_parts(struct node *n)
+{
+    struct views *w = &n->views;
+    struct buf names = {0};
+    put_names(&names, views_of_others(n, w->watched));
+    w->requested_ms = n->now_ms + (n->now_ms == 0);
+    w->next_ms = n->now_ms + ROUND_MS;
+    w->pending = w->watched & ~VIEW_PROTOCOL_BIT;
+    for (uint32_t i = 0; i < n->n_peers && names.len > 0; i++) {
+        if (supports_views(&n->peers[i])) {
+            struct peer_msg m = {.kind = PEER_WATCH, .u.watch.views = buf_slice(&names)};
+            links_send(n, &n->peers[i], &m);
+        }
+    }
+    buf_fini(&names);
+    for (uint32_t i = 0; view_at(i) != NULL; i++) {
+        if (w->pending & 1u << i) {
+            make_own(n, i);
+        }
+    }
+    join_complete(n);
+}
+
+static void forget_parts(struct node *n)
+{
+    struct views *w = &n->views;
+    for (uint32_t i = 0; w->parts != NULL && i < NODE_PEERS_MAX * VIEWS_MAX; i++) {
+        buf_fini(&w->parts[i].text);
+    }
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        buf_fini(&w->shown[i]);
+    }
+    free(w->parts);
+    w->parts = NULL;
+    w->pending = 0;
+}
+
+static void notice_watchers(struct node *n)
+{
+    struct views *w = &n->views;
+    bool there = false;
+    for (uint32_t i = 0; w->peer_watched != NULL && i < n->n_peers; i++) {
+        w->peer_watched[i] = n->now_ms < w->until_ms[i] && peer_linked(&n->peers[i]) ? w->peer_watched[i] : 0;
+        there = there || (w->peer_watched[i] & VIEW_PROTOCOL_BIT) != 0;
+    }
+    trace_set_watchers(n, (w->watched & VIEW_PROTOCOL_BIT) != 0, there);
+}
+
+void views_watch(struct node *n, uint32_t views)
+{
+    struct views *w = &n->views;
+    uint32_t more = views & ~w->watched;
+    w->watched = views;
+    notice_watchers(n);
+    if (views == 0) {
+        forget_parts(n);
+        return;
+    }
+    if (w->parts == NULL) {
+        w->parts = xcalloc((size_t)NODE_PEERS_MAX * VIEWS_MAX, sizeof *w->parts);
+    }
+    if (more != 0) {
+        request_parts(n);
+    }
+}
+
+void views_duty(struct node *n)
+{
+    struct views *w = &n->views;
+    if (!n->trace.on && w->watched == 0) {
+        return;
+    }
+    notice_watchers(n);
+    trace_duty(n);
+    if (w->pending != 0) {
+        join_complete(n);
+    }
+    if (w->watched != 0 && n->now_ms >= w->next_ms) {
+        request_parts(n);
+    }
+}
+
+void views_on_part(struct node *n, struct node_peer *p, const struct peer_view *m)
+{
+    struct views *w = &n->views;
+    if (slice_eq(m->view, SLICE_LIT(VIEW_PROTOCOL))) {
+        trace_receive(n, p->member.name, m->part);
+        return;
+    }
+    const struct view *v;
+    for (uint32_t i = 0; w->watched != 0 && (v = view_at(i)) != NULL; i++) {
+        if (slice_eq(m->view, slice_str(v->name)) && (views_of_others(n, w->watched) & 1u << i) != 0) {
+            struct view_part *part = &w->parts[(size_t)(p - n->peers) * VIEWS_MAX + i];
+            buf_clear(&part->text);
+            buf_append_slice(&part->text, m->part);
+            part->at_ms = n->now_ms;
+            join_complete(n);
+        }
+    }
+}
+
+/* --- elsewhere */
+
+static void send_part(struct node *n, struct node_peer *p, const char *view, slice_t part)
+{
+    struct peer_msg m = {.kind = PEER_VIEW, .u.view = {.view = slice_str(view), .part = part}};
+    links_send(n, p, &m);
+}
+
+void views_send_events(struct node *n, slice_t batch)
+{
+    for (uint32_t i = 0; n->views.peer_watched != NULL && i < n->n_peers; i++) {
+        if ((n->views.peer_watched[i] & VIEW_PROTOCOL_BIT) != 0 && peer_linked(&n->peers[i])) {
+            send_part(n, &n->peers[i], VIEW_PROTOCOL, batch);
+        }
+    }
+}
+
+bool views_next_name(slice_t *names, slice_t *name)
+{
+    const uint8_t *comma = names->len > 0 ? memchr(names->ptr, ',', names->len) : NULL;
+    *name = slice_of(names->ptr, comma != NULL ? (size_t)(comma - names->ptr) : names->len);
+    size_t used = name->len + (comma != NULL);
+    *names = slice_of(names->ptr + used, names->len - used);
+    return name->len > 0;
+}
+
+void views_on_watch(struct node *n, struct node_peer *p, const struct peer_watch *m)
+{
+    struct views *w = &n->views;
+    slice_t names = m->views, name;
+    uint32_t wanted = 0, at = (uint32_t)(p - n->peers);
+    if (w->peer_watched == NULL) {
+        w->peer_watched = xcalloc(NODE_PEERS_MAX, sizeof *w->peer_watched);
+        w->until_ms = xcalloc(NODE_PEERS_MAX, sizeof *w->until_ms);
+    }
+    while (views_next_name(&names, &name)) { /* newer programs may want what this one does not know */
+        const struct view *v;
+        wanted |= slice_eq(name, SLICE_LIT(VIEW_PROTOCOL)) ? VIEW_PROTOCOL_BIT : 0;
+        for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
+            if (slice_eq(name, slice_str(v->name)) && (wanted & 1u << i) == 0) {
+                wanted |= 1u << i;
+                make_own(n, i);
+                send_part(n, p, v->name, buf_slice(&w->own[i].text));
+            }
+        }
+    }
+    w->peer_watched[at] = wanted;
+    w->until_ms[at] = n->now_ms + WATCH_MS;
+    notice_watchers(n);
+}
+
+void views_fini(struct node *n)
+{
+    forget_parts(n);
+    for (uint32_t i = 0; i < VIEWS_MAX; i++) {
+        buf_fini(&n->views.own[i].text);
+    }
+    free(n->views.peer_watched);
+    free(n->views.until_ms);
+    trace_fini(n);
+}

@@ -1,0 +1,116 @@
+/* Puts together what a restored node says of its groups and what its services say of theirs. Not responsible for
+ * opening the directory (io/inspect.c). */
+#include "nodes/base_node/observability/inspection.h"
+
+#include "communication/resp.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/node_state.h"
+#include "storage/store.h"
+
+#include <stdio.h>
+
+struct buf *inspection_row(struct inspection *in, const char *list)
+{
+    uint32_t i = 0;
+    while (i < in->n && strcmp(in->lists[i].name, list) != 0) {
+        i++;
+    }
+    syn_assert(i < INSPECTION_LISTS_MAX);
+    in->n = i == in->n ? i + 1 : in->n;
+    in->lists[i].name = list;
+    in->lists[i].n++;
+    return &in->lists[i].rows;
+}
+
+void inspection_number(struct buf *row, const char *name, uint64_t value)
+{
+    resp_bulk_str(row, name);
+    resp_u64(row, value);
+}
+
+void inspection_text(struct buf *row, const char *name, slice_t value)
+{
+    resp_bulk_str(row, name);
+    resp_bulk(row, value);
+}
+
+static void put_members(const struct node *n, const struct consensus_config *c, struct buf *out)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        const char *name = node_name_of(n, c->members[i].id);
+        char number[16];
+        snprintf(number, sizeof number, "%u", c->members[i].id); /* a directory of 3d04532 does not know their names */
+        buf_printf(out, "%s%s%s", i > 0 ? " " : "", name[0] == '?' ? number : name,
+                   c->members[i].voter ? "" : " (learner)");
+    }
+}
+
+static void put_group(const struct node *n, const struct node_group *g, const struct store_group *sg,
+                      struct inspection *in)
+{
+    struct buf *row = inspection_row(in, "groups"), members = {0};
+    uint64_t committed = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
+    if (!g->recover
+             .config_computed) { /* else CLUSTER_NODES of the first start says who they are, and that is not here */
+        put_members(n, &g->recover.config, &members);
+    }
+    resp_map(row, 7);
+    inspection_number(row, "group", g->id);
+    inspection_number(row, "term", sg->term);
+    inspection_number(row, "snapshot_index", sg->snapshot_index);
+    inspection_number(row, "committed_index",
+                      committed < g->applied ? committed : g->applied); /* as far as this disk knows */
+    inspection_number(row, "last_index", g->applied);
+    inspection_number(row, "log_time_ms", g->applied_time);
+    inspection_text(row, "members", buf_slice(&members));
+    buf_fini(&members);
+}
+
+static void put_damage(slice_t lines, struct inspection *in)
+{
+    while (lines.len > 0) {
+        const uint8_t *end = memchr(lines.ptr, '\n', lines.len);
+        size_t len = end != NULL ? (size_t)(end - lines.ptr) : lines.len;
+        if (len > 0) {
+            struct buf *row = inspection_row(in, "damage");
+            resp_map(row, 1);
+            inspection_text(row, "problem", slice_of(lines.ptr, len));
+        }
+        lines = slice_of(lines.ptr + len + (end != NULL), lines.len - len - (end != NULL));
+    }
+}
+
+void node_inspect(struct node *n, const struct store_recovery *r, struct buf *out)
+{
+    struct inspection in = {0};
+    struct buf members = {0};
+    put_damage(buf_slice(&r->damage), &in);
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (n->groups[i].hosted) {
+            put_group(n, &n->groups[i], &r->groups[i], &in);
+        }
+    }
+    services_each (s) {
+        if ((*s)->inspect != NULL) {
+            (*s)->inspect(n, &in);
+        }
+    }
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        buf_printf(&members, "%s%s@%s:%u", i > 0 ? "," : "", n->opt.members[i].name, n->opt.members[i].host,
+                   n->opt.members[i].peer_port);
+    }
+    resp_map(out, 6 + in.n);
+    inspection_text(out, "node", slice_str(n->name));
+    inspection_text(out, "cluster_nodes", buf_slice(&members));
+    inspection_number(out, "cluster_version", n->cluster_version);
+    inspection_number(out, "groups_of_cluster", n->opt.groups);
+    inspection_number(out, "starts", r->incarnation);
+    inspection_number(out, "damaged", r->damage.len > 0);
+    for (uint32_t i = 0; i < in.n; i++) {
+        resp_bulk_str(out, in.lists[i].name);
+        resp_array(out, in.lists[i].n);
+        buf_append_slice(out, buf_slice(&in.lists[i].rows));
+        buf_fini(&in.lists[i].rows);
+    }
+    buf_fini(&members);
+}

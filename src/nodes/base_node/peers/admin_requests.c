@@ -1,0 +1,84 @@
+/* What nodes ask of one another beside entries and reads: each such request is one byte and what belongs to it. */
+#include "nodes/base_node/peers/admin_requests.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+#include "communication/resp.h"
+
+bool admin_allowed_in_bft(slice_t op)
+{
+    return op.len > 1 && op.ptr[0] == SERVICE_ADMIN && (op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP);
+}
+
+bool admin_for_any_node(slice_t op)
+{
+    if (op.len > 1 && (op.ptr[1] == ADMIN_DIGESTS || op.ptr[1] == ADMIN_PAUSES)) {
+        return true;
+    }
+    return op.len > 1 && (op.ptr[1] == ADMIN_MEMBERS || op.ptr[1] == ADMIN_REJOIN || op.ptr[1] == ADMIN_FRESH ||
+                          op.ptr[1] == ADMIN_VERSION || op.ptr[1] == ADMIN_BOOTSTRAP || op.ptr[1] == ADMIN_OLD_COPY);
+}
+
+bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t op, struct buf *reply)
+{
+    struct reader r = reader_of(op);
+    uint8_t service = reader_u8(&r), what = reader_u8(&r);
+    if (service != SERVICE_ADMIN || !r.ok) {
+        resp_error(reply, "ERR", "the leader does not know this request: it may run an older version (CLUSTER.NODES)");
+        return true;
+    }
+    if (what == ADMIN_REJOIN) {
+        uint32_t who = reader_u32(&r);
+        if (r.ok && who == from) {
+            rejoin_asked(n, g, who);
+        }
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_FRESH) {
+        resp_simple(reply, "OK"); /* 3d04532 begins clusters group by group: bootstrap.c says what came of it */
+    } else if (what == ADMIN_BOOTSTRAP) {
+        struct node_peer *p = node_peer_of(n, from);
+        if (p != NULL) {
+            bootstrap_receive(n, p, &r);
+        }
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_DAMAGED) {
+        g->damaged = true;
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_VERSION) {
+        struct node_peer *p = node_peer_of(n, from);
+        if (p != NULL) {
+            cluster_version_receive(n, p, &r);
+        }
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_DIGESTS && node_peer_of(n, from) != NULL) {
+        divergence_received(n, g, node_peer_of(n, from), &r);
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_PAUSES) {
+        costly_on_peer_pause(n);
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_IS_MEMBER) {
+        retire_reply_is_member(g, from, reply);
+    } else if (what == ADMIN_OLD_COPY) {
+        old_copy_on_notice(n, &r);
+        resp_simple(reply, "OK");
+    } else if (what == ADMIN_UPGRADE) {
+        return cluster_version_upgrade(n, g, reply);
+    } else if (what == ADMIN_TRANSFER) {
+        uint32_t to = reader_u32(&r);
+        return placement_transfer(n, g, to, reply);
+    } else if (what == ADMIN_MEMBERS) {
+        if (!members_restore(n, &r)) {
+            metrics_refused(&n->metrics, REFUSED_PEER);
+        }
+        resp_simple(reply, "OK");
+    } else {
+        resp_error(reply, "ERR", "the leader does not know this request: it may run an older version (CLUSTER.NODES)");
+    }
+    return true;
+}

@@ -1,0 +1,234 @@
+/* HELLO, the first message on every link in both directions: who speaks, and the proof of it (docs/internals/wire.md,
+ * "Links and HELLO").
+ *
+ * Its bytes are those of 3d04532, which refuses any other. So a program says by its nonce, which is even, that it knows
+ * frame codes and signatures; the proofs are over both nonces, so that nobody between two nodes can make either believe
+ * that the other is older. */
+#include "nodes/base_node/peers/hello.h"
+
+#include "nodes/base_node/membership/creation_settings.h"
+#include "nodes/base_node/members.h"
+#include "nodes/node_state.h"
+
+#include "communication/peer_auth.h"
+#include "communication/peer_names.h"
+
+#include <stdio.h>
+
+bool hello_needs_auth(const struct node *n)
+{
+    return n->opt.keys != NULL || n->opt.peer_secret[0] != '\0';
+}
+
+static bool supports_mac(uint64_t nonce)
+{
+    return nonce % 2 == 0;
+}
+
+/* Its nonce says that it has neither secret nor keys. */
+bool hello_certificate_suffices(const struct node *n, const struct link *l, const struct peer_hello *h)
+{
+    return n->opt.certificate_suffices && l->cert_names != NULL && !supports_mac(h->nonce) &&
+           !consensus_is_bft(n->opt.protocol);
+}
+
+uint64_t hello_nonce(struct node *n)
+{
+    uint64_t nonce = prng_u64(&n->prng) | 1;
+    nonce = hello_needs_auth(n) ? (nonce | 2) - 1 : nonce;
+    return n->opt.peer_secret[0] != '\0' ? peer_nonce_hint(slice_str(n->opt.peer_secret), nonce) : nonce;
+}
+
+/* While the secret is changed some nodes have the old one alone, some the new one, and some both. Who has both takes
+ * what the other shows to have: in its proof, or, when that is still to come, in its nonce. Older programs say nothing
+ * there: with them each is tried in turn. */
+static void choose_secret(struct node *n, struct link *l, const struct peer_hello *theirs)
+{
+    slice_t now = slice_str(n->opt.peer_secret), old = slice_str(n->opt.peer_secret_old);
+    if (old.len == 0) {
+        return;
+    }
+    if (peer_hello_mac(theirs).len > 0) {
+        l->uses_old_secret = !peer_mac_valid(now, theirs, l->nonce);
+    } else if (peer_nonce_hint(now, theirs->nonce) == theirs->nonce) {
+        l->uses_old_secret = false;
+    } else {
+        l->uses_old_secret = peer_nonce_hint(old, theirs->nonce) == theirs->nonce || prng_u64(&n->prng) % 2 == 0;
+    }
+}
+
+static void exchange_secret(const struct node *n, const struct link *l, uint8_t out[PEER_EXCHANGE_BYTES])
+{
+    peer_exchange_secret(n->opt.keys, n->opt.node_uuid, n->opt.incarnation, l->id, l->nonce, out);
+}
+
+/* What h owes to a peer that has shown its nonce. */
+static slice_t make_auth(const struct node *n, const struct link *l, const struct peer_hello *h, uint64_t peer_nonce,
+                         uint8_t out[PEER_MAC_BYTES + PEER_SIGNED_BYTES])
+{
+    size_t len = 0;
+    if (n->opt.peer_secret[0] != '\0') {
+        peer_mac(slice_str(l->uses_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret), h, peer_nonce, out);
+        len = PEER_MAC_BYTES;
+    }
+    if (n->opt.keys != NULL && supports_mac(peer_nonce)) {
+        uint8_t exchange[PEER_EXCHANGE_BYTES];
+        exchange_secret(n, l, exchange);
+        peer_sign(n->opt.keys, h, peer_nonce, exchange, out + len);
+        len += PEER_SIGNED_BYTES;
+    }
+    return slice_of(out, len);
+}
+
+void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs)
+{
+    struct peer_msg m = {.kind = PEER_HELLO};
+    struct peer_hello *h = &m.u.hello;
+    h->version = PEER_WIRE_VERSION;
+    h->cluster_key = n->opt.cluster_key;
+    h->cluster_id = n->cluster_id;
+    h->node = n->opt.self;
+    h->to = l->peer;
+    h->uuid = n->opt.node_uuid;
+    h->incarnation = n->opt.incarnation;
+    h->fresh = n->fresh;
+    h->name = slice_str(node_name_of(n, n->opt.self));
+    h->client_host = slice_str(n->opt.client_host);
+    h->resp_port = n->opt.resp_port;
+    h->http_port = n->opt.http_port;
+    h->nonce = l->nonce;
+    uint8_t auth[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
+    if (theirs != NULL) {
+        choose_secret(n, l, theirs);
+    }
+    h->mac = theirs != NULL ? make_auth(n, l, h, theirs->nonce, auth) : SLICE_NONE;
+    struct effect *e = effects_add(n->fx, EF_LINK_SEND);
+    e->link = l->id;
+    struct frame_builder f;
+    frame_begin(&f, &e->data);
+    frame_add(&f, &m);
+    frame_end(&f);
+}
+
+const char *hello_invalid(struct node *n, const struct link *l, const struct peer_hello *h)
+{
+    struct node_peer *p = node_peer_of(n, h->node);
+    if (n->divergence.found) {
+        return DIVERGED_TEXT;
+    }
+    if (h->version != PEER_WIRE_VERSION) {
+        return "it speaks another wire version: upgrade the nodes to versions that overlap";
+    }
+    if (creation_layout_differs(n, h) && !creation_settings_can_adopt(n, h)) {
+        return consensus_is_bft(n->opt.protocol)
+                   ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft all nodes serve the same"
+                   : "it does not know yet which nodes of a new cluster serve what, or this one does not; if this goes "
+                     "on, check CLUSTER_NODES";
+    }
+    if (h->cluster_key != n->opt.cluster_key && !creation_settings_can_adopt(n, h)) {
+        return "its GROUPS, CONSENSUS_TYPE, VIRTUAL_NODES, CACHE_LEASE or CACHE_WRITE_POLICY differ: make them equal";
+    }
+    if (h->cluster_id != 0 && n->cluster_id != 0 && h->cluster_id != n->cluster_id) {
+        return "it belongs to another cluster: check the addresses in CLUSTER_NODES";
+    }
+    if (h->node == n->opt.self) {
+        return "it has this node's own NODE_ID: give each node its own";
+    }
+    if (p == NULL) {
+        return "its NODE_ID is not a member of this cluster: CLUSTER.ADD it first; or some nodes go by n1, n2, ... and "
+               "others by the names of their hosts: let NODE_ID be of one kind";
+    }
+    if (l->peer != 0 && l->peer != h->node) {
+        return "another node answers at this address: check CLUSTER_NODES";
+    }
+    if (h->to != 0 && h->to != n->opt.self) {
+        return "it means to talk to another node: check its CLUSTER_NODES";
+    }
+    if (p->uuid != 0 && p->uuid != h->uuid && peer_linked(p) && p->link != l->id &&
+        n->now_ms - p->heard_ms < n->opt.election_ms_max) {
+        return "two processes with different data directories use this NODE_ID";
+    }
+    return NULL;
+}
+
+/* Several nodes of one machine have the same: it tells nobody which of them speaks. */
+static bool host_is_shared(const struct node *n, const struct node_peer *p)
+{
+    bool shared = strcmp(p->member.host, n->opt.client_host) == 0;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        shared = shared || (&n->peers[i] != p && strcmp(p->member.host, n->peers[i].member.host) == 0);
+    }
+    return shared;
+}
+
+bool hello_matches_certificate(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400])
+{
+    const struct node_peer *p = node_peer_of(n, h->node);
+    slice_t host = host_is_shared(n, p) ? SLICE_NONE : slice_str(p->member.host);
+    if (l->cert_names == NULL || cert_names_match_node(slice_str(l->cert_names), slice_str(p->member.name), host)) {
+        return true;
+    }
+    snprintf(why, 400, "it says that it is %s, but its certificate names %.200s: its TLS_CERT must name its NODE_ID%s",
+             p->member.name, l->cert_names[0] != '\0' ? l->cert_names : "nobody",
+             host.len > 0 ? " or its host in CLUSTER_NODES" : "");
+    return false;
+}
+
+static void macs_begin(const struct node *n, struct link *l, const struct peer_hello *h, slice_t secret)
+{
+    frame_mac_init(&l->in, secret, h->node, n->opt.self, h->nonce, l->nonce);
+    frame_mac_init(&l->out, secret, n->opt.self, h->node, l->nonce, h->nonce);
+}
+
+/* An earlier key is good until the newest one has opened a link: it may have been stolen. */
+static const char *authenticate_by_key(struct node *n, struct link *l, const struct peer_hello *h)
+{
+    const struct peer_public_keys *known = peer_keys_of(n->opt.keys, h->node);
+    struct node_peer *p = node_peer_of(n, h->node);
+    uint8_t exchange[PEER_EXCHANGE_BYTES], shared[PEER_EXCHANGE_BYTES];
+    if (peer_hello_signed(h).len == 0) {
+        return "it has no PEER_KEYS: give every node its key";
+    }
+    if (known == NULL) {
+        return "its public key is not in PEER_KEYS: copy it there";
+    }
+    exchange_secret(n, l, exchange);
+    const uint8_t *by = peer_signed_by(known, h, l->nonce, exchange, shared);
+    if (by == NULL) {
+        return "its key is another one than PEER_KEYS has of it: copy its public key to every node";
+    }
+    if (by != known->keys[0] && memcmp(p->key, known->keys[0], PEER_KEY_BYTES) == 0) {
+        return "its key is an earlier one, and it has used a newer one since: give it that";
+    }
+    memcpy(p->key, by, PEER_KEY_BYTES);
+    macs_begin(n, l, h, slice_of(shared, sizeof shared));
+    return NULL;
+}
+
+static const char *authenticate_by_secret(struct node *n, struct link *l, const struct peer_hello *h)
+{
+    slice_t secret = slice_str(l->uses_old_secret ? n->opt.peer_secret_old : n->opt.peer_secret);
+    if (peer_hello_mac(h).len == 0) {
+        return "it has no PEER_SECRET: set the same one on every node";
+    }
+    if (!peer_mac_valid(secret, h, l->nonce)) {
+        return "its PEER_SECRET differs";
+    }
+    if (supports_mac(h->nonce)) {
+        macs_begin(n, l, h, secret);
+    }
+    return NULL;
+}
+
+/* With both settings a peer that has no key yet may still prove itself by the secret: so a cluster changes from one to
+ * the other node by node. Where replicas may lie that is not enough, since any of them could speak as another. */
+const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count)
+{
+    bool secret_suffices = n->opt.peer_secret[0] != '\0' && !consensus_is_bft(n->opt.protocol);
+    if (n->opt.keys != NULL && (peer_hello_signed(h).len > 0 || !secret_suffices)) {
+        *count = REFUSED_PEER_KEY;
+        return authenticate_by_key(n, l, h);
+    }
+    *count = REFUSED_PEER;
+    return authenticate_by_secret(n, l, h);
+}

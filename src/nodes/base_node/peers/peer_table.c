@@ -1,0 +1,124 @@
+/* The table of peers over the life of a cluster: members come and go, places are few.
+ *
+ * A place keeps its number while it is taken: frames of a turn are gathered by it. A removed member stays a peer until
+ * no group here has it in its configuration, since its vote and its entries may be needed to let it go, and for a while
+ * more so that it hears what became of it. Nor does it go while a replica here remembers nothing: it may lead that
+ * group. */
+#include "nodes/base_node/peers/peer_table.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/mutant.h"
+
+enum { CHECK_INTERVAL_MS = 2000, UNNEEDED_MS = 300000 /* it may have been cut off when it was removed */ };
+
+struct node_peer *node_peer_of(struct node *n, node_id_t id)
+{
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (n->peers[i].member.id == id && id != 0) {
+            return &n->peers[i];
+        }
+    }
+    return NULL;
+}
+
+const char *node_name_of(const struct node *n, node_id_t id)
+{
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        if (n->opt.members[i].id == id) {
+            return n->opt.members[i].name;
+        }
+    }
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (n->peers[i].member.id == id) {
+            return n->peers[i].member.name; /* a member that was removed */
+        }
+    }
+    return id == n->opt.self ? n->name : "?";
+}
+
+static bool is_needed(const struct node *n, const struct node_peer *p)
+{
+    bool needed = node_is_member(n, p->member.id);
+    for (uint32_t i = 0; i < n->opt.groups && !needed; i++) {
+        const struct node_group *g = &n->groups[i];
+        needed = g->hosted && g->consensus != NULL &&
+                 (g->amnesiac || config_find(consensus_config_now(g->consensus), p->member.id) >= 0);
+    }
+    return needed;
+}
+
+static void forget(struct node_peer *p)
+{
+    buf_fini(&p->out);
+    *p = (struct node_peer){.dial_at_ms = UINT64_MAX};
+}
+
+struct node_peer *peers_alloc_slot(struct node *n)
+{
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (n->peers[i].member.id == 0) {
+            return &n->peers[i];
+        }
+    }
+    syn_assert(!MUTANT("F9") || n->n_peers < 63);
+    if (n->n_peers < NODE_PEERS_MAX) {
+        return &n->peers[n->n_peers++];
+    }
+    for (uint32_t i = 0; i < n->n_peers; i++) { /* many changes in a row, as when a log is read again */
+        struct node_peer *p = &n->peers[i];
+        if (p->link == 0 && !p->dialling && !is_needed(n, p)) {
+            forget(p);
+            return p;
+        }
+    }
+    return NULL;
+}
+
+void peers_duty(struct node *n)
+{
+    if (n->now_ms < n->peers_check_ms) {
+        return;
+    }
+    n->peers_check_ms = n->now_ms + CHECK_INTERVAL_MS;
+    replication_factor_duty(n);
+    node_types_duty(n);
+    old_copy_persist_blocks(n);
+    for (uint32_t i = 0; i < n->opt.n_members; i++) {
+        links_add_peer(n, &n->opt.members[i]); /* those that found no place before */
+    }
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        struct node_peer *p = &n->peers[i];
+        if (p->member.id == 0 || is_needed(n, p)) {
+            p->unneeded_since_ms = 0;
+        } else if (p->unneeded_since_ms == 0) {
+            p->unneeded_since_ms = n->now_ms;
+        } else if (n->now_ms - p->unneeded_since_ms >= UNNEEDED_MS && !p->dialling) {
+            links_drop(n, p, "it is no member any more");
+            forget(p);
+            cluster_meta_mark_dirty(n);
+        }
+    }
+}
+
+uint32_t members_linked(const struct node *n)
+{
+    uint32_t up = 1;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        up += peer_linked(&n->peers[i]) && node_is_member(n, n->peers[i].member.id);
+    }
+    return up;
+}
+
+uint32_t members_quorum(const struct node *n)
+{
+    uint32_t all = n->opt.n_members;
+    return consensus_is_bft(n->opt.protocol) ? all - (all - 1) / 3 : all / 2 + 1;
+}

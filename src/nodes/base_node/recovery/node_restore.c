@@ -1,0 +1,166 @@
+/* Not responsible for what is not known to be committed: consensus gets it from recovery and applies it when a leader
+ * says so.
+ *
+ * Nobody waits for an answer yet, so what entries put out is dropped. But messages that are published again may be more
+ * than memory takes: what the message store wants written is written at once. Other effects (lines of the log, a
+ * program that is too old) wait for the first step. */
+#include "nodes/base_node/recovery/node_restore.h"
+#include "nodes/base_node/replica/apply.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/disk_job.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+
+#include "utils/alloc.h"
+#include "utils/assert.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+struct restoring {
+    struct node *n;
+    struct node_group *g;
+    struct store *s;
+    struct effects fx;
+    enum store_status st;
+    struct buf *error;
+};
+
+static bool on_piece(void *arg, slice_t piece)
+{
+    const struct restoring *r = arg;
+    return snapshot_restore_piece(r->n, r->g, piece);
+}
+
+/* Where replicas may lie, a start comes by the places where snapshots are due, and makes those that it has not. */
+static enum store_status write_snapshot(struct restoring *r, struct effect *e)
+{
+    struct store_job job;
+    struct event ev;
+    disk_job_of(e, &job);
+    store_job_run(r->s, &job);
+    if (disk_job_event(&job, &ev)) {
+        snapshot_written(r->n, r->g, &ev);
+    }
+    buf_fini(&job.data);
+    return job.status;
+}
+
+/* An answer may lead to the next write: the list grows under way. */
+static enum store_status run_effects(struct restoring *r)
+{
+    enum store_status st = STORE_OK;
+    for (uint32_t i = 0; i < r->fx.count && st != STORE_FAILED; i++) {
+        struct effect *e = &r->fx.items[i];
+        if (e->type == EF_SNAP_ATTACH || e->type == EF_SNAP_WRITE) {
+            st = write_snapshot(r, e);
+            continue;
+        }
+        if (e->type != EF_BACKLOG_WRITE) {
+            effects_move(&r->n->startup_effects, e);
+            continue;
+        }
+        uint64_t file = e->index, offset = e->offset;
+        st = store_backlog_write(r->s, r->g->id, file, offset, buf_slice(&e->data));
+        struct event ev = {
+            .type = EV_BACKLOG_WRITTEN, .group = r->g->id, .index = file, .offset = offset, .ok = st == STORE_OK};
+        services_file_io_done(r->n, r->g, &ev);
+    }
+    effects_clear(&r->fx);
+    return st == STORE_FAILED ? st : STORE_OK;
+}
+
+static bool on_entries(void *arg, uint32_t group, uint64_t first, uint32_t n_entries, slice_t run)
+{
+    struct restoring *r = arg;
+    (void)n_entries;
+    r->g = &r->n->groups[group];
+    group_replay(r->n, r->g, first, run);
+    r->st = run_effects(r);
+    if (r->g->checkpoints != NULL && r->st == STORE_OK) {
+        checkpoint_snapshot_run_all(r->n, r->g);
+        r->st = run_effects(r);
+    }
+    return r->st == STORE_OK && !r->n->version_too_old;
+}
+
+/* All groups in one walk through the log: it may be as long as their state. */
+static void replay(struct restoring *r, const struct store_recovery *rec)
+{
+    uint32_t groups = r->n->opt.groups;
+    uint64_t *from = xcalloc(groups, sizeof *from), *upto = xcalloc(groups, sizeof *upto);
+    for (uint32_t i = 0; i < groups; i++) {
+        const struct store_group *sg = &rec->groups[i];
+        from[i] = sg->snapshot_index + 1;
+        upto[i] = r->n->groups[i].hosted && sg->first_index > 0 ? sg->first_index - 1 : 0;
+    }
+    struct log_receiver to = {on_entries, r};
+    enum store_status st = store_log_replay(r->s, from, upto, &to);
+    r->st = r->st == STORE_OK ? st : r->st;
+    free(from);
+    free(upto);
+    if (r->st != STORE_OK) {
+        buf_printf(r->error, "what the log has behind the snapshots cannot be replayed: %s",
+                   store_error(r->s, STORE_UPKEEP));
+    }
+}
+
+static void restore_snapshot(struct restoring *r, uint64_t index)
+{
+    r->st = store_snapshot_load(r->s, r->g->id, index, on_piece, r);
+    const char *why = store_error(r->s, STORE_UPKEEP);
+    if (r->st == STORE_OK && !snapshot_restore_end(r->n, r->g)) {
+        r->st = STORE_CORRUPT;
+        why = "its content is malformed";
+    }
+    if (r->st != STORE_OK) {
+        buf_printf(r->error, "the snapshot of group %" PRIu32 " at index %" PRIu64 " cannot be restored: %s", r->g->id,
+                   index, why);
+    }
+}
+
+enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error)
+{
+    struct restoring r = {.n = n, .s = s, .error = error};
+    n->fx = &r.fx;
+    for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
+        r.g = &n->groups[i];
+        if (r.g->hosted && rec->groups[i].snapshot_index > 0) {
+            restore_snapshot(&r, rec->groups[i].snapshot_index);
+        }
+        r.g->applied = r.g->hosted ? rec->groups[i].snapshot_index : 0;
+    }
+    if (r.st == STORE_OK) {
+        replay(&r, rec);
+    }
+    n->fx = NULL;
+    effects_fini(&r.fx);
+    return r.st;
+}
+
+enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *rec,
+                                           struct buf *error)
+{
+    struct restoring r = {.n = n, .s = s, .error = error};
+    n->fx = &r.fx;
+    for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
+        const struct store_group *sg = &rec->groups[i];
+        if (n->groups[i].hosted && sg->n_entries > 0) {
+            on_entries(&r, i, sg->first_index, sg->n_entries, buf_slice(&sg->run));
+        }
+    }
+    n->fx = NULL;
+    effects_fini(&r.fx);
+    if (r.st != STORE_OK) {
+        buf_printf(error, "the end of the log cannot be applied: %s", store_error(s, STORE_UPKEEP));
+    }
+    return r.st;
+}

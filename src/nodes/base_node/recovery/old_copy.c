@@ -1,0 +1,144 @@
+/* A restored data directory is a lost disk that looks whole (docs/internals/raft.md, "A replica that lost its disk").
+ *
+ * Three signs give it away, and each member watches for them: its start has a number that was counted before, by this
+ * directory or by another process; its log began this start with fewer blocks than it had said were durable (the newest
+ * of each member is in KNOWN); or it ends before what it has acknowledged to a leader. Told so, the node forgets its
+ * votes in every group and calls its directory by a new name, so that leaders take it in again as learner; its entries
+ * stay as far as they agree. */
+#include "nodes/base_node/recovery/old_copy.h"
+
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+enum { PERSIST_INTERVAL_MS = 60000 };
+
+bool old_copy_detect(const struct node_peer *p, const struct peer_hello *h)
+{
+    return p->uuid == h->uuid && h->incarnation < p->incarnation;
+}
+
+void old_copy_send_blocks(struct node *n, struct node_peer *p)
+{
+    if (p->version_max > CLUSTER_VERSION_FIRST && p->log_blocks_sent != n->log_blocks && peer_linked(p)) {
+        struct peer_msg m = {.kind = PEER_BLOCKS, .u.blocks.durable = n->log_blocks};
+        links_send(n, p, &m);
+        p->log_blocks_sent = n->log_blocks;
+    }
+}
+
+void old_copy_on_blocks(struct node_peer *p, uint64_t blocks)
+{
+    p->log_blocks =
+        p->boot_id != 0 ? blocks : p->log_blocks; /* or its start would be compared with what it wrote since */
+}
+
+uint64_t node_peer_blocks(const struct node *n, node_id_t peer, bool on_disk)
+{
+    const struct node_peer *p = node_peer_of((struct node *)(uintptr_t)n, peer);
+    bool written = cluster_meta_is_durable(n, n->meta.seq);
+    return p == NULL || (on_disk && !written) ? 0 : on_disk ? p->log_blocks_persisted : p->log_blocks;
+}
+
+void old_copy_on_link_down(struct node *n, const struct node_peer *p)
+{
+    if (p->log_blocks != p->log_blocks_persisted) {
+        cluster_meta_mark_dirty(n);
+    }
+}
+
+void old_copy_persist_blocks(struct node *n)
+{
+    if (n->now_ms < n->blocks_persist_ms) {
+        return;
+    }
+    n->blocks_persist_ms = n->now_ms + PERSIST_INTERVAL_MS;
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        old_copy_on_link_down(n, &n->peers[i]);
+    }
+}
+
+static void encode_notice(const struct node_peer *p, struct buf *op)
+{
+    buf_put_u8(op, SERVICE_ADMIN);
+    buf_put_u8(op, ADMIN_OLD_COPY);
+    buf_put_u64(op, p->uuid);
+}
+
+static void log_old_copy(struct node *n, const struct node_peer *p)
+{
+    node_log(n, LOG_ERROR, ABOUT_PEER(OLD_COPY, p->member.id),
+             "%s runs on an old copy of its data directory, or a second process does: it is told to rejoin as after "
+             "the loss of its disk",
+             p->member.name);
+}
+
+void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p)
+{
+    struct buf op = {0};
+    encode_notice(p, &op);
+    links_send_now(n, l, FORWARD_ADMIN, buf_slice(&op));
+    buf_fini(&op);
+    log_old_copy(n, p);
+}
+
+static void send_notice(struct node *n, struct node_peer *p)
+{
+    struct buf op = {0};
+    encode_notice(p, &op);
+    struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
+    links_send(n, p, &m);
+    buf_fini(&op);
+}
+
+void old_copy_notify(struct node *n, struct node_peer *p)
+{
+    send_notice(n, p);
+    log_old_copy(n, p);
+}
+
+void old_copy_duty(struct node *n, struct node_group *g)
+{
+    struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
+    uint32_t count = group_leads(g) ? consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX) : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct node_peer *p = ps[i].lost_acked_entries ? node_peer_of(n, ps[i].id) : NULL;
+        if (p != NULL && peer_linked(p)) {
+            send_notice(n, p);
+        }
+    }
+}
+
+void old_copy_on_notice(struct node *n, struct reader *r)
+{
+    uint64_t disk = reader_u64(r);
+    if (!r->ok || disk != n->opt.node_uuid) {
+        return; /* it was said of the name that this directory had before */
+    }
+    node_log(n, LOG_ERROR, ABOUT(OLD_COPY),
+             "DATA_DIR is an old copy: this node has forgotten votes and writes that it had acknowledged. It rejoins "
+             "as after the loss of its disk");
+    n->meta.disk = prng_u64(&n->prng) | 1;
+    n->opt.node_uuid = n->meta.disk;
+    n->origin = node_origin(n->opt.node_uuid, n->opt.incarnation);
+    cluster_meta_mark_dirty(n);
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (n->groups[i].hosted) {
+            rejoin_forgotten(n, &n->groups[i]);
+            group_touch(n, &n->groups[i]);
+        }
+    }
+    n->meta.disk_id_changed = true;
+}
+
+void old_copy_turn(struct node *n)
+{
+    if (n->meta.disk_id_changed) {
+        links_drop_all(n, "this node's directory has a new name"); /* also where only our HELLO is on its way */
+    }
+    n->meta.disk_id_changed = false;
+}

@@ -1,0 +1,207 @@
+/* See reseed.h.
+ *
+ * The groups' states are of different moments, group 0's of the last (docs/internals/backup.md): so each service makes
+ * the others agree with it, by operations that they know anyhow. Then all groups jump to one index, and everything that
+ * is numbered by it is above what the old cluster gave.
+ *
+ * Invariant: KNOWN is written last. Without it, and the terms before it, nothing here looks like a cluster. */
+#include "nodes/base_node/recovery/reseed.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/disk_job.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+#include "storage/job.h"
+
+#include <stdio.h>
+
+enum { PIECE_BYTES = 1024 * 1024, PAIR_BYTES = 16 };
+
+struct reseeding {
+    struct node *n;
+    struct store *from, *to;
+    struct effects fx;
+    enum store_status st;
+    struct buf *error;
+};
+
+void node_reseed_options(struct node_options *o, slice_t settings)
+{
+    size_t len = strlen(o->creation_settings);
+    slice_t line = layout_find_line(settings);
+    snprintf(o->creation_settings + len, sizeof o->creation_settings - len, "%.*s", (int)line.len,
+             (const char *)line.ptr);
+    for (uint32_t i = 0; i < o->n_members; i++) {
+        o->members[i].services = o->members[i].id == o->self ? layout_all_services() : 0;
+    }
+}
+
+void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index)
+{
+    n->cluster_id = cluster_id;
+    n->members_version = index; /* lists that are read are older */
+}
+
+bool reseed_group_survived(const struct node_group *g)
+{
+    const struct consensus_recovered *r = &g->recover; /* what came from a backup has no term yet */
+    return r->term > 0 || r->snapshot_index > 0;
+}
+
+void reseed_apply(struct node *n, struct node_group *g, uint8_t id, slice_t op)
+{
+    const struct service *s = service_by_id(id);
+    g->applied++;
+    s->apply(n, g,
+             &(struct applied_op){
+                 .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time, .id = id, .op = op});
+    services_call(discard_results, n);
+}
+
+static void failed(struct reseeding *r, enum store_status st, struct store *s)
+{
+    if (st != STORE_OK && r->st == STORE_OK) {
+        r->st = st;
+        buf_append_str(r->error, store_error(s, STORE_UPKEEP));
+    }
+}
+
+static void copy_file(struct reseeding *r, uint32_t group, uint64_t file, uint64_t bytes)
+{
+    struct buf piece = {0};
+    for (uint64_t at = 0; at < bytes && r->st == STORE_OK;) {
+        uint32_t n = bytes - at < PIECE_BYTES ? (uint32_t)(bytes - at) : PIECE_BYTES;
+        buf_clear(&piece);
+        failed(r, store_backlog_read(r->from, group, file, at, n, &piece), r->from);
+        if (r->st == STORE_OK) {
+            failed(r, store_backlog_write(r->to, group, file, at, buf_slice(&piece)), r->to);
+        }
+        at += n;
+    }
+    buf_fini(&piece);
+}
+
+static void write_snapshot(struct reseeding *r, struct effect *e)
+{
+    struct store_job job;
+    struct event ev;
+    for (size_t at = 0; e->type == EF_SNAP_ATTACH && r->from != r->to && at < e->data.len; at += PAIR_BYTES) {
+        copy_file(r, e->group, le64_get(e->data.ptr + at), le64_get(e->data.ptr + at + 8));
+    }
+    disk_job_of(e, &job);
+    if (r->st == STORE_OK) {
+        store_job_run(r->to, &job);
+        failed(r, job.status, r->to);
+    }
+    if (r->st == STORE_OK && disk_job_event(&job, &ev) && ev.type == EV_SNAP_WRITTEN) {
+        r->n->groups[ev.group].snap.slices_away--;
+    }
+    buf_fini(&job.data);
+}
+
+/* Messages that were in memory go to files of the old store, which are copied with the others: an answer may lead to
+ * the next write. */
+static void run_effects(struct reseeding *r)
+{
+    for (uint32_t i = 0; i < r->fx.count && r->st == STORE_OK; i++) {
+        struct effect *e = &r->fx.items[i];
+        if (e->type == EF_SNAP_ATTACH || e->type == EF_SNAP_WRITE || e->type == EF_CLUSTER_META) {
+            write_snapshot(r, e);
+        } else if (e->type == EF_BACKLOG_WRITE) {
+            uint64_t file = e->index, offset = e->offset;
+            uint32_t group = e->group;
+            enum store_status st = store_backlog_write(r->from, group, file, offset, buf_slice(&e->data));
+            struct event ev = {
+                .type = EV_BACKLOG_WRITTEN, .group = group, .index = file, .offset = offset, .ok = st == STORE_OK};
+            failed(r, st, r->from);
+            services_file_io_done(r->n, &r->n->groups[group], &ev);
+        }
+    }
+    effects_clear(&r->fx);
+}
+
+/* A group that nobody had a replica of begins empty, and where the others go on. */
+static void host_empty(struct node *n, struct node_group *g)
+{
+    if (!g->hosted) {
+        group_host_machines(n, g);
+        g->hosted = true;
+    }
+    cluster_version_advance(n, g, n->opt.version_max, g->applied_time);
+}
+
+/* A backup of a cluster version before FEATURE_CLOCK does not relate its log time to Unix time, but its date does. */
+static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
+{
+    if (!g->clock.anchored && backup_time_ms != 0) {
+        struct group_clock c = g->clock;
+        c.anchored = true;
+        c.origin_ms = (int64_t)(backup_time_ms - g->applied_time - c.downtime_ms);
+        group_clock_set(g, &c);
+    }
+}
+
+/* This node alone has a say in it, until the groups' leaders have taken in the others. */
+static void begin_group(struct reseeding *r, struct node_group *g, uint64_t index, struct buf *records)
+{
+    struct node *n = r->n;
+    struct consensus_recovered c = {
+        .term = g->recover.term + 1, .snapshot_index = index, .snapshot_term = g->recover.term + 1};
+    c.config = (struct consensus_config){.count = 1, .members = {{.id = n->opt.self, .voter = true}}};
+    g->recover = c;
+    group_host(n, g, &c);
+    snapshot_request(n, g);
+    log_put_hard_state(records, g->id, c.term, 0, index);
+    while (r->st == STORE_OK && !g->snap.all_written) {
+        run_effects(r);
+        n->now_ms = g->snap.next_step_ms;
+        snapshot_step(n, g);
+    }
+    run_effects(r);
+    g->snap.making = false;
+}
+
+static void write_cluster_meta(struct reseeding *r)
+{
+    struct node *n = r->n;
+    n->meta.n_initial_members = n->meta.replicas = 1;
+    n->meta.initial_members[0] =
+        (struct initial_member){.node = n->opt.self, .disk = n->opt.node_uuid, .services = layout_all_services()};
+    n->meta.bootstrapped = true;
+    n->replication = (struct replication_factor){n->opt.replication_factor, 1};
+    cluster_meta_mark_dirty(n);
+    cluster_meta_turn(n);
+    run_effects(r);
+}
+
+enum store_status node_reseed(struct node *n, struct reseed *reseed, struct store *to, struct buf *error)
+{
+    struct reseeding r = {.n = n, .from = reseed->from, .to = to, .error = error};
+    struct buf records = {0};
+    n->fx = &r.fx;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        host_empty(n, &n->groups[i]);
+        anchor_clock(&n->groups[i], reseed->backup_time_ms);
+    }
+    for (uint32_t i = 0; i < n->opt.groups; i++) { /* group 0 first: the others go by it */
+        services_call(reseed, n, &n->groups[i], reseed);
+        run_effects(&r);
+    }
+    for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
+        begin_group(&r, &n->groups[i], reseed->index, &records);
+    }
+    if (r.st == STORE_OK) {
+        r.st = store_append(to, buf_slice(&records));
+        r.st = r.st == STORE_OK ? store_sync(to) : r.st;
+        buf_append_str(error, r.st == STORE_OK ? "" : store_error(to, STORE_LOG));
+    }
+    if (r.st == STORE_OK) {
+        n->opt.node_uuid = reseed->disk;
+        write_cluster_meta(&r);
+    }
+    n->fx = NULL;
+    effects_fini(&r.fx);
+    buf_fini(&records);
+    return r.st;
+}

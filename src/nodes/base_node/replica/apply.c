@@ -1,0 +1,215 @@
+/* How a group's committed entries are applied: who asked and by which rules, then the service that an entry is for.
+ *
+ * Not responsible for: what is in the log, nor for the machines (service.h). Invariants G1 and G2 of groups.c. */
+#include "nodes/base_node/replica/apply.h"
+
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/state_transfer/checkpoint.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+
+/* Takes the rules off an entry's payload; what is left looks the same whatever they are. */
+static uint32_t strip_version(struct entry *e)
+{
+    if (e->type != ENTRY_VERSIONED || e->payload.len == 0) {
+        return CLUSTER_VERSION_FIRST;
+    }
+    uint32_t version = e->payload.ptr[0];
+    e->payload = slice_of(e->payload.ptr + 1, e->payload.len - 1);
+    return version;
+}
+
+/* The same for who asked. */
+static void strip_requester(struct entry *e, struct applied_op *op)
+{
+    if (e->type == ENTRY_REQUEST) {
+        struct reader r = reader_of(e->payload);
+        op->requester = reader_u32(&r);
+        uint32_t slot = reader_u8(&r);
+        op->ticket = reader_u64(&r);
+        op->wall_ms = reader_u64(&r);
+        op->origin = origin_make(slot, (uint32_t)(op->ticket >> 32));
+        e->payload = slice_of(r.p, reader_left(&r));
+    }
+}
+
+static bool is_operation(const struct entry *e)
+{
+    return e->type == ENTRY_NORMAL || e->type == ENTRY_VERSIONED || e->type == ENTRY_REQUEST;
+}
+
+static uint64_t entry_time(struct entry e)
+{
+    struct applied_op op;
+    strip_version(&e);
+    strip_requester(&e, &op);
+    return is_operation(&e) && e.payload.len >= ENTRY_TIME_BYTES ? le64_get(e.payload.ptr) : 0;
+}
+
+/* G2: the newest time anywhere in our log, committed or not; all of it will be committed before what we propose. What
+ * we proposed in an earlier term and is not there counts for nothing: hours may have passed for that leader alone. */
+uint64_t group_newest_time(const struct node_group *g, const struct consensus_status *st)
+{
+    for (uint64_t i = st->last; i > g->applied; i--) {
+        struct entry e;
+        if (consensus_entry_at(g->consensus, i, &e) && entry_time(e) != 0) {
+            uint64_t t = entry_time(e);
+            return t > g->applied_time ? t : g->applied_time;
+        }
+    }
+    return g->applied_time;
+}
+
+void group_update_counts(struct node *n, struct node_group *g, bool ours)
+{
+    if (g->counts_metrics != ours) {
+        services_call(collect_stats, n, g, g->counts_metrics);
+        g->counts_metrics = ours;
+    }
+}
+
+static void apply_operation(struct node *n, struct node_group *g, const struct entry *e, struct applied_op *op)
+{
+    struct reader r = reader_of(e->payload);
+    uint64_t time = reader_u64(&r);
+    uint8_t id = reader_u8(&r);
+    if (!r.ok) {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
+    }
+    op->index = e->index;
+    op->term = e->term;
+    time = group_clock_advance(g, op, time);
+    g->applied_at_ms = time > g->applied_time ? n->now_ms : g->applied_at_ms;
+    g->applied_time = time > g->applied_time ? time : g->applied_time;
+    g->last_time = time > g->last_time ? time : g->last_time;
+    op->time_ms = g->applied_time;
+    op->id = id;
+    op->op = slice_of(r.p, reader_left(&r));
+    group_update_counts(n, g, e->term == g->led_term);
+    const struct service *s = service_by_id(id);
+    if (id == SERVICE_META && group_clock_apply(n, g, op)) {
+        return;
+    }
+    if (id == SERVICE_META && op->requester != 0) {
+        checkpoint_apply_meta(n, g, op);
+    } else if (id == SERVICE_META) {
+        members_apply(n, g, e->index, op->op);
+    } else if (s != NULL && (op->requester == 0 || (s->authorize != NULL && s->authorize(g, op)))) {
+        s->apply(n, g, op);
+    } else {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+    }
+}
+
+static void observe(struct node *n, struct node_group *g, const struct entry *e)
+{
+    if (n->observer.applied != NULL) {
+        n->observer.applied(n->observer.arg, g->id, e->index, e->term, e->payload, group_digest(g));
+    }
+    if (n->observer.on_output != NULL) {
+        services_report_events(n, g, e->index);
+    }
+}
+
+/* Nobody is to be answered. */
+static void forget_results(struct node *n)
+{
+    services_call(discard_results, n);
+}
+
+/* False: it was written by rules that this program does not know. */
+static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
+{
+    syn_assert(e->index == g->applied + 1);
+    struct applied_op op = {0};
+    if (g->checkpoints != NULL) {
+        checkpoint_before_entry(g, e);
+    }
+    uint32_t version = e->type == ENTRY_REQUEST ? g->cluster_version : strip_version(e);
+    strip_requester(e, &op);
+    g->ticket = op.requester == n->opt.self                   ? op.ticket
+                : g->may.keeps_proposals || op.requester != 0 ? g->ticket
+                                                              : e->index;
+    uint64_t time = is_operation(e) && e->payload.len >= ENTRY_TIME_BYTES ? le64_get(e->payload.ptr) : 0;
+    divergence_before_entry(n, g, version, time);
+    if (!cluster_version_advance(n, g, version, time > g->applied_time ? time : g->applied_time)) {
+        return false;
+    }
+    if (is_operation(e)) {
+        apply_operation(n, g, e, &op);
+    }
+    g->applied = e->index;
+    g->applied_term = e->term;
+    space_applied(n, g);
+    observe(n, g, e);
+    if (g->checkpoints != NULL) {
+        checkpoint_after_entry(n, g, e);
+    }
+    return true;
+}
+
+void group_replay(struct node *n, struct node_group *g, uint64_t first, slice_t run)
+{
+    struct reader r = reader_of(run);
+    struct entry e;
+    while (entry_decode(&r, &e)) {
+        e.index = first++;
+        if (!apply_entry(n, g, &e)) {
+            return;
+        }
+        if (e.type == ENTRY_CONFIG) {
+            bool ok = consensus_config_decode(e.payload, &g->recover.config);
+            syn_assert(ok);
+            g->recover.config_computed = false;
+        }
+        forget_results(n);
+    }
+    g->recover.applied_index = g->applied;
+    g->recover.applied_term = g->applied_term;
+}
+
+static bool next_entry_is_costly(const struct node_group *g)
+{
+    struct entry e;
+    struct applied_op op;
+    if (!consensus_entry_at(g->consensus, g->applied + 1, &e) || !is_operation(&e)) {
+        return false;
+    }
+    strip_version(&e);
+    strip_requester(&e, &op);
+    struct reader r = reader_of(e.payload);
+    reader_u64(&r);
+    return r.ok && services_entry_is_costly(g, slice_of(r.p, reader_left(&r)));
+}
+
+static bool may_apply_next(struct node *n, struct node_group *g)
+{
+    uint64_t waiting_since_ms = g->waiting_since_ms;
+    g->waiting_since_ms = 0;
+    return !n->version_too_old && !n->divergence.found &&
+           (g->checkpoints == NULL || checkpoint_can_apply(g->checkpoints)) &&
+           (!next_entry_is_costly(g) || costly_admits(n, g, waiting_since_ms));
+}
+
+void group_apply_committed(struct node *n, struct node_group *g)
+{
+    struct entry e;
+    uint64_t before = g->applied;
+    while (may_apply_next(n, g) && consensus_take_committed(g->consensus, &e) && apply_entry(n, g, &e)) {
+        if (e.type == ENTRY_CONFIG) {
+            rejoin_config_seen(n, g);
+        }
+    }
+    for (uint64_t ms; g->may.keeps_proposals && consensus_take_latency(g->consensus, &ms);) {
+        metrics_observe_us(&n->metrics, METRIC_CONSENSUS_CERTIFICATE_SECONDS, ms * 1000);
+    }
+    if (g->applied > before) {
+        metrics_observe(&n->metrics, METRIC_CONSENSUS_BATCH_ENTRIES, g->applied - before);
+    }
+    settled_advance(n, g);
+    services_call(send_results, n, g);
+}

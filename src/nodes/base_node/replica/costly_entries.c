@@ -1,0 +1,114 @@
+/* See costly_entries.h. One script cannot be interrupted, and may take longer than an election timeout. So a node
+ * announces that it will pause before it runs one, and rests after it, which lets heartbeats and other entries through.
+ */
+#include "nodes/base_node/replica/costly_entries.h"
+
+#include "nodes/base_node/peers/admin_requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+enum {
+    REST_SHARE = 4, /* a rest takes this part of the turn before it */
+    REST_MS_MAX = 50,
+    GRACE_MS = 400, /* Longer than one script, yet a failover and CACHE_LEASE still fit into REQUEST_TIMEOUT. */
+    ANNOUNCE_EVERY_MS = 500,
+    ANNOUNCEMENT_COVERS_MS = 1500, /* pauses that begin within this time */
+    LENIENT_MS = ANNOUNCEMENT_COVERS_MS + GRACE_MS + 500,
+    LEADER_HEAD_START_MS = 2000,
+};
+
+void costly_begin_turn(struct node *n)
+{
+    struct costly_entries *w = &n->costly;
+    if (w->done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK)) {
+        uint64_t rest = (n->now_ms - w->turn_began_ms) / REST_SHARE;
+        w->rest_until_ms = n->now_ms + (rest < REST_MS_MAX ? rest : REST_MS_MAX);
+    }
+    w->done = 0;
+    w->turn_began_ms = n->now_ms;
+}
+
+void costly_add_work(struct node *n, uint64_t work)
+{
+    n->costly.done += work;
+}
+
+void costly_on_peer_pause(struct node *n)
+{
+    n->costly.lenient_until_ms = n->now_ms + LENIENT_MS;
+}
+
+uint64_t costly_grace_ms(const struct node *n)
+{
+    return n->now_ms < n->costly.lenient_until_ms ? GRACE_MS : 0;
+}
+
+/* Returns true once the peers have been told. PBFT needs no announcement: its timeouts are longer than a script. */
+static bool announce_pauses(struct node *n)
+{
+    static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
+    struct costly_entries *w = &n->costly;
+    uint64_t age = w->announced_ms == 0 ? UINT64_MAX : n->now_ms - w->announced_ms;
+    if (age >= ANNOUNCE_EVERY_MS && !consensus_is_bft(n->opt.protocol)) {
+        struct peer_msg m = {.kind = PEER_FORWARD};
+        m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = slice_of(op, sizeof op)};
+        for (uint32_t i = 0; i < n->n_peers; i++) {
+            if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_SCRIPT_BUDGET) {
+                links_send(n, &n->peers[i], &m);
+                w->announced_turn = age >= ANNOUNCEMENT_COVERS_MS ? n->turn_no : w->announced_turn;
+            }
+        }
+        w->announced_ms = n->now_ms;
+        w->lenient_until_ms = n->now_ms + LENIENT_MS;
+    }
+    return w->announced_turn != n->turn_no;
+}
+
+/* The group that has waited longest goes first. Clients wait for a leader's replica, so that has a head start. */
+static uint64_t waiting_rank(const struct node_group *g, uint64_t waiting_since_ms)
+{
+    return waiting_since_ms + (g->leads ? 0 : LEADER_HEAD_START_MS);
+}
+
+static bool goes_first(struct node *n, const struct node_group *g, uint64_t waiting_since_ms)
+{
+    bool others = false, first = true;
+    for (uint32_t i = 0; i < n->opt.groups && n->costly.contended; i++) {
+        const struct node_group *other = &n->groups[i];
+        if (other->hosted && other->waiting_since_ms != 0) {
+            others = true;
+            first &= waiting_rank(g, waiting_since_ms) <= waiting_rank(other, other->waiting_since_ms);
+        }
+    }
+    n->costly.contended = others;
+    return first;
+}
+
+bool costly_admits(struct node *n, struct node_group *g, uint64_t waiting_since_ms)
+{
+    uint64_t since = waiting_since_ms != 0 ? waiting_since_ms : n->now_ms + 1;
+    if (announce_pauses(n) && n->now_ms >= n->costly.rest_until_ms &&
+        !bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) && goes_first(n, g, since)) {
+        return true;
+    }
+    g->waiting_since_ms = since;
+    n->costly.contended = true;
+    return false;
+}
+
+uint64_t costly_deadline(const struct node *n, const struct node_group *g)
+{
+    if (g->waiting_since_ms == 0) {
+        return UINT64_MAX;
+    }
+    return n->costly.rest_until_ms > n->now_ms ? n->costly.rest_until_ms : n->now_ms;
+}
+
+bool costly_has_backlog(const struct node *n)
+{
+    bool any = false;
+    for (uint32_t i = 0; i < n->opt.groups && n->costly.contended; i++) {
+        any |= n->groups[i].hosted && n->groups[i].waiting_since_ms != 0;
+    }
+    return any;
+}

@@ -1,0 +1,63 @@
+/* A leader sends from memory to those that are up to date, or a little behind; for others the log on disk has
+ * everything since the group's snapshot. So memory does not depend on how rarely snapshots are made. */
+#include "nodes/base_node/replica/entries_in_memory.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+
+enum {
+    KEEP_DIVISOR = 16, /* bytes: this part of the least log, and all groups together a quarter of what may be held */
+    COMMIT_RECORD_DIVISOR =
+        64, /* a start holds this part of the least log, of each group, and reads the rest as it applies it */
+};
+
+bool entries_commit_record_due(const struct node *n, struct node_group *g, uint64_t bytes)
+{
+    g->bytes_since_commit_record += bytes;
+    bool due = g->bytes_since_commit_record > n->opt.log_bytes_least / COMMIT_RECORD_DIVISOR;
+    g->bytes_since_commit_record = due ? 0 : g->bytes_since_commit_record;
+    return due;
+}
+
+static uint64_t keep_bytes(const struct node *n)
+{
+    uint64_t share = n->opt.held_bytes_max / 4 / n->opt.groups, most = n->opt.log_bytes_least / KEEP_DIVISOR;
+    most = share > 0 && share < most ? share : most;
+    return node_memory_above(n, 3) ? most / 8 : most;
+}
+
+void entries_evict(const struct node *n, struct node_group *g)
+{
+    uint64_t durable = consensus_durable(g->consensus), upto = g->applied < durable ? g->applied : durable;
+    uint64_t keep = keep_bytes(n), most = bound_of(n->opt.bounds, BOUND_KEEP_ENTRIES),
+             held = consensus_log_entries(g->consensus);
+    if (consensus_log_bytes(g->consensus) > keep + keep / 4 ||
+        (held > most + most / 4 && bound_reached(n->opt.bounds, BOUND_KEEP_ENTRIES, held))) {
+        consensus_forget(g->consensus, consensus_keep_from(g->consensus, upto, most, keep));
+    }
+}
+
+void entries_request_reads(struct node *n, struct node_group *g)
+{
+    node_id_t to;
+    uint64_t from, upto;
+    while (consensus_wants_entries(g->consensus, &to, &from, &upto)) {
+        struct effect *e = effects_add(n->fx, EF_LOG_READ);
+        e->group = g->id;
+        e->index = from;
+        e->offset = upto;
+        e->peer = to;
+    }
+}
+
+void entries_on_read(struct node *n, struct node_group *g, const struct event *ev)
+{
+    consensus_entries(g->consensus, ev->peer, ev->index, ev->data, ev->ok ? (uint32_t)ev->value : 0);
+    group_touch(n, g);
+}

@@ -1,0 +1,222 @@
+/* See settled_index.h.
+ *
+ * The leader computes the index from its services. Followers need it only to pass the barrier, so the leader sends it
+ * only then, and a group without transactions or scripts across services has no further messages.
+ *
+ * Held output survives a change of leader: it states committed facts, and to its receiver it is just a late message. */
+#include "nodes/base_node/replica/settled_index.h"
+
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+#include "utils/alloc.h"
+#include "utils/mutant.h"
+
+#include <stdlib.h>
+
+struct held_output {
+    struct list link;
+    uint64_t index;
+    settled_send_fn send; /* NULL for an answer */
+    uint64_t to;          /* for an answer, the origin of its request */
+    uint64_t seq;
+    enum reply_kind kind;
+    size_t len;
+    uint8_t bytes[];
+};
+
+void settled_init(struct group_settled *s)
+{
+    *s = (struct group_settled){0};
+    list_init(&s->held);
+}
+
+void settled_fini(struct group_settled *s)
+{
+    list_each_safe (it, &s->held) {
+        free(CONTAINER_OF(it, struct held_output, link));
+    }
+    settled_init(s);
+}
+
+static bool exchanges_index(const struct node *n, const struct node_peer *p)
+{
+    return n->opt.version_max >= FEATURE_SETTLED_INDEX && p->version_max >= FEATURE_SETTLED_INDEX;
+}
+
+/* A leader that runs an older release never sends the index, and answers without waiting for it. Waiting here would
+ * protect nothing, and would lose the replies that only this replica sends. */
+static bool follows_older_leader(struct node *n, const struct node_group *g)
+{
+    const struct node_peer *leader = g->leads ? NULL : node_peer_of(n, g->leader);
+    return leader != NULL && peer_linked(leader) && !exchanges_index(n, leader);
+}
+
+bool settled_covers(struct node *n, const struct node_group *g, uint64_t index)
+{
+    return index <= g->settled.index || consensus_is_bft(n->opt.protocol) || follows_older_leader(n, g);
+}
+
+void settled_raise_barrier(struct node_group *g, uint64_t index)
+{
+    if (index > g->settled.barrier && !MUTANT("SETTLED_BARRIER")) {
+        g->settled.barrier = index;
+    }
+}
+
+static struct held_output *hold(struct node_group *g, uint64_t index, uint64_t to, slice_t bytes)
+{
+    struct held_output *h = xmalloc(sizeof *h + bytes.len);
+    syn_assert(bytes.len > 0);
+    *h = (struct held_output){.index = index, .to = to, .len = bytes.len};
+    memcpy(h->bytes, bytes.ptr, bytes.len);
+    list_push_back(&g->settled.held, &h->link);
+    g->settled.held_bytes += bytes.len;
+    return h;
+}
+
+void settled_hold(struct node_group *g, uint64_t index, settled_send_fn send, uint64_t to, slice_t bytes)
+{
+    hold(g, index, to, bytes)->send = send;
+}
+
+/* An origin names one start of a node, so a late answer never reaches a restarted node that has reused its number. */
+static struct node_peer *peer_of_origin(struct node *n, uint64_t origin)
+{
+    for (uint32_t i = 0; i < n->n_peers; i++) {
+        if (n->peers[i].origin == origin && peer_linked(&n->peers[i])) {
+            return &n->peers[i];
+        }
+    }
+    return NULL;
+}
+
+static void send_reply(struct node *n, uint64_t origin, uint64_t seq, struct reply a)
+{
+    struct node_peer *p = origin != n->origin ? peer_of_origin(n, origin) : NULL;
+    if (origin == n->origin) {
+        request_answer(n, seq, a);
+    } else if (p != NULL) {
+        reply_send(n, p, seq, a);
+    }
+}
+
+static void reply_when_settled(struct node *n, struct node_group *g, uint64_t index, uint64_t origin, uint64_t seq,
+                               struct reply a)
+{
+    if (settled_covers(n, g, index)) {
+        send_reply(n, origin, seq, a);
+        return;
+    }
+    struct held_output *h = hold(g, index, origin, a.bytes);
+    h->seq = seq;
+    h->kind = a.kind;
+}
+
+void settled_reply(struct node *n, struct node_group *g, uint64_t index, struct request_id req, struct reply a)
+{
+    uint64_t origin = req.origin & ~(uint64_t)1;
+    if (origin == n->origin || (origin != 0 && g->may.reply)) {
+        reply_when_settled(n, g, index, origin, req.seq, a);
+    }
+}
+
+void settled_reply_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
+                        struct reply a)
+{
+    const struct node_peer *p = node_peer_of(n, from);
+    if (from == 0 || (p != NULL && peer_linked(p))) {
+        reply_when_settled(n, g, index, from == 0 ? n->origin : p->origin, seq, a);
+    }
+}
+
+/* Sending may hold further output, so what is due leaves the group's list first. */
+static void release(struct node *n, struct node_group *g)
+{
+    struct list due;
+    list_init(&due);
+    list_each_safe (it, &g->settled.held) {
+        struct held_output *h = CONTAINER_OF(it, struct held_output, link);
+        if (settled_covers(n, g, h->index)) {
+            g->settled.held_bytes -= h->len;
+            list_remove(it);
+            list_push_back(&due, it);
+        }
+    }
+    list_each_safe (it, &due) {
+        struct held_output *h = CONTAINER_OF(it, struct held_output, link);
+        slice_t bytes = slice_of(h->bytes, h->len);
+        if (h->send != NULL) {
+            h->send(n, h->to, bytes);
+        } else {
+            send_reply(n, h->to, h->seq, (struct reply){h->kind, bytes});
+        }
+        free(h);
+    }
+}
+
+static void raise_index(struct node *n, struct node_group *g, uint64_t index)
+{
+    if (index > g->settled.index) {
+        g->settled.index = index;
+        release(n, g);
+    }
+}
+
+static void send_index(struct node *n, const struct node_group *g, struct node_peer *p)
+{
+    if (p != NULL && peer_linked(p) && exchanges_index(n, p)) {
+        struct peer_msg m = {.kind = PEER_SETTLED, .u.settled = {.group = g->id, .index = g->settled.index}};
+        links_send(n, p, &m);
+    }
+}
+
+static void announce(struct node *n, struct node_group *g)
+{
+    const struct consensus_config *replicas = consensus_config_now(g->consensus);
+    for (uint32_t i = 0; i < replicas->count; i++) {
+        send_index(n, g, node_peer_of(n, replicas->members[i].id));
+    }
+    g->settled.announced = g->settled.index;
+}
+
+void settled_advance(struct node *n, struct node_group *g)
+{
+    struct group_settled *s = &g->settled;
+    if (!group_leads(g) || consensus_is_bft(n->opt.protocol)) {
+        return;
+    }
+    raise_index(n, g, services_settled_index(g));
+    if (s->announced < s->barrier && s->announced < s->index) {
+        announce(n, g);
+    }
+}
+
+void settled_duty(struct node *n, struct node_group *g)
+{
+    const struct group_settled *s = &g->settled;
+    if (follows_older_leader(n, g)) {
+        release(n, g);
+    } else if (!g->leads && (s->index < s->barrier || !list_empty(&s->held))) {
+        send_index(n, g, node_peer_of(n, g->leader));
+    }
+}
+
+void settled_on_peer(struct node *n, struct node_peer *from, const struct peer_settled *m)
+{
+    if (m->group >= n->opt.groups || consensus_is_bft(n->opt.protocol)) {
+        metrics_refused(&n->metrics, REFUSED_PEER);
+        return;
+    }
+    struct node_group *g = &n->groups[m->group];
+    if (!g->hosted) {
+        return;
+    }
+    if (!g->leads) {
+        raise_index(n, g, m->index);
+    } else if (m->index < g->settled.index) {
+        send_index(n, g, from);
+    }
+}

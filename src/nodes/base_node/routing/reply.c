@@ -1,0 +1,176 @@
+/* See reply.h. */
+#include "nodes/base_node/routing/reply.h"
+
+#include "communication/resp.h"
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/mutant.h"
+
+struct reply reply_from_resp(slice_t reply)
+{
+    return (struct reply){reply.len > 0 && reply.ptr[0] == '-' ? REPLY_REFUSED : REPLY_RESULT, reply};
+}
+
+struct reply reply_malformed(void)
+{
+    return (struct reply){REPLY_UNCERTAIN, SLICE_LIT("-UNCERTAIN the leader's answer cannot be read, so it may have "
+                                                     "been done or not: do the nodes run different versions?\r\n")};
+}
+
+bool reply_kind_is_sent(const struct node *n, const struct node_peer *to)
+{
+    return n->opt.version_max >= 2 && to->version_max >= 2;
+}
+
+void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a)
+{
+    struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
+    syn_assert(a.kind != REPLY_UNCERTAIN);
+    m.u.forward_reply.req = req;
+    m.u.forward_reply.status = !reply_kind_is_sent(n, to) ? FORWARD_OK
+                               : a.kind == REPLY_RESULT   ? FORWARD_RESULT
+                                                          : FORWARD_REFUSED;
+    m.u.forward_reply.payload = a.bytes;
+    links_send(n, to, &m);
+}
+
+/* Results of writes of services with any_first_byte are never errors. All others begin with the type of a RESP3 value,
+ * or with a code below '-'. A program of version 1 takes every '-' for an error. */
+static struct reply reply_from_old_peer(const struct node *n, const struct request *r, slice_t bytes)
+{
+    syn_assert(r->payload.len > 0);
+    const struct service *s = service_by_id(r->payload.ptr[0]);
+    bool any_byte = r->kind == REQUEST_WRITE && s != NULL && s->any_first_byte && n->opt.version_max >= 2;
+    return any_byte ? reply_result(bytes) : reply_from_resp(bytes);
+}
+
+struct reply reply_from_peer(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes)
+{
+    switch (status) {
+    case FORWARD_RESULT:
+        return reply_result(bytes);
+    case FORWARD_REFUSED:
+        return (struct reply){REPLY_REFUSED, bytes};
+    default:
+        return reply_from_old_peer(n, r, bytes);
+    }
+}
+
+/* --- forms */
+
+struct format_matcher {
+    struct reader r;
+    uint32_t groups, n_requested;
+    uint32_t repeat; /* of (...) */
+    uint8_t last;    /* the newest u8 */
+};
+
+static bool is_resp(slice_t s)
+{
+    return s.len > 0 && resp_reply_size(s) == s.len;
+}
+
+/* The bracket that closes the one at `open`. */
+static const char *closing_bracket(const char *open)
+{
+    uint32_t depth = 0;
+    for (const char *at = open;; at++) {
+        syn_assert(*at != '\0');
+        depth += *at == '[' || *at == '{' || *at == '(';
+        depth -= *at == ']' || *at == '}' || *at == ')';
+        if (depth == 0) {
+            return at;
+        }
+    }
+}
+
+static void match(struct format_matcher *f, const char *from, const char *to);
+
+/* Everything in a form takes at least a byte, so that a large count ends with the answer. */
+static void match_repeated(struct format_matcher *f, uint32_t n, const char *from, const char *to)
+{
+    for (uint32_t i = 0; i < n && f->r.ok; i++) {
+        match(f, from, to);
+    }
+}
+
+static void match_list(struct format_matcher *f, const char *from, const char *to)
+{
+    uint32_t n = reader_u32(&f->r);
+    bool exact = *from == '=';
+    f->r.ok = f->r.ok && (!exact || n == f->n_requested);
+    match_repeated(f, n, from + exact, to);
+}
+
+/* Forms are ours, and as deep as their text: nothing from outside decides how often this calls itself. */
+static void match(struct format_matcher *f, const char *from, const char *to)
+{
+    for (const char *at = from; at < to && f->r.ok; at++) {
+        const char *end = *at == '[' || *at == '{' || *at == '(' ? closing_bracket(at) : at;
+        switch (*at) {
+        case '0':
+            f->r.ok = reader_u8(&f->r) == 0 && f->r.ok;
+            break;
+        case 'b':
+            f->last = reader_u8(&f->r);
+            break;
+        case 'w':
+            reader_u32(&f->r);
+            break;
+        case 'q':
+            reader_u64(&f->r);
+            break;
+        case 's':
+            reader_bytes(&f->r);
+            break;
+        case 'r':
+            f->r.ok = is_resp(reader_bytes(&f->r));
+            break;
+        case 'g':
+            f->r.ok = reader_u32(&f->r) < f->groups && f->r.ok;
+            break;
+        case 'p':
+            f->repeat = reader_u32(&f->r);
+            break;
+        case '(':
+            match_repeated(f, f->repeat, at + 1, end);
+            break;
+        case '[':
+            match_list(f, at + 1, end);
+            break;
+        case '{':
+            if (f->last == 0) {
+                match(f, at + 1, end);
+            }
+            break;
+        case '*':
+            reader_take(&f->r, reader_left(&f->r));
+            break;
+        default:
+            SYN_UNREACHABLE();
+        }
+        at = end;
+    }
+}
+
+bool reply_matches_format(const struct reply_format *form, uint32_t groups, struct reply a)
+{
+    if (MUTANT("I34_ANSWER")) {
+        return true;
+    }
+    if (a.kind != REPLY_RESULT) {
+        return is_resp(a.bytes) && a.bytes.ptr[0] == '-';
+    }
+    if (form->text == NULL) {
+        return is_resp(a.bytes);
+    }
+    struct format_matcher f = {.r = reader_of(a.bytes), .groups = groups, .n_requested = form->n_requested};
+    match(&f, form->text, form->text + strlen(form->text));
+    return reader_done(&f.r);
+}

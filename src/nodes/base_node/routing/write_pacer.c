@@ -1,0 +1,57 @@
+/* See write_pacer.h. */
+#include "nodes/base_node/routing/write_pacer.h"
+
+#include "utils/assert.h"
+
+enum { QUIET_MS = 10 }; /* without a write: the load is over, or the last wave is stuck */
+
+uint64_t pacer_add(struct write_pacer *p, uint64_t client, uint64_t now_ms)
+{
+    if (p->next.pending_writes++ == 0) {
+        p->next.at_ms = now_ms;
+    }
+    p->next.clients[client / 64 % PACER_BITMAP_WORDS] |= UINT64_C(1) << client % 64;
+    return p->n_flushed + 1;
+}
+
+static uint32_t clients_in(const struct pacer_batch *a, const struct pacer_batch *b)
+{
+    uint32_t n = 0;
+    for (int i = 0; i < PACER_BITMAP_WORDS; i++) {
+        n += (uint32_t)__builtin_popcountll(a->clients[i] | b->clients[i]);
+    }
+    return n;
+}
+
+bool pacer_try_flush(struct write_pacer *p, const struct bounds *bounds, uint64_t now_ms)
+{
+    if (p->next.pending_writes == 0) {
+        return true;
+    }
+    bool quiet = p->next.at_ms > p->last.at_ms + QUIET_MS;
+    uint32_t here = clients_in(&p->next, &p->next), expected = quiet ? 0 : p->expected_clients;
+    uint32_t about = p->last.pending_writes > 0 && !quiet ? clients_in(&p->next, &p->last) : here;
+    uint32_t wanted = about > expected ? about : expected;
+    if (here < wanted && now_ms < pacer_deadline_ms(p) && bound_reached(bounds, BOUND_WAVE, wanted)) {
+        return false;
+    }
+    uint32_t fewer = expected - (expected + 3) / 4;
+    *p = (struct write_pacer){
+        .last = p->next, .n_flushed = p->n_flushed + 1, .expected_clients = about > fewer ? about : fewer};
+    p->last.at_ms = now_ms;
+    return true;
+}
+
+void pacer_on_done(struct write_pacer *p, uint64_t batch, uint32_t writes)
+{
+    syn_assert(batch <= p->n_flushed);
+    if (batch != 0 && batch == p->n_flushed) {
+        syn_assert(writes <= p->last.pending_writes);
+        p->last.pending_writes -= writes;
+    }
+}
+
+uint64_t pacer_deadline_ms(const struct write_pacer *p)
+{
+    return p->next.pending_writes > 0 ? p->next.at_ms + PACER_WAIT_MS : UINT64_MAX;
+}

@@ -1,0 +1,149 @@
+/* Keeps the numbers that say when a group is snapshotted (snapshot_policy.h), and has backlog files removed that nobody
+ * needs.
+ *
+ * Not responsible for making snapshots (base_node/snapshots.c). Idle groups are looked at, too: one old entry is enough
+ * to keep the whole log. Places in the log are counted in bytes that were given to it since the node began; they are a
+ * block's header or so off, which does not matter. */
+#include "nodes/base_node/snapshots/disk_space.h"
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/recovery/old_copy.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/reads.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "nodes/service_calls.h"
+
+#define LOG_BEGINS (UINT64_C(1) << 50) /* what was in the log before the node began lies before it */
+
+enum {
+    BLOCK_BYTES = 512, /* the least that a write takes */
+    CHECK_INTERVAL_MS = 1000,
+    LOW_RETRY_MS = 250,
+    FAILED_RETRY_MS = 1000,
+    RECLAIM_BYTES_MIN = 16 * 1024 * 1024, /* files that can go at once are worth a look at the directory */
+};
+
+/* Only its changes matter. */
+static uint64_t state_weight(const struct node_group *g)
+{
+    uint64_t sum = 0;
+    services_each (s) {
+        sum += (*s)->machine->snapshot_bytes(g->machine[(*s)->id]);
+    }
+    return sum;
+}
+
+/* The part of the newest snapshot that the next one will not have: as much as the state has become smaller. */
+static uint64_t shrunk(const struct group_space *s, uint64_t weight)
+{
+    uint64_t was = s->state_estimate, less = was > weight ? was - weight : 0;
+    while (was >> 20 != 0) {
+        was >>= 1;
+        less >>= 1;
+    }
+    return was > 0 ? s->state_bytes / was * less : 0;
+}
+
+void space_init(struct node *n)
+{
+    n->log_offset = LOG_BEGINS;
+    n->disk = (struct snapshot_disk){.log_min = n->opt.log_bytes_least, .free_bytes = UINT64_MAX};
+}
+
+/* As long as 3d04532 may be started here again the log is kept short: it holds in memory what no snapshot covers. */
+void space_on_disk_status(struct node *n, uint64_t log, uint64_t room)
+{
+    n->disk.log = log;
+    n->disk.free_bytes = room;
+    n->disk.log_max = n->cluster_version == CLUSTER_VERSION_FIRST ? n->disk.log_min : 0;
+}
+
+void space_recovered(struct node_group *g, uint64_t log_bytes)
+{
+    g->space.log_from = log_bytes > 0 ? LOG_BEGINS - log_bytes : 0;
+}
+
+void space_logged(struct node *n, uint64_t bytes)
+{
+    n->log_offset += (bytes + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+}
+
+void space_applied(const struct node *n, struct node_group *g)
+{
+    struct group_space *s = &g->space;
+    s->log_from = s->log_from != 0 ? s->log_from : n->log_offset;
+    s->log_from_next = s->log_from_next != 0 ? s->log_from_next : n->log_offset;
+}
+
+static void set_state(struct node *n, struct node_group *g, uint64_t bytes)
+{
+    n->disk.state += bytes - g->space.state_bytes;
+    g->space.state_bytes = bytes;
+}
+
+void space_ended(struct node *n, struct node_group *g)
+{
+    set_state(n, g, 0);
+}
+
+void space_restored(struct node *n, struct node_group *g, uint64_t bytes)
+{
+    set_state(n, g, bytes);
+    g->space.state_estimate = state_weight(g);
+    g->space.dead_bytes = 0;
+}
+
+void space_snapshot_started(struct node *n, struct node_group *g)
+{
+    g->space.log_from_next = 0;
+    g->space.state_estimate_next = state_weight(g);
+    g->space.retry_ms = n->disk.low ? n->now_ms + LOW_RETRY_MS : 0;
+}
+
+void space_snapshot_failed(const struct node *n, struct node_group *g)
+{
+    g->space.retry_ms = n->now_ms + FAILED_RETRY_MS;
+}
+
+void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes)
+{
+    g->space.log_from = g->space.log_from_next;
+    g->space.state_estimate = g->space.state_estimate_next;
+    g->space.dead_bytes = 0;
+    set_state(n, g, bytes);
+}
+
+static uint64_t log_of(const struct node *n, const struct node_group *g)
+{
+    return g->space.log_from != 0 ? n->log_offset - g->space.log_from + 1 : 0;
+}
+
+bool space_can_defer_snapshot(const struct node *n, const struct node_group *g)
+{
+    return !n->disk.low && log_of(n, g) < 2 * snapshot_log_bound(&n->disk);
+}
+
+bool space_wants_snapshot(const struct node *n, const struct node_group *g)
+{
+    struct snapshot_group use = {.log = log_of(n, g), .state = g->space.state_bytes, .dead = g->space.dead_bytes};
+    return n->now_ms >= g->space.retry_ms && snapshot_is_due(&n->disk, &use);
+}
+
+void space_duty(struct node *n, struct node_group *g)
+{
+    struct group_space *s = &g->space;
+    if (n->now_ms >= s->next_check_ms || n->disk.low) {
+        uint64_t reclaimable = 0, pinned = 0;
+        s->next_check_ms = n->now_ms + CHECK_INTERVAL_MS;
+        services_reclaimable_bytes(g, &reclaimable, &pinned);
+        s->dead_bytes = pinned + shrunk(s, state_weight(g));
+        if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN)) {
+            services_prune_files(n, g);
+        }
+    }
+    if (space_wants_snapshot(n, g)) {
+        group_touch(n, g);
+    }
+}

@@ -1,0 +1,46 @@
+/* What a snapshot would say of a group's state now, as one digest: replicas that applied the same entries have the same
+ * (docs/internals/snapshots.md, "Order"). For checkers: the whole cut is made at once. */
+#include "nodes/base_node/state_transfer/checkpoint.h"
+#include "nodes/node_state.h"
+
+#include <sodium.h>
+
+static void hash_snapshot(void *machine, const struct machine_ops *of, crypto_generichash_state *to)
+{
+    struct buf piece = {0};
+    for (bool end = false; !end; buf_clear(&piece)) {
+        uint8_t id = 0;
+        end = of->snapshot_step(machine, SIZE_MAX, &piece, &id);
+        crypto_generichash_update(to, &id, piece.len > 0);
+        crypto_generichash_update(to, piece.ptr, piece.len);
+    }
+    buf_fini(&piece);
+}
+
+bool node_snapshot_digest(struct node *n, uint32_t group, uint8_t out[NODE_DIGEST_BYTES])
+{
+    struct node_group *g = &n->groups[group];
+    if (!g->hosted || (g->snap.making && !g->snap.all_written)) {
+        return false;
+    }
+    struct buf head = {0};
+    buf_put_u32(&head, g->cluster_version);
+    buf_put_u64(&head, g->applied_time);
+    group_clock_save(&g->clock, g->cluster_version, &head);
+    if (g->checkpoints != NULL) {
+        buf_put_u64(&head, g->checkpoints->history.pending_index);
+        buf_put_u64(&head, g->checkpoints->history.logged_bytes);
+    }
+    services_each (s) {
+        (*s)->machine->snapshot_begin(g->machine[(*s)->id], g->cluster_version, &head, NULL);
+    }
+    crypto_generichash_state state;
+    crypto_generichash_init(&state, NULL, 0, NODE_DIGEST_BYTES);
+    crypto_generichash_update(&state, head.ptr, head.len);
+    services_each (s) {
+        hash_snapshot(g->machine[(*s)->id], (*s)->machine, &state);
+    }
+    crypto_generichash_final(&state, out, NODE_DIGEST_BYTES);
+    buf_fini(&head);
+    return true;
+}

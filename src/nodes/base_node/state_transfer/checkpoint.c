@@ -1,0 +1,282 @@
+/* Names the state behind each mark, and has the members agree on snapshots and on the rules that all of them know
+ * (checkpoint.h).
+ *
+ * The list for a mark: a row of 32 bytes that says what the others are, the digests of the agreed snapshot's chunks and
+ * pieces, and those of the runs of entries since. A mark is named once this node knows the snapshot: it may still be at
+ * making its own, which the others have agreed on. */
+#include "nodes/base_node/state_transfer/checkpoint.h"
+
+#include "nodes/base_node/members.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+enum { REQUEST_INTERVAL_MS = 200 };
+
+void checkpoint_init(struct node *n, struct node_group *g)
+{
+    if (!consensus_is_bft(n->opt.protocol) || g->checkpoints != NULL) {
+        return;
+    }
+    g->checkpoints = xcalloc(1, sizeof *g->checkpoints);
+    struct history_options o = {.crypto = n->opt.crypto,
+                                .members = g->placement.count,
+                                .log_least = n->opt.log_bytes_least,
+                                .run_bytes = (uint32_t)bound_of(n->opt.bounds, BOUND_PART_BYTES)};
+    history_init(&g->checkpoints->history, &o);
+}
+
+static void snapshot_forget(struct checkpoint_snapshot *s)
+{
+    buf_fini(&s->digests);
+    for (uint32_t i = 0; i < SERVICE_IDS; i++) {
+        buf_fini(&s->locations[i]);
+    }
+    *s = (struct checkpoint_snapshot){0};
+}
+
+void checkpoint_free(struct node_group *g)
+{
+    struct group_checkpoints *p = g->checkpoints;
+    if (p == NULL) {
+        return;
+    }
+    history_fini(&p->history);
+    for (uint32_t i = 0; i < CHECKPOINT_MARKS; i++) {
+        free(p->marks[i].runs);
+    }
+    snapshot_forget(&p->snapshots[0]);
+    snapshot_forget(&p->snapshots[1]);
+    struct buf *all[] = {&p->stream.frame, &p->stream.out,     &p->trailer,        &p->restored_history,
+                         &p->sender.bytes, &p->receiver.piece, &p->receiver.wanted};
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        buf_fini(all[i]);
+    }
+    free(p);
+    g->checkpoints = NULL;
+}
+
+struct checkpoint_snapshot *checkpoint_find_snapshot(struct group_checkpoints *p, uint64_t index)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        if (index != 0 && p->snapshots[i].index == index) {
+            return &p->snapshots[i];
+        }
+    }
+    return NULL;
+}
+
+struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p, uint64_t index, uint64_t term)
+{
+    struct checkpoint_snapshot *s = checkpoint_find_snapshot(p, index);
+    s = s != NULL ? s : &p->snapshots[p->snapshots[0].index != 0 && p->snapshots[0].index == p->history.agreed.index];
+    snapshot_forget(s);
+    s->index = index;
+    s->term = term;
+    return s;
+}
+
+/* --- marks */
+
+void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *l)
+{
+    buf_put_u64(out, l->index);
+    buf_put_u64(out, l->term);
+    buf_put_u64(out, l->upto);
+    buf_put_u32(out, l->chunks);
+    buf_put_u32(out, l->pieces);
+}
+
+bool checkpoint_manifest_decode(slice_t manifest, struct checkpoint_manifest *out)
+{
+    struct reader r = reader_of(manifest);
+    *out = (struct checkpoint_manifest){.index = reader_u64(&r),
+                                        .term = reader_u64(&r),
+                                        .upto = reader_u64(&r),
+                                        .chunks = reader_u32(&r),
+                                        .pieces = reader_u32(&r)};
+    return r.ok && (uint64_t)out->chunks + out->pieces <= reader_left(&r) / CONSENSUS_DIGEST_BYTES &&
+           (out->index != 0) == (out->pieces != 0) && out->upto >= out->index;
+}
+
+const struct checkpoint_mark *checkpoint_find_mark(const struct group_checkpoints *p, uint64_t seq)
+{
+    for (uint32_t i = 0; i < CHECKPOINT_MARKS; i++) {
+        if (seq != 0 && p->marks[i].seq == seq) {
+            return &p->marks[i];
+        }
+    }
+    return NULL;
+}
+
+static void publish_mark(struct node_group *g, struct checkpoint_mark *m)
+{
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, m->snapshot);
+    if (m->snapshot != 0 && (s == NULL || !s->complete)) {
+        return;
+    }
+    struct buf manifest = {0};
+    checkpoint_manifest_encode(
+        &manifest, &(struct checkpoint_manifest){
+                       .index = m->snapshot,
+                       .term = s != NULL ? s->term : 0,
+                       .upto = m->index,
+                       .chunks = s != NULL ? s->chunks : 0,
+                       .pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) - s->chunks : 0});
+    if (s != NULL) {
+        buf_append_slice(&manifest, buf_slice(&s->digests));
+    }
+    for (uint32_t i = 0; i < m->n_runs; i++) {
+        buf_append(&manifest, m->runs[i].digest.b, CONSENSUS_DIGEST_BYTES);
+    }
+    consensus_checkpoint_digests(g->consensus, m->seq, buf_slice(&manifest));
+    m->published = true;
+    buf_fini(&manifest);
+}
+
+void checkpoint_publish(struct node_group *g)
+{
+    for (uint32_t i = 0; i < CHECKPOINT_MARKS && g->consensus != NULL; i++) {
+        struct checkpoint_mark *m = &g->checkpoints->marks[(g->checkpoints->n_marks + i) % CHECKPOINT_MARKS];
+        if (m->seq != 0 && !m->published) {
+            publish_mark(g, m);
+        }
+    }
+}
+
+static void on_mark(struct node *n, struct node_group *g, uint64_t seq)
+{
+    struct group_checkpoints *p = g->checkpoints;
+    bool due = history_mark(&p->history);
+    struct checkpoint_mark m = {.seq = seq, .index = g->applied, .snapshot = p->history.agreed.index};
+    m.runs = history_runs(&p->history, &m.n_runs);
+    if (m.runs != NULL) { /* else a start comes by it on its way to one that is proven */
+        struct checkpoint_mark *at = &p->marks[p->n_marks++ % CHECKPOINT_MARKS];
+        free(at->runs);
+        *at = m;
+    }
+    if (due) {
+        checkpoint_snapshot_begin(n, g);
+    }
+    checkpoint_publish(g);
+}
+
+void checkpoint_before_entry(struct node_group *g, const struct entry *e)
+{
+    history_entry(&g->checkpoints->history, e);
+}
+
+void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e)
+{
+    struct reader r = reader_of(e->payload);
+    if (e->type == ENTRY_CHECKPOINT) {
+        on_mark(n, g, reader_u64(&r));
+    }
+}
+
+/* --- words */
+
+static void on_snapshot_vote(struct node *n, struct node_group *g, const struct applied_op *e, struct reader *r)
+{
+    struct group_checkpoints *p = g->checkpoints;
+    struct history_snapshot s = {.index = reader_u64(r), .bytes = 0};
+    s.bytes = reader_u64(r);
+    slice_t root = reader_take(r, sizeof s.root);
+    if (!reader_done(r)) {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
+    }
+    memcpy(&s.root, root.ptr, sizeof s.root);
+    if (history_vote_snapshot(&p->history, e->requester, &s)) {
+        p->agreed_at = e->index;
+        group_touch(n, g);
+    }
+}
+
+void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    struct reader r = reader_of(e->op);
+    uint8_t what = reader_u8(&r);
+    if (what == META_SNAPSHOT_VOTE) {
+        on_snapshot_vote(n, g, e, &r);
+        return;
+    }
+    if (what == META_SNAPSHOT_REQUEST && reader_done(&r)) {
+        history_request_snapshot(&g->checkpoints->history, e->requester);
+        return;
+    }
+    uint32_t version = reader_u32(&r);
+    if (what != META_VERSION_MAX || !reader_done(&r) || version == 0) {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
+    }
+    uint32_t all = history_report_version(&g->checkpoints->history, e->requester, version);
+    cluster_version_advance(n, g, all, e->time_ms); /* lower ones change nothing */
+}
+
+struct history_digest checkpoint_root_digest(const struct node *n, const struct checkpoint_snapshot *s)
+{
+    struct history_digest root = {0};
+    struct buf b = {0};
+    buf_put_u32(&b, s->chunks);
+    buf_append_slice(&b, buf_slice(&s->digests));
+    consensus_digest(n->opt.crypto, buf_slice(&b), root.b);
+    buf_fini(&b);
+    return root;
+}
+
+static bool propose(struct node *n, struct node_group *g, struct buf *op)
+{
+    uint64_t index;
+    bool ok = group_propose(n, g, buf_slice(op), &index) == PROPOSE_OK;
+    buf_fini(op);
+    return ok;
+}
+
+/* Most of it once in a life of this node: what was proposed is not lost before it ends. */
+static void propose_reports(struct node *n, struct node_group *g)
+{
+    struct group_checkpoints *p = g->checkpoints;
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(p, p->history.pending_index);
+    const struct history_member *self = history_member(&p->history, n->opt.self);
+    if (s != NULL && s->complete && p->voted_index != s->index && (self == NULL || self->vote.index != s->index)) {
+        struct history_digest root = checkpoint_root_digest(n, s);
+        struct buf op = {0};
+        buf_put_u8(&op, SERVICE_META);
+        buf_put_u8(&op, META_SNAPSHOT_VOTE);
+        buf_put_u64(&op, s->index);
+        buf_put_u64(&op, s->bytes);
+        buf_append(&op, root.b, sizeof root.b);
+        p->voted_index = propose(n, g, &op) ? s->index : p->voted_index;
+    }
+    if (p->history.pending_index == 0 && n->now_ms >= p->next_request_ms &&
+        space_wants_snapshot(n, g)) { /* again and again: marks come with batches */
+        struct buf op = {0};
+        buf_put_u8(&op, SERVICE_META);
+        buf_put_u8(&op, META_SNAPSHOT_REQUEST);
+        propose(n, g, &op);
+        p->next_request_ms = n->now_ms + REQUEST_INTERVAL_MS;
+    }
+    /* Reads carry no time. After a restart this entry counts the downtime before this node answers any. */
+    if (!p->version_sent && (self == NULL || self->version != n->opt.version_max || self->version >= FEATURE_CLOCK)) {
+        struct buf op = {0};
+        buf_put_u8(&op, SERVICE_META);
+        buf_put_u8(&op, META_VERSION_MAX);
+        buf_put_u32(&op, n->opt.version_max);
+        p->version_sent = propose(n, g, &op);
+    }
+}
+
+void checkpoint_turn(struct node *n, struct node_group *g)
+{
+    if (g->ready) {
+        propose_reports(n, g);
+    }
+    checkpoint_publish(g);
+    checkpoint_snapshot_step(n, g);
+    checkpoint_snapshot_finish(n, g);
+    state_transfer_serve(n, g);
+    state_transfer_fetch(n, g);
+}

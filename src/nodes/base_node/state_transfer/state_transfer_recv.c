@@ -1,0 +1,355 @@
+/* Takes over a state that a quorum has signed, when this replica cannot catch up by executing (checkpoint.h;
+ * docs/internals/pbft.md, "State transfer").
+ *
+ * One whose own history is the beginning of what the others have needs runs of entries alone. Any other takes the
+ * agreed snapshot too: chunks first, then its pieces, which go to this disk and into new machines at once, while the
+ * old ones still answer; then the runs. Each part was compared with its digest before it comes here. What fails is
+ * taken to its end without being looked at, and begins anew.
+ *
+ * Memory: a piece, what the disk has not taken of others (PIECES_AWAY_MAX, CHUNKS_BYTES_MAX), and entries that are not
+ * applied yet (ENTRIES_BYTES_MAX). */
+#include "nodes/base_node/state_transfer/checkpoint.h"
+
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+enum { PIECES_IN_FLIGHT_MAX = 4, CHUNKS_BYTES_MAX = 8 << 20, ENTRIES_BYTES_MAX = 8 << 20, READ_BYTES = 64 * 1024 };
+
+/* Nothing stays of what was taken, but entries: those are applied. */
+static void drop(struct node *n, struct node_group *g)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    if (t->phase == TRANSFER_CHUNKS || t->phase == TRANSFER_PIECES || t->phase == TRANSFER_WRITING) {
+        snapshot_install_reset(n, g);
+        g->snap.making = false;
+    }
+    buf_fini(&t->piece);
+    buf_fini(&t->wanted);
+    *t = (struct state_transfer_receiver){0};
+}
+
+static void fail(struct node *n, struct node_group *g, const char *why)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    node_log(n, LOG_WARN, ABOUT_GROUP(CATCH_UP, g->id),
+             "group %u: the state that others have at index %llu was not taken: %s", g->id,
+             (unsigned long long)t->index, why);
+    drop(n, g);
+    t->phase = TRANSFER_FAILED;
+}
+
+static const struct history_digest *digests_of(slice_t manifest, uint32_t from)
+{
+    return (const struct history_digest *)(manifest.ptr + (size_t)from * CONSENSUS_DIGEST_BYTES);
+}
+
+/* Is what was applied here the beginning of what they applied? Then *runs of theirs are known here. */
+static bool is_prefix(const struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest, uint32_t *runs)
+{
+    const struct history *h = &g->checkpoints->history;
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, l->index);
+    uint32_t first = 1 + l->chunks + l->pieces, n = (uint32_t)(manifest.len / CONSENSUS_DIGEST_BYTES) - first,
+             at = history_run_after(h, l->index);
+    if (s != NULL && s->complete &&
+        (s->digests.len != (size_t)(first - 1) * sizeof(struct history_digest) ||
+         memcmp(s->digests.ptr, digests_of(manifest, 1), s->digests.len) != 0)) {
+        return false;
+    }
+    if (at == UINT32_MAX || g->applied < l->index || g->applied >= l->upto || h->n_runs - at > n) {
+        return false;
+    }
+    *runs = h->n_runs - at;
+    for (uint32_t i = 0; i < *runs; i++) {
+        if (memcmp(&h->runs[at + i].digest, digests_of(manifest, first + i), sizeof(struct history_digest)) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void abort_own_snapshot(struct node_group *g)
+{
+    if (g->snap.making) {
+        snapshot_give_up(g);
+    }
+    g->checkpoints->apply_paused = false;
+    buf_fini(&g->checkpoints->stream.frame);
+    buf_fini(&g->checkpoints->stream.out);
+    g->checkpoints->stream.complete = false;
+}
+
+/* The runs go on from there. */
+static void install(struct node *n, struct node_group *g)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    if (!checkpoint_reset(g->checkpoints, t->index)) {
+        fail(n, g, "its history is malformed");
+        return;
+    }
+    g->cluster_version = g->install.cluster_version; /* they may have been newer */
+    if (g->id == 0) {
+        cluster_version_raise(n, g->cluster_version);
+    }
+    g->ticket = g->ticket_proposed; /* what this node said of itself may be in it: if not, it says so again */
+    t->phase = TRANSFER_RUNS;
+    snapshot_installed(n, g);
+}
+
+/* The chunks that the old machines have need not come. */
+static void reuse_chunks(struct node_group *g, slice_t digests, uint8_t *present)
+{
+    services_each (s) {
+        const struct machine_chunks *c = (*s)->machine->chunks;
+        if (c != NULL) {
+            c->reuse(g->install.machine[(*s)->id], g->machine[(*s)->id], digests, present);
+        }
+    }
+}
+
+static void fetch_snapshot(struct node *n, struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest,
+                           uint8_t *want)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    slice_t digests =
+        slice_of(manifest.ptr + CONSENSUS_DIGEST_BYTES, (size_t)(l->chunks + l->pieces) * CONSENSUS_DIGEST_BYTES);
+    abort_own_snapshot(g);
+    snapshot_install_begin(n, g, l->index, l->term);
+    uint8_t *present = xcalloc(l->chunks + 1, 1);
+    reuse_chunks(g, slice_of(digests.ptr, (size_t)l->chunks * CONSENSUS_DIGEST_BYTES), present);
+    t->phase = TRANSFER_CHUNKS;
+    for (uint32_t i = 0; i < l->chunks; i++) {
+        want[1 + i] = !present[i];
+    }
+    free(present);
+    struct checkpoint_snapshot *s = checkpoint_new_snapshot(g->checkpoints, l->index, l->term);
+    buf_append_slice(&s->digests, digests);
+    s->chunks = l->chunks;
+    if (l->pieces == 0) { /* the state before the first entry */
+        g->install.cluster_version = FEATURE_BFT;
+        group_set_version(g->install.machine, FEATURE_BFT, 0);
+        install(n, g);
+    }
+}
+
+/* Others keep a list for some seconds at most while they are busy, and a large snapshot takes longer: as long as it is
+ * the agreed one, what came of it stays. */
+static bool can_resume(const struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest)
+{
+    const struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, l->index);
+    return (t->phase == TRANSFER_CHUNKS || t->phase == TRANSFER_PIECES) && t->index == l->index &&
+           t->chunks == l->chunks && t->pieces == l->pieces && s != NULL &&
+           memcmp(s->digests.ptr, digests_of(manifest, 1), s->digests.len) == 0;
+}
+
+static void start_transfer(struct node *n, struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest,
+                           uint8_t *want, uint32_t count)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    uint32_t snapshot = 1 + l->chunks + l->pieces, known = 0;
+    t->phase = TRANSFER_RUNS;
+    t->index = l->index;
+    t->term = l->term;
+    t->chunks = l->chunks;
+    t->pieces = l->pieces;
+    bool begins = is_prefix(g, l, manifest, &known);
+    uint32_t from = begins ? snapshot + known : 1;
+    memset(want + from, 1, count - from);
+    node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id),
+             "group %u: takes %s from others, up to index %llu; their snapshot is at %llu", g->id,
+             begins ? "entries" : "the state", (unsigned long long)l->upto, (unsigned long long)l->index);
+    if (!begins) {
+        fetch_snapshot(n, g, l, manifest, want);
+        buf_append(&t->wanted, want, snapshot);
+    }
+}
+
+static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    struct checkpoint_manifest l;
+    uint32_t count = (uint32_t)(manifest.len / CONSENSUS_DIGEST_BYTES);
+    uint8_t *want = xcalloc(count + 1, 1);
+    if (!checkpoint_manifest_decode(manifest, &l)) {
+        fail(n, g, "its list is malformed");
+    } else if (can_resume(g, &l, manifest)) {
+        memset(want + t->part, 1, count - t->part);
+        for (uint32_t i = t->part; i < t->wanted.len; i++) {
+            want[i] = t->wanted.ptr[i];
+        }
+    } else {
+        drop(n, g); /* the one before, which nobody has any more */
+        start_transfer(n, g, &l, manifest, want, count);
+    }
+    consensus_request_parts(g->consensus, want, count);
+    free(want);
+}
+
+static void on_chunk(struct node *n, struct node_group *g, slice_t chunk)
+{
+    services_each (s) {
+        const struct machine_chunks *c = (*s)->machine->chunks;
+        if (c != NULL && !c->receive(g->install.machine[(*s)->id], chunk)) {
+            fail(n, g, "a chunk is malformed");
+            return;
+        }
+    }
+}
+
+/* All chunks are here, or on their way to the disk: the snapshot names their files. */
+static void attach(struct node *n, struct node_group *g)
+{
+    struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->checkpoints->receiver.index);
+    struct effect *e = effects_add(n->fx, EF_SNAP_ATTACH);
+    e->group = g->id;
+    e->index = s->index;
+    services_each (of) {
+        const struct machine_chunks *c = (*of)->machine->chunks;
+        if (c != NULL) {
+            c->get_locations(g->install.machine[(*of)->id], &s->locations[(*of)->id], &e->data);
+        }
+    }
+    g->snap = (struct group_snapshot){
+        .making = true, .all_written = true, .attempt = g->snap.attempt + 1, .index = s->index, .term = s->term};
+}
+
+static void write_piece(struct node *n, struct node_group *g, bool last)
+{
+    struct buf data = {0};
+    buf_append_slice(&data, buf_slice(&g->checkpoints->receiver.piece));
+    if (last) {
+        checkpoint_put_trailer(g, &data);
+    }
+    snapshot_put(n, g, &data, last);
+}
+
+static bool is_last_piece(const struct state_transfer_receiver *t)
+{
+    return t->part == 1 + t->chunks + t->pieces;
+}
+
+static void on_piece(struct node *n, struct node_group *g, slice_t piece)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    if (t->phase == TRANSFER_CHUNKS) {
+        t->phase = TRANSFER_PIECES;
+        attach(n, g);
+    }
+    checkpoint_find_snapshot(g->checkpoints, t->index)->bytes += piece.len;
+    buf_clear(&t->piece);
+    buf_append_slice(&t->piece, piece);
+    t->at = 0;
+    if (!is_last_piece(t)) {
+        write_piece(n, g, false);
+    }
+}
+
+static void on_run(struct node_group *g, slice_t part)
+{
+    struct reader r = reader_of(part);
+    uint64_t first = reader_u64(&r);
+    consensus_append_verified(g->consensus, first, slice_of(r.p, reader_left(&r)),
+                              UINT32_MAX); /* as many as there are */
+}
+
+static void on_part(struct node *n, struct node_group *g, const struct consensus_part_in *in)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    t->part = in->part;
+    if (t->phase == TRANSFER_FAILED) {
+        return;
+    }
+    if (in->part <= 1 + t->chunks) {
+        on_chunk(n, g, in->bytes);
+    } else if (in->part <= 1 + t->chunks + t->pieces) {
+        on_piece(n, g, in->bytes);
+    } else {
+        on_run(g, in->bytes);
+    }
+}
+
+static void on_end(struct node *n, struct node_group *g)
+{
+    bool ok = g->checkpoints->receiver.phase == TRANSFER_RUNS;
+    drop(n, g);
+    consensus_state_transfer_done(g->consensus, ok);
+}
+
+/* What was taken is read a little in each turn, as from a disk: clients of this node are served meanwhile. */
+static void restore_step(struct node *n, struct node_group *g)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    size_t left = t->piece.len - t->at, take = left < READ_BYTES ? left : READ_BYTES;
+    if (!snapshot_restore_piece(n, g, slice_of(t->piece.ptr + t->at, take))) {
+        fail(n, g, "it is malformed");
+    } else if ((t->at += take) == t->piece.len && is_last_piece(t)) {
+        if (snapshot_install_complete(g)) {
+            t->phase = TRANSFER_WRITING;
+            write_piece(n, g, true);
+        } else {
+            fail(n, g, "it is incomplete");
+        }
+    }
+    group_touch(n, g);
+}
+
+/* The disk or the machines are behind with what was taken. */
+static bool is_busy(const struct node_group *g)
+{
+    const struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    bool busy = t->phase == TRANSFER_WRITING ||
+                (t->phase == TRANSFER_PIECES && g->snap.slices_away >= PIECES_IN_FLIGHT_MAX) ||
+                (t->phase == TRANSFER_RUNS && consensus_log_bytes(g->consensus) > ENTRIES_BYTES_MAX);
+    services_each (s) {
+        const struct machine_chunks *c = (*s)->machine->chunks;
+        busy = busy || (t->phase == TRANSFER_CHUNKS && c != NULL &&
+                        c->unwritten_bytes(g->install.machine[(*s)->id]) > CHUNKS_BYTES_MAX);
+    }
+    return busy;
+}
+
+void state_transfer_fetch(struct node *n, struct node_group *g)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    struct consensus_part_in in;
+    if (t->at < t->piece.len) {
+        restore_step(n, g);
+        return;
+    }
+    while (!is_busy(g) && t->at == t->piece.len && consensus_take_part(g->consensus, &in)) {
+        switch (in.kind) {
+        case CONSENSUS_MANIFEST:
+            on_manifest(n, g, in.bytes);
+            break;
+        case CONSENSUS_PART:
+            on_part(n, g, &in);
+            break;
+        case CONSENSUS_PARTS_END:
+            on_end(n, g);
+            break;
+        }
+        group_touch(n, g);
+    }
+}
+
+bool state_transfer_on_written(struct node *n, struct node_group *g, const struct event *ev)
+{
+    struct state_transfer_receiver *t = &g->checkpoints->receiver;
+    if (t->phase != TRANSFER_PIECES && t->phase != TRANSFER_WRITING) {
+        return false;
+    }
+    if (!ev->ok) {
+        fail(n, g, "it could not be written");
+    } else if (ev->last) {
+        checkpoint_find_snapshot(g->checkpoints, t->index)->complete = true;
+        g->snap.making = false;
+        buf_clear(&t->piece);
+        t->at = 0;
+        install(n, g);
+    }
+    group_touch(n, g);
+    return true;
+}

@@ -1,0 +1,124 @@
+/* Parts of this node's state for replicas that are behind (checkpoint.h): read from the disk, one at a time. Whoever
+ * asked asks another replica when nothing comes. */
+#include "nodes/base_node/state_transfer/checkpoint.h"
+
+#include "nodes/node_state.h"
+
+static void send_part(struct node_group *g, slice_t bytes)
+{
+    struct state_transfer_sender *v = &g->checkpoints->sender;
+    consensus_send_part(g->consensus, v->to, v->seq, v->part, bytes);
+}
+
+static void end(struct node *n, struct node_group *g)
+{
+    g->checkpoints->sender.busy = false;
+    buf_clear(&g->checkpoints->sender.bytes);
+    group_touch(n, g);
+}
+
+static void on_chunk(struct node *n, struct node_group *g, uint64_t no, slice_t chunk)
+{
+    if (g->checkpoints->sender.busy && g->checkpoints->sender.request_no == no) {
+        if (chunk.len > 0) {
+            send_part(g, chunk);
+        }
+        end(n, g);
+    }
+}
+
+/* Chunks are numbered through all services that have some. */
+static void read_chunk(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s, uint32_t number)
+{
+    services_each (of) {
+        const struct machine_chunks *c = (*of)->machine->chunks;
+        if (c != NULL) { /* one service has chunks so far */
+            c->read(n, g, buf_slice(&s->locations[(*of)->id]), number, on_chunk, g->checkpoints->sender.request_no);
+            return;
+        }
+    }
+}
+
+static void read_piece(struct node *n, const struct node_group *g, uint32_t number)
+{
+    uint64_t bytes = bound_of(n->opt.bounds, BOUND_PART_BYTES);
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->snapshot_index);
+    struct effect *e = effects_add(n->fx, EF_SNAP_READ);
+    e->group = g->id;
+    e->index = g->snapshot_index;
+    e->offset = number * bytes;
+    e->value = s->bytes - e->offset < bytes ? s->bytes - e->offset : bytes;
+    e->seq = g->checkpoints->sender.request_no;
+}
+
+static void read_entries(struct node *n, const struct node_group *g)
+{
+    struct effect *e = effects_add(n->fx, EF_LOG_READ);
+    e->group = g->id;
+    e->index = g->checkpoints->sender.next;
+    e->offset = g->checkpoints->sender.last;
+}
+
+/* False: it is not here, or not any more. */
+static bool begin(struct node *n, struct node_group *g)
+{
+    struct state_transfer_sender *v = &g->checkpoints->sender;
+    const struct checkpoint_mark *m = checkpoint_find_mark(g->checkpoints, v->seq);
+    const struct checkpoint_snapshot *s = m != NULL ? checkpoint_find_snapshot(g->checkpoints, m->snapshot) : NULL;
+    uint32_t number = v->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES)
+                                                      : 0; /* part 1 is the row that tells what the others are */
+    if (m == NULL || v->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
+        number >= pieces + m->n_runs) {
+        return false;
+    }
+    if (number >= pieces) {
+        v->next = m->runs[number - pieces].first;
+        v->last = m->runs[number - pieces].last;
+        history_run_begin(&v->bytes, v->next);
+        read_entries(n, g);
+    } else if (number >= s->chunks) {
+        read_piece(n, g, number - s->chunks);
+    } else {
+        read_chunk(n, g, s, number);
+    }
+    return true;
+}
+
+void state_transfer_serve(struct node *n, struct node_group *g)
+{
+    struct state_transfer_sender *v = &g->checkpoints->sender;
+    while (!v->busy && consensus_wants_part(g->consensus, &v->to, &v->seq, &v->part)) {
+        v->request_no++;
+        v->busy = begin(n, g);
+    }
+}
+
+static void on_entries(struct node *n, struct node_group *g, const struct event *ev)
+{
+    struct state_transfer_sender *v = &g->checkpoints->sender;
+    if (ev->ok && ev->value > 0) {
+        buf_append_slice(&v->bytes, ev->data);
+        v->next += ev->value;
+    }
+    if (ev->ok && ev->value > 0 && v->next <= v->last) {
+        read_entries(n, g);
+        return;
+    }
+    if (v->next > v->last) {
+        send_part(g, buf_slice(&v->bytes));
+    }
+    end(n, g);
+}
+
+void state_transfer_on_read(struct node *n, struct node_group *g, const struct event *ev)
+{
+    struct state_transfer_sender *v = &g->checkpoints->sender;
+    if (ev->type == EV_LOG_READ && v->busy && ev->index == v->next) {
+        on_entries(n, g, ev);
+    } else if (ev->type == EV_SNAP_READ && v->busy && ev->seq == v->request_no) {
+        if (ev->ok) {
+            send_part(g, ev->data);
+        }
+        end(n, g);
+    }
+}

@@ -1,0 +1,152 @@
+/* A node's beginning, from its options and what recovery found, and its end. */
+#include "nodes/base_node/membership/node_types.h"
+#include "nodes/base_node/membership/placement.h"
+#include "nodes/base_node/rejoin.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/doors/doors.h"
+#include "nodes/node_state.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+static void node_recover_group(struct node *n, struct node_group *g, const struct store_group *sg)
+{
+    if (retire_recovered(g, sg)) {
+        return;
+    }
+    struct consensus_recovered r = {.term = sg->term, .vote = sg->vote, .notes = buf_slice(&sg->notes)};
+    bool placed_here = false;
+    for (uint32_t i = 0; i < g->placement.count; i++) {
+        placed_here |= g->placement.members[i].id == n->opt.self;
+    }
+    if (!sg->exists) {
+        return; /* placed here later: its leader will say so */
+    }
+    if (sg->exists && sg->vote == GROUP_AMNESIAC) {
+        r.vote = 0;
+        g->amnesiac = true;
+    }
+    r.snapshot_index = sg->snapshot_index;
+    r.snapshot_term = sg->snapshot_term;
+    r.config = g->placement;
+    bool has_first_config = consensus_is_bft(n->opt.protocol) || bootstrap_config(sg, &r.config);
+    r.config_computed =
+        !has_first_config && sg->snapshot_index == 0; /* 3d04532 wrote no first configuration: it was the placement */
+    if (!has_first_config && !placed_here) {
+        r.config.count = 0;
+    }
+    g->recover = r;
+    g->snapshot_index = sg->snapshot_index;
+    g->recover_run = sg;
+    g->hosted = true;
+    space_recovered(g, sg->log_bytes);
+    group_host_machines(n, g);
+}
+
+/* What each service keeps of this node, and of every group whether it has a replica here or not. */
+static void alloc_service_priv(struct node *n)
+{
+    services_each (s) {
+        uint8_t id = (*s)->id;
+        syn_assert(id > 0 && id < SERVICE_IDS && n->priv[id] == NULL);
+        n->priv[id] = xcalloc(1, (*s)->node_bytes + 1);
+        for (uint32_t i = 0; i < n->opt.groups; i++) {
+            n->groups[i].priv[id] = xcalloc(1, (*s)->group_bytes + 1);
+        }
+    }
+}
+
+struct node *node_new(const struct node_options *o, const struct store_recovery *recovered, uint64_t now_ms,
+                      uint64_t wall_ms)
+{
+    struct node *n = xcalloc(1, sizeof *n);
+    syn_assert(o->self != 0 && o->groups > 0 && o->groups <= NODE_GROUPS_MAX);
+    n->opt = *o;
+    n->opt.bounds = bounds_or_default(o->bounds);
+    for (uint32_t i = 0; i < o->n_members; i++) {
+        if (o->members[i].id == o->self) {
+            memcpy(n->name, o->members[i].name, sizeof n->name);
+        }
+    }
+    n->opt.version_max = o->version_max != 0 ? o->version_max : CLUSTER_VERSION_NEWEST;
+    n->cluster_version = consensus_is_bft(n->opt.protocol) ? FEATURE_BFT : CLUSTER_VERSION_FIRST;
+    n->now_ms = n->started_ms = now_ms;
+    n->wall_ms = n->started_wall_ms = wall_ms;
+    prng_init(&n->prng, o->seed);
+    n->hash_key = prng_u64(&n->prng);
+    n->boot_id = prng_u64(&n->prng) | 1;
+    n->log_blocks = n->opt.log_blocks;
+    n->next_seq = 1;
+    n->read_ctx_next = 1;
+    n->deadline_ms = now_ms;
+    map_init(&n->links);
+    map_init(&n->requests);
+    wheel_init(&n->wheel, now_ms);
+    metrics_init(&n->metrics);
+    n->version_too_old = !node_types_init(n, cluster_meta_creation_settings(buf_slice(&recovered->cluster_meta)));
+    n->doors = doors_new(n);
+    n->dirty = xcalloc(o->groups, sizeof *n->dirty);
+    n->dirty_next = xcalloc(o->groups, sizeof *n->dirty_next);
+    n->groups = xcalloc(o->groups, sizeof *n->groups);
+    n->fresh = true;
+    space_init(n);
+    alloc_service_priv(n);
+    for (uint32_t i = 0; i < o->groups; i++) {
+        group_init(n, i);
+    }
+    n->replication.current = o->replication_factor;
+    n->version_too_old = n->version_too_old || !cluster_meta_load(n, buf_slice(&recovered->cluster_meta));
+    placement_compute(n);
+    n->opt.node_uuid = n->meta.disk != 0 ? n->meta.disk : o->node_uuid;
+    n->origin = node_origin(n->opt.node_uuid, o->incarnation);
+    for (uint32_t i = 0; i < o->groups; i++) {
+        n->fresh = n->fresh && !rejoin_remembers(&recovered->groups[i]);
+    }
+    bootstrap_start(n, !n->fresh);
+    for (uint32_t i = 0; i < o->groups && !n->fresh; i++) {
+        node_recover_group(n, &n->groups[i], &recovered->groups[i]);
+    }
+    services_call(open, n);
+    links_start(n);
+    return n;
+}
+
+bool node_restore_piece(struct node *n, uint32_t group, slice_t piece)
+{
+    return snapshot_restore_piece(n, &n->groups[group], piece);
+}
+
+bool node_restore_end(struct node *n, uint32_t group)
+{
+    return snapshot_restore_end(n, &n->groups[group]);
+}
+
+void node_free(struct node *n)
+{
+    wheel_fini(&n->wheel); /* first: nothing that is freed below leaves its timer behind */
+    route_fini(n);
+    doors_free(n);
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        group_unhost(n, &n->groups[i]);
+    }
+    services_call(close, n);
+    services_each (s) { /* only now: what a service still has under way may belong to a group */
+        for (uint32_t i = 0; i < n->opt.groups; i++) {
+            free(n->groups[i].priv[(*s)->id]);
+        }
+        free(n->priv[(*s)->id]);
+    }
+    links_fini(n);
+    views_fini(n);
+    metrics_fini(&n->metrics);
+    map_fini(&n->requests);
+    effects_fini(&n->startup_effects);
+    buf_fini(&n->log_buf);
+    buf_fini(&n->scratch);
+    free(n->waits);
+    free(n->dirty);
+    free(n->dirty_next);
+    free(n->groups);
+    free(n);
+}

@@ -1,0 +1,341 @@
+/* Transactions as a service of the node (service.h): an entry is taken apart, and each service does its part.
+ *
+ * Invariants: T1 every part may be done, or none is: all are asked (transacts.stands) before the first one changes
+ * anything. T2 a request is done once: what it was answered is remembered, also that nothing was done. T3 the leader
+ * alone answers, and only once the entry is settled (base_node/replica/settled_index.h). Where replicas may lie the
+ * protocol lets nothing come twice and no node has copies, so nothing is remembered, and each node answers its own
+ * clients. */
+#include "nodes/transactions/transactions.h"
+
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/requests.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/node_state.h"
+#include "nodes/services.h"
+#include "nodes/transactions/transactions_machine.h"
+
+#include "communication/resp.h"
+#include "utils/alloc.h"
+#include "utils/hash.h"
+#include "utils/limits.h"
+
+#include <stdlib.h>
+
+static struct transactions_machine *machine_of(const struct node_group *g)
+{
+    return g->machine[SERVICE_TRANSACTIONS];
+}
+
+/* --- machine */
+
+static void *create(struct node *n, uint32_t group)
+{
+    (void)group;
+    struct transactions_machine *m = xmalloc(sizeof *m);
+    transactions_machine_init(m, n->hash_key, n->opt.bounds, consensus_is_bft(n->opt.protocol));
+    return m;
+}
+
+static void destroy(void *m)
+{
+    transactions_machine_fini(m);
+    free(m);
+}
+
+static uint64_t digest(const void *m)
+{
+    return ((const struct transactions_machine *)m)->digest;
+}
+static uint64_t state_hash(const void *m)
+{
+    return dedup_hash(&((const struct transactions_machine *)m)->dedup);
+}
+static uint64_t weight(const void *m)
+{
+    return ((const struct transactions_machine *)m)->dedup.n_records * sizeof(struct record);
+}
+
+/* A digest of 0 means that the machine is empty. */
+static void reset_digest(void *machine)
+{
+    struct transactions_machine *m = machine;
+    m->digest = m->digest != 0;
+}
+
+static void begin_snapshot(void *m, uint32_t version, struct buf *head, struct buf *files)
+{
+    (void)version, (void)head, (void)files;
+    transactions_snapshot_begin(m);
+}
+
+static bool step_snapshot(void *m, size_t bytes, struct buf *out, uint8_t *id)
+{
+    *id = SERVICE_TRANSACTIONS;
+    return transactions_snapshot_step(m, bytes, out);
+}
+
+static void abort_snapshot(void *m)
+{
+    snap_abort(&((struct transactions_machine *)m)->snap_writer);
+}
+
+static bool restore_piece(void *m, uint8_t id, slice_t bytes)
+{
+    (void)id;
+    return transactions_restore(m, bytes);
+}
+
+static bool restore_end(void *m)
+{
+    return transactions_restore_end(m);
+}
+
+static const struct machine_ops MACHINE = {
+    .create = create,
+    .free = destroy,
+    .digest = digest,
+    .state_hash = state_hash,
+    .snapshot_bytes = weight,
+    .reset_digest = reset_digest,
+    .snapshot_begin = begin_snapshot,
+    .snapshot_step = step_snapshot,
+    .snapshot_abort = abort_snapshot,
+    .restore_piece = restore_piece,
+    .restore_end = restore_end,
+};
+
+/* --- applying */
+
+static struct applied_op part_of(const struct applied_op *e, const struct transaction_entry *t, uint32_t i)
+{
+    const struct transaction_part *p = &t->parts[i];
+    struct applied_op part = *e;
+    part.txn = t;
+    part.id = p->payload.ptr[0];
+    part.op = transaction_part_op(p);
+    return part;
+}
+
+bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g, slice_t name)
+{
+    bool makes = false;
+    for (uint32_t i = 0; i < t->n && !makes; i++) {
+        const struct txn_ops *x = t->parts[i].service->txn_ops;
+        makes = x->creates_key != NULL && x->creates_key(g, transaction_part_op(&t->parts[i]), name);
+    }
+    return makes;
+}
+
+static enum txn_verdict validate_all(const struct node_group *g, const struct applied_op *e,
+                                     const struct transaction_entry *t, struct buf *why)
+{
+    enum txn_verdict s = TXN_OK;
+    for (uint32_t i = 0; i < t->n && s == TXN_OK; i++) {
+        struct applied_op part = part_of(e, t, i);
+        s = t->parts[i].service->txn_ops->validate(g, &part, why);
+    }
+    return s;
+}
+
+/* Returns true if a part of the transaction belongs to a service whose state is cached on other nodes. */
+static bool has_cached_part(const struct transaction_entry *t)
+{
+    bool any = false;
+    for (uint32_t i = 0; i < t->n; i++) {
+        any = any || t->parts[i].service->cached_remotely;
+    }
+    return any;
+}
+
+/* T3 */
+static void send_reply(struct node *n, struct node_group *g, const struct applied_op *e,
+                       const struct transaction_entry *t, bool refused, slice_t bytes)
+{
+    if (group_leads(g) || machine_of(g)->no_dedup) {
+        uint64_t reveals = has_cached_part(t) ? e->index : g->settled.barrier;
+        settled_reply(n, g, reveals, t->req, (struct reply){refused ? REPLY_REFUSED : REPLY_RESULT, bytes});
+    }
+}
+
+static void apply_all(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct transaction_entry *t, struct buf *replies)
+{
+    if (t->n > 1 && has_cached_part(t)) {
+        settled_raise_barrier(g, e->index);
+    }
+    for (uint32_t i = 0; i < t->n; i++) {
+        struct applied_op part = part_of(e, t, i);
+        t->parts[i].service->txn_ops->apply(n, g, &part, replies);
+    }
+}
+
+/* Services look ahead as far as they can. What still does not fit a frame must not be sent: whoever leads next would be
+ * asked for it again. */
+static bool replace_oversized_reply(struct buf *replies)
+{
+    if (replies->len <= LIMIT_FRAME_BYTES) {
+        return false;
+    }
+    buf_fini(replies);
+    resp_error(
+        replies, "LIMIT",
+        "all of the transaction was done, but its answers have more than %d MiB and are left out: read less at a time",
+        LIMIT_FRAME_BYTES >> 20);
+    return true;
+}
+
+/* What was proposed of it, and will not be done. */
+static void abort_all(struct node *n, struct node_group *g, const struct applied_op *e,
+                      const struct transaction_entry *t)
+{
+    for (uint32_t i = 0; i < t->n; i++) {
+        struct applied_op part = part_of(e, t, i);
+        const struct txn_ops *x = t->parts[i].service->txn_ops;
+        if (x->on_abort != NULL) {
+            x->on_abort(n, g, &part);
+        }
+    }
+}
+
+/* T2 */
+static bool is_duplicate(struct node *n, struct node_group *g, const struct applied_op *e,
+                         const struct transaction_entry *t)
+{
+    struct transactions_machine *m = machine_of(g);
+    dedup_advance(&m->dedup, t->req, t->low, e->time_ms);
+    const struct record *old = dedup_find(&m->dedup, t->req);
+    if (old == NULL && !dedup_too_old(&m->dedup, t->req)) {
+        return false;
+    }
+    abort_all(n, g, e, t);
+    m->digest = hash_u64(m->digest ^ e->index);
+    if (old != NULL) {
+        send_reply(n, g, e, t, old->code != 0, slice_of(old->reply, old->len));
+    }
+    return true;
+}
+
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    struct transactions_machine *m = machine_of(g);
+    struct transaction_entry t;
+    if (!transaction_decode(e->op, &t)) {
+        metrics_refused(&n->metrics, REFUSED_ENTRY);
+        return;
+    }
+    m->now_ms = e->time_ms;
+    if (!m->no_dedup && is_duplicate(n, g, e, &t)) {
+        return;
+    }
+    struct buf reply = {0};
+    enum txn_verdict s = validate_all(g, e, &t, &reply);
+    if (s == TXN_UNREGISTERED) { /* it comes again, and was not here */
+        buf_fini(&reply);
+        abort_all(n, g, e, &t);
+        m->digest = hash_u64(m->digest ^ e->index); /* its origin is known now, in snapshots, too */
+        group_send_unregistered(n, g, t.req);
+        return;
+    }
+    if (s == TXN_DEFERRED) {
+        buf_fini(&reply);
+        abort_all(n, g, e, &t);
+        m->digest = hash_u64(m->digest ^ e->index);
+        group_send_deferred(n, g, e, t.req);
+        return;
+    }
+    bool refused = s == TXN_REFUSED;
+    bool includes_index = s == TXN_OK && g->cluster_version >= FEATURE_TXN_INDEX;
+    if (!refused) {
+        buf_put_u8(&reply, includes_index ? TRANSACTION_DONE_AT
+                           : s == TXN_OK  ? TRANSACTION_DONE
+                                          : TRANSACTION_WATCH_FAILED);
+    }
+    if (includes_index) {
+        buf_put_u64(&reply, e->index);
+    }
+    if (s == TXN_OK) {
+        apply_all(n, g, e, &t, &reply);
+        refused = replace_oversized_reply(&reply);
+    } else {
+        abort_all(n, g, e, &t);
+    }
+    m->digest = hash_u64(m->digest ^ hash_bytes(e->index, buf_slice(&reply)));
+    if (!m->no_dedup) {
+        dedup_add(&m->dedup, t.req, e->time_ms, refused, buf_slice(&reply));
+    }
+    send_reply(n, g, e, &t, refused, buf_slice(&reply));
+    buf_fini(&reply);
+}
+
+/* Where replicas may lie: of a node that asks in its own name, by rules that all members know, for what each service
+ * would do for it alone. */
+static bool authorize(const struct node_group *g, const struct applied_op *e)
+{
+    struct transaction_entry t;
+    bool may = g->cluster_version >= FEATURE_BFT_TRANSACTIONS && transaction_decode(e->op, &t) &&
+               origin_is(t.req.origin, e->origin);
+    for (uint32_t i = 0; may && i < t.n; i++) {
+        struct applied_op part = part_of(e, &t, i);
+        may = t.parts[i].service->txn_ops->authorize(g, &part);
+    }
+    return may;
+}
+
+/* --- asking: each service with something to say of its part says it, as of a request to it alone */
+
+static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
+                            enum forward_status *st)
+{
+    struct transaction_entry t;
+    bool taken = !transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
+    *st = FORWARD_NOT_READY;
+    for (uint32_t i = 0; i < t.n && !taken; i++) {
+        const struct service *s = t.parts[i].service;
+        taken = s->intercept_write != NULL &&
+                s->intercept_write(
+                    n, g, &(struct leader_request){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload}, st);
+    }
+    return taken;
+}
+
+static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)
+{
+    struct transaction_entry t;
+    bool ok = transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
+    for (uint32_t i = 0; i < t.n && ok; i++) {
+        const struct service *s = t.parts[i].service;
+        if (s->write_proposed != NULL) {
+            s->write_proposed(n, g,
+                              &(struct leader_request){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload});
+        }
+    }
+}
+
+bool transaction_register_session(struct node *n, struct request *r)
+{
+    struct transaction_entry t;
+    bool any = false, ok = transaction_decode(slice_of(r->payload.ptr + 1, r->payload.len - 1), &t);
+    for (uint32_t i = 0; i < t.n && ok && !any; i++) {
+        const struct txn_ops *x = t.parts[i].service->txn_ops;
+        any = x->register_missing != NULL && x->register_missing(n, r, transaction_part_op(&t.parts[i]));
+    }
+    return any;
+}
+
+static struct reply_format reply_form(bool query, slice_t request)
+{
+    (void)query, (void)request;
+    return (struct reply_format){.text = "b*"}; /* looked at where it is read (doors/exec.c) */
+}
+
+const struct service TRANSACTION_SERVICE = {
+    .name = "transactions",
+    .id = SERVICE_TRANSACTIONS,
+    .machine = &MACHINE,
+    .authorize = authorize,
+    .apply = apply,
+    .intercept_write = intercept_write,
+    .write_proposed = write_proposed,
+    .reply_form = reply_form,
+};
