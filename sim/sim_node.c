@@ -11,10 +11,10 @@
 
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/look.h"
-#include "nodes/lock_manager/look.h"
+#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/lock_manager/lock_introspect.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
-#include "nodes/queue_node/look.h"
+#include "nodes/queue_node/queue_introspect.h"
 #include "nodes/service.h"
 
 #include <stdio.h>

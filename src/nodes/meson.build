@@ -7,7 +7,7 @@ service_files = []
 subdir('lock_manager')
 subdir('queue_node')
 subdir('cache_node')
-service_files += files('doors/order.c')
+service_files += files('doors/pipeline_order.c')
 service_files += files('transactions/transaction_codec.c', 'transactions/transactions_machine.c', 'transactions/transaction_service.c')
 openapi_c = custom_target('openapi', input : '../../share/openapi.json', output : 'openapi_json.c',
   command : [find_program('python3'), files('../../tools/codegen/embed.py'), '@INPUT@', '@OUTPUT@', 'openapi_json', meson.project_version()])
@@ -18,7 +18,7 @@ foreach page : ['choose', 'clients', 'http', 'redis', 'migrate', 'locks', 'queue
 endforeach
 pages_c = custom_target('pages', input : manual, output : 'pages.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'pages', '@INPUT@'])
 console_c = custom_target('console', input : console_files, output : 'console.c', command : [find_program('python3'), files('../../tools/codegen/embed_pages.py'), '@OUTPUT@', 'console_files', '@INPUT@'])
-service_files += files('doors/http_page.c', 'base_node/observability/protocol_trace.c', 'base_node/observability/console_views.c', 'doors/http_events.c', 'doors/own_views.c')
+service_files += files('doors/http_page.c', 'base_node/observability/protocol_trace.c', 'base_node/observability/console_views.c', 'doors/http_events.c', 'doors/cluster_views.c')
 service_files += files('base_node/replica/divergence.c', 'base_node/replica/costly_entries.c', 'cache_node/script_budget.c')
 node_files = service_files + files('access/access_service.c', 'access/accounts.c', 'access/command_catalogue.c', 'access/access_change.c', 'access/acl_update.c', 'access/access_machine.c', 'access/password.c',
         'access/freshness.c', 'doors/admission.c',
@@ -28,12 +28,12 @@ node_files = service_files + files('access/access_service.c', 'access/accounts.c
         'base_node/peers/links_send.c', 'base_node/members.c', 'base_node/membership/node_types.c', 'base_node/recovery/old_copy.c', 'base_node/replica/leader_entry.c', 'base_node/routing/write_pacer.c', 'base_node/peers/peer_table.c', 'base_node/membership/placement.c', 'base_node/reads.c', 'base_node/rejoin.c',
         'base_node/clocks/group_clock.c', 'base_node/clocks/wall_clock.c',
         'base_node/requests.c', 'base_node/recovery/node_restore.c', 'base_node/membership/retire_replica.c', 'base_node/membership/cluster_version.c', 'base_node/membership/service_layout.c', 'base_node/snapshots/snapshot_policy.c',
-        'base_node/replica/settled_index.c', 'base_node/snapshots/snapshot_digest.c', 'base_node/snapshots.c', 'base_node/routing/leader_admission.c', 'doors/access.c', 'doors/audit.c', 'doors/cmd_args.c', 'doors/cmd_client.c', 'doors/cmd_client_list.c', 'doors/cmd_cluster.c', 'doors/cmd_config.c', 'doors/cmd_conn.c', 'doors/cmd_info.c', 'doors/cmd_sentinel.c', 'doors/cmd_server.c',
+        'base_node/replica/settled_index.c', 'base_node/snapshots/snapshot_digest.c', 'base_node/snapshots.c', 'base_node/routing/leader_admission.c', 'doors/access_check.c', 'doors/audit.c', 'doors/cmd_args.c', 'doors/cmd_client.c', 'doors/cmd_client_list.c', 'doors/cmd_cluster.c', 'doors/cmd_config.c', 'doors/cmd_conn.c', 'doors/cmd_info.c', 'doors/cmd_sentinel.c', 'doors/cmd_server.c',
         'doors/client_memory.c', 'doors/input_gate.c', 'doors/throttle.c',
-        'doors/command_docs.c', 'doors/command_stats.c', 'doors/commands.c', 'doors/conn.c', 'doors/conn_answers.c', 'doors/conn_clock.c', 'doors/conn_output.c', 'doors/databases.c',
-        'doors/door_http.c', 'doors/doors_counter.c', 'doors/gather.c', 'doors/http_metrics.c', 'doors/http_routes.c', 'doors/http_status.c', 'doors/http_long.c', 'doors/long_words.c',
+        'doors/command_docs.c', 'doors/command_stats.c', 'doors/commands.c', 'doors/conn.c', 'doors/conn_replies.c', 'doors/conn_clock.c', 'doors/conn_output.c', 'doors/databases.c',
+        'doors/door_http.c', 'doors/doors_api.c', 'doors/gather.c', 'doors/http_metrics.c', 'doors/http_routes.c', 'doors/http_status.c', 'doors/http_long_body.c', 'doors/long_args.c',
         'doors/sentinel_failover.c',
-        'doors/exec.c', 'doors/exec_again.c', 'doors/parked_call.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/sentinel_events.c', 'doors/strangers.c', 'doors/monitor.c', 'doors/names.c', 'doors/unserved.c', 'base_node/recovery/reseed.c', 'doors/cmd_backup.c',
+        'doors/exec.c', 'doors/exec_retry.c', 'doors/parked_call.c', 'doors/http_transaction.c', 'doors/multi.c', 'doors/sentinel_events.c', 'doors/unauthenticated.c', 'doors/monitor.c', 'doors/name_spec.c', 'doors/missing_service.c', 'base_node/recovery/reseed.c', 'doors/cmd_backup.c',
         'base_node/state_transfer/checkpoint.c', 'base_node/state_transfer/state_transfer_send.c', 'base_node/state_transfer/checkpoint_snapshot.c', 'base_node/state_transfer/state_transfer_recv.c',
         'state_machine/log_history.c')
 nodes_lib = static_library('nodes', openapi_c, pages_c, console_c, node_files,

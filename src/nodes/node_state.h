@@ -95,7 +95,7 @@ struct node {
     uint64_t n_requests, n_parked;
     uint64_t pending_work; /* units of work that wait for the cluster and time out (doors/throttle.c) */
     uint64_t parked_retry_ms;
-    uint64_t rerouted_ms; /* when a write was last parked or sent again (doors/order.c); 0: never */
+    uint64_t rerouted_ms; /* when a write was last parked or sent again (doors/pipeline_order.c); 0: never */
     uint64_t peers_check_ms;
     struct timer_wheel wheel;
 

@@ -157,7 +157,7 @@
     X(PENDING_ENTRIES, "synaxis_consensus_pending_entries", "Entries of the log that are not known to be committed.")     \
     X(HAS_LEADER, "synaxis_consensus_has_leader", "1 while this node knows who leads the group, else 0.")
 
-/* The bounded label sets. X(ID, value). Only TOPIC and CONSUMER_GROUP have names that clients chose, of the largest hundred (queue_largest.c); PEER those of nodes. */
+/* The bounded label sets. X(ID, value). Only TOPIC and CONSUMER_GROUP have names that clients chose, of the largest hundred (queue_topic_metrics.c); PEER those of nodes. */
 #define METRICS_REQUEST_TYPES(X) X(READ, "read") X(WRITE, "write") X(LOCAL, "local") X(ADMIN, "admin")
 /* X(ID, value, kind, errors): kind is the request_type that most of its requests have, errors are those that it has by its nature. */
 #define METRICS_OPERATIONS(X)                                                                                             \

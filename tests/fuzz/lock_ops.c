@@ -4,7 +4,7 @@
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
-#include "nodes/lock_manager/may_ask.h"
+#include "nodes/lock_manager/lock_authorize.h"
 #include "utils/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -2,7 +2,7 @@
  *
  * The commands that the variable LIAR_COMMANDS names, separated by spaces, are answered with a lie and not executed. */
 #include "communication/resp.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/services.h"
 #include "utils/assert.h"
 

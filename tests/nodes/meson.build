@@ -13,8 +13,8 @@ foreach t : [
   'ends',
   'events',
   'hello',
-  'names',
-  'keys_ordered',
+  'name_spec',
+  'keys_bft',
   'install',
   'members',
   'overload',
@@ -27,7 +27,7 @@ foreach t : [
   'silence',
   'snapshot_when',
   'snapshots',
-  'strangers',
+  'unauthenticated',
   'terms',
   'wire1',
 ]
@@ -36,7 +36,7 @@ foreach t : [
 endforeach
 
 four_nodes_lib = static_library('four_nodes', files('four_nodes.c'), dependencies : [nodes_dep, storage_dep, pbft_dep])
-test('locks_doubted', executable('test_locks_doubted', 'test_locks_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('locks_bft', executable('test_locks_bft', 'test_locks_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('time', executable('test_time', 'test_time.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
 test('queues_doubted', executable('test_queues_doubted', 'test_queues_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('transactions_doubted', executable('test_transactions_doubted', 'test_transactions_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')

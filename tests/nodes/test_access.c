@@ -7,7 +7,7 @@
 #include "nodes/access/password.h"
 #include "nodes/access/rights.h"
 #include "nodes/base_node/observability/console_views.h"
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "utils/glob.h"
 #include "utils/prng.h"
 

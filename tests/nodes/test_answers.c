@@ -8,10 +8,10 @@
 #include "communication/peer_codec.h"
 #include "communication/resp.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/cache_node/cache_answers.h"
-#include "nodes/cache_node/look.h"
+#include "nodes/cache_node/cache_reply_format.h"
+#include "nodes/cache_node/cache_introspect.h"
 #include "nodes/queue_node/group_queue.h"
-#include "nodes/queue_node/queue_answers.h"
+#include "nodes/queue_node/queue_reply_format.h"
 #include "utils/prng.h"
 
 #include <setjmp.h>

@@ -5,7 +5,7 @@
 #include "communication/peer_codec.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/look.h"
+#include "nodes/cache_node/cache_introspect.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/queue_node/group_queue.h"

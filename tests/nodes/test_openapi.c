@@ -1,6 +1,6 @@
 /* share/openapi.json describes each route of the HTTP door, and no other. That answers are as it says:
  * tests/process/test_openapi.py. */
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 
 #include <jansson.h>

@@ -1,7 +1,7 @@
 /* Snapshots of a group at the limits of what it may hold: none of their pieces is long, and whatever was ever written
  * is read back. */
 #include "nodes/lock_manager/machine/lock_sm.h"
-#include "nodes/lock_manager/look.h"
+#include "nodes/lock_manager/lock_introspect.h"
 #include "one_node.h"
 #include "utils/assert.h"
 

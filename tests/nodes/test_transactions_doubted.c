@@ -3,10 +3,10 @@
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/look.h"
-#include "nodes/lock_manager/look.h"
+#include "nodes/cache_node/cache_introspect.h"
+#include "nodes/lock_manager/lock_introspect.h"
 #include "nodes/node_state.h"
-#include "nodes/queue_node/look.h"
+#include "nodes/queue_node/queue_introspect.h"
 #include "nodes/transactions/transactions.h"
 
 #include <setjmp.h>

@@ -2,7 +2,7 @@
  * nothing the second time; operations for which that is not so remember what they have answered
  * (state_machine/dedup.h). */
 #include "nodes/base_node/reads.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 
 #include <stdlib.h>

@@ -5,7 +5,7 @@
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/cache_node/coherence/cacher.h"
 #include "nodes/cache_node/coherence/home.h"
-#include "nodes/cache_node/look.h"
+#include "nodes/cache_node/cache_introspect.h"
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/base_node/routing/write_pacer.h"
 #include "nodes/node_state.h"
@@ -30,7 +30,7 @@ struct cache_batch {
     uint64_t wave;              /* of node_cache.pace */
     struct buf ops;             /* (key, op) each */
     struct buf cookies;         /* u64 each */
-    struct buf reads;           /* without lines (ordered.c): (u64 cookie, key, op) each, done when the writes are, ... */
+    struct buf reads;           /* without lines (cache_bft.c): (u64 cookie, key, op) each, done when the writes are, ... */
     uint64_t readers[16];       /* ... and a bit for each client and key that is read */
 };
 
@@ -60,7 +60,7 @@ struct cache_counts {
 
 struct node_cache {
     struct cacher *cacher;
-    bool is_bft;               /* no node holds lines, each command on a key goes through the log (ordered.c) */
+    bool is_bft;               /* no node holds lines, each command on a key goes through the log (cache_bft.c) */
     uint64_t reads, writes;     /* that did */
     struct scripts *scripts;    /* NULL: nobody has asked for it (cache_scripts) */
     struct buf reply;
@@ -76,7 +76,7 @@ struct node_cache {
 };
 
 struct scripts *cache_scripts(struct node *n); /* shared by the doors and the machines of all groups, which are there before the service is opened, or not at all */
-extern const struct view CACHE_VIEW; /* doors/cache_view.c, as the next */
+extern const struct view CACHE_VIEW; /* doors/cache_console.c, as the next */
 struct cache_step { enum mesi_state from, to; const char *bus, *why; }; /* as cacher_io.moved says it */
 void cache_trace_line(struct node *n, uint32_t group, slice_t key, const struct cache_step *s);
 
@@ -96,7 +96,7 @@ enum forward_status cache_take(struct node *n, struct node_group *g, slice_t pay
 void cache_proposed(struct node *n, struct node_group *g, node_id_t from, slice_t payload);
 /* The keys of a write, as an entry or a forwarded payload has them: u32 n, then the keys; false: of no write. */
 bool cache_write_keys(slice_t op, struct buf *keys);
-bool cache_only_reads(slice_t op); /* ordered.c: an entry for the sake of reads, as an ordered read is one */
+bool cache_only_reads(slice_t op); /* cache_bft.c: an entry for the sake of reads, as an ordered read is one */
 bool cache_shrinks(slice_t op); /* an entry after which memory is not larger: a full disk takes it. False also for a damaged one */
 void cache_unfill(struct node_group *g, slice_t key); /* at its home: whoever has the right to fill the key comes too late */
 void cache_propose_due(struct node *n, struct node_group *g);
@@ -132,7 +132,7 @@ void cache_flush_links(struct node *n);                     /* this turn's messa
 void cache_timers(struct node *n);
 uint64_t cache_deadline(const struct node *n);
 
-/* ordered.c: a command on one key, on its line or, where there are none, by the log. The reply goes to doors_cache_reply. who: the client, in whose order it is done */
+/* cache_bft.c: a command on one key, on its line or, where there are none, by the log. The reply goes to doors_cache_reply. who: the client, in whose order it is done */
 void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, enum cache_access access, uint64_t cookie, uint64_t who);
 /* The state of this node's line, and the version of the value that was just read here. */
 enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version);
@@ -158,10 +158,10 @@ enum cache_query_kind {
     CACHE_QUERY_PART,           /* stand-in of a value in parts, u64 place: u8 1, bytes from there on, none: it is not in memory. Not before FEATURE_LARGE_VALUES */
 };
 
-/* cache_node/inspect.c */
+/* cache_node/cache_inspect.c */
 void cache_inspect(const struct node *n, struct inspection *out);
 
-/* cache_node/renew.c */
+/* cache_node/cache_reseed.c */
 void cache_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* cache_node/doors/cache_door.c, cache_poll.c, track.c */

@@ -1,5 +1,5 @@
 /* Writes through: all of a turn for one group, under load of a wave (base_node/routing/write_pacer.h), are one request
- * and one entry of its log. Where no node holds lines, reads go with them (cache_node/ordered.c).
+ * and one entry of its log. Where no node holds lines, reads go with them (cache_node/cache_bft.c).
  *
  * Invariant: C2 every write that the cacher handed out is answered, and the cacher hears of its end, exactly once. */
 #include "nodes/base_node/requests.h"

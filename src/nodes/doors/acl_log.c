@@ -1,6 +1,6 @@
 /* What ACL LOG shows: refusals of this node, newest first, a bounded number of them. As in Redis one that comes again
  * within a minute is counted, not listed. */
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 
 #include "utils/alloc.h"
 #include "utils/limits.h"

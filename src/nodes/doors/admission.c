@@ -9,8 +9,8 @@
 #include "nodes/access/accounts.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/access.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/access_check.h"
+#include "nodes/doors/multi.h"
 #include "utils/database.h"
 
 enum { SELECT_POLL_MS = 20, RESUME_SLACK_MS = 1000 };

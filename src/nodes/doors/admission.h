@@ -1,4 +1,4 @@
-/* Decides whether a client's request can be judged now, before access.c judges it.
+/* Decides whether a client's request can be judged now, before access_check.c judges it.
  *
  * A request that arrives while the node's access rules are not current (access/freshness.h) is held for up to
  * REQUEST_TIMEOUT, and is then refused. So is a SELECT while the cluster version does not allow databases. */

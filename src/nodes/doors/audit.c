@@ -8,7 +8,7 @@
  * buries the lines of what was done. */
 #include "nodes/doors/audit.h"
 
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "utils/alloc.h"
 #include "utils/limits.h"
 

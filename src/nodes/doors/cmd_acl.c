@@ -1,6 +1,6 @@
 /* ACL: the cluster's users and what they may do, by Redis' own commands and words (docs/users.md). What reads or
  * changes users asks the leader of group 0 (nodes/access/acl_update.h). */
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 
 #include "nodes/access/acl_update.h"
 #include "nodes/doors/audit.h"

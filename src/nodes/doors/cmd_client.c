@@ -1,6 +1,6 @@
 /* CLIENT: what a connection says of itself, and asks about others; its subcommands stand in one table with those that
  * services add. Replies and error texts are Redis' own. */
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 
 #include <stdio.h>
 
@@ -118,7 +118,7 @@ static void client_reply(struct call *c)
     }
 }
 
-/* A client of Redis waits with one command at a time; here several of a pipeline may wait (order.c). */
+/* A client of Redis waits with one command at a time; here several of a pipeline may wait (pipeline_order.c). */
 bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
 {
     for (uint64_t slot = o->first_slot; slot < o->next_slot; slot++) {

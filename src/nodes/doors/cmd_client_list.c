@@ -1,7 +1,7 @@
 /* CLIENT LIST, INFO and KILL: who is connected, and which of them are meant. Filters and error texts are Redis' own. */
 #include "nodes/access/accounts.h"
-#include "nodes/doors/counter.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/service_api.h"
+#include "nodes/doors/multi.h"
 
 #include "utils/limits.h"
 

@@ -5,7 +5,7 @@
  */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/command_stats.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 
 #include "utils/glob.h"
 #include "utils/limits.h"

@@ -2,7 +2,7 @@
  * between them. */
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/command_stats.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
 
 #include <stdio.h>

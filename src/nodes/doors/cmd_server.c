@@ -1,6 +1,6 @@
 /* The small server commands that clients and tools ask for. */
 #include "nodes/base_node/membership/node_types.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/sentinel.h"
 #include "utils/number.h"
 

@@ -29,11 +29,11 @@ enum command_flags {
     CMD_KEEPS_CACHING = 4096 /* what CLIENT said of the next command goes on to the one behind it */,
     CMD_DEFERS_REPLY = 8192 /* a large answer of it is made when its client has room */,
     CMD_AUDITED = 16384 /* who sent it, and what came of it, is logged (audit.c) */,
-    CMD_TXN_OK = 65536 /* may be part of a transaction (transaction.h) */,
+    CMD_TXN_OK = 65536 /* may be part of a transaction (multi.h) */,
     CMD_ANY_TYPE = 131072 /* about keys, whatever they hold */,
     CMD_BATCHABLE = 262144 /* may leave together with the one before it (conn.joining) */,
-    CMD_LONG_ARG = 524288 /* its value may be longer than LIMIT_VALUE_BYTES (counter.h) */,
-    CMD_SELF_ORDERED = 1 << 22 /* several of it in a pipeline reach the log in order (order.c) */,
+    CMD_LONG_ARG = 524288 /* its value may be longer than LIMIT_VALUE_BYTES (service_api.h) */,
+    CMD_SELF_ORDERED = 1 << 22 /* several of it in a pipeline reach the log in order (pipeline_order.c) */,
     CMD_SKIPS_BLOCKED = 1 << 23 /* it concerns an earlier grant, so a blocked command does not hold it back */,
     CMD_SECRETS = 32768 /* then: its words may be passwords, as Redis' access rules have them */
 };
@@ -41,7 +41,7 @@ enum command_flags {
 #define CMD_METRIC(operation) ((uint32_t)METRIC_OPERATION_##operation << 24)
 
 /* Where a command has the names that it is about, much as Redis' key specifications say it: rights are given by name
- * (access.c). */
+ * (access_check.c). */
 enum name_kind { NAME_KEY = 1, NAME_STREAM /* of messages */, NAME_RESOURCE };
 struct name_spec {
     uint8_t kind;   /* 0: there are none */
@@ -98,7 +98,7 @@ static inline enum metric_operation command_operation(const struct command *cmd)
         }                                                                                                              \
     }
 
-/* What stands in one file: each has its rows behind its handlers, and gives them to its counter (counter.h). */
+/* What stands in one file: each has its rows behind its handlers, and gives them to its counter (service_api.h). */
 struct command_table {
     const struct command *rows;
     uint32_t n;
@@ -126,7 +126,7 @@ struct call {
     bool any_group;                  /* what it asks for names nothing: in a transaction it goes where the others do */
     bool later;                      /* a request was submitted: it fills the slot */
     uint32_t
-        long_at; /* this argument stands for a longer one, which its service has taken (long_words.c); 0: none does */
+        long_at; /* this argument stands for a longer one, which its service has taken (long_args.c); 0: none does */
     bool large;  /* of more words or bytes than most commands may have */
     bool again;  /* not consumed: parse it again when the connection is resumed */
     bool skip_audit; /* of a command with CMD_AUDITED: this one changes nothing, and is not logged. Set before
@@ -192,7 +192,7 @@ struct buf *call_output(const struct call *c);
 void call_written(struct call *c, size_t from);
 void call_error(struct call *c, const char *word, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
-/* names.c: names among a command's arguments, one run after the other: argv[at], argv[at + step] ..., n of them. */
+/* name_spec.c: names among a command's arguments, one run after the other: argv[at], argv[at + step] ..., n of them. */
 struct name_range {
     enum name_kind kind;
     uint32_t at, n, step;

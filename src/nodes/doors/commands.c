@@ -1,12 +1,12 @@
-/* Where a command is looked up, checked and executed. Its row stands behind its handler, and comes here with its counter (counter.h).
+/* Where a command is looked up, checked and executed. Its row stands behind its handler, and comes here with its counter (service_api.h).
  *
  * Unknown commands, wrong arity and missing authentication are answered in Redis' own words (clients match on them). */
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/doors/audit.h"
 #include "nodes/doors/command_stats.h"
-#include "nodes/doors/counter.h"
-#include "nodes/doors/order.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/service_api.h"
+#include "nodes/doors/pipeline_order.h"
+#include "nodes/doors/multi.h"
 
 #include "utils/hash.h"
 

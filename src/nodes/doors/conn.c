@@ -1,19 +1,19 @@
-/* Client connections: their bytes in, back-pressure, and what ends with them. Answers: conn_answers.c.
+/* Client connections: their bytes in, back-pressure, and what ends with them. Answers: conn_replies.c.
  *
  * Invariants: D2 a connection that does not read its replies has no more commands read (I10, L5; conn_output.c says what else). D3 what a connection waits for is cancelled when it closes. D4 its commands take effect in
- * their order (order.c). */
+ * their order (pipeline_order.c). */
 #include "nodes/doors/audit.h"
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/doors/command_stats.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/doors/order.h"
+#include "nodes/doors/pipeline_order.h"
 #include "nodes/doors/overload.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/multi.h"
 
 #include "utils/hash.h"
 #include "utils/limits.h"

@@ -43,14 +43,14 @@ struct door_slot {
     uint8_t db;               /* the connection's when it was taken */
     bool done;
     bool silent; /* its answer is a part of another one's (exec.c), was taken back, or is not wanted (CLIENT REPLY) */
-    bool blocks; /* its command has WAIT or BLOCK (order.c) */
+    bool blocks; /* its command has WAIT or BLOCK (pipeline_order.c) */
     bool may_retry;  /* its request may be sent twice even while all is well, so CMD_SELF_ORDERED does not apply */
     bool big_reply;  /* its answer is made later and may be large */
     bool http_close; /* HTTP: the response says "Connection: close" */
     bool http_head;  /* HTTP: the method was HEAD, the body stays here */
 };
 
-/* The commands of a connection that have begun and are not all answered yet (order.c). */
+/* The commands of a connection that have begun and are not all answered yet (pipeline_order.c). */
 struct conn_pipeline {
     uint64_t end;                       /* the slot after the newest of them */
     uint64_t blocking_end;              /* the slot after the newest one with WAIT or BLOCK */
@@ -135,7 +135,7 @@ struct conn {
     uint64_t evicted_bytes;          /* what it held at that time */
     size_t seen_bytes;               /* of the driver's buffer, counted already */
     size_t argv_bytes;               /* the parser's, for a command of many words */
-    void *priv[SERVICE_IDS];         /* what each service keeps of it (counter.h), by its id */
+    void *priv[SERVICE_IDS];         /* what each service keeps of it (service_api.h), by its id */
     bool subscribed;                 /* it hears a channel */
     bool by_sentinel;                /* its client probably found this node through SENTINEL (sentinel_failover.c) */
     uint32_t n_events;               /* of Redis Sentinel that it hears ... */
@@ -154,9 +154,9 @@ struct conn {
     const struct command *last_command; /* NULL: none yet */
     uint32_t last_table_index;          /* in doors.table, of what it asked for last */
     const struct long_arg_ops
-        *long_arg_ops;      /* of a long argument that is coming (long_words.c); NULL: none is, or it is thrown away */
+        *long_arg_ops;      /* of a long argument that is coming (long_args.c); NULL: none is, or it is thrown away */
     struct buf long_error;  /* why: that is its command's answer */
-    struct buf long_tail;   /* HTTP: the words behind it (http_long.c) */
+    struct buf long_tail;   /* HTTP: the words behind it (http_long_body.c) */
     uint64_t long_bytes;    /* that its long arguments and answers take: in the way of no other */
     bool long_waits;        /* nothing is read until its taker goes on */
     bool partial_reply;     /* its oldest answer has been written in part: what comes out of band waits, ... */
@@ -176,7 +176,7 @@ static inline bool conn_is_subscriber(const struct conn *c)
     return c->subscribed || c->n_events > 0;
 }
 
-/* strangers.c */
+/* unauthenticated.c */
 void conn_set_authenticated(struct node *n, struct conn *c, bool yes); /* by conn_log_in alone */
 
 /* login.c */

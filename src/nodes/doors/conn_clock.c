@@ -4,8 +4,8 @@
  * end, or the connection does, LIMIT_RESP_STALL_MS after its last byte (I9); between commands a client may be silent for ever. D6 a
  * wrong password waits for its answer, the longer the more of them came from that address (I14); a right one never waits, so that
  * nobody can lock out others by guessing. */
-#include "nodes/doors/access.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/access_check.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/doors/sentinel.h"
 #include "nodes/doors/doors.h"

@@ -10,7 +10,7 @@
  *
  * A deferred read sees what is there when it is done, which is still between question and answer. What the same client
  * wrote to the key after it in its pipeline must not be among that: such a read is not deferred. */
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
 

@@ -51,7 +51,7 @@ struct doors {
     struct input_gate gate;
     uint64_t n_conns;
     size_t conn_bytes;         /* of a connection, with what services keep of it */
-    void *priv[SERVICE_IDS];   /* what each service keeps of clients (counter.h), by its id */
+    void *priv[SERVICE_IDS];   /* what each service keeps of clients (service_api.h), by its id */
     const struct command **table; /* open addressing by hash of the lower-case name */
     uint32_t table_mask;
     struct command_stats *stats; /* command_stats.h */
@@ -61,9 +61,9 @@ struct doors {
     struct list gathers;       /* commands that ask several groups (gather.h) */
     struct list audits;        /* what is logged once it is answered (audit.c) */
     struct log_limit audit_refused, unauthenticated_log;
-    struct list unauthenticated;     /* who has not authenticated, the oldest first (strangers.c) */
+    struct list unauthenticated;     /* who has not authenticated, the oldest first (unauthenticated.c) */
     struct list transactions;  /* that are under way (exec.c) */
-    struct list put_off;       /* transactions that begin later (exec_again.c) */
+    struct list put_off;       /* transactions that begin later (exec_retry.c) */
     struct list monitors;      /* who has sent MONITOR (monitor.c) */
     struct list watchers;      /* who reads GET /events (http_events.c) */
     uint32_t n_watchers;
@@ -110,7 +110,7 @@ void conn_big_reply_cancel(struct conn *c, uint64_t slot);              /* the h
 void conn_big_reply_done(struct node *n, struct conn *c, struct door_slot *s, uint64_t bytes);
 void door_buf_used(struct buf *b);                                    /* empties it, and keeps its memory only if that is little */
 
-/* long_words.c. The parser has found a long argument: */
+/* long_args.c. The parser has found a long argument: */
 size_t long_arg_begin(struct call *c, size_t used);                  /* returns that */
 size_t long_arg_consume(struct node *n, struct conn *c, slice_t input); /* some of it; 0: there is no room, and the connection is to be paused */
 enum long_arg_status { LONG_READY, LONG_WAITS, LONG_FAILED /* the command is answered */ };
@@ -128,7 +128,7 @@ uint64_t conn_host_hash(const struct node *n, const struct conn *c);  /* of the 
 bool conn_login_failed(struct node *n, struct conn *c, uint64_t slot);
 uint32_t conn_failed_logins(struct node *n, const struct conn *c);    /* of late, from its address */
 
-/* strangers.c: a line about one, at most once a second */
+/* unauthenticated.c: a line about one, at most once a second */
 void log_unauthenticated(struct node *n, const struct conn *c, const char *what);
 
 /* CLIENT UNBLOCK, of the command that a reply place is for: as if its time were over, or with an error; or it is only asked whether it waits. */

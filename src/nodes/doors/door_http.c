@@ -1,14 +1,14 @@
 /* The HTTP door's connections: bytes to requests, replies to responses, and the clocks of slow clients (I25, I26).
  *
- * Responsible for: one reply place per request, so that pipelined responses leave in order (D1); who asks (access.c says whether they may); the
+ * Responsible for: one reply place per request, so that pipelined responses leave in order (D1); who asks (access_check.c says whether they may); the
  * response around a reply or an error. Not for: what a path means (http_routes.c) or HTTP's grammar (communication/http.c).
  *
  * A request that changes or reads locks becomes the RESP command of the same name, with the same checks and words; its reply is
  * turned into JSON by the view that its path chose. */
 #include "nodes/access/accounts.h"
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/doors/audit.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/overload.h"
 

@@ -3,9 +3,9 @@
  *
  * The reply of EXEC is the head of an array in its own reply place; its commands have the places behind it. Until the
  * head is written none of them leaves, so a transaction that was not done takes their replies back. */
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/multi.h"
 
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/doors/gather.h"
 #include "nodes/service_calls.h"
 #include "utils/array.h"

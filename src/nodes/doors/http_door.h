@@ -28,7 +28,7 @@ struct route {
     const char *name; /* the parameter that has what would follow: clients and proxies take . and .. out of a path, and join // */
 };
 
-/* What stands in one file, behind its handlers, for its counter (counter.h). Paths before prefixes. */
+/* What stands in one file, behind its handlers, for its counter (service_api.h). Paths before prefixes. */
 struct route_table {
     const struct route *rows;
     uint32_t n;
@@ -53,7 +53,7 @@ void http_refuse(struct http_call *h, int status, const char *code, const char *
 void http_command(struct http_call *h, const slice_t *argv, uint32_t argc, http_view_fn view);
 /* The same for a command that is not in the table. */
 void http_command_as(struct http_call *h, const struct command *cmd, const slice_t *argv, uint32_t argc, http_view_fn view);
-/* http_long.c: the same for a request with long_bytes, which are argv[at]. Done when they have come. */
+/* http_long_body.c: the same for a request with long_bytes, which are argv[at]. Done when they have come. */
 void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, uint32_t at, http_view_fn view);
 size_t http_long_data(struct node *n, struct conn *c, slice_t data); /* of such a body, while conn.resp.long_at is set: how much was taken; paused: no more now */
 void http_long_ended(struct node *n, struct conn *c); /* its client sends nothing more: a body that is not whole is refused; nothing if there is none */

@@ -7,8 +7,8 @@
  *
  * The response ends with its connection: that holds for HTTP/1.0 and 1.1 alike. */
 #include "nodes/base_node/observability/console_views.h"
-#include "nodes/doors/access.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/access_check.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/http_door.h"
 

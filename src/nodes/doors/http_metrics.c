@@ -1,5 +1,5 @@
 /* /metrics: the gauges are taken from the node when somebody looks; counters that others keep are mirrored. */
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/overload.h"
 

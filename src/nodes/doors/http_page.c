@@ -7,7 +7,7 @@
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/peers/peer_table.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/node_state.h"
 

@@ -1,5 +1,5 @@
 /* Finds what answers a path: its row stands behind its handler, and comes here with its counter (share/openapi.json describes them all). */
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 
 #include <stdio.h>

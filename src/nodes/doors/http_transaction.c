@@ -1,7 +1,7 @@
 /* POST /txn: the commands of a transaction in one request (docs/transactions.md). */
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/doors/http_door.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/multi.h"
 
 #include "utils/alloc.h"
 #include "utils/limits.h"

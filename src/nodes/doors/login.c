@@ -5,7 +5,7 @@
  * not consumed, comes again. There is one such hash at a time, so that guessing takes no more than one processor, and
  * addresses with the fewest wrong passwords come first. What failed by the users that this node knows is looked up at
  * the leader of group 0 once: somebody may have made the user on another node a moment ago. */
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 
 #include "communication/peer_auth.h"
 #include "nodes/access/accounts.h"

@@ -1,6 +1,6 @@
 /* MONITOR: every command that clients of this node send, as it is begun, in Redis' format. Who can see it sees every
  * name and value, so that it needs the right to read all. Passwords and what administrators say is left out. */
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/doors/door.h"
 
 #include "utils/limits.h"

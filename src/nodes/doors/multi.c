@@ -3,7 +3,7 @@
  *
  * A command is looked at when it comes: what cannot be part of a transaction is refused there, and EXEC then does
  * nothing, as in Redis. */
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/multi.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "utils/alloc.h"

@@ -6,8 +6,8 @@
 #include "nodes/base_node/routing/outbox.h"
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/base_node/requests.h"
-#include "nodes/lock_manager/deadlocks.h"
-#include "nodes/lock_manager/look.h"
+#include "nodes/lock_manager/deadlock_search.h"
+#include "nodes/lock_manager/lock_introspect.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/node_state.h"
 
@@ -30,10 +30,10 @@ struct node_locks {
     struct outbox_state ends; /* of sessions, to the groups that hold something of them */
 };
 
-extern const struct view LOCK_VIEW; /* doors/lock_view.c, as the next */
+extern const struct view LOCK_VIEW; /* doors/lock_console.c, as the next */
 void locks_trace(struct node *n, const struct node_group *g, const struct lock_out *out);
 const char *lock_event_name(enum lock_event_kind kind); /* doors/watch.c */
-extern const struct txn_ops LOCK_TXN_OPS;               /* transacts.c */
+extern const struct txn_ops LOCK_TXN_OPS;               /* lock_txn_ops.c */
 
 extern const struct script_command lock_callables[]; /* doors/script_locks.c */
 static inline struct lock_sm *lock_machine(const struct node_group *g)
@@ -54,7 +54,7 @@ struct lock_out *locks_out(struct node *n); /* where applying puts what it has t
 void lock_counts(const struct node *n, const struct node_group *g, struct lock_sm_stats *out);
 void locks_count(struct node *n, struct node_group *g, bool ours); /* service.collect_stats */
 
-/* lock_duties.c */
+/* lock_propose_due.c */
 void locks_propose_due(struct node *n, struct node_group *g); /* leader, at a turn's end */
 
 /* sessions.c */
@@ -74,10 +74,10 @@ void locks_waiting_duty(struct node *n,
                         struct node_group *g); /* leader: requests of nodes that are gone wait no more */
 void route_victim(struct node *n, uint32_t group, struct request_id victim, slice_t cycle);
 
-/* lock_manager/inspect.c */
+/* lock_manager/lock_inspect.c */
 void locks_inspect(const struct node *n, struct inspection *out);
 
-/* lock_manager/renew.c */
+/* lock_manager/lock_reseed.c */
 void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* doors/watch.c */

@@ -6,9 +6,9 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/fencing.h"
 #include "nodes/lock_manager/lock_service.h"
-#include "nodes/lock_manager/look.h"
-#include "nodes/lock_manager/may_ask.h"
-#include "nodes/lock_manager/unheard.h"
+#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/lock_authorize.h"
+#include "nodes/lock_manager/orphaned_grant.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"
 

@@ -6,7 +6,7 @@
 #include "nodes/base_node/replica/leader_entry.h"
 #include "nodes/node_state.h"
 #include "nodes/queue_node/log/queue_log.h"
-#include "nodes/queue_node/look.h"
+#include "nodes/queue_node/queue_introspect.h"
 #include "nodes/queue_node/machine/queue_sm.h"
 #include "nodes/queue_node/machine/topics.h"
 #include "utils/list.h"
@@ -20,7 +20,7 @@ struct queue_machine {
     struct queue_log *log;
     struct topics *topics;      /* in the queue's first group; elsewhere NULL */
     bool snap_topics;            /* a snapshot is being made, and has the directory of topics first */
-    /* Where replicas may lie (queue_chunks.c): */
+    /* Where replicas may lie (queue_state_transfer.c): */
     struct buf table, locations;   /* of the newest cut, until they are taken; table: also that of a snapshot whose chunks are still to come */
     bool filling;               /* chunks come before the state that needs them */
 };
@@ -37,7 +37,7 @@ struct group_queue {
     struct list message_replies;          /* answers that wait for messages to be read, or to come (queue_node/message_replies.c) */
     uint32_t n_waiting_replies;
     uint64_t replies_at_ms;       /* when the first of those that wait has waited enough */
-    struct list chunk_reads;      /* for other replicas (queue_chunks.c) */
+    struct list chunk_reads;      /* for other replicas (queue_state_transfer.c) */
     struct queue_sm_stats past; /* counted by replicas that have ended here: what a node counts never falls */
     struct queue_sm_stats seen; /* as counted when queue_count last looked; likewise group 0's */
     struct topics_stats topics_seen;
@@ -113,7 +113,7 @@ extern const struct machine_ops QUEUE_MACHINE;
 void queue_carry_duty(struct node *n, struct node_group *g);
 void queue_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 void queue_apply_txn(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers); /* a transaction's */
-extern const struct txn_ops QUEUE_TXN_OPS; /* transacts.c */
+extern const struct txn_ops QUEUE_TXN_OPS; /* queue_txn_ops.c */
 extern const struct script_command queue_callables[]; /* doors/script_queues.c */
 struct reply_format queue_reply_format(bool query, slice_t asked); /* service.reply_form */
 void queue_deliver(struct node *n, struct node_group *g);   /* results and wake-ups of what was applied since */
@@ -154,10 +154,10 @@ bool queue_query_execute(struct node *n, struct node_group *g, const struct queu
 /* What a group must hear of a topic: OPEN with its partitions there, or DROP. */
 void queue_put_carried(struct buf *out, const struct queue_head *h, const struct topic_row *row, uint32_t group);
 
-/* queue_node/renew.c */
+/* queue_node/queue_reseed.c */
 void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
-/* queue_node/inspect.c */
+/* queue_node/queue_inspect.c */
 void queue_inspect(const struct node *n, struct inspection *out);
 
 /* doors/ */
@@ -166,7 +166,7 @@ void consume_timers(struct node *n);
 uint64_t doors_queue_deadline(const struct node *n);             /* members to be heard of, consumes whose time is over */
 void doors_group_changed(struct node *n, uint64_t topic, slice_t group, uint64_t generation); /* its members join anew */
 
-/* queue_node/queue_chunks.c: messages that are equal on all replicas */
+/* queue_node/queue_state_transfer.c: messages that are equal on all replicas */
 extern const struct machine_chunks QUEUE_CHUNKS;
 void chunks_digest(void *arg, slice_t bytes, uint8_t *out);      /* queue_log_options.digest */
 bool chunks_restored(struct queue_machine *m);                   /* the table that its snapshot names is that of the messages here */

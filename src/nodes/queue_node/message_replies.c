@@ -171,7 +171,7 @@ static void range_bounds(struct node_group *g, struct message_reply *f, const st
     f->resolved = true;
 }
 
-/* There may be very many offsets without a message: gaps (machine/queue_gaps.c), or what all have passed. */
+/* There may be very many offsets without a message: gaps (machine/queue_offset_gaps.c), or what all have passed. */
 static void range_leap(struct node_group *g, struct message_reply *f)
 {
     const struct queue_query *q = &f->query;

@@ -8,7 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/string_keys.h"
 #include "nodes/lock_manager/fencing.h"
-#include "nodes/queue_node/log/queue_log_equal.h"
+#include "nodes/queue_node/log/queue_log_bft.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -3,9 +3,9 @@
 
 #include "nodes/base_node/reads.h"
 #include "nodes/queue_node/doors/queue_door.h"
-#include "nodes/queue_node/look.h"
-#include "nodes/queue_node/machine/may_ask.h"
-#include "nodes/queue_node/queue_answers.h"
+#include "nodes/queue_node/queue_introspect.h"
+#include "nodes/queue_node/machine/queue_authorize.h"
+#include "nodes/queue_node/queue_reply_format.h"
 #include "nodes/queue_node/queue_service.h"
 #include "nodes/services.h"
 #include "nodes/state_machine/counts.h"

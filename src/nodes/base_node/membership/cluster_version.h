@@ -35,7 +35,7 @@ enum {
     FEATURE_BFT_TRANSACTIONS = 6,   /* ... where replicas may lie */
     FEATURE_STREAM_KEYS = 6,        /* TOPIC_OP_END, TOPIC_OP_EXPIRE; commands for keys take streams, too */
     FEATURE_TXN_INDEX = 6,          /* transactions say at which entry they were done */
-    FEATURE_ABSENT_KEY_CHANGES = 6, /* memory knows when an absent key changed (cache_sm_changes.c) */
+    FEATURE_ABSENT_KEY_CHANGES = 6, /* memory knows when an absent key changed (cache_sm_watch.c) */
     FEATURE_LARGE_VALUES = 6, /* values of the cache in parts: CACHE_ENTRY_PART, CACHE_MULTI_ONE, stand-ins in items */
     FEATURE_HELD_QUERY = 6,   /* groups say whether deliveries are still somebody's */
     FEATURE_AWAIT_STREAM = 6, /* a group keeps the question of an XREAD for a name that no stream has yet */

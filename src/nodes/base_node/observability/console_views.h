@@ -50,7 +50,7 @@ struct views {
     uint64_t *until_ms;          /* ... and for how long */
 };
 
-/* Those of the services, then the node's own (doors/own_views.c). */
+/* Those of the services, then the node's own (doors/cluster_views.c). */
 extern const struct view *const CLUSTER_VIEWS[];
 const struct view *view_at(uint32_t i); /* NULL: there are no more */
 

@@ -119,7 +119,7 @@ void flight_end(struct cacher *c, struct line *l);                      /* nobod
 
 /* cacher.c: what a cell says is done */
 void cacher_step(struct cacher *c, struct line *l, enum mesi_event ev, const struct cache_msg *m);
-/* cacher_watch.c: requires watched */
+/* cacher_trace.c: requires watched */
 void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum mesi_event ev, const struct cache_msg *m);
 void line_trace_write(struct cacher *c, const struct line *l, uint8_t next); /* here: from E without a word to anybody; state is still the old one */
 void line_trace_lapsed(struct cacher *c, const struct line *l);

@@ -2,8 +2,8 @@
  * request (base_node/requests.c). A client that is gone leaves its commands to their end: a write that began is done. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/cache_node/transacts.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/cache_node/cache_txn_ops.h"
+#include "nodes/doors/multi.h"
 #include "utils/limits.h"
 
 #include <stdlib.h>
@@ -311,7 +311,7 @@ void cache_submit(struct call *c, const slice_t *argv, uint32_t argc, struct cac
     }
     if (ok && c->long_at > 0) {
         ok = cache_op_make_large(&d->op);
-        syn_assert(ok); /* large_in.c takes values of SET and its like alone */
+        syn_assert(ok); /* large_upload.c takes values of SET and its like alone */
     }
     if (!ok) {
         if (join != NULL) {

@@ -6,7 +6,7 @@
 #include "nodes/cache_node/ops/cache_lcs.h"
 #include "nodes/cache_node/ops/cache_ops.h"
 #include "nodes/cache_node/doors/scripts_door.h"
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
 #include "utils/hash_ring.h"
@@ -49,7 +49,7 @@ struct cache_ask {
     struct key_ask *renamed;    /* the same (other_keys.c) */
     uint32_t part;
     struct key_args *args;    /* of a command for keys of any type (other_keys.c), else NULL; owned */
-    uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_together.c); 0: it has */
+    uint64_t since;             /* it has no reply place: its key was read before, when the group had applied this entry (track_txn.c); 0: it has */
     uint8_t *key;               /* of a read that is tracked, else NULL; owned */
     uint32_t key_len;
     uint32_t work;              /* its share of node.pending_work */
@@ -76,7 +76,7 @@ extern const struct route_table http_cache_routes;
 extern const struct command_table cmd_cache_rows, cmd_cache_lease_rows, cmd_cache_expiretime_rows, cmd_cache_watch_rows, cmd_cache_look_rows, cmd_cache_keys_rows, cmd_cache_fence_rows, cmd_cache_flush_rows, cmd_cache_flushdb_rows,
     cmd_script_rows, cmd_tracking_rows;
 
-/* cache_facts.c */
+/* cache_metrics.c */
 void cache_info(struct node *n, struct buf *b);
 void cache_info_stats(struct node *n, struct buf *b);
 void cache_info_keyspace(struct node *n, struct buf *b); /* the keys of the groups that are replicated here */
@@ -87,10 +87,10 @@ struct cache_doors {
     uint32_t n_asks, cap_asks, free_ask;
     struct list waiting, polls, flushes;
     struct list manys;          /* cache_many.c */
-    struct list uploads;         /* large_in.c */
+    struct list uploads;         /* large_upload.c */
     uint32_t parts_in_flight;
     uint64_t uploads_begun;
-    struct list downloads;        /* large_out.c */
+    struct list downloads;        /* large_download.c */
     uint64_t downloads_begun;
     struct map tracked;         /* track.c */
     struct list tracked_all;    /* oldest first */
@@ -179,18 +179,18 @@ void cache_manys_turn(struct node *n);
 bool cache_has_no_room(struct call *c);
 void back_pressure_turn(struct node *n);
 void back_pressure_timers(struct node *n);
-/* cmd_cache_when.c. The line has answered: if there is an expiry the home is asked when it is, as one part more. */
+/* cmd_cache_expiretime.c. The line has answered: if there is an expiry the home is asked when it is, as one part more. */
 void cache_expiretime_query(struct node *n, struct cache_join *j);
 void cache_expiretime_on_reply(struct cache_join *j, slice_t result);
 /* cmd_cache_flush.c */
 void cache_flushes_timers(struct node *n);
-/* large_in.c */
+/* large_upload.c */
 extern const struct long_arg_ops large_upload_ops;
 void large_upload_sent(struct conn *c);                         /* the command that its value came for */
 enum { CACHE_PART_PATIENCE = 9 }; /* a part has ten times REQUEST_TIMEOUT while its group has a leader: megabytes wait for disks that others use, and for snapshots */
 void large_upload_timers(struct node *n);
 void large_upload_free(struct cache_doors *d);
-/* large_out.c: the answer, or a part of one, that is written as it is read */
+/* large_download.c: the answer, or a part of one, that is written as it is read */
 void large_download_begin(struct node *n, struct conn *c, uint64_t slot, const struct cache_large_range *x);
 void large_download_array(struct node *n, struct conn *c, uint64_t slot, uint32_t count, slice_t elements); /* RESP3, some of them such values */
 void large_download_timers(struct node *n);
@@ -233,7 +233,7 @@ bool track_wants(const struct conn *c);                               /* of the 
 void track_read(struct node *n, struct conn *c, slice_t key);         /* its value was just sent */
 void track_forget(struct node *n, struct conn *c);                    /* the keys it has read; it does not track any more */
 
-/* track_together.c: ops: (key, op) each, as an ATOMIC entry of a transaction or of scripts has them; index: of that entry */
+/* track_txn.c: ops: (key, op) each, as an ATOMIC entry of a transaction or of scripts has them; index: of that entry */
 void track_txn(struct node *n, struct conn *c, slice_t ops, uint64_t index);
 void track_since(struct node *n, struct conn *c, slice_t key, uint64_t index); /* it was read then, and this node has just asked for it */
 void cache_read_tracked(struct node *n, struct conn *c, slice_t key, uint64_t index); /* cache_door.c: asks for it, then track_since */

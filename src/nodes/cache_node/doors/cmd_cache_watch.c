@@ -1,9 +1,9 @@
-/* WATCH: what a key is like now, for a transaction that is done only if that is so still (nodes/doors/transaction.h).
+/* WATCH: what a key is like now, for a transaction that is done only if that is so still (nodes/doors/multi.h).
  */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/cache_node/transacts.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/cache_node/cache_txn_ops.h"
+#include "nodes/doors/multi.h"
 
 struct watch {
     struct gather g;
@@ -19,7 +19,7 @@ static slice_t key_at(const struct watch *w, uint32_t number)
     return reader_bytes(&r);
 }
 
-/* The form was looked at (cache_answers.c). */
+/* The form was looked at (cache_reply_format.c). */
 static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     const struct watch *w = (const struct watch *)g;

@@ -4,7 +4,7 @@
 
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/script_calls.h"
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/scripts/scripts.h"
 #include "utils/database.h"
 

@@ -1,13 +1,13 @@
 /* Scripts that a client sends without waiting for the answers: those that have come one behind the other by the end of
- * a turn are one request and one entry, done in their order (machine/cache_sm_scripts.c). What comes meanwhile is the
- * next one.
+ * a turn are one request and one entry, done in their order (machine/cache_sm_script_batch.c). What comes meanwhile is
+ * the next one.
  *
  * A script may touch what any other command of its client is about, so nothing else is on its way with them: who sends
  * another command behind them waits for their answers (conn.joining). */
 #include "nodes/cache_node/doors/cache_door.h"
 
-#include "nodes/cache_node/transacts.h"
-#include "nodes/doors/access.h"
+#include "nodes/cache_node/cache_txn_ops.h"
+#include "nodes/doors/access_check.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -11,7 +11,7 @@ struct known_script;
 
 enum { SCRIPT_SHA_BYTES = 40 };
 
-/* script_texts.c */
+/* script_cache.c */
 struct cached_script {
     struct map_node by_sha;
     struct list link;                 /* the one that was used last stands last */

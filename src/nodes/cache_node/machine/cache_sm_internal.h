@@ -198,7 +198,7 @@ struct cache_sm {
     struct cache_restore restore;
     struct cache_change change;
     uint32_t cluster_version;            /* 0: nobody has said */
-    uint64_t *changes;         /* cache_sm_changes.c; NULL: by older rules */
+    uint64_t *changes;         /* cache_sm_watch.c; NULL: by older rules */
     struct buf names;          /* of touched keys */
     struct cache_out *out;     /* during an apply */
     int64_t script_work;       /* likewise: that is left for scripts */
@@ -223,13 +223,13 @@ void sm_clear_step(struct cache_sm *m);
 bool sm_hold(struct cache_sm *m, uint32_t node);                    /* false: there are too many */
 void sm_unhold(struct cache_sm *m, uint32_t node);
 
-/* cache_sm_votes.c */
+/* cache_sm_bound_votes.c */
 void sm_votes_init(struct cache_sm *m);
 void sm_vote(struct cache_sm *m, uint32_t member, uint64_t bytes);
 void sm_votes_save(struct cache_sm *m);
 bool sm_votes_restore(struct cache_sm *m, struct reader *r);
 
-/* cache_sm_changes.c */
+/* cache_sm_watch.c */
 void sm_changes_note(struct cache_sm *m, slice_t key, uint64_t version);
 bool sm_changed_after(struct cache_sm *m, slice_t key, uint64_t index); /* the key is not there; perhaps true also when it has not */
 void sm_changes_save(struct cache_sm *m);
@@ -253,14 +253,14 @@ bool multi_run(struct cache_sm *m, struct reader r, struct buf *out);
 
 struct multi { enum cache_multi kind; uint64_t wall_ms; uint32_t n; };
 bool get_multi(struct reader *r, struct multi *x);                  /* r: at its ops, then */
-/* cache_sm_all.c: CACHE_MULTI_TXN */
+/* cache_sm_txn.c: CACHE_MULTI_TXN */
 bool txn_op_valid(const struct cache_sm *m, slice_t op);
 bool txn_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
 
 /* cache_sm_script.c: CACHE_MULTI_SCRIPT; r: at its ops */
 bool script_valid(const struct cache_sm *m, struct reader r, uint32_t n);
 bool script_run(struct cache_sm *m, struct reader r, const struct multi *x, struct buf *out);
-/* cache_sm_scripts.c */
+/* cache_sm_script_batch.c */
 bool scripts_op_valid(const struct cache_sm *m, slice_t op);
 void scripts_refill(struct cache_sm *m, uint64_t refills);           /* CACHE_ENTRY_REFILL */
 void scripts_account_save(struct cache_sm *m);                       /* into the snapshot that begins */

@@ -3,7 +3,7 @@
  * A lock without OWNER, SESSION or CONNECTION is owned by its own request: two such acquires of one resource exclude each
  * other, whatever connection they came from (connection pools; docs/internals/decisions/002-owner-of-a-lock.md). */
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/limits.h"

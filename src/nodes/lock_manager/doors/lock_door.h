@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_DOORS_LOCK_DOOR_H
 #define SYN_NODES_DOORS_LOCK_DOOR_H
 
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/lock_manager/group_locks.h"
 #include "utils/hash_ring.h"
 
@@ -45,7 +45,7 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
 /* Parses SHARED or EXCLUSIVE. Returns false with the error in the call. */
 bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
 
-/* unblock.c */
+/* lock_unblock.c */
 bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
 /* conn_session.c */
@@ -65,7 +65,7 @@ void watch_drop_all(struct node *n, struct conn *c);
 
 void lock_error_fields(struct buf *body, enum error_word word, slice_t text); /* http_lock.c */
 
-/* lock_facts.c */
+/* lock_metrics.c */
 void lock_info(struct node *n, struct buf *b);
 void lock_metrics(struct node *n, struct buf *out);
 

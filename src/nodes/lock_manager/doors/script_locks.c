@@ -1,5 +1,5 @@
 /* What scripts do with locks: each call is done when the script's entry is applied, on every replica alike, as in a
- * transaction (machine/lock_together.c).
+ * transaction (machine/lock_txn.c).
  *
  * Nothing here may look at what replicas have otherwise: this node's clients, clock, settings and version. */
 #include "nodes/lock_manager/doors/lock_door.h"

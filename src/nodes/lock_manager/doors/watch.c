@@ -3,7 +3,7 @@
  * A push is ["lock", resource, event, token, owner]; events are granted, released, expired, forced, contended, converted. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

@@ -269,7 +269,7 @@ void lock_op_release(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_renew(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_convert(struct lock_sm *sm, const struct lock_op *op);
 void lock_op_force(struct lock_sm *sm, const struct lock_op *op);
-/* lock_manager/machine/lock_crowd.c */
+/* lock_manager/machine/lock_holder_index.c */
 struct holder *holder_find(struct lock_sm *sm, const struct resource *r, uint64_t lock_id); /* by lock_id or token */
 void holder_index_on_grant(struct lock_sm *sm, struct holder *h);     /* once it is complete, the last of its resource */
 void holder_index_on_release(struct lock_sm *sm, const struct holder *h); /* its resource does not count it any more */
@@ -330,7 +330,7 @@ void lock_remember(struct lock_sm *sm, struct request_id req, struct idem_key id
 /* What is asked as req from now on is a request that was withdrawn: it does nothing. */
 void lock_withdraw(struct lock_sm *sm, struct request_id req);
 void lock_op_origin_gone(struct lock_sm *sm, const struct lock_op *op);
-/* lock_silence.c */
+/* lock_origin_timeout.c */
 void origin_timeout_arm(struct lock_sm *sm, const struct origin *o);      /* something waits for o */
 void origin_timeout_expire(struct lock_sm *sm, uint32_t max);             /* at most so many waiters */
 /* lock_deadlines.c */

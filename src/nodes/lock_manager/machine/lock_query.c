@@ -2,7 +2,7 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
-#include "nodes/lock_manager/machine/lock_waits.h"
+#include "nodes/lock_manager/machine/deadlock_query.h"
 #include "utils/glob.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
-/* Restoring the lock state machine from a snapshot's records (lock_records.h). What is malformed is refused whole and never asserts.
+/* Restoring the lock state machine from a snapshot's records (lock_snapshot_records.h). What is malformed is refused whole and never asserts.
  *
  * Waiters come before the resources that queue them. By rules 1 resources came in any order, and LOCK.LIST walks them by serial: they are sorted then. */
-#include "nodes/lock_manager/machine/lock_records.h"
+#include "nodes/lock_manager/machine/lock_snapshot_records.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/hash.h"

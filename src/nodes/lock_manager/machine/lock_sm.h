@@ -8,7 +8,7 @@
 #ifndef SYN_NODES_LOCKS_LOCK_SM_H
 #define SYN_NODES_LOCKS_LOCK_SM_H
 
-#include "nodes/lock_manager/machine/lock_key.h"
+#include "nodes/lock_manager/machine/lock_signature.h"
 #include "nodes/state_machine/dedup.h"
 #include "utils/buf.h"
 #include "utils/slice.h"
@@ -61,7 +61,7 @@ struct lock_op {
     struct request_id target;
     uint32_t group;
     slice_t items;            /* LOCK_OP_DUE: encoded by lock_sm_due */
-    slice_t key;              /* of the lock (lock_key.h), or empty; not before FEATURE_LOCK_KEYS */
+    slice_t key;              /* of the lock (lock_signature.h), or empty; not before FEATURE_LOCK_KEYS */
     slice_t signature;            /* with a key: that the sender knows its secret */
     slice_t signed_bytes;           /* decode: what the proof is about */
 };
@@ -135,7 +135,7 @@ void lock_sm_set_version(struct lock_sm *sm, uint32_t cluster_version, uint64_t 
 /* Applies one committed operation. Malformed bytes are a no-op that counts (an older or newer version wrote them). */
 void lock_sm_apply(struct lock_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct lock_out *out);
 
-/* lock_together.c: what a transaction does to locks. all: its operations and queries, put together by _join. */
+/* lock_txn.c: what a transaction does to locks. all: its operations and queries, put together by _join. */
 void lock_txn_add(struct buf *all, bool query, slice_t op);
 void lock_txn_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg); /* that it names */
 bool lock_txn_authorize(slice_t all, bool (*may)(slice_t op, uint64_t origin, uint32_t cluster_version), uint64_t origin,
@@ -172,7 +172,7 @@ enum lock_query_kind {
     LOCK_Q_DOT,        /* the same as Graphviz text */
     LOCK_Q_SESSIONS,   /* array of maps (id, name, ttl_ms, locks, ...) */
     LOCK_Q_STATS,      /* map of counters: locks by mode, waiters, sessions, resources, grants, timeouts, deadlocks, expirations */
-    LOCK_Q_WAITS,      /* between nodes, as the next: token (a hash key), cursor; who waits for whom (lock_manager/machine/lock_waits.h) */
+    LOCK_Q_WAITS,      /* between nodes, as the next: token (a hash key), cursor; who waits for whom (lock_manager/machine/deadlock_query.h) */
     LOCK_Q_WAIT_STEP,  /* match, token: does this request still wait for that one? */
     LOCK_Q_VERIFY,     /* resource, token, mode, owner, meta: milliseconds for which that grant is still held, or 0 */
     LOCK_Q_MAX

@@ -3,7 +3,7 @@
  *
  * An object's own record is complete once it was written or copied; the holders of a resource are objects of their own, so that one that thousands
  * share is written in steps, too. By rules 1 they are part of the resource's record, and so is its queue. */
-#include "nodes/lock_manager/machine/lock_records.h"
+#include "nodes/lock_manager/machine/lock_snapshot_records.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "nodes/state_machine/snapshot_records.h"
 

@@ -1,7 +1,7 @@
 /* QUEUE.* commands on topics, messages and members. Settling and moving are cmd_queue_settle.c's, what only looks is cmd_queue_query.c's. */
 #include "nodes/queue_node/doors/queue_door.h"
 
-#include "nodes/doors/access.h"
+#include "nodes/doors/access_check.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

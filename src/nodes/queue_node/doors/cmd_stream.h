@@ -33,7 +33,7 @@ bool get_pending_row(struct reader *r, struct pending_row *p);
 /* Asks for the page that begins at an offset; of one consumer alone unless that is empty. */
 void ask_pending(struct multi *m, uint32_t step, slice_t group, slice_t consumer, uint64_t from);
 
-/* cmd_stream_several.c: XREADGROUP of several streams. The words are known to be right but for the names of streams and groups. */
+/* cmd_stream_multi_read.c: XREADGROUP of several streams. The words are known to be right but for the names of streams and groups. */
 struct read_options { uint32_t count; bool block, no_ack; uint64_t block_ms; uint32_t keys_at, n_keys; slice_t group, consumer; };
 void multi_read_begin(struct call *c, const struct read_options *o);
 bool multi_read_is_late(const struct call *c); /* it is of one of several, which were answered without it: nothing may be taken any more */

@@ -2,7 +2,7 @@
  * something (docs/internals/queue.md, "Claims"). Here it begins, hears of its member and of time, and ends; its claims are queue_consume_claims.c's.
  *
  * Invariants: X1 a consume is answered exactly once. X2 deliveries that came for a consume that was answered are its consumer's next
- * (queue_hand.c); else, and when its client is gone, they are given back uncounted. X3 it is freed only when none of its claims is on its way. */
+ * (queue_prefetch.c); else, and when its client is gone, they are given back uncounted. X3 it is freed only when none of its claims is on its way. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include <stdlib.h>

@@ -12,7 +12,7 @@ enum consume_state {
     CONSUME_ENDED,   /* answered, or its client is gone: claims are being withdrawn */
 };
 
-struct claim_sent { uint64_t seq; uint32_t group; bool is_check; /* no claim: queue_hand.c */ };
+struct claim_sent { uint64_t seq; uint32_t group; bool is_check; /* no claim: queue_prefetch.c */ };
 struct claimed { uint32_t group; slice_t reply; }; /* a claim's answer, with messages */
 
 struct consume {
@@ -33,7 +33,7 @@ struct consume {
     uint32_t first;            /* of the groups that are asked, in turn */
     bool restart;             /* its member's assignment changed while it waited */
     bool gone;                /* its client */
-    struct list prefetched;        /* queue_hand.c: what is to be its answer, while groups are asked about it */
+    struct list prefetched;        /* queue_prefetch.c: what is to be its answer, while groups are asked about it */
     uint32_t n_checks;           /* ... on their way */
     bool over;                /* its time is up ... */
     bool unblocked;           /* ... since CLIENT UNBLOCK said ERROR: it hears that when there is nothing */
@@ -60,7 +60,7 @@ void consume_reply_messages(struct node *n, struct consume *x, const struct clai
 /* All deliveries of a claim's answer, unseen. */
 void consume_give_back(struct node *n, uint32_t group, uint64_t topic, slice_t consumer_group, slice_t reply);
 
-/* queue_hand.c */
+/* queue_prefetch.c */
 /* Takes what this member's consume of these options got too much. False: it has to be given back. */
 bool prefetch_store(struct node *n, struct local_member *m, const struct consume_options *o, uint32_t group, uint32_t count, slice_t reply);
 bool prefetch_deliver(struct node *n, struct consume *x);     /* True: something lay there, and its groups are asked about it */

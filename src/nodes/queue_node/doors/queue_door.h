@@ -2,7 +2,7 @@
 #ifndef SYN_NODES_DOORS_QUEUE_DOOR_H
 #define SYN_NODES_DOORS_QUEUE_DOOR_H
 
-#include "nodes/doors/counter.h"
+#include "nodes/doors/service_api.h"
 #include "nodes/doors/gather.h"
 #include "nodes/doors/parked_call.h"
 #include "nodes/queue_node/group_queue.h"
@@ -17,10 +17,10 @@ extern const struct route_table http_queue_routes;
 extern const struct command_table cmd_queue_rows, cmd_queue_fence_rows, cmd_queue_settle_rows, cmd_queue_query_rows, cmd_stream_rows, cmd_stream_read_rows, cmd_stream_group_rows,
     cmd_stream_claim_rows, cmd_stream_info_rows;
 
-/* queue_facts.c */
+/* queue_metrics.c */
 void queue_info(struct node *n, struct buf *b);
 void queue_metrics(struct node *n, struct buf *out);
-/* queue_largest.c; messages: all that this node leads */
+/* queue_topic_metrics.c; messages: all that this node leads */
 void queue_topic_metrics(struct node *n, uint64_t messages);
 uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX]); /* of all groups that have a replica here */
 
@@ -40,11 +40,11 @@ struct queue_doors {
     struct list members_all, joins;
     uint64_t members_ms;
     struct list consumes;
-    struct list prefetched;         /* queue_hand.c: all that lies there, ... */
+    struct list prefetched;         /* queue_prefetch.c: all that lies there, ... */
     size_t prefetch_bytes;         /* ... and its size */
     struct timer_wheel consume_wheel;
     struct buf body;           /* a message being encoded */
-    struct list multi_reads;       /* cmd_stream_several.c */
+    struct list multi_reads;       /* cmd_stream_multi_read.c */
 };
 static inline struct queue_doors *queue_doors(const struct node *n) { return n->doors->priv[SERVICE_QUEUE]; }
 
@@ -92,7 +92,7 @@ extern const struct command queue_publish_many; /* for the HTTP door */
 /* cmd_queue_query.c: a consumer group as one map: members, generation, lag; topic GROUP group */
 extern const struct command queue_group_info;
 
-/* queue_settle_named.c: command, topic, GROUP, group or "", message id, receipt or "", and what follows a receipt */
+/* queue_settle_by_id.c: command, topic, GROUP, group or "", message id, receipt or "", and what follows a receipt */
 extern const struct command queue_settle_by_id;
 bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *offset); /* topic:partition:offset */
 
@@ -136,7 +136,7 @@ void streams_clear(struct node *n, uint32_t database, struct gather *g, uint32_t
 
 #define IS_STRING "WRONGTYPE Operation against a key holding the wrong kind of value"
 
-/* queue_again.c */
+/* queue_deferred_call.c */
 struct deferred_call {
     struct parked_call call;
     uint64_t at_ms;
@@ -186,7 +186,7 @@ struct local_member {
     uint32_t rotate;
     bool idle;                  /* all its groups are asked at once; else one after the other, until none has anything */
     struct list consumes;       /* struct consume.of_member */
-    struct list prefetched;          /* queue_hand.c */
+    struct list prefetched;          /* queue_prefetch.c */
     uint16_t group_len, consumer_len;
     char bytes[];               /* group, consumer */
 };
@@ -213,13 +213,13 @@ void consumes_closed(struct node *n, struct conn *c);
 bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 /* Its answer is wanted now: what is still on its way is given back, or with NOACK waited for. False: none of this reply place waits. */
 bool consume_hurry(struct node *n, const struct conn *c, uint64_t slot);
-bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_several.c */
+bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_multi_read.c */
 void multi_read_timers(struct node *n);
 bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_read.c */
 uint64_t consume_deadline(const struct node *n);
 void queue_consume_fini(struct queue_doors *d);
 
-/* queue_hand.c */
+/* queue_prefetch.c */
 void prefetch_drop(struct node *n, struct local_member *m); /* what lies there for it is given back */
 void prefetch_timers(struct node *n);
 uint64_t prefetch_deadline(const struct node *n);

@@ -1,11 +1,11 @@
 /* Topics as this node knows them: rows of group 0, kept until a group says that it does not know the topic (Q11).
  *
- * A call that needs a row which is not here is put off and run again when the row has come (queue_again.c); calls of one connection for one topic
+ * A call that needs a row which is not here is put off and run again when the row has come (queue_deferred_call.c); calls of one connection for one topic
  * stay in their order. Not responsible for what topics are (topics.h). */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
-#include "nodes/doors/transaction.h"
+#include "nodes/doors/multi.h"
 #include "utils/hash.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* What scripts do with messages: each call is done when the script's entry is applied, on every replica alike, as in a
- * transaction (machine/queue_together.c).
+ * transaction (machine/queue_txn.c).
  *
  * Nothing here may look at what replicas have otherwise: this node's clients, clock, settings and version. A topic is
  * found by its name in the group's own state, so it must be there before the script runs. */

@@ -22,7 +22,7 @@ struct queue_log_options {
     void (*write)(void *arg, uint64_t file, uint64_t offset, struct buf *take_data);
     void (*read)(void *arg, uint64_t file, uint64_t offset, uint32_t bytes);         /* answered by queue_log_loaded */
     bool (*needed)(void *arg, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to); /* queue_sm_needs */
-    /* Where replicas may lie: 32 bytes that name these. All replicas then have the same chunks, and queue_log_bft_snapshot of queue_log_equal.h takes the place of queue_log_snapshot. */
+    /* Where replicas may lie: 32 bytes that name these. All replicas then have the same chunks, and queue_log_bft_snapshot of queue_log_bft.h takes the place of queue_log_snapshot. */
     void (*digest)(void *arg, slice_t bytes, uint8_t *out);
 };
 struct queue_log;

@@ -11,7 +11,7 @@
 #ifndef SYN_NODES_QUEUE_QUEUE_LOG_INTERNAL_H
 #define SYN_NODES_QUEUE_QUEUE_LOG_INTERNAL_H
 
-#include "nodes/queue_node/log/queue_log_equal.h"
+#include "nodes/queue_node/log/queue_log_bft.h"
 #include "utils/assert.h"
 #include "utils/list.h"
 #include "utils/map.h"
@@ -64,7 +64,7 @@ struct part {
     uint64_t start;                    /* the highest that was trimmed to */
     struct chunk *chunks;              /* owned; chunks[head .. head + n) of cap are in use */
     uint8_t (*digests)[QUEUE_DIGEST_BYTES]; /* owned; beside chunks: of those that were written or restored. NULL unless equal */
-    bool equal;                        /* queue_log_equal.h */
+    bool equal;                        /* queue_log_bft.h */
     uint32_t head, n, cap;
 };
 
@@ -213,7 +213,7 @@ void cache_forget(struct queue_log *q, const struct chunk *c); /* STORED: it is 
 
 void log_clear(struct queue_log *q); /* queue_log.c: as if new, with its options */
 
-/* queue_log_equal.c */
+/* queue_log_bft.c */
 void bft_close_chunks(struct queue_log *q);                                       /* the oldest open ones, while there is too much in all of them */
 void bft_trim_chunks(struct queue_log *q, struct part *p, uint64_t start);        /* the open one, if it ends below start */
 

@@ -97,7 +97,7 @@ bool queue_is_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_
 
 bool queue_fenced(struct queue_sm *sm, const struct publish_item *it, uint64_t *newest)
 {
-    bool stood = sm->replies != NULL; /* in a transaction: looked at before it gave the lock to whoever waits (queue_together.c) */
+    bool stood = sm->replies != NULL; /* in a transaction: looked at before it gave the lock to whoever waits (queue_txn.c) */
     if (!stood && queue_is_fenced(sm, it, newest)) {
         return true;
     }

@@ -128,7 +128,7 @@ struct id_block {
     uint8_t bytes[ID_BLOCK_BYTES];
 };
 struct id_index { struct vec blocks; /* struct id_block * */ };
-/* Offsets that were given to no message, since the cluster goes on from a backup (queue_gaps.c). */
+/* Offsets that were given to no message, since the cluster goes on from a backup (queue_offset_gaps.c). */
 struct gap { uint64_t from, to; };
 /* Where a reader of ascending offsets stands. Zeroed: nowhere. Good until the index changes. */
 struct id_cursor {
@@ -147,7 +147,7 @@ struct delayed {
     uint32_t in_snapshot;      /* gone: number of the one that has it nevertheless */
 };
 
-/* queue_size.c: of a partition, when it was last looked at, and sums of these. */
+/* queue_sizes.c: of a partition, when it was last looked at, and sums of these. */
 struct topic_size {
     uint64_t messages, bytes, memory;
     uint64_t unsettled;        /* in flight, to be delivered again, dead; over all consumer groups */
@@ -180,7 +180,7 @@ struct partition {
     bool dirty;
     uint64_t woken_index;      /* log index of the last apply that reported it as woken */
     uint32_t saved;            /* as in struct snap_item */
-    struct part_view *view;    /* as it was when the snapshot began that has not written it yet; NULL: there is none (queue_cut.c) */
+    struct part_view *view;    /* as it was when the snapshot began that has not written it yet; NULL: there is none (queue_snapshot_write.c) */
 };
 
 struct topic {
@@ -265,7 +265,7 @@ struct queue_sm {
     struct queue_snap snap;
     struct queue_restore *restore;
     struct queue_sm_stats stats;
-    struct { struct list changed; struct topic **heap /* owned */; uint32_t n, cap; bool ours; struct topic_size sum; } sizes; /* queue_size.c */
+    struct { struct list changed; struct topic **heap /* owned */; uint32_t n, cap; bool ours; struct topic_size sum; } sizes; /* queue_sizes.c */
 };
 
 static inline slice_t topic_name(const struct topic *t) { return slice_of(t->name, t->name_len); }
@@ -324,7 +324,7 @@ bool ids_whole(const struct id_index *ix, uint64_t floor, uint64_t end);
 uint64_t ids_covered(const struct id_index *ix, uint64_t *first); /* end of what is covered; 0: nothing */
 bool ids_gap(const struct id_index *ix, size_t block, struct gap *out); /* before that block, which is not the first; false: there is none */
 
-/* queue_gaps.c */
+/* queue_offset_gaps.c */
 uint64_t part_gaps(const struct partition *p, uint64_t from, uint64_t to);  /* how many offsets of [from, to) are in gaps */
 uint64_t part_over(const struct partition *p, uint64_t offset);             /* itself, or the end of the gap that it is in */
 uint64_t part_before(const struct partition *p, uint64_t offset);           /* the one before it that is in no gap */
@@ -348,7 +348,7 @@ void queue_op_drop(struct queue_sm *sm, struct reader *r);
 /* Of a decoded operation: NULL after answering NO_TOPIC. The partition may be changed (it is saved first when a snapshot is being taken). */
 struct partition *part_or_refuse(struct queue_sm *sm, uint64_t topic, uint32_t number);
 
-/* queue_sm.c: an apply in its parts (queue_together.c); op is what the digest covers */
+/* queue_sm.c: an apply in its parts (queue_txn.c); op is what the digest covers */
 void queue_apply_begin(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, uint64_t wall_ms, slice_t op, struct queue_out *out);
 void queue_head_apply(struct queue_sm *sm, const struct queue_head *h);
 void queue_dispatch(struct queue_sm *sm, struct reader *r);
@@ -435,7 +435,7 @@ void queue_op_redrive(struct queue_sm *sm, struct reader *r);
 void queue_end_due(struct queue_sm *sm, uint32_t max);  /* what is due by sm->time_ms, the first max in a fixed order */
 void consumer_release(struct queue_sm *sm, struct position *pos, struct consumer *c);
 
-/* queue_size.c */
+/* queue_sizes.c */
 void queue_sizes_init(struct queue_sm *sm);
 void queue_sizes_fini(struct queue_sm *sm);
 void queue_sizes_add(struct queue_sm *sm, struct topic *t);
@@ -470,7 +470,7 @@ void queue_op_set_id(struct queue_sm *sm, struct reader *r);
 void queue_snapshot_init(struct queue_sm *sm);
 void queue_snap_touch(struct queue_sm *sm, struct partition *p);  /* before p changes for the first time after a cut */
 void queue_snap_leave(struct queue_sm *sm, struct partition *p);  /* before p is taken apart; takes it out of sm.partitions */
-/* queue_cut.c: before one of a partition that was touched changes, or (leave) goes. */
+/* queue_snapshot_write.c: before one of a partition that was touched changes, or (leave) goes. */
 void queue_snap_pend(struct queue_sm *sm, struct pend *r);
 void queue_snap_leave_pend(struct queue_sm *sm, struct pend *r);
 void queue_snap_consumer(struct queue_sm *sm, struct position *pos, struct consumer *c);

@@ -116,7 +116,7 @@ void part_delay(struct queue_sm *sm, struct partition *p, uint64_t offset, uint6
     p->n_delayed++;
 }
 
-/* Taken out at the front at once, in the middle when half of them are gone. None is freed while a snapshot reads them (queue_cut.c). */
+/* Taken out at the front at once, in the middle when half of them are gone. None is freed while a snapshot reads them (queue_snapshot_write.c). */
 void part_delayed_gone(struct queue_sm *sm, struct delayed *d)
 {
     struct partition *p = d->part;

@@ -1,4 +1,4 @@
-/* Restoring the queue state machine from a snapshot's records; queue_load.c has those of partitions by the newest rules. What is malformed is refused whole and never asserts: every number
+/* Restoring the queue state machine from a snapshot's records; queue_snapshot_load.c has those of partitions by the newest rules. What is malformed is refused whole and never asserts: every number
  * is checked against the invariants before anything relies on it. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 

@@ -270,12 +270,12 @@ void queue_sm_set_version(struct queue_sm *sm, uint32_t cluster_version);
 void queue_sm_set_wall(struct queue_sm *sm, uint64_t wall_ms);
 /* Applies one committed operation. What is due by time_ms is done by a TICK; under CLUSTER_VERSION_FIRST by every operation, first. */
 void queue_sm_apply(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t op, struct queue_out *out);
-/* queue_together.c: what a transaction does. all: PUBLISH and SETTLE operations, put together by _join. It stands when each topic is there, no token is old and every
+/* queue_txn.c: what a transaction does. all: PUBLISH and SETTLE operations, put together by _join. It stands when each topic is there, no token is old and every
  * delivery is open; why: else a RESP error. replies: u32 length and the reply of each. */
 void queue_txn_add(struct buf *all, slice_t op);
 void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg); /* that it names */
 bool queue_txn_publishes(slice_t all); /* false, too, of what is no transaction's */
-bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin); /* each of them: may_ask.h */
+bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin); /* each of them: queue_authorize.h */
 bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why);
 /* queue_names.c: of the topics that have partitions here. NULL: there is none of that name. */
 struct topic;

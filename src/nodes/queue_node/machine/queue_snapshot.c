@@ -1,5 +1,5 @@
 /* Snapshots of the queue state machine without stopping it (docs/internals/snapshots.md, state_machine/snapshot_writer.h): the head, the tables before the partitions, and partitions
- * by rules 1. queue_cut.c writes those of later rules, queue_restore.c and queue_load.c read them.
+ * by rules 1. queue_snapshot_write.c writes those of later rules, queue_restore.c and queue_snapshot_load.c read them.
  *
  * By rules 1 everything but the partitions is written when the snapshot begins, and a partition is written whole: in its turn, or when it is about to change.
  * The state hash is that of these records: what is written is all there is. */

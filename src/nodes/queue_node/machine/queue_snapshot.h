@@ -5,7 +5,7 @@
 #include "nodes/queue_node/machine/queue_internal.h"
 
 /* PARTITION, POSITION and FENCES are those of rules 1: a partition with all that is known of its messages, a consumer group's position with all its consumers
- * and pends. Later rules write PART, what follows it up to GROUP, and for each GROUP its consumers and pends (queue_cut.c). */
+ * and pends. Later rules write PART, what follows it up to GROUP, and for each GROUP its consumers and pends (queue_snapshot_write.c). */
 enum queue_record_kind {
     QREC_ORIGIN = 1,           /* and the next two: nodes/state_machine/dedup.h */
     QREC_HEAD = 10, QREC_TOPIC, QREC_PARTITION, QREC_POSITION, QREC_END, QREC_FENCES, QREC_FENCE,
@@ -14,16 +14,16 @@ enum queue_record_kind {
 enum { QAT_TOPICS = 1, QAT_ORIGINS, QAT_RECORDS, QAT_IDEMS, QAT_FENCES, QAT_PARTS, QAT_END }; /* tables in their order */
 enum { QUEUE_COUNTERS = 10 };
 
-/* queue_cut.c */
+/* queue_snapshot_write.c */
 bool queue_write_parts(struct queue_sm *sm, size_t max);        /* true: all of them */
 void queue_view_open(struct queue_sm *sm, struct partition *p); /* it is about to change: remembers how it was */
 void queue_view_leave(struct queue_sm *sm, struct partition *p);/* it is about to go: what was not written of it is copied */
 void queue_view_erase(struct partition *p, size_t at);           /* an offset is about to be put into p->erased at this place */
 void queue_views_close(struct queue_sm *sm);                    /* nobody needs them any more */
-/* queue_load.c: records that queue_cut.c writes. */
+/* queue_snapshot_load.c: records that queue_snapshot_write.c writes. */
 bool queue_load_later(struct queue_sm *sm, uint8_t kind, struct reader *r);
 bool queue_load_complete(struct queue_sm *sm);                  /* before a record that begins something new */
-/* queue_restore.c: shared with queue_load.c. */
+/* queue_restore.c: shared with queue_snapshot_load.c. */
 bool load_state(struct queue_sm *sm, struct pend *r, uint8_t state, struct consumer *c, struct reader *in);
 bool load_mark(struct partition *p, struct reader *r);
 bool marks_whole(const struct partition *p);

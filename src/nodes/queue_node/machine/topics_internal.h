@@ -126,7 +126,7 @@ void topic_put_saved(const struct topic *x, struct buf *out);
 bool topic_get_saved(struct topics *t, slice_t body);
 /* What is wrong with an assignment, or NULL. One rule for what this node made (asserted) and for what came in a snapshot (refused). */
 const char *consumer_group_wrong(const struct consumer_group *g);
-/* queue_node/machine/topics_cut.c: before one of them changes, or goes. */
+/* queue_node/machine/topics_snapshot_write.c: before one of them changes, or goes. */
 void topics_snapshot_init(struct topics *t);
 void topic_changes(struct topics *t, struct topic *x);
 void topic_leaves(struct topics *t, struct topic *x);
@@ -134,7 +134,7 @@ void consumer_group_changes(struct topics *t, struct consumer_group *g);
 void consumer_group_leaves(struct topics *t, struct consumer_group *g);
 void member_row_changes(struct topics *t, struct member_row *m);
 void member_row_leaves(struct topics *t, struct member_row *m);
-/* queue_node/machine/topics_load.c */
+/* queue_node/machine/topics_snapshot_load.c */
 void topics_load_drop(struct topics *t);
 
 #endif

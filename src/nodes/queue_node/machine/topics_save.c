@@ -1,4 +1,4 @@
-/* Topics saved whole and restored, as by rules 1 (queue_node/machine/topics_cut.c has the newest); hashed and checked. */
+/* Topics saved whole and restored, as by rules 1 (queue_node/machine/topics_snapshot_write.c has the newest); hashed and checked. */
 #include "nodes/queue_node/machine/topics_internal.h"
 
 #include "nodes/state_machine/snapshot_records.h"

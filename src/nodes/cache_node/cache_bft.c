@@ -1,0 +1,178 @@
+/* Keys in a cluster whose replicas may lie: no node holds lines, and whoever is asked answers from its own replica
+ * (docs/internals/cache.md, "Without lines").
+ *
+ * What a node's clients ask of a group in one turn is one entry of its log. Writes are in it. Reads are not: they look
+ * at this replica right after the entry was applied, before the next one is. So nothing that was acknowledged before
+ * they came is missing, wherever it was written.
+ *
+ * Invariant: W1 a client reads what it wrote before in its pipeline, and nothing of what it writes after: a write goes
+ * into a later entry than a read of the same client and key, and a node's entries are applied in its order. */
+#include "nodes/cache_node/group_cache.h"
+
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/base_node/requests.h"
+#include "utils/hash.h"
+
+enum { ENTRY_BYTES = 1024 * 1024 /* unless one command has more */ };
+enum { READERS = 64 * sizeof((struct cache_batch){0}.readers) / sizeof(uint64_t) };
+
+/* Others may share the bit: then a write waits for the next entry without need. */
+static uint32_t reader_bit(struct cache_place at, uint64_t who)
+{
+    return (uint32_t)(hash_u64(who ^ (uint64_t)at.hash << 32) % READERS);
+}
+
+void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, enum cache_access access,
+               uint64_t cookie, uint64_t who)
+{
+    if (!cache_here(n)->is_bft) {
+        cacher_op_at(cache_here(n)->cacher, at, key, op, access, cookie);
+        return;
+    }
+    struct group_cache *q = group_cache(&n->groups[at.group]);
+    uint32_t bit = reader_bit(at, who);
+    if (access == CACHE_WRITES) {
+        bool read = q->batch != NULL && (q->batch->readers[bit / 64] >> bit % 64 & 1) != 0; /* W1 */
+        bool full = q->batch != NULL && q->batch->ops.len + op.len > ENTRY_BYTES;
+        q->batch = read || full ? NULL : q->batch;
+        cache_here(n)->writes++;
+        cache_write(n, at.group, key, op, cookie);
+    } else {
+        struct cache_batch *b = cache_batch_of(n, at.group);
+        cache_here(n)->reads++;
+        b->readers[bit / 64] |= UINT64_C(1) << bit % 64;
+        buf_put_u64(&b->reads, cookie);
+        cache_put_op(&b->reads, key, op);
+    }
+}
+
+enum mesi_state cache_seen(struct node *n, uint32_t group, slice_t key, uint64_t *version)
+{
+    struct node_group *g = &n->groups[group];
+    struct cache_item item;
+    if (!cache_here(n)->is_bft) {
+        return cacher_state(cache_here(n)->cacher, group, key, version);
+    }
+    cache_sm_get(cache_machine(g), key, g->applied_time, &item, version);
+    *version = item.exists ? *version : 0;
+    return MESI_I;
+}
+
+bool cache_only_reads(slice_t op)
+{
+    struct reader r = reader_of(op);
+    uint8_t kind = reader_u8(&r);
+    reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r);
+    uint32_t n = reader_u32(&r);
+    reader_bytes(&r);
+    return kind == CACHE_ENTRY_BATCH && n == 1 && cache_op_reads(reader_bytes(&r)) && reader_done(&r);
+}
+
+static void read_here(struct node *n, struct node_group *g, uint64_t cookie, slice_t key, slice_t op)
+{
+    struct node_cache *c = cache_here(n);
+    struct cache_item item;
+    uint64_t version;
+    cache_sm_get(cache_machine(g), key, g->applied_time, &item, &version);
+    if (item.value.len < bound_of(n->opt.bounds, BOUND_LARGE_BYTES) ||
+        doors_cache_can_reply(n, cookie, g->id, key, op, item.value.len)) {
+        buf_clear(&c->reply);
+        cache_op_run(op, &item, (struct cache_clock){g->applied_time, n->wall_ms}, &c->change, &c->reply);
+        doors_cache_reply(n, cookie, buf_slice(&c->reply));
+    }
+}
+
+void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply a)
+{
+    struct reader r = reader_of(buf_slice(&b->reads));
+    struct buf error = {0};
+    if (a.kind == REPLY_UNCERTAIN) { /* of a read that says nothing */
+        route_no_leader(n, &error);
+        a.bytes = buf_slice(&error);
+    }
+    while (reader_left(&r) > 0) {
+        uint64_t cookie = reader_u64(&r);
+        slice_t key = reader_bytes(&r), op = reader_bytes(&r);
+        if (a.kind == REPLY_RESULT) {
+            read_here(n, &n->groups[b->group], cookie, key, op);
+        } else {
+            doors_cache_reply(n, cookie, a.bytes);
+        }
+    }
+    buf_fini(&error);
+}
+
+/* As a home answers (cache_node/group_cache.c): nobody owns a line. */
+static void send_result(struct node *n, struct node_group *g, struct request_id req, slice_t replies)
+{
+    struct buf *out = &group_cache(g)->written;
+    struct reader r = reader_of(replies);
+    uint32_t count = reader_u32(&r);
+    buf_clear(out);
+    buf_put_u64(out, 0);
+    buf_put_u32(out, count);
+    for (uint32_t i = 0; i < count; i++) {
+        buf_put_bytes(out, reader_bytes(&r));
+        buf_put_u64(out, reader_u64(&r));
+        buf_put_u64(out, reader_u64(&r));
+        buf_put_u8(out, reader_u8(&r));
+        buf_put_u8(out, 0);
+        buf_put_u64(out, 0);
+    }
+    group_send_result(n, g, req, buf_slice(out));
+}
+
+/* Whoever waits here for a right to fill one of its keys looks again. */
+static void wake_fill_waiters(struct node *n, struct node_group *g, slice_t op)
+{
+    struct buf *keys = &group_cache(g)->written;
+    struct reader r = reader_of(op);
+    if (reader_u8(&r) == CACHE_ENTRY_UNFILL) {
+        reader_u64(&r), reader_u64(&r), reader_u64(&r);
+        doors_cache_gone(n, reader_bytes(&r));
+        return;
+    }
+    buf_clear(keys);
+    r = cache_write_keys(op, keys) ? reader_of(buf_slice(keys)) : (struct reader){0};
+    uint32_t count = reader_u32(&r);
+    for (uint32_t i = 0; i < count; i++) {
+        doors_cache_gone(n, reader_bytes(&r));
+    }
+    if (op.ptr[0] == CACHE_ENTRY_CLEAR) {
+        doors_cache_lost(n, g->id);
+    }
+}
+
+void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const struct cache_result *res)
+{
+    slice_t replies = slice_of(cache_here(n)->out.replies.ptr + res->reply_off, res->reply_len);
+    if (doors_cache_waits(n)) {
+        wake_fill_waiters(n, g, op);
+    }
+    if ((res->req.origin & ~(uint64_t)1) != n->origin) {
+        return;
+    }
+    if (op.ptr[0] == CACHE_ENTRY_LEASE || op.ptr[0] == CACHE_ENTRY_PART) {
+        group_send_result(n, g, res->req, replies);
+    } else {
+        send_result(n, g, res->req, replies);
+    }
+}
+
+/* Where no leader is believed each node says what its own setting says, and the bound is the one in the middle
+ * (cache_sm_bound_votes.c). */
+void cache_vote_bound(struct node *n, struct node_group *g)
+{
+    struct group_cache *q = group_cache(g);
+    uint64_t want = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
+    if (want == 0 || !leader_entry_can_propose(n, g, &q->bound) ||
+        cache_sm_vote(cache_machine(g), origin_slot(n->origin)) == want) {
+        return;
+    }
+    struct buf e = {0};
+    buf_put_u8(&e, SERVICE_CACHE);
+    cache_put_head(&e, CACHE_ENTRY_VOTE, (struct request_id){.origin = n->origin}, 0);
+    buf_put_u64(&e, want);
+    leader_entry_propose(n, g, &q->bound, buf_slice(&e));
+    buf_fini(&e);
+}

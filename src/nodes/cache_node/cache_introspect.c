@@ -1,0 +1,65 @@
+/* Look-ins at the cache for checkers (cache_introspect.h): they change nothing, not even what a look would otherwise find out. */
+#include "nodes/cache_node/cache_introspect.h"
+
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/cache_node/machine/cache_large.h"
+
+uint32_t node_cache_group(const struct node *n, slice_t key)
+{
+    return cache_group(n, key);
+}
+
+void node_cache_line(const struct node *n, slice_t key, uint64_t now_ms, struct cacher_view *out)
+{
+    cacher_look(cache_here(n)->cacher, cache_group(n, key), key, now_ms, out);
+}
+
+bool node_cache_memory(const struct node *n, slice_t key, struct cache_item *item, uint64_t *version)
+{
+    const struct node_group *g = &n->groups[cache_group(n, key)];
+    if (cache_machine(g) == NULL) {
+        return false;
+    }
+    cache_sm_get(cache_machine(g), key, g->applied_time, item, version);
+    return true;
+}
+
+void node_cache_value(const struct node *n, const struct cache_item *item, struct buf *out)
+{
+    struct cache_large_ref s;
+    if (!item->large || !cache_get_large_ref(item->value, &s)) {
+        buf_append_slice(out, item->value);
+        return;
+    }
+    struct cache_large *l = cache_sm_hold_large(cache_machine(&n->groups[cache_large_ref_group(&s)]), &s);
+    for (uint64_t at = 0; l != NULL && at < s.bytes;) {
+        slice_t part = cache_large_bytes(l, at);
+        buf_append_slice(out, part);
+        at += part.len;
+    }
+    bool last = l != NULL && cache_large_release(l);
+    syn_assert(!last); /* memory has it, as the key has */
+}
+
+bool node_cache_home(const struct node *n, slice_t key, struct home_key_info *out)
+{
+    const struct node_group *g = &n->groups[cache_group(n, key)];
+    if (group_cache(g)->home == NULL) {
+        return false;
+    }
+    home_info(group_cache(g)->home, key, out);
+    return true;
+}
+
+bool node_cache_quiet(const struct node *n)
+{
+    const struct cache_doors *d = cache_doors(n);
+    bool quiet = cacher_quiet(cache_here(n)->cacher) && list_empty(&cache_here(n)->batches) && list_empty(&cache_here(n)->filling) &&
+                 list_empty(&d->uploads) && list_empty(&d->downloads) && d->parts_in_flight == 0;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        const struct group_cache *q = group_cache(&n->groups[i]);
+        const struct cache_sm *m = cache_machine(&n->groups[i]);
+        quiet = quiet && (q->home == NULL || (home_quiet(q->home) && list_empty(&q->held))) && (m == NULL || cache_sm_idle_larges(m) == 0);
+    }
+    return quiet;
+}

@@ -1,0 +1,48 @@
+/* The forms of what homes answer: to writes as cache_node/group_cache.c puts them together, to queries as
+ * cache_node/queries.c does. */
+#include "nodes/cache_node/cache_reply_format.h"
+
+#include "nodes/cache_node/group_cache.h"
+
+enum { HEAD_BYTES = 1 + 3 * 8 };
+
+static struct reply_format query_format(slice_t asked)
+{
+    switch (asked.len > 0 ? asked.ptr[0] : 0) {
+    case CACHE_QUERY_SCAN:
+        return (struct reply_format){.text = "bq[s]"};
+    case CACHE_QUERY_STATE:
+        return (struct reply_format){.text = "bqqbbw[w]"};
+    case CACHE_QUERY_COUNT:
+        return (struct reply_format){.text = "bqq"};
+    case CACHE_QUERY_EXPIRETIME:
+        return (struct reply_format){.text = "bbq"};
+    case CACHE_QUERY_WATCH:
+        return (struct reply_format){.text = "bqb"};
+    case CACHE_QUERY_PART:
+        return (struct reply_format){.text = "bs"};
+    default:
+        return (struct reply_format){.text = "*"};
+    }
+}
+
+struct reply_format cache_reply_format(bool query, slice_t asked)
+{
+    static const char written[] = "q[=rqqbbq]";
+    if (query) {
+        return query_format(asked);
+    }
+    switch (asked.len > HEAD_BYTES ? asked.ptr[0] : 0) {
+    case CACHE_ENTRY_BATCH:
+        return (struct reply_format){written, asked.len >= HEAD_BYTES + 12 ? le32_get(asked.ptr + HEAD_BYTES + 8) : 0};
+    case CACHE_ENTRY_ATOMIC:
+        return (struct reply_format){
+            asked.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" /* doors/script_pipeline.c */ : written, 1};
+    case CACHE_ENTRY_LEASE:
+        return (struct reply_format){"[=sqqb]", 1};
+    case CACHE_ENTRY_PART:
+        return (struct reply_format){"[=rqqb]", 1};
+    default:
+        return (struct reply_format){.text = "q[rqqbbq]"};
+    }
+}

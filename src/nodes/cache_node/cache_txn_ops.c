@@ -1,0 +1,208 @@
+/* The cache's part of a transaction: one ATOMIC entry with all its commands on keys (machine/cache_sm.h). */
+#include "nodes/cache_node/cache_txn_ops.h"
+
+#include "nodes/cache_node/doors/cache_door.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/group_cache.h"
+#include "nodes/cache_node/other_types.h"
+#include "nodes/cache_node/script_budget.h"
+#include "nodes/doors/command.h"
+#include "nodes/transactions/transactions.h"
+
+#include "communication/resp.h"
+
+enum { HEAD_BYTES = 1 + 3 * 8, COUNT_AT = HEAD_BYTES + 1 + 8 };
+
+static void count(struct buf *all)
+{
+    le32_put(all->ptr + COUNT_AT, le32_get(all->ptr + COUNT_AT) + 1);
+}
+
+void cache_txn_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms)
+{
+    cache_put_head(all, CACHE_ENTRY_ATOMIC, (struct request_id){0}, 0);
+    buf_put_u8(all, (uint8_t)kind);
+    buf_put_u64(all, wall_ms);
+    buf_put_u32(all, 0);
+}
+
+/* Its keys are named behind it. */
+void cache_txn_add(struct buf *all, slice_t atomic)
+{
+    static const uint8_t named = CACHE_NAMED;
+    struct reader r = reader_of(slice_of(atomic.ptr + HEAD_BYTES, atomic.len - HEAD_BYTES)),
+                  keys = reader_of(slice_of(atomic.ptr + COUNT_AT, atomic.len - COUNT_AT));
+    uint32_t n = reader_u32(&keys);
+    buf_put_bytes(all, reader_bytes(&keys));
+    reader_bytes(&keys);
+    buf_put_u32(all, (uint32_t)reader_left(&r) + 1);
+    buf_put_u8(all, CACHE_SEVERAL);
+    buf_append_slice(all, slice_of(r.p, reader_left(&r)));
+    count(all);
+    for (uint32_t i = 1; i < n; i++) {
+        cache_put_op(all, reader_bytes(&keys), slice_of(&named, 1));
+        reader_bytes(&keys);
+        count(all);
+    }
+}
+
+static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
+{
+    (void)query;
+    if (all->len == 0) {
+        cache_txn_begin(all, CACHE_MULTI_TXN, n->wall_ms);
+    }
+    if (op.ptr[0] == CACHE_ENTRY_ATOMIC) {
+        cache_txn_add(all, op);
+    } else if (op.ptr[0] == CACHE_ENTRY_BATCH) {
+        buf_append_slice(all, slice_of(op.ptr + 1, op.len - 1));
+        count(all);
+    }
+    return op.ptr[0] == CACHE_ENTRY_ATOMIC || op.ptr[0] == CACHE_ENTRY_BATCH;
+}
+
+/* Its head names nobody: the transaction is answered, not this part. One with another node's number would answer a
+ * request of that node. */
+static bool authorize(const struct node_group *g, const struct applied_op *e)
+{
+    static const uint8_t nobody[HEAD_BYTES - 1];
+    (void)g;
+    return e->op.len > HEAD_BYTES && e->op.ptr[0] == CACHE_ENTRY_ATOMIC &&
+           memcmp(e->op.ptr + 1, nobody, sizeof nobody) == 0;
+}
+
+static bool is_any_key(slice_t op)
+{
+    bool several = op.len > 1 && op.ptr[0] == CACHE_SEVERAL;
+    return several ? op.ptr[1] == CACHE_MULTI_RENAME || op.ptr[1] == CACHE_MULTI_RENAMENX : cache_op_is_any_key(op);
+}
+
+/* The first `n` commands name this key. */
+static bool is_named(struct reader r, uint32_t n, slice_t key)
+{
+    bool is = false;
+    for (uint32_t i = 0; i < n && !is; i++) {
+        is = slice_eq(reader_bytes(&r), key);
+        reader_bytes(&r);
+    }
+    return is;
+}
+
+/* What has the name may be no key yet, and become one in the same entry, before or after the command: by another
+ * service's part of the transaction. */
+static bool is_or_becomes_other(const struct node_group *g, const struct applied_op *e, slice_t key, slice_t op)
+{
+    bool is = cache_other_type(g, key, false) != NULL;
+    return is ? !cache_op_asks_other(op)
+              : cache_other_type(g, key, true) != NULL && transaction_creates_key(e->txn, g, key);
+}
+
+/* A command for keys of any type would change nothing where another service has the key. */
+static bool meets_other_key(const struct node_group *g, const struct applied_op *e, struct buf *why)
+{
+    struct reader r = reader_of(e->op), all;
+    if (reader_take(&r, COUNT_AT).len < COUNT_AT) {
+        return false;
+    }
+    uint32_t n = reader_u32(&r);
+    all = r;
+    for (uint32_t i = 0; i < n && r.ok; i++) {
+        slice_t key = reader_bytes(&r), op = reader_bytes(&r);
+        if (!is_any_key(op) || !is_or_becomes_other(g, e, key, op)) {
+            continue;
+        }
+        struct cache_item string;
+        uint64_t version;
+        cache_sm_get(cache_machine(g), key, e->time_ms, &string, &version);
+        if (!string.exists && !is_named(all, i, key)) {
+            resp_error(why, "ERR",
+                       "'%.*s' is a %s: in a transaction DEL, EXPIRE, TTL, RENAME and the like take strings alone. "
+                       "Nothing was done: send them before it or behind it",
+                       shown_length(key), (const char *)key.ptr, cache_other_type(g, key, true));
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum txn_verdict validate(const struct node_group *g, const struct applied_op *e, struct buf *why)
+{
+    if (script_budget_defers(g, e->op)) {
+        return TXN_DEFERRED;
+    }
+    if (meets_other_key(g, e, why)) {
+        return TXN_REFUSED;
+    }
+    switch (cache_sm_validate(cache_machine(g), e->time_ms, e->op)) {
+    case CACHE_TXN_OK:
+        return TXN_OK;
+    case CACHE_TXN_WATCH_FAILED:
+        return TXN_WATCH_FAILED;
+    case CACHE_TXN_FENCED:
+        resp_error(
+            why, "FENCED",
+            "a newer token than that of a SET was seen: the lock was lost, and nothing of the transaction was done");
+        return TXN_REFUSED;
+    case CACHE_TXN_OOM:
+        resp_error(why, "OOM",
+                   "command not allowed when used memory > 'maxmemory': nothing of the transaction was done");
+        return TXN_REFUSED;
+    case CACHE_TXN_REPLY_LIMIT:
+        resp_error(why, "LIMIT",
+                   "the answers of the transaction would have more than 3 MiB: nothing was done, read less at a time");
+        return TXN_REFUSED;
+    case CACHE_TXN_WORK_LIMIT:
+        resp_error(why, "LIMIT",
+                   "the transaction would go through more than 64 MiB of values: nothing was done, do it in parts");
+        return TXN_REFUSED;
+    case CACHE_TXN_MALFORMED:
+        resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
+        return TXN_REFUSED;
+    }
+    SYN_UNREACHABLE();
+}
+
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
+{
+    cache_apply(n, g, e);
+    const struct cache_out *out = &cache_here(n)->out;
+    syn_assert(out->n_results == 1);
+    struct reader r = reader_of(slice_of(out->replies.ptr + out->results[0].reply_off, out->results[0].reply_len));
+    reader_u32(&r); /* one reply, which has those of all commands */
+    buf_append_slice(answers, reader_bytes(&r));
+}
+
+static void dropped(struct node *n, struct node_group *g, const struct applied_op *e)
+{
+    cache_dropped(n, g, e->index, e->op);
+}
+
+static void heard(struct node *n, struct conn *c, slice_t all, uint64_t index)
+{
+    struct cache_conn *k = cache_conn(c);
+    if (k->tracks_txn) {
+        k->tracks_txn = false;
+        track_txn(n, c, slice_of(all.ptr + COUNT_AT + 4, all.len - COUNT_AT - 4), index);
+    }
+}
+
+const struct txn_ops CACHE_TXN_OPS = {.add_op = join,
+                                      .authorize = authorize,
+                                      .validate = validate,
+                                      .apply = apply,
+                                      .on_abort = dropped,
+                                      .on_reply = heard};
+
+void cache_put_one(struct buf *out, slice_t key, slice_t op)
+{
+    buf_put_u8(out, CACHE_ENTRY_BATCH);
+    cache_put_op(out, key, op);
+}
+
+void cache_put_watched(struct buf *out, slice_t key, uint64_t index, uint8_t was)
+{
+    uint8_t still[10] = {CACHE_WATCHED};
+    le64_put(still + 1, index);
+    still[9] = was;
+    cache_put_one(out, key, slice_of(still, sizeof still));
+}

@@ -1,0 +1,266 @@
+/* Values of more than LIMIT_VALUE_BYTES on their way into memory: part by part, each an entry of its group that changes
+ * no key. The command itself follows when all are in memory, with a stand-in (docs/internals/large-values.md).
+ *
+ * Invariants: B1 a node has at most PARTS_AT_ONCE parts on their way, whoever sends them: entries of others wait for so
+ * many at most. B2 a part counts as held by its connection as a whole, from its first byte on; none is begun with which
+ * all clients would hold more than half of CLIENT_MEMORY. */
+#include "nodes/cache_node/doors/cache_door.h"
+
+#include "nodes/base_node/peers/peer_table.h"
+#include "nodes/base_node/membership/cluster_version.h"
+#include "nodes/cache_node/machine/cache_large.h"
+#include "utils/alloc.h"
+#include "utils/limits.h"
+
+#include <stdlib.h>
+
+enum { PARTS_AT_ONCE = 4, POLL_MS = 50 };
+
+struct large_upload {
+    struct list link; /* cache_doors.coming */
+    conn_id_t conn;
+    uint32_t group, in_flight;
+    uint64_t in_flight_bytes;
+    bool blocked; /* its client is not read until there is room */
+    bool sent;    /* the command is on its way, and has the value */
+    struct cache_large_ref value;
+    uint64_t received;
+    struct buf part;     /* what has come of the next one, ... */
+    uint64_t part_bytes; /* ... and how long that will be; 0: it has not begun */
+    uint8_t arg[CACHE_LARGE_REF_BYTES];
+    uint64_t waits_since_ms; /* for room among all clients; 0: it does not */
+};
+
+static struct large_upload *of_conn(const struct conn *c)
+{
+    return cache_conn(c)->upload;
+}
+
+static struct large_upload *find(struct node *n, uint64_t number)
+{
+    list_each (it, &cache_doors(n)->uploads) {
+        struct large_upload *l = CONTAINER_OF(it, struct large_upload, link);
+        if (l->value.number == number) {
+            return l;
+        }
+    }
+    return NULL;
+}
+
+static void in_free(struct large_upload *l)
+{
+    list_remove(&l->link);
+    buf_fini(&l->part);
+    free(l);
+}
+
+/* --- parts */
+
+static void resume(struct node *n, struct large_upload *l, slice_t error)
+{
+    struct conn *c = conn_find(n, l->conn);
+    if (c != NULL) {
+        long_arg_resume(n, c, error);
+    }
+}
+
+/* Whoever waited longest goes first, and stands behind the others then. */
+static void resume_blocked(struct node *n)
+{
+    struct cache_doors *d = cache_doors(n);
+    uint32_t room = d->parts_in_flight < PARTS_AT_ONCE ? PARTS_AT_ONCE - d->parts_in_flight : 0;
+    struct list *last = d->uploads.prev;
+    for (struct list *it = d->uploads.next, *next; room > 0 && it != &d->uploads; it = next) {
+        struct large_upload *l = CONTAINER_OF(it, struct large_upload, link);
+        next = it == last ? &d->uploads : it->next;
+        if (l->blocked) {
+            l->blocked = false;
+            list_remove(&l->link);
+            list_push_back(&d->uploads, &l->link);
+            resume(n, l, SLICE_NONE);
+            room--;
+        }
+    }
+}
+
+/* Nothing was done to the key, whatever became of the part. */
+static void put_error(const struct node *n, uint32_t group, struct reply a, struct buf *out)
+{
+    struct reader in = reader_of(a.bytes);
+    if (a.kind == REPLY_UNCERTAIN && group_leader_hint(n, &n->groups[group]) != 0 &&
+        members_linked(n) >= members_quorum(n)) {
+        resp_error(out, "BUSY",
+                   "the disks take a value of this size too slowly: nothing was done, send it again later");
+    } else if (a.kind == REPLY_UNCERTAIN) {
+        route_no_leader(n, out);
+    } else if (a.kind == REPLY_REFUSED) {
+        buf_append_slice(out, a.bytes);
+    } else {
+        reader_u32(&in);
+        slice_t said = reader_bytes(&in);
+        buf_append_slice(out, said.len > 0 && said.ptr[0] == '-' ? said : SLICE_NONE);
+    }
+}
+
+static void part_done(struct node *n, struct request *r, struct reply a)
+{
+    struct large_upload *l = find(n, r->arg);
+    struct buf error = {0};
+    cache_doors(n)->parts_in_flight--;
+    resume_blocked(n);
+    if (l != NULL) {
+        l->in_flight--;
+        l->in_flight_bytes -= r->arg2;
+        conn_holds_long(n, conn_find(n, l->conn), -(int64_t)r->arg2);
+        put_error(n, l->group, a, &error);
+        resume(n, l, buf_slice(&error));
+    }
+    buf_fini(&error);
+}
+
+static void put_part(struct node *n, struct request *r, const struct large_upload *l, slice_t bytes)
+{
+    buf_reserve(&r->payload, bytes.len + 64);
+    buf_put_u8(&r->payload, SERVICE_CACHE);
+    cache_put_head(&r->payload, CACHE_ENTRY_PART, request_id_of(n, r), request_low(n, r->group, false));
+    cache_put_part(&r->payload, l->value.number, l->received - bytes.len, bytes);
+}
+
+static void send_part(struct node *n, struct large_upload *l)
+{
+    struct request *r = request_new(n, l->group, REQUEST_WRITE, false, part_done);
+    r->arg = l->value.number;
+    r->arg2 = l->part.len;
+    r->metric = METRIC_REQUEST_WRITE;
+    r->operation = METRIC_OPERATION_CACHE_WRITE;
+    r->timeout_extensions = CACHE_PART_PATIENCE;
+    put_part(n, r, l, buf_slice(&l->part));
+    l->in_flight_bytes += l->part.len;
+    l->part_bytes = 0;
+    buf_clear(&l->part);
+    l->in_flight++;
+    cache_doors(n)->parts_in_flight++;
+    request_submit(n, r);
+}
+
+/* Memory need not wait until it sees that no more comes. */
+static void withdraw(struct node *n, const struct large_upload *l)
+{
+    struct request *r = request_new(n, l->group, REQUEST_WRITE, false, request_done_ignore);
+    put_part(n, r, l, SLICE_NONE);
+    request_submit(n, r);
+}
+
+/* --- what the doors ask (nodes/doors/service_api.h) */
+
+static bool accepts(struct call *c, uint64_t bytes)
+{
+    uint32_t at = slice_ieq(c->argv[0], "SETEX") || slice_ieq(c->argv[0], "PSETEX") ? 3 : 2;
+    return c->argc == at && bytes <= LIMIT_LARGE_BYTES && c->n->cluster_version >= FEATURE_LARGE_VALUES;
+}
+
+static void begin(struct call *c, uint64_t bytes)
+{
+    struct node *n = c->n;
+    struct large_upload *l = xcalloc(1, sizeof *l);
+    bound_reached(n->opt.bounds, BOUND_VALUE_BYTES, bytes);
+    l->conn = c->conn->id;
+    l->group = c->conn->db != 0 ? database_groups(n, SERVICE_CACHE, c->conn->db).first : cache_group(n, c->argv[1]);
+    l->value = (struct cache_large_ref){n->origin, (uint64_t)l->group << 48 | ++cache_doors(n)->uploads_begun, bytes};
+    list_push_back(&cache_doors(n)->uploads, &l->link);
+    cache_conn(c->conn)->upload = l;
+    if (c->argv[1].len > LIMIT_KEY_BYTES) {
+        cache_key_ok(c, c->argv[1]);
+        long_arg_resume(n, c->conn, buf_slice(c->reply));
+    }
+}
+
+static bool has_room(struct node *n, struct large_upload *l, uint64_t bytes)
+{
+    bool full = n->opt.client_memory_bytes != 0 && n->doors->owed_bytes + bytes > n->opt.client_memory_bytes / 2;
+    l->waits_since_ms = !full ? 0 : l->waits_since_ms != 0 ? l->waits_since_ms : n->now_ms;
+    l->blocked = full || cache_doors(n)->parts_in_flight >= PARTS_AT_ONCE;
+    if (l->blocked) {
+        doors_wake(n, n->now_ms + POLL_MS); /* whoever has the room may have nothing to send */
+    }
+    return !l->blocked;
+}
+
+static size_t consume(struct node *n, struct conn *c, slice_t bytes)
+{
+    struct large_upload *l = of_conn(c);
+    if (l->part_bytes == 0) {
+        uint64_t most = bound_of(n->opt.bounds, BOUND_VALUE_PART_BYTES), left = l->value.bytes - l->received,
+                 next = left < most ? left : most;
+        if (!has_room(n, l, next)) {
+            return 0;
+        }
+        l->part_bytes = next;
+        conn_holds_long(n, c, (int64_t)next);
+    }
+    size_t left = (size_t)l->part_bytes - l->part.len, took = bytes.len < left ? bytes.len : left;
+    buf_append(&l->part, bytes.ptr, took);
+    l->received += took;
+    if (l->part.len == l->part_bytes) {
+        bound_reached(n->opt.bounds, BOUND_VALUE_PART_BYTES, l->part_bytes);
+        send_part(n, l);
+    }
+    return took;
+}
+
+static bool ready(struct node *n, struct conn *c, slice_t *word)
+{
+    struct large_upload *l = of_conn(c);
+    struct buf b = {0};
+    (void)n;
+    if (l->in_flight > 0) {
+        return false;
+    }
+    cache_put_large_ref(&b, &l->value);
+    memcpy(l->arg, b.ptr, sizeof l->arg);
+    buf_fini(&b);
+    *word = slice_of(l->arg, sizeof l->arg);
+    return true;
+}
+
+void large_upload_sent(struct conn *c)
+{
+    of_conn(c)->sent = true;
+}
+
+static void end(struct node *n, struct conn *c)
+{
+    struct large_upload *l = of_conn(c);
+    cache_conn(c)->upload = NULL;
+    conn_holds_long(n, c, -(int64_t)(l->part_bytes + l->in_flight_bytes));
+    if (!l->sent) {
+        withdraw(n, l);
+    }
+    in_free(l);
+}
+
+const struct long_arg_ops large_upload_ops = {
+    .accepts = accepts, .begin = begin, .consume = consume, .ready = ready, .end = end};
+
+/* --- time */
+
+void large_upload_timers(struct node *n)
+{
+    list_each_safe (it, &cache_doors(n)->uploads) {
+        struct large_upload *l = CONTAINER_OF(it, struct large_upload, link);
+        if (l->waits_since_ms != 0 && n->now_ms >= l->waits_since_ms + n->opt.request_timeout_ms) {
+            l->waits_since_ms = 0;
+            resume(n, l,
+                   SLICE_LIT("-BUSY clients of this node hold too much memory for a value of this size "
+                             "(CLIENT_MEMORY): nothing was done, send it again later\r\n"));
+        }
+    }
+    resume_blocked(n);
+}
+
+void large_upload_free(struct cache_doors *d)
+{
+    list_each_safe (it, &d->uploads) {
+        in_free(CONTAINER_OF(it, struct large_upload, link));
+    }
+}

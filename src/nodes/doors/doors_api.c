@@ -1,0 +1,25 @@
+/* What clients may ask of the node itself: its cluster, their connection, the server. */
+#include "nodes/doors/service_api.h"
+#include "nodes/doors/http_door.h"
+
+static const struct command_table *const COMMANDS[] = {
+    &cmd_acl_rows,      &cmd_cluster_rows, &cmd_sentinel_rows, &sentinel_events_rows, &cmd_backup_rows,
+    &cmd_config_rows,   &cmd_conn_rows,    &cmd_client_rows,   &databases_rows,       &multi_rows,
+    &command_docs_rows, &cmd_info_rows,    &monitor_rows,      &cmd_server_rows,      NULL};
+
+static const struct route_table *const ROUTES[] = {&http_status_routes,      &http_metrics_routes, &http_page_routes,
+                                                   &http_transaction_routes, &http_events_routes,  NULL};
+
+static const struct service_api DOORS_API = {.commands = COMMANDS, .routes = ROUTES};
+
+const struct service_api *api_next(const struct service_api *k)
+{
+    bool after = k == NULL;
+    services_each (s) {
+        if (after && (*s)->api != NULL) {
+            return (*s)->api;
+        }
+        after = after || (*s)->api == k;
+    }
+    return k != &DOORS_API ? &DOORS_API : NULL;
+}

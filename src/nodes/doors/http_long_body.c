@@ -1,0 +1,94 @@
+/* PUT with a body of more than LIMIT_HTTP_BODY_BYTES: it is the long argument of a command (long_args.c), as if that
+ * had come over RESP. The connection closes behind the answer: whatever goes wrong on the way, nobody has to know where
+ * the next request begins. */
+#include "nodes/doors/http_door.h"
+
+static void put_bulk(struct buf *out, slice_t word)
+{
+    buf_printf(out, "$%zu\r\n", word.len);
+    buf_append_slice(out, word);
+    buf_append_str(out, "\r\n");
+}
+
+void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, uint32_t at, http_view_fn view)
+{
+    struct conn *c = h->conn;
+    struct call call = {.n = h->n, .conn = c};
+    struct buf head = {0};
+    size_t used;
+    const char *reason;
+    buf_printf(&head, "*%u\r\n", argc);
+    for (uint32_t i = 0; i < at; i++) {
+        put_bulk(&head, argv[i]);
+    }
+    buf_printf(&head, "$%llu\r\n", (unsigned long long)h->req->long_bytes);
+    buf_clear(&c->long_tail);
+    buf_append_str(&c->long_tail, "\r\n");
+    for (uint32_t i = at + 1; i < argc; i++) {
+        put_bulk(&c->long_tail, argv[i]);
+    }
+    if (resp_parse(&c->resp, buf_slice(&head), &used, &reason) == RESP_LONG) {
+        long_arg_begin(&call, used);
+    }
+    buf_fini(&head);
+    if (c->resp.long_at == 0) {
+        http_refuse(
+            h, 413, "LIMIT", NULL,
+            "a value has at most 512 MiB, and 1 MiB before the cluster has its newest version (CLUSTER.UPGRADE)");
+        return;
+    }
+    conn_slot(c, h->slot)->view = view; /* of the command's reply alone: a refusal is whole */
+    if (h->req->expect_continue && h->slot == c->first_slot) {
+        conn_bytes(h->n, c, SLICE_LIT("HTTP/1.1 100 Continue\r\n\r\n"));
+    }
+}
+
+/* The whole body is there, and in memory, or it has failed. */
+static void finish(struct call *call)
+{
+    struct conn *c = call->conn;
+    struct http_call h = {.n = call->n, .conn = c, .slot = c->next_slot - 1, .long_at = call->long_at};
+    if (c->long_error.len > 0) {
+        conn_reply(call->n, c, h.slot, buf_slice(&c->long_error));
+    } else {
+        http_command(&h, call->argv, call->argc, conn_slot(c, h.slot)->view);
+    }
+    long_arg_end(call->n, c);
+    conn_close(call->n, c);
+}
+
+size_t http_long_data(struct node *n, struct conn *c, slice_t data)
+{
+    size_t at = 0, used;
+    const char *reason;
+    if (c->resp.long_left > 0) {
+        at = long_arg_consume(n, c, data);
+        if (c->resp.long_left > 0) {
+            if (at == 0) {
+                conn_pause(n, c);
+            }
+            return at;
+        }
+        at--; /* the last byte stays: with it the connection is heard once more when the value is in memory */
+    }
+    struct call call = {.n = n, .conn = c};
+    enum resp_status st = resp_parse(&c->resp, buf_slice(&c->long_tail), &used, &reason);
+    syn_assert(st == RESP_OK);
+    call.argv = c->resp.argv;
+    call.argc = c->resp.argc;
+    if (c->long_error.len == 0 && long_arg_ready(&call) == LONG_WAITS) {
+        conn_pause(n, c);
+        return at;
+    }
+    finish(&call);
+    return at + 1;
+}
+
+void http_long_ended(struct node *n, struct conn *c)
+{
+    if (c->kind == DOOR_HTTP && c->resp.long_left > 0) {
+        conn_reply(n, c, c->next_slot - 1,
+                   SLICE_LIT("-ERR the client ended before its whole body had come: nothing was done\r\n"));
+        long_arg_end(n, c);
+    }
+}

@@ -1,0 +1,99 @@
+/* Arguments that are longer than LIMIT_VALUE_BYTES: a service takes them as they come (service_api.h), and the
+ * connection is not read while it has no room. One that nobody takes is skipped (communication/resp.h).
+ *
+ * What is wrong with the command is known early, mostly. The rest of it is still read, and its error is the answer: the
+ * next command begins behind it. */
+#include "nodes/doors/access_check.h"
+#include "nodes/doors/service_api.h"
+#include "nodes/doors/doors.h"
+
+static const struct long_arg_ops *ops_of(const struct command *cmd)
+{
+    apis_each (k) {
+        if (k->long_args != NULL && cmd != NULL && cmd->flags & CMD_LONG_ARG) {
+            return k->long_args;
+        }
+    }
+    return NULL;
+}
+
+static void fail(struct conn *c, slice_t error)
+{
+    buf_clear(&c->long_error);
+    buf_append_slice(&c->long_error, error);
+    c->multi_refused = true;
+}
+
+size_t long_arg_begin(struct call *c, size_t used)
+{
+    struct conn *conn = c->conn;
+    c->argv = conn->resp.argv;
+    c->argc = conn->resp.long_at;
+    c->cmd = command_find(c->n->doors, c->argv[0]);
+    c->reply = &c->n->doors->scratch;
+    buf_clear(c->reply);
+    const struct long_arg_ops *t = ops_of(c->cmd);
+    if (t == NULL || !t->accepts(c, conn->resp.long_left)) {
+        resp_long_skip(&conn->resp);
+        return used;
+    }
+    if (conn->multi) {
+        call_error(c, "LIMIT",
+                   "not done: a value of more than %d bytes cannot be part of a transaction; send it without MULTI",
+                   LIMIT_VALUE_BYTES);
+        fail(conn, buf_slice(c->reply));
+    } else if (access_refuses(c)) {
+        fail(conn, buf_slice(c->reply));
+    } else {
+        conn->long_arg_ops = t;
+        t->begin(c, conn->resp.long_left);
+    }
+    return used;
+}
+
+size_t long_arg_consume(struct node *n, struct conn *c, slice_t input)
+{
+    slice_t part = slice_of(input.ptr, resp_long_bytes(&c->resp, input));
+    size_t took = c->long_arg_ops != NULL && c->long_error.len == 0 ? c->long_arg_ops->consume(n, c, part) : part.len;
+    resp_long_consumed(&c->resp, took);
+    c->long_waits = took == 0;
+    return took;
+}
+
+enum long_arg_status long_arg_ready(struct call *c)
+{
+    struct conn *conn = c->conn;
+    if (conn->long_error.len == 0 && !conn->long_arg_ops->ready(c->n, conn, &conn->resp.argv[conn->resp.long_at])) {
+        conn->long_waits = true;
+        return LONG_WAITS;
+    }
+    if (conn->long_error.len == 0) {
+        c->long_at = conn->resp.long_at;
+        return LONG_READY;
+    }
+    conn_reply(c->n, conn, conn_alloc_slot(conn), buf_slice(&conn->long_error));
+    long_arg_end(c->n, conn);
+    return LONG_FAILED;
+}
+
+void long_arg_end(struct node *n, struct conn *c)
+{
+    if (c->long_arg_ops != NULL) {
+        c->long_arg_ops->end(n, c);
+        c->long_arg_ops = NULL;
+    }
+    c->long_waits = false;
+    buf_fini(&c->long_error);
+    resp_long_end(&c->resp);
+}
+
+void long_arg_resume(struct node *n, struct conn *c, slice_t error)
+{
+    if (error.len > 0 && c->long_error.len == 0) {
+        fail(c, error);
+    }
+    if (c->long_waits) {
+        c->long_waits = false;
+        conn_resume(n, c);
+    }
+}

@@ -1,0 +1,57 @@
+/* What a cluster has nobody for, since no node had the NODE_TYPE when it began: its commands and paths are refused, and
+ * say so.
+ *
+ * The table of commands has none of them, so that those that are served cost nothing more. */
+#include "nodes/doors/service_api.h"
+
+static const struct service *service_of(const struct service_api *k)
+{
+    services_each (s) {
+        if ((*s)->api == k) {
+            return *s;
+        }
+    }
+    return NULL;
+}
+
+const struct service *api_missing_service(const struct node *n, const struct service_api *k)
+{
+    const struct service *s = service_of(k);
+    return s != NULL && layout_service_bit(s) & ~n->layout.all ? s : NULL;
+}
+
+static const struct service *by_command(const struct node *n, slice_t name)
+{
+    apis_each (k) {
+        for (const struct command_table *const *file = k->commands; api_missing_service(n, k) != NULL && *file != NULL;
+             file++) {
+            for (uint32_t i = 0; i < (*file)->n; i++) {
+                if (slice_ieq(name, (*file)->rows[i].name)) {
+                    return api_missing_service(n, k);
+                }
+            }
+        }
+    }
+    return NULL;
+}
+
+void missing_service_message(const struct node *n, const struct service *s, struct buf *out)
+{
+    buf_append_str(out, "this cluster has no ");
+    buf_append_str(out, s->node_type);
+    buf_append_str(out, ", it was created with NODE_TYPE=");
+    layout_service_names(n->layout.all, ',', out);
+    buf_printf(out, ": ask a cluster whose nodes have NODE_TYPE=%s", s->node_type);
+}
+
+bool command_refuse_missing_service(struct call *c)
+{
+    const struct service *s = by_command(c->n, c->argv[0]);
+    if (s != NULL) {
+        struct buf text = {0};
+        missing_service_message(c->n, s, &text);
+        call_error(c, "NOSERVICE", "%.*s", (int)text.len, (const char *)text.ptr);
+        buf_fini(&text);
+    }
+    return s != NULL;
+}

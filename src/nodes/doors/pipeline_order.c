@@ -1,0 +1,187 @@
+/* Makes the commands of a RESP connection take effect in the order in which they were sent (docs/internals/wire.md).
+ *
+ * A command begins while earlier ones are unanswered only if it cannot overtake one that it depends on. Otherwise the
+ * connection is paused until all of them are answered. This file lists the cases that may proceed. */
+#include "nodes/doors/pipeline_order.h"
+
+#include "nodes/doors/command_stats.h"
+#include "nodes/doors/door.h"
+
+/* For this long after a write was parked or sent again, a newer request could overtake it. */
+enum { REROUTED_MS = 1000 };
+
+/* Commands of different lanes never overlap. */
+enum lane {
+    LANE_NONE,  /* uses no shared state, as PING */
+    LANE_ALONE, /* may depend on anything, as INFO, ACL or SCAN */
+    /* The service itself orders the commands on each name. */
+    LANE_KEYS,
+    LANE_STREAMS,
+    /* The names are compared here. */
+    LANE_FILLS,
+    LANE_MESSAGES,
+    LANE_RESOURCES,
+};
+
+static enum lane lane_of(const struct command *cmd)
+{
+    switch (cmd->names[0].kind) {
+    case NAME_KEY:
+        return cmd->flags & CMD_BLOCKING ? LANE_FILLS : LANE_KEYS;
+    case NAME_STREAM:
+        return strcmp(cmd->group, "stream") == 0 ? LANE_STREAMS : LANE_MESSAGES;
+    case NAME_RESOURCE:
+        return LANE_RESOURCES;
+    default:
+        break;
+    }
+    if (strcmp(cmd->group, "session") == 0) {
+        return LANE_RESOURCES;
+    }
+    return cmd->flags & (CMD_FAST | CMD_KEEPS_CACHING) ? LANE_NONE : LANE_ALONE;
+}
+
+static bool compares_names(enum lane lane)
+{
+    return lane >= LANE_FILLS;
+}
+
+/* A command with no name or with several is treated as if it used all names. */
+struct footprint {
+    bool all;
+    uint32_t hash;
+};
+
+static struct footprint footprint_of(const struct call *c)
+{
+    struct name_range run = {0};
+    if (!command_next_names(c->cmd, c->argv, c->argc, &run) || run.n > 1) {
+        return (struct footprint){.all = true};
+    }
+    return (struct footprint){.hash = name_hash(c->n, c->argv[run.at])};
+}
+
+static bool asks_to_block(const struct call *c)
+{
+    bool blocks = false;
+    for (uint32_t i = 1; c->cmd->flags & CMD_BLOCKING && i + 1 < c->argc && !blocks; i++) {
+        blocks = slice_ieq(c->argv[i], "WAIT") || slice_ieq(c->argv[i], "BLOCK");
+    }
+    return blocks;
+}
+
+static bool depends_on(const struct call *c, struct footprint names, const struct door_slot *earlier)
+{
+    if (earlier->done || !(earlier->writes || (earlier->reads && c->cmd->flags & CMD_WRITE))) {
+        return false;
+    }
+    if (earlier->blocks && c->cmd->flags & CMD_SKIPS_BLOCKED) {
+        return false;
+    }
+    bool same_names = names.all || earlier->writes_many || earlier->reads_many || earlier->name_hash == names.hash;
+    const struct doors *d = c->n->doors;
+    bool repeats = c->cmd->flags & CMD_SELF_ORDERED && d->table[earlier->stats - d->stats] == c->cmd;
+    return same_names && (!repeats || earlier->may_retry);
+}
+
+static bool is_independent(const struct call *c)
+{
+    struct footprint names = footprint_of(c);
+    for (uint64_t slot = c->conn->first_slot; slot < c->slot; slot++) {
+        if (depends_on(c, names, conn_slot(c->conn, slot))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Writes of one turn travel together and keep their order. Writes of different turns keep it only while none of them
+ * has to be sent again. */
+static bool may_overtake_retry(const struct call *c)
+{
+    const struct node *n = c->n;
+    bool rerouted = n->rerouted_ms != 0 && n->now_ms - n->rerouted_ms < REROUTED_MS;
+    return rerouted && c->cmd->flags & CMD_WRITE && c->conn->order.turn != n->turn_no && !pipeline_is_blocked(c->conn);
+}
+
+static bool may_overlap(const struct call *c, enum lane lane)
+{
+    const struct conn_pipeline *o = &c->conn->order;
+    if (lane != o->lane || may_overtake_retry(c)) {
+        return false;
+    }
+    if (!compares_names(lane)) {
+        return true;
+    }
+    bool repeats = o->same_command == c->cmd && (c->cmd->flags & CMD_SELF_ORDERED || !(c->cmd->flags & CMD_WRITE));
+    return repeats || is_independent(c);
+}
+
+/* A release, renewal or acknowledgement must not wait for a blocked command, whatever that command waits for. */
+static bool passes_blocked_commands(const struct call *c)
+{
+    bool passes = c->cmd->flags & CMD_SKIPS_BLOCKED;
+    for (uint64_t slot = c->conn->first_slot; passes && slot < c->slot; slot++) {
+        const struct door_slot *earlier = conn_slot(c->conn, slot);
+        passes = earlier->done || earlier->blocks;
+    }
+    return passes;
+}
+
+bool pipeline_may_begin(struct call *c)
+{
+    enum lane lane = lane_of(c->cmd);
+    struct conn_pipeline *o = &c->conn->order;
+    o->recheck = false;
+    if (lane == LANE_ALONE || c->cmd->flags & CMD_ALONE) {
+        return call_alone(c);
+    }
+    if (o->end <= c->conn->first_slot || lane == LANE_NONE || may_overlap(c, lane)) {
+        return true;
+    }
+    if (passes_blocked_commands(c)) {
+        o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE; /* No other command overlaps with two lanes. */
+        return true;
+    }
+    o->recheck = (lane == o->lane || c->cmd->flags & CMD_SKIPS_BLOCKED) && pipeline_is_blocked(c->conn);
+    return call_alone(c);
+}
+
+void pipeline_on_reply(struct node *n, struct conn *c)
+{
+    if (c->order.recheck) {
+        c->order.recheck = c->alone = false;
+        conn_resume(n, c);
+    }
+}
+
+void pipeline_begun(const struct call *c)
+{
+    struct conn *conn = c->conn;
+    struct conn_pipeline *o = &conn->order;
+    enum lane lane = lane_of(c->cmd);
+    if (conn->kind != DOOR_RESP || c->slot < conn->first_slot || lane == LANE_NONE) {
+        return;
+    }
+    if (o->end <= conn->first_slot) {
+        *o = (struct conn_pipeline){.lane = (uint8_t)lane, .same_command = c->cmd, .turn = c->n->turn_no};
+    }
+    struct door_slot *s = conn_slot(conn, c->slot);
+    o->same_command = o->same_command == c->cmd && !s->may_retry ? c->cmd : NULL;
+    o->end = conn->next_slot;
+    s->blocks = asks_to_block(c);
+    o->blocking_end = s->blocks ? o->end : o->blocking_end;
+    if (compares_names(lane)) {
+        struct footprint names = footprint_of(c);
+        s->name_hash = names.hash;
+        s->writes = c->cmd->flags & CMD_WRITE;
+        s->reads = !s->writes;
+        s->writes_many = s->writes && names.all;
+        s->reads_many = s->reads && names.all;
+    }
+}
+
+bool pipeline_is_blocked(const struct conn *c)
+{
+    return c->order.blocking_end > c->first_slot;
+}

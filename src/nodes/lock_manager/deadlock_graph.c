@@ -1,0 +1,336 @@
+/* See deadlock_graph.h. Nodes are owners, requests, and "whoever holds this resource"; the last one makes W waiters
+ * behind H holders W + H edges instead of W * H. As inside a group (lock_manager/machine/lock_graph.c), an owner that
+ * waits at all waits for each of its requests, and a request for the one right ahead of it and for those holders that
+ * exclude it.
+ *
+ * A cycle over several groups passes an owner that holds something in one group and waits in another. Mostly there is
+ * none, and nothing is searched. */
+#include "nodes/lock_manager/deadlock_graph.h"
+
+#include "utils/array.h"
+#include "utils/assert.h"
+#include "utils/hash.h"
+#include "utils/mutant.h"
+
+#include <stdlib.h>
+
+enum { NO_NODE = UINT32_MAX, NO_GROUP = UINT32_MAX, MANY_GROUPS = UINT32_MAX - 1, TABLE_FIRST = 64 };
+enum colour { WHITE, GREY, BLACK };
+
+struct wait_node {
+    uint64_t key;          /* hash of an owner's name; 0: no owner */
+    struct request_id req; /* origin 0: no request */
+    uint32_t group;        /* of a request */
+    uint32_t holds, waits; /* of an owner: the group where it does, NO_GROUP or MANY_GROUPS */
+    uint32_t edge;         /* the next one to follow; NO_NODE: none */
+    uint32_t from;         /* who led here */
+    uint8_t colour;
+};
+
+struct wait_edge {
+    uint32_t to, next;
+};
+
+struct deadlock_graph {
+    struct wait_node *nodes;
+    uint32_t n_nodes, cap_nodes;
+    struct wait_edge *edges;
+    uint32_t n_edges, cap_edges;
+    uint32_t *table; /* of owners and requests, by key: open addressing */
+    uint32_t mask;
+};
+
+struct deadlock_graph *deadlock_graph_new(void)
+{
+    struct deadlock_graph *g = xcalloc(1, sizeof *g);
+    return g;
+}
+
+void deadlock_graph_free(struct deadlock_graph *g)
+{
+    if (g != NULL) {
+        free(g->nodes);
+        free(g->edges);
+        free(g->table);
+        free(g);
+    }
+}
+
+static uint32_t node_add(struct deadlock_graph *g, struct wait_node node)
+{
+    array_reserve(g->nodes, g->cap_nodes, g->n_nodes + 1);
+    node.holds = node.waits = NO_GROUP;
+    node.edge = node.from = NO_NODE;
+    g->nodes[g->n_nodes] = node;
+    return g->n_nodes++;
+}
+
+static uint64_t hash_of(const struct wait_node *n)
+{
+    return n->req.origin != 0 ? hash_u64(n->req.origin ^ hash_u64(n->req.seq)) : n->key;
+}
+
+static void table_put(struct deadlock_graph *g, uint32_t node)
+{
+    uint64_t at = hash_of(&g->nodes[node]);
+    while (g->table[at & g->mask] != NO_NODE) {
+        at++;
+    }
+    g->table[at & g->mask] = node;
+}
+
+static void table_grow(struct deadlock_graph *g)
+{
+    uint32_t size = g->table == NULL ? TABLE_FIRST : (g->mask + 1) * 2, old = g->table == NULL ? 0 : g->mask + 1;
+    uint32_t *was = g->table;
+    g->table = xmalloc(size * sizeof *g->table);
+    g->mask = size - 1;
+    for (uint32_t i = 0; i < size; i++) {
+        g->table[i] = NO_NODE;
+    }
+    for (uint32_t i = 0; i < old; i++) {
+        if (was[i] != NO_NODE) {
+            table_put(g, was[i]);
+        }
+    }
+    free(was);
+}
+
+static bool same(const struct wait_node *a, const struct wait_node *b)
+{
+    return a->key == b->key && a->req.origin == b->req.origin && a->req.seq == b->req.seq;
+}
+
+/* The owner or request; *added when it was not known. */
+static uint32_t node_get(struct deadlock_graph *g, struct wait_node node, bool *added)
+{
+    if (g->table == NULL || g->n_nodes >= g->mask / 2) {
+        table_grow(g);
+    }
+    for (uint64_t at = hash_of(&node);; at++) {
+        uint32_t i = g->table[at & g->mask];
+        if (i == NO_NODE) {
+            *added = true;
+            i = node_add(g, node);
+            table_put(g, i);
+            return i;
+        }
+        if (same(&g->nodes[i], &node)) {
+            *added = false;
+            return i;
+        }
+    }
+}
+
+static uint32_t owner_get(struct deadlock_graph *g, uint64_t key)
+{
+    bool added;
+    return node_get(g, (struct wait_node){.key = key != 0 ? key : 1}, &added);
+}
+
+static void edge_add(struct deadlock_graph *g, uint32_t from, uint32_t to)
+{
+    array_reserve(g->edges, g->cap_edges, g->n_edges + 1);
+    g->edges[g->n_edges] = (struct wait_edge){to, g->nodes[from].edge};
+    g->nodes[from].edge = g->n_edges++;
+}
+
+static void note_group(uint32_t *where, uint32_t group)
+{
+    *where = *where == NO_GROUP || *where == group ? group : MANY_GROUPS;
+}
+
+struct resource_report { /* a resource, while it is taken */
+    uint32_t group;
+    bool exclusive;
+    const uint8_t *holders;
+    uint32_t n_holders;
+    uint32_t all; /* the node that leads to each holder; NO_NODE: not needed yet */
+};
+
+static uint64_t holder_key(const struct resource_report *t, uint32_t i)
+{
+    return le64_get(t->holders + 8 * (size_t)i);
+}
+
+static void edges_to_holders(struct deadlock_graph *g, const struct resource_report *t, uint32_t from, uint32_t but)
+{
+    for (uint32_t i = 0; i < t->n_holders; i++) {
+        uint32_t o = owner_get(g, holder_key(t, i));
+        if (o != but) {
+            edge_add(g, from, o);
+        }
+    }
+}
+
+/* Two owners that hold a resource and wait for the other's part are refused inside their group: few waiters have edges
+ * of their own. */
+static void edges_of_place(struct deadlock_graph *g, struct resource_report *t, uint32_t request, uint32_t owner,
+                           uint8_t flags)
+{
+    if (t->n_holders == 0 || (!t->exclusive && !(flags & WAIT_EXCLUSIVE))) {
+        return;
+    }
+    if (flags & WAIT_HOLDS) {
+        edges_to_holders(g, t, request, owner);
+        return;
+    }
+    if (t->all == NO_NODE) {
+        t->all = node_add(g, (struct wait_node){0});
+        edges_to_holders(g, t, t->all, NO_NODE);
+    }
+    edge_add(g, request, t->all);
+}
+
+static void add_place(struct deadlock_graph *g, struct resource_report *t, struct reader *r, uint32_t *ahead)
+{
+    struct wait_node node = {.group = t->group};
+    node.req.origin = reader_u64(r);
+    node.req.seq = reader_u64(r);
+    uint64_t key = reader_u64(r);
+    uint8_t flags = reader_u8(r);
+    r->ok = r->ok && node.req.origin != 0;
+    if (!r->ok) {
+        return;
+    }
+    bool added;
+    uint32_t owner = owner_get(g, key), request = node_get(g, node, &added);
+    if (added) {
+        edge_add(g, owner, request);
+        note_group(&g->nodes[owner].waits, t->group);
+    }
+    if (!(flags & WAIT_REENTRANT)) {
+        edges_of_place(g, t, request, owner, flags);
+        if (*ahead != NO_NODE && !MUTANT("K8")) {
+            edge_add(g, request, *ahead);
+        }
+    }
+    *ahead = request;
+}
+
+static void add_resource(struct deadlock_graph *g, uint32_t group, struct reader *r)
+{
+    struct resource_report t = {
+        .group = group, .exclusive = reader_u8(r) != 0, .n_holders = reader_u32(r), .all = NO_NODE};
+    t.holders = reader_take(r, 8 * (size_t)t.n_holders).ptr;
+    for (uint32_t i = 0; r->ok && i < t.n_holders; i++) {
+        uint32_t owner = owner_get(g, holder_key(&t, i)); /* may move the nodes */
+        note_group(&g->nodes[owner].holds, group);
+    }
+    uint32_t n = reader_u32(r), ahead = NO_NODE;
+    for (uint32_t i = 0; r->ok && i < n; i++) {
+        add_place(g, &t, r, &ahead);
+    }
+}
+
+bool deadlock_graph_add(struct deadlock_graph *g, uint32_t group, slice_t waits, uint64_t *next)
+{
+    struct reader r = reader_of(waits);
+    *next = reader_u64(&r);
+    while (r.ok && reader_left(&r) > 0) {
+        add_resource(g, group, &r);
+    }
+    return r.ok;
+}
+
+/* --- cycles */
+
+static bool crosses(const struct wait_node *n)
+{
+    return n->holds != NO_GROUP && n->waits != NO_GROUP && (n->holds != n->waits || n->holds == MANY_GROUPS);
+}
+
+static bool newer(const struct wait_node *a, const struct wait_node *b)
+{
+    return a->req.seq != b->req.seq ? a->req.seq > b->req.seq : a->req.origin > b->req.origin;
+}
+
+/* From `last` back to `first`, which it leads to: the nodes in their order. Returns how many. */
+static uint32_t cycle_nodes(const struct deadlock_graph *g, uint32_t first, uint32_t last, uint32_t **nodes)
+{
+    uint32_t n = 1;
+    for (uint32_t at = last; at != first; at = g->nodes[at].from) {
+        n++;
+    }
+    *nodes = xmalloc(n * sizeof **nodes);
+    for (uint32_t at = last, i = n; i > 0; at = g->nodes[at].from) {
+        (*nodes)[--i] = at;
+    }
+    return n;
+}
+
+/* The node whose request is to go, or NO_NODE when all of the cycle lies in one group: that one has judged it already.
+ */
+static uint32_t victim_of(const struct deadlock_graph *g, const uint32_t *nodes, uint32_t n)
+{
+    uint32_t victim = NO_NODE, where = NO_GROUP;
+    for (uint32_t i = 0; i < n; i++) {
+        const struct wait_node *at = &g->nodes[nodes[i]];
+        if (at->req.origin != 0) {
+            note_group(&where, at->group);
+            victim = victim == NO_NODE || newer(at, &g->nodes[nodes[victim]]) ? i : victim;
+        }
+    }
+    return where == MANY_GROUPS ? victim : NO_NODE;
+}
+
+static uint32_t steps_of(const struct deadlock_graph *g, const uint32_t *nodes, uint32_t n, uint32_t victim,
+                         struct wait_step **steps)
+{
+    uint32_t count = 0;
+    *steps = xcalloc(n, sizeof **steps);
+    for (uint32_t i = 0; i < n; i++) {
+        const struct wait_node *at = &g->nodes[nodes[(victim + i) % n]], *next = &g->nodes[nodes[(victim + i + 1) % n]];
+        if (at->req.origin == 0) {
+            continue;
+        }
+        if (next->req.origin == 0 && next->key == 0) {
+            next = &g->nodes[nodes[(victim + i + 2) % n]];
+        }
+        (*steps)[count++] =
+            (struct wait_step){.group = at->group, .req = at->req, .ahead = next->req, .holder = next->key};
+    }
+    return count;
+}
+
+/* Depth first, without recursion: `from` is the way back. */
+static uint32_t search(struct deadlock_graph *g, uint32_t start, struct wait_step **steps)
+{
+    uint32_t at = start;
+    g->nodes[at].colour = GREY;
+    while (at != NO_NODE) {
+        struct wait_node *node = &g->nodes[at];
+        if (node->edge == NO_NODE) {
+            node->colour = BLACK;
+            at = node->from;
+            continue;
+        }
+        uint32_t to = g->edges[node->edge].to;
+        node->edge = g->edges[node->edge].next;
+        if (g->nodes[to].colour == WHITE) {
+            g->nodes[to].colour = GREY;
+            g->nodes[to].from = at;
+            at = to;
+        } else if (g->nodes[to].colour == GREY) {
+            uint32_t *nodes, n = cycle_nodes(g, to, at, &nodes), victim = victim_of(g, nodes, n);
+            uint32_t count = victim != NO_NODE ? steps_of(g, nodes, n, victim, steps) : 0;
+            free(nodes);
+            if (count > 0) {
+                return count;
+            }
+        }
+    }
+    return 0;
+}
+
+uint32_t deadlock_graph_find_cycle(struct deadlock_graph *g, struct wait_step **steps)
+{
+    uint32_t n = 0;
+    *steps = NULL;
+    for (uint32_t i = 0; i < g->n_nodes && n == 0; i++) {
+        if (g->nodes[i].colour == WHITE && crosses(&g->nodes[i])) {
+            n = search(g, i, steps);
+        }
+    }
+    return n;
+}

@@ -1,0 +1,234 @@
+/* Looks for deadlocks across groups: every group's leader is asked who waits for whom there, and the graph is searched
+ * here (deadlock_graph.h).
+ *
+ * Inside a group the graph is exact, and a cycle is refused by the entry that would close it. One that crosses groups
+ * is closed by a change in one of them, and the leader of that one searches: once the change is CALM_MS old, or BUSY_MS
+ * after the first when there is always another. So nothing is sent while nothing changes, and what is sent grows with
+ * the holders and waiters.
+ *
+ * The groups answered at different instants, so what was found may never have been at once. Each step of it is asked
+ * about again: one that still is has been all the time, since a request waits once and nobody comes to stand in its
+ * way. Then the newest request is refused. */
+#include "nodes/lock_manager/deadlock_search.h"
+
+#include "communication/resp.h"
+#include "nodes/doors/gather.h"
+#include "nodes/lock_manager/group_locks.h"
+#include "nodes/lock_manager/deadlock_graph.h"
+#include "utils/alloc.h"
+#include "utils/hash.h"
+
+#include <stdlib.h>
+
+enum {
+    QUIET_MS = 50,
+    BUSY_MS = 1000,
+    RETRY_MS = 1000,       /* after a search that some leader did not answer */
+    BYTES_PER_MS = 1000,   /* the pace of searches over many waiters */
+    CYCLE_TEXT_BYTES = 900 /* and one step more */
+};
+
+struct deadlock_search {
+    struct gather g;
+    uint64_t key; /* of the owners' hashes: another one each time, so that no names collide for ever */
+    uint64_t bytes;
+    bool partial;
+    struct deadlock_graph *graph;
+    struct wait_step *steps;
+    uint32_t n_steps;
+    struct buf *step_replies; /* of each step; NULL: the groups are still asked who waits */
+};
+
+static void search_fini(struct gather *g)
+{
+    struct deadlock_search *s = (struct deadlock_search *)g;
+    for (uint32_t i = 0; s->step_replies != NULL && i < s->n_steps; i++) {
+        buf_fini(&s->step_replies[i]);
+    }
+    deadlock_graph_free(s->graph);
+    free(s->step_replies);
+    free(s->steps);
+}
+
+static void search_end(struct node *n, bool again)
+{
+    struct deadlocks *d = &locks_here(n)->deadlocks;
+    uint64_t pause = d->search->bytes / BYTES_PER_MS;
+    if (d->search->partial && pause < RETRY_MS) {
+        pause = RETRY_MS;
+    }
+    d->next_ms = n->now_ms + pause;
+    d->again = again || d->search->partial;
+    d->search = NULL;
+}
+
+static void send_query(struct node *n, struct deadlock_search *s, uint32_t group, const struct lock_query *q,
+                       uint32_t number)
+{
+    struct request *r = gather_ask(n, &s->g, group, number);
+    buf_put_u8(&r->payload, SERVICE_LOCKS);
+    lock_query_encode(&r->payload, q);
+    request_submit(n, r);
+}
+
+static slice_t bulk_of(slice_t reply)
+{
+    struct reader r = reader_of(reply);
+    struct resp_value v;
+    return resp_next(&r, &v) && v.type == RT_BULK ? v.str : SLICE_NONE;
+}
+
+/* "a waits r held by b, b waits s behind c, c waits t held by a"; false: some step is over, or names were taken for
+ * each other. */
+static bool cycle_text(const struct deadlock_search *s, struct buf *text)
+{
+    slice_t last = SLICE_NONE;
+    for (uint32_t i = 0; i <= s->n_steps; i++) {
+        struct reader r = reader_of(buf_slice(&s->step_replies[i % s->n_steps]));
+        slice_t owner = reader_bytes(&r), resource = reader_bytes(&r), other = reader_bytes(&r);
+        if (!reader_done(&r) || (i > 0 && !slice_eq(owner, last))) {
+            return false;
+        }
+        last = other;
+        if (i < s->n_steps && text->len < CYCLE_TEXT_BYTES) {
+            buf_printf(text, "%s%.*s waits %.*s %s %.*s", i > 0 ? ", " : "", (int)owner.len, (const char *)owner.ptr,
+                       (int)resource.len, (const char *)resource.ptr,
+                       s->steps[i].ahead.origin != 0 ? "behind" : "held by", (int)other.len, (const char *)other.ptr);
+        }
+    }
+    return true;
+}
+
+static void abort_victim(struct node *n, struct deadlock_search *s)
+{
+    struct buf text = {0};
+    if (cycle_text(s, &text)) {
+        route_victim(n, s->steps[0].group, s->steps[0].req, buf_slice(&text));
+    }
+    buf_fini(&text);
+    search_end(n, true);
+}
+
+/* All groups have answered: the steps of a cycle are asked about again. */
+static void find_cycle(struct node *n, struct deadlock_search *s)
+{
+    s->n_steps = deadlock_graph_find_cycle(s->graph, &s->steps);
+    if (s->n_steps == 0) {
+        search_end(n, false);
+        return;
+    }
+    s->step_replies = xcalloc(s->n_steps, sizeof *s->step_replies);
+    struct buf scratch = {0};
+    for (uint32_t i = 0; i < s->n_steps; i++) {
+        struct lock_query q;
+        deadlock_query_for_step(&s->steps[i], s->key, &q, &scratch);
+        send_query(n, s, s->steps[i].group, &q, i);
+    }
+    buf_fini(&scratch);
+}
+
+static void all_answered(struct node *n, struct gather *g, struct buf *reply)
+{
+    (void)reply;
+    struct deadlock_search *s = (struct deadlock_search *)g;
+    if (s->step_replies == NULL) {
+        find_cycle(n, s);
+    } else {
+        abort_victim(n, s);
+    }
+}
+
+static void query_group(struct node *n, struct deadlock_search *s, uint32_t group, uint64_t cursor)
+{
+    send_query(n, s, group, &(struct lock_query){.kind = LOCK_Q_WAITS, .token = s->key, .cursor = cursor}, group);
+}
+
+static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
+{
+    struct deadlock_search *s = (struct deadlock_search *)g;
+    slice_t said = bulk_of(result);
+    uint64_t next = 0;
+    s->bytes += result.len;
+    if (s->step_replies != NULL) {
+        buf_append_slice(&s->step_replies[number], said);
+    } else if (said.len == 0 || !deadlock_graph_add(s->graph, number, said, &next)) {
+        s->partial = true; /* of an older program */
+    } else if (next != 0) {
+        query_group(n, s, number, next);
+    }
+}
+
+static void no_leader(struct node *n, struct gather *g, uint32_t number, slice_t error)
+{
+    (void)n, (void)number;
+    struct deadlock_search *s = (struct deadlock_search *)g;
+    s->bytes += error.len;
+    s->partial |= s->step_replies == NULL;
+}
+
+static const struct gather_kind SEARCH = {.size = sizeof(struct deadlock_search),
+                                          .take = take,
+                                          .refused = no_leader,
+                                          .end = all_answered,
+                                          .fini = search_fini};
+
+static void search_begin(struct node *n)
+{
+    struct deadlocks *d = &locks_here(n)->deadlocks;
+    struct deadlock_search *s = d->search = gather_new(n, &SEARCH, NULL);
+    s->key = hash_u64(n->hash_key ^ ++d->search_no);
+    s->graph = deadlock_graph_new();
+    d->since_ms = 0;
+    d->again = false;
+    struct group_span of = node_groups_of(n, SERVICE_LOCKS);
+    for (uint32_t i = 0; i < of.count; i++) {
+        query_group(n, s, of.first + i, 0);
+    }
+    gather_go(n, &s->g);
+}
+
+/* Has somebody begun to wait in a group that is led here, since the last search? *calm: not just now. *waits_here:
+ * somebody does at all. */
+static bool waits_are_new(struct node *n, bool *calm, bool *waits_here)
+{
+    bool any = false;
+    *calm = true;
+    *waits_here = false;
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        struct node_group *g = &n->groups[i];
+        uint64_t since, waits = g->leads && g->ready ? lock_sm_waits(lock_machine(g), &since) : 0;
+        *waits_here |= waits != 0;
+        if (waits != 0 && (waits != group_locks(g)->waits_searched || g->term != group_locks(g)->waits_term)) {
+            any = true;
+            *calm = *calm && group_log_now(n, g) >= since + QUIET_MS;
+        }
+    }
+    return any;
+}
+
+static void note_waits(struct node *n)
+{
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        struct node_group *g = &n->groups[i];
+        if (g->leads && g->ready) {
+            uint64_t since;
+            group_locks(g)->waits_searched = lock_sm_waits(lock_machine(g), &since);
+            group_locks(g)->waits_term = g->term;
+        }
+    }
+}
+
+void deadlocks_duty(struct node *n)
+{
+    struct deadlocks *d = &locks_here(n)->deadlocks;
+    if (node_groups_of(n, SERVICE_LOCKS).count == 1 || d->search != NULL || n->stopping || n->now_ms < d->next_ms) {
+        return;
+    }
+    bool calm, waits_here, any = waits_are_new(n, &calm, &waits_here);
+    d->since_ms = !any ? 0 : d->since_ms != 0 ? d->since_ms : n->now_ms;
+    d->again = d->again && waits_here; /* a group that has no leader for long is not asked after when nobody waits */
+    if (d->again || (any && (calm || n->now_ms >= d->since_ms + BUSY_MS))) {
+        note_waits(n);
+        search_begin(n);
+    }
+}

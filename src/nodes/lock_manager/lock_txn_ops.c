@@ -1,0 +1,63 @@
+/* What a transaction does to locks (service.h, machine/lock_txn.c). */
+#include "nodes/lock_manager/group_locks.h"
+
+#include "nodes/lock_manager/lock_authorize.h"
+
+static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
+{
+    (void)n;
+    lock_txn_add(all, query, op);
+    return true;
+}
+
+/* A proof of a lock's key covers the number of its own request, so nobody can put what he has seen of others into a
+ * transaction of his. */
+static bool authorize(const struct node_group *g, const struct applied_op *e)
+{
+    return lock_txn_authorize(e->op, locks_authorize, e->origin, g->cluster_version);
+}
+
+static enum txn_verdict validate(const struct node_group *g, const struct applied_op *e, struct buf *why)
+{
+    switch (lock_sm_validate(lock_machine(g), e->op, why)) {
+    case LOCK_TXN_OK:
+        return TXN_OK;
+    case LOCK_TXN_REFUSED:
+        return TXN_REFUSED;
+    case LOCK_TXN_NEEDS_SESSION:
+        return TXN_UNREGISTERED;
+    }
+    SYN_UNREACHABLE();
+}
+
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
+{
+    lock_sm_apply_txn(lock_machine(g), e->index, e->term, e->time_ms, e->op, locks_out(n), answers);
+}
+
+struct session_registration {
+    struct node *n;
+    const struct request *r;
+    bool any;
+};
+
+static void register_session(void *arg, uint64_t session)
+{
+    struct session_registration *i = arg;
+    i->any = true;
+    route_attach_session(i->n, i->r, session);
+}
+
+static bool register_sessions(struct node *n, struct request *r, slice_t all)
+{
+    struct session_registration i = {.n = n, .r = r};
+    lock_txn_sessions(all, register_session, &i);
+    return i.any;
+}
+
+const struct txn_ops LOCK_TXN_OPS = {.add_op = join,
+                                     .authorize = authorize,
+                                     .validate = validate,
+                                     .apply = apply,
+                                     .register_missing = register_sessions,
+                                     .script_commands = lock_callables};

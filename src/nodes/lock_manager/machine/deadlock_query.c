@@ -1,0 +1,114 @@
+/* See deadlock_query.h. Everything is written once for each resource: what a thousand wait for, and a thousand hold,
+ * takes two thousand rows. */
+#include "nodes/lock_manager/machine/deadlock_query.h"
+
+#include "communication/resp.h"
+#include "nodes/lock_manager/machine/lock_internal.h"
+#include "utils/hash.h"
+
+enum { WAITS_BYTES = 1024 * 1024 /* of a page; the last resource may triple it */ };
+
+static uint8_t flags_of(struct resource *r, const struct waiter *w)
+{
+    const struct holder *own = holder_of(r, w->owner);
+    return (uint8_t)((w->mode == LOCK_EXCLUSIVE ? WAIT_EXCLUSIVE : 0) | (own != NULL ? WAIT_HOLDS : 0) |
+                     (own != NULL && own->mode >= w->mode ? WAIT_REENTRANT : 0));
+}
+
+static void put_resource(struct resource *r, uint64_t key, struct buf *out)
+{
+    buf_put_u8(out, r->mode == LOCK_EXCLUSIVE);
+    buf_put_u32(out, r->n_holders);
+    list_each (it, &r->holders) {
+        buf_put_u64(out, owner_hash(key, CONTAINER_OF(it, struct holder, in_resource)->owner));
+    }
+    buf_put_u32(out, r->n_places);
+    list_each (it, &r->places) {
+        const struct waiter *w = CONTAINER_OF(it, struct place, in_resource)->waiter;
+        buf_put_u64(out, w->req.origin);
+        buf_put_u64(out, w->req.seq);
+        buf_put_u64(out, owner_hash(key, w->owner));
+        buf_put_u8(out, flags_of(r, w));
+    }
+}
+
+void deadlock_query_waits(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply)
+{
+    struct buf out = {0};
+    uint64_t next = 0;
+    buf_put_u64(&out, 0);
+    list_each (it, (struct list *)&sm->waiters_all) {
+        struct waiter *w = CONTAINER_OF(it, struct waiter, all);
+        if (w->serial < q->cursor) {
+            continue;
+        }
+        if (out.len > WAITS_BYTES) {
+            next = w->serial;
+            break;
+        }
+        for (uint32_t i = 0; i < w->n; i++) {
+            struct place *p = &w->places[i];
+            if (p->resource->places.next == &p->in_resource) { /* told by the first in its queue */
+                put_resource(p->resource, q->token, &out);
+            }
+        }
+    }
+    le64_put(out.ptr, next);
+    resp_bulk(reply, buf_slice(&out));
+    buf_fini(&out);
+}
+
+void deadlock_query_for_step(const struct wait_step *s, uint64_t key, struct lock_query *q, struct buf *scratch)
+{
+    const uint64_t v[] = {s->req.origin, s->req.seq, s->ahead.origin, s->ahead.seq, s->holder};
+    buf_clear(scratch);
+    for (size_t i = 0; i < sizeof v / sizeof v[0]; i++) {
+        buf_put_u64(scratch, v[i]);
+    }
+    *q = (struct lock_query){.kind = LOCK_Q_WAIT_STEP, .token = key, .match = buf_slice(scratch)};
+}
+
+/* Who stands in the way at this place, if it is the one that is asked about. */
+static const struct owner *blocker(const struct waiter *w, struct place *p, const struct wait_step *s, uint64_t key)
+{
+    if (flags_of(p->resource, w) & WAIT_REENTRANT) {
+        return NULL;
+    }
+    if (s->ahead.origin != 0) {
+        if (p->in_resource.prev == &p->resource->places) {
+            return NULL;
+        }
+        const struct waiter *ahead = CONTAINER_OF(p->in_resource.prev, struct place, in_resource)->waiter;
+        return ahead->req.origin == s->ahead.origin && ahead->req.seq == s->ahead.seq ? ahead->owner : NULL;
+    }
+    list_each (it, &p->resource->holders) {
+        const struct holder *h = CONTAINER_OF(it, struct holder, in_resource);
+        if (holder_blocks(h, w) && owner_hash(key, h->owner) == s->holder) {
+            return h->owner;
+        }
+    }
+    return NULL;
+}
+
+void deadlock_query_step(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply)
+{
+    struct reader r = reader_of(q->match);
+    struct wait_step s = {0};
+    s.req.origin = reader_u64(&r);
+    s.req.seq = reader_u64(&r);
+    s.ahead.origin = reader_u64(&r);
+    s.ahead.seq = reader_u64(&r);
+    s.holder = reader_u64(&r);
+    struct buf out = {0};
+    struct waiter *w = reader_done(&r) ? waiter_find((struct lock_sm *)sm, s.req) : NULL;
+    for (uint32_t i = 0; w != NULL && i < w->n && out.len == 0; i++) {
+        const struct owner *o = blocker(w, &w->places[i], &s, q->token);
+        if (o != NULL) {
+            buf_put_bytes(&out, owner_name(w->owner));
+            buf_put_bytes(&out, resource_name(w->places[i].resource));
+            buf_put_bytes(&out, owner_name(o));
+        }
+    }
+    resp_bulk(reply, buf_slice(&out));
+    buf_fini(&out);
+}

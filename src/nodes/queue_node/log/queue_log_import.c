@@ -1,0 +1,113 @@
+/* Chunks of another replica's state, where replicas may lie (queue_log_bft.h): those that are on this node already,
+ * and those that were sent.
+ *
+ * A quorum has signed what is taken here, and still nothing is believed that could break an invariant. No more is in
+ * memory than what the disk has not taken yet: whoever hands in the chunks looks at that. */
+#include "nodes/queue_node/log/queue_log_internal.h"
+
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+/* Where a chunk that begins and ends there belongs among those of p. False: it has offsets in common with one of them.
+ */
+static bool room_for(const struct part *p, const struct chunk *c, uint32_t *i)
+{
+    *i = part_search(p, c->base);
+    return *i == p->n || part_chunk(p, *i)->base > chunk_last(c);
+}
+
+bool queue_log_import(struct queue_log *q, slice_t bytes)
+{
+    uint64_t topic;
+    uint32_t partition, i;
+    struct chunk c;
+    struct chunk_data d;
+    if (!chunk_describe(bytes, &topic, &partition, &c) || !chunk_data_load(&d, bytes, topic, partition, &c)) {
+        return false;
+    }
+    struct part *p = part_get(q, topic, partition);
+    if (!room_for(p, &c, &i)) {
+        chunk_data_fini(&d);
+        return false;
+    }
+    struct young *y = xcalloc(1, sizeof *y);
+    *y = (struct young){.part = p, .base = c.base, .serial = q->next_serial++, .data = d};
+    list_push_back(&q->closed, &y->link);
+    q->young_bytes += c.bytes;
+    c.state = CHUNK_CLOSED;
+    c.young = y;
+    *part_insert(p, i) = c;
+    young_write(q, y);
+    return true;
+}
+
+struct known {
+    const uint8_t *digest;
+    const struct part *part;
+    const struct chunk *chunk;
+};
+
+static int by_digest(const void *a, const void *b)
+{
+    return memcmp(((const struct known *)a)->digest, ((const struct known *)b)->digest, QUEUE_DIGEST_BYTES);
+}
+
+/* Sorted; to be freed. Chunks that were never on their way to a file have no digest yet. */
+static struct known *known_chunks(const struct queue_log *q, size_t *n)
+{
+    size_t max = 0;
+    list_each (it, &q->parts) {
+        max += CONTAINER_OF(it, struct part, all)->n;
+    }
+    struct known *all = xmalloc((max + 1) * sizeof *all);
+    *n = 0;
+    list_each (it, &q->parts) {
+        const struct part *p = CONTAINER_OF(it, struct part, all);
+        for (uint32_t i = 0; i < p->n; i++) {
+            const struct chunk *c = part_chunk(p, i);
+            if (c->state == CHUNK_WRITING || (c->state == CHUNK_STORED && !c->damaged)) {
+                all[(*n)++] = (struct known){part_digest(p, c), p, c};
+            }
+        }
+    }
+    qsort(all, *n, sizeof *all, by_digest);
+    return all;
+}
+
+static bool adopt(struct queue_log *q, const struct known *k)
+{
+    if (k->chunk->state == CHUNK_WRITING) {
+        return queue_log_import(q, buf_slice(&k->chunk->young->data.bytes));
+    }
+    struct part *p = part_get(q, k->part->topic, k->part->partition);
+    struct chunk c = *k->chunk;
+    uint32_t i;
+    if (!room_for(p, &c, &i)) {
+        return false;
+    }
+    c.moving = 0;
+    struct log_file *f = file_find(q, k->chunk->file->number);
+    f = f != NULL ? f : file_new(q, k->chunk->file->number);
+    f->live += c.bytes;
+    f->extent = (uint64_t)c.at + c.bytes > f->extent ? (uint64_t)c.at + c.bytes : f->extent;
+    c.file = f;
+    struct chunk *to = part_insert(p, i);
+    *to = c;
+    memcpy(part_digest(p, to), k->digest, QUEUE_DIGEST_BYTES);
+    return true;
+}
+
+void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *here)
+{
+    size_t n;
+    struct known *all = known_chunks(from, &n);
+    for (size_t i = 0; i < digests.len / QUEUE_DIGEST_BYTES; i++) {
+        struct known key = {.digest = digests.ptr + i * QUEUE_DIGEST_BYTES};
+        const struct known *k = bsearch(&key, all, n, sizeof *all, by_digest);
+        if (k != NULL && adopt(q, k)) {
+            here[i] = 1;
+        }
+    }
+    free(all);
+}

@@ -1,0 +1,133 @@
+/* What a node may ask of queues, streams and topics where replicas may lie. A lying one can then do what one of its
+ * clients could, and no more.
+ *
+ * Each request bears the origin of the node that asks, so nobody answers or repeats another node's. Nobody opens or
+ * drops partitions by a word of his own: with one group they come and go with the entry that changes the topic
+ * (group_queue.c). Whether a claim's partitions are assigned to its consumer is looked at when it is applied, since an
+ * honest one may come too late and then needs an answer. */
+#include "nodes/queue_node/machine/queue_authorize.h"
+
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/queue_node/machine/queue_internal.h"
+
+static const uint8_t QUEUE_KINDS[QUEUE_OP_MAX] = {
+    [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,    [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
+    [QUEUE_OP_PUBLISH] = QUEUE_ALLOW_CLIENT, [QUEUE_OP_CLAIM] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_SETTLE] = QUEUE_ALLOW_CLIENT,  [QUEUE_OP_RELEASE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_TICK] = QUEUE_ALLOW_EMPTY,     [QUEUE_OP_GROUP] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_SEEK] = QUEUE_ALLOW_CLIENT,    [QUEUE_OP_REDRIVE] = QUEUE_ALLOW_CLIENT,
+    [QUEUE_OP_TRIM] = QUEUE_ALLOW_STREAM,    [QUEUE_OP_ERASE] = QUEUE_ALLOW_STREAM,
+    [QUEUE_OP_SET_ID] = QUEUE_ALLOW_STREAM,  [QUEUE_OP_TAKE] = QUEUE_ALLOW_STREAM,
+    [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
+};
+
+static const uint8_t TOPIC_KINDS[TOPIC_OP_MAX] = {
+    [TOPIC_OP_CREATE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_ALTER] = QUEUE_ALLOW_CLIENT,
+    [TOPIC_OP_DELETE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_CONFIRM] = QUEUE_ALLOW_NOBODY,
+    [TOPIC_OP_JOIN] = QUEUE_ALLOW_OWN_NODE,  [TOPIC_OP_LEAVE] = QUEUE_ALLOW_CLIENT,
+    [TOPIC_OP_FORGET] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_TICK] = QUEUE_ALLOW_EMPTY,
+    [TOPIC_OP_RENEW] = QUEUE_ALLOW_OWN_NODE, [TOPIC_OP_END] = QUEUE_ALLOW_CLIENT,
+    [TOPIC_OP_EXPIRE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_RENAME] = QUEUE_ALLOW_CLIENT,
+};
+
+enum queue_authorization queue_authorization_of(uint32_t kind)
+{
+    return kind < QUEUE_OP_MAX ? (enum queue_authorization)QUEUE_KINDS[kind] : QUEUE_ALLOW_UNSET;
+}
+
+enum queue_authorization topics_authorization_of(uint32_t kind)
+{
+    return kind < TOPIC_OP_MAX ? (enum queue_authorization)TOPIC_KINDS[kind] : QUEUE_ALLOW_UNSET;
+}
+
+/* X commands take topics with one partition. One that is not there any more is the answer's matter. */
+static bool one_partition(const struct queue_sm *sm, uint64_t topic)
+{
+    const struct topic *t = topic_find(sm, topic);
+    return t == NULL || t->config.partitions == 1;
+}
+
+static bool may_publish(const struct queue_sm *sm, struct reader r)
+{
+    uint32_t n = reader_u32(&r);
+    struct publish_item it;
+    for (uint32_t i = 0; i < n; i++) {
+        if (!queue_parse_item(sm, &r, &it)) {
+            return false;
+        }
+        bool as_stream = (it.flags & (MESSAGE_ID | MESSAGE_ID_AUTO_SEQ)) != 0 || it.trim_maxlen != UINT64_MAX;
+        if (as_stream && !one_partition(sm, it.topic)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool may_settle(const struct queue_sm *sm, struct reader r)
+{
+    struct queue_settle s;
+    struct settle_item it;
+    bool ok = queue_get_settle(&r, &s), one = ok && one_partition(sm, s.topic);
+    r = reader_of(s.items);
+    for (uint32_t i = 0; ok && !one && i < s.n; i++) {
+        ok = queue_get_settle_item(&r, &it) && !it.by_id;
+    }
+    return ok;
+}
+
+/* QUEUE.FORGET destroys a consumer group at every partition; the rest is XGROUP's. */
+static bool may_group(const struct queue_sm *sm, struct reader r)
+{
+    struct queue_group o;
+    return queue_get_group(&r, &o) && (o.action == GROUP_DESTROY || one_partition(sm, o.topic));
+}
+
+static bool may_client(const struct queue_sm *sm, enum queue_op_kind kind, struct reader r)
+{
+    return kind == QUEUE_OP_PUBLISH  ? may_publish(sm, r)
+           : kind == QUEUE_OP_SETTLE ? may_settle(sm, r)
+           : kind == QUEUE_OP_GROUP  ? may_group(sm, r)
+                                     : true;
+}
+
+bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
+{
+    struct reader r = reader_of(op);
+    struct queue_head h;
+    if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->cluster_version < FEATURE_RESET_FENCE)) {
+        return false;
+    }
+    enum queue_authorization may = queue_authorization_of(h.kind);
+    bool own = origin_is(h.req.origin, origin);
+    return may == QUEUE_ALLOW_EMPTY    ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+           : may == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
+           : may == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
+                                       : false;
+}
+
+static bool names_only(struct reader r, uint64_t node)
+{
+    struct topic_join j;
+    uint32_t n = reader_u32(&r);
+    for (uint32_t i = 0; i < n; i++) {
+        if (!topic_get_join(&r, &j) || j.node != node) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool topics_authorize(slice_t op, uint64_t origin, uint64_t node)
+{
+    struct reader r = reader_of(op);
+    struct topic_head h;
+    if (!topic_get_head(&r, &h)) {
+        return false;
+    }
+    enum queue_authorization may = topics_authorization_of(h.kind);
+    bool own = origin_is(h.req.origin, origin);
+    return may == QUEUE_ALLOW_EMPTY      ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+           : may == QUEUE_ALLOW_CLIENT   ? own
+           : may == QUEUE_ALLOW_OWN_NODE ? own && names_only(r, node)
+                                         : false;
+}

@@ -1,0 +1,245 @@
+/* Reading what queue_snapshot_write.c writes of partitions. What is malformed is refused and never asserts: each number
+ * is checked against the invariants before anything relies on it, and what only all records together can show before
+ * something new begins (queue_load_complete). */
+#include "nodes/queue_node/machine/queue_snapshot.h"
+
+#include <stdlib.h>
+
+static struct stream_id get_id(struct reader *r)
+{
+    struct stream_id id = {reader_u64(r), 0};
+    id.seq = reader_u64(r);
+    return id;
+}
+
+static bool by_delivery(const struct list *a, const struct list *b)
+{
+    return CONTAINER_OF(a, struct pend, in_consumer)->delivery < CONTAINER_OF(b, struct pend, in_consumer)->delivery;
+}
+
+/* Pends came by offset; a consumer has them in the order of delivery. */
+static bool position_complete(struct queue_restore *re)
+{
+    struct position *pos = re->pos;
+    re->pos = NULL;
+    if (pos == NULL) {
+        return true;
+    }
+    list_each (it, &pos->consumers) {
+        struct consumer *c = CONTAINER_OF(it, struct consumer, all);
+        uint64_t before = 0;
+        list_sort(&c->pends, by_delivery);
+        list_each (in, &c->pends) {
+            const struct pend *r = CONTAINER_OF(in, struct pend, in_consumer);
+            if (r->delivery <= before) {
+                return false;
+            }
+            before = r->delivery;
+        }
+    }
+    return re->leaderless == 0 && (pos->owner != NULL) == (re->owner.len > 0);
+}
+
+/* Its arrays, once they are followed by something else. */
+static bool arrays_complete(struct partition *p)
+{
+    return marks_whole(p) && part_find_gaps(p) &&
+           p->keys.len == (p->topic->config.ordered ? p->end - p->floor - part_gaps(p, p->floor, p->end) : 0);
+}
+
+bool queue_load_complete(struct queue_sm *sm)
+{
+    struct queue_restore *re = sm->restore;
+    bool ok = position_complete(re) && (!re->later || arrays_complete(re->part));
+    re->later = false;
+    return ok;
+}
+
+static bool load_part(struct queue_sm *sm, struct reader *r)
+{
+    struct queue_restore *re = sm->restore;
+    struct topic *t = topic_find_root(sm, reader_u64(r)); /* it may have been renamed since the snapshot began */
+    uint32_t number = reader_u32(r);
+    if (!r->ok || !queue_load_complete(sm) || re->positions_left > 0 || t == NULL || topic_part(t, number) != NULL) {
+        return false;
+    }
+    uint64_t serial = sm->next_serial;
+    struct partition *p = topic_add_part(sm, t, number);
+    sm->next_serial = serial;
+    uint64_t *const fields[] = {&p->serial,        &p->start,     &p->floor,   &p->end,        &p->deliveries,
+                                &p->entries_added, &p->published, &p->expired, &p->bytes_total};
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        *fields[i] = reader_u64(r);
+    }
+    p->last_id = get_id(r);
+    p->max_deleted_id = get_id(r);
+    uint64_t age_at = reader_u64(r);
+    if (age_at != UINT64_MAX) {
+        wheel_set(&sm->wheel, &p->age.timer, age_at);
+    }
+    bool ascends = p->serial > re->serial;
+    re->serial = p->serial;
+    re->part = p;
+    re->later = true;
+    re->count++;
+    return reader_done(r) && ascends && p->start <= p->floor && p->floor <= p->end;
+}
+
+static bool load_key(struct partition *p, struct reader *r)
+{
+    uint32_t key = reader_u32(r);
+    if (!r->ok || !p->topic->config.ordered || p->keys.len >= p->end - p->floor) {
+        return false;
+    }
+    *(uint32_t *)vec_push(&p->keys, sizeof key) = key;
+    return true;
+}
+
+static bool load_erased(struct partition *p, struct reader *r)
+{
+    uint64_t offset = reader_u64(r),
+             least = p->erased.len > 0 ? *(uint64_t *)vec_last(&p->erased, sizeof offset) + 1 : p->floor;
+    if (!r->ok || offset < least || offset >= p->end) {
+        return false;
+    }
+    *(uint64_t *)vec_push(&p->erased, sizeof offset) = offset;
+    return true;
+}
+
+static bool load_delayed(struct queue_sm *sm, struct partition *p, struct reader *r)
+{
+    uint64_t offset = reader_u64(r), at = reader_u64(r);
+    uint64_t least = p->delayed.len > 0
+                         ? (*(struct delayed **)vec_last(&p->delayed, sizeof(struct delayed *)))->offset + 1
+                         : p->floor;
+    if (!r->ok || offset < least || offset >= p->end) {
+        return false;
+    }
+    part_delay(sm, p, offset, at);
+    return true;
+}
+
+static bool load_item(struct queue_sm *sm, uint8_t kind, struct reader *r)
+{
+    struct partition *p = sm->restore->part;
+    switch (kind) {
+    case QREC_MARKS:
+        return load_mark(p, r);
+    case QREC_KEYS:
+        return load_key(p, r);
+    case QREC_ERASED:
+        return load_erased(p, r);
+    case QREC_DELAYED:
+        return load_delayed(sm, p, r);
+    default:
+        return ids_load_block(&p->ids, r);
+    }
+}
+
+static bool load_items(struct queue_sm *sm, uint8_t kind, struct reader *r)
+{
+    if (!sm->restore->later) {
+        return false;
+    }
+    while (reader_left(r) > 0) {
+        if (!load_item(sm, kind, r)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool load_group(struct queue_sm *sm, struct reader *r)
+{
+    struct queue_restore *re = sm->restore;
+    struct partition *p = re->part;
+    slice_t name = reader_bytes(r);
+    if (!r->ok || p == NULL || !queue_load_complete(sm) || name.len == 0 || name.len > LIMIT_KEY_BYTES ||
+        position_find(sm, p, name) != NULL) {
+        return false;
+    }
+    uint64_t serial = sm->next_serial;
+    struct position *pos = position_new(sm, p, name);
+    sm->next_serial = serial;
+    uint64_t *const fields[] = {&pos->serial,      &pos->generation, &pos->next,          &pos->delivered,
+                                &pos->redelivered, &pos->acked,      &pos->dead_lettered, &pos->redriven};
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        *fields[i] = reader_u64(r);
+    }
+    pos->last_id = get_id(r);
+    buf_clear(&re->owner);
+    buf_append_slice(&re->owner, reader_bytes(r));
+    re->pos = pos;
+    re->leaderless = 0;
+    return reader_done(r) && pos->next >= p->floor && pos->next <= p->end;
+}
+
+static bool load_consumer(struct queue_sm *sm, struct reader *r)
+{
+    struct queue_restore *re = sm->restore;
+    slice_t name = reader_bytes(r);
+    if (!r->ok || re->pos == NULL || name.len == 0 || name.len > LIMIT_KEY_BYTES ||
+        consumer_find(sm, re->pos, name) != NULL) {
+        return false;
+    }
+    struct consumer *c = consumer_get(sm, re->pos, name);
+    c->seen_ms = reader_u64(r);
+    c->active_ms = reader_u64(r);
+    re->pos->owner = slice_eq(name, buf_slice(&re->owner)) ? c : re->pos->owner;
+    return reader_done(r);
+}
+
+/* Behind the one before it, in offset and in id; of a queue topic within what the position has passed. */
+static bool pend_fits(const struct position *pos, uint64_t offset, struct stream_id id)
+{
+    const struct partition *p = pos->part;
+    const struct pend *last = list_empty(&pos->pends) ? NULL : CONTAINER_OF(pos->pends.prev, struct pend, all);
+    bool within = p->topic->config.stream ? offset < p->end : offset >= p->start && offset < pos->next;
+    return within && (last == NULL || (offset > last->offset && stream_id_cmp(id, last->id) > 0));
+}
+
+static bool load_pend(struct queue_sm *sm, struct reader *in)
+{
+    struct position *pos = sm->restore->pos;
+    uint8_t state = reader_u8(in);
+    uint64_t offset = reader_u64(in);
+    struct stream_id id = get_id(in);
+    if (!in->ok || pos == NULL || state < PEND_IN_FLIGHT || state > PEND_DEAD || !pend_fits(pos, offset, id)) {
+        return false;
+    }
+    struct pend *r = pend_new(sm, pos, offset, id);
+    r->deliveries = reader_u32(in);
+    r->key = reader_u32(in);
+    uint64_t *const fields[] = {&r->delivery, &r->generation, &r->delivered_ms, &r->visibility_ms, &r->not_before_ms};
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        *fields[i] = reader_u64(in);
+    }
+    struct reader behind = *in;
+    reader_u64(&behind);
+    struct consumer *c = state == PEND_IN_FLIGHT ? consumer_find(sm, pos, reader_bytes(&behind)) : NULL;
+    bool ok = in->ok && r->delivery <= pos->part->deliveries && r->generation <= pos->generation &&
+              (r->key == 0 || pos->part->topic->config.ordered) &&
+              (state != PEND_IN_FLIGHT || (c != NULL && r->delivery > 0)) && load_state(sm, r, state, c, in);
+    if (state == PEND_IN_FLIGHT) {
+        reader_bytes(in);
+    }
+    return ok && reader_done(in);
+}
+
+bool queue_load_later(struct queue_sm *sm, uint8_t kind, struct reader *r)
+{
+    switch (kind) {
+    case QREC_FENCE:
+        return queue_fence_load(sm, r) && reader_done(r);
+    case QREC_PART:
+        return load_part(sm, r);
+    case QREC_GROUP:
+        return load_group(sm, r);
+    case QREC_CONSUMER:
+        return load_consumer(sm, r);
+    case QREC_PEND:
+        return load_pend(sm, r);
+    default:
+        return kind >= QREC_MARKS && kind <= QREC_IDS && load_items(sm, kind, r);
+    }
+}

@@ -1,0 +1,179 @@
+/* What a transaction does to the queue: messages that are published and deliveries that are settled, one after the
+ * other in one entry (queue_sm.h). */
+#include "nodes/queue_node/machine/queue_authorize.h"
+#include "nodes/queue_node/machine/queue_internal.h"
+
+#include "communication/resp.h"
+
+enum { NO_KIND = 0 }; /* of queue_op_kind: whoever looks at all of it as at one operation finds none */
+
+void queue_txn_add(struct buf *all, slice_t op)
+{
+    if (all->len == 0) {
+        buf_put_u8(all, NO_KIND);
+    }
+    buf_put_bytes(all, op);
+}
+
+static struct reader steps_of(slice_t all)
+{
+    struct reader r = reader_of(all);
+    r.ok = reader_u8(&r) == NO_KIND && r.ok;
+    return r;
+}
+
+bool queue_txn_authorize(const struct queue_sm *sm, slice_t all, uint64_t origin)
+{
+    struct reader r = steps_of(all);
+    bool ok = r.ok;
+    while (ok && reader_left(&r) > 0) {
+        slice_t op = reader_bytes(&r);
+        ok = r.ok && queue_authorize(sm, op, origin);
+    }
+    return ok;
+}
+
+struct step {
+    struct queue_head head;
+    struct reader body;
+};
+
+static bool next_step(struct reader *r, struct step *s)
+{
+    slice_t op = reader_bytes(r);
+    s->body = reader_of(op);
+    bool known = r->ok && queue_get_head(&s->body, &s->head) &&
+                 (s->head.kind == QUEUE_OP_PUBLISH || s->head.kind == QUEUE_OP_SETTLE);
+    s->head.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
+    return known;
+}
+
+bool queue_txn_publishes(slice_t all)
+{
+    struct reader r = steps_of(all);
+    struct step s;
+    bool any = false;
+    while (!any && r.ok && reader_left(&r) > 0 && next_step(&r, &s)) {
+        any = s.head.kind == QUEUE_OP_PUBLISH;
+    }
+    return any;
+}
+
+static bool say_no_topic(struct buf *why)
+{
+    resp_error(why, "NOTOPIC", "a topic of the transaction is not there yet, or any more: nothing was done, retry");
+    return false;
+}
+
+void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *arg)
+{
+    struct reader r = steps_of(all);
+    struct step s;
+    while (reader_left(&r) > 0 && next_step(&r, &s)) {
+        struct publish_item it;
+        if (s.head.kind == QUEUE_OP_SETTLE) {
+            fn(arg, reader_u64(&s.body));
+        } else if (reader_u32(&s.body) > 0 && queue_get_item(&s.body, &it)) { /* all of a step are for one topic */
+            fn(arg, it.topic);
+        }
+    }
+}
+
+/* before: how many messages the transaction has before these. */
+static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *before, struct buf *why)
+{
+    uint32_t n = reader_u32(&r);
+    struct publish_item it;
+    bool ok = r.ok && n > 0;
+    for (uint32_t i = 0; i < n && ok; i++) {
+        if (!queue_parse_item(sm, &r, &it)) {
+            return false;
+        }
+        const struct topic *t = topic_live(sm, it.topic);
+        uint64_t newest;
+        if (t == NULL || topic_part(t, it.partition) == NULL) {
+            return say_no_topic(why);
+        }
+        if (part_is_full(sm, topic_part(t, it.partition), &it, *before)) {
+            resp_error(why, "BUSY",
+                       "a partition of the transaction has too many delayed messages: nothing was done, retry later");
+            return false;
+        }
+        if (sm->opt.full != NULL && sm->opt.full(sm->opt.assigned_arg, *before)) {
+            resp_error(why, "BUSY",
+                       "the nodes keep as many messages as they can prove to each other: nothing of the transaction "
+                       "was done, consume or delete some and retry");
+            return false;
+        }
+        (*before)++;
+        if (it.guard.len > 0 && queue_is_fenced(sm, &it, &newest)) {
+            resp_error(why, "FENCED", "token %llu of '%.*s' is old, %llu was seen: nothing of the transaction was done",
+                       (unsigned long long)it.token,
+                       it.guard.len < LIMIT_ERROR_ECHO_BYTES ? (int)it.guard.len : LIMIT_ERROR_ECHO_BYTES,
+                       (const char *)it.guard.ptr, (unsigned long long)newest);
+            return false;
+        }
+    }
+    return ok && reader_done(&r);
+}
+
+static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *why)
+{
+    struct queue_settle o;
+    struct settle_item it;
+    if (!queue_get_settle(&r, &o)) {
+        return false;
+    }
+    const struct topic *t = topic_live(sm, o.topic);
+    if (t == NULL) {
+        return say_no_topic(why);
+    }
+    struct reader items = reader_of(o.items);
+    for (uint32_t i = 0; i < o.n; i++) {
+        if (!queue_get_settle_item(&items, &it)) {
+            return false;
+        }
+        if (!it.by_id && !queue_settles(sm, t, o.group, &it)) { /* XACK says how many there were, as in Redis */
+            resp_error(why, "STALERECEIPT",
+                       "the delivery is over: it was acknowledged, timed out, or the message was given to another "
+                       "consumer; nothing of the transaction was done");
+            return false;
+        }
+    }
+    return reader_done(&items);
+}
+
+bool queue_sm_validate(struct queue_sm *sm, slice_t all, struct buf *why)
+{
+    struct reader r = steps_of(all);
+    struct step s;
+    bool valid = r.ok;
+    uint32_t before = 0;
+    while (valid && reader_left(&r) > 0) {
+        valid = next_step(&r, &s) && (s.head.kind == QUEUE_OP_PUBLISH ? validate_publish(sm, s.body, &before, why)
+                                                                      : validate_settle(sm, s.body, why));
+    }
+    if (!valid && why->len == 0) {
+        resp_error(why, "ERR", "a part of the transaction cannot be read: nothing was done");
+    }
+    return valid;
+}
+
+void queue_sm_apply_txn(struct queue_sm *sm, uint64_t index, uint64_t term, uint64_t time_ms, slice_t all,
+                        struct queue_out *out, struct buf *replies)
+{
+    struct reader r = steps_of(all);
+    struct step s;
+    queue_apply_begin(sm, index, term, time_ms, 0, all, out);
+    while (reader_left(&r) > 0 && next_step(&r, &s)) {
+        size_t at = replies->len;
+        buf_put_u32(replies, 0);
+        queue_head_apply(sm, &s.head);
+        dedup_advance(&sm->dedup, s.head.req, 0, time_ms); /* each may leave an id behind */
+        sm->replies = replies;
+        queue_dispatch(sm, &s.body);
+        sm->replies = NULL;
+        le32_put(replies->ptr + at, (uint32_t)(replies->len - at - sizeof(uint32_t)));
+    }
+    queue_apply_end(sm);
+}

@@ -1,0 +1,71 @@
+/* Topics for `synaxis inspect`: one row each, over all groups that have a replica here. */
+#include "nodes/base_node/observability/inspection.h"
+
+#include "communication/resp.h"
+#include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/queue_introspect.h"
+
+struct sum {
+    const struct node *n;
+    struct inspection *out;
+    uint32_t group; /* whose topics are looked at */
+    const struct queue_sm *sm;
+    uint64_t topic;
+    uint64_t messages, bytes, partitions, pending, dead;
+};
+
+static void add_group(void *arg, const struct group_info *g)
+{
+    struct sum *s = arg;
+    s->pending += g->pending;
+    s->dead += g->dead;
+}
+
+static void add_partition(void *arg, uint32_t number)
+{
+    struct sum *s = arg;
+    struct partition_info p;
+    if (queue_sm_partition(s->sm, s->topic, number, &p)) {
+        s->messages += p.end - p.start - p.deleted;
+        s->bytes += p.bytes;
+        s->partitions++;
+        queue_sm_groups(s->sm, s->topic, number, add_group, s);
+    }
+}
+
+/* A topic is told of once, where the first of its groups has it. */
+static void put_topic(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
+{
+    struct sum s = *(struct sum *)arg;
+    s.topic = topic;
+    for (uint32_t i = 0; i < s.n->opt.groups; i++) {
+        struct topic_config c;
+        slice_t other;
+        uint64_t version;
+        s.sm = node_queue(s.n, i);
+        if (s.sm != NULL && queue_sm_topic(s.sm, topic, &c, &other, &version)) {
+            if (i < s.group) {
+                return;
+            }
+            queue_sm_partitions(s.sm, topic, add_partition, &s);
+        }
+    }
+    struct buf *row = inspection_row(s.out, "topics");
+    resp_map(row, 7);
+    inspection_text(row, "topic", name);
+    inspection_number(row, "messages", s.messages);
+    inspection_number(row, "bytes", s.bytes);
+    inspection_number(row, "in_flight", s.pending);
+    inspection_number(row, "dead", s.dead);
+    inspection_number(row, "partitions", config->partitions);
+    inspection_number(row, "partitions_here", s.partitions);
+}
+
+void queue_inspect(const struct node *n, struct inspection *out)
+{
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
+        if (node_queue(n, i) != NULL) {
+            queue_sm_topics(node_queue(n, i), put_topic, &(struct sum){.n = n, .out = out, .group = i});
+        }
+    }
+}

@@ -1,0 +1,99 @@
+/* The forms of what groups answer to operations and queries of the queue: queue_sm.h, topics.h and
+ * queue_node/group_queue.h say what stands in them. */
+#include "nodes/queue_node/queue_reply_format.h"
+
+#include "nodes/queue_node/group_queue.h"
+
+#define DELIVERY "wqqqwqq"
+#define MESSAGE "qqqbs"
+#define ROW "qqspwqqqwwb(g)" /* a topic: its configuration, then a group for each partition */
+#define ASSIGNMENT "q[wq]"
+
+static struct reply_format operation_format(slice_t asked)
+{
+    static const char *const forms[QUEUE_OP_MAX] = {
+        /* *: what a refusal says beside its code, too */
+        [QUEUE_OP_OPEN] = "b",
+        [QUEUE_OP_DROP] = "b",
+        [QUEUE_OP_PUBLISH] = "0[=bqqq]",
+        [QUEUE_OP_CLAIM] = "b{[" DELIVERY MESSAGE "]}*", /* then what is given back */
+        [QUEUE_OP_SETTLE] = "b{[=b]}",
+        [QUEUE_OP_RELEASE] = "b",
+        [QUEUE_OP_GROUP] = "b{q}*",
+        [QUEUE_OP_SEEK] = "b{q}",
+        [QUEUE_OP_REDRIVE] = "b{q}",
+        [QUEUE_OP_TRIM] = "b{q}",
+        [QUEUE_OP_ERASE] = "b{q}*",
+        [QUEUE_OP_SET_ID] = "b",
+        [QUEUE_OP_TAKE] = "b{q[" DELIVERY MESSAGE "][q]}*",
+        [QUEUE_OP_AGAIN] = "b",
+        [QUEUE_OP_RESET_FENCE] = "b{q}",
+    };
+    struct reader r = reader_of(asked);
+    struct queue_head h;
+    struct queue_settle s;
+    struct reply_format form = {.text = queue_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
+    if (r.ok && h.kind == QUEUE_OP_PUBLISH) {
+        form.n_requested = reader_u32(&r);
+    } else if (r.ok && h.kind == QUEUE_OP_SETTLE && queue_get_settle(&r, &s)) {
+        form.n_requested = s.n;
+    }
+    return form;
+}
+
+static struct reply_format topics_format(slice_t asked)
+{
+    static const char *const forms[TOPIC_OP_MAX] = {
+        [TOPIC_OP_CREATE] = "b{" ROW "b}",
+        [TOPIC_OP_ALTER] = "b{" ROW "b}",
+        [TOPIC_OP_DELETE] = "b",
+        [TOPIC_OP_CONFIRM] = "b",
+        [TOPIC_OP_JOIN] = "b{[=b{" ASSIGNMENT "}]}",
+        [TOPIC_OP_RENEW] = "b{[=b{" ASSIGNMENT "}]}",
+        [TOPIC_OP_LEAVE] = "b{" ASSIGNMENT "}",
+        [TOPIC_OP_FORGET] = "b",
+        [TOPIC_OP_END] = "b{[q]}",
+        [TOPIC_OP_EXPIRE] = "b{b}",
+        [TOPIC_OP_RENAME] = "b{q" ROW "}",
+    };
+    struct reader r = reader_of(asked);
+    struct topic_head h;
+    struct reply_format form = {.text = topic_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
+    if (r.ok && (h.kind == TOPIC_OP_JOIN || h.kind == TOPIC_OP_RENEW)) {
+        form.n_requested = reader_u32(&r);
+    }
+    return form;
+}
+
+static struct reply_format query_format(slice_t asked)
+{
+    static const char *const forms[QQ_MAX] = {
+        [QQ_TOPIC] = "b{" ROW "}",
+        [QQ_LIST] = "b{[" ROW "]}",
+        [QQ_GROUPS] = "b{[sqwq]}",
+        [QQ_MEMBERS] = "b{[sqqq[w]]}",
+        [QQ_INFO] = "b{[wqqqqqqqqqqqqqq[ssqqqqqqqqqqqqqqqq]]}",
+        [QQ_RANGE] = "b{[" MESSAGE "]}",
+        [QQ_DEAD] = "b{[wqs" MESSAGE "]}",
+        [QQ_SEEK] = "b{q}",
+        [QQ_PENDING] = "b{[sqqqqqqq]}",
+        [QQ_CONSUMERS] = "b{[sqqq]}",
+        [QQ_RESOLVE] = "b{[=q]}",
+        [QQ_FETCH] = "b{[=" MESSAGE "]}",
+        [QQ_KEY] = "bbqq",
+        [QQ_KEYS] = "bq[sq]",
+        [QQ_KEY_COUNT] = "bq",
+        [QQ_EXPIRY] = "bbqq",
+        [QQ_HELD] = "bb",
+    };
+    struct queue_query q;
+    bool ok = queue_query_decode(asked, &q);
+    return (struct reply_format){.text = ok ? forms[q.kind] : "*", .n_requested = ok ? q.count : 0};
+}
+
+struct reply_format queue_reply_format_of(enum queue_request_kind what, slice_t asked)
+{
+    return what == QUEUE_REQUEST_OPERATION ? operation_format(asked)
+           : what == QUEUE_REQUEST_TOPICS  ? topics_format(asked)
+                                           : query_format(asked);
+}

@@ -1,0 +1,197 @@
+/* Topics of a cluster that goes on from a backup. The queue's first group says which there are, and each group gets or
+ * loses its partitions; offsets and receipts go on far above those that the old cluster gave. Without it the partitions
+ * say which topics there were. The members of consumer groups were clients of the old cluster: they leave, and keep
+ * what they have in hand until its time is over. */
+#include "nodes/base_node/recovery/reseed.h"
+
+#include "nodes/queue_node/group_queue.h"
+#include "nodes/queue_node/queue_introspect.h"
+#include "storage/store.h"
+#include "utils/alloc.h"
+
+#include <stdlib.h>
+
+struct reseeding {
+    struct node *n;
+    struct node_group *g;
+    const struct topics *topics;
+    struct buf ops; /* u32 length and bytes of each */
+};
+
+static void add_op(struct reseeding *r, const struct buf *op)
+{
+    buf_put_bytes(&r->ops, buf_slice(op));
+}
+
+static void drop_unknown(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
+{
+    struct reseeding *r = arg;
+    struct topic_row row;
+    (void)name, (void)config;
+    if (!topics_find_id(r->topics, topic, &row)) {
+        struct buf op = {0};
+        queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_DROP});
+        queue_put_drop(&op, topic);
+        add_op(r, &op);
+        buf_fini(&op);
+    }
+}
+
+static bool open_again(void *arg, const struct topic_row *row)
+{
+    struct reseeding *r = arg;
+    bool here = false;
+    for (uint32_t p = 0; p < row->config.partitions; p++) {
+        here = here || row->groups[p] == r->g->id;
+    }
+    if (here) {
+        struct buf op = {0};
+        queue_put_carried(&op, &(struct queue_head){.kind = QUEUE_OP_OPEN}, row, r->g->id);
+        add_op(r, &op);
+        buf_fini(&op);
+    }
+    return true;
+}
+
+static void apply_all(struct reseeding *r, uint8_t id)
+{
+    struct reader in = reader_of(buf_slice(&r->ops));
+    while (reader_left(&in) > 0) {
+        reseed_apply(r->n, r->g, id, reader_bytes(&in));
+    }
+    buf_fini(&r->ops);
+}
+
+struct member_removal {
+    struct reseeding *r;
+    uint64_t topic;
+    slice_t group;
+};
+
+static void member_leaves(void *arg, const struct topic_member_info *m)
+{
+    const struct member_removal *l = arg;
+    struct buf op = {0};
+    topic_put_head(&op, &(struct topic_head){.kind = TOPIC_OP_LEAVE});
+    topic_put_member(&op, &(struct topic_member){l->topic, l->group, m->consumer});
+    add_op(l->r, &op);
+    buf_fini(&op);
+}
+
+static void group_leaves(void *arg, const struct topic_group_info *g)
+{
+    struct member_removal *l = arg;
+    l->group = g->name;
+    topics_members(l->r->topics, l->topic, g->name, member_leaves, l);
+}
+
+static bool members_leave(void *arg, const struct topic_row *row)
+{
+    topics_groups(((struct reseeding *)arg)->topics, row->id, group_leaves,
+                  &(struct member_removal){.r = arg, .topic = row->id});
+    return true;
+}
+
+struct found {
+    uint64_t topic;
+    const struct queue_sm *sm;
+};
+struct topic_search {
+    struct buf all;
+    const struct queue_sm *sm;
+};
+
+static void find(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
+{
+    struct topic_search *f = arg;
+    (void)name, (void)config;
+    buf_append(&f->all, &(struct found){topic, f->sm}, sizeof(struct found));
+}
+
+static int by_topic(const void *a, const void *b)
+{
+    const struct found *x = a, *y = b;
+    return topic_root(x->topic) < topic_root(y->topic) ? -1 : topic_root(x->topic) > topic_root(y->topic);
+}
+
+/* In the order in which they were made. */
+static void adopt_topics(const struct node *n, struct topics *t)
+{
+    struct topic_search f = {0};
+    for (uint32_t i = topics_group(n) + 1; i < n->opt.groups; i++) {
+        f.sm = queue_machine(&n->groups[i])->sm;
+        queue_sm_topics(f.sm, find, &f);
+    }
+    size_t count = f.all.len / sizeof(struct found);
+    struct found *all = xmalloc((count + 1) * sizeof *all);
+    if (count > 0) {
+        memcpy(all, f.all.ptr, f.all.len);
+        qsort(all, count, sizeof *all, by_topic);
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct topic_config config;
+        slice_t name;
+        uint64_t version;
+        if (queue_sm_topic(all[i].sm, all[i].topic, &config, &name, &version)) {
+            topics_adopt(t, all[i].topic, name, &config);
+        }
+    }
+    free(all);
+    buf_fini(&f.all);
+}
+
+struct chunk_salvage {
+    struct reseeding *r;
+    struct reseed *reseed;
+};
+
+static bool read_chunk(void *arg, uint64_t file, uint32_t at, uint32_t bytes, struct buf *out)
+{
+    const struct chunk_salvage *l = arg;
+    return store_backlog_read(l->reseed->from, l->r->g->id, file, at, bytes, out) == STORE_OK;
+}
+
+/* Nobody would ever be given them: they go from all consumer groups. */
+static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t first, uint64_t last)
+{
+    const struct chunk_salvage *l = arg;
+    struct buf op = {0}, offsets = {0};
+    for (uint64_t offset = first; offset <= last; offset++) {
+        buf_put_u64(&offsets, offset);
+    }
+    struct queue_erase o = {queue_sm_topic_now(queue_machine(l->r->g)->sm, topic), partition,
+                            (uint32_t)(last - first + 1), buf_slice(&offsets)};
+    l->reseed->lost_messages += o.n;
+    queue_put_head(&op, &(struct queue_head){.kind = QUEUE_OP_ERASE});
+    queue_put_erase(&op, &o);
+    add_op(l->r, &op);
+    buf_fini(&op);
+    buf_fini(&offsets);
+}
+
+void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
+{
+    struct queue_machine *m = queue_machine(g);
+    struct queue_out *out = &queue_here(n)->out;
+    struct reseeding r = {.n = n, .g = g, .topics = queue_machine(&n->groups[topics_group(n)])->topics};
+    if (m->topics != NULL && !reseed_group_survived(g)) {
+        adopt_topics(n, m->topics);
+    }
+    if (m->topics != NULL) {
+        topics_list(r.topics, 0, members_leave, &r);
+        apply_all(&r, SERVICE_TOPICS);
+    }
+    topics_list(r.topics, 0, open_again, &r);
+    apply_all(&r, SERVICE_QUEUE); /* some have another id since: those are known by it then */
+    queue_sm_topics(m->sm, drop_unknown, &r);
+    if (reseed->salvage) {
+        struct chunk_salvage l = {&r, reseed};
+        queue_log_drop_lost(m->log, read_chunk, chunk_lost, &l);
+    }
+    apply_all(&r, SERVICE_QUEUE);
+    queue_sm_skip(m->sm, reseed->index, out);
+    for (uint32_t i = 0; i < out->n_trimmed; i++) {
+        queue_log_trim(m->log, out->trimmed[i].topic, out->trimmed[i].partition, out->trimmed[i].start);
+    }
+    queue_out_clear(out);
+}

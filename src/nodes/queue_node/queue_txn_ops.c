@@ -1,0 +1,69 @@
+/* What a transaction does to the queue (service.h, machine/queue_txn.c). */
+#include "nodes/queue_node/group_queue.h"
+
+#include "nodes/queue_node/doors/queue_door.h"
+
+static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
+{
+    (void)n;
+    if (!query) {
+        queue_txn_add(all, op);
+    }
+    return !query;
+}
+
+static bool authorize(const struct node_group *g, const struct applied_op *e)
+{
+    return queue_txn_authorize(queue_machine(g)->sm, e->op, e->origin);
+}
+
+static enum txn_verdict validate(const struct node_group *g, const struct applied_op *e, struct buf *why)
+{
+    return queue_sm_validate(queue_machine(g)->sm, e->op, why) ? TXN_OK : TXN_REFUSED;
+}
+
+struct named_topic {
+    const struct queue_sm *sm;
+    slice_t name;
+    bool is;
+};
+
+static void look_for_name(void *arg, uint64_t topic)
+{
+    struct named_topic *of = arg;
+    struct topic_config config;
+    slice_t name;
+    uint64_t version;
+    of->is = of->is || (queue_sm_topic(of->sm, topic, &config, &name, &version) && slice_eq(name, of->name));
+}
+
+static bool makes_key(const struct node_group *g, slice_t all, slice_t name)
+{
+    struct named_topic of = {.sm = queue_machine(g)->sm, .name = name};
+    queue_txn_topics(all, look_for_name, &of);
+    return of.is;
+}
+
+/* A topic that was deleted and made again has another number: whoever names it next asks for that. */
+static void invalidate(void *arg, uint64_t topic)
+{
+    struct topic_ref *t = topic_by_id(arg, topic);
+    if (t != NULL) {
+        topic_invalidate(t, topic);
+    }
+}
+
+static void refused(struct node *n, slice_t all)
+{
+    queue_txn_topics(all, invalidate, n);
+}
+
+const struct txn_ops QUEUE_TXN_OPS = {.add_op = join,
+                                      .authorize = authorize,
+                                      .validate = validate,
+                                      .creates_key = makes_key,
+                                      .apply = queue_apply_txn,
+                                      .on_submit = topics_release_txn,
+                                      .on_refused = refused,
+                                      .reply_format = queue_reply_format,
+                                      .script_commands = queue_callables};

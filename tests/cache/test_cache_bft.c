@@ -1,0 +1,239 @@
+/* Memory behind the cache where replicas may lie: what a node may ask for, of every kind; votes on the bound; the order
+ * that stays; answers that are neither remembered nor too large; snapshots that are equal however much was written
+ * meanwhile. */
+#include "nodes/base_node/routing/request_origin.h"
+#include "nodes/cache_node/cache_authorize.h"
+
+#include "memory_world.h"
+
+enum { MEMBERS = 4, FIRST_BOUND = 1 << 30, LIFE = 9, BIG = 1 << 20 };
+
+static struct cache_sm *m;
+static struct cache_out out;
+static uint64_t at_index;
+
+static struct cache_sm *new_memory(uint64_t own_key)
+{
+    return cache_sm_new(&(struct cache_sm_options){.members = MEMBERS,
+                                                   .hash_key = 7,
+                                                   .own_key = own_key,
+                                                   .memory_bytes = FIRST_BOUND,
+                                                   .dedup_ms = 1000,
+                                                   .dedup_count = 100});
+}
+
+static int begin(void **state)
+{
+    (void)state;
+    m = new_memory(1);
+    at_index = 0;
+    cache_out_init(&out);
+    return 0;
+}
+
+static int end(void **state)
+{
+    (void)state;
+    cache_sm_check(m);
+    cache_sm_free(m);
+    cache_out_fini(&out);
+    buf_fini(&mem.entry);
+    return 0;
+}
+
+static void put_head(enum cache_entry_kind kind, uint32_t member)
+{
+    buf_clear(&mem.entry);
+    cache_put_head(&mem.entry, kind, (struct request_id){origin_make(member, LIFE), 1}, 0);
+}
+
+static void apply(void)
+{
+    cache_out_clear(&out);
+    cache_sm_apply(m, ++at_index, 1000, buf_slice(&mem.entry), &out);
+}
+
+static void set(const char *key, slice_t value)
+{
+    put_head(CACHE_ENTRY_BATCH, 0);
+    buf_put_u64(&mem.entry, 0);
+    buf_put_u32(&mem.entry, 1);
+    mem_put_op(slice_str(key), FAKE_SET, 0, value);
+    apply();
+}
+
+/* Each kind has its place in the table, and that is this one. */
+static void test_who_may_ask(void **state)
+{
+    static const uint8_t expected[CACHE_ENTRY_MAX] = {
+        [CACHE_ENTRY_BATCH] = CACHE_ALLOW_CLIENT,   [CACHE_ENTRY_ATOMIC] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_FLUSH] = CACHE_ALLOW_NOBODY,   [CACHE_ENTRY_FENCE] = CACHE_ALLOW_NOBODY,
+        [CACHE_ENTRY_HOLD] = CACHE_ALLOW_NOBODY,    [CACHE_ENTRY_UNHOLD] = CACHE_ALLOW_NOBODY,
+        [CACHE_ENTRY_DUE] = CACHE_ALLOW_ANY_NODE,   [CACHE_ENTRY_CLEAR] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_LEASE] = CACHE_ALLOW_CLIENT,   [CACHE_ENTRY_UNFILL] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_BOUND] = CACHE_ALLOW_NOBODY,   [CACHE_ENTRY_ORDER] = CACHE_ALLOW_ANY_NODE,
+        [CACHE_ENTRY_VOTE] = CACHE_ALLOW_CLIENT,    [CACHE_ENTRY_PART] = CACHE_ALLOW_CLIENT,
+        [CACHE_ENTRY_REFILL] = CACHE_ALLOW_ANY_NODE};
+    (void)state;
+    for (uint32_t kind = 1; kind < CACHE_ENTRY_MAX; kind++) {
+        enum cache_authorization may = cache_authorization_of(kind);
+        assert_int_not_equal(may, CACHE_ALLOW_UNSET);
+        assert_int_equal(may, expected[kind]);
+        put_head((enum cache_entry_kind)kind, 2);
+        slice_t op = buf_slice(&mem.entry);
+        assert_int_equal(cache_authorize(op, origin_make(2, LIFE)), may != CACHE_ALLOW_NOBODY);
+        assert_int_equal(cache_authorize(op, origin_make(1, LIFE)),
+                         may == CACHE_ALLOW_ANY_NODE); /* in another node's name */
+        assert_int_equal(cache_authorize(op, origin_make(2, LIFE + 1)),
+                         may == CACHE_ALLOW_ANY_NODE); /* in that of a former life */
+    }
+    assert_false(cache_authorize(SLICE_NONE, origin_make(2, LIFE)));
+    assert_false(cache_authorize(SLICE_LIT("\1"), 0));
+    assert_false(cache_authorize(SLICE_LIT("\0"), 0));
+    assert_false(cache_authorize(SLICE_LIT("\377........"), 0));
+}
+
+static void vote(uint32_t member, uint64_t bytes, uint64_t bound)
+{
+    put_head(CACHE_ENTRY_VOTE, member);
+    buf_put_u64(&mem.entry, bytes);
+    apply();
+    assert_int_equal(cache_sm_bound(m), bound);
+}
+
+/* One liar in four moves nothing beyond what two honest nodes have said. */
+static void test_votes(void **state)
+{
+    struct buf saved = {0};
+    (void)state;
+    vote(3, 1, FIRST_BOUND);
+    vote(0, 5000, 5000);
+    vote(1, 5000, 5000);
+    vote(2, 5000, 5000);
+    vote(3, 0, 5000);
+    vote(3, 9000, 5000);
+    vote(0, 0, 5000);
+    vote(1, 0, 9000);
+    vote(2, 0, 0);
+    vote(9, 1, 0);
+    vote(3, 0, 0);
+    vote(1, 700, 0);
+    vote(2, 800, 800);
+    cache_sm_snapshot_begin(m, 4);
+    while (!cache_sm_snapshot_step(m, 100, &saved)) {
+    }
+    cache_sm_free(m);
+    m = new_memory(2);
+    assert_true(cache_sm_restore_piece(m, buf_slice(&saved)) && cache_sm_restore_end(m));
+    assert_int_equal(cache_sm_bound(m), 800);
+    assert_int_equal(cache_sm_vote(m, 1), 700);
+    vote(2, 0, 0);
+    buf_fini(&saved);
+}
+
+static void say_order(uint64_t secret, bool taken)
+{
+    put_head(CACHE_ENTRY_ORDER, 0);
+    buf_put_u64(&mem.entry, secret);
+    apply();
+    assert_int_equal(memcmp(out.replies.ptr + 8, taken ? "+OK" : "-ERR", 3), 0);
+}
+
+static void test_order_stays(void **state)
+{
+    (void)state;
+    assert_true(cache_sm_wants_order(m));
+    say_order(5, true);
+    say_order(6, false);
+    set("k", SLICE_LIT("v"));
+    put_head(CACHE_ENTRY_CLEAR, 1);
+    apply();
+    say_order(6, false);
+}
+
+/* The protocol lets nothing come twice. What is remembered for who asks again would be memory for a liar to fill. */
+static void test_nothing_is_remembered(void **state)
+{
+    (void)state;
+    set("k", SLICE_LIT("a"));
+    put_head(CACHE_ENTRY_BATCH, 0);
+    buf_put_u64(&mem.entry, 0);
+    buf_put_u32(&mem.entry, 1);
+    mem_put_op(SLICE_LIT("k"), FAKE_APPEND, 0, SLICE_LIT("b"));
+    apply();
+    apply();
+    assert_false(out.results[0].repeated);
+    struct cache_item item;
+    uint64_t version;
+    cache_sm_get(m, SLICE_LIT("k"), 1000, &item, &version);
+    assert_true(slice_eq(item.value, SLICE_LIT("abb")));
+}
+
+/* Twenty bytes ask for a megabyte: an entry of half a megabyte would ask for more than there is. */
+static void test_answers_have_a_bound(void **state)
+{
+    enum { OPS = 400 };
+    static uint8_t value[BIG];
+    uint32_t refused = 0;
+    (void)state;
+    set("k", slice_of(value, sizeof value));
+    put_head(CACHE_ENTRY_BATCH, 0);
+    buf_put_u64(&mem.entry, 0);
+    buf_put_u32(&mem.entry, OPS);
+    for (int i = 0; i < OPS; i++) {
+        mem_put_op(SLICE_LIT("k"), FAKE_GET, 0, SLICE_NONE);
+    }
+    apply();
+    struct reader r = reader_of(buf_slice(&out.replies));
+    assert_int_equal(reader_u32(&r), OPS);
+    for (int i = 0; i < OPS; i++) {
+        slice_t reply = reader_bytes(&r);
+        refused += reply.len > 6 && memcmp(reply.ptr, "-LIMIT", 6) == 0;
+        reader_u64(&r), reader_u64(&r), reader_u8(&r);
+    }
+    assert_true(reader_done(&r));
+    assert_in_range(refused, 1, OPS - 200);
+}
+
+/* 80 MiB of values, all of them written anew while a snapshot has hardly begun. */
+static void test_equal_snapshots(void **state)
+{
+    enum { KEYS = 80 };
+    static uint8_t value[BIG];
+    struct buf whole = {0}, slow = {0};
+    char key[16];
+    (void)state;
+    for (int round = 0; round < 2; round++) {
+        for (int i = 0; i < KEYS; i++) {
+            snprintf(key, sizeof key, "key %d", i);
+            value[0] = (uint8_t)round;
+            set(key, slice_of(value, sizeof value));
+        }
+        if (round == 0) {
+            cache_sm_snapshot_begin(m, 4);
+            while (!cache_sm_snapshot_step(m, BIG, &whole)) {
+            }
+            cache_sm_snapshot_begin(m, 4);
+            cache_sm_snapshot_step(m, 100, &slow);
+        }
+    }
+    while (!cache_sm_snapshot_step(m, BIG, &slow)) {
+    }
+    assert_int_equal(whole.len, slow.len);
+    assert_int_equal(memcmp(whole.ptr, slow.ptr, whole.len), 0);
+    buf_fini(&whole);
+    buf_fini(&slow);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_who_may_ask, begin, end),
+        cmocka_unit_test_setup_teardown(test_votes, begin, end),
+        cmocka_unit_test_setup_teardown(test_order_stays, begin, end),
+        cmocka_unit_test_setup_teardown(test_nothing_is_remembered, begin, end),
+        cmocka_unit_test_setup_teardown(test_answers_have_a_bound, begin, end),
+        cmocka_unit_test_setup_teardown(test_equal_snapshots, begin, end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,381 @@
+/* Locks on four nodes of which one may lie: clients at every node, what ends by time, who dies while he waits, and
+ * forged operations. */
+#include "four_nodes.h"
+
+#include "nodes/lock_manager/lock_introspect.h"
+#include "nodes/lock_manager/machine/lock_sm.h"
+#include "nodes/node_state.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <cmocka.h>
+
+static struct lock_sm_stats stats(struct four *f, int n)
+{
+    struct lock_sm_stats s;
+    lock_sm_stats(node_locks(four_node(f, n), 0), &s);
+    return s;
+}
+
+/* Ends a test: whatever happened, it happened at all of them. */
+static void agree(struct four *f)
+{
+    uint64_t hash = 0;
+    four_run(f, 100);
+    for (int i = 0; i < FOUR; i++) {
+        uint64_t h = four_node(f, i) != NULL ? node_state_hash(four_node(f, i), 0) : hash;
+        assert_true(hash == 0 || h == hash);
+        hash = h;
+    }
+    four_stop(f);
+}
+
+#define has(text, part) assert_non_null(strstr(text, part))
+
+static void clients_at_every_node(void **state)
+{
+    struct four *f = *state = four_start();
+    has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 60000"), "ann");
+    has(four_ask(f, 1, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER bob"), "-LOCKED r held by ann");
+    four_send(f, 2, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER cid WAIT 20000");
+    four_run(f, 100);
+    assert_string_equal(four_take(f, 2, 0), "");
+    has(four_ask(f, 3, 0, "LOCK.FORCE r REASON test"), "freed");
+    four_run(f, 100);
+    has(four_take(f, 2, 0), "cid");
+    four_stop(f);
+}
+
+/* What was proposed may still be done, whoever says that he did not take it. */
+static void refusals_of_others(void **state)
+{
+    struct four *f = *state = four_start();
+    four_send(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 60000");
+    four_cut(f, 2, true);
+    four_cut(f, 3, true);
+    for (uint64_t req = 1; req < 100; req++) {
+        struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
+        m.u.forward_reply = (struct peer_forward_reply){.req = req, .status = FORWARD_NOT_LEADER};
+        four_say(f, 1, 0, &m);
+    }
+    four_run(f, 6000);
+    has(four_take(f, 0, 0), "-UNCERTAIN");
+    four_cut(f, 2, false);
+    four_cut(f, 3, false);
+    four_run(f, 3000);
+    has(four_ask(f, 2, 0, "LOCK.INFO r"), "ann");
+    four_stop(f);
+}
+
+static void who_hangs_up(void **state)
+{
+    struct four *f = *state = four_start();
+    has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 60000"), "lock_id");
+    four_send(f, 1, 1, "LOCK.ACQUIRE r EXCLUSIVE WAIT FOREVER");
+    four_run(f, 100);
+    assert_int_equal(stats(f, 2).waiters, 1);
+    four_close(f, 1, 1);
+    four_run(f, 100);
+    assert_int_equal(stats(f, 2).waiters, 0);
+    four_send(f, 1, 2, "LOCK.ACQUIRE q EXCLUSIVE TTL 60000");
+    four_close(f, 1, 2); /* before it is ordered: what is granted then is released */
+    four_run(f, 200);
+    assert_true(stats(f, 2).grants == 2 && stats(f, 2).held_exclusive == 1);
+    agree(f);
+}
+
+/* --- what is due */
+
+struct seen {
+    uint32_t due, anew;
+};
+
+static void see(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+{
+    (void)group, (void)index, (void)term, (void)digest;
+    struct seen *s = arg;
+    if (payload.len > ENTRY_TIME_BYTES + 1 && payload.ptr[ENTRY_TIME_BYTES] == SERVICE_LOCKS) {
+        s->due += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_DUE;
+        s->anew += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_RESTART_TTLS;
+    }
+}
+
+static uint64_t ttl_left(const char *info)
+{
+    const char *at = strstr(info, "ttl_ms\r\n:");
+    assert_non_null(at);
+    return strtoull(at + 9, NULL, 10);
+}
+
+static void one_of_them_says_what_is_due(void **state)
+{
+    struct four *f = *state = four_start();
+    struct seen seen = {0};
+    struct node_observer o = {.arg = &seen, .applied = see};
+    node_observe(four_node(f, 1), &o);
+    for (int i = 0; i < 10; i++) {
+        has(four_ask(f, i % FOUR, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 1000"), "lock_id");
+        four_run(f, 500);
+        uint64_t left = ttl_left(four_ask(f, 2, 0, "LOCK.INFO r"));
+        assert_true(left >= 400 && left <= 520);
+        four_run(f, 430);
+        assert_int_equal(stats(f, 1).held_exclusive, 1);
+        four_run(f, 100);
+        assert_int_equal(stats(f, 1).held_exclusive, 0);
+    }
+    assert_true(seen.due >= 10 && seen.due <= 12 && seen.anew == 0);
+    has(four_ask(f, 2, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 1000"), "lock_id");
+    four_kill(f, 0); /* the primary: until there is another, time stands still */
+    four_run(f, 900);
+    assert_int_equal(stats(f, 1).held_exclusive, 1);
+    four_run(f, 6000);
+    assert_int_equal(stats(f, 1).held_exclusive, 0);
+    assert_int_equal(seen.anew, 0);
+    agree(f);
+}
+
+static void waits_and_maxhold(void **state)
+{
+    struct four *f = *state = four_start();
+    has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 60000 MAXHOLD 3000"), "ann");
+    four_send(f, 1, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER bob WAIT 1000");
+    four_send(f, 2, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER cid WAIT 4000");
+    four_run(f, 950);
+    assert_string_equal(four_take(f, 1, 0), "");
+    four_run(f, 100);
+    has(four_take(f, 1, 0), "-TIMEOUT r held by ann");
+    four_run(f, 1800);
+    assert_string_equal(four_take(f, 2, 0), "");
+    four_run(f, 200);
+    has(four_take(f, 2, 0), "cid");
+    agree(f);
+}
+
+/* --- sessions */
+
+static void number_in(const char *answer, char out[24])
+{
+    const char *line = strchr(answer, '\n');
+    snprintf(out, 24, "%.*s", line != NULL ? (int)strcspn(line + 1, "\r") : 0, line != NULL ? line + 1 : "");
+}
+
+static void sessions_at_every_node(void **state)
+{
+    struct four *f = *state = four_start();
+    char id[24], line[128];
+    number_in(four_ask(f, 0, 0, "SESSION.CREATE TTL 2000"), id);
+    snprintf(line, sizeof line, "LOCK.ACQUIRE r EXCLUSIVE SESSION %s", id);
+    has(four_ask(f, 1, 0, line), "lock_id");
+    for (int i = 0; i < 6; i++) {
+        four_run(f, 1500);
+        snprintf(line, sizeof line, "SESSION.KEEPALIVE %s", id);
+        has(four_ask(f, i % FOUR, 1, line), ":2000");
+    }
+    assert_int_equal(stats(f, 3).held_exclusive, 1);
+    four_run(f, 2100);
+    assert_int_equal(stats(f, 3).held_exclusive, 0);
+    has(four_ask(f, 2, 1, line), "-NOSESSION");
+    number_in(four_ask(f, 3, 0, "SESSION.CREATE TTL 60000"), id);
+    snprintf(line, sizeof line, "LOCK.ACQUIRE r EXCLUSIVE SESSION %s", id);
+    has(four_ask(f, 1, 0, line), "lock_id");
+    snprintf(line, sizeof line, "SESSION.END %s", id);
+    has(four_ask(f, 2, 0, line), "+OK");
+    has(four_ask(f, 0, 0, "LOCK.INFO r"), "FREE");
+    has(four_ask(f, 3, 2, "LOCK.ACQUIRE r EXCLUSIVE CONNECTION"), "lock_id");
+    four_run(f, 20000);
+    has(four_ask(f, 0, 0, "LOCK.INFO r"), "EXCLUSIVE"); /* its node keeps the session alive */
+    four_kill(f, 3);
+    four_run(f, 11000);
+    has(four_ask(f, 0, 0, "LOCK.INFO r"), "FREE");
+    agree(f);
+}
+
+/* --- waiting for a node that is gone */
+
+static void who_waits_at_a_dead_node(void **state)
+{
+    struct four *f = *state = four_start();
+    has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000"), "lock_id");
+    four_send(f, 3, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000 WAIT FOREVER");
+    four_send(f, 2, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER cid WAIT FOREVER");
+    four_run(f, 60000);
+    assert_int_equal(stats(f, 1).waiters, 2); /* nodes that are there keep their places */
+    four_kill(f, 3);
+    four_run(f, 10000);
+    assert_int_equal(stats(f, 1).waiters, 2);
+    four_run(f, 9000);
+    assert_int_equal(stats(f, 1).waiters, 1);
+    has(four_ask(f, 0, 0, "LOCK.FORCE r REASON test"), "freed");
+    four_run(f, 50);
+    has(four_take(f, 2, 0), "cid");
+    agree(f);
+}
+
+/* Its client hears it as soon as the node does. */
+static void who_waits_at_a_node_that_was_cut_off(void **state)
+{
+    struct four *f = *state = four_start();
+    has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000"), "lock_id");
+    four_send(f, 3, 0, "LOCK.ACQUIRE r EXCLUSIVE WAIT FOREVER");
+    four_run(f, 1000);
+    four_cut(f, 3, true);
+    four_run(f, 5000);
+    four_cut(f, 3, false);
+    four_run(f, 30000);
+    assert_int_equal(stats(f, 1).waiters, 1); /* it came back in time */
+    four_cut(f, 3, true);
+    for (int i = 0; i < 20; i++) {
+        has(four_ask(f, i % 3, 0, "LOCK.ACQUIRE q SHARED"), "lock_id");
+        four_run(f, 1000);
+    }
+    assert_int_equal(stats(f, 1).waiters, 0);
+    assert_string_equal(four_take(f, 3, 0), "");
+    four_cut(f, 3, false);
+    four_run(f, 5000);
+    has(four_take(f, 3, 0), "-UNBLOCKED");
+    agree(f);
+}
+
+static void who_waited_before_a_restart(void **state)
+{
+    struct four *f = *state = four_start();
+    has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000"), "lock_id");
+    four_send(f, 3, 0, "LOCK.ACQUIRE r EXCLUSIVE WAIT FOREVER");
+    four_run(f, 2000);
+    assert_int_equal(stats(f, 1).waiters, 1);
+    four_kill(f, 3);
+    four_run(f, 100);
+    four_restart(f, 3);
+    four_run(f, 5000);
+    assert_int_equal(stats(f, 1).waiters, 0);
+    agree(f);
+}
+
+/* --- a node that lies */
+
+static uint64_t sent_by(struct four *f, int n)
+{
+    return four_node(f, n)->origin;
+}
+
+struct copied {
+    struct buf op;
+};
+
+static void copy_renew(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+{
+    (void)group, (void)index, (void)term, (void)digest;
+    struct copied *c = arg;
+    slice_t op = payload.len > ENTRY_TIME_BYTES + 1
+                     ? slice_of(payload.ptr + ENTRY_TIME_BYTES, payload.len - ENTRY_TIME_BYTES)
+                     : SLICE_NONE;
+    if (c->op.len == 0 && op.len > 0 && op.ptr[0] == SERVICE_LOCKS && op.ptr[1] == LOCK_OP_RENEW) {
+        buf_append_slice(&c->op, op);
+    }
+}
+
+static uint64_t lock_token(struct four *f)
+{
+    const char *at = strstr(four_ask(f, 0, 0, "LOCK.CHECK r 0"), ":0\r\n:");
+    assert_non_null(at);
+    return strtoull(at + 5, NULL, 10);
+}
+
+static void forge(struct four *f, struct lock_op op)
+{
+    static const slice_t name = {(const uint8_t *)"r", 1};
+    struct buf b = {0};
+    op.n = 1;
+    op.resources = &name;
+    op.mode = LOCK_EXCLUSIVE;
+    op.owner = SLICE_LIT("liar");
+    op.reason = SLICE_LIT("lie");
+    buf_put_u8(&b, SERVICE_LOCKS);
+    lock_op_encode(&b, &op);
+    uint64_t refused = metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY);
+    four_forge(f, 3, buf_slice(&b));
+    four_run(f, 100);
+    assert_true(metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY) == refused + 1);
+    struct lock_sm_stats s = stats(f, 1);
+    assert_true(s.held_exclusive == 1 && s.waiters == 1 && s.sessions == 1);
+    buf_fini(&b);
+}
+
+static void forged_operations(void **state)
+{
+    struct four *f = *state = four_start();
+    char id[24], line[128];
+    number_in(four_ask(f, 0, 0, "SESSION.CREATE TTL 3600000"), id);
+    uint64_t session = strtoull(id, NULL, 10);
+    snprintf(line, sizeof line, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann SESSION %s", id);
+    has(four_ask(f, 0, 0, line), "ann");
+    four_send(f, 1, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER bob WAIT FOREVER");
+    four_run(f, 100);
+    struct request_id mine = {sent_by(f, 3), 1000000}, bobs = {sent_by(f, 1) | 1, 0};
+    for (bobs.seq = 1; bobs.seq < 20; bobs.seq++) {
+        forge(f, (struct lock_op){.kind = LOCK_OP_CANCEL, .req = mine, .target = bobs});
+        forge(f, (struct lock_op){.kind = LOCK_OP_VICTIM, .req = mine, .target = bobs});
+    }
+    forge(f, (struct lock_op){.kind = LOCK_OP_ORIGIN_GONE, .req = mine, .target = bobs});
+    forge(f, (struct lock_op){.kind = LOCK_OP_RESTART_TTLS});
+    for (int kind = LOCK_OP_SESSION_ATTACH; kind <= LOCK_OP_SESSION_DETACHED; kind++) {
+        forge(f, (struct lock_op){.kind = (enum lock_op_kind)kind, .req = mine, .session = session, .group = 1});
+    }
+    forge(f, (struct lock_op){.kind = LOCK_OP_FORCE, .req = {sent_by(f, 1), 1000000}});
+    forge(f, (struct lock_op){.kind = LOCK_OP_FORCE});
+    has(four_ask(f, 2, 0, "LOCK.FORCE r REASON allowed"), "freed");
+    four_run(f, 100);
+    has(four_take(f, 1, 0), "bob");
+    agree(f);
+}
+
+/* What the liar sees is signed for the node that asked; it sends the same bytes again, and then with a request id of
+ * its own. */
+static void keys(void **state)
+{
+    struct four *f = *state = four_start();
+    char line[128];
+    has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 60000 KEY open-sesame-please"), "ann");
+    uint64_t token = lock_token(f);
+    snprintf(line, sizeof line, "LOCK.RELEASE r %llu", (unsigned long long)token);
+    has(four_ask(f, 3, 0, line), "-NOPERM");
+    has(four_ask(f, 3, 0, "LOCK.FORCE r REASON lie"), "-NOPERM");
+    struct copied copied = {0};
+    struct node_observer o = {.arg = &copied, .applied = copy_renew};
+    node_observe(four_node(f, 3), &o);
+    snprintf(line, sizeof line, "LOCK.RENEW r %llu TTL 1000 KEY open-sesame-please", (unsigned long long)token);
+    has(four_ask(f, 1, 0, line), ":1");
+    assert_true(copied.op.len > LOCK_SIGNATURE_BYTES);
+    for (int i = 0; i < 4; i++) {
+        four_run(f, 200);
+        four_forge(f, 3, buf_slice(&copied.op));
+    }
+    uint8_t *origin = copied.op.ptr + 1 + 1 + 4;
+    le64_put(origin, four_node(f, 3)->origin);
+    le64_put(origin + 8, 1000000);
+    four_forge(f, 3, buf_slice(&copied.op));
+    four_run(f, 300);
+    assert_int_equal(stats(f, 1).held_exclusive, 0); /* nobody renewed it but its holder, once */
+    buf_fini(&copied.op);
+    agree(f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(clients_at_every_node),
+        cmocka_unit_test(refusals_of_others),
+        cmocka_unit_test(who_hangs_up),
+        cmocka_unit_test(one_of_them_says_what_is_due),
+        cmocka_unit_test(waits_and_maxhold),
+        cmocka_unit_test(sessions_at_every_node),
+        cmocka_unit_test(who_waits_at_a_dead_node),
+        cmocka_unit_test(who_waits_at_a_node_that_was_cut_off),
+        cmocka_unit_test(who_waited_before_a_restart),
+        cmocka_unit_test(forged_operations),
+        cmocka_unit_test(keys),
+    };
+    return cmocka_run_group_tests_name("locks_doubted", tests, NULL, NULL);
+}

@@ -1,0 +1,354 @@
+/* Message stores of replicas that may lie: each applies the same entries at its own pace, on a disk of its own that is
+ * slow or refuses, and at each cut all of them have the same table. Some start anew from a cut, some take another's
+ * state, and go on equal. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include "fake_backlog.h"
+#include "nodes/queue_node/log/queue_log_bft.h"
+#include "utils/assert.h"
+#include "utils/prng.h"
+
+#include <stdlib.h>
+
+enum { REPLICAS = 3, PARTS = 4, OFFSETS = 3000, EVENTS = 8000, BODY_MAX = 300, MANY = 70 };
+
+/* What all replicas apply, in this order. */
+enum event_kind { APPEND, GONE /* messages [a, b) are needed no more */, TRIM, CUT };
+struct happened {
+    enum event_kind kind;
+    uint32_t part;
+    uint64_t a, b;
+};
+
+struct equal_replica {
+    struct fake_backlog disk;
+    uint32_t at;              /* events applied */
+    struct buf table, places; /* of its newest cut that is on its disk, and how many were applied then */
+    uint32_t cut_at;
+    struct buf new_table, new_places;
+    uint64_t new_seq, failed;
+    uint32_t new_at; /* 0: none waits for the disk */
+};
+
+struct world {
+    struct prng g;
+    struct happened events[EVENTS];
+    uint32_t n_events;
+    uint64_t start[PARTS], end[PARTS];
+    uint32_t gone_at[PARTS][OFFSETS]; /* the event that made it unneeded; 0: none did */
+    struct equal_replica replicas[REPLICAS];
+    struct buf cuts[EVENTS + 1]; /* tables by event: what the first replica said */
+    uint8_t full[EVENTS + 1];    /* likewise queue_log_full, and 1 */
+    uint64_t files, restarts, installs, compared, adopted, taken, fulls[2];
+};
+static struct world *W;
+
+static bool is_needed(struct fake_backlog *b, uint64_t topic, uint32_t partition, uint64_t from, uint64_t to)
+{
+    const struct equal_replica *r = b->arg;
+    uint32_t part = (uint32_t)topic * 2 + partition;
+    for (uint64_t o = from; o <= to; o++) {
+        if (W->gone_at[part][o] == 0 || W->gone_at[part][o] > r->at) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct queue_log_options sizes(void)
+{
+    return (struct queue_log_options){.file_base = ++W->files * 1000,
+                                      .chunk_bytes = 900,
+                                      .young_bytes = 500 + prng_below(&W->g, 9000),
+                                      .cache_bytes = 4000,
+                                      .file_bytes = 2000 + prng_below(&W->g, 9000),
+                                      .digest = fake_digest};
+}
+
+static void happens(enum event_kind kind, uint32_t part, uint64_t a, uint64_t b)
+{
+    syn_assert(W->n_events < EVENTS);
+    W->events[W->n_events++] = (struct happened){kind, part, a, b};
+}
+
+static void make_event(void)
+{
+    uint32_t part = (uint32_t)prng_below(&W->g, PARTS);
+    uint64_t what = prng_below(&W->g, 1000);
+    if (what < 700 && W->end[part] < OFFSETS) {
+        happens(APPEND, part, W->end[part]++, 0);
+    } else if (what < 850 && W->end[part] > 0) {
+        uint64_t from = prng_below(&W->g, W->end[part]), to = from + prng_below(&W->g, 80);
+        to = to < W->end[part] ? to : W->end[part];
+        happens(GONE, part, from, to);
+        for (uint64_t o = from; o < to; o++) {
+            W->gone_at[part][o] = W->gone_at[part][o] != 0 ? W->gone_at[part][o] : W->n_events;
+        }
+    } else if (what < 985) {
+        while (W->start[part] < W->end[part] && W->gone_at[part][W->start[part]] != 0) {
+            W->start[part]++;
+        }
+        happens(TRIM, part, W->start[part], 0);
+    } else {
+        happens(CUT, 0, 0, 0);
+    }
+}
+
+static uint32_t body_of(uint32_t part, uint64_t offset, uint8_t body[BODY_MAX])
+{
+    uint32_t len = (uint32_t)(offset * 37 % (part == 0 ? 20 : BODY_MAX));
+    memset(body, (int)(offset + part), len);
+    return len;
+}
+
+static void append(struct equal_replica *r, uint32_t part, uint64_t offset)
+{
+    uint8_t body[BODY_MAX];
+    uint32_t len = body_of(part, offset, body);
+    struct queue_appended m = {.topic = part / 2,
+                               .partition = part % 2,
+                               .offset = offset,
+                               .id = {offset / 3, offset % 3},
+                               .body = slice_of(body, len)};
+    queue_log_append(r->disk.q, &m);
+}
+
+static void compare(uint32_t event, const struct buf *table)
+{
+    struct buf *first = &W->cuts[event];
+    if (first->len == 0) {
+        buf_append_slice(first, buf_slice(table));
+    }
+    assert_true(slice_eq(buf_slice(first), buf_slice(table)));
+    W->compared++;
+}
+
+static void cut(struct equal_replica *r)
+{
+    struct buf files = {0};
+    buf_clear(&r->new_table);
+    buf_clear(&r->new_places);
+    queue_log_bft_snapshot(r->disk.q, &r->new_table, &r->new_places, &files);
+    compare(r->at, &r->new_table);
+    r->new_at = r->at;
+    r->new_seq = r->disk.write_seq;
+    r->failed = r->disk.failed_writes;
+    buf_fini(&files);
+}
+
+static void apply(struct equal_replica *r, bool again)
+{
+    const struct happened *e = &W->events[r->at++];
+    switch (e->kind) {
+    case APPEND:
+        append(r, e->part, e->a);
+        break;
+    case GONE:
+        break;
+    case TRIM:
+        queue_log_trim(r->disk.q, e->part / 2, e->part % 2, e->a);
+        break;
+    case CUT:
+        if (again) {
+            queue_log_close_chunks(r->disk.q);
+        } else {
+            cut(r);
+        }
+        break;
+    }
+    if (e->kind != CUT) { /* who restarts goes on behind it */
+        uint8_t full = queue_log_full(r->disk.q, MANY) + 1, *first = &W->full[r->at];
+        *first = *first != 0 ? *first : full;
+        assert_int_equal(full, *first);
+        W->fulls[full - 1]++;
+    }
+}
+
+static void disk_works(struct equal_replica *r)
+{
+    for (uint64_t n = prng_below(&W->g, 60); n > 0; n--) {
+        fake_write(&r->disk, !prng_chance(&W->g, 4000));
+        fake_read(&r->disk, true, false);
+    }
+    if (r->new_at != 0 && r->disk.written_seq >= r->new_seq) {
+        if (r->failed == r->disk.failed_writes) {
+            buf_swap(&r->new_table, &r->table);
+            buf_swap(&r->new_places, &r->places);
+            r->cut_at = r->new_at;
+        }
+        r->new_at = 0;
+    }
+}
+
+/* From its newest cut; entries behind it are applied again, perhaps not all at once. */
+static void restart(struct equal_replica *r)
+{
+    if (r->cut_at == 0) {
+        return;
+    }
+    uint32_t upto = r->at;
+    struct queue_log_options o = sizes();
+    fake_restart(&r->disk, &o);
+    assert_true(queue_log_bft_restore(r->disk.q, buf_slice(&r->table), buf_slice(&r->places)));
+    r->new_at = 0;
+    for (r->at = r->cut_at; r->at < upto;) {
+        apply(r, true);
+    }
+    W->restarts++;
+}
+
+/* The bytes of a chunk as another replica gives them. */
+static slice_t chunk_of(const struct equal_replica *r, uint32_t number)
+{
+    uint64_t file;
+    uint32_t at, bytes;
+    bool there = queue_chunk_location(buf_slice(&r->places), number, &file, &at, &bytes);
+    assert_true(there);
+    for (uint32_t i = 0; i < r->disk.n_files; i++) {
+        if (r->disk.files[i].number == file) {
+            assert_true(at + bytes <= r->disk.files[i].bytes.len);
+            return slice_of(r->disk.files[i].bytes.ptr + at, bytes);
+        }
+    }
+    fail_msg("no file");
+    return SLICE_NONE;
+}
+
+/* r takes the state of `from`'s cut: what it has itself, the rest chunk by chunk. */
+static void install(struct equal_replica *r, const struct equal_replica *from)
+{
+    if (from->cut_at <= r->at) {
+        return;
+    }
+    struct buf digests = {0}, table = {0}, files = {0};
+    assert_true(queue_table_digests(buf_slice(&from->table), &digests));
+    uint32_t n = (uint32_t)(digests.len / QUEUE_DIGEST_BYTES);
+    uint8_t *here = calloc(1, n + 1);
+    assert_non_null(here);
+    fake_write_all(&r->disk);
+    struct queue_log *old = r->disk.q;
+    struct queue_log_options o = sizes();
+    r->disk.q = NULL;
+    fake_restart(&r->disk, &o);
+    r->at = from->cut_at;
+    queue_log_adopt(r->disk.q, old, buf_slice(&digests), here);
+    queue_log_free(old);
+    for (uint32_t i = n; i > 0; i--) {
+        slice_t bytes = chunk_of(from, i - 1);
+        assert_int_equal(queue_log_import(r->disk.q, bytes), here[i - 1] == 0);
+        assert_false(queue_log_import(r->disk.q, slice_of(bytes.ptr, bytes.len - 1)));
+        W->adopted += here[i - 1];
+        W->taken += !here[i - 1];
+        fake_write(&r->disk, true);
+    }
+    fake_write_all(&r->disk);
+    buf_clear(&r->places);
+    queue_log_describe(r->disk.q, &table, &r->places, &files);
+    assert_true(slice_eq(buf_slice(&table), buf_slice(&from->table)));
+    buf_swap(&r->table, &table);
+    queue_log_import_done(r->disk.q);
+    r->cut_at = r->at;
+    r->new_at = 0;
+    W->installs++;
+    buf_fini(&digests);
+    buf_fini(&table);
+    buf_fini(&files);
+    free(here);
+}
+
+/* Everything that is needed is there, and right. */
+static void assert_readable(struct equal_replica *r)
+{
+    for (uint32_t part = 0; part < PARTS; part++) {
+        for (uint64_t o = 0; o < W->end[part]; o++) {
+            if (!is_needed(&r->disk, part / 2, part % 2, o, o)) {
+                continue;
+            }
+            struct queue_message m;
+            while (queue_log_get(r->disk.q, part / 2, part % 2, o, &m) == QUEUE_LOG_LOADING) {
+                fake_read_all(&r->disk);
+            }
+            uint8_t body[BODY_MAX];
+            uint32_t len = body_of(part, o, body);
+            assert_int_equal(queue_log_get(r->disk.q, part / 2, part % 2, o, &m), QUEUE_LOG_OK);
+            assert_true(slice_eq(m.body, slice_of(body, len)));
+        }
+    }
+}
+
+static void step(struct equal_replica *r)
+{
+    uint64_t what = prng_below(&W->g, 1000);
+    bool stands = (uint32_t)(r - W->replicas) == W->n_events / 400 % REPLICAS;
+    if (what < 800) {
+        for (uint64_t n = stands ? 0 : prng_below(&W->g, 20); n > 0 && r->at < W->n_events; n--) {
+            apply(r, false);
+        }
+    } else if (what < 900) {
+        disk_works(r);
+    } else if (what < 950) {
+        queue_log_tidy(r->disk.q);
+    } else if (what < 970) {
+        restart(r);
+    } else {
+        install(r, &W->replicas[prng_below(&W->g, REPLICAS)]);
+    }
+    queue_log_check(r->disk.q);
+}
+
+static void run(uint64_t seed)
+{
+    W = calloc(1, sizeof *W);
+    assert_non_null(W);
+    prng_init(&W->g, seed);
+    for (uint32_t i = 0; i < REPLICAS; i++) {
+        struct queue_log_options o = sizes();
+        fake_init(&W->replicas[i].disk, &o);
+        W->replicas[i].disk.needed = is_needed;
+        W->replicas[i].disk.arg = &W->replicas[i];
+    }
+    while (W->n_events < EVENTS) {
+        for (uint64_t n = prng_below(&W->g, 12); n > 0 && W->n_events < EVENTS; n--) {
+            make_event();
+        }
+        step(&W->replicas[prng_below(&W->g, REPLICAS)]);
+    }
+    for (uint32_t i = 0; i < REPLICAS; i++) {
+        while (W->replicas[i].at < W->n_events) {
+            apply(&W->replicas[i], false);
+        }
+        assert_readable(&W->replicas[i]);
+    }
+    print_message("seed %d: %d cuts compared, %d restarts, %d installs: %d chunks were here, %d came\n", (int)seed,
+                  (int)W->compared, (int)W->restarts, (int)W->installs, (int)W->adopted, (int)W->taken);
+    assert_true(W->fulls[0] > 0 && W->fulls[1] > 0);
+    for (uint32_t i = 0; i < REPLICAS; i++) {
+        struct equal_replica *r = &W->replicas[i];
+        struct buf *all[] = {&r->table, &r->places, &r->new_table, &r->new_places};
+        for (size_t k = 0; k < sizeof all / sizeof all[0]; k++) {
+            buf_fini(all[k]);
+        }
+        fake_fini(&r->disk);
+    }
+    for (uint32_t i = 0; i <= EVENTS; i++) {
+        buf_fini(&W->cuts[i]);
+    }
+    free(W);
+}
+
+static void test_equal(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 30; seed++) {
+        run(seed);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_equal)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
