@@ -1,12 +1,12 @@
 # The simulator: another driver of the node beside src/io (docs/internals/simulator.md). `synaxis sim` links sim_lib, too.
 git = find_program('git', required : false)
 sim_commit = git.found() ? run_command(git, 'rev-parse', '--short', 'HEAD', check : false).stdout().strip() : ''
-sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cache_history.c', 'check_history.c', 'check_locks.c', 'check_queue.c', 'check_queue_part.c', 'check_queue_seen.c', 'check_agreement.c', 'check_sessions.c', 'client.c', 'client_reply.c', 'cluster_state.c', 'event_heap.c', 'faults.c', 'forger.c', 'keys.c', 'limits.c', 'medium.c', 'network.c', 'operators.c',
+sim_files = files('cache_client.c', 'cache_work.c', 'check_cache.c', 'check_cache_history.c', 'check_history.c', 'check_locks.c', 'check_queue.c', 'check_queue_part.c', 'check_queue_seen.c', 'check_agreement.c', 'check_sessions.c', 'client.c', 'client_reply.c', 'cluster_state.c', 'event_heap.c', 'faults.c', 'byzantine_node.c', 'fake_crypto.c', 'tiny_limits.c', 'sim_storage.c', 'network.c', 'operators.c',
         'check_divergence.c',
-        'operators_copy.c',
+        'operators_old_copy.c',
         'check_clock.c',
         'queue_client.c', 'queue_work.c',
-        'sim_disk.c', 'typed.c', 'sim_main.c', 'sim_node.c', 'sim_run.c', 'streams.c', 'transactions.c', 'marks.c', 'wgl.c', 'workload.c')
+        'sim_disk.c', 'node_types_scenario.c', 'sim_main.c', 'sim_node.c', 'sim_run.c', 'stream_workload.c', 'bank_workload.c', 'check_visibility.c', 'wgl.c', 'workload.c')
 sim_lib = static_library('sim',
   sim_files,
   c_args : ['-DSIM_COMMIT="' + (sim_commit != '' ? sim_commit : 'unknown') + '"'],

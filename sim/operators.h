@@ -50,7 +50,7 @@ void operators_start(struct sim *s);
 void operators_close(struct sim *s);
 void operators_options(struct sim *s, struct sim_node *n); /* before each start: its settings and list of members */
 void operators_step(struct sim *s, struct sim_client *c);
-/* operators_copy.c: the steps COPY and RESTORE; true when they are done. */
+/* operators_old_copy.c: the steps COPY and RESTORE; true when they are done. */
 bool operators_copy(struct sim *s, struct sim_node *n);
 bool operators_restore(struct sim *s, struct sim_node *n);
 void operators_answered(struct sim *s, struct sim_client *c, const struct sim_op *o);

@@ -10,7 +10,7 @@
 #include "sim.h"
 #include "wgl.h"
 
-#include "medium.h"
+#include "sim_storage.h"
 
 #include "communication/messages.h"
 #include "nodes/node.h"
@@ -181,7 +181,7 @@ struct sim_op {
     uint32_t lead;             /* BANK: replies that come before its own */
 };
 
-/* A write to two keys and a lock (marks.c). */
+/* A write to two keys and a lock (check_visibility.c). */
 enum { SIM_MARKERS_MAX = 1024 };
 struct sim_marker {
     uint64_t seen_us; /* when a client first saw it; 0: none has */
@@ -285,7 +285,7 @@ struct sim {
     struct event_heap heap;
     uint32_t n_nodes, n_groups, n_clients;
     uint64_t first_term;       /* of every group; 0 as 1 */
-    bool has_node_types;                /* nodes have a NODE_TYPE each (typed.c) */
+    bool has_node_types;                /* nodes have a NODE_TYPE each (node_types_scenario.c) */
     uint32_t serves[SIM_NODES_MAX], n_initial_members; /* that they begin with; how many were there then */
     struct sim_node nodes[SIM_NODES_MAX];
     struct sim_link *links;
@@ -321,11 +321,11 @@ struct sim {
     struct sim_cache *cache;   /* sim_cache.h */
     struct operators *operators; /* operators.h */
     struct {
-        uint64_t asked, done, changed; /* transfers that were sent, acknowledged, stopped by a WATCH (transactions.c) */
+        uint64_t asked, done, changed; /* transfers that were sent, acknowledged, stopped by a WATCH (bank_workload.c) */
         struct sim_marker marks[SIM_MARKERS_MAX];
         uint32_t n_marks;
     } bank;
-    bool has_stream_keys;           /* some node has had streams as keys (streams.c) */
+    bool has_stream_keys;           /* some node has had streams as keys (stream_workload.c) */
     struct bounds bounds;
     uint64_t slept_us;         /* all machines together */
     /* checkers */
@@ -401,11 +401,11 @@ void net_sweep(struct sim *s);
 bool net_is_cut(const struct sim *s, uint32_t from, uint32_t to);
 uint64_t net_latency(struct sim *s);
 
-/* limits.c */
+/* tiny_limits.c */
 void tiny_limits_draw(struct sim *s);
 void tiny_limits_count_part(struct sim *s, enum bound which, size_t bytes);
 
-/* typed.c */
+/* node_types_scenario.c */
 void node_types_shape(struct sim *s);
 void node_types_options(const struct sim *s, struct sim_node *n);
 void node_types_redraw(const struct sim *s, struct sim_node *n, struct prng *g); /* before a restart with other settings */
@@ -443,7 +443,7 @@ void sim_conn_paused(struct sim *s, struct sim_node *n, conn_id_t id, bool pause
 void sim_conns_node_gone(struct sim *s, struct sim_node *n);
 uint32_t clients_pending(const struct sim *s);
 
-/* transactions.c */
+/* bank_workload.c */
 bool bank_on(const struct sim *s);
 void bank_next(struct sim *s, struct sim_client *c);
 void bank_ask_write(const struct sim_op *o, struct buf *out);
@@ -452,7 +452,7 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
 void bank_on_error(struct sim *s, struct sim_op *o, slice_t text);
 void bank_client_answered(struct sim *s, struct sim_client *c, uint64_t op);
 
-/* streams.c */
+/* stream_workload.c */
 bool streams_on(const struct sim *s);
 void streams_next(struct sim *s, struct sim_client *c);
 void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out);

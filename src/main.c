@@ -1,8 +1,8 @@
 /* The `synaxis` program: the server, the simulator, or the command line tool. */
 #include "cli/cli.h"
-#include "cli/offline.h"
-#include "io/offline.h"
-#include "io/restore.h"
+#include "cli/cli_offline.h"
+#include "io/offline_node.h"
+#include "io/restore_backup.h"
 #include "io/server.h"
 #include "sim.h"
 

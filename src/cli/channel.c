@@ -2,7 +2,7 @@
 #include "cli/channel.h"
 
 #include "cli/resp_client.h"
-#include "tls/context.h"
+#include "tls/tls_context.h"
 #include "tls/tls.h"
 #include "utils/assert.h"
 

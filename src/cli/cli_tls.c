@@ -3,7 +3,7 @@
 #include "cli/cli_ask.h"
 
 #include "cli/cli.h"
-#include "tls/context.h"
+#include "tls/tls_context.h"
 
 #include <stdlib.h>
 #include <string.h>

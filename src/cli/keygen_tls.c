@@ -3,7 +3,7 @@
  * that is named again has that host as well. */
 #include "cli/keygen.h"
 
-#include "tls/make.h"
+#include "tls/cert_generate.h"
 #include "utils/config.h"
 
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* Proof that a peer is who its HELLO says: an HMAC-SHA-256 (RFC 2104, FIPS 198-1) under PEER_SECRET, or a signature by its own key. Both are over
- * the HELLO and our nonce. What they also give is the secret of the link's frame codes (frame_codes.h). Pure. */
+ * the HELLO and our nonce. What they also give is the secret of the link's frame codes (frame_mac.h). Pure. */
 #ifndef SYN_COMMUNICATION_PEER_AUTH_H
 #define SYN_COMMUNICATION_PEER_AUTH_H
 

@@ -2,7 +2,7 @@
 #ifndef SYN_COMMUNICATION_PEER_CODEC_H
 #define SYN_COMMUNICATION_PEER_CODEC_H
 
-#include "communication/frame_codes.h"
+#include "communication/frame_mac.h"
 #include "communication/messages.h"
 
 /* Building: begin once, add any number, end patches length, count and checksum. `out` may already hold other bytes. Whoever sends the frame over a

@@ -2,7 +2,7 @@
  * the files have been the same for two looks: a certificate and its key are copied one after the other. */
 #include "io/certs.h"
 
-#include "communication/peer_names.h"
+#include "communication/cert_name_match.h"
 #include "io/shell.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"

@@ -2,7 +2,7 @@
 #ifndef SYN_IO_CERTS_H
 #define SYN_IO_CERTS_H
 
-#include "tls/context.h"
+#include "tls/tls_context.h"
 #include "utils/config.h"
 
 #include <uv.h>

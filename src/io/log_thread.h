@@ -6,7 +6,7 @@
 #ifndef SYN_IO_LOG_THREAD_H
 #define SYN_IO_LOG_THREAD_H
 
-#include "storage/job.h"
+#include "storage/store_job.h"
 
 #include <uv.h>
 

@@ -2,7 +2,7 @@
 #include "io/redis_link.h"
 
 #include "io/redis_tls.h"
-#include "tls/context.h"
+#include "tls/tls_context.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 

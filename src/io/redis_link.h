@@ -4,7 +4,7 @@
 #define SYN_IO_REDIS_LINK_H
 
 #include "io/redis_url.h"
-#include "storage/redis/link.h"
+#include "storage/redis/redis_link_ops.h"
 
 /* How long a server may be away, in milliseconds, before a call with limited patience gives up. */
 enum { REDIS_RETRY_LIMIT_MS = 10000 };

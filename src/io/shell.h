@@ -8,7 +8,7 @@
 
 #include "communication/peer_codec.h"
 #include "io/log_thread.h"
-#include "io/wire.h"
+#include "io/transport.h"
 #include "nodes/node.h"
 #include "utils/list.h"
 #include "utils/log.h"
@@ -22,7 +22,7 @@ enum { READ_BYTES = 64 * 1024, RECENT = 256 };
 struct shell;
 struct notify;
 
-/* The steps in which a client connection ends. Each costs system calls, and work in the node (shell_endings.c). */
+/* The steps in which a client connection ends. Each costs system calls, and work in the node (shell_teardown.c). */
 enum teardown_step {
     TEARDOWN_EOF = 1,      /* the client has closed its side */
     TEARDOWN_SHUTDOWN = 2, /* the node closes its side */
@@ -96,7 +96,7 @@ struct shell {
     uint64_t poll_ms;          /* when the sockets were last asked what had come */
     uint64_t read_ms;          /* what had come by then is read */
     uint64_t clients_polled_ms;       /* when clients that are not read were last looked at */
-    uint64_t measured_ms;     /* when measure.c last looked; 0: never */
+    uint64_t measured_ms;     /* when process_metrics.c last looked; 0: never */
     uint64_t trimmed_ms;      /* when memory was last given back to the system */
     bool stopping;
     int exit_code;
@@ -149,19 +149,19 @@ int shell_listen(struct shell *s, const char *host, uint16_t port, int what);
 void listeners_close(struct shell *s); /* after their handles were closed */
 void shell_tune(int fd);
 
-/* shell_gone.c: clients that vanish */
+/* shell_keepalive.c: clients that vanish */
 void clients_set_keepalive(const struct shell *s, int listener);
 void clients_poll_paused(struct shell *s);
 void client_watch(struct client *c);
 void client_unwatch(struct client *c);
 
-void shell_sample_metrics(struct shell *s);       /* measure.c */
+void shell_sample_metrics(struct shell *s);       /* process_metrics.c */
 
 /* shell_notify.c */
 void shell_notify_ready(struct shell *s);  /* its ports are open; from then on while the loop turns */
 void shell_notify_stopping(struct shell *s);
 
-/* shell_endings.c */
+/* shell_teardown.c */
 /* Returns false if this loop iteration has budget for the step, which the caller then takes. Otherwise the step is
  * queued, and teardowns_run takes it in a later iteration. */
 bool teardown_postponed(struct client *c, enum teardown_step step);
@@ -190,7 +190,7 @@ void link_end_quietly(struct peer_link *l); /* without an event */
 void peers_send(struct shell *s, struct effect *e);
 void peers_close(struct shell *s, link_id_t id);
 void peers_close_all(struct shell *s);
-/* dial.c */
+/* peer_dial.c */
 void peers_dial(struct shell *s, node_id_t peer, slice_t address);
 void dials_cancel_all(struct shell *s);
 

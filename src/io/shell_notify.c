@@ -1,5 +1,5 @@
 /* What the loop says of itself to whoever started the process: that it turns, and how the cluster is. */
-#include "io/notify.h"
+#include "io/systemd_notify.h"
 #include "io/shell.h"
 
 enum { STATUS_MS = 5000 };

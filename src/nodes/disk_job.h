@@ -3,7 +3,7 @@
 #define SYN_NODES_DISK_JOB_H
 
 #include "nodes/node.h"
-#include "storage/job.h"
+#include "storage/store_job.h"
 
 /* Of any effect for the store but EF_LOG; takes its data. */
 void disk_job_of(struct effect *e, struct store_job *out);

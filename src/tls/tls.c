@@ -2,8 +2,8 @@
  * kept twice: a record that came in part is in the library's own buffer. */
 #include "tls/tls.h"
 
-#include "tls/context.h"
-#include "tls/context_internal.h"
+#include "tls/tls_context.h"
+#include "tls/tls_context_internal.h"
 #include "utils/alloc.h"
 #include "utils/assert.h"
 

@@ -16,7 +16,7 @@ struct loading {
 /* Ends the sentence of a fault, so that the next one has a line of its own. */
 static inline void config_end_fault(struct buf *error) { buf_append_str(error, "\n"); }
 
-/* config_correct.c. Appends how a setting should be written, in the form in which it was given: "; write RESP_PORT=7379". */
+/* config_suggest.c. Appends how a setting should be written, in the form in which it was given: "; write RESP_PORT=7379". */
 void config_suggest_value(const struct config *c, enum setting s, slice_t value, struct buf *error);
 void config_suggest_number(const struct config *c, enum setting s, uint64_t value, struct buf *error);
 /* The same with a value that is like the given one, and accepted; for a secret, how to make one. */

@@ -2,7 +2,7 @@
  * or secret. */
 #include "../utils/test.h"
 
-#include "communication/frame_codes.h"
+#include "communication/frame_mac.h"
 #include "utils/buf.h"
 
 static const char SECRET[] = "a secret of all nodes";

@@ -1,7 +1,7 @@
 /* Parts of an object that several nodes told become one; what is no part changes nothing. */
 #include "../utils/test.h"
 
-#include "communication/json_join.h"
+#include "communication/json_merge.h"
 #include "utils/limits.h"
 
 static void assert_joins(struct json_merge *j, const char *wanted)

@@ -1,5 +1,5 @@
 /* What a process cannot do any more once it is confined, on its other threads too; and what it still can. */
-#include "io/confine.h"
+#include "io/sandbox.h"
 
 #include <errno.h>
 #include <linux/filter.h>

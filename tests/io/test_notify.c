@@ -1,6 +1,6 @@
 /* What whoever started the process hears: over a path or an abstract name, and of a long start only while something is
  * done. */
-#include "io/notify.h"
+#include "io/systemd_notify.h"
 
 #include <poll.h>
 #include <setjmp.h>

@@ -1,4 +1,4 @@
-/* The list of protocols of synaxis-liar: its PBFT is the simulator's lying replica (sim/forger.c).
+/* The list of protocols of synaxis-liar: its PBFT is the simulator's lying replica (sim/byzantine_node.c).
  * src/consensus/protocols.c stays out of that program. */
 #include "consensus/protocol.h"
 

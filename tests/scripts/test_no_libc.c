@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "nodes/scripts/format.h"
+#include "nodes/scripts/script_format.h"
 #include "nodes/scripts/metered_libc.h"
 #include "scripts/fake_host.h"
 #include "utils/decimal.h"

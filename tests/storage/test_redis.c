@@ -4,7 +4,7 @@
 #include "redis_server.h"
 
 #include "storage/embedded/embedded.h"
-#include "storage/redis/fitness.h"
+#include "storage/redis/server_check.h"
 #include "storage/redis/redis_files.h"
 
 #include <errno.h>

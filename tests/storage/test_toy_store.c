@@ -1,13 +1,13 @@
 /* A second store fits: whole clusters live over one of which they know only the table, with crashes and lost messages,
  * and every checker of the simulator holds. This program's medium takes the place of the simulator's own
- * (sim/medium.c). */
+ * (sim/sim_storage.c). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "medium.h"
+#include "sim_storage.h"
 #include "sim.h"
 #include "toy_store.h"
 

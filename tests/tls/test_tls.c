@@ -1,8 +1,8 @@
 /* The filter between two ends in memory: whole, byte by byte, and with what no honest end sends. */
-#include "communication/peer_names.h"
-#include "tls/context.h"
-#include "tls/context_internal.h"
-#include "tls/make.h"
+#include "communication/cert_name_match.h"
+#include "tls/tls_context.h"
+#include "tls/tls_context_internal.h"
+#include "tls/cert_generate.h"
 #include "tls/tls.h"
 
 #include <openssl/core_names.h>

@@ -364,7 +364,7 @@ void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d
 const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
 const char *pbft_on_batch(struct pbft *r, const struct pbft_vote_msg *m); /* from whomever */
 
-/* pbft_normal.c */
+/* pbft_normal_case.c */
 void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, bool vote);
 void pbft_send_prepare(struct pbft *r, struct pbft_slot *s);
 void pbft_slot_advance(struct pbft *r, struct pbft_slot *s);                    /* something about it has changed */
@@ -409,7 +409,7 @@ void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p);
 /* Returns true, and the view, if a quorum of other replicas reports being active in one view. */
 bool pbft_view_of_others(const struct pbft *r, uint64_t *view);
 
-/* pbft_view.c, pbft_new_view.c */
+/* pbft_view_change.c, pbft_new_view.c */
 /* Starts the timeout for NEW-VIEW if a quorum has asked for the view that this replica waits for. */
 void pbft_view_timer_start(struct pbft *r);
 void pbft_start_view_change(struct pbft *r, uint64_t view, bool impatient);
@@ -422,7 +422,7 @@ void pbft_try_new_view(struct pbft *r);
 const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slice_t bytes);
 void pbft_apply_reproposals(struct pbft *r); /* what the view selected and the window has */
 
-/* pbft_disk.c */
+/* pbft_persist.c */
 uint64_t pbft_write_view(struct pbft *r);
 uint64_t pbft_write_cert(struct pbft *r, const struct pbft_slot *s);
 uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const struct pbft_exec_state *base);
@@ -430,7 +430,7 @@ uint64_t pbft_write_lost(struct pbft *r);
 uint64_t pbft_write_epoch(struct pbft *r);
 bool pbft_restore(struct pbft *r, slice_t records);
 
-/* pbft_repair.c */
+/* pbft_retransmit.c */
 void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf *take_bytes, uint64_t need);
 static inline uint32_t pbft_peers_mask(const struct pbft *r)
 {
@@ -441,7 +441,7 @@ bool pbft_may_serve(struct pbft *r, uint32_t to, size_t bytes); /* A10 */
 void pbft_retransmit_turn(struct pbft *r);
 const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_status_msg *m);
 
-/* pbft_transfer.c */
+/* pbft_state_transfer.c */
 void pbft_transfer_turn(struct pbft *r);
 const char *pbft_on_fetch_state(struct pbft *r, uint32_t from, const struct pbft_part *m);
 const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part *m);

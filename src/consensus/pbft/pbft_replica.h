@@ -81,7 +81,7 @@ void replica_reads_done(struct replica *r, uint64_t number, uint64_t index); /* 
 uint64_t replica_find_checkpoint(const struct replica *r, uint64_t seq);     /* index; 0: not known any more */
 void replica_add_checkpoint(struct replica *r, uint64_t seq, uint64_t index);
 
-/* pbft_replica_parts.c: checkpoints and state transfer. */
+/* pbft_replica_checkpoint.c: checkpoints and state transfer. */
 void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests);
 void replica_sign_durable_manifests(struct replica *r);
 bool replica_wants_part(struct replica *r, node_id_t *to, uint64_t *seq, uint32_t *part);

@@ -131,7 +131,7 @@ struct replica {
     uint64_t resend_at_ms;
     uint32_t elections;
 
-    /* Silence (raft_silence.c). */
+    /* Silence (raft_failure_detector.c). */
     uint64_t read_ms;     /* as consensus_read_until said; 0: never, all is read at once */
     uint64_t pause_ms;    /* the longest silence of late that ended; */
     uint64_t pause_at_ms; /* when it ended */
@@ -198,7 +198,7 @@ bool raft_take_persist(struct replica *c, struct consensus_persist *out);
 void raft_cut(struct replica *c, uint64_t from); /* truncates the log and everything said about what it loses */
 bool raft_hard_durable(const struct replica *c);
 
-/* raft_silence.c */
+/* raft_failure_detector.c */
 void raft_read_until(struct replica *c, uint64_t at_ms);
 void raft_on_node_contact(struct replica *c, node_id_t node, uint64_t at_ms);
 bool raft_silent_until(const struct replica *c, uint64_t at_ms);         /* whoever was not heard by now is known to have been silent until then */

@@ -5,7 +5,7 @@
 #include "nodes/cache_node/group_cache.h"
 
 #include "communication/resp.h"
-#include "nodes/scripts/called.h"
+#include "nodes/scripts/script_host_call.h"
 
 static const struct script_command *find(slice_t name)
 {

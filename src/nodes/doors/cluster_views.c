@@ -1,7 +1,7 @@
 /* What a console shows of the cluster itself: its nodes and groups, and every node's metrics. */
 #include "nodes/base_node/observability/console_views.h"
 
-#include "communication/json_join.h"
+#include "communication/json_merge.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/peers/peer_table.h"

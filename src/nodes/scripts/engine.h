@@ -42,7 +42,7 @@ enum {
 };
 void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1]);
 
-/* libraries.c: everything that a script finds, in a new state in the meter's arena. */
+/* lua_libraries.c: everything that a script finds, in a new state in the meter's arena. */
 lua_State *libraries_open(struct meter *m);
 /* Functions of the base library that are not Lua's own; strings' patterns; random numbers; formats. Each adds to the
  * table on top, or to the globals. */
@@ -67,7 +67,8 @@ bool script_load(lua_State *L, slice_t text, const char *name);
 void text_add(struct buf *out, const void *bytes, size_t size);
 void text_push(lua_State *L, struct buf *out, size_t from);
 
-/* values.c. One RESP3 value at r becomes one value on top of the stack, as Redis gives it to a script of that protocol.
+/* resp_convert.c. One RESP3 value at r becomes one value on top of the stack, as Redis gives it to a script of that
+ * protocol.
  */
 void resp_to_lua(lua_State *L, struct reader *r, int resp);
 /* The value on top leaves the stack and is appended. False: it is too large or too deep, and `out` has a part of it. */

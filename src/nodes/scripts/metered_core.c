@@ -11,7 +11,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "nodes/scripts/lua_inside.h"
+#include "nodes/scripts/lua_internals.h"
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/metered_libc.h"
 

@@ -1,5 +1,5 @@
 /* Functions of Lua's core, ours under their old names and Lua's own, which are extern here, under core_...
- * (tools/codegen/metered_lua.py). Their types are those of lua_inside.h. */
+ * (tools/codegen/metered_lua.py). Their types are those of lua_internals.h. */
 #ifndef SYN_NODES_SCRIPTS_METERED_CORE_H
 #define SYN_NODES_SCRIPTS_METERED_CORE_H
 

@@ -1,12 +1,12 @@
 /* What Lua's libraries call instead of the C library's functions (tools/codegen/metered_lua.py). Each pays for the
  * bytes it looks at, has its memory in the arena, and gives the same on every machine. Strings are compared byte by
- * byte, as strcoll does it without a locale; for the functions of real numbers see real.c. */
+ * byte, as strcoll does it without a locale; for the functions of real numbers see deterministic_math.c. */
 #include "nodes/scripts/metered_libc.h"
 
 #include <stdarg.h>
 #include <string.h>
 
-#include "nodes/scripts/format.h"
+#include "nodes/scripts/script_format.h"
 #include "nodes/scripts/meter.h"
 #include "utils/decimal.h"
 

@@ -16,7 +16,7 @@ void *metered_malloc(size_t n);
 void *metered_realloc(void *block, size_t n);
 void metered_free(void *block);
 
-/* ascii.c */
+/* ascii_ctype.c */
 struct lconv;
 const unsigned short *const *metered_ctype_b_loc(void);
 const int32_t *const *metered_ctype_tolower_loc(void);
@@ -24,7 +24,7 @@ const int32_t *const *metered_ctype_toupper_loc(void);
 const struct lconv *metered_localeconv(void);
 int metered_strncasecmp(const char *a, const char *b, size_t n);
 
-/* real_exact.c. These count no work, and the rest of the engine uses them too. */
+/* exact_math.c. These count no work, and the rest of the engine uses them too. */
 double metered_floor(double x);
 double metered_ceil(double x);
 double metered_modf(double x, double *whole);
@@ -33,7 +33,7 @@ double metered_frexp(double x, int *power);
 double metered_ldexp(double x, int power);
 double metered_fmod(double x, double y);
 
-/* real.c */
+/* deterministic_math.c */
 double metered_pow(double x, double y);
 double metered_exp(double x);
 double metered_log(double x);

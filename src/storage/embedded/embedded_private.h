@@ -1,7 +1,7 @@
 /* The inside of the embedded store.
  *
  * Each of its two sides owns a struct, whose functions know no other (docs/internals/disk.md, "Threads"): log_write.c has the log side; segments.c, snapshot.c,
- * backlog.c, log_read.c and room.c have the upkeep side. Only meet.c sees both. */
+ * backlog.c, log_read.c and free_space.c have the upkeep side. Only handoff.c sees both. */
 #ifndef SYN_STORAGE_EMBEDDED_PRIVATE_H
 #define SYN_STORAGE_EMBEDDED_PRIVATE_H
 
@@ -141,7 +141,7 @@ struct upkeep_side {
     uint64_t synced;
 };
 
-struct store_handoff { /* meet.c's: what one side has told and the other has not heard yet */
+struct store_handoff { /* handoff.c's: what one side has told and the other has not heard yet */
     struct side_error error;
     struct segment_list segments;
     struct ended *ended;
@@ -183,7 +183,7 @@ void log_begin_segment(struct log_side *s, uint64_t number, uint64_t bytes, uint
 /* What a record changes in what the writer knows; also used by recovery, so that both count alike. */
 void log_group_apply(struct log_side *s, const struct log_record *r);
 
-/* meet.c */
+/* handoff.c */
 void embedded_handoff(struct embedded *s, enum store_side side);
 
 /* embedded.c */
@@ -193,7 +193,7 @@ extern const struct store_table embedded_table;
 enum store_status embedded_open(const void *at, const struct store_options *o, struct store **out, struct store_recovery *recovered, struct buf *error);
 void embedded_close(struct store *base, bool clean);
 
-/* peek.c */
+/* before_open.c */
 uint32_t embedded_peek(const void *at, struct buf *known);
 int embedded_reinit(const void *at, uint64_t cluster_key, uint32_t groups);
 
@@ -210,7 +210,7 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
 enum store_status log_replay(struct upkeep_side *s, const uint64_t *from, const uint64_t *upto, const struct log_receiver *to);
 void log_readers_fini(struct upkeep_side *s);
 
-/* room.c */
+/* free_space.c */
 bool room_is_low(struct upkeep_side *s);
 bool room_for(const struct files *f, uint64_t bytes, uint64_t reserve);
 

@@ -4,7 +4,7 @@
  * the two, and counting the start. Nothing in the directory is changed before its identity was checked.
  * Invariants: until the identity has a floor nothing was ever promised, and everything found is a leftover of a creation
  * that did not finish; from then on a missing file is damage. */
-#include "storage/embedded/known.h"
+#include "storage/embedded/cluster_meta_file.h"
 #include "storage/embedded/snapshot_file.h"
 #include "storage/embedded/embedded.h"
 #include "storage/embedded/embedded_private.h"

@@ -4,7 +4,7 @@
  * Invariants: numbers on disk are dense, because every name change is followed by a sync of the directory before the
  * next; a segment gets its number only when all of it is zero on disk, so that no block of an earlier life is in it;
  * a segment goes only when each of its entries is covered by a durable snapshot of this store's own (W7). */
-#include "storage/embedded/known.h"
+#include "storage/embedded/cluster_meta_file.h"
 #include "storage/embedded/embedded_private.h"
 
 #include "utils/assert.h"

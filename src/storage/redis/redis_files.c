@@ -1,10 +1,11 @@
 /* See redis_files.h. A file is a name that leads to an id, and pages under that id; a handle is what this process knows
  * of one that it has open.
  *
- * This file turns file operations into commands. session.c runs them, and script.c is what Redis does with them. */
+ * This file turns file operations into commands. redis_session.c runs them, and store_scripts.c is what Redis does with
+ * them. */
 #include "storage/redis/redis_files.h"
 
-#include "storage/redis/session.h"
+#include "storage/redis/redis_session.h"
 #include "utils/array.h"
 #include "utils/assert.h"
 #include "utils/buf.h"

@@ -8,7 +8,7 @@
 #define SYN_STORAGE_REDIS_FILES_H
 
 #include "storage/files.h"
-#include "storage/redis/link.h"
+#include "storage/redis/redis_link_ops.h"
 #include "storage/store.h"
 
 enum { REDIS_ID_BYTES = 48 };

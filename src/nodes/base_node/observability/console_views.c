@@ -5,7 +5,7 @@
  * say goodbye. Nodes of older programs are not asked. */
 #include "nodes/base_node/observability/console_views.h"
 
-#include "communication/json_join.h"
+#include "communication/json_merge.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 #include "utils/alloc.h"

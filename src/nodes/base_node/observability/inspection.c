@@ -1,5 +1,5 @@
 /* Puts together what a restored node says of its groups and what its services say of theirs. Not responsible for
- * opening the directory (io/inspect.c). */
+ * opening the directory (io/inspect_directory.c). */
 #include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"

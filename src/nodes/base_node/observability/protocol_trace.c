@@ -2,7 +2,7 @@
  * and the name of the node that said it. */
 #include "nodes/base_node/observability/protocol_trace.h"
 
-#include "communication/json_join.h"
+#include "communication/json_merge.h"
 #include "communication/json.h"
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/node_state.h"

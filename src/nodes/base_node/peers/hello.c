@@ -11,7 +11,7 @@
 #include "nodes/node_state.h"
 
 #include "communication/peer_auth.h"
-#include "communication/peer_names.h"
+#include "communication/cert_name_match.h"
 
 #include <stdio.h>
 

@@ -12,7 +12,7 @@
 #include "nodes/disk_job.h"
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
-#include "storage/job.h"
+#include "storage/store_job.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
 #include "nodes/lock_manager/group_locks.h"
 
 #include "communication/json.h"
-#include "communication/json_join.h"
+#include "communication/json_merge.h"
 
 static void put_locks(struct node *n, struct buf *b)
 {

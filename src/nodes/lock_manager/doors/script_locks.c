@@ -5,7 +5,7 @@
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/group_locks.h"
 
-#include "nodes/scripts/called.h"
+#include "nodes/scripts/script_host_call.h"
 #include "utils/limits.h"
 
 #include <stdio.h>

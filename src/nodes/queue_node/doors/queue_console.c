@@ -6,7 +6,7 @@
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "communication/json.h"
-#include "communication/json_join.h"
+#include "communication/json_merge.h"
 #include "utils/alloc.h"
 
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/group_queue.h"
 
-#include "nodes/scripts/called.h"
+#include "nodes/scripts/script_host_call.h"
 #include "utils/hash.h"
 
 #include <stdio.h>

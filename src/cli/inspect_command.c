@@ -1,0 +1,22 @@
+/* synaxis inspect: what a data directory holds, while its node does not run. Not responsible for reading it
+ * (src/io/inspect_directory.c). */
+#include "cli/cli.h"
+#include "cli/cli_output.h"
+#include "cli/commands.h"
+#include "cli/cli_offline.h"
+
+int cmd_inspect(struct cli *c)
+{
+    struct buf reply = {0}, error = {0};
+    int code = c->offline->inspect(c->argv[0], &reply, &error);
+    if (reply.len == 0) {
+        fprintf(c->err, "synaxis: %.*s\n", (int)error.len, (const char *)error.ptr);
+    } else if (c->opt.json) {
+        output_json(c->out, buf_slice(&reply));
+    } else {
+        output_reply(c, buf_slice(&reply));
+    }
+    buf_fini(&reply);
+    buf_fini(&error);
+    return code;
+}

@@ -1,0 +1,46 @@
+/* synaxis rescue: a cluster from what one node has left. Asks before it does anything; making the directory is
+ * src/io/rescue_directory.c's. */
+#include "cli/cli.h"
+#include "cli/cli_output.h"
+#include "cli/commands.h"
+#include "cli/cli_offline.h"
+
+#include <string.h>
+#include <unistd.h>
+
+static bool is_confirmed(const struct cli *c)
+{
+    char line[16] = "";
+    if (!isatty(STDIN_FILENO)) {
+        fprintf(c->err, "synaxis: rescue: nothing was done: there is nobody to ask; with --yes it goes on by itself\n");
+        return false;
+    }
+    fprintf(c->err, "Have the other nodes' disks gone for ever? Whatever of them comes back later cannot join. Type "
+                    "yes to go on: ");
+    fflush(c->err);
+    bool yes = fgets(line, sizeof line, stdin) != NULL && strcmp(line, "yes\n") == 0;
+    fputs(yes ? "" : "nothing was done\n", c->err);
+    return yes;
+}
+
+int cmd_rescue(struct cli *c)
+{
+    struct buf report = {0}, error = {0};
+    char *argv[8];
+    int n = server_flags(c, argv), code = c->offline->rescue(c->argv[0], n, argv, false, &report, &error);
+    output_lines(c->out, buf_slice(&report));
+    fflush(c->out);
+    if (code == CLI_OK && !c->opt.yes && !is_confirmed(c)) {
+        buf_fini(&report);
+        return CLI_USAGE;
+    }
+    buf_clear(&report);
+    code = code == CLI_OK ? c->offline->rescue(c->argv[0], n, argv, true, &report, &error) : code;
+    output_lines(c->out, buf_slice(&report));
+    if (code != CLI_OK) {
+        fprintf(c->err, "synaxis: rescue: %.*s\n", (int)error.len, (const char *)error.ptr);
+    }
+    buf_fini(&report);
+    buf_fini(&error);
+    return code;
+}

@@ -1,0 +1,292 @@
+/* See json_merge.h. jansson keeps the order in which members were written. */
+#include "communication/json_merge.h"
+
+#include "communication/json.h"
+#include "utils/alloc.h"
+#include "utils/assert.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+
+enum { REAL_DIGITS = 12 };
+
+static json_t *parse(slice_t text)
+{
+    struct json_in in;
+    json_t *root = json_begin(&in, text) ? json_incref(in.root) : NULL;
+    json_end(&in);
+    return root;
+}
+
+static bool has_list(const json_t *object)
+{
+    const char *key;
+    json_t *value;
+    json_object_foreach((json_t *)object, key, value)
+    {
+        if (json_is_array(value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The first member of an object; NULL: it is none, or empty. */
+static json_t *first_of(json_t *object, const char **key)
+{
+    void *it = json_object_iter(object);
+    *key = it != NULL ? json_object_iter_key(it) : NULL;
+    return it != NULL ? json_object_iter_value(it) : NULL;
+}
+
+static bool is_same(json_t *a, json_t *b)
+{
+    const char *a_key, *b_key;
+    json_t *a_first = first_of(a, &a_key), *b_first = first_of(b, &b_key);
+    return a_first != NULL && b_first != NULL && strcmp(a_key, b_key) == 0 && json_equal(a_first, b_first) &&
+           has_list(a) && has_list(b);
+}
+
+/* Levels that objects in lists may be merged at: what parts really have, so that no part makes this recurse for long.
+ */
+enum { LEVELS = 4 };
+
+static void merge(json_t *into, json_t *part, int levels);
+
+static void append(json_t *list, json_t *more, int levels)
+{
+    size_t had = json_array_size(list);
+    for (size_t i = 0; i < json_array_size(more); i++) {
+        json_t *item = json_array_get(more, i), *same = NULL;
+        bool known = false;
+        for (size_t k = 0; k < had && same == NULL && !known; k++) {
+            json_t *other = json_array_get(list, k);
+            same = levels > 0 && is_same(other, item) ? other : NULL;
+            known = same == NULL && json_equal(other, item);
+        }
+        if (same != NULL) {
+            merge(same, item, levels - 1);
+        } else if (!known) {
+            json_array_append(list, item);
+        }
+    }
+}
+
+static void merge(json_t *into, json_t *part, int levels)
+{
+    const char *key, *first;
+    json_t *value, *identity = levels < LEVELS ? first_of(into, &first) : NULL;
+    json_object_foreach(part, key, value)
+    {
+        json_t *had = json_object_get(into, key);
+        if (had == NULL) {
+            json_object_set(into, key, value);
+        } else if (json_is_array(had) && json_is_array(value)) {
+            append(had, value, levels);
+        } else if (had != identity && json_is_integer(had) && json_is_integer(value)) {
+            json_object_set_new(
+                into, key,
+                json_integer((json_int_t)((uint64_t)json_integer_value(had) + (uint64_t)json_integer_value(value))));
+        }
+    }
+}
+
+bool json_merge_add(struct json_merge *j, slice_t part)
+{
+    json_t *p = parse(part);
+    if (p != NULL && j->root == NULL) {
+        j->root = p;
+    } else if (p != NULL) {
+        merge(j->root, p, LEVELS);
+        json_decref(p);
+    }
+    return p != NULL;
+}
+
+static json_t *list_of(struct json_merge *j, const char *name)
+{
+    j->root = j->root != NULL ? j->root : json_object();
+    json_t *list = json_object_get(j->root, name);
+    if (!json_is_array(list)) {
+        list = json_array();
+        json_object_set_new(j->root, name, list);
+    }
+    return list;
+}
+
+bool json_merge_add_item(struct json_merge *j, const char *list, const char *name, const char *value, slice_t part)
+{
+    json_t *p = parse(part), *item = json_object();
+    if (p != NULL) {
+        json_object_set_new(item, name, json_string(value));
+        json_object_update_missing(item, p);
+        json_array_append(list_of(j, list), item);
+    }
+    json_decref(item);
+    json_decref(p);
+    return p != NULL;
+}
+
+struct ranked {
+    uint64_t rank;
+    size_t at;
+    json_t *item;
+};
+
+static uint64_t rank_of(json_t *item)
+{
+    const char *key;
+    json_t *first = first_of(item, &key), *value, *last = NULL;
+    if (json_is_integer(first)) {
+        return (uint64_t)json_integer_value(first);
+    }
+    json_object_foreach(item, key, value)
+    {
+        last = value;
+    }
+    return json_array_size(last) == 0;
+}
+
+static int by_rank(const void *a, const void *b)
+{
+    const struct ranked *x = a, *y = b;
+    return x->rank != y->rank ? (x->rank > y->rank) - (x->rank < y->rank) : (x->at > y->at) - (x->at < y->at);
+}
+
+/* A new list: the first max of them in their order. */
+static json_t *sorted_first(json_t *items, size_t max, int levels)
+{
+    json_t *sorted = json_array();
+    size_t n = json_array_size(items);
+    struct ranked *r = xcalloc(n + 1, sizeof *r);
+    for (size_t i = 0; i < n; i++) {
+        json_t *item = json_array_get(items, i);
+        r[i] = (struct ranked){rank_of(item), i, item};
+        const char *key;
+        json_t *value;
+        json_object_foreach(item, key, value)
+        {
+            if (levels > 0 && json_is_array(value)) {
+                json_object_set_new(item, key, sorted_first(value, SIZE_MAX, levels - 1));
+            }
+        }
+    }
+    qsort(r, n, sizeof *r, by_rank);
+    for (size_t i = 0; i < n && i < max; i++) {
+        json_array_append(sorted, r[i].item);
+    }
+    free(r);
+    return sorted;
+}
+
+void json_merge_sort(struct json_merge *j, const char *list, size_t max)
+{
+    json_t *items = list_of(j, list);
+    size_t n = json_array_size(items);
+    json_object_set_new(j->root, list, sorted_first(items, max, LEVELS));
+    if (n > max) {
+        json_int_t more = json_integer_value(json_object_get(j->root, "more"));
+        json_object_set_new(j->root, "more", json_integer((json_int_t)((uint64_t)more + (n - max))));
+    }
+}
+
+bool json_merge_has(const struct json_merge *j, const char *list, const char *name, uint64_t number)
+{
+    json_t *item;
+    size_t i;
+    json_array_foreach(json_object_get(j->root, list), i, item)
+    {
+        const json_t *v = json_object_get(item, name);
+        if (json_is_integer(v) && (uint64_t)json_integer_value(v) == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint64_t greatest(json_t *in, const char *name)
+{
+    uint64_t most = 0, of;
+    const char *key;
+    json_t *value;
+    size_t i;
+    json_object_foreach(in, key, value)
+    {
+        of = json_is_integer(value) && strcmp(key, name) == 0 ? (uint64_t)json_integer_value(value)
+                                                              : greatest(value, name);
+        most = of > most ? of : most;
+    }
+    json_array_foreach(in, i, value)
+    {
+        of = greatest(value, name);
+        most = of > most ? of : most;
+    }
+    return most;
+}
+
+uint64_t json_merge_max(const struct json_merge *j, const char *name)
+{
+    return greatest(j->root, name);
+}
+
+void json_merge_set_string(struct json_merge *j, const char *name, const char *value)
+{
+    j->root = j->root != NULL ? j->root : json_object();
+    json_object_set_new(j->root, name, json_string(value));
+}
+
+void json_merge_set_bool(struct json_merge *j, const char *name, bool value)
+{
+    j->root = j->root != NULL ? j->root : json_object();
+    json_object_set_new(j->root, name, json_boolean(value));
+}
+
+static int to_buf(const char *text, size_t n, void *arg)
+{
+    buf_append(arg, text, n);
+    return 0;
+}
+
+static void write_json(const json_t *v, struct buf *out)
+{
+    json_dump_callback(v, to_buf, out, JSON_COMPACT | JSON_REAL_PRECISION(REAL_DIGITS));
+}
+
+void json_merge_finish(struct json_merge *j, struct buf *out)
+{
+    j->root = j->root != NULL ? j->root : json_object();
+    write_json(j->root, out);
+    json_decref(j->root);
+    j->root = NULL;
+}
+
+bool json_each(slice_t text, const char *list, const char *const *without, void (*fn)(void *arg, slice_t object),
+               void *arg)
+{
+    json_t *root = parse(text), *items = json_object_get(root, list), *item;
+    bool is_list = json_is_array(items);
+    struct buf one = {0};
+    size_t i;
+    json_array_foreach(items, i, item)
+    {
+        for (const char *const *name = without; json_is_object(item) && *name != NULL; name++) {
+            json_object_del(item, *name);
+        }
+        if (json_object_size(item) > 0) {
+            buf_clear(&one);
+            write_json(item, &one);
+            fn(arg, buf_slice(&one));
+        }
+    }
+    buf_fini(&one);
+    json_decref(root);
+    return is_list;
+}
+
+uint64_t json_number_of(slice_t text, const char *name)
+{
+    json_t *root = parse(text);
+    json_int_t v = json_integer_value(json_object_get(root, name));
+    json_decref(root);
+    return v > 0 ? (uint64_t)v : 0;
+}

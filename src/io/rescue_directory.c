@@ -1,0 +1,125 @@
+/* `synaxis rescue`: a cluster from the disk of one node, when those of the majority are gone for ever. The old
+ * directory is read and stays as it is.
+ *
+ * All entries count that the node has: those that it does not know to be committed may have been acknowledged by the
+ * nodes that are lost. */
+#include "io/restore_backup.h"
+
+#include "io/reseed_common.h"
+#include "io/staged_store.h"
+#include "io/offline_node.h"
+#include "io/server.h"
+#include "nodes/base_node/recovery/reseed.h"
+#include "utils/config.h"
+
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum { EXIT_USAGE = 2 };
+
+static int choose_index(uint64_t highest, uint64_t *index, struct buf *error)
+{
+    return reseed_first_index(0, highest, index, error);
+}
+
+/* What the survivor had, and what it cannot have. */
+static void describe_survivor(const struct offline_node *o, struct buf *out)
+{
+    uint32_t missing = 0;
+    buf_printf(out, "%.*s was a node of a cluster with %u groups. Of each it has entries up to\n",
+               (int)o->recovered.node_name.len, (const char *)o->recovered.node_name.ptr, o->recovered.n_groups);
+    for (uint32_t g = 0; g < o->recovered.n_groups; g++) {
+        const struct store_group *sg = &o->recovered.groups[g];
+        uint64_t last = sg->n_entries > 0     ? sg->first_index + sg->n_entries - 1
+                        : sg->first_index > 0 ? sg->first_index - 1
+                                              : sg->snapshot_index;
+        uint64_t committed = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
+        if (!sg->exists) {
+            missing++;
+            continue;
+        }
+        buf_printf(out, "  group %u: %llu, of which it knew %llu to be committed\n", g, (unsigned long long)last,
+                   (unsigned long long)(committed < last ? committed : last));
+    }
+    buf_append_str(out, "What may be missing:\n  - whatever the other nodes acknowledged behind these entries\n");
+    for (uint32_t g = 0; missing > 0 && g < o->recovered.n_groups; g++) {
+        if (!o->recovered.groups[g].exists) {
+            buf_printf(out, "  - all of group %u: this node had no whole replica of it\n", g);
+        }
+    }
+    if (o->recovered.damage.len > 0) {
+        buf_printf(out, "Damage:\n%.*s", (int)o->recovered.damage.len, (const char *)o->recovered.damage.ptr);
+    }
+}
+
+static int write_new_store(struct offline_node *o, const struct offline_reseed *reseed, struct staged_store *place,
+                           struct buf *report, struct buf *error)
+{
+    enum store_status st = staged_store_open(place, reseed->config, &o->options, error);
+    struct reseed renewal = {
+        .index = reseed->index, .disk = place->recovered.node_uuid, .from = o->store, .salvage = true};
+    st = st == STORE_OK ? node_reseed(o->node, &renewal, place->store, error) : st;
+    if (st == STORE_OK && renewal.lost_messages > 0) {
+        buf_printf(report, "%llu messages could not be read and are lost\n", (unsigned long long)renewal.lost_messages);
+    }
+    return reseed_exit_code(st);
+}
+
+static bool is_same(const char *a, const char *b)
+{
+    struct stat x, y;
+    return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
+}
+
+/* What has to be written while the old directory is read goes where the new one will be: there is room. */
+static int rescue(const char *old, struct config *c, bool execute, struct buf *report, struct buf *error)
+{
+    struct offline_reseed reseed = {.config = c, .cluster_id = reseed_new_cluster_id(), .choose_index = choose_index};
+    struct staged_store place = {0};
+    struct offline_node o = {0};
+    enum store_status st = execute ? staged_store_create(&place, c, error) : STORE_OK;
+    int scratch =
+        execute && st == STORE_OK ? open(config_text(c, SETTING_DATA_DIR), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (st == STORE_OK) {
+        st = offline_node_open(&o, old, scratch, &reseed, error);
+    }
+    int code = reseed_exit_code(st);
+    if (code == 0 && !execute) {
+        describe_survivor(&o, report);
+    } else if (code == 0) {
+        code = write_new_store(&o, &reseed, &place, report, error);
+    }
+    if (o.files.ctx != NULL) {
+        offline_node_close(&o);
+    }
+    if (scratch >= 0) {
+        close(scratch);
+    }
+    st = staged_store_finish(&place, code == 0, error);
+    return code != 0 ? code : reseed_exit_code(st);
+}
+
+int rescue_directory(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error)
+{
+    struct config c;
+    umask(077);
+    int code = server_settings(n, settings, &c, error) ? 0 : EXIT_USAGE;
+    if (code == 0 && is_same(old, config_text(&c, SETTING_DATA_DIR))) {
+        buf_printf(error,
+                   "%s is DATA_DIR itself, and rescue leaves the old data as they are: mv %s %s.lost, then rescue that",
+                   old, old, old);
+        code = EXIT_USAGE;
+    } else if (code == 0 && strcmp(config_text(&c, SETTING_CONSENSUS_TYPE), "pbft") == 0) {
+        buf_append_str(error, "with CONSENSUS_TYPE=pbft one node alone proves nothing: put back a copy of all data "
+                              "directories (docs/operating.md, \"Backing up\")");
+        code = EXIT_USAGE;
+    }
+    code = code == 0 ? rescue(old, &c, execute, report, error) : code;
+    if (code == 0 && execute) {
+        reseed_print_next_steps(&c, report);
+    }
+    config_fini(&c);
+    return code;
+}

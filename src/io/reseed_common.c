@@ -1,0 +1,87 @@
+/* See reseed_common.h. */
+#include "io/reseed_common.h"
+
+#include "utils/assert.h"
+#include "utils/config.h"
+
+#include <sys/random.h>
+#include <time.h>
+
+enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
+
+/* The first index of a restored cluster grows with the clock, faster than a group sustains writes, so a later restore
+ * starts above everything that an earlier one handed out. */
+struct index_scale {
+    uint64_t since_ms, per_ms;
+};
+
+/* Lua's `..` and cjson print 14 significant digits. SHORT_SCALE stays within them until 2048. */
+static const uint64_t SHORT_LIMIT = UINT64_C(100000000000000);
+static const struct index_scale SHORT_SCALE = {1704067200000 /* 2024 */, 128};
+/* Release 0.4 restored on this scale. Its clusters have 15 digits already, and tokens must never decrease. */
+static const struct index_scale LONG_SCALE = {1577836800000 /* 2020 */, 1024};
+
+static uint64_t index_at(struct index_scale scale, uint64_t wall_ms)
+{
+    return wall_ms > scale.since_ms ? (wall_ms - scale.since_ms) * scale.per_ms : 0;
+}
+
+uint64_t reseed_wall_ms(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_REALTIME, &t);
+    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+}
+
+uint64_t reseed_new_cluster_id(void)
+{
+    uint64_t v;
+    ssize_t n = getrandom(&v, sizeof v, 0);
+    syn_assert(n == sizeof v);
+    return v | 1;
+}
+
+int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error)
+{
+    uint64_t now = reseed_wall_ms();
+    *index = index_at(SHORT_SCALE, now);
+    if (*index <= highest && highest >= SHORT_LIMIT) {
+        *index = index_at(LONG_SCALE, now);
+    }
+    if (now < made_ms || *index <= highest) {
+        buf_append_str(error, "this machine's clock is behind the time at which these data were written: set it right, "
+                              "since tokens and offsets go on by it");
+        return EXIT_USAGE;
+    }
+    return 0;
+}
+
+void reseed_print_next_steps(const struct config *c, struct buf *out)
+{
+    buf_printf(out, "start %s now", config_self(c)->name);
+    if (c->n_members > 1) {
+        buf_append_str(out, ", and with empty data directories");
+        for (uint32_t i = 0; i < c->n_members; i++) {
+            if (i != c->self) {
+                buf_printf(out, " %s", c->members[i].name);
+            }
+        }
+        buf_append_str(out, ": it takes them in");
+    }
+    buf_append_str(out, "\n");
+}
+
+int reseed_exit_code(enum store_status st)
+{
+    switch (st) {
+    case STORE_OK:
+        return 0;
+    case STORE_CORRUPT:
+    case STORE_MISMATCH:
+        return EXIT_DATA;
+    case STORE_LOCKED:
+        return EXIT_UNAVAILABLE;
+    default:
+        return EXIT_IO;
+    }
+}

@@ -1,0 +1,270 @@
+/* See restore_backup.h. The file is read twice: all of it is checked before anything is written. Then its snapshots go
+ * into a new directory as if another node had sent them, and the node restores itself from there, as at any start. */
+#include "io/restore_backup.h"
+
+#include "communication/backup_codec.h"
+#include "communication/resp.h"
+#include "io/reseed_common.h"
+#include "io/staged_store.h"
+#include "io/server.h"
+#include "nodes/base_node/observability/inspection.h"
+#include "nodes/base_node/recovery/reseed.h"
+#include "nodes/base_node/recovery/node_restore.h"
+#include "nodes/node.h"
+#include "utils/alloc.h"
+#include "utils/assert.h"
+#include "utils/config.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <time.h>
+
+enum {
+    EXIT_USAGE = 2,
+    EXIT_DATA = 65,
+    EXIT_IO = 74,
+    SNAPSHOT_TERM_AT = 24 /* docs/internals/disk.md, "Snapshot files" */,
+    SNAPSHOT_HEAD_BYTES = 40
+};
+
+struct restoring {
+    FILE *in;
+    const char *name;
+    struct buf *report, *error;
+    struct config config;
+    struct node_options options;
+    struct staged_store staged;
+    struct backup_digest digest;
+    struct buf record;
+    struct backup_record r; /* the one that was read last */
+    uint64_t at;            /* of the next one in the file */
+    uint32_t groups, cluster_version;
+    uint64_t wall_ms, highest;
+    uint64_t *newest;            /* owned; by group: where in the file its data begin that count; 0: there are none */
+    struct buf created, members; /* of the cluster */
+};
+
+static int damaged(struct restoring *s, const char *why)
+{
+    buf_printf(s->error, "%s, offset %llu: %s", s->name, (unsigned long long)s->at, why);
+    return EXIT_DATA;
+}
+
+/* The next record into s->r. 0, or an exit code. */
+static int next_record(struct restoring *s)
+{
+    uint8_t head[BACKUP_HEAD_BYTES];
+    size_t got = fread(head, 1, sizeof head, s->in), size = got == sizeof head ? backup_record_size(head) : 0;
+    if (ferror(s->in)) {
+        buf_printf(s->error, "cannot read %s: %s", s->name, strerror(errno));
+        return EXIT_IO;
+    }
+    if (size == 0) {
+        return damaged(s, got == sizeof head ? s->at == 0 ? "it is no backup of Synaxis" : "a record is damaged"
+                                             : "the file ends here, in the middle: it was cut short");
+    }
+    buf_clear(&s->record);
+    buf_append(&s->record, head, sizeof head);
+    got = fread(buf_reserve(&s->record, size - sizeof head), 1, size - sizeof head, s->in);
+    s->record.len += got;
+    const char *why = got == size - sizeof head ? backup_get(buf_slice(&s->record), &s->r, &s->digest)
+                                                : "the file ends here, in the middle: it was cut short";
+    if (why != NULL) {
+        return damaged(s, why);
+    }
+    s->at += size;
+    return 0;
+}
+
+static int begin_reading(struct restoring *s)
+{
+    rewind(s->in);
+    s->at = 0;
+    backup_digest_begin(&s->digest);
+    int code = next_record(s);
+    return code == 0 && s->r.type != BACKUP_HEAD ? damaged(s, "it is no backup of Synaxis") : code;
+}
+
+/* All of the file, before anything is done with it. */
+static int check_file(struct restoring *s)
+{
+    int code = begin_reading(s);
+    if (code != 0) {
+        return code;
+    }
+    s->groups = s->r.groups;
+    if (s->groups == 0 || s->groups > NODE_GROUPS_MAX) {
+        return damaged(s, "it has an impossible number of groups");
+    }
+    s->newest = xcalloc(s->groups, sizeof *s->newest);
+    buf_append_slice(&s->created, s->r.fixed_settings);
+    buf_append_slice(&s->members, s->r.cluster);
+    s->cluster_version = s->r.cluster_version;
+    uint64_t at = s->at;
+    while ((code = next_record(s)) == 0 && s->r.type != BACKUP_END) {
+        if (s->r.type == BACKUP_HEAD || (s->r.type == BACKUP_GROUP && s->r.group >= s->groups)) {
+            return damaged(s, "a record stands in the wrong place");
+        }
+        if (s->r.type == BACKUP_GROUP) {
+            s->newest[s->r.group] = at;
+            s->highest = s->r.index > s->highest ? s->r.index : s->highest;
+        }
+        at = s->at;
+    }
+    s->wall_ms = s->r.wall_ms;
+    for (uint32_t g = 0; code == 0 && g < s->groups; g++) {
+        code = s->newest[g] == 0 ? damaged(s, "a group is missing") : 0;
+    }
+    return code == 0 && fgetc(s->in) != EOF ? damaged(s, "something follows the end") : code;
+}
+
+struct piece {
+    uint32_t group;
+    uint64_t index, term, offset;
+    struct buf data;
+};
+
+static enum store_status write_piece(struct restoring *s, struct piece *p, bool last)
+{
+    if (p->offset == 0 && p->data.len >= SNAPSHOT_HEAD_BYTES) {
+        p->term = le64_get(p->data.ptr + SNAPSHOT_TERM_AT);
+    }
+    enum store_status st =
+        store_snapshot_write_raw(s->staged.store, p->group, p->index, p->term, p->offset, buf_slice(&p->data), last);
+    if (st != STORE_OK) {
+        buf_printf(s->error, "%s: group %u cannot be written: %s", s->name, p->group,
+                   store_error(s->staged.store, STORE_UPKEEP));
+    }
+    p->offset += p->data.len;
+    buf_clear(&p->data);
+    return st;
+}
+
+/* One piece is held back: the last one of a group has to be known as such. */
+static int import(struct restoring *s)
+{
+    struct piece p = {.group = UINT32_MAX};
+    enum store_status st = STORE_OK;
+    int code = begin_reading(s);
+    while (code == 0 && st == STORE_OK && s->r.type != BACKUP_END) {
+        uint64_t at = s->at;
+        code = next_record(s);
+        bool other = s->r.type != BACKUP_DATA;
+        if (code == 0 && p.group != UINT32_MAX && p.data.len > 0) {
+            st = write_piece(s, &p, other);
+        }
+        if (code == 0 && s->r.type == BACKUP_GROUP) {
+            p.group = s->newest[s->r.group] == at ? s->r.group : UINT32_MAX;
+            p.index = s->r.index;
+            p.offset = 0;
+        } else if (code == 0 && s->r.type == BACKUP_DATA && p.group != UINT32_MAX) {
+            buf_append_slice(&p.data, s->r.data);
+        }
+    }
+    buf_fini(&p.data);
+    return code != 0 ? code : st != STORE_OK ? reseed_exit_code(st) : 0;
+}
+
+static int begin_cluster(struct restoring *s)
+{
+    uint64_t index;
+    int code = reseed_first_index(s->wall_ms, s->highest, &index, s->error);
+    if (code != 0) {
+        return code;
+    }
+    s->options.node_uuid = s->staged.recovered.node_uuid;
+    s->options.incarnation = s->staged.recovered.incarnation;
+    s->options.log_blocks = s->staged.recovered.blocks;
+    struct node *n = node_new(&s->options, &s->staged.recovered, 1, reseed_wall_ms());
+    node_reseed_begin(n, reseed_new_cluster_id(), index);
+    enum store_status st = node_restore(n, s->staged.store, &s->staged.recovered, s->error);
+    struct reseed renewal = {
+        .index = index, .backup_time_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->staged.store};
+    st = st == STORE_OK ? node_reseed(n, &renewal, s->staged.store, s->error) : st;
+    node_free(n);
+    return st == STORE_OK ? 0 : reseed_exit_code(st);
+}
+
+static int build_store(struct restoring *s)
+{
+    enum store_status st = staged_store_create(&s->staged, &s->config, s->error);
+    st = st == STORE_OK ? staged_store_open(&s->staged, &s->config, &s->options, s->error) : st;
+    int code = st == STORE_OK ? import(s) : reseed_exit_code(st);
+    if (code == 0) { /* once more: a start finds the snapshots */
+        staged_store_close(&s->staged);
+        st = staged_store_open(&s->staged, &s->config, &s->options, s->error);
+        code = st == STORE_OK ? begin_cluster(s) : reseed_exit_code(st);
+    }
+    st = staged_store_finish(&s->staged, code == 0, s->error);
+    return code == 0 ? reseed_exit_code(st) : code;
+}
+
+static void put_time(uint64_t wall_ms, char out[32])
+{
+    time_t t = (time_t)(wall_ms / 1000);
+    struct tm tm;
+    strftime(out, 32, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&t, &tm));
+}
+
+static void finish(struct restoring *s)
+{
+    fclose(s->in);
+    free(s->newest);
+    buf_fini(&s->created);
+    buf_fini(&s->members);
+    buf_fini(&s->record);
+}
+
+int inspect_backup(const char *file, struct buf *reply, struct buf *error)
+{
+    struct restoring s = {.in = fopen(file, "rbe"), .name = file, .error = error};
+    char made[32];
+    if (s.in == NULL) {
+        buf_printf(error, "cannot read %s: %s", file, strerror(errno));
+        return EXIT_IO;
+    }
+    int code = check_file(&s);
+    if (code == 0) {
+        put_time(s.wall_ms, made);
+        resp_map(reply, 6);
+        inspection_text(reply, "backup_of", buf_slice(&s.members));
+        inspection_text(reply, "made", slice_str(made));
+        inspection_number(reply, "cluster_version", s.cluster_version);
+        inspection_number(reply, "groups_of_cluster", s.groups);
+        inspection_number(reply, "bytes", s.at);
+        inspection_number(reply, "damaged", 0);
+    }
+    finish(&s);
+    return code;
+}
+
+int restore_backup(const char *file, int n, char *const *settings, struct buf *told, struct buf *error)
+{
+    struct restoring s = {.in = fopen(file, "rbe"), .name = file, .report = told, .error = error};
+    if (s.in == NULL) {
+        buf_printf(error, "cannot read %s: %s", file, strerror(errno));
+        return EXIT_IO;
+    }
+    umask(077);
+    int code = server_settings(n, settings, &s.config, error) ? check_file(&s) : EXIT_USAGE;
+    if (code == 0 && !config_adopt_fixed(&s.config, buf_slice(&s.created), error)) {
+        code = EXIT_USAGE;
+    }
+    if (code == 0) {
+        server_node_options(&s.config, &s.options);
+        node_reseed_options(&s.options, buf_slice(&s.created));
+        code = build_store(&s);
+    }
+    if (code == 0) {
+        char made[32];
+        put_time(s.wall_ms, made);
+        buf_printf(told, "%s begins a cluster with what %.*s had at %s\n", config_self(&s.config)->name,
+                   (int)s.members.len, (const char *)s.members.ptr, made);
+        reseed_print_next_steps(&s.config, told);
+    }
+    finish(&s);
+    config_fini(&s.config);
+    return code;
+}

@@ -1,0 +1,204 @@
+/* Seccomp by a list of what is refused, not of what is allowed: libuv, OpenSSL and the C library choose among system
+ * calls by version and machine, and a call that was forgotten in a list of allowed ones would end a node years later.
+ * Refused calls fail with EPERM. What the kernel offers of it is used: containers often allow no filter, and a node
+ * does not depend on it. */
+#include "io/sandbox.h"
+
+#include "utils/assert.h"
+
+#include <errno.h>
+#include <linux/audit.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#if defined __x86_64__ && defined __LP64__
+#define MACHINE AUDIT_ARCH_X86_64
+#elif defined __aarch64__ && defined __LP64__ && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+#define MACHINE AUDIT_ARCH_AARCH64
+#elif defined __riscv && __riscv_xlen == 64
+#define MACHINE AUDIT_ARCH_RISCV64
+#elif defined __s390x__
+#define MACHINE AUDIT_ARCH_S390X
+#elif defined __powerpc64__ && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+#define MACHINE AUDIT_ARCH_PPC64LE
+#endif
+
+/* The leak checker traces its own process, and reports are made readable by other programs. */
+#if defined __has_feature
+#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer) || __has_feature(memory_sanitizer)
+#define SANITIZED 1
+#endif
+#elif defined __SANITIZE_ADDRESS__ || defined __SANITIZE_THREAD__
+#define SANITIZED 1
+#endif
+
+void sandbox_disable_core_dumps(void)
+{
+    struct rlimit l;
+    /* A limit of 0 stops only core files: the kernel still pipes the dump to a program named in core_pattern. A limit
+     * of exactly 1 stops both. */
+    if (getrlimit(RLIMIT_CORE, &l) == 0) {
+        l.rlim_cur = 1;
+        if (setrlimit(RLIMIT_CORE, &l) == 0) {
+            return;
+        }
+    }
+    /* The hard limit is 0. This is the second choice because it also hides most of /proc/PID from the node's user. */
+    prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
+}
+
+bool sandbox_no_new_privileges(void)
+{
+    return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0;
+}
+
+#if defined MACHINE && !defined SANITIZED
+
+/* Asked thousands of times a second: older kernels walk the whole filter for each. */
+static const uint32_t HOT_SYSCALLS[] = {__NR_epoll_pwait, __NR_read,     __NR_write,   __NR_writev, __NR_futex,
+                                        __NR_fdatasync,   __NR_pwrite64, __NR_pwritev, __NR_sendto, __NR_recvfrom};
+
+static const uint32_t REFUSED[] = {
+    /* other programs, and other processes' memory */
+    __NR_execve,
+    __NR_execveat,
+    __NR_ptrace,
+    __NR_process_vm_readv,
+    __NR_process_vm_writev,
+    __NR_kcmp,
+    438 /* pidfd_getfd; from 424 on numbers are alike everywhere */,
+    /* what is mounted where, and namespaces */
+    __NR_mount,
+    __NR_umount2,
+    __NR_pivot_root,
+    __NR_chroot,
+    __NR_unshare,
+    __NR_setns,
+    428 /* open_tree */,
+    429 /* move_mount */,
+    430 /* fsopen */,
+    431 /* fsconfig */,
+    432 /* fsmount */,
+    433 /* fspick */,
+    442 /* mount_setattr */,
+    __NR_mknodat,
+    __NR_open_by_handle_at,
+    __NR_fanotify_init,
+    __NR_quotactl,
+    __NR_acct,
+    /* the kernel: its programs, modules, keys, counters and log */
+    __NR_bpf,
+    __NR_perf_event_open,
+    __NR_userfaultfd,
+    __NR_init_module,
+    __NR_finit_module,
+    __NR_delete_module,
+    __NR_kexec_load,
+    __NR_add_key,
+    __NR_request_key,
+    __NR_keyctl,
+    __NR_syslog,
+    __NR_personality,
+    /* the machine */
+    __NR_reboot,
+    __NR_swapon,
+    __NR_swapoff,
+    __NR_settimeofday,
+    __NR_clock_settime,
+    __NR_adjtimex,
+    __NR_clock_adjtime,
+    __NR_sethostname,
+    __NR_setdomainname,
+    __NR_vhangup,
+};
+enum {
+    N_HOT_SYSCALLS = sizeof HOT_SYSCALLS / sizeof *HOT_SYSCALLS,
+    N_REFUSED = sizeof REFUSED / sizeof *REFUSED,
+    FILTER_MAX = 8 + 2 * (N_HOT_SYSCALLS + N_REFUSED)
+};
+
+struct program {
+    struct sock_filter steps[FILTER_MAX];
+    unsigned short n;
+};
+
+static void step(struct program *p, struct sock_filter s)
+{
+    syn_assert(p->n < FILTER_MAX);
+    p->steps[p->n++] = s;
+}
+
+/* If the value that was loaded is `is`, the answer is `then`. */
+static void add_rule(struct program *p, uint32_t is, uint32_t then)
+{
+    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, is, 0, 1));
+    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, then));
+}
+
+static void write_program(struct program *p)
+{
+    const uint32_t no = SECCOMP_RET_ERRNO | EPERM;
+    step(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)));
+    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, MACHINE, 1, 0));
+    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no)); /* the same calls have other numbers there */
+    step(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)));
+#if defined __x86_64__
+    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 0x40000000, 0, 1)); /* x32 */
+    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no));
+#endif
+    for (uint32_t i = 0; i < N_HOT_SYSCALLS; i++) {
+        add_rule(p, HOT_SYSCALLS[i], SECCOMP_RET_ALLOW);
+    }
+    for (uint32_t i = 0; i < N_REFUSED; i++) {
+        add_rule(p, REFUSED[i], no);
+    }
+    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
+}
+
+/* Without SPEC_ALLOW older kernels slow the whole process down, against code that this one does not run. */
+static bool install_filter(void)
+{
+    struct program p = {.n = 0};
+    write_program(&p);
+    struct sock_fprog filter = {.len = p.n, .filter = p.steps};
+    const unsigned long all = SECCOMP_FILTER_FLAG_TSYNC;
+    return syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, all | SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0 ||
+           (errno == EINVAL && syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, all, &filter) == 0);
+}
+
+bool sandbox_filter_syscalls(char *message, size_t size)
+{
+    if (!sandbox_no_new_privileges()) {
+        snprintf(message, size, "this system lets no process give up new privileges (%s): the node goes on without it",
+                 strerror(errno));
+        return false;
+    }
+    if (!install_filter()) {
+        snprintf(message, size,
+                 "no new privileges; this system takes no filter of system calls (%s), and the node goes on without it",
+                 strerror(errno));
+        return false;
+    }
+    snprintf(message, size,
+             "no new privileges, and %d system calls that a node never needs are refused (SECCOMP=off allows them)",
+             N_REFUSED);
+    return true;
+}
+
+#else
+
+bool sandbox_filter_syscalls(char *message, size_t size)
+{
+    snprintf(message, size, "%s system calls are not filtered in this build",
+             sandbox_no_new_privileges() ? "no new privileges;" : "nothing was given up:");
+    return false;
+}
+
+#endif

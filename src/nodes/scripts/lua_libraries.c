@@ -1,0 +1,143 @@
+/* Everything that a script finds: Lua's libraries without what reaches beyond the state, and ours. It is made once;
+ * every run begins with a copy of it, so that nothing of another run is seen, and memory is counted alike everywhere.
+ */
+#include <lualib.h>
+
+#include <string.h>
+
+#include "nodes/scripts/engine.h"
+#include "nodes/scripts/lua_internals.h"
+#include "nodes/scripts/metered_core.h"
+#include "utils/assert.h"
+
+int luaopen_bit(lua_State *L);
+int luaopen_cjson(lua_State *L);
+
+enum { HOOK_INSTRUCTIONS = 50 };
+
+/* What Redis has none of, or reads files and standard output. */
+static const char *const NO_GLOBALS[] = {"dofile", "getfenv", "loadfile", "newproxy", "print", "setfenv"};
+
+static int no_such_global(lua_State *L)
+{
+    return luaL_error(L, "Script attempted to access nonexistent global variable '%s'",
+                      lua_isstring(L, 2) ? lua_tostring(L, 2) : luaL_typename(L, 2));
+}
+
+/* Lua collects garbage bit by bit, and with large objects too slowly for the memory that there is; then it is done at
+ * once. */
+static void collect(lua_State *L, struct meter *m)
+{
+    if (!m->gc_running) {
+        m->gc_running = true;
+        m->collect_at = SCRIPT_MEMORY_BYTES / 2;
+        lua_gc(L, LUA_GCRESTART, 0);
+        return;
+    }
+    meter_charge(arena_used(m->arena) / 4);
+    lua_gc(L, LUA_GCCOLLECT, 0);
+    size_t used = arena_used(m->arena), half = SCRIPT_MEMORY_BYTES / 2;
+    m->collect_at = used < half / 2 ? half : used + (SCRIPT_MEMORY_BYTES - used) / 2;
+}
+
+static void on_instructions(lua_State *L, lua_Debug *at)
+{
+    (void)at;
+    meter_charge(HOOK_INSTRUCTIONS * WORK_INSTRUCTION);
+    if (arena_used(meter->arena) > meter->collect_at) {
+        collect(L, meter);
+    }
+    if (lua_gethookcount(L) != HOOK_INSTRUCTIONS) {
+        lua_sethook(L, on_instructions, LUA_MASKCOUNT, HOOK_INSTRUCTIONS);
+    }
+}
+
+static void open_one(lua_State *L, const char *name, lua_CFunction open)
+{
+    lua_pushcfunction(L, open);
+    lua_pushstring(L, name);
+    lua_call(L, 1, 1);
+    if (name[0] != '\0' && lua_istable(L, -1)) {
+        lua_setglobal(L, name);
+    }
+    lua_settop(L, 0);
+}
+
+static void change_one(lua_State *L, const char *name, void (*change)(lua_State *L))
+{
+    lua_getglobal(L, name);
+    change(L);
+    lua_settop(L, 0);
+}
+
+static int open_all(lua_State *L)
+{
+    static const luaL_Reg libraries[] = {
+        {"", luaopen_base},   {"table", luaopen_table}, {"string", luaopen_string},     {"math", luaopen_math},
+        {"bit", luaopen_bit}, {"cjson", luaopen_cjson}, {"cmsgpack", luaopen_cmsgpack}, {"struct", luaopen_struct}};
+    for (size_t i = 0; i < sizeof libraries / sizeof libraries[0]; i++) {
+        open_one(L, libraries[i].name, libraries[i].func);
+    }
+    base_open(L);
+    redis_open(L);
+    change_one(L, "bit", bit_open);
+    change_one(L, "math", random_open);
+    change_one(L, "string", strings_open);
+    for (size_t i = 0; i < sizeof NO_GLOBALS / sizeof NO_GLOBALS[0]; i++) {
+        lua_pushnil(L);
+        lua_setglobal(L, NO_GLOBALS[i]);
+    }
+    lua_pushboolean(L, 0); /* their places: each run puts its own there */
+    lua_setglobal(L, "KEYS");
+    lua_pushboolean(L, 0);
+    lua_setglobal(L, "ARGV");
+    lua_createtable(L, 0, 1);
+    lua_pushcfunction(L, no_such_global);
+    lua_setfield(L, -2, "__index");
+    lua_setmetatable(L, LUA_GLOBALSINDEX);
+    return 0;
+}
+
+/* lua_internals.h says where Lua keeps things; this library says so too. */
+static void check_internals(lua_State *L)
+{
+    lua_createtable(L, 5, 3);
+    const struct lua_table *t = lua_topointer(L, -1);
+    syn_assert(t->type == LUA_TTABLE && t->log2_nodes == 2 && t->array_size == 5 && t->metatable == NULL);
+    lua_pushliteral(L, "a text of 20 letters");
+    const char *letters = lua_tostring(L, -1);
+    const struct lua_string *text = (const void *)(letters - sizeof *text);
+    lua_pushnumber(L, 7.5);
+    lua_rawset(L, -3);
+    syn_assert(text->type == LUA_TSTRING && text->size == 20);
+    const struct lua_node *n = &t->nodes[text->hash & 3];
+    syn_assert(n->key == (uintptr_t)text && n->key_type == LUA_TSTRING && n->value.as.number == 7.5 && n->next == NULL);
+    const struct lua_thread *thread = (const void *)L;
+    syn_assert(thread->top == thread->stack + 2 && thread->base == thread->top - 1 && thread->c_calls == 0);
+    syn_assert(thread->global->strings_size > 0 && thread->global->strings_used < 4096);
+    lua_settop(L, 0);
+}
+
+static int panic(lua_State *L)
+{
+    (void)L;
+    meter_abort(SCRIPT_PANICKED);
+}
+
+lua_State *libraries_open(struct meter *m)
+{
+    m->left = INT64_MAX;
+    meter = m;
+    int why = setjmp(m->abort_jump);
+    syn_assert(why == SCRIPT_NOT_ABORTED);
+    lua_State *L = lua_newstate(metered_lua_alloc, NULL);
+    syn_assert(L != NULL);
+    lua_atpanic(L, panic);
+    check_internals(L);
+    syn_assert(lua_cpcall(L, (lua_CFunction)(void (*)(void))open_all, NULL) == 0);
+    lua_gc(L, LUA_GCCOLLECT, 0);
+    lua_gc(L, LUA_GCSTOP, 0);
+    lua_sethook(L, on_instructions, LUA_MASKCOUNT, HOOK_INSTRUCTIONS);
+    meter = NULL;
+    return L;
+}

@@ -1,0 +1,224 @@
+/* string.find, match, gmatch and gsub (reference manual of Lua 5.1, section 5.4), over our own patterns. */
+#include <limits.h>
+
+#include "nodes/scripts/engine.h"
+#include "nodes/scripts/lua_patterns.h"
+
+static slice_t text_arg(lua_State *L, int index)
+{
+    size_t size = 0;
+    const char *text = luaL_checklstring(L, index, &size);
+    return slice_of(text, size);
+}
+
+static struct matcher matcher_of(lua_State *L, slice_t text)
+{
+    return (struct matcher){.L = L, .text = text.ptr, .text_end = text.ptr + text.len};
+}
+
+static const uint8_t *match_at(struct matcher *m, const uint8_t *s, const uint8_t *pattern)
+{
+    m->captured = 0;
+    m->depth = 0;
+    return pattern_match(m, s, pattern);
+}
+
+/* Argument 3: where to begin, from 1, or from the end when negative. */
+static size_t start_arg(lua_State *L, size_t size)
+{
+    lua_Integer at = luaL_optinteger(L, 3, 1);
+    if (at < 0) {
+        at = at < -(lua_Integer)size ? 0 : at + (lua_Integer)size + 1;
+    }
+    return at <= 0 ? 0 : (size_t)at - 1 > size ? size : (size_t)at - 1;
+}
+
+static int find_plain(lua_State *L, slice_t text, slice_t wanted, size_t start)
+{
+    meter_charge(WORK_CALL + (text.len - start) / 2 + wanted.len);
+    const uint8_t *found =
+        wanted.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, wanted.ptr, wanted.len);
+    if (found == NULL) {
+        lua_pushnil(L);
+        return 1;
+    }
+    lua_pushinteger(L, found - text.ptr + 1);
+    lua_pushinteger(L, found - text.ptr + (ptrdiff_t)wanted.len);
+    return 2;
+}
+
+static int search(lua_State *L, bool finds)
+{
+    slice_t text = text_arg(L, 1), wanted = text_arg(L, 2);
+    size_t start = start_arg(L, text.len);
+    if (finds && (lua_toboolean(L, 4) || strpbrk((const char *)wanted.ptr, "^$*+?.([%-") == NULL)) {
+        return find_plain(L, text, wanted, start);
+    }
+    struct matcher m = matcher_of(L, text);
+    bool is_anchored = wanted.ptr[0] == '^';
+    const uint8_t *pattern = wanted.ptr + is_anchored;
+    for (const uint8_t *s = text.ptr + start; s <= m.text_end; s++) {
+        const uint8_t *end = match_at(&m, s, pattern);
+        if (end != NULL && finds) {
+            lua_pushinteger(L, s - text.ptr + 1);
+            lua_pushinteger(L, end - text.ptr);
+            return 2 + pattern_push_all(&m, NULL, NULL);
+        }
+        if (end != NULL) {
+            return pattern_push_all(&m, s, end);
+        }
+        if (is_anchored) {
+            break;
+        }
+    }
+    lua_pushnil(L);
+    return 1;
+}
+
+static int string_find(lua_State *L)
+{
+    return search(L, true);
+}
+static int string_match(lua_State *L)
+{
+    return search(L, false);
+}
+
+/* Upvalues: text, pattern, where to go on. */
+static int gmatch_next(lua_State *L)
+{
+    slice_t text = text_arg(L, lua_upvalueindex(1)), wanted = text_arg(L, lua_upvalueindex(2));
+    struct matcher m = matcher_of(L, text);
+    for (const uint8_t *s = text.ptr + lua_tointeger(L, lua_upvalueindex(3)); s <= m.text_end; s++) {
+        const uint8_t *end = match_at(&m, s, wanted.ptr);
+        if (end != NULL) {
+            lua_pushinteger(L, end - text.ptr + (end == s));
+            lua_replace(L, lua_upvalueindex(3));
+            return pattern_push_all(&m, s, end);
+        }
+    }
+    return 0;
+}
+
+static int string_gmatch(lua_State *L)
+{
+    text_arg(L, 1);
+    text_arg(L, 2);
+    lua_settop(L, 2);
+    lua_pushinteger(L, 0);
+    lua_pushcclosure(L, gmatch_next, 3);
+    return 1;
+}
+
+/* Argument 3 as a text, in which %0 to %9 are captures. */
+static void add_template(struct matcher *m, struct buf *out, const uint8_t *from, const uint8_t *to)
+{
+    slice_t template = text_arg(m->L, 3);
+    meter_charge(template.len);
+    for (size_t i = 0; i < template.len; i++) {
+        uint8_t c = template.ptr[i];
+        if (c != '%') {
+            text_add(out, &c, 1);
+            continue;
+        }
+        c = template.ptr[++i]; /* behind the last is a zero, which Lua adds too */
+        if (c < '0' || c > '9') {
+            text_add(out, &c, 1);
+        } else if (c == '0') {
+            text_add(out, from, (size_t)(to - from));
+        } else {
+            pattern_push(m, c - '1', from, to);
+            slice_t captured = text_arg(m->L, -1);
+            text_add(out, captured.ptr, captured.len);
+            lua_pop(m->L, 1);
+        }
+    }
+}
+
+/* What stands for a match. */
+static void add_replacement(struct matcher *m, struct buf *out, const uint8_t *from, const uint8_t *to)
+{
+    lua_State *L = m->L;
+    int type = lua_type(L, 3);
+    if (type == LUA_TSTRING || type == LUA_TNUMBER) {
+        add_template(m, out, from, to);
+        return;
+    }
+    if (type == LUA_TTABLE) {
+        pattern_push(m, 0, from, to);
+        lua_gettable(L, 3);
+    } else {
+        lua_pushvalue(L, 3);
+        lua_call(L, pattern_push_all(m, from, to), 1);
+    }
+    if (!lua_toboolean(L, -1)) {
+        text_add(out, from, (size_t)(to - from));
+    } else if (lua_isstring(L, -1)) {
+        slice_t value = text_arg(L, -1);
+        text_add(out, value.ptr, value.len);
+    } else {
+        luaL_error(L, "invalid replacement value (a %s)", luaL_typename(L, -1));
+    }
+    lua_pop(L, 1);
+}
+
+static int string_gsub(lua_State *L)
+{
+    slice_t text = text_arg(L, 1), wanted = text_arg(L, 2);
+    int type = lua_type(L, 3), max = luaL_optint(L, 4, text.len < INT_MAX ? (int)text.len + 1 : INT_MAX), n = 0;
+    luaL_argcheck(L, type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TFUNCTION || type == LUA_TTABLE, 3,
+                  "string/function/table expected");
+    struct matcher m = matcher_of(L, text);
+    struct buf *out = &script_running()->text;
+    size_t start = out->len;
+    bool is_anchored = wanted.ptr[0] == '^';
+    const uint8_t *s = text.ptr;
+    while (n < max) {
+        const uint8_t *end = match_at(&m, s, wanted.ptr + is_anchored);
+        if (end != NULL) {
+            n++;
+            add_replacement(&m, out, s, end);
+        }
+        if (end != NULL && end > s) {
+            s = end;
+        } else if (s < m.text_end) {
+            text_add(out, s++, 1);
+        } else {
+            break;
+        }
+        if (is_anchored) {
+            break;
+        }
+    }
+    text_add(out, s, (size_t)(m.text_end - s));
+    text_push(L, out, start);
+    lua_pushinteger(L, n);
+    return 2;
+}
+
+void text_add(struct buf *out, const void *bytes, size_t size)
+{
+    meter_charge(WORK_CALL + size / 16);
+    if (out->len + size > SCRIPT_MEMORY_BYTES) {
+        meter_abort(SCRIPT_OUT_OF_MEMORY);
+    }
+    buf_append(out, bytes, size);
+}
+
+void text_push(lua_State *L, struct buf *out, size_t from)
+{
+    lua_pushlstring(L, out->len > from ? (const char *)out->ptr + from : "", out->len - from);
+    out->len = from;
+}
+
+void strings_open(lua_State *L)
+{
+    static const luaL_Reg functions[] = {{"find", string_find},    {"match", string_match}, {"gmatch", string_gmatch},
+                                         {"gfind", string_gmatch}, {"gsub", string_gsub},   {NULL, NULL}};
+    for (const luaL_Reg *f = functions; f->name != NULL; f++) {
+        lua_pushcfunction(L, f->func);
+        lua_setfield(L, -2, f->name);
+    }
+    lua_pushnil(L);
+    lua_setfield(L, -2, "dump"); /* bytecode, which nothing here reads */
+}

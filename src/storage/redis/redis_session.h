@@ -1,0 +1,58 @@
+/* One process's ownership of its node's place in Redis (docs/internals/redis-store.md, "Calls").
+ *
+ * The session numbers the writes, repeats calls that got no answer, and tells a Redis that must be waited for from one
+ * that has lost data. redis_files.c builds the file operations on it. One thread per lane may call it at a time. */
+#ifndef SYN_STORAGE_REDIS_REDIS_SESSION_H
+#define SYN_STORAGE_REDIS_REDIS_SESSION_H
+
+#include "storage/redis/redis_files.h"
+
+#include <stdatomic.h>
+
+enum { REDIS_PAGES_AT_ONCE = 16, REDIS_ARGUMENTS_MAX = 16 + 3 * (REDIS_PAGES_AT_ONCE + 1), REDIS_SHA_BYTES = 64 };
+
+struct redis_session {
+    struct redis_link link;
+    const struct redis_witness *witness;
+    char namespace_key[192], token[24];
+    struct redis_position claimed;       /* The place right after this process took it. */
+    char sha[2][REDIS_SHA_BYTES];        /* The SHA-1 hashes of store_script_read and store_script_write. */
+    bool starting;                       /* See redis_files_options.starting. */
+    _Atomic uint64_t calls[REDIS_LANES]; /* Counts beginnings and ends of calls, so it is odd during one. */
+    _Atomic uint64_t done[REDIS_LANES];  /* The number of the last write that was answered. */
+    atomic_flag failing;                 /* A thread is writing `failure` and `why`. */
+    _Atomic bool failed;                 /* They are complete, and every later call fails. */
+    int failure;
+    char why[400];
+};
+
+/* One operation of store_script_read or store_script_write. Its arguments are borrowed until it has run. */
+struct redis_command {
+    slice_t argv[REDIS_ARGUMENTS_MAX];
+    size_t argc, numbers_used;
+    char numbers[24 * REDIS_ARGUMENTS_MAX];
+    bool write;
+};
+
+void redis_command_begin(struct redis_command *c, bool write, const char *operation);
+void redis_command_add(struct redis_command *c, slice_t argument);
+void redis_command_add_number(struct redis_command *c, uint64_t value);
+
+/* Checks the server and takes the place. `s` must be zeroed. The results are those of redis_files_open. */
+enum store_status redis_session_open(struct redis_session *s, const struct redis_link *link,
+                                     const struct redis_files_options *o, struct buf *warnings, struct buf *error);
+
+/* Runs the command exactly once, and appends its result to `out` unless that is NULL. Returns 0, -ENOENT if the file
+ * does not exist, -ENOSPC if the write was refused and can never take effect, or the session's final failure. */
+int redis_session_run(struct redis_session *s, struct redis_command *c, struct buf *out);
+
+/* Returns how many more bytes Redis accepts, or UINT64_MAX if it has no limit or does not say. */
+uint64_t redis_session_room(struct redis_session *s);
+
+/* Fails the session because of a malformed answer, and returns -EIO. */
+int redis_session_bad_reply(struct redis_session *s);
+
+/* Explains an error that a function of the session has returned. */
+const char *redis_session_why(struct redis_session *s, int err);
+
+#endif

@@ -1,0 +1,125 @@
+/* See store_scripts.h. The hash KEYS[1] has the fields
+ *
+ *   owner          number of the process that may write, a dash, and its token
+ *   write1 write2  how many writes each lane of that process has done
+ *   absent1 absent2  the last write of each lane that did not find its file
+ *   id             random, and constant until the place is deleted; version 0.4 neither sets nor reads it
+ *   lost           set once something was missing: nobody takes the place until a person has looked
+ *   f:NAME         the id of the file NAME
+ *   s:ID           its length in bytes
+ *
+ * and KEYS[1]:ID:PAGE the bytes of a page, as far as they were written: the rest are zeros. */
+#include "storage/redis/store_scripts.h"
+
+#define STATE                                                                                                          \
+    "local place = KEYS[1]\n"                                                                                          \
+    "local function state()\n"                                                                                         \
+    "  local f = redis.call('HMGET', place, 'id', 'owner', 'write1', 'write2', 'lost')\n"                              \
+    "  return table.concat({f[1] or '-', f[2] or '-', f[3] or '0', f[4] or '0', f[5] and '1' or '0'}, ' ')\n"          \
+    "end\n"
+
+/* Redis checks its memory limit only until a script has run its first write command. This one deletes nothing. */
+#define IGNORE_MEMORY_LIMIT "redis.call('HDEL', place, '')\n"
+
+/* An owner that is older than this process, or none, can only be what an older copy of the data says. */
+#define CHECK                                                                                                          \
+    "local owner, lane, number = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])\n"                                      \
+    "local has = redis.call('HMGET', place, 'owner', 'write' .. lane, 'write' .. (3 - lane), 'lost')\n"                \
+    "local function order(o) return tonumber(string.match(o or '0', '^%d+')) end\n"                                    \
+    "if has[1] ~= owner and order(has[1]) > order(owner) then return 'T' end\n"                                        \
+    "local done = tonumber(has[2] or -1)\n"                                                                            \
+    "local function lost() return 'L' .. state() end\n"                                                                \
+    "if has[1] ~= owner or has[4] or tonumber(has[3] or -1) < tonumber(ARGV[4]) then return lost() end\n"              \
+    "if done > number then return 'S' end\n"                                                                           \
+    "local what, a, b, c = ARGV[6], ARGV[7], ARGV[8], ARGV[9]\n"
+
+const char store_script_read[] = STATE CHECK
+    "if done ~= number then return lost() end\n"
+    "if what == 'find' then\n"
+    "  local id = redis.call('HGET', place, 'f:' .. a)\n"
+    "  return id and '+' .. id or '0'\n"
+    "elseif what == 'size' then\n"
+    "  local size = redis.call('HGET', place, 's:' .. a)\n"
+    "  return size and '+' .. size or '0'\n"
+    "elseif what == 'list' then\n"
+    "  local names = {}\n"
+    "  for _, field in ipairs(redis.call('HKEYS', place)) do\n"
+    "    if string.sub(field, 1, 2) == 'f:' then names[#names + 1] = string.sub(field, 3) end\n"
+    "  end\n"
+    "  table.sort(names)\n"
+    "  return '+' .. table.concat(names, '\\n')\n"
+    "end\n"
+    "local page, from, upto = tonumber(b), tonumber(c), tonumber(ARGV[10])\n" /* of one page: bytes [from, upto) */
+    "local size = redis.call('HGET', place, 's:' .. a)\n"
+    "if not size then return lost() end\n"
+    "return '+' .. size .. ' ' .. redis.call('GETRANGE', place .. ':' .. a .. ':' .. page, from, upto - 1)\n";
+
+/* The first change is one that Redis refuses when it has no memory left, unless the whole gives some back: after the
+ * first it refuses none. */
+const char store_script_write[] = STATE CHECK
+    "if done == number then\n" /* The answer was lost, not the write. */
+    "  return redis.call('HGET', place, 'absent' .. lane) == ARGV[3] and '0' or '+'\n"
+    "end\n"
+    "if done ~= number - 1 then return lost() end\n"
+    "if ARGV[5] == '1' then " IGNORE_MEMORY_LIMIT "end\n"
+    "local function absent()\n" /* It uses up its number, so that a late copy cannot find a newer file of that name. */
+    IGNORE_MEMORY_LIMIT "  redis.call('HSET', place, 'write' .. lane, ARGV[3], 'absent' .. lane, ARGV[3])\n"
+    "  return '0'\n"
+    "end\n"
+    "local function page(id, n) return place .. ':' .. id .. ':' .. n end\n"
+    "local function remove(id, from, size, bytes)\n"
+    "  for n = from, math.ceil(size / bytes) - 1 do redis.call('UNLINK', page(id, n)) end\n"
+    "end\n"
+    "if what == 'put' then\n" /* id, new length, then page, offset, bytes ... */
+    "  for i = 9, #ARGV, 3 do redis.call('SETRANGE', page(a, ARGV[i]), ARGV[i + 1], ARGV[i + 2]) end\n"
+    "  if tonumber(b) > tonumber(redis.call('HGET', place, 's:' .. a) or 0) then redis.call('HSET', place, 's:' .. a, "
+    "b) end\n"
+    "elseif what == 'make' then\n" /* name, id */
+    "  redis.call('HSET', place, 'f:' .. a, b, 's:' .. b, 0)\n"
+    "elseif what == 'cut' then\n" /* id, length, page size */
+    "  local size, bytes = tonumber(redis.call('HGET', place, 's:' .. a)), tonumber(c)\n"
+    "  local to = tonumber(b)\n"
+    "  if to < size then\n"
+    "    local last = math.floor(to / bytes)\n"
+    "    local kept = to % bytes > 0 and redis.call('GETRANGE', page(a, last), 0, to % bytes - 1) or ''\n"
+    "    remove(a, last, size, bytes)\n"
+    "    if kept ~= '' then redis.call('SET', page(a, last), kept) end\n"
+    "  end\n"
+    "  redis.call('HSET', place, 's:' .. a, b)\n"
+    "elseif what == 'name' then\n" /* from, to, page size */
+    "  local id, old = redis.call('HGET', place, 'f:' .. a), redis.call('HGET', place, 'f:' .. b)\n"
+    "  if not id then return absent() end\n"
+    "  redis.call('HDEL', place, 'f:' .. a)\n"
+    "  redis.call('HSET', place, 'f:' .. b, id)\n"
+    "  if old and old ~= id then\n"
+    "    remove(old, 0, tonumber(redis.call('HGET', place, 's:' .. old)), tonumber(c))\n"
+    "    redis.call('HDEL', place, 's:' .. old)\n"
+    "  end\n"
+    "elseif what == 'drop' then\n" /* name, page size */
+    "  local id = redis.call('HGET', place, 'f:' .. a)\n"
+    "  if not id then return absent() end\n"
+    "  redis.call('HDEL', place, 'f:' .. a)\n"
+    "  remove(id, 0, tonumber(redis.call('HGET', place, 's:' .. id)), tonumber(b))\n"
+    "  redis.call('HDEL', place, 's:' .. id)\n"
+    "end\n"
+    "redis.call('HSET', place, 'write' .. lane, number)\n"
+    "return '+'\n";
+
+const char store_script_state[] = STATE "return '+' .. state()\n";
+
+/* The previous owner may still be writing, so more writes than were seen are fine. Fewer mean a failover. */
+const char store_script_claim[] = STATE
+    "local fields = '^%S+ (%S+) (%d+) (%d+) (%d)$'\n"
+    "local owner, write1, write2, lost = string.match(state(), fields)\n"
+    "local seen, seen1, seen2 = string.match(ARGV[1], fields)\n"
+    "if lost == '1' then return 'S' end\n"
+    "if owner == ARGV[2] then return '+' end\n"
+    "if owner ~= seen or tonumber(write1) < tonumber(seen1) or tonumber(write2) < tonumber(seen2) then\n"
+    "  return 'S'\n"
+    "end\n" IGNORE_MEMORY_LIMIT
+    "redis.call('HSET', place, 'id', ARGV[3], 'owner', ARGV[2], 'write1', 0, 'write2', 0, 'absent1', 0, 'absent2', 0)\n"
+    "return '+'\n";
+
+const char store_script_mark_lost[] = STATE "if state() ~= ARGV[1] then return 'S' end\n" IGNORE_MEMORY_LIMIT
+                                            "redis.call('HSET', place, 'lost', ARGV[2])\n"
+                                            "return '+'\n";

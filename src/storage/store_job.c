@@ -1,0 +1,79 @@
+/* See store_job.h. */
+#include "storage/store_job.h"
+
+#include "utils/alloc.h"
+#include "utils/assert.h"
+
+#include <stdlib.h>
+
+static bool gather(void *arg, slice_t piece)
+{
+    buf_append_slice(arg, piece);
+    return true;
+}
+
+/* Of each group which log index is not needed, or which files are. */
+static enum store_status run_numbers(struct store *s, const struct store_job *j)
+{
+    size_t n = j->data.len / 8;
+    uint64_t *v = xcalloc(n + 1, sizeof *v);
+    for (size_t i = 0; i < n; i++) {
+        v[i] = le64_get(j->data.ptr + 8 * i);
+    }
+    enum store_status st = j->kind == JOB_TRIM ? store_trim(s, v) : store_backlog_keep(s, j->group, v, n);
+    free(v);
+    return st;
+}
+
+/* The answer takes the place of what data was. */
+static enum store_status run_read(struct store *s, struct store_job *j)
+{
+    buf_clear(&j->data);
+    switch (j->kind) {
+    case JOB_READ_RAW:
+        return store_snapshot_read_raw(s, j->group, j->index, j->offset, j->max, &j->data, &j->last);
+    case JOB_SNAPSHOT_READ:
+        return store_snapshot_read(s, j->group, j->index, j->offset, j->max, &j->data);
+    case JOB_LOAD:
+        return store_snapshot_load(s, j->group, j->index, gather, &j->data);
+    case JOB_LOG_READ:
+        j->max = 0;
+        return store_log_read(s, j->group, j->index, j->offset, &j->data, &j->max);
+    default:
+        return store_backlog_read(s, j->group, j->index, j->offset, j->max, &j->data);
+    }
+}
+
+static enum store_status run(struct store *s, struct store_job *j)
+{
+    slice_t data = buf_slice(&j->data);
+    switch (j->kind) {
+    case JOB_SNAPSHOT_WRITE:
+        return store_snapshot_write(s, j->group, j->index, j->term, j->offset, data, j->last);
+    case JOB_WRITE_RAW:
+        return store_snapshot_write_raw(s, j->group, j->index, j->term, j->offset, data, j->last);
+    case JOB_ATTACH:
+        return store_snapshot_attach(s, j->group, j->index, data);
+    case JOB_BACKLOG_WRITE:
+        return store_backlog_write(s, j->group, j->index, j->offset, data);
+    case JOB_DROP:
+        return store_drop(s, j->group);
+    case JOB_CLUSTER_META:
+        return store_cluster_meta_write(s, data, j->last);
+    case JOB_TRIM:
+    case JOB_BACKLOG_KEEP:
+        return run_numbers(s, j);
+    case JOB_READ_RAW:
+    case JOB_SNAPSHOT_READ:
+    case JOB_LOAD:
+    case JOB_LOG_READ:
+    case JOB_BACKLOG_READ:
+        return run_read(s, j);
+    }
+    SYN_UNREACHABLE();
+}
+
+void store_job_run(struct store *s, struct store_job *j)
+{
+    j->status = run(s, j);
+}

@@ -1,0 +1,158 @@
+/* Certificates with keys on the curve P-256, which every client takes and a node signs with in a tenth of a
+ * millisecond. */
+#include "tls/cert_generate.h"
+
+#include "tls/tls_context_internal.h"
+#include "utils/assert.h"
+
+#include <openssl/ec.h>
+#include <openssl/pem.h>
+#include <openssl/rand.h>
+#include <openssl/x509v3.h>
+#include <string.h>
+
+enum { DAY_S = 24 * 60 * 60, SERIAL_BYTES = 16, AGO_S = 60 * 60 /* clocks differ */ };
+
+static void put_extension(X509 *x, X509 *issuer, int nid, const char *value)
+{
+    X509V3_CTX c;
+    X509V3_set_ctx(&c, issuer, x, NULL, NULL, 0);
+    X509_EXTENSION *e = X509V3_EXT_conf_nid(NULL, &c, nid, value);
+    syn_assert(e != NULL && X509_add_ext(x, e, -1) == 1);
+    X509_EXTENSION_free(e);
+}
+
+static X509 *certificate_new(EVP_PKEY *key, const char *common_name, uint32_t days)
+{
+    X509 *x = X509_new();
+    uint8_t serial[SERIAL_BYTES];
+    syn_assert(x != NULL && RAND_bytes(serial, sizeof serial) == 1);
+    serial[0] &= 0x7f; /* a positive number */
+    BIGNUM *number = BN_bin2bn(serial, sizeof serial, NULL);
+    BN_to_ASN1_INTEGER(number, X509_get_serialNumber(x));
+    BN_free(number);
+    X509_set_version(x, 2);
+    X509_gmtime_adj(X509_getm_notBefore(x), -AGO_S);
+    X509_gmtime_adj(X509_getm_notAfter(x), (long)days * DAY_S);
+    X509_set_pubkey(x, key);
+    X509_NAME_add_entry_by_NID(X509_get_subject_name(x), NID_commonName, MBSTRING_ASC, (const uint8_t *)common_name, -1,
+                               -1, 0);
+    return x;
+}
+
+static void drain_bio(BIO *b, struct buf *out)
+{
+    char *text;
+    long len = BIO_get_mem_data(b, &text);
+    buf_append(out, text, (size_t)len);
+    BIO_free(b);
+}
+
+static void write_both(X509 *x, EVP_PKEY *key, struct tls_pem_pair *out)
+{
+    BIO *cert = BIO_new(BIO_s_mem()), *private = BIO_new(BIO_s_secmem());
+    syn_assert(PEM_write_bio_X509(cert, x) == 1 &&
+               PEM_write_bio_PrivateKey(private, key, NULL, NULL, 0, NULL, NULL) == 1);
+    drain_bio(cert, &out->cert);
+    drain_bio(private, &out->key);
+    X509_free(x);
+    EVP_PKEY_free(key);
+}
+
+void tls_generate_ca(uint32_t days, struct tls_pem_pair *out)
+{
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    syn_assert(key != NULL);
+    X509 *x = certificate_new(key, "Synaxis cluster", days);
+    X509_set_issuer_name(x, X509_get_subject_name(x));
+    put_extension(x, x, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
+    put_extension(x, x, NID_key_usage, "critical,keyCertSign,cRLSign");
+    put_extension(x, x, NID_subject_key_identifier, "hash");
+    int signed_bytes = X509_sign(x, key, EVP_sha256());
+    syn_assert(signed_bytes > 0);
+    write_both(x, key, out);
+}
+
+/* As the library reads them: DNS:one,IP:10.0.0.1. */
+static bool alternative_names(const char *names, struct buf *out, struct buf *why)
+{
+    for (const char *p = names; *p != '\0';) {
+        size_t len = strcspn(p, " ");
+        ASN1_OCTET_STRING *address;
+        char name[256];
+        if (len == 0 || len >= sizeof name ||
+            strspn(p, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:*") < len) {
+            buf_printf(why, "'%.*s' is neither a host's name nor an address", (int)(len < 100 ? len : 100), p);
+            return false;
+        }
+        memcpy(name, p, len);
+        name[len] = '\0';
+        address = a2i_IPADDRESS(name);
+        buf_printf(out, "%s%s:%s", out->len > 0 ? "," : "", address != NULL ? "IP" : "DNS", name);
+        ASN1_OCTET_STRING_free(address);
+        p += len + (p[len] == ' ');
+    }
+    buf_put_u8(out, 0);
+    return true;
+}
+
+static bool read_authority(const struct tls_pem_pair *m, X509 **x, EVP_PKEY **key, struct buf *why)
+{
+    BIO *cert = BIO_new_mem_buf(m->cert.ptr, (int)m->cert.len), *private = BIO_new_mem_buf(m->key.ptr, (int)m->key.len);
+    char no_password[] = "";
+    *x = PEM_read_bio_X509(cert, NULL, NULL, NULL);
+    *key = PEM_read_bio_PrivateKey(private, NULL, NULL, no_password);
+    BIO_free(cert);
+    BIO_free(private);
+    if (*x != NULL && *key != NULL && X509_check_private_key(*x, *key) == 1) {
+        return true;
+    }
+    buf_printf(why, "the authority there cannot be used: %s",
+               *x == NULL     ? "its certificate is none in PEM"
+               : *key == NULL ? "its key is none in PEM without a password"
+                              : "its key is another one's");
+    X509_free(*x);
+    EVP_PKEY_free(*key);
+    (void)tls_library_reason();
+    return false;
+}
+
+bool tls_generate_cert(const struct tls_pem_pair *authority, const char *common_name, const char *names, uint32_t days,
+                       struct tls_pem_pair *out, struct buf *why)
+{
+    struct buf alternatives = {0};
+    X509 *issuer;
+    EVP_PKEY *issuer_key;
+    if ((names != NULL && !alternative_names(names, &alternatives, why)) ||
+        !read_authority(authority, &issuer, &issuer_key, why)) {
+        buf_fini(&alternatives);
+        return false;
+    }
+    EVP_PKEY *key = EVP_EC_gen("P-256");
+    syn_assert(key != NULL);
+    X509 *x = certificate_new(key, common_name, days);
+    X509_set_issuer_name(x, X509_get_subject_name(issuer));
+    put_extension(x, issuer, NID_basic_constraints, "critical,CA:FALSE");
+    put_extension(x, issuer, NID_key_usage, "critical,digitalSignature");
+    put_extension(x, issuer, NID_ext_key_usage, names != NULL ? "serverAuth,clientAuth" : "clientAuth");
+    put_extension(x, issuer, NID_authority_key_identifier, "keyid");
+    if (names != NULL) {
+        put_extension(x, issuer, NID_subject_alt_name, (const char *)alternatives.ptr);
+    }
+    int signed_bytes = X509_sign(x, issuer_key, EVP_sha256());
+    syn_assert(signed_bytes > 0);
+    write_both(x, key, out);
+    X509_free(issuer);
+    EVP_PKEY_free(issuer_key);
+    buf_fini(&alternatives);
+    return true;
+}
+
+void tls_pem_pair_wipe(struct tls_pem_pair *m)
+{
+    if (m->key.ptr != NULL) {
+        explicit_bzero(m->key.ptr, m->key.cap);
+    }
+    buf_fini(&m->key);
+    buf_fini(&m->cert);
+}
