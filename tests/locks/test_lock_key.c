@@ -132,7 +132,7 @@ static void older_rules_and_sizes(void **state)
     struct world w;
     struct lock_sm_stats s;
     (void)state;
-    world_init(&w, 0, FEATURE_LOCK_KEYS - 1);
+    world_init(&w, 0, FEATURE_HOLDER_KEYS - 1);
     assert_string_equal(world_do(&w, "a acquire r X key sesame"), "");
     lock_sm_stats(w.sm, &s);
     assert_true(s.refused_malformed == 1 && s.resources == 0);

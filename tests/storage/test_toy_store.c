@@ -13,73 +13,73 @@
 
 #include <stdlib.h>
 
-struct medium {
+struct sim_storage {
     struct toy *toy;
 };
 
 static unsigned crashes;
 
-struct medium *sim_storage_new(void)
+struct sim_storage *sim_storage_new(void)
 {
-    struct medium *m = calloc(1, sizeof *m);
+    struct sim_storage *m = calloc(1, sizeof *m);
     assert_non_null(m);
     m->toy = calloc(1, sizeof *m->toy);
     assert_non_null(m->toy);
     return m;
 }
 
-void sim_storage_free(struct medium *m)
+void sim_storage_free(struct sim_storage *m)
 {
     toy_fini(m->toy);
     free(m->toy);
     free(m);
 }
 
-struct store_location sim_storage_location(const struct medium *m)
+struct store_location sim_storage_location(const struct sim_storage *m)
 {
     return (struct store_location){&toy_table, &m->toy};
 }
-uint64_t sim_storage_bytes(const struct medium *m)
+uint64_t sim_storage_bytes(const struct sim_storage *m)
 {
     return m->toy->log.len;
 }
-bool sim_storage_is_empty(const struct medium *m)
+bool sim_storage_is_empty(const struct sim_storage *m)
 {
     return m->toy->starts == 0;
 }
 
-void sim_storage_crash(struct medium *m, struct prng *g) /* what was not synced went with the process */
+void sim_storage_crash(struct sim_storage *m, struct prng *g) /* what was not synced went with the process */
 {
     (void)g;
     crashes += m->toy->starts > 0;
 }
 
-void sim_storage_kill(struct medium *m)
+void sim_storage_kill(struct sim_storage *m)
 {
     crashes += m->toy->starts > 0;
 }
 
 /* It has no faults of a disk. */
-void sim_storage_fail(struct medium *m, enum sim_storage_fault what, uint64_t nth)
+void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth)
 {
     (void)m, (void)what, (void)nth;
 }
-void sim_storage_limit(struct medium *m, uint64_t bytes)
+void sim_storage_limit(struct sim_storage *m, uint64_t bytes)
 {
     (void)m, (void)bytes;
 }
-void sim_storage_heal(struct medium *m)
+void sim_storage_heal(struct sim_storage *m)
 {
     (void)m;
 }
 
-bool sim_storage_flip_bit(struct medium *m, struct prng *g)
+bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g)
 {
     (void)m, (void)g;
     return false;
 }
 
-struct medium *sim_storage_copy(const struct medium *m)
+struct sim_storage *sim_storage_copy(const struct sim_storage *m)
 {
     (void)m;
     fail_msg("no operator copies a disk here");

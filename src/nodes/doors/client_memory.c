@@ -1,6 +1,6 @@
 /* CLIENT_MEMORY, the bound on the unread replies and unprocessed input of all connections together.
  *
- * Invariant D9: after each read from a client and at the end of each turn, the connections that are not being evicted
+ * D9: after each read from a client and at the end of each turn, the connections that are not being evicted
  * hold at most CLIENT_MEMORY. */
 #include "nodes/doors/overload.h"
 

@@ -283,7 +283,7 @@ bool command_execute(struct call *c)
     conn->commands++;
     if (!command_resolve(c) || (c->large && refuse_large(c))) {
         conn->multi_refused = true;
-    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_queue_command(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
+    } else if (may_follow(c) && admission_allows(c) && !access_refuses(c) && !multi_add_command(c) && pipeline_may_begin(c) && (!(c->cmd->flags & CMD_BIG_REPLY) || call_admit_big_reply(c))) {
         begin(c);
         call_run(c);
         if (!c->again) {

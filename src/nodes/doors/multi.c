@@ -93,7 +93,7 @@ bool multi_state_add(struct call *c, struct multi_state *m)
     return true;
 }
 
-bool multi_queue_command(struct call *c)
+bool multi_add_command(struct call *c)
 {
     struct conn *conn = c->conn;
     if (!conn->multi || c->cmd->flags & CMD_NOT_QUEUED) {

@@ -33,7 +33,7 @@ struct transaction_step {
 /* multi.c */
 bool multi_state_add(struct call *c, struct multi_state *m); /* one more command; false: it cannot be part of a
                                                                 transaction, and the error is in the reply */
-bool multi_queue_command(struct call *c);                    /* true: it stands behind MULTI, and was answered */
+bool multi_add_command(struct call *c);                      /* true: it stands behind MULTI, and was answered */
 bool multi_watch_is_full(const struct conn *c);              /* more would not fit an entry of the log */
 void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op);
 void multi_state_reset(struct node *n, struct conn *c); /* its commands and what it watched are forgotten */

@@ -19,10 +19,10 @@ struct link;
 enum {
     CLUSTER_VERSION_FIRST = 1, /* 3d04532: ENTRY_NORMAL alone */
     FEATURE_RECEIPTS = 3,      /* a delivery is settled by its own receipt, whoever has the partition by now */
-    FEATURE_LOCK_ONCE = 3,     /* an owner may ask for a lock that it does not have yet */
+    FEATURE_ONCE = 3,          /* an owner may ask for a lock that it does not have yet */
     FEATURE_REDELIVERY = 3,    /* TOPIC_OP_RENEW and QUEUE_OP_AGAIN; what is read again with NOACK stays pending */
     FEATURE_CLOCK = 7,         /* META_CLOCK, and a clock in the head of snapshots (base_node/clocks/group_clock.h) */
-    FEATURE_LOCK_KEYS = 4,     /* a lock may have a key, without which nobody releases it */
+    FEATURE_HOLDER_KEYS = 4,   /* a lock may have a key, without which nobody releases it */
     FEATURE_BFT = 4,           /* groups whose replicas may lie begin with these */
     FEATURE_PBFT_PRE_VOTE = 7, /* PBFT replicas send SUSPECT before they leave a view. */
     FEATURE_VIEWS = 5,  /* nodes tell each other what a console shows (base_node/observability/console_views.h) */
@@ -36,12 +36,12 @@ enum {
     FEATURE_STREAM_KEYS = 6,        /* TOPIC_OP_END, TOPIC_OP_EXPIRE; commands for keys take streams, too */
     FEATURE_TXN_INDEX = 6,          /* transactions say at which entry they were done */
     FEATURE_ABSENT_KEY_CHANGES = 6, /* memory knows when an absent key changed (cache_sm_watch.c) */
-    FEATURE_LARGE_VALUES = 6, /* values of the cache in parts: CACHE_ENTRY_PART, CACHE_MULTI_ONE, stand-ins in items */
-    FEATURE_HELD_QUERY = 6,   /* groups say whether deliveries are still somebody's */
-    FEATURE_AWAIT_STREAM = 6, /* a group keeps the question of an XREAD for a name that no stream has yet */
-    FEATURE_SCOPED_IDS = 7,   /* IDEM ids and message IDs carry their user (state_machine/idem.h) */
-    FEATURE_LOCK_VERIFY = 7,  /* LOCK_Q_VERIFY */
-    FEATURE_RESET_FENCE = 7,  /* CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE */
+    FEATURE_LARGE_VALUES = 6,  /* values of the cache in parts: CACHE_ENTRY_PART, CACHE_MULTI_ONE, stand-ins in items */
+    FEATURE_HELD_QUERY = 6,    /* groups say whether deliveries are still somebody's */
+    FEATURE_AWAIT_STREAM = 6,  /* a group keeps the question of an XREAD for a name that no stream has yet */
+    FEATURE_SCOPED_IDS = 7,    /* IDEM ids and message IDs carry their user (state_machine/idem.h) */
+    FEATURE_VERIFY_HOLDER = 7, /* LOCK_Q_VERIFY */
+    FEATURE_RESET_FENCE = 7,   /* CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE */
     FEATURE_DIRECTORY_COST = 7, /* the directory of cached copies counts against CACHE_MEMORY */
     FEATURE_DIGESTS =
         7, /* replicas compare their digests (base_node/replica/divergence.h), and peers their script engines */

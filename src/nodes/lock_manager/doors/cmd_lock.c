@@ -70,7 +70,7 @@ static bool option_key(struct call *c, slice_t v, slice_t *key)
         call_error(c, "ERR", "KEY must have %d to %d bytes that nobody can guess, as from: openssl rand -hex 16", LIMIT_LOCK_KEY_BYTES_MIN, LIMIT_LOCK_KEY_BYTES);
         return false;
     }
-    return arg_needs_version(c, "KEY", FEATURE_LOCK_KEYS);
+    return arg_needs_version(c, "KEY", FEATURE_HOLDER_KEYS);
 }
 
 static bool acquire_option(struct call *c, uint32_t *i, struct acquire_options *o)
@@ -137,7 +137,7 @@ static bool acquire_options(struct call *c, uint32_t from, struct acquire_option
         call_error(c, "ERR", "syntax error: KEY goes with neither SESSION nor CONNECTION, whose end needs no key");
         return false;
     }
-    return !o->once || arg_needs_version(c, "ONCE", FEATURE_LOCK_ONCE);
+    return !o->once || arg_needs_version(c, "ONCE", FEATURE_ONCE);
 }
 
 /* CONNECTION: the connection's own session, made at its first use; until it is there the command is not consumed. */

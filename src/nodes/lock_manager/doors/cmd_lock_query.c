@@ -33,7 +33,7 @@ static void handle_lock_verify(struct call *c)
         arg_u64(c, c->argv[2], "the token", 0, UINT64_MAX, &q.token) && arg_mode(c, c->argv[3], &q.mode) &&
         arg_name(c, q.owner, "the owner", 4 * LIMIT_OWNER_BYTES) &&
         (!has_meta || arg_name(c, q.meta, "META", LIMIT_META_BYTES)) &&
-        arg_needs_version(c, "LOCK.VERIFY", FEATURE_LOCK_VERIFY)) {
+        arg_needs_version(c, "LOCK.VERIFY", FEATURE_VERIFY_HOLDER)) {
         ask(c, lock_home(c->n, q.resource), &q);
     }
 }

@@ -213,7 +213,7 @@ void lock_event(struct lock_sm *sm, enum lock_event_kind kind, const struct reso
 static bool is_too_new(const struct lock_sm *sm, const struct lock_op *op)
 {
     return (op->kind == LOCK_OP_RESTART_TTLS && sm->cluster_version == CLUSTER_VERSION_FIRST) || (op->kind == LOCK_OP_HEARTBEAT && sm->cluster_version < FEATURE_BFT) ||
-           (op->key.len > 0 && sm->cluster_version < FEATURE_LOCK_KEYS) || (op->user != 0 && sm->cluster_version < FEATURE_SCOPED_IDS);
+           (op->key.len > 0 && sm->cluster_version < FEATURE_HOLDER_KEYS) || (op->user != 0 && sm->cluster_version < FEATURE_SCOPED_IDS);
 }
 
 void lock_dispatch(struct lock_sm *sm, const struct lock_op *op)

@@ -50,7 +50,7 @@ struct lock_op {
     const slice_t *resources; /* n of them (decode: points into the caller's scratch array) */
     enum lock_mode mode;
     slice_t owner;            /* never empty for ACQUIRE: the door chooses one when the client names none */
-    bool once;                /* ACQUIRE: refused when the owner has the lock, or waits for it; not before FEATURE_LOCK_ONCE */
+    bool once;                /* ACQUIRE: refused when the owner has the lock, or waits for it; not before FEATURE_ONCE */
     uint64_t session;         /* 0: none, the lock lives by its own TTL */
     uint64_t ttl_ms;          /* never 0 for an ACQUIRE without a session: the door writes its node's LOCK_TTL */
     uint64_t maxhold_ms;      /* 0: unbounded */
@@ -61,7 +61,7 @@ struct lock_op {
     struct request_id target;
     uint32_t group;
     slice_t items;            /* LOCK_OP_DUE: encoded by lock_sm_due */
-    slice_t key;              /* of the lock (lock_signature.h), or empty; not before FEATURE_LOCK_KEYS */
+    slice_t key;              /* of the lock (lock_signature.h), or empty; not before FEATURE_HOLDER_KEYS */
     slice_t signature;            /* with a key: that the sender knows its secret */
     slice_t signed_bytes;           /* decode: what the proof is about */
 };

@@ -34,7 +34,7 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
     s->op.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
     s->op.wait_ms = 0;
     known = known && (s->op.user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
-    return known && (s->op.key.len == 0 || (sm->cluster_version >= FEATURE_LOCK_KEYS && lock_op_verify(&s->op)));
+    return known && (s->op.key.len == 0 || (sm->cluster_version >= FEATURE_HOLDER_KEYS && lock_op_verify(&s->op)));
 }
 
 /* A client's own id may stand for what was done before. */
