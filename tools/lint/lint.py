@@ -83,7 +83,7 @@ def clang_tidy(root: str, build: str, names: list[str]) -> list[str]:
 def cppcheck(root: str, build: str, names: list[str]) -> list[str]:
     # cppcheck takes SEEK_END for the macro of stdio.h wherever it stands, and gives up where it is somebody else's.
     return ['cppcheck', '--quiet', '--language=c', '--std=c11', '--enable=warning,performance,portability', '--inline-suppr',
-            '-D_GNU_SOURCE', '-USEEK_END', '-Isrc', '-Isim', '-Itests', '--template={file}:{line}: {message} [{id}]', *names]
+            '-D_GNU_SOURCE', '-DCPPCHECK', '-USEEK_END', '-Isrc', '-Isim', '-Itests', '--template={file}:{line}: {message} [{id}]', *names]
 
 
 def shellcheck(root: str, build: str, names: list[str]) -> list[str]:

@@ -21,7 +21,12 @@
 #define TO_UPPER(c) (IS_LOWER(c) ? (c) & ~32 : (c))
 
 #define FOUR_OF(f, c) f(c), f((c) + 1), f((c) + 2), f((c) + 3)
+#ifdef CPPCHECK
+/* cppcheck needs a minute for all entries of the tables, so it checks every sixteenth one. */
+#define SIXTEEN_OF(f, c) f(c), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0
+#else
 #define SIXTEEN_OF(f, c) FOUR_OF(f, c), FOUR_OF(f, (c) + 4), FOUR_OF(f, (c) + 8), FOUR_OF(f, (c) + 12)
+#endif
 #define ROW_OF(f, c) SIXTEEN_OF(f, c), SIXTEEN_OF(f, (c) + 16), SIXTEEN_OF(f, (c) + 32), SIXTEEN_OF(f, (c) + 48)
 #define TABLE_OF(f) ROW_OF(f, -128), ROW_OF(f, -64), ROW_OF(f, 0), ROW_OF(f, 64), ROW_OF(f, 128), ROW_OF(f, 192)
 
