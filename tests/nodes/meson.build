@@ -42,6 +42,7 @@ test('queues_doubted', executable('test_queues_doubted', 'test_queues_doubted.c'
 test('transactions_doubted', executable('test_transactions_doubted', 'test_transactions_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('tracking_order', executable('test_tracking_order', 'test_tracking_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('mixed_versions', executable('test_mixed_versions', 'test_mixed_versions.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('blocked_read', executable('test_blocked_read', 'test_blocked_read.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('founding_doubted', executable('test_founding_doubted', 'test_founding_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 

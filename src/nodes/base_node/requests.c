@@ -306,7 +306,7 @@ void request_submit(struct node *n, struct request *r)
         n->pending_work += r->work;
     }
     if (!r->waits || r->wait_ms != WAIT_FOREVER) {
-        wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms + (r->waits ? r->wait_ms : 0));
+        wheel_set(&n->wheel, &r->timer, n->now_ms + n->opt.request_timeout_ms + (r->wait_ms != WAIT_FOREVER ? r->wait_ms : 0));
     }
     route_try(n, r);
 }

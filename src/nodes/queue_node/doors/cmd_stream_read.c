@@ -104,7 +104,9 @@ static void ask_key(struct multi *m, uint32_t i, uint32_t step)
         q.wait_ms = (uint32_t)(left < most ? left : most);
     }
     m->args[0]++;
-    request_submit(m->n, multi_query(m, k->topic == NULL ? queue_group_of(m->n, name) : k->topic->groups[0], i | step << STEP_SHIFT, &q));
+    struct request *r = multi_query(m, k->topic == NULL ? queue_group_of(m->n, name) : k->topic->groups[0], i | step << STEP_SHIFT, &q);
+    r->wait_ms = 2 * (uint64_t)q.wait_ms; /* If the read is resent after an outage, the leader waits for q.wait_ms again. */
+    request_submit(m->n, r);
 }
 
 static void put_entries(struct multi *m, uint32_t i, struct reader *r, uint32_t n)
