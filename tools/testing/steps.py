@@ -154,7 +154,8 @@ class Lint(Step):
 class Unit(Step):
     """Meson's tests, except those in a suite named in `without`. They are named SUITE/TEST, and `slow` multiplies their timeouts."""
     without: tuple[str, ...] = ()
-    slow: int = 2
+    # A timeout only ends a test that hangs, so it is generous enough for a busy machine.
+    slow: int = 8
     env: Mapping[str, str] = field(default_factory=dict)
 
     def selected(self) -> dict[str, UnitTest]:

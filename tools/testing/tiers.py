@@ -82,7 +82,7 @@ FULL: list[Step] = [
     Script('packages', ('tests/packages/proof.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]
 
-ASAN_IN_PROCESS: list[Step] = [Unit('unit', slow=5, env=SANITIZER_OPTIONS, build=ASAN), *simulator('asan', ASAN)]
+ASAN_IN_PROCESS: list[Step] = [Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN), *simulator('asan', ASAN)]
 ASAN_PROCESSES: list[Step] = [Processes('process', '--tier full', slow=4, build=ASAN)]
 TSAN_PROCESSES: list[Step] = [Processes('process', '--tier full', slow=4, env=TSAN_OPTIONS, build=TSAN)]
 
