@@ -1,9 +1,9 @@
-/* What a node may ask of keys where replicas may lie. A lying one can then do what one of its clients could, and no
- * more.
+/* Decides which cache entries a node may propose under PBFT. A Byzantine node can do what one of its clients could do,
+ * and no more.
  *
- * Every entry of a client bears the origin of the node that asks. Whether the rest of it is well formed, memory looks
- * itself (cache_sm_apply); what a command does is computed from the state and log time there. The wall time in an entry
- * matters for EXPIREAT and its like alone: by another one the key goes when a client could have said. */
+ * An entry made for a client must carry the origin of the proposing node. The state machine checks that the rest is
+ * well formed (cache_sm_apply), and computes each command's effect from its own state and log time. The wall time in an
+ * entry only affects commands such as EXPIREAT, so a forged one gives an expiry that a client could have set too. */
 #include "nodes/cache_node/cache_authorize.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -12,20 +12,22 @@
 static const uint8_t KINDS[CACHE_ENTRY_MAX] = {
     [CACHE_ENTRY_BATCH] = CACHE_ALLOW_CLIENT,
     [CACHE_ENTRY_ATOMIC] = CACHE_ALLOW_CLIENT,
-    [CACHE_ENTRY_FLUSH] = CACHE_ALLOW_NOBODY, /* any value, acknowledged long ago */
+    /* FLUSH could store any value, as if its write had been acknowledged long ago. */
+    [CACHE_ENTRY_FLUSH] = CACHE_ALLOW_NOBODY,
     [CACHE_ENTRY_FENCE] = CACHE_ALLOW_NOBODY,
     [CACHE_ENTRY_HOLD] = CACHE_ALLOW_NOBODY,
     [CACHE_ENTRY_UNHOLD] = CACHE_ALLOW_NOBODY,
-    [CACHE_ENTRY_DUE] = CACHE_ALLOW_ANY_NODE, /* takes what is over by log time */
+    [CACHE_ENTRY_DUE] = CACHE_ALLOW_ANY_NODE, /* removes only keys expired by log time */
     [CACHE_ENTRY_CLEAR] = CACHE_ALLOW_CLIENT,
     [CACHE_ENTRY_LEASE] = CACHE_ALLOW_CLIENT,
-    [CACHE_ENTRY_UNFILL] = CACHE_ALLOW_CLIENT,  /* as DEL does */
-    [CACHE_ENTRY_BOUND] = CACHE_ALLOW_NOBODY,   /* VOTE takes its place */
-    [CACHE_ENTRY_ORDER] = CACHE_ALLOW_ANY_NODE, /* once, before the first key. It is secret to clients; whoever is a
-                                             member knows it in any case */
+    [CACHE_ENTRY_UNFILL] = CACHE_ALLOW_CLIENT, /* DEL ends a fill lease too */
+    [CACHE_ENTRY_BOUND] = CACHE_ALLOW_NOBODY,  /* VOTE replaces it under PBFT */
+    /* ORDER takes effect once, before the first key. Its secret is hidden from clients, but every member knows it. */
+    [CACHE_ENTRY_ORDER] = CACHE_ALLOW_ANY_NODE,
     [CACHE_ENTRY_VOTE] = CACHE_ALLOW_CLIENT,
     [CACHE_ENTRY_PART] = CACHE_ALLOW_CLIENT,
-    [CACHE_ENTRY_REFILL] = CACHE_ALLOW_ANY_NODE, /* a lying node can only make other entries wait for scripts */
+    /* With REFILL, a Byzantine node can only make other entries wait for scripts. */
+    [CACHE_ENTRY_REFILL] = CACHE_ALLOW_ANY_NODE,
 };
 
 enum cache_authorization cache_authorization_of(uint32_t kind)
@@ -33,7 +35,8 @@ enum cache_authorization cache_authorization_of(uint32_t kind)
     return kind < CACHE_ENTRY_MAX ? (enum cache_authorization)KINDS[kind] : CACHE_ALLOW_UNSET;
 }
 
-/* What a transaction does to keys is asked for as a part of it (nodes/transactions/), never alone. */
+/* Returns true if `op` is the cache's part of a transaction. Such a part is valid only inside a transaction entry
+ * (nodes/transactions/), never as an entry of its own. */
 static bool is_transaction(slice_t op)
 {
     enum { MULTI_AT = 1 + 3 * 8 };

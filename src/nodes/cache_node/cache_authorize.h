@@ -1,4 +1,4 @@
-/* What a node may ask of keys where replicas may lie (docs/internals/cache.md, "Without lines"). */
+/* Decides which cache entries a node may propose under PBFT (docs/internals/cache.md, "Without lines"). */
 #ifndef SYN_NODES_CACHE_NODE_CACHE_AUTHORIZE_H
 #define SYN_NODES_CACHE_NODE_CACHE_AUTHORIZE_H
 
@@ -7,17 +7,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Of each kind of entry. A kind that the table leaves out is asked for by nobody, and test_cache_may_ask says so. */
+/* Who may propose a kind of entry. */
 enum cache_authorization {
+    /* The table has no row for the kind, so it is refused. test_cache_bft.c fails if such a kind exists. */
     CACHE_ALLOW_UNSET,
-    CACHE_ALLOW_NOBODY,   /* what only a home or a leader says */
-    CACHE_ALLOW_CLIENT,   /* what its clients, or its settings, may ask for */
-    CACHE_ALLOW_ANY_NODE, /* the replicated state alone says what follows */
+    /* Always refused, because only a trusted (Raft) leader creates such entries. */
+    CACHE_ALLOW_NOBODY,
+    /* A node may propose it under its own origin, on behalf of its clients or its settings. */
+    CACHE_ALLOW_CLIENT,
+    /* Any node may propose it, because its effect depends only on the replicated state. */
+    CACHE_ALLOW_ANY_NODE,
 };
+
+/* Returns the rule for `kind`, an enum cache_entry_kind, or CACHE_ALLOW_UNSET if the kind is unknown. */
 enum cache_authorization cache_authorization_of(uint32_t kind);
 
-/* op: an entry as the log has it, asked for by the node whose present life is `origin`
- * (base_node/routing/request_origin.h). */
+/* Returns true if the node with this `origin` (base_node/routing/request_origin.h) may propose `op`, a cache entry
+ * without its service byte. */
 bool cache_authorize(slice_t op, uint64_t origin);
 
 #endif

@@ -1,22 +1,26 @@
-/* Keys in a cluster whose replicas may lie: no node holds lines, and whoever is asked answers from its own replica
+/* Serves key commands under PBFT. No node caches keys there: each node replies from its own replica
  * (docs/internals/cache.md, "Without lines").
  *
- * What a node's clients ask of a group in one turn is one entry of its log. Writes are in it. Reads are not: they look
- * at this replica right after the entry was applied, before the next one is. So nothing that was acknowledged before
- * they came is missing, wherever it was written.
+ * The commands that a node's clients send to a group in one turn become one log entry, which contains only the writes.
+ * The reads run on the local replica after that entry is applied and before the next one is. They therefore see every
+ * write that was acknowledged, on any node, before they arrived.
  *
- * Invariant: W1 a client reads what it wrote before in its pipeline, and nothing of what it writes after: a write goes
- * into a later entry than a read of the same client and key, and a node's entries are applied in its order. */
+ * Invariant: a client reads the earlier writes of its pipeline, and none of the later ones. This holds because a write
+ * goes into a later entry than a preceding read of the same client and key, and a node's entries are applied in
+ * order. */
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/requests.h"
 #include "utils/hash.h"
 
-enum { ENTRY_BYTES = 1024 * 1024 /* unless one command has more */ };
+/* A batch takes no write that would grow it beyond this size, but a single write may be larger. */
+enum { ENTRY_BYTES = 1024 * 1024 };
+/* The number of bits in cache_batch.readers. */
 enum { READERS = 64 * sizeof((struct cache_batch){0}.readers) / sizeof(uint64_t) };
 
-/* Others may share the bit: then a write waits for the next entry without need. */
+/* Returns the bit of cache_batch.readers that stands for this key and client. A hash collision is harmless: it only
+ * moves a write to the next entry. */
 static uint32_t reader_bit(struct cache_place at, uint64_t who)
 {
     return (uint32_t)(hash_u64(who ^ (uint64_t)at.hash << 32) % READERS);
@@ -32,7 +36,8 @@ void cache_run(struct node *n, struct cache_place at, slice_t key, slice_t op, e
     struct group_cache *q = group_cache(&n->groups[at.group]);
     uint32_t bit = reader_bit(at, who);
     if (access == CACHE_WRITES) {
-        bool read = q->batch != NULL && (q->batch->readers[bit / 64] >> bit % 64 & 1) != 0; /* W1 */
+        /* Reads run after all writes of their batch, so a write that follows a read of its key needs a new batch. */
+        bool read = q->batch != NULL && (q->batch->readers[bit / 64] >> bit % 64 & 1) != 0;
         bool full = q->batch != NULL && q->batch->ops.len + op.len > ENTRY_BYTES;
         q->batch = read || full ? NULL : q->batch;
         cache_here(n)->writes++;
@@ -86,7 +91,7 @@ void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply 
 {
     struct reader r = reader_of(buf_slice(&b->reads));
     struct buf error = {0};
-    if (a.kind == REPLY_UNCERTAIN) { /* of a read that says nothing */
+    if (a.kind == REPLY_UNCERTAIN) { /* a read has no effect, so it simply failed */
         route_no_leader(n, &error);
         a.bytes = buf_slice(&error);
     }
@@ -102,7 +107,8 @@ void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply 
     buf_fini(&error);
 }
 
-/* As a home answers (cache_node/group_cache.c): nobody owns a line. */
+/* Sends the result of an entry in the format that a Raft leader uses (group_cache.c). The coherence fields are 0,
+ * because no node owns a cached copy under PBFT. */
 static void send_result(struct node *n, struct node_group *g, struct request_id req, slice_t replies)
 {
     struct buf *out = &group_cache(g)->written;
@@ -122,7 +128,7 @@ static void send_result(struct node *n, struct node_group *g, struct request_id 
     group_send_result(n, g, req, buf_slice(out));
 }
 
-/* Whoever waits here for a right to fill one of its keys looks again. */
+/* Wakes this node's clients that wait for a fill lease (CACHE.LEASE) on a key that the entry `op` affects. */
 static void wake_fill_waiters(struct node *n, struct node_group *g, slice_t op)
 {
     struct buf *keys = &group_cache(g)->written;
@@ -159,8 +165,8 @@ void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const s
     }
 }
 
-/* Where no leader is believed each node says what its own setting says, and the bound is the one in the middle
- * (cache_sm_bound_votes.c). */
+/* Proposes this node's CACHE_MEMORY share as its vote on the group's memory limit, unless that vote is already
+ * recorded. Under PBFT the leader is not trusted to set the limit alone (machine/cache_sm_bound_votes.c). */
 void cache_vote_bound(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);

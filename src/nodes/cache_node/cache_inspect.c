@@ -1,4 +1,4 @@
-/* How many keys a replica of each group has, for `synaxis inspect`. */
+/* Reports the number and size of the keys in each of the node's replicas, for `synaxis inspect`. */
 #include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"

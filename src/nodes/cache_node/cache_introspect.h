@@ -1,4 +1,4 @@
-/* Look-ins at the cache of a node, for checkers and tests; read only. */
+/* Read-only access to a node's cache, for tests and the simulator's checkers. */
 #ifndef SYN_NODES_CACHE_NODE_CACHE_INTROSPECT_H
 #define SYN_NODES_CACHE_NODE_CACHE_INTROSPECT_H
 
@@ -6,7 +6,8 @@
 
 #include <stdint.h>
 
-enum { SERVICE_CACHE = 8 }; /* service.h; its machine puts out struct cache_out */
+/* The cache's service id (service.h). The output of its state machine is a struct cache_out. */
+enum { SERVICE_CACHE = 8 };
 
 struct buf;
 struct cache_item;
@@ -14,15 +15,26 @@ struct cacher_view;
 struct home_key_info;
 struct node;
 
+/* Returns the group that stores `key`. */
 uint32_t node_cache_group(const struct node *n, slice_t key);
-/* What this node's line of a key would be at its clock now_ms, though it may not have looked at it yet. */
+
+/* Describes the node's cached copy (line) of `key` as of its local time `now_ms`. Timeouts that have passed by then are
+ * taken into account, even if the node has not processed them yet. */
 void node_cache_line(const struct node *n, slice_t key, uint64_t now_ms, struct cacher_view *out);
-bool node_cache_memory(const struct node *n, slice_t key, struct cache_item *item,
-                       uint64_t *version); /* as applied here; false: no replica */
-void node_cache_value(
-    const struct node *n, const struct cache_item *item,
-    struct buf *out); /* appends all of it, also when it lies in parts here; not what this node lacks */
-bool node_cache_home(const struct node *n, slice_t key, struct home_key_info *out); /* false: the home is elsewhere */
-bool node_cache_quiet(const struct node *n); /* nothing of the cache is under way (MC4) */
+
+/* Reads `key` from the node's own replica. `item` is borrowed until the next entry is applied. Returns false if the
+ * node has no replica of the key's group. */
+bool node_cache_memory(const struct node *n, slice_t key, struct cache_item *item, uint64_t *version);
+
+/* Appends the whole value of `item` to `out`, joining the parts of a large value. Appends nothing if this node does not
+ * have all of the parts. */
+void node_cache_value(const struct node *n, const struct cache_item *item, struct buf *out);
+
+/* Describes which nodes share or own `key`, according to the directory at the group's leader (the key's home). Returns
+ * false if this node is not the home. */
+bool node_cache_home(const struct node *n, slice_t key, struct home_key_info *out);
+
+/* Returns true if the node has no cache operation in progress (cache.md, MC4). */
+bool node_cache_quiet(const struct node *n);
 
 #endif

@@ -1,5 +1,5 @@
-/* The forms of what homes answer: to writes as cache_node/group_cache.c puts them together, to queries as
- * cache_node/queries.c does. */
+/* Describes the formats of the leader's results: those of writes are built in group_cache.c, and those of queries in
+ * queries.c. base_node/routing/reply.h explains the format strings. */
 #include "nodes/cache_node/cache_reply_format.h"
 
 #include "nodes/cache_node/group_cache.h"
@@ -35,9 +35,9 @@ struct reply_format cache_reply_format(bool query, slice_t asked)
     switch (asked.len > HEAD_BYTES ? asked.ptr[0] : 0) {
     case CACHE_ENTRY_BATCH:
         return (struct reply_format){written, asked.len >= HEAD_BYTES + 12 ? le32_get(asked.ptr + HEAD_BYTES + 8) : 0};
+    /* The reply to a batch of scripts is not a single RESP value (doors/script_pipeline.c). */
     case CACHE_ENTRY_ATOMIC:
-        return (struct reply_format){
-            asked.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" /* doors/script_pipeline.c */ : written, 1};
+        return (struct reply_format){asked.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" : written, 1};
     case CACHE_ENTRY_LEASE:
         return (struct reply_format){"[=sqqb]", 1};
     case CACHE_ENTRY_PART:

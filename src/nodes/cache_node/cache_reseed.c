@@ -1,5 +1,5 @@
-/* Keys of a cluster that goes on from a backup. No node of the old one has a lease any more that a home would have to
- * wait for. */
+/* Adapts the cache's state when a new cluster is started from a backup. It removes all lease holders, because they are
+ * nodes of the old cluster and a new leader must not wait for them. */
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/cache_node/group_cache.h"

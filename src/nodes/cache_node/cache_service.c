@@ -1,5 +1,5 @@
-/* The cache as a service of the node (service.h): the memory of its keys, what begins and ends with a replica, and
- * which requests go where. */
+/* Plugs the cache into the node as a service (service.h). This file wires up the state machine, opens and closes the
+ * per-replica state, and dispatches writes and queries. */
 #include "nodes/cache_node/group_cache.h"
 
 #include "nodes/base_node/links.h"
@@ -18,10 +18,11 @@
 #include "nodes/services.h"
 
 enum { CHECK_TURNS = 97, FLUSH_MS_MIN = 300 };
-/* Of all groups, before a leader says otherwise. Never to be changed: logs are read with it. */
+/* The memory limit of all groups together, until an entry sets another. It must never change, because existing logs are
+ * replayed with it. */
 static const uint64_t MEMORY_AT_FIRST = 8ull << 30;
 
-/* --- machine */
+/* --- State machine */
 
 struct scripts *cache_scripts(struct node *n)
 {
@@ -126,7 +127,7 @@ static const struct machine_ops MACHINE = {
     .restore_end = restore_end,
 };
 
-/* --- node */
+/* --- Node */
 
 void cache_update_clock(struct node *n)
 {
@@ -139,8 +140,8 @@ void cache_flush_output(struct node *n)
     cache_flush_links(n);
 }
 
-/* With write-back: dirty lines go to memory while their homes can take them. Nodes that stop in the same moment wait
- * for one another's. */
+/* With write-back, dirty lines are flushed while their leaders can still accept them. The node stays up for at least
+ * FLUSH_MS_MIN, so that it can accept the flushes of other nodes that stop at the same time. */
 bool cache_delays_shutdown(struct node *n, uint64_t since_ms)
 {
     return n->opt.cache_back && (!cacher_flush_all(cache_here(n)->cacher) || since_ms < FLUSH_MS_MIN);
@@ -171,7 +172,7 @@ void cache_check_invariants(const struct node *n, const struct node_group *g)
     }
 }
 
-/* --- replica */
+/* --- Replica */
 
 static void open_replica(struct node *n, struct node_group *g)
 {
@@ -211,7 +212,7 @@ static void housekeeping(struct node *n, struct node_group *g)
     cache_housekeeping(n, g);
 }
 
-/* --- requests */
+/* --- Requests */
 
 static slice_t operation(slice_t payload)
 {
@@ -224,7 +225,8 @@ static enum space_need space_needed(slice_t payload)
     return cache_only_reads(op) ? SPACE_NONE : cache_shrinks(op) ? SPACE_FREES : SPACE_CONSUMES;
 }
 
-/* Without lines nobody has to be asked before, and a home is not there to be told. */
+/* Runs on the leader before a write is proposed. Returns true, with the status in *st, if the write must not be
+ * proposed now. Under PBFT there are no cached copies, so no key has to be recalled first. */
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *st)
 {
@@ -247,9 +249,9 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     }
 }
 
-/* Who writes behind memory's back could make a WATCH of it worthless: with write-back the key has no owner then. And
- * who watches reads next: where an older copy is left, for want of a link say, that would be taken for what was
- * watched. */
+/* Returns true if `query` is a WATCH that has to wait. With write-back, the key's owner must give it up first, or it
+ * could write the key without the replicated store noticing. All stale copies must be gone too (one may survive while a
+ * link is down): the client reads the key next, and would mistake a stale copy for the value that it watches. */
 static bool must_settle(const struct node *n, const struct node_group *g, slice_t query)
 {
     struct reader r = reader_of(query);
@@ -277,7 +279,8 @@ uint64_t cache_settled_index(const struct node_group *g)
     return h != NULL ? home_settled_index(h) : 0;
 }
 
-/* CACHE.STATE exists to show the protocol at work, and a part belongs to a value that its reader already has. */
+/* Two queries need not wait for invalidations. CACHE.STATE exists to show the protocol at work, and a part belongs to a
+ * large value that its reader has already been given. */
 uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
 {
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;

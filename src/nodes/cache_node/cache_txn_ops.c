@@ -1,4 +1,5 @@
-/* The cache's part of a transaction: one ATOMIC entry with all its commands on keys (machine/cache_sm.h). */
+/* Implements the cache's part of a transaction. The part is one ATOMIC entry that contains all of the transaction's key
+ * commands (machine/cache_sm.h). */
 #include "nodes/cache_node/cache_txn_ops.h"
 
 #include "nodes/cache_node/doors/cache_door.h"
@@ -11,6 +12,8 @@
 
 #include "communication/resp.h"
 
+/* An ATOMIC entry begins with its head (kind, origin, seq, low), a u8 enum cache_multi, the u64 wall time and the u32
+ * number of operations. */
 enum { HEAD_BYTES = 1 + 3 * 8, COUNT_AT = HEAD_BYTES + 1 + 8 };
 
 static void count(struct buf *all)
@@ -26,7 +29,8 @@ void cache_txn_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms)
     buf_put_u32(all, 0);
 }
 
-/* Its keys are named behind it. */
+/* The command is stored as a CACHE_SEVERAL operation on its first key. Each further key follows as a CACHE_NAMED
+ * operation. */
 void cache_txn_add(struct buf *all, slice_t atomic)
 {
     static const uint8_t named = CACHE_NAMED;
@@ -61,8 +65,8 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
     return op.ptr[0] == CACHE_ENTRY_ATOMIC || op.ptr[0] == CACHE_ENTRY_BATCH;
 }
 
-/* Its head names nobody: the transaction is answered, not this part. One with another node's number would answer a
- * request of that node. */
+/* Under PBFT, the request id in the part's head must be all zeros, because only the whole transaction gets a reply. A
+ * part that carried another node's request id would answer that node's request. */
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     static const uint8_t nobody[HEAD_BYTES - 1];
@@ -77,7 +81,7 @@ static bool is_any_key(slice_t op)
     return several ? op.ptr[1] == CACHE_MULTI_RENAME || op.ptr[1] == CACHE_MULTI_RENAMENX : cache_op_is_any_key(op);
 }
 
-/* The first `n` commands name this key. */
+/* Returns true if one of the first `n` operations in `r` is on `key`. */
 static bool is_named(struct reader r, uint32_t n, slice_t key)
 {
     bool is = false;
@@ -88,8 +92,8 @@ static bool is_named(struct reader r, uint32_t n, slice_t key)
     return is;
 }
 
-/* What has the name may be no key yet, and become one in the same entry, before or after the command: by another
- * service's part of the transaction. */
+/* Returns true if `key` is a key of another type that `op` cannot handle, or if another service's part of this
+ * transaction creates such a key, whether before or after `op`. */
 static bool is_or_becomes_other(const struct node_group *g, const struct applied_op *e, slice_t key, slice_t op)
 {
     bool is = cache_other_type(g, key, false) != NULL;
@@ -97,7 +101,8 @@ static bool is_or_becomes_other(const struct node_group *g, const struct applied
               : cache_other_type(g, key, true) != NULL && transaction_creates_key(e->txn, g, key);
 }
 
-/* A command for keys of any type would change nothing where another service has the key. */
+/* Returns true, with an error in `why`, if a generic command such as DEL targets a key of another type. Inside a
+ * transaction that command would silently do nothing. */
 static bool meets_other_key(const struct node_group *g, const struct applied_op *e, struct buf *why)
 {
     struct reader r = reader_of(e->op), all;
@@ -168,7 +173,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     const struct cache_out *out = &cache_here(n)->out;
     syn_assert(out->n_results == 1);
     struct reader r = reader_of(slice_of(out->replies.ptr + out->results[0].reply_off, out->results[0].reply_len));
-    reader_u32(&r); /* one reply, which has those of all commands */
+    reader_u32(&r); /* the count: a single reply holds those of all commands */
     buf_append_slice(answers, reader_bytes(&r));
 }
 

@@ -1,17 +1,27 @@
-/* What the cache does in a transaction (service.h). What joins is an op on a key, or an ATOMIC entry. */
+/* The cache's part in transactions (struct txn_ops in service.h), and encoders for that part. */
 #ifndef SYN_NODES_CACHE_NODE_CACHE_TXN_OPS_H
 #define SYN_NODES_CACHE_NODE_CACHE_TXN_OPS_H
 
 #include "nodes/cache_node/machine/cache_sm.h"
 #include "nodes/service.h"
 
+/* The cache's transaction hooks. add_op accepts the output of cache_put_one() or cache_put_watched(), or an ATOMIC
+ * entry. */
 extern const struct txn_ops CACHE_TXN_OPS;
-/* An ATOMIC entry of several commands over several keys each, which are ATOMIC entries themselves. kind: ALL or
- * SCRIPTS. */
+
+/* Writes the header of a compound ATOMIC entry to the empty buffer `entry`. `kind` is CACHE_MULTI_TXN or
+ * CACHE_MULTI_SCRIPTS. */
 void cache_txn_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms);
+
+/* Appends a multi-key command or a script to an entry begun by cache_txn_begin(). `atomic` is the ATOMIC entry that the
+ * command would be on its own. */
 void cache_txn_add(struct buf *all, slice_t atomic);
+
+/* Encodes an operation on one key in the form that CACHE_TXN_OPS.add_op accepts. */
 void cache_put_one(struct buf *out, slice_t key, slice_t op);
-/* Instead of an op: the key is as it was when the group had applied this entry, or nothing is done. */
-void cache_put_watched(struct buf *out, slice_t key, uint64_t index, uint8_t was /* CACHE_WAS_* */);
+
+/* Encodes a WATCH condition for CACHE_TXN_OPS.add_op: the transaction aborts if `key` has changed since the entry at
+ * `index`. `was` holds the CACHE_WAS_* flags that describe the key at the time of WATCH. */
+void cache_put_watched(struct buf *out, slice_t key, uint64_t index, uint8_t was);
 
 #endif

@@ -1,8 +1,8 @@
-/* What can be read from an entry of the cache before it is applied: which keys it writes, and whether memory is smaller
- * behind it. */
+/* Inspects a cache entry before it is applied, to find which keys it writes and whether it only frees space. */
 #include "nodes/cache_node/group_cache.h"
 
-enum { KEYS_FIRST_BYTES = 1000 }; /* room for those of most batches, so that it need not grow in steps */
+/* The initial capacity of a key list. It is enough for most batches, so the buffer rarely has to grow. */
+enum { KEYS_FIRST_BYTES = 1000 };
 
 bool cache_write_keys(slice_t op, struct buf *keys)
 {

@@ -1,4 +1,5 @@
-/* See other_types.h, and docs/internals/cache.md, "Keys of other types". */
+/* Connects strings with the key types of other services, which share one namespace (other_types.h, string_keys.h;
+ * docs/internals/cache.md, "Keys of other types"). */
 #include "nodes/cache_node/other_types.h"
 
 #include "nodes/cache_node/group_cache.h"

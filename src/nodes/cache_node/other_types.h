@@ -1,4 +1,5 @@
-/* Keys of other types than strings, in the same replica of a group (struct key_type_ops of service.h). */
+/* Looks up keys of other types than string, such as streams, in the same replica of a group (struct key_type_ops in
+ * service.h). */
 #ifndef SYN_NODES_CACHE_NODE_OTHER_TYPES_H
 #define SYN_NODES_CACHE_NODE_OTHER_TYPES_H
 

@@ -1,10 +1,12 @@
-/* See script_budget.h. */
+/* Defers entries with scripts while a group's work budget is spent, and proposes the refills (see script_budget.h). */
 #include "nodes/cache_node/script_budget.h"
 
 #include "nodes/cache_node/group_cache.h"
 
 enum {
-    REFILL_SHARE = 4, /* a refill begins when this part of the budget is spent, so that cheap scripts never wait */
+    /* A refill is proposed once 1/REFILL_SHARE of the budget is spent, so that cheap scripts never wait. */
+    REFILL_SHARE = 4,
+    /* The longest time for which a leader with a backlog of scripts holds a refill back. */
     REFILL_DELAY_MS_MAX = 1000,
 };
 
@@ -48,7 +50,7 @@ void script_budget_apply(struct node *n, struct node_group *g, const struct appl
     struct request_id req = {.origin = reader_u64(&r)};
     req.seq = reader_u64(&r);
     if (cache_sm_knows(cache_machine(g), req)) {
-        cache_apply(n, g, e); /* it has run already, and only gets its reply again */
+        cache_apply(n, g, e); /* a duplicate: the script does not run, its reply is resent */
         return;
     }
     cache_dropped(n, g, e->index, e->op);
@@ -63,7 +65,8 @@ void script_budget_refill(struct node *n, struct node_group *g)
         q->refill_by_ms = 0;
         return;
     }
-    /* While this node is behind with the scripts of any group, more of them would only add to its backlog. */
+    /* Delay the refill while this node has a backlog of scripts in any group, because more scripts would only add to
+     * it. */
     q->refill_by_ms = q->refill_by_ms != 0 ? q->refill_by_ms : n->now_ms + REFILL_DELAY_MS_MAX;
     if (!leader_entry_can_propose(n, g, &q->refill) || (n->now_ms < q->refill_by_ms && costly_has_backlog(n))) {
         return;

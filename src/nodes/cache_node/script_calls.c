@@ -1,5 +1,5 @@
-/* Commands that scripts call and that are another service's: found by the tables of the services (service.h, struct
- * callable). */
+/* Dispatches the commands that scripts call on other services, such as LOCK.RELEASE or XADD, through those services'
+ * tables (struct script_command in service.h). */
 #include "nodes/cache_node/script_calls.h"
 
 #include "nodes/cache_node/group_cache.h"

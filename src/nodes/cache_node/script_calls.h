@@ -1,4 +1,4 @@
-/* What scripts may do beside keys (script_calls.c). */
+/* Lets scripts call the commands of services other than the cache, such as locks and queues. */
 #ifndef SYN_NODES_CACHE_NODE_SCRIPT_CALLS_H
 #define SYN_NODES_CACHE_NODE_SCRIPT_CALLS_H
 
@@ -6,8 +6,11 @@
 
 struct script_host_call;
 
-/* arg: the struct node_group whose entry is applied. False: no service knows it. */
+/* Runs a script's command in the service that implements it, and appends its reply or error. `arg` is the struct
+ * node_group that is applying the script's entry. Returns false if no service has the command. */
 bool cache_call_other(void *arg, const struct script_host_call *c, struct buf *reply);
-const char *cache_callable_name(uint32_t i); /* NULL: there are not so many */
+
+/* Returns the name of the i-th command that other services offer to scripts, or NULL if `i` is past the last. */
+const char *cache_callable_name(uint32_t i);
 
 #endif

@@ -1,7 +1,9 @@
-/* Writes through: all of a turn for one group, under load of a wave (base_node/routing/write_pacer.h), are one request
- * and one entry of its log. Where no node holds lines, reads go with them (cache_node/cache_bft.c).
+/* Batches write-through operations. All writes to one group in a turn, or in a wave under load
+ * (base_node/routing/write_pacer.h), become one request and one log entry. Under PBFT, reads join the batch too
+ * (cache_bft.c).
  *
- * Invariant: C2 every write that the cacher handed out is answered, and the cacher hears of its end, exactly once. */
+ * Invariant: for every write that the cacher submits, the client gets exactly one reply and the cacher is notified
+ * exactly once. */
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
@@ -23,10 +25,11 @@ void cache_batch_free(struct node *n, struct cache_batch *b)
     free(b);
 }
 
-/* What memory refuses for a reason that a line does not know: the value that it would have then is nobody's. */
+/* Returns true if the replicated store refused the write for a reason that the cached copy cannot know. The cacher must
+ * then not apply the write to its copy, or it would hold a value that was never stored. */
 static bool refused_by_memory(slice_t resp, uint64_t before, uint64_t version)
 {
-    static const char oom[] = "-OOM ", busy[] = "-BUSY "; /* parts of a value are not there */
+    static const char oom[] = "-OOM ", busy[] = "-BUSY "; /* BUSY: parts of a large value are missing */
     bool refused = resp.len >= sizeof busy - 1 &&
                    (memcmp(resp.ptr, oom, sizeof oom - 1) == 0 || memcmp(resp.ptr, busy, sizeof busy - 1) == 0);
     return before == version && (refused || reply_refuses_other(resp));
@@ -45,8 +48,8 @@ static void write_failed(struct node *n, const struct cache_batch *b, uint64_t c
     }
 }
 
-/* The answer to one write: its client's, then the cacher's. Who sent it again does not own the line: its home takes the
- * second one for a new write, and the line from its writer. */
+/* Reads one write's result from `r`, replies to the client, and then notifies the cacher. A resent request never gives
+ * ownership of the line, because the leader treats the duplicate as a new write and invalidates the writer's copy. */
 static void write_done(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op,
                        uint64_t epoch, bool sent_again, struct reader *r)
 {
@@ -67,7 +70,8 @@ static void write_done(struct node *n, const struct cache_batch *b, uint64_t coo
                  refused_by_memory(resp, before, version) ? CACHER_UNSURE : done, epoch, before, version, seq);
 }
 
-/* Their lines have left the processor's caches while the writes were on their way. */
+/* Prefetches the cached copies of the next keys in `ops`, which have probably left the CPU cache while the writes were
+ * in flight. */
 static void prefetch_lines(const struct cacher *c, uint32_t group, struct reader ops)
 {
     uint32_t hashes[PREFETCH_COUNT], n = 0;
@@ -85,7 +89,7 @@ static void done_batch(struct node *n, struct request *r, struct reply a)
     pacer_on_done(&cache_here(n)->pace, b->wave, b->n);
     if (a.kind == REPLY_RESULT) {
         epoch = reader_u64(&in);
-        reader_u32(&in); /* as many as were asked */
+        reader_u32(&in); /* the count, which equals b->n */
     }
     for (uint32_t i = 0; i < b->n; i++) {
         if (i % PREFETCH_COUNT == 0 && b->n - i > 1 && !cache_here(n)->is_bft) {
@@ -105,7 +109,7 @@ static void done_batch(struct node *n, struct request *r, struct reply a)
     cache_batch_free(n, b);
 }
 
-/* An entry of reads alone: it asks whether there is an empty key, and nobody hears the answer. */
+/* Appends a placeholder operation for a batch that has only reads: EXISTS of the empty key, whose reply is ignored. */
 static void put_nothing(struct buf *out)
 {
     static const slice_t argv[] = {SLICE_LIT("EXISTS"), SLICE_LIT("")};
@@ -155,6 +159,7 @@ void cache_write(struct node *n, uint32_t group, slice_t key, slice_t op, uint64
     b->wave =
         cache_here(n)->is_bft ? 0 : pacer_add(&cache_here(n)->pace, cache_asker(cache_doors(n), cookie), n->now_ms);
     if (b->ops.len > BATCH_BYTES_MAX) {
-        group_cache(&n->groups[group])->batch = NULL; /* the next begins another; both leave together */
+        /* The next write starts a new batch. Both batches are submitted together. */
+        group_cache(&n->groups[group])->batch = NULL;
     }
 }

@@ -1,8 +1,9 @@
-/* What becomes of lines, told in the four states of the textbook while somebody watches (cacher_io.moved).
+/* Reports the state changes of cache lines to cacher_io.moved while tracing is on, in terms of the four textbook MESI
+ * states.
  *
- * The protocol's further states are what its transactions need on a network (docs/internals/cache-states.md); here a
- * line is in the state that it had before, until the transaction is over, and a write through makes it M until memory
- * has it. */
+ * The protocol has further, transient states, because its transactions cross a network
+ * (docs/internals/cache-states.md). The trace shows such a line in a stable state until the transaction ends. A
+ * write-through is shown as a step to M, followed by a flush. */
 #include "nodes/cache_node/coherence/cacher_internal.h"
 
 static enum mesi_state shown_as(uint8_t state)
@@ -19,7 +20,7 @@ static enum mesi_state shown_as(uint8_t state)
     case MESI_MF:
         return MESI_M;
     default:
-        return MESI_I; /* one that is flushed to be given up is not read any more */
+        return MESI_I; /* includes a line that is flushed for eviction: it serves no reads */
     }
 }
 
@@ -31,7 +32,7 @@ static void trace(const struct cacher *c, const struct line *l, enum mesi_state 
     }
 }
 
-/* It is ours by a write: M by the transaction that the write was. */
+/* Reports that a write made this node the line's owner: a step to M and, for a write-through, a flush to E. */
 static void trace_owned(struct cacher *c, const struct line *l, enum mesi_state was, bool through)
 {
     if (was != MESI_M) {
@@ -42,7 +43,8 @@ static void trace_owned(struct cacher *c, const struct line *l, enum mesi_state 
     }
 }
 
-/* Who took it is in the home's word; older programs say nothing. */
+/* Returns the name of the bus transaction that caused the invalidation `m`. The home sends it in the version field.
+ * Older releases do not, and are shown as BusRdX. */
 static const char *snooped(const struct cache_msg *m)
 {
     return m->version == CACHE_INV_UPGR ? "BusUpgr" : "BusRdX";
@@ -82,16 +84,18 @@ void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum 
         trace(c, l, was, is, NULL, "memory has a newer value");
         break;
     default:
+        /* A write-through has completed, and other nodes have used the key meanwhile. */
         trace(c, l, was, is, NULL, "written");
-        break; /* a write through that is over, and others have it */
+        break;
     }
 }
 
 void line_trace_write(struct cacher *c, const struct line *l, uint8_t next)
 {
     if (l->state == MESI_E && next == MESI_SM) {
-        trace(c, l, MESI_E, MESI_S, NULL, "write");   /* of a key that does not exist: memory is asked first */
-    } else if (l->state == MESI_E && l != c->fresh) { /* else it was told as M already */
+        /* The key is absent, so the node must request ownership from the home before it writes. */
+        trace(c, l, MESI_E, MESI_S, NULL, "write");
+    } else if (l->state == MESI_E && l != c->fresh) { /* a fresh line was already reported as M */
         trace(c, l, MESI_E, MESI_M, NULL, "write");
     }
 }

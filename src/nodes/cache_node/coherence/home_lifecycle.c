@@ -1,4 +1,5 @@
-/* A home's beginning and end, and what it says of itself. */
+/* Creates and frees a home, the directory of cached copies at a group's leader, and reports its state and
+ * statistics. */
 #include "nodes/cache_node/coherence/home_internal.h"
 
 #include "utils/alloc.h"

@@ -1,4 +1,5 @@
-/* What clients may ask of the cache. */
+/* Registers the cache's commands, HTTP routes and connection hooks with the client-facing layer (struct
+ * service_api). */
 #include "nodes/cache_node/doors/cache_door.h"
 
 static const struct command_table *const COMMANDS[] = {
@@ -37,7 +38,7 @@ static void conn_closed(struct node *n, struct conn *c)
     buf_fini(&cache_conn(c)->prefixes);
 }
 
-/* The lines of all their keys come into the processor's cache at once. */
+/* Prefetches the cached copies of the keys of upcoming pipelined commands into the CPU cache, all at once. */
 static void read_ahead(struct node *n, struct ahead_command *commands, uint32_t count)
 {
     uint32_t hashes[32], n_hashes = 0;

@@ -1,5 +1,5 @@
-/* This node's part of the cache in a console: its lines by state, what became of reads; and each step of a line, as it
- * happens. */
+/* Supplies the web console with this node's cache statistics (hits, misses, lines by state), and with a trace event for
+ * each state change of a line. */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
@@ -36,7 +36,7 @@ void cache_trace_line(struct node *n, uint32_t group, slice_t key, const struct 
         buf_append_str(b, s->bus != NULL ? s->bus : "");
         buf_append_str(b, s->bus != NULL ? "\"" : "");
         buf_printf(b, ",\"why\":\"%s\"", s->why);
-        if (s->bus != NULL) { /* who orders the key's transactions */
+        if (s->bus != NULL) { /* the peer is the key's home, which orders bus transactions */
             buf_append_str(b, ",\"peer\":");
             json_put_str(b, node_name_of(n, group_leader_hint(n, &n->groups[group])));
         }

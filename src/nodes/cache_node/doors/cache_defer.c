@@ -1,4 +1,5 @@
-/* Reads of large values that wait until their client has room for them (nodes/doors/conn_output.c says when). */
+/* Defers the read of a big value until the client's output buffer has room for the reply (nodes/doors/conn_output.c
+ * decides when). */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "utils/alloc.h"
@@ -6,13 +7,13 @@
 #include <stdlib.h>
 
 struct deferred_read {
-    struct deferred_reply answer; /* the first: it is what the doors know of it */
+    struct deferred_reply answer; /* the handle that the connection keeps */
     uint64_t cookie;
     uint32_t group, key_len, op_len;
     uint8_t text[]; /* the key, then the operation */
 };
 
-/* Even if its line is gone again and must be asked for. */
+/* Runs the deferred read and frees it. If the key is no longer cached, it is fetched again. */
 static void read_now(struct node *n, struct deferred_reply *take_d)
 {
     struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, answer);

@@ -1,35 +1,37 @@
-/* MGET, MSET, DEL, UNLINK, EXISTS and TOUCH of more keys than one turn should see: in portions, one after the other,
- * others are served in between. So are the keys of a database that FLUSHDB deletes: pages of them are asked for as they
- * are needed.
+/* Runs MGET, MSET, DEL, UNLINK, EXISTS and TOUCH in portions when they have too many keys for one turn, so that other
+ * clients are served in between. FLUSHDB deletes its keys in the same way, and fetches their names a page at a time.
  *
- * Each key is by itself, as always (docs/commands.md, "What differs from Redis"). The command begins when all before it
- * are answered, and what its client sent behind it waits for its end, so the keys' order in the pipeline holds. It ends
- * at the first portion that has an error: the keys before it are done. Writes of a client that is gone go on, reads do
- * not. */
+ * These commands are atomic per key only (docs/commands.md, "What differs from Redis"). To keep pipeline order, such a
+ * command starts once all earlier commands of its client are answered, and later ones wait until it ends. It stops at
+ * the first portion that fails; earlier portions stay in effect. If the client disconnects, a write continues and a
+ * read is dropped. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "utils/limits.h"
 
-enum { PORTION_BYTES = 1024 * 1024, PORTIONS_AT_ONCE = 8 /* of all commands of a node */ };
+enum { PORTION_BYTES = 1024 * 1024, PORTIONS_AT_ONCE = 8 /* over all commands of a node */ };
 
 struct cache_many {
     struct parked_call call; /* in cache_doors.manys */
     enum cache_join_kind kind;
-    const char *each; /* the command of one key */
-    bool values;      /* each key has one behind it */
-    uint8_t caching;  /* CLIENT CACHING, said before it */
-    struct buf words; /* buf_put_bytes each, ... */
-    size_t at;        /* ... done up to here */
+    const char *each; /* the single-key command to run for each key */
+    bool values;      /* each key is followed by a value */
+    uint8_t caching;  /* the CLIENT CACHING choice that preceded the command */
+    struct buf words; /* the keys and values, each written by buf_put_bytes */
+    size_t at;        /* the offset in `words` of the next portion */
+    /* The number of keys in total, not submitted yet, and allowed in one portion. */
     uint32_t keys, left, portion;
-    uint64_t crowded_ms; /* since when its writes wait for room; 0: they do not */
-    bool busy;           /* a portion is on its way */
+    uint64_t crowded_ms; /* when it began to wait for dirty lines to be flushed, or 0 */
+    bool busy;           /* a portion or a page request is in flight */
     int64_t sum;
     struct buf replies, error;
-    bool large;        /* some of the replies are values in parts */
-    struct buf groups; /* FLUSHDB: u32 each, whose keys of `database` are still to be deleted, ... */
+    bool large; /* some of the replies refer to large values */
+    /* FLUSHDB only: the groups (u32 each) in which keys of `database` remain to be deleted. */
+    struct buf groups;
     uint8_t database;
-    uint64_t cursor;     /* ... in the first of them from here on */
-    uint64_t flush_mark; /* not before this node's own writes are in memory; 0: they are */
+    uint64_t cursor; /* the SCAN cursor in the first of `groups` */
+    /* With write-back, FLUSHDB waits until this node's dirty lines are flushed up to this mark. 0 means no wait. */
+    uint64_t flush_mark;
 };
 
 static void many_fini(struct parked_call *p)
@@ -72,7 +74,8 @@ bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, boo
     return true;
 }
 
-/* The words of a portion: as many keys as are left, may be, and have no more than PORTION_BYTES. */
+/* Returns the number of keys in the next portion. A portion ends at m->portion keys, or once it has reached
+ * PORTION_BYTES. */
 static uint32_t portion_keys(const struct cache_many *m)
 {
     struct reader r = reader_of(slice_of(m->words.ptr + m->at, m->words.len - m->at));
@@ -102,7 +105,7 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
     uint32_t keys = portion_keys(m);
     struct cache_join *j = cache_join_new(&call, m->kind, keys);
     j->many = m;
-    j->g.conn = 0; /* m answers, and writes go on when its client is gone */
+    j->g.conn = 0; /* `m` sends the reply, and writes must outlive the client */
     m->busy = true;
     struct reader r = reader_of(slice_of(m->words.ptr + m->at, m->words.len - m->at));
     for (uint32_t i = 0; i < keys; i++) {
@@ -176,7 +179,8 @@ static bool is_write(const struct cache_many *m)
     return m->call.cmd->flags & CMD_WRITE;
 }
 
-/* Dirty lines have no room: as for other writes (back_pressure.c). True: it waits, or is refused. */
+/* Applies write-back's back pressure (back_pressure.c). Returns true if the command must wait because the node has too
+ * many dirty lines. After REQUEST_TIMEOUT it records a BUSY error and returns false. */
 static bool is_crowded(struct node *n, struct cache_many *m)
 {
     if (!is_write(m) || !cacher_is_crowded(cache_here(n)->cacher)) {
@@ -266,7 +270,8 @@ static bool may_begin_portion(const struct node *n)
     return busy < PORTIONS_AT_ONCE;
 }
 
-/* One portion of one of them a turn, whoever waits longest. */
+/* Finishes the commands that are done, and starts at most one portion per turn, for the command that has waited
+ * longest. */
 void cache_manys_turn(struct node *n)
 {
     struct list *all = &cache_doors(n)->manys;

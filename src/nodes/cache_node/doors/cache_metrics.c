@@ -1,4 +1,4 @@
-/* What INFO and /metrics say of the cache. */
+/* Reports the cache's statistics in INFO and /metrics. */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/state_machine/counts.h"
 #include "utils/database.h"
@@ -41,7 +41,7 @@ static void fill_homes(struct metrics *m, const struct home_stats *h)
     metrics_set(m, METRIC_CACHE_DIRECTORY_KEYS, h->keys);
 }
 
-/* Nothing here looks at every line or key: there may be millions. */
+/* Reads only counters. It must not iterate over lines or keys, because there may be millions. */
 void cache_metrics(struct node *n, struct buf *out)
 {
     (void)out;

@@ -1,10 +1,11 @@
-/* EXPIRETIME and PEXPIRETIME: when a key goes, in Unix time.
+/* Implements EXPIRETIME and PEXPIRETIME, which return a key's expiry as a Unix time.
  *
- * A line has time that is left, counted from before its home counted it: what two lines make of that differs by the
- * time that messages take. So a line only says whether there is an expiry, in its turn behind earlier writes, and the
- * key's home says when: the same to every node, as long as it leads. The line has the last word where memory may not
- * know the expiry yet (CACHE_WRITE_POLICY back), and where an older program may lead; without lines each node says what
- * its own clock makes of the expiry. */
+ * A cached copy knows only its remaining TTL, so two nodes would compute times that differ by the message delay. The
+ * command therefore first reads the cached copy, in order after earlier writes, to learn whether the key has an expiry.
+ * It then queries the group's leader, which gives every node the same time for as long as it leads.
+ *
+ * The local result is final with CACHE_WRITE_POLICY=back, where the leader may not know the expiry yet, and in cluster
+ * version 1, whose leader may not know the query. Under PBFT each node converts the expiry with its own clock. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
@@ -25,7 +26,8 @@ static void handle_cache_expiretime(struct call *c)
     cache_submit(c, c->argv, c->argc, j, 0);
 }
 
-/* u8 1, u8 exists, u64 Unix milliseconds or 0 */
+/* Converts the leader's result into the client's reply. The result is u8 1, u8 exists, and the u64 expiry in Unix
+ * milliseconds (0 if there is none). */
 void cache_expiretime_on_reply(struct cache_join *j, slice_t result)
 {
     struct reader in = reader_of(result);

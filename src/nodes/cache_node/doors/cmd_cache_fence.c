@@ -1,4 +1,4 @@
-/* CACHE.RESETFENCE: an operator lowers the fencing token that a key remembers. */
+/* Implements CACHE.RESETFENCE, with which an operator lowers the fencing token that a key remembers. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

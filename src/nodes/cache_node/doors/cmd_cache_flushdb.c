@@ -1,17 +1,19 @@
-/* FLUSHALL and FLUSHDB. All strings of a group go in one step, which is also how database 0 goes while it has the group
- * for itself; else a database's are deleted in portions (cache_many.c). Services that have other keys delete them by
- * themselves (struct key_type_ops of service.h). */
+/* Implements FLUSHALL and FLUSHDB. One CLEAR entry deletes all strings of a group. FLUSHDB of database 0 uses it too,
+ * in groups that hold no keys of other databases. Otherwise FLUSHDB deletes keys in portions (cache_many.c). Other
+ * services delete their own key types (struct key_type_ops in service.h). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/database.h"
 
-enum { OTHER_KEYS = 1 << 20 }; /* above any group: numbers of questions */
+/* The request number under which other services report to the gather. CLEAR requests use their group's number, which is
+ * always smaller. */
+enum { OTHER_KEYS = 1 << 20 };
 
 struct clear {
     struct gather g;
-    struct buf shared; /* u32 each: groups that other databases have keys in */
+    struct buf shared; /* the groups (u32 each) that must be cleared key by key */
     const struct command *cmd;
-    uint32_t database; /* DATABASES: all */
+    uint32_t database; /* DATABASES means all of them */
 };
 
 static void clear_fini(struct gather *g)
@@ -19,7 +21,8 @@ static void clear_fini(struct gather *g)
     buf_fini(&((struct clear *)g)->shared);
 }
 
-/* Strings: as cache_done_atomic has it. */
+/* Handles one result of the gather. A group's result has the format of an ATOMIC entry's. An integer reply in it means
+ * that the group also holds keys of other databases and was not cleared. */
 static void clear_take(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     struct clear *x = (struct clear *)g;
@@ -68,7 +71,7 @@ static void clear_group(struct node *n, struct clear *x, uint32_t group, bool on
     request_submit(n, r);
 }
 
-/* DATABASES: all. */
+/* Deletes the keys of `database`, or of all databases if it is DATABASES. */
 static void clear(struct call *c, uint32_t database)
 {
     struct clear *x = gather_new(c->n, &CLEAR, c);

@@ -1,5 +1,5 @@
-/* WATCH: what a key is like now, for a transaction that is done only if that is so still (nodes/doors/multi.h).
- */
+/* Implements WATCH. It queries the current state of each key and records it as a condition for the connection's next
+ * transaction (nodes/doors/multi.h). */
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/cache_txn_ops.h"
@@ -19,7 +19,8 @@ static slice_t key_at(const struct watch *w, uint32_t number)
     return reader_bytes(&r);
 }
 
-/* The form was looked at (cache_reply_format.c). */
+/* Records the leader's result for key `number` as a WATCH condition. The result's format has already been validated
+ * (cache_reply_format.c). */
 static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     const struct watch *w = (const struct watch *)g;

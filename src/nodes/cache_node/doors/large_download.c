@@ -1,9 +1,10 @@
-/* Answers with a value in parts, or with some of it: written as their client reads, from this node's replica or, where
- * that has none, from the leader's.
+/* Streams replies that contain a large value, or a range of one, as fast as the client reads them. The parts come from
+ * this node's replica, or from the leader if the replica lacks them (docs/internals/large-values.md).
  *
- * Invariants: B3 a client costs what it has not read, at most OUTPUT_BYTES and a part, however long the value is. B4 a
- * value that is being read stays as it was. When no key has it any more its holders here count it as held by their
- * connections. */
+ * Invariants:
+ * - A client's unread output is at most OUTPUT_BYTES plus one part, however long the value is.
+ * - A value does not change while it is read. Once the store has dropped it, it counts as memory held by each
+ *   connection that still reads it. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
@@ -15,19 +16,21 @@
 enum { POLL_MS = 1000 };
 
 struct large_download {
-    struct deferred_reply reply; /* the first: it is what the doors know of it */
-    struct list link;            /* cache_doors.leaving */
+    struct deferred_reply reply; /* the handle that the connection keeps */
+    struct list link;            /* in cache_doors.downloads */
     conn_id_t conn;
-    uint64_t slot, number; /* a request finds it by that */
+    /* `slot` is the reply slot. `number` identifies the download in requests for parts. */
+    uint64_t slot, number;
+    /* The range that remains to be written. */
     struct cache_large_range left;
-    uint64_t from;            /* where it began */
-    struct cache_large *held; /* in this node's replica; NULL: not found there yet */
-    uint64_t counted;         /* of its bytes, as held by the connection */
-    bool begun;               /* some of the answer was written: now all of it must come */
-    /* Of an array that has such values, as MGET answers: */
-    struct buf before,
-        after; /* elements between this value and the one before; behind the last one. As the client gets them */
-    struct large_download *next; /* the next value; NULL: this is the last */
+    uint64_t from;            /* the offset at which the range began */
+    struct cache_large *held; /* the value in this node's replica, or NULL if not found yet */
+    uint64_t counted;         /* bytes of the value that are charged to the connection */
+    bool begun;               /* the reply is partly written, so no error can replace it */
+    /* For an array reply (MGET): the encoded elements between the previous large value and this one, and, in the last
+     * download only, the elements after it. */
+    struct buf before, after;
+    struct large_download *next; /* the array's next large value, or NULL */
 };
 
 static uint64_t held_by_client(const struct large_download *o)
@@ -67,7 +70,8 @@ static void put_head(const struct node *n, struct conn *c, struct large_download
     o->left.bytes = s->http_head ? 0 : o->left.bytes;
 }
 
-/* Some of the value: the rest when the client has room for more. */
+/* Writes the next bytes of the value, and defers the rest until the client has room. Frees `o` once its range is
+ * complete. */
 static void write_bytes(struct node *n, struct conn *c, struct large_download *o, slice_t bytes)
 {
     size_t len = o->left.bytes < bytes.len ? (size_t)o->left.bytes : bytes.len, from = c->out.len;
@@ -99,7 +103,8 @@ static void write_bytes(struct node *n, struct conn *c, struct large_download *o
     out_free(n, o);
 }
 
-/* A command that writes has done so: GETDEL, SET ... GET. */
+/* Abandons the reply, and frees `o` and the downloads after it. If output has begun, the connection is closed.
+ * Otherwise the client gets `error`, or UNCERTAIN if the command (GETDEL, SET ... GET) has already changed the key. */
 static void fail(struct node *n, struct conn *c, struct large_download *o, slice_t error)
 {
     if (!o->begun) {
@@ -159,7 +164,8 @@ static void request_part(struct node *n, const struct large_download *o)
     request_submit(n, r);
 }
 
-/* This replica may still come to it. */
+/* Writes the next part when the client has room. The local replica is checked each time, because it may have caught up
+ * since the last part. */
 static void make(struct node *n, struct deferred_reply *take_d)
 {
     struct large_download *o = CONTAINER_OF(take_d, struct large_download, reply);
@@ -188,8 +194,8 @@ static struct large_download *out_new(struct node *n, const struct conn *c, uint
                                  .from = x->from};
     list_push_back(&d->downloads, &o->link);
     const struct node_group *g = &n->groups[cache_large_ref_group(&x->of)];
-    o->held = cache_machine(g) != NULL ? cache_sm_hold_large(cache_machine(g), &x->of)
-                                       : NULL; /* before the key's next value */
+    /* The value is held at once, so that a later write of the key cannot free it. */
+    o->held = cache_machine(g) != NULL ? cache_sm_hold_large(cache_machine(g), &x->of) : NULL;
     return o;
 }
 
@@ -238,7 +244,7 @@ void large_download_array(struct node *n, struct conn *c, uint64_t slot, uint32_
         *(last != NULL ? &last->next : &first) = o;
         last = o;
     }
-    if (last == NULL) { /* none that can be */
+    if (last == NULL) { /* no element was a valid reference to a large value */
         buf_fini(&between);
         refuse(n, c, slot);
         return;

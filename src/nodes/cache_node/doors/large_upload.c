@@ -1,9 +1,11 @@
-/* Values of more than LIMIT_VALUE_BYTES on their way into memory: part by part, each an entry of its group that changes
- * no key. The command itself follows when all are in memory, with a stand-in (docs/internals/large-values.md).
+/* Receives values longer than LIMIT_VALUE_BYTES from clients. Each part is proposed as a log entry that changes no key.
+ * Once all parts are stored, the command itself runs with a reference in place of the value
+ * (docs/internals/large-values.md).
  *
- * Invariants: B1 a node has at most PARTS_AT_ONCE parts on their way, whoever sends them: entries of others wait for so
- * many at most. B2 a part counts as held by its connection as a whole, from its first byte on; none is begun with which
- * all clients would hold more than half of CLIENT_MEMORY. */
+ * Invariants:
+ * - A node has at most PARTS_AT_ONCE parts in flight over all clients, which limits how long other entries wait.
+ * - A part is charged to its connection in full from its first byte on. No part is begun if all clients together would
+ * then hold more than half of CLIENT_MEMORY. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/peers/peer_table.h"
@@ -17,18 +19,19 @@
 enum { PARTS_AT_ONCE = 4, POLL_MS = 50 };
 
 struct large_upload {
-    struct list link; /* cache_doors.coming */
+    struct list link; /* in cache_doors.uploads */
     conn_id_t conn;
     uint32_t group, in_flight;
     uint64_t in_flight_bytes;
-    bool blocked; /* its client is not read until there is room */
-    bool sent;    /* the command is on its way, and has the value */
+    bool blocked; /* reading from the client is paused until there is room */
+    bool sent;    /* the command that uses the value has been submitted */
     struct cache_large_ref value;
     uint64_t received;
-    struct buf part;     /* what has come of the next one, ... */
-    uint64_t part_bytes; /* ... and how long that will be; 0: it has not begun */
+    struct buf part;     /* the bytes received so far of the current part */
+    uint64_t part_bytes; /* the full length of the current part, or 0 between parts */
+    /* The encoded reference, which replaces the value among the command's arguments. */
     uint8_t arg[CACHE_LARGE_REF_BYTES];
-    uint64_t waits_since_ms; /* for room among all clients; 0: it does not */
+    uint64_t waits_since_ms; /* when it began to wait for CLIENT_MEMORY, or 0 */
 };
 
 static struct large_upload *of_conn(const struct conn *c)
@@ -54,7 +57,7 @@ static void in_free(struct large_upload *l)
     free(l);
 }
 
-/* --- parts */
+/* --- Parts */
 
 static void resume(struct node *n, struct large_upload *l, slice_t error)
 {
@@ -64,7 +67,8 @@ static void resume(struct node *n, struct large_upload *l, slice_t error)
     }
 }
 
-/* Whoever waited longest goes first, and stands behind the others then. */
+/* Resumes as many blocked uploads as there is room for parts. They take turns: a resumed upload moves to the end of the
+ * list. */
 static void resume_blocked(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);
@@ -83,7 +87,8 @@ static void resume_blocked(struct node *n)
     }
 }
 
-/* Nothing was done to the key, whatever became of the part. */
+/* Appends the client's error if the request for a part failed, and nothing if it succeeded. The error is never
+ * UNCERTAIN, because a part does not change the key. */
 static void put_error(const struct node *n, uint32_t group, struct reply a, struct buf *out)
 {
     struct reader in = reader_of(a.bytes);
@@ -143,7 +148,7 @@ static void send_part(struct node *n, struct large_upload *l)
     request_submit(n, r);
 }
 
-/* Memory need not wait until it sees that no more comes. */
+/* Proposes an empty part, which makes the store drop the unfinished value at once instead of after a timeout. */
 static void withdraw(struct node *n, const struct large_upload *l)
 {
     struct request *r = request_new(n, l->group, REQUEST_WRITE, false, request_done_ignore);
@@ -151,7 +156,7 @@ static void withdraw(struct node *n, const struct large_upload *l)
     request_submit(n, r);
 }
 
-/* --- what the doors ask (nodes/doors/service_api.h) */
+/* --- The hooks of struct long_arg_ops (nodes/doors/service_api.h) */
 
 static bool accepts(struct call *c, uint64_t bytes)
 {
@@ -181,7 +186,8 @@ static bool has_room(struct node *n, struct large_upload *l, uint64_t bytes)
     l->waits_since_ms = !full ? 0 : l->waits_since_ms != 0 ? l->waits_since_ms : n->now_ms;
     l->blocked = full || cache_doors(n)->parts_in_flight >= PARTS_AT_ONCE;
     if (l->blocked) {
-        doors_wake(n, n->now_ms + POLL_MS); /* whoever has the room may have nothing to send */
+        /* Poll, because the client that holds the memory may be idle and cause no event. */
+        doors_wake(n, n->now_ms + POLL_MS);
     }
     return !l->blocked;
 }
@@ -242,7 +248,7 @@ static void end(struct node *n, struct conn *c)
 const struct long_arg_ops large_upload_ops = {
     .accepts = accepts, .begin = begin, .consume = consume, .ready = ready, .end = end};
 
-/* --- time */
+/* --- Timers and cleanup */
 
 void large_upload_timers(struct node *n)
 {

@@ -1,8 +1,7 @@
-/* Commands for keys of any type whose key no string has: services that have other keys are asked (struct key_type_ops
- * of service.h).
+/* Handles generic key commands (DEL, EXISTS, TYPE and so on) when no string has the name, by passing them to the
+ * services that own other key types (struct key_type_ops in service.h).
  *
- * Each waits until what its client did to that name before is answered, so a pipeline sees its own commands in their
- * order. */
+ * Each command waits until its client's earlier commands on that name are answered, which preserves pipeline order. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "utils/alloc.h"

@@ -1,7 +1,7 @@
-/* Texts of scripts by the SHA-1 that EVALSHA names them with: this node's own, as a Redis has its own. A client that
- * another node does not understand sends the text again.
+/* Caches script texts by their SHA-1, for EVALSHA. Each node has its own cache, like a Redis server, so a client that
+ * gets NOSCRIPT from another node sends the text again.
  *
- * There are at most TEXTS_MAX of them, with TEXTS_BYTES; beyond, the one that was not used for longest goes. */
+ * The cache holds at most TEXTS_MAX scripts and TEXTS_BYTES bytes, and evicts the least recently used script. */
 #include "nodes/cache_node/doors/scripts_door.h"
 
 #include "utils/alloc.h"

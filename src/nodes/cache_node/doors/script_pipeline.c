@@ -1,9 +1,8 @@
-/* Scripts that a client sends without waiting for the answers: those that have come one behind the other by the end of
- * a turn are one request and one entry, done in their order (machine/cache_sm_script_batch.c). What comes meanwhile is
- * the next one.
+/* Batches pipelined scripts. Consecutive scripts that a client has sent by the end of a turn become one request and one
+ * log entry, and run in order (machine/cache_sm_script_batch.c). Scripts that arrive meanwhile form the next batch.
  *
- * A script may touch what any other command of its client is about, so nothing else is on its way with them: who sends
- * another command behind them waits for their answers (conn.joining). */
+ * A script may touch the same data as any other command of its client, so no other command is in flight with a batch:
+ * it waits for the scripts' replies (conn.joining). */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/cache_node/cache_txn_ops.h"

@@ -1,11 +1,11 @@
-/* CLIENT TRACKING of keys that a client has read in a transaction or a script. The group's memory was asked there,
- * whatever lines have, so this node may have no line of them, whose end would tell the client. It gets one now. What is
- * newer than what the client has seen is pushed at once.
+/* Implements CLIENT TRACKING for keys that a client read in a transaction or a script. Tracking relies on the
+ * invalidation of this node's cached copy, but such reads go to the replicated store and leave no copy. So the node
+ * fetches one afterwards, and pushes an invalidation at once if it is newer than what the client saw.
  *
- * Scripts read among the keys that they are given: their client is told of all of these. */
+ * A script may read any key that it is given, so all of its keys are tracked. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-/* A clean copy is what memory had at its version. */
+/* Returns true if a line in this state equals what the replicated store held at the line's version. */
 static bool is_clean(enum mesi_state s)
 {
     return s == MESI_S || s == MESI_E;

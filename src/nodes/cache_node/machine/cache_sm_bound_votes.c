@@ -1,12 +1,12 @@
-/* The bound of memory where replicas may lie: no node's word makes it. Each says what its own setting says, and the
- * bound is the one in the middle: f words of 3f+1 may be lies, so the word in place f, counted from the smallest, lies
- * between those of honest nodes, and is theirs when they agree. Who has said nothing is counted with the first bound.
- */
+/* Determines a group's memory limit under PBFT, where no single node is trusted to set it. Each member votes for its
+ * own setting, and the limit is the vote at index f in ascending order. At most f of the 3f+1 votes are Byzantine, so
+ * the result lies between the votes of honest nodes, and equals them if they agree. A member that has not voted counts
+ * with the initial limit. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 static uint64_t rank(uint64_t bytes)
 {
-    return bytes == 0 ? UINT64_MAX : bytes; /* none is more than any */
+    return bytes == 0 ? UINT64_MAX : bytes; /* 0 means unlimited, so it sorts last */
 }
 
 static void count_votes(struct cache_sm *m)
@@ -66,7 +66,7 @@ void sm_votes_save(struct cache_sm *m)
 bool sm_votes_restore(struct cache_sm *m, struct reader *r)
 {
     if (m->opt.members == 0) {
-        return false; /* nobody votes here */
+        return false; /* votes exist only under PBFT */
     }
     for (uint32_t i = 0; i < m->opt.members; i++) {
         m->votes[i] = reader_u64(r);

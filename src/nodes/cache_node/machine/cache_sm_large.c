@@ -1,9 +1,12 @@
-/* Values in parts, in the cache's memory (cache_large.h; docs/internals/large-values.md).
+/* Stores large values, which consist of parts, in the cache's state machine (cache_large.h;
+ * docs/internals/large-values.md).
  *
- * Invariants: G1 a value is in one list: `kept` while keys have it, `coming` before the first, `left` after the last.
- * G2 what no key has goes BOUND_VALUE_IDLE_MS after it was last touched, by log time. Where room is wanted, what has
- * left goes at once, the oldest first; what is still coming stays. G3 no part changes: who holds a value can read it on
- * any thread's time. */
+ * Invariants:
+ * - A value is in exactly one list: UPLOADING until a key refers to it, REFERENCED while one does, and UNREFERENCED
+ * afterwards.
+ * - A value without a key is dropped BOUND_VALUE_IDLE_MS of log time after its last part or reference. When memory is
+ * short, UNREFERENCED values are dropped at once, oldest first; UPLOADING values stay.
+ * - Parts are immutable, so a holder can read a value at any time, on any thread. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
@@ -21,22 +24,24 @@ struct part {
     uint8_t bytes[];
 };
 struct stored_part {
-    uint64_t at, index /* of its entry */;
+    /* The part's offset in the value, and the index of the log entry that delivered it. */
+    uint64_t at, index;
     struct part *part;
 };
 
 struct cache_large {
     struct map_node by_id;
     struct list link;
-    struct cache_large_ref id; /* bytes: as many as have come */
+    struct cache_large_ref id; /* id.bytes counts the bytes received so far */
     enum where where;
-    uint64_t keys;             /* that have it */
-    uint64_t due_ms;           /* while none has: then it goes */
-    struct stored_part *parts; /* by their places */
+    uint64_t keys;             /* the number of keys that refer to it */
+    uint64_t due_ms;           /* the log time at which it is dropped, if keys is 0 */
+    struct stored_part *parts; /* sorted by offset */
     uint32_t n, cap;
-    atomic_uint holders; /* memory, a snapshot, readers */
+    atomic_uint holders; /* counts the store, a snapshot in progress, and readers */
+    /* Set once the store has dropped the value. */
     atomic_bool gone;
-    struct cache_large *next; /* among those that are to be freed */
+    struct cache_large *next; /* in the list of values to be freed */
 };
 
 static uint64_t id_hash(const struct cache_sm *m, const struct cache_large_ref *id)
@@ -135,7 +140,7 @@ static void drop(struct cache_sm *m, struct cache_large *l)
     release(m, l);
 }
 
-/* --- parts */
+/* --- Parts */
 
 void cache_put_part(struct buf *out, uint64_t number, uint64_t at, slice_t bytes)
 {
@@ -163,7 +168,7 @@ bool sm_part_valid(struct reader r)
     return get_part(r, &a);
 }
 
-/* The first one behind that place. */
+/* Returns the index of the first part whose offset is greater than `at`, or l->n if there is none. */
 static uint32_t first_after(const struct cache_large *l, uint64_t at)
 {
     uint32_t from = 0, to = l->n;
@@ -183,7 +188,7 @@ static uint32_t first_from(const struct cache_large *l, uint64_t at)
     return at > 0 ? first_after(l, at - 1) : 0;
 }
 
-/* Parts may come in any order, and twice. */
+/* Inserts a copy of a part. Parts may arrive in any order, and a duplicate is ignored. */
 static void add(struct cache_sm *m, struct cache_large *l, uint64_t at, slice_t bytes)
 {
     uint32_t i = first_after(l, at);
@@ -225,7 +230,7 @@ bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
     return true;
 }
 
-/* Without a gap, and nothing twice. */
+/* Returns true if the parts cover the value without gaps or overlaps. */
 static bool is_whole(const struct cache_large *l)
 {
     uint64_t at = 0;
@@ -238,7 +243,7 @@ static bool is_whole(const struct cache_large *l)
     return at == l->id.bytes;
 }
 
-/* --- keys that have it */
+/* --- References from keys */
 
 bool sm_large_is_there(struct cache_sm *m, slice_t value)
 {
@@ -253,8 +258,8 @@ void sm_large_ref(struct cache_sm *m, slice_t value)
     bool ok = cache_get_large_ref(value, &s);
     syn_assert(ok);
     struct cache_large *l = find(m, &s);
-    bool follows = l == NULL && m->restore.head &&
-                   !m->restore.done; /* a key that changed during the snapshot may stand before it */
+    /* During a restore, a key that changed while the snapshot was written may precede its value. */
+    bool follows = l == NULL && m->restore.head && !m->restore.done;
     syn_assert(l != NULL || follows);
     l = follows ? make(m, &s, REFERENCED) : l;
     if (l->where != REFERENCED) {
@@ -289,7 +294,7 @@ void sm_larges_clear(struct cache_sm *m)
     }
 }
 
-/* --- what goes by itself */
+/* --- Expiry and eviction of values without a key */
 
 static struct cache_large *oldest(const struct cache_sm *m, enum where where)
 {
@@ -322,7 +327,7 @@ bool sm_large_gives_way(struct cache_sm *m)
     return l != NULL;
 }
 
-/* --- readers */
+/* --- Readers */
 
 struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_large_ref *s)
 {
@@ -353,7 +358,7 @@ uint64_t cache_sm_idle_larges(const struct cache_sm *m)
     return n;
 }
 
-/* --- snapshots: all values stand before the keys, with those parts that had come */
+/* --- Snapshots. Large values are written before the keys, each with the parts that it had when the snapshot began. */
 
 void sm_larges_snapshot_begin(struct cache_sm *m)
 {
@@ -412,7 +417,7 @@ bool sm_larges_write(struct cache_sm *m, size_t max)
                 return false;
             }
             s->from = p->at + 1;
-            if (p->index <= s->index) { /* else it came since, perhaps between others */
+            if (p->index <= s->index) { /* skips parts that arrived after the snapshot began */
                 save_part(p, &m->snap_writer.out);
             }
         }
@@ -465,7 +470,7 @@ bool sm_larges_restored(const struct cache_sm *m)
     return true;
 }
 
-/* --- life */
+/* --- Initialization, cleanup and invariants */
 
 void sm_larges_init(struct cache_sm *m)
 {
@@ -494,7 +499,7 @@ void sm_larges_check(const struct cache_sm *m, uint64_t keys)
         uint64_t due_ms = 0;
         list_each (it, &m->larges.lists[w]) {
             const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
-            syn_assert(l->where == w && (l->keys > 0) == (w == REFERENCED) && l->due_ms >= due_ms); /* G1, G2 */
+            syn_assert(l->where == w && (l->keys > 0) == (w == REFERENCED) && l->due_ms >= due_ms);
             due_ms = l->due_ms;
             had += l->keys;
             bytes += cost(l);

@@ -1,7 +1,7 @@
-/* A script on keys (CACHE_MULTI_SCRIPT): what redis.call does to them. Every replica runs it, when its entry is applied
- * (docs/internals/scripts.md).
+/* Runs a script (CACHE_MULTI_SCRIPT) and implements redis.call on keys. Every replica runs the script when it applies
+ * the entry (docs/internals/scripts.md).
  *
- * Nothing is read or written but the keys that were named with the script: copies of those alone were called back. */
+ * A script may access only the keys that were declared with it, because only their cached copies were recalled. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "communication/resp.h"

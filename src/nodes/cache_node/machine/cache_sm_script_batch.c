@@ -1,14 +1,16 @@
-/* Scripts that one client sent one behind the other (CACHE_MULTI_SCRIPTS): done in their order, each by itself, as if
- * each were an entry.
+/* Runs a batch of scripts that one client pipelined (CACHE_MULTI_SCRIPTS), in order and as if each were its own entry.
+ * This file also keeps the group's account of script work (script_budget.h).
  *
- * An entry of them keeps the replicas hardly longer than one script may: once they have had the work of one, or long
- * answers, the rest is not run. Its answers are empty then, and whoever asked sends it again. */
+ * A batch must not occupy the replicas much longer than a single script may. Once it has used the work limit of one
+ * script, or its replies are too long, the remaining scripts are skipped. Their replies are empty, and the proposing
+ * node sends them again. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/scripts/scripts.h"
 #include "utils/bounds.h"
 
-enum { ANSWERS_BYTES = LIMIT_FRAME_BYTES / 2 /* a last one comes on top */ };
+/* No further script starts once the replies have reached this size. The last reply may exceed it. */
+enum { ANSWERS_BYTES = LIMIT_FRAME_BYTES / 2 };
 
 static bool is_named(const struct batch_op *o)
 {
@@ -55,7 +57,8 @@ bool cache_sm_scripts_must_wait(const struct cache_sm *m)
     return bound_reached(bounds_or_default(m->opt.bounds), BOUND_SCRIPT_BUDGET, m->script_account.spent);
 }
 
-/* Under PBFT every node proposes the refill. Only the first of them counts. */
+/* Resets the work account if `refills` is the current refill count. Under PBFT every node proposes the same refill, and
+ * this check lets only the first take effect. */
 void scripts_refill(struct cache_sm *m, uint64_t refills)
 {
     if (refills == m->script_account.refills) {

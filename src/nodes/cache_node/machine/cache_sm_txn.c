@@ -1,5 +1,5 @@
-/* What a transaction does to keys (CACHE_MULTI_TXN): one op after the other, all of them or none. Whether there is
- * room, also for the answers, is looked at before the first. */
+/* Applies a transaction's key operations (CACHE_MULTI_TXN) in order, either all or none. The limits on memory and on
+ * reply size are checked before the first operation runs. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 enum {

@@ -1,8 +1,8 @@
-/* When keys last changed, by a hash that a few may share: for a WATCH of a key that is not there. The version of an
- * absent key says less: after FLUSHALL, and when many keys were deleted, all absent keys have a new one
- * (cache_sm_graves.c).
+/* Records the log index of the last change per hash bucket of key names, so that WATCH works on absent keys. An absent
+ * key's version is too coarse for that: FLUSHALL, or many deletions, raise it for all absent keys (cache_sm_graves.c).
  *
- * From FEATURE_ABSENT_KEY_CHANGES on. What changed before is taken for a change of all keys. */
+ * The table exists from FEATURE_ABSENT_KEY_CHANGES on. Every key counts as changed at the index at which the table was
+ * created. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -10,7 +10,8 @@
 
 #include <stdlib.h>
 
-enum { BUCKETS = 4096, FLOOR = BUCKETS /* behind them: the least that is true of all */ };
+/* The extra slot changes[FLOOR] holds the index at which all keys count as changed. */
+enum { BUCKETS = 4096, FLOOR = BUCKETS };
 
 static uint64_t *bucket(const struct cache_sm *m, slice_t key)
 {
@@ -43,7 +44,7 @@ bool sm_changed_after(struct cache_sm *m, slice_t key, uint64_t index)
     return m->changes[FLOOR] > index || *bucket(m, key) > index;
 }
 
-/* Those that are 0 are left out: most of them, in a group that is hardly used. */
+/* Writes the table to the snapshot. Buckets that are 0 are omitted, which is most of them in a lightly used group. */
 void sm_changes_save(struct cache_sm *m)
 {
     struct buf *out = &m->snap_writer.out;

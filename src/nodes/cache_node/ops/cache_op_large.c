@@ -1,5 +1,6 @@
-/* Values that lie in memory in parts: their stand-ins, and what commands do to a key that has one. Most go by length,
- * or take the value as a whole; what would have to look into it, or change it, refuses. See cache_ops.h. */
+/* Implements key operations on large values, whose keys hold only a reference to the parts (see cache_ops.h). Most
+ * commands need only the length, or treat the value as a whole. Those that would search or modify its bytes are
+ * refused. */
 #include "nodes/cache_node/ops/cache_op_internal.h"
 
 #include "communication/resp.h"
@@ -7,7 +8,9 @@
 #include "utils/limits.h"
 
 enum { EXTRACT_BYTES = CACHE_LARGE_REF_BYTES + 2 * 8 };
-static const char FORMAT[] = "prt:"; /* a verbatim string, of which no value of a client is one */
+/* A range of a large value is sent as a RESP3 verbatim string of this format. That is unambiguous, because clients'
+ * values are never verbatim strings. */
+static const char FORMAT[] = "prt:";
 
 void cache_put_large_range(struct buf *reply, const struct cache_large_range *x)
 {
