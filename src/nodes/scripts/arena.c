@@ -1,6 +1,6 @@
-/* Memory of one Lua state: blocks with their size and that of the one before them, so that free neighbours are joined
- * at once. Free ones hang in lists by size; what lies behind the last block in use belongs to no list. Positions are
- * offsets from the start, in bytes. */
+/* Implements the deterministic allocator of the Lua state (see arena.h). Each block records its own size and that of
+ * its predecessor, so adjacent free blocks are merged immediately. Free blocks are kept in lists by size class; the
+ * space after the last used block is in no list. All positions are byte offsets from the start of the arena. */
 #include "nodes/scripts/arena.h"
 
 #include <stdlib.h>
@@ -9,14 +9,21 @@
 #include "utils/alloc.h"
 #include "utils/assert.h"
 
+/* Block sizes are multiples of GRAIN bytes. Sizes below SMALL grains have a free list each, and larger ones have PARTS
+ * lists per power of two. HEAD is the size of a block's header. */
 enum { GRAIN = 16, SMALL = 32, PARTS = 8, LISTS = 192, FREE = 1, HEAD = sizeof(uint64_t) };
 
-/* size: with its head, and FREE as its lowest bit. before: size of the block that ends here; 0: this is the first. */
+/* A block's header. `size` includes the header, and has the FREE flag in its lowest bit. `before` is the size of the
+ * preceding block, or 0 in the first. `next` and `previous` link a free list, and overlap the payload of a used
+ * block. */
 struct block {
     uint32_t size, before, next, previous;
 };
 struct arena {
-    uint32_t bytes, fixed, end, last /* size of the block before `end` */, used;
+    /* `bytes` is the capacity and `used` the allocated total. Blocks below offset `fixed` belong to the saved image.
+     * The last block ends at offset `end`, and has the size `last`. */
+    uint32_t bytes, fixed, end, last, used;
+    /* A bitmap of the free lists that are not empty. */
     uint64_t filled[LISTS / 64];
     uint32_t lists[LISTS];
 };
@@ -31,7 +38,8 @@ static uint32_t start_of(void)
     return (sizeof(struct arena) + GRAIN - 1) / GRAIN * GRAIN + GRAIN - HEAD;
 }
 
-/* Small sizes have a list each, larger ones eight between two powers of 2. */
+/* Returns the free list for blocks of `size` bytes. Small sizes have a list each, and larger ones eight per power of
+ * two. */
 static uint32_t list_of(uint32_t size)
 {
     uint32_t grains = size / GRAIN;
@@ -74,7 +82,8 @@ static void list_drop(struct arena *a, uint32_t at)
     }
 }
 
-/* The first of a list whose blocks are all large enough; of the size's own list only the first is looked at. */
+/* Returns the offset of a free block of at least `size` bytes, or 0. It tries only the first block of the size's own
+ * list, and then the next non-empty list, all of whose blocks are large enough. */
 static uint32_t find_free(const struct arena *a, uint32_t size)
 {
     uint32_t list = list_of(size), own = a->lists[list];
@@ -100,7 +109,7 @@ static void set_before(struct arena *a, uint32_t at, uint32_t size)
     }
 }
 
-/* A block in use becomes free, joined with its neighbours. */
+/* Frees the used block at offset `at`, and merges it with free neighbours. */
 static void release(struct arena *a, uint32_t at)
 {
     struct block *b = block_at(a, at);
@@ -128,7 +137,8 @@ static void release(struct arena *a, uint32_t at)
     list_add(a, at);
 }
 
-/* What a block in use has beyond `size` becomes free. */
+/* Shrinks the used block at offset `at` to `size` bytes and frees the rest, unless the rest is too small to be a
+ * block. */
 static void split(struct arena *a, uint32_t at, uint32_t size)
 {
     struct block *b = block_at(a, at);
@@ -244,16 +254,17 @@ void arena_check(const struct arena *a)
     syn_assert(listed == free_blocks);
 }
 
-/* Address space is taken piece by piece, untouched but for a link to the piece before, until one of them has the wanted
- * place: the system gives large pieces next to each other, downwards. All others go back. One piece of 4 GB would do as
- * well, but systems refuse what is larger than their memory. */
+/* Returns `bytes` of memory at a multiple of 4 GiB, and stores the allocation to free in *piece. It allocates large
+ * pieces until one contains such an address, and frees the others. This works because the system places large
+ * allocations next to each other, at descending addresses. The pieces stay untouched except for a link to the previous
+ * one. A single 4 GiB allocation would be simpler, but systems refuse one that exceeds their memory. */
 static uint8_t *find_aligned_memory(size_t bytes, void **piece)
 {
     enum { PIECE = 80 << 20 };
     const uintptr_t half = (uintptr_t)1 << 32;
     void **last = NULL;
     for (;;) {
-        /* A shorter one where the place would else lie across two. */
+        /* Use a shorter piece if the aligned range would otherwise straddle two pieces. */
         size_t size = last != NULL && (uintptr_t)last % half - PIECE < 2 * bytes ? PIECE / 2 : PIECE;
         void **next = xmalloc(size);
         *next = last;
@@ -284,7 +295,7 @@ void arena_fini(struct arena_owner *o)
     *o = (struct arena_owner){0};
 }
 
-/* Free blocks among those that are kept belong to no list any more, as if they were in use. */
+/* Free blocks inside the image are removed from their lists, as if they were in use, so that no run allocates there. */
 void arena_save_image(struct arena_owner *o)
 {
     struct arena *a = o->arena;

@@ -1,8 +1,8 @@
-/* Memory of one Lua state: a fixed piece, handed out by a rule that depends on nothing but the sequence of calls.
+/* A fixed-size memory arena for one Lua state. The addresses that it returns depend only on the sequence of calls.
  *
- * Lua orders the keys of a table by their hash, and an object's is the low half of its address. So the piece begins
- * where the low half of an address is 0: objects that are made in the same order have the same hash in every process.
- * What is kept of the memory (arena_save_image) can be put back as it was. */
+ * Lua orders a table's keys by their hash, and an object's hash is the low 32 bits of its address. The arena therefore
+ * begins at a multiple of 4 GiB, so objects created in the same order have the same hash in every process. The arena's
+ * contents can be saved once and restored any number of times. */
 #ifndef SYN_NODES_SCRIPTS_ARENA_H
 #define SYN_NODES_SCRIPTS_ARENA_H
 
@@ -10,26 +10,44 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct arena; /* lies at the beginning of its own memory */
+/* The allocator's state, which is stored at the start of the memory that it manages. */
+struct arena;
+
+/* Owns an arena and its saved image. */
 struct arena_owner {
     struct arena *arena;
-    void *piece /* to be freed, or NULL */, *image;
+    /* `piece` is the allocation that contains the arena, or NULL if the caller supplied the memory. `image` is the copy
+     * made by arena_save_image(). */
+    void *piece, *image;
     size_t image_bytes;
 };
 
-void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t bytes)); /* NULL: it finds some by malloc */
+/* Creates an arena of `bytes` bytes. `memory` must return that much memory at a multiple of 4 GiB, which the arena
+ * never frees. If `memory` is NULL, the arena searches for such an address with malloc. */
+void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t bytes));
+
+/* Frees the image, and the arena's memory unless the caller supplied it. */
 void arena_fini(struct arena_owner *o);
-/* What has been taken so far is fixed from now on: giving it back does nothing, and arena_restore makes the memory what
- * it is now. Once. */
+
+/* Saves the arena's contents for arena_restore(). All existing blocks become fixed: freeing them has no effect. Call it
+ * only once. */
 void arena_save_image(struct arena_owner *o);
+
+/* Resets the arena to the saved image, which discards all later allocations and changes. */
 void arena_restore(struct arena_owner *o);
+
+/* Returns true if `p` points into memory that was allocated before arena_save_image(). */
 bool arena_is_fixed(const struct arena *a, const void *p);
 
-/* As malloc, free and realloc; NULL when there is no room. Blocks begin at multiples of 16. */
+/* These work like malloc, free and realloc, and return NULL if the arena is full. Blocks are aligned to 16 bytes. */
 void *arena_alloc(struct arena *a, size_t bytes);
 void arena_free(struct arena *a, void *block);
 void *arena_realloc(struct arena *a, void *block, size_t bytes);
-size_t arena_used(const struct arena *a); /* bytes of all blocks that were not given back */
-void arena_check(const struct arena *a);  /* asserts that blocks and lists are whole */
+
+/* Returns the total size in bytes of the allocated blocks, including their headers. */
+size_t arena_used(const struct arena *a);
+
+/* Asserts that the blocks and the free lists are consistent. */
+void arena_check(const struct arena *a);
 
 #endif

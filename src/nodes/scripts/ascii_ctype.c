@@ -1,5 +1,5 @@
-/* The character classes and the decimal point that Lua and cjson see: those of ASCII, whatever the locale is. Their
- * object files index glibc's tables directly, so these tables have the same layout, from -128 to 255. */
+/* Gives Lua and cjson the ASCII character classes and decimal point, whatever the locale is. Their object files index
+ * glibc's tables directly, so these tables have the same layout, from -128 to 255. */
 #include "nodes/scripts/metered_libc.h"
 
 #include <ctype.h>

@@ -1,8 +1,9 @@
-/* Functions of real numbers that give the same on every machine. Those of the C library may differ in the last bit from
- * one version or processor to the next, and replicas would differ with them. IEEE 754 says exactly what +, -, *, / and
- * sqrt give; so everything here is made of these alone (and compiled without fusing a product with a sum). A number is
- * kept as the sum of two doubles, some 100 bits, so that what is rounded at the end is nearly always the nearest
- * double. */
+/* Implements transcendental functions that give the same result on every machine. Those of the C library may differ in
+ * the last bit between versions or processors, which would make replicas diverge.
+ *
+ * IEEE 754 defines the results of +, -, *, / and sqrt exactly, so this file uses only those, and is compiled without
+ * fused multiply-add. Intermediate values use double-double arithmetic (about 100 bits), so the final result is nearly
+ * always the nearest double. */
 #include <math.h>
 #include <stdint.h>
 
@@ -11,6 +12,7 @@
 
 enum { WORK_REAL = 500 };
 
+/* A double-double number, whose value is high + low. */
 struct pair {
     double high, low;
 };
@@ -19,12 +21,14 @@ static const struct pair LN2 = {0x1.62e42fefa39efp-1, 0x1.abc9e3b39803fp-56},
                          INVERSE_LN10 = {0x1.bcb7b1526e50ep-2, 0x1.95355baaafad3p-57};
 static const struct pair HALF_PI = {0x1.921fb54442d18p+0, 0x1.1a62633145c07p-54};
 
+/* Returns a + b without rounding error (Knuth's two-sum). */
 static struct pair exact_sum(double a, double b)
 {
     double s = a + b, part = s - a;
     return (struct pair){s, (a - (s - part)) + (b - part)};
 }
 
+/* Returns a * b without rounding error (Dekker's product). */
 static struct pair exact_product(double a, double b)
 {
     const double split = 0x1p27 + 1;
@@ -64,7 +68,7 @@ static struct pair divide(struct pair a, struct pair b)
     return add(exact_sum(q, r), one(rest.high / b.high));
 }
 
-/* By a whole number: quicker. */
+/* Divides `a` by the integer `n`, faster than divide() would. */
 static struct pair part(struct pair a, double n)
 {
     double q = a.high / n;
@@ -86,8 +90,8 @@ static struct pair scale(struct pair a, int power)
     return (struct pair){metered_ldexp(a.high, power), metered_ldexp(a.low, power)};
 }
 
-/* Sum of x^n / n! for every second n from `first` on, with signs that alternate or not: sin, cos, sinh and cosh near 0.
- */
+/* Sums x^n / n! for n = first, first + 2, and so on, optionally with alternating signs. These are the Taylor series of
+ * sin, cos, sinh and cosh, for x near 0. */
 static struct pair series(struct pair x, int first, bool alternates)
 {
     struct pair term = first == 0 ? one(1) : x, sum = term, square = multiply(x, x);
@@ -99,7 +103,7 @@ static struct pair series(struct pair x, int first, bool alternates)
     return sum;
 }
 
-/* e^x = result * 2^*power, for |x| below 2000. */
+/* Returns r and sets *power so that e^x = r * 2^*power. |x| must be below 2000. */
 static struct pair exponential(struct pair x, int *power)
 {
     enum { HALVED = 8, TERMS = 10 };
@@ -115,7 +119,7 @@ static struct pair exponential(struct pair x, int *power)
     return sum;
 }
 
-/* x is finite and above 0. */
+/* Returns the natural logarithm of x, which must be finite and positive. */
 static struct pair logarithm(double x)
 {
     int power = 0;
@@ -131,8 +135,8 @@ static struct pair logarithm(double x)
     return add(multiply(one(power), LN2), scale(multiply(sum, s), 1));
 }
 
-/* x / (pi / 2) by its whole part modulo 4, which is returned, and the rest times pi / 2. The digits of 2 / pi that x
- * needs are those that its size does not make a multiple of 4. */
+/* Reduces the angle x to k * pi/2 + *rest, where k is the nearest integer, and returns k modulo 4 (Payne-Hanek
+ * reduction). It skips the leading bits of 2/pi, whose product with x is a multiple of 4. */
 static unsigned quarter_turns(double x, struct pair *rest)
 {
     static const uint64_t two_by_pi[] = {
@@ -145,7 +149,7 @@ static unsigned quarter_turns(double x, struct pair *rest)
     uint64_t m = (uint64_t)metered_ldexp(metered_frexp(x, &power), 53), product[WORDS], carry = 0;
     power -= 53;
     unsigned skip = power > 2 ? (unsigned)power - 2 : 0, shift = power > 2 ? 0 : (unsigned)(2 - power);
-    for (unsigned i = 0; i < WORDS; i++) { /* from the lowest word on */
+    for (unsigned i = 0; i < WORDS; i++) { /* least significant word first */
         unsigned at = skip / 64 + WORDS - 2 - i, bits = skip % 64;
         uint64_t word = i == WORDS - 1 ? 0
                         : bits == 0    ? two_by_pi[at]
@@ -159,8 +163,8 @@ static unsigned quarter_turns(double x, struct pair *rest)
     }
     unsigned whole = (unsigned)(product[3] >> 62);
     bool rounds_up = (product[3] >> 61 & 1) != 0;
-    for (unsigned i = 0, carries = 1; rounds_up && i < 4;
-         i++) { /* what is missing to the next whole: its bits turned, and 1 */
+    /* When rounding up, negate the fraction (two's complement) to get the distance to the next integer. */
+    for (unsigned i = 0, carries = 1; rounds_up && i < 4; i++) {
         product[i] = ~product[i] + carries;
         carries = carries && product[i] == 0;
     }
@@ -174,7 +178,7 @@ static unsigned quarter_turns(double x, struct pair *rest)
     return (whole + rounds_up) & 3;
 }
 
-/* Sine and cosine of a finite x. */
+/* Computes the sine and cosine of a finite x. */
 static void circle(double x, struct pair *sine, struct pair *cosine)
 {
     struct pair rest = one(fabs(x));
@@ -186,7 +190,8 @@ static void circle(double x, struct pair *sine, struct pair *cosine)
     *cosine = turns == 1 || turns == 2 ? negative(*cosine) : *cosine;
 }
 
-/* The angle of a point with x and y not below 0, and not both 0. Halving it three times makes the series short. */
+/* Returns atan(y / x) for x and y that are not negative and not both 0. The angle is halved three times first, so that
+ * the series converges quickly. */
 static struct pair angle(struct pair y, struct pair x)
 {
     bool is_steep = y.high > x.high;
@@ -218,6 +223,7 @@ double metered_exp(double x)
     return rounded(e, power);
 }
 
+/* Charges for a logarithm, and returns true if x is finite and positive. Otherwise *value is the result. */
 static bool has_logarithm(double x, double *value)
 {
     meter_charge(WORK_REAL);
@@ -237,7 +243,8 @@ double metered_log10(double x)
     return has_logarithm(x, &value) ? rounded(multiply(logarithm(x), INVERSE_LN10), 0) : value;
 }
 
-/* What has no logarithm, and what is so near 0 or so far from it that none is needed (C17, F.10.4.4). */
+/* Returns pow(x, y) in the special cases: an argument is NaN or infinite, x is 0, or the result overflows or underflows
+ * (C17, F.10.4.4). `is_odd` says that y is an odd integer. */
 static double plain_power(double x, double y, bool is_odd)
 {
     double size = fabs(x);
@@ -280,13 +287,14 @@ double metered_pow(double x, double y)
     return is_odd ? copysign(value, x) : value;
 }
 
+/* Charges for a trigonometric function, and returns true if x is finite. */
 static bool has_circle(double x)
 {
     meter_charge(4 * WORK_REAL);
     return !isnan(x) && !isinf(x);
 }
 
-/* So near 0 that these functions give back what they get, with its sign. */
+/* Returns true if x is so close to 0 that sin, tan and similar functions return x itself, including its sign. */
 static bool is_tiny(double x)
 {
     return fabs(x) < 0x1p-60;
@@ -322,7 +330,7 @@ double metered_tan(double x)
     return rounded(divide(s, c), 0);
 }
 
-/* The angle of a point whose quarter is known: a is that of (|x|, |y|). */
+/* Converts `a`, the angle of the point (|x|, |y|), to the angle of (x, y). `is_left` says that x is negative. */
 static double signed_angle(struct pair a, double y, bool is_left)
 {
     return copysign(rounded(is_left ? add(scale(HALF_PI, 1), negative(a)) : a, 0), y);
@@ -352,7 +360,7 @@ double metered_atan(double x)
     return is_tiny(x) ? x : metered_atan2(x, 1);
 }
 
-/* Of a point on the circle: the other side of x. */
+/* Returns sqrt(1 - x^2), the other coordinate of a point on the unit circle. */
 static struct pair other_side(double x)
 {
     meter_charge(4 * WORK_REAL);
@@ -372,7 +380,7 @@ double metered_acos(double x)
     return fabs(x) <= 1 ? signed_angle(angle(other_side(x), one(fabs(x))), 1, x < 0) : NAN;
 }
 
-/* (e^x + sign * e^-x) / 2 for x above 0. */
+/* Returns (e^x + sign * e^-x) / 2 for x >= 0, which is cosh or sinh. */
 static double half_sum(double x, int sign)
 {
     if (x > 1000) {

@@ -1,4 +1,5 @@
-/* What the parts of the engine share: one Lua state, the run that it is in, and how values go between Lua and RESP3. */
+/* Internal declarations of the script engine: the Lua state, the current run, the libraries, and the conversion between
+ * Lua values and RESP3. */
 #ifndef SYN_NODES_SCRIPTS_ENGINE_H
 #define SYN_NODES_SCRIPTS_ENGINE_H
 
@@ -8,70 +9,93 @@
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/scripts.h"
 
-/* The state and what it was when all libraries were open. Each run begins with that, so all engines that one thread
- * uses have the same memory. */
+/* The Lua state and its arena, with an image taken after all libraries were opened. Every run starts from that image,
+ * so all engines on one thread can share this object. */
 struct script_memory {
     struct arena_owner arena;
     lua_State *lua;
+    /* The number of engines that share it. */
     uint32_t users;
 };
 
+/* A script engine, with the state of its current run. */
 struct scripts {
-    struct meter meter;                 /* first: script_running finds the rest by it */
-    struct script_memory *memory;       /* NULL: no script has come yet */
-    void *(*find_memory)(size_t bytes); /* or NULL */
+    struct meter meter;                 /* must be first, for script_running() */
+    struct script_memory *memory;       /* NULL until the first script */
+    void *(*find_memory)(size_t bytes); /* passed to arena_init(); may be NULL */
     lua_State *lua;
-    const struct script_host *host; /* of this run; NULL while a text is only compiled */
-    uint64_t host_work;             /* that it says its command was, beyond the usual */
-    uint64_t work_done;             /* in all runs */
-    int resp;                       /* what redis.setresp chose */
+    const struct script_host *host; /* NULL while a script is only compiled */
+    uint64_t host_work;             /* extra work that the host reported for the current command */
+    uint64_t work_done;             /* the total over all runs */
+    int resp;                       /* the RESP version chosen by redis.setresp */
     uint64_t random;                /* state of math.random */
-    int failed_line;                /* 0: no error, or none of the script's lines */
+    int failed_line;                /* the line that raised the error, or 0 if unknown */
+    /* The name of the Lua chunk that contains failed_line. */
     char failed_chunk[64];
-    struct buf reply; /* of the host */
-    struct buf text;  /* strings that functions make; each leaves it as long as it was */
+    struct buf reply; /* the host's reply to the current command */
+    /* Scratch space in which library functions build strings. Each function restores its previous length. */
+    struct buf text;
 };
+
+/* Returns the engine that is running on this thread. Call it only during a run. */
 static inline struct scripts *script_running(void)
 {
     return (struct scripts *)(void *)meter;
 }
 
 enum {
+    /* The length of a SHA-1 in hexadecimal digits. */
     SCRIPT_SHA_BYTES = 40,
-    SCRIPT_ERROR_BYTES = 16 * 1024 /* of its words; readers of RESP want an end of a line */
+    /* Error and status texts are truncated to this length, because RESP parsers limit the length of a line. */
+    SCRIPT_ERROR_BYTES = 16 * 1024
 };
+
+/* Writes the SHA-1 of `text` in lower-case hexadecimal, terminated by NUL. */
 void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1]);
 
-/* lua_libraries.c: everything that a script finds, in a new state in the meter's arena. */
+/* Creates a Lua state in m->arena, with all libraries and globals that scripts may use. */
 lua_State *libraries_open(struct meter *m);
-/* Functions of the base library that are not Lua's own; strings' patterns; random numbers; formats. Each adds to the
- * table on top, or to the globals. */
+
+/* Installs the global functions that replace those of Lua's base library. */
 void base_open(lua_State *L);
+
+/* These replace functions in the library table on top of the stack: bit.tohex, the pattern functions of `string`, and
+ * the random functions of `math`. */
 void bit_open(lua_State *L);
 void strings_open(lua_State *L);
 void random_open(lua_State *L);
+
+/* Returns the state of math.random after math.randomseed(seed). */
 uint64_t random_seeded(int32_t seed);
+
+/* Creates the global table `redis`. */
 void redis_open(lua_State *L);
+
+/* These push the table of the `struct` or `cmsgpack` library, and return 1. */
 int luaopen_struct(lua_State *L);
 int luaopen_cmsgpack(lua_State *L);
 
-/* Takes the line #!lua, if there is one, from the text. False: `error` has one RESP error. */
+/* Removes the "#!lua" line, if any, from *text, and sets *no_writes from its flags. If the line is invalid, appends a
+ * RESP error to `error` and returns false. */
 bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error);
 
-/* Compiles text and leaves a function, or a message with false. Only text: Lua trusts bytecode, which can do anything
- * to it. */
+/* Compiles `text` as the chunk `name` and pushes the function. On failure it pushes the error message and returns
+ * false. It never loads bytecode, because Lua does not verify bytecode, which could corrupt its memory. */
 bool script_load(lua_State *L, slice_t text, const char *name);
 
-/* A text that a function makes, in scripts.text; text_push takes what lies there from `from` on, and makes it a string
- * on top of the stack. */
+/* Appends bytes to a string that is being built in scripts.text, and charges for them. Aborts the script if the buffer
+ * would exceed SCRIPT_MEMORY_BYTES. */
 void text_add(struct buf *out, const void *bytes, size_t size);
+
+/* Pushes the bytes of `out` from offset `from` on as a Lua string, and removes them from `out`. */
 void text_push(lua_State *L, struct buf *out, size_t from);
 
-/* resp_convert.c. One RESP3 value at r becomes one value on top of the stack, as Redis gives it to a script of that
- * protocol.
- */
+/* Reads one valid RESP3 value from `r` and pushes it, converted as Redis does for a script that uses RESP version
+ * `resp`. */
 void resp_to_lua(lua_State *L, struct reader *r, int resp);
-/* The value on top leaves the stack and is appended. False: it is too large or too deep, and `out` has a part of it. */
+
+/* Pops the top value and appends it to `out` as RESP3. Returns false, leaving partial output, if it exceeds `bytes_max`
+ * or SCRIPT_REPLY_DEPTH. */
 bool lua_to_resp(lua_State *L, struct buf *out, size_t bytes_max, int resp);
 
 #endif

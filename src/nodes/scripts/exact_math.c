@@ -1,4 +1,4 @@
-/* The functions of libm that have one exact result, written with integer operations. Versions of libm agree on those
+/* Implements the libm functions that have one exact result, using integer operations. Versions of libm agree on those
  * results, but not on the bits of a NaN or on what the C standard leaves open. Here an invalid operation gives the
  * processor's own NaN, and the exponent of an infinity is 0. */
 #include "nodes/scripts/metered_libc.h"
@@ -60,7 +60,7 @@ double metered_modf(double x, double *whole)
     return with_sign_of(isinf(x) ? 0 : x - *whole, x);
 }
 
-/* The library is compiled with -fno-math-errno, so this is the processor's instruction and no call. */
+/* This file is compiled with -fno-math-errno, so the builtin becomes a processor instruction and does not call libm. */
 double metered_sqrt(double x)
 {
     return __builtin_sqrt(x);

@@ -1,8 +1,9 @@
-/* The fingerprint of the script engine: a hash of what some probe scripts return and of the work that they count.
+/* Computes the fingerprint of the script engine: a hash of the results of some probe scripts and of the work that they
+ * are charged.
  *
- * It describes behaviour, not bytes of code, so builds of different compilers and distributions have the same one as
- * long as they compute the same. Nodes with different fingerprints refuse each other. The probes therefore belong to
- * the peer protocol: they must not change, and new ones need a second fingerprint. */
+ * It describes behaviour, not machine code, so builds from different compilers and distributions share a fingerprint as
+ * long as they compute the same results. Nodes with different fingerprints refuse to connect. The probes are therefore
+ * part of the peer protocol: they must not change, and new ones need a second fingerprint. */
 #include "nodes/scripts/scripts.h"
 
 #include "communication/resp.h"

@@ -1,11 +1,12 @@
-/* Functions of Lua's base library that are not Lua's own here: as Redis changed them, or because Lua's would do what it
- * cannot be stopped in. */
+/* Replaces some functions of Lua's base library, either to match Redis' changes or because the originals could run for
+ * long without being metered. */
 #include <limits.h>
 
 #include "nodes/scripts/engine.h"
 #include "nodes/scripts/metered_core.h"
 
-enum { VALUES_MAX = 8000 /* on the stack of one C function: Lua's own bound */ };
+/* Lua's own limit on the number of stack slots of one C function. */
+enum { VALUES_MAX = 8000 };
 
 struct source {
     slice_t text;
@@ -16,7 +17,7 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
 {
     (void)L;
     struct source *source = arg;
-    if (source->is_code) { /* a blank before its first byte, and Lua takes it for text */
+    if (source->is_code) { /* a leading space makes Lua parse bytecode as source text */
         source->is_code = false;
         *size = 1;
         return " ";
@@ -26,8 +27,8 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
     return *size > 0 ? (const char *)source->text.ptr : NULL;
 }
 
-/* Lua's compiler has lists that it walks from end to end for each new part. And it keeps the name of the text where the
- * garbage collector does not look, so that this must wait (CVE-2025-49844). */
+/* The charge is quadratic because Lua's compiler scans whole lists for each new element. The garbage collector is
+ * stopped meanwhile, because the compiler keeps the chunk name where the collector cannot see it (CVE-2025-49844). */
 bool script_load(lua_State *L, slice_t text, const char *name)
 {
     enum { WORK_LETTER = 16, SQUARE_SHARE = 128 };
@@ -42,7 +43,7 @@ bool script_load(lua_State *L, slice_t text, const char *name)
     return status == 0;
 }
 
-/* The function, or nil and why there is none. */
+/* Compiles `text` and returns what Lua's load functions return: the function, or nil and an error message. */
 static int load_text(lua_State *L, slice_t text, const char *name)
 {
     if (script_load(L, text, name)) {
@@ -60,7 +61,8 @@ static int base_loadstring(lua_State *L)
     return load_text(L, slice_of(text, size), luaL_optstring(L, 2, text));
 }
 
-/* Calls a function for piece after piece until one is empty, and leaves all as one string. */
+/* Calls the reader function in argument 1 until it returns nil or an empty string, and pushes the concatenated
+ * pieces. */
 static int join_pieces(lua_State *L)
 {
     struct buf *b = &script_running()->text;
@@ -96,11 +98,12 @@ static int base_load(lua_State *L)
     return load_text(L, slice_of(text, size), name);
 }
 
-/* Of an error that is a table with a field err, as redis.call raises it, a script sees that text. */
+/* Implements Redis' pcall. If the error is a table with an `err` field, as redis.call raises it, the script gets that
+ * field's text instead of the table. */
 static int base_pcall(lua_State *L)
 {
     if (lua_gettop(L) == 0) {
-        lua_pushboolean(L, 1); /* what Redis then finds that it cannot call */
+        lua_pushboolean(L, 1); /* as in Redis, calling this value then fails */
     }
     bool ok = lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0) == 0;
     if (!ok && lua_istable(L, -1)) {
@@ -117,8 +120,8 @@ static int base_pcall(lua_State *L)
     return lua_gettop(L);
 }
 
-/* All of Lua comes through these two where an error can be caught (tools/codegen/metered_lua.py): what the functions
- * that it left had of a text goes with them. */
+/* Wraps Lua's lua_pcall (tools/codegen/metered_lua.py). Lua catches errors only here and in lua_resume, so both discard
+ * the partial strings that interrupted functions left in scripts.text. */
 int lua_pcall(lua_State *L, int arguments, int results, int handler)
 {
     size_t had = script_running()->text.len;
@@ -153,8 +156,8 @@ static int base_unpack(lua_State *L)
     return (int)n;
 }
 
-/* Memory is collected when Lua finds it time; how it goes about that is not for a script to change, as it could make it
- * do nothing else. */
+/* Implements collectgarbage. Only "collect" and "count" do anything, because a script that could tune the collector
+ * could make it run all the time. */
 static int base_collectgarbage(lua_State *L)
 {
     static const char *const words[] = {"collect", "count", "step", "stop", "restart", "setpause", "setstepmul", NULL};
@@ -176,8 +179,8 @@ static int base_collectgarbage(lua_State *L)
     }
 }
 
-/* Upvalue: the library's own, which takes the smallest number of digits for a length (CVE-2024-31449). It adds what
- * moves an integer to a number's low half. */
+/* Wraps the library's bit.tohex, which is upvalue 1 and mishandles a digit count of INT_MIN (CVE-2024-31449). Adding
+ * 2^52 + 2^51 moves the integer into the low 32 bits of the double, which is how the library converts its arguments. */
 static int bit_tohex(lua_State *L)
 {
     double moved = lua_tonumber(L, 2) + 6755399441055744.0;

@@ -1,6 +1,6 @@
-/* cmsgpack: values of Lua as MessagePack (github.com/msgpack/msgpack, spec.md) and back, with the choices that
- * Redis 7.0's library makes: the shortest form of a number, a table whose keys are 1..n as an array, tables deeper than
- * NESTING_MAX as nil. */
+/* Implements the cmsgpack library, which converts between Lua values and MessagePack (github.com/msgpack/msgpack,
+ * spec.md). As in Redis 7.0, a number takes its shortest form, a table with the keys 1..n becomes an array, and tables
+ * nested deeper than NESTING_MAX become nil. */
 #include <float.h>
 #include <limits.h>
 #include <math.h>
@@ -19,8 +19,9 @@ static void put(struct buf *out, uint8_t head, uint64_t value, int bytes)
     text_add(out, raw, (size_t)bytes + 1);
 }
 
-/* A head with a count: in itself below `small`, else in the first of the forms that has room. first8 is 0 where there
- * is no form of one byte. */
+/* Writes the header of a string, array or map of length `n` in its shortest form. A length below `small` is stored in
+ * the type byte `fixed`. `first8` and `first16` are the type bytes for 8-bit and 16-bit lengths; `first8` is 0 if the
+ * type has no such form. */
 static void put_count(struct buf *out, uint8_t fixed, uint64_t small, uint8_t first8, uint8_t first16, uint64_t n)
 {
     if (n < small) {
@@ -40,7 +41,7 @@ static void put_integer(struct buf *out, int64_t n)
         put(out, (uint8_t)n, 0, 0);
         return;
     }
-    uint64_t above = n >= 0 ? (uint64_t)n : ~(uint64_t)n << 1; /* so that each form has room for the sign */
+    uint64_t above = n >= 0 ? (uint64_t)n : ~(uint64_t)n << 1; /* a negative number needs one more bit for its sign */
     int power = above <= UINT8_MAX ? 0 : above <= UINT16_MAX ? 1 : above <= UINT32_MAX ? 2 : 3;
     put(out, (uint8_t)((n >= 0 ? 0xcc : 0xd0) + power), (uint64_t)n, 1 << power);
 }
@@ -53,7 +54,7 @@ static void put_number(struct buf *out, double n)
     if (n >= -TWO_TO_63 && n < TWO_TO_63 && (double)(int64_t)n == n) {
         put_integer(out, (int64_t)n);
     } else if (isnan(n)) {
-        put(out, 0xcb, 0xfff8ULL << 48, 8); /* the only one, whatever a processor makes */
+        put(out, 0xcb, 0xfff8ULL << 48, 8); /* one canonical NaN on all processors */
     } else if ((double)f == n) {
         memcpy(&half, &f, sizeof half);
         put(out, 0xca, half, 4);
@@ -63,7 +64,7 @@ static void put_number(struct buf *out, double n)
     }
 }
 
-/* Its keys are 1..n, in any order. */
+/* Returns true if the keys of the table on top of the stack are exactly 1..n. */
 static bool is_list(lua_State *L)
 {
     double max = 0, n = 0;
@@ -103,7 +104,7 @@ static void put_table(lua_State *L, struct buf *out, int level)
     }
 }
 
-/* The value on top, which goes. */
+/* Encodes the value on top of the stack, and pops it. */
 static void put_any(lua_State *L, struct buf *out, int level)
 {
     luaL_checkstack(L, 5, "in cmsgpack.pack");
@@ -151,7 +152,7 @@ static int cmsgpack_pack(lua_State *L)
     return 1;
 }
 
-/* Reading: any bytes may come. An error of the input leaves by lua_error. */
+/* --- Decoding. The input is untrusted, and malformed input raises a Lua error. */
 
 static uint64_t read_uint(lua_State *L, slice_t *in, size_t bytes)
 {
@@ -216,7 +217,7 @@ static void decode_signed(lua_State *L, slice_t *in, size_t bytes)
     lua_pushnumber(L, (double)(int64_t)((raw ^ sign) - sign));
 }
 
-/* Heads from 0xc0 to 0xdf. */
+/* Decodes a value whose type byte `head` is in the range 0xc0 to 0xdf. */
 static void decode_long_form(lua_State *L, slice_t *in, uint8_t head)
 {
     switch (head) {
@@ -261,8 +262,8 @@ static void decode_long_form(lua_State *L, slice_t *in, uint8_t head)
         decode_map(L, in, read_uint(L, in, (size_t)2 << (head - 0xde)));
         break;
     default:
-        luaL_error(L,
-                   "Bad data format in input."); /* binary strings and extensions, which this library has never had */
+        /* Redis' cmsgpack does not support the bin and ext types either. */
+        luaL_error(L, "Bad data format in input.");
     }
 }
 
@@ -283,7 +284,8 @@ static void decode_value(lua_State *L, slice_t *in)
     }
 }
 
-/* max 0 and from 0: all values that there are. Else the position of the next one comes first, -1 behind the last. */
+/* Decodes up to `max` values from offset `from` of argument 1. The first result is the offset of the next value, or -1
+ * at the end of the input. If `max` and `from` are both 0, it returns all values and no offset. */
 static int unpack(lua_State *L, int max, int from)
 {
     size_t size = 0;

@@ -1,13 +1,15 @@
-/* What Lua 5.1 keeps of a table, a string and a thread, as far as counting work needs it (metered_core.c). 5.1.5 is the
- * last of its line, so this does not change; engine_check in machine.c compares it with the library that is linked.
- * Only read: whatever changes is left to Lua. */
+/* Mirrors the private structs of Lua 5.1, as far as metering needs them (metered_core.c). Version 5.1.5 is the last of
+ * its line, so the layout is stable; check_internals() in lua_libraries.c verifies it against the linked library. These
+ * structs are only read: every modification is left to Lua. */
 #ifndef SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 #define SYN_NODES_SCRIPTS_LUA_INTERNALS_H
 
 #include <stdint.h>
 
-enum { LUA_DEAD_KEY_TYPE = 11 }; /* the type of a key whose object is gone; its address is still there */
+/* Lua's LUA_TDEADKEY: the type of a table key whose object was collected. The node still holds the object's address. */
+enum { LUA_DEAD_KEY_TYPE = 11 };
 
+/* Lua's TValue: a value with its type tag. */
 struct lua_value {
     union {
         uint64_t bits;
@@ -16,12 +18,16 @@ struct lua_value {
     } as;
     int32_t type;
 };
+
+/* Lua's Node: one slot in the hash part of a table. `next` links its collision chain. */
 struct lua_node {
     struct lua_value value;
     uint64_t key;
     int32_t key_type;
     struct lua_node *next;
 };
+
+/* Lua's Table, with an array part and a hash part of 2^log2_nodes nodes. */
 struct lua_table {
     void *next;
     uint8_t type, marked, flags, log2_nodes;
@@ -31,17 +37,23 @@ struct lua_table {
     void *gray;
     int32_t array_size;
 };
+
+/* Lua's TString: the header of an interned string, which its bytes follow. */
 struct lua_string {
     struct lua_string *next;
     uint8_t type, marked, reserved;
     uint32_t hash;
     uint64_t size;
 };
+
+/* The first fields of Lua's global_State: the hash table of interned strings. */
 struct lua_global_state {
     struct lua_string **strings;
     uint32_t strings_used;
     int32_t strings_size;
 };
+
+/* The first fields of lua_State. */
 struct lua_thread {
     void *next;
     uint8_t type, marked, status;

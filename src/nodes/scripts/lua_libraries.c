@@ -1,6 +1,6 @@
-/* Everything that a script finds: Lua's libraries without what reaches beyond the state, and ours. It is made once;
- * every run begins with a copy of it, so that nothing of another run is seen, and memory is counted alike everywhere.
- */
+/* Builds the environment that scripts see: our own libraries, and Lua's without the functions that reach outside the
+ * state. It is built once, and every run starts from a copy. So no run sees data of another, and memory use is
+ * identical on all replicas. */
 #include <lualib.h>
 
 #include <string.h>
@@ -15,7 +15,7 @@ int luaopen_cjson(lua_State *L);
 
 enum { HOOK_INSTRUCTIONS = 50 };
 
-/* What Redis has none of, or reads files and standard output. */
+/* The globals to remove, because Redis lacks them or they use files or standard output. */
 static const char *const NO_GLOBALS[] = {"dofile", "getfenv", "loadfile", "newproxy", "print", "setfenv"};
 
 static int no_such_global(lua_State *L)
@@ -24,8 +24,8 @@ static int no_such_global(lua_State *L)
                       lua_isstring(L, 2) ? lua_tostring(L, 2) : luaL_typename(L, 2));
 }
 
-/* Lua collects garbage bit by bit, and with large objects too slowly for the memory that there is; then it is done at
- * once. */
+/* Runs when memory use passes m->collect_at. The first call of a run starts Lua's incremental collector. Later calls do
+ * a full collection, because with large objects the incremental one is too slow for the arena's size. */
 static void collect(lua_State *L, struct meter *m)
 {
     if (!m->gc_running) {
@@ -87,7 +87,7 @@ static int open_all(lua_State *L)
         lua_pushnil(L);
         lua_setglobal(L, NO_GLOBALS[i]);
     }
-    lua_pushboolean(L, 0); /* their places: each run puts its own there */
+    lua_pushboolean(L, 0); /* reserves the slots, which each run fills */
     lua_setglobal(L, "KEYS");
     lua_pushboolean(L, 0);
     lua_setglobal(L, "ARGV");
@@ -98,7 +98,7 @@ static int open_all(lua_State *L)
     return 0;
 }
 
-/* lua_internals.h says where Lua keeps things; this library says so too. */
+/* Asserts that the struct layouts in lua_internals.h match the linked Lua library. */
 static void check_internals(lua_State *L)
 {
     lua_createtable(L, 5, 3);

@@ -1,13 +1,13 @@
-/* Matching patterns: see lua_patterns.h. A pattern is read item by item while it matches; where it has a choice (*, +,
- * -,
- * ?, captures) the rest is tried by a call of its own, at most PATTERN_DEPTH_MAX deep. */
+/* Implements Lua's pattern matching by backtracking (see lua_patterns.h). The pattern is interpreted item by item. At a
+ * quantifier or a capture, the rest of the pattern is tried in a recursive call, at most PATTERN_DEPTH_MAX deep. */
 #include "nodes/scripts/lua_patterns.h"
 
 #include <lauxlib.h>
 
 #include "nodes/scripts/meter.h"
 
-enum { OPEN = -1, POSITION = -2 /* sizes of captures that have none */, WORK_ITEM = 4 };
+/* OPEN and POSITION are special values of capture.size, for an unfinished capture and for the position capture "()". */
+enum { OPEN = -1, POSITION = -2, WORK_ITEM = 4 };
 
 static bool between(uint8_t c, char low, char high)
 {
@@ -23,7 +23,8 @@ static bool is_punctuation(uint8_t c)
     return between(c, '!', '~') && !is_letter(c) && !between(c, '0', '9');
 }
 
-/* The class after a %; a capital letter is its opposite, and what is no class is itself. */
+/* Returns true if `c` matches %<class>. An upper-case class letter means the complement, and a character that names no
+ * class matches itself. */
 static bool is_of_class(uint8_t c, uint8_t class)
 {
     bool is_in = false;
@@ -64,7 +65,7 @@ static bool is_of_class(uint8_t c, uint8_t class)
     return is_letter(class) ? is_in == between(class, 'a', 'z') : c == class;
 }
 
-/* Behind the item that begins at p: a letter, a class or a set. */
+/* Returns the end of the pattern item at `p`, which is a single character, a class or a set. */
 static const uint8_t *item_end(const struct matcher *m, const uint8_t *p)
 {
     if (*p == '%') {
@@ -77,7 +78,7 @@ static const uint8_t *item_end(const struct matcher *m, const uint8_t *p)
         return p + 1;
     }
     p += p[1] == '^' ? 2 : 1;
-    for (bool first = true; first || *p != ']'; first = false) { /* a bracket that comes first is one of the set */
+    for (bool first = true; first || *p != ']'; first = false) { /* a leading ']' is a member of the set */
         if (*p == 0) {
             luaL_error(m->L, "malformed pattern (missing ']')");
         }
@@ -86,7 +87,7 @@ static const uint8_t *item_end(const struct matcher *m, const uint8_t *p)
     return p + 1;
 }
 
-/* set: at its [; end: behind its ]. */
+/* Returns true if `c` is in a set. `set` points at its '[', and `end` just past its ']'. */
 static bool is_in_set(uint8_t c, const uint8_t *set, const uint8_t *end)
 {
     const uint8_t *last = end - 1;
@@ -181,14 +182,14 @@ static const uint8_t *close_capture(struct matcher *m, const uint8_t *s, const u
     return found;
 }
 
-/* %1: the same bytes again. */
+/* Matches %1 to %9, which repeat the text of an earlier capture. Returns the end of the match, or NULL. */
 static const uint8_t *match_backreference(const struct matcher *m, const uint8_t *s, uint8_t digit)
 {
     int i = digit - '1';
     if (i < 0 || i >= m->captured || m->captures[i].size == OPEN) {
         luaL_error(m->L, "invalid capture index");
     }
-    size_t size = (size_t)m->captures[i].size; /* of a position this is more than any text has */
+    size_t size = (size_t)m->captures[i].size; /* for a position capture this is huge, so it never matches */
     if ((size_t)(m->text_end - s) < size) {
         return NULL;
     }
@@ -196,7 +197,7 @@ static const uint8_t *match_backreference(const struct matcher *m, const uint8_t
     return memcmp(m->captures[i].at, s, size) == 0 ? s + size : NULL;
 }
 
-/* %b(): from one bracket to the one that closes it. */
+/* Matches %bxy: the text from an x to the y that balances it. Returns the end of the match, or NULL. */
 static const uint8_t *match_balanced(const struct matcher *m, const uint8_t *s, const uint8_t *two)
 {
     if (two[0] == 0 || two[1] == 0) {
@@ -218,15 +219,16 @@ static const uint8_t *match_balanced(const struct matcher *m, const uint8_t *s, 
     return NULL;
 }
 
-/* %f[set]: between a byte that is not of the set and one that is; a zero stands before the text and behind it. */
+/* Matches %f[set]: returns true if the byte before `s` is not in the set and the byte at `s` is. The text counts as
+ * having a NUL at both ends. */
 static bool is_frontier(const struct matcher *m, const uint8_t *s, const uint8_t *set, const uint8_t *end)
 {
     uint8_t before = s > m->text ? s[-1] : 0, after = s < m->text_end ? *s : 0;
     return !is_in_set(before, set, end) && is_in_set(after, set, end);
 }
 
-/* An item and what says how often it may come. True: it came once, and the pattern goes on at *p; else *found is the
- * end of it all. */
+/* Matches one item with its quantifier, if any. Returns true if the caller should continue at *s and *p. Otherwise the
+ * outcome is final, and *found is the end of the whole match or NULL. */
 static bool match_item(struct matcher *m, const uint8_t **s, const uint8_t **p, const uint8_t **found)
 {
     const uint8_t *item = *p, *end = item_end(m, item);

@@ -1,5 +1,5 @@
-/* math.random and math.randomseed: the numbers that Redis gives, which are those of lrand48 (POSIX): x' = x *
- * 0x5DEECE66D + 11 modulo 2^48, of which the upper 31 bits are the number. Every run begins with the same seed. */
+/* Implements math.random and math.randomseed with the same sequence as Redis, that of POSIX lrand48. The state advances
+ * as x = (x * 0x5DEECE66D + 11) mod 2^48, and its upper 31 bits are the output. Every run starts with the same seed. */
 #include "nodes/scripts/engine.h"
 #include "nodes/scripts/metered_libc.h"
 

@@ -1,6 +1,6 @@
-/* The table `redis` of a script: call, pcall and the helpers of redis.io/docs/interact/programmability/lua-api. What
- * steers logs, replication and the debugger of Redis is there, checks what it is given, and does nothing. Words of
- * errors are Redis 7.0's. */
+/* Implements the `redis` table of scripts: call, pcall and the helpers of
+ * redis.io/docs/interact/programmability/lua-api. The functions for logging, replication and debugging check their
+ * arguments and otherwise do nothing. Error texts are those of Redis 7.0. */
 #include <openssl/sha.h>
 
 #include "communication/resp.h"
@@ -8,7 +8,7 @@
 #include "utils/decimal.h"
 #include "utils/assert.h"
 
-/* As INFO says it; who asks for it wants to know which commands there are. */
+/* The Redis version that INFO reports too. Scripts check it to find out which commands exist. */
 #define REDIS_VERSION_TEXT "7.2.4"
 enum { REDIS_VERSION_NUMBER = 0x070204, REPL_AOF = 1, REPL_REPLICA = 2, LOG_LEVELS = 4 };
 enum { WORK_COMMAND = 500 };
@@ -27,8 +27,9 @@ static int fail(lua_State *L, const char *text)
     return lua_error(L);
 }
 
-/* Arguments as strings. Numbers are written so that they can be read back exactly, as Redis does it, and replace what
- * was on the stack, where they live until the command is done. */
+/* Fills `argv` from the `n` arguments on the stack, and returns false if one is neither a string nor a number. As in
+ * Redis, numbers are formatted so that they read back exactly. Each such string replaces its number on the stack, which
+ * keeps it alive until the command ends. */
 static bool collect_args(lua_State *L, slice_t *argv, int n)
 {
     uint64_t bytes = 0;
@@ -55,7 +56,8 @@ static int call_host(lua_State *L, bool raises)
     struct scripts *s = script_running();
     int n = lua_gettop(L);
     const char *wrong = n == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
-    slice_t *argv = wrong == NULL ? lua_newuserdata(L, (size_t)n * sizeof *argv) : NULL; /* one above the arguments */
+    /* pushed above the arguments */
+    slice_t *argv = wrong == NULL ? lua_newuserdata(L, (size_t)n * sizeof *argv) : NULL;
     if (wrong == NULL && !collect_args(L, argv, n)) {
         wrong = "ERR Lua redis lib command arguments must be strings or integers";
     }
@@ -97,8 +99,8 @@ static int redis_status_reply(lua_State *L)
     return reply_of(L, "ok");
 }
 
-/* The first word is the error's code, also with a '-' before it. A single word is no code. Ends of lines go where the
- * text ends. */
+/* Implements redis.error_reply. The text's first word is the error code, and a text of only one word gets the code ERR.
+ * A leading '-' and trailing line breaks are removed. */
 static int redis_error_reply(lua_State *L)
 {
     if (lua_gettop(L) == 1 && lua_type(L, 1) == LUA_TSTRING) {

@@ -1,4 +1,5 @@
-/* string.find, match, gmatch and gsub (reference manual of Lua 5.1, section 5.4), over our own patterns. */
+/* Implements string.find, match, gmatch and gsub (Lua 5.1 reference manual, section 5.4) with the metered matcher of
+ * lua_patterns.h. */
 #include <limits.h>
 
 #include "nodes/scripts/engine.h"
@@ -23,7 +24,8 @@ static const uint8_t *match_at(struct matcher *m, const uint8_t *s, const uint8_
     return pattern_match(m, s, pattern);
 }
 
-/* Argument 3: where to begin, from 1, or from the end when negative. */
+/* Converts argument 3, a start position that counts from 1 or, if negative, from the end, to an offset within
+ * `size`. */
 static size_t start_arg(lua_State *L, size_t size)
 {
     lua_Integer at = luaL_optinteger(L, 3, 1);
@@ -84,7 +86,7 @@ static int string_match(lua_State *L)
     return search(L, false);
 }
 
-/* Upvalues: text, pattern, where to go on. */
+/* The iterator that gmatch returns. Its upvalues are the text, the pattern, and the offset at which to continue. */
 static int gmatch_next(lua_State *L)
 {
     slice_t text = text_arg(L, lua_upvalueindex(1)), wanted = text_arg(L, lua_upvalueindex(2));
@@ -110,7 +112,7 @@ static int string_gmatch(lua_State *L)
     return 1;
 }
 
-/* Argument 3 as a text, in which %0 to %9 are captures. */
+/* Appends gsub's replacement string (argument 3), with %0 to %9 expanded to the match and its captures. */
 static void add_template(struct matcher *m, struct buf *out, const uint8_t *from, const uint8_t *to)
 {
     slice_t template = text_arg(m->L, 3);
@@ -121,7 +123,7 @@ static void add_template(struct matcher *m, struct buf *out, const uint8_t *from
             text_add(out, &c, 1);
             continue;
         }
-        c = template.ptr[++i]; /* behind the last is a zero, which Lua adds too */
+        c = template.ptr[++i]; /* a trailing '%' yields the terminating NUL, as in Lua */
         if (c < '0' || c > '9') {
             text_add(out, &c, 1);
         } else if (c == '0') {
@@ -135,7 +137,7 @@ static void add_template(struct matcher *m, struct buf *out, const uint8_t *from
     }
 }
 
-/* What stands for a match. */
+/* Appends gsub's replacement for the match [from, to). Argument 3 is a string, a table or a function. */
 static void add_replacement(struct matcher *m, struct buf *out, const uint8_t *from, const uint8_t *to)
 {
     lua_State *L = m->L;
@@ -220,5 +222,5 @@ void strings_open(lua_State *L)
         lua_setfield(L, -2, f->name);
     }
     lua_pushnil(L);
-    lua_setfield(L, -2, "dump"); /* bytecode, which nothing here reads */
+    lua_setfield(L, -2, "dump"); /* string.dump makes bytecode, which is never loaded */
 }

@@ -1,7 +1,10 @@
-/* struct: numbers and strings in the forms of C, by a format (the library of that name that Redis 7.0 has). Of the
- * machine it has the sizes and the order of bytes of x86-64, wherever it runs. Options: < > order, !n alignment, b B h
- * H l L T i<n> I<n> integers, f d real numbers, x a byte unused, c<n> n bytes, s bytes and a zero; c0 is as long as the
- * number before it says, or as the string is. */
+/* Implements Redis 7.0's `struct` library, which packs and unpacks binary data according to a format string. It uses
+ * the sizes and the default byte order of x86-64 on every machine. The options are:
+ *
+ * - `<` and `>` set the byte order, and `!n` the alignment.
+ * - b, B, h, H, l, L, T, i<n> and I<n> are integers; f and d are floating-point numbers.
+ * - x is a padding byte, s a NUL-terminated string, and c<n> a string of n bytes.
+ * - c0 is the whole string when packing. When unpacking, the preceding value gives its length. */
 #include <float.h>
 #include <limits.h>
 #include <math.h>
@@ -10,6 +13,7 @@
 
 enum { INTEGER_BYTES_MAX = 32, ALIGN_MAX = 8 };
 
+/* A cursor in a format string, with the byte order and the alignment in effect. */
 struct form {
     lua_State *L;
     const char *at;
@@ -26,7 +30,7 @@ static bool is_small_letter(int c)
     return c >= 'a' && c <= 'z';
 }
 
-/* Digits at the format's place, or the usual value. */
+/* Consumes and returns the decimal number at the cursor. Returns `fallback` if there is none. */
 static size_t number_at(struct form *f, size_t usual)
 {
     if (!is_decimal_digit(*f->at)) {
@@ -114,7 +118,7 @@ static void put_bytes(struct buf *out, uint64_t value, size_t size, bool is_big)
     text_add(out, raw, size);
 }
 
-/* What has no integer of 64 bits is what x86 makes of it. */
+/* Converts `n` to a 64-bit integer. NaN and out-of-range values give the result of x86, on every processor. */
 static uint64_t integer_of(double n)
 {
     if (n < 0 || isnan(n)) {
@@ -136,7 +140,7 @@ static uint64_t real_bits(double n, size_t size)
     return isnan(n) ? 0xffc00000 : half;
 }
 
-/* c and s; returns how many bytes it has added. */
+/* Packs argument `arg` for the option c or s, and returns the number of bytes added. */
 static size_t put_text(lua_State *L, struct buf *out, char option, size_t size, int arg)
 {
     size_t length = 0;
@@ -157,7 +161,7 @@ static int struct_pack(lua_State *L)
     struct buf *out = &script_running()->text;
     size_t from = out->len;
     int arg = 2;
-    lua_pushnil(L); /* what is missing counts as nil */
+    lua_pushnil(L); /* a missing argument reads as nil */
     while (*f.at != '\0') {
         char option = *f.at++;
         size_t size = size_of(&f, option);
@@ -213,7 +217,7 @@ static void check_room(lua_State *L, slice_t data, size_t at, size_t size)
     luaL_argcheck(L, size <= data.len && at <= data.len - size, 2, "data string too short");
 }
 
-/* c0: the value before it is its length, and goes. */
+/* Pops and returns the previously unpacked value, which is the length for the option c0. */
 static size_t counted(lua_State *L, slice_t data, size_t at, int *n)
 {
     if (*n == 0 || !lua_isnumber(L, -1)) {
@@ -226,7 +230,8 @@ static size_t counted(lua_State *L, slice_t data, size_t at, int *n)
     return size;
 }
 
-/* Pushes what the option says, and returns its size. */
+/* Unpacks one option at offset `at`, pushes its value if it has one, and returns the bytes consumed. *n counts the
+ * pushed values. */
 static size_t unpack_option(struct form *f, char option, size_t size, slice_t data, size_t at, int *n)
 {
     lua_State *L = f->L;

@@ -1,9 +1,9 @@
-/* Work that a script has left. Everything in Lua that can take longer than an instruction pays here for what it does,
- * in units of about a nanosecond; a count and never a clock, so that a script that does too much ends at the same point
- * on every replica.
+/* Meters the work of a script. Every operation that can take longer than a Lua instruction is charged here, in units of
+ * about a nanosecond. Work is counted, never timed, so a script that exceeds its limit stops at the same point on every
+ * replica.
  *
- * Such an end leaves Lua by a jump: no pcall of the script sees it, and the whole state is thrown away. So whatever a
- * library holds between two calls of Lua must lie in the arena or belong to struct scripts. */
+ * A script is aborted by a longjmp out of Lua, which its pcall cannot catch, and the whole state is discarded. Any
+ * memory that a library holds across calls into Lua must therefore be in the arena or belong to struct scripts. */
 #ifndef SYN_NODES_SCRIPTS_METER_H
 #define SYN_NODES_SCRIPTS_METER_H
 
@@ -14,30 +14,35 @@
 
 struct lua_table;
 
+/* The reason why a run was aborted, as setjmp(meter.abort_jump) returns it. */
 enum script_abort_reason {
     SCRIPT_NOT_ABORTED,
     SCRIPT_OUT_OF_WORK,
     SCRIPT_OUT_OF_MEMORY,
-    SCRIPT_PANICKED /* an error that no call protects against: a bug of ours */
+    SCRIPT_PANICKED /* an error outside any protected call: an engine bug */
 };
 
+/* The work and memory accounting of one run. */
 struct meter {
+    /* The remaining work. The run is aborted when it becomes negative. */
     int64_t left;
     struct arena *arena;
-    bool libraries_read_only;        /* tables of the libraries may not be changed */
-    bool gc_running;                 /* garbage: most runs end before there is enough of it */
-    size_t collect_at;               /* bytes in use */
-    uint64_t text_bytes;             /* of all that was compiled in this run */
-    const struct lua_table *growing; /* Lua adds a key to it, and may need more nodes */
+    bool libraries_read_only;        /* changing a library's table raises an error */
+    bool gc_running;                 /* false at first: most runs end before they need a collection */
+    size_t collect_at;               /* the arena use, in bytes, that triggers a collection */
+    uint64_t text_bytes;             /* the length of all source text compiled in this run */
+    const struct lua_table *growing; /* the large table that is getting a new key, or NULL */
     jmp_buf abort_jump;
 };
 
-/* Lua's functions for memory, strings and tables are told no more than what they are to do, so the run of a thread is
- * known by this alone. */
+/* The meter of this thread's current run, or NULL between runs. It is global because Lua's functions for memory,
+ * strings and tables have no parameter that could carry it. */
 extern _Thread_local struct meter *meter;
 
+/* Aborts the current run by jumping to meter->abort_jump. */
 __attribute__((noreturn, cold)) void meter_abort(enum script_abort_reason why);
 
+/* Charges `work` units to the current run, and aborts the run if that exceeds its limit. */
 static inline void meter_charge(uint64_t work)
 {
     if (__builtin_expect((meter->left -= (int64_t)work) < 0, 0)) {
@@ -45,8 +50,10 @@ static inline void meter_charge(uint64_t work)
     }
 }
 
-#define TWO_TO_63 9223372036854775808.0 /* the first number above the integers of 64 bits */
+#define TWO_TO_63 9223372036854775808.0 /* the smallest double above INT64_MAX */
 
+/* The work charged for a Lua instruction, for a call of a short C function, and for converting a number to or from
+ * text. */
 enum { WORK_INSTRUCTION = 8, WORK_CALL = 8, WORK_NUMBER_TEXT = 200 };
 
 #endif

@@ -1,10 +1,10 @@
-/* What Lua's core and libraries call instead of some functions of the core itself (tools/codegen/metered_lua.py renames
- * those to core_...). Each pays for what the function will do and goes on to it: hops along chains of keys with one
- * hash, which anybody can make long, and steps over places where a key was. A function that changes a table also
- * refuses to when the table belongs to the libraries.
+/* Wraps functions of Lua's core with metering (tools/codegen/metered_lua.py renames the originals to core_*). Each
+ * wrapper charges for the work of the original and calls it. That work includes walking hash collision chains, which a
+ * script can make long, and skipping empty table slots. Wrappers that modify a table also refuse to modify the
+ * libraries' tables.
  *
- * An error in how work is counted here can make a script end early or late, but the same on all replicas, and never a
- * result wrong. */
+ * A wrong charge can make a script stop too early or too late, but equally on all replicas. It cannot change a
+ * result. */
 #include "nodes/scripts/metered_core.h"
 
 #include <limits.h>
@@ -15,13 +15,11 @@
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/metered_libc.h"
 
-enum {
-    CHAINS_FROM = 4,
-    GROWS_FROM = 8,
-    WORK_HOP = 2,
-    WORK_LETTER = 4
-}; /* the first two: log2 of the nodes of a table. In a smaller one no chain is long, no growth slow */
+/* CHAINS_FROM and GROWS_FROM are table sizes, as log2 of the number of nodes, from which collision chains and rehashing
+ * are charged. In smaller tables both are cheap. */
+enum { CHAINS_FROM = 4, GROWS_FROM = 8, WORK_HOP = 2, WORK_LETTER = 4 };
 
+/* Returns the index of the node at which a key's collision chain starts, as mainposition() in Lua's ltable.c does. */
 static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
 {
     uint32_t last = (1U << log2_nodes) - 1, half = (uint32_t)key;
@@ -37,11 +35,11 @@ static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
     return half % (last | 1);
 }
 
-/* Pays for every key before the wanted one. NULL: it is not there. */
+/* Finds a key's node and charges for each node before it in the collision chain. Returns NULL if the key is absent. */
 static const struct lua_node *walk(const struct lua_table *t, uint64_t key, int32_t type)
 {
     if (type == LUA_TNUMBER && key << 1 == 0) {
-        key = 0; /* there is one zero */
+        key = 0; /* -0 and +0 are the same key */
     }
     const struct lua_node *n = &t->nodes[main_position(t->log2_nodes, key, type)];
     uint64_t hops = 0;
@@ -97,8 +95,9 @@ const struct lua_value *luaH_get(struct lua_table *t, const struct lua_value *ke
     return core_luaH_get(t, key);
 }
 
-/* Keys that lie apart in a table of one size may all come together in the next, where each is compared with all before
- * it. So this is paid when Lua has memory for the new nodes and has not moved the keys yet. */
+/* Charges for rehashing `t` into 2^log2_nodes nodes. Keys that are spread out at one size may all collide at the next,
+ * which takes quadratic time. The charge is therefore made when Lua allocates the new nodes, before it moves any
+ * key. */
 static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
 {
     enum { BUCKETS = 4096 };
@@ -110,8 +109,8 @@ static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
             keys++;
         }
     }
-    uint64_t fair =
-        keys * keys / BUCKETS; /* in a table with more nodes than buckets, each of these has keys of several places */
+    /* Discount the pairs that share a bucket only because the table has more nodes than BUCKETS. */
+    uint64_t fair = keys * keys / BUCKETS;
     meter_charge(nodes + (pairs > fair ? (pairs - fair) * WORK_HOP : 0));
 }
 
@@ -130,8 +129,8 @@ void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes)
     return metered_realloc(block, bytes);
 }
 
-/* A new key in a large table: Lua may have to make it larger. No error of Lua comes out of that, so `growing` is always
- * cleared. */
+/* Charges for the lookup before an assignment. If the key is new and the table is large, it sets meter->growing,
+ * because Lua may rehash the table. Rehashing raises no Lua error, so the caller always gets to clear that field. */
 static void begin_key(const struct lua_table *t, uint64_t key, int32_t type)
 {
     if (t->log2_nodes >= CHAINS_FROM && walk(t, key, type) == NULL) {
@@ -180,7 +179,8 @@ struct lua_value *luaH_setstr(struct lua_State *L, struct lua_table *t, struct l
     return slot;
 }
 
-/* Where a traversal is after this key. */
+/* Returns the position, counted over the array part and then the hash part, at which a traversal continues after
+ * `key`. */
 static uint64_t index_of(const struct lua_table *t, const struct lua_value *key)
 {
     if (key->type == LUA_TNIL) {
@@ -203,7 +203,8 @@ int luaH_next(struct lua_State *L, struct lua_table *t, struct lua_value *key)
     return found;
 }
 
-/* Where the array is full Lua tries keys that double, and when none of them is missing, all numbers from 1 on. */
+/* Meters the length operator. If the array part is full, Lua probes keys by doubling, and if all of those exist, it
+ * falls back to a linear search from 1. */
 int luaH_getn(struct lua_table *t)
 {
     int64_t tried = t->array_size + 1LL;
@@ -217,10 +218,12 @@ int luaH_getn(struct lua_table *t)
     return n;
 }
 
-/* All strings hang in one table, newest first; one that is made is compared with all of its chain. */
+/* Meters string creation. Lua interns all strings in one hash table, newest first in each chain, and compares a new
+ * string with its whole chain. */
 struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size)
 {
-    enum { WORK_TEXT = 4 /* a hop to another piece of memory */, LARGE_BYTES = 4096 };
+    /* WORK_TEXT is the charge for each string in the chain, which is in a different place in memory. */
+    enum { WORK_TEXT = 4, LARGE_BYTES = 4096 };
     struct lua_string *text = core_luaS_newlstr(L, bytes, size);
     const struct lua_global_state *all = ((const struct lua_thread *)L)->global;
     uint64_t hops = 0;
@@ -232,12 +235,15 @@ struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t s
     }
     meter_charge(WORK_CALL + hops * WORK_TEXT);
     if (size >= LARGE_BYTES && arena_used(meter->arena) > meter->collect_at) {
-        lua_sethook(L, lua_gethook(L), LUA_MASKCOUNT, 1); /* a few more of these, and there is no room to collect in */
+        /* Run the hook, which collects garbage, at the next instruction: a few more such strings could fill the
+         * arena. */
+        lua_sethook(L, lua_gethook(L), LUA_MASKCOUNT, 1);
     }
     return text;
 }
 
-/* Calls and returns move their values; there may be as many as memory holds. */
+/* Charges for the values from `first` to the top of the stack, which a call or a return moves. Only memory limits their
+ * number. */
 static void charge_values(const struct lua_State *L, const struct lua_value *first)
 {
     int64_t n = ((const struct lua_thread *)L)->top - first;
@@ -256,7 +262,8 @@ int luaD_poscall(struct lua_State *L, struct lua_value *first)
     return core_luaD_poscall(L, first);
 }
 
-/* Libraries make strings with these, in loops that may add nothing for a long time. */
+/* Meters the string buffers of Lua's libraries. Even an empty append is charged, because a library may loop for a long
+ * time without adding anything. */
 void luaL_addlstring(luaL_Buffer *b, const char *bytes, size_t size)
 {
     meter_charge(WORK_CALL + size);
@@ -269,14 +276,15 @@ char *luaL_prepbuffer(luaL_Buffer *b)
     return core_luaL_prepbuffer(b);
 }
 
-/* For as many values that are about to be pushed. */
+/* Charges in advance for the `size` values that the caller is about to push. */
 int lua_checkstack(lua_State *L, int size)
 {
     meter_charge(size > 0 ? (uint64_t)size * WORK_HOP : 0);
     return core_lua_checkstack(L, size);
 }
 
-/* The JSON library's: it reads each letter, of the same text as often as it comes. */
+/* Replaces lua_tolstring in cjson only. It charges per byte, because cjson scans the whole string each time it meets
+ * it. */
 const char *metered_lua_tolstring(lua_State *L, int index, size_t *size)
 {
     const char *text = lua_tolstring(L, index, size);
@@ -291,14 +299,15 @@ const char *metered_luaL_checklstring(lua_State *L, int index, size_t *size)
     return text;
 }
 
-/* What has no integer is the smallest one, as x86 converts it; other processors do it in other ways. */
+/* Converts NaN and out-of-range numbers to INT64_MIN on every processor, as x86 does. */
 lua_Integer lua_tointeger(lua_State *L, int index)
 {
     double value = lua_tonumber(L, index);
     return value >= -TWO_TO_63 && value < TWO_TO_63 ? (lua_Integer)value : INT64_MIN;
 }
 
-/* To name what was wrong, Lua reads the function's instructions from its first on. */
+/* Charges for an error in proportion to the compiled text, because Lua scans the failing function's instructions from
+ * the start to name the variable in its message. */
 void luaD_throw(struct lua_State *L, int status)
 {
     meter_charge(WORK_CALL + meter->text_bytes / 2);

@@ -1,5 +1,5 @@
-/* Functions of Lua's core, ours under their old names and Lua's own, which are extern here, under core_...
- * (tools/codegen/metered_lua.py). Their types are those of lua_internals.h. */
+/* Declares the metered wrappers of Lua's core functions, and the originals. A wrapper has the original's name, and
+ * tools/codegen/metered_lua.py renames the original to core_<name>. The struct types are those of lua_internals.h. */
 #ifndef SYN_NODES_SCRIPTS_METERED_CORE_H
 #define SYN_NODES_SCRIPTS_METERED_CORE_H
 
@@ -10,8 +10,11 @@ struct lua_table;
 struct lua_string;
 struct lua_value;
 
-void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes); /* for lua_newstate */
+/* The allocator for lua_newstate(). It uses the current run's arena, and aborts the run if the arena is full. */
+void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes);
 
+/* Each wrapper behaves like Lua's function of the same name, but charges the current run and may abort it. The luaH_set
+ * functions raise a Lua error for a read-only library table. */
 const struct lua_value *luaH_getstr(struct lua_table *t, struct lua_string *key);
 const struct lua_value *luaH_getnum(struct lua_table *t, int key);
 const struct lua_value *luaH_get(struct lua_table *t, const struct lua_value *key);
@@ -24,6 +27,7 @@ struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t s
 int luaD_precall(struct lua_State *L, struct lua_value *function, int results);
 int luaD_poscall(struct lua_State *L, struct lua_value *first);
 
+/* Lua's original functions, which the wrappers call. */
 extern const struct lua_value *core_luaH_getstr(struct lua_table *t, struct lua_string *key);
 extern const struct lua_value *core_luaH_getnum(struct lua_table *t, int key);
 extern const struct lua_value *core_luaH_get(struct lua_table *t, const struct lua_value *key);
@@ -35,16 +39,24 @@ extern int core_luaH_getn(struct lua_table *t);
 extern struct lua_string *core_luaS_newlstr(struct lua_State *L, const char *bytes, size_t size);
 extern int core_luaD_precall(struct lua_State *L, struct lua_value *function, int results);
 extern int core_luaD_poscall(struct lua_State *L, struct lua_value *first);
+
+/* The wrapper and the original of the function that raises every Lua error. */
 __attribute__((noreturn)) void luaD_throw(struct lua_State *L, int status);
 extern __attribute__((noreturn)) void core_luaD_throw(struct lua_State *L, int status);
+
+/* cjson calls these instead of lua_tolstring and luaL_checklstring. They charge for each byte of the string. */
 const char *metered_lua_tolstring(lua_State *L, int index, size_t *size);
 const char *metered_luaL_checklstring(lua_State *L, int index, size_t *size);
+
+/* The originals of wrapped functions that lua.h and lauxlib.h declare. */
 extern void core_luaL_addlstring(luaL_Buffer *b, const char *bytes, size_t size);
 extern char *core_luaL_prepbuffer(luaL_Buffer *b);
 extern int core_lua_checkstack(lua_State *L, int size);
 extern int core_lua_pcall(lua_State *L, int arguments, int results, int handler);
 extern int core_lua_resume(lua_State *L, int arguments);
 extern int core_lua_setmetatable(lua_State *L, int index);
+
+/* Lua's internal function that raises a runtime error with a formatted message. It is not wrapped. */
 extern __attribute__((noreturn, format(printf, 2, 3))) void luaG_runerror(struct lua_State *L, const char *format, ...);
 
 #endif

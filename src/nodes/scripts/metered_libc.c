@@ -1,6 +1,6 @@
-/* What Lua's libraries call instead of the C library's functions (tools/codegen/metered_lua.py). Each pays for the
- * bytes it looks at, has its memory in the arena, and gives the same on every machine. Strings are compared byte by
- * byte, as strcoll does it without a locale; for the functions of real numbers see deterministic_math.c. */
+/* Replaces the C library functions that Lua's libraries call (tools/codegen/metered_lua.py). The replacements charge
+ * for the bytes that they process, allocate from the arena, and give the same results on every machine. Strings are
+ * compared bytewise, like strcoll in the C locale. The math functions are in deterministic_math.c and exact_math.c. */
 #include "nodes/scripts/metered_libc.h"
 
 #include <stdarg.h>
@@ -11,10 +11,10 @@
 #include "utils/decimal.h"
 
 enum {
-    WORK_BYTES = 16 /* that are copied or compared for one unit */,
+    WORK_BYTES = 16 /* bytes copied or compared per unit of work */,
     WORK_BLOCK = 16,
     WORK_DIGIT = 12,
-    WORK_OBJECT = 48 /* and what it costs to collect it */
+    WORK_OBJECT = 48 /* per allocation, including its later collection */
 };
 
 int metered_memcmp(const void *a, const void *b, size_t n)
@@ -54,7 +54,8 @@ unsigned long metered_strtoul(const char *text, const char **end, int base)
     return value;
 }
 
-/* Lua writes numbers, addresses and the arguments of string.format with it. A NaN always has Redis' usual sign. */
+/* Replaces sprintf, with which Lua formats numbers, addresses and the arguments of string.format. A NaN is always
+ * written as "-nan", as Redis usually shows it. */
 int metered_sprintf_chk(char *out, int flag __attribute__((unused)), size_t room, const char *format, ...)
 {
     va_list list;
@@ -65,7 +66,7 @@ int metered_sprintf_chk(char *out, int flag __attribute__((unused)), size_t room
     return n;
 }
 
-/* The JSON library's: a number. */
+/* Replaces snprintf, with which cjson formats numbers. */
 int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)), size_t has, const char *format, ...)
 {
     va_list list;

@@ -1,10 +1,13 @@
-/* Functions that Lua's libraries call in the place of the C library's. tools/codegen/metered_lua.py has the list. */
+/* Declares the deterministic functions that Lua's libraries call instead of the C library's. Each metered_X has the
+ * contract of the C function X. tools/codegen/metered_lua.py redirects the calls. */
 #ifndef SYN_NODES_SCRIPTS_METERED_LIBC_H
 #define SYN_NODES_SCRIPTS_METERED_LIBC_H
 
 #include <stddef.h>
 #include <stdint.h>
 
+/* These require a run in progress. All but metered_free charge it for their work, and may abort it. Memory comes from
+ * the run's arena, and an allocation that fails aborts the run instead of returning NULL. */
 int metered_memcmp(const void *a, const void *b, size_t n);
 void *metered_memcpy(void *to, const void *from, size_t n);
 int metered_strcoll(const char *a, const char *b);
@@ -16,7 +19,8 @@ void *metered_malloc(size_t n);
 void *metered_realloc(void *block, size_t n);
 void metered_free(void *block);
 
-/* ascii_ctype.c */
+/* Character classes and the decimal point for ASCII, independent of the locale (ascii_ctype.c). These charge no
+ * work. */
 struct lconv;
 const unsigned short *const *metered_ctype_b_loc(void);
 const int32_t *const *metered_ctype_tolower_loc(void);
@@ -24,7 +28,7 @@ const int32_t *const *metered_ctype_toupper_loc(void);
 const struct lconv *metered_localeconv(void);
 int metered_strncasecmp(const char *a, const char *b, size_t n);
 
-/* exact_math.c. These count no work, and the rest of the engine uses them too. */
+/* Math functions with exact results (exact_math.c). These charge no work, and the rest of the engine uses them too. */
 double metered_floor(double x);
 double metered_ceil(double x);
 double metered_modf(double x, double *whole);
@@ -33,7 +37,8 @@ double metered_frexp(double x, int *power);
 double metered_ldexp(double x, int power);
 double metered_fmod(double x, double y);
 
-/* deterministic_math.c */
+/* Transcendental functions that round identically on all machines (deterministic_math.c). These charge the current
+ * run. */
 double metered_pow(double x, double y);
 double metered_exp(double x);
 double metered_log(double x);

@@ -1,6 +1,6 @@
-/* Values between Lua and RESP3, by the tables of redis.io/docs/interact/programmability/lua-api ("Data type
- * conversion") and as Redis 7.0 does it where they say nothing. The host's answers are RESP3 always; a script that has
- * not chosen it sees them as RESP2 would have them. */
+/* Converts values between Lua and RESP3. It follows the tables in redis.io/docs/interact/programmability/lua-api ("Data
+ * type conversion"), and Redis 7.0's behaviour where they are silent. The host always replies in RESP3, but a script
+ * sees the RESP2 equivalent unless it has called redis.setresp(3). */
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
 #include "utils/assert.h"
@@ -17,7 +17,7 @@ static void push_in_table(lua_State *L, const char *name, slice_t s)
     lua_setfield(L, -2, name);
 }
 
-/* Elements of an array; where RESP2 is wanted also of a map and a set. */
+/* Reads `n` values and pushes them as a Lua array. Under RESP2, maps and sets are converted this way too. */
 static void push_list(lua_State *L, struct reader *r, uint32_t n, int resp)
 {
     lua_createtable(L, (int)n, 0);
@@ -56,7 +56,7 @@ static void push_double(lua_State *L, const struct resp_value *v)
 
 static void push_verbatim(lua_State *L, slice_t s)
 {
-    enum { FORMAT = 3 }; /* and a colon, before the text */
+    enum { FORMAT = 3 }; /* the format's length; it and a colon precede the text */
     lua_createtable(L, 0, 1);
     lua_createtable(L, 0, 2);
     push_slice(L, s);
@@ -79,7 +79,7 @@ static void push_text(lua_State *L, const struct resp_value *v, int resp)
     }
 }
 
-/* No deeper than resp_reply_size lets an answer be. */
+/* The recursion is bounded, because the caller has checked the reply with resp_reply_size(), which limits its depth. */
 void resp_to_lua(lua_State *L, struct reader *r, int resp)
 {
     struct resp_value v;
@@ -122,7 +122,7 @@ void resp_to_lua(lua_State *L, struct reader *r, int resp)
     }
 }
 
-/* What is being written. */
+/* The state of a conversion from Lua to RESP3. `out` must not grow beyond the length `end`. */
 struct writer {
     lua_State *L;
     struct buf *out;
@@ -144,7 +144,8 @@ static bool fits(const struct writer *w, size_t more)
     return w->out->len + more + 32 <= w->end;
 }
 
-/* The field of the table on top, above it; nothing when it has another type. */
+/* Pushes the field `name` of the table on top of the stack and returns true, if the field has the Lua type `type`.
+ * Otherwise it leaves the stack unchanged. */
 static bool get_field(lua_State *L, const char *name, int type)
 {
     lua_pushstring(L, name);
@@ -159,7 +160,7 @@ static bool get_field(lua_State *L, const char *name, int type)
 static bool put_line(struct writer *w, char type)
 {
     slice_t s = text_at(w->L, -1);
-    s.len = strnlen((const char *)s.ptr, SCRIPT_ERROR_BYTES); /* Redis too ends it at a zero */
+    s.len = strnlen((const char *)s.ptr, SCRIPT_ERROR_BYTES); /* Redis also truncates it at a NUL */
     if (!fits(w, s.len)) {
         return false;
     }
@@ -179,7 +180,7 @@ static bool put_text(struct writer *w)
     return true;
 }
 
-/* The table on top: of a map all pairs, of a set its keys. */
+/* Writes the table on top of the stack as a RESP3 map of its pairs, or as a set of its keys. */
 static bool put_pairs(struct writer *w, bool is_set)
 {
     lua_State *L = w->L;
@@ -256,7 +257,8 @@ static bool put_list(struct writer *w)
     return true;
 }
 
-/* What a table is, its first field of these says. */
+/* Writes the table on top of the stack. The first special field that it has, in the order below, decides its RESP type.
+ * A table without one is an array. */
 static bool put_table(struct writer *w)
 {
     lua_State *L = w->L;

@@ -1,4 +1,4 @@
-/* See script_format.h. */
+/* Implements a printf that does not depend on the C library or the locale (see script_format.h). */
 #include "nodes/scripts/script_format.h"
 
 #include "utils/assert.h"

@@ -1,5 +1,5 @@
-/* One run of a script: a fresh state, the text, its result or its error in Redis' words. See scripts.h and
- * docs/internals/scripts.md. */
+/* Runs one script: restores a fresh Lua state, compiles and calls the text, and converts its result or error into the
+ * reply that Redis would give. See scripts.h and docs/internals/scripts.md. */
 #include <openssl/sha.h>
 #include <stdlib.h>
 
@@ -9,7 +9,9 @@
 #include "utils/assert.h"
 
 #define CHUNK_NAME "@user_script"
-enum { REPLY_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024 /* with them Lua begins to collect */ };
+/* Scratch buffers larger than REPLY_KEPT_BYTES are freed after a run. Garbage collection starts once the arena holds
+ * GARBAGE_BYTES. */
+enum { REPLY_KEPT_BYTES = 64 * 1024, GARBAGE_BYTES = 1024 * 1024 };
 
 _Thread_local struct meter *meter;
 static _Thread_local struct script_memory *shared;
@@ -81,7 +83,7 @@ void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1])
     hex[SCRIPT_SHA_BYTES] = '\0';
 }
 
-/* From here until run_end Lua may be called, and may jump to s->meter.out. */
+/* Resets the Lua state and the meter. Until run_end(), Lua may be called, and may jump to s->meter.abort_jump. */
 static void run_begin(struct scripts *s, const struct script_host *host)
 {
     syn_assert(meter == NULL);
@@ -124,7 +126,8 @@ static void put_list_global(lua_State *L, const char *name, const slice_t *items
     lua_setglobal(L, name);
 }
 
-/* Where an error came from, as Redis finds it: the line of the script that called what failed. */
+/* The message handler of a run. Like Redis, it records the script line that raised the error, or that called the C
+ * function which did. */
 static int on_error(lua_State *L)
 {
     struct scripts *s = script_running();
@@ -138,7 +141,8 @@ static int on_error(lua_State *L)
     return 1;
 }
 
-/* What was raised, on top: of a table its field err, of anything else the text of it. */
+/* Appends the error value on top of the stack as a RESP error. A table contributes its `err` field, and any other value
+ * its text. */
 static void put_error(struct scripts *s, slice_t text, struct buf *reply)
 {
     lua_State *L = s->lua;

@@ -1,46 +1,56 @@
-/* Redis' Lua scripts inside a replicated state machine (docs/internals/scripts.md).
+/* Runs Redis Lua scripts inside a replicated state machine (docs/internals/scripts.md).
  *
- * A run is a function of its text, its keys, its arguments and what the host answers: equal ones give equal bytes on
- * every machine. It ends after a bounded amount of work, which is counted and not timed, so that it ends at the same
- * point everywhere. Nothing of a run is left for the next one. */
+ * A run depends only on its text, keys and arguments and on the host's replies, so equal inputs give equal bytes on
+ * every machine. Its work is limited, and is counted instead of timed, so it stops at the same point everywhere. No
+ * state carries over from one run to the next. */
 #ifndef SYN_NODES_SCRIPTS_SCRIPTS_H
 #define SYN_NODES_SCRIPTS_SCRIPTS_H
 
 #include "utils/buf.h"
 
-/* One for each machine. Its memory is made with the first script, and is the same for all that one thread runs first:
- * so these are for that thread alone. */
+/* A script engine. It acquires its Lua state with its first script, and shares that state with the other engines of the
+ * same thread. From then on it may be used only on that thread. */
 struct scripts;
-/* memory: gives a piece that begins at a multiple of 4 GB, and keeps it. NULL: malloc is searched for one, which needs
- * 4 GB for a moment, if untouched. */
+
+/* Creates an engine. `memory` must return a region that begins at a multiple of 4 GiB, which the engine never frees. If
+ * `memory` is NULL, the engine searches for one with malloc, which briefly needs up to 4 GiB of untouched address
+ * space. */
 struct scripts *scripts_new(void *(*memory)(size_t bytes));
+
+/* Frees the engine. Accepts NULL. */
 void scripts_free(struct scripts *s);
 
-/* What redis.call and redis.pcall ask. Appends one RESP3 value or error to reply, which is borrowed for the call; argv
- * too. It must not run or compile a script. What was done stays done, also when the script fails afterwards. */
+/* Executes the commands of redis.call and redis.pcall. `call` must append exactly one RESP3 value or error to `reply`,
+ * and must not run or compile a script. `argv` and `reply` are borrowed for the call. A command's effects remain even
+ * if the script fails later. */
 struct script_host {
     void *arg;
     void (*call)(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply);
 };
-/* For the host, during a call: this command was so much work (see SCRIPT_WORK) beyond 0.5 us, its words and its answer;
- * as BITCOUNT over a long value is. The script may end behind the call. */
+
+/* Lets the host charge extra work (see SCRIPT_WORK) for the command that it is executing, such as BITCOUNT on a long
+ * value. The engine already charges 0.5 us per command, plus its arguments and its reply. If the limit is exceeded, the
+ * script is aborted after the command returns. */
 void scripts_add_work(struct scripts *s, uint64_t work);
 
+/* A script with its KEYS and ARGV. Everything is borrowed for the run. */
 struct script_request {
     slice_t text;
     const slice_t *keys;
     uint32_t n_keys;
     const slice_t *args;
     uint32_t n_args;
-    int64_t *work; /* that is left for several runs together, which this one takes its own from; NULL: SCRIPT_WORK is
-                      for it alone */
+    /* The remaining work of a budget that several runs share, from which this run's work is subtracted. If it is NULL,
+     * the run has a limit of SCRIPT_WORK to itself. */
+    int64_t *work;
 };
-/* Appends one RESP3 value or one error to reply, never more than SCRIPT_REPLY_BYTES. */
+
+/* Runs a script, and appends one RESP3 value or error of at most SCRIPT_REPLY_BYTES to `reply`. */
 void scripts_run(struct scripts *s, const struct script_request *request, const struct script_host *host,
                  struct buf *reply);
 
-/* At a door, before anything is asked of a group: does the text compile? False: `error` has one RESP error in Redis'
- * words. It changes nothing. */
+/* Returns true if `text` compiles. Otherwise it appends Redis' error to `error`. The script is not run, so a node can
+ * check it before proposing it. */
 bool scripts_compile(struct scripts *s, slice_t text, struct buf *error);
 
 /* Returns a number, never 0, that is equal for two engines that compute the same results and count the same work. It
@@ -50,17 +60,17 @@ uint64_t scripts_fingerprint(struct scripts *s);
 /* Returns all the work that this engine has counted so far, for running and for compiling. */
 uint64_t scripts_work_done(const struct scripts *s);
 
-/* Its first line is #!lua with the flag no-writes: the host is to refuse writes, in Redis' words "ERR Write commands
- * are not allowed from read-only scripts." */
+/* Returns true if the script's "#!lua" line has the flag no-writes. The host must then refuse writes with Redis' error
+ * "ERR Write commands are not allowed from read-only scripts." */
 bool scripts_is_read_only(slice_t text);
 
-/* Bounds of one run. SCRIPT_WORK is counted in units of about a nanosecond: an instruction of Lua's is 8 of them,
- * whatever may take longer counts as what it takes. */
+/* The limits of one run. SCRIPT_WORK is in units of about a nanosecond. A Lua instruction costs 8 units, and slower
+ * operations are charged according to their size. */
 enum {
-    SCRIPT_TEXT_BYTES = 64 * 1024,          /* compiling takes quadratic time in the worst case: this much is 0.1 s */
-    SCRIPT_MEMORY_BYTES = 16 * 1024 * 1024, /* at one time, with the libraries */
+    SCRIPT_TEXT_BYTES = 64 * 1024,          /* compiling is quadratic at worst: 0.1 s for this size */
+    SCRIPT_MEMORY_BYTES = 16 * 1024 * 1024, /* in use at one time, including the libraries */
     SCRIPT_REPLY_BYTES = 1024 * 1024,
-    SCRIPT_REPLY_DEPTH = 14, /* of tables in tables: readers of RESP here take 15, one of which EXEC needs */
+    SCRIPT_REPLY_DEPTH = 14, /* nested tables; our RESP parsers allow 15, and EXEC adds one */
     SCRIPT_WORK = 64 * 1000 * 1000,
 };
 

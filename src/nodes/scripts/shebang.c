@@ -1,12 +1,12 @@
-/* The first line of a script that begins with #!lua, as Redis 7.0 reads it: flags that say what the script will not do.
- */
+/* Parses a script's "#!lua" line as Redis 7.0 does. Its flags declare how the script behaves, for example that it does
+ * not write. */
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
 
 static const char *const FLAGS[] = {"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"};
 enum { FLAGS_COUNT = sizeof FLAGS / sizeof FLAGS[0], SHOWN_BYTES = 128 };
 
-/* What stands before the next of these two, which goes too. */
+/* Returns the text before the first occurrence of either delimiter, and advances *rest past that delimiter. */
 static slice_t split_at(slice_t *rest, char one, char other)
 {
     size_t n = 0;
@@ -26,7 +26,7 @@ static bool refuse(struct buf *error, const char *message, slice_t what)
     return false;
 }
 
-/* Between commas; nothing at all is no flag, but a comma has one on each side. */
+/* Parses a comma-separated list of flags. An empty list is valid, but an empty flag next to a comma is an error. */
 static bool read_flags(slice_t list, bool *no_writes, struct buf *error)
 {
     for (bool more = list.len > 0; more;) {
@@ -56,7 +56,7 @@ bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error)
         return refuse(error, "Invalid script shebang", SLICE_NONE);
     }
     slice_t line = slice_of(text->ptr, (size_t)(end - text->ptr));
-    *text = slice_of(end, text->len - line.len); /* the end of the line stays, for the numbers of the others */
+    *text = slice_of(end, text->len - line.len); /* keeps the newline, so that line numbers stay correct */
     line.len -= line.ptr[line.len - 1] == '\r';
     slice_t word = split_at(&line, ' ', '\t');
     if (!slice_eq(word, SLICE_LIT("#!lua"))) {
