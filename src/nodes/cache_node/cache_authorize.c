@@ -46,7 +46,7 @@ static bool is_transaction(slice_t op)
 bool cache_authorize(slice_t op, uint64_t origin)
 {
     struct reader r = reader_of(op);
-    enum cache_authorization may = cache_authorization_of(reader_u8(&r));
+    enum cache_authorization rule = cache_authorization_of(reader_u8(&r));
     return !is_transaction(op) &&
-           (may == CACHE_ALLOW_ANY_NODE || (may == CACHE_ALLOW_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
+           (rule == CACHE_ALLOW_ANY_NODE || (rule == CACHE_ALLOW_CLIENT && origin_is(reader_u64(&r), origin) && r.ok));
 }

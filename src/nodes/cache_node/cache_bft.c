@@ -73,7 +73,7 @@ bool cache_only_reads(slice_t op)
     return kind == CACHE_ENTRY_BATCH && n == 1 && cache_op_reads(reader_bytes(&r)) && reader_done(&r);
 }
 
-static void read_here(struct node *n, struct node_group *g, uint64_t cookie, slice_t key, slice_t op)
+static void read_from_replica(struct node *n, struct node_group *g, uint64_t cookie, slice_t key, slice_t op)
 {
     struct node_cache *c = cache_here(n);
     struct cache_item item;
@@ -99,7 +99,7 @@ void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply 
         uint64_t cookie = reader_u64(&r);
         slice_t key = reader_bytes(&r), op = reader_bytes(&r);
         if (a.kind == REPLY_RESULT) {
-            read_here(n, &n->groups[b->group], cookie, key, op);
+            read_from_replica(n, &n->groups[b->group], cookie, key, op);
         } else {
             doors_cache_reply(n, cookie, a.bytes);
         }
@@ -170,15 +170,15 @@ void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const s
 void cache_vote_bound(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);
-    uint64_t want = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
-    if (want == 0 || !leader_entry_can_propose(n, g, &q->bound) ||
-        cache_sm_vote(cache_machine(g), origin_slot(n->origin)) == want) {
+    uint64_t limit_bytes = n->opt.cache_memory_bytes / node_groups_of(n, SERVICE_CACHE).count;
+    if (limit_bytes == 0 || !leader_entry_can_propose(n, g, &q->bound) ||
+        cache_sm_vote(cache_machine(g), origin_slot(n->origin)) == limit_bytes) {
         return;
     }
     struct buf e = {0};
     buf_put_u8(&e, SERVICE_CACHE);
     cache_put_head(&e, CACHE_ENTRY_VOTE, (struct request_id){.origin = n->origin}, 0);
-    buf_put_u64(&e, want);
+    buf_put_u64(&e, limit_bytes);
     leader_entry_propose(n, g, &q->bound, buf_slice(&e));
     buf_fini(&e);
 }

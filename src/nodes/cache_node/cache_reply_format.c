@@ -6,9 +6,9 @@
 
 enum { HEAD_BYTES = 1 + 3 * 8 };
 
-static struct reply_format query_format(slice_t asked)
+static struct reply_format query_format(slice_t request)
 {
-    switch (asked.len > 0 ? asked.ptr[0] : 0) {
+    switch (request.len > 0 ? request.ptr[0] : 0) {
     case CACHE_QUERY_SCAN:
         return (struct reply_format){.text = "bq[s]"};
     case CACHE_QUERY_STATE:
@@ -26,18 +26,19 @@ static struct reply_format query_format(slice_t asked)
     }
 }
 
-struct reply_format cache_reply_format(bool query, slice_t asked)
+struct reply_format cache_reply_format(bool query, slice_t request)
 {
-    static const char written[] = "q[=rqqbbq]";
+    static const char write_format[] = "q[=rqqbbq]";
     if (query) {
-        return query_format(asked);
+        return query_format(request);
     }
-    switch (asked.len > HEAD_BYTES ? asked.ptr[0] : 0) {
+    switch (request.len > HEAD_BYTES ? request.ptr[0] : 0) {
     case CACHE_ENTRY_BATCH:
-        return (struct reply_format){written, asked.len >= HEAD_BYTES + 12 ? le32_get(asked.ptr + HEAD_BYTES + 8) : 0};
+        return (struct reply_format){write_format,
+                                     request.len >= HEAD_BYTES + 12 ? le32_get(request.ptr + HEAD_BYTES + 8) : 0};
     /* The reply to a batch of scripts is not a single RESP value (doors/script_pipeline.c). */
     case CACHE_ENTRY_ATOMIC:
-        return (struct reply_format){asked.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" : written, 1};
+        return (struct reply_format){request.ptr[HEAD_BYTES] == CACHE_MULTI_SCRIPTS ? "q[=sqqbbq]" : write_format, 1};
     case CACHE_ENTRY_LEASE:
         return (struct reply_format){"[=sqqb]", 1};
     case CACHE_ENTRY_PART:

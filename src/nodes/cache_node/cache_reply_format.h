@@ -6,6 +6,6 @@
 #include "nodes/base_node/routing/reply.h"
 
 /* Returns the format of the result of `request`, which is a query or else a write, without its service byte. */
-struct reply_format cache_reply_format(bool query, slice_t asked);
+struct reply_format cache_reply_format(bool query, slice_t request);
 
 #endif

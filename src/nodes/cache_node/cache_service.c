@@ -20,7 +20,7 @@
 enum { CHECK_TURNS = 97, FLUSH_MS_MIN = 300 };
 /* The memory limit of all groups together, until an entry sets another. It must never change, because existing logs are
  * replayed with it. */
-static const uint64_t MEMORY_AT_FIRST = 8ull << 30;
+static const uint64_t INITIAL_MEMORY_BYTES = 8ull << 30;
 
 /* --- State machine */
 
@@ -40,7 +40,7 @@ static void *create(struct node *n, uint32_t group)
                                  .hash_key = n->opt.cluster_key,
                                  .own_key = n->hash_key,
                                  .scripts = cache_scripts(n),
-                                 .memory_bytes = MEMORY_AT_FIRST / node_groups_of(n, SERVICE_CACHE).count,
+                                 .memory_bytes = INITIAL_MEMORY_BYTES / node_groups_of(n, SERVICE_CACHE).count,
                                  .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
                                  .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
                                  .bounds = n->opt.bounds,
@@ -77,7 +77,7 @@ static void reset_digest(void *sm)
     cache_sm_reset_digest(sm);
 }
 
-static uint64_t weight(const void *sm)
+static uint64_t snapshot_bytes(const void *sm)
 {
     struct cache_sm_stats s;
     cache_sm_stats(sm, &s);
@@ -118,7 +118,7 @@ static const struct machine_ops MACHINE = {
     .set_version = set_version,
     .set_downtime = set_downtime,
     .digest = digest,
-    .snapshot_bytes = weight,
+    .snapshot_bytes = snapshot_bytes,
     .reset_digest = reset_digest,
     .snapshot_begin = begin_snapshot,
     .snapshot_step = step_snapshot,
@@ -286,9 +286,9 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;
 }
 
-static struct reply_format reply_form(bool query, slice_t asked)
+static struct reply_format reply_form(bool query, slice_t request)
 {
-    return cache_reply_format(query, operation(asked));
+    return cache_reply_format(query, operation(request));
 }
 
 bool cache_write_is_retryable(slice_t op)

@@ -16,51 +16,51 @@
  * number of operations. */
 enum { HEAD_BYTES = 1 + 3 * 8, COUNT_AT = HEAD_BYTES + 1 + 8 };
 
-static void count(struct buf *all)
+static void increment_count(struct buf *entry)
 {
-    le32_put(all->ptr + COUNT_AT, le32_get(all->ptr + COUNT_AT) + 1);
+    le32_put(entry->ptr + COUNT_AT, le32_get(entry->ptr + COUNT_AT) + 1);
 }
 
-void cache_txn_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms)
+void cache_txn_begin(struct buf *entry, enum cache_multi kind, uint64_t wall_ms)
 {
-    cache_put_head(all, CACHE_ENTRY_ATOMIC, (struct request_id){0}, 0);
-    buf_put_u8(all, (uint8_t)kind);
-    buf_put_u64(all, wall_ms);
-    buf_put_u32(all, 0);
+    cache_put_head(entry, CACHE_ENTRY_ATOMIC, (struct request_id){0}, 0);
+    buf_put_u8(entry, (uint8_t)kind);
+    buf_put_u64(entry, wall_ms);
+    buf_put_u32(entry, 0);
 }
 
 /* The command is stored as a CACHE_SEVERAL operation on its first key. Each further key follows as a CACHE_NAMED
  * operation. */
-void cache_txn_add(struct buf *all, slice_t atomic)
+void cache_txn_add(struct buf *entry, slice_t atomic)
 {
     static const uint8_t named = CACHE_NAMED;
     struct reader r = reader_of(slice_of(atomic.ptr + HEAD_BYTES, atomic.len - HEAD_BYTES)),
                   keys = reader_of(slice_of(atomic.ptr + COUNT_AT, atomic.len - COUNT_AT));
     uint32_t n = reader_u32(&keys);
-    buf_put_bytes(all, reader_bytes(&keys));
+    buf_put_bytes(entry, reader_bytes(&keys));
     reader_bytes(&keys);
-    buf_put_u32(all, (uint32_t)reader_left(&r) + 1);
-    buf_put_u8(all, CACHE_SEVERAL);
-    buf_append_slice(all, slice_of(r.p, reader_left(&r)));
-    count(all);
+    buf_put_u32(entry, (uint32_t)reader_left(&r) + 1);
+    buf_put_u8(entry, CACHE_SEVERAL);
+    buf_append_slice(entry, slice_of(r.p, reader_left(&r)));
+    increment_count(entry);
     for (uint32_t i = 1; i < n; i++) {
-        cache_put_op(all, reader_bytes(&keys), slice_of(&named, 1));
+        cache_put_op(entry, reader_bytes(&keys), slice_of(&named, 1));
         reader_bytes(&keys);
-        count(all);
+        increment_count(entry);
     }
 }
 
-static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
+static bool add_op(const struct node *n, struct buf *entry, bool query, slice_t op)
 {
     (void)query;
-    if (all->len == 0) {
-        cache_txn_begin(all, CACHE_MULTI_TXN, n->wall_ms);
+    if (entry->len == 0) {
+        cache_txn_begin(entry, CACHE_MULTI_TXN, n->wall_ms);
     }
     if (op.ptr[0] == CACHE_ENTRY_ATOMIC) {
-        cache_txn_add(all, op);
+        cache_txn_add(entry, op);
     } else if (op.ptr[0] == CACHE_ENTRY_BATCH) {
-        buf_append_slice(all, slice_of(op.ptr + 1, op.len - 1));
-        count(all);
+        buf_append_slice(entry, slice_of(op.ptr + 1, op.len - 1));
+        increment_count(entry);
     }
     return op.ptr[0] == CACHE_ENTRY_ATOMIC || op.ptr[0] == CACHE_ENTRY_BATCH;
 }
@@ -69,10 +69,10 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
  * part that carried another node's request id would answer that node's request. */
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
-    static const uint8_t nobody[HEAD_BYTES - 1];
+    static const uint8_t no_request[HEAD_BYTES - 1];
     (void)g;
     return e->op.len > HEAD_BYTES && e->op.ptr[0] == CACHE_ENTRY_ATOMIC &&
-           memcmp(e->op.ptr + 1, nobody, sizeof nobody) == 0;
+           memcmp(e->op.ptr + 1, no_request, sizeof no_request) == 0;
 }
 
 static bool is_any_key(slice_t op)
@@ -84,33 +84,33 @@ static bool is_any_key(slice_t op)
 /* Returns true if one of the first `n` operations in `r` is on `key`. */
 static bool is_named(struct reader r, uint32_t n, slice_t key)
 {
-    bool is = false;
-    for (uint32_t i = 0; i < n && !is; i++) {
-        is = slice_eq(reader_bytes(&r), key);
+    bool found = false;
+    for (uint32_t i = 0; i < n && !found; i++) {
+        found = slice_eq(reader_bytes(&r), key);
         reader_bytes(&r);
     }
-    return is;
+    return found;
 }
 
 /* Returns true if `key` is a key of another type that `op` cannot handle, or if another service's part of this
  * transaction creates such a key, whether before or after `op`. */
 static bool is_or_becomes_other(const struct node_group *g, const struct applied_op *e, slice_t key, slice_t op)
 {
-    bool is = cache_other_type(g, key, false) != NULL;
-    return is ? !cache_op_asks_other(op)
-              : cache_other_type(g, key, true) != NULL && transaction_creates_key(e->txn, g, key);
+    bool exists = cache_other_type(g, key, false) != NULL;
+    return exists ? !cache_op_asks_other(op)
+                  : cache_other_type(g, key, true) != NULL && transaction_creates_key(e->txn, g, key);
 }
 
 /* Returns true, with an error in `why`, if a generic command such as DEL targets a key of another type. Inside a
  * transaction that command would silently do nothing. */
-static bool meets_other_key(const struct node_group *g, const struct applied_op *e, struct buf *why)
+static bool targets_other_type(const struct node_group *g, const struct applied_op *e, struct buf *why)
 {
-    struct reader r = reader_of(e->op), all;
+    struct reader r = reader_of(e->op), ops;
     if (reader_take(&r, COUNT_AT).len < COUNT_AT) {
         return false;
     }
     uint32_t n = reader_u32(&r);
-    all = r;
+    ops = r;
     for (uint32_t i = 0; i < n && r.ok; i++) {
         slice_t key = reader_bytes(&r), op = reader_bytes(&r);
         if (!is_any_key(op) || !is_or_becomes_other(g, e, key, op)) {
@@ -119,7 +119,7 @@ static bool meets_other_key(const struct node_group *g, const struct applied_op 
         struct cache_item string;
         uint64_t version;
         cache_sm_get(cache_machine(g), key, e->time_ms, &string, &version);
-        if (!string.exists && !is_named(all, i, key)) {
+        if (!string.exists && !is_named(ops, i, key)) {
             resp_error(why, "ERR",
                        "'%.*s' is a %s: in a transaction DEL, EXPIRE, TTL, RENAME and the like take strings alone. "
                        "Nothing was done: send them before it or behind it",
@@ -135,7 +135,7 @@ static enum txn_verdict validate(const struct node_group *g, const struct applie
     if (script_budget_defers(g, e->op)) {
         return TXN_DEFERRED;
     }
-    if (meets_other_key(g, e, why)) {
+    if (targets_other_type(g, e, why)) {
         return TXN_REFUSED;
     }
     switch (cache_sm_validate(cache_machine(g), e->time_ms, e->op)) {
@@ -167,36 +167,36 @@ static enum txn_verdict validate(const struct node_group *g, const struct applie
     SYN_UNREACHABLE();
 }
 
-static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *replies)
 {
     cache_apply(n, g, e);
     const struct cache_out *out = &cache_here(n)->out;
     syn_assert(out->n_results == 1);
     struct reader r = reader_of(slice_of(out->replies.ptr + out->results[0].reply_off, out->results[0].reply_len));
     reader_u32(&r); /* the count: a single reply holds those of all commands */
-    buf_append_slice(answers, reader_bytes(&r));
+    buf_append_slice(replies, reader_bytes(&r));
 }
 
-static void dropped(struct node *n, struct node_group *g, const struct applied_op *e)
+static void on_abort(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     cache_dropped(n, g, e->index, e->op);
 }
 
-static void heard(struct node *n, struct conn *c, slice_t all, uint64_t index)
+static void on_reply(struct node *n, struct conn *c, slice_t entry, uint64_t index)
 {
     struct cache_conn *k = cache_conn(c);
     if (k->tracks_txn) {
         k->tracks_txn = false;
-        track_txn(n, c, slice_of(all.ptr + COUNT_AT + 4, all.len - COUNT_AT - 4), index);
+        track_txn(n, c, slice_of(entry.ptr + COUNT_AT + 4, entry.len - COUNT_AT - 4), index);
     }
 }
 
-const struct txn_ops CACHE_TXN_OPS = {.add_op = join,
+const struct txn_ops CACHE_TXN_OPS = {.add_op = add_op,
                                       .authorize = authorize,
                                       .validate = validate,
                                       .apply = apply,
-                                      .on_abort = dropped,
-                                      .on_reply = heard};
+                                      .on_abort = on_abort,
+                                      .on_reply = on_reply};
 
 void cache_put_one(struct buf *out, slice_t key, slice_t op)
 {
@@ -206,8 +206,8 @@ void cache_put_one(struct buf *out, slice_t key, slice_t op)
 
 void cache_put_watched(struct buf *out, slice_t key, uint64_t index, uint8_t was)
 {
-    uint8_t still[10] = {CACHE_WATCHED};
-    le64_put(still + 1, index);
-    still[9] = was;
-    cache_put_one(out, key, slice_of(still, sizeof still));
+    uint8_t condition[10] = {CACHE_WATCHED};
+    le64_put(condition + 1, index);
+    condition[9] = was;
+    cache_put_one(out, key, slice_of(condition, sizeof condition));
 }

@@ -11,11 +11,11 @@ extern const struct txn_ops CACHE_TXN_OPS;
 
 /* Writes the header of a compound ATOMIC entry to the empty buffer `entry`. `kind` is CACHE_MULTI_TXN or
  * CACHE_MULTI_SCRIPTS. */
-void cache_txn_begin(struct buf *all, enum cache_multi kind, uint64_t wall_ms);
+void cache_txn_begin(struct buf *entry, enum cache_multi kind, uint64_t wall_ms);
 
 /* Appends a multi-key command or a script to an entry begun by cache_txn_begin(). `atomic` is the ATOMIC entry that the
  * command would be on its own. */
-void cache_txn_add(struct buf *all, slice_t atomic);
+void cache_txn_add(struct buf *entry, slice_t atomic);
 
 /* Encodes an operation on one key in the form that CACHE_TXN_OPS.add_op accepts. */
 void cache_put_one(struct buf *out, slice_t key, slice_t op);

@@ -36,20 +36,20 @@ const char *cache_callable_name(uint32_t i)
 bool cache_call_other(void *arg, const struct script_host_call *c, struct buf *reply)
 {
     struct group_cache *q = group_cache(arg);
-    const struct script_command *of = find(c->argv[0]);
-    if (of == NULL) {
+    const struct script_command *command = find(c->argv[0]);
+    if (command == NULL) {
         return false;
     }
-    if (c->argc < of->argc_min) {
+    if (c->argc < command->argc_min) {
         resp_error(reply, "ERR", "Wrong number of args calling Redis command from script");
-    } else if (c->read_only && !of->read_only) {
+    } else if (c->read_only && !command->read_only) {
         resp_error(reply, "ERR", "Write commands are not allowed from read-only scripts.");
     } else {
         syn_assert(q->applying != NULL);
-        if (!of->read_only) {
+        if (!command->read_only) {
             settled_raise_barrier(arg, q->applying->index);
         }
-        of->run(q->n, arg, q->applying, c, reply);
+        command->run(q->n, arg, q->applying, c, reply);
     }
     return true;
 }

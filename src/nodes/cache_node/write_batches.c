@@ -38,13 +38,13 @@ static bool refused_by_memory(slice_t resp, uint64_t before, uint64_t version)
 static void write_failed(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op,
                          struct reply a)
 {
-    bool unsure = a.kind == REPLY_UNCERTAIN;
-    if (unsure) {
+    bool uncertain = a.kind == REPLY_UNCERTAIN;
+    if (uncertain) {
         doors_cache_told(n, key, false, 0);
     }
     doors_cache_reply(n, cookie, a.bytes);
     if (!cache_here(n)->is_bft) {
-        cacher_wrote(cache_here(n)->cacher, b->group, key, op, unsure ? CACHER_UNSURE : CACHER_NOT_DONE, 0, 0, 0, 0);
+        cacher_wrote(cache_here(n)->cacher, b->group, key, op, uncertain ? CACHER_UNSURE : CACHER_NOT_DONE, 0, 0, 0, 0);
     }
 }
 
@@ -81,7 +81,7 @@ static void prefetch_lines(const struct cacher *c, uint32_t group, struct reader
     cacher_expect(c, hashes, n);
 }
 
-static void done_batch(struct node *n, struct request *r, struct reply a)
+static void batch_done(struct node *n, struct request *r, struct reply a)
 {
     struct cache_batch *b = (struct cache_batch *)(uintptr_t)r->arg;
     struct reader in = reader_of(a.bytes), ops = reader_of(buf_slice(&b->ops));
@@ -110,7 +110,7 @@ static void done_batch(struct node *n, struct request *r, struct reply a)
 }
 
 /* Appends a placeholder operation for a batch that has only reads: EXISTS of the empty key, whose reply is ignored. */
-static void put_nothing(struct buf *out)
+static void put_placeholder_op(struct buf *out)
 {
     static const slice_t argv[] = {SLICE_LIT("EXISTS"), SLICE_LIT("")};
     struct buf op = {0}, error = {0};
@@ -123,7 +123,7 @@ static void put_nothing(struct buf *out)
 
 void cache_batch_submit(struct node *n, struct cache_batch *b)
 {
-    struct request *r = request_new(n, b->group, REQUEST_WRITE, false, done_batch);
+    struct request *r = request_new(n, b->group, REQUEST_WRITE, false, batch_done);
     list_remove(&b->link);
     list_push_back(&cache_here(n)->batches, &b->link);
     r->arg = (uint64_t)(uintptr_t)b;
@@ -134,7 +134,7 @@ void cache_batch_submit(struct node *n, struct cache_batch *b)
     buf_put_u32(&r->payload, b->n > 0 ? b->n : 1);
     buf_append_slice(&r->payload, buf_slice(&b->ops));
     if (b->n == 0) {
-        put_nothing(&r->payload);
+        put_placeholder_op(&r->payload);
     }
     request_submit(n, r);
 }

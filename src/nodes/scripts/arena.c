@@ -33,7 +33,7 @@ static struct block *block_at(const struct arena *a, uint32_t at)
     return (struct block *)(void *)((uint8_t *)(uintptr_t)a + at);
 }
 
-static uint32_t start_of(void)
+static uint32_t first_block_offset(void)
 {
     return (sizeof(struct arena) + GRAIN - 1) / GRAIN * GRAIN + GRAIN - HEAD;
 }
@@ -205,23 +205,23 @@ void *arena_realloc(struct arena *a, void *block, size_t bytes)
     if (block == NULL || bytes > a->bytes) {
         return block == NULL ? arena_alloc(a, bytes) : NULL;
     }
-    uint32_t at = offset_of(a, block), had = block_at(a, at)->size, size = size_for(bytes);
-    if (size <= had) {
+    uint32_t at = offset_of(a, block), old_size = block_at(a, at)->size, size = size_for(bytes);
+    if (size <= old_size) {
         if (at >= a->fixed) {
             split(a, at, size);
         }
         return block;
     }
-    if (at >= a->fixed && at + had == a->end && a->bytes - at >= size) {
+    if (at >= a->fixed && at + old_size == a->end && a->bytes - at >= size) {
         block_at(a, at)->size = size;
         a->end = at + size;
         a->last = size;
-        a->used += size - had;
+        a->used += size - old_size;
         return block;
     }
     void *moved = arena_alloc(a, bytes);
     if (moved != NULL) {
-        memcpy(moved, block, had - HEAD);
+        memcpy(moved, block, old_size - HEAD);
         arena_free(a, block);
     }
     return moved;
@@ -235,7 +235,7 @@ size_t arena_used(const struct arena *a)
 void arena_check(const struct arena *a)
 {
     uint32_t before = 0, free_blocks = 0, listed = 0, used = 0;
-    for (uint32_t at = start_of(), size = 0; at != a->end; at += size) {
+    for (uint32_t at = first_block_offset(), size = 0; at != a->end; at += size) {
         const struct block *b = block_at(a, at);
         size = b->size & ~(uint32_t)FREE;
         syn_assert(size >= 2 * GRAIN && size % GRAIN == 0 && size <= a->end - at && b->before == before);
@@ -285,7 +285,7 @@ void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t byte
 {
     *o = (struct arena_owner){0};
     o->arena = memory != NULL ? memory(bytes) : (void *)find_aligned_memory(bytes, &o->piece);
-    *o->arena = (struct arena){.bytes = (uint32_t)bytes, .end = start_of()};
+    *o->arena = (struct arena){.bytes = (uint32_t)bytes, .end = first_block_offset()};
 }
 
 void arena_fini(struct arena_owner *o)

@@ -24,8 +24,8 @@ static const struct pair HALF_PI = {0x1.921fb54442d18p+0, 0x1.1a62633145c07p-54}
 /* Returns a + b without rounding error (Knuth's two-sum). */
 static struct pair exact_sum(double a, double b)
 {
-    double s = a + b, part = s - a;
-    return (struct pair){s, (a - (s - part)) + (b - part)};
+    double s = a + b, b_part = s - a;
+    return (struct pair){s, (a - (s - b_part)) + (b - b_part)};
 }
 
 /* Returns a * b without rounding error (Dekker's product). */
@@ -37,7 +37,7 @@ static struct pair exact_product(double a, double b)
     return (struct pair){p, ((ah * bh - p) + ah * bl + al * bh) + al * bl};
 }
 
-static struct pair one(double a)
+static struct pair pair_of(double a)
 {
     return (struct pair){a, 0};
 }
@@ -62,24 +62,24 @@ static struct pair multiply(struct pair a, struct pair b)
 static struct pair divide(struct pair a, struct pair b)
 {
     double q = a.high / b.high;
-    struct pair rest = add(a, negative(multiply(one(q), b)));
+    struct pair rest = add(a, negative(multiply(pair_of(q), b)));
     double r = rest.high / b.high;
-    rest = add(rest, negative(multiply(one(r), b)));
-    return add(exact_sum(q, r), one(rest.high / b.high));
+    rest = add(rest, negative(multiply(pair_of(r), b)));
+    return add(exact_sum(q, r), pair_of(rest.high / b.high));
 }
 
 /* Divides `a` by the integer `n`, faster than divide() would. */
-static struct pair part(struct pair a, double n)
+static struct pair divide_by_int(struct pair a, double n)
 {
     double q = a.high / n;
     struct pair p = exact_product(q, n);
     return exact_sum(q, ((a.high - p.high) - p.low + a.low) / n);
 }
 
-static struct pair root(struct pair a)
+static struct pair square_root(struct pair a)
 {
     if (a.high <= 0) {
-        return one(0);
+        return pair_of(0);
     }
     double s = metered_sqrt(a.high);
     return exact_sum(s, add(a, negative(exact_product(s, s))).high / (2 * s));
@@ -94,10 +94,10 @@ static struct pair scale(struct pair a, int power)
  * sin, cos, sinh and cosh, for x near 0. */
 static struct pair series(struct pair x, int first, bool alternates)
 {
-    struct pair term = first == 0 ? one(1) : x, sum = term, square = multiply(x, x);
+    struct pair term = first == 0 ? pair_of(1) : x, sum = term, square = multiply(x, x);
     square = alternates ? negative(square) : square;
     for (int n = first + 2; fabs(term.high) > fabs(sum.high) * 0x1p-110 && n < 60; n += 2) {
-        term = part(multiply(term, square), (double)n * (n - 1));
+        term = divide_by_int(multiply(term, square), (double)n * (n - 1));
         sum = add(sum, term);
     }
     return sum;
@@ -108,9 +108,9 @@ static struct pair exponential(struct pair x, int *power)
 {
     enum { HALVED = 8, TERMS = 10 };
     double k = metered_floor(x.high / LN2.high + 0.5);
-    struct pair r = scale(add(x, negative(multiply(one(k), LN2))), -HALVED), sum = one(1);
+    struct pair r = scale(add(x, negative(multiply(pair_of(k), LN2))), -HALVED), sum = pair_of(1);
     for (int n = TERMS; n > 0; n--) {
-        sum = add(one(1), part(multiply(sum, r), n));
+        sum = add(pair_of(1), divide_by_int(multiply(sum, r), n));
     }
     for (int i = 0; i < HALVED; i++) {
         sum = multiply(sum, sum);
@@ -128,16 +128,16 @@ static struct pair logarithm(double x)
         m *= 2;
         power--;
     }
-    struct pair s = divide(one(m - 1), exact_sum(m, 1)), square = multiply(s, s), sum = one(0);
+    struct pair s = divide(pair_of(m - 1), exact_sum(m, 1)), square = multiply(s, s), sum = pair_of(0);
     for (int n = 45; n > 0; n -= 2) {
-        sum = add(multiply(sum, square), part(one(1), n));
+        sum = add(multiply(sum, square), divide_by_int(pair_of(1), n));
     }
-    return add(multiply(one(power), LN2), scale(multiply(sum, s), 1));
+    return add(multiply(pair_of(power), LN2), scale(multiply(sum, s), 1));
 }
 
 /* Reduces the angle x to k * pi/2 + *rest, where k is the nearest integer, and returns k modulo 4 (Payne-Hanek
  * reduction). It skips the leading bits of 2/pi, whose product with x is a multiple of 4. */
-static unsigned quarter_turns(double x, struct pair *rest)
+static unsigned reduce_angle(double x, struct pair *rest)
 {
     static const uint64_t two_by_pi[] = {
         0xa2f9836e4e441529, 0xfc2757d1f534ddc0, 0xdb6295993c439041, 0xfe5163abdebbc561, 0xb7246e3a424dd2e0,
@@ -169,20 +169,20 @@ static unsigned quarter_turns(double x, struct pair *rest)
         carries = carries && product[i] == 0;
     }
     product[3] &= (1ULL << 62) - 1;
-    struct pair sum = one(0);
+    struct pair sum = pair_of(0);
     for (int i = 3; i >= 0; i--) {
-        sum = add(sum, one(metered_ldexp((double)(product[i] >> 32), 34 - 64 * (4 - i))));
-        sum = add(sum, one(metered_ldexp((double)(uint32_t)product[i], 2 - 64 * (4 - i))));
+        sum = add(sum, pair_of(metered_ldexp((double)(product[i] >> 32), 34 - 64 * (4 - i))));
+        sum = add(sum, pair_of(metered_ldexp((double)(uint32_t)product[i], 2 - 64 * (4 - i))));
     }
     *rest = multiply(rounds_up ? negative(sum) : sum, HALF_PI);
     return (whole + rounds_up) & 3;
 }
 
 /* Computes the sine and cosine of a finite x. */
-static void circle(double x, struct pair *sine, struct pair *cosine)
+static void sine_and_cosine(double x, struct pair *sine, struct pair *cosine)
 {
-    struct pair rest = one(fabs(x));
-    unsigned turns = fabs(x) < 0.78 ? 0 : quarter_turns(fabs(x), &rest);
+    struct pair rest = pair_of(fabs(x));
+    unsigned turns = fabs(x) < 0.78 ? 0 : reduce_angle(fabs(x), &rest);
     struct pair s = series(rest, 1, true), c = series(rest, 0, true);
     *sine = turns & 1 ? c : s;
     *cosine = turns & 1 ? s : c;
@@ -192,16 +192,16 @@ static void circle(double x, struct pair *sine, struct pair *cosine)
 
 /* Returns atan(y / x) for x and y that are not negative and not both 0. The angle is halved three times first, so that
  * the series converges quickly. */
-static struct pair angle(struct pair y, struct pair x)
+static struct pair arctangent(struct pair y, struct pair x)
 {
     bool is_steep = y.high > x.high;
     struct pair t = is_steep ? divide(x, y) : divide(y, x);
     for (int i = 0; i < 3; i++) {
-        t = divide(t, add(one(1), root(add(one(1), multiply(t, t)))));
+        t = divide(t, add(pair_of(1), square_root(add(pair_of(1), multiply(t, t)))));
     }
-    struct pair square = negative(multiply(t, t)), sum = one(0);
+    struct pair square = negative(multiply(t, t)), sum = pair_of(0);
     for (int n = 35; n > 0; n -= 2) {
-        sum = add(multiply(sum, square), part(one(1), n));
+        sum = add(multiply(sum, square), divide_by_int(pair_of(1), n));
     }
     t = scale(multiply(sum, t), 3);
     return is_steep ? add(HALF_PI, negative(t)) : t;
@@ -219,7 +219,7 @@ double metered_exp(double x)
         return isnan(x) ? x : x > 0 ? INFINITY : 0;
     }
     int power = 0;
-    struct pair e = exponential(one(x), &power);
+    struct pair e = exponential(pair_of(x), &power);
     return rounded(e, power);
 }
 
@@ -245,7 +245,7 @@ double metered_log10(double x)
 
 /* Returns pow(x, y) in the special cases: an argument is NaN or infinite, x is 0, or the result overflows or underflows
  * (C17, F.10.4.4). `is_odd` says that y is an odd integer. */
-static double plain_power(double x, double y, bool is_odd)
+static double special_power(double x, double y, bool is_odd)
 {
     double size = fabs(x);
     if (isnan(x) || isnan(y)) {
@@ -272,23 +272,23 @@ double metered_pow(double x, double y)
     }
     bool is_whole = metered_floor(y) == y, is_odd = is_whole && fabs(metered_fmod(y, 2)) == 1;
     if (isnan(x) || isnan(y) || isinf(x) || isinf(y) || x == 0) {
-        return plain_power(x, y, is_odd);
+        return special_power(x, y, is_odd);
     }
     if (x == -1 || (x < 0 && !is_whole)) {
         return !is_whole ? NAN : is_odd ? -1 : 1;
     }
     struct pair log = logarithm(fabs(x));
     if (fabs(log.high * y) > 1000) {
-        return plain_power(x, y, is_odd);
+        return special_power(x, y, is_odd);
     }
     int power = 0;
-    struct pair e = exponential(multiply(log, one(y)), &power);
+    struct pair e = exponential(multiply(log, pair_of(y)), &power);
     double value = rounded(e, power);
     return is_odd ? copysign(value, x) : value;
 }
 
 /* Charges for a trigonometric function, and returns true if x is finite. */
-static bool has_circle(double x)
+static bool begin_trigonometric(double x)
 {
     meter_charge(4 * WORK_REAL);
     return !isnan(x) && !isinf(x);
@@ -303,30 +303,30 @@ static bool is_tiny(double x)
 double metered_sin(double x)
 {
     struct pair s, c;
-    if (!has_circle(x) || is_tiny(x)) {
+    if (!begin_trigonometric(x) || is_tiny(x)) {
         return is_tiny(x) ? x : NAN;
     }
-    circle(x, &s, &c);
+    sine_and_cosine(x, &s, &c);
     return rounded(s, 0);
 }
 
 double metered_cos(double x)
 {
     struct pair s, c;
-    if (!has_circle(x)) {
+    if (!begin_trigonometric(x)) {
         return NAN;
     }
-    circle(x, &s, &c);
+    sine_and_cosine(x, &s, &c);
     return rounded(c, 0);
 }
 
 double metered_tan(double x)
 {
     struct pair s, c;
-    if (!has_circle(x) || is_tiny(x)) {
+    if (!begin_trigonometric(x) || is_tiny(x)) {
         return is_tiny(x) ? x : NAN;
     }
-    circle(x, &s, &c);
+    sine_and_cosine(x, &s, &c);
     return rounded(divide(s, c), 0);
 }
 
@@ -348,11 +348,11 @@ double metered_atan2(double y, double x)
         b = isinf(b) ? 1 : 0;
     }
     if (a == 0) {
-        return signed_angle(one(0), y, signbit(x));
+        return signed_angle(pair_of(0), y, signbit(x));
     }
     int power = 0;
     metered_frexp(a > b ? a : b, &power);
-    return signed_angle(angle(one(metered_ldexp(a, -power)), one(metered_ldexp(b, -power))), y, x < 0);
+    return signed_angle(arctangent(pair_of(metered_ldexp(a, -power)), pair_of(metered_ldexp(b, -power))), y, x < 0);
 }
 
 double metered_atan(double x)
@@ -361,10 +361,10 @@ double metered_atan(double x)
 }
 
 /* Returns sqrt(1 - x^2), the other coordinate of a point on the unit circle. */
-static struct pair other_side(double x)
+static struct pair unit_circle_coordinate(double x)
 {
     meter_charge(4 * WORK_REAL);
-    return root(multiply(exact_sum(1, x), exact_sum(1, -x)));
+    return square_root(multiply(exact_sum(1, x), exact_sum(1, -x)));
 }
 
 double metered_asin(double x)
@@ -372,12 +372,12 @@ double metered_asin(double x)
     if (is_tiny(x)) {
         return x;
     }
-    return fabs(x) <= 1 ? signed_angle(angle(one(fabs(x)), other_side(x)), x, false) : NAN;
+    return fabs(x) <= 1 ? signed_angle(arctangent(pair_of(fabs(x)), unit_circle_coordinate(x)), x, false) : NAN;
 }
 
 double metered_acos(double x)
 {
-    return fabs(x) <= 1 ? signed_angle(angle(other_side(x), one(fabs(x))), 1, x < 0) : NAN;
+    return fabs(x) <= 1 ? signed_angle(arctangent(unit_circle_coordinate(x), pair_of(fabs(x))), 1, x < 0) : NAN;
 }
 
 /* Returns (e^x + sign * e^-x) / 2 for x >= 0, which is cosh or sinh. */
@@ -387,7 +387,7 @@ static double half_sum(double x, int sign)
         return INFINITY;
     }
     int power = 0;
-    struct pair e = exponential(one(x), &power), inverse = scale(divide(one(sign), e), -2 * power);
+    struct pair e = exponential(pair_of(x), &power), inverse = scale(divide(pair_of(sign), e), -2 * power);
     return rounded(add(e, inverse), power - 1);
 }
 
@@ -395,7 +395,7 @@ double metered_sinh(double x)
 {
     meter_charge(4 * WORK_REAL);
     if (isnan(x) || fabs(x) < 0.5) {
-        return isnan(x) || is_tiny(x) ? x : rounded(series(one(x), 1, false), 0);
+        return isnan(x) || is_tiny(x) ? x : rounded(series(pair_of(x), 1, false), 0);
     }
     return copysign(half_sum(fabs(x), -1), x);
 }
@@ -413,10 +413,10 @@ double metered_tanh(double x)
         return isnan(x) || is_tiny(x) ? x : copysign(1, x);
     }
     if (fabs(x) < 0.5) {
-        return rounded(divide(series(one(x), 1, false), series(one(x), 0, false)), 0);
+        return rounded(divide(series(pair_of(x), 1, false), series(pair_of(x), 0, false)), 0);
     }
     int power = 0;
-    struct pair e = exponential(one(2 * fabs(x)), &power);
+    struct pair e = exponential(pair_of(2 * fabs(x)), &power);
     e = scale(e, power);
-    return copysign(rounded(divide(add(e, one(-1)), add(e, one(1))), 0), x);
+    return copysign(rounded(divide(add(e, pair_of(-1)), add(e, pair_of(1))), 0), x);
 }

@@ -31,8 +31,8 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
  * stopped meanwhile, because the compiler keeps the chunk name where the collector cannot see it (CVE-2025-49844). */
 bool script_load(lua_State *L, slice_t text, const char *name)
 {
-    enum { WORK_LETTER = 16, SQUARE_SHARE = 128 };
-    meter_charge(WORK_LETTER * text.len + text.len * text.len / SQUARE_SHARE);
+    enum { WORK_PER_BYTE = 16, SQUARE_SHARE = 128 };
+    meter_charge(WORK_PER_BYTE * text.len + text.len * text.len / SQUARE_SHARE);
     meter->text_bytes += text.len;
     struct source source = {text, text.len > 0 && text.ptr[0] == LUA_SIGNATURE[0], false};
     lua_gc(L, LUA_GCSTOP, 0);
@@ -124,17 +124,17 @@ static int base_pcall(lua_State *L)
  * the partial strings that interrupted functions left in scripts.text. */
 int lua_pcall(lua_State *L, int arguments, int results, int handler)
 {
-    size_t had = script_running()->text.len;
+    size_t old_len = script_running()->text.len;
     int status = core_lua_pcall(L, arguments, results, handler);
-    script_running()->text.len = had;
+    script_running()->text.len = old_len;
     return status;
 }
 
 int lua_resume(lua_State *L, int arguments)
 {
-    size_t had = script_running()->text.len;
+    size_t old_len = script_running()->text.len;
     int status = core_lua_resume(L, arguments);
-    script_running()->text.len = had;
+    script_running()->text.len = old_len;
     return status;
 }
 
@@ -160,9 +160,10 @@ static int base_unpack(lua_State *L)
  * could make it run all the time. */
 static int base_collectgarbage(lua_State *L)
 {
-    static const char *const words[] = {"collect", "count", "step", "stop", "restart", "setpause", "setstepmul", NULL};
+    static const char *const options[] = {"collect", "count",    "step",       "stop",
+                                          "restart", "setpause", "setstepmul", NULL};
     enum { COLLECT, COUNT, STEP };
-    switch (luaL_checkoption(L, 1, "collect", words)) {
+    switch (luaL_checkoption(L, 1, "collect", options)) {
     case COLLECT:
         meter_charge(arena_used(meter->arena) / 4);
         lua_pushinteger(L, lua_gc(L, LUA_GCCOLLECT, 0));

@@ -41,26 +41,27 @@ static void put_integer(struct buf *out, int64_t n)
         put(out, (uint8_t)n, 0, 0);
         return;
     }
-    uint64_t above = n >= 0 ? (uint64_t)n : ~(uint64_t)n << 1; /* a negative number needs one more bit for its sign */
-    int power = above <= UINT8_MAX ? 0 : above <= UINT16_MAX ? 1 : above <= UINT32_MAX ? 2 : 3;
+    uint64_t magnitude =
+        n >= 0 ? (uint64_t)n : ~(uint64_t)n << 1; /* a negative number needs one more bit for its sign */
+    int power = magnitude <= UINT8_MAX ? 0 : magnitude <= UINT16_MAX ? 1 : magnitude <= UINT32_MAX ? 2 : 3;
     put(out, (uint8_t)((n >= 0 ? 0xcc : 0xd0) + power), (uint64_t)n, 1 << power);
 }
 
 static void put_number(struct buf *out, double n)
 {
     float f = n > FLT_MAX || n < -FLT_MAX ? (float)copysign(INFINITY, n) : (float)n;
-    uint32_t half;
-    uint64_t whole;
+    uint32_t bits32;
+    uint64_t bits64;
     if (n >= -TWO_TO_63 && n < TWO_TO_63 && (double)(int64_t)n == n) {
         put_integer(out, (int64_t)n);
     } else if (isnan(n)) {
         put(out, 0xcb, 0xfff8ULL << 48, 8); /* one canonical NaN on all processors */
     } else if ((double)f == n) {
-        memcpy(&half, &f, sizeof half);
-        put(out, 0xca, half, 4);
+        memcpy(&bits32, &f, sizeof bits32);
+        put(out, 0xca, bits32, 4);
     } else {
-        memcpy(&whole, &n, sizeof whole);
-        put(out, 0xcb, whole, 8);
+        memcpy(&bits64, &n, sizeof bits64);
+        put(out, 0xcb, bits64, 8);
     }
 }
 
@@ -203,10 +204,10 @@ static void decode_map(lua_State *L, slice_t *in, uint64_t n)
 static void decode_float(lua_State *L, slice_t *in, size_t bytes)
 {
     uint64_t raw = read_uint(L, in, bytes);
-    uint32_t half = (uint32_t)raw;
+    uint32_t bits32 = (uint32_t)raw;
     float f;
     double d;
-    memcpy(&f, &half, sizeof f);
+    memcpy(&f, &bits32, sizeof f);
     memcpy(&d, &raw, sizeof d);
     lua_pushnumber(L, bytes == 4 ? (double)f : d);
 }

@@ -16,7 +16,7 @@ int luaopen_cjson(lua_State *L);
 enum { HOOK_INSTRUCTIONS = 50 };
 
 /* The globals to remove, because Redis lacks them or they use files or standard output. */
-static const char *const NO_GLOBALS[] = {"dofile", "getfenv", "loadfile", "newproxy", "print", "setfenv"};
+static const char *const REMOVED_GLOBALS[] = {"dofile", "getfenv", "loadfile", "newproxy", "print", "setfenv"};
 
 static int no_such_global(lua_State *L)
 {
@@ -52,7 +52,7 @@ static void on_instructions(lua_State *L, lua_Debug *at)
     }
 }
 
-static void open_one(lua_State *L, const char *name, lua_CFunction open)
+static void open_library(lua_State *L, const char *name, lua_CFunction open)
 {
     lua_pushcfunction(L, open);
     lua_pushstring(L, name);
@@ -63,7 +63,7 @@ static void open_one(lua_State *L, const char *name, lua_CFunction open)
     lua_settop(L, 0);
 }
 
-static void change_one(lua_State *L, const char *name, void (*change)(lua_State *L))
+static void patch_library(lua_State *L, const char *name, void (*change)(lua_State *L))
 {
     lua_getglobal(L, name);
     change(L);
@@ -76,16 +76,16 @@ static int open_all(lua_State *L)
         {"", luaopen_base},   {"table", luaopen_table}, {"string", luaopen_string},     {"math", luaopen_math},
         {"bit", luaopen_bit}, {"cjson", luaopen_cjson}, {"cmsgpack", luaopen_cmsgpack}, {"struct", luaopen_struct}};
     for (size_t i = 0; i < sizeof libraries / sizeof libraries[0]; i++) {
-        open_one(L, libraries[i].name, libraries[i].func);
+        open_library(L, libraries[i].name, libraries[i].func);
     }
     base_open(L);
     redis_open(L);
-    change_one(L, "bit", bit_open);
-    change_one(L, "math", random_open);
-    change_one(L, "string", strings_open);
-    for (size_t i = 0; i < sizeof NO_GLOBALS / sizeof NO_GLOBALS[0]; i++) {
+    patch_library(L, "bit", bit_open);
+    patch_library(L, "math", random_open);
+    patch_library(L, "string", strings_open);
+    for (size_t i = 0; i < sizeof REMOVED_GLOBALS / sizeof REMOVED_GLOBALS[0]; i++) {
         lua_pushnil(L);
-        lua_setglobal(L, NO_GLOBALS[i]);
+        lua_setglobal(L, REMOVED_GLOBALS[i]);
     }
     lua_pushboolean(L, 0); /* reserves the slots, which each run fills */
     lua_setglobal(L, "KEYS");
@@ -105,8 +105,8 @@ static void check_internals(lua_State *L)
     const struct lua_table *t = lua_topointer(L, -1);
     syn_assert(t->type == LUA_TTABLE && t->log2_nodes == 2 && t->array_size == 5 && t->metatable == NULL);
     lua_pushliteral(L, "a text of 20 letters");
-    const char *letters = lua_tostring(L, -1);
-    const struct lua_string *text = (const void *)(letters - sizeof *text);
+    const char *bytes = lua_tostring(L, -1);
+    const struct lua_string *text = (const void *)(bytes - sizeof *text);
     lua_pushnumber(L, 7.5);
     lua_rawset(L, -3);
     syn_assert(text->type == LUA_TSTRING && text->size == 20);

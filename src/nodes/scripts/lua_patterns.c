@@ -198,21 +198,21 @@ static const uint8_t *match_backreference(const struct matcher *m, const uint8_t
 }
 
 /* Matches %bxy: the text from an x to the y that balances it. Returns the end of the match, or NULL. */
-static const uint8_t *match_balanced(const struct matcher *m, const uint8_t *s, const uint8_t *two)
+static const uint8_t *match_balanced(const struct matcher *m, const uint8_t *s, const uint8_t *delimiters)
 {
-    if (two[0] == 0 || two[1] == 0) {
+    if (delimiters[0] == 0 || delimiters[1] == 0) {
         luaL_error(m->L, "unbalanced pattern");
     }
-    if (s >= m->text_end || *s != two[0]) {
+    if (s >= m->text_end || *s != delimiters[0]) {
         return NULL;
     }
     for (size_t open = 1; ++s < m->text_end;) {
         meter_charge(1);
-        if (*s == two[1]) {
+        if (*s == delimiters[1]) {
             if (--open == 0) {
                 return s + 1;
             }
-        } else if (*s == two[0]) {
+        } else if (*s == delimiters[0]) {
             open++;
         }
     }

@@ -15,10 +15,10 @@ static int math_random(lua_State *L)
 {
     struct scripts *s = script_running();
     s->random = (s->random * MULTIPLIER + 11) & MODULO_MASK;
-    double part = (double)((s->random >> 17) % INT32_MAX) / INT32_MAX;
+    double fraction = (double)((s->random >> 17) % INT32_MAX) / INT32_MAX;
     int n = lua_gettop(L);
     if (n == 0) {
-        lua_pushnumber(L, part);
+        lua_pushnumber(L, fraction);
         return 1;
     }
     if (n > 2) {
@@ -26,7 +26,7 @@ static int math_random(lua_State *L)
     }
     int from = n == 2 ? luaL_checkint(L, 1) : 1, to = luaL_checkint(L, n);
     luaL_argcheck(L, from <= to, n, "interval is empty");
-    lua_pushnumber(L, metered_floor(part * (double)((int64_t)to - from + 1)) + from);
+    lua_pushnumber(L, metered_floor(fraction * (double)((int64_t)to - from + 1)) + from);
     return 1;
 }
 

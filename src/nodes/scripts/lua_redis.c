@@ -55,14 +55,14 @@ static int call_host(lua_State *L, bool raises)
 {
     struct scripts *s = script_running();
     int n = lua_gettop(L);
-    const char *wrong = n == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
+    const char *error = n == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
     /* pushed above the arguments */
-    slice_t *argv = wrong == NULL ? lua_newuserdata(L, (size_t)n * sizeof *argv) : NULL;
-    if (wrong == NULL && !collect_args(L, argv, n)) {
-        wrong = "ERR Lua redis lib command arguments must be strings or integers";
+    slice_t *argv = error == NULL ? lua_newuserdata(L, (size_t)n * sizeof *argv) : NULL;
+    if (error == NULL && !collect_args(L, argv, n)) {
+        error = "ERR Lua redis lib command arguments must be strings or integers";
     }
-    if (wrong != NULL) {
-        return raises ? fail(L, wrong) : push_error(L, wrong);
+    if (error != NULL) {
+        return raises ? fail(L, error) : push_error(L, error);
     }
     buf_clear(&s->reply);
     s->host_work = 0;

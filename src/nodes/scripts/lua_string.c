@@ -35,33 +35,33 @@ static size_t start_arg(lua_State *L, size_t size)
     return at <= 0 ? 0 : (size_t)at - 1 > size ? size : (size_t)at - 1;
 }
 
-static int find_plain(lua_State *L, slice_t text, slice_t wanted, size_t start)
+static int find_plain(lua_State *L, slice_t text, slice_t needle, size_t start)
 {
-    meter_charge(WORK_CALL + (text.len - start) / 2 + wanted.len);
+    meter_charge(WORK_CALL + (text.len - start) / 2 + needle.len);
     const uint8_t *found =
-        wanted.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, wanted.ptr, wanted.len);
+        needle.len == 0 ? text.ptr + start : memmem(text.ptr + start, text.len - start, needle.ptr, needle.len);
     if (found == NULL) {
         lua_pushnil(L);
         return 1;
     }
     lua_pushinteger(L, found - text.ptr + 1);
-    lua_pushinteger(L, found - text.ptr + (ptrdiff_t)wanted.len);
+    lua_pushinteger(L, found - text.ptr + (ptrdiff_t)needle.len);
     return 2;
 }
 
-static int search(lua_State *L, bool finds)
+static int search(lua_State *L, bool is_find)
 {
-    slice_t text = text_arg(L, 1), wanted = text_arg(L, 2);
+    slice_t text = text_arg(L, 1), pattern_text = text_arg(L, 2);
     size_t start = start_arg(L, text.len);
-    if (finds && (lua_toboolean(L, 4) || strpbrk((const char *)wanted.ptr, "^$*+?.([%-") == NULL)) {
-        return find_plain(L, text, wanted, start);
+    if (is_find && (lua_toboolean(L, 4) || strpbrk((const char *)pattern_text.ptr, "^$*+?.([%-") == NULL)) {
+        return find_plain(L, text, pattern_text, start);
     }
     struct matcher m = matcher_of(L, text);
-    bool is_anchored = wanted.ptr[0] == '^';
-    const uint8_t *pattern = wanted.ptr + is_anchored;
+    bool is_anchored = pattern_text.ptr[0] == '^';
+    const uint8_t *pattern = pattern_text.ptr + is_anchored;
     for (const uint8_t *s = text.ptr + start; s <= m.text_end; s++) {
         const uint8_t *end = match_at(&m, s, pattern);
-        if (end != NULL && finds) {
+        if (end != NULL && is_find) {
             lua_pushinteger(L, s - text.ptr + 1);
             lua_pushinteger(L, end - text.ptr);
             return 2 + pattern_push_all(&m, NULL, NULL);
@@ -89,10 +89,10 @@ static int string_match(lua_State *L)
 /* The iterator that gmatch returns. Its upvalues are the text, the pattern, and the offset at which to continue. */
 static int gmatch_next(lua_State *L)
 {
-    slice_t text = text_arg(L, lua_upvalueindex(1)), wanted = text_arg(L, lua_upvalueindex(2));
+    slice_t text = text_arg(L, lua_upvalueindex(1)), pattern_text = text_arg(L, lua_upvalueindex(2));
     struct matcher m = matcher_of(L, text);
     for (const uint8_t *s = text.ptr + lua_tointeger(L, lua_upvalueindex(3)); s <= m.text_end; s++) {
-        const uint8_t *end = match_at(&m, s, wanted.ptr);
+        const uint8_t *end = match_at(&m, s, pattern_text.ptr);
         if (end != NULL) {
             lua_pushinteger(L, end - text.ptr + (end == s));
             lua_replace(L, lua_upvalueindex(3));
@@ -166,17 +166,17 @@ static void add_replacement(struct matcher *m, struct buf *out, const uint8_t *f
 
 static int string_gsub(lua_State *L)
 {
-    slice_t text = text_arg(L, 1), wanted = text_arg(L, 2);
+    slice_t text = text_arg(L, 1), pattern_text = text_arg(L, 2);
     int type = lua_type(L, 3), max = luaL_optint(L, 4, text.len < INT_MAX ? (int)text.len + 1 : INT_MAX), n = 0;
     luaL_argcheck(L, type == LUA_TNUMBER || type == LUA_TSTRING || type == LUA_TFUNCTION || type == LUA_TTABLE, 3,
                   "string/function/table expected");
     struct matcher m = matcher_of(L, text);
     struct buf *out = &script_running()->text;
     size_t start = out->len;
-    bool is_anchored = wanted.ptr[0] == '^';
+    bool is_anchored = pattern_text.ptr[0] == '^';
     const uint8_t *s = text.ptr;
     while (n < max) {
-        const uint8_t *end = match_at(&m, s, wanted.ptr + is_anchored);
+        const uint8_t *end = match_at(&m, s, pattern_text.ptr + is_anchored);
         if (end != NULL) {
             n++;
             add_replacement(&m, out, s, end);

@@ -14,10 +14,10 @@
 enum { INTEGER_BYTES_MAX = 32, ALIGN_MAX = 8 };
 
 /* A cursor in a format string, with the byte order and the alignment in effect. */
-struct form {
+struct format {
     lua_State *L;
     const char *at;
-    bool is_big;
+    bool big_endian;
     size_t align;
 };
 
@@ -25,16 +25,16 @@ static bool is_decimal_digit(int c)
 {
     return c >= '0' && c <= '9';
 }
-static bool is_small_letter(int c)
+static bool is_lower_case(int c)
 {
     return c >= 'a' && c <= 'z';
 }
 
 /* Consumes and returns the decimal number at the cursor. Returns `fallback` if there is none. */
-static size_t number_at(struct form *f, size_t usual)
+static size_t number_at(struct format *f, size_t fallback)
 {
     if (!is_decimal_digit(*f->at)) {
-        return usual;
+        return fallback;
     }
     int n = 0;
     while (is_decimal_digit(*f->at)) {
@@ -47,7 +47,7 @@ static size_t number_at(struct form *f, size_t usual)
     return (size_t)n;
 }
 
-static size_t size_of(struct form *f, char option)
+static size_t size_of(struct format *f, char option)
 {
     switch (option) {
     case 'b':
@@ -79,16 +79,16 @@ static size_t size_of(struct form *f, char option)
     }
 }
 
-static size_t padding(const struct form *f, char option, size_t size, size_t at)
+static size_t padding(const struct format *f, char option, size_t size, size_t at)
 {
     size_t align = size < f->align ? size : f->align;
     return size == 0 || option == 'c' ? 0 : (align - (at & (align - 1))) & (align - 1);
 }
 
-static void apply_control_option(struct form *f, char option)
+static void apply_control_option(struct format *f, char option)
 {
     if (option == '<' || option == '>') {
-        f->is_big = option == '>';
+        f->big_endian = option == '>';
     } else if (option == '!') {
         f->align = number_at(f, ALIGN_MAX);
         if (f->align == 0 || (f->align & (f->align - 1)) != 0) {
@@ -104,16 +104,16 @@ static bool is_integer(char option)
     return strchr("bBhHlLTiI", option) != NULL;
 }
 
-static struct form form_of(lua_State *L)
+static struct format format_of(lua_State *L)
 {
-    return (struct form){L, luaL_checkstring(L, 1), false, 1};
+    return (struct format){L, luaL_checkstring(L, 1), false, 1};
 }
 
-static void put_bytes(struct buf *out, uint64_t value, size_t size, bool is_big)
+static void put_bytes(struct buf *out, uint64_t value, size_t size, bool big_endian)
 {
     uint8_t raw[INTEGER_BYTES_MAX] = {0};
     for (size_t i = 0; i < size; i++) {
-        raw[is_big ? size - 1 - i : i] = (uint8_t)(i < 8 ? value >> (8 * i) : 0);
+        raw[big_endian ? size - 1 - i : i] = (uint8_t)(i < 8 ? value >> (8 * i) : 0);
     }
     text_add(out, raw, size);
 }
@@ -129,15 +129,15 @@ static uint64_t integer_of(double n)
 
 static uint64_t real_bits(double n, size_t size)
 {
-    uint64_t whole = 0;
-    uint32_t half = 0;
+    uint64_t bits64 = 0;
+    uint32_t bits32 = 0;
     if (size == 8) {
-        memcpy(&whole, &n, sizeof whole);
-        return isnan(n) ? 0xfff8ULL << 48 : whole;
+        memcpy(&bits64, &n, sizeof bits64);
+        return isnan(n) ? 0xfff8ULL << 48 : bits64;
     }
     float f = fabs(n) > FLT_MAX ? (float)copysign(INFINITY, n) : (float)n;
-    memcpy(&half, &f, sizeof half);
-    return isnan(n) ? 0xffc00000 : half;
+    memcpy(&bits32, &f, sizeof bits32);
+    return isnan(n) ? 0xffc00000 : bits32;
 }
 
 /* Packs argument `arg` for the option c or s, and returns the number of bytes added. */
@@ -157,7 +157,7 @@ static size_t put_text(lua_State *L, struct buf *out, char option, size_t size, 
 
 static int struct_pack(lua_State *L)
 {
-    struct form f = form_of(L);
+    struct format f = format_of(L);
     struct buf *out = &script_running()->text;
     size_t from = out->len;
     int arg = 2;
@@ -169,9 +169,9 @@ static int struct_pack(lua_State *L)
             text_add(out, "", 1);
         }
         if (is_integer(option)) {
-            put_bytes(out, integer_of(luaL_checknumber(L, arg++)), size, f.is_big);
+            put_bytes(out, integer_of(luaL_checknumber(L, arg++)), size, f.big_endian);
         } else if (option == 'f' || option == 'd') {
-            put_bytes(out, real_bits(luaL_checknumber(L, arg++), size), size, f.is_big);
+            put_bytes(out, real_bits(luaL_checknumber(L, arg++), size), size, f.big_endian);
         } else if (option == 'x') {
             text_add(out, "", 1);
         } else if (option == 'c' || option == 's') {
@@ -184,11 +184,11 @@ static int struct_pack(lua_State *L)
     return 1;
 }
 
-static uint64_t read_bytes(const uint8_t *at, size_t size, bool is_big)
+static uint64_t read_bytes(const uint8_t *at, size_t size, bool big_endian)
 {
     uint64_t value = 0;
     for (size_t i = 0; i < size; i++) {
-        value = value << 8 | at[is_big ? i : size - 1 - i];
+        value = value << 8 | at[big_endian ? i : size - 1 - i];
     }
     return value;
 }
@@ -204,10 +204,10 @@ static void push_integer(lua_State *L, uint64_t value, size_t size, bool is_sign
 
 static void push_real(lua_State *L, uint64_t raw, size_t size)
 {
-    uint32_t half = (uint32_t)raw;
+    uint32_t bits32 = (uint32_t)raw;
     float f;
     double d;
-    memcpy(&f, &half, sizeof f);
+    memcpy(&f, &bits32, sizeof f);
     memcpy(&d, &raw, sizeof d);
     lua_pushnumber(L, size == 4 ? (double)f : d);
 }
@@ -218,7 +218,7 @@ static void check_room(lua_State *L, slice_t data, size_t at, size_t size)
 }
 
 /* Pops and returns the previously unpacked value, which is the length for the option c0. */
-static size_t counted(lua_State *L, slice_t data, size_t at, int *n)
+static size_t pop_length(lua_State *L, slice_t data, size_t at, int *n)
 {
     if (*n == 0 || !lua_isnumber(L, -1)) {
         luaL_error(L, "format 'c0' needs a previous size");
@@ -232,15 +232,15 @@ static size_t counted(lua_State *L, slice_t data, size_t at, int *n)
 
 /* Unpacks one option at offset `at`, pushes its value if it has one, and returns the bytes consumed. *n counts the
  * pushed values. */
-static size_t unpack_option(struct form *f, char option, size_t size, slice_t data, size_t at, int *n)
+static size_t unpack_option(struct format *f, char option, size_t size, slice_t data, size_t at, int *n)
 {
     lua_State *L = f->L;
     if (is_integer(option)) {
-        push_integer(L, read_bytes(data.ptr + at, size, f->is_big), size, is_small_letter(option));
+        push_integer(L, read_bytes(data.ptr + at, size, f->big_endian), size, is_lower_case(option));
     } else if (option == 'f' || option == 'd') {
-        push_real(L, read_bytes(data.ptr + at, size, f->is_big), size);
+        push_real(L, read_bytes(data.ptr + at, size, f->big_endian), size);
     } else if (option == 'c') {
-        size = size == 0 ? counted(L, data, at, n) : size;
+        size = size == 0 ? pop_length(L, data, at, n) : size;
         lua_pushlstring(L, (const char *)data.ptr + at, size);
     } else if (option == 's') {
         meter_charge((data.len - at) / 8);
@@ -262,7 +262,7 @@ static size_t unpack_option(struct form *f, char option, size_t size, slice_t da
 
 static int struct_unpack(lua_State *L)
 {
-    struct form f = form_of(L);
+    struct format f = format_of(L);
     size_t length = 0;
     const char *text = luaL_checklstring(L, 2, &length);
     size_t at = (size_t)luaL_optinteger(L, 3, 1);
@@ -283,7 +283,7 @@ static int struct_unpack(lua_State *L)
 
 static int struct_size(lua_State *L)
 {
-    struct form f = form_of(L);
+    struct format f = format_of(L);
     size_t at = 0;
     while (*f.at != '\0') {
         char option = *f.at++;
@@ -291,7 +291,7 @@ static int struct_size(lua_State *L)
         at += padding(&f, option, size, at);
         luaL_argcheck(L, option != 's', 1, "option 's' has no fixed size");
         luaL_argcheck(L, option != 'c' || size > 0, 1, "option 'c0' has no fixed size");
-        if (!is_decimal_digit(option) && !is_small_letter(option | 32)) {
+        if (!is_decimal_digit(option) && !is_lower_case(option | 32)) {
             apply_control_option(&f, option);
         }
         at += size;

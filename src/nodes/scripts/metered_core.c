@@ -17,7 +17,7 @@
 
 /* CHAINS_FROM and GROWS_FROM are table sizes, as log2 of the number of nodes, from which collision chains and rehashing
  * are charged. In smaller tables both are cheap. */
-enum { CHAINS_FROM = 4, GROWS_FROM = 8, WORK_HOP = 2, WORK_LETTER = 4 };
+enum { CHAINS_FROM = 4, GROWS_FROM = 8, WORK_HOP = 2, WORK_PER_BYTE = 4 };
 
 /* Returns the index of the node at which a key's collision chain starts, as mainposition() in Lua's ltable.c does. */
 static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
@@ -36,7 +36,7 @@ static uint32_t main_position(uint32_t log2_nodes, uint64_t key, int32_t type)
 }
 
 /* Finds a key's node and charges for each node before it in the collision chain. Returns NULL if the key is absent. */
-static const struct lua_node *walk(const struct lua_table *t, uint64_t key, int32_t type)
+static const struct lua_node *walk_chain(const struct lua_table *t, uint64_t key, int32_t type)
 {
     if (type == LUA_TNUMBER && key << 1 == 0) {
         key = 0; /* -0 and +0 are the same key */
@@ -57,7 +57,7 @@ static void charge_key(const struct lua_table *t, uint64_t key, int32_t type)
 {
     meter_charge(WORK_CALL);
     if (t->log2_nodes >= CHAINS_FROM && type != LUA_TNIL) {
-        walk(t, key, type);
+        walk_chain(t, key, type);
     }
 }
 
@@ -110,14 +110,14 @@ static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
         }
     }
     /* Discount the pairs that share a bucket only because the table has more nodes than BUCKETS. */
-    uint64_t fair = keys * keys / BUCKETS;
-    meter_charge(nodes + (pairs > fair ? (pairs - fair) * WORK_HOP : 0));
+    uint64_t expected = keys * keys / BUCKETS;
+    meter_charge(nodes + (pairs > expected ? (pairs - expected) * WORK_HOP : 0));
 }
 
-void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes)
+void *metered_lua_alloc(void *unused, void *block, size_t old_bytes, size_t bytes)
 {
     (void)unused;
-    (void)had;
+    (void)old_bytes;
     if (bytes == 0) {
         metered_free(block);
         return NULL;
@@ -133,12 +133,12 @@ void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes)
  * because Lua may rehash the table. Rehashing raises no Lua error, so the caller always gets to clear that field. */
 static void begin_key(const struct lua_table *t, uint64_t key, int32_t type)
 {
-    if (t->log2_nodes >= CHAINS_FROM && walk(t, key, type) == NULL) {
+    if (t->log2_nodes >= CHAINS_FROM && walk_chain(t, key, type) == NULL) {
         meter->growing = t->log2_nodes >= GROWS_FROM ? t : NULL;
     }
 }
 
-static void may_change(struct lua_State *L, const struct lua_table *t)
+static void check_writable(struct lua_State *L, const struct lua_table *t)
 {
     if (meter->libraries_read_only && arena_is_fixed(meter->arena, t)) {
         luaG_runerror(L, "Attempt to modify a readonly table");
@@ -147,7 +147,7 @@ static void may_change(struct lua_State *L, const struct lua_table *t)
 
 struct lua_value *luaH_set(struct lua_State *L, struct lua_table *t, const struct lua_value *key)
 {
-    may_change(L, t);
+    check_writable(L, t);
     meter_charge(WORK_CALL);
     if (key->type != LUA_TNIL && (key->type != LUA_TNUMBER || !isnan(key->as.number))) {
         begin_key(t, key->as.bits, key->type);
@@ -159,7 +159,7 @@ struct lua_value *luaH_set(struct lua_State *L, struct lua_table *t, const struc
 
 struct lua_value *luaH_setnum(struct lua_State *L, struct lua_table *t, int key)
 {
-    may_change(L, t);
+    check_writable(L, t);
     meter_charge(WORK_CALL);
     if ((unsigned)key - 1U >= (unsigned)t->array_size) {
         begin_key(t, bits_of(key), LUA_TNUMBER);
@@ -171,7 +171,7 @@ struct lua_value *luaH_setnum(struct lua_State *L, struct lua_table *t, int key)
 
 struct lua_value *luaH_setstr(struct lua_State *L, struct lua_table *t, struct lua_string *key)
 {
-    may_change(L, t);
+    check_writable(L, t);
     meter_charge(WORK_CALL);
     begin_key(t, (uintptr_t)key, LUA_TSTRING);
     struct lua_value *slot = core_luaH_setstr(L, t, key);
@@ -190,7 +190,7 @@ static uint64_t index_of(const struct lua_table *t, const struct lua_value *key)
         key->as.number == metered_floor(key->as.number)) {
         return (uint64_t)key->as.number;
     }
-    const struct lua_node *n = walk(t, key->as.bits, key->type);
+    const struct lua_node *n = walk_chain(t, key->as.bits, key->type);
     return (uint64_t)t->array_size + (n == NULL ? 1ULL << t->log2_nodes : (uint64_t)(n - t->nodes) + 1);
 }
 
@@ -288,14 +288,14 @@ int lua_checkstack(lua_State *L, int size)
 const char *metered_lua_tolstring(lua_State *L, int index, size_t *size)
 {
     const char *text = lua_tolstring(L, index, size);
-    meter_charge(text != NULL && size != NULL ? *size * WORK_LETTER : 0);
+    meter_charge(text != NULL && size != NULL ? *size * WORK_PER_BYTE : 0);
     return text;
 }
 
 const char *metered_luaL_checklstring(lua_State *L, int index, size_t *size)
 {
     const char *text = luaL_checklstring(L, index, size);
-    meter_charge(size != NULL ? *size * WORK_LETTER : 0);
+    meter_charge(size != NULL ? *size * WORK_PER_BYTE : 0);
     return text;
 }
 
@@ -317,7 +317,7 @@ void luaD_throw(struct lua_State *L, int status)
 int lua_setmetatable(lua_State *L, int index)
 {
     if (lua_istable(L, index)) {
-        may_change(L, lua_topointer(L, index));
+        check_writable(L, lua_topointer(L, index));
     }
     return core_lua_setmetatable(L, index);
 }

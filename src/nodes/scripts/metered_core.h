@@ -11,7 +11,7 @@ struct lua_string;
 struct lua_value;
 
 /* The allocator for lua_newstate(). It uses the current run's arena, and aborts the run if the arena is full. */
-void *metered_lua_alloc(void *unused, void *block, size_t had, size_t bytes);
+void *metered_lua_alloc(void *unused, void *block, size_t old_bytes, size_t bytes);
 
 /* Each wrapper behaves like Lua's function of the same name, but charges the current run and may abort it. The luaH_set
  * functions raise a Lua error for a read-only library table. */

@@ -67,11 +67,12 @@ int metered_sprintf_chk(char *out, int flag __attribute__((unused)), size_t room
 }
 
 /* Replaces snprintf, with which cjson formats numbers. */
-int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)), size_t has, const char *format, ...)
+int metered_snprintf_chk(char *out, size_t room, int flag __attribute__((unused)), size_t object_size,
+                         const char *format, ...)
 {
     va_list list;
     va_start(list, format);
-    int n = script_format(out, room < has ? room : has, false, format, list);
+    int n = script_format(out, room < object_size ? room : object_size, false, format, list);
     va_end(list);
     meter_charge(WORK_NUMBER_TEXT);
     return n;

@@ -14,7 +14,7 @@ int metered_strcoll(const char *a, const char *b);
 double metered_strtod(const char *text, const char **end);
 unsigned long metered_strtoul(const char *text, const char **end, int base);
 int metered_sprintf_chk(char *out, int flag, size_t room, const char *format, ...);
-int metered_snprintf_chk(char *out, size_t room, int flag, size_t has, const char *format, ...);
+int metered_snprintf_chk(char *out, size_t room, int flag, size_t object_size, const char *format, ...);
 void *metered_malloc(size_t n);
 void *metered_realloc(void *block, size_t n);
 void metered_free(void *block);

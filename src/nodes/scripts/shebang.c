@@ -30,9 +30,9 @@ static bool refuse(struct buf *error, const char *message, slice_t what)
 static bool read_flags(slice_t list, bool *no_writes, struct buf *error)
 {
     for (bool more = list.len > 0; more;) {
-        size_t had = list.len;
+        size_t old_len = list.len;
         slice_t flag = split_at(&list, ',', ',');
-        more = flag.len < had;
+        more = flag.len < old_len;
         uint32_t i = 0;
         while (i < FLAGS_COUNT && !slice_eq(flag, slice_str(FLAGS[i]))) {
             i++;

@@ -45,7 +45,7 @@ static void trace_owned(struct cacher *c, const struct line *l, enum mesi_state 
 
 /* Returns the name of the bus transaction that caused the invalidation `m`. The home sends it in the version field.
  * Older releases do not, and are shown as BusRdX. */
-static const char *snooped(const struct cache_msg *m)
+static const char *invalidating_transaction(const struct cache_msg *m)
 {
     return m->version == CACHE_INV_UPGR ? "BusUpgr" : "BusRdX";
 }
@@ -66,7 +66,7 @@ void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum 
         trace_owned(c, l, was, true);
         break;
     case MESI_INV:
-        trace(c, l, was, is, was == MESI_M ? "Flush" : snooped(m), "written elsewhere");
+        trace(c, l, was, is, was == MESI_M ? "Flush" : invalidating_transaction(m), "written elsewhere");
         break;
     case MESI_DOWN:
         trace(c, l, was, is, was == MESI_M ? "Flush" : "BusRd", "read elsewhere");

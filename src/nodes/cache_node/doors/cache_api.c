@@ -63,7 +63,7 @@ static void turn(struct node *n)
     key_asks_turn(n);
 }
 
-static bool goes_on(const struct node *n)
+static bool has_pending_work(const struct node *n)
 {
     return cache_manys_wait(n) || key_asks_wait(n);
 }
@@ -90,7 +90,7 @@ const struct service_api cache_api = {
     .conn_reset = tracking_off,
     .conn_closed = conn_closed,
     .timers = cache_doors_timers,
-    .has_pending_work = goes_on,
+    .has_pending_work = has_pending_work,
     .flush = back_pressure_turn,
     .read_ahead = read_ahead,
     .long_args = &large_upload_ops,

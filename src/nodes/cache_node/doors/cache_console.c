@@ -9,11 +9,11 @@ static void put_cache(struct node *n, struct buf *b)
 {
     struct cacher_stats s;
     cache_line_counts(n, &s);
-    uint64_t looks = s.hits + s.misses, by_bytes = n->opt.cache_bytes;
+    uint64_t lookups = s.hits + s.misses, by_bytes = n->opt.cache_bytes;
     buf_printf(
         b,
         "{\"hits\":%llu,\"misses\":%llu,\"hit_rate\":%.4f,\"invalidations\":%llu,\"flushes\":%llu,\"evictions\":%llu,",
-        (unsigned long long)s.hits, (unsigned long long)s.misses, looks > 0 ? (double)s.hits / (double)looks : 0.0,
+        (unsigned long long)s.hits, (unsigned long long)s.misses, lookups > 0 ? (double)s.hits / (double)lookups : 0.0,
         (unsigned long long)s.invalidated, (unsigned long long)s.flushes, (unsigned long long)s.evicted);
     uint64_t m = s.by_state[MESI_M] + s.by_state[MESI_EM] + s.by_state[MESI_MF];
     uint64_t shared = s.by_state[MESI_S] + s.by_state[MESI_SM] + s.by_state[MESI_MS];

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 struct deferred_read {
-    struct deferred_reply answer; /* the handle that the connection keeps */
+    struct deferred_reply reply; /* the handle that the connection keeps */
     uint64_t cookie;
     uint32_t group, key_len, op_len;
     uint8_t text[]; /* the key, then the operation */
@@ -16,14 +16,14 @@ struct deferred_read {
 /* Runs the deferred read and frees it. If the key is no longer cached, it is fetched again. */
 static void read_now(struct node *n, struct deferred_reply *take_d)
 {
-    struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, answer);
+    struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, reply);
     cache_ask_again(n, r->cookie, r->group, slice_of(r->text, r->key_len), slice_of(r->text + r->key_len, r->op_len));
     free(r);
 }
 
-static void forget(struct node *n, struct deferred_reply *take_d)
+static void discard_read(struct node *n, struct deferred_reply *take_d)
 {
-    struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, answer);
+    struct deferred_read *r = CONTAINER_OF(take_d, struct deferred_read, reply);
     cache_ask_forget(n, r->cookie);
     free(r);
 }
@@ -39,7 +39,7 @@ bool doors_cache_can_reply(struct node *n, uint64_t cookie, uint32_t group, slic
     }
     bound_reached(n->opt.bounds, BOUND_LARGE_BYTES, bytes);
     struct deferred_read *r = xmalloc(sizeof *r + key.len + op.len);
-    *r = (struct deferred_read){.answer = {.make = read_now, .discard = forget},
+    *r = (struct deferred_read){.reply = {.make = read_now, .discard = discard_read},
                                 .cookie = cookie,
                                 .group = group,
                                 .key_len = (uint32_t)key.len,
@@ -48,6 +48,6 @@ bool doors_cache_can_reply(struct node *n, uint64_t cookie, uint32_t group, slic
     memcpy(r->text + key.len, op.ptr, op.len);
     a->deferred = true;
     cache_ask_set_work(n, a, 0); /* A client that does not read must not throttle others. */
-    conn_defer(n, c, a->slot, a->join != NULL, &r->answer);
+    conn_defer(n, c, a->slot, a->join != NULL, &r->reply);
     return false;
 }

@@ -17,8 +17,8 @@ struct cache_many {
     const char *each; /* the single-key command to run for each key */
     bool values;      /* each key is followed by a value */
     uint8_t caching;  /* the CLIENT CACHING choice that preceded the command */
-    struct buf words; /* the keys and values, each written by buf_put_bytes */
-    size_t at;        /* the offset in `words` of the next portion */
+    struct buf args;  /* the keys and values, each written by buf_put_bytes */
+    size_t at;        /* the offset in `args` of the next portion */
     /* The number of keys in total, not submitted yet, and allowed in one portion. */
     uint32_t keys, left, portion;
     uint64_t crowded_ms; /* when it began to wait for dirty lines to be flushed, or 0 */
@@ -37,20 +37,20 @@ struct cache_many {
 static void many_fini(struct parked_call *p)
 {
     struct cache_many *m = (struct cache_many *)p;
-    buf_fini(&m->words);
+    buf_fini(&m->args);
     buf_fini(&m->replies);
     buf_fini(&m->error);
     buf_fini(&m->groups);
 }
 
-/* The keys are kept in `words` instead of argv: that is more compact, and FLUSHDB refills it with each page. */
+/* The keys are kept in `args` instead of argv: that is more compact, and FLUSHDB refills it with each page. */
 static const struct parked_kind MANY = {.size = sizeof(struct cache_many), .fini = many_fini};
 
 bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, bool values)
 {
     uint32_t keys = (c->argc - 1) / (values ? 2 : 1);
-    uint32_t most = (uint32_t)bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
-    if (c->transaction != NULL || c->conn->kind != DOOR_RESP || (keys <= most && !c->large)) {
+    uint32_t max_keys = (uint32_t)bound_of(c->n->opt.bounds, BOUND_PORTION_KEYS);
+    if (c->transaction != NULL || c->conn->kind != DOOR_RESP || (keys <= max_keys && !c->large)) {
         return false;
     }
     struct cache_many *m = call_park(c, &MANY, &cache_doors(c->n)->manys);
@@ -59,17 +59,17 @@ bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, boo
     m->values = values;
     m->caching = track_caching(cache_conn(c->conn));
     m->keys = m->left = keys;
-    m->portion = most;
+    m->portion = max_keys;
     bound_reached(c->n->opt.bounds, BOUND_PORTION_KEYS, keys);
     size_t bytes = 0;
     for (uint32_t i = 1; i < c->argc; i++) {
         bytes += sizeof(uint32_t) + c->argv[i].len;
     }
-    buf_reserve(&m->words, bytes);
+    buf_reserve(&m->args, bytes);
     for (uint32_t i = 1; i < c->argc; i++) {
-        buf_put_bytes(&m->words, c->argv[i]);
+        buf_put_bytes(&m->args, c->argv[i]);
     }
-    conn_holds(c->n, c->conn, (int64_t)m->words.len);
+    conn_holds(c->n, c->conn, (int64_t)m->args.len);
     c->conn->alone = true;
     return true;
 }
@@ -78,7 +78,7 @@ bool cache_many(struct call *c, enum cache_join_kind kind, const char *each, boo
  * PORTION_BYTES. */
 static uint32_t portion_keys(const struct cache_many *m)
 {
-    struct reader r = reader_of(slice_of(m->words.ptr + m->at, m->words.len - m->at));
+    struct reader r = reader_of(slice_of(m->args.ptr + m->at, m->args.len - m->at));
     uint32_t keys = 0;
     for (size_t bytes = 0; keys < m->left && keys < m->portion && bytes < PORTION_BYTES; keys++) {
         bytes += reader_bytes(&r).len;
@@ -89,11 +89,11 @@ static uint32_t portion_keys(const struct cache_many *m)
 
 static void portion_begin(struct node *n, struct cache_many *m, struct conn *conn)
 {
-    struct conn nobody = {.kind = DOOR_RESP};
-    struct cache_conn none = {.conn = &nobody};
-    nobody.priv[SERVICE_CACHE] = &none;
+    struct conn detached = {.kind = DOOR_RESP};
+    struct cache_conn detached_state = {.conn = &detached};
+    detached.priv[SERVICE_CACHE] = &detached_state;
     struct call call = {.n = n,
-                        .conn = conn != NULL ? conn : &nobody,
+                        .conn = conn != NULL ? conn : &detached,
                         .cmd = m->call.cmd,
                         .slot = m->call.slot,
                         .reply = &n->doors->scratch};
@@ -107,12 +107,12 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
     j->many = m;
     j->g.conn = 0; /* `m` sends the reply, and writes must outlive the client */
     m->busy = true;
-    struct reader r = reader_of(slice_of(m->words.ptr + m->at, m->words.len - m->at));
+    struct reader r = reader_of(slice_of(m->args.ptr + m->at, m->args.len - m->at));
     for (uint32_t i = 0; i < keys; i++) {
         slice_t argv[] = {slice_str(m->each), reader_bytes(&r), m->values ? reader_bytes(&r) : SLICE_NONE};
         cache_submit(&call, argv, m->values ? 3 : 2, j, i);
     }
-    m->at = (size_t)(r.p - m->words.ptr);
+    m->at = (size_t)(r.p - m->args.ptr);
     m->left -= keys;
     k->caching = caching;
     k->caching_at = caching_at;
@@ -150,7 +150,7 @@ void cache_many_joined(struct node *n, struct cache_join *j, uint64_t bytes)
 static void many_end(struct node *n, struct cache_many *m, struct conn *conn)
 {
     if (conn != NULL) {
-        conn_holds(n, conn, -(int64_t)(m->words.len + m->replies.len));
+        conn_holds(n, conn, -(int64_t)(m->args.len + m->replies.len));
     }
     if (conn != NULL && m->error.len > 0) {
         conn_reply(n, conn, m->call.slot, buf_slice(&m->error));
@@ -199,7 +199,7 @@ static bool is_crowded(struct node *n, struct cache_many *m)
     return true;
 }
 
-static bool has_turn(const struct node *n, const struct cache_many *m)
+static bool can_proceed(const struct node *n, const struct cache_many *m)
 {
     const struct conn *conn = conn_find(n, m->call.conn);
     return !m->busy && (conn == NULL || conn->first_slot == m->call.slot) &&
@@ -233,22 +233,22 @@ static void page_done(struct node *n, struct request *r, struct reply a)
     }
     struct reader page = reader_of(slice_of(a.bytes.ptr + 1, a.bytes.len - 1));
     struct conn *conn = conn_find(n, m->call.conn);
-    size_t had = m->words.len;
+    size_t old_len = m->args.len;
     m->cursor = reader_u64(&page);
     m->left = reader_u32(&page);
     m->keys += m->left;
     m->at = 0;
-    buf_clear(&m->words);
-    buf_append(&m->words, page.p, reader_left(&page));
+    buf_clear(&m->args);
+    buf_append(&m->args, page.p, reader_left(&page));
     if (conn != NULL) {
-        conn_holds(n, conn, (int64_t)m->words.len - (int64_t)had);
+        conn_holds(n, conn, (int64_t)m->args.len - (int64_t)old_len);
     }
     if (m->cursor == 0) {
         buf_consume(&m->groups, sizeof(uint32_t));
     }
 }
 
-static void ask_page(struct node *n, struct cache_many *m)
+static void request_page(struct node *n, struct cache_many *m)
 {
     struct request *r = request_new(n, le32_get(m->groups.ptr), REQUEST_READ, false, page_done);
     r->arg = (uintptr_t)m;
@@ -278,12 +278,12 @@ void cache_manys_turn(struct node *n)
     bool may_begin = may_begin_portion(n);
     list_each_safe (it, all) {
         struct cache_many *m = CONTAINER_OF(it, struct cache_many, call.link);
-        if (!has_turn(n, m) || (m->error.len == 0 && m->left > 0 && is_crowded(n, m))) {
+        if (!can_proceed(n, m) || (m->error.len == 0 && m->left > 0 && is_crowded(n, m))) {
             continue;
         }
         struct conn *conn = conn_find(n, m->call.conn);
         if (m->error.len == 0 && m->left == 0 && m->groups.len > 0) {
-            ask_page(n, m);
+            request_page(n, m);
             continue;
         }
         if (m->error.len > 0 || m->left == 0 || (conn == NULL && !is_write(m))) {
@@ -305,7 +305,7 @@ bool cache_manys_wait(const struct node *n)
     bool may_begin = may_begin_portion(n);
     list_each (it, &cache_doors(n)->manys) {
         const struct cache_many *m = CONTAINER_OF(it, struct cache_many, call.link);
-        if (has_turn(n, m) && (m->error.len > 0 || (m->crowded_ms == 0 && (may_begin || m->left == 0)))) {
+        if (can_proceed(n, m) && (m->error.len > 0 || (m->crowded_ms == 0 && (may_begin || m->left == 0)))) {
             return true;
         }
     }

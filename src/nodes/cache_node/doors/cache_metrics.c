@@ -115,11 +115,11 @@ void cache_info_stats(struct node *n, struct buf *b)
 void cache_info_keyspace(struct node *n, struct buf *b)
 {
     for (uint32_t database = 0; database < DATABASES; database++) {
-        struct cache_database sum = {0}, of;
+        struct cache_database sum = {0}, in_group;
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             const struct cache_sm *m = cache_machine(&n->groups[i]);
-            of = m != NULL ? cache_sm_database(m, database) : (struct cache_database){0};
-            counts_add(&sum, &of, sizeof of);
+            in_group = m != NULL ? cache_sm_database(m, database) : (struct cache_database){0};
+            counts_add(&sum, &in_group, sizeof in_group);
             services_each (s) {
                 sum.keys += (*s)->keys != NULL ? (*s)->keys->count(&n->groups[i], database) : 0;
             }

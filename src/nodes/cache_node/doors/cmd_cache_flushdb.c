@@ -23,7 +23,7 @@ static void clear_fini(struct gather *g)
 
 /* Handles one result of the gather. A group's result has the format of an ATOMIC entry's. An integer reply in it means
  * that the group also holds keys of other databases and was not cleared. */
-static void clear_take(struct node *n, struct gather *g, uint32_t number, slice_t result)
+static void clear_on_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     struct clear *x = (struct clear *)g;
     struct reader r = reader_of(result);
@@ -57,15 +57,15 @@ static void clear_end(struct node *n, struct gather *g, struct buf *reply)
 }
 
 static const struct gather_kind CLEAR = {
-    .size = sizeof(struct clear), .take = clear_take, .end = clear_end, .fini = clear_fini};
+    .size = sizeof(struct clear), .take = clear_on_result, .end = clear_end, .fini = clear_fini};
 
-static void clear_group(struct node *n, struct clear *x, uint32_t group, bool one)
+static void clear_group(struct node *n, struct clear *x, uint32_t group, bool only_database_0)
 {
     struct request *r = request_new(n, group, REQUEST_WRITE, false, gather_done);
     gather_await(&x->g, r, group);
     buf_put_u8(&r->payload, SERVICE_CACHE);
     cache_put_head(&r->payload, CACHE_ENTRY_CLEAR, request_id_of(n, r), request_low(n, group, false));
-    if (one) {
+    if (only_database_0) {
         buf_put_u8(&r->payload, 0);
     }
     request_submit(n, r);
@@ -78,8 +78,8 @@ static void clear(struct call *c, uint32_t database)
     x->cmd = c->cmd;
     x->database = database;
     if (database == 0 || database == DATABASES) {
-        struct group_span of = node_groups_of(c->n, SERVICE_CACHE);
-        for (uint32_t g = of.first; g < of.first + of.count; g++) {
+        struct group_span groups = node_groups_of(c->n, SERVICE_CACHE);
+        for (uint32_t g = groups.first; g < groups.first + groups.count; g++) {
             clear_group(c->n, x, g, database == 0 && c->n->cluster_version >= FEATURE_DATABASES);
         }
     } else {

@@ -21,7 +21,7 @@ static slice_t key_at(const struct watch *w, uint32_t number)
 
 /* Records the leader's result for key `number` as a WATCH condition. The result's format has already been validated
  * (cache_reply_format.c). */
-static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
+static void watch_on_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     const struct watch *w = (const struct watch *)g;
     struct conn *c = conn_find(n, g->conn);
@@ -38,19 +38,19 @@ static void take(struct node *n, struct gather *g, uint32_t number, slice_t resu
     }
 }
 
-static void end(struct node *n, struct gather *g, struct buf *reply)
+static void watch_end(struct node *n, struct gather *g, struct buf *reply)
 {
     (void)n, (void)g;
     resp_simple(reply, "OK");
 }
 
-static void fini(struct gather *g)
+static void watch_fini(struct gather *g)
 {
     buf_fini(&((struct watch *)g)->keys);
 }
 
 static const struct gather_kind WATCH = {
-    .size = sizeof(struct watch), .take = take, .end = end, .fini = fini, .counted = true};
+    .size = sizeof(struct watch), .take = watch_on_result, .end = watch_end, .fini = watch_fini, .counted = true};
 
 static void handle_watch(struct call *c)
 {

@@ -38,7 +38,7 @@ static uint64_t held_by_client(const struct large_download *o)
     return o->counted + o->before.len + o->after.len;
 }
 
-static void out_free(struct node *n, struct large_download *o)
+static void download_free(struct node *n, struct large_download *o)
 {
     struct conn *c = conn_find(n, o->conn);
     if (c != NULL) {
@@ -53,9 +53,9 @@ static void out_free(struct node *n, struct large_download *o)
     free(o);
 }
 
-static void forget(struct node *n, struct deferred_reply *take_d)
+static void discard_download(struct node *n, struct deferred_reply *take_d)
 {
-    out_free(n, CONTAINER_OF(take_d, struct large_download, reply));
+    download_free(n, CONTAINER_OF(take_d, struct large_download, reply));
 }
 
 static void put_head(const struct node *n, struct conn *c, struct large_download *o)
@@ -100,7 +100,7 @@ static void write_bytes(struct node *n, struct conn *c, struct large_download *o
         conn_set_partial_reply(c, false);
         conn_written(n, c, o->slot, from);
     }
-    out_free(n, o);
+    download_free(n, o);
 }
 
 /* Abandons the reply, and frees `o` and the downloads after it. If output has begun, the connection is closed.
@@ -120,7 +120,7 @@ static void fail(struct node *n, struct conn *c, struct large_download *o, slice
     }
     for (struct large_download *next; o != NULL; o = next) {
         next = o->next;
-        out_free(n, o);
+        download_free(n, o);
     }
 }
 
@@ -166,7 +166,7 @@ static void request_part(struct node *n, const struct large_download *o)
 
 /* Writes the next part when the client has room. The local replica is checked each time, because it may have caught up
  * since the last part. */
-static void make(struct node *n, struct deferred_reply *take_d)
+static void write_next_part(struct node *n, struct deferred_reply *take_d)
 {
     struct large_download *o = CONTAINER_OF(take_d, struct large_download, reply);
     const struct node_group *g = &n->groups[cache_large_ref_group(&o->left.of)];
@@ -181,12 +181,12 @@ static void make(struct node *n, struct deferred_reply *take_d)
     }
 }
 
-static struct large_download *out_new(struct node *n, const struct conn *c, uint64_t slot,
-                                      const struct cache_large_range *x)
+static struct large_download *download_new(struct node *n, const struct conn *c, uint64_t slot,
+                                           const struct cache_large_range *x)
 {
     struct cache_doors *d = cache_doors(n);
     struct large_download *o = xcalloc(1, sizeof *o);
-    *o = (struct large_download){.reply = {.make = make, .discard = forget},
+    *o = (struct large_download){.reply = {.make = write_next_part, .discard = discard_download},
                                  .conn = c->id,
                                  .slot = slot,
                                  .number = ++d->downloads_begun,
@@ -217,7 +217,7 @@ void large_download_begin(struct node *n, struct conn *c, uint64_t slot, const s
         refuse(n, c, slot);
         return;
     }
-    conn_defer(n, c, slot, false, &out_new(n, c, slot, x)->reply);
+    conn_defer(n, c, slot, false, &download_new(n, c, slot, x)->reply);
     doors_wake(n, n->now_ms + POLL_MS);
 }
 
@@ -239,7 +239,7 @@ void large_download_array(struct node *n, struct conn *c, uint64_t slot, uint32_
             resp_convert(&between, slice_of(rest.ptr, len), c->proto);
             continue;
         }
-        struct large_download *o = out_new(n, c, slot, &x);
+        struct large_download *o = download_new(n, c, slot, &x);
         buf_swap(&o->before, &between);
         *(last != NULL ? &last->next : &first) = o;
         last = o;
@@ -282,7 +282,7 @@ void large_download_closed(struct node *n, const struct conn *c)
     list_each_safe (it, &cache_doors(n)->downloads) {
         struct large_download *o = CONTAINER_OF(it, struct large_download, link);
         if (o->conn == c->id) {
-            out_free(n, o);
+            download_free(n, o);
         }
     }
 }

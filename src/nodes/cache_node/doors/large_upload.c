@@ -34,7 +34,7 @@ struct large_upload {
     uint64_t waits_since_ms; /* when it began to wait for CLIENT_MEMORY, or 0 */
 };
 
-static struct large_upload *of_conn(const struct conn *c)
+static struct large_upload *upload_of(const struct conn *c)
 {
     return cache_conn(c)->upload;
 }
@@ -50,7 +50,7 @@ static struct large_upload *find(struct node *n, uint64_t number)
     return NULL;
 }
 
-static void in_free(struct large_upload *l)
+static void upload_free(struct large_upload *l)
 {
     list_remove(&l->link);
     buf_fini(&l->part);
@@ -102,8 +102,8 @@ static void put_error(const struct node *n, uint32_t group, struct reply a, stru
         buf_append_slice(out, a.bytes);
     } else {
         reader_u32(&in);
-        slice_t said = reader_bytes(&in);
-        buf_append_slice(out, said.len > 0 && said.ptr[0] == '-' ? said : SLICE_NONE);
+        slice_t reply = reader_bytes(&in);
+        buf_append_slice(out, reply.len > 0 && reply.ptr[0] == '-' ? reply : SLICE_NONE);
     }
 }
 
@@ -149,7 +149,7 @@ static void send_part(struct node *n, struct large_upload *l)
 }
 
 /* Proposes an empty part, which makes the store drop the unfinished value at once instead of after a timeout. */
-static void withdraw(struct node *n, const struct large_upload *l)
+static void cancel_upload(struct node *n, const struct large_upload *l)
 {
     struct request *r = request_new(n, l->group, REQUEST_WRITE, false, request_done_ignore);
     put_part(n, r, l, SLICE_NONE);
@@ -194,29 +194,29 @@ static bool has_room(struct node *n, struct large_upload *l, uint64_t bytes)
 
 static size_t consume(struct node *n, struct conn *c, slice_t bytes)
 {
-    struct large_upload *l = of_conn(c);
+    struct large_upload *l = upload_of(c);
     if (l->part_bytes == 0) {
-        uint64_t most = bound_of(n->opt.bounds, BOUND_VALUE_PART_BYTES), left = l->value.bytes - l->received,
-                 next = left < most ? left : most;
+        uint64_t max_bytes = bound_of(n->opt.bounds, BOUND_VALUE_PART_BYTES), left = l->value.bytes - l->received,
+                 next = left < max_bytes ? left : max_bytes;
         if (!has_room(n, l, next)) {
             return 0;
         }
         l->part_bytes = next;
         conn_holds_long(n, c, (int64_t)next);
     }
-    size_t left = (size_t)l->part_bytes - l->part.len, took = bytes.len < left ? bytes.len : left;
-    buf_append(&l->part, bytes.ptr, took);
-    l->received += took;
+    size_t left = (size_t)l->part_bytes - l->part.len, consumed = bytes.len < left ? bytes.len : left;
+    buf_append(&l->part, bytes.ptr, consumed);
+    l->received += consumed;
     if (l->part.len == l->part_bytes) {
         bound_reached(n->opt.bounds, BOUND_VALUE_PART_BYTES, l->part_bytes);
         send_part(n, l);
     }
-    return took;
+    return consumed;
 }
 
-static bool ready(struct node *n, struct conn *c, slice_t *word)
+static bool ready(struct node *n, struct conn *c, slice_t *arg)
 {
-    struct large_upload *l = of_conn(c);
+    struct large_upload *l = upload_of(c);
     struct buf b = {0};
     (void)n;
     if (l->in_flight > 0) {
@@ -225,24 +225,24 @@ static bool ready(struct node *n, struct conn *c, slice_t *word)
     cache_put_large_ref(&b, &l->value);
     memcpy(l->arg, b.ptr, sizeof l->arg);
     buf_fini(&b);
-    *word = slice_of(l->arg, sizeof l->arg);
+    *arg = slice_of(l->arg, sizeof l->arg);
     return true;
 }
 
 void large_upload_sent(struct conn *c)
 {
-    of_conn(c)->sent = true;
+    upload_of(c)->sent = true;
 }
 
 static void end(struct node *n, struct conn *c)
 {
-    struct large_upload *l = of_conn(c);
+    struct large_upload *l = upload_of(c);
     cache_conn(c)->upload = NULL;
     conn_holds_long(n, c, -(int64_t)(l->part_bytes + l->in_flight_bytes));
     if (!l->sent) {
-        withdraw(n, l);
+        cancel_upload(n, l);
     }
-    in_free(l);
+    upload_free(l);
 }
 
 const struct long_arg_ops large_upload_ops = {
@@ -267,6 +267,6 @@ void large_upload_timers(struct node *n)
 void large_upload_free(struct cache_doors *d)
 {
     list_each_safe (it, &d->uploads) {
-        in_free(CONTAINER_OF(it, struct large_upload, link));
+        upload_free(CONTAINER_OF(it, struct large_upload, link));
     }
 }

@@ -19,7 +19,7 @@ void script_cache_init(struct script_cache *t)
     t->bytes = 0;
 }
 
-static void forget(struct script_cache *t, struct cached_script *s)
+static void evict(struct script_cache *t, struct cached_script *s)
 {
     map_remove(&t->by_sha, &s->by_sha);
     list_remove(&s->link);
@@ -30,7 +30,7 @@ static void forget(struct script_cache *t, struct cached_script *s)
 void script_cache_clear(struct script_cache *t)
 {
     while (!list_empty(&t->all)) {
-        forget(t, CONTAINER_OF(t->all.next, struct cached_script, link));
+        evict(t, CONTAINER_OF(t->all.next, struct cached_script, link));
     }
 }
 
@@ -47,14 +47,15 @@ static bool has_sha(const struct map_node *m, const void *sha)
 
 struct cached_script *script_cache_find(struct script_cache *t, slice_t sha)
 {
-    char low[SCRIPT_SHA_BYTES];
-    if (sha.len != sizeof low) {
+    char lower[SCRIPT_SHA_BYTES];
+    if (sha.len != sizeof lower) {
         return NULL;
     }
-    for (size_t i = 0; i < sizeof low; i++) {
-        low[i] = (char)(sha.ptr[i] >= 'A' && sha.ptr[i] <= 'F' ? sha.ptr[i] + 32 : sha.ptr[i]);
+    for (size_t i = 0; i < sizeof lower; i++) {
+        lower[i] = (char)(sha.ptr[i] >= 'A' && sha.ptr[i] <= 'F' ? sha.ptr[i] + 32 : sha.ptr[i]);
     }
-    struct map_node *m = map_find(&t->by_sha, hash_bytes(0, slice_of((const uint8_t *)low, sizeof low)), low, has_sha);
+    struct map_node *m =
+        map_find(&t->by_sha, hash_bytes(0, slice_of((const uint8_t *)lower, sizeof lower)), lower, has_sha);
     if (m == NULL) {
         return NULL;
     }
@@ -73,7 +74,7 @@ struct cached_script *script_cache_add(struct script_cache *t, slice_t text)
         return s;
     }
     while (!list_empty(&t->all) && (t->by_sha.count >= TEXTS_MAX || t->bytes + text.len > TEXTS_BYTES)) {
-        forget(t, CONTAINER_OF(t->all.next, struct cached_script, link));
+        evict(t, CONTAINER_OF(t->all.next, struct cached_script, link));
     }
     s = xmalloc(sizeof *s + text.len);
     memcpy(s->sha, sha, sizeof sha);

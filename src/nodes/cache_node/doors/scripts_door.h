@@ -49,7 +49,7 @@ struct cached_script *script_cache_find(struct script_cache *t, slice_t sha);
 struct cached_script *script_cache_add(struct script_cache *t, slice_t text);
 
 /* Writes the SHA-1 of `text` in lower-case hexadecimal, terminated by NUL. */
-void script_sha(slice_t text, char out[SCRIPT_SHA_BYTES + 1]);
+void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1]);
 
 /* The KEYS and ARGV of a script call. The functions that follow are in known_scripts.c. */
 struct script_args {

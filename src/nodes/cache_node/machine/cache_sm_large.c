@@ -61,7 +61,7 @@ static struct cache_large *find(struct cache_sm *m, const struct cache_large_ref
     return x != NULL ? CONTAINER_OF(x, struct cache_large, by_id) : NULL;
 }
 
-static struct cache_large *of_value(struct cache_sm *m, slice_t value)
+static struct cache_large *find_by_ref(struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
     return cache_get_large_ref(value, &s) ? find(m, &s) : NULL;
@@ -75,7 +75,7 @@ static void move(struct cache_sm *m, struct cache_large *l, enum where to)
     l->due_ms = to == REFERENCED ? 0 : m->now_ms + bound_of(m->larges.bounds, BOUND_VALUE_IDLE_MS);
 }
 
-static struct cache_large *make(struct cache_sm *m, const struct cache_large_ref *id, enum where where)
+static struct cache_large *large_new(struct cache_sm *m, const struct cache_large_ref *id, enum where where)
 {
     struct cache_large *l = xcalloc(1, sizeof *l);
     l->id = (struct cache_large_ref){id->origin, id->number, 0};
@@ -224,14 +224,14 @@ bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r)
     if ((l != NULL && (l->where != UPLOADING || l->n == PARTS_MAX)) || !sm_has_room(m, 0, a.bytes.len + PART_COST)) {
         return false;
     }
-    l = l != NULL ? l : make(m, &id, UPLOADING);
+    l = l != NULL ? l : large_new(m, &id, UPLOADING);
     move(m, l, UPLOADING);
     add(m, l, a.at, a.bytes);
     return true;
 }
 
 /* Returns true if the parts cover the value without gaps or overlaps. */
-static bool is_whole(const struct cache_large *l)
+static bool is_complete(const struct cache_large *l)
 {
     uint64_t at = 0;
     for (uint32_t i = 0; i < l->n; i++) {
@@ -249,7 +249,7 @@ bool sm_large_is_there(struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
     const struct cache_large *l = cache_get_large_ref(value, &s) ? find(m, &s) : NULL;
-    return l != NULL && l->id.bytes == s.bytes && (l->where != UPLOADING || is_whole(l));
+    return l != NULL && l->id.bytes == s.bytes && (l->where != UPLOADING || is_complete(l));
 }
 
 void sm_large_ref(struct cache_sm *m, slice_t value)
@@ -259,9 +259,9 @@ void sm_large_ref(struct cache_sm *m, slice_t value)
     syn_assert(ok);
     struct cache_large *l = find(m, &s);
     /* During a restore, a key that changed while the snapshot was written may precede its value. */
-    bool follows = l == NULL && m->restore.head && !m->restore.done;
-    syn_assert(l != NULL || follows);
-    l = follows ? make(m, &s, REFERENCED) : l;
+    bool restored_later = l == NULL && m->restore.head && !m->restore.done;
+    syn_assert(l != NULL || restored_later);
+    l = restored_later ? large_new(m, &s, REFERENCED) : l;
     if (l->where != REFERENCED) {
         move(m, l, REFERENCED);
     }
@@ -279,7 +279,7 @@ void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s)
 
 void sm_large_refused(struct cache_sm *m, slice_t value)
 {
-    struct cache_large *l = of_value(m, value);
+    struct cache_large *l = find_by_ref(m, value);
     if (l != NULL && l->where == UPLOADING) {
         drop(m, l);
     }
@@ -332,7 +332,7 @@ bool sm_large_gives_way(struct cache_sm *m)
 struct cache_large *cache_sm_hold_large(struct cache_sm *m, const struct cache_large_ref *s)
 {
     struct cache_large *l = find(m, s);
-    if (l == NULL || l->id.bytes != s->bytes || !is_whole(l)) {
+    if (l == NULL || l->id.bytes != s->bytes || !is_complete(l)) {
         return NULL;
     }
     atomic_fetch_add(&l->holders, 1);
@@ -439,7 +439,7 @@ bool sm_large_restore(struct cache_sm *m, struct reader *r)
     if (l != NULL && (l->n > 0 || l->where != (enum where)where)) {
         return false;
     }
-    l = l != NULL ? l : make(m, &id, (enum where)where);
+    l = l != NULL ? l : large_new(m, &id, (enum where)where);
     l->due_ms = due_ms;
     m->restore.large = l;
     return true;
@@ -463,7 +463,7 @@ bool sm_larges_restored(const struct cache_sm *m)
 {
     list_each (it, &m->larges.lists[REFERENCED]) {
         const struct cache_large *l = CONTAINER_OF(it, struct cache_large, link);
-        if (l->keys == 0 || !is_whole(l)) {
+        if (l->keys == 0 || !is_complete(l)) {
             return false;
         }
     }

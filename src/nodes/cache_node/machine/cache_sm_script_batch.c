@@ -10,7 +10,7 @@
 #include "utils/bounds.h"
 
 /* No further script starts once the replies have reached this size. The last reply may exceed it. */
-enum { ANSWERS_BYTES = LIMIT_FRAME_BYTES / 2 };
+enum { REPLIES_BYTES_MAX = LIMIT_FRAME_BYTES / 2 };
 
 static bool is_named(const struct batch_op *o)
 {
@@ -37,7 +37,7 @@ bool scripts_run_batch(struct cache_sm *m, struct reader r, const struct multi *
         buf_put_u32(out, 0);
         size_t at = out->len;
         bool has_work = work == 0 || (work < SCRIPT_WORK && !cache_sm_scripts_must_wait(m));
-        if (has_work && at - from < ANSWERS_BYTES) {
+        if (has_work && at - from < REPLIES_BYTES_MAX) {
             m->script_work = SCRIPT_WORK;
             changed |= multi_run(m, reader_of(slice_of(o.op.ptr + 1, o.op.len - 1)), out);
             work += SCRIPT_WORK - m->script_work;

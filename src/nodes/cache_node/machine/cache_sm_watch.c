@@ -65,10 +65,10 @@ void sm_changes_save(struct cache_sm *m)
 bool sm_changes_restore(struct cache_sm *m, struct reader *r)
 {
     int32_t before = -1;
-    uint64_t least = reader_u64(r);
-    bool ok = r->ok && m->changes != NULL && least <= m->index;
+    uint64_t floor_index = reader_u64(r);
+    bool ok = r->ok && m->changes != NULL && floor_index <= m->index;
     if (ok) {
-        m->changes[FLOOR] = least;
+        m->changes[FLOOR] = floor_index;
     }
     while (ok && reader_left(r) > 0) {
         int32_t at = reader_u16(r);

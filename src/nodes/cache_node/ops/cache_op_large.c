@@ -7,14 +7,14 @@
 #include "utils/assert.h"
 #include "utils/limits.h"
 
-enum { EXTRACT_BYTES = CACHE_LARGE_REF_BYTES + 2 * 8 };
+enum { RANGE_BYTES = CACHE_LARGE_REF_BYTES + 2 * 8 };
 /* A range of a large value is sent as a RESP3 verbatim string of this format. That is unambiguous, because clients'
  * values are never verbatim strings. */
 static const char FORMAT[] = "prt:";
 
 void cache_put_large_range(struct buf *reply, const struct cache_large_range *x)
 {
-    uint8_t text[EXTRACT_BYTES];
+    uint8_t text[RANGE_BYTES];
     const uint64_t fields[] = {x->of.origin, x->of.number, x->of.bytes, x->from, x->bytes};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         le64_put(text + i * 8, fields[i]);
@@ -25,7 +25,7 @@ void cache_put_large_range(struct buf *reply, const struct cache_large_range *x)
 bool cache_get_large_range(slice_t reply, struct cache_large_range *x)
 {
     enum { HEAD = sizeof "=44\r\n" - 1, TEXT_AT = HEAD + sizeof FORMAT - 1 };
-    if (reply.len != TEXT_AT + EXTRACT_BYTES + 2 || reply.ptr[0] != '=' ||
+    if (reply.len != TEXT_AT + RANGE_BYTES + 2 || reply.ptr[0] != '=' ||
         memcmp(reply.ptr + HEAD, FORMAT, sizeof FORMAT - 1) != 0) {
         return false;
     }
@@ -42,11 +42,11 @@ bool cache_op_make_large(struct buf *op)
     if (!op_get(buf_slice(op), &o) || o.kind != OP_SET) {
         return false;
     }
-    struct buf made = {0};
+    struct buf encoded = {0};
     o.flags |= OP_LARGE;
-    op_put(&made, &o);
-    buf_swap(op, &made);
-    buf_fini(&made);
+    op_put(&encoded, &o);
+    buf_swap(op, &encoded);
+    buf_fini(&encoded);
     return cache_op_valid(buf_slice(op));
 }
 
