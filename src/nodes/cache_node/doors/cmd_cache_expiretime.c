@@ -55,8 +55,8 @@ void cache_expiretime_query(struct node *n, struct cache_join *j)
 
 static const struct command ROWS[] = {
     {"EXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime, "generic",
-     "Returns when a key goes, in Unix seconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+     "Returns when a key expires, in Unix seconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
     {"PEXPIRETIME", 2, CMD_READ | CMD_ANY_TYPE | CMD_ALONE | CMD_METRIC(CACHE_READ), handle_cache_expiretime, "generic",
-     "Returns when a key goes, in Unix milliseconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
+     "Returns when a key expires, in Unix milliseconds.", "key", "0.3.0", PLAIN_NAMES(NAME_KEY, 1, 1, 1)},
 };
 const struct command_table cmd_cache_expiretime_rows = COMMAND_TABLE(ROWS);

@@ -83,7 +83,7 @@ static void handle_watch(struct call *c)
 
 static const struct command ROWS[] = {
     {"WATCH", -2, CMD_READ | CMD_FAST | CMD_ALONE | CMD_NOT_QUEUED | CMD_METRIC(CACHE_READ), handle_watch,
-     "transactions", "Has the next transaction done only if these keys are still as they are now.", "key [key ...]",
+     "transactions", "Makes the next transaction abort if any of these keys changes before EXEC.", "key [key ...]",
      "0.4.0", PLAIN_NAMES(NAME_KEY, 1, -1, 1)},
 };
 const struct command_table cmd_cache_watch_rows = COMMAND_TABLE(ROWS);

@@ -110,8 +110,8 @@ static void fail(struct node *n, struct conn *c, struct large_download *o, slice
     if (!o->begun) {
         bool done = conn_slot(c, o->slot)->writes;
         conn_reply(n, c, o->slot,
-                   done ? SLICE_LIT("-UNCERTAIN it was done, but the former value, which is the answer, could not be "
-                                    "read any more\r\n")
+                   done ? SLICE_LIT("-UNCERTAIN the command was executed, but its reply, the previous value, can no "
+                                    "longer be read\r\n")
                         : error);
     } else {
         node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED), "closing client %s: the rest of a large value cannot be read: %.*s",
@@ -261,7 +261,7 @@ void cache_put_too_large_error(struct buf *out)
 {
     resp_error(
         out, "LIMIT",
-        "the value has more than %d bytes: read it by GET, MGET or GETRANGE of its own, or GET /value/KEY by HTTP",
+        "the value has more than %d bytes: read it with a separate GET, MGET or GETRANGE, or HTTP: GET /value/KEY",
         LIMIT_VALUE_BYTES);
 }
 

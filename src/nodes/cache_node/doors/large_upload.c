@@ -95,7 +95,7 @@ static void put_error(const struct node *n, uint32_t group, struct reply a, stru
     if (a.kind == REPLY_UNCERTAIN && group_leader_hint(n, &n->groups[group]) != 0 &&
         members_linked(n) >= members_quorum(n)) {
         resp_error(out, "BUSY",
-                   "the disks take a value of this size too slowly: nothing was done, send it again later");
+                   "the disks are too slow for a value of this size: nothing was written, try again later");
     } else if (a.kind == REPLY_UNCERTAIN) {
         route_no_leader(n, out);
     } else if (a.kind == REPLY_REFUSED) {
