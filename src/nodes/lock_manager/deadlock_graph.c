@@ -1,10 +1,12 @@
-/* See deadlock_graph.h. Nodes are owners, requests, and "whoever holds this resource"; the last one makes W waiters
- * behind H holders W + H edges instead of W * H. As inside a group (lock_manager/machine/lock_graph.c), an owner that
- * waits at all waits for each of its requests, and a request for the one right ahead of it and for those holders that
- * exclude it.
+/* Builds the wait-for graph of several groups and searches it for cycles (deadlock_graph.h).
  *
- * A cycle over several groups passes an owner that holds something in one group and waits in another. Mostly there is
- * none, and nothing is searched. */
+ * A graph node is an owner, a waiting request, or a hub that stands for all holders of one resource. With the hub, W
+ * waiters blocked by H holders need W + H edges instead of W * H. The edges are those of the graph within a group
+ * (machine/lock_graph.c): an owner points to each of its waiting requests, and a request points to the request directly
+ * ahead of it in the queue and to the holders that conflict with it.
+ *
+ * A cycle that spans groups must pass through an owner that holds a lock in one group and waits in another. The search
+ * starts only from such owners, and usually there are none. */
 #include "nodes/lock_manager/deadlock_graph.h"
 
 #include "utils/array.h"
@@ -18,16 +20,19 @@ enum { NO_NODE = UINT32_MAX, NO_GROUP = UINT32_MAX, MANY_GROUPS = UINT32_MAX - 1
 enum colour { WHITE, GREY, BLACK };
 
 struct wait_node {
-    uint64_t key;          /* hash of an owner's name; 0: no owner */
-    struct request_id req; /* origin 0: no request */
-    uint32_t group;        /* of a request */
-    uint32_t holds, waits; /* of an owner: the group where it does, NO_GROUP or MANY_GROUPS */
-    uint32_t edge;         /* the next one to follow; NO_NODE: none */
-    uint32_t from;         /* who led here */
+    uint64_t key;          /* the hash of an owner's name; 0 for a request or a hub */
+    struct request_id req; /* a request's ID; the origin is 0 for an owner or a hub */
+    uint32_t group;        /* the group in which a request waits */
+    /* For an owner, the group in which it holds locks and the group in which it waits. Each may be NO_GROUP or
+     * MANY_GROUPS. */
+    uint32_t holds, waits;
+    uint32_t edge; /* the first outgoing edge that the search has not followed, or NO_NODE */
+    uint32_t from; /* the node from which the search reached this one */
     uint8_t colour;
 };
 
 struct wait_edge {
+    /* `to` is the target node, and `next` is the next edge from the same source, or NO_NODE. */
     uint32_t to, next;
 };
 
@@ -36,7 +41,7 @@ struct deadlock_graph {
     uint32_t n_nodes, cap_nodes;
     struct wait_edge *edges;
     uint32_t n_edges, cap_edges;
-    uint32_t *table; /* of owners and requests, by key: open addressing */
+    uint32_t *table; /* an open-addressing hash table of the owner and request nodes */
     uint32_t mask;
 };
 
@@ -101,7 +106,7 @@ static bool same(const struct wait_node *a, const struct wait_node *b)
     return a->key == b->key && a->req.origin == b->req.origin && a->req.seq == b->req.seq;
 }
 
-/* The owner or request; *added when it was not known. */
+/* Returns the index of an owner or request node, adding the node if it is new. *added says whether it was new. */
 static uint32_t node_get(struct deadlock_graph *g, struct wait_node node, bool *added)
 {
     if (g->table == NULL || g->n_nodes >= g->mask / 2) {
@@ -135,17 +140,19 @@ static void edge_add(struct deadlock_graph *g, uint32_t from, uint32_t to)
     g->nodes[from].edge = g->n_edges++;
 }
 
+/* Merges `group` into *where, which becomes MANY_GROUPS once two different groups have been seen. */
 static void note_group(uint32_t *where, uint32_t group)
 {
     *where = *where == NO_GROUP || *where == group ? group : MANY_GROUPS;
 }
 
-struct resource_report { /* a resource, while it is taken */
+/* The part of a group's reply that describes one resource, while it is being added to the graph. */
+struct resource_report {
     uint32_t group;
     bool exclusive;
     const uint8_t *holders;
     uint32_t n_holders;
-    uint32_t all; /* the node that leads to each holder; NO_NODE: not needed yet */
+    uint32_t all; /* the hub node that points to every holder; NO_NODE until it is needed */
 };
 
 static uint64_t holder_key(const struct resource_report *t, uint32_t i)
@@ -163,8 +170,9 @@ static void edges_to_holders(struct deadlock_graph *g, const struct resource_rep
     }
 }
 
-/* Two owners that hold a resource and wait for the other's part are refused inside their group: few waiters have edges
- * of their own. */
+/* Adds the edges from a waiting request to the holders that conflict with it. A request whose owner also holds the
+ * resource (an upgrade) cannot use the hub, which would lead back to that owner, so it gets an edge to each other
+ * holder. Such requests are few, because a group refuses a second upgrade of one resource as a deadlock. */
 static void edges_of_place(struct deadlock_graph *g, struct resource_report *t, uint32_t request, uint32_t owner,
                            uint8_t flags)
 {
@@ -182,6 +190,8 @@ static void edges_of_place(struct deadlock_graph *g, struct resource_report *t, 
     edge_add(g, request, t->all);
 }
 
+/* Reads one waiter of a resource and adds it to the graph. *ahead is the node of the previous request in the queue, or
+ * NO_NODE; it is set to this request. */
 static void add_place(struct deadlock_graph *g, struct resource_report *t, struct reader *r, uint32_t *ahead)
 {
     struct wait_node node = {.group = t->group};
@@ -214,7 +224,7 @@ static void add_resource(struct deadlock_graph *g, uint32_t group, struct reader
         .group = group, .exclusive = reader_u8(r) != 0, .n_holders = reader_u32(r), .all = NO_NODE};
     t.holders = reader_take(r, 8 * (size_t)t.n_holders).ptr;
     for (uint32_t i = 0; r->ok && i < t.n_holders; i++) {
-        uint32_t owner = owner_get(g, holder_key(&t, i)); /* may move the nodes */
+        uint32_t owner = owner_get(g, holder_key(&t, i)); /* may reallocate g->nodes */
         note_group(&g->nodes[owner].holds, group);
     }
     uint32_t n = reader_u32(r), ahead = NO_NODE;
@@ -235,6 +245,7 @@ bool deadlock_graph_add(struct deadlock_graph *g, uint32_t group, slice_t waits,
 
 /* --- cycles */
 
+/* Returns true if the node is an owner that holds a lock in one group and waits in another. */
 static bool crosses(const struct wait_node *n)
 {
     return n->holds != NO_GROUP && n->waits != NO_GROUP && (n->holds != n->waits || n->holds == MANY_GROUPS);
@@ -245,7 +256,8 @@ static bool newer(const struct wait_node *a, const struct wait_node *b)
     return a->req.seq != b->req.seq ? a->req.seq > b->req.seq : a->req.origin > b->req.origin;
 }
 
-/* From `last` back to `first`, which it leads to: the nodes in their order. Returns how many. */
+/* Collects the cycle that an edge from `last` to `first` closes. Sets *nodes to the search path from `first` to `last`,
+ * which the caller frees, and returns its length. */
 static uint32_t cycle_nodes(const struct deadlock_graph *g, uint32_t first, uint32_t last, uint32_t **nodes)
 {
     uint32_t n = 1;
@@ -259,8 +271,8 @@ static uint32_t cycle_nodes(const struct deadlock_graph *g, uint32_t first, uint
     return n;
 }
 
-/* The node whose request is to go, or NO_NODE when all of the cycle lies in one group: that one has judged it already.
- */
+/* Returns the position in `nodes` of the request to refuse, which is the one with the highest sequence number. Returns
+ * NO_NODE if all requests of the cycle are in one group, because that group detects its own deadlocks. */
 static uint32_t victim_of(const struct deadlock_graph *g, const uint32_t *nodes, uint32_t n)
 {
     uint32_t victim = NO_NODE, where = NO_GROUP;
@@ -274,6 +286,8 @@ static uint32_t victim_of(const struct deadlock_graph *g, const uint32_t *nodes,
     return where == MANY_GROUPS ? victim : NO_NODE;
 }
 
+/* Converts a cycle into one step for each of its requests, beginning with the victim and skipping hub nodes. Returns
+ * the number of steps. The caller frees *steps. */
 static uint32_t steps_of(const struct deadlock_graph *g, const uint32_t *nodes, uint32_t n, uint32_t victim,
                          struct wait_step **steps)
 {
@@ -293,7 +307,8 @@ static uint32_t steps_of(const struct deadlock_graph *g, const uint32_t *nodes, 
     return count;
 }
 
-/* Depth first, without recursion: `from` is the way back. */
+/* Searches depth-first from `start` for a cycle that spans groups, and returns its number of steps, or 0. The search
+ * backtracks along the nodes' `from` fields instead of using recursion. */
 static uint32_t search(struct deadlock_graph *g, uint32_t start, struct wait_step **steps)
 {
     uint32_t at = start;

@@ -1,14 +1,15 @@
-/* Looks for deadlocks across groups: every group's leader is asked who waits for whom there, and the graph is searched
- * here (deadlock_graph.h).
+/* Detects and breaks deadlocks that span groups. A node asks the leader of every group for its holders and waiters, and
+ * searches the combined wait-for graph (deadlock_graph.h).
  *
- * Inside a group the graph is exact, and a cycle is refused by the entry that would close it. One that crosses groups
- * is closed by a change in one of them, and the leader of that one searches: once the change is CALM_MS old, or BUSY_MS
- * after the first when there is always another. So nothing is sent while nothing changes, and what is sent grows with
- * the holders and waiters.
+ * Within a group the graph is exact, and the entry that would close a cycle is refused. A cycle that spans groups is
+ * closed by a change in one of them, so that group's leader starts the search. It does so when the latest change is
+ * QUIET_MS old, or BUSY_MS after the first change if changes keep coming. Nothing is sent while nothing changes, and
+ * the traffic grows with the number of holders and waiters.
  *
- * The groups answered at different instants, so what was found may never have been at once. Each step of it is asked
- * about again: one that still is has been all the time, since a request waits once and nobody comes to stand in its
- * way. Then the newest request is refused. */
+ * The groups reply at different times, so the edges of a cycle may never have existed together. Each step of the cycle
+ * is therefore queried a second time. A step that still exists has existed throughout, because a request waits only
+ * once and gains no new blockers. If all steps are confirmed, the request with the highest sequence number is
+ * refused. */
 #include "nodes/lock_manager/deadlock_search.h"
 
 #include "communication/resp.h"
@@ -23,20 +24,27 @@
 enum {
     QUIET_MS = 50,
     BUSY_MS = 1000,
-    RETRY_MS = 1000,       /* after a search that some leader did not answer */
-    BYTES_PER_MS = 1000,   /* the pace of searches over many waiters */
-    CYCLE_TEXT_BYTES = 900 /* and one step more */
+    RETRY_MS = 1000, /* the pause after a search that some leader did not reply to */
+    /* A search is followed by a pause of 1 ms for each this many bytes of replies, which limits the traffic when there
+     * are many waiters. */
+    BYTES_PER_MS = 1000,
+    /* No further step is appended to the description of a cycle once it has this length. */
+    CYCLE_TEXT_BYTES = 900
 };
 
 struct deadlock_search {
     struct gather g;
-    uint64_t key; /* of the owners' hashes: another one each time, so that no names collide for ever */
+    /* The key with which owner names are hashed. Each search uses a new one, so that a collision does not persist. */
+    uint64_t key;
+    /* The total size of the replies so far. */
     uint64_t bytes;
+    /* True if some group's waiters are missing from the graph. */
     bool partial;
     struct deadlock_graph *graph;
     struct wait_step *steps;
     uint32_t n_steps;
-    struct buf *step_replies; /* of each step; NULL: the groups are still asked who waits */
+    /* The reply to the second query for each step. NULL during the first phase, while the graph is being collected. */
+    struct buf *step_replies;
 };
 
 static void search_fini(struct gather *g)
@@ -50,6 +58,8 @@ static void search_fini(struct gather *g)
     free(s->steps);
 }
 
+/* Ends the current search and sets the earliest time for the next one. `again` requests another search even if no new
+ * waiter arrives. */
 static void search_end(struct node *n, bool again)
 {
     struct deadlocks *d = &locks_here(n)->deadlocks;
@@ -78,8 +88,8 @@ static slice_t bulk_of(slice_t reply)
     return resp_next(&r, &v) && v.type == RT_BULK ? v.str : SLICE_NONE;
 }
 
-/* "a waits r held by b, b waits s behind c, c waits t held by a"; false: some step is over, or names were taken for
- * each other. */
+/* Describes the cycle as "a waits r held by b, b waits s behind c, c waits t held by a". Returns false if the cycle is
+ * not confirmed: a step no longer exists, or two owner names had the same hash. */
 static bool cycle_text(const struct deadlock_search *s, struct buf *text)
 {
     slice_t last = SLICE_NONE;
@@ -109,7 +119,7 @@ static void abort_victim(struct node *n, struct deadlock_search *s)
     search_end(n, true);
 }
 
-/* All groups have answered: the steps of a cycle are asked about again. */
+/* Searches the graph once all groups have replied. If there is a cycle, sends a query for each step to confirm it. */
 static void find_cycle(struct node *n, struct deadlock_search *s)
 {
     s->n_steps = deadlock_graph_find_cycle(s->graph, &s->steps);
@@ -152,7 +162,7 @@ static void take(struct node *n, struct gather *g, uint32_t number, slice_t resu
     if (s->step_replies != NULL) {
         buf_append_slice(&s->step_replies[number], said);
     } else if (said.len == 0 || !deadlock_graph_add(s->graph, number, said, &next)) {
-        s->partial = true; /* of an older program */
+        s->partial = true; /* e.g. the leader runs a release without this query */
     } else if (next != 0) {
         query_group(n, s, number, next);
     }
@@ -187,8 +197,8 @@ static void search_begin(struct node *n)
     gather_go(n, &s->g);
 }
 
-/* Has somebody begun to wait in a group that is led here, since the last search? *calm: not just now. *waits_here:
- * somebody does at all. */
+/* Returns true if a request has begun to wait, since the last search, in a group that this node leads. Sets *quiet if
+ * all such changes are at least QUIET_MS old, and *waits_here if those groups have any waiters at all. */
 static bool waits_are_new(struct node *n, bool *calm, bool *waits_here)
 {
     bool any = false;
@@ -206,6 +216,7 @@ static bool waits_are_new(struct node *n, bool *calm, bool *waits_here)
     return any;
 }
 
+/* Records the current waiters of the groups that this node leads as searched, so that waits_are_new() ignores them. */
 static void note_waits(struct node *n)
 {
     for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -226,7 +237,9 @@ void deadlocks_duty(struct node *n)
     }
     bool calm, waits_here, any = waits_are_new(n, &calm, &waits_here);
     d->since_ms = !any ? 0 : d->since_ms != 0 ? d->since_ms : n->now_ms;
-    d->again = d->again && waits_here; /* a group that has no leader for long is not asked after when nobody waits */
+    /* Without local waiters an incomplete search is not repeated, so that a group without a leader is not polled
+     * forever. */
+    d->again = d->again && waits_here;
     if (d->again || (any && (calm || n->now_ms >= d->since_ms + BUSY_MS))) {
         note_waits(n);
         search_begin(n);

@@ -1,4 +1,4 @@
-/* Deadlocks whose cycle crosses groups (docs/internals/locks.md, "Deadlocks"). */
+/* Detection of deadlocks whose cycle spans several groups (docs/internals/locks.md, "Deadlocks"). */
 #ifndef SYN_NODES_LOCK_MANAGER_DEADLOCK_SEARCH_H
 #define SYN_NODES_LOCK_MANAGER_DEADLOCK_SEARCH_H
 
@@ -8,15 +8,17 @@
 struct node;
 struct deadlock_search;
 
+/* A node's state for scheduling deadlock searches. It runs at most one at a time. */
 struct deadlocks {
-    struct deadlock_search *search; /* under way; NULL: none */
-    uint64_t search_no;             /* of the newest search */
-    uint64_t next_ms;               /* when there may be another one */
-    uint64_t since_ms;              /* when a wait began that no search has seen; 0: there is none */
-    bool again;                     /* the last one could not see everything, or found something */
+    struct deadlock_search *search; /* the search in progress, or NULL */
+    uint64_t search_no;             /* the number of searches started */
+    uint64_t next_ms;               /* the earliest time for the next search */
+    uint64_t since_ms;              /* when a wait that no search has covered was first noticed, or 0 */
+    bool again;                     /* the last search was incomplete or found a cycle, so another is due */
 };
 
-/* Every housekeeping: looks for a cycle if somebody has begun to wait in a group that is led here. */
+/* Starts a search if a request has begun to wait in a group that this node leads, or if the last search must be
+ * repeated. Called about ten times a second. */
 void deadlocks_duty(struct node *n);
 
 #endif

@@ -1,5 +1,5 @@
-/* What a node keeps for the locks beside their machine (machine/lock_sm.h), and the small requests it sends for its
- * clients. */
+/* The lock service's state outside the replicated state machine (machine/lock_sm.h), and the functions that its files
+ * share, including the internal requests that a node sends on behalf of its clients. */
 #ifndef SYN_NODES_LOCK_MANAGER_GROUP_LOCKS_H
 #define SYN_NODES_LOCK_MANAGER_GROUP_LOCKS_H
 
@@ -11,78 +11,120 @@
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/node_state.h"
 
+/* The lock service's unreplicated state for one group. */
 struct group_locks {
-    struct leader_entry due;   /* LOCK_OP_DUE, or ANEW */
-    bool restart_ttls;         /* nobody could renew for a while: TTLs are to run in full again before anything ends */
-    uint64_t waiting_check_ms; /* when to ask next whose requests wait here */
-    uint64_t waits_searched,
-        waits_term;            /* what lock_sm_waits said when deadlocks were looked for last, and our term then */
-    struct lock_sm_stats past; /* counted by replicas that have ended here: what a node counts never falls */
-    struct lock_sm_stats seen; /* as counted when locks_count last looked */
+    struct leader_entry due; /* the leader's pending LOCK_OP_DUE or LOCK_OP_RESTART_TTLS */
+    /* True if clients could not renew for a while, so that all TTLs must restart before anything expires. */
+    bool restart_ttls;
+    /* When locks_waiting_duty() next checks which nodes have waiters in this group. */
+    uint64_t waiting_check_ms;
+    /* The value of lock_sm_waits() and the group's term when the last deadlock search began. */
+    uint64_t waits_searched, waits_term;
+    /* The counters of this node's earlier replicas of the group, kept so that the node's counters never decrease. */
+    struct lock_sm_stats past;
+    /* The counters at the last call of locks_count(). */
+    struct lock_sm_stats seen;
 };
 
+/* The lock service's unreplicated state for the whole node. */
 struct node_locks {
+    /* The results and events of applied entries that have not been sent yet. */
     struct lock_out out;
-    struct lock_sm_stats counted; /* by the groups' machines while this node led */
-    uint32_t observed_events;     /* of out */
-    struct buf owner;             /* scratch: the name of one that its request leaves out */
+    /* What the state machines counted while this node led their groups. */
+    struct lock_sm_stats counted;
+    /* How many events of `out` have been passed to the observer. */
+    uint32_t observed_events;
+    /* Scratch space for the default owner name of a request that gives no OWNER. */
+    struct buf owner;
     struct deadlocks deadlocks;
-    struct outbox_state ends; /* of sessions, to the groups that hold something of them */
+    /* Delivers the end of each session to the other groups that it is attached to. */
+    struct outbox_state ends;
 };
 
-extern const struct view LOCK_VIEW; /* doors/lock_console.c, as the next */
+/* The web console's view of the locks (doors/lock_console.c). */
+extern const struct view LOCK_VIEW;
+/* Adds the events in `out` to the node's live trace (doors/lock_console.c). */
 void locks_trace(struct node *n, const struct node_group *g, const struct lock_out *out);
-const char *lock_event_name(enum lock_event_kind kind); /* doors/watch.c */
-extern const struct txn_ops LOCK_TXN_OPS;               /* lock_txn_ops.c */
+/* Returns the name of an event, such as "granted", as a static string (doors/watch.c). */
+const char *lock_event_name(enum lock_event_kind kind);
+/* The lock service's hooks for transactions (lock_txn_ops.c). */
+extern const struct txn_ops LOCK_TXN_OPS;
 
-extern const struct script_command lock_callables[]; /* doors/script_locks.c */
+/* The lock commands that scripts can call, terminated by a NULL name (doors/script_locks.c). */
+extern const struct script_command lock_callables[];
+/* Returns the group's lock state machine, or NULL if this node has no replica of the group. */
 static inline struct lock_sm *lock_machine(const struct node_group *g)
 {
     return g->machine[SERVICE_LOCKS];
 }
+/* Returns the lock service's unreplicated state for the group. */
 static inline struct group_locks *group_locks(const struct node_group *g)
 {
     return g->priv[SERVICE_LOCKS];
 }
+/* Returns the lock service's unreplicated state for the node. */
 static inline struct node_locks *locks_here(const struct node *n)
 {
     return n->priv[SERVICE_LOCKS];
 }
 
-struct lock_out *locks_out(struct node *n); /* where applying puts what it has to say */
-/* Of a group, also when it has no replica here any more. */
+/* Returns the buffer that collects results and events while entries are applied. Events are collected only if a trace,
+ * a LOCK.WATCH client or an observer needs them. */
+struct lock_out *locks_out(struct node *n);
+/* Sets *out to the group's lock statistics. If this node no longer has a replica of the group, the gauges are zero and
+ * the counters keep their last values. */
 void lock_counts(const struct node *n, const struct node_group *g, struct lock_sm_stats *out);
-void locks_count(struct node *n, struct node_group *g, bool ours); /* service.collect_stats */
+/* Implements service.collect_stats: adds the increase of the group's counters since the previous call to this node's
+ * totals if `ours` is true. */
+void locks_count(struct node *n, struct node_group *g, bool ours);
 
 /* lock_propose_due.c */
-void locks_propose_due(struct node *n, struct node_group *g); /* leader, at a turn's end */
+/* Proposes the entry that expires locks, waits and sessions, or that restarts all TTLs, if one is due. The leader calls
+ * it at the end of a turn. */
+void locks_propose_due(struct node *n, struct node_group *g);
 
 /* sessions.c */
-/* The group does not know the request's session yet. False: it names none. */
+/* Attaches the session that `r` names to the request's group, which does not know it yet, and then resends `r`. Returns
+ * false if `r` names no session. */
 bool route_attach(struct node *n, struct request *r);
-void route_attach_session(struct node *n, const struct request *r, uint64_t session); /* r is sent again afterwards */
-void route_cancel_waiter(struct node *n, const struct request *r,
-                         request_done_fn done); /* done: whether it waited; its arg is r's number */
-void locks_session_duty(struct node *n,
-                        struct node_group *g); /* group 0's leader: ended sessions to the other groups */
-void route_internal(struct node *n, uint32_t group, struct lock_op *op); /* nobody waits for the answer */
-/* The same, answered through done, which finds arg and arg2 in its request. */
+/* Attaches `session` to the group of `r`, and then resends `r`. If the session cannot be attached, `r` fails with that
+ * error. */
+void route_attach_session(struct node *n, const struct request *r, uint64_t session);
+/* Sends a CANCEL for the waiting request `r`. `done` receives the reply, which says whether `r` was still waiting. The
+ * `arg` of the CANCEL request is the sequence number of `r`. */
+void route_cancel_waiter(struct node *n, const struct request *r, request_done_fn done);
+/* On the leader of group 0, periodically tells the other groups to drop the sessions that have ended. */
+void locks_session_duty(struct node *n, struct node_group *g);
+/* Sends `op` to a group and ignores the reply. It fills in op->req and op->low. */
+void route_internal(struct node *n, uint32_t group, struct lock_op *op);
+/* Sends `op` to a group and passes the reply to `done`, which finds `arg` and `arg2` in its request. It fills in
+ * op->req and op->low. */
 void route_lock_op(struct node *n, uint32_t group, struct lock_op *op, request_done_fn done, uint64_t arg,
                    uint64_t arg2);
+/* Removes the waiters of `origin`, a node process that has restarted or has long been unreachable, from the groups that
+ * this node leads. Does nothing under PBFT. */
 void route_origin_gone(struct node *n, uint64_t origin);
-void locks_waiting_duty(struct node *n,
-                        struct node_group *g); /* leader: requests of nodes that are gone wait no more */
+/* On the leader, periodically removes the waiters of node processes that are gone. Under PBFT a node removes only the
+ * waiters of its own earlier processes, and sends heartbeats for its current ones. */
+void locks_waiting_duty(struct node *n, struct node_group *g);
+/* Asks `group` to refuse the waiting request `victim` with DEADLOCK. `cycle` is the text of the error. */
 void route_victim(struct node *n, uint32_t group, struct request_id victim, slice_t cycle);
 
-/* lock_manager/lock_inspect.c */
+/* lock_inspect.c */
+/* Implements service.inspect: adds a row to `out` for each lock holder and each session. */
 void locks_inspect(const struct node *n, struct inspection *out);
 
-/* lock_manager/lock_reseed.c */
+/* lock_reseed.c */
+/* Implements service.reseed: removes the group's waiters, and drops the sessions that group 0 no longer has. */
 void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* doors/watch.c */
+/* Pushes the events in `out` to the clients that watch their resources (LOCK.WATCH). */
 void doors_lock_events(struct node *n, struct node_group *g, const struct lock_out *out);
+/* Returns true if any client of this node has a LOCK.WATCH subscription. */
 bool doors_want_events(const struct node *n);
-void doors_group_ended(struct node *n, struct node_group *g); /* no events of it come here any more */
+/* Cancels the subscriptions to resources of `g`, whose replica has left this node, and pushes "moved" to their
+ * clients. */
+void doors_group_ended(struct node *n, struct node_group *g);
 
 #endif

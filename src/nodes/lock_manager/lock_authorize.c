@@ -1,9 +1,10 @@
-/* What a node may ask of the locks where replicas may lie. A lying one can then do what one of its clients could, and
- * no more.
+/* Decides which lock operations a node may submit under PBFT. A Byzantine node can then do only what one of its clients
+ * could do.
  *
- * Each request bears the origin of the node that asks, so nobody answers, withdraws or repeats another node's. What
- * leaders say under Raft because they are believed is refused, but for DUE: it ends only what the state itself says is
- * over. Every replica comes to the same answer, since it looks at the operation alone. */
+ * Each request carries the origin of the node that submitted it, so no node can cancel or repeat another node's request
+ * or obtain its reply. Operations that a trusted leader issues under Raft are refused. The exception is DUE, which
+ * expires only what the replicated state shows to be expired. All replicas reach the same decision, because it depends
+ * only on the operation. */
 #include "nodes/lock_manager/lock_authorize.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -11,7 +12,8 @@
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/limits.h"
 
-enum { BARE_BYTES = 5 }; /* the kind, and a mask that names no field */
+/* The encoded size of an operation without fields: its kind and an empty field mask. */
+enum { BARE_BYTES = 5 };
 
 static const uint8_t KINDS[LOCK_OP_MAX] = {
     [LOCK_OP_ACQUIRE] = LOCK_ALLOW_CLIENT,
@@ -39,7 +41,8 @@ enum lock_authorization locks_authorization_of(uint32_t kind)
     return kind < LOCK_OP_MAX ? (enum lock_authorization)KINDS[kind] : LOCK_ALLOW_UNSET;
 }
 
-/* Doors refuse longer names of sessions, and so do snapshots. */
+/* Returns false if the operation creates a session with too long a name. Command handlers refuse such a name, and a
+ * snapshot that contained it could not be loaded. */
 static bool within_door_limits(const struct lock_op *op)
 {
     return op->kind != LOCK_OP_SESSION_CREATE || op->owner.len <= LIMIT_SESSION_NAME_BYTES;

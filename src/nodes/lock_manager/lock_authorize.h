@@ -1,4 +1,4 @@
-/* What a node may ask of the locks where replicas may lie (docs/internals/locks.md, "Where replicas may lie"). */
+/* Decides which lock operations a node may submit under PBFT, where nodes are not trusted (docs/internals/locks.md). */
 #ifndef SYN_NODES_LOCK_MANAGER_LOCK_AUTHORIZE_H
 #define SYN_NODES_LOCK_MANAGER_LOCK_AUTHORIZE_H
 
@@ -7,20 +7,22 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Of each kind of operation. A kind that the table leaves out is asked for by nobody, and test_may_ask says so. */
+/* The condition under which a node may submit a kind of operation. A kind that is missing from the table in
+ * lock_authorize.c is always refused, and tests/locks/test_lock_authorize.c reports the omission. */
 enum lock_authorization {
     LOCK_ALLOW_UNSET,
-    LOCK_ALLOW_NOBODY,      /* what only a leader says, or one group to another */
-    LOCK_ALLOW_CLIENT,      /* what its clients may ask for, or what is about nobody else */
-    LOCK_ALLOW_OWN_ORIGIN,  /* about a request of its present life */
-    LOCK_ALLOW_PAST_ORIGIN, /* about an earlier life of its own */
-    LOCK_ALLOW_EMPTY,       /* with nothing in it: the replicated state says what follows */
+    LOCK_ALLOW_NOBODY,      /* never: only a Raft leader or another group issues it */
+    LOCK_ALLOW_CLIENT,      /* any node: a client could request it, or it affects no other node */
+    LOCK_ALLOW_OWN_ORIGIN,  /* only about a request of the node's current process */
+    LOCK_ALLOW_PAST_ORIGIN, /* only about an earlier process of the same node */
+    LOCK_ALLOW_EMPTY,       /* only without fields: the replicated state determines the effect */
 };
+/* Returns the condition for `kind`, an enum lock_op_kind, or LOCK_ALLOW_UNSET if the kind is unknown. */
 enum lock_authorization locks_authorization_of(uint32_t kind);
 
-/* op: an operation as the log has it, asked for by the node whose present life is `origin`
- * (base_node/routing/request_origin.h). What cluster version `rules` does not have is refused, as an older program
- * refuses what it cannot decode. */
+/* Returns true if the encoded operation `op` may be applied. `origin` identifies the current process of the node that
+ * submitted it (base_node/routing/request_origin.h). An operation with fields that `cluster_version` lacks is refused,
+ * just as an older release refuses what it cannot decode. */
 bool locks_authorize(slice_t op, uint64_t origin, uint32_t cluster_version);
 
 #endif

@@ -1,4 +1,4 @@
-/* Locks and sessions for `synaxis inspect`. */
+/* Lists locks and sessions for `synaxis inspect`. */
 #include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"
@@ -42,7 +42,8 @@ void locks_inspect(const struct node *n, struct inspection *out)
             lock_sm_held(lock_machine(g), put_lock, &(struct rows){out, i});
         }
     }
-    if (n->groups[0].hosted) { /* sessions are its own; other groups only know which they hold something of */
+    /* Group 0 owns the sessions. The other groups know only those that are attached to them. */
+    if (n->groups[0].hosted) {
         lock_sm_sessions(lock_machine(&n->groups[0]), put_session, &(struct rows){out, 0});
     }
 }

@@ -1,8 +1,10 @@
-/* What the leader of a group does for its locks by itself: it says when something is due (K5). */
+/* Lets a group's leader propose the entries that expire locks, waits and sessions. After a leader change all TTLs
+ * restart first, so that nothing expires early (locks.md, K5). */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/group_locks.h"
 
-/* What is to be said about the locks' time, if anything. */
+/* Appends the operation that is due, RESTART_TTLS or DUE, to `op`. Returns false if there is none. Under cluster
+ * version 1 the leader restarts TTLs in its own replica only, and DUE lists the items that expire. */
 static bool due_op(struct node *n, struct node_group *g, struct buf *op)
 {
     uint64_t now = group_duty_now(n, g);
@@ -25,7 +27,7 @@ static bool due_op(struct node *n, struct node_group *g, struct buf *op)
     return true;
 }
 
-/* Behind everything else that this turn brought. */
+/* The entry follows all requests that arrived in this turn, so a renewal that arrived in time precedes the expiry. */
 void locks_propose_due(struct node *n, struct node_group *g)
 {
     struct leader_entry *due = &group_locks(g)->due;

@@ -1,10 +1,11 @@
-/* Locks and sessions of a cluster that goes on from a backup: who held a lock holds it still, for its time to live from
- * the start on. But what ended in group 0 since this group's moment ends here, too, and nobody waits any more: who did
- * was a client of the old cluster. */
+/* Prepares locks and sessions for a cluster that is restored from a backup. Holders keep their locks, with a full TTL
+ * from the start of the new cluster. All waiters are removed, because they were clients of the old cluster. Groups are
+ * saved at different moments, so each group also drops the sessions that group 0 no longer has. */
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/lock_manager/group_locks.h"
 
+/* A list of origin or session IDs (u64 each, in `v`). `sessions` is the state machine of group 0. */
 struct ids {
     struct buf v;
     const struct lock_sm *sessions;
@@ -24,6 +25,7 @@ static void collect_ended(void *arg, const struct lock_session *s)
     }
 }
 
+/* Applies one ORIGIN_GONE or SESSION_DROP operation for each collected ID, and empties the list. */
 static void apply_each(struct node *n, struct node_group *g, struct ids *ids, enum lock_op_kind kind)
 {
     struct buf op = {0};

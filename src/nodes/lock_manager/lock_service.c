@@ -1,4 +1,4 @@
-/* The locks as a service of the node (service.h): their machine, and what the leader answers. */
+/* Connects the lock state machine to the node by implementing the hooks of struct service (service.h). */
 #include "nodes/lock_manager/group_locks.h"
 
 #include "nodes/base_node/links.h"
@@ -107,7 +107,7 @@ static const struct machine_ops MACHINE = {
 
 /* --- counts */
 
-/* What a replica has, which one that was removed has no more. */
+/* Zeroes the gauges, which describe a replica's current contents, and keeps the cumulative counters. */
 static void has_nothing(struct lock_sm_stats *s)
 {
     s->held_shared = s->held_exclusive = s->resources = s->waiters = s->sessions = s->bytes = 0;
@@ -165,8 +165,7 @@ static void leader_changed(struct node *n, struct node_group *g)
     group_locks(g)->due = (struct leader_entry){0};
 }
 
-/* Nobody could renew for a while: locks and sessions have their TTL in full. Under PBFT locks_view_changed does this.
- */
+/* Under PBFT the flag stays clear, because locks_view_changed() restarts the TTLs on every replica. */
 void locks_restart_ttls(struct node *n, struct node_group *g)
 {
     group_locks(g)->restart_ttls = !consensus_is_bft(n->opt.protocol);
@@ -262,7 +261,8 @@ bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_
 
 /* --- requests */
 
-/* HERE gives no room, but saves the places of this node's clients for a few bytes. */
+/* A heartbeat frees no space, but a nearly full disk accepts it too: it takes only a few bytes, and without it this
+ * node's clients would lose their positions in the wait queues. */
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;

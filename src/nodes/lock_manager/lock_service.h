@@ -11,7 +11,7 @@ void locks_restart_ttls(struct node *n, struct node_group *g);
 /* Under PBFT, gives all locks and sessions in the replicated state their full TTL again. */
 void locks_view_changed(struct node_group *g);
 
-/* Passes the lock events of the entry at `index` to the observer's put_out, which must be set. */
+/* Passes the lock events of the entry at `index` to the observer's on_output, which must be set. */
 void locks_report_events(struct node *n, struct node_group *g, uint64_t index);
 
 /* Cancels the request at the leader if it may be waiting for a lock there. */

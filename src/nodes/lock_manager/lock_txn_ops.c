@@ -1,4 +1,4 @@
-/* What a transaction does to locks (service.h, machine/lock_txn.c). */
+/* Implements the lock service's transaction hooks (struct txn_ops in service.h) on top of machine/lock_txn.c. */
 #include "nodes/lock_manager/group_locks.h"
 
 #include "nodes/lock_manager/lock_authorize.h"
@@ -10,8 +10,8 @@ static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
     return true;
 }
 
-/* A proof of a lock's key covers the number of its own request, so nobody can put what he has seen of others into a
- * transaction of his. */
+/* The signature of an operation with a KEY covers its request ID, so a node cannot replay another node's signed
+ * operation in a transaction of its own. */
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     return lock_txn_authorize(e->op, locks_authorize, e->origin, g->cluster_version);

@@ -1,6 +1,8 @@
-/* See orphaned_grant.h. What was granted is released again as soon as the answer comes here; a request that still waits
- * leaves its queue. When it did not wait any more it was granted just now: then its number is asked about again, and
- * the answer comes from memory. */
+/* Releases locks that were granted to a client that has disconnected (orphaned_grant.h).
+ *
+ * A grant is released as soon as its reply reaches this node, and a request that is still waiting is cancelled. If the
+ * CANCEL finds no waiter, the lock may just have been granted. The request is then resent under the same ID to fetch
+ * the remembered reply. */
 #include "nodes/lock_manager/orphaned_grant.h"
 
 #include "communication/resp.h"
@@ -23,6 +25,7 @@ static void release(struct node *n, uint32_t group, slice_t grant)
     route_internal(n, group, &op);
 }
 
+/* Releases every lock in the reply to an abandoned request: one map for ACQUIRE, or an array of maps for ACQUIREALL. */
 static void done_orphaned(struct node *n, struct request *r, struct reply a)
 {
     struct reader rd = reader_of(a.bytes);
@@ -43,6 +46,8 @@ static void done_orphaned(struct node *n, struct request *r, struct reply a)
     }
 }
 
+/* Handles the reply to the CANCEL. A reply of 0 means that the request was not waiting, so it is resent to learn
+ * whether it was granted. */
 static void done_cancelled(struct node *n, struct request *cancel, struct reply a)
 {
     struct reader rd = reader_of(a.bytes);
@@ -64,7 +69,7 @@ bool orphaned_grant_release(struct node *n, struct request *r)
         return false;
     }
     if (r->state == REQUEST_PARKED && r->uncertain == 0) {
-        request_drop(n, r->seq); /* never sent to a log */
+        request_drop(n, r->seq); /* The request has never reached a log. */
         return true;
     }
     r->done = done_orphaned;

@@ -1,5 +1,5 @@
-/* Locks that were granted to a client that had gone by then. Nobody knows their lock_id, and their owner, who asks
- * again, would have them twice. */
+/* Releases locks that are granted after their client has disconnected. No client knows the lock_id of such a grant, and
+ * an owner that retried the request would hold the lock twice. */
 #ifndef SYN_NODES_LOCK_MANAGER_ORPHANED_GRANT_H
 #define SYN_NODES_LOCK_MANAGER_ORPHANED_GRANT_H
 
@@ -8,8 +8,11 @@
 struct node;
 struct request;
 
-/* The client of r is gone. True: r asked for a lock and is taken care of; it may have been freed. Not with an IDEM id:
- * who has one asks again under it, and is given the answer. */
+/* Handles a request whose client has disconnected. If `r` is an ACQUIRE, cancels it or arranges to release its grant,
+ * and returns true; `r` may then have been freed.
+ *
+ * Returns false for any other request. It also does so for an ACQUIRE with an IDEM id, whose client can retry and
+ * receive the same grant, and for one with a KEY, which cannot be released without the secret. */
 bool orphaned_grant_release(struct node *n, struct request *r);
 
 #endif

@@ -1,9 +1,9 @@
-/* The session that a connection's own locks live by (CONNECTION): this node keeps it alive for as long as the
- * connection is open.
+/* Manages the implicit session of locks that are acquired with the CONNECTION option. This node keeps the session alive
+ * for as long as the connection is open.
  *
- * Invariant: D10 when its locks may have gone to others the connection ends. A RESP2 client cannot be told otherwise,
- * and one that is not told goes on as if it held them. That is so once the session has ended, or once nothing was heard
- * of it for as long as it lives. */
+ * The connection is closed as soon as its locks may have been granted to other clients: when the session has ended, or
+ * when no keepalive has been confirmed for a whole TTL. There is no other way to notify a RESP2 client, and a client
+ * that is not notified would continue as if it held the locks. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "communication/resp.h"
@@ -15,6 +15,7 @@ static struct conn_session *session_of(const struct conn *c)
     return &lock_conn(c)->session;
 }
 
+/* Closes a connection whose session has ended or may have expired. */
 static void lost(struct node *n, struct conn *c)
 {
     node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED),
@@ -26,7 +27,7 @@ static void lost(struct node *n, struct conn *c)
                 "this node was cut off from the cluster for 10 s, so the CONNECTION locks of this connection have "
                 "ended: connect again and take them anew");
     if (waits) {
-        conn_close_now(n, c); /* not behind the answer to a command that may take minutes */
+        conn_close_now(n, c); /* Do not wait for pending commands, which may block for minutes. */
     }
 }
 
@@ -61,7 +62,8 @@ static void end_session(struct node *n, uint64_t session)
     route_internal(n, 0, &op);
 }
 
-/* The answer of an internal SESSION_CREATE for a connection's own locks. */
+/* Handles the reply to the SESSION_CREATE that conn_session_request() sent, and resumes the connection. If the
+ * connection has closed in the meantime, ends the new session. */
 static void done_conn_session(struct node *n, struct request *r, struct reply a)
 {
     struct conn *c = conn_find(n, r->arg);

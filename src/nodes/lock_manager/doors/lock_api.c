@@ -1,4 +1,5 @@
-/* What clients may ask of the lock manager. */
+/* Registers the lock service's commands, HTTP routes, metrics and connection hooks with the client-facing layer
+ * (doors/service_api.h). */
 #include "nodes/lock_manager/doors/lock_door.h"
 
 static const struct command_table *const COMMANDS[] = {&cmd_lock_rows, &cmd_lock_query_rows, NULL};

@@ -1,4 +1,4 @@
-/* The locks in a console: those of the groups that this node leads, and what happens to them. */
+/* Supplies the web console with the locks of the groups that this node leads, and with a live trace of lock events. */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/lock_manager/group_locks.h"
 
@@ -24,6 +24,7 @@ static void put_locks(struct node *n, struct buf *b)
     buf_fini(&s.graph);
 }
 
+/* Finishes the view after the parts from all nodes have been merged. */
 static void joined(struct node *n, struct json_merge *all)
 {
     json_merge_sort(all, "resources", VIEW_ROWS);
@@ -33,7 +34,8 @@ static void joined(struct node *n, struct json_merge *all)
 const struct view LOCK_VIEW = {
     .name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .after_join = joined};
 
-/* What stands before `word` in the text; the text goes on behind it. Without the word that is all of it. */
+/* Returns the part of *text before the first `separator`, and advances *text past the separator. If there is none,
+ * returns all of *text and leaves it empty. */
 static slice_t part_before(slice_t *text, slice_t word)
 {
     const uint8_t *at = memmem(text->ptr, text->len, word.ptr, word.len);
@@ -43,8 +45,9 @@ static slice_t part_before(slice_t *text, slice_t word)
     return part;
 }
 
-/* "a waits x held by b, b waits y behind a": each edge as the view's graph has it. Text is what groups tell each other
- * of a cycle; names with these words in them come apart in the wrong place, and are still JSON. */
+/* Converts the description of a deadlock, such as "a waits x held by b, b waits y behind a", into JSON edges like those
+ * of the view's graph. It parses text because that is the form in which groups exchange cycles. A name that contains
+ * one of the separators is split in the wrong place, but the output is still valid JSON. */
 static void put_cycle(struct buf *b, slice_t cycle)
 {
     buf_append_str(b, ",\"cycle\":[");
@@ -71,7 +74,8 @@ void locks_trace(struct node *n, const struct node_group *g, const struct lock_o
 {
     for (uint32_t i = 0; i < out->n_events; i++) {
         const struct lock_event *e = &out->events[i];
-        struct buf *b = e->kind != LOCK_EV_CONTENDED ? trace_begin(n, "lock", g) : NULL; /* WAITS says it of each */
+        /* LOCK_EV_CONTENDED is skipped, because LOCK_EV_WAITS already reports each waiter. */
+        struct buf *b = e->kind != LOCK_EV_CONTENDED ? trace_begin(n, "lock", g) : NULL;
         if (b == NULL) {
             continue;
         }

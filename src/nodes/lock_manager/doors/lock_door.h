@@ -1,4 +1,4 @@
-/* Inside the locks' doors. */
+/* Declarations shared by the lock service's door, which is the layer that serves its RESP commands and HTTP routes. */
 #ifndef SYN_NODES_DOORS_LOCK_DOOR_H
 #define SYN_NODES_DOORS_LOCK_DOOR_H
 
@@ -6,35 +6,45 @@
 #include "nodes/lock_manager/group_locks.h"
 #include "utils/hash_ring.h"
 
+/* The lock service's interface to clients (lock_api.c), and the tables of routes and commands that it lists. */
 extern const struct service_api lock_api;
 extern const struct route_table http_lock_routes;
 extern const struct command_table cmd_lock_rows, cmd_lock_query_rows;
 
-/* What is kept of clients: watches by resource. */
+/* The door's state for the whole node: the LOCK.WATCH subscriptions, by resource name. */
 struct lock_doors {
     struct map watches;
     uint64_t n_watches;
 };
+/* Returns the door's state for the node. */
 static inline struct lock_doors *lock_doors(const struct node *n)
 {
     return n->doors->priv[SERVICE_LOCKS];
 }
 
-/* ... and of a connection. */
+/* The door's state for one connection. */
 struct lock_conn {
+    /* The connection's LOCK.WATCH subscriptions. */
     struct list watches;
-    struct conn_session { /* for locks taken with CONNECTION (conn_session.c) */
-        uint64_t id;      /* 0: none yet */
+    /* The implicit session of locks that are acquired with CONNECTION (conn_session.c). */
+    struct conn_session {
+        uint64_t id; /* 0 until the session has been created */
+        /* `requested` is set once SESSION_CREATE has been sent. If that fails, it is cleared, and `failed` is set until
+         * a command has reported the failure. */
         bool asked, failed;
+        /* When the next keepalive is due. */
         uint64_t renew_ms;
-        uint64_t valid_until_ms; /* until then nobody else can have its locks */
+        /* Until this time the session cannot have expired, so no other client can have been granted its locks. */
+        uint64_t valid_until_ms;
     } session;
 };
+/* Returns the door's state for the connection. */
 static inline struct lock_conn *lock_conn(const struct conn *c)
 {
     return c->priv[SERVICE_LOCKS];
 }
 
+/* Returns the group that stores the lock on `resource`. */
 static inline uint32_t lock_home(const struct node *n, slice_t resource)
 {
     struct group_span of = node_groups_of(n, SERVICE_LOCKS);
@@ -46,27 +56,41 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
 bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
 
 /* lock_unblock.c */
+/* Implements CLIENT UNBLOCK for the command in reply slot `slot` of `c`. Returns false if that command is not waiting
+ * for a lock. With UNBLOCK_PROBE it changes nothing. */
 bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
 /* conn_session.c */
-void conn_session_request(struct node *n, struct conn *c); /* the connection is resumed when it is there */
+/* Creates the connection's session, unless that is already under way. The connection is resumed when the reply arrives,
+ * which may be before this function returns. */
+void conn_session_request(struct node *n, struct conn *c);
+/* Sends a keepalive for the connection's session if one is due. Closes the connection if the session may have
+ * expired. */
 void conn_session_timers(struct node *n, struct conn *c);
+/* Ends the session of a connection that has closed, which releases its CONNECTION locks. */
 void conn_session_closed(struct node *n, struct conn *c);
 
 /* cmd_walk.c */
-/* Asks group after group, beginning with q's cursor, and fills the call's reply place with their answers as one (LIST
- * until its count is full). only >= 0: that group alone. q->match is copied. */
+/* Runs `q` on one group after another, starting at its cursor, and merges the results into the call's reply. LOCK.LIST
+ * stops when it has `count` rows. If `only` is not negative, only that group is queried. q->match is copied. */
 void call_walk(struct call *c, const struct lock_query *q, int64_t only);
 
 /* watch.c */
+/* Subscribes the connection to the events of the resource `name`, unless it is subscribed already. Copies the name. */
 void watch_add(struct node *n, struct conn *c, slice_t name);
+/* Cancels the connection's subscription to `name`. Returns false if there was none. */
 bool watch_remove(struct node *n, struct conn *c, slice_t name);
+/* Cancels all LOCK.WATCH subscriptions of the connection. */
 void watch_drop_all(struct node *n, struct conn *c);
 
-void lock_error_fields(struct buf *body, enum error_word word, slice_t text); /* http_lock.c */
+/* Adds the field "cycle" to the JSON body of an HTTP error if the error is DEADLOCK (http_lock.c). `text` is the
+ * error's message. */
+void lock_error_fields(struct buf *body, enum error_word word, slice_t text);
 
 /* lock_metrics.c */
+/* Appends the "Locks" section of INFO to `b`. */
 void lock_info(struct node *n, struct buf *b);
+/* Updates the lock metrics in n->metrics before they are exported. `out` is not used. */
 void lock_metrics(struct node *n, struct buf *out);
 
 #endif

@@ -1,5 +1,5 @@
-/* What INFO and /metrics say of locks. INFO: sums over the groups replicated here; /metrics: over those that this node
- * leads, so that a sum over all nodes has each lock once. */
+/* Reports lock statistics for INFO and /metrics. INFO sums over all groups that have a replica on this node. /metrics
+ * sums over the groups that this node leads, so that a sum over all nodes counts each lock once. */
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/state_machine/counts.h"
 

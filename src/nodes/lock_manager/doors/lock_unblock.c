@@ -1,10 +1,14 @@
-/* CLIENT UNBLOCK of a client that waits for a lock. The log decides: the request is withdrawn there and then asked
- * about once more. What was granted just before is its client's, as if nothing had been said; else the machine
- * remembers that the request was withdrawn (lock_withdraw), and the client is told. */
+/* Implements CLIENT UNBLOCK for a client that waits for a lock.
+ *
+ * The order of the log decides the race with a grant. The node sends a CANCEL, and then sends the original request
+ * again to learn its outcome. If the lock was granted just before, the client receives the grant as usual. Otherwise
+ * the state machine remembers that the request was withdrawn (lock_withdraw), and the client receives an error. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/errors.h"
 
+/* Completes a request after CLIENT UNBLOCK ... ERROR. If it was withdrawn, the client receives Redis' UNBLOCKED
+ * error. */
 static void done_unblocked(struct node *n, struct request *r, struct reply a)
 {
     enum error_word word;
@@ -12,6 +16,7 @@ static void done_unblocked(struct node *n, struct request *r, struct reply a)
               error_find(a.bytes, &word) && word == ERROR_UNBLOCKED ? (struct reply){a.kind, UNBLOCKED_REPLY} : a);
 }
 
+/* Completes a request after CLIENT UNBLOCK ... TIMEOUT. If it was withdrawn, the client receives a TIMEOUT error. */
 static void done_over(struct node *n, struct request *r, struct reply a)
 {
     enum error_word word;
@@ -21,13 +26,15 @@ static void done_over(struct node *n, struct request *r, struct reply a)
                    : a);
 }
 
+/* Handles the reply to the CANCEL. If it succeeded, resends the original request to learn its outcome. */
 static void done_withdrawn(struct node *n, struct request *cancel, struct reply a)
 {
     struct request *r = request_find(n, cancel->arg);
     if (a.kind == REPLY_RESULT) {
         request_again(n, cancel->arg);
     } else if (r != NULL && r->conn != 0) {
-        r->done = door_done; /* no leader heard of it: the client waits on, and may be unblocked again */
+        /* The CANCEL failed, so the client keeps waiting and can be unblocked again. */
+        r->done = door_done;
     }
 }
 
@@ -39,7 +46,7 @@ bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unbl
     }
     if (how != UNBLOCK_PROBE) {
         r->done = how == UNBLOCK_ERROR ? done_unblocked : done_over;
-        if (r->state == REQUEST_PARKED && r->uncertain == 0) { /* never sent to a log */
+        if (r->state == REQUEST_PARKED && r->uncertain == 0) { /* The request has never reached a log. */
             request_answer(n, r->seq, (struct reply){REPLY_REFUSED, UNBLOCKED_REPLY});
         } else {
             route_cancel_waiter(n, r, done_withdrawn);

@@ -1,7 +1,8 @@
-/* What scripts do with locks: each call is done when the script's entry is applied, on every replica alike, as in a
- * transaction (machine/lock_txn.c).
+/* Implements the lock commands that scripts can call. Every replica executes the call while it applies the script's
+ * entry, in the same way as a step of a transaction (machine/lock_txn.c).
  *
- * Nothing here may look at what replicas have otherwise: this node's clients, clock, settings and version. */
+ * This code must not depend on anything that differs between replicas, such as this node's clients, clock, settings or
+ * release. */
 #include "nodes/lock_manager/doors/lock_door.h"
 #include "nodes/lock_manager/group_locks.h"
 

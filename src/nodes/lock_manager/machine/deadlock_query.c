@@ -1,12 +1,13 @@
-/* See deadlock_query.h. Everything is written once for each resource: what a thousand wait for, and a thousand hold,
- * takes two thousand rows. */
+/* Executes the queries of the cross-group deadlock search (deadlock_query.h). Each resource is written once with its
+ * holders and waiters, so 1,000 holders and 1,000 waiters take 2,000 rows rather than a million edges. */
 #include "nodes/lock_manager/machine/deadlock_query.h"
 
 #include "communication/resp.h"
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "utils/hash.h"
 
-enum { WAITS_BYTES = 1024 * 1024 /* of a page; the last resource may triple it */ };
+/* A page of the reply ends once it exceeds this size. The last resource can make it up to three times as large. */
+enum { WAITS_BYTES = 1024 * 1024 };
 
 static uint8_t flags_of(struct resource *r, const struct waiter *w)
 {
@@ -48,7 +49,8 @@ void deadlock_query_waits(const struct lock_sm *sm, const struct lock_query *q, 
         }
         for (uint32_t i = 0; i < w->n; i++) {
             struct place *p = &w->places[i];
-            if (p->resource->places.next == &p->in_resource) { /* told by the first in its queue */
+            /* Write each resource only once, when its first waiter is visited. */
+            if (p->resource->places.next == &p->in_resource) {
                 put_resource(p->resource, q->token, &out);
             }
         }
@@ -68,7 +70,8 @@ void deadlock_query_for_step(const struct wait_step *s, uint64_t key, struct loc
     *q = (struct lock_query){.kind = LOCK_Q_WAIT_STEP, .token = key, .match = buf_slice(scratch)};
 }
 
-/* Who stands in the way at this place, if it is the one that is asked about. */
+/* Returns the owner that blocks waiter `w` at queue position `p`, if the blocker is the request or holder that step `s`
+ * names. Otherwise returns NULL. */
 static const struct owner *blocker(const struct waiter *w, struct place *p, const struct wait_step *s, uint64_t key)
 {
     if (flags_of(p->resource, w) & WAIT_REENTRANT) {

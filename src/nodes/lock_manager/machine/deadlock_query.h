@@ -1,33 +1,45 @@
-/* Who waits for whom in one group, as its leader tells others who look for deadlocks across groups
+/* The queries with which a node collects a group's wait-for graph, in order to find deadlocks that span groups
  * (lock_manager/deadlock_search.c).
  *
- * The answer to LOCK_Q_WAITS is a bulk string: u64 cursor (0: that was all), then for each resource that somebody waits
- * for u8 1 when it is held EXCLUSIVE; u32 n, n times u64 holder; u32 n, n times (u64 origin, u64 seq, u64 owner, u8
- * wait flags), first come first. Owners are hashes of their names, with the key that the query gave. */
+ * The reply to LOCK_Q_WAITS is a bulk string. It begins with the u64 cursor of the next page, or 0 on the last page.
+ * Each resource that has waiters follows as:
+ * - u8: 1 if it is held EXCLUSIVE;
+ * - u32 n, then n holders: u64 owner;
+ * - u32 n, then n waiters in queue order: u64 origin, u64 seq, u64 owner, u8 flags (enum wait_flag).
+ *
+ * An owner is given as the hash of its name, keyed with the query's `token`. */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_DEADLOCK_QUERY_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_DEADLOCK_QUERY_H
 
 #include "nodes/lock_manager/machine/lock_sm.h"
 
+/* Describes a waiter at one resource. */
 enum wait_flag {
+    /* The waiter requests EXCLUSIVE mode. */
     WAIT_EXCLUSIVE = 1,
-    WAIT_HOLDS = 2,     /* its owner holds the resource, too */
-    WAIT_REENTRANT = 4, /* and as much as it asks for: it waits for nobody here */
+    /* The waiter's owner already holds the resource. */
+    WAIT_HOLDS = 2,
+    /* The owner holds the resource in the requested mode or a stronger one, so nothing blocks the waiter here. */
+    WAIT_REENTRANT = 4,
 };
 
-/* One step on a cycle: a request, and what it waits for. */
+/* One step of a deadlock cycle: a waiting request, and the request or holder that blocks it. */
 struct wait_step {
     uint32_t group;
     struct request_id req;
-    struct request_id ahead; /* the request that it stands behind; origin 0: it waits for a holder */
-    uint64_t holder;         /* hash of that owner's name */
+    struct request_id ahead; /* the request directly ahead in the queue; origin 0 if a holder blocks it */
+    uint64_t holder;         /* the hash of the blocking holder's owner name */
 };
 
-/* Is it still so? The answer is a bulk string: empty, or owner, resource and the other owner, each as buf_put_bytes. */
+/* Builds in *q the LOCK_Q_WAIT_STEP query, which checks that step `s` still exists. `key` is the key with which the
+ * step's owner was hashed. q->match points into `scratch`. */
 void deadlock_query_for_step(const struct wait_step *s, uint64_t key, struct lock_query *q, struct buf *scratch);
 
 struct lock_sm;
+/* Executes LOCK_Q_WAITS: appends the page that begins at q->cursor to `reply`, in the format described above. */
 void deadlock_query_waits(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply);
+/* Executes LOCK_Q_WAIT_STEP and appends a bulk string to `reply`. It is empty if the step no longer exists. Otherwise
+ * it holds the names of the waiting owner, the resource and the blocking owner, each written by buf_put_bytes(). */
 void deadlock_query_step(const struct lock_sm *sm, const struct lock_query *q, struct buf *reply);
 
 #endif

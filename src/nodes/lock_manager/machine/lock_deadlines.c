@@ -1,8 +1,9 @@
-/* What ends by time, the next one first: a heap with four children to a node.
+/* Keeps the deadlines of holders, waiters and sessions in a 4-ary min-heap.
  *
- * Its order is total and made of replicated state alone: by time, then kind, then what names the holder, the waiter or
- * the session. So a few deadlines can be done with each entry, and every replica does the same ones, restored from a
- * snapshot or not (K12). What decides the order of something never changes while it is armed. */
+ * The order is total and depends only on replicated state: by time, then by kind, then by the identity of the holder,
+ * waiter or session. An entry can therefore expire a limited number of items, and every replica picks the same ones,
+ * even if it was restored from a snapshot (locks.md, K12). An item's sort key must not change while it is in the
+ * heap. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "utils/array.h"
@@ -17,7 +18,8 @@ static int compare(uint64_t a, uint64_t b)
     return a < b ? -1 : a > b;
 }
 
-/* What names a holder: ACQUIREALL has one lock_id for several resources. */
+/* The sort key of a holder. It includes the resource's serial number, because ACQUIREALL uses one lock_id for several
+ * resources. */
 struct holder_order {
     uint64_t lock_id, serial;
 };

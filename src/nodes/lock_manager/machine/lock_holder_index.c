@@ -1,9 +1,9 @@
-/* Holders by lock_id, for resources that many share: thousands of readers end in any order, and each is looked for
- * among all.
+/* Finds a holder by its lock_id without a linear scan, for resources with many shared holders. Thousands of readers may
+ * release such a lock in any order.
  *
- * Later holders have greater tokens, and none changes while others hold the resource, so a list in the order of
- * granting is sorted. Made when it is first needed, dropped when the crowd has gone; no part of the replicated state.
- */
+ * Later holders have greater tokens, and no token changes while the resource has other holders, so an array in grant
+ * order is sorted and allows binary search. The index is built at the first lookup with more than INDEX_THRESHOLD
+ * holders, and dropped when the number falls to that threshold. It is not part of the replicated state. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "utils/array.h"
@@ -15,12 +15,13 @@ enum { INDEX_THRESHOLD = 64 };
 
 struct holder_index_row {
     uint64_t token;
-    struct holder *holder; /* NULL: it has gone */
+    struct holder *holder; /* NULL once the lock is released */
 };
 
 struct holder_index {
     struct map_node by_resource;
     const struct resource *resource;
+    /* `gone` counts the rows of released holders. The array is compacted when they are more than half of it. */
     uint32_t n, cap, gone;
     struct holder_index_row *rows;
 };
@@ -62,7 +63,7 @@ static struct holder_index *index_new(struct lock_sm *sm, const struct resource 
     return c;
 }
 
-/* The first row whose token is not smaller; NULL: there is none. */
+/* Returns the first row whose token is at least `token`, or NULL if there is none. */
 static struct holder_index_row *index_lower_bound(const struct holder_index *c, uint64_t token)
 {
     uint32_t from = 0, to = c->n;

@@ -1,12 +1,13 @@
-/* Whose requests wait, and what becomes of them when that node is gone.
+/* Removes the waiting requests of nodes that have gone silent. An origin identifies one process of one node.
  *
- * Under Raft the leader says who is (LOCK_OP_ORIGIN_GONE). Where replicas may lie a node is believed about itself
- * alone, and silence speaks of the others: what a node asked for waits no longer once no operation of it was applied
- * for LOCK_ORIGIN_TIMEOUT_MS. Log time stands still while there is no primary, and a lying one can hold a node's
- * requests back only until it is replaced, so a node that lives keeps its places. */
+ * Under Raft the leader declares an origin gone (LOCK_OP_ORIGIN_GONE). Under PBFT no node is trusted to say that of
+ * another, so an origin's waiters are refused once none of its operations has been applied for LOCK_ORIGIN_TIMEOUT_MS.
+ * A live node keeps its waiters, because log time stops while there is no primary, and a Byzantine primary can delay a
+ * node's requests only until it is replaced. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
-/* Requests that wait are numbered apart: its others count as well. */
+/* Returns the log time of the node process's latest operation. A process has two origins that differ in the lowest bit,
+ * one for requests that wait and one for all others. Activity of either counts. */
 static uint64_t heard_ms(const struct lock_sm *sm, const struct origin *o)
 {
     const struct origin *other = dedup_origin_find((struct dedup *)(uintptr_t)&sm->dedup, o->id ^ 1);

@@ -1,24 +1,25 @@
-/* Packed locks: of a million that are held, most have one owner, and nobody waits for them.
+/* Stores uncontended locks compactly. When a million locks are held, most have one owner and no waiters.
  *
- * A resource, its holder and its owner are three records with a list for everything that may become of them. While
- * nothing does, one block has all that is known of such a lock (struct packed), in a third of the memory. Whatever is
- * about to change it, or to wait for it, unpacks it first; who only looks at it gets a copy (resource_peek). The newest
- * are left loose, so that locks which come and go are never packed.
+ * A lock in its normal, "loose" form is three records with several lists each: resource, holder and owner. A packed
+ * lock holds the same information in one allocation (struct packed), in about a third of the memory. Code that changes
+ * the lock or waits for it unpacks it first, and code that only reads it gets a copy from resource_peek(). The newest
+ * locks stay loose, so that short-lived locks are never packed.
  *
- * A packed lock is in the map, in the list of all resources, among the deadlines and in snapshots exactly as it was
- * loose: which ones are packed is each replica's own affair, and shows in no answer and no digest.
+ * A packed lock keeps its position in the resource map, the list of all resources, the deadline heap and snapshots.
+ * Each replica decides for itself which locks to pack, and no reply or digest depends on that.
  *
- * Its owner's record may go. No index leads from an owner to packed locks: who looks for a deadlock starts from
- * resources that somebody waits for, and those are loose.
+ * Packing may free the owner's record, and no index leads from an owner to its packed locks. Deadlock detection needs
+ * none, because it starts from resources that have waiters, and those are loose.
  *
- * While a snapshot is made, what it does not have yet stays as it is: one that was packed before has no holders that
- * left meanwhile, whose records would stand between its two. */
+ * A lock is not packed while a snapshot in progress has yet to write it. The snapshot can thus write a packed lock's
+ * resource and holder records together: no record of a holder that has since left belongs between them. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "utils/alloc.h"
 
 #include <stdlib.h>
 
+/* The most loose locks that one call of lock_pack_some() examines. */
 enum { SCAN_MAX = 4 };
 
 _Static_assert(offsetof(struct packed, by_name) == offsetof(struct resource, by_name) &&
@@ -42,7 +43,7 @@ slice_t item_name(const struct snap_item *x)
                         : resource_name(CONTAINER_OF(x, struct resource, all));
 }
 
-/* Whether a struct packed can say all that is known of it. */
+/* Returns true if a struct packed can represent this resource and its holder without loss. */
 static bool is_plain(const struct resource *r, const struct holder *h)
 {
     uint64_t began_ms = h->due.at_ms - h->ttl_ms;
@@ -61,7 +62,8 @@ static bool may_pack(const struct lock_sm *sm, const struct resource *r)
            !snap_needs_copy(&sm->snap_writer, r->all.generation);
 }
 
-/* The list of all resources, and a snapshot that is on its way through it. */
+/* Puts `x` in the place of `old` in the list of all resources, and moves the snapshot writer's cursor if it points to
+ * `old`. */
 static void replace_item(struct lock_sm *sm, struct snap_item *old, struct snap_item *x)
 {
     list_replace(&old->link, &x->link);
@@ -117,7 +119,7 @@ void lock_pack_some(struct lock_sm *sm)
     }
 }
 
-/* Without what links it to others, and without its name. */
+/* Initializes `r` from a packed lock, without linking it into any map or list. `r` must have room for the name. */
 static void fill_resource(struct resource *r, const struct packed *p)
 {
     *r = (struct resource){

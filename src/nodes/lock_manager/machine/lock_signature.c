@@ -1,5 +1,5 @@
-/* Ed25519 (RFC 8032) over an operation's bytes, with a key pair made of BLAKE2b-256 of the secret. See
- * lock_signature.h. */
+/* Signs and verifies lock operations with Ed25519 (RFC 8032). The seed of the key pair is the BLAKE2b-256 hash of the
+ * client's secret. See lock_signature.h. */
 #include "nodes/lock_manager/machine/lock_signature.h"
 
 #include "nodes/lock_manager/machine/lock_sm.h"

@@ -1,9 +1,9 @@
-/* Locks that are taken with KEY: whoever changes one must show that he knows its secret, and no node that sees the log
- * learns it (docs/internals/locks.md, "Keys").
+/* Signatures for locks that are acquired with KEY. A client must prove that it knows the secret in order to change such
+ * a lock, and the secret never appears in the log (docs/internals/locks.md, "Keys").
  *
- * The state has the public half of a key pair that the secret gives. A request is signed by the node that was told the
- * secret: all of the operation but the signature, so also its origin and number. These are one node's, and executed
- * once: no other can use the signature again. */
+ * The replicated state holds the public half of a key pair that is derived from the secret. The node that serves the
+ * client signs the whole operation, including its origin and sequence number. That request ID belongs to one node and
+ * is executed only once, so the signature cannot be replayed. */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SIGNATURE_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SIGNATURE_H
 
@@ -13,17 +13,21 @@
 
 #include <stdbool.h>
 
+/* The sizes of a public key, of a signature, and of an IDEM id that is combined with a key (lock_op_idem). */
 enum { LOCK_KEY_BYTES = 32, LOCK_SIGNATURE_BYTES = 64, LOCK_KEYED_IDEM_BYTES = 1 + LIMIT_IDEM_BYTES + LOCK_KEY_BYTES };
 
 struct lock_op;
-/* lock_op_encode with the key of this secret; without one when the secret is empty. */
+/* Appends the encoded `op` to `out`, with the public key and signature that `secret` yields. If the secret is empty,
+ * this is the same as lock_op_encode(). */
 void lock_op_encode_signed(struct buf *out, const struct lock_op *op, slice_t secret);
-/* op: encoded with a key. It becomes this secret's. */
+/* Signs an encoded operation in place. It must have been encoded with a key and a signature, which are its last bytes;
+ * both are overwritten with those of `secret`. */
 void lock_op_sign(uint8_t *op, size_t len, slice_t secret);
-/* Requires that it has a key. */
+/* Returns true if the signature of a decoded operation is valid. The operation must have a key. */
 bool lock_op_verify(const struct lock_op *op);
-/* The IDEM id under which its answer is remembered. With a key it is longer than any id without one, so that nobody
- * else can ask under it first. */
+/* Returns the IDEM id under which the operation's reply is remembered. If the operation has both an id and a key, they
+ * are combined in `scratch`. The result is then longer than any plain id, so a client without the key cannot claim it
+ * first. */
 slice_t lock_op_idem(const struct lock_op *op, uint8_t room[LOCK_KEYED_IDEM_BYTES]);
 
 #endif

@@ -1,19 +1,20 @@
-/* What a snapshot of the lock state machine is made of; shared by what writes it and what reads it
+/* The record types in a snapshot of the lock state machine, shared by the writer and the reader
  * (docs/internals/snapshots.md). */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SNAPSHOT_RECORDS_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SNAPSHOT_RECORDS_H
 
+/* The first byte of a record. These values are stored on disk and must not change. */
 enum lock_record_kind {
     REC_HEAD = 1,
     REC_SESSION,
-    REC_ORIGIN, /* this and the next two: nodes/state_machine/dedup.h */
+    REC_ORIGIN, /* ORIGIN, RECORD and IDEM are written by nodes/state_machine/dedup.h */
     REC_RECORD,
     REC_IDEM,
     REC_WAITER,
-    REC_RESOURCE_WHOLE, /* rules 1: with all its holders and its queue */
+    REC_RESOURCE_WHOLE, /* cluster version 1 only: a resource with all its holders and its wait queue */
     REC_END,
-    REC_FREE,     /* a resource that nobody has, but whose newest token is remembered */
-    REC_RESOURCE, /* then follow its holders, and its queue if somebody waits */
+    REC_FREE,     /* a free resource whose newest token is remembered */
+    REC_RESOURCE, /* followed by its REC_HOLDER records, and by REC_QUEUE if it has waiters */
     REC_HOLDER,
     REC_QUEUE,
 };

@@ -1,12 +1,14 @@
-/* What a console shows of a group's locks (lock_sm_summarize): what is waited for stands first, in the order in which
- * waiting began.
+/* Summarizes a group's locks as JSON for the web console. Resources that have waiters come first, ordered by when their
+ * first waiter began to wait.
  *
- * A node may have millions of locks, and is asked once a second: nothing here looks at more than a few hundred. */
+ * A node may have millions of locks and the console polls once a second, so every scan here is bounded. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/json.h"
 
-enum { OWNERS_SHOWN = 20 /* holders, and waiters, of one resource */, SCAN_MAX = 1000, EDGES_BYTES = 16 * 1024 };
+/* OWNERS_SHOWN limits the holders, and the waiters, that are shown for one resource. SCAN_MAX limits the waiters, and
+ * the resources, that one summary visits. EDGES_BYTES limits the JSON of the wait-for graph. */
+enum { OWNERS_SHOWN = 20, SCAN_MAX = 1000, EDGES_BYTES = 16 * 1024 };
 
 static void put_name(struct buf *b, const char *key, slice_t name)
 {
@@ -62,7 +64,8 @@ static void put_edge(struct buf *b, const struct owner *waits, const struct reso
     }
 }
 
-/* Who stands in the way of each: holders of the first in the queue, and who is before it of the others. */
+/* Writes the wait-for edges of a resource. Each waiter gets an edge to every holder that conflicts with it, and to the
+ * waiter directly ahead of it unless that has the same owner. */
 static void put_edges(struct buf *b, const struct resource *r)
 {
     uint32_t n = 0;
@@ -98,7 +101,8 @@ void lock_sm_summarize(const struct lock_sm *sm, uint64_t now, struct lock_summa
         const struct waiter *w = CONTAINER_OF(it, struct waiter, all);
         for (uint32_t i = 0; i < w->n && has_room(out); i++) {
             const struct place *p = &w->places[i];
-            if (p->resource->places.next == &p->in_resource) { /* told by the first in its queue */
+            /* Write each resource only once, when its first waiter is visited. */
+            if (p->resource->places.next == &p->in_resource) {
                 put_resource(out, p->resource, now);
                 put_edges(&out->graph, p->resource);
             }

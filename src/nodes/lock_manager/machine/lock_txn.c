@@ -1,5 +1,5 @@
-/* Operations and queries of a transaction, one after the other in one entry; who waits for what they free is served
- * after the last (lock_sm.h). */
+/* Validates and applies the lock operations and queries of a transaction. They run in order within one entry, and
+ * waiters are granted the locks that they release only after the last one (lock_sm.h). */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
@@ -12,7 +12,9 @@ void lock_txn_add(struct buf *all, bool query, slice_t op)
     buf_put_bytes(all, op);
 }
 
-enum { SHOWN_BYTES = LIMIT_FRAME_BYTES / 8 }; /* by LOCK.INFO, which may name one lock again and again */
+/* Once a transaction's lock replies exceed this size, LOCK.INFO is refused. A transaction could otherwise build an
+ * oversized reply by querying one lock many times. */
+enum { SHOWN_BYTES = LIMIT_FRAME_BYTES / 8 };
 
 struct step {
     bool query;
@@ -21,7 +23,8 @@ struct step {
     slice_t names[LIMIT_ACQUIREALL_NAMES];
 };
 
-/* What may be part of a transaction, in the form that it comes in. */
+/* Decodes the next step of a transaction into *s. Returns false if it is malformed, is not allowed in a transaction or
+ * at this cluster version, or has an invalid signature. */
 static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s)
 {
     s->query = reader_u8(r) != 0;
@@ -31,17 +34,19 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
     }
     bool known = r->ok && lock_op_decode(bytes, &s->op, s->names, LIMIT_ACQUIREALL_NAMES) &&
                  s->op.kind >= LOCK_OP_ACQUIRE && s->op.kind <= LOCK_OP_CONVERT;
-    s->op.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
+    s->op.req = (struct request_id){0}; /* Deduplication applies to the whole transaction, not to its steps. */
     s->op.wait_ms = 0;
     known = known && (s->op.user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
     return known && (s->op.key.len == 0 || (sm->cluster_version >= FEATURE_HOLDER_KEYS && lock_op_verify(&s->op)));
 }
 
-/* A client's own id may stand for what was done before. */
+/* Executes one operation and appends its reply. If the client's IDEM id has been used before, appends the remembered
+ * reply instead, or an error if the id belonged to a different request. */
 static void run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers)
 {
     uint8_t idem[LOCK_KEYED_IDEM_BYTES];
-    dedup_advance(&sm->dedup, op->req, 0, sm->time_ms); /* each may leave an id behind */
+    /* Each step may add an IDEM id, so old ones are evicted before every step. */
+    dedup_advance(&sm->dedup, op->req, 0, sm->time_ms);
     op->idem = lock_op_idem(op, idem);
     if (lock_idem_is_reused(sm, op, answers)) {
         return;
@@ -107,7 +112,7 @@ static int by_number(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* Each once: whoever introduces one sends the whole transaction again. */
+/* Each session is reported only once, because every registration of a session resends the whole transaction. */
 void lock_txn_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg)
 {
     struct reader r = reader_of(all);
