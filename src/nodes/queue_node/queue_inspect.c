@@ -1,4 +1,5 @@
-/* Topics for `synaxis inspect`: one row each, over all groups that have a replica here. */
+/* Lists topics for `synaxis inspect`. Each topic gets one row, summed over all groups that have a replica on this
+ * node. */
 #include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"
@@ -8,7 +9,7 @@
 struct sum {
     const struct node *n;
     struct inspection *out;
-    uint32_t group; /* whose topics are looked at */
+    uint32_t group; /* the group whose topics are being listed */
     const struct queue_sm *sm;
     uint64_t topic;
     uint64_t messages, bytes, partitions, pending, dead;
@@ -33,7 +34,8 @@ static void add_partition(void *arg, uint32_t number)
     }
 }
 
-/* A topic is told of once, where the first of its groups has it. */
+/* Adds the row of a topic. Several groups may have the topic, so only the call for the lowest-numbered one writes the
+ * row. */
 static void put_topic(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
 {
     struct sum s = *(struct sum *)arg;

@@ -1,22 +1,24 @@
-/* Look-ins at the queue of a node, for checkers and tests; read only. */
+/* Read-only access to a node's queue state, for the simulator's checkers and for tests. */
 #ifndef SYN_NODES_QUEUE_NODE_QUEUE_INTROSPECT_H
 #define SYN_NODES_QUEUE_NODE_QUEUE_INTROSPECT_H
 
 #include <stdint.h>
 
-/* First bytes (service.h). */
+/* The queue service's IDs, which are the first byte of its operations and requests (service.h). */
 enum {
-    SERVICE_QUEUE = 4,        /* its machine puts out struct queue_out, ... */
-    SERVICE_TOPICS = 5,       /* ... and this one struct topics_out */
-    SERVICE_CLAIM = 6,        /* forwarded only: a claim that may wait at the leader (queue_node/claims.c) */
-    SERVICE_CLAIM_CANCEL = 7, /* forwarded only: u64 number of the claim that is withdrawn */
+    SERVICE_QUEUE = 4,        /* operations on partitions; their output is a struct queue_out */
+    SERVICE_TOPICS = 5,       /* operations on the topic directory; their output is a struct topics_out */
+    SERVICE_CLAIM = 6,        /* never in the log: a claim that may wait at the leader (claims.c) */
+    SERVICE_CLAIM_CANCEL = 7, /* never in the log: withdraws the claim whose u64 sequence number follows */
 };
 
 struct node;
 struct queue_sm;
 struct topics;
 
-const struct queue_sm *node_queue(const struct node *n, uint32_t group); /* NULL: not a replica of it */
-const struct topics *node_topics(const struct node *n);                  /* NULL: not a replica of group 0 */
+/* Returns the queue state machine of `group`, or NULL if the node has no replica of that group. */
+const struct queue_sm *node_queue(const struct node *n, uint32_t group);
+/* Returns the topic directory, or NULL if the node has no replica of the group that stores it. */
+const struct topics *node_topics(const struct node *n);
 
 #endif

@@ -1,8 +1,8 @@
-/* The replicated state of the queue in one group (service.h): its partitions, in group 0 the directory of topics, and
- * the table of this replica's messages.
+/* Implements struct machine_ops (service.h) for the queue. A group's machine combines its partitions, this replica's
+ * message store and, in the queue's first group, the topic directory.
  *
- * In a snapshot's head stand two parts: the directory, if CLUSTER_VERSION_FIRST wrote it, else nothing, and the table
- * of message chunks. */
+ * The queue adds two parts to the head of a snapshot. The first is the topic directory under cluster version 1, and is
+ * empty otherwise. The second is the table of message chunks. */
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -15,7 +15,8 @@
 
 enum { HEAD_TOPICS, HEAD_TABLE, HEAD_PARTS };
 
-/* All replicas apply all machines of a group in order, and so ask the same state. */
+/* Reading the lock state from the queue is deterministic, because every replica applies the entries of all services of
+ * a group in the same order. */
 static bool lock_fence(void *arg, slice_t resource, uint64_t token, uint64_t *newest)
 {
     return locks_token_is_fenced(arg, resource, token, newest);
@@ -33,6 +34,7 @@ static bool topic_assigned(void *arg, uint64_t topic, slice_t group, slice_t con
     return topics_assigned(queue_machine(arg)->topics, topic, group, consumer, partition, generation, since);
 }
 
+/* Under PBFT, returns true if the chunk table would be at its limit after `more` further chunks. */
 static bool chunks_full(void *arg, uint32_t more)
 {
     const struct queue_machine *m = queue_machine(arg);

@@ -1,22 +1,23 @@
-/* The forms of what groups answer to operations and queries of the queue: queue_sm.h, topics.h and
- * queue_node/group_queue.h say what stands in them. */
+/* Defines the expected format of each reply to a queue operation or query. base_node/routing/reply.h explains the
+ * notation. The fields are described in machine/queue_sm.h, machine/topics.h and group_queue.h. */
 #include "nodes/queue_node/queue_reply_format.h"
 
 #include "nodes/queue_node/group_queue.h"
 
 #define DELIVERY "wqqqwqq"
 #define MESSAGE "qqqbs"
-#define ROW "qqspwqqqwwb(g)" /* a topic: its configuration, then a group for each partition */
+/* A topic's directory entry: its configuration, followed by the group of each partition. */
+#define ROW "qqspwqqqwwb(g)"
 #define ASSIGNMENT "q[wq]"
 
 static struct reply_format operation_format(slice_t asked)
 {
     static const char *const forms[QUEUE_OP_MAX] = {
-        /* *: what a refusal says beside its code, too */
+        /* A trailing "*" also admits the details that follow the code of a refusal. */
         [QUEUE_OP_OPEN] = "b",
         [QUEUE_OP_DROP] = "b",
         [QUEUE_OP_PUBLISH] = "0[=bqqq]",
-        [QUEUE_OP_CLAIM] = "b{[" DELIVERY MESSAGE "]}*", /* then what is given back */
+        [QUEUE_OP_CLAIM] = "b{[" DELIVERY MESSAGE "]}*", /* "*" also covers the deliveries to give back */
         [QUEUE_OP_SETTLE] = "b{[=b]}",
         [QUEUE_OP_RELEASE] = "b",
         [QUEUE_OP_GROUP] = "b{q}*",

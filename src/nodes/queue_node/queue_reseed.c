@@ -1,7 +1,9 @@
-/* Topics of a cluster that goes on from a backup. The queue's first group says which there are, and each group gets or
- * loses its partitions; offsets and receipts go on far above those that the old cluster gave. Without it the partitions
- * say which topics there were. The members of consumer groups were clients of the old cluster: they leave, and keep
- * what they have in hand until its time is over. */
+/* Prepares topics for a cluster that is restored from a backup.
+ *
+ * The topic directory in the queue's first group decides which topics exist, and each group opens or drops partitions
+ * to match. If the directory was lost, it is rebuilt from the surviving partitions. Offsets and receipts continue far
+ * above those that the old cluster issued. All members of consumer groups are removed, because they were clients of the
+ * old cluster; their deliveries stay in flight until the visibility timeout. */
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/queue_node/group_queue.h"
@@ -15,7 +17,7 @@ struct reseeding {
     struct node *n;
     struct node_group *g;
     const struct topics *topics;
-    struct buf ops; /* u32 length and bytes of each */
+    struct buf ops; /* the operations to apply, each with a u32 length prefix */
 };
 
 static void add_op(struct reseeding *r, const struct buf *op)
@@ -114,7 +116,7 @@ static int by_topic(const void *a, const void *b)
     return topic_root(x->topic) < topic_root(y->topic) ? -1 : topic_root(x->topic) > topic_root(y->topic);
 }
 
-/* In the order in which they were made. */
+/* Rebuilds a lost topic directory from the topics that the other groups have, in the order of their creation. */
 static void adopt_topics(const struct node *n, struct topics *t)
 {
     struct topic_search f = {0};
@@ -151,7 +153,7 @@ static bool read_chunk(void *arg, uint64_t file, uint32_t at, uint32_t bytes, st
     return store_backlog_read(l->reseed->from, l->r->g->id, file, at, bytes, out) == STORE_OK;
 }
 
-/* Nobody would ever be given them: they go from all consumer groups. */
+/* Erases the messages of an unreadable chunk for all consumer groups, because they could never be delivered. */
 static void chunk_lost(void *arg, uint64_t topic, uint32_t partition, uint64_t first, uint64_t last)
 {
     const struct chunk_salvage *l = arg;
@@ -182,7 +184,9 @@ void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
         apply_all(&r, SERVICE_TOPICS);
     }
     topics_list(r.topics, 0, open_again, &r);
-    apply_all(&r, SERVICE_QUEUE); /* some have another id since: those are known by it then */
+    /* Apply the OPENs before looking for unknown topics: a renamed stream has a new ID, which its OPEN tells the
+     * group. */
+    apply_all(&r, SERVICE_QUEUE);
     queue_sm_topics(m->sm, drop_unknown, &r);
     if (reseed->salvage) {
         struct chunk_salvage l = {&r, reseed};

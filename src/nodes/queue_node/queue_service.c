@@ -1,4 +1,5 @@
-/* The queue as a service of the node (service.h): what begins and ends with a replica, and which requests go where. */
+/* Connects the queue to the node by implementing the hooks of struct service (service.h). They manage the state that
+ * belongs to a replica, and dispatch requests. */
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/reads.h"
@@ -12,7 +13,7 @@
 
 enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
 
-/* What a replica has, which one that was removed has no more. */
+/* Zeroes the gauges, which describe a replica's current contents, and keeps the cumulative counters. */
 static void has_nothing(struct queue_sm_stats *s)
 {
     s->topics = s->partitions = s->messages = s->bytes = s->in_flight = s->dead = s->memory = 0;
@@ -49,7 +50,8 @@ void queue_count(struct node *n, struct node_group *g, bool ours)
     topics_count(n, g, ours);
 }
 
-/* Another one leads, or this node does. */
+/* Called when this node gains or loses the leadership. `ours` describes the period that is ending, so the per-topic
+ * publish counters get its opposite for the period that begins. */
 static void collect_stats(struct node *n, struct node_group *g, bool ours)
 {
     queue_count(n, g, ours);
@@ -110,8 +112,8 @@ void queue_peer_restarted(struct node *n, node_id_t peer)
 void queue_check_invariants(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = queue_machine(g);
-    if ((n->turn_no + g->id) % CHECK_TURNS ==
-        0) { /* looking at everything after every event would be all that a checked run does */
+    /* Checking everything after every event would dominate the time of a simulator run. */
+    if ((n->turn_no + g->id) % CHECK_TURNS == 0) {
         queue_sm_check(m->sm);
         queue_log_check(m->log);
         if (m->topics != NULL) {
@@ -182,7 +184,7 @@ static void discard_results(struct node *n)
     topics_out_clear(&queue_here(n)->topics_out);
 }
 
-/* The limit is a fraction of the time that is left, so that outages alone never reach a deadline. */
+/* The limit is a fraction of the time until the next deadline, so that outages alone never make a deadline pass. */
 static uint64_t idle_limit_ms(const struct node_group *g)
 {
     enum { FRACTION = 8 };
@@ -225,11 +227,13 @@ void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
-    bool gives = true; /* a claim, too */
+    bool gives = true; /* SERVICE_CLAIM keeps this default. */
     switch (payload.ptr[0]) {
     case SERVICE_CLAIM_CANCEL:
         return SPACE_NONE;
-    case SERVICE_QUEUE: /* the directory has decided OPEN: without it a stream that was renamed would be nowhere */
+    /* OPEN is accepted on a nearly full disk because the directory has already committed the change. Without it, a
+     * renamed stream would be unreachable. */
+    case SERVICE_QUEUE:
         gives = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
                 kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN;
         break;

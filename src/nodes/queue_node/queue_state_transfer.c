@@ -1,5 +1,5 @@
-/* Messages as a part of the replicated state that can be proven (service.h, machine_chunks): what queue_log_bft.h
- * has, for whoever makes and fetches snapshots. */
+/* Implements struct machine_chunks (service.h) on top of log/queue_log_bft.h. It makes queue messages a verifiable part
+ * of PBFT snapshots, so that a lagging replica can fetch them from other replicas. */
 #include "nodes/queue_node/group_queue.h"
 #include "nodes/queue_node/log/queue_log_bft.h"
 #include "utils/alloc.h"
@@ -8,6 +8,7 @@
 
 _Static_assert((int)QUEUE_DIGEST_BYTES == (int)CONSENSUS_DIGEST_BYTES, "others compare what they fetch with it");
 
+/* A disk read in progress for a chunk that another replica has requested. */
 struct chunk_read {
     struct list link;
     uint64_t file, arg;

@@ -1,4 +1,4 @@
-/* What a transaction does to the queue (service.h, machine/queue_txn.c). */
+/* Implements the queue service's transaction hooks (struct txn_ops in service.h) on top of machine/queue_txn.c. */
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/queue_node/doors/queue_door.h"
@@ -44,7 +44,8 @@ static bool makes_key(const struct node_group *g, slice_t all, slice_t name)
     return of.is;
 }
 
-/* A topic that was deleted and made again has another number: whoever names it next asks for that. */
+/* Marks this node's cached directory entry of a topic as stale, so that the next command fetches it again. A topic that
+ * was deleted and created again has a new ID. */
 static void invalidate(void *arg, uint64_t topic)
 {
     struct topic_ref *t = topic_by_id(arg, topic);

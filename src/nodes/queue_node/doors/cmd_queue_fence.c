@@ -1,4 +1,5 @@
-/* QUEUE.RESETFENCE: an operator lowers the fencing token that a topic remembers, in every group of the topic. */
+/* Implements QUEUE.RESETFENCE, with which an operator lowers the fencing token that a topic remembers. The reset is
+ * sent to every group that has a partition of the topic. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -49,7 +50,8 @@ static void handle_queue_resetfence(struct call *c)
         return;
     }
     struct multi *m = multi_new(c, t, take_result, reply_and_audit);
-    m->keep_errors = true; /* The other groups may have done it, and the audit line must say so. */
+    /* If one group fails, the others may still have applied the reset, and the audit line must say so. */
+    m->keep_errors = true;
     audit_who(&m->name, c->conn);
     audit_what(&m->side, c);
     op.topic = t->id;

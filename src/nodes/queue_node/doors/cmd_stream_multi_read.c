@@ -1,9 +1,10 @@
-/* XREADGROUP of several streams: a command for each of them, whose answers are put together.
+/* Implements XREADGROUP over several streams by running one subcommand for each stream and merging their replies.
  *
- * At first none of these waits. When there is nothing anywhere and BLOCK allows it, all wait, and the first that has
- * something ends the others. What a stream gave is answered whatever became of the others: a consumer has it pending,
- * or with NOACK it is gone from the stream. Streams that are slow, or whose group has no leader, are left out after
- * LATE_MS; what still comes from them is given back, and comes with the next command. */
+ * In the first round no subcommand blocks. If all streams are empty and BLOCK was given, all block in a second round,
+ * and the first that receives entries ends the others. Entries that a stream has delivered are returned even if other
+ * streams fail, because they are already pending for the consumer or, with NOACK, will not be delivered again. Streams
+ * that are slow or have no leader are left out LATE_MS after the first entries arrive. What they deliver later is given
+ * back, so that the next command can read it. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -16,18 +17,22 @@ enum { LATE_MS = 100, ARGS_MAX = 12 };
 
 struct multi_read {
     struct gather g;
-    struct list link;           /* queue_doors.several */
-    struct deferred_call *call; /* owned: what `o` points to */
+    struct list link;           /* in queue_doors.multi_reads */
+    struct deferred_call *call; /* an owned copy of the command, which `o` points into */
     struct read_options o;
-    uint64_t until_ms;    /* BLOCK; UINT64_MAX: for ever */
-    uint64_t late_ms;     /* something is here, and the others are not waited for beyond this; 0: nothing is here */
-    bool waits;           /* the second time: all wait */
-    bool over, unblocked; /* no further time */
+    uint64_t until_ms; /* when BLOCK times out; UINT64_MAX for never */
+    uint64_t late_ms;  /* when to stop waiting for slow streams; 0 until some stream has entries */
+    bool waits;        /* true in the second round, in which the subcommands block */
+    /* `stopping` rules out a further round. `unblocked` means that CLIENT UNBLOCK ... ERROR ended the wait. */
+    bool over, unblocked;
+    /* The number of streams that have returned entries. */
     uint32_t found;
-    struct buf error; /* of the first stream that has one: the answer when none has anything */
+    /* The error of the failed stream that is named first, and that stream's index. The error is the reply if no stream
+     * has entries. */
+    struct buf error;
     uint32_t error_of;
-    uint64_t *slots;     /* owned; of each stream's command, 0: it is answered */
-    struct buf *replies; /* owned */
+    uint64_t *slots;     /* owned; the reply slot of each subcommand, or 0 once it has replied */
+    struct buf *replies; /* owned; the reply of each stream that has entries */
 };
 
 static void multi_read_fini(struct gather *g)
@@ -43,7 +48,7 @@ static void multi_read_fini(struct gather *g)
     free(x->replies);
 }
 
-/* Each is a command of its own, in a reply place of its own. */
+/* Runs XREADGROUP for stream `i` alone, as a subcommand with a reply slot of its own. */
 static void read_one(struct node *n, struct multi_read *x, struct conn *conn, uint32_t i)
 {
     char count[16], ms[24];
@@ -62,7 +67,8 @@ static void read_one(struct node *n, struct multi_read *x, struct conn *conn, ui
     argv[argc++] = x->call->call.argv[x->o.keys_at + i];
     argv[argc++] = x->call->call.argv[x->o.keys_at + x->o.n_keys + i];
     struct buf reply = {0};
-    struct deferred_call begins = {.since_ms = n->now_ms}; /* it waits for no other command of its connection */
+    /* Marking the call as deferred keeps it from waiting for earlier commands of the connection. */
+    struct deferred_call begins = {.since_ms = n->now_ms};
     struct call c = {.n = n,
                      .conn = conn,
                      .cmd = x->call->call.cmd,
@@ -86,7 +92,8 @@ static void read_all(struct node *n, struct multi_read *x, struct conn *conn)
     }
 }
 
-/* Nobody waits for more than what is here. True: nothing is left to wait for. */
+/* Tells all outstanding subcommands to stop waiting and reply now. Returns true if none of them can still deliver
+ * entries. */
 static bool hurry(struct node *n, struct multi_read *x)
 {
     const struct conn *conn = conn_find(n, x->g.conn);
@@ -95,7 +102,8 @@ static bool hurry(struct node *n, struct multi_read *x)
     for (uint32_t i = 0; conn != NULL && i < x->o.n_keys; i++) {
         if (x->slots[i] != 0) {
             bool takes = consume_hurry(n, conn, x->slots[i]);
-            all = all && !(takes && x->slots[i] != 0); /* with NOACK it may still bring something */
+            /* With NOACK, a claim that is in flight cannot be given back, so its reply must be awaited. */
+            all = all && !(takes && x->slots[i] != 0);
         }
     }
     return all;
@@ -124,7 +132,8 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
     }
 }
 
-/* In the order in which the streams were named; each answer is that of one, with a head of its own. */
+/* Merges the streams' replies in the order in which the streams were named. Each reply begins with a header for one
+ * stream, which is stripped. */
 static void put_all(const struct node *n, const struct multi_read *x, struct buf *reply)
 {
     const struct conn *c = conn_find(n, x->g.conn);
@@ -177,7 +186,8 @@ void multi_read_begin(struct call *c, const struct read_options *o)
     x->slots = xcalloc(o->n_keys, sizeof *x->slots);
     x->replies = xcalloc(o->n_keys, sizeof *x->replies);
     list_push_back(&queue_doors(c->n)->multi_reads, &x->link);
-    c->conn->alone = true; /* its streams have reply places behind its own */
+    /* Later commands must wait, because the subcommands occupy the reply slots after this command's own. */
+    c->conn->alone = true;
     read_all(c->n, x, c->conn);
     gather_go(c->n, &x->g);
 }
@@ -201,8 +211,10 @@ void multi_read_timers(struct node *n)
         }
         x->late_ms = n->now_ms + LATE_MS;
         doors_wake(n, x->late_ms);
-        gather_expect(&x->g, 1);               /* it lives until this is done */
-        if (hurry(n, x) && x->g.awaited > 1) { /* what is left has taken nothing, and will not (multi_read_is_late) */
+        /* Keep the gather alive until gather_go() below. */
+        gather_expect(&x->g, 1);
+        /* The remaining subcommands have claimed nothing, and multi_read_is_late() keeps them from doing so. */
+        if (hurry(n, x) && x->g.awaited > 1) {
             struct buf reply = {0};
             put_all(n, x, &reply);
             gather_reply(n, &x->g, buf_slice(&reply));

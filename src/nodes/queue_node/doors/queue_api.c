@@ -1,4 +1,5 @@
-/* What clients may ask of the queue. */
+/* Registers the queue service's commands, HTTP routes, metrics and connection hooks with the client-facing layer
+ * (doors/service_api.h). */
 #include "nodes/queue_node/doors/queue_door.h"
 
 static const struct command_table *const COMMANDS[] = {

@@ -1,7 +1,7 @@
-/* The queues in a console: the largest topics, with what this node leads of them, and what happens to messages.
+/* Supplies the web console with the largest topics, and with a live trace of message events.
  *
- * A topic has partitions in several groups, so several nodes tell of it: the numbers that they say are added where
- * somebody watches (base_node/observability/console_views.h). */
+ * A topic has partitions in several groups, and each node reports only the groups that it leads. The node that serves
+ * the console adds up the reports (base_node/observability/console_views.h). */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -12,7 +12,8 @@
 #include <stdlib.h>
 
 enum {
-    SCAN_MAX = 5000 /* at partitions and positions, for all topics together */,
+    /* The most partitions and consumer group positions that one report visits, over all topics. */
+    SCAN_MAX = 5000,
     PARTITIONS_SHOWN = 64,
     MEMBERS_SHOWN = 20
 };
@@ -26,10 +27,11 @@ struct partition_lag {
 struct topics_writer {
     struct node *n;
     struct buf *b;
-    uint32_t scan_budget; /* that are left */
+    uint32_t scan_budget; /* how much of SCAN_MAX is left */
     const struct queue_sm *sm;
     uint64_t topic;
-    uint32_t group; /* whose partitions are looked at */
+    uint32_t group; /* the consensus group whose partitions are being visited */
+    /* The number of elements written to the current JSON array. */
     uint32_t count;
     struct partition_lag *rows;
     uint32_t n_rows;
@@ -74,7 +76,8 @@ static void put_member(void *arg, const struct topic_member_info *m)
     }
 }
 
-/* The directory's leader knows them. */
+/* Writes the members of a consumer group. Only the node that leads the topic directory reports them; the other nodes
+ * write an empty list. */
 static void put_members(struct topics_writer *s, slice_t group)
 {
     const struct node_group *g = &s->n->groups[topics_group(s->n)];
@@ -86,7 +89,7 @@ static void put_members(struct topics_writer *s, slice_t group)
     buf_put_u8(s->b, ']');
 }
 
-/* The rows of one consumer group; returns how many. */
+/* Writes the consumer group to which the first of the `left` sorted rows belongs. Returns the number of its rows. */
 static uint32_t put_group(struct topics_writer *s, const struct partition_lag *rows, uint32_t left)
 {
     uint32_t n = 0;
@@ -110,7 +113,7 @@ static uint32_t put_group(struct topics_writer *s, const struct partition_lag *r
     return n;
 }
 
-/* All that is led here of one topic: its partitions, then its consumer groups. */
+/* Writes one topic with the partitions that this node leads, followed by the consumer groups at those partitions. */
 static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
 {
     uint32_t positions = 0;
@@ -169,6 +172,7 @@ static void put_queues(struct node *n, struct buf *b)
     buf_printf(b, "],\"more\":%llu}", (unsigned long long)(all.topics > shown ? all.topics - shown : 0));
 }
 
+/* Finishes the view after the parts from all nodes have been merged. */
 static void joined(struct node *n, struct json_merge *all)
 {
     json_merge_sort(all, "topics", VIEW_ROWS);

@@ -1,5 +1,5 @@
-/* What INFO and /metrics say of queues. INFO: sums over the groups replicated here; /metrics: over those that this node
- * leads, so that a sum over all nodes has each message once. */
+/* Reports queue statistics for INFO and /metrics. INFO sums over all groups that have a replica on this node. /metrics
+ * sums over the groups that this node leads, so that a sum over all nodes counts each message once. */
 #include "nodes/queue_node/doors/queue_door.h"
 #include "nodes/state_machine/counts.h"
 
@@ -32,7 +32,8 @@ static uint64_t queues_waiting(const struct node *n)
     return sum;
 }
 
-/* Of the groups that this node leads; `memory` and *young: of all that it has replicas of. */
+/* Sums the statistics of the groups that this node leads. The two memory figures cover all local replicas instead:
+ * sum->memory, and *young, the bytes of messages that are still held in RAM. */
 static void sum_led(struct node *n, struct queue_sm_stats *sum, struct topics_stats *topics, uint64_t *young)
 {
     struct queue_sm_stats of;

@@ -1,8 +1,10 @@
-/* Messages that came for a CONSUME which another group had answered already (docs/internals/queue.md, "Claims").
+/* Buffers surplus deliveries. A blocked CONSUME waits at several groups, and one of them may deliver messages after
+ * another has already supplied the reply (docs/internals/queue.md, "Claims").
  *
- * They are kept for a moment: the next CONSUME of that consumer gets them, once their groups have said that they are
- * still its own. Else they are given back, uncounted. Invariant: what lies here is in flight for the member that has
- * it, and in no answer. */
+ * Such messages are kept for PREFETCH_MS. The consumer's next CONSUME receives them, once their groups have confirmed
+ * that they are still in flight to it. Otherwise they are given back without counting as a delivery.
+ *
+ * Invariant: a buffered message is in flight for the member that buffers it, and has not appeared in any reply. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -15,19 +17,19 @@ enum {
     VISIBILITY_FACTOR = 20,
     PREFETCH_BYTES_MAX = 16 << 20,
     CHECKS_MAX = 64,
-    REPLY_BYTES_MAX = 2 << 20 /* in one answer, as of a group */
+    REPLY_BYTES_MAX = 2 << 20 /* limits the buffered messages in one reply, like a group's reply to a claim */
 };
 
-/* A claim's answer. */
+/* The buffered reply of one group to a claim. */
 struct prefetch {
-    struct list link; /* local_member.hands, or consume.hands while its group is asked */
-    struct list all;  /* queue_doors.hands while it is a member's: they are due in this order */
+    struct list link; /* in local_member.prefetched, or in consume.prefetched while it is being checked */
+    struct list all;  /* in queue_doors.prefetched, ordered by due_ms, until a CONSUME takes it */
     struct local_member *member;
     uint64_t due_ms;
     uint32_t group, count;
-    struct consume_options o; /* of the consume that asked for them */
-    uint64_t seq;             /* of the request to its group */
-    bool held;                /* it said so */
+    struct consume_options o; /* the options of the CONSUME that claimed the messages */
+    uint64_t seq;             /* the sequence number of the QQ_HELD query that checks them */
+    bool held;                /* the group has confirmed that they are still in flight */
     struct buf reply;
 };
 
@@ -53,14 +55,16 @@ static void prefetch_give_back(struct node *n, struct prefetch *h)
     prefetch_free(queue_doors(n), h);
 }
 
-/* So that what its client sees of the time that it has for them is next to all of it. */
+/* Returns true if PREFETCH_MS is a small part of the visibility timeout, so that buffering leaves the client nearly all
+ * of its time to process the messages. */
 static bool has_time(const struct local_member *m, const struct consume_options *o)
 {
     uint64_t ms = o->visibility_ms != 0 ? o->visibility_ms : m->topic->config.visibility_ms;
     return ms == 0 || ms >= (uint64_t)PREFETCH_MS * VISIBILITY_FACTOR;
 }
 
-/* All looks are back. True: what is still its own is its answer. */
+/* Replies to the CONSUME with the messages that their groups have confirmed, and gives back the rest. Called when all
+ * checks have returned. Returns false if it sent no reply. */
 static bool reply_prefetched(struct node *n, struct consume *x)
 {
     struct claimed of[CHECKS_MAX];
@@ -98,8 +102,8 @@ static void check_done(struct node *n, struct request *r, struct reply a)
     consume_leave(n, x);
 }
 
-/* Whether all of it is still in flight to this consumer: a SEEK, or the deadline of a delivery, may have come between.
- */
+/* Builds the query that checks whether all messages of `h` are still in flight to this consumer. A SEEK or a visibility
+ * timeout may have ended the deliveries. The caller submits the query. */
 static struct request *check_request(struct node *n, struct consume *x, struct prefetch *h)
 {
     struct buf ids = {0};
@@ -127,7 +131,8 @@ static struct request *check_request(struct node *n, struct consume *x, struct p
     return q;
 }
 
-/* Whether its consume may have it at all. */
+/* Returns true if a CONSUME with options `o` can accept the buffered messages: they do not exceed its COUNT, and were
+ * claimed with the same visibility timeout. */
 static bool fits(const struct prefetch *h, const struct consume_options *o)
 {
     return h->count <= o->count && h->o.visibility_ms == o->visibility_ms;
@@ -153,12 +158,12 @@ bool prefetch_deliver(struct node *n, struct consume *x)
         }
     }
     for (uint32_t i = 0; i < n_checks; i++) {
-        request_submit(n, checks[i]); /* the answer may come at once */
+        request_submit(n, checks[i]); /* The reply may arrive during this call. */
     }
     return n_checks > 0;
 }
 
-/* One that waits beside the consume that they came for. */
+/* Offers the member's buffered messages to another of its CONSUME commands, if one is waiting. */
 static void wake_another(struct node *n, struct local_member *m)
 {
     list_each (it, &m->consumes) {
@@ -197,7 +202,8 @@ void prefetch_drop(struct node *n, struct local_member *m)
     }
 }
 
-/* A consumer that takes its time is served by one group after the other from then on. */
+/* A consumer that did not collect its buffered messages in time is slow. From then on it claims from one group at a
+ * time, which produces no surplus. */
 void prefetch_timers(struct node *n)
 {
     struct list *all = &queue_doors(n)->prefetched;

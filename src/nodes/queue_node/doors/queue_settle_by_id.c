@@ -1,8 +1,8 @@
-/* ACK, NACK and EXTEND of a delivery that is named by its message alone, as HTTP has them.
+/* Implements ACK, NACK and EXTEND for HTTP requests that name a message ID instead of a consumer group and a receipt.
  *
- * A message may be in flight for several consumer groups, so the leader of its partition is asked first who has it.
- * When that is one group, the command runs again with the group and the receipt of that delivery: should it end in
- * between, the receipt is stale and nothing is done. */
+ * A message may be in flight for several consumer groups, so the leader of its partition is first asked which groups
+ * have it. If exactly one does, the command runs again with that group and the receipt of its delivery. If the delivery
+ * ends in between, the receipt is stale and nothing is done. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "utils/alloc.h"
@@ -10,9 +10,11 @@
 
 #include <stdlib.h>
 
-/* As HTTP fills them in: command, topic, GROUP, group or "", message id, receipt or "", then what follows a receipt. */
+/* The HTTP handler passes these arguments: command, topic, "GROUP", consumer group or "", message ID, receipt or "",
+ * and then the options that follow a receipt. */
 enum { ARG_GROUP = 3, ARG_ID = 4, ARG_RECEIPT = 5, ARGS_LEAST = 6 };
 
+/* The step number of the query that lists the partition's consumer groups. */
 enum { STEP_GROUPS = UINT32_MAX };
 
 bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *offset)
@@ -35,8 +37,8 @@ bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *o
     return rest.len > 0 && numbers[0] < LIMIT_PARTITIONS;
 }
 
-/* m->args: the partition, the offset. m->name: the groups that were asked, each with its length before it; a step is
- * where one begins. */
+/* Asks whether the message is in flight for one consumer group. m->args holds the message's partition and offset. The
+ * group's name is appended to m->name with a length prefix, and its position there is the query's step number. */
 static void ask_group(struct multi *m, slice_t group)
 {
     uint32_t at = (uint32_t)m->name.len;
@@ -51,7 +53,7 @@ static void ask_group(struct multi *m, slice_t group)
     request_submit(m->n, multi_query(m, m->topic->groups[m->args[0]], at, &q));
 }
 
-/* The partition's row among those of its group: consumer groups that have anything in flight there. */
+/* Reads a QQ_INFO reply, and queries each consumer group that has messages in flight at the message's partition. */
 static void take_groups(struct multi *m, slice_t reply)
 {
     enum { PARTITION_FIELDS = 14, GROUP_FIELDS = 16, PENDING = 2 };
@@ -74,7 +76,8 @@ static void take_groups(struct multi *m, slice_t reply)
     }
 }
 
-/* Has the call run again with what was found. */
+/* Replaces the deferred call with the ordinary form of the command, which names `group` and `receipt`, and arranges for
+ * it to run when all replies have arrived. */
 static void settle_this(struct multi *m, slice_t group, const struct receipt *receipt)
 {
     struct deferred_call *k = m->deferred;
@@ -107,6 +110,8 @@ static void settle_this(struct multi *m, slice_t group, const struct receipt *re
     buf_fini(&text);
 }
 
+/* Handles the reply to one query. m->sum counts the consumer groups for which the message is in flight, and m->out
+ * lists their names. */
 static void take_named(struct multi *m, uint32_t step, slice_t reply)
 {
     if (step == STEP_GROUPS) {
@@ -121,7 +126,7 @@ static void take_named(struct multi *m, uint32_t step, slice_t reply)
     }
     reader_bytes(&r);
     uint64_t offset = reader_u64(&r);
-    reader_take(&r, 4 * sizeof(uint64_t)); /* id, idle, deliveries */
+    reader_take(&r, 4 * sizeof(uint64_t)); /* Skip the stream ID, the idle time and the delivery count. */
     struct receipt found = {.partition = (uint32_t)m->args[0],
                             .generation = reader_u64(&r),
                             .offset = offset,
@@ -142,6 +147,7 @@ static void take_named(struct multi *m, uint32_t step, slice_t reply)
     }
 }
 
+/* Writes the error for a message that is in flight for no consumer group, or for more than one. */
 static void end_named(struct multi *m, struct buf *reply)
 {
     slice_t topic = topic_name(m->topic), groups = buf_slice(&m->out);

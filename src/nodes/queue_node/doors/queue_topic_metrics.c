@@ -1,21 +1,24 @@
-/* What /metrics says of single topics and consumer groups: of the largest hundred, since a series for each of a hundred
- * thousand helps nobody and costs everybody.
+/* Exports metrics for individual topics and consumer groups. Only the largest QUEUE_LARGEST_MAX get a series, because
+ * one for each of 100,000 topics would be expensive and of no use.
  *
- * All replicas rank the same topics, so their nodes name the same ones; what there is in a partition is said by the
- * node that leads it. */
+ * All replicas rank topics in the same way, so their nodes report the same ones. Each partition is reported by the node
+ * that leads it. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "utils/alloc.h"
 
 #include <stdlib.h>
 
-enum { SCAN_MAX = 20000 /* at positions; consumer groups of topics that have more are left out */ };
+/* The most consumer group positions that one scrape visits. A topic whose positions do not fit gets no consumer group
+ * metrics. */
+enum { SCAN_MAX = 20000 };
 
+/* The backlog of one consumer group. `topic` is an index into the array of the largest topics. */
 struct lag_row {
     uint32_t topic;
     slice_t name;
     uint64_t lag, in_flight, dead;
-}; /* topic: its place among the largest */
+};
 struct lag_rows {
     struct lag_row *rows;
     uint32_t n, topic;
@@ -54,7 +57,7 @@ static int by_lag(const void *a, const void *b)
     return x->lag != y->lag ? (x->lag > y->lag ? -1 : 1) : m != n ? (m > n ? -1 : 1) : by_name(a, b);
 }
 
-/* Those of each group are put together; a topic has partitions in several. */
+/* A topic has partitions in several groups, so the groups' rankings are merged by topic ID and sorted again. */
 uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX])
 {
     struct topic_sizes *all = xcalloc((size_t)n->opt.groups * QUEUE_LARGEST_MAX, sizeof *all);
@@ -79,7 +82,7 @@ uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE
     return kept;
 }
 
-/* What this node says of a topic; the messages of it that it leads. */
+/* Sets the metrics of one topic. Returns the number of its messages in the partitions that this node leads. */
 static uint64_t put_topic(struct node *n, const struct topic_sizes *t)
 {
     uint64_t messages = 0, published = 0;
@@ -108,7 +111,8 @@ static void collect_lag(void *arg, const struct group_lag *l)
     r->rows[r->n++] = (struct lag_row){r->topic, l->name, l->lag, l->in_flight, l->dead};
 }
 
-/* Each group at each partition that this node leads; then one row for each group. */
+/* Collects a row for each consumer group at each partition that this node leads, and then merges them into one row for
+ * each topic and consumer group. */
 static void collect_lags(const struct node *n, const struct topic_sizes *topics, uint32_t count, struct lag_rows *r)
 {
     uint32_t all = 0;

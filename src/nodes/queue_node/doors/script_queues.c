@@ -1,8 +1,8 @@
-/* What scripts do with messages: each call is done when the script's entry is applied, on every replica alike, as in a
- * transaction (machine/queue_txn.c).
+/* Implements the queue and stream commands that scripts can call. Every replica executes the call while it applies the
+ * script's entry, in the same way as a step of a transaction (machine/queue_txn.c).
  *
- * Nothing here may look at what replicas have otherwise: this node's clients, clock, settings and version. A topic is
- * found by its name in the group's own state, so it must be there before the script runs. */
+ * This code must not depend on anything that differs between replicas, such as this node's clients, clock, settings or
+ * release. A topic is looked up by name in the group's own state, so it must exist before the script runs. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/group_queue.h"
 

@@ -1,4 +1,4 @@
-/* Numbers, ids and ends of intervals as Redis reads them in the arguments of Streams commands. */
+/* Parses the integers, stream IDs and range bounds in the arguments of stream commands, by the same rules as Redis. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 
 bool stream_number(slice_t s, uint64_t *out)

@@ -1,8 +1,8 @@
-/* What commands for keys of any type do with a stream (struct key_type_ops of service.h; docs/internals/queue.md,
- * "Streams are keys").
+/* Implements the generic key commands, such as DEL, EXPIRE and RENAME, for streams (struct key_type_ops in service.h;
+ * docs/internals/queue.md, "Streams are keys").
  *
- * The group of the stream's partition says whether it is there, and only of one that is there the directory of topics
- * is asked. */
+ * The group that has the stream's partition decides whether the stream exists. The topic directory is contacted only if
+ * it does. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

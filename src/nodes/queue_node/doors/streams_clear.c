@@ -1,5 +1,5 @@
-/* FLUSHALL and FLUSHDB of streams: a page at a time, one of their groups after the other. Those that are no keys go,
- * too: each has a row in the directory, and no other command for keys finds it. */
+/* Deletes streams for FLUSHALL and FLUSHDB, one page at a time and one group after another. It also deletes the streams
+ * that do not count as keys, because each has an entry in the topic directory and no other key command can find it. */
 #include "nodes/queue_node/doors/queue_door.h"
 
 #include "utils/database.h"

@@ -1,11 +1,13 @@
-/* Chunks that are the same on all replicas (queue_log_bft.h): where they end, and their table at a cut.
+/* Keeps message chunks identical on all PBFT replicas, and encodes and decodes a snapshot's chunk table
+ * (queue_log_bft.h).
  *
- * The table: u32 magic, u32 partitions, then each: u64 topic, u32 partition, u32 chunks, then each: u64 base, u32 span,
- * u32 count, u32 bytes, first id and last id (u64 ms, u64 seq each), digest. The places: u64 file, u32 at, u32 bytes
- * for each chunk.
+ * The table is u32 magic and u32 number of partitions. Each partition follows as u64 topic, u32 partition and u32
+ * number of chunks. Each of its chunks follows as u64 base, u32 span, u32 count, u32 bytes, first ID and last ID (u64
+ * ms and u64 seq each), and the digest. The list of locations has u64 file, u32 offset and u32 bytes for each chunk.
  *
- * What goes early, since nobody needs it, is another matter on each node: so an OPEN chunk goes only when the state
- * machine trims it away, and the table is made of what is needed at the cut. */
+ * Replicas discard unneeded chunks at different times. To keep that from affecting the shared state, an OPEN chunk is
+ * dropped only when the state machine trims it, and the table lists only the chunks that are needed at the snapshot's
+ * entry. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 #include "utils/alloc.h"
@@ -34,7 +36,8 @@ void bft_trim_chunks(struct queue_log *q, struct part *p, uint64_t start)
     }
 }
 
-/* Others that nobody needs are perhaps gone on another replica. */
+/* Recounts the chunks that are open or still needed. Unneeded chunks are left out, because another replica may already
+ * have discarded them. */
 static void count_chunks(struct queue_log *q)
 {
     q->bft_chunks = 0;
@@ -95,7 +98,8 @@ static int by_name(const void *a, const void *b)
     return x->partition < y->partition ? -1 : x->partition > y->partition;
 }
 
-/* Those that have chunks; to be freed. */
+/* Returns the partitions that have chunks, sorted by topic and partition number, and sets *n to their number. The
+ * caller frees the array. */
 static struct part **parts_sorted(const struct queue_log *q, uint32_t *n)
 {
     struct part **all = xmalloc((q->parts_by_id.count + 1) * sizeof *all);
@@ -154,7 +158,7 @@ void queue_log_bft_snapshot(struct queue_log *q, struct buf *table, struct buf *
     queue_log_describe(q, table, locations, files);
 }
 
-/* --- what comes from a disk, or from another replica */
+/* --- Reading a chunk table, from disk or from another replica */
 
 struct row {
     uint64_t topic;
@@ -163,7 +167,7 @@ struct row {
     uint32_t bytes;
     const uint8_t *digest;
 };
-/* False ends it. */
+/* Receives one row of a chunk table. Returning false stops the reading and makes it fail. */
 typedef bool (*row_fn)(void *arg, const struct row *row);
 
 static bool get_rows(struct reader *r, struct row *row, uint32_t n, row_fn fn, void *arg)
@@ -183,6 +187,7 @@ static bool get_rows(struct reader *r, struct row *row, uint32_t n, row_fn fn, v
     return true;
 }
 
+/* Calls `fn` for each chunk in the table. Returns false if the table is malformed or `fn` fails. */
 static bool table_read(slice_t table, row_fn fn, void *arg)
 {
     struct reader r = reader_of(table);

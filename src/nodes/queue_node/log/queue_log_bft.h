@@ -1,49 +1,56 @@
-/* The message store of a group whose replicas may lie (queue_log_options.digest): chunks have the same boundaries and
- * the same bytes on all replicas, so that the replicated state can name them by their digests. Where they lie is each
- * node's own affair.
+/* The message store under PBFT, which is enabled by queue_log_options.digest. A chunk (a run of consecutive messages of
+ * one partition) has the same boundaries and bytes on all replicas, so the replicated state can refer to it by its
+ * digest. Each node chooses for itself where to store it.
  *
- * A chunk ends when it is full; when all that are still open have more than BFT_OPEN_CHUNKS full ones together, the
- * oldest does; and at each cut. Neither the disk nor the memory of a node has a say. chunk_bytes is the same on all of
- * them. Every replica cuts behind the same entries: one that only replays what it applied before calls
- * queue_log_close_chunks there.
+ * A chunk is closed when it is full, and at every snapshot. The oldest open chunk is also closed when all open chunks
+ * together exceed the size of BFT_OPEN_CHUNKS full ones. A node's disk and memory have no influence, and chunk_bytes
+ * must be the same on all nodes. All replicas take snapshots after the same entries; a replica that skips one while it
+ * replays its log calls queue_log_close_chunks() there instead.
  *
- * The table of a cut has the chunks in which the state machine still needs something, as it is at that entry: by topic,
- * partition and offset. Its chunks are numbered from 0. The places are a list beside it, with a row for each chunk,
- * that means something to this node alone. */
+ * A snapshot's chunk table lists the chunks that the state machine still needs at that entry, ordered by topic,
+ * partition and offset, and numbered from 0. A separate list of locations says where each chunk is stored, and is valid
+ * only on this node. */
 #ifndef SYN_NODES_QUEUE_NODE_LOG_QUEUE_LOG_BFT_H
 #define SYN_NODES_QUEUE_NODE_LOG_QUEUE_LOG_BFT_H
 
 #include "nodes/queue_node/log/queue_log.h"
 
+/* The size of a chunk's SHA-256 digest, and the limit on the total size of open chunks, in units of chunk_bytes. */
 enum { QUEUE_DIGEST_BYTES = 32, BFT_OPEN_CHUNKS = 8 };
 
-/* As queue_log_snapshot, for files too. */
+/* The PBFT counterpart of queue_log_snapshot(). Closes all open chunks, drops the unneeded ones and starts writing the
+ * rest. Appends the chunk table to `table`, the chunks' locations to `locations`, and the files that must be durable
+ * with the snapshot to `files`. */
 void queue_log_bft_snapshot(struct queue_log *q, struct buf *table, struct buf *locations, struct buf *files);
+/* Closes all open chunks, as a snapshot at this entry would. */
 void queue_log_close_chunks(struct queue_log *q);
-/* Whether the table would have `most` chunks or more: the same on all replicas that ask the same after the same
- * entries. Those that are no longer needed are counted off when there seem to be so many, and then not again before
- * `most` / 64 more questions. */
+/* Returns true if the chunk table would have at least `limit` chunks. All replicas get the same result if they make the
+ * same calls after the same entries. The count includes chunks that are no longer needed until it reaches the limit. It
+ * is then corrected, but at most once in every `limit` / 64 calls. */
 bool queue_log_full(struct queue_log *q, uint64_t most);
-/* What was put together (below) is complete. */
+/* Recounts the chunks after queue_log_adopt() and queue_log_import() have assembled a complete state. */
 void queue_log_import_done(struct queue_log *q);
-/* Into an empty queue_log. False: malformed, and it is empty again. */
+/* Loads a chunk table and its locations from one of this node's own snapshots into an empty queue_log. Returns false,
+ * and leaves the queue_log empty, if they are malformed. */
 bool queue_log_bft_restore(struct queue_log *q, slice_t table, slice_t locations);
 
-/* The digests of a table's chunks, one behind the other. False: malformed. */
+/* Appends the digests of the table's chunks to `out`, in table order. Returns false if the table is malformed. */
 bool queue_table_digests(slice_t table, struct buf *out);
-/* Where to read chunk `number`, once the write is done that queue_log_bft_snapshot began. False: there is no such
- * chunk. */
+/* Looks up the file, offset and size of chunk `number`. The chunk can be read there once the writes that
+ * queue_log_bft_snapshot() started are complete. Returns false if there is no such chunk. */
 bool queue_chunk_location(slice_t locations, uint32_t number, uint64_t *file, uint32_t *at, uint32_t *bytes);
 
-/* Another replica's state, put together in an empty queue_log, in any order. options.needed has to say yes until that
- * is done. */
-/* The chunks with these digests that `from` has come to q, those in files where they are; here[i] becomes 1 for them.
- * The files of both are needed from now on. */
+/* The following functions assemble another replica's state in an empty queue_log, from chunks in any order. The
+ * `needed` callback of its options must return true until the state is complete. */
+/* Adds to `q` the chunks of `from` whose digests are listed in `digests`, and sets present[i] to 1 if chunk i was
+ * added. Chunks that are already in files stay there, so the files of both queue_logs must be kept from now on. */
 void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *here);
-/* One that was fetched, and whose digest was right; it is on its way to this node's disk now, and in memory until it is
- * there (queue_log_young_bytes). False: it is no chunk, or some of its messages are here already. */
+/* Adds a fetched chunk whose digest the caller has verified, and starts writing it. The chunk stays in memory until it
+ * is on disk (queue_log_young_bytes). Returns false if the bytes are not a valid chunk, or if it overlaps an existing
+ * one. */
 bool queue_log_import(struct queue_log *q, slice_t bytes);
-/* What queue_log_bft_snapshot would say of it, without a look at what is needed. */
+/* Produces the same output as queue_log_bft_snapshot(), but for all chunks, whether or not they are still needed. No
+ * chunk may be open. */
 void queue_log_describe(struct queue_log *q, struct buf *table, struct buf *locations, struct buf *files);
 
 #endif

@@ -1,16 +1,16 @@
-/* Chunks of another replica's state, where replicas may lie (queue_log_bft.h): those that are on this node already,
- * and those that were sent.
+/* Assembles the message chunks of another replica's state during PBFT state transfer (queue_log_bft.h). It reuses the
+ * chunks that this node already has, and imports those that were fetched.
  *
- * A quorum has signed what is taken here, and still nothing is believed that could break an invariant. No more is in
- * memory than what the disk has not taken yet: whoever hands in the chunks looks at that. */
+ * Although a quorum has signed the chunks' digests, anything that could break an invariant is still validated. A chunk
+ * stays in memory only until it is written, and the caller must limit how much is unwritten. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 #include "utils/alloc.h"
 
 #include <stdlib.h>
 
-/* Where a chunk that begins and ends there belongs among those of p. False: it has offsets in common with one of them.
- */
+/* Sets *i to the index at which chunk `c` belongs among the chunks of `p`. Returns false if its offsets overlap one of
+ * them. */
 static bool room_for(const struct part *p, const struct chunk *c, uint32_t *i)
 {
     *i = part_search(p, c->base);
@@ -53,7 +53,8 @@ static int by_digest(const void *a, const void *b)
     return memcmp(((const struct known *)a)->digest, ((const struct known *)b)->digest, QUEUE_DIGEST_BYTES);
 }
 
-/* Sorted; to be freed. Chunks that were never on their way to a file have no digest yet. */
+/* Returns the chunks that can be reused, sorted by digest, and sets *n to their number. The caller frees the array.
+ * Damaged chunks are left out, and so are chunks whose write has not started, because they have no digest yet. */
 static struct known *known_chunks(const struct queue_log *q, size_t *n)
 {
     size_t max = 0;

@@ -1,4 +1,4 @@
-/* Chunks whose bytes are gone for good, when a damaged disk is all that is left of a cluster. */
+/* Drops the message chunks that can no longer be read, when a cluster is recovered from a single damaged disk. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 void queue_log_drop_lost(struct queue_log *q,

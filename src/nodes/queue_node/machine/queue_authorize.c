@@ -1,10 +1,10 @@
-/* What a node may ask of queues, streams and topics where replicas may lie. A lying one can then do what one of its
- * clients could, and no more.
+/* Decides which queue, stream and topic operations a node may submit under PBFT. A Byzantine node can then do only what
+ * one of its clients could do.
  *
- * Each request bears the origin of the node that asks, so nobody answers or repeats another node's. Nobody opens or
- * drops partitions by a word of his own: with one group they come and go with the entry that changes the topic
- * (group_queue.c). Whether a claim's partitions are assigned to its consumer is looked at when it is applied, since an
- * honest one may come too late and then needs an answer. */
+ * Each request carries the origin of the node that submitted it, so no node can repeat another node's request or obtain
+ * its reply. No node may submit OPEN or DROP: PBFT has a single group, so partitions are created and dropped by the
+ * entry that changes their topic (group_queue.c). Whether a claim's partitions are assigned to its consumer is checked
+ * later, when the claim is applied, because an honest claim may arrive after a rebalance and then needs a reply. */
 #include "nodes/queue_node/machine/queue_authorize.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -40,7 +40,8 @@ enum queue_authorization topics_authorization_of(uint32_t kind)
     return kind < TOPIC_OP_MAX ? (enum queue_authorization)TOPIC_KINDS[kind] : QUEUE_ALLOW_UNSET;
 }
 
-/* X commands take topics with one partition. One that is not there any more is the answer's matter. */
+/* Returns true if stream commands may use the topic, which requires a single partition. An unknown topic passes too, so
+ * that applying the operation reports it to the client. */
 static bool one_partition(const struct queue_sm *sm, uint64_t topic)
 {
     const struct topic *t = topic_find(sm, topic);
@@ -75,7 +76,8 @@ static bool may_settle(const struct queue_sm *sm, struct reader r)
     return ok;
 }
 
-/* QUEUE.FORGET destroys a consumer group at every partition; the rest is XGROUP's. */
+/* QUEUE.FORGET uses GROUP_DESTROY on every partition of any topic. All other actions come from XGROUP, which requires a
+ * topic with one partition. */
 static bool may_group(const struct queue_sm *sm, struct reader r)
 {
     struct queue_group o;
@@ -105,6 +107,7 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
                                        : false;
 }
 
+/* Returns true if every consumer in a JOIN or RENEW operation is connected through `node`. */
 static bool names_only(struct reader r, uint64_t node)
 {
     struct topic_join j;

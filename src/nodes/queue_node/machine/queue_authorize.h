@@ -1,26 +1,30 @@
-/* What a node may ask of queues, streams and topics where replicas may lie (docs/internals/queue.md, "Where replicas
- * may lie"). */
+/* Decides which queue, stream and topic operations a node may submit under PBFT, where nodes are not trusted
+ * (docs/internals/queue.md). */
 #ifndef SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_AUTHORIZE_H
 #define SYN_NODES_QUEUE_NODE_MACHINE_QUEUE_AUTHORIZE_H
 
 #include "nodes/queue_node/machine/topics.h"
 
-/* Of each kind of operation. A kind that the table leaves out is asked for by nobody, and test_queue_may_ask says so.
- */
+/* The condition under which a node may submit a kind of operation. A kind that is missing from the tables in
+ * queue_authorize.c is always refused, and tests/queue/test_queue_authorize.c reports the omission. */
 enum queue_authorization {
     QUEUE_ALLOW_UNSET,
-    QUEUE_ALLOW_NOBODY,   /* one group says it to another */
-    QUEUE_ALLOW_CLIENT,   /* what its clients may ask for */
-    QUEUE_ALLOW_STREAM,   /* likewise, of topics with one partition alone */
-    QUEUE_ALLOW_OWN_NODE, /* likewise, and whoever consumes does it through that node */
-    QUEUE_ALLOW_EMPTY,    /* with nothing in it: the replicated state says what is due */
+    QUEUE_ALLOW_NOBODY,   /* never: only one group sends it to another */
+    QUEUE_ALLOW_CLIENT,   /* any node, on behalf of its clients */
+    QUEUE_ALLOW_STREAM,   /* any node, but only for a topic with one partition */
+    QUEUE_ALLOW_OWN_NODE, /* any node, but only for consumers that are connected to it */
+    QUEUE_ALLOW_EMPTY,    /* only without content: the replicated state determines what is due */
 };
-enum queue_authorization queue_authorization_of(uint32_t kind);  /* enum queue_op_kind */
-enum queue_authorization topics_authorization_of(uint32_t kind); /* enum topic_op_kind */
+/* Returns the condition for `kind`, an enum queue_op_kind, or QUEUE_ALLOW_UNSET if the kind is unknown. */
+enum queue_authorization queue_authorization_of(uint32_t kind);
+/* Returns the condition for `kind`, an enum topic_op_kind, or QUEUE_ALLOW_UNSET if the kind is unknown. */
+enum queue_authorization topics_authorization_of(uint32_t kind);
 
-/* op: an operation as the log has it, asked for by the node whose present life is `origin`
- * (base_node/routing/request_origin.h). */
+/* Returns true if the encoded queue operation `op` may be applied. `origin` identifies the current process of the node
+ * that submitted it (base_node/routing/request_origin.h). */
 bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin);
+/* Returns true if the encoded operation `op` may be applied to the topic directory. `node` is the ID of the node that
+ * submitted it, and `origin` identifies that node's current process. */
 bool topics_authorize(slice_t op, uint64_t origin, uint64_t node);
 
 #endif

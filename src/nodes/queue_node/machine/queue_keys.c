@@ -1,7 +1,7 @@
-/* Streams as keys: found by name, listed, counted (docs/internals/queue.md, "Streams are keys"). What ends them is
- * decided in the directory of topics (topics_keys.c).
+/* Looks up, lists and counts streams as Redis keys (docs/internals/queue.md, "Streams are keys"). Their deletion and
+ * expiry are decided in the topic directory (topics_keys.c).
  *
- * The tables here follow from the topics: nothing of them is in a snapshot, nor in a digest. */
+ * The tables here are derived from the topics, so they are not part of snapshots or digests. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 #include "utils/hash.h"

@@ -1,5 +1,5 @@
-/* Topics of a group by their names, for scripts. One that was deleted and made again may be there twice for a while,
- * and in any order: the newest has the name. */
+/* Indexes a group's topics by name, for scripts. After a topic is deleted and created again, the group may briefly have
+ * both, and may learn of them in either order. The name refers to the newest one. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 #include "utils/hash.h"

@@ -1,8 +1,9 @@
-/* Gaps between the offsets of a partition. A cluster that begins from a backup must not give an offset that the old one
- * may have given since: it goes on far above.
+/* Handles gaps in the offsets of a partition. A cluster that is restored from a backup must not reuse offsets that the
+ * old cluster may have assigned after the backup, so it continues at a much higher offset.
  *
- * Nothing is in a gap: no id, key, pend or position. A floor that reaches one is at its end at once. Snapshots do not
- * name them: they are where no ids are. */
+ * A gap contains no message ID, key, pending delivery or consumer group position. When the partition's floor (the
+ * offset below which messages are trimmed) reaches a gap, it jumps to the gap's end. Snapshots do not store gaps; they
+ * are reconstructed from the offsets that have no IDs. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const struct gap *gap_at(const struct partition *p, size_t i)
@@ -41,6 +42,8 @@ uint64_t part_before(const struct partition *p, uint64_t offset)
     return offset - 1;
 }
 
+/* Records a gap that was found while loading a snapshot, unless it lies below the floor. Returns false if the floor or
+ * an erased offset lies inside it. */
 static bool add_gap(struct partition *p, struct gap g)
 {
     if (g.to <= p->floor) {
@@ -61,7 +64,8 @@ bool part_find_gaps(struct partition *p)
     return ok && (p->floor == p->end || end == p->end || add_gap(p, (struct gap){end, p->end}));
 }
 
-/* It goes on at `to`. */
+/* Makes `to` the partition's next offset, unless it is already that high. Consumer groups that had read to the end move
+ * along. */
 static void part_skip(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
     uint64_t end = p->end;
@@ -74,7 +78,7 @@ static void part_skip(struct queue_sm *sm, struct partition *p, uint64_t to)
         pos->next = pos->next == end ? to : pos->next;
     }
     struct gap *last = p->gaps.len > 0 ? vec_last(&p->gaps, sizeof *last) : NULL;
-    if (last != NULL && last->to == end) { /* nothing was published since the last time */
+    if (last != NULL && last->to == end) { /* Nothing was published since the previous gap, so extend it. */
         last->to = to;
     } else if (p->floor == end) {
         p->floor = to;

@@ -1,8 +1,8 @@
-/* How much there is in partitions and topics, for /metrics and INFO, which ask every few seconds: only partitions that
- * have changed since are looked at again, and the largest topics are on top of a heap. Costs nothing but a list entry
- * when a message comes.
+/* Tracks the sizes of partitions and topics for /metrics and INFO, which are polled every few seconds. Only partitions
+ * that have changed since the last poll are measured again, and a heap keeps the largest topics on top. A publish costs
+ * no more than adding its partition to a list.
  *
- * No part of the replicated state: nothing here is in a snapshot, nor in a digest. */
+ * These sizes are not replicated state, so they are not part of snapshots or digests. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 #include "utils/array.h"
@@ -19,9 +19,10 @@ void queue_sizes_fini(struct queue_sm *sm)
     free(sm->sizes.heap);
 }
 
-/* --- the heap: the largest topic first; equal ones in the order of their creation, so that all replicas name the same
- */
+/* --- The heap of topics */
 
+/* Returns true if topic `a` ranks before `b`. Topics of equal size rank in order of creation, so that all replicas
+ * report the same ones. */
 static bool larger(const struct topic *a, const struct topic *b)
 {
     const struct topic_size *x = &a->size, *y = &b->size;
@@ -69,6 +70,7 @@ static struct topic_size size_of(const struct partition *p)
     return s;
 }
 
+/* Updates a sum after one of its terms has changed from `was` to `now`. It leaves `published` alone. */
 static void replace(struct topic_size *sum, const struct topic_size *was, const struct topic_size *now)
 {
     sum->messages += now->messages - was->messages;
@@ -114,7 +116,7 @@ void queue_sm_count_published(struct queue_sm *sm, bool ours)
     sm->sizes.ours = ours;
 }
 
-/* --- look-ins */
+/* --- Queries */
 
 static struct topic_sizes sizes_of(const struct topic *t)
 {
@@ -134,7 +136,8 @@ bool queue_sm_sizes(const struct queue_sm *sm, uint64_t topic, struct topic_size
     return t != NULL;
 }
 
-/* What is next lies below something that was taken already: `open` has those places of the heap, the largest last. */
+/* Walks the heap in descending order without changing it. The next largest topic is always a child of one that was
+ * already returned. `frontier` holds the heap indexes of those children, sorted with the largest last. */
 uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out)
 {
     struct topic *const *heap = sm->sizes.heap;

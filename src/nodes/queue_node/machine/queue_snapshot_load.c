@@ -1,6 +1,6 @@
-/* Reading what queue_snapshot_write.c writes of partitions. What is malformed is refused and never asserts: each number
- * is checked against the invariants before anything relies on it, and what only all records together can show before
- * something new begins (queue_load_complete). */
+/* Loads the partition records that queue_snapshot_write.c writes. Malformed input is refused and never triggers an
+ * assertion. Each value is checked against the invariants before it is used. Conditions that span several records are
+ * checked before the next partition or consumer group begins (queue_load_complete). */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
 #include <stdlib.h>
@@ -17,7 +17,8 @@ static bool by_delivery(const struct list *a, const struct list *b)
     return CONTAINER_OF(a, struct pend, in_consumer)->delivery < CONTAINER_OF(b, struct pend, in_consumer)->delivery;
 }
 
-/* Pends came by offset; a consumer has them in the order of delivery. */
+/* Finishes and validates the consumer group position that was being loaded, if any. Its pending deliveries were stored
+ * by offset, so each consumer's list is sorted into delivery order here. Returns false if it is inconsistent. */
 static bool position_complete(struct queue_restore *re)
 {
     struct position *pos = re->pos;
@@ -40,7 +41,7 @@ static bool position_complete(struct queue_restore *re)
     return re->leaderless == 0 && (pos->owner != NULL) == (re->owner.len > 0);
 }
 
-/* Its arrays, once they are followed by something else. */
+/* Validates a partition's arrays after the last of their records has been read, and reconstructs its offset gaps. */
 static bool arrays_complete(struct partition *p)
 {
     return marks_whole(p) && part_find_gaps(p) &&
@@ -58,7 +59,8 @@ bool queue_load_complete(struct queue_sm *sm)
 static bool load_part(struct queue_sm *sm, struct reader *r)
 {
     struct queue_restore *re = sm->restore;
-    struct topic *t = topic_find_root(sm, reader_u64(r)); /* it may have been renamed since the snapshot began */
+    /* Look the topic up by the root of its ID, because a RENAME since the snapshot began changes the rest of the ID. */
+    struct topic *t = topic_find_root(sm, reader_u64(r));
     uint32_t number = reader_u32(r);
     if (!r->ok || !queue_load_complete(sm) || re->positions_left > 0 || t == NULL || topic_part(t, number) != NULL) {
         return false;
@@ -189,7 +191,9 @@ static bool load_consumer(struct queue_sm *sm, struct reader *r)
     return reader_done(r);
 }
 
-/* Behind the one before it, in offset and in id; of a queue topic within what the position has passed. */
+/* Returns true if a pending delivery is valid as the position's next one. Its offset and ID must exceed those of the
+ * previous one. In a stream the offset must be below the partition's end; in a queue topic it must lie between the
+ * partition's start and the position's next offset. */
 static bool pend_fits(const struct position *pos, uint64_t offset, struct stream_id id)
 {
     const struct partition *p = pos->part;
@@ -214,6 +218,8 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         *fields[i] = reader_u64(in);
     }
+    /* An in-flight record ends with its deadline and its consumer's name. Read ahead for the name, because load_state()
+     * needs the consumer. */
     struct reader behind = *in;
     reader_u64(&behind);
     struct consumer *c = state == PEND_IN_FLIGHT ? consumer_find(sm, pos, reader_bytes(&behind)) : NULL;

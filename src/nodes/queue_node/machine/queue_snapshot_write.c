@@ -1,47 +1,55 @@
-/* Partitions in snapshots: as they were when the snapshot began, written in steps, while they go on
- * (docs/internals/snapshots.md).
+/* Writes partitions to a snapshot in steps. The snapshot shows them as they were when it began, although they keep
+ * changing (docs/internals/snapshots.md).
  *
- * A partition that is about to change before it was written gets a view: the records of what is small (itself, its
- * consumer groups' positions), and how many items each of its arrays had. The arrays keep what is taken out at their
- * front until the view is closed; only what changes in place is copied: the last mark, the last block of ids, and the
- * erased offsets when one comes between them. Consumers and pends are objects of their own, copied one by one when they
- * change (state_machine/snapshot_writer.h).
+ * A partition gets a view (struct part_view) when it is about to change or to be written. The view holds the small
+ * records, which are those of the partition and of its consumer groups' positions, and the length of each array. Until
+ * the view is closed, the arrays retain the items that are removed from their front. Only data that changes in place is
+ * copied: the last retention mark, the last block of IDs, and the erased offsets if one is inserted among them.
+ * Consumers and pending deliveries (pends) are separate objects, each copied just before it changes
+ * (state_machine/snapshot_writer.h).
  *
- * V1: a partition has a view exactly while something of it is to be written that may have changed. V2: consumers and
- * pends of a partition without one are never copied: they are as they were, or all were written. */
+ * Invariants:
+ * - A partition has a view exactly while some part of it that may have changed is still to be written.
+ * - The consumers and pends of a partition without a view are never copied, because they are unchanged or have all been
+ * written. */
 #include "nodes/queue_node/machine/queue_snapshot.h"
 
 #include "utils/alloc.h"
 
 #include <stdlib.h>
 
-/* Arrays of a partition in their order; then come its positions. */
+/* The arrays of a partition, in the order in which they are written. The consumer groups' positions follow them. */
 enum section { MARKS, KEYS, ERASED, DELAYED, IDS, SECTIONS };
 enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, VISITS_PER_STEP = 4096 };
-/* at[2] of a place within a position: above its own record. */
+/* Tags for the last component of a snap_position. They order a consumer group's records: first its own record (0), then
+ * its consumers, then its pending deliveries. */
 #define OF_CONSUMER (1ull << 62)
 #define OF_PEND (2ull << 62)
 
+/* A consumer group position as it was when the view was opened. */
 struct view_position {
-    struct position *pos; /* NULL: it is gone, all of it was copied */
-    size_t record, len;   /* in heads */
+    struct position *pos; /* NULL if it has been deleted, in which case all its records were copied */
+    size_t record, len;   /* the offset and length of its record in part_view.heads */
 };
 
+/* The state of a partition when the snapshot began, and how much of it has been written. */
 struct part_view {
-    struct buf heads;   /* record of the partition, then of each position */
-    size_t own;         /* bytes of the partition's */
-    bool begun;         /* that is written */
-    uint8_t section;    /* the one that is being written */
-    size_t done;        /* items of it that are */
-    size_t n[SECTIONS]; /* items that there were */
+    struct buf heads;   /* the partition's record, followed by the record of each position */
+    size_t own;         /* the length of the partition's record */
+    bool begun;         /* the partition's record has been written */
+    uint8_t section;    /* the array that is being written */
+    size_t done;        /* how many items of that array have been written */
+    size_t n[SECTIONS]; /* the length of each array when the view was opened */
     struct mark last_mark;
-    struct id_block *last_ids;       /* owned; NULL: there were none */
-    uint64_t *erased;                /* owned; as they were, once one came between them */
+    struct id_block *last_ids;       /* an owned copy of the last ID block; NULL if there was none */
+    uint64_t *erased;                /* an owned copy of the erased offsets; NULL until one is inserted among them */
     struct view_position *positions; /* owned */
-    uint32_t n_positions, position;  /* the one that is being written */
+    uint32_t n_positions, position;  /* `position` is the index of the one that is being written */
     bool position_begun;
 };
 
+/* Returns the sort key of a record in the snapshot. `position` is 0 for the partition's own records, and otherwise the
+ * index of a consumer group position plus 1. */
 static struct snap_position place_of(const struct partition *p, uint64_t position, uint64_t what)
 {
     return (struct snap_position){{(uint64_t)QAT_PARTS << 56 | p->serial, position, what}};
@@ -56,7 +64,7 @@ static void put_id(struct buf *out, struct stream_id id)
 static void put_part(const struct partition *p, struct buf *out)
 {
     size_t at = record_begin(out, QREC_PART);
-    buf_put_u64(out, topic_root(p->topic->id)); /* which no RENAME changes, whenever this is written */
+    buf_put_u64(out, topic_root(p->topic->id)); /* RENAME never changes the root of a topic ID. */
     buf_put_u32(out, p->number);
     const uint64_t fields[] = {p->serial,        p->start,     p->floor,   p->end,        p->deliveries,
                                p->entries_added, p->published, p->expired, p->bytes_total};
@@ -206,8 +214,8 @@ static void put_item(const struct queue_sm *sm, struct partition *p, unsigned se
     }
 }
 
-/* The next items of the section that is being written, as one record; then the next section's turn comes. False: there
- * is none. */
+/* Writes the next items of the partition's arrays as one record, moving on to the next array when one is complete.
+ * Returns false if all arrays have been written. */
 static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf *out)
 {
     struct part_view *v = p->view;
@@ -309,7 +317,8 @@ void queue_snap_leave_position(struct position *pos)
     }
 }
 
-/* Consumers and pends of a position from where it was left. False: the step is full. */
+/* Writes the consumers and pending deliveries of a position, resuming where the previous step stopped. Returns false if
+ * this step's output or visit budget ran out first. */
 static bool write_members(struct queue_sm *sm, struct position *pos, size_t max, int *budget)
 {
     struct queue_snap *s = &sm->snap;
@@ -364,8 +373,8 @@ static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max
     return true;
 }
 
-/* Of the partition that is being written as much as fits. True: it is complete, but for copies that wait for their
- * turn. */
+/* Writes as much of the current partition as fits into this step. Returns true when the partition is complete, except
+ * for copied records that the snapshot writer has yet to emit. */
 static bool write_part(struct queue_sm *sm, size_t max, int *budget)
 {
     struct partition *p = sm->snap.part;
@@ -407,6 +416,7 @@ bool queue_write_parts(struct queue_sm *sm, size_t max)
         if (p->saved != sm->snap_writer.generation) {
             queue_view_open(sm, p);
         }
-        s->part = p->view != NULL ? p : NULL; /* else it is younger than the snapshot */
+        /* A partition that still has no view was created after the snapshot began, and is skipped. */
+        s->part = p->view != NULL ? p : NULL;
     }
 }

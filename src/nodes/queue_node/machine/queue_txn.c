@@ -1,11 +1,13 @@
-/* What a transaction does to the queue: messages that are published and deliveries that are settled, one after the
- * other in one entry (queue_sm.h). */
+/* Validates and applies the queue operations of a transaction. They publish messages and settle deliveries, and run in
+ * order within one entry (queue_sm.h). */
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 
 #include "communication/resp.h"
 
-enum { NO_KIND = 0 }; /* of queue_op_kind: whoever looks at all of it as at one operation finds none */
+/* The first byte of a transaction's queue part. It is not a valid queue_op_kind, so the part cannot be mistaken for a
+ * single operation. */
+enum { NO_KIND = 0 };
 
 void queue_txn_add(struct buf *all, slice_t op)
 {
@@ -44,7 +46,7 @@ static bool next_step(struct reader *r, struct step *s)
     s->body = reader_of(op);
     bool known = r->ok && queue_get_head(&s->body, &s->head) &&
                  (s->head.kind == QUEUE_OP_PUBLISH || s->head.kind == QUEUE_OP_SETTLE);
-    s->head.req = (struct request_id){0}; /* the transaction is remembered, not its steps */
+    s->head.req = (struct request_id){0}; /* Deduplication applies to the whole transaction, not to its steps. */
     return known;
 }
 
@@ -73,13 +75,15 @@ void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *
         struct publish_item it;
         if (s.head.kind == QUEUE_OP_SETTLE) {
             fn(arg, reader_u64(&s.body));
-        } else if (reader_u32(&s.body) > 0 && queue_get_item(&s.body, &it)) { /* all of a step are for one topic */
+            /* All messages of a step have the same topic. */
+        } else if (reader_u32(&s.body) > 0 && queue_get_item(&s.body, &it)) {
             fn(arg, it.topic);
         }
     }
 }
 
-/* before: how many messages the transaction has before these. */
+/* Returns true if all messages of a PUBLISH step can be accepted. *before counts the transaction's earlier messages,
+ * and is increased by this step's. On failure `why` receives a RESP error, unless the step is malformed. */
 static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *before, struct buf *why)
 {
     uint32_t n = reader_u32(&r);
@@ -133,7 +137,8 @@ static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *wh
         if (!queue_get_settle_item(&items, &it)) {
             return false;
         }
-        if (!it.by_id && !queue_settles(sm, t, o.group, &it)) { /* XACK says how many there were, as in Redis */
+        /* An unknown ID in XACK does not abort the transaction: as in Redis, XACK replies how many IDs it found. */
+        if (!it.by_id && !queue_settles(sm, t, o.group, &it)) {
             resp_error(why, "STALERECEIPT",
                        "the delivery is over: it was acknowledged, timed out, or the message was given to another "
                        "consumer; nothing of the transaction was done");
@@ -169,7 +174,8 @@ void queue_sm_apply_txn(struct queue_sm *sm, uint64_t index, uint64_t term, uint
         size_t at = replies->len;
         buf_put_u32(replies, 0);
         queue_head_apply(sm, &s.head);
-        dedup_advance(&sm->dedup, s.head.req, 0, time_ms); /* each may leave an id behind */
+        /* Each step may add producer IDs, so old ones are evicted before every step. */
+        dedup_advance(&sm->dedup, s.head.req, 0, time_ms);
         sm->replies = replies;
         queue_dispatch(sm, &s.body);
         sm->replies = NULL;

@@ -1,5 +1,5 @@
-/* Restoring the topics of group 0 from the records that topics_snapshot_write.c writes. What is malformed is refused
- * whole and never asserts. */
+/* Restores the topic directory from the records that topics_snapshot_write.c writes. Malformed input makes the whole
+ * restore fail, and never triggers an assertion. */
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_snapshot_records.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -9,10 +9,10 @@
 
 struct topics_load {
     struct record_reader in;
-    struct consumer_group *group;     /* the members that come are of this one */
-    uint64_t owner[LIMIT_PARTITIONS]; /* of its partitions: serials of members, 0: nobody */
-    uint64_t serial;                  /* of its last member */
-    bool head, done;                  /* were read */
+    struct consumer_group *group;     /* the consumer group to which the following members belong */
+    uint64_t owner[LIMIT_PARTITIONS]; /* for each partition of that group, its member's serial number, or 0 */
+    uint64_t serial;                  /* the serial number of the last member that was read */
+    bool head, done;                  /* the HEAD record, and the END record, has been read */
 };
 
 static bool load_head(struct topics *t, struct reader *r)
@@ -28,7 +28,7 @@ static bool load_head(struct topics *t, struct reader *r)
     return reader_done(r);
 }
 
-/* The one whose members were read before this record. */
+/* Finishes the consumer group whose members were being read, if any. Returns false if it is inconsistent. */
 static bool group_complete(struct topics_load *l)
 {
     const struct consumer_group *g = l->group;
@@ -88,7 +88,7 @@ static bool load_end(struct topics *t, struct reader *r)
     return t->load->done;
 }
 
-/* The head is first, and there is one; the end is last. */
+/* Loads one record. There must be exactly one HEAD record, which comes first, and nothing may follow the END record. */
 static bool load_any(void *arg, uint8_t kind, slice_t body)
 {
     struct topics *t = arg;

@@ -1,22 +1,15 @@
-/* The topics of group 0 in snapshots: as they were when the snapshot began, written in steps, while they go on
- * (docs/internals/snapshots.md, state_machine/snapshot_writer.h).
+/* Writes the topic directory to a snapshot in steps. The snapshot shows it as it was when the snapshot began, although
+ * it keeps changing (docs/internals/snapshots.md, state_machine/snapshot_writer.h).
  *
- * A consumer group and each of its members are objects of their own: who is heard of again changes one member. The
- * partitions name their members by serial, which does not change when another one leaves. */
+ * A consumer group and each of its members are separate objects, so a member's heartbeat copies only that member. The
+ * partition assignment refers to members by serial number, which does not change when another member leaves. */
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_snapshot_records.h"
 #include "nodes/state_machine/snapshot_records.h"
 
 enum { VISITS_PER_STEP = 4096 };
-enum {
-    TAT_TOPICS = 1,
-    TAT_DELETED,
-    TAT_ORIGINS,
-    TAT_RECORDS,
-    TAT_IDEMS,
-    TAT_GROUPS,
-    TAT_END
-}; /* tables in their order */
+/* The snapshot's tables, in the order in which they are written. */
+enum { TAT_TOPICS = 1, TAT_DELETED, TAT_ORIGINS, TAT_RECORDS, TAT_IDEMS, TAT_GROUPS, TAT_END };
 
 static void save_topic(const struct snap_item *x, struct buf *out)
 {
@@ -51,7 +44,8 @@ static const struct snap_table live = {TAT_TOPICS, TREC_TOPIC, save_topic},
                                groups = {TAT_GROUPS, TREC_GROUP, save_group},
                                members = {TAT_GROUPS, TREC_MEMBER, save_member};
 
-/* By topic, then by consumer group, which comes before its members. */
+/* Returns the sort key of a consumer group's record (`member` is 0) or of one of its members. Records are ordered by
+ * topic and then by consumer group, and a group precedes its members. */
 static struct snap_position place_of(const struct consumer_group *g, uint64_t member)
 {
     return (struct snap_position){{snap_position_of(&groups, &g->topic->all).at[0], g->of_topic.order, member}};
@@ -123,7 +117,8 @@ void topics_snapshot_begin(struct topics *t)
     record_end(&t->snap_writer.out, at);
 }
 
-/* Of snap.group and its members as much as fits. False: the step is full. */
+/* Writes the current consumer group and its members, resuming where the previous step stopped. Returns false if this
+ * step's output or visit budget ran out first. */
 static bool write_group(struct topics *t, size_t max, int *budget)
 {
     struct topics_snap *s = &t->snap;
@@ -166,7 +161,7 @@ static bool write_groups(struct topics *t, size_t max)
     return snap_advance_to(&t->snap_writer, (struct snap_position){{(uint64_t)TAT_END << 56, 0, 0}}, max);
 }
 
-/* True: the table is complete. */
+/* Writes as much of the current table as fits into this step. Returns true when the table is complete. */
 static bool write_table(struct topics *t, size_t max)
 {
     switch (t->snap.table) {
