@@ -87,21 +87,21 @@ static void table_put(struct deadlock_graph *g, uint32_t node)
 static void table_grow(struct deadlock_graph *g)
 {
     uint32_t size = g->table == NULL ? TABLE_FIRST : (g->mask + 1) * 2, old = g->table == NULL ? 0 : g->mask + 1;
-    uint32_t *was = g->table;
+    uint32_t *old_table = g->table;
     g->table = xmalloc(size * sizeof *g->table);
     g->mask = size - 1;
     for (uint32_t i = 0; i < size; i++) {
         g->table[i] = NO_NODE;
     }
     for (uint32_t i = 0; i < old; i++) {
-        if (was[i] != NO_NODE) {
-            table_put(g, was[i]);
+        if (old_table[i] != NO_NODE) {
+            table_put(g, old_table[i]);
         }
     }
-    free(was);
+    free(old_table);
 }
 
-static bool same(const struct wait_node *a, const struct wait_node *b)
+static bool same_node(const struct wait_node *a, const struct wait_node *b)
 {
     return a->key == b->key && a->req.origin == b->req.origin && a->req.seq == b->req.seq;
 }
@@ -120,7 +120,7 @@ static uint32_t node_get(struct deadlock_graph *g, struct wait_node node, bool *
             table_put(g, i);
             return i;
         }
-        if (same(&g->nodes[i], &node)) {
+        if (same_node(&g->nodes[i], &node)) {
             *added = false;
             return i;
         }
@@ -152,7 +152,7 @@ struct resource_report {
     bool exclusive;
     const uint8_t *holders;
     uint32_t n_holders;
-    uint32_t all; /* the hub node that points to every holder; NO_NODE until it is needed */
+    uint32_t hub; /* the hub node that points to every holder; NO_NODE until it is needed */
 };
 
 static uint64_t holder_key(const struct resource_report *t, uint32_t i)
@@ -160,11 +160,11 @@ static uint64_t holder_key(const struct resource_report *t, uint32_t i)
     return le64_get(t->holders + 8 * (size_t)i);
 }
 
-static void edges_to_holders(struct deadlock_graph *g, const struct resource_report *t, uint32_t from, uint32_t but)
+static void edges_to_holders(struct deadlock_graph *g, const struct resource_report *t, uint32_t from, uint32_t except)
 {
     for (uint32_t i = 0; i < t->n_holders; i++) {
         uint32_t o = owner_get(g, holder_key(t, i));
-        if (o != but) {
+        if (o != except) {
             edge_add(g, from, o);
         }
     }
@@ -173,8 +173,8 @@ static void edges_to_holders(struct deadlock_graph *g, const struct resource_rep
 /* Adds the edges from a waiting request to the holders that conflict with it. A request whose owner also holds the
  * resource (an upgrade) cannot use the hub, which would lead back to that owner, so it gets an edge to each other
  * holder. Such requests are few, because a group refuses a second upgrade of one resource as a deadlock. */
-static void edges_of_place(struct deadlock_graph *g, struct resource_report *t, uint32_t request, uint32_t owner,
-                           uint8_t flags)
+static void add_holder_edges(struct deadlock_graph *g, struct resource_report *t, uint32_t request, uint32_t owner,
+                             uint8_t flags)
 {
     if (t->n_holders == 0 || (!t->exclusive && !(flags & WAIT_EXCLUSIVE))) {
         return;
@@ -183,16 +183,16 @@ static void edges_of_place(struct deadlock_graph *g, struct resource_report *t, 
         edges_to_holders(g, t, request, owner);
         return;
     }
-    if (t->all == NO_NODE) {
-        t->all = node_add(g, (struct wait_node){0});
-        edges_to_holders(g, t, t->all, NO_NODE);
+    if (t->hub == NO_NODE) {
+        t->hub = node_add(g, (struct wait_node){0});
+        edges_to_holders(g, t, t->hub, NO_NODE);
     }
-    edge_add(g, request, t->all);
+    edge_add(g, request, t->hub);
 }
 
 /* Reads one waiter of a resource and adds it to the graph. *ahead is the node of the previous request in the queue, or
  * NO_NODE; it is set to this request. */
-static void add_place(struct deadlock_graph *g, struct resource_report *t, struct reader *r, uint32_t *ahead)
+static void add_waiter(struct deadlock_graph *g, struct resource_report *t, struct reader *r, uint32_t *ahead)
 {
     struct wait_node node = {.group = t->group};
     node.req.origin = reader_u64(r);
@@ -210,7 +210,7 @@ static void add_place(struct deadlock_graph *g, struct resource_report *t, struc
         note_group(&g->nodes[owner].waits, t->group);
     }
     if (!(flags & WAIT_REENTRANT)) {
-        edges_of_place(g, t, request, owner, flags);
+        add_holder_edges(g, t, request, owner, flags);
         if (*ahead != NO_NODE && !MUTANT("K8")) {
             edge_add(g, request, *ahead);
         }
@@ -221,7 +221,7 @@ static void add_place(struct deadlock_graph *g, struct resource_report *t, struc
 static void add_resource(struct deadlock_graph *g, uint32_t group, struct reader *r)
 {
     struct resource_report t = {
-        .group = group, .exclusive = reader_u8(r) != 0, .n_holders = reader_u32(r), .all = NO_NODE};
+        .group = group, .exclusive = reader_u8(r) != 0, .n_holders = reader_u32(r), .hub = NO_NODE};
     t.holders = reader_take(r, 8 * (size_t)t.n_holders).ptr;
     for (uint32_t i = 0; r->ok && i < t.n_holders; i++) {
         uint32_t owner = owner_get(g, holder_key(&t, i)); /* may reallocate g->nodes */
@@ -229,7 +229,7 @@ static void add_resource(struct deadlock_graph *g, uint32_t group, struct reader
     }
     uint32_t n = reader_u32(r), ahead = NO_NODE;
     for (uint32_t i = 0; r->ok && i < n; i++) {
-        add_place(g, &t, r, &ahead);
+        add_waiter(g, &t, r, &ahead);
     }
 }
 
@@ -246,7 +246,7 @@ bool deadlock_graph_add(struct deadlock_graph *g, uint32_t group, slice_t waits,
 /* --- cycles */
 
 /* Returns true if the node is an owner that holds a lock in one group and waits in another. */
-static bool crosses(const struct wait_node *n)
+static bool spans_groups(const struct wait_node *n)
 {
     return n->holds != NO_GROUP && n->waits != NO_GROUP && (n->holds != n->waits || n->holds == MANY_GROUPS);
 }
@@ -343,7 +343,7 @@ uint32_t deadlock_graph_find_cycle(struct deadlock_graph *g, struct wait_step **
     uint32_t n = 0;
     *steps = NULL;
     for (uint32_t i = 0; i < g->n_nodes && n == 0; i++) {
-        if (g->nodes[i].colour == WHITE && crosses(&g->nodes[i])) {
+        if (g->nodes[i].colour == WHITE && spans_groups(&g->nodes[i])) {
             n = search(g, i, steps);
         }
     }

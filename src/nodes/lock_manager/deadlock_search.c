@@ -137,7 +137,7 @@ static void find_cycle(struct node *n, struct deadlock_search *s)
     buf_fini(&scratch);
 }
 
-static void all_answered(struct node *n, struct gather *g, struct buf *reply)
+static void on_all_replies(struct node *n, struct gather *g, struct buf *reply)
 {
     (void)reply;
     struct deadlock_search *s = (struct deadlock_search *)g;
@@ -153,22 +153,22 @@ static void query_group(struct node *n, struct deadlock_search *s, uint32_t grou
     send_query(n, s, group, &(struct lock_query){.kind = LOCK_Q_WAITS, .token = s->key, .cursor = cursor}, group);
 }
 
-static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
+static void on_reply(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     struct deadlock_search *s = (struct deadlock_search *)g;
-    slice_t said = bulk_of(result);
+    slice_t body = bulk_of(result);
     uint64_t next = 0;
     s->bytes += result.len;
     if (s->step_replies != NULL) {
-        buf_append_slice(&s->step_replies[number], said);
-    } else if (said.len == 0 || !deadlock_graph_add(s->graph, number, said, &next)) {
+        buf_append_slice(&s->step_replies[number], body);
+    } else if (body.len == 0 || !deadlock_graph_add(s->graph, number, body, &next)) {
         s->partial = true; /* e.g. the leader runs a release without this query */
     } else if (next != 0) {
         query_group(n, s, number, next);
     }
 }
 
-static void no_leader(struct node *n, struct gather *g, uint32_t number, slice_t error)
+static void on_error(struct node *n, struct gather *g, uint32_t number, slice_t error)
 {
     (void)n, (void)number;
     struct deadlock_search *s = (struct deadlock_search *)g;
@@ -177,9 +177,9 @@ static void no_leader(struct node *n, struct gather *g, uint32_t number, slice_t
 }
 
 static const struct gather_kind SEARCH = {.size = sizeof(struct deadlock_search),
-                                          .take = take,
-                                          .refused = no_leader,
-                                          .end = all_answered,
+                                          .take = on_reply,
+                                          .refused = on_error,
+                                          .end = on_all_replies,
                                           .fini = search_fini};
 
 static void search_begin(struct node *n)
@@ -190,19 +190,19 @@ static void search_begin(struct node *n)
     s->graph = deadlock_graph_new();
     d->since_ms = 0;
     d->again = false;
-    struct group_span of = node_groups_of(n, SERVICE_LOCKS);
-    for (uint32_t i = 0; i < of.count; i++) {
-        query_group(n, s, of.first + i, 0);
+    struct group_span span = node_groups_of(n, SERVICE_LOCKS);
+    for (uint32_t i = 0; i < span.count; i++) {
+        query_group(n, s, span.first + i, 0);
     }
     gather_go(n, &s->g);
 }
 
 /* Returns true if a request has begun to wait, since the last search, in a group that this node leads. Sets *quiet if
  * all such changes are at least QUIET_MS old, and *waits_here if those groups have any waiters at all. */
-static bool waits_are_new(struct node *n, bool *calm, bool *waits_here)
+static bool waits_are_new(struct node *n, bool *quiet, bool *waits_here)
 {
     bool any = false;
-    *calm = true;
+    *quiet = true;
     *waits_here = false;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
@@ -210,7 +210,7 @@ static bool waits_are_new(struct node *n, bool *calm, bool *waits_here)
         *waits_here |= waits != 0;
         if (waits != 0 && (waits != group_locks(g)->waits_searched || g->term != group_locks(g)->waits_term)) {
             any = true;
-            *calm = *calm && group_log_now(n, g) >= since + QUIET_MS;
+            *quiet = *quiet && group_log_now(n, g) >= since + QUIET_MS;
         }
     }
     return any;
@@ -235,12 +235,12 @@ void deadlocks_duty(struct node *n)
     if (node_groups_of(n, SERVICE_LOCKS).count == 1 || d->search != NULL || n->stopping || n->now_ms < d->next_ms) {
         return;
     }
-    bool calm, waits_here, any = waits_are_new(n, &calm, &waits_here);
+    bool quiet, waits_here, any = waits_are_new(n, &quiet, &waits_here);
     d->since_ms = !any ? 0 : d->since_ms != 0 ? d->since_ms : n->now_ms;
     /* Without local waiters an incomplete search is not repeated, so that a group without a leader is not polled
      * forever. */
     d->again = d->again && waits_here;
-    if (d->again || (any && (calm || n->now_ms >= d->since_ms + BUSY_MS))) {
+    if (d->again || (any && (quiet || n->now_ms >= d->since_ms + BUSY_MS))) {
         note_waits(n);
         search_begin(n);
     }

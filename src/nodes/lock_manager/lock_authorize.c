@@ -13,7 +13,7 @@
 #include "utils/limits.h"
 
 /* The encoded size of an operation without fields: its kind and an empty field mask. */
-enum { BARE_BYTES = 5 };
+enum { EMPTY_OP_BYTES = 5 };
 
 static const uint8_t KINDS[LOCK_OP_MAX] = {
     [LOCK_OP_ACQUIRE] = LOCK_ALLOW_CLIENT,
@@ -56,11 +56,11 @@ bool locks_authorize(slice_t bytes, uint64_t origin, uint32_t cluster_version)
         (op.user != 0 && cluster_version < FEATURE_SCOPED_IDS)) {
         return false;
     }
-    enum lock_authorization may = locks_authorization_of(op.kind);
+    enum lock_authorization rule = locks_authorization_of(op.kind);
     bool own = origin_is(op.req.origin, origin);
-    return may == LOCK_ALLOW_EMPTY         ? bytes.len == BARE_BYTES
-           : may == LOCK_ALLOW_CLIENT      ? own && within_door_limits(&op)
-           : may == LOCK_ALLOW_OWN_ORIGIN  ? own && origin_is(op.target.origin, origin)
-           : may == LOCK_ALLOW_PAST_ORIGIN ? own && origin_superseded_by(op.target.origin, origin)
-                                           : false;
+    return rule == LOCK_ALLOW_EMPTY         ? bytes.len == EMPTY_OP_BYTES
+           : rule == LOCK_ALLOW_CLIENT      ? own && within_door_limits(&op)
+           : rule == LOCK_ALLOW_OWN_ORIGIN  ? own && origin_is(op.target.origin, origin)
+           : rule == LOCK_ALLOW_PAST_ORIGIN ? own && origin_superseded_by(op.target.origin, origin)
+                                            : false;
 }

@@ -55,7 +55,7 @@ static uint64_t state_hash(const void *sm)
     return lock_sm_state_hash(sm);
 }
 
-static uint64_t weight(const void *sm)
+static uint64_t snapshot_bytes(const void *sm)
 {
     struct lock_sm_stats s;
     lock_sm_stats(sm, &s);
@@ -96,7 +96,7 @@ static const struct machine_ops MACHINE = {
     .set_version = set_version,
     .digest = digest,
     .state_hash = state_hash,
-    .snapshot_bytes = weight,
+    .snapshot_bytes = snapshot_bytes,
     .reset_digest = reset_digest,
     .snapshot_begin = begin_snapshot,
     .snapshot_step = step_snapshot,
@@ -108,7 +108,7 @@ static const struct machine_ops MACHINE = {
 /* --- counts */
 
 /* Zeroes the gauges, which describe a replica's current contents, and keeps the cumulative counters. */
-static void has_nothing(struct lock_sm_stats *s)
+static void clear_gauges(struct lock_sm_stats *s)
 {
     s->held_shared = s->held_exclusive = s->resources = s->waiters = s->sessions = s->bytes = 0;
 }
@@ -120,7 +120,7 @@ void lock_counts(const struct node *n, const struct node_group *g, struct lock_s
         lock_sm_stats(lock_machine(g), out);
     }
     if (!group_takes_part(n, g)) {
-        has_nothing(out);
+        clear_gauges(out);
     }
     counts_merge_max(out, &group_locks(g)->past, sizeof *out);
 }
@@ -129,7 +129,7 @@ void locks_count(struct node *n, struct node_group *g, bool ours)
 {
     struct lock_sm_stats now;
     lock_counts(n, g, &now);
-    has_nothing(&now);
+    clear_gauges(&now);
     counts_add_delta(&locks_here(n)->counted, &group_locks(g)->seen, &now, sizeof now, ours);
 }
 
@@ -155,7 +155,7 @@ static void close_replica(struct node *n, struct node_group *g)
 {
     struct lock_sm_stats past;
     lock_counts(n, g, &past);
-    has_nothing(&past);
+    clear_gauges(&past);
     *group_locks(g) = (struct group_locks){.past = past, .seen = past};
 }
 
@@ -266,9 +266,9 @@ bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
-    bool gives = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
+    bool frees = kind == LOCK_OP_RELEASE || kind == LOCK_OP_CANCEL || kind == LOCK_OP_SESSION_END ||
                  kind == LOCK_OP_SESSION_DROP || kind == LOCK_OP_SESSION_DETACHED || kind == LOCK_OP_HEARTBEAT;
-    return gives ? SPACE_FREES : SPACE_CONSUMES;
+    return frees ? SPACE_FREES : SPACE_CONSUMES;
 }
 
 static enum query_result query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,

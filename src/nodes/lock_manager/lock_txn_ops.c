@@ -3,7 +3,7 @@
 
 #include "nodes/lock_manager/lock_authorize.h"
 
-static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
+static bool add_op(const struct node *n, struct buf *all, bool query, slice_t op)
 {
     (void)n;
     lock_txn_add(all, query, op);
@@ -30,9 +30,9 @@ static enum txn_verdict validate(const struct node_group *g, const struct applie
     SYN_UNREACHABLE();
 }
 
-static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *answers)
+static void apply(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *replies)
 {
-    lock_sm_apply_txn(lock_machine(g), e->index, e->term, e->time_ms, e->op, locks_out(n), answers);
+    lock_sm_apply_txn(lock_machine(g), e->index, e->term, e->time_ms, e->op, locks_out(n), replies);
 }
 
 struct session_registration {
@@ -55,7 +55,7 @@ static bool register_sessions(struct node *n, struct request *r, slice_t all)
     return i.any;
 }
 
-const struct txn_ops LOCK_TXN_OPS = {.add_op = join,
+const struct txn_ops LOCK_TXN_OPS = {.add_op = add_op,
                                      .authorize = authorize,
                                      .validate = validate,
                                      .apply = apply,

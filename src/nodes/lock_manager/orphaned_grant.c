@@ -51,8 +51,8 @@ static void done_orphaned(struct node *n, struct request *r, struct reply a)
 static void done_cancelled(struct node *n, struct request *cancel, struct reply a)
 {
     struct reader rd = reader_of(a.bytes);
-    struct resp_value left;
-    if (a.kind == REPLY_RESULT && resp_next(&rd, &left) && left.type == RT_INT && left.num == 0) {
+    struct resp_value was_waiting;
+    if (a.kind == REPLY_RESULT && resp_next(&rd, &was_waiting) && was_waiting.type == RT_INT && was_waiting.num == 0) {
         request_again(n, cancel->arg);
     } else {
         request_drop(n, cancel->arg);

@@ -39,8 +39,8 @@ static bool chunks_full(void *arg, uint32_t more)
 {
     const struct queue_machine *m = queue_machine(arg);
     const struct bounds *b = m->n->opt.bounds;
-    uint64_t most = bound_of(b, BOUND_CHUNKS);
-    return queue_log_full(m->log, most > more ? most - more : 0) && bound_reached(b, BOUND_CHUNKS, most);
+    uint64_t limit = bound_of(b, BOUND_CHUNKS);
+    return queue_log_full(m->log, limit > more ? limit - more : 0) && bound_reached(b, BOUND_CHUNKS, limit);
 }
 
 static struct queue_sm *new_sm(struct node *n, uint32_t group)
@@ -61,10 +61,10 @@ static struct queue_sm *new_sm(struct node *n, uint32_t group)
 
 static struct topics *new_topics(const struct node *n)
 {
-    struct group_span of = node_groups_of(n, SERVICE_QUEUE);
+    struct group_span span = node_groups_of(n, SERVICE_QUEUE);
     struct topics_options o = {.groups = n->opt.groups,
-                               .first = of.first,
-                               .count = of.count,
+                               .first = span.first,
+                               .count = span.count,
                                .hash_key = n->hash_key,
                                .dedup_ms = bound_of(n->opt.bounds, BOUND_IDEM_MS),
                                .dedup_count = (uint32_t)bound_of(n->opt.bounds, BOUND_IDEM_ENTRIES),
@@ -135,7 +135,7 @@ static uint64_t state_hash(const void *machine)
     return queue_sm_state_hash(m->sm) ^ (m->topics != NULL ? topics_state_hash(m->topics) : 0);
 }
 
-static uint64_t weight(const void *machine)
+static uint64_t snapshot_bytes(const void *machine)
 {
     const struct queue_machine *m = machine;
     struct queue_sm_stats s;
@@ -220,7 +220,7 @@ const struct machine_ops QUEUE_MACHINE = {
     .set_downtime = set_downtime,
     .digest = digest,
     .state_hash = state_hash,
-    .snapshot_bytes = weight,
+    .snapshot_bytes = snapshot_bytes,
     .reset_digest = reset_digest,
     .snapshot_begin = begin_snapshot,
     .snapshot_step = step_snapshot,

@@ -10,7 +10,7 @@
 #define ROW "qqspwqqqwwb(g)"
 #define ASSIGNMENT "q[wq]"
 
-static struct reply_format operation_format(slice_t asked)
+static struct reply_format operation_format(slice_t request)
 {
     static const char *const forms[QUEUE_OP_MAX] = {
         /* A trailing "*" also admits the details that follow the code of a refusal. */
@@ -30,7 +30,7 @@ static struct reply_format operation_format(slice_t asked)
         [QUEUE_OP_AGAIN] = "b",
         [QUEUE_OP_RESET_FENCE] = "b{q}",
     };
-    struct reader r = reader_of(asked);
+    struct reader r = reader_of(request);
     struct queue_head h;
     struct queue_settle s;
     struct reply_format form = {.text = queue_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
@@ -42,7 +42,7 @@ static struct reply_format operation_format(slice_t asked)
     return form;
 }
 
-static struct reply_format topics_format(slice_t asked)
+static struct reply_format topics_format(slice_t request)
 {
     static const char *const forms[TOPIC_OP_MAX] = {
         [TOPIC_OP_CREATE] = "b{" ROW "b}",
@@ -57,7 +57,7 @@ static struct reply_format topics_format(slice_t asked)
         [TOPIC_OP_EXPIRE] = "b{b}",
         [TOPIC_OP_RENAME] = "b{q" ROW "}",
     };
-    struct reader r = reader_of(asked);
+    struct reader r = reader_of(request);
     struct topic_head h;
     struct reply_format form = {.text = topic_get_head(&r, &h) && forms[h.kind] != NULL ? forms[h.kind] : "*"};
     if (r.ok && (h.kind == TOPIC_OP_JOIN || h.kind == TOPIC_OP_RENEW)) {
@@ -66,7 +66,7 @@ static struct reply_format topics_format(slice_t asked)
     return form;
 }
 
-static struct reply_format query_format(slice_t asked)
+static struct reply_format query_format(slice_t request)
 {
     static const char *const forms[QQ_MAX] = {
         [QQ_TOPIC] = "b{" ROW "}",
@@ -88,13 +88,13 @@ static struct reply_format query_format(slice_t asked)
         [QQ_HELD] = "bb",
     };
     struct queue_query q;
-    bool ok = queue_query_decode(asked, &q);
+    bool ok = queue_query_decode(request, &q);
     return (struct reply_format){.text = ok ? forms[q.kind] : "*", .n_requested = ok ? q.count : 0};
 }
 
-struct reply_format queue_reply_format_of(enum queue_request_kind what, slice_t asked)
+struct reply_format queue_reply_format_of(enum queue_request_kind kind, slice_t request)
 {
-    return what == QUEUE_REQUEST_OPERATION ? operation_format(asked)
-           : what == QUEUE_REQUEST_TOPICS  ? topics_format(asked)
-                                           : query_format(asked);
+    return kind == QUEUE_REQUEST_OPERATION ? operation_format(request)
+           : kind == QUEUE_REQUEST_TOPICS  ? topics_format(request)
+                                           : query_format(request);
 }

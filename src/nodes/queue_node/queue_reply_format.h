@@ -9,6 +9,6 @@
 enum queue_request_kind { QUEUE_REQUEST_OPERATION, QUEUE_REQUEST_TOPICS, QUEUE_REQUEST_QUERY };
 /* Returns the format of the reply to `request`, which is given without its leading service byte. If the request cannot
  * be decoded, the format matches any reply. */
-struct reply_format queue_reply_format_of(enum queue_request_kind what, slice_t asked);
+struct reply_format queue_reply_format_of(enum queue_request_kind kind, slice_t request);
 
 #endif

@@ -39,7 +39,7 @@ static void drop_unknown(void *arg, uint64_t topic, slice_t name, const struct t
     }
 }
 
-static bool open_again(void *arg, const struct topic_row *row)
+static bool reopen_topic(void *arg, const struct topic_row *row)
 {
     struct reseeding *r = arg;
     bool here = false;
@@ -70,7 +70,7 @@ struct member_removal {
     slice_t group;
 };
 
-static void member_leaves(void *arg, const struct topic_member_info *m)
+static void remove_member(void *arg, const struct topic_member_info *m)
 {
     const struct member_removal *l = arg;
     struct buf op = {0};
@@ -80,21 +80,21 @@ static void member_leaves(void *arg, const struct topic_member_info *m)
     buf_fini(&op);
 }
 
-static void group_leaves(void *arg, const struct topic_group_info *g)
+static void remove_group_members(void *arg, const struct topic_group_info *g)
 {
     struct member_removal *l = arg;
     l->group = g->name;
-    topics_members(l->r->topics, l->topic, g->name, member_leaves, l);
+    topics_members(l->r->topics, l->topic, g->name, remove_member, l);
 }
 
-static bool members_leave(void *arg, const struct topic_row *row)
+static bool remove_topic_members(void *arg, const struct topic_row *row)
 {
-    topics_groups(((struct reseeding *)arg)->topics, row->id, group_leaves,
+    topics_groups(((struct reseeding *)arg)->topics, row->id, remove_group_members,
                   &(struct member_removal){.r = arg, .topic = row->id});
     return true;
 }
 
-struct found {
+struct found_topic {
     uint64_t topic;
     const struct queue_sm *sm;
 };
@@ -103,16 +103,16 @@ struct topic_search {
     const struct queue_sm *sm;
 };
 
-static void find(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
+static void collect_topic(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
 {
     struct topic_search *f = arg;
     (void)name, (void)config;
-    buf_append(&f->all, &(struct found){topic, f->sm}, sizeof(struct found));
+    buf_append(&f->all, &(struct found_topic){topic, f->sm}, sizeof(struct found_topic));
 }
 
 static int by_topic(const void *a, const void *b)
 {
-    const struct found *x = a, *y = b;
+    const struct found_topic *x = a, *y = b;
     return topic_root(x->topic) < topic_root(y->topic) ? -1 : topic_root(x->topic) > topic_root(y->topic);
 }
 
@@ -122,10 +122,10 @@ static void adopt_topics(const struct node *n, struct topics *t)
     struct topic_search f = {0};
     for (uint32_t i = topics_group(n) + 1; i < n->opt.groups; i++) {
         f.sm = queue_machine(&n->groups[i])->sm;
-        queue_sm_topics(f.sm, find, &f);
+        queue_sm_topics(f.sm, collect_topic, &f);
     }
-    size_t count = f.all.len / sizeof(struct found);
-    struct found *all = xmalloc((count + 1) * sizeof *all);
+    size_t count = f.all.len / sizeof(struct found_topic);
+    struct found_topic *all = xmalloc((count + 1) * sizeof *all);
     if (count > 0) {
         memcpy(all, f.all.ptr, f.all.len);
         qsort(all, count, sizeof *all, by_topic);
@@ -180,10 +180,10 @@ void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
         adopt_topics(n, m->topics);
     }
     if (m->topics != NULL) {
-        topics_list(r.topics, 0, members_leave, &r);
+        topics_list(r.topics, 0, remove_topic_members, &r);
         apply_all(&r, SERVICE_TOPICS);
     }
-    topics_list(r.topics, 0, open_again, &r);
+    topics_list(r.topics, 0, reopen_topic, &r);
     /* Apply the OPENs before looking for unknown topics: a renamed stream has a new ID, which its OPEN tells the
      * group. */
     apply_all(&r, SERVICE_QUEUE);

@@ -14,7 +14,7 @@
 enum { TIDY_MS = 1000, CHECK_TURNS = 16 };
 
 /* Zeroes the gauges, which describe a replica's current contents, and keeps the cumulative counters. */
-static void has_nothing(struct queue_sm_stats *s)
+static void clear_gauges(struct queue_sm_stats *s)
 {
     s->topics = s->partitions = s->messages = s->bytes = s->in_flight = s->dead = s->memory = 0;
 }
@@ -26,7 +26,7 @@ void queue_counts(const struct node *n, const struct node_group *g, struct queue
         queue_sm_stats(queue_machine(g)->sm, out);
     }
     if (!group_takes_part(n, g)) {
-        has_nothing(out);
+        clear_gauges(out);
     }
     counts_merge_max(out, &group_queue(g)->past, sizeof *out);
 }
@@ -45,7 +45,7 @@ void queue_count(struct node *n, struct node_group *g, bool ours)
 {
     struct queue_sm_stats now;
     queue_counts(n, g, &now);
-    has_nothing(&now);
+    clear_gauges(&now);
     counts_add_delta(&queue_here(n)->counted, &group_queue(g)->seen, &now, sizeof now, ours);
     topics_count(n, g, ours);
 }
@@ -142,7 +142,7 @@ static void close_replica(struct node *n, struct node_group *g)
     struct group_queue *q = group_queue(g);
     struct queue_sm_stats past;
     queue_counts(n, g, &past);
-    has_nothing(&past);
+    clear_gauges(&past);
     claims_free(q);
     replies_free(q);
     chunks_free(q);
@@ -202,11 +202,11 @@ static uint64_t leader_wake_ms(const struct node *n, const struct node_group *g)
 {
     const struct queue_machine *m = queue_machine(g);
     const struct group_queue *q = group_queue(g);
-    uint64_t at = leader_entry_wake_ms(n, g, &q->due, queue_sm_next_due_ms(m->sm)), fills = replies_deadline(q);
+    uint64_t at = leader_entry_wake_ms(n, g, &q->due, queue_sm_next_due_ms(m->sm)), replies_ms = replies_deadline(q);
     uint64_t topics =
         m->topics != NULL ? leader_entry_wake_ms(n, g, &q->topics_due, topics_next_due_ms(m->topics)) : UINT64_MAX;
     at = topics < at ? topics : at;
-    return fills < at ? fills : at;
+    return replies_ms < at ? replies_ms : at;
 }
 
 uint64_t queue_unwritten_bytes(const struct node_group *g)
@@ -227,24 +227,24 @@ void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
-    bool gives = true; /* SERVICE_CLAIM keeps this default. */
+    bool frees = true; /* SERVICE_CLAIM keeps this default. */
     switch (payload.ptr[0]) {
     case SERVICE_CLAIM_CANCEL:
         return SPACE_NONE;
     /* OPEN is accepted on a nearly full disk because the directory has already committed the change. Without it, a
      * renamed stream would be unreachable. */
     case SERVICE_QUEUE:
-        gives = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
+        frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
                 kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN;
         break;
     case SERVICE_TOPICS:
-        gives = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_DELETE ||
+        frees = kind == TOPIC_OP_JOIN || kind == TOPIC_OP_RENEW || kind == TOPIC_OP_LEAVE || kind == TOPIC_OP_DELETE ||
                 kind == TOPIC_OP_CONFIRM || kind == TOPIC_OP_END || kind == TOPIC_OP_EXPIRE;
         break;
     default:
         break;
     }
-    return gives ? SPACE_FREES : SPACE_CONSUMES;
+    return frees ? SPACE_FREES : SPACE_CONSUMES;
 }
 
 static bool is_publish(slice_t payload)

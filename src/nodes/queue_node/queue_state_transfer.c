@@ -22,7 +22,7 @@ void chunks_digest(void *arg, slice_t bytes, uint8_t *out)
     consensus_digest(m->n->opt.crypto, bytes, out);
 }
 
-static void take_named(void *machine, struct buf *digests, struct buf *locations)
+static void get_manifest(void *machine, struct buf *digests, struct buf *locations)
 {
     struct queue_machine *m = machine;
     bool ok = queue_table_digests(buf_slice(&m->table), digests);
@@ -45,11 +45,11 @@ static bool restore(void *machine, slice_t locations)
     return ok;
 }
 
-static void adopt(void *machine, void *old, slice_t digests, uint8_t *here)
+static void adopt(void *machine, void *old, slice_t digests, uint8_t *present)
 {
     struct queue_machine *m = machine;
     m->filling = true;
-    queue_log_adopt(m->log, ((struct queue_machine *)old)->log, digests, here);
+    queue_log_adopt(m->log, ((struct queue_machine *)old)->log, digests, present);
 }
 
 static bool import_chunk(void *machine, slice_t chunk)
@@ -96,8 +96,8 @@ static void read_chunk(struct node *n, struct node_group *g, slice_t locations, 
 {
     struct chunk_read *r = xcalloc(1, sizeof *r);
     *r = (struct chunk_read){.done = done, .arg = arg};
-    bool there = queue_chunk_location(locations, number, &r->file, &r->at, &r->bytes);
-    syn_assert(there);
+    bool found = queue_chunk_location(locations, number, &r->file, &r->at, &r->bytes);
+    syn_assert(found);
     list_push_back(&group_queue(g)->chunk_reads, &r->link);
     struct effect *e = effects_add(n->fx, EF_BACKLOG_READ);
     e->group = g->id;
@@ -127,7 +127,7 @@ void chunks_free(struct group_queue *q)
 }
 
 const struct machine_chunks QUEUE_CHUNKS = {
-    .get_manifest = take_named,
+    .get_manifest = get_manifest,
     .snapshot_skipped = snapshot_skipped,
     .restore = restore,
     .reuse = adopt,

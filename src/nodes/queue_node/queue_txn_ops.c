@@ -3,7 +3,7 @@
 
 #include "nodes/queue_node/doors/queue_door.h"
 
-static bool join(const struct node *n, struct buf *all, bool query, slice_t op)
+static bool add_op(const struct node *n, struct buf *all, bool query, slice_t op)
 {
     (void)n;
     if (!query) {
@@ -25,23 +25,24 @@ static enum txn_verdict validate(const struct node_group *g, const struct applie
 struct named_topic {
     const struct queue_sm *sm;
     slice_t name;
-    bool is;
+    bool found;
 };
 
-static void look_for_name(void *arg, uint64_t topic)
+static void match_name(void *arg, uint64_t topic)
 {
-    struct named_topic *of = arg;
+    struct named_topic *search = arg;
     struct topic_config config;
     slice_t name;
     uint64_t version;
-    of->is = of->is || (queue_sm_topic(of->sm, topic, &config, &name, &version) && slice_eq(name, of->name));
+    search->found =
+        search->found || (queue_sm_topic(search->sm, topic, &config, &name, &version) && slice_eq(name, search->name));
 }
 
-static bool makes_key(const struct node_group *g, slice_t all, slice_t name)
+static bool creates_key(const struct node_group *g, slice_t all, slice_t name)
 {
-    struct named_topic of = {.sm = queue_machine(g)->sm, .name = name};
-    queue_txn_topics(all, look_for_name, &of);
-    return of.is;
+    struct named_topic search = {.sm = queue_machine(g)->sm, .name = name};
+    queue_txn_topics(all, match_name, &search);
+    return search.found;
 }
 
 /* Marks this node's cached directory entry of a topic as stale, so that the next command fetches it again. A topic that
@@ -54,17 +55,17 @@ static void invalidate(void *arg, uint64_t topic)
     }
 }
 
-static void refused(struct node *n, slice_t all)
+static void on_refused(struct node *n, slice_t all)
 {
     queue_txn_topics(all, invalidate, n);
 }
 
-const struct txn_ops QUEUE_TXN_OPS = {.add_op = join,
+const struct txn_ops QUEUE_TXN_OPS = {.add_op = add_op,
                                       .authorize = authorize,
                                       .validate = validate,
-                                      .creates_key = makes_key,
+                                      .creates_key = creates_key,
                                       .apply = queue_apply_txn,
                                       .on_submit = topics_release_txn,
-                                      .on_refused = refused,
+                                      .on_refused = on_refused,
                                       .reply_format = queue_reply_format,
                                       .script_commands = queue_callables};

@@ -16,24 +16,24 @@ static struct conn_session *session_of(const struct conn *c)
 }
 
 /* Closes a connection whose session has ended or may have expired. */
-static void lost(struct node *n, struct conn *c)
+static void close_on_session_loss(struct node *n, struct conn *c)
 {
     node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED),
              "connection %llu from %s ends: the cluster was out of reach for %d s, and its CONNECTION locks may be "
              "held by others",
              (unsigned long long)c->id, c->remote, TTL_MS / 1000);
-    bool waits = c->first_slot != c->next_slot;
+    bool has_pending = c->first_slot != c->next_slot;
     conn_refuse(n, c, REFUSED_SESSION, "NOSESSION",
                 "this node was cut off from the cluster for 10 s, so the CONNECTION locks of this connection have "
                 "ended: connect again and take them anew");
-    if (waits) {
+    if (has_pending) {
         conn_close_now(n, c); /* Do not wait for pending commands, which may block for minutes. */
     }
 }
 
-static bool is_error(slice_t reply, const char *word)
+static bool is_error(slice_t reply, const char *prefix)
 {
-    return reply.len > strlen(word) && memcmp(reply.ptr, word, strlen(word)) == 0;
+    return reply.len > strlen(prefix) && memcmp(reply.ptr, prefix, strlen(prefix)) == 0;
 }
 
 static void done_renewed(struct node *n, struct request *r, struct reply a)
@@ -45,7 +45,7 @@ static void done_renewed(struct node *n, struct request *r, struct reply a)
     if (a.kind == REPLY_RESULT) {
         session_of(c)->valid_until_ms = r->began_ms + TTL_MS;
     } else if (is_error(a.bytes, "-NOSESSION ")) {
-        lost(n, c);
+        close_on_session_loss(n, c);
     }
 }
 
@@ -82,7 +82,7 @@ static void done_conn_session(struct node *n, struct request *r, struct reply a)
         return;
     }
     session_of(c)->id = id;
-    session_of(c)->asked = id != 0;
+    session_of(c)->requested = id != 0;
     session_of(c)->failed = id == 0;
     session_of(c)->renew_ms = n->now_ms + TTL_MS / 3;
     session_of(c)->valid_until_ms = r->began_ms + TTL_MS;
@@ -93,10 +93,10 @@ static void done_conn_session(struct node *n, struct request *r, struct reply a)
 
 void conn_session_request(struct node *n, struct conn *c)
 {
-    if (session_of(c)->asked) {
+    if (session_of(c)->requested) {
         return;
     }
-    session_of(c)->asked = true;
+    session_of(c)->requested = true;
     struct request *r = request_new(n, 0, REQUEST_WRITE, false, done_conn_session);
     r->arg = c->id;
     struct lock_op op = {.kind = LOCK_OP_SESSION_CREATE, .ttl_ms = TTL_MS, .owner = SLICE_LIT("connection")};
@@ -113,7 +113,7 @@ void conn_session_timers(struct node *n, struct conn *c)
         return;
     }
     if (n->now_ms >= session_of(c)->valid_until_ms) {
-        lost(n, c);
+        close_on_session_loss(n, c);
         return;
     }
     if (n->now_ms >= session_of(c)->renew_ms) {

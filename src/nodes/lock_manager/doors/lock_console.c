@@ -25,21 +25,21 @@ static void put_locks(struct node *n, struct buf *b)
 }
 
 /* Finishes the view after the parts from all nodes have been merged. */
-static void joined(struct node *n, struct json_merge *all)
+static void after_join(struct node *n, struct json_merge *all)
 {
     json_merge_sort(all, "resources", VIEW_ROWS);
     views_put_unreported(n, all, SERVICE_LOCKS);
 }
 
 const struct view LOCK_VIEW = {
-    .name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .after_join = joined};
+    .name = "locks", .command = "LOCK.LIST", .kind = VIEW_JOINED, .put = put_locks, .after_join = after_join};
 
 /* Returns the part of *text before the first `separator`, and advances *text past the separator. If there is none,
  * returns all of *text and leaves it empty. */
-static slice_t part_before(slice_t *text, slice_t word)
+static slice_t part_before(slice_t *text, slice_t separator)
 {
-    const uint8_t *at = memmem(text->ptr, text->len, word.ptr, word.len);
-    size_t len = at != NULL ? (size_t)(at - text->ptr) : text->len, used = at != NULL ? len + word.len : text->len;
+    const uint8_t *at = memmem(text->ptr, text->len, separator.ptr, separator.len);
+    size_t len = at != NULL ? (size_t)(at - text->ptr) : text->len, used = at != NULL ? len + separator.len : text->len;
     slice_t part = slice_of(text->ptr, len);
     *text = slice_of(text->ptr + used, text->len - used);
     return part;

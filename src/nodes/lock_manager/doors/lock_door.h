@@ -31,7 +31,7 @@ struct lock_conn {
         uint64_t id; /* 0 until the session has been created */
         /* `requested` is set once SESSION_CREATE has been sent. If that fails, it is cleared, and `failed` is set until
          * a command has reported the failure. */
-        bool asked, failed;
+        bool requested, failed;
         /* When the next keepalive is due. */
         uint64_t renew_ms;
         /* Until this time the session cannot have expired, so no other client can have been granted its locks. */
@@ -47,8 +47,8 @@ static inline struct lock_conn *lock_conn(const struct conn *c)
 /* Returns the group that stores the lock on `resource`. */
 static inline uint32_t lock_home(const struct node *n, slice_t resource)
 {
-    struct group_span of = node_groups_of(n, SERVICE_LOCKS);
-    return of.first + lock_group(resource, of.count);
+    struct group_span span = node_groups_of(n, SERVICE_LOCKS);
+    return span.first + lock_group(resource, span.count);
 }
 
 /* cmd_lock.c */

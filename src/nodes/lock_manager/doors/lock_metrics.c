@@ -6,26 +6,26 @@
 static void sum_locks(const struct node *n, struct lock_sm_stats *sum)
 {
     *sum = (struct lock_sm_stats){0};
-    struct lock_sm_stats of;
+    struct lock_sm_stats stats;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        lock_counts(n, &n->groups[i], &of);
-        counts_add(sum, &of, sizeof of);
+        lock_counts(n, &n->groups[i], &stats);
+        counts_add(sum, &stats, sizeof stats);
     }
 }
 
 void lock_metrics(struct node *n, struct buf *out)
 {
     (void)out;
-    struct lock_sm_stats sum = {0}, of;
+    struct lock_sm_stats sum = {0}, stats;
     const struct lock_sm_stats *counted = &locks_here(n)->counted;
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
         locks_count(n, g, g->counts_metrics);
-        lock_counts(n, g, &of);
-        bytes += of.bytes;
+        lock_counts(n, g, &stats);
+        bytes += stats.bytes;
         if (group_is_primary(g)) {
-            counts_add(&sum, &of, sizeof of);
+            counts_add(&sum, &stats, sizeof stats);
         }
     }
     struct metrics *m = &n->metrics;
@@ -49,10 +49,8 @@ void lock_info(struct node *n, struct buf *b)
     struct lock_sm_stats sum;
     sum_locks(n, &sum);
     buf_printf(b,
-               "# "
-               "Locks\r\nlocks_shared:%llu\r\nlocks_exclusive:%llu\r\nlock_waiters:%llu\r\nsessions:%llu\r\nlock_"
-               "grants:%llu\r\n"
-               "lock_deadlocks:%llu\r\nlock_expirations:%llu\r\n",
+               "# Locks\r\nlocks_shared:%llu\r\nlocks_exclusive:%llu\r\nlock_waiters:%llu\r\nsessions:%llu\r\n"
+               "lock_grants:%llu\r\nlock_deadlocks:%llu\r\nlock_expirations:%llu\r\n",
                (unsigned long long)sum.held_shared, (unsigned long long)sum.held_exclusive,
                (unsigned long long)sum.waiters, (unsigned long long)sum.sessions, (unsigned long long)sum.grants,
                (unsigned long long)sum.deadlocks, (unsigned long long)sum.expirations);

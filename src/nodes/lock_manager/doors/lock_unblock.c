@@ -17,13 +17,14 @@ static void done_unblocked(struct node *n, struct request *r, struct reply a)
 }
 
 /* Completes a request after CLIENT UNBLOCK ... TIMEOUT. If it was withdrawn, the client receives a TIMEOUT error. */
-static void done_over(struct node *n, struct request *r, struct reply a)
+static void done_timed_out(struct node *n, struct request *r, struct reply a)
 {
     enum error_word word;
-    bool over = error_find(a.bytes, &word) && word == ERROR_UNBLOCKED;
+    bool withdrawn = error_find(a.bytes, &word) && word == ERROR_UNBLOCKED;
     door_done(n, r,
-              over ? (struct reply){a.kind, SLICE_LIT("-TIMEOUT not granted before CLIENT UNBLOCK ended the wait\r\n")}
-                   : a);
+              withdrawn
+                  ? (struct reply){a.kind, SLICE_LIT("-TIMEOUT not granted before CLIENT UNBLOCK ended the wait\r\n")}
+                  : a);
 }
 
 /* Handles the reply to the CANCEL. If it succeeded, resends the original request to learn its outcome. */
@@ -45,7 +46,7 @@ bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unbl
         return false;
     }
     if (how != UNBLOCK_PROBE) {
-        r->done = how == UNBLOCK_ERROR ? done_unblocked : done_over;
+        r->done = how == UNBLOCK_ERROR ? done_unblocked : done_timed_out;
         if (r->state == REQUEST_PARKED && r->uncertain == 0) { /* The request has never reached a log. */
             request_answer(n, r->seq, (struct reply){REPLY_REFUSED, UNBLOCKED_REPLY});
         } else {

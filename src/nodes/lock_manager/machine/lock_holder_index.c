@@ -21,8 +21,8 @@ struct holder_index_row {
 struct holder_index {
     struct map_node by_resource;
     const struct resource *resource;
-    /* `gone` counts the rows of released holders. The array is compacted when they are more than half of it. */
-    uint32_t n, cap, gone;
+    /* `n_released` counts the rows of released holders. The array is compacted when they are more than half of it. */
+    uint32_t n, cap, n_released;
     struct holder_index_row *rows;
 };
 
@@ -114,7 +114,7 @@ void holder_index_on_release(struct lock_sm *sm, const struct holder *h)
         return;
     }
     index_lower_bound(c, h->token)->holder = NULL;
-    if (++c->gone > c->n / 2) {
+    if (++c->n_released > c->n / 2) {
         uint32_t n = 0;
         for (uint32_t i = 0; i < c->n; i++) {
             if (c->rows[i].holder != NULL) {
@@ -122,7 +122,7 @@ void holder_index_on_release(struct lock_sm *sm, const struct holder *h)
             }
         }
         c->n = n;
-        c->gone = 0;
+        c->n_released = 0;
     }
 }
 

@@ -44,7 +44,7 @@ slice_t item_name(const struct snap_item *x)
 }
 
 /* Returns true if a struct packed can represent this resource and its holder without loss. */
-static bool is_plain(const struct resource *r, const struct holder *h)
+static bool fits_packed(const struct resource *r, const struct holder *h)
 {
     uint64_t began_ms = h->due.at_ms - h->ttl_ms;
     return h->session == NULL && h->meta == NULL && h->count == 1 && h->maxhold_ms == 0 && h->ttl_ms != 0 &&
@@ -58,7 +58,7 @@ static bool may_pack(const struct lock_sm *sm, const struct resource *r)
         return false;
     }
     const struct holder *h = CONTAINER_OF(r->holders.next, struct holder, in_resource);
-    return is_plain(r, h) && !snap_needs_copy(&sm->snap_writer, h->saved) &&
+    return fits_packed(r, h) && !snap_needs_copy(&sm->snap_writer, h->saved) &&
            !snap_needs_copy(&sm->snap_writer, r->all.generation);
 }
 

@@ -28,6 +28,6 @@ bool lock_op_verify(const struct lock_op *op);
 /* Returns the IDEM id under which the operation's reply is remembered. If the operation has both an id and a key, they
  * are combined in `scratch`. The result is then longer than any plain id, so a client without the key cannot claim it
  * first. */
-slice_t lock_op_idem(const struct lock_op *op, uint8_t room[LOCK_KEYED_IDEM_BYTES]);
+slice_t lock_op_idem(const struct lock_op *op, uint8_t scratch[LOCK_KEYED_IDEM_BYTES]);
 
 #endif

@@ -54,10 +54,10 @@ static void put_resource(struct lock_summary *out, const struct resource *r, uin
     out->rows--;
 }
 
-static void put_edge(struct buf *b, const struct owner *waits, const struct resource *r, const struct owner *held_by)
+static void put_edge(struct buf *b, const struct owner *waiter, const struct resource *r, const struct owner *held_by)
 {
     if (b->len < EDGES_BYTES) {
-        put_name(b, b->len > 0 ? ",{\"owner\":" : "{\"owner\":", owner_name(waits));
+        put_name(b, b->len > 0 ? ",{\"owner\":" : "{\"owner\":", owner_name(waiter));
         put_name(b, ",\"resource\":", resource_name(r));
         put_name(b, ",\"held_by\":", owner_name(held_by));
         buf_put_u8(b, '}');

@@ -14,7 +14,7 @@ void lock_txn_add(struct buf *all, bool query, slice_t op)
 
 /* Once a transaction's lock replies exceed this size, LOCK.INFO is refused. A transaction could otherwise build an
  * oversized reply by querying one lock many times. */
-enum { SHOWN_BYTES = LIMIT_FRAME_BYTES / 8 };
+enum { INFO_REPLIES_BYTES_MAX = LIMIT_FRAME_BYTES / 8 };
 
 struct step {
     bool query;
@@ -32,12 +32,12 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
     if (s->query) {
         return r->ok && lock_query_decode(bytes, &s->q) && (s->q.kind == LOCK_Q_CHECK || s->q.kind == LOCK_Q_INFO);
     }
-    bool known = r->ok && lock_op_decode(bytes, &s->op, s->names, LIMIT_ACQUIREALL_NAMES) &&
+    bool valid = r->ok && lock_op_decode(bytes, &s->op, s->names, LIMIT_ACQUIREALL_NAMES) &&
                  s->op.kind >= LOCK_OP_ACQUIRE && s->op.kind <= LOCK_OP_CONVERT;
     s->op.req = (struct request_id){0}; /* Deduplication applies to the whole transaction, not to its steps. */
     s->op.wait_ms = 0;
-    known = known && (s->op.user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
-    return known && (s->op.key.len == 0 || (sm->cluster_version >= FEATURE_HOLDER_KEYS && lock_op_verify(&s->op)));
+    valid = valid && (s->op.user == 0 || sm->cluster_version >= FEATURE_SCOPED_IDS);
+    return valid && (s->op.key.len == 0 || (sm->cluster_version >= FEATURE_HOLDER_KEYS && lock_op_verify(&s->op)));
 }
 
 /* Executes one operation and appends its reply. If the client's IDEM id has been used before, appends the remembered
@@ -150,7 +150,7 @@ void lock_sm_apply_txn(struct lock_sm *sm, uint64_t index, uint64_t term, uint64
     while (reader_left(&r) > 0 && next_step(sm, &r, &s)) {
         buf_put_u32(answers, 0);
         size_t at = answers->len;
-        if (s.query && s.q.kind == LOCK_Q_INFO && answers->len - first > SHOWN_BYTES) {
+        if (s.query && s.q.kind == LOCK_Q_INFO && answers->len - first > INFO_REPLIES_BYTES_MAX) {
             resp_error(answers, "LIMIT", "too many locks to show in one transaction: ask without MULTI");
         } else if (s.query) {
             lock_sm_query(sm, sm->time_ms, &s.q, answers);

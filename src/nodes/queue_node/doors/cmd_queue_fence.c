@@ -5,7 +5,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/audit.h"
 
-static void take_result(struct multi *m, uint32_t group, slice_t reply)
+static void on_result(struct multi *m, uint32_t group, slice_t reply)
 {
     (void)group;
     struct reader r = reader_of(reply);
@@ -49,7 +49,7 @@ static void handle_queue_resetfence(struct call *c)
     if (t == NULL) {
         return;
     }
-    struct multi *m = multi_new(c, t, take_result, reply_and_audit);
+    struct multi *m = multi_new(c, t, on_result, reply_and_audit);
     /* If one group fails, the others may still have applied the reset, and the audit line must say so. */
     m->keep_errors = true;
     audit_who(&m->name, c->conn);

@@ -24,13 +24,13 @@ struct multi_read {
     uint64_t late_ms;  /* when to stop waiting for slow streams; 0 until some stream has entries */
     bool waits;        /* true in the second round, in which the subcommands block */
     /* `stopping` rules out a further round. `unblocked` means that CLIENT UNBLOCK ... ERROR ended the wait. */
-    bool over, unblocked;
+    bool stopping, unblocked;
     /* The number of streams that have returned entries. */
     uint32_t found;
     /* The error of the failed stream that is named first, and that stream's index. The error is the reply if no stream
      * has entries. */
     struct buf error;
-    uint32_t error_of;
+    uint32_t error_stream;
     uint64_t *slots;     /* owned; the reply slot of each subcommand, or 0 once it has replied */
     struct buf *replies; /* owned; the reply of each stream that has entries */
 };
@@ -68,14 +68,14 @@ static void read_one(struct node *n, struct multi_read *x, struct conn *conn, ui
     argv[argc++] = x->call->call.argv[x->o.keys_at + x->o.n_keys + i];
     struct buf reply = {0};
     /* Marking the call as deferred keeps it from waiting for earlier commands of the connection. */
-    struct deferred_call begins = {.since_ms = n->now_ms};
+    struct deferred_call deferred = {.since_ms = n->now_ms};
     struct call c = {.n = n,
                      .conn = conn,
                      .cmd = x->call->call.cmd,
                      .argc = argc,
                      .argv = argv,
                      .reply = &reply,
-                     .deferred = &begins,
+                     .deferred = &deferred,
                      .began_ms = n->now_ms};
     c.slot = x->slots[i] = conn_alloc_part_slot(conn, &x->g, i);
     c.cmd->fn(&c);
@@ -94,16 +94,16 @@ static void read_all(struct node *n, struct multi_read *x, struct conn *conn)
 
 /* Tells all outstanding subcommands to stop waiting and reply now. Returns true if none of them can still deliver
  * entries. */
-static bool hurry(struct node *n, struct multi_read *x)
+static bool stop_waiting(struct node *n, struct multi_read *x)
 {
     const struct conn *conn = conn_find(n, x->g.conn);
     bool all = true;
-    x->over = true;
+    x->stopping = true;
     for (uint32_t i = 0; conn != NULL && i < x->o.n_keys; i++) {
         if (x->slots[i] != 0) {
-            bool takes = consume_hurry(n, conn, x->slots[i]);
+            bool is_claiming = consume_hurry(n, conn, x->slots[i]);
             /* With NOACK, a claim that is in flight cannot be given back, so its reply must be awaited. */
-            all = all && !(takes && x->slots[i] != 0);
+            all = all && !(is_claiming && x->slots[i] != 0);
         }
     }
     return all;
@@ -114,8 +114,8 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
     struct multi_read *x = (struct multi_read *)g;
     x->slots[i] = 0;
     if (reply.len > 0 && reply.ptr[0] == '-') {
-        if (x->error.len == 0 || i < x->error_of) {
-            x->error_of = i;
+        if (x->error.len == 0 || i < x->error_stream) {
+            x->error_stream = i;
             buf_clear(&x->error);
             buf_append_slice(&x->error, reply);
         }
@@ -127,8 +127,8 @@ static void multi_read_on_reply(struct node *n, struct gather *g, uint32_t i, sl
         x->late_ms = n->now_ms + LATE_MS;
         doors_wake(n, x->late_ms);
     }
-    if ((x->found > 0 || x->error.len > 0) && x->waits && !x->over) {
-        hurry(n, x);
+    if ((x->found > 0 || x->error.len > 0) && x->waits && !x->stopping) {
+        stop_waiting(n, x);
     }
 }
 
@@ -157,7 +157,7 @@ static void multi_read_end(struct node *n, struct gather *g, struct buf *reply)
         put_all(n, x, reply);
     } else if (x->error.len > 0) {
         buf_append_slice(reply, buf_slice(&x->error));
-    } else if (x->o.block && !x->over && conn != NULL && n->now_ms < x->until_ms) {
+    } else if (x->o.block && !x->stopping && conn != NULL && n->now_ms < x->until_ms) {
         x->waits = true;
         read_all(n, x, conn);
     } else if (x->unblocked) {
@@ -214,7 +214,7 @@ void multi_read_timers(struct node *n)
         /* Keep the gather alive until gather_go() below. */
         gather_expect(&x->g, 1);
         /* The remaining subcommands have claimed nothing, and multi_read_is_late() keeps them from doing so. */
-        if (hurry(n, x) && x->g.awaited > 1) {
+        if (stop_waiting(n, x) && x->g.awaited > 1) {
             struct buf reply = {0};
             put_all(n, x, &reply);
             gather_reply(n, &x->g, buf_slice(&reply));
@@ -228,15 +228,17 @@ bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enu
 {
     struct multi_read *x = NULL;
     list_each (it, &queue_doors(n)->multi_reads) {
-        struct multi_read *of = CONTAINER_OF(it, struct multi_read, link);
-        x = of->g.conn == c->id && of->g.slot == slot && of->waits && !of->over ? of : x;
+        struct multi_read *candidate = CONTAINER_OF(it, struct multi_read, link);
+        x = candidate->g.conn == c->id && candidate->g.slot == slot && candidate->waits && !candidate->stopping
+                ? candidate
+                : x;
     }
     if (x == NULL || how == UNBLOCK_PROBE) {
         return x != NULL;
     }
     x->unblocked = how == UNBLOCK_ERROR;
     gather_expect(&x->g, 1);
-    hurry(n, x);
+    stop_waiting(n, x);
     gather_go(n, &x->g);
     return true;
 }

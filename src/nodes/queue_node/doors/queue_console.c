@@ -131,9 +131,9 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
     }
     put_name(b, "{\"topic\":", t->name);
     buf_printf(b, ",\"messages\":%llu,\"partitions\":[", (unsigned long long)messages);
-    bool within = positions < s->scan_budget;
-    s->rows = within ? xcalloc(positions + 1, sizeof *s->rows) : NULL;
-    for (uint32_t i = 0; within && i < s->n->opt.groups; i++) {
+    bool in_budget = positions < s->scan_budget;
+    s->rows = in_budget ? xcalloc(positions + 1, sizeof *s->rows) : NULL;
+    for (uint32_t i = 0; in_budget && i < s->n->opt.groups; i++) {
         if (views_reports_group(s->n, &s->n->groups[i])) {
             s->sm = queue_machine(&s->n->groups[i])->sm;
             s->group = i;
@@ -141,8 +141,8 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
             queue_sm_lags(s->sm, t->id, collect_lag, s);
         }
     }
-    uint32_t looked = s->n_rows + s->count + 1;
-    s->scan_budget -= looked < s->scan_budget ? looked : s->scan_budget;
+    uint32_t visited = s->n_rows + s->count + 1;
+    s->scan_budget -= visited < s->scan_budget ? visited : s->scan_budget;
     buf_append_str(b, "],\"groups\":[");
     qsort(s->rows, s->n_rows, sizeof *s->rows, by_group);
     for (uint32_t i = 0; i < s->n_rows && b->len < VIEW_BYTES;) {
@@ -173,14 +173,14 @@ static void put_queues(struct node *n, struct buf *b)
 }
 
 /* Finishes the view after the parts from all nodes have been merged. */
-static void joined(struct node *n, struct json_merge *all)
+static void after_join(struct node *n, struct json_merge *all)
 {
     json_merge_sort(all, "topics", VIEW_ROWS);
     views_put_unreported(n, all, SERVICE_QUEUE);
 }
 
 const struct view QUEUE_VIEW = {
-    .name = "queues", .command = "QUEUE.LIST", .kind = VIEW_JOINED, .put = put_queues, .after_join = joined};
+    .name = "queues", .command = "QUEUE.LIST", .kind = VIEW_JOINED, .put = put_queues, .after_join = after_join};
 
 void queue_trace(struct node *n, const struct node_group *g, const struct queue_out *out)
 {

@@ -10,9 +10,9 @@ static void sum_queues(const struct node *n, struct queue_sm_stats *sum, struct 
     *young = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         const struct queue_machine *q = queue_machine(&n->groups[i]);
-        struct queue_sm_stats of;
-        queue_counts(n, &n->groups[i], &of);
-        counts_add(sum, &of, sizeof of);
+        struct queue_sm_stats stats;
+        queue_counts(n, &n->groups[i], &stats);
+        counts_add(sum, &stats, sizeof stats);
         if (q == NULL) {
             continue;
         }
@@ -36,7 +36,7 @@ static uint64_t queues_waiting(const struct node *n)
  * sum->memory, and *young, the bytes of messages that are still held in RAM. */
 static void sum_led(struct node *n, struct queue_sm_stats *sum, struct topics_stats *topics, uint64_t *young)
 {
-    struct queue_sm_stats of;
+    struct queue_sm_stats stats;
     *sum = (struct queue_sm_stats){0};
     *topics = (struct topics_stats){0};
     *young = 0;
@@ -44,14 +44,14 @@ static void sum_led(struct node *n, struct queue_sm_stats *sum, struct topics_st
         struct node_group *g = &n->groups[i];
         const struct queue_machine *q = queue_machine(g);
         queue_count(n, g, g->counts_metrics);
-        queue_counts(n, g, &of);
+        queue_counts(n, g, &stats);
         *young += q != NULL ? queue_log_young_bytes(q->log) : 0;
         if (!group_is_primary(g)) {
-            of = (struct queue_sm_stats){.memory = of.memory};
+            stats = (struct queue_sm_stats){.memory = stats.memory};
         } else if (q->topics != NULL) {
             topics_stats(q->topics, topics);
         }
-        counts_add(sum, &of, sizeof of);
+        counts_add(sum, &stats, sizeof stats);
     }
 }
 

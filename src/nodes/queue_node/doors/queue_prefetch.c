@@ -57,7 +57,7 @@ static void prefetch_give_back(struct node *n, struct prefetch *h)
 
 /* Returns true if PREFETCH_MS is a small part of the visibility timeout, so that buffering leaves the client nearly all
  * of its time to process the messages. */
-static bool has_time(const struct local_member *m, const struct consume_options *o)
+static bool visibility_is_long(const struct local_member *m, const struct consume_options *o)
 {
     uint64_t ms = o->visibility_ms != 0 ? o->visibility_ms : m->topic->config.visibility_ms;
     return ms == 0 || ms >= (uint64_t)PREFETCH_MS * VISIBILITY_FACTOR;
@@ -67,18 +67,18 @@ static bool has_time(const struct local_member *m, const struct consume_options 
  * checks have returned. Returns false if it sent no reply. */
 static bool reply_prefetched(struct node *n, struct consume *x)
 {
-    struct claimed of[CHECKS_MAX];
+    struct claimed claims[CHECKS_MAX];
     uint32_t count = 0;
     list_each (it, &x->prefetched) {
         const struct prefetch *h = CONTAINER_OF(it, struct prefetch, link);
         if (h->held && x->state != CONSUME_ENDED) {
-            of[count++] = (struct claimed){h->group, buf_slice(&h->reply)};
+            claims[count++] = (struct claimed){h->group, buf_slice(&h->reply)};
         } else {
             consume_give_back(n, h->group, x->topic_id, buf_slice(&x->group), buf_slice(&h->reply));
         }
     }
     if (count > 0) {
-        consume_reply_messages(n, x, of, count);
+        consume_reply_messages(n, x, claims, count);
     }
     prefetch_free_list(queue_doors(n), &x->prefetched);
     return count > 0;
@@ -182,7 +182,7 @@ bool prefetch_store(struct node *n, struct local_member *m, const struct consume
 {
     struct queue_doors *d = queue_doors(n);
     if (n->cluster_version < FEATURE_HELD_QUERY || o->no_ack || d->prefetch_bytes + reply.len > PREFETCH_BYTES_MAX ||
-        !has_time(m, o)) {
+        !visibility_is_long(m, o)) {
         return false;
     }
     struct prefetch *h = xcalloc(1, sizeof *h);

@@ -12,7 +12,7 @@
 
 /* The HTTP handler passes these arguments: command, topic, "GROUP", consumer group or "", message ID, receipt or "",
  * and then the options that follow a receipt. */
-enum { ARG_GROUP = 3, ARG_ID = 4, ARG_RECEIPT = 5, ARGS_LEAST = 6 };
+enum { ARG_GROUP = 3, ARG_ID = 4, ARG_RECEIPT = 5, ARGS_MIN = 6 };
 
 /* The step number of the query that lists the partition's consumer groups. */
 enum { STEP_GROUPS = UINT32_MAX };
@@ -39,7 +39,7 @@ bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *o
 
 /* Asks whether the message is in flight for one consumer group. m->args holds the message's partition and offset. The
  * group's name is appended to m->name with a length prefix, and its position there is the query's step number. */
-static void ask_group(struct multi *m, slice_t group)
+static void query_pending(struct multi *m, slice_t group)
 {
     uint32_t at = (uint32_t)m->name.len;
     buf_put_bytes(&m->name, group);
@@ -54,7 +54,7 @@ static void ask_group(struct multi *m, slice_t group)
 }
 
 /* Reads a QQ_INFO reply, and queries each consumer group that has messages in flight at the message's partition. */
-static void take_groups(struct multi *m, slice_t reply)
+static void on_groups_reply(struct multi *m, slice_t reply)
 {
     enum { PARTITION_FIELDS = 14, GROUP_FIELDS = 16, PENDING = 2 };
     struct reader r = reader_of(reply);
@@ -70,7 +70,7 @@ static void take_groups(struct multi *m, slice_t reply)
                 v[i] = reader_u64(&r);
             }
             if (r.ok && ours && v[PENDING] > 0) {
-                ask_group(m, name);
+                query_pending(m, name);
             }
         }
     }
@@ -78,7 +78,7 @@ static void take_groups(struct multi *m, slice_t reply)
 
 /* Replaces the deferred call with the ordinary form of the command, which names `group` and `receipt`, and arranges for
  * it to run when all replies have arrived. */
-static void settle_this(struct multi *m, slice_t group, const struct receipt *receipt)
+static void rerun_with_receipt(struct multi *m, slice_t group, const struct receipt *receipt)
 {
     struct deferred_call *k = m->deferred;
     struct conn *conn = conn_find(m->n, k->call.conn);
@@ -94,7 +94,7 @@ static void settle_this(struct multi *m, slice_t group, const struct receipt *re
     memcpy(argv, k->call.argv, ARG_ID * sizeof *argv);
     argv[ARG_GROUP] = group;
     argv[ARG_ID] = v.str;
-    memcpy(&argv[ARG_RECEIPT], &k->call.argv[ARGS_LEAST], (k->call.argc - ARGS_LEAST) * sizeof *argv);
+    memcpy(&argv[ARG_RECEIPT], &k->call.argv[ARGS_MIN], (k->call.argc - ARGS_MIN) * sizeof *argv);
     struct call c = {.n = m->n,
                      .conn = conn,
                      .cmd = command_find(m->n->doors, argv[0]),
@@ -112,10 +112,10 @@ static void settle_this(struct multi *m, slice_t group, const struct receipt *re
 
 /* Handles the reply to one query. m->sum counts the consumer groups for which the message is in flight, and m->out
  * lists their names. */
-static void take_named(struct multi *m, uint32_t step, slice_t reply)
+static void on_reply(struct multi *m, uint32_t step, slice_t reply)
 {
     if (step == STEP_GROUPS) {
-        take_groups(m, reply);
+        on_groups_reply(m, reply);
         return;
     }
     struct reader r = reader_of(reply), names = reader_of(slice_of(m->name.ptr + step, m->name.len - step));
@@ -131,24 +131,24 @@ static void take_named(struct multi *m, uint32_t step, slice_t reply)
                             .generation = reader_u64(&r),
                             .offset = offset,
                             .delivery = reader_u64(&r)},
-                   asked;
+                   expected;
     slice_t given = m->sum == 0 ? m->deferred->call.argv[ARG_RECEIPT] : SLICE_NONE;
-    bool other = given.len > 0 && get_receipt(given, &asked) &&
-                 (asked.generation != found.generation || asked.delivery != found.delivery);
-    if (!r.ok || offset != m->args[1] || other) {
+    bool mismatch = given.len > 0 && get_receipt(given, &expected) &&
+                    (expected.generation != found.generation || expected.delivery != found.delivery);
+    if (!r.ok || offset != m->args[1] || mismatch) {
         return;
     }
     buf_append_str(&m->out, m->sum > 0 ? ", " : "");
     buf_append_slice(&m->out, group);
     if (m->sum++ == 0) {
-        settle_this(m, group, &found);
+        rerun_with_receipt(m, group, &found);
     } else {
         m->again = false;
     }
 }
 
 /* Writes the error for a message that is in flight for no consumer group, or for more than one. */
-static void end_named(struct multi *m, struct buf *reply)
+static void reply_error(struct multi *m, struct buf *reply)
 {
     slice_t topic = topic_name(m->topic), groups = buf_slice(&m->out);
     int shown = (int)(topic.len < LIMIT_ERROR_ECHO_BYTES ? topic.len : LIMIT_ERROR_ECHO_BYTES),
@@ -168,12 +168,12 @@ static void end_named(struct multi *m, struct buf *reply)
     }
 }
 
-static void handle_settle_named(struct call *c)
+static void handle_settle_by_id(struct call *c)
 {
     slice_t topic;
     uint32_t partition = 0;
     uint64_t offset = 0;
-    syn_assert(c->argc >= ARGS_LEAST && get_message_id(c->argv[ARG_ID], &topic, &partition, &offset));
+    syn_assert(c->argc >= ARGS_MIN && get_message_id(c->argv[ARG_ID], &topic, &partition, &offset));
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
     if (t == NULL) {
         return;
@@ -183,11 +183,11 @@ static void handle_settle_named(struct call *c)
                    t->config.partitions - 1);
         return;
     }
-    struct multi *m = multi_new(c, t, take_named, end_named);
+    struct multi *m = multi_new(c, t, on_reply, reply_error);
     m->args[0] = partition;
     m->args[1] = offset;
     if (c->argv[ARG_GROUP].len > 0) {
-        ask_group(m, c->argv[ARG_GROUP]);
+        query_pending(m, c->argv[ARG_GROUP]);
     } else {
         struct queue_query q = {.kind = QQ_INFO, .topic = t->id};
         request_submit(c->n, multi_query(m, t->groups[partition], STEP_GROUPS, &q));
@@ -196,4 +196,4 @@ static void handle_settle_named(struct call *c)
 }
 
 const struct command queue_settle_by_id = {
-    .name = "QUEUE.ACK", .flags = CMD_WRITE, .fn = handle_settle_named, .names = {{.kind = NAME_STREAM, .first = 1}}};
+    .name = "QUEUE.ACK", .flags = CMD_WRITE, .fn = handle_settle_by_id, .names = {{.kind = NAME_STREAM, .first = 1}}};

@@ -168,8 +168,8 @@ void queue_topic_metrics(struct node *n, uint64_t messages)
     }
     uint32_t count = queue_largest_topics(n, topics);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t of = put_topic(n, &topics[i]);
-        messages -= of < messages ? of : messages;
+        uint64_t reported = put_topic(n, &topics[i]);
+        messages -= reported < messages ? reported : messages;
     }
     metrics_set_at(&n->metrics, METRIC_QUEUE_SIZE, 0, messages);
     put_groups(n, topics, count);

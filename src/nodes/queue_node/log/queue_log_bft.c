@@ -50,15 +50,15 @@ static void count_chunks(struct queue_log *q)
     }
 }
 
-bool queue_log_full(struct queue_log *q, uint64_t most)
+bool queue_log_full(struct queue_log *q, uint64_t limit)
 {
-    if (q->bft_chunks >= most && q->counted_for == 0) {
+    if (q->bft_chunks >= limit && q->counted_for == 0) {
         count_chunks(q);
-        q->counted_for = (uint32_t)(most / 64);
+        q->counted_for = (uint32_t)(limit / 64);
     } else if (q->counted_for > 0) {
         q->counted_for--;
     }
-    return q->bft_chunks >= most;
+    return q->bft_chunks >= limit;
 }
 
 void queue_log_import_done(struct queue_log *q)
@@ -198,10 +198,10 @@ static bool table_read(slice_t table, row_fn fn, void *arg)
     for (uint32_t i = 0; i < parts && ok; i++) {
         uint64_t topic = reader_u64(&r);
         uint32_t partition = reader_u32(&r), n = reader_u32(&r);
-        bool rises = i == 0 || topic > row.topic || (topic == row.topic && partition > row.partition);
+        bool ascends = i == 0 || topic > row.topic || (topic == row.topic && partition > row.partition);
         row.topic = topic;
         row.partition = partition;
-        ok = r.ok && rises && n > 0 && n <= reader_left(&r) / CHUNK_ROW_BYTES && get_rows(&r, &row, n, fn, arg);
+        ok = r.ok && ascends && n > 0 && n <= reader_left(&r) / CHUNK_ROW_BYTES && get_rows(&r, &row, n, fn, arg);
     }
     return ok && reader_done(&r);
 }

@@ -27,7 +27,7 @@ void queue_log_close_chunks(struct queue_log *q);
 /* Returns true if the chunk table would have at least `limit` chunks. All replicas get the same result if they make the
  * same calls after the same entries. The count includes chunks that are no longer needed until it reaches the limit. It
  * is then corrected, but at most once in every `limit` / 64 calls. */
-bool queue_log_full(struct queue_log *q, uint64_t most);
+bool queue_log_full(struct queue_log *q, uint64_t limit);
 /* Recounts the chunks after queue_log_adopt() and queue_log_import() have assembled a complete state. */
 void queue_log_import_done(struct queue_log *q);
 /* Loads a chunk table and its locations from one of this node's own snapshots into an empty queue_log. Returns false,
@@ -44,7 +44,7 @@ bool queue_chunk_location(slice_t locations, uint32_t number, uint64_t *file, ui
  * `needed` callback of its options must return true until the state is complete. */
 /* Adds to `q` the chunks of `from` whose digests are listed in `digests`, and sets present[i] to 1 if chunk i was
  * added. Chunks that are already in files stay there, so the files of both queue_logs must be kept from now on. */
-void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *here);
+void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *present);
 /* Adds a fetched chunk whose digest the caller has verified, and starts writing it. The chunk stays in memory until it
  * is on disk (queue_log_young_bytes). Returns false if the bytes are not a valid chunk, or if it overlaps an existing
  * one. */

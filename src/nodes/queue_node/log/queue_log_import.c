@@ -11,7 +11,7 @@
 
 /* Sets *i to the index at which chunk `c` belongs among the chunks of `p`. Returns false if its offsets overlap one of
  * them. */
-static bool room_for(const struct part *p, const struct chunk *c, uint32_t *i)
+static bool find_insert_index(const struct part *p, const struct chunk *c, uint32_t *i)
 {
     *i = part_search(p, c->base);
     return *i == p->n || part_chunk(p, *i)->base > chunk_last(c);
@@ -27,7 +27,7 @@ bool queue_log_import(struct queue_log *q, slice_t bytes)
         return false;
     }
     struct part *p = part_get(q, topic, partition);
-    if (!room_for(p, &c, &i)) {
+    if (!find_insert_index(p, &c, &i)) {
         chunk_data_fini(&d);
         return false;
     }
@@ -42,7 +42,7 @@ bool queue_log_import(struct queue_log *q, slice_t bytes)
     return true;
 }
 
-struct known {
+struct reusable_chunk {
     const uint8_t *digest;
     const struct part *part;
     const struct chunk *chunk;
@@ -50,25 +50,26 @@ struct known {
 
 static int by_digest(const void *a, const void *b)
 {
-    return memcmp(((const struct known *)a)->digest, ((const struct known *)b)->digest, QUEUE_DIGEST_BYTES);
+    return memcmp(((const struct reusable_chunk *)a)->digest, ((const struct reusable_chunk *)b)->digest,
+                  QUEUE_DIGEST_BYTES);
 }
 
 /* Returns the chunks that can be reused, sorted by digest, and sets *n to their number. The caller frees the array.
  * Damaged chunks are left out, and so are chunks whose write has not started, because they have no digest yet. */
-static struct known *known_chunks(const struct queue_log *q, size_t *n)
+static struct reusable_chunk *reusable_chunks(const struct queue_log *q, size_t *n)
 {
     size_t max = 0;
     list_each (it, &q->parts) {
         max += CONTAINER_OF(it, struct part, all)->n;
     }
-    struct known *all = xmalloc((max + 1) * sizeof *all);
+    struct reusable_chunk *all = xmalloc((max + 1) * sizeof *all);
     *n = 0;
     list_each (it, &q->parts) {
         const struct part *p = CONTAINER_OF(it, struct part, all);
         for (uint32_t i = 0; i < p->n; i++) {
             const struct chunk *c = part_chunk(p, i);
             if (c->state == CHUNK_WRITING || (c->state == CHUNK_STORED && !c->damaged)) {
-                all[(*n)++] = (struct known){part_digest(p, c), p, c};
+                all[(*n)++] = (struct reusable_chunk){part_digest(p, c), p, c};
             }
         }
     }
@@ -76,7 +77,7 @@ static struct known *known_chunks(const struct queue_log *q, size_t *n)
     return all;
 }
 
-static bool adopt(struct queue_log *q, const struct known *k)
+static bool adopt(struct queue_log *q, const struct reusable_chunk *k)
 {
     if (k->chunk->state == CHUNK_WRITING) {
         return queue_log_import(q, buf_slice(&k->chunk->young->data.bytes));
@@ -84,7 +85,7 @@ static bool adopt(struct queue_log *q, const struct known *k)
     struct part *p = part_get(q, k->part->topic, k->part->partition);
     struct chunk c = *k->chunk;
     uint32_t i;
-    if (!room_for(p, &c, &i)) {
+    if (!find_insert_index(p, &c, &i)) {
         return false;
     }
     c.moving = 0;
@@ -99,15 +100,15 @@ static bool adopt(struct queue_log *q, const struct known *k)
     return true;
 }
 
-void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *here)
+void queue_log_adopt(struct queue_log *q, struct queue_log *from, slice_t digests, uint8_t *present)
 {
     size_t n;
-    struct known *all = known_chunks(from, &n);
+    struct reusable_chunk *all = reusable_chunks(from, &n);
     for (size_t i = 0; i < digests.len / QUEUE_DIGEST_BYTES; i++) {
-        struct known key = {.digest = digests.ptr + i * QUEUE_DIGEST_BYTES};
-        const struct known *k = bsearch(&key, all, n, sizeof *all, by_digest);
+        struct reusable_chunk key = {.digest = digests.ptr + i * QUEUE_DIGEST_BYTES};
+        const struct reusable_chunk *k = bsearch(&key, all, n, sizeof *all, by_digest);
         if (k != NULL && adopt(q, k)) {
-            here[i] = 1;
+            present[i] = 1;
         }
     }
     free(all);

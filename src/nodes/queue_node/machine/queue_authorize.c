@@ -99,16 +99,16 @@ bool queue_authorize(const struct queue_sm *sm, slice_t op, uint64_t origin)
     if (!queue_get_head(&r, &h) || (h.kind == QUEUE_OP_RESET_FENCE && sm->cluster_version < FEATURE_RESET_FENCE)) {
         return false;
     }
-    enum queue_authorization may = queue_authorization_of(h.kind);
+    enum queue_authorization rule = queue_authorization_of(h.kind);
     bool own = origin_is(h.req.origin, origin);
-    return may == QUEUE_ALLOW_EMPTY    ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
-           : may == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
-           : may == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
-                                       : false;
+    return rule == QUEUE_ALLOW_EMPTY    ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+           : rule == QUEUE_ALLOW_CLIENT ? own && may_client(sm, h.kind, r)
+           : rule == QUEUE_ALLOW_STREAM ? own && one_partition(sm, reader_u64(&r))
+                                        : false;
 }
 
 /* Returns true if every consumer in a JOIN or RENEW operation is connected through `node`. */
-static bool names_only(struct reader r, uint64_t node)
+static bool all_consumers_on_node(struct reader r, uint64_t node)
 {
     struct topic_join j;
     uint32_t n = reader_u32(&r);
@@ -127,10 +127,10 @@ bool topics_authorize(slice_t op, uint64_t origin, uint64_t node)
     if (!topic_get_head(&r, &h)) {
         return false;
     }
-    enum queue_authorization may = topics_authorization_of(h.kind);
+    enum queue_authorization rule = topics_authorization_of(h.kind);
     bool own = origin_is(h.req.origin, origin);
-    return may == QUEUE_ALLOW_EMPTY      ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
-           : may == QUEUE_ALLOW_CLIENT   ? own
-           : may == QUEUE_ALLOW_OWN_NODE ? own && names_only(r, node)
-                                         : false;
+    return rule == QUEUE_ALLOW_EMPTY      ? h.req.origin == 0 && h.req.seq == 0 && h.low == 0 && reader_done(&r)
+           : rule == QUEUE_ALLOW_CLIENT   ? own
+           : rule == QUEUE_ALLOW_OWN_NODE ? own && all_consumers_on_node(r, node)
+                                          : false;
 }

@@ -71,7 +71,7 @@ static struct topic_size size_of(const struct partition *p)
 }
 
 /* Updates a sum after one of its terms has changed from `was` to `now`. It leaves `published` alone. */
-static void replace(struct topic_size *sum, const struct topic_size *was, const struct topic_size *now)
+static void update_sum(struct topic_size *sum, const struct topic_size *was, const struct topic_size *now)
 {
     sum->messages += now->messages - was->messages;
     sum->unsettled += now->unsettled - was->unsettled;
@@ -90,8 +90,8 @@ void queue_sizes_drop(struct queue_sm *sm, struct partition *p)
 {
     const struct topic_size nothing = {0};
     list_remove(&p->changed);
-    replace(&p->topic->size, &p->size, &nothing);
-    replace(&sm->sizes.sum, &p->size, &nothing);
+    update_sum(&p->topic->size, &p->size, &nothing);
+    update_sum(&sm->sizes.sum, &p->size, &nothing);
     p->size = nothing;
 }
 
@@ -101,8 +101,8 @@ void queue_sm_measure(struct queue_sm *sm)
         struct partition *p = CONTAINER_OF(sm->sizes.changed.next, struct partition, changed);
         struct topic_size now = size_of(p);
         list_remove(&p->changed);
-        replace(&p->topic->size, &p->size, &now);
-        replace(&sm->sizes.sum, &p->size, &now);
+        update_sum(&p->topic->size, &p->size, &now);
+        update_sum(&sm->sizes.sum, &p->size, &now);
         p->topic->size.published += sm->sizes.ours ? now.published - p->size.published : 0;
         p->size = now;
         heap_fix(&TOPIC_HEAP, sm->sizes.heap, sm->sizes.n, p->topic->heap_at);
@@ -141,19 +141,19 @@ bool queue_sm_sizes(const struct queue_sm *sm, uint64_t topic, struct topic_size
 uint32_t queue_sm_largest(const struct queue_sm *sm, uint32_t max, struct topic_sizes *out)
 {
     struct topic *const *heap = sm->sizes.heap;
-    uint32_t open[QUEUE_LARGEST_MAX * (HEAP_CHILDREN - 1) + 1], n_open = sm->sizes.n > 0, n = 0;
+    uint32_t frontier[QUEUE_LARGEST_MAX * (HEAP_CHILDREN - 1) + 1], n_frontier = sm->sizes.n > 0, n = 0;
     syn_assert(max <= QUEUE_LARGEST_MAX);
-    open[0] = 0;
-    while (n < max && n_open > 0) {
-        uint32_t at = open[--n_open];
+    frontier[0] = 0;
+    while (n < max && n_frontier > 0) {
+        uint32_t at = frontier[--n_frontier];
         out[n++] = sizes_of(heap[at]);
         uint64_t first = heap_first_child(at);
         for (uint64_t child = first; child < first + HEAP_CHILDREN && child < sm->sizes.n; child++) {
-            uint32_t i = n_open++;
-            for (; i > 0 && larger(heap[open[i - 1]], heap[child]); i--) {
-                open[i] = open[i - 1];
+            uint32_t i = n_frontier++;
+            for (; i > 0 && larger(heap[frontier[i - 1]], heap[child]); i--) {
+                frontier[i] = frontier[i - 1];
             }
-            open[i] = (uint32_t)child;
+            frontier[i] = (uint32_t)child;
         }
     }
     return n;
@@ -199,17 +199,18 @@ void queue_sizes_check(const struct queue_sm *sm)
     syn_assert(sm->sizes.n == sm->stats.topics);
     for (uint32_t i = 0; i < sm->sizes.n; i++) {
         const struct topic *t = sm->sizes.heap[i];
-        struct topic_size of = {0};
+        struct topic_size topic_sum = {0};
         syn_assert(t->heap_at == i && (i == 0 || !larger(t, sm->sizes.heap[heap_parent(i)])));
         for (uint32_t k = 0; k < t->n_parts; k++) {
             const struct partition *p = t->parts[k];
             struct topic_size now = list_empty(&p->changed) ? size_of(p) : p->size;
             syn_assert(now.messages == p->size.messages && now.unsettled == p->size.unsettled &&
                        now.bytes == p->size.bytes && now.published == p->size.published);
-            replace(&of, &none, &p->size);
+            update_sum(&topic_sum, &none, &p->size);
         }
-        syn_assert(of.messages == t->size.messages && of.unsettled == t->size.unsettled && of.bytes == t->size.bytes);
-        replace(&sum, &none, &t->size);
+        syn_assert(topic_sum.messages == t->size.messages && topic_sum.unsettled == t->size.unsettled &&
+                   topic_sum.bytes == t->size.bytes);
+        update_sum(&sum, &none, &t->size);
     }
     syn_assert(sum.messages == sm->sizes.sum.messages && sum.bytes == sm->sizes.sum.bytes &&
                sum.memory == sm->sizes.sum.memory);

@@ -220,9 +220,9 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     }
     /* An in-flight record ends with its deadline and its consumer's name. Read ahead for the name, because load_state()
      * needs the consumer. */
-    struct reader behind = *in;
-    reader_u64(&behind);
-    struct consumer *c = state == PEND_IN_FLIGHT ? consumer_find(sm, pos, reader_bytes(&behind)) : NULL;
+    struct reader lookahead = *in;
+    reader_u64(&lookahead);
+    struct consumer *c = state == PEND_IN_FLIGHT ? consumer_find(sm, pos, reader_bytes(&lookahead)) : NULL;
     bool ok = in->ok && r->delivery <= pos->part->deliveries && r->generation <= pos->generation &&
               (r->key == 0 || pos->part->topic->config.ordered) &&
               (state != PEND_IN_FLIGHT || (c != NULL && r->delivery > 0)) && load_state(sm, r, state, c, in);

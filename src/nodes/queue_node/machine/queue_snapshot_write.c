@@ -34,12 +34,12 @@ struct view_position {
 
 /* The state of a partition when the snapshot began, and how much of it has been written. */
 struct part_view {
-    struct buf heads;   /* the partition's record, followed by the record of each position */
-    size_t own;         /* the length of the partition's record */
-    bool begun;         /* the partition's record has been written */
-    uint8_t section;    /* the array that is being written */
-    size_t done;        /* how many items of that array have been written */
-    size_t n[SECTIONS]; /* the length of each array when the view was opened */
+    struct buf heads;       /* the partition's record, followed by the record of each position */
+    size_t part_record_len; /* the length of the partition's record */
+    bool begun;             /* the partition's record has been written */
+    uint8_t section;        /* the array that is being written */
+    size_t done;            /* how many items of that array have been written */
+    size_t n[SECTIONS];     /* the length of each array when the view was opened */
     struct mark last_mark;
     struct id_block *last_ids;       /* an owned copy of the last ID block; NULL if there was none */
     uint64_t *erased;                /* an owned copy of the erased offsets; NULL until one is inserted among them */
@@ -50,7 +50,7 @@ struct part_view {
 
 /* Returns the sort key of a record in the snapshot. `position` is 0 for the partition's own records, and otherwise the
  * index of a consumer group position plus 1. */
-static struct snap_position place_of(const struct partition *p, uint64_t position, uint64_t what)
+static struct snap_position sort_key(const struct partition *p, uint64_t position, uint64_t what)
 {
     return (struct snap_position){{(uint64_t)QAT_PARTS << 56 | p->serial, position, what}};
 }
@@ -136,7 +136,7 @@ void queue_view_open(struct queue_sm *sm, struct partition *p)
     p->view = v;
     p->saved = sm->snap_writer.generation;
     put_part(p, &v->heads);
-    v->own = v->heads.len;
+    v->part_record_len = v->heads.len;
     list_each (it, &p->positions_all) {
         struct position *pos = CONTAINER_OF(it, struct position, all);
         size_t at = v->heads.len;
@@ -226,8 +226,8 @@ static bool put_items(const struct queue_sm *sm, struct partition *p, struct buf
     if (v->section == SECTIONS) {
         return false;
     }
-    size_t most = v->section == IDS ? BLOCKS_PER_RECORD : ITEMS_PER_RECORD, left = v->n[v->section] - v->done,
-           n = left < most ? left : most;
+    size_t limit = v->section == IDS ? BLOCKS_PER_RECORD : ITEMS_PER_RECORD, left = v->n[v->section] - v->done,
+           n = left < limit ? left : limit;
     size_t at = record_begin(out, (uint8_t)(QREC_MARKS + v->section));
     for (size_t i = 0; i < n; i++) {
         put_item(sm, p, v->section, v->done++, out);
@@ -244,18 +244,18 @@ void queue_view_leave(struct queue_sm *sm, struct partition *p)
     }
     struct buf *out = snap_scratch(&sm->snap_writer);
     if (!v->begun) {
-        buf_append(out, v->heads.ptr, v->own);
+        buf_append(out, v->heads.ptr, v->part_record_len);
     }
     while (put_items(sm, p, out)) {
     }
     if (out->len > 0) {
-        snap_defer_scratch(&sm->snap_writer, place_of(p, 0, 0));
+        snap_defer_scratch(&sm->snap_writer, sort_key(p, 0, 0));
     }
     for (uint32_t i = v->position; i < v->n_positions; i++) {
         struct view_position *at = &v->positions[i];
         if (i > v->position || !v->position_begun) {
             buf_append(snap_scratch(&sm->snap_writer), v->heads.ptr + at->record, at->len);
-            snap_defer_scratch(&sm->snap_writer, place_of(p, i + 1, 0));
+            snap_defer_scratch(&sm->snap_writer, sort_key(p, i + 1, 0));
         }
         struct position *pos = at->pos;
         for (struct list *it = pos != NULL ? pos->consumers.next : NULL; it != NULL && it != &pos->consumers;
@@ -285,7 +285,7 @@ void queue_snap_pend(struct queue_sm *sm, struct pend *r)
     if (p->view != NULL && r->saved != sm->snap_writer.generation) {
         r->saved = sm->snap_writer.generation;
         put_pend(r, snap_scratch(&sm->snap_writer));
-        snap_defer_scratch(&sm->snap_writer, place_of(p, r->pos->in_view + 1u, OF_PEND | r->offset));
+        snap_defer_scratch(&sm->snap_writer, sort_key(p, r->pos->in_view + 1u, OF_PEND | r->offset));
     }
 }
 
@@ -299,7 +299,7 @@ void queue_snap_consumer(struct queue_sm *sm, struct position *pos, struct consu
     if (pos->part->view != NULL && c->saved != sm->snap_writer.generation) {
         c->saved = sm->snap_writer.generation;
         put_consumer(c, snap_scratch(&sm->snap_writer));
-        snap_defer_scratch(&sm->snap_writer, place_of(pos->part, pos->in_view + 1u, OF_CONSUMER | c->order));
+        snap_defer_scratch(&sm->snap_writer, sort_key(pos->part, pos->in_view + 1u, OF_CONSUMER | c->order));
     }
 }
 
@@ -319,7 +319,7 @@ void queue_snap_leave_position(struct position *pos)
 
 /* Writes the consumers and pending deliveries of a position, resuming where the previous step stopped. Returns false if
  * this step's output or visit budget ran out first. */
-static bool write_members(struct queue_sm *sm, struct position *pos, size_t max, int *budget)
+static bool write_consumers_and_pends(struct queue_sm *sm, struct position *pos, size_t max, int *budget)
 {
     struct queue_snap *s = &sm->snap;
     for (s->consumer = s->consumer != NULL ? s->consumer : pos->consumers.next; s->consumer != &pos->consumers;
@@ -329,7 +329,7 @@ static bool write_members(struct queue_sm *sm, struct position *pos, size_t max,
             return false;
         }
         if (c->saved != sm->snap_writer.generation) {
-            if (!snap_advance_to(&sm->snap_writer, place_of(s->part, pos->in_view + 1u, OF_CONSUMER | c->order), max)) {
+            if (!snap_advance_to(&sm->snap_writer, sort_key(s->part, pos->in_view + 1u, OF_CONSUMER | c->order), max)) {
                 return false;
             }
             c->saved = sm->snap_writer.generation;
@@ -342,7 +342,7 @@ static bool write_members(struct queue_sm *sm, struct position *pos, size_t max,
             return false;
         }
         if (r->saved != sm->snap_writer.generation) {
-            if (!snap_advance_to(&sm->snap_writer, place_of(s->part, pos->in_view + 1u, OF_PEND | r->offset), max)) {
+            if (!snap_advance_to(&sm->snap_writer, sort_key(s->part, pos->in_view + 1u, OF_PEND | r->offset), max)) {
                 return false;
             }
             r->saved = sm->snap_writer.generation;
@@ -359,14 +359,14 @@ static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max
         const struct view_position *at = &v->positions[v->position];
         if (!v->position_begun) {
             if (snap_output_full(&sm->snap_writer, max) ||
-                !snap_advance_to(&sm->snap_writer, place_of(p, v->position + 1u, 0), max)) {
+                !snap_advance_to(&sm->snap_writer, sort_key(p, v->position + 1u, 0), max)) {
                 return false;
             }
             buf_append(&sm->snap_writer.out, v->heads.ptr + at->record, at->len);
             v->position_begun = true;
             sm->snap.consumer = sm->snap.pend = NULL;
         }
-        if (at->pos != NULL && !write_members(sm, at->pos, max, budget)) {
+        if (at->pos != NULL && !write_consumers_and_pends(sm, at->pos, max, budget)) {
             return false;
         }
     }
@@ -380,10 +380,10 @@ static bool write_part(struct queue_sm *sm, size_t max, int *budget)
     struct partition *p = sm->snap.part;
     struct part_view *v = p->view;
     if (!v->begun) {
-        if (!snap_advance_to(&sm->snap_writer, place_of(p, 0, 0), max)) {
+        if (!snap_advance_to(&sm->snap_writer, sort_key(p, 0, 0), max)) {
             return false;
         }
-        buf_append(&sm->snap_writer.out, v->heads.ptr, v->own);
+        buf_append(&sm->snap_writer.out, v->heads.ptr, v->part_record_len);
         v->begun = true;
     }
     do {

@@ -44,10 +44,10 @@ static bool next_step(struct reader *r, struct step *s)
 {
     slice_t op = reader_bytes(r);
     s->body = reader_of(op);
-    bool known = r->ok && queue_get_head(&s->body, &s->head) &&
+    bool valid = r->ok && queue_get_head(&s->body, &s->head) &&
                  (s->head.kind == QUEUE_OP_PUBLISH || s->head.kind == QUEUE_OP_SETTLE);
     s->head.req = (struct request_id){0}; /* Deduplication applies to the whole transaction, not to its steps. */
-    return known;
+    return valid;
 }
 
 bool queue_txn_publishes(slice_t all)
@@ -61,7 +61,7 @@ bool queue_txn_publishes(slice_t all)
     return any;
 }
 
-static bool say_no_topic(struct buf *why)
+static bool fail_no_topic(struct buf *why)
 {
     resp_error(why, "NOTOPIC", "a topic of the transaction is not there yet, or any more: nothing was done, retry");
     return false;
@@ -96,7 +96,7 @@ static bool validate_publish(struct queue_sm *sm, struct reader r, uint32_t *bef
         const struct topic *t = topic_live(sm, it.topic);
         uint64_t newest;
         if (t == NULL || topic_part(t, it.partition) == NULL) {
-            return say_no_topic(why);
+            return fail_no_topic(why);
         }
         if (part_is_full(sm, topic_part(t, it.partition), &it, *before)) {
             resp_error(why, "BUSY",
@@ -130,7 +130,7 @@ static bool validate_settle(struct queue_sm *sm, struct reader r, struct buf *wh
     }
     const struct topic *t = topic_live(sm, o.topic);
     if (t == NULL) {
-        return say_no_topic(why);
+        return fail_no_topic(why);
     }
     struct reader items = reader_of(o.items);
     for (uint32_t i = 0; i < o.n; i++) {

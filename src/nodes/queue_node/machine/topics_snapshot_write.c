@@ -46,7 +46,7 @@ static const struct snap_table live = {TAT_TOPICS, TREC_TOPIC, save_topic},
 
 /* Returns the sort key of a consumer group's record (`member` is 0) or of one of its members. Records are ordered by
  * topic and then by consumer group, and a group precedes its members. */
-static struct snap_position place_of(const struct consumer_group *g, uint64_t member)
+static struct snap_position sort_key(const struct consumer_group *g, uint64_t member)
 {
     return (struct snap_position){{snap_position_of(&groups, &g->topic->all).at[0], g->of_topic.order, member}};
 }
@@ -74,7 +74,7 @@ void topic_leaves(struct topics *t, struct topic *x)
 void consumer_group_changes(struct topics *t, struct consumer_group *g)
 {
     if (snap_needs_copy(&t->snap_writer, g->of_topic.generation)) {
-        snap_copy_at(&t->snap_writer, &groups, &g->of_topic, place_of(g, 0));
+        snap_copy_at(&t->snap_writer, &groups, &g->of_topic, sort_key(g, 0));
     }
 }
 
@@ -92,7 +92,7 @@ void consumer_group_leaves(struct topics *t, struct consumer_group *g)
 void member_row_changes(struct topics *t, struct member_row *m)
 {
     if (snap_needs_copy(&t->snap_writer, m->of_group.generation)) {
-        snap_copy_at(&t->snap_writer, &members, &m->of_group, place_of(m->group, m->of_group.order));
+        snap_copy_at(&t->snap_writer, &members, &m->of_group, sort_key(m->group, m->of_group.order));
     }
 }
 
@@ -125,7 +125,7 @@ static bool write_group(struct topics *t, size_t max, int *budget)
     struct consumer_group *g = CONTAINER_OF(s->group, struct consumer_group, of_topic);
     if (s->member == NULL) {
         if (snap_output_full(&t->snap_writer, max) ||
-            !snap_write_at(&t->snap_writer, &groups, &g->of_topic, place_of(g, 0), max)) {
+            !snap_write_at(&t->snap_writer, &groups, &g->of_topic, sort_key(g, 0), max)) {
             return false;
         }
         s->member = g->members.next;
@@ -133,7 +133,7 @@ static bool write_group(struct topics *t, size_t max, int *budget)
     for (; s->member != &g->members; s->member = s->member->next) {
         struct member_row *m = CONTAINER_OF(s->member, struct member_row, of_group);
         if (--*budget < 0 || snap_output_full(&t->snap_writer, max) ||
-            !snap_write_at(&t->snap_writer, &members, &m->of_group, place_of(g, m->of_group.order), max)) {
+            !snap_write_at(&t->snap_writer, &members, &m->of_group, sort_key(g, m->of_group.order), max)) {
             return false;
         }
     }
