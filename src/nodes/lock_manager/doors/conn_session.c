@@ -19,13 +19,13 @@ static struct conn_session *session_of(const struct conn *c)
 static void close_on_session_loss(struct node *n, struct conn *c)
 {
     node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED),
-             "connection %llu from %s ends: the cluster was out of reach for %d s, and its CONNECTION locks may be "
-             "held by others",
+             "closing connection %llu from %s: its session (TTL %d s) has ended or could not be renewed, so other "
+             "clients may hold its CONNECTION locks",
              (unsigned long long)c->id, c->remote, TTL_MS / 1000);
     bool has_pending = c->first_slot != c->next_slot;
     conn_refuse(n, c, REFUSED_SESSION, "NOSESSION",
                 "this node was cut off from the cluster for 10 s, so the CONNECTION locks of this connection have "
-                "ended: connect again and take them anew");
+                "expired: reconnect and acquire new ones");
     if (has_pending) {
         conn_close_now(n, c); /* Do not wait for pending commands, which may block for minutes. */
     }

@@ -162,8 +162,8 @@ static void reply_error(struct multi *m, struct buf *reply)
             (const char *)groups.ptr);
     } else {
         resp_error(reply, "STALERECEIPT",
-                   "message %.*s:%llu:%llu is in flight for no consumer group that was meant: it was acknowledged, "
-                   "timed out, or was not delivered; nothing was done",
+                   "message %.*s:%llu:%llu is in flight for no consumer group that matches the request: it was "
+                   "acknowledged, timed out, or was not delivered; nothing was done",
                    shown, (const char *)topic.ptr, partition, offset);
     }
 }
