@@ -1,12 +1,13 @@
-/* A replica's life: how it starts, what a message or a turn sets off, and what always holds (docs/internals/pbft.md).
- * The rules stand in the other files. */
+/* Creates and frees a PBFT replica, dispatches its messages and turns, and checks its invariants. The other files in
+ * this folder implement the rules of the protocol (docs/internals/pbft.md). */
 #include "consensus/pbft/pbft.h"
 
 #include "utils/alloc.h"
 
 #include <stdlib.h>
 
-/* D1, D2: what it may have said before is not on its disk, but where it may have said it is. */
+/* Votes are not persisted, but the view and the window in which they could have been cast are. A restarted replica must
+ * not vote there again (pbft.md, D1 and D2). */
 static void bar_votes_after_restart(struct pbft *r)
 {
     r->no_vote_view = r->active || r->view == 0 ? r->view : r->view - 1;
@@ -33,7 +34,8 @@ static void begin(struct pbft *r, bool restarted, bool lost)
         bar_votes_after_restart(r);
     }
     if (!r->active && !r->lost) {
-        pbft_view_change_send(r); /* D3 */
+        /* The replica stopped during a view change, so it resumes that change (pbft.md, D3). */
+        pbft_view_change_send(r);
     } else if (restarted) {
         pbft_resign(r);
     }
@@ -189,10 +191,12 @@ void pbft_turn(struct pbft *r)
 
 static void check_slot(const struct pbft *r, const struct pbft_slot *s)
 {
-    syn_assert(s->seq > r->low_watermark && s->seq <= r->low_watermark + r->window); /* A8 */
+    /* Every slot in use is inside the window (pbft.md, A8). */
+    syn_assert(s->seq > r->low_watermark && s->seq <= r->low_watermark + r->window);
     syn_assert(s->prepared.signers == 0 ||
                (s->prepared.seq == s->seq && (uint32_t)__builtin_popcount(s->prepared.signers) == pbft_quorum(r)));
-    syn_assert(s->prepared.signers == 0 || pbft_has_body(s, &s->prepared.digest)); /* D4 */
+    /* A prepared certificate is never kept without its batch (pbft.md, D4). */
+    syn_assert(s->prepared.signers == 0 || pbft_has_body(s, &s->prepared.digest));
     syn_assert(!s->decided || s->decided_body == NULL || pbft_digest_eq(&s->decided_body->digest, &s->decided_digest));
     syn_assert(!s->prepares[r->o.self].present || s->prepares[r->o.self].view <= r->view);
     syn_assert(s->seq > r->exec.seq || s->decided || r->needs_state_transfer || r->transfer.installing ||
@@ -217,7 +221,7 @@ void pbft_check(const struct pbft *r)
             last = e->last;
             bytes += e->len;
         }
-        syn_assert(bytes == r->queues[i].bytes &&
-                   bytes <= (size_t)r->o.queue_bytes_max + 2 * PBFT_RUN_BYTES_MAX); /* A10 */
+        /* The memory used for each origin is bounded (pbft.md, A10). */
+        syn_assert(bytes == r->queues[i].bytes && bytes <= (size_t)r->o.queue_bytes_max + 2 * PBFT_RUN_BYTES_MAX);
     }
 }

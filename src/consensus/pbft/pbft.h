@@ -1,10 +1,15 @@
-/* PBFT: one replica's state, what is asked of it, and what its files share. docs/internals/pbft.md is its
- * specification; rules are cited by their names there.
+/* The PBFT core: the state of one replica and the functions that drive it. The specification is docs/internals/pbft.md,
+ * which defines the rules that comments cite (Q1, N3, D1 and so on).
  *
- * A replica is a pure object. After pbft_clock it is stepped with messages, requests and completions of its writes;
- * when a turn ends, pbft_turn, and then what it wants done is taken, each until it answers false: pbft_take_write,
- * pbft_take_msg, pbft_take_committed, pbft_take_install, pbft_wants_part. What they hand out is borrowed until the next
- * call that is not a take. Replicas are numbered 0 to n-1. */
+ * A replica is a pure object that does no I/O. The caller sets the time with pbft_clock, passes in messages, requests
+ * and completed writes, and calls pbft_turn at the end of each event loop iteration (a "turn"). It then calls each of
+ * these until it returns false: pbft_take_write, pbft_take_msg, pbft_take_committed, pbft_take_install and
+ * pbft_wants_part. The bytes that they return are borrowed until the next call that is not one of them.
+ *
+ * Replicas are numbered 0 to n-1, and at most f of the n = 3f+1 may be faulty. As in Castro and Liskov's paper, h and H
+ * are the low and high watermarks, and K is the checkpoint interval. The "window" is the range (h, H] of sequence
+ * numbers. A "run" is a series of consecutive requests that one replica, their "origin", signs together. A "batch" is
+ * the list of runs that one sequence number orders. A "vote" is a signed PRE-PREPARE or PREPARE. */
 #ifndef SYN_CONSENSUS_PBFT_H
 #define SYN_CONSENSUS_PBFT_H
 
@@ -14,76 +19,117 @@
 #include "utils/prng.h"
 
 enum {
-    PBFT_CHECKPOINTS_KEPT =
-        4, /* of each replica, and of our own states: two in the window, the stable one, one in the making */
-    PBFT_PIPELINE = 16, /* batches proposed and not executed: what a turn more would gain is nothing */
+    /* The number of checkpoints remembered for each replica, this one included: two in the window, the stable one, and
+     * one that is being computed. */
+    PBFT_CHECKPOINTS_KEPT = 4,
+    /* The most batches that the primary proposes ahead of execution. A deeper pipeline would gain nothing. */
+    PBFT_PIPELINE = 16,
+    /* How long the primary delays a batch to wait for more requests. */
     PBFT_LINGER_MS = 1,
-    PBFT_SLOW_BYTES_PER_MS = 4096, /* a link and disks under load take so many in a ms: what is large comes again only
-                                  later, or it is always on its way */
+    /* The assumed throughput of a link and of disks under load. Retransmission timeouts grow with the size of a
+     * message, so that a large one is not sent again while it is still in transit. */
+    PBFT_SLOW_BYTES_PER_MS = 4096,
+    /* The view change timeout doubles at most this many times. */
     PBFT_DOUBLINGS_MAX = 10,
-    PBFT_LOST_WINDOWS = 4, /* decision 016 */
-    PBFT_LOST_EPOCHS = 60, /* the life before the loss may have begun in this very second, or have counted on from it */
-    PBFT_IDLE_RESENDS = 10, /* STATUS comes so much more seldom when nothing is open */
-    PBFT_RESEND_SLOTS = 16, /* answers to one STATUS */
-    PBFT_SERVED_BYTES_MAX =
-        8 << 20 /* batches and parts of the state for one peer, per resend_ms; what else it asks for is dropped */
+    /* After losing its disk, a replica does not vote until its low watermark is this many windows above the highest one
+     * that its peers reported (decision 016). */
+    PBFT_LOST_WINDOWS = 4,
+    /* The number of epochs skipped after a disk loss. The previous process may have started in the same second, or may
+     * have counted its epoch up from there. */
+    PBFT_LOST_EPOCHS = 60,
+    /* An idle replica sends STATUS only once in this many resend intervals. */
+    PBFT_IDLE_RESENDS = 10,
+    /* The most sequence numbers whose messages are retransmitted in reply to one STATUS. */
+    PBFT_RESEND_SLOTS = 16,
+    /* The most bytes of batches and checkpoint parts sent to one peer per resend_ms. Further fetches are dropped. */
+    PBFT_SERVED_BYTES_MAX = 8 << 20
 };
 
+/* The settings of a replica. They do not change after pbft_new. */
 struct pbft_options {
+    /* The number of replicas (3f+1, from 4 to 16), and the number of this one. */
     uint32_t n, self;
-    uint64_t cluster; /* what signatures are bound to */
+    /* The cluster and group IDs are part of every signed statement, so a signature is not valid elsewhere. */
+    uint64_t cluster;
     uint32_t group;
-    uint64_t seed;  /* nonces */
-    uint32_t epoch; /* of this start: seconds of wall time do, which are higher than before the loss of a disk. What the
-                       disk has of an earlier start counts, too */
+    uint64_t seed; /* Seeds the nonces. */
+    /* The lowest epoch (the upper half of a request number) that this start may use. Wall time in seconds is suitable,
+     * because it keeps growing even if the disk is lost. The epoch is also raised above the one stored on disk. */
+    uint32_t epoch;
     struct pbft_crypto crypto;
-    uint32_t interval;   /* K, at most half of PBFT_WINDOW_MAX */
-    uint32_t slack_ms;   /* CLOCK_SLACK */
-    uint32_t request_ms; /* before a request goes to all */
-    uint32_t view_ms;    /* patience with a primary */
+    uint32_t interval; /* K. At most PBFT_WINDOW_MAX / 2. */
+    /* CLOCK_SLACK: the replica votes for a batch only if its time is this close to the local wall clock. */
+    uint32_t slack_ms;
+    /* A request that is not executed within this time, or three resend_ms if that is shorter, is sent to all
+     * replicas. */
+    uint32_t request_ms;
+    /* The view change timeout, before any doubling. */
+    uint32_t view_ms;
+    /* The interval between STATUS messages, which trigger retransmission. */
     uint32_t resend_ms;
-    uint32_t batch_bytes_max; /* a batch gets no further run behind so many */
-    uint32_t linger_bytes;    /* fewer requests than that wait for the run or batch before them to be over, and ride
-                                together: each costs signatures. 0: nothing waits */
-    uint32_t interval_bytes;  /* so many in batches, and the primary fills the interval with empty ones: what is not
-                                 below a checkpoint is in memory and among the records. 0: never */
-    uint32_t queue_bytes_max; /* per origin */
+    /* The primary adds no run that would take a batch beyond this size, unless the batch is empty. */
+    uint32_t batch_bytes_max;
+    /* While fewer bytes of requests than this are waiting, they are held until the previous run or batch has been
+     * executed, so that they share signatures. 0 disables the delay. */
+    uint32_t linger_bytes;
+    /* After proposing this many bytes in one checkpoint interval, the primary fills the rest of it with empty batches.
+     * This bounds the batches kept in memory and on disk until the next checkpoint. 0 disables the padding. */
+    uint32_t interval_bytes;
+    /* The limit on the bytes of unexecuted requests queued for each origin. */
+    uint32_t queue_bytes_max;
 };
 
-/* What the protocol adds to the replicated state. */
+/* The protocol's own part of the replicated state. Every checkpoint covers it. pbft.md calls it the "base". */
 struct pbft_exec_state {
-    uint64_t seq, index;                     /* batches and operations executed */
-    uint64_t log_ms;                         /* T1 */
-    uint64_t time_ms, batch_view;            /* of the last batch */
-    uint64_t term;                           /* the highest made_view so far, plus 1 */
-    uint64_t last_request[PBFT_MEMBERS_MAX]; /* last executed request of each origin */
+    /* The number of batches executed, and the number of requests executed. */
+    uint64_t seq, index;
+    /* The log time, which is derived from the times in the batches (pbft.md, T1). */
+    uint64_t log_ms;
+    /* The time of the latest batch, and the view in which that batch was first proposed. */
+    uint64_t time_ms, batch_view;
+    /* The highest batch_view so far, plus 1. */
+    uint64_t term;
+    /* The number of the last executed request of each origin. */
+    uint64_t last_request[PBFT_MEMBERS_MAX];
 };
 
-enum pbft_applied_kind { PBFT_OPERATION, PBFT_TAKE_CHECKPOINT /* pbft_checkpoint is owed for seq */ };
+/* PBFT_OPERATION is a request to apply. PBFT_TAKE_CHECKPOINT means that the caller must call pbft_checkpoint for
+ * `seq`. */
+enum pbft_applied_kind { PBFT_OPERATION, PBFT_TAKE_CHECKPOINT };
+/* One step of execution, as returned by pbft_take_committed. */
 struct pbft_applied {
     enum pbft_applied_kind kind;
+    /* `seq` is the batch's sequence number. The others are the values of struct pbft_exec_state after this step. */
     uint64_t seq, index, term, log_ms;
+    /* For PBFT_OPERATION only: the replica that made the request, the request's number, and its bytes. */
     uint32_t origin;
     uint64_t number;
     slice_t payload;
 };
 
+/* Records that the caller must make durable and then confirm with pbft_written(no). */
 struct pbft_write {
     uint64_t no;
     slice_t records;
-    bool replace; /* they take the place of all before */
+    bool replace; /* The records replace all earlier ones. */
 };
+/* A message for the caller to send to replica number `to`. */
 struct pbft_out {
     uint32_t to;
     enum pbft_type type;
     slice_t bytes;
 };
 
+/* The steps of a state transfer, in the order in which pbft_take_install returns them. */
 enum pbft_install_kind {
-    PBFT_INSTALL_MANIFEST /* bytes: digests; pbft_request_parts is owed */,
+    /* `bytes` lists the digests of the checkpoint's parts. The caller must call pbft_request_parts. */
+    PBFT_INSTALL_MANIFEST,
+    /* `bytes` is a requested part, already verified against its digest. */
     PBFT_INSTALL_PART,
-    PBFT_INSTALL_DONE /* pbft_installed is owed */
+    /* All requested parts have been delivered. The caller must call pbft_installed. */
+    PBFT_INSTALL_DONE
 };
+/* One step of the transfer of the checkpoint at `seq`. Parts are numbered from 1. */
 struct pbft_install {
     enum pbft_install_kind kind;
     uint64_t seq;
@@ -91,7 +137,7 @@ struct pbft_install {
     slice_t bytes;
 };
 
-/* What shows that a replica lies: two statements of one place. */
+/* Proof that a replica is faulty: it signed two different digests for one view and sequence number. */
 struct pbft_equivocation {
     uint32_t replica;
     enum pbft_type type;
@@ -100,6 +146,7 @@ struct pbft_equivocation {
     struct pbft_sig sig[2];
 };
 
+/* An encoded batch with its digest. It is reference counted through pbft_body_set. */
 struct pbft_body {
     uint32_t refs;
     struct pbft_digest digest;
@@ -107,115 +154,161 @@ struct pbft_body {
     uint8_t bytes[];
 };
 
+/* The latest vote or COMMIT that one replica sent for a sequence number. `sig` is unused for a COMMIT, which is not
+ * signed. */
 struct pbft_logged_vote {
     bool present;
     uint64_t view;
     struct pbft_digest digest;
     struct pbft_sig sig;
-}; /* a COMMIT has no signature */
+};
 
-/* One sequence number in the window. */
+/* The message log for one sequence number in the window. */
 struct pbft_slot {
-    uint64_t seq;
-    bool pre_prepared; /* digest stands here in `view` */
+    uint64_t seq; /* 0 if the slot is unused. */
+    /* True if this replica has assigned `digest` to this sequence number in `view`. */
+    bool pre_prepared;
     uint64_t view;
     struct pbft_digest digest;
-    struct pbft_body *body; /* NULL: it is missing, or the null batch's */
-    struct pbft_logged_vote prepares[PBFT_MEMBERS_MAX], commits[PBFT_MEMBERS_MAX]; /* the newest of each */
-    struct pbft_cert prepared;                                                     /* the newest whose batch was here */
+    struct pbft_body *body; /* NULL if the batch was missing, or is the null batch. */
+    /* The latest vote and the latest COMMIT of each replica. */
+    struct pbft_logged_vote prepares[PBFT_MEMBERS_MAX], commits[PBFT_MEMBERS_MAX];
+    /* The prepared certificate of the highest view for which this replica also has the batch, and that batch. */
+    struct pbft_cert prepared;
     struct pbft_body *prepared_body;
-    uint64_t prepared_write_no; /* write that carries it; 0: our COMMIT counts already */
+    /* The write that stores `prepared`. It is reset to 0 once the write is durable and this replica's COMMIT counts. */
+    uint64_t prepared_write_no;
+    /* The DECIDED message received from each replica. */
     struct {
         bool there;
         uint64_t view;
         struct pbft_digest digest;
-    } decided_by[PBFT_MEMBERS_MAX]; /* DECIDED */
+    } decided_by[PBFT_MEMBERS_MAX];
+    /* True once the batch is known to be committed, by a quorum of COMMITs or by f+1 DECIDED messages. */
     bool decided;
-    uint64_t decided_view; /* in which it was */
+    uint64_t decided_view; /* The view of the deciding COMMITs. */
     struct pbft_digest decided_digest;
     struct pbft_body *decided_body;
-    struct pbft_digest wanted; /* asked for by FETCH */
+    struct pbft_digest wanted; /* The digest requested with FETCH. */
+    /* The batch most recently received or proposed for this sequence number. */
     struct pbft_body *fetched;
     uint64_t fetch_sent_ms;
-    uint64_t pre_prepared_ms;             /* our clock, when something stood here first */
-    uint64_t resent_ms[PBFT_MEMBERS_MAX]; /* when each was last told what this replica had said of it */
-    int64_t clock_skew_ms;                /* of its time to our clock, when that was too far for a vote */
+    /* The monotonic time at which a digest was first assigned to this sequence number. */
+    uint64_t pre_prepared_ms;
+    /* The time at which this replica last retransmitted its messages for this slot to each peer. */
+    uint64_t resent_ms[PBFT_MEMBERS_MAX];
+    /* The local wall clock minus the batch's time, if the difference was too large to vote. Otherwise 0. */
+    int64_t clock_skew_ms;
 };
 
+/* An encoded run that waits to be executed. */
 struct pbft_queued_run {
     struct pbft_queued_run *next;
+    /* The numbers of its first and last request, the time it was queued, and the time of its next retransmission. */
     uint64_t first, last, since_ms, resend_at_ms;
     size_t len;
     uint8_t bytes[];
-}; /* again_ms: when it is sent once more */
+};
+/* The unexecuted runs of one origin, in order. */
 struct pbft_queue {
     struct pbft_queued_run *head, *tail;
     size_t bytes;
-    uint64_t served_ms; /* when a run of it was last executed */
+    uint64_t served_ms; /* When a run from this queue was last executed. */
 };
 
+/* A checkpoint of this replica's own state. `seq` is 0 if the element is unused. */
 struct pbft_own_checkpoint {
     uint64_t seq;
     struct pbft_exec_state exec;
+    /* True once `manifest` and `digest` are filled in. */
     bool has_digest;
+    /* The encoded `exec` followed by the digests of the state's parts. `digest` is its hash. */
     struct buf manifest;
     struct pbft_digest digest;
 };
+/* A replica's CHECKPOINT message. */
 struct pbft_checkpoint_vote {
     uint64_t seq;
     struct pbft_digest digest;
     struct pbft_sig sig;
 };
 
+/* An outgoing message. `to` has a bit for each replica that it has yet to be sent to. The message is held until write
+ * number `after_write_no` is durable. */
 struct pbft_pending_msg {
     uint32_t to;
     enum pbft_type type;
     uint64_t after_write_no;
     struct buf bytes;
-}; /* to: a bit for each replica */
-
-struct pbft_peer {
-    struct buf view_change; /* its newest VIEW-CHANGE, checked; empty: none */
-    uint64_t change_view, change_h;
-    uint64_t wanted_view; /* The highest view in its SUSPECT messages. */
-    uint64_t stranded_ms; /* Since when the primary has seen it wait for a later view, or 0 (V3). */
-    uint32_t handovers;   /* How often this process has resigned for it (V3). */
-    struct pbft_checkpoint_vote checkpoints[PBFT_CHECKPOINTS_KEPT];
-    struct pbft_status_msg status;
-    uint64_t status_replied_ms;             /* its STATUS */
-    uint64_t served_since_ms, served_bytes; /* bytes that it was given since then */
-    bool echoed;                            /* our nonce, since the disk was lost */
 };
 
+/* What this replica knows about another replica. It also keeps its own messages in such a record. */
+struct pbft_peer {
+    /* The peer's latest valid VIEW-CHANGE, encoded, or empty if there is none. */
+    struct buf view_change;
+    /* The view and the low watermark in `view_change`. */
+    uint64_t change_view, change_h;
+    /* The highest view in the peer's SUSPECT messages. */
+    uint64_t wanted_view;
+    /* The time since which the primary has seen the peer wait for a later view, or 0 (pbft.md, V3). */
+    uint64_t stranded_ms;
+    /* How often this process has resigned as primary to let the peer rejoin (pbft.md, V3). */
+    uint32_t handovers;
+    struct pbft_checkpoint_vote checkpoints[PBFT_CHECKPOINTS_KEPT];
+    /* The peer's latest STATUS, and the time at which this replica last replied to one. */
+    struct pbft_status_msg status;
+    uint64_t status_replied_ms;
+    /* The start of the current rate limit period, and the bytes served to the peer in it (see pbft_may_serve). */
+    uint64_t served_since_ms, served_bytes;
+    /* True if the peer has echoed the nonce that this replica sent after losing its disk. */
+    bool echoed;
+};
+
+/* A batch that a NEW-VIEW carries over from an earlier view. */
 struct pbft_reproposal {
     uint64_t seq;
     struct pbft_digest digest;
 };
 
+/* One replica. */
 struct pbft {
     struct pbft_options o;
     struct prng prng;
+    /* The monotonic time and the wall time, as set by pbft_clock. */
     uint64_t now_ms, wall_ms;
-    bool halted; /* what it executed and what others prove do not go together */
+    /* True if a new view contradicts a decided batch, which takes more than f faulty replicas. The replica then stops
+     * taking part. */
+    bool halted;
 
     uint64_t view;
+    /* True if the replica takes part in `view`, and false while it waits for that view's NEW-VIEW. */
     bool active;
-    uint64_t view_write_no;               /* write that carries both */
-    uint64_t view_since_ms, change_at_ms; /* when the next view is asked for; 0: fewer than a quorum want this one */
+    /* The write that stores `view` and `active`. */
+    uint64_t view_write_no;
+    /* view_since_ms is when the replica requested or entered `view`. change_at_ms is when it stops waiting for NEW-VIEW
+     * and asks for the next view, or 0 until a quorum has asked for this one. */
+    uint64_t view_since_ms, change_at_ms;
+    /* The number of times that the view change timeout has doubled. */
     uint32_t attempts;
-    bool pre_vote;         /* Set by the node once every replica understands SUSPECT. */
-    bool timed_out;        /* Its own timeout, and not only other replicas, made it suspect this view. */
-    struct buf new_view;   /* of this view, to show to others */
-    uint64_t min_s, max_s; /* what it carried over: (min, max] */
+    bool pre_vote; /* Set by the node once every replica understands SUSPECT. */
+    /* True if the replica suspects its view because its own timeout expired, and not only because others do. */
+    bool timed_out;
+    /* The NEW-VIEW of the current view, kept for replicas that missed it. */
+    struct buf new_view;
+    /* The paper's min-s and max-s: the NEW-VIEW carried over the sequence numbers in (min_s, max_s]. */
+    uint64_t min_s, max_s;
     struct pbft_reproposal reproposals[PBFT_WINDOW_MAX];
     uint32_t n_reproposals;
 
+    /* The low watermark h, and the size of the window, 2K. */
     uint64_t low_watermark, window;
-    struct pbft_cert stable; /* of h */
-    struct pbft_slot *slots; /* window of them; number s is at s % window */
-    uint64_t next_seq;       /* primary */
+    struct pbft_cert stable; /* The certificate of the checkpoint at h. */
+    /* An array of `window` slots. Sequence number s uses the slot at s % window. */
+    struct pbft_slot *slots;
+    uint64_t next_seq; /* The next sequence number to propose as primary. */
 
-    struct pbft_exec_state exec; /* executed */
+    struct pbft_exec_state exec;
+    /* The position of execution within the current batch. */
     struct {
         bool in_batch, in_run;
         struct reader runs, requests;
@@ -223,116 +316,182 @@ struct pbft {
         uint64_t number, seq;
     } cursor;
     struct pbft_own_checkpoint checkpoints[PBFT_CHECKPOINTS_KEPT];
+    /* True if the local state is known to be wrong or incomplete. Execution stops until a state transfer replaces
+     * it. */
     bool needs_state_transfer;
-    bool checkpoint_at_start; /* after a start the node says what it has at h (D5) */
-    struct pbft_cert target;  /* stable, and not reached; signers 0: none */
-    uint64_t progress_ms;     /* when executed last grew */
+    /* True after a restart, until the node has been asked for the digests of its state at h (pbft.md, D5). */
+    bool checkpoint_at_start;
+    /* The latest stable checkpoint that this replica has not reached. There is none if `signers` is 0. */
+    struct pbft_cert target;
+    uint64_t progress_ms; /* When exec.seq last advanced. */
 
-    uint32_t epoch; /* of the newest start, as the disk has it; epoch_no: the write that does */
+    /* The epoch stored on disk, and the write that stores it. No run is sent before that write is durable. */
+    uint32_t epoch;
     uint64_t epoch_write_no;
+    /* The number of the first request in `open_run`. */
     uint64_t next_number;
-    struct buf open_run; /* own requests of this turn */
+    /* This replica's requests that have not been signed as a run yet, and their count. */
+    struct buf open_run;
     uint32_t n_open_run;
     struct pbft_queue queues[PBFT_MEMBERS_MAX];
-    uint64_t ordered[PBFT_MEMBERS_MAX]; /* primary: the last that it has put into a batch */
-    uint64_t interval_bytes;            /* primary: proposed since the last number that K divides */
-    uint32_t expected;                  /* primary: a bit for each whose requests were in the last one */
-    uint64_t avg_latency_ms; /* that a request has taken lately, whoever's it was: before twice as long nothing is taken
-                          for lost */
+    /* Primary only: the last request of each origin that has been put into a batch. */
+    uint64_t ordered[PBFT_MEMBERS_MAX];
+    /* Primary only: the bytes proposed in the current checkpoint interval. */
+    uint64_t interval_bytes;
+    /* Primary only: a bit for each origin that had requests in the previous batch. */
+    uint32_t expected;
+    /* A moving average of the time from queueing a run to executing it, over all origins. It lengthens retransmission
+     * timeouts (see pbft_resend_timeout_ms). */
+    uint64_t avg_latency_ms;
+    /* True while the node needs a batch to advance log time (see pbft_set_batch_due). */
     bool due;
+    /* The time at which `due` became true, and the earliest time of the next empty batch for a replica that lost its
+     * disk. */
     uint64_t due_since_ms, empty_at_ms;
 
-    uint64_t no_vote_view, no_vote_seq; /* D1; bar_seq 0: none */
-    bool lost; /* its disk; until h reaches lost_until, which is 0 before a quorum has answered */
+    /* After a restart, the replica does not vote in views up to no_vote_view for sequence numbers up to no_vote_seq
+     * (pbft.md, D1). no_vote_seq is 0 if there is no such limit. */
+    uint64_t no_vote_view, no_vote_seq;
+    /* True from the loss of the disk until h reaches lost_until. The replica does not vote meanwhile. */
+    bool lost;
+    /* lost_until is 0 until a quorum has replied to a STATUS that carries `nonce`. */
     uint64_t lost_until, nonce;
 
-    struct buf records, taken; /* being collected, handed out */
+    /* The records collected for the next write, and the records last returned by pbft_take_write. */
+    struct buf records, taken;
     bool records_replace;
+    /* The numbers of the last write returned by pbft_take_write and of the last durable write. */
     uint64_t taken_no, written_no;
+    /* The stable checkpoint that becomes h when write number `no` is durable. There is none if `no` is 0. */
     struct {
         uint64_t no;
         struct pbft_cert cert;
-    } next_stable; /* no 0: none */
+    } next_stable;
 
     struct pbft_peer peers[PBFT_MEMBERS_MAX];
     struct pbft_pending_msg *pending;
     uint32_t n_pending, cap_pending;
     struct buf sending;
+    /* The time of the next retransmission round, and the number of consecutive rounds without pending work. */
     uint64_t resend_at_ms, idle;
 
+    /* The state transfer that this replica is receiving. */
     struct {
-        struct pbft_cert cert;       /* signers 0: none */
-        uint32_t ask, part, n_parts; /* whom, and for what: 0 is the head */
+        /* The checkpoint being fetched. No transfer is running if `signers` is 0. */
+        struct pbft_cert cert;
+        /* The replica being asked, the part being fetched (0 is the manifest), and the number of parts. */
+        uint32_t ask, part, n_parts;
         struct pbft_exec_state exec;
+        /* The digests from the manifest, and the bytes of the latest part. */
         struct buf digests, bytes;
-        uint8_t *want;      /* owned; by part */
-        bool installing;    /* from the head on the state is neither the old one nor the new */
-        bool deliver, done; /* bytes are to be handed out; all parts are there */
+        /* One byte per part, nonzero if the node needs that part. The replica owns the array. */
+        uint8_t *want;
+        /* True once the manifest has arrived. From then on the node's state is neither the old nor the new one. */
+        bool installing;
+        /* `deliver` is true while pbft_take_install has a step to return. `done` is true once all parts have
+         * arrived. */
+        bool deliver, done;
         uint64_t asked_ms;
     } transfer;
+    /* The latest part that each peer has requested. Peers are served round robin, so that none can starve another. */
     struct {
         bool there;
         uint64_t seq;
         uint32_t part;
-    } wants[PBFT_MEMBERS_MAX]; /* the newest that each asked for; in turn, so that none keeps out another */
-    uint32_t served;           /* who was last */
+    } wants[PBFT_MEMBERS_MAX];
+    uint32_t served; /* The peer that was served last. */
 
+    /* The first equivocation detected, kept as evidence for the operator. */
     struct pbft_equivocation equivocation;
     uint32_t equivocations, view_changes;
-    int64_t clock_off_ms; /* others have certified what this clock refuses: it is so far ahead. 0: it is right */
+    /* How far the local wall clock is ahead of the time in the latest prepared batch, if the difference was too large
+     * to vote for it. It is negative if the clock is behind, and 0 if the clock is acceptable. */
+    int64_t clock_off_ms;
 };
 
-/* ---- For the node ---- */
+/* ---- Interface for the node ---- */
 
-/* records: all that was written, in order; empty: a new replica. lost: what it wrote is gone. The state machine is at
- * the last STABLE record's number (pbft_executed). */
+/* Creates a replica from `records`, the concatenation of all its earlier writes, which is empty for a new replica. Pass
+ * `lost` if the replica has run before but its records are gone. The caller's state machine must be at the checkpoint
+ * in the last STABLE record. Returns NULL if the records are invalid. */
 struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, uint64_t now_ms, uint64_t wall_ms);
+/* Frees the replica and everything that it owns. */
 void pbft_free(struct pbft *r);
+/* Sets the monotonic time, which must never decrease, and the wall time. */
 void pbft_clock(struct pbft *r, uint64_t now_ms, uint64_t wall_ms);
-/* NULL, or why it was refused. from is proven by the link. Any bytes. */
+/* Processes a message from replica `from`, whose identity the link has authenticated. `type` and `bytes` are untrusted.
+ * Returns a static string with the reason if the message is refused, and NULL otherwise. */
 const char *pbft_step(struct pbft *r, uint32_t from, uint32_t type, slice_t bytes);
-/* On each replica. False: too much waits already. *number comes back with the operation when it is executed. */
+/* Submits a request, on the primary or on a backup. The payload is copied and must not exceed PBFT_REQUEST_BYTES_MAX.
+ * Sets *number, which pbft_take_committed returns with the request when it is executed. Returns false if too many
+ * requests are waiting or the replica has halted. */
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number);
-void pbft_set_batch_due(struct pbft *r, bool due); /* something waits for the time of a further batch */
-void pbft_resign(struct pbft *r);                  /* primary: the next one is to take over */
-void pbft_turn(struct pbft *r);                    /* also when pbft_deadline_ms has come */
+/* Sets whether the node has a deadline that needs another batch to advance log time. While it has, the primary proposes
+ * a batch even without requests, and backups expect one. */
+void pbft_set_batch_due(struct pbft *r, bool due);
+/* Starts a change to the next view if this replica is the primary of its view. Otherwise does nothing. */
+void pbft_resign(struct pbft *r);
+/* Handles timeouts, proposes batches and retransmits. Call it at the end of each turn and at pbft_deadline_ms. */
+void pbft_turn(struct pbft *r);
+/* Returns the monotonic time by which pbft_turn must be called again. */
 uint64_t pbft_deadline_ms(const struct pbft *r);
 /* Returns true while the replica is active and work has waited for a whole view change timeout without progress. */
 bool pbft_overdue(const struct pbft *r);
+/* Returns the records collected since the previous write, or false if there are none. */
 bool pbft_take_write(struct pbft *r, struct pbft_write *out);
+/* Reports that all writes up to number `no` are durable, which releases the messages that waited for them. */
 void pbft_written(struct pbft *r, uint64_t no);
+/* Returns the next message that may be sent at once, or false if there is none. */
 bool pbft_take_msg(struct pbft *r, struct pbft_out *out);
+/* Returns the next committed request or checkpoint to process, in order, or false if there is none. */
 bool pbft_take_committed(struct pbft *r, struct pbft_applied *out);
-/* The digests of all parts of the state after batch seq; the parts stay readable until a later checkpoint is stable. */
+/* Supplies the digests of all parts of the state after batch `seq`, in reply to PBFT_TAKE_CHECKPOINT. The caller must
+ * keep the parts readable until a later checkpoint is stable. */
 void pbft_checkpoint(struct pbft *r, uint64_t seq, slice_t digests);
+/* Returns the next step of an incoming state transfer, or false if there is none. */
 bool pbft_take_install(struct pbft *r, struct pbft_install *out);
-void pbft_request_parts(struct pbft *r, const uint8_t *want,
-                        uint32_t n); /* a byte for each digest: 0, it has that part */
+/* Selects the parts to fetch, in reply to PBFT_INSTALL_MANIFEST. `want` has one byte for each of the manifest's `n`
+ * digests, which is 0 if the caller already has that part. The array is copied. */
+void pbft_request_parts(struct pbft *r, const uint8_t *want, uint32_t n);
+/* Ends a state transfer, in reply to PBFT_INSTALL_DONE. If `ok` is false, the transfer starts again. */
 void pbft_installed(struct pbft *r, bool ok);
-bool pbft_wants_part(struct pbft *r, uint32_t *to, uint64_t *seq, uint32_t *part); /* parts count from 1 */
+/* Returns a peer's request for a part of the checkpoint at *seq, or false if there is none. Parts are numbered from 1.
+ * The caller reads the part and passes it to pbft_part. */
+bool pbft_wants_part(struct pbft *r, uint32_t *to, uint64_t *seq, uint32_t *part);
+/* Sends a copy of a checkpoint part to replica `to`, unless that peer has exceeded its rate limit. */
 void pbft_part(struct pbft *r, uint32_t to, uint64_t seq, uint32_t part, slice_t bytes);
-void pbft_check(const struct pbft *r); /* asserts what always holds */
+/* Asserts the replica's invariants. */
+void pbft_check(const struct pbft *r);
 
+/* Returns f, the number of faulty replicas that the group tolerates. */
 static inline uint32_t pbft_max_faulty(const struct pbft *r)
 {
     return (r->o.n - 1) / 3;
 }
+/* Returns the size of a quorum, 2f+1. */
 static inline uint32_t pbft_quorum(const struct pbft *r)
 {
     return 2 * pbft_max_faulty(r) + 1;
 }
+/* Returns the number of the replica that is the primary of `view`. */
 static inline uint32_t pbft_primary(const struct pbft *r, uint64_t view)
 {
     return (uint32_t)(view % r->o.n);
 }
+/* Returns true if this replica is the primary of its view and that view is active. */
 static inline bool pbft_is_primary(const struct pbft *r)
 {
     return r->active && pbft_primary(r, r->view) == r->o.self;
 }
 
-/* ---- Among its files ---- */
+/* ---- Internal functions ----
+ *
+ * Each pbft_on_* function handles one decoded message from replica `from`. One that returns a string returns the reason
+ * if it refuses the message, and NULL if it accepts or ignores it. `bytes` is the encoded message. */
 
 /* pbft_cert.c */
+/* The kinds of signed statement. A statement also has two numbers, a and b, and a digest, whose meanings depend on the
+ * kind (pbft.md, "Who proves what"). */
 enum pbft_sign_kind {
     PBFT_SIGN_RUN = 'R',
     PBFT_SIGN_VOTE = 'V',
@@ -340,58 +499,106 @@ enum pbft_sign_kind {
     PBFT_SIGN_VIEW_CHANGE = 'X',
     PBFT_SIGN_NEW_VIEW = 'N'
 };
+/* Computes the digest of `bytes`. */
 void pbft_hash(const struct pbft *r, slice_t bytes, struct pbft_digest *out);
+/* Signs a statement with this replica's key. */
 void pbft_sign(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uint64_t b, const struct pbft_digest *d,
                struct pbft_sig *out);
+/* Returns true if `sig` is the signature of replica `by` on the statement. */
 bool pbft_verify(const struct pbft *r, uint32_t by, enum pbft_sign_kind kind, uint64_t a, uint64_t b,
                  const struct pbft_digest *d, const struct pbft_sig *sig);
+/* Returns true if the run carries a valid signature of its origin. */
 bool pbft_run_verify(const struct pbft *r, const struct pbft_run *run);
+/* Returns true if `c` has valid signatures of exactly a quorum. `kind` is PBFT_SIGN_VOTE or PBFT_SIGN_CHECKPOINT. */
 bool pbft_cert_valid(const struct pbft *r, enum pbft_sign_kind kind, const struct pbft_cert *c);
-void pbft_cert_add(struct pbft_cert *c, uint32_t replica, const struct pbft_sig *sig); /* in rising order */
-void pbft_cert_check_equivocation(struct pbft *r,
-                                  const struct pbft_cert *c); /* valid votes: with what their signers told us (N8) */
+/* Adds a signature to a certificate. Signers must be added in ascending order. */
+void pbft_cert_add(struct pbft_cert *c, uint32_t replica, const struct pbft_sig *sig);
+/* Compares a valid prepared certificate with the votes that its signers sent to this replica, and records any
+ * equivocation (pbft.md, N8). */
+void pbft_cert_check_equivocation(struct pbft *r, const struct pbft_cert *c);
+/* Counts an equivocation, and keeps the proof if it is the first. */
 void pbft_record_equivocation(struct pbft *r, const struct pbft_equivocation *p);
 
 /* pbft_log.c */
-struct pbft_slot *pbft_slot(struct pbft *r, uint64_t seq); /* NULL: not in the window */
+/* Returns the slot for `seq`, marking it as used, or NULL if `seq` is outside the window. */
+struct pbft_slot *pbft_slot(struct pbft *r, uint64_t seq);
+/* Copies and hashes an encoded batch. The result has no references: store it with pbft_body_set or free it. */
 struct pbft_body *pbft_body_new(const struct pbft *r, slice_t bytes);
-struct pbft_body *pbft_body_of(slice_t bytes, const struct pbft_digest *digest); /* which is theirs */
-void pbft_body_set(struct pbft_body **at, struct pbft_body *b);                  /* lets go of what was there */
+/* Copies an encoded batch as pbft_body_new does, for a caller that has already computed its digest. */
+struct pbft_body *pbft_body_of(slice_t bytes, const struct pbft_digest *digest);
+/* Stores a reference to `b`, which may be NULL, in *at, and releases the reference that *at held. */
+void pbft_body_set(struct pbft_body **at, struct pbft_body *b);
+/* Returns the slot's batch with digest `d`, or NULL if the slot has none. */
 struct pbft_body *pbft_body_find(const struct pbft_slot *s, const struct pbft_digest *d);
-bool pbft_has_body(const struct pbft_slot *s, const struct pbft_digest *d); /* also of the null batch */
-void pbft_log_collect_garbage(struct pbft *r, uint64_t from);               /* h was `from` */
+/* Returns true if the slot has the batch with digest `d`, or if `d` denotes the null batch. */
+bool pbft_has_body(const struct pbft_slot *s, const struct pbft_digest *d);
+/* Frees the slots at or below the low watermark. `from` is the previous low watermark. */
+void pbft_log_collect_garbage(struct pbft *r, uint64_t from);
+/* Requests the batch with digest `d` from the replicas in the bit mask `whom`. Does nothing while the slot has an
+ * unanswered FETCH younger than resend_ms. */
 void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t whom);
+/* Replies to FETCH with the batch, if this replica has it and the peer is within its rate limit. */
 const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
-const char *pbft_on_batch(struct pbft *r, const struct pbft_vote_msg *m); /* from whomever */
+/* Stores a fetched batch. Its digest proves it, so the sender does not matter. */
+const char *pbft_on_batch(struct pbft *r, const struct pbft_vote_msg *m);
 
 /* pbft_normal_case.c */
+/* Assigns digest `d` to the slot in the current view, and votes for it if `vote` is true. If another digest was decided
+ * there in an earlier view, the replica halts. */
 void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, bool vote);
+/* Signs and sends this replica's vote for the slot, if it may vote and has not yet. The vote is a PRE-PREPARE if the
+ * primary proposes a new batch, and a PREPARE otherwise. */
 void pbft_send_prepare(struct pbft *r, struct pbft_slot *s);
-void pbft_slot_advance(struct pbft *r, struct pbft_slot *s);                    /* something about it has changed */
-const char *pbft_on_pre_prepare(struct pbft *r, const struct pbft_vote_msg *m); /* whoever hands it on */
+/* Checks whether the slot has become prepared or decided, and acts on that. Call it after each change to the slot. */
+void pbft_slot_advance(struct pbft *r, struct pbft_slot *s);
+/* Handles PRE-PREPARE. The primary's signature proves it, so any replica may relay it. */
+const char *pbft_on_pre_prepare(struct pbft *r, const struct pbft_vote_msg *m);
+/* Verifies and records a PREPARE. */
 const char *pbft_on_prepare(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
+/* Records a COMMIT. */
 const char *pbft_on_commit(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
+/* Records a DECIDED message. f+1 matching ones decide the slot. */
 const char *pbft_on_decided(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
+/* Counts this replica's own COMMIT in each slot whose prepared certificate has become durable. */
 void pbft_commits_written(struct pbft *r);
 
 /* pbft_requests.c */
+/* Verifies and queues another replica's run. A backup that received it from its origin forwards it to the primary. */
 const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *run, slice_t bytes);
+/* Signs this replica's new requests, retransmits overdue runs and, on the primary, proposes batches. */
 void pbft_requests_turn(struct pbft *r);
+/* Resumes ordering after a view change. A backup sends its runs to the new primary, and the primary works out which
+ * runs are already in batches. */
 void pbft_requests_new_view(struct pbft *r);
+/* Removes the runs of `origin` that have been executed or that can no longer be executed. */
 void pbft_requests_executed(struct pbft *r, uint32_t origin);
+/* Frees all queued runs. */
 void pbft_requests_free(struct pbft *r);
-uint64_t pbft_resend_timeout_ms(const struct pbft *r, uint64_t least_ms,
-                                size_t bytes); /* after so long, what has had no effect may have been lost on its way */
-uint64_t pbft_batch_at_ms(const struct pbft *r);      /* primary: when the next one stops waiting for company */
-uint64_t pbft_waiting_since_ms(const struct pbft *r); /* for whom nothing was done longest; UINT64_MAX: nothing waits */
+/* Returns how long to wait before treating a message of `bytes` bytes as lost. That is `least_ms` plus the transfer
+ * time. If twice the average latency is longer, it is used instead, up to eight times the former. */
+uint64_t pbft_resend_timeout_ms(const struct pbft *r, uint64_t least_ms, size_t bytes);
+/* Returns the time at which the primary stops delaying its next batch for more requests, or UINT64_MAX if no such delay
+ * is running. */
+uint64_t pbft_batch_at_ms(const struct pbft *r);
+/* Returns the earliest time since which an origin's requests, or a due batch, have waited without progress. Returns
+ * UINT64_MAX if nothing is waiting. */
+uint64_t pbft_waiting_since_ms(const struct pbft *r);
 
 /* pbft_checkpoint.c */
+/* Appends the encoding of an execution state to `out`. */
 void pbft_exec_state_put(const struct pbft *r, const struct pbft_exec_state *b, struct buf *out);
+/* Decodes an execution state. Returns false if the input is too short. */
 bool pbft_exec_state_get(const struct pbft *r, struct reader *in, struct pbft_exec_state *out);
+/* Returns this replica's checkpoint at `seq`, or NULL if it has none there. */
 struct pbft_own_checkpoint *pbft_own_checkpoint(struct pbft *r, uint64_t seq);
+/* Starts a checkpoint of the current execution state, without a digest yet. It replaces the oldest one if necessary. */
 void pbft_own_checkpoint_new(struct pbft *r);
+/* Verifies and records a CHECKPOINT. A quorum of matching ones makes the checkpoint stable. */
 const char *pbft_on_checkpoint(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
-void pbft_on_stable(struct pbft *r, const struct pbft_cert *c); /* valid */
+/* Handles the certificate of a stable checkpoint, which the caller has validated. If this replica has the same state,
+ * it writes the certificate. Otherwise the checkpoint becomes the target to catch up with. */
+void pbft_on_stable(struct pbft *r, const struct pbft_cert *c);
+/* Advances the low watermark if the next stable checkpoint has become durable. */
 void pbft_stable_written(struct pbft *r);
 
 /* pbft_suspect.c */
@@ -400,9 +607,11 @@ void pbft_stable_written(struct pbft *r);
 void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out);
 /* Returns true if this replica has sent SUSPECT for a view that it has not moved to yet. */
 bool pbft_suspects(const struct pbft *r);
+/* Sends SUSPECT, for the highest view that this replica wants, to all peers. */
 void pbft_suspect_send(struct pbft *r);
 /* Supports a view that f+1 replicas want. Call it after a peer has asked for a higher view. */
 void pbft_suspect_join(struct pbft *r);
+/* Records that replica `from` wants a change to `view`. */
 void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view);
 /* Makes the primary resign if this peer has waited alone for a later view for too long. Call it after its STATUS. */
 void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p);
@@ -412,39 +621,68 @@ bool pbft_view_of_others(const struct pbft *r, uint64_t *view);
 /* pbft_view_change.c, pbft_new_view.c */
 /* Starts the timeout for NEW-VIEW if a quorum has asked for the view that this replica waits for. */
 void pbft_view_timer_start(struct pbft *r);
+/* Leaves the current view and sends VIEW-CHANGE for `view`. Does nothing if `view` is not higher, or if the replica may
+ * not vote. If the last argument is true, the view change timeout doubles. */
 void pbft_start_view_change(struct pbft *r, uint64_t view, bool impatient);
+/* Builds, signs and sends this replica's VIEW-CHANGE for the view that it waits for. */
 void pbft_view_change_send(struct pbft *r);
+/* Verifies the signature and all certificates of a VIEW-CHANGE. Returns NULL if it is valid, or else the reason. */
 const char *pbft_view_change_validate(struct pbft *r, const struct pbft_view_change *c, slice_t bytes);
+/* Validates and stores a VIEW-CHANGE, and joins the view change if enough replicas ask for it. */
 const char *pbft_on_view_change(struct pbft *r, const struct pbft_view_change *c, slice_t bytes);
+/* Suspects the current view if the view change timeout has expired. */
 void pbft_view_turn(struct pbft *r);
+/* Returns the current view change timeout: view_ms, doubled for each failed attempt. */
 uint64_t pbft_view_change_timeout_ms(const struct pbft *r);
+/* Sends NEW-VIEW and enters the view, if this replica is its primary and has a quorum of usable VIEW-CHANGEs. */
 void pbft_try_new_view(struct pbft *r);
+/* Validates a NEW-VIEW and enters its view. */
 const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slice_t bytes);
-void pbft_apply_reproposals(struct pbft *r); /* what the view selected and the window has */
+/* Accepts and votes for the batches that the NEW-VIEW carried over, as far as they are inside the window. */
+void pbft_apply_reproposals(struct pbft *r);
 
-/* pbft_persist.c */
+/* pbft_persist.c. Each pbft_write_* function adds records to the next write and returns that write's number. */
+/* Writes the view, whether it is active, and the digests that it carried over. */
 uint64_t pbft_write_view(struct pbft *r);
+/* Writes the slot's prepared certificate and its batch. */
 uint64_t pbft_write_cert(struct pbft *r, const struct pbft_slot *s);
+/* Replaces all records with those still needed once `stable` is the low watermark. `base` is the execution state at
+ * that checkpoint. */
 uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const struct pbft_exec_state *base);
+/* Writes `lost` and `lost_until`. */
 uint64_t pbft_write_lost(struct pbft *r);
+/* Writes the epoch. */
 uint64_t pbft_write_epoch(struct pbft *r);
+/* Rebuilds the replica's state from its records. Returns false if a record is malformed or fails verification. */
 bool pbft_restore(struct pbft *r, slice_t records);
 
 /* pbft_retransmit.c */
+/* Queues a message for the replicas in `to_mask`, to be sent once write number `need` is durable (0: at once). Takes
+ * ownership of the buffer and leaves it empty. */
 void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf *take_bytes, uint64_t need);
+/* Returns a bit mask of all replicas except this one. */
 static inline uint32_t pbft_peers_mask(const struct pbft *r)
 {
     return ((1u << r->o.n) - 1) & ~(1u << r->o.self);
 }
+/* Returns false if the replica has halted or is recovering from the loss of its disk. */
 bool pbft_may_vote(const struct pbft *r);
-bool pbft_may_serve(struct pbft *r, uint32_t to, size_t bytes); /* A10 */
+/* Charges `bytes` to the rate limit of peer `to`, and returns false if that exceeds PBFT_SERVED_BYTES_MAX. This bounds
+ * the memory that one peer can tie up (pbft.md, A10). */
+bool pbft_may_serve(struct pbft *r, uint32_t to, size_t bytes);
+/* Sends STATUS when it is due, and repeats an outstanding SUSPECT or VIEW-CHANGE with it. */
 void pbft_retransmit_turn(struct pbft *r);
+/* Records a peer's STATUS, and retransmits the messages that the peer lacks. */
 const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_status_msg *m);
 
 /* pbft_state_transfer.c */
+/* Starts, retries or abandons a state transfer as needed. */
 void pbft_transfer_turn(struct pbft *r);
+/* Handles FETCH-STATE. The manifest is sent at once, and other parts are left to pbft_wants_part. */
 const char *pbft_on_fetch_state(struct pbft *r, uint32_t from, const struct pbft_part *m);
+/* Verifies a received manifest or part, and makes it available to pbft_take_install. */
 const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part *m);
+/* Frees and resets the state of the current transfer, if there is one. */
 void pbft_transfer_end(struct pbft *r);
 
 #endif

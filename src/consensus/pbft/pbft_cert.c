@@ -1,5 +1,5 @@
-/* What replicas sign, and quorums of such signatures (docs/internals/pbft.md, "Who proves what"). Invariant: nothing is
- * believed here because of who handed it in. */
+/* Signs and verifies statements and certificates (docs/internals/pbft.md, "Who proves what"). Validity depends only on
+ * the signatures, never on which replica delivered them. */
 #include "consensus/pbft/pbft.h"
 
 enum { STATEMENT_BYTES = 1 + 8 + 4 + 8 + 8 + PBFT_DIGEST_BYTES };
@@ -9,6 +9,7 @@ void pbft_hash(const struct pbft *r, slice_t bytes, struct pbft_digest *out)
     r->o.crypto.hash(r->o.crypto.ctx, bytes, out);
 }
 
+/* Encodes the bytes that a signature covers into `out`, and returns them. */
 static slice_t statement(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uint64_t b,
                          const struct pbft_digest *d, uint8_t out[STATEMENT_BYTES])
 {
@@ -35,7 +36,8 @@ bool pbft_verify(const struct pbft *r, uint32_t by, enum pbft_sign_kind kind, ui
     return by < r->o.n && r->o.crypto.verify(r->o.crypto.ctx, by, statement(r, kind, a, b, d, bytes), sig);
 }
 
-/* It waits here, checked or our own. */
+/* Returns true if an identical run is already queued. A queued run was verified on arrival or signed by this
+ * replica. */
 static bool run_already_verified(const struct pbft *r, const struct pbft_run *run)
 {
     struct pbft_run own;
@@ -59,8 +61,8 @@ bool pbft_run_verify(const struct pbft *r, const struct pbft_run *run)
     return MUTANT("PB6") || pbft_verify(r, run->origin, PBFT_SIGN_RUN, run->first, run->count, &d, &run->sig);
 }
 
-/* Most of what a certificate shows has been checked when it came as a vote: then it stands in the slot, or among the
- * checkpoints. */
+/* Returns true if this signature already arrived in a vote or a CHECKPOINT and was verified then. That is true of most
+ * signatures in a certificate, and saves verifying them again. */
 static bool already_verified(const struct pbft *r, enum pbft_sign_kind kind, const struct pbft_cert *c, uint32_t by,
                              const struct pbft_sig *sig)
 {

@@ -1,4 +1,5 @@
-/* Checkpoints: own roots, those that others signed, and when h moves (docs/internals/pbft.md, rules C1 to C4). */
+/* Computes this replica's checkpoint digests, collects CHECKPOINT messages, and advances the low watermark when a
+ * checkpoint is stable (docs/internals/pbft.md, rules C1 to C4). */
 #include "consensus/pbft/pbft.h"
 
 void pbft_exec_state_put(const struct pbft *r, const struct pbft_exec_state *b, struct buf *out)
@@ -37,7 +38,6 @@ struct pbft_own_checkpoint *pbft_own_checkpoint(struct pbft *r, uint64_t seq)
     return NULL;
 }
 
-/* Of the state as executed now. The oldest gives way. */
 void pbft_own_checkpoint_new(struct pbft *r)
 {
     struct pbft_own_checkpoint *m = pbft_own_checkpoint(r, r->exec.seq);
@@ -58,7 +58,8 @@ void pbft_own_checkpoint_new(struct pbft *r)
     m->has_digest = false;
 }
 
-/* Those that signed this root. */
+/* Builds a certificate from the replicas that signed digest `root` for `seq`. It may have fewer signers than a
+ * quorum. */
 static struct pbft_cert collect_votes(const struct pbft *r, uint64_t seq, const struct pbft_digest *root)
 {
     struct pbft_cert c = {.seq = seq, .digest = *root};
@@ -74,6 +75,8 @@ static struct pbft_cert collect_votes(const struct pbft *r, uint64_t seq, const 
     return c;
 }
 
+/* Stores a verified CHECKPOINT of replica `by` in place of its oldest one, and checks whether the checkpoint has become
+ * stable. Returns a reason if the replica had signed another digest for the same sequence number. */
 static const char *record_vote(struct pbft *r, uint32_t by, const struct pbft_checkpoint_vote *v)
 {
     struct pbft_checkpoint_vote *slot = NULL;
@@ -105,7 +108,8 @@ void pbft_checkpoint(struct pbft *r, uint64_t seq, slice_t digests)
     pbft_exec_state_put(r, &m->exec, &m->manifest);
     buf_append_slice(&m->manifest, digests);
     pbft_hash(r, buf_slice(&m->manifest), &m->digest);
-    if (seq == r->low_watermark) { /* after a start */
+    /* After a restart, the recovered state must match the stable checkpoint on disk. */
+    if (seq == r->low_watermark) {
         r->needs_state_transfer = !pbft_digest_eq(&m->digest, &r->stable.digest);
         r->target = r->needs_state_transfer ? r->stable : r->target;
         return;
@@ -155,7 +159,7 @@ void pbft_on_stable(struct pbft *r, const struct pbft_cert *c)
     }
 }
 
-/* C2: what is written moves h. */
+/* The low watermark advances only after the stable checkpoint is durable (pbft.md, C2). */
 void pbft_stable_written(struct pbft *r)
 {
     if (r->next_stable.no == 0 || r->next_stable.no > r->written_no) {
@@ -176,7 +180,8 @@ void pbft_stable_written(struct pbft *r)
         pbft_write_lost(r);
     }
     if (!r->active && !r->lost) {
-        pbft_view_change_send(r); /* with the new h, which may be the one that the others need */
+        /* The next primary may need a VIEW-CHANGE with the new low watermark to complete its quorum. */
+        pbft_view_change_send(r);
     }
     pbft_apply_reproposals(r);
 }

@@ -1,7 +1,10 @@
-/* Hands decided batches to the node, operation by operation, and keeps the protocol's own part of the replicated state
- * (docs/internals/pbft.md, rules Q1 and T1). Deterministic: nothing here depends on more than the batches. */
+/* Delivers decided batches to the node, one request at a time, and updates the protocol's part of the replicated state
+ * (docs/internals/pbft.md, rules Q1 and T1). The result depends only on the batches, so all replicas compute the same
+ * one. */
 #include "consensus/pbft/pbft.h"
 
+/* Advances log time and the term for a batch. Log time grows only between batches that were proposed in the same view,
+ * because different primaries have different clocks (pbft.md, T1). */
 static void log_time(struct pbft_exec_state *b, const struct pbft_batch *batch)
 {
     bool same = (batch->batch_view == b->batch_view || MUTANT("T1")) && b->time_ms != 0;
@@ -27,14 +30,16 @@ static bool begin_batch(struct pbft *r)
     if (s->decided_body != NULL) {
         struct pbft_batch b;
         bool ok = pbft_batch_get(slice_of(s->decided_body->bytes, s->decided_body->len), &b);
-        syn_assert(ok); /* checked when it came, whoever has certified it since */
+        /* The encoding was validated when the batch arrived, so even a faulty quorum cannot trigger this. */
+        syn_assert(ok);
         log_time(&r->exec, &b);
         r->cursor.runs = reader_of(b.runs);
     }
     return true;
 }
 
-/* The next run that counts. */
+/* Moves the cursor to the batch's next run that continues its origin's request numbers, skipping duplicate and
+ * out-of-order runs. Returns false at the end of the batch. */
 static bool begin_run(struct pbft *r)
 {
     struct pbft_run run;
@@ -61,7 +66,9 @@ static void end_batch(struct pbft *r)
         pbft_requests_executed(r, i);
     }
     if (pbft_waiting_since_ms(r) >= r->view_since_ms && r->exec.batch_view == r->view) {
-        r->attempts = 0; /* step 7 */
+        /* Everything that waited when this view began has been executed, so the timeout returns to its initial value
+         * (pbft.md, "View change", step 7). */
+        r->attempts = 0;
     }
 }
 

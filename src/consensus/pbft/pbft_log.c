@@ -1,5 +1,5 @@
-/* The numbers between the watermarks, and the batches that stand at them. A8: nothing is kept for a number outside (h,
- * H]. */
+/* Keeps the slots between the watermarks and their batches, and fetches missing batches from peers. Nothing is kept for
+ * a sequence number outside the window (docs/internals/pbft.md, A8). */
 #include "consensus/pbft/pbft.h"
 
 #include "utils/alloc.h"
@@ -84,7 +84,7 @@ void pbft_log_collect_garbage(struct pbft *r, uint64_t from)
 void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t whom)
 {
     if (r->now_ms < s->fetch_sent_ms + r->o.resend_ms && !pbft_has_body(s, &s->wanted)) {
-        return; /* one at a time */
+        return; /* The previous FETCH is still outstanding. */
     }
     s->wanted = *d;
     s->fetch_sent_ms = r->now_ms;
@@ -98,7 +98,8 @@ const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_
     const struct pbft_slot *s = pbft_slot(r, m->seq);
     const struct pbft_body *body = s != NULL ? pbft_body_find(s, &m->digest) : NULL;
     if (body == NULL || !pbft_may_serve(r, from, body->len + PBFT_DIGEST_BYTES)) {
-        return NULL; /* another one has it, or it is asked for again */
+        /* The peer gets the batch from another replica, or requests it again. */
+        return NULL;
     }
     struct buf b = {0};
     pbft_vote_put(&b, PBFT_BATCH,
@@ -111,7 +112,7 @@ const char *pbft_on_batch(struct pbft *r, const struct pbft_vote_msg *m)
 {
     struct pbft_slot *s = pbft_slot(r, m->seq);
     if (s == NULL || pbft_has_body(s, &s->wanted)) {
-        return NULL; /* not asked for, or here by now */
+        return NULL; /* The batch was not requested, or has already arrived. */
     }
     struct pbft_body *b = pbft_body_new(r, m->batch);
     if (!pbft_digest_eq(&b->digest, &s->wanted)) {

@@ -1,5 +1,5 @@
-/* Encodes and decodes PBFT's messages. Stateless: whoever takes a message still has to check its signatures and its
- * place. */
+/* Encodes and decodes PBFT messages. The decoders are stateless, so the caller must still verify signatures and check
+ * the view and the sequence number. */
 #include "consensus/pbft/pbft_msg.h"
 
 const struct pbft_digest PBFT_NULL_DIGEST;
@@ -160,7 +160,7 @@ bool pbft_vote_get(slice_t bytes, enum pbft_type type, struct pbft_vote_msg *out
     return reader_done(&r);
 }
 
-/* The signature stands behind what it is of. */
+/* Splits a message into its body and the signature that follows it. Returns false if the message is too short. */
 static bool signed_get(slice_t bytes, slice_t *body, struct pbft_sig *sig)
 {
     if (bytes.len < PBFT_SIG_BYTES) {

@@ -1,8 +1,9 @@
-/* What a new view begins with: its primary collects the proof, and each replica selects from it for itself
- * (docs/internals/pbft.md, "View change", steps 4 to 6). */
+/* Starts a new view. Its primary collects a quorum of VIEW-CHANGEs into a NEW-VIEW, from which each replica computes
+ * the batches to carry over (docs/internals/pbft.md, "View change", steps 4 to 6). */
 #include "consensus/pbft/pbft.h"
 
-/* The highest view that certifies something at each number above h, of all VIEW-CHANGEs in use. */
+/* For each sequence number in the window, sets view[seq % window] to the highest view of a prepared certificate in the
+ * VIEW-CHANGEs that `use` selects. */
 static void highest_prepared_views(const struct pbft *r, const bool *use, uint64_t *view)
 {
     struct pbft_view_change c;
@@ -20,8 +21,9 @@ static void highest_prepared_views(const struct pbft *r, const bool *use, uint64
     }
 }
 
-/* Whoever begins a view must be able to give others its batches: those that this VIEW-CHANGE would have selected are
- * here. Else they are asked for. */
+/* Returns true if this replica has every batch that the VIEW-CHANGE of `replica` would contribute to the new view.
+ * Otherwise it fetches the first missing one. A primary must be able to serve the batches that its view carries
+ * over. */
 static bool has_all_batches(struct pbft *r, uint32_t replica, const uint64_t *view)
 {
     struct pbft_view_change c;
@@ -41,8 +43,8 @@ static bool has_all_batches(struct pbft *r, uint32_t replica, const uint64_t *vi
     return all;
 }
 
-/* Which VIEW-CHANGEs may begin the view: of this view, and complete. Without one of them another certificate may be the
- * highest. */
+/* Marks in `use` the VIEW-CHANGEs for the current view whose batches are all available, and returns their count.
+ * Dropping one can make another certificate the highest, so the check repeats until nothing changes. */
 static uint32_t usable_view_changes(struct pbft *r, bool *use)
 {
     uint64_t view[PBFT_WINDOW_MAX];
@@ -66,7 +68,8 @@ static uint32_t usable_view_changes(struct pbft *r, bool *use)
 
 static void enter_view(struct pbft *r, const struct pbft_new_view *m, slice_t bytes);
 
-/* Step 4. */
+/* Builds the NEW-VIEW from a quorum whose low watermarks are at most one window below the highest (pbft.md, "View
+ * change", step 4). */
 void pbft_try_new_view(struct pbft *r)
 {
     if (r->active || r->lost || r->halted || pbft_primary(r, r->view) != r->o.self) {
@@ -104,7 +107,8 @@ void pbft_try_new_view(struct pbft *r)
     buf_fini(&b);
 }
 
-/* Step 5. Each VIEW-CHANGE in m is valid by now. */
+/* Computes min-s, max-s and, for each sequence number between them, the digest prepared in the highest view (pbft.md,
+ * "View change", step 5). Every VIEW-CHANGE in `m` must already be validated. */
 static void select_batches(struct pbft *r, const struct pbft_new_view *m)
 {
     struct pbft_view_change c;
@@ -132,14 +136,16 @@ static void select_batches(struct pbft *r, const struct pbft_new_view *m)
     }
     r->n_reproposals = (uint32_t)(r->max_s - r->min_s);
     for (uint32_t i = 0; i < r->n_reproposals; i++) {
-        r->reproposals[i].seq = r->min_s + 1 + i; /* the null batch where nothing was prepared */
+        /* Where nothing was prepared, the digest stays zero, which denotes the null batch. */
+        r->reproposals[i].seq = r->min_s + 1 + i;
     }
     if (stable.signers != 0) {
         pbft_on_stable(r, &stable);
     }
 }
 
-/* Step 6. */
+/* Activates the view of a valid NEW-VIEW, persists it, and votes for the batches that it carries over (pbft.md, "View
+ * change", step 6). */
 static void enter_view(struct pbft *r, const struct pbft_new_view *m, slice_t bytes)
 {
     syn_assert(m->view > r->view || !r->active);
@@ -201,7 +207,8 @@ const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slic
         high = c.stable.seq > high ? c.stable.seq : high;
     }
     if (low + r->window < high && !MUTANT("B5b")) {
-        return "new_view_stale"; /* decision 016 */
+        /* Low watermarks more than a window apart are unsafe if a replica has lost its disk (decision 016). */
+        return "new_view_stale";
     }
     enter_view(r, m, bytes);
     return NULL;

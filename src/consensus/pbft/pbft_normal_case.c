@@ -1,12 +1,14 @@
-/* The normal case: a batch is proposed, voted for, certified, committed and decided (docs/internals/pbft.md, rules N2
- * to N8). */
+/* Implements normal-case operation: the pre-prepare, prepare and commit phases that decide a batch
+ * (docs/internals/pbft.md, rules N2 to N9). */
 #include "consensus/pbft/pbft.h"
 
+/* Returns true if the slot has been assigned a digest in the current, active view. */
 static bool in_view(const struct pbft *r, const struct pbft_slot *s)
 {
     return r->active && s->pre_prepared && s->view == r->view;
 }
 
+/* Returns a bit mask of the replicas whose entry in `all` is for this view and digest. */
 static uint32_t matching_votes(const struct pbft *r, const struct pbft_logged_vote *all, uint64_t view,
                                const struct pbft_digest *d)
 {
@@ -22,7 +24,8 @@ static bool is_quorum(const struct pbft *r, uint32_t who)
     return (uint32_t)__builtin_popcount(who) >= pbft_quorum(r) - (MUTANT("PB2") ? pbft_max_faulty(r) : 0);
 }
 
-/* D1: what this replica may have signed before it was restarted lies there. */
+/* Returns true if this replica may have voted at (view, seq) before its restart. Votes are not persisted, so it must
+ * not vote there again (pbft.md, D1). */
 static bool may_have_voted(const struct pbft *r, uint64_t view, uint64_t seq)
 {
     return r->no_vote_seq != 0 && view <= r->no_vote_view && seq <= r->no_vote_seq && !MUTANT("PB11");
@@ -51,8 +54,9 @@ void pbft_send_prepare(struct pbft *r, struct pbft_slot *s)
 void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, bool vote)
 {
     if (s->decided && !pbft_digest_eq(&s->decided_digest, d)) {
-        r->halted =
-            s->decided_view < r->view; /* then more than f replicas lie; else this view is a thing of the past */
+        /* A later view can contradict a decision only if more than f replicas are faulty. Otherwise this replica is in
+         * an outdated view and ignores the proposal. */
+        r->halted = s->decided_view < r->view;
         return;
     }
     if (!in_view(r, s) || MUTANT("N4")) {
@@ -68,7 +72,7 @@ void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct p
     pbft_slot_advance(r, s);
 }
 
-/* N5: a quorum has voted for it, so that it may stand here whoever proposed it. */
+/* Accepts a digest that a quorum has voted for in the current view, even without its PRE-PREPARE (pbft.md, N5). */
 static void adopt(struct pbft *r, struct pbft_slot *s)
 {
     for (uint32_t i = 0; i < r->o.n; i++) {
@@ -81,7 +85,8 @@ static void adopt(struct pbft *r, struct pbft_slot *s)
     }
 }
 
-/* N6. */
+/* Makes the slot prepared once it has a quorum of votes and the batch. The certificate and the batch are written to
+ * disk before the COMMIT is sent (pbft.md, N6). */
 static void check_prepared(struct pbft *r, struct pbft_slot *s)
 {
     uint32_t who = matching_votes(r, s->prepares, r->view, &s->digest);
@@ -108,7 +113,8 @@ static void check_prepared(struct pbft *r, struct pbft_slot *s)
     }
 }
 
-/* N7: in whichever view. */
+/* Decides the slot once a quorum has sent matching COMMITs, even for a view other than this replica's (pbft.md, N7).
+ * Fetches the decided batch if it is missing. */
 static void check_committed(struct pbft *r, struct pbft_slot *s)
 {
     uint32_t who = 0;
@@ -144,7 +150,8 @@ void pbft_slot_advance(struct pbft *r, struct pbft_slot *s)
     check_committed(r, s);
 }
 
-/* Keeps the newest vote of a replica, whose signature is good. False: it had voted for something else. */
+/* Records a vote of replica `by`, whose signature the caller has verified, unless a later one is stored. Returns false
+ * if that replica already voted for another digest in the same view. */
 static bool record_prepare(struct pbft *r, struct pbft_slot *s, uint32_t by, const struct pbft_vote_msg *m,
                            const struct pbft_digest *d)
 {
@@ -204,9 +211,9 @@ const char *pbft_on_pre_prepare(struct pbft *r, const struct pbft_vote_msg *m)
         return "pre_prepare_twice";
     }
     if (in_view(r, s) && !pbft_digest_eq(&s->digest, &d) && !MUTANT("N4")) {
-        return "pre_prepare_other"; /* a quorum has voted for something else */
+        return "pre_prepare_other"; /* A quorum has voted for another batch. */
     }
-    pbft_batch_get(m->batch, &batch); /* well formed: pbft_msg_invalid */
+    pbft_batch_get(m->batch, &batch); /* pbft_msg_invalid has validated the encoding. */
     if (!pbft_has_body(s, &d)) {
         if (batch.batch_view != r->view || !runs_signed(r, &batch)) {
             return "pre_prepare_batch";
@@ -230,7 +237,8 @@ const char *pbft_on_prepare(struct pbft *r, uint32_t from, const struct pbft_vot
         return NULL;
     }
     if (s->prepared.signers != 0 && s->prepared.view >= m->view && pbft_digest_eq(&s->prepared.digest, &m->digest)) {
-        return NULL; /* a quorum without it: no need to check it */
+        /* The slot is already prepared without this vote, so its signature need not be verified. */
+        return NULL;
     }
     if (!pbft_verify(r, from, PBFT_SIGN_VOTE, m->view, m->seq, &m->digest, &m->sig)) {
         return "prepare_signature";
@@ -259,7 +267,8 @@ const char *pbft_on_commit(struct pbft *r, uint32_t from, const struct pbft_vote
     return NULL;
 }
 
-/* N9: of f+1 that say so one is correct, and it had a quorum. */
+/* Among f+1 replicas that report the same decision, at least one is correct and has seen a quorum of COMMITs (pbft.md,
+ * N9). */
 const char *pbft_on_decided(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m)
 {
     struct pbft_slot *s = pbft_slot(r, m->seq);
@@ -270,7 +279,8 @@ const char *pbft_on_decided(struct pbft *r, uint32_t from, const struct pbft_vot
     s->decided_by[from].digest = m->digest;
     s->decided_by[from].view = m->view;
     uint32_t n = 0;
-    uint64_t view = 0; /* the correct one's, or a later one */
+    /* The highest reported view is no lower than the one that the correct replica reported. */
+    uint64_t view = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
         bool same = s->decided_by[i].there && pbft_digest_eq(&s->decided_by[i].digest, &m->digest);
         n += same;

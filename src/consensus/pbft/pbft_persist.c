@@ -1,15 +1,16 @@
-/* What a replica writes down, and what it knows when it starts from that (docs/internals/pbft.md, "Disk"). A record is
- * a u32 length, a type, and its fields. */
+/* Encodes the records that a replica persists, and restores the replica from them after a restart
+ * (docs/internals/pbft.md, "Disk"). A record consists of a u32 length, a u8 type and the fields of that type. */
 #include "consensus/pbft/pbft.h"
 
 enum record { RECORD_VIEW = 1, RECORD_CERT, RECORD_STABLE, RECORD_LOST, RECORD_EPOCH };
 
-/* The number of the write that will carry what is put into records now. */
+/* Returns the number of the write that will contain the records being collected. */
 static uint64_t next_no(const struct pbft *r)
 {
     return r->taken_no + 1;
 }
 
+/* Starts a record, and returns its offset for the call that finishes it. */
 static size_t begin(struct pbft *r, enum record type)
 {
     size_t at = r->records.len;
@@ -18,6 +19,7 @@ static size_t begin(struct pbft *r, enum record type)
     return at;
 }
 
+/* Fills in the length of the record that starts at offset `at`, and returns the number of its write. */
 static uint64_t end(struct pbft *r, size_t at)
 {
     le32_put(r->records.ptr + at, (uint32_t)(r->records.len - at - 4));
@@ -93,7 +95,8 @@ static bool restore_cert(struct pbft *r, struct reader *in)
     slice_t bytes = slice_of(in->p, reader_left(in));
     struct pbft_slot *s = pbft_slot(r, c.seq);
     if (s == NULL) {
-        return c.seq <= r->low_watermark; /* below a checkpoint that was written later */
+        /* A certificate at or below the stable checkpoint is obsolete. One above the window is invalid. */
+        return c.seq <= r->low_watermark;
     }
     if (bytes.len > 0 && !pbft_batch_get(bytes, &b)) {
         return false;
@@ -117,7 +120,7 @@ static bool restore_stable(struct pbft *r, struct reader *in)
     return true;
 }
 
-/* What the view carried over binds its replicas also after a restart. */
+/* Restores the view together with the digests that it carried over, which still bind the replica after a restart. */
 static bool restore_view(struct pbft *r, struct reader *in)
 {
     r->view = reader_u64(in);

@@ -1,5 +1,5 @@
-/* PBFT behind protocol.h: a replica's life, its messages and what it says of itself (pbft_replica.h). What the protocol
- * does is in the core. */
+/* Defines the protocol.h table for PBFT, and implements its functions for a replica's lifecycle, messages and status
+ * (see pbft_replica.h). The protocol itself is in the core (pbft.h). */
 #include "consensus/pbft/pbft_replica.h"
 
 #include "utils/alloc.h"
@@ -60,7 +60,9 @@ static struct replica *create(const struct consensus_options *o, const struct co
     number_members(r);
     struct pbft_options p = core_options(r);
     r->core = pbft_new(&p, rec->notes, o->lost, now_ms, o->wall_ms);
-    if (r->core == NULL) { /* certificates of keys that do not count any more, say: what it wrote is of no use */
+    /* If the records are unusable, for example because their certificates were signed with retired keys, the replica
+     * starts as if it had lost its disk. */
+    if (r->core == NULL) {
         r->core = pbft_new(&p, SLICE_NONE, true, now_ms, o->wall_ms);
     }
     bool replayed = rec->applied_index > rec->snapshot_index;
@@ -168,6 +170,7 @@ static void msg_facts(const struct consensus_msg *m, struct consensus_msg_facts 
     *out = (struct consensus_msg_facts){.to_member = false};
 }
 
+/* Maps the core's reason for refusing a message to the category that is counted, by the suffix of the reason. */
 static enum consensus_refusal refusal_of(const char *why)
 {
     static const struct {
@@ -200,7 +203,8 @@ static bool is_primary(const struct replica *r, node_id_t id)
     return r->ids[pbft_primary(r->core, r->core->view)] == id;
 }
 
-/* A process that died is replaced sooner than one that is slow. Its link may come again. */
+/* Notes when the link to the primary closes, so that a dead primary is replaced sooner than a slow one. The link has
+ * election_ms_min to recover before the replica suspects the view. */
 static void peer_lost(struct replica *r, node_id_t peer, uint64_t now_ms)
 {
     replica_clock(r, now_ms);
@@ -217,7 +221,8 @@ static bool step(struct replica *r, const struct consensus_msg *m, bool short_of
     if (why != NULL) {
         r->refused[refusal_of(why)]++;
     }
-    return true; /* counted by its reason: old messages come after each restart */
+    /* Refusals are only counted, not reported to the caller, because stale messages arrive after every restart. */
+    return true;
 }
 
 static void tick(struct replica *r, uint64_t now_ms)
@@ -242,7 +247,8 @@ static uint64_t deadline_ms(const struct replica *r)
     return r->dirty || r->core->records.len > 0 || has_messages(r->core) ? r->now_ms : lost < at ? lost : at;
 }
 
-/* The node puts log time and rules in front: here all replicas make them (pbft_replica_log.c). */
+/* The node prefixes the payload with a log time and, for ENTRY_VERSIONED, a cluster version. That prefix is removed,
+ * because under PBFT every replica derives these values itself (see pbft_replica_log.c). */
 static enum propose_result propose(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
                                    uint64_t *number)
 {
@@ -294,7 +300,8 @@ static uint64_t log_bytes(const struct replica *r)
 static uint64_t keep_from(const struct replica *r, uint64_t index, uint64_t entries_max, uint64_t bytes_max)
 {
     (void)r, (void)entries_max, (void)bytes_max;
-    return index + 1; /* whoever is behind gets parts, which are read from the disk */
+    /* No entries are kept for lagging replicas. They receive checkpoint parts, which are read from disk. */
+    return index + 1;
 }
 
 static void forget(struct replica *r, uint64_t from)
@@ -314,7 +321,8 @@ static void check(const struct replica *r)
                r->durable < r->unstable);
 }
 
-/* How far another replica is, in entries: by the batches that it speaks of. */
+/* Estimates the last log index of a peer from the batches that it has reported as executed or sent COMMIT for. Each
+ * batch that it lags counts as one entry. */
 static uint64_t match_of(const struct replica *r, uint32_t who)
 {
     const struct pbft *c = r->core;
@@ -375,7 +383,7 @@ static bool take_latency(struct replica *r, uint64_t *ms)
     return more;
 }
 
-/* The only hand-over there is: to the primary of the next view. */
+/* Leadership can be transferred only to the primary of the next view. */
 static node_id_t transfer_target(const struct replica *r)
 {
     return pbft_is_primary(r->core) ? r->ids[pbft_primary(r->core, r->core->view + 1)] : 0;

@@ -1,8 +1,8 @@
-/* PBFT's core as a replica behind protocol.h: shared by pbft_replica*.c, and included by nobody else.
+/* Adapts the PBFT core (pbft.h) to the interface in protocol.h. Only pbft_replica*.c include this header.
  *
- * The core counts batches and requests. The node counts log entries: each request that was executed is one, and each
- * checkpoint one more, an ENTRY_CHECKPOINT, at the same place on all replicas. They are written to the log once they
- * are executed; what makes them safe before that are the core's own records. */
+ * The core counts batches and requests, whereas the node counts log entries. Each executed request becomes one entry,
+ * and each checkpoint adds an ENTRY_CHECKPOINT at the same index on all replicas. Entries are written to the log only
+ * after execution. Until then, the core's own records make them durable. */
 #ifndef SYN_CONSENSUS_PBFT_REPLICA_H
 #define SYN_CONSENSUS_PBFT_REPLICA_H
 
@@ -11,79 +11,115 @@
 #include "consensus/protocol.h"
 
 enum {
-    REPLICA_CHECKPOINT_INTERVAL = 32, /* K */
-    REPLICA_CHECKPOINTS = 8,          /* more than the core keeps */
-    REPLICA_LATENCIES = 64,           /* those that nobody takes in time are forgotten */
-    REPLICA_LAZY_BYTES = 1 << 20      /* of executed entries that wait for another reason to write; then they are one */
+    REPLICA_CHECKPOINT_INTERVAL = 32, /* The paper's K, in batches. */
+    REPLICA_CHECKPOINTS = 8,          /* More than the core keeps. */
+    /* The number of latency samples buffered. Older ones are overwritten if the node does not collect them. */
+    REPLICA_LATENCIES = 64,
+    /* Executed entries are normally written along with the core's next records. Beyond this many bytes they are written
+     * without waiting. */
+    REPLICA_LAZY_BYTES = 1 << 20
 };
 
+/* A write in progress. `no` is its persist_no, `core_no` is the core's write that it contains (0 if none), and `last`
+ * is the last log index that is durable once it completes. */
 struct replica_write {
     uint64_t no, core_no, last;
-}; /* core_no 0: nothing of the core's; last: entry */
+};
+/* A linearizable read, which is ordered as the empty request `number`. Once that is executed, `done` is set and `index`
+ * is the log index that the node must apply before it reads. `ctx` is the node's handle. */
 struct replica_read {
     uint64_t ctx, number, index;
     bool done;
 };
+/* The part digests of the checkpoint at batch `seq` and log index `index`. They are held back from the core until the
+ * log is durable up to that index. `seq` is 0 if the element is unused. */
 struct replica_manifest {
     uint64_t seq, index;
     struct buf digests;
-}; /* of a mark; until this disk can rebuild that state */
+};
 
+/* One group's replica under PBFT. */
 struct replica {
     struct consensus_options o;
     struct consensus_config config;
-    node_id_t ids[PBFT_MEMBERS_MAX]; /* by the core's numbers: ascending */
+    /* The members' node IDs in ascending order, indexed by the core's replica number. */
+    node_id_t ids[PBFT_MEMBERS_MAX];
     struct pbft *core;
     uint64_t now_ms, wall_ms;
-    bool begun;               /* what a start found is here */
-    uint64_t primary_lost_ms; /* the link to it ended then, and it has said nothing since; 0: it has */
-    bool dirty;               /* the core has not had its turn since something happened */
+    bool begun; /* replica_begin has run. */
+    /* The time at which the link to the primary closed, or 0 if it has not or the primary has sent a message since. */
+    uint64_t primary_lost_ms;
+    /* True if something has happened since the last pbft_turn. */
+    bool dirty;
 
-    struct entry_log log; /* executed, restored or proven */
-    uint64_t applied;     /* handed out */
-    uint64_t unstable;    /* the next to be written */
+    /* The entries that were executed, restored from disk, or received by state transfer. */
+    struct entry_log log;
+    uint64_t applied;  /* The last index delivered to the node. */
+    uint64_t unstable; /* The first index not yet passed to a write. */
+    /* The last index on disk, and the index of the last stable checkpoint's entry. */
     uint64_t durable, stable_index;
+    /* A ring that maps the sequence numbers of the latest checkpoints to log indexes. */
     struct {
         uint64_t seq, index;
-    } checkpoints[REPLICA_CHECKPOINTS]; /* the newest */
-    uint32_t n_checkpoints;             /* ever */
-    struct buf payload;                 /* of the entry in the making */
+    } checkpoints[REPLICA_CHECKPOINTS];
+    uint32_t n_checkpoints; /* The total ever added to the ring. */
+    struct buf payload;     /* Scratch space for building an entry. */
 
+    /* The persist_no of the latest write. */
     uint64_t taken_no;
-    struct replica_write *writes; /* owned; [first, first + n) of cap, a ring */
+    /* The writes in progress: an owned ring of cap_writes elements, of which n_writes are used from writes_first on. */
+    struct replica_write *writes;
     uint32_t writes_first, n_writes, cap_writes;
 
-    struct replica_read *reads; /* owned, oldest first */
+    struct replica_read *reads; /* The pending reads, oldest first. Owned. */
     uint32_t n_reads, cap_reads;
     struct replica_manifest manifests[PBFT_CHECKPOINTS_KEPT];
 
+    /* The number of refused messages, by reason. */
     uint64_t refused[CONSENSUS_REFUSALS];
+    /* A ring of commit latencies in ms, the totals added and collected, and the last batch that was measured. */
     uint64_t latencies[REPLICA_LATENCIES], n_latencies, latencies_taken, timed_seq;
 };
 
-/* Index of the mark behind batch seq, when so many requests were executed by then. */
+/* Returns the log index of the ENTRY_CHECKPOINT after batch `seq`, given the number of requests executed up to it. */
 static inline uint64_t replica_checkpoint_index(const struct replica *r, uint64_t seq, uint64_t requests)
 {
     return requests + seq / r->core->o.interval;
 }
-uint32_t replica_number(const struct replica *r, node_id_t id); /* config.count: it is no member */
+/* Returns the core's replica number for a node, or config.count if the node is not a member. */
+uint32_t replica_number(const struct replica *r, node_id_t id);
+/* Advances the core's clock to `now_ms`, never backwards, and schedules a turn of the core. */
 void replica_clock(struct replica *r, uint64_t now_ms);
 
-/* pbft_replica_log.c: entries, writes, reads. */
+/* pbft_replica_log.c: log entries, writes and reads. */
+/* Implements consensus_restore_entries. Entries after the last stable checkpoint are dropped and decided again. */
 void replica_restore_entries(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries);
+/* Completes recovery after the entries are restored. Requests a state transfer if the log does not end at the stable
+ * checkpoint. */
 void replica_begin(struct replica *r);
+/* Implements consensus_take_persist. It first runs the core's turn if one is scheduled. */
 bool replica_take_persist(struct replica *r, struct consensus_persist *out);
+/* Implements consensus_persisted. */
 void replica_persisted(struct replica *r, uint64_t persist_no);
+/* Implements consensus_take_committed, turning the core's executed requests and checkpoints into log entries. */
 bool replica_take_committed(struct replica *r, struct entry *out);
+/* Implements consensus_read by proposing an empty request. Returns false if the core refuses it. */
 bool replica_read(struct replica *r, uint64_t ctx, uint64_t now_ms);
+/* Implements consensus_take_read. */
 bool replica_take_read(struct replica *r, uint64_t *ctx, uint64_t *index);
-void replica_reads_done(struct replica *r, uint64_t number, uint64_t index); /* up to that number */
-uint64_t replica_find_checkpoint(const struct replica *r, uint64_t seq);     /* index; 0: not known any more */
+/* Completes the pending reads of the same epoch up to request `number`, with `index` as their read index. */
+void replica_reads_done(struct replica *r, uint64_t number, uint64_t index);
+/* Returns the log index of the checkpoint at batch `seq`, or 0 if it is not among those remembered. */
+uint64_t replica_find_checkpoint(const struct replica *r, uint64_t seq);
+/* Remembers the log index of the checkpoint at batch `seq`, replacing the oldest one. */
 void replica_add_checkpoint(struct replica *r, uint64_t seq, uint64_t index);
 
 /* pbft_replica_checkpoint.c: checkpoints and state transfer. */
+/* Implements consensus_checkpoint_digests. */
 void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests);
+/* Passes to the core, for signing, each held manifest whose log entries have become durable. */
 void replica_sign_durable_manifests(struct replica *r);
+/* Each of the remaining functions implements the function of consensus.h that has the same name after its prefix. */
 bool replica_wants_part(struct replica *r, node_id_t *to, uint64_t *seq, uint32_t *part);
 void replica_send_part(struct replica *r, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes);
 bool replica_take_part(struct replica *r, struct consensus_part_in *out);

@@ -1,11 +1,12 @@
-/* Checkpoints and state transfer between the core, which proves parts, and the node, which has them (pbft_replica.h).
- */
+/* Connects the core, which certifies checkpoints and verifies their parts, with the node, which stores the parts (see
+ * pbft_replica.h). */
 #include "consensus/pbft/pbft_replica.h"
 
 void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests)
 {
     struct replica_manifest *l = &r->manifests[0];
-    if (!r->begun) { /* a start names what its log has */
+    /* At startup, the node supplies the digests of its recovered state before the core's first turn. */
+    if (!r->begun) {
         replica_begin(r);
     }
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
@@ -22,7 +23,8 @@ void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests
     }
 }
 
-/* D5: what this replica signs it can rebuild. After a start the core asks for it later than the node has it. */
+/* A replica signs only a state that it can rebuild from its disk (pbft.md, D5). After a restart, the node may supply a
+ * manifest before the core has asked for it. */
 void replica_sign_durable_manifests(struct replica *r)
 {
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
@@ -77,7 +79,8 @@ void replica_installed(struct replica *r, uint64_t index, uint64_t term, const s
     entry_log_restart(&r->log, index, term);
     r->applied = r->durable = index;
     r->unstable = index + 1;
-    for (uint32_t i = 0; i < r->n_writes; i++) { /* they speak of entries that are no more */
+    /* Writes in progress refer to entries that the snapshot has replaced, so they must not advance `durable`. */
+    for (uint32_t i = 0; i < r->n_writes; i++) {
         r->writes[(r->writes_first + i) % r->cap_writes].last = 0;
     }
 }

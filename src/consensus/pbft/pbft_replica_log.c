@@ -1,8 +1,8 @@
-/* From executed batches to the node's log entries, their way to the disk, and ordered reads (pbft_replica.h;
+/* Turns executed batches into the node's log entries, schedules their writes, and orders reads (see pbft_replica.h and
  * docs/internals/pbft.md, "What the node is asked and told").
  *
- * Invariant: when a stable checkpoint is on this disk, so are all entries up to its mark: they stand in front of it in
- * the same write, or in an earlier one (D5). */
+ * Invariant: when a stable checkpoint is on disk, so are all entries up to its ENTRY_CHECKPOINT, because they precede
+ * it in the same write or an earlier one (pbft.md, D5). */
 #include "consensus/pbft/pbft_replica.h"
 
 #include "utils/array.h"
@@ -35,7 +35,6 @@ static void append_entry(struct replica *r, const struct entry *e)
     }
 }
 
-/* What was executed behind the last stable checkpoint is decided again. */
 void replica_restore_entries(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries)
 {
     uint64_t upto = replica_checkpoint_index(r, r->core->low_watermark, r->core->exec.index);
@@ -54,8 +53,8 @@ void replica_begin(struct replica *r)
     struct pbft *c = r->core;
     uint64_t there = replica_checkpoint_index(r, c->low_watermark, c->exec.index);
     r->begun = true;
-    if (entry_log_last(&r->log) !=
-        there) { /* the disk has another state than its records say: a proven one takes its place */
+    /* If the log does not match the core's stable checkpoint, a state transfer must replace it. */
+    if (entry_log_last(&r->log) != there) {
         c->needs_state_transfer = true;
         c->target = c->stable;
     }
@@ -81,8 +80,8 @@ static struct replica_write *push_write(struct replica *r)
     return &r->writes[(r->writes_first + r->n_writes++) % r->cap_writes];
 }
 
-/* Executed entries are safe by the core's records. They need no write of their own unless a checkpoint waits for them,
- * or too many do. */
+/* Returns true if the unwritten entries should be written. The core's records already make them durable, so they wait
+ * until a checkpoint needs them, the core has records to write, or they exceed REPLICA_LAZY_BYTES. */
 static bool entries_need_write(const struct replica *r)
 {
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
@@ -94,8 +93,8 @@ static bool entries_need_write(const struct replica *r)
            entry_log_bytes(&r->log, r->unstable - 1, entry_log_last(&r->log)) > REPLICA_LAZY_BYTES;
 }
 
-/* Of a life that had a later epoch than this one, since the clock was set back: what it asked for says nothing of these
- * reads, which are asked anew. */
+/* Proposes pending reads again after the core has changed its epoch. That happens if an earlier process used a later
+ * epoch because the clock was set back, and requests of the abandoned epoch are never executed. */
 static void repropose_reads(struct replica *r)
 {
     for (uint32_t i = 0; i < r->n_reads; i++) {
@@ -158,6 +157,8 @@ void replica_persisted(struct replica *r, uint64_t persist_no)
     r->dirty = true;
 }
 
+/* Builds the payload of an ENTRY_REQUEST in r->payload: the origin's node ID and replica number, the request number,
+ * the batch's time, the log time, and the request. */
 static void put_request_header(struct replica *r, const struct pbft_applied *a)
 {
     buf_clear(&r->payload);
@@ -208,9 +209,9 @@ bool replica_take_committed(struct replica *r, struct entry *out)
         if (!pbft_take_committed(r->core, &a)) {
             return false;
         }
-        if (a.kind == PBFT_OPERATION ||
-            replica_find_checkpoint(r, a.seq) ==
-                0) { /* after a start the core asks once more for what the log has already */
+        /* After a restart, the core asks again for the checkpoint that is already in the log. It must not be appended
+         * twice. */
+        if (a.kind == PBFT_OPERATION || replica_find_checkpoint(r, a.seq) == 0) {
             note_latency(r, a.seq);
             execute(r, &a);
         } else {

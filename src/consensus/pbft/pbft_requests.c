@@ -1,5 +1,6 @@
-/* Requests on their way into batches: this node's own, those that others made here, and what the primary does with them
- * (docs/internals/pbft.md, rules Q1 to Q4 and N1). A10: each origin has its own bounded queue. */
+/* Queues this replica's requests and those of its peers, retransmits them, and orders them into batches on the primary
+ * (docs/internals/pbft.md, rules Q1 to Q5 and N1). Each origin has its own bounded queue, so a flood from one cannot
+ * displace the others. */
 #include "consensus/pbft/pbft.h"
 
 #include "utils/alloc.h"
@@ -22,8 +23,8 @@ uint64_t pbft_resend_timeout_ms(const struct pbft *r, uint64_t least_ms, size_t 
     return wait > usual ? wait : usual;
 }
 
-/* When a request that was sent now is sent again. Where elections are to be rare, a lost message must not wait for so
- * long. */
+/* Returns the time at which to retransmit a run that is being sent. The base delay is at most three resend intervals,
+ * so that a long election timeout does not delay recovery from a lost message. */
 static uint64_t again_ms(const struct pbft *r, size_t bytes)
 {
     uint32_t few = 3 * r->o.resend_ms;
@@ -67,15 +68,15 @@ void pbft_requests_executed(struct pbft *r, uint32_t origin)
         r->avg_latency_ms = (7 * r->avg_latency_ms + r->now_ms - q->head->since_ms) / 8;
         queue_pop(q);
     }
-    /* An origin that signed other runs with the same numbers: what is left of these can never be executed, and nobody
-     * may wait for it. */
+    /* If a faulty origin signed different runs with the same request numbers, the queued ones may never be executable.
+     * They are dropped so that they cannot cause a view change (pbft.md, Q5). */
     while (q->head != NULL && !pbft_request_follows(done, q->head->first) && !MUTANT("Q1")) {
         queue_pop(q);
     }
 }
 
-/* After 4 billion requests an epoch ends; the next one may begin when nothing of it is under way, since that could not
- * be executed any more. */
+/* Returns true if a request number is available. An epoch has about 4 billion. The next epoch starts only when no
+ * request of the current one is outstanding, because such a request could no longer be executed. */
 static bool numbers_left(struct pbft *r)
 {
     if ((uint32_t)r->next_number <= UINT32_MAX - 2 * PBFT_RUN_REQUESTS_MAX) {
@@ -96,7 +97,8 @@ static uint32_t ordering_primary(const struct pbft *r)
     return r->active || pbft_view_of_others(r, &view) ? 1u << pbft_primary(r, view) & pbft_peers_mask(r) : 0;
 }
 
-/* One signature for all that came while the last run was under way: it is what a request costs. */
+/* Signs the collected requests as one run, queues it and sends it to the primary. The signature is the main cost of a
+ * request, so all that arrived while the previous run was outstanding share one. */
 static void close_run(struct pbft *r)
 {
     struct pbft_run run = {
@@ -144,19 +146,21 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
     struct pbft_queue *q = &r->queues[run->origin];
     uint64_t last = q->tail != NULL ? q->tail->last : r->exec.last_request[run->origin];
     if (!pbft_request_follows(last, run->first) || q->bytes + bytes.len > r->o.queue_bytes_max + PBFT_RUN_BYTES_MAX) {
-        return NULL; /* here already, or too early: it comes again */
+        /* The run is a duplicate, follows a gap, or does not fit. Its origin retransmits it if necessary. */
+        return NULL;
     }
     if (!pbft_run_verify(r, run)) {
         return "run_signature";
     }
     queue_push(r, run, bytes);
     if (!pbft_is_primary(r) && r->active && from == run->origin) {
-        send_run(r, q->tail, 1u << pbft_primary(r, r->view)); /* Q3: perhaps those two do not reach each other */
+        /* The link between the origin and the primary may be broken (pbft.md, Q3). */
+        send_run(r, q->tail, 1u << pbft_primary(r, r->view));
     }
     return NULL;
 }
 
-/* Where the runs of an origin go on behind all that is in the log. */
+/* Recomputes the last request of each origin that has been executed or is in a batch awaiting execution. */
 static void count_ordered(struct pbft *r)
 {
     memcpy(r->ordered, r->exec.last_request, sizeof r->ordered);
@@ -186,6 +190,8 @@ void pbft_requests_new_view(struct pbft *r)
     }
 }
 
+/* Appends queued runs that are in no batch yet to `runs`, up to the batch limits, and returns their count. The origin
+ * that goes first rotates with the sequence number. */
 static uint32_t collect(struct pbft *r, struct buf *runs)
 {
     uint32_t n = 0;
@@ -207,14 +213,16 @@ static uint32_t collect(struct pbft *r, struct buf *runs)
     return n;
 }
 
-/* The interval has had its bytes: a checkpoint is to come soon. */
+/* Returns true if the checkpoint interval has reached its byte limit, so that empty batches should fill the rest of
+ * it. */
 static bool pads_to_checkpoint(const struct pbft *r)
 {
     return r->o.interval_bytes != 0 && r->interval_bytes >= r->o.interval_bytes && r->next_seq % r->o.interval != 1;
 }
 
-/* Nobody else waits for the empty batches of such a peer: a liar that says so to some could have any primary replaced.
- */
+/* Returns true if any replica reports a lost disk. The primary then proposes empty batches to advance the watermarks.
+ * Backups do not insist on these: a faulty replica could report a loss to the backups alone and so depose any
+ * primary. */
 static bool any_disk_lost(const struct pbft *r)
 {
     bool lost = r->lost;
@@ -230,7 +238,8 @@ static bool empty_wanted(const struct pbft *r)
            (r->now_ms >= r->empty_at_ms && any_disk_lost(r));
 }
 
-/* What is in no batch yet: whose, how much, and since when. */
+/* Returns a bit mask of the origins with runs that are in no batch yet. Sets *bytes to the size of those runs and
+ * *since_ms to the arrival time of the oldest. The scan stops once it has passed linger_bytes. */
 static uint32_t waiting(const struct pbft *r, size_t *bytes, uint64_t *since_ms)
 {
     uint32_t whose = 0;
@@ -249,8 +258,9 @@ static uint32_t waiting(const struct pbft *r, size_t *bytes, uint64_t *since_ms)
     return whose;
 }
 
-/* A batch costs some ten signatures, whatever is in it. So it waits for the one before it, and a moment for those whose
- * requests were in that: they are about to ask again. */
+/* Returns true if the primary should delay the next batch. A batch costs about ten signatures whatever its size, so a
+ * small one waits until the previous batch is executed. It also waits briefly for the origins of the previous batch,
+ * which are likely to send more requests. */
 static bool batch_waits(const struct pbft *r)
 {
     size_t bytes;
@@ -272,7 +282,7 @@ uint64_t pbft_batch_at_ms(const struct pbft *r)
     return since_ms + PBFT_LINGER_MS + 1;
 }
 
-/* N1. */
+/* Proposes the next batch if this replica is the primary and has a reason to (pbft.md, N1). Returns true if it did. */
 static bool propose_batch(struct pbft *r)
 {
     if (!pbft_is_primary(r) || !pbft_may_vote(r) || r->next_seq > r->low_watermark + r->window ||
@@ -298,8 +308,8 @@ static bool propose_batch(struct pbft *r)
     return wanted;
 }
 
-/* A former life had a later epoch: the clock was set back while the disk was lost. Nothing that bears the present one
- * will ever be executed. */
+/* Moves to a higher epoch if an earlier process of this replica used a later one, which happens if the disk is lost and
+ * the clock is set back. No request of the current epoch could be executed then. */
 static void raise_epoch(struct pbft *r)
 {
     uint64_t done = pbft_epoch(r->exec.last_request[r->o.self]);
@@ -320,9 +330,9 @@ void pbft_requests_turn(struct pbft *r)
         for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
             if (r->now_ms >= e->resend_at_ms) {
                 e->resend_at_ms = again_ms(r, 2 * e->len);
-                send_run(r, e,
-                         i == r->o.self || !r->active ? pbft_peers_mask(r)
-                                                      : 1u << pbft_primary(r, r->view)); /* nobody else may have it */
+                /* During a view change, other origins' runs also go to all peers, because no other replica may have
+                 * them. */
+                send_run(r, e, i == r->o.self || !r->active ? pbft_peers_mask(r) : 1u << pbft_primary(r, r->view));
             }
         }
     }

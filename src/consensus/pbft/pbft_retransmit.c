@@ -1,5 +1,5 @@
-/* Messages on their way out, and what comes again because it may have been lost: each replica tells how far it is, and
- * gets what it lacks (docs/internals/pbft.md, rules C4, D1 and "Lost disk"). */
+/* Queues outgoing messages and recovers from lost ones. Each replica reports its progress in STATUS, and its peers
+ * retransmit what it lacks (docs/internals/pbft.md, rules C4 and D1, and "Lost disk"). */
 #include "consensus/pbft/pbft.h"
 
 #include "utils/array.h"
@@ -108,7 +108,8 @@ void pbft_retransmit_turn(struct pbft *r)
     }
 }
 
-/* What this replica says about a number, once more. */
+/* Retransmits this replica's vote, COMMIT and DECIDED for the slot, as far as it has them, to the peers in the mask
+ * `to`. */
 static void resend_slot(struct pbft *r, const struct pbft_slot *s, uint32_t to)
 {
     const struct pbft_logged_vote *v = &s->prepares[r->o.self], *c = &s->commits[r->o.self];
@@ -122,7 +123,8 @@ static void resend_slot(struct pbft *r, const struct pbft_slot *s, uint32_t to)
         pbft_vote_put(&b, propose ? PBFT_PRE_PREPARE : PBFT_PREPARE, &m);
         pbft_send(r, to, propose ? PBFT_PRE_PREPARE : PBFT_PREPARE, &b, r->view_write_no);
     }
-    if (c->present) { /* it was written before it got there */
+    /* This replica's COMMIT is recorded only after its certificate is durable, so it can be sent at once. */
+    if (c->present) {
         struct buf b = {0};
         pbft_vote_put(&b, PBFT_COMMIT, &(struct pbft_vote_msg){.view = c->view, .seq = s->seq, .digest = c->digest});
         pbft_send(r, to, PBFT_COMMIT, &b, 0);
@@ -135,16 +137,19 @@ static void resend_slot(struct pbft *r, const struct pbft_slot *s, uint32_t to)
     }
 }
 
-/* It may still be on its way. */
+/* Returns true if the slot's messages were sent to replica `to` so recently that they may still be in transit. */
 static bool is_recent(const struct pbft *r, const struct pbft_slot *s, uint32_t to)
 {
     uint64_t last = s->resent_ms[to] > s->pre_prepared_ms ? s->resent_ms[to] : s->pre_prepared_ms,
              bytes = s->body != NULL ? s->body->len : 0;
-    uint64_t wait = pbft_resend_timeout_ms(r, r->o.resend_ms, bytes),
-             most = r->o.slack_ms / 4; /* a batch that comes late has a time that nobody votes for (N3) */
+    /* The wait stays well below CLOCK_SLACK, because no backup votes for a batch whose time is too old (pbft.md,
+     * N3). */
+    uint64_t wait = pbft_resend_timeout_ms(r, r->o.resend_ms, bytes), most = r->o.slack_ms / 4;
     return r->now_ms < last + (wait < most ? wait : most);
 }
 
+/* Sends the stable checkpoint and this replica's later CHECKPOINTs, as far as they are above a peer's low watermark
+ * `h`. */
 static void resend_checkpoints(struct pbft *r, uint64_t h, uint32_t to)
 {
     if (h < r->low_watermark && r->stable.signers != 0) {
@@ -163,8 +168,9 @@ static void resend_checkpoints(struct pbft *r, uint64_t h, uint32_t to)
     }
 }
 
-/* A lost disk: a quorum of the others has said how far they are, after they were asked. Whoever says more than a
- * certificate shows is not counted: it could silence this replica for ever. */
+/* After a disk loss, sets the low watermark at which this replica may vote again, once a quorum of peers has echoed its
+ * nonce. A reported watermark that no certificate proves is ignored, because a faulty peer could otherwise keep this
+ * replica from ever voting. */
 static void measure_loss(struct pbft *r)
 {
     uint32_t n = 0;
@@ -193,7 +199,7 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
         measure_loss(r);
     }
     if (r->now_ms < p->status_replied_ms + r->o.resend_ms / 2) {
-        return NULL; /* whoever asks all the time is not answered all the time */
+        return NULL; /* Limits the rate of replies to one peer. */
     }
     p->status_replied_ms = r->now_ms;
     if (m->nonce != 0) {
@@ -201,7 +207,8 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
     }
     resend_checkpoints(r, m->low_watermark, to);
     if (r->view_write_no > r->written_no) {
-        return NULL; /* a slow disk: nothing of this view has left yet, and waits */
+        /* The view is not durable yet. Its messages are still queued, so there is nothing to retransmit. */
+        return NULL;
     }
     if (r->active && r->new_view.len > 0 && (m->view < r->view || (m->view == r->view && !m->active))) {
         struct buf b = {0};

@@ -1,6 +1,6 @@
-/* The product's cryptography for PBFT: libsodium's Ed25519 signatures, and OpenSSL's SHA-256, for which most processors
- * have instructions. All that replicas agree on is hashed some four times by each of them, which was half their work
- * with libsodium's BLAKE2b. */
+/* Implements PBFT's cryptography with libsodium's Ed25519 and OpenSSL's SHA-256. SHA-256 is used because most
+ * processors have instructions for it. Each replica hashes all replicated data about four times, which takes half of
+ * its CPU time with libsodium's BLAKE2b. */
 #include "consensus/pbft/pbft_crypto.h"
 
 #include "utils/assert.h"

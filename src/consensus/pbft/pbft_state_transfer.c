@@ -1,6 +1,6 @@
-/* A replica that cannot catch up by executing takes over the state that a stable checkpoint proves, part by part, from
- * anybody (docs/internals/pbft.md, "State transfer"). Invariant: no part leaves here before its digest was compared
- * with what 2f+1 replicas have signed. */
+/* Implements state transfer: a replica that cannot catch up by executing batches fetches a stable checkpoint, part by
+ * part, from any peer (docs/internals/pbft.md, "State transfer"). No part reaches the node before it has been verified
+ * against the digest that 2f+1 replicas signed. */
 #include "consensus/pbft/pbft.h"
 
 #include "utils/alloc.h"
@@ -32,6 +32,8 @@ void pbft_transfer_end(struct pbft *r)
     r->transfer.ask = last;
 }
 
+/* Returns true if executing batches is unlikely to reach the target checkpoint: the local state is wrong, the target is
+ * beyond the window, or nothing has been executed for four resend intervals. */
 static bool stuck(const struct pbft *r)
 {
     return r->needs_state_transfer || r->target.seq > r->low_watermark + r->window ||
@@ -43,7 +45,9 @@ void pbft_transfer_turn(struct pbft *r)
     bool running = r->transfer.cert.signers != 0;
     bool behind = r->transfer.cert.seq > r->exec.seq || r->needs_state_transfer;
     if (running && !r->transfer.installing && (!behind || r->target.seq > r->transfer.cert.seq)) {
-        pbft_transfer_end(r); /* it came forward by itself; or others forget this checkpoint soon */
+        /* The replica has caught up by executing, or a newer checkpoint is stable and peers will soon discard this
+         * one. */
+        pbft_transfer_end(r);
         running = false;
     }
     if (!running && r->target.signers != 0 && (r->target.seq > r->exec.seq || r->needs_state_transfer) && stuck(r)) {
@@ -52,7 +56,8 @@ void pbft_transfer_turn(struct pbft *r)
         ask(r);
     } else if (running && !r->transfer.deliver && !r->transfer.done &&
                r->now_ms >= r->transfer.asked_ms + r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_PER_MS) {
-        if (r->target.seq > r->transfer.cert.seq) { /* nobody has this one any more */
+        /* The request timed out. If a newer checkpoint is stable, peers have probably discarded this one. */
+        if (r->target.seq > r->transfer.cert.seq) {
             pbft_transfer_end(r);
             r->needs_state_transfer = true;
             return;
@@ -119,7 +124,8 @@ static const char *on_manifest(struct pbft *r, slice_t bytes)
     }
     if (!pbft_exec_state_get(r, &in, &r->transfer.exec) || reader_left(&in) % PBFT_DIGEST_BYTES != 0 ||
         r->transfer.exec.seq != r->transfer.cert.seq) {
-        return "state_head"; /* more than f replicas have signed nonsense */
+        /* Only more than f faulty replicas can certify a malformed manifest. */
+        return "state_head";
     }
     r->transfer.n_parts = (uint32_t)(reader_left(&in) / PBFT_DIGEST_BYTES);
     buf_clear(&r->transfer.digests);
@@ -128,7 +134,8 @@ static const char *on_manifest(struct pbft *r, slice_t bytes)
     return NULL;
 }
 
-/* Also from one that was asked before: an answer may take longer than this replica waited, from each of them. */
+/* Accepts the part from any peer, not only the one asked last. Otherwise the transfer would never finish if every reply
+ * took longer than the retry timeout. */
 const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part *m)
 {
     if (r->transfer.cert.signers == 0 || m->seq != r->transfer.cert.seq || m->part != r->transfer.part ||
@@ -159,6 +166,7 @@ const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part 
     return bad;
 }
 
+/* Requests the next part that the node needs, or marks the transfer as done. */
 static void next_part(struct pbft *r)
 {
     do {
@@ -206,7 +214,7 @@ void pbft_installed(struct pbft *r, bool ok)
     syn_assert(r->transfer.done);
     struct pbft_cert cert = r->transfer.cert;
     if (!ok) {
-        pbft_transfer_end(r); /* it begins anew */
+        pbft_transfer_end(r); /* pbft_transfer_turn starts a new transfer. */
         r->needs_state_transfer = true;
         return;
     }

@@ -40,7 +40,7 @@ void pbft_suspect_send(struct pbft *r)
     pbft_send(r, pbft_peers_mask(r), PBFT_SUSPECT, &b, 0);
 }
 
-/* V1. */
+/* The replica keeps voting in its view until a quorum wants a later one (pbft.md, V1). */
 void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out)
 {
     if (!r->pre_vote) {
@@ -59,7 +59,7 @@ void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out)
     pbft_start_view_change(r, view_wanted_by_at_least(r, pbft_quorum(r)), false);
 }
 
-/* V2. */
+/* Among f+1 replicas at least one is correct, so faulty replicas alone cannot force a view change (pbft.md, V2). */
 void pbft_suspect_join(struct pbft *r)
 {
     pbft_suspect(r, view_wanted_by_at_least(r, pbft_max_faulty(r) + 1), false);
@@ -74,7 +74,7 @@ void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view)
     }
 }
 
-/* V3. */
+/* Resigning moves the whole group towards the view that the stranded peer waits for (pbft.md, V3). */
 void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p)
 {
     if (!pbft_is_primary(r) || p->change_view <= r->view || p->status.view <= r->view || p->status.active) {

@@ -1,5 +1,5 @@
-/* When a replica asks for another view, and what it shows then (docs/internals/pbft.md, "View change", steps 1 to 3 and
- * 7). */
+/* Decides when a replica starts a view change, and builds and validates VIEW-CHANGE messages (docs/internals/pbft.md,
+ * "View change", steps 1 to 3 and 7). */
 #include "consensus/pbft/pbft.h"
 
 uint64_t pbft_view_change_timeout_ms(const struct pbft *r)
@@ -25,7 +25,7 @@ void pbft_start_view_change(struct pbft *r, uint64_t view, bool backs_off)
     pbft_view_change_send(r);
 }
 
-/* Step 2: h, and all that is prepared above it. */
+/* The message holds the stable checkpoint and every prepared certificate above it (pbft.md, "View change", step 2). */
 void pbft_view_change_send(struct pbft *r)
 {
     struct pbft_peer *own = &r->peers[r->o.self];
@@ -57,7 +57,8 @@ void pbft_view_change_send(struct pbft *r)
     pbft_send(r, pbft_peers_mask(r), PBFT_VIEW_CHANGE, &b, r->view_write_no);
 }
 
-/* Step 3. */
+/* Each VIEW-CHANGE is validated in full on arrival, so that an invalid one cannot spoil a NEW-VIEW (pbft.md, "View
+ * change", step 3). */
 const char *pbft_view_change_validate(struct pbft *r, const struct pbft_view_change *c, slice_t bytes)
 {
     if (c->replica >= r->o.n || c->view == 0) {
@@ -87,7 +88,8 @@ const char *pbft_view_change_validate(struct pbft *r, const struct pbft_view_cha
     return NULL;
 }
 
-/* The highest view that f+1 of the others have reached: one of them is correct. */
+/* Returns the highest view such that f+1 peers, and so at least one correct peer, have sent VIEW-CHANGE for it or for a
+ * later one. */
 static uint64_t view_reached_by_others(const struct pbft *r)
 {
     uint64_t best = 0;
@@ -134,7 +136,7 @@ const char *pbft_on_view_change(struct pbft *r, const struct pbft_view_change *c
         pbft_on_stable(r, &c->stable);
     }
     if (c->replica == pbft_primary(r, r->view) && c->view == r->view + 1) {
-        pbft_suspect(r, c->view, false); /* it resigns */
+        pbft_suspect(r, c->view, false); /* The primary has resigned. */
     }
     pbft_start_view_change(r, view_reached_by_others(r), false);
     pbft_suspect_join(r);
