@@ -1,4 +1,5 @@
-/* Hands each question of the node to the protocol that its group was made with (protocol.h). Decides nothing. */
+/* Implements consensus.h by forwarding each call to the protocol that the group was created with (protocol.h). For an
+ * optional function that the protocol lacks, it supplies the default result. */
 #include "consensus/pbft/pbft_crypto.h"
 #include "consensus/protocol.h"
 

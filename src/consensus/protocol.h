@@ -1,32 +1,34 @@
-/* What an agreement protocol has to offer to stand behind consensus.h. For those who write one and for consensus.c; the
- * node knows consensus.h alone.
+/* The table of functions that a consensus protocol implements. Only the protocols and consensus.c use this header. The
+ * node uses consensus.h.
  *
- * A row does what the function of consensus.h with its name promises. One that a protocol has no use for is NULL: then
- * nothing is done, and the answer is false, 0 or nobody. Each protocol defines `struct replica` for itself, in its own
- * folder. */
+ * Each function has the contract of the function in consensus.h with the same name after the `consensus_` prefix;
+ * `create` and `destroy` correspond to consensus_new and consensus_free. If an optional function is NULL, the call does
+ * nothing and returns false, 0 or PROPOSE_NOT_LEADER. */
 #ifndef SYN_CONSENSUS_PROTOCOL_H
 #define SYN_CONSENSUS_PROTOCOL_H
 
 #include "consensus/consensus.h"
 
-struct replica; /* one group's, as its protocol sees it */
+/* One group's replica. Each protocol defines this struct in its own folder. */
+struct replica;
 
+/* A consensus protocol. */
 struct protocol {
-    const char *name; /* as CONSENSUS_TYPE says it */
-    bool is_bft;      /* consensus_is_bft */
+    const char *name; /* The value of CONSENSUS_TYPE that selects it. */
+    bool is_bft;      /* True if it tolerates Byzantine faults. */
 
-    /* A replica's life. All of it must be there. */
+    /* Lifecycle and status. These functions, and all others up to config_applied, are required. */
     struct replica *(*create)(const struct consensus_options *o, const struct consensus_recovered *r, uint64_t now_ms);
     void (*destroy)(struct replica *r);
     void (*restore_entries)(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries);
     void (*status)(const struct replica *r, struct consensus_status *out);
     struct consensus_capabilities (*capabilities)(const struct replica *r);
 
-    /* Its messages. */
+    /* Stateless validation and inspection of messages. */
     const char *(*msg_invalid)(const struct consensus_msg *msg);
     void (*msg_facts)(const struct consensus_msg *msg, struct consensus_msg_facts *out);
 
-    /* What happens to it. */
+    /* Inputs: messages, time, completed writes, proposals and reads. */
     bool (*step)(struct replica *r, const struct consensus_msg *msg, bool short_of_memory, uint64_t now_ms);
     void (*tick)(struct replica *r, uint64_t now_ms);
     uint64_t (*deadline_ms)(const struct replica *r);
@@ -35,26 +37,27 @@ struct protocol {
                                    uint64_t *index);
     bool (*read)(struct replica *r, uint64_t ctx, uint64_t now_ms);
 
-    /* What it wants done. */
+    /* Outputs, which the node collects once per event loop iteration. */
     bool (*take_persist)(struct replica *r, struct consensus_persist *out);
     bool (*take_msg)(struct replica *r, struct consensus_msg *out);
     bool (*take_committed)(struct replica *r, struct entry *out);
     bool (*take_read)(struct replica *r, uint64_t *ctx, uint64_t *index);
 
-    /* Its log. */
+    /* Access to the log in memory. */
     uint64_t (*term_at)(const struct replica *r, uint64_t index);
     bool (*entry_at)(const struct replica *r, uint64_t index, struct entry *out);
 
-    /* Members. */
+    /* Membership. */
     const struct consensus_config *(*config_now)(const struct replica *r);
     const struct consensus_config *(*config_applied)(const struct replica *r);
 
-    /* From here on a row may be NULL. First what a log needs that does not stay in memory for ever. */
+    /* All remaining functions are optional. The first four support log compaction. */
     uint64_t (*log_bytes)(const struct replica *r);
     uint64_t (*keep_from)(const struct replica *r, uint64_t index, uint64_t entries_max, uint64_t bytes_max);
     void (*forget)(struct replica *r, uint64_t keep_from);
     void (*snapshot_made)(struct replica *r, uint64_t index, uint64_t term, uint64_t keep_from);
 
+    /* Diagnostics, membership changes, failure detection, quiescence and leadership transfer. */
     void (*check)(const struct replica *r);
     uint32_t (*facts)(const struct replica *r, struct consensus_fact *out, uint32_t max);
     bool (*take_latency)(struct replica *r, uint64_t *ms);
@@ -72,7 +75,8 @@ struct protocol {
     bool (*transfer)(struct replica *r, node_id_t to, uint64_t now_ms);
     node_id_t (*transfer_target)(const struct replica *r);
 
-    /* Entries and snapshots for replicas that are behind. */
+    /* Raft's way of bringing lagging replicas up to date, with entries read from disk or with a snapshot. PBFT uses
+     * only `installed`. */
     bool (*wants_entries)(struct replica *r, node_id_t *to, uint64_t *from, uint64_t *upto);
     void (*entries)(struct replica *r, node_id_t to, uint64_t from, slice_t run, uint32_t n_entries);
     bool (*wants_chunk)(struct replica *r, node_id_t *to, uint64_t *snapshot_index, uint64_t *offset);
@@ -83,7 +87,7 @@ struct protocol {
     void (*installed)(struct replica *r, uint64_t index, uint64_t term, const struct consensus_config *config);
     void (*install_failed)(struct replica *r, uint64_t index);
 
-    /* Where replicas may lie. */
+    /* Functions for PBFT only: wall time, request origins, checkpoints and state transfer. */
     void (*set_wall_clock)(struct replica *r, uint64_t wall_ms);
     void (*enable_pre_vote)(struct replica *r);
     uint64_t (*origin)(const struct replica *r);
@@ -97,6 +101,7 @@ struct protocol {
 };
 
 extern const struct protocol RAFT, PBFT;
-extern const struct protocol *const PROTOCOLS[]; /* those that CONSENSUS_TYPE may name; NULL at the end */
+/* The protocols that CONSENSUS_TYPE can select, terminated by NULL. */
+extern const struct protocol *const PROTOCOLS[];
 
 #endif

@@ -1,4 +1,4 @@
-/* Which protocols this program has (protocol.h). */
+/* Lists the consensus protocols that are built into this binary (see protocol.h). */
 #include "consensus/protocol.h"
 
 const struct protocol *const PROTOCOLS[] = {&RAFT, &PBFT, NULL};

@@ -1,10 +1,10 @@
-/* When silence means that somebody is gone (docs/internals/raft.md, "Silence"): for elections, for stickiness and for
- * CheckQuorum. Keeps R17. Not for closed sockets: raft_peer_lost waits for none of this. */
+/* Decides when a silent peer counts as failed, for elections, leader stickiness and CheckQuorum
+ * (docs/internals/raft.md, "Silence" and R17). A closed connection bypasses these timeouts: see raft_peer_lost. */
 #include "consensus/raft/raft.h"
 
 enum {
-    TIMEOUT_SCALE_MAX = 4, /* times the settings */
-    PAUSE_KEEP_MS = 60000, /* a pause is expected again for so long */
+    TIMEOUT_SCALE_MAX = 4, /* Timeouts grow to at most this multiple of their settings. */
+    PAUSE_KEEP_MS = 60000, /* How long an observed pause lengthens the timeouts. */
 };
 
 static uint64_t min64(uint64_t a, uint64_t b)
@@ -22,6 +22,8 @@ void raft_read_until(struct replica *c, uint64_t at_ms)
     c->read_ms = at_ms;
 }
 
+/* Returns the time up to which all input has been processed. Later silence may only mean that messages are still
+ * unread. */
 static uint64_t input_read_until(const struct replica *c)
 {
     return c->read_ms == 0 || MUTANT("R17a") ? c->now_ms : min64(c->read_ms, c->now_ms);
@@ -46,7 +48,8 @@ void raft_silence_ended(struct replica *c, uint64_t heard_ms)
     }
 }
 
-/* Timeouts keep their proportions, or replicas would stand at the same time. */
+/* Scales a timeout so that the minimum election timeout covers twice the longest recent pause. All timeouts grow by the
+ * same factor, which preserves the random spread that keeps replicas from becoming candidates at the same time. */
 uint64_t raft_scaled_timeout_ms(const struct replica *c, uint64_t timeout_ms)
 {
     uint64_t least = c->o.election_ms_min;

@@ -1,13 +1,13 @@
-/* Raft's messages as the node carries them, and the check of one that came from outside.
+/* Converts Raft messages to and from the generic form that the node transmits, and validates received ones.
  *
- * Stateless: whatever needs the replica's state is refused in the handlers. The order of the numbers is that of the
- * wire since format 1. */
+ * The validation is stateless. Checks that need the replica's state are in the message handlers. */
 #include "consensus/raft/raft_msg.h"
 
+/* The position of each field in consensus_msg.numbers. The order is part of the wire format, since format 1. */
 enum { AT_TERM, AT_INDEX, AT_LOG_TERM, AT_COMMIT, AT_CTX, AT_HINT, AT_REJECT, AT_FLAG, AT_N_ENTRIES };
 
 enum { APPEND_DATA_BYTES_MAX = 1 << 30 };
-/* Indexes and terms stay far from where adding to them could wrap. */
+/* The largest index or term accepted. It is low enough that arithmetic on such numbers cannot overflow. */
 static const uint64_t NUMBER_MAX = UINT64_C(1) << 62;
 
 void raft_msg_put(const struct raft_msg *m, struct consensus_msg *out)

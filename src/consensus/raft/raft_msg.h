@@ -1,51 +1,69 @@
-/* Raft's messages. Which fields a type uses: docs/internals/raft.md, "Message table". */
+/* Defines Raft's messages. docs/internals/raft.md, "Message table", lists the fields that each type uses. */
 #ifndef SYN_CONSENSUS_RAFT_MSG_H
 #define SYN_CONSENSUS_RAFT_MSG_H
 
 #include "consensus/consensus.h"
 
+/* The message types. Their values are part of the wire format. */
 enum msg_type {
     MSG_NONE = 0,
     MSG_PRE_VOTE,
     MSG_PRE_VOTE_REPLY,
+    /* The paper's RequestVote. */
     MSG_VOTE,
     MSG_VOTE_REPLY,
+    /* The paper's AppendEntries. Without entries, it probes the follower's log or only carries the commit index. */
     MSG_APPEND,
-    MSG_APPEND_REPLY, /* without entries: a probe, or only the commit index */
+    MSG_APPEND_REPLY,
+    /* A heartbeat shows liveness, carries the commit index and confirms reads. It never carries entries. */
     MSG_HEARTBEAT,
-    MSG_HEARTBEAT_REPLY, /* liveness, commit index and read rounds; never carries entries */
+    MSG_HEARTBEAT_REPLY,
+    /* The paper's InstallSnapshot. It carries one chunk, and the reply reports how much has been received. */
     MSG_SNAPSHOT,
-    MSG_SNAPSHOT_REPLY, /* one chunk of a snapshot, and how far it was received */
-    MSG_TIMEOUT_NOW,    /* leadership transfer: start an election at once, without PreVote */
+    MSG_SNAPSHOT_REPLY,
+    /* Transfers leadership: the receiver starts an election at once, without PreVote. */
+    MSG_TIMEOUT_NOW,
     MSG_TYPES
 };
 
+/* A decoded Raft message. */
 struct raft_msg {
     enum msg_type type;
     uint32_t group;
     node_id_t from;
     node_id_t to;
-    uint64_t term;     /* sender's term (for PreVote: the term it would campaign in) */
-    uint64_t index;    /* last or previous index; match index in replies; snapshot's last index */
-    uint64_t log_term; /* term of the entry at index */
+    /* The sender's term. In a PreVote, the term in which the sender would campaign. */
+    uint64_t term;
+    /* The last log index in a vote request, the previous index in an append, the match index in a reply, or the last
+     * index that a snapshot covers. */
+    uint64_t index;
+    uint64_t log_term; /* The term of the entry at `index`. */
     uint64_t commit;
-    uint64_t ctx;  /* read round (heartbeat), probe number (append), campaign (votes): echoed in the reply */
-    uint64_t hint; /* conflict index, byte offset of a snapshot chunk, or the verified index (heartbeat reply) */
-    bool reject;   /* replies: refused */
-    /* One flag on the wire: a type has one of them at most. */
-    bool sleep;         /* heartbeat: nothing more comes until there is something to do */
-    bool last;          /* snapshot: the last chunk */
-    bool no_answer;     /* append: none is wanted when it fits */
-    bool amnesiac;      /* replies to these: the sender lost its disk, do not count it (P8) */
-    uint32_t n_entries; /* append: how many entries data holds */
-    slice_t data;       /* append: run of entries; snapshot: chunk */
+    /* A number that the reply echoes: the read round of a heartbeat, the probe number of an append, or the campaign of
+     * a vote request. */
+    uint64_t ctx;
+    /* The conflict index of a rejected append, the byte offset of a snapshot chunk, or the verified index in a
+     * heartbeat reply. */
+    uint64_t hint;
+    bool reject; /* In a reply: the request was refused. */
+    /* The next four fields share one flag on the wire, because each message type uses at most one of them. */
+    bool sleep;     /* Heartbeat: the leader quiesces until there is work. */
+    bool last;      /* Snapshot: this is the last chunk. */
+    bool no_answer; /* Append: the follower need not reply if it accepts. */
+    /* In the reply to an append, heartbeat or snapshot: the sender has lost its disk and must not count towards a
+     * majority (raft.md, P8). */
+    bool amnesiac;
+    uint32_t n_entries; /* Append: the number of entries in `data`. */
+    slice_t data;       /* The encoded entries, or the snapshot chunk. */
 };
 
+/* Convert a message to and from the generic form. `data` is shared, not copied. */
 void raft_msg_put(const struct raft_msg *m, struct consensus_msg *out);
 void raft_msg_get(const struct consensus_msg *msg, struct raft_msg *out);
 
-/* What the table of protocol.h asks of messages. One that is not invalid reaches no assert in any handler. */
+/* Implements consensus_msg_invalid. A message that passes cannot trigger an assertion in any handler. */
 const char *raft_msg_invalid(const struct consensus_msg *msg);
+/* Implements consensus_msg_facts. */
 void raft_msg_facts(const struct consensus_msg *msg, struct consensus_msg_facts *out);
 
 #endif

@@ -1,10 +1,10 @@
-/* Entries for followers that need what has left memory but not the node's log on disk: between the newest snapshot and
- * prev_index.
+/* Replicates entries that the leader has dropped from memory but still has on disk: those after the latest snapshot, up
+ * to log.prev_index. Together with the snapshot and the entries in memory they cover the log without a gap
+ * (docs/internals/raft.md, R13).
  *
- * The node reads them for one follower at a time (raft_wants_entries), so many as lie together, and they leave as
- * appends. The next are asked for when these are acknowledged; a lost message, or an answer that never comes, is made
- * up for by probing again. Not responsible for finding entries on the disk: the node does that. Keeps R13: there is no
- * gap between the newest snapshot and memory. */
+ * The node locates and reads a contiguous range for one follower at a time (raft_wants_entries), and the leader sends
+ * it in AppendEntries messages. The next range is requested once this one is acknowledged. If a message or its reply is
+ * lost, the leader probes the follower again. */
 #include "consensus/raft/raft.h"
 
 void raft_peer_behind(struct replica *c, struct raft_peer *p)
@@ -19,7 +19,8 @@ void raft_peer_behind(struct replica *c, struct raft_peer *p)
     p->inflight_head = p->inflight_count = 0;
 }
 
-/* The entry before the first one is read, too: an append names its term. */
+/* Returns the first index to read from disk for the follower. AppendEntries needs the term of the preceding entry, so
+ * that entry is read too unless its term is known. */
 static uint64_t read_from(const struct replica *c, const struct raft_peer *p)
 {
     bool known = p->next - 1 == c->snap_index || p->next - 1 == p->back_index;
@@ -34,7 +35,8 @@ bool raft_wants_entries(struct replica *c, node_id_t *to, uint64_t *from, uint64
             continue;
         }
         if (p->next <= c->snap_index || p->next > c->log.prev_index) {
-            raft_peer_probe(c, p); /* what it needs is elsewhere by now */
+            /* The follower's next entry is in the snapshot or in memory by this time. */
+            raft_peer_probe(c, p);
             continue;
         }
         p->chunk_asked = p->chunk_reading = true;
@@ -62,7 +64,9 @@ void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, u
         p->chunk_ms = c->now_ms;
     }
     if (!awaited || n_entries == 0) {
-        return; /* not there: asked for again after a while, or a newer snapshot has it */
+        /* The read is stale or found nothing. It is retried after a timeout, unless a newer snapshot covers the
+         * entries. */
+        return;
     }
     struct reader r = reader_of(run);
     struct entry e;
@@ -75,7 +79,8 @@ void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, u
     buf_append(&p->chunk, r.p, reader_left(&r));
     p->chunk_at = 0;
     p->chunk_ready = p->chunk.len > 0;
-    p->chunk_asked = p->chunk_ready; /* the entry before alone: now those behind it */
+    /* If only the preceding entry was read, the entries after it must be requested again. */
+    p->chunk_asked = p->chunk_ready;
 }
 
 bool raft_take_readback(struct replica *c, struct raft_peer *p, struct raft_msg *out)
@@ -111,14 +116,16 @@ bool raft_take_readback(struct replica *c, struct raft_peer *p, struct raft_msg 
     return true;
 }
 
-/* Its match grew. True: it has all that was read for it, or more. */
+/* Handles an advance of the follower's match index. Returns true if the follower has all entries that were read for
+ * it. */
 bool raft_readback_acked(const struct replica *c, struct raft_peer *p)
 {
     p->asked_ms = c->now_ms;
     return p->match >= p->next || (p->match + 1 == p->next && !p->chunk_ready);
 }
 
-/* A heartbeat reply while nothing moves: messages were lost, or the disk could not give them. */
+/* Probes the follower again if it replies to heartbeats but has made no progress for an election timeout. Either
+ * messages were lost or the disk read failed. */
 void raft_readback_on_heartbeat(struct replica *c, struct raft_peer *p)
 {
     if (p->chunk_asked && !p->chunk_reading && c->now_ms >= p->chunk_ms + c->o.election_ms_max) {
