@@ -1,5 +1,5 @@
-/* See backup_codec.h. A record: u8 type, u32 length, as many bytes, u32 CRC32C of all before it. Numbers are
- * little-endian. */
+/* Encodes and decodes backup records (see backup_codec.h). A record is a u8 type, a u32 length, that many bytes, and a
+ * u32 CRC32C of the record's preceding bytes. Integers are little-endian. */
 #include "communication/backup_codec.h"
 
 #include "utils/crc32c.h"
@@ -16,7 +16,7 @@ static void add(struct backup_digest *d, const uint8_t *p, size_t n)
     crypto_hash_sha256_update(&d->state, p, n);
 }
 
-/* Of all before this record; d goes on. */
+/* Computes the digest of all records added so far. It works on a copy, so that more can be added to `d`. */
 static void digest_so_far(const struct backup_digest *d, uint8_t out[crypto_hash_sha256_BYTES])
 {
     crypto_hash_sha256_state copy = d->state;

@@ -1,6 +1,6 @@
-/* The file that `synaxis backup` writes and `synaxis restore` reads (docs/internals/backup.md): records one after the
- * other, so that it can be written to a pipe, and a digest of all of it at its end. What is in a group's data is the
- * stores' business. */
+/* The format of the file that `synaxis backup` writes and `synaxis restore` reads (docs/internals/backup.md). The file
+ * is a plain sequence of records, so that it can be written to a pipe, and ends with a digest of its contents. The
+ * storage layer defines the format of each group's data. */
 #ifndef SYN_COMMUNICATION_BACKUP_CODEC_H
 #define SYN_COMMUNICATION_BACKUP_CODEC_H
 
@@ -9,44 +9,59 @@
 #include <sodium.h>
 
 enum {
+    /* The version of the file format. */
     BACKUP_FORMAT = 1,
+    /* The largest payload of one record. */
     BACKUP_DATA_MAX = 4 * 1024 * 1024,
-    BACKUP_HEAD_BYTES = 5 /* of a record */,
+    /* The bytes before a record's payload (type and length), and after it (checksum). */
+    BACKUP_HEAD_BYTES = 5,
     BACKUP_TAIL_BYTES = 4
 };
 
+/* The record types. */
 enum backup_type {
-    BACKUP_HEAD = 'H',  /* the first record, and only it */
-    BACKUP_GROUP = 'G', /* a group's data begins. Once more for the same group: what came of it before does not count */
+    /* The file header. It is the first record and appears only once. */
+    BACKUP_HEAD = 'H',
+    /* Starts a group's data. If the same group starts again, its earlier data is discarded. */
+    BACKUP_GROUP = 'G',
+    /* The next bytes of the current group's data. */
     BACKUP_DATA = 'D',
-    BACKUP_END = 'E', /* the last one */
+    /* The last record, which holds the digest. */
+    BACKUP_END = 'E',
 };
 
+/* A decoded record. Only the fields for its type are used. */
 struct backup_record {
     enum backup_type type;
-    /* HEAD */
+    /* Fields of BACKUP_HEAD. */
     uint16_t format;
-    uint32_t groups, cluster_version; /* of the cluster: how many, and its version */
-    uint64_t wall_ms;                 /* when it began; END: when it ended */
-    slice_t fixed_settings;           /* settings that are fixed for ever, as lines NAME=value */
-    slice_t cluster;                  /* names of its members, for people */
-    /* GROUP */
+    uint32_t groups, cluster_version; /* The number of groups, and the cluster version. */
+    /* The wall time at which the backup started or, in BACKUP_END, finished. */
+    uint64_t wall_ms;
+    slice_t fixed_settings; /* The immutable settings, as NAME=value lines. */
+    slice_t cluster;        /* The members' names, for display only. */
+    /* Fields of BACKUP_GROUP. */
     uint32_t group;
-    uint64_t index, term; /* of its snapshot */
-    /* DATA */
+    uint64_t index, term; /* The last entry that the group's snapshot covers. */
+    /* The field of BACKUP_DATA. */
     slice_t data;
 };
 
+/* The running SHA-256 of the records written or read so far. */
 struct backup_digest {
     crypto_hash_sha256_state state;
 };
+/* Initializes the digest. Call it before the first record. */
 void backup_digest_begin(struct backup_digest *d);
 
-/* Appends a record and adds it to the digest, which END has in it. */
+/* Appends a record to `out` and adds it to the digest. A BACKUP_END record stores the digest of all records before
+ * it. */
 void backup_put(struct buf *out, const struct backup_record *r, struct backup_digest *d);
-/* The bytes of the whole record that begins with these BACKUP_HEAD_BYTES; 0: no record begins so. */
+/* Returns the total size of the record that starts with `head`, or 0 if the type is unknown or the length is too
+ * large. */
 size_t backup_record_size(const uint8_t head[BACKUP_HEAD_BYTES]);
-/* Reads one whole record; slices point into it. NULL, or what is wrong with it. */
+/* Decodes one complete record and adds it to the digest. The slices in *r point into `bytes`. Returns NULL on success,
+ * or a static message that describes the problem. */
 const char *backup_get(slice_t bytes, struct backup_record *r, struct backup_digest *d);
 
 #endif

@@ -1,4 +1,4 @@
-/* See cert_name_match.h. */
+/* Matches the names in a TLS certificate against a node's name and host (see cert_name_match.h). */
 #include "communication/cert_name_match.h"
 
 static uint8_t lower(uint8_t c)

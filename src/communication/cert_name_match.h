@@ -1,11 +1,14 @@
-/* Whom a certificate names, and whether that is a certain node. */
+/* Checks whether a TLS certificate identifies a given node. */
 #ifndef SYN_COMMUNICATION_CERT_NAME_MATCH_H
 #define SYN_COMMUNICATION_CERT_NAME_MATCH_H
 
 #include "utils/slice.h"
 
-/* names: host names and addresses, separated by spaces; *.example.com stands for each name with one more part (RFC 6125
- * section 6.4.3). node: its NODE_ID. host: as CLUSTER_NODES has it; empty when it is not this node's alone. */
+/* Returns true if one of a certificate's names equals `node` or matches `host`, ignoring case.
+ *
+ * `names` lists host names and addresses, separated by spaces. A wildcard such as *.example.com matches a host with
+ * exactly one more label (RFC 6125, section 6.4.3). `node` is the node's NODE_ID. `host` is its host in CLUSTER_NODES;
+ * pass an empty slice if other nodes share that host. */
 bool cert_names_match_node(slice_t names, slice_t node, slice_t host);
 
 #endif

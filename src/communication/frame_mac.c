@@ -1,6 +1,6 @@
-/* The code of a frame is Poly1305 under a key that is used once: ChaCha20's first block for the frame's number, as in
- * RFC 8439 without the encryption. That takes a fifth of the time of a keyed BLAKE2b, and a frame that comes twice,
- * late or in another place has a wrong code. */
+/* Computes a frame's MAC as in RFC 8439, without the encryption: Poly1305 under a one-time key, which is the first
+ * ChaCha20 block for the frame's number. This takes a fifth of the time of keyed BLAKE2b. A frame that is replayed,
+ * reordered or moved to another link fails verification. */
 #include "communication/frame_mac.h"
 
 #include "utils/buf.h"
@@ -29,6 +29,7 @@ void frame_mac_init(struct frame_mac *c, slice_t secret, uint32_t from, uint32_t
     c->on = true;
 }
 
+/* Advances the frame counter and derives the Poly1305 key for that frame. */
 static void one_time_key(struct frame_mac *c, uint8_t key[crypto_onetimeauth_KEYBYTES])
 {
     uint8_t nonce[crypto_stream_chacha20_ietf_NONCEBYTES] = {0};

@@ -1,5 +1,6 @@
-/* Codes that end the frames of an authenticated link: each frame is its sender's, whole, and the next one
- * (docs/internals/wire.md). Pure. */
+/* The message authentication code (MAC) that ends each frame on an authenticated link between nodes. It proves that the
+ * frame comes from the peer, is unmodified, and is the next in sequence (docs/internals/wire.md). This module does no
+ * I/O. */
 #ifndef SYN_COMMUNICATION_FRAME_MAC_H
 #define SYN_COMMUNICATION_FRAME_MAC_H
 
@@ -8,22 +9,25 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The sizes of a MAC and of a link's key. */
 enum { FRAME_MAC_BYTES = 16, FRAME_KEY_BYTES = 32 };
 
-/* One direction of a link. All zero: its frames are plain. */
+/* The MAC state for one direction of a link. If the struct is zeroed, frames in that direction carry no MAC. */
 struct frame_mac {
     bool on;
-    uint64_t frames; /* so far */
+    uint64_t frames; /* The number of frames processed so far. */
     uint8_t key[FRAME_KEY_BYTES];
 };
 
-/* The same key at both ends for what `from` sends, another for what it receives, and others on each link: no pair of
- * nonces comes twice. */
+/* Derives the key for frames that node `from` sends to node `to`, and enables the MAC. Both ends derive the same key
+ * from the shared secret. Each direction and each connection gets its own key, because a pair of nonces never
+ * repeats. */
 void frame_mac_init(struct frame_mac *c, slice_t secret, uint32_t from, uint32_t to, uint64_t nonce_from,
                     uint64_t nonce_to);
-/* The code of the next frame that is sent. */
+/* Computes the MAC of the next outgoing frame. Call it once per frame, in the order of sending. */
 void frame_mac_compute(struct frame_mac *c, slice_t body, uint8_t mac[FRAME_MAC_BYTES]);
-/* Of the next frame that came: cuts the code off the body, or says false, and the link must be closed. */
+/* Verifies the MAC at the end of the next incoming frame and removes it from *body. Returns false if the MAC is missing
+ * or wrong, in which case the caller must close the link. */
 bool frame_mac_verify(struct frame_mac *c, slice_t *body);
 
 #endif

@@ -1,4 +1,5 @@
-/* See json_merge.h. jansson keeps the order in which members were written. */
+/* Merges JSON objects with jansson (see json_merge.h). The code relies on jansson keeping an object's members in
+ * insertion order. */
 #include "communication/json_merge.h"
 
 #include "communication/json.h"
@@ -31,7 +32,8 @@ static bool has_list(const json_t *object)
     return false;
 }
 
-/* The first member of an object; NULL: it is none, or empty. */
+/* Returns the value of an object's first member and sets *key to its name. Returns NULL if `object` is empty or is not
+ * an object. */
 static json_t *first_of(json_t *object, const char **key)
 {
     void *it = json_object_iter(object);
@@ -39,6 +41,8 @@ static json_t *first_of(json_t *object, const char **key)
     return it != NULL ? json_object_iter_value(it) : NULL;
 }
 
+/* Returns true if two array items describe the same thing and should be merged: their first members are equal, and both
+ * contain an array. */
 static bool is_same(json_t *a, json_t *b)
 {
     const char *a_key, *b_key;
@@ -47,12 +51,14 @@ static bool is_same(json_t *a, json_t *b)
            has_list(a) && has_list(b);
 }
 
-/* Levels that objects in lists may be merged at: what parts really have, so that no part makes this recurse for long.
- */
+/* The deepest nesting at which objects in arrays are merged. Real parts need no more, and the limit bounds the
+ * recursion that a peer's part can cause. */
 enum { LEVELS = 4 };
 
 static void merge(json_t *into, json_t *part, int levels);
 
+/* Adds the items of `more` to `list`. An item is merged into one that describes the same thing, or dropped if it is a
+ * duplicate. */
 static void append(json_t *list, json_t *more, int levels)
 {
     size_t had = json_array_size(list);
@@ -75,6 +81,7 @@ static void append(json_t *list, json_t *more, int levels)
 static void merge(json_t *into, json_t *part, int levels)
 {
     const char *key, *first;
+    /* The first member of a nested object identifies it, so that member is not summed. */
     json_t *value, *identity = levels < LEVELS ? first_of(into, &first) : NULL;
     json_object_foreach(part, key, value)
     {
@@ -103,6 +110,7 @@ bool json_merge_add(struct json_merge *j, slice_t part)
     return p != NULL;
 }
 
+/* Returns the top-level array called `name`, creating it if necessary. */
 static json_t *list_of(struct json_merge *j, const char *name)
 {
     j->root = j->root != NULL ? j->root : json_object();
@@ -133,6 +141,8 @@ struct ranked {
     json_t *item;
 };
 
+/* Returns an item's sort key: its first member if that is an integer, otherwise 0 if its last member is a non-empty
+ * array and 1 if not. */
 static uint64_t rank_of(json_t *item)
 {
     const char *key;
@@ -153,7 +163,8 @@ static int by_rank(const void *a, const void *b)
     return x->rank != y->rank ? (x->rank > y->rank) - (x->rank < y->rank) : (x->at > y->at) - (x->at < y->at);
 }
 
-/* A new list: the first max of them in their order. */
+/* Returns a new array with the first `max` items in stable sorted order. Arrays inside the items are sorted too, down
+ * to `levels` levels. */
 static json_t *sorted_first(json_t *items, size_t max, int levels)
 {
     json_t *sorted = json_array();

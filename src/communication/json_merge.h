@@ -1,8 +1,8 @@
-/* Several JSON objects become one: each node tells its part of what a console shows, and whoever shows it puts the
- * parts together (nodes/base_node/observability/console_views.h). Pure.
+/* Merges several JSON objects into one. Each node reports its part of a console view, and the node that serves the view
+ * merges the parts (nodes/base_node/observability/console_views.h). This module does no I/O.
  *
- * Parts come from other nodes: one that is no object, or nests deeper than LIMIT_JSON_DEPTH, is refused and changes
- * nothing. */
+ * Parts come from other nodes and are not trusted. One that is not a JSON object, or nests deeper than
+ * LIMIT_JSON_DEPTH, is refused and changes nothing. */
 #ifndef SYN_COMMUNICATION_JSON_MERGE_H
 #define SYN_COMMUNICATION_JSON_MERGE_H
 
@@ -11,33 +11,40 @@
 
 struct json_t;
 
+/* A merge in progress. Start with a zeroed struct, and release it with json_merge_finish. */
 struct json_merge {
-    struct json_t *root; /* owned; NULL before the first part */
+    struct json_t *root; /* Owned. NULL before the first part. */
 };
 
-/* Numbers of the same name are added; lists are put behind each other, equal items once; objects in them that have
- * lists of their own and begin with the same name and value become one by the same rules. What else both have stays as
- * the first part said it. */
+/* Merges `part` into the result, and returns false if the part is refused.
+ *
+ * Integers with the same name are summed. Arrays are concatenated, without the items that an earlier part already had.
+ * Two objects in an array are merged by these same rules if their first members are equal and both contain an array.
+ * For any other member, the earlier part's value is kept. */
 bool json_merge_add(struct json_merge *j, slice_t part);
-/* The part as an item of a list, with these names in front. What it says under `name` itself does not count. */
+/* Appends `part` as one item to the array `list`, with `name` set to `value` as its first member. That overrides any
+ * member `name` in the part. Returns false if the part is refused. */
 bool json_merge_add_item(struct json_merge *j, const char *list, const char *name, const char *value, slice_t part);
-/* Sorts a list, and those in its objects: by the number that its objects begin with, else those first whose last member
- * is a list with something in it. Beyond max they are left out and added to "more". */
+/* Sorts the array `list` and the arrays inside its objects. Objects whose first member is an integer are ordered by it.
+ * Among other objects, those whose last member is a non-empty array come first. Items of `list` beyond `max` are
+ * dropped, and their count is added to the top-level member "more". */
 void json_merge_sort(struct json_merge *j, const char *list, size_t max);
-/* Has a list an object with this number? */
+/* Returns true if the array `list` contains an object whose member `name` equals `number`. */
 bool json_merge_has(const struct json_merge *j, const char *list, const char *name, uint64_t number);
-/* The greatest whole number of this name, at any depth; 0: there is none. */
+/* Returns the largest integer member called `name` at any depth, or 0 if there is none. */
 uint64_t json_merge_max(const struct json_merge *j, const char *name);
+/* Set a top-level member, replacing any previous value. */
 void json_merge_set_string(struct json_merge *j, const char *name, const char *value);
 void json_merge_set_bool(struct json_merge *j, const char *name, bool value);
-/* Appends the object and frees it. */
+/* Appends the merged object to `out` as compact JSON, and frees it. */
 void json_merge_finish(struct json_merge *j, struct buf *out);
 
-/* Calls fn for each object of a list in `text`, written anew, without these members (NULL at the end). False: no such
- * list. */
+/* Calls `fn` for each object in the top-level array `list` of `text`. The object is re-encoded without the members
+ * named in `without`, a NULL-terminated array, and is skipped if that leaves it empty. Returns false if there is no
+ * such array. */
 bool json_each(slice_t text, const char *list, const char *const *without, void (*fn)(void *arg, slice_t object),
                void *arg);
-/* A whole number of an object; 0: it has none. */
+/* Returns the top-level integer member `name` of `text`, or 0 if it is missing or negative. */
 uint64_t json_number_of(slice_t text, const char *name);
 
 #endif

@@ -1,5 +1,6 @@
-/* Key files: a line is the kind of key, the key in base64 and the node's name, so that a file that was copied under
- * another name, or a private key where a public one belongs, is noticed; see peer_keys.h. */
+/* Reads and writes key files (see peer_keys.h). Each line holds the kind of key, the key in base64, and the node's
+ * name. The kind and the name expose a file that was copied under the wrong name, or a private key in place of a public
+ * one. */
 #include "communication/peer_keys.h"
 
 #include <sodium.h>
@@ -53,7 +54,7 @@ static bool is_blank(uint8_t b)
     return b == ' ' || b == '\t' || b == '\r' || b == '\n';
 }
 
-/* Cuts the next word off *rest; empty at the end. */
+/* Removes the next whitespace-separated token from *rest and returns it. Returns an empty slice at the end. */
 static slice_t next_word(slice_t *rest)
 {
     size_t from = 0, to;

@@ -1,22 +1,24 @@
-/* The nodes' Ed25519 keys as text files: NAME.pub for every node, NAME.key for that node alone (docs/operating.md,
- * "Keys"). Pure. */
+/* The text format of the nodes' Ed25519 keys (docs/operating.md, "Keys"). Every node has each NAME.pub, and only node
+ * NAME has NAME.key. This module does no I/O. */
 #ifndef SYN_COMMUNICATION_PEER_KEYS_H
 #define SYN_COMMUNICATION_PEER_KEYS_H
 
 #include "utils/buf.h"
 
+/* The sizes of a public key or seed and of a secret key, and the most public keys that one node can have. */
 enum { PEER_KEY_BYTES = 32, PEER_SECRET_KEY_BYTES = 64, PEER_KEYS_PER_NODE = 2 };
 
-/* What counts as a node's signature. A second key is an earlier one that is still good: keys are changed while the
- * cluster runs. */
+/* The public keys that verify one node's signatures. A second key is the previous one, which stays valid during key
+ * rotation. */
 struct peer_public_keys {
-    uint8_t keys[PEER_KEYS_PER_NODE][PEER_KEY_BYTES]; /* newest first */
+    uint8_t keys[PEER_KEYS_PER_NODE][PEER_KEY_BYTES]; /* The newest comes first. */
     uint32_t n;
 };
 
+/* The most nodes whose public keys can be loaded. */
 enum { PEER_KEYS_MAX = 128 };
 
-/* This node's secret and everybody's public keys. */
+/* This node's secret key and the public keys of `n` nodes. */
 struct peer_keys {
     uint8_t secret[PEER_SECRET_KEY_BYTES];
     uint32_t n;
@@ -25,18 +27,19 @@ struct peer_keys {
         struct peer_public_keys key;
     } of[PEER_KEYS_MAX];
 };
-const struct peer_public_keys *peer_keys_of(const struct peer_keys *k, uint32_t node); /* NULL: none is known */
+/* Returns the public keys of `node`, which point into `k`, or NULL if none are known. */
+const struct peer_public_keys *peer_keys_of(const struct peer_keys *k, uint32_t node);
 
-/* The pair that belongs to 32 random bytes. */
+/* Derives an Ed25519 key pair from a seed of 32 random bytes. */
 void peer_key_pair(const uint8_t seed[PEER_KEY_BYTES], uint8_t public_key[PEER_KEY_BYTES],
                    uint8_t secret[PEER_SECRET_KEY_BYTES]);
 
-/* Append the text of a file. */
+/* Append the contents of the public or the private key file of node `name` to `out`. */
 void peer_keys_write_public(struct buf *out, const char *name, const struct peer_public_keys *p);
 void peer_keys_write_private(struct buf *out, const char *name, const uint8_t seed[PEER_KEY_BYTES]);
 
-/* Read the text of a file that should be of the node `name`. False: `error` gets what is wrong with it, to follow the
- * file's name. */
+/* Parse the public or the private key file of node `name`. On failure they return false and append the problem to
+ * `error`, worded to follow the file's name in a sentence. */
 bool peer_keys_read_public(slice_t text, const char *name, struct peer_public_keys *out, struct buf *error);
 bool peer_keys_read_private(slice_t text, const char *name, uint8_t seed[PEER_KEY_BYTES], struct buf *error);
 
