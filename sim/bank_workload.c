@@ -1,8 +1,9 @@
-/* Transactions in the simulator (--work transactions): clients move money between accounts of one group, in several
- * ways, and look at all accounts at once.
+/* The simulator's transaction workload (--work transactions). Clients transfer money between accounts in one group,
+ * using MULTI, WATCH or a script, and audit all accounts in one transaction. Accounts start at zero and may go
+ * negative.
  *
- * What must hold of every look: T-sum, nothing is made or lost; T-count, each transfer that was acknowledged before is
- * there, none is there twice, and none that nobody has asked for. Accounts begin with nothing and may go below it. */
+ * Every audit checks two properties. T-sum: the balances add up to zero. T-count: the number of applied transfers is at
+ * least the number acknowledged before the audit started, and at most the number requested. */
 #include "check_visibility.h"
 #include "sim_cache.h"
 
@@ -12,6 +13,8 @@
 #include <stdio.h>
 
 enum { ACCOUNTS = 5, THINK_US_MEAN = 40000, GIVE_UP_US = 9000000, LEAD_MULTI = 1 /* OK */ };
+/* The kinds of operation, stored in sim_op.mode. An optimistic transfer takes three in sequence: FORM_WATCH, FORM_READ
+ * and FORM_SWAP. FORM_NOISE writes an unrelated key. */
 enum form { FORM_MOVE = 1, FORM_WATCH, FORM_READ, FORM_SWAP, FORM_AUDIT, FORM_NOISE, FORM_SCRIPT };
 
 struct transfer {
@@ -49,7 +52,8 @@ static const char *account(uint32_t i)
     return NAMES[i];
 }
 
-/* accounts: from and to; owner: how much, and one more; session: what FORM_SWAP puts instead. */
+/* Decodes the transfer in an operation: `accounts` encodes the source and the destination, and `owner` holds the
+ * amount. For FORM_SWAP, `token` and `newest` hold the two new balances. */
 static struct transfer transfer_of(const struct sim_op *o)
 {
     return (struct transfer){o->accounts / ACCOUNTS, o->accounts % ACCOUNTS, (int64_t)o->owner};
@@ -129,7 +133,7 @@ void bank_ask_write(const struct sim_op *o, struct buf *out)
     }
 }
 
-/* Replies before the one that matters: OK of MULTI, QUEUED of each command. */
+/* Returns the number of replies that precede the operation's result: MULTI's OK, and one QUEUED for each command. */
 uint32_t bank_leading_replies(const struct sim_op *o)
 {
     if (is_visibility_op(o)) {
@@ -154,7 +158,8 @@ static void send_request(struct sim *s, struct sim_client *c, uint8_t form, uint
         o->newest = c->use_until_us + much;
     }
     s->bank.asked += moves(o);
-    o->enqueue_index = s->bank.done; /* that were acknowledged when it was asked */
+    /* An audit must see at least the transfers acknowledged so far. */
+    o->enqueue_index = s->bank.done;
     TRACE(s, "client %u op %llu asks n%u: form %d, accounts %u", c->index, (unsigned long long)op, c->node + 1,
           (int)form, accounts);
     c->op = op;
@@ -184,8 +189,8 @@ void bank_next(struct sim *s, struct sim_client *c)
         idle(s, c);
         return;
     }
-    if (!s->healed && !s->has_node_types &&
-        prng_chance(&c->prng, 600000)) { /* typed nodes keep keys and locks in different groups */
+    /* With node types, keys and locks are in different groups, so the visibility operations cannot run. */
+    if (!s->healed && !s->has_node_types && prng_chance(&c->prng, 600000)) {
         uint64_t mark = 0;
         uint8_t form = visibility_choose(s, c, &mark);
         send_request(s, c, form, 0, mark);
@@ -198,7 +203,7 @@ void bank_next(struct sim *s, struct sim_client *c)
     send_request(s, c, form, from * ACCOUNTS + to, prng_range(&c->prng, 1, 20));
 }
 
-/* 0 of an account that nobody has written yet. */
+/* Reads a balance or a counter from a reply. A key that has never been written counts as 0. */
 static bool next_number(struct reader *r, int64_t *out)
 {
     struct resp_value v;
@@ -246,6 +251,7 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
     } else if (o->mode == FORM_AUDIT) {
         check_balances(s, o, r);
     } else if (o->mode == FORM_READ && next_number(&r, &left) && next_number(&r, &has)) {
+        /* The client's `value` and `use_until_us` fields hold the two balances until FORM_SWAP uses them. */
         c->value = (uint64_t)left;
         c->use_until_us = (uint64_t)has;
     }
@@ -277,10 +283,11 @@ void bank_client_answered(struct sim *s, struct sim_client *c, uint64_t op)
         send_request(s, c, o.mode == FORM_WATCH ? FORM_READ : FORM_SWAP, o.accounts, o.owner);
         return;
     }
-    bool none = o.status == OP_REFUSED; /* the cluster has an older version for good: there are no transactions */
+    /* A cluster that stays on an older cluster version refuses all transactions. */
+    bool none = o.status == OP_REFUSED;
     c->brought = s->healed && (o.status == OP_OK || none) && o.mode == FORM_AUDIT && o.call_us >= s->healed_us;
     if (o.status != OP_OK) {
-        client_close(s, c); /* what it watches is forgotten with it */
+        client_close(s, c); /* Closing the connection clears its WATCH. */
     }
     idle(s, c);
 }

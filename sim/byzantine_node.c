@@ -1,10 +1,10 @@
-/* A node that lies, for protocols whose replicas may: beside what its clients ask for it proposes operations that are
- * not its own to make, and what it says to the others is now and then lost, an old message, or another one than it says
- * to the rest.
+/* Simulates a Byzantine node under PBFT. In addition to its clients' requests, it proposes operations that it has no
+ * right to make. It also occasionally drops an outgoing message, replaces it with an old one, or corrupts it for one
+ * recipient.
  *
- * What others asked for comes again under its name: as it was, with another kind, with changed bytes. No service may
- * take any of it (service.authorize), and the checkers of locks, queues and keys see to it that nothing came of it. It
- * signs with its own key, so the protocol itself has nothing to refuse. */
+ * The forged operations are copies of committed ones: unchanged, with another operation kind, or with one bit flipped.
+ * They are signed with the node's own key, so PBFT accepts them. The services must reject them (`authorize` in
+ * nodes/service.h), and the lock, queue and cache checkers verify that they had no effect. */
 #include "sim_internal.h"
 
 #include "consensus/protocol.h"
@@ -13,7 +13,7 @@ enum { HISTORY = 64, PAYLOAD_MAX = 2048, PER_MILLION = 300000, MESSAGES_PER_MILL
 
 static struct protocol forger;
 static struct prng rng;
-static struct buf seen_ops[HISTORY]; /* service byte and operation */
+static struct buf seen_ops[HISTORY]; /* Each holds a service byte and an operation. */
 static uint32_t n_seen_ops;
 static struct {
     uint32_t type;
@@ -24,7 +24,8 @@ static uint64_t forged;
 
 static bool record_committed(struct replica *r, struct entry *out)
 {
-    enum { REQUESTER_BYTES = 13 + 8 }; /* nodes/base_node/groups.h */
+    /* The header of an ENTRY_REQUEST: the requester, then the log time (nodes/base_node/groups.h). */
+    enum { REQUESTER_BYTES = 13 + 8 };
     bool there = PBFT.take_committed(r, out);
     if (there && out->type == ENTRY_REQUEST && out->payload.len > REQUESTER_BYTES + 1 &&
         out->payload.len <= PAYLOAD_MAX) {
@@ -40,7 +41,7 @@ static void forge(struct replica *r, uint64_t now_ms)
     const struct buf *from = &seen_ops[prng_below(&rng, n_seen_ops < HISTORY ? n_seen_ops : HISTORY)];
     struct buf b = {0};
     uint64_t number;
-    buf_put_u64(&b, 0); /* where log time stands elsewhere */
+    buf_put_u64(&b, 0); /* The log time prefix, which PBFT discards. */
     buf_append_slice(&b, buf_slice(from));
     uint8_t *op = b.ptr + 8;
     switch (prng_below(&rng, 3)) {
@@ -76,7 +77,8 @@ static void remember(const struct consensus_msg *m)
     }
 }
 
-/* A byte may be one of a digest: this replica then says one thing to one and another to the rest. */
+/* Takes the next outgoing message, and sometimes replaces it with an old one or flips one of its bits. If the bit is in
+ * a digest, the replica equivocates: one peer receives a different digest than the others. */
 static bool take_corrupted_msg(struct replica *r, struct consensus_msg *out)
 {
     bool there = PBFT.take_msg(r, out);
@@ -91,8 +93,8 @@ static bool take_corrupted_msg(struct replica *r, struct consensus_msg *out)
             forged_msg.bytes.ptr[prng_below(&rng, forged_msg.bytes.len)] ^= (uint8_t)(1u << prng_below(&rng, 8));
         }
         out->data = buf_slice(&forged_msg.bytes);
-        there = PBFT.msg_invalid(out) == NULL ||
-                take_corrupted_msg(r, out); /* what no link would take is not said at all */
+        /* A message that the corruption makes malformed is dropped, because the receiving link would refuse it. */
+        there = PBFT.msg_invalid(out) == NULL || take_corrupted_msg(r, out);
     } else if (there) {
         remember(out);
     }

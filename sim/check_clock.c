@@ -1,7 +1,9 @@
-/* What a change of Raft leader may do to a group's clocks (docs/internals/time.md), measured against simulated time.
+/* Checks a group's clocks against simulated time whenever its Raft leader changes (docs/internals/time.md). Failure
+ * messages name one of these properties:
  *
- * C1: with a deadline pending, the new leader's log time is at most one second behind what the old leader had reached.
- * C2: log time does not run faster than real time. C3: nor does key time, while at most one wall clock is wrong.
+ * C1: with a deadline pending, the new leader's log time is at most one second behind the old leader's.
+ * C2: log time does not run faster than real time.
+ * C3: key time does not run faster than real time, as long as at most one wall clock is wrong.
  * C4: while all wall clocks are right, key time counts the time without a leader, to within one second. */
 #include "sim_internal.h"
 
@@ -22,7 +24,8 @@ static void compare(struct sim *s, uint32_t group, const struct clock_sample *ol
 {
     int64_t real = (int64_t)(s->now_us - old->at_us) / 1000, margin = real * TTL_MARGIN_PERCENT / 100;
     int64_t log = (int64_t)(now->log_ms - old->log_ms), key = (int64_t)(now->key_ms - old->key_ms);
-    /* A new leader also makes up for what the old one's clock had drifted, for example while it was suspended. */
+    /* A new leader also corrects the drift that the old leader's clock accumulated, for example while it was
+     * suspended. */
     int64_t drift = (int64_t)(s->now_us - old->in_step_us) / 1000 * TTL_MARGIN_PERCENT / 100 + DRIFT_MS_MAX;
     bool measured = s->wrong_clocks == 0 && old->precise && now->precise;
     const char *broken = NULL;
@@ -58,7 +61,8 @@ void clock_check_turn(struct sim *s, const struct sim_node *n)
             old->at_us = 0;
         }
         old->term = now.term;
-        /* A leader whose tick is stuck on a disk or in the network is as good as gone. */
+        /* Sample only clock values that the leader has recorded. A leader whose tick entry is stuck on a disk or in the
+         * network counts as failed. */
         if (now.recorded) {
             *old = (struct clock_sample){now.term,
                                          s->now_us,

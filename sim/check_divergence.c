@@ -1,6 +1,6 @@
-/* Checks the comparison of replicas (docs/internals/raft.md, "Comparing replicas"). In an ordinary run no node may ever
- * declare that it has diverged. With --diverge, one replica gets another state while clients work, and exactly that
- * node must stop, stay stopped after a restart, and serve again once its disk is replaced. */
+/* Checks divergence detection (docs/internals/raft.md, "Comparing replicas"). In an ordinary run, no node may report
+ * that it has diverged. With --diverge, one replica's state is altered while clients work. Exactly that node must stop
+ * serving, stay stopped after a restart, and serve again once its disk is replaced. */
 #include "sim_internal.h"
 
 #include "nodes/lock_manager/lock_introspect.h"
@@ -9,7 +9,8 @@
 enum {
     PLANT_AT_US = 8000000,
     CAUGHT_WITHIN_US = 4000000,
-    RESTART_AFTER_US = 1000000, /* its disk has the verdict by then */
+    /* The delay before the restart, which gives the node time to persist that it has diverged. */
+    RESTART_AFTER_US = 1000000,
 };
 
 void divergence_shape(struct sim *s)
@@ -17,7 +18,8 @@ void divergence_shape(struct sim *s)
     if (s->o.diverge == DIVERGE_NOBODY) {
         return;
     }
-    /* A fault could copy the planted state to a majority, and then no comparison finds the right node. */
+    /* Faults are disabled because they could copy the altered state to a majority, and the comparison would then blame
+     * the wrong node. */
     s->o.faults_off = UINT64_MAX;
     s->o.acts_given = true;
     s->o.acts = 0;
@@ -29,7 +31,8 @@ bool divergence_is_planted(const struct sim *s, const struct sim_node *n)
     return s->planted.node == n->index + 1 && !s->planted.repaired;
 }
 
-/* The replica loses the history that its digest covers, as if one entry had given another result there. */
+/* Alters the node's replica of group 0, if it has the role that --diverge asks for. Resetting the lock digest has the
+ * same effect as an entry that produced a different result on this replica. */
 static void plant_divergence(struct sim *s, struct sim_node *n)
 {
     const struct consensus *c = node_consensus(n->node, 0);

@@ -1,9 +1,9 @@
-/* What a session promises (docs/internals/locks.md, "Sessions over groups"), by what clients were told and by the table
- * of group 0 after each of its entries.
+/* Checks the guarantees of lock sessions (docs/internals/locks.md, "Sessions over groups"), using the replies to
+ * clients and group 0's session table after each entry. Failure messages name one of these properties:
  *
- * L1 no session ends by time that was made or renewed in time, by the clock of its client. L2 who leads anew gives each
- * its full TTL: none ends by an entry of a leader that has led for less. L3 no group keeps a holder of a session that
- * has ended. */
+ * L1: a session does not expire while its client, by its own clock, has created or renewed it within the TTL.
+ * L2: a new leader gives each session a full TTL, so none expires under a leader that has led for less than that.
+ * L3: no group keeps a lock holder whose session has ended. */
 #include "sim_internal.h"
 
 #include "communication/resp.h"
@@ -14,7 +14,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* LOCK.LIST and its kin name sessions like this, wherever they stand. */
+/* Scans the reply of a lock query for the next "session" field and the "ttl_ms" field after it, at any nesting depth.
+ * Returns false if there is no further session. */
 static bool next_session(struct reader *r, uint64_t *id, uint64_t *ttl_ms)
 {
     struct resp_value v;
@@ -51,6 +52,8 @@ static struct sim_session *session_of(struct sim *s, uint64_t id)
     return x;
 }
 
+/* Records that a session has left the table and, unless its client ended it, checks that it did not expire early.
+ * `leader_us` is when the leader that wrote the entry took office. */
 static void ended(struct sim *s, struct sim_session *x, uint64_t leader_us)
 {
     uint64_t least_us = x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);
@@ -111,7 +114,8 @@ void session_check_entry(struct sim *s, const struct sim_node *n, const struct l
     }
 }
 
-/* A client was told that its session lives: so long from when it asked. */
+/* Checks a reply that created or renewed a session. Such a reply guarantees the session for one TTL from the time of
+ * the request, less a margin for clock drift. */
 void session_check_reply(struct sim *s, const struct sim_op *o)
 {
     bool lives = o->status == OP_OK && (o->kind == OP_SESSION_CREATE || o->kind == OP_SESSION_KEEPALIVE);
@@ -130,7 +134,7 @@ void session_check_reply(struct sim *s, const struct sim_op *o)
     x->safe_until_us = safe > x->safe_until_us ? safe : x->safe_until_us;
 }
 
-/* L3, once all replicas agree. */
+/* Returns true if no lock is held by a session that has ended (L3 above). Call it once all replicas agree. */
 bool sessions_settled(struct sim *s, char *why, size_t size)
 {
     for (uint32_t i = 0; i < SIM_RESOURCES; i++) {

@@ -1,11 +1,11 @@
-/* See check_visibility.h.
+/* Checks that writes to keys and locks become visible atomically and in order (see check_visibility.h).
  *
- * A mark is a number. Its writer sets that bit in two keys and takes a shared lock with the number as its owner.
- * Readers use plain GETs, which cached lines answer, and LOCK.INFO.
+ * Each write has a unique number, its "mark". The writer sets that bit in two keys and acquires a shared lock with the
+ * mark as its owner. Readers use LOCK.INFO and plain GETs, which a node may serve from its cache.
  *
- * T-seen: once any client has seen a mark of a transaction or script, every later GET on any node has its bit.
+ * T-seen: once any client has seen the mark of a transaction or script, every later GET on any node has its bit.
  * T-order: once a client has seen the lock of a pipeline, every later GET has the bits that the pipeline set before it.
- * A LOCK.INFO that follows a LOCK.ACQUIRE in a pipeline sees that lock. */
+ * Also, a LOCK.INFO that follows a LOCK.ACQUIRE in a pipeline sees that lock. */
 #include "check_visibility.h"
 
 #include "sim_cache.h"
@@ -31,7 +31,7 @@ uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
                                     VISIBILITY_GET_B, VISIBILITY_GET_B,  VISIBILITY_INFO,     VISIBILITY_INFO};
     uint8_t form = FORMS[prng_below(&c->prng, sizeof FORMS)];
     if (form == VISIBILITY_PIPELINE && s->cache->back) {
-        form = VISIBILITY_EXEC; /* write-back may lose a plain write */
+        form = VISIBILITY_EXEC; /* Write-back caching may lose a plain write. */
     }
     if (form >= VISIBILITY_GET_A) {
         return form;
@@ -80,7 +80,7 @@ uint32_t visibility_leading_replies(const struct sim_op *o)
 {
     switch (o->mode) {
     case VISIBILITY_EXEC:
-        return 4; /* OK, and QUEUED three times */
+        return 4; /* MULTI's OK, and three times QUEUED. */
     case VISIBILITY_PIPELINE:
         return WRITES_OF_PIPELINE;
     case VISIBILITY_OWN_LOCK:
@@ -90,8 +90,9 @@ uint32_t visibility_leading_replies(const struct sim_op *o)
     }
 }
 
-/* A pipeline promises nothing for a write that failed, and its writer may learn the outcome after the reader does. An
- * older release promises neither property. */
+/* Fails the run if a mark was missed after it had been seen. A pipeline counts only once both its writes are
+ * acknowledged, which may happen after a reader sees the mark. Runs with upgrades are exempt, because older releases
+ * guarantee neither property. */
 static void judge(struct sim *s, uint64_t mark)
 {
     const struct sim_marker *m = &s->bank.marks[mark];
@@ -106,7 +107,8 @@ static bool has_bit(slice_t value, uint64_t mark)
     return mark / 8 < value.len && (value.ptr[mark / 8] & 0x80 >> mark % 8) != 0;
 }
 
-/* Clients rarely read in the short time in which a line could be stale, so the lines are inspected directly. */
+/* Returns true if some node could serve `key` from its cache without the mark. Clients rarely read in the short time in
+ * which a cached copy could be stale, so the caches are inspected directly. */
 static bool some_line_misses(const struct sim *s, slice_t key, uint64_t mark)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {

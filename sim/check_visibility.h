@@ -1,10 +1,12 @@
-/* The part of `--work transactions` that checks what clients can observe across keys and locks (check_visibility.c). */
+/* The part of `--work transactions` that checks the order in which clients observe writes to keys and locks. Each write
+ * is identified by a number, its "mark". check_visibility.c describes the properties. */
 #ifndef SYN_SIM_CHECK_VISIBILITY_H
 #define SYN_SIM_CHECK_VISIBILITY_H
 
 #include "sim_internal.h"
 
-/* The values of sim_op.mode. They follow those of bank_workload.c, and the forms that only read come last. */
+/* The kinds of visibility operation, stored in sim_op.mode. Their values are above those of bank_workload.c, and the
+ * read-only kinds come last. */
 enum visibility_op {
     VISIBILITY_EXEC = 32,
     VISIBILITY_SCRIPT,
@@ -15,20 +17,21 @@ enum visibility_op {
     VISIBILITY_INFO
 };
 
+/* Returns true if an operation of the transaction workload is a visibility operation, not a bank operation. */
 static inline bool is_visibility_op(const struct sim_op *o)
 {
     return o->mode >= VISIBILITY_EXEC;
 }
 
-/* Draws a client's next form. If that writes, *mark is set to a new mark. */
+/* Randomly chooses the client's next enum visibility_op. If it is a write, sets *mark to a new mark. */
 uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark);
-/* Appends the commands of an operation. */
+/* Appends the commands of an operation to `out`. */
 void visibility_write(const struct sim_op *o, struct buf *out);
-/* Returns how many replies come before the operation's last one. Each of them is passed to visibility_on_leading_reply.
- */
+/* Returns the number of replies that precede the operation's last one. */
 uint32_t visibility_leading_replies(const struct sim_op *o);
+/* Records one of the replies that precede the operation's last one. */
 void visibility_on_leading_reply(struct sim *s, struct sim_op *o, slice_t reply);
-/* Checks the last reply of an operation, which is not an error. */
+/* Checks the last reply of an operation. The caller has verified that it is not an error. */
 void visibility_on_ok(struct sim *s, const struct sim_op *o, slice_t reply);
 
 #endif

@@ -1,5 +1,6 @@
-/* What state the simulated cluster is in, as nobody within it can see: who leads, which replicas remember all that they
- * must, and whether everything came to rest (R16). */
+/* Inspects the simulated cluster from outside, with knowledge that no node has: which node leads each group, whether
+ * any replica has lost state that others rely on, and whether the cluster has converged (docs/internals/raft.md,
+ * R16). */
 #include "sim_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -41,8 +42,8 @@ static bool is_outside_view(const struct sim_node *n, uint32_t g)
     return consensus_is_bft(n->opt.protocol) && !st.lost && (st.leader == 0 || st.overdue);
 }
 
-/* Who was removed from the group, by a cluster that knows how a replica ends, keeps none; unless it is no member any
- * more, and nobody speaks to it. */
+/* Returns a node that still hosts a replica of group `g` although `cfg` excludes it, or NULL. Nodes at cluster version
+ * 1 are exempt because they cannot delete a replica, and former members because no node contacts them. */
 static const struct sim_node *find_stale_replica(const struct sim *s, uint32_t g, const struct consensus_config *cfg)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
@@ -60,8 +61,8 @@ static const struct sim_node *find_stale_replica(const struct sim *s, uint32_t g
     return NULL;
 }
 
-/* R16: one leader per group, and every healthy replica of its configuration has applied all of its log, with one
- * digest. */
+/* Returns true if every group has a leader, and each live replica in its configuration has applied the leader's whole
+ * log and has the same digest (raft.md, R16). Otherwise writes the reason to `why`. */
 bool agreement_settled(struct sim *s, char *why, size_t size)
 {
     for (uint32_t g = 0; g < s->n_groups; g++) {
@@ -139,7 +140,8 @@ static bool has_member(const struct consensus *c, node_id_t id)
     return i < cfg->count;
 }
 
-/* Others count on a replica there that it does not know of yet, since it lost its disk. */
+/* Returns true if another node's configuration includes a replica of `group` on `n` that `n` does not have, as happens
+ * after `n` loses its disk. */
 static bool is_awaited(const struct sim *s, const struct sim_node *n, uint32_t group)
 {
     for (uint32_t i = 0; i < s->n_nodes && node_consensus(n->node, group) == NULL; i++) {
@@ -155,8 +157,9 @@ bool sim_node_is_whole(const struct sim *s, const struct sim_node *n)
 {
     bool whole = node_is_whole(n->node);
     for (uint32_t g = 0; g < s->n_groups; g++) {
-        whole = whole && n->durable[g].vote != AMNESIAC_VOTE &&
-                !is_awaited(s, n, g); /* it may know more than its disk does */
+        /* The disk is checked too, because the running process may have rejoined a group without having persisted that
+         * yet. */
+        whole = whole && n->durable[g].vote != AMNESIAC_VOTE && !is_awaited(s, n, g);
     }
     return whole;
 }

@@ -1,4 +1,5 @@
-/* Signatures for protocols whose replicas may lie: fast, and only this file knows the nodes' secrets. */
+/* Provides fast, insecure hashes and signatures for PBFT in the simulator. A simulated node cannot forge another's
+ * signature, because only this file derives the secrets. */
 #include "sim_internal.h"
 
 #include "consensus/pbft/pbft_crypto.h"

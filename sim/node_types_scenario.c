@@ -1,6 +1,8 @@
-/* Clusters whose nodes have a NODE_TYPE each, which a rolling restart may change, and which newcomers bring along.
+/* Simulates clusters in which each node, including one added later, has its own NODE_TYPE, which a rolling restart may
+ * change.
  *
- * Some groups are on one node alone then, so nobody loses a disk or leaves, and all are there in the end. */
+ * Some groups then have only one replica, so in these runs no node loses its disk or is removed, and all nodes are
+ * running at the end. */
 #include "sim_internal.h"
 
 #include "nodes/base_node/membership/service_layout.h"
@@ -9,7 +11,8 @@
 
 enum { NODE_TYPES_SEED_PERIOD = 16 };
 
-/* Types have dice of their own: the other seeds run as if there were none. */
+/* Chooses each node's services at random. It uses its own generator, so that it does not disturb the other random
+ * choices. */
 static void draw(struct sim *s)
 {
     struct prng g;
@@ -19,7 +22,7 @@ static void draw(struct sim *s)
         s->serves[i] = (uint32_t)prng_range(&g, 1, all);
         some |= i < s->n_nodes ? s->serves[i] : 0;
     }
-    s->serves[prng_below(&g, s->n_nodes)] |= all & ~some; /* clients ask for everything */
+    s->serves[prng_below(&g, s->n_nodes)] |= all & ~some; /* Clients use every service. */
 }
 
 void node_types_shape(struct sim *s)
@@ -54,7 +57,8 @@ void node_types_redraw(const struct sim *s, struct sim_node *n, struct prng *g)
     }
 }
 
-/* Who knows what each node serves: what a node wishes to be is granted or not. NULL: nobody now. */
+/* Returns the leader of group 0, or NULL if there is none or the run has no node types. That node knows the services
+ * actually assigned to each member, which may differ from those that the member requested. */
 static const struct node *metadata_leader(const struct sim *s)
 {
     struct consensus_status st;
@@ -85,7 +89,7 @@ uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t facto
     return able < factor ? able : factor;
 }
 
-/* What all members but this one serve. */
+/* Returns the bit mask of the services provided by all members other than `node`. */
 static uint32_t served_without(const struct sim *s, const struct node *leader, const struct service_layout *served,
                                uint32_t node)
 {

@@ -1,11 +1,12 @@
-/* Operators' acts: what a cluster lives through between its first start and its last (docs/internals/simulator.md,
- * "Operators").
+/* Simulates an operator who adds, removes, restarts and reconfigures nodes while the cluster runs
+ * (docs/internals/simulator.md, "Operators").
  *
- * An act is a plan of steps; one is over before the next begins, as the manual asks for (docs/operating.md). Commands
- * go to any member by a client of its own, and are asked again until they are acknowledged. What seeds draw comes from
- * a generator of its own: a seed without acts is the run it always was.
+ * Each such task, called an act, is a plan of steps. A dedicated client sends the commands to a random member and
+ * retries them until they are acknowledged. Acts use their own random generator, so they do not affect a run that has
+ * none.
  *
- * Invariants: O1 one act at a time. O2 while an act is under way, or its effects are, no other node loses its disk. */
+ * One act finishes before the next begins, as docs/operating.md requires. While an act or its effects are in progress,
+ * no other node loses its disk. */
 #include "operators.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -71,10 +72,11 @@ void operators_open(struct sim *s)
                                         .request_timeout_ms = 2000,
                                         .max_retries = 3};
     if (w->any) {
-        s->on[FAULT_OP_REMOVE] = false; /* who comes and goes is decided here */
+        s->on[FAULT_OP_REMOVE] = false; /* The acts control membership instead. */
     }
     if (w->on[SIM_ACT_GROW] && s->o.groups == 0 && prng_chance(&w->prng, 500000)) {
-        s->n_groups = SIM_GROUPS_MAX; /* so that one of them is placed on new nodes alone */
+        /* With many groups, at least one is likely to end up entirely on the new nodes. */
+        s->n_groups = SIM_GROUPS_MAX;
     }
 }
 
@@ -116,7 +118,8 @@ static uint32_t replicas_wanted(const struct sim *s, uint32_t group)
     return factor < members ? factor : members;
 }
 
-/* A program of version 1 does not say what it was started with, and another number of replicas needs all of them. */
+/* Returns true if no running node is limited to cluster version 1. Such a node does not report its settings, and
+ * changing the replication factor needs the settings of every member. */
 static bool all_report_settings(const struct sim *s)
 {
     bool all = true;
@@ -188,7 +191,8 @@ bool operators_busy(const struct sim *s)
     return s->operators->any && !operators_settled((struct sim *)s, why, sizeof why);
 }
 
-/* The list of members that a node is started with: what the operator knows on that day. */
+/* Sets the member list that node `self` starts with: the members that the operator currently knows, and the node
+ * itself. */
 static void list_members(const struct sim *s, const struct sim_node *self, struct node_options *o)
 {
     o->n_members = 0;
@@ -208,9 +212,8 @@ void operators_options(struct sim *s, struct sim_node *n)
     const struct operator_settings *x = &n->settings;
     struct node_options *o = &n->opt;
     uint32_t listed = o->n_members;
-    bool alone =
-        listed == 1 && sim_storage_is_empty(
-                           n->disk); /* with an empty disk it would begin a cluster of its own, as operating.md warns */
+    /* A node with an empty disk that lists only itself would bootstrap a new cluster, as operating.md warns. */
+    bool alone = listed == 1 && sim_storage_is_empty(n->disk);
     if (n->life == 0 || alone || !s->operators->on[SIM_ACT_OLD_LISTS]) {
         list_members(s, n, o);
     } else if (listed != operators_members(s)) {
@@ -229,7 +232,8 @@ static void plan_add(struct operators *w, enum step_kind kind, uint32_t node, ui
     w->plan[w->count++] = (struct step){.kind = (uint8_t)kind, .node = node, .arg = arg};
 }
 
-/* Machines that are switched off yet: their names are given, their disks are empty. */
+/* Creates `count` nodes that are switched off, have empty disks and are not members yet. Returns the index of the
+ * first. */
 static uint32_t new_nodes(struct sim *s, uint32_t count)
 {
     uint32_t first = s->n_nodes;
@@ -243,7 +247,8 @@ static uint32_t new_nodes(struct sim *s, uint32_t count)
     return first;
 }
 
-/* 1 to 3, 3 to 5, 3 to 6, all at once or one shortly after the other; `alone`: each waits for the one before it. */
+/* Plans to add two or three nodes (for example 1 to 3, 3 to 5 or 3 to 6), which start together or in quick succession.
+ * With `alone`, plans to add a single node. Returns false if the cluster's size does not allow it. */
 static bool plan_grow(struct sim *s, struct operators *w, bool alone)
 {
     uint32_t members = operators_members(s), room = SIM_NODES_MAX - s->n_nodes;
@@ -289,7 +294,7 @@ static bool plan_shrink(struct sim *s, struct operators *w, bool halve)
     return true;
 }
 
-/* A machine is lost with its disk: its name goes, a new one comes. */
+/* Plans to replace a machine that is lost with its disk: its name is removed, and a node with a new name is added. */
 static bool plan_replace(struct sim *s, struct operators *w)
 {
     uint32_t i = some_member(s, &w->prng);
@@ -298,8 +303,9 @@ static bool plan_replace(struct sim *s, struct operators *w)
     }
     s->wiped_node = i + 1;
     uint32_t to = new_nodes(s, 1);
-    bool first = operators_members(s) <= w->now.factor ||
-                 prng_chance(&w->prng, 500000); /* a start with fewer members than replicas would lower them */
+    /* Add before removing where necessary: starting a node with fewer members than replicas would lower the replication
+     * factor. */
+    bool first = operators_members(s) <= w->now.factor || prng_chance(&w->prng, 500000);
     plan_add(w, STEP_RETIRE, i, 0);
     plan_add(w, first ? STEP_ADD : STEP_REMOVE, first ? to : i, 0);
     plan_add(w, first ? STEP_REMOVE : STEP_ADD, first ? i : to, 0);
@@ -347,7 +353,7 @@ static bool plan_old_copy(struct sim *s, struct operators *w)
     return true;
 }
 
-/* Names that come and go without a machine, so many that a life has had them all. */
+/* Plans to add and remove many node names that have no machine, as a cluster would accumulate over a long lifetime. */
 static bool plan_names(struct operators *w)
 {
     for (uint32_t i = 0; i < NAMES_AT_ONCE; i++) {
@@ -396,13 +402,13 @@ static bool plan_act(struct sim *s, enum sim_act a)
         plan_add(w, STEP_SHRINK, some_member(s, &w->prng), 0);
         return true;
     case SIM_ACT_OLD_LISTS:
-        return false; /* it happens at starts */
+        return false; /* This act has no plan; see operators_options. */
     default:
         SYN_UNREACHABLE();
     }
 }
 
-/* The next act, if there is one that this cluster can have now. */
+/* Plans a random enabled act that is possible in the cluster's current state, if the previous act has settled. */
 static void begin_act(struct sim *s)
 {
     struct operators *w = s->operators;
@@ -462,7 +468,8 @@ static void next_step(struct sim *s, struct sim_client *c, uint64_t after_us)
     client_wake(s, c, after_us);
 }
 
-/* A name that is gone is refused: nobody knows it any more, as several of them say. */
+/* CLUSTER.REMOVE is refused if an earlier attempt has already removed the name, so several refusals count as
+ * success. */
 void operators_answered(struct sim *s, struct sim_client *c, const struct sim_op *o)
 {
     struct operators *w = s->operators;
@@ -496,7 +503,8 @@ static void start(struct sim *s, struct sim_node *n)
     sim_at(s, s->now_us, SIM_START, n->index, 0, 0, NULL);
 }
 
-/* True when it has been stopped and is up again. */
+/* Shuts the node down on the first call, with new settings for its next start. Returns true once it is running
+ * again. */
 static bool restarted(struct sim *s, struct sim_node *n, const struct step *x)
 {
     struct operators *w = s->operators;
@@ -515,7 +523,8 @@ static bool restarted(struct sim *s, struct sim_node *n, const struct step *x)
     return n->up && n->life != w->boot_id;
 }
 
-/* Whoever asks again within two minutes is answered as before; a request must not be asked again over a night. */
+/* Returns true if a client is waiting for a reply or, with `retried`, for the reply to a retried request. Retries are
+ * deduplicated for only two minutes, so none may span a long sleep. */
 static bool clients_wait(const struct sim *s, bool retried)
 {
     for (uint32_t i = 0; i < s->n_clients; i++) {

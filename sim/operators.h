@@ -1,65 +1,84 @@
-/* What operators do to a cluster in its life (docs/internals/simulator.md, "Operators"): plans of small steps, carried
- * out one after the other by a client of their own. */
+/* Simulates an operator's work on a running cluster (docs/internals/simulator.md, "Operators"). Each task, called an
+ * act, is a plan of small steps, which a dedicated client carries out in order. */
 #ifndef SYN_SIM_OPERATORS_H
 #define SYN_SIM_OPERATORS_H
 
 #include "sim_internal.h"
 
+/* The most steps in a plan, and the index of the operator's client in sim.clients. */
 enum { PLAN_STEPS_MAX = 200, OPERATOR_CLIENT = SIM_CLIENTS_MAX };
 
+/* The kinds of step in a plan. */
 enum step_kind {
-    STEP_ADD,     /* CLUSTER.ADD of a node */
-    STEP_REMOVE,  /* CLUSTER.REMOVE */
-    STEP_START,   /* a node's first start, with the list of members as the operator has it now */
-    STEP_RETIRE,  /* its process ends for good */
-    STEP_RESTART, /* asked to stop; started again with the settings of today; arg: and others that are its own */
-    STEP_SETTLE,  /* wait until the cluster is what was asked for */
-    STEP_WAIT,    /* arg: microseconds */
-    STEP_COPY,    /* a copy of a node's directory is put away */
-    STEP_RESTORE, /* its machine dies, and comes back with that copy */
-    STEP_SUSPEND, /* one machine stands still; arg: microseconds */
-    STEP_QUIET,   /* clients begin nothing new; over when none waits for an answer */
-    STEP_SLEEP,   /* all machines stand still, and the clients */
-    STEP_SHRINK,  /* a disk has arg bytes from now on */
+    STEP_ADD,    /* Sends CLUSTER.ADD for the node. */
+    STEP_REMOVE, /* Sends CLUSTER.REMOVE for the node. */
+    STEP_START,  /* Starts a new node with the current member list. */
+    STEP_RETIRE, /* Stops the node permanently. */
+    /* Shuts the node down and restarts it with the current cluster-wide settings. If `arg` is nonzero, its per-node
+     * settings change too. */
+    STEP_RESTART,
+    STEP_SETTLE,  /* Waits until every group has its intended replicas. */
+    STEP_WAIT,    /* Waits for `arg` microseconds. */
+    STEP_COPY,    /* Saves a copy of the node's data directory. */
+    STEP_RESTORE, /* Cuts the node's power and restarts it from that copy. */
+    STEP_SUSPEND, /* Suspends the node for `arg` microseconds. */
+    STEP_QUIET,   /* Stops new client requests and waits for pending ones. */
+    STEP_SLEEP,   /* Suspends all nodes and clients for `arg` microseconds. */
+    STEP_SHRINK,  /* Limits the node's disk to slightly more than it uses. */
 };
 
+/* One step of a plan: an enum step_kind, the index of the node that it applies to, and an argument. */
 struct step {
     uint8_t kind;
     uint32_t node;
     uint64_t arg;
 };
 
+/* The state of the simulated operator. */
 struct operators {
+    /* Which acts are enabled in this run, and whether any is. */
     bool on[SIM_ACT_COUNT], any;
     struct prng prng;
     struct step plan[PLAN_STEPS_MAX];
+    /* The index of the current step, and the number of steps in the plan. */
     uint32_t at, count;
-    uint64_t since_us; /* when this step began */
+    uint64_t since_us; /* When the current step began. */
     uint32_t tries;
-    uint64_t boot_id; /* RESTART: of the process that was asked to stop */
-    bool begun;       /* this step */
-    bool quiet;       /* clients begin nothing new */
-    uint32_t names;   /* that came and went without a node */
+    uint64_t boot_id; /* For STEP_RESTART: the `life` of the process being stopped. */
+    bool begun;       /* The current step has started. */
+    bool quiet;       /* Clients start no new requests. */
+    uint32_t names;   /* How many names without a machine have been used. */
+    /* The settings that a node gets at its next start. */
     struct operator_settings now;
-    struct sim_storage *copy; /* owned */
-    uint64_t copy_blocks;     /* of the log, durable there */
+    struct sim_storage *copy; /* The disk saved by STEP_COPY. Owned. */
+    uint64_t copy_blocks;     /* The number of durable log blocks in `copy`. */
 };
 
+/* Allocates s->operators, and chooses the enabled acts and the initial settings from the seed. */
 void operators_open(struct sim *s);
+/* Initializes the operator's client and, if any act is enabled, schedules its first step. */
 void operators_start(struct sim *s);
+/* Frees s->operators. */
 void operators_close(struct sim *s);
-void operators_options(struct sim *s, struct sim_node *n); /* before each start: its settings and list of members */
+/* Sets the node's settings and member list. Call it before each start of the node. */
+void operators_options(struct sim *s, struct sim_node *n);
+/* Runs the current step, or plans the next act, when the operator's client wakes up. */
 void operators_step(struct sim *s, struct sim_client *c);
-/* operators_old_copy.c: the steps COPY and RESTORE; true when they are done. */
+/* Carry out STEP_COPY and STEP_RESTORE (operators_old_copy.c). Call them repeatedly until they return true. */
 bool operators_copy(struct sim *s, struct sim_node *n);
 bool operators_restore(struct sim *s, struct sim_node *n);
+/* Handles the reply to an operator's command: moves to the next step, or schedules a retry. */
 void operators_answered(struct sim *s, struct sim_client *c, const struct sim_op *o);
+/* Appends the operation's CLUSTER.ADD or CLUSTER.REMOVE command to `out`. */
 void operators_write(const struct sim_op *o, struct buf *out);
-uint32_t operators_members(const struct sim *s); /* how many the cluster counts */
-bool operators_busy(const struct sim *s);        /* a plan is under way, or its effects are */
-bool operators_need_all(const struct sim *s); /* nobody may stay away: another number of replicas waits for each member,
-                                                 and for its newest program */
-bool operators_settled(struct sim *s, char *why,
-                       size_t size); /* every group is where it should be, and nothing is left to do */
+/* Returns the number of cluster members, not counting one whose removal a fault has requested. */
+uint32_t operators_members(const struct sim *s);
+/* Returns true while a plan or its effects are in progress. */
+bool operators_busy(const struct sim *s);
+/* Returns true if no node may stay down permanently. For example, a change of the replication factor waits until every
+ * member is running the newest release. */
+bool operators_need_all(const struct sim *s);
+/* Returns true if every group has its intended replicas and no step is left. Otherwise writes the reason to `why`. */
+bool operators_settled(struct sim *s, char *why, size_t size);
 
 #endif

@@ -1,7 +1,8 @@
-/* The operator who puts a machine back to an earlier copy of its disk (docs/internals/raft.md, "An old copy"). What
- * nobody has heard of cannot be noticed: he takes the copy when nothing is being written, and puts it back when all the
- * others know, on disk too, that the machine wrote more since: more than it may write in a few starts in which it
- * reaches nobody. */
+/* Simulates an operator who restores a node from an earlier copy of its disk (docs/internals/raft.md, "An old copy").
+ *
+ * The cluster can detect this only if the peers know of later writes. The copy is therefore taken while no write is in
+ * progress, and restored only when every peer has recorded on disk that the node wrote more than LONELY_BLOCKS further
+ * blocks. That is more than the node can write in a few starts without reaching a peer. */
 #include "operators.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -13,8 +14,8 @@ static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *o = &s->nodes[i];
-        bool raised = o->up && node_cluster_version(o->node) >
-                                   CLUSTER_VERSION_FIRST; /* or a link may do without saying how far the log is */
+        /* At cluster version 1, a link need not report the length of the node's log. */
+        bool raised = o->up && node_cluster_version(o->node) > CLUSTER_VERSION_FIRST;
         if (o != n && !o->off &&
             (!raised ||
              node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {

@@ -1,4 +1,5 @@
-/* The simulator's medium is a directory of files in memory, with the faults of a disk, under the embedded store. */
+/* Implements a simulated node's disk as a directory of in-memory files with injectable faults, for use by the embedded
+ * store. */
 #include "sim_storage.h"
 
 #include "storage/embedded/embedded.h"
@@ -9,7 +10,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-enum { FLIP_BYTES = 16384 /* where the content of most files is */ };
+/* Bit flips are limited to this many bytes at the start of a file, where most files have their content. */
+enum { FLIP_BYTES = 16384 };
 
 struct sim_storage {
     struct files_mem *mem;

@@ -1,5 +1,5 @@
-/* What the store of a simulated node lies on, and all that can happen to it. Here the simulator's store is chosen:
- * nothing else in sim/ knows which it is. */
+/* The disk of a simulated node, and the faults that can be injected into it. This module chooses the store that the
+ * simulator uses, and no other file in sim/ depends on that choice. */
 #ifndef SYN_SIM_SIM_STORAGE_H
 #define SYN_SIM_SIM_STORAGE_H
 
@@ -8,24 +8,34 @@
 
 struct sim_storage;
 
+/* Returns an empty disk. Free it with sim_storage_free. */
 struct sim_storage *sim_storage_new(void);
-struct sim_storage *sim_storage_copy(const struct sim_storage *m); /* without its faults */
+/* Returns a new disk with the same contents as `m`, but without its injected faults. */
+struct sim_storage *sim_storage_copy(const struct sim_storage *m);
+/* Frees the disk and its files. */
 void sim_storage_free(struct sim_storage *m);
-struct store_location sim_storage_location(const struct sim_storage *m); /* good as long as m */
+/* Returns the location at which a store opens this disk. It is valid until `m` is freed. */
+struct store_location sim_storage_location(const struct sim_storage *m);
 
+/* Returns the total size of all files, in bytes. */
 uint64_t sim_storage_bytes(const struct sim_storage *m);
+/* Returns true if the disk has no files. */
 bool sim_storage_is_empty(const struct sim_storage *m);
 
-void sim_storage_crash(struct sim_storage *m,
-                       struct prng *g); /* the power fails: what was not synced may be there, torn, garbled or gone */
-void sim_storage_kill(struct sim_storage *m); /* only the process is gone */
+/* Simulates a power failure. Data that was not synced may survive, be torn, be garbled or be lost. */
+void sim_storage_crash(struct sim_storage *m, struct prng *g);
+/* Simulates the death of the process alone, so that written data survives. */
+void sim_storage_kill(struct sim_storage *m);
 
+/* The kinds of disk operation that can be made to fail. */
 enum sim_storage_fault { SIM_STORAGE_READ, SIM_STORAGE_WRITE, SIM_STORAGE_SYNC };
-void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what,
-                      uint64_t nth);                           /* the nth from now on fails, once */
-void sim_storage_limit(struct sim_storage *m, uint64_t bytes); /* it takes no more than these; 0: any number */
-void sim_storage_heal(struct sim_storage *m);                  /* neither */
-bool sim_storage_flip_bit(struct sim_storage *m,
-                          struct prng *g); /* a bit in the middle of something synced. False: there is nothing */
+/* Makes the nth following operation of the given kind fail with EIO, once. */
+void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth);
+/* Limits the disk's capacity to `bytes`. 0 removes the limit. */
+void sim_storage_limit(struct sim_storage *m, uint64_t bytes);
+/* Cancels any pending failure and removes the capacity limit. */
+void sim_storage_heal(struct sim_storage *m);
+/* Flips a random bit of synced data in a random file. Returns false if there was nothing to flip. */
+bool sim_storage_flip_bit(struct sim_storage *m, struct prng *g);
 
 #endif

@@ -1,10 +1,9 @@
-/* Streams as keys in the simulator (--work streams): clients add to a few streams, read them, and do to them what is
- * done to keys: DEL, PEXPIRE, PERSIST, RENAME, EXISTS, now and then FLUSHALL. After the heal each client reads all of
- * them at every node.
+/* The simulator's stream workload (--work streams). Clients append to a few streams, read them, and apply key commands
+ * to them: DEL, PEXPIRE, PERSIST, RENAME, EXISTS and occasionally FLUSHALL. After the faults end, each client reads
+ * every stream on every node.
  *
- * Streams come in pairs that are renamed into each other. The history of a pair must be linearizable as a whole
- * (wgl.h): what an entry says names the XADD that wrote it, so whoever reads a stream says which entries it had, in
- * their order. */
+ * Streams come in pairs that are renamed to each other, and the history of each pair must be linearizable (wgl.h). An
+ * entry's value identifies the XADD that wrote it, so a read shows which XADDs took effect and in which order. */
 #include "sim_cache.h"
 
 #include "communication/resp.h"
@@ -37,7 +36,7 @@ enum form {
     FORM_CLEAR,
     MODEL_LAPSE
 };
-#define ANY UINT64_MAX /* a result that nobody learned */
+#define ANY UINT64_MAX /* Stands for a result that the client never received. */
 
 bool streams_on(const struct sim *s)
 {
@@ -50,8 +49,8 @@ static const char *name_of(uint32_t i)
     return all[i];
 }
 
-/* --- requests. Of an operation: mode is the form, resource the name, ttl_ms a time to live, token what it was
- * answered, newest the id of its entry (XADD). */
+/* --- Encoding requests. In a sim_op, `mode` is the enum form, `resource` is the stream's index, `ttl_ms` is PEXPIRE's
+ * argument, `token` is the result, and `newest` is the entry ID that XADD returned. */
 
 static void put_bulk(struct buf *b, const char *text)
 {
@@ -111,7 +110,7 @@ void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out)
     }
 }
 
-/* --- what clients do */
+/* --- Client behaviour */
 
 static void idle(struct sim *s, struct sim_client *c)
 {
@@ -152,7 +151,7 @@ static enum form some_form(struct sim_client *c)
     return prng_chance(&c->prng, 15000) ? FORM_CLEAR : (enum form)forms[prng_below(&c->prng, sizeof forms)];
 }
 
-/* Sometimes several at once: a pipeline sees its own commands in their order. */
+/* Sends one random command, or sometimes a pipeline of two or three, whose commands must take effect in order. */
 static void act(struct sim *s, struct sim_client *c)
 {
     uint32_t pair = (uint32_t)prng_below(&c->prng, PAIRS),
@@ -165,8 +164,8 @@ static void act(struct sim *s, struct sim_client *c)
     wait_for(s, c, op);
 }
 
-/* A new cluster's streams are no keys until all its members have said that they know them, and each node hears of that
- * by itself. */
+/* Returns true if the node is running and treats streams as keys. A new cluster enables that only after all members
+ * report support for it, and each node learns of the new cluster version separately. */
 static bool knows_keys(struct sim *s, uint32_t node)
 {
     const struct sim_node *n = &s->nodes[node];
@@ -181,8 +180,8 @@ void streams_next(struct sim *s, struct sim_client *c)
     while (s->healed && c->drain_at < s->n_nodes * NAMES && !cache_serves(s, c->drain_at / NAMES)) {
         c->drain_at += NAMES;
     }
-    if (s->healed && (c->drain_at >= s->n_nodes * NAMES ||
-                      !s->has_stream_keys)) { /* one that began with a member away may stay as it was */
+    /* A cluster that started with a member down may never reach the version that treats streams as keys. */
+    if (s->healed && (c->drain_at >= s->n_nodes * NAMES || !s->has_stream_keys)) {
         c->state = CLIENT_STOPPED;
         client_close(s, c);
         return;
@@ -205,7 +204,7 @@ void streams_client_answered(struct sim *s, struct sim_client *c, uint64_t op)
 {
     const struct sim_op *o = &s->ops[op];
     if (op != c->op || c->state != CLIENT_WAITS) {
-        return; /* one of a pipeline */
+        return; /* This is not the last reply of the pipeline. */
     }
     if (s->healed && o->status != OP_OK) {
         client_close(s, c);
@@ -215,8 +214,9 @@ void streams_client_answered(struct sim *s, struct sim_client *c, uint64_t op)
     idle(s, c);
 }
 
-/* --- what they are told */
+/* --- Handling replies */
 
+/* Returns the number of the operation that wrote an entry, from the entry's value "e<number>.". */
 static uint64_t entry_of(slice_t text)
 {
     uint64_t op = 0;
@@ -226,7 +226,7 @@ static uint64_t entry_of(slice_t text)
     return op;
 }
 
-/* "1700000000000-1" as one number that grows. */
+/* Converts an entry ID such as "1700000000000-1" to one number, preserving the order of IDs. */
 static uint64_t entry_id(slice_t text)
 {
     uint64_t ms = 0, seq = 0;
@@ -240,7 +240,8 @@ static uint64_t entry_id(slice_t text)
     return ms << 16 | (seq & 0xffff);
 }
 
-/* Entries in their order: their hash, 0 if there are none. */
+/* Reads the `count` entries of an XRANGE reply, and sets *hash to an order-dependent hash of them, or to 0 if there are
+ * none. Returns false if the reply is malformed. */
 static bool entries(struct sim *s, struct reader *r, uint32_t count, uint64_t *hash)
 {
     struct resp_value v;
@@ -254,7 +255,8 @@ static bool entries(struct sim *s, struct reader *r, uint32_t count, uint64_t *h
             return false;
         }
         *hash = cache_hash(*hash, v.str);
-        s->ops[op].grant_us = s->ops[op].grant_us != 0 ? s->ops[op].grant_us : s->now_us; /* it was done by then */
+        /* Record when the entry was first read: its XADD must have taken effect by then. */
+        s->ops[op].grant_us = s->ops[op].grant_us != 0 ? s->ops[op].grant_us : s->now_us;
     }
     return reader_done(r);
 }
@@ -301,7 +303,8 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
     } else if (!known || (w == ERROR_ERR && !slept)) {
         sim_fail(s, "a client that asked for a stream, form %u, was told %.*s", o->mode,
                  (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
-    } else if (w == ERROR_UNCERTAIN || o->mode == FORM_CLEAR) { /* some of it may be done */
+        /* A FLUSHALL that fails may have been applied in part. */
+    } else if (w == ERROR_UNCERTAIN || o->mode == FORM_CLEAR) {
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;
     } else {
@@ -309,14 +312,16 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
     }
 }
 
-/* --- what must hold: a pair's two streams are one object. W_HASH: of its entries, 0: there is no such key; W_TTL: the
- * earliest end of its time to live, 0: none; W_ID: the greatest id of an entry that a client was told */
+/* --- The model for the linearizability check, which treats the two streams of a pair as one object. */
 
+/* The model's state for one stream. W_HASH is the hash of its entries, or 0 if the key does not exist. W_LEN is their
+ * number. W_TTL is the earliest time at which it may expire, or 0. W_ID is the highest entry ID returned to a
+ * client. */
 enum { W_HASH, W_LEN, W_TTL, W_ID, W_COUNT };
 
-/* An entry that nobody ever read was in no stream that anybody read: all such streams are alike, and the search need
- * not try every order. */
-#define UNSEEN (UINT64_C(1) << 63) /* in arg[2], beside the id */
+/* A stream that contains an entry which no client ever read cannot match any XRANGE result. All such streams share the
+ * hash HASH_UNSEEN, so that the search need not try every order of those entries. */
+#define UNSEEN (UINT64_C(1) << 63) /* A flag in arg[2], next to the entry ID. */
 enum { HASH_UNSEEN = 1 };
 
 static void model_init(struct wgl_state *st)
@@ -377,7 +382,9 @@ static bool model_step(struct wgl_state *st, const struct wgl_op *op)
     case FORM_ADD:
         return add(w, op);
     case FORM_ADD_THERE:
-        return op->result == 0 || add(w, op); /* what is just being made, ended or renamed may count as there, or not */
+        /* XADD NOMKSTREAM may miss a stream that is being created, deleted or renamed, so a null reply is always
+         * accepted. */
+        return op->result == 0 || add(w, op);
     case FORM_RANGE:
         return op->result == w[W_HASH];
     case FORM_LEN:
@@ -393,7 +400,7 @@ static bool model_step(struct wgl_state *st, const struct wgl_op *op)
     case FORM_RENAME:
         return renamed(w, other, op);
     case FORM_CLEAR:
-        return gone(w); /* each by itself */
+        return gone(w); /* FLUSHALL deletes each stream separately. */
     case MODEL_LAPSE:
         return w[W_TTL] == op->arg[2] ? gone(w) : other[W_TTL] == op->arg[2] && gone(other);
     default:
@@ -420,7 +427,7 @@ static size_t put_clear(const struct sim_op *o, struct wgl_op *out)
     return 2;
 }
 
-/* Returns how many operations of the model it is. */
+/* Converts a client operation to operations of the model in `out`, and returns their number, from 0 to 2. */
 static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
 {
     const struct sim_op *o = &s->ops[op];
@@ -437,7 +444,9 @@ static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
                              .return_at = o->return_us,
                              .arg = {o->resource % 2},
                              .result = o->token};
-    if (adds) { /* the others have no number: those that are alike count once */
+    /* Only an XADD whose entry was read keeps its operation number, so the search can treat identical operations as
+     * one. */
+    if (adds) {
         out[0].arg[1] = o->grant_us != 0 ? op : 0;
         out[0].arg[2] = (done ? o->newest : 0) | (o->grant_us == 0 ? UNSEEN : 0);
     }
@@ -456,7 +465,7 @@ static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
 
 struct history {
     struct wgl_op *ops;
-    uint64_t *numbers; /* of the clients' operations */
+    uint64_t *numbers; /* The client operation behind each element of `ops`. */
     size_t n;
 };
 

@@ -1,13 +1,14 @@
-/* Bounds as the seed says (docs/internals/simulator.md, "Tiny limits"): what happens to a real cluster at a million
- * happens here at three, in every other seed.
+/* Lowers the server's limits in more than half of the seeds, so that a limit which a real cluster reaches at a million
+ * is reached at three (docs/internals/simulator.md, "Tiny limits").
  *
- * All nodes of a seed have the same ones: what applying an entry does depends on them. Drawn from a generator of their
- * own. */
+ * All nodes of a run share the same limits, because the result of applying an entry depends on them. The limits are
+ * drawn from their own random generator. */
 #include "sim_cache.h"
 
-/* Tiny, but such that clients can still be served what they were promised. Bounds that are not here stay as they are
- * every day: consumers (the model of queues does not count them), free_locks (a token older than what is remembered
- * cannot be told from a new one), positions and consumer_groups (who comes late is refused for ever). */
+/* The range of each lowered limit, chosen so that the guarantees to clients still hold. Some limits keep their
+ * defaults: consumers, which the queue model does not count; free_locks, because a token older than those remembered
+ * cannot be distinguished from a new one; and positions and consumer_groups, because a late client would be refused
+ * permanently. */
 static const struct tiny {
     uint8_t bound;
     uint32_t min, max;
@@ -44,7 +45,8 @@ static const struct tiny {
     {BOUND_SCRIPT_BUDGET, 1, 40000},
 };
 
-/* Those that cut something into parts rather than refuse it: a part was as large as it may be. */
+/* Counts a limit as reached if a part of `bytes` bytes has the maximum size. This is for limits that split data into
+ * parts instead of refusing it. */
 void tiny_limits_count_part(struct sim *s, enum bound which, size_t bytes)
 {
     bound_reached(&s->bounds, which, bytes);
