@@ -14,10 +14,10 @@ static void bar_votes_after_restart(struct pbft *r)
     r->no_vote_seq = r->low_watermark + r->window;
 }
 
-static void begin(struct pbft *r, bool restarted, bool lost)
+static void start_replica(struct pbft *r, bool restarted, bool lost)
 {
-    uint32_t least = r->o.epoch + (lost ? PBFT_LOST_EPOCHS : 0);
-    r->epoch = r->epoch >= least ? r->epoch + 1 : least;
+    uint32_t min_epoch = r->o.epoch + (lost ? PBFT_LOST_EPOCHS : 0);
+    r->epoch = r->epoch >= min_epoch ? r->epoch + 1 : min_epoch;
     r->next_number = ((uint64_t)r->epoch << 32) + 1;
     if (lost && !r->lost) {
         r->lost = true;
@@ -58,7 +58,7 @@ struct pbft *pbft_new(const struct pbft_options *o, slice_t records, bool lost, 
         pbft_free(r);
         return NULL;
     }
-    begin(r, records.len > 0, lost);
+    start_replica(r, records.len > 0, lost);
     return r;
 }
 

@@ -180,7 +180,7 @@ struct pbft_slot {
     uint64_t prepared_write_no;
     /* The DECIDED message received from each replica. */
     struct {
-        bool there;
+        bool present;
         uint64_t view;
         struct pbft_digest digest;
     } decided_by[PBFT_MEMBERS_MAX];
@@ -380,7 +380,7 @@ struct pbft {
         /* The checkpoint being fetched. No transfer is running if `signers` is 0. */
         struct pbft_cert cert;
         /* The replica being asked, the part being fetched (0 is the manifest), and the number of parts. */
-        uint32_t ask, part, n_parts;
+        uint32_t source, part, n_parts;
         struct pbft_exec_state exec;
         /* The digests from the manifest, and the bytes of the latest part. */
         struct buf digests, bytes;
@@ -395,7 +395,7 @@ struct pbft {
     } transfer;
     /* The latest part that each peer has requested. Peers are served round robin, so that none can starve another. */
     struct {
-        bool there;
+        bool present;
         uint64_t seq;
         uint32_t part;
     } wants[PBFT_MEMBERS_MAX];
@@ -534,9 +534,9 @@ struct pbft_body *pbft_body_find(const struct pbft_slot *s, const struct pbft_di
 bool pbft_has_body(const struct pbft_slot *s, const struct pbft_digest *d);
 /* Frees the slots at or below the low watermark. `from` is the previous low watermark. */
 void pbft_log_collect_garbage(struct pbft *r, uint64_t from);
-/* Requests the batch with digest `d` from the replicas in the bit mask `whom`. Does nothing while the slot has an
+/* Requests the batch with digest `d` from the replicas in the bit mask `from_mask`. Does nothing while the slot has an
  * unanswered FETCH younger than resend_ms. */
-void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t whom);
+void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t from_mask);
 /* Replies to FETCH with the batch, if this replica has it and the peer is within its rate limit. */
 const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
 /* Stores a fetched batch. Its digest proves it, so the sender does not matter. */
@@ -622,8 +622,8 @@ bool pbft_view_of_others(const struct pbft *r, uint64_t *view);
 /* Starts the timeout for NEW-VIEW if a quorum has asked for the view that this replica waits for. */
 void pbft_view_timer_start(struct pbft *r);
 /* Leaves the current view and sends VIEW-CHANGE for `view`. Does nothing if `view` is not higher, or if the replica may
- * not vote. If the last argument is true, the view change timeout doubles. */
-void pbft_start_view_change(struct pbft *r, uint64_t view, bool impatient);
+ * not vote. If `backs_off` is true, the view change timeout doubles. */
+void pbft_start_view_change(struct pbft *r, uint64_t view, bool backs_off);
 /* Builds, signs and sends this replica's VIEW-CHANGE for the view that it waits for. */
 void pbft_view_change_send(struct pbft *r);
 /* Verifies the signature and all certificates of a VIEW-CHANGE. Returns NULL if it is valid, or else the reason. */
@@ -657,9 +657,9 @@ uint64_t pbft_write_epoch(struct pbft *r);
 bool pbft_restore(struct pbft *r, slice_t records);
 
 /* pbft_retransmit.c */
-/* Queues a message for the replicas in `to_mask`, to be sent once write number `need` is durable (0: at once). Takes
- * ownership of the buffer and leaves it empty. */
-void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf *take_bytes, uint64_t need);
+/* Queues a message for the replicas in `to_mask`, to be sent once write number `after_write_no` is durable (0: at
+ * once). Takes ownership of the buffer and leaves it empty. */
+void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf *take_bytes, uint64_t after_write_no);
 /* Returns a bit mask of all replicas except this one. */
 static inline uint32_t pbft_peers_mask(const struct pbft *r)
 {

@@ -5,7 +5,7 @@
 
 /* Advances log time and the term for a batch. Log time grows only between batches that were proposed in the same view,
  * because different primaries have different clocks (pbft.md, T1). */
-static void log_time(struct pbft_exec_state *b, const struct pbft_batch *batch)
+static void advance_log_time(struct pbft_exec_state *b, const struct pbft_batch *batch)
 {
     bool same = (batch->batch_view == b->batch_view || MUTANT("T1")) && b->time_ms != 0;
     if (same && batch->time_ms > b->time_ms) {
@@ -32,7 +32,7 @@ static bool begin_batch(struct pbft *r)
         bool ok = pbft_batch_get(slice_of(s->decided_body->bytes, s->decided_body->len), &b);
         /* The encoding was validated when the batch arrived, so even a faulty quorum cannot trigger this. */
         syn_assert(ok);
-        log_time(&r->exec, &b);
+        advance_log_time(&r->exec, &b);
         r->cursor.runs = reader_of(b.runs);
     }
     return true;

@@ -81,7 +81,7 @@ void pbft_log_collect_garbage(struct pbft *r, uint64_t from)
     }
 }
 
-void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t whom)
+void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t from_mask)
 {
     if (r->now_ms < s->fetch_sent_ms + r->o.resend_ms && !pbft_has_body(s, &s->wanted)) {
         return; /* The previous FETCH is still outstanding. */
@@ -90,7 +90,7 @@ void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d
     s->fetch_sent_ms = r->now_ms;
     struct buf b = {0};
     pbft_vote_put(&b, PBFT_FETCH, &(struct pbft_vote_msg){.view = r->view, .seq = s->seq, .digest = *d});
-    pbft_send(r, whom & pbft_peers_mask(r), PBFT_FETCH, &b, 0);
+    pbft_send(r, from_mask & pbft_peers_mask(r), PBFT_FETCH, &b, 0);
 }
 
 const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m)

@@ -88,9 +88,9 @@ bool pbft_run_get(slice_t bytes, struct pbft_run *out)
     return reader_done(&r) && n == out->count;
 }
 
-void pbft_batch_put(struct buf *out, uint64_t made_view, uint64_t time_ms, uint32_t n_runs, slice_t runs)
+void pbft_batch_put(struct buf *out, uint64_t batch_view, uint64_t time_ms, uint32_t n_runs, slice_t runs)
 {
-    buf_put_u64(out, made_view);
+    buf_put_u64(out, batch_view);
     buf_put_u64(out, time_ms);
     buf_put_u16(out, (uint16_t)n_runs);
     buf_append_slice(out, runs);

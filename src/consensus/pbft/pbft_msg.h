@@ -153,7 +153,7 @@ bool pbft_run_get(slice_t bytes, struct pbft_run *out);
 /* Reads the next request from a run's `requests`. Returns false at the end or on malformed input. */
 bool pbft_request_next(struct reader *requests, slice_t *out);
 /* Encode and decode a batch. */
-void pbft_batch_put(struct buf *out, uint64_t made_view, uint64_t time_ms, uint32_t n_runs, slice_t runs);
+void pbft_batch_put(struct buf *out, uint64_t batch_view, uint64_t time_ms, uint32_t n_runs, slice_t runs);
 bool pbft_batch_get(slice_t bytes, struct pbft_batch *out);
 /* Reads the next run from a batch's `runs`. Returns false at the end or on malformed input. */
 bool pbft_batch_next(struct reader *runs, struct pbft_run *out);

@@ -76,19 +76,19 @@ void pbft_try_new_view(struct pbft *r)
         return;
     }
     bool use[PBFT_MEMBERS_MAX];
-    uint64_t top = 0;
+    uint64_t highest_h = 0;
     if (usable_view_changes(r, use) < pbft_quorum(r)) {
         return;
     }
     for (uint32_t i = 0; i < r->o.n; i++) {
-        top = use[i] && r->peers[i].change_h > top ? r->peers[i].change_h : top;
+        highest_h = use[i] && r->peers[i].change_h > highest_h ? r->peers[i].change_h : highest_h;
     }
     struct buf b = {0};
     buf_put_u64(&b, r->view);
     buf_put_u8(&b, (uint8_t)pbft_quorum(r));
     uint32_t n = 0;
     for (uint32_t i = 0; i < r->o.n && n < pbft_quorum(r); i++) {
-        if (use[i] && (r->peers[i].change_h + r->window >= top || MUTANT("B5b"))) {
+        if (use[i] && (r->peers[i].change_h + r->window >= highest_h || MUTANT("B5b"))) {
             buf_put_bytes(&b, buf_slice(&r->peers[i].view_change));
             n++;
         }
@@ -118,7 +118,7 @@ static void select_batches(struct pbft *r, const struct pbft_new_view *m)
         stable = c.stable.seq > stable.seq ? c.stable : stable;
     }
     r->min_s = r->max_s = MUTANT("S33") ? r->low_watermark : stable.seq;
-    uint64_t of_view[PBFT_WINDOW_MAX] = {0};
+    uint64_t selected_views[PBFT_WINDOW_MAX] = {0};
     memset(r->reproposals, 0, sizeof r->reproposals);
     for (all = reader_of(m->changes); reader_left(&all) > 0 && pbft_view_change_get(reader_bytes(&all), &c);) {
         for (struct reader in = reader_of(c.certs); reader_left(&in) > 0 && pbft_cert_get(&in, &cert);) {
@@ -126,7 +126,7 @@ static void select_batches(struct pbft *r, const struct pbft_new_view *m)
                 continue;
             }
             struct pbft_reproposal *to = &r->reproposals[cert.seq - r->min_s - 1];
-            uint64_t *view = &of_view[cert.seq - r->min_s - 1];
+            uint64_t *view = &selected_views[cert.seq - r->min_s - 1];
             if (to->seq == 0 || (MUTANT("PB4") ? cert.view < *view : cert.view > *view)) {
                 *to = (struct pbft_reproposal){.seq = cert.seq, .digest = cert.digest};
                 *view = cert.view;

@@ -12,16 +12,16 @@ static bool in_view(const struct pbft *r, const struct pbft_slot *s)
 static uint32_t matching_votes(const struct pbft *r, const struct pbft_logged_vote *all, uint64_t view,
                                const struct pbft_digest *d)
 {
-    uint32_t who = 0;
+    uint32_t voters = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
-        who |= (uint32_t)(all[i].present && all[i].view == view && pbft_digest_eq(&all[i].digest, d)) << i;
+        voters |= (uint32_t)(all[i].present && all[i].view == view && pbft_digest_eq(&all[i].digest, d)) << i;
     }
-    return who;
+    return voters;
 }
 
-static bool is_quorum(const struct pbft *r, uint32_t who)
+static bool is_quorum(const struct pbft *r, uint32_t voters)
 {
-    return (uint32_t)__builtin_popcount(who) >= pbft_quorum(r) - (MUTANT("PB2") ? pbft_max_faulty(r) : 0);
+    return (uint32_t)__builtin_popcount(voters) >= pbft_quorum(r) - (MUTANT("PB2") ? pbft_max_faulty(r) : 0);
 }
 
 /* Returns true if this replica may have voted at (view, seq) before its restart. Votes are not persisted, so it must
@@ -73,7 +73,7 @@ void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct p
 }
 
 /* Accepts a digest that a quorum has voted for in the current view, even without its PRE-PREPARE (pbft.md, N5). */
-static void adopt(struct pbft *r, struct pbft_slot *s)
+static void accept_quorum_digest(struct pbft *r, struct pbft_slot *s)
 {
     for (uint32_t i = 0; i < r->o.n; i++) {
         const struct pbft_logged_vote *v = &s->prepares[i];
@@ -89,17 +89,17 @@ static void adopt(struct pbft *r, struct pbft_slot *s)
  * disk before the COMMIT is sent (pbft.md, N6). */
 static void check_prepared(struct pbft *r, struct pbft_slot *s)
 {
-    uint32_t who = matching_votes(r, s->prepares, r->view, &s->digest);
-    if (!is_quorum(r, who) || (s->prepared.signers != 0 && s->prepared.view >= r->view)) {
+    uint32_t voters = matching_votes(r, s->prepares, r->view, &s->digest);
+    if (!is_quorum(r, voters) || (s->prepared.signers != 0 && s->prepared.view >= r->view)) {
         return;
     }
     if (!pbft_has_body(s, &s->digest)) {
-        pbft_fetch(r, s, &s->digest, who);
+        pbft_fetch(r, s, &s->digest, voters);
         return;
     }
     s->prepared = (struct pbft_cert){.view = r->view, .seq = s->seq, .digest = s->digest};
     for (uint32_t i = 0; i < r->o.n && (uint32_t)__builtin_popcount(s->prepared.signers) < pbft_quorum(r); i++) {
-        if ((who >> i & 1) != 0) {
+        if ((voters >> i & 1) != 0) {
             pbft_cert_add(&s->prepared, i, &s->prepares[i].sig);
         }
     }
@@ -117,13 +117,13 @@ static void check_prepared(struct pbft *r, struct pbft_slot *s)
  * Fetches the decided batch if it is missing. */
 static void check_committed(struct pbft *r, struct pbft_slot *s)
 {
-    uint32_t who = 0;
+    uint32_t voters = 0;
     for (uint32_t i = 0; i < r->o.n && !s->decided; i++) {
         const struct pbft_logged_vote *c = &s->commits[i];
-        who = c->present && (!MUTANT("S37") || (r->active && c->view == r->view))
-                  ? matching_votes(r, s->commits, c->view, &c->digest)
-                  : 0;
-        if (is_quorum(r, who)) {
+        voters = c->present && (!MUTANT("S37") || (r->active && c->view == r->view))
+                     ? matching_votes(r, s->commits, c->view, &c->digest)
+                     : 0;
+        if (is_quorum(r, voters)) {
             s->decided = true;
             s->decided_digest = c->digest;
             s->decided_view = c->view;
@@ -132,7 +132,7 @@ static void check_committed(struct pbft *r, struct pbft_slot *s)
     if (s->decided && s->decided_body == NULL && pbft_has_body(s, &s->decided_digest)) {
         pbft_body_set(&s->decided_body, pbft_body_find(s, &s->decided_digest));
     } else if (s->decided && !pbft_has_body(s, &s->decided_digest)) {
-        pbft_fetch(r, s, &s->decided_digest, who != 0 ? who : pbft_peers_mask(r));
+        pbft_fetch(r, s, &s->decided_digest, voters != 0 ? voters : pbft_peers_mask(r));
     }
 }
 
@@ -142,7 +142,7 @@ void pbft_slot_advance(struct pbft *r, struct pbft_slot *s)
         return;
     }
     if (r->active && !in_view(r, s)) {
-        adopt(r, s);
+        accept_quorum_digest(r, s);
     }
     if (in_view(r, s)) {
         check_prepared(r, s);
@@ -275,14 +275,14 @@ const char *pbft_on_decided(struct pbft *r, uint32_t from, const struct pbft_vot
     if (s == NULL || s->decided || MUTANT("S37")) {
         return NULL;
     }
-    s->decided_by[from].there = true;
+    s->decided_by[from].present = true;
     s->decided_by[from].digest = m->digest;
     s->decided_by[from].view = m->view;
     uint32_t n = 0;
     /* The highest reported view is no lower than the one that the correct replica reported. */
     uint64_t view = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
-        bool same = s->decided_by[i].there && pbft_digest_eq(&s->decided_by[i].digest, &m->digest);
+        bool same = s->decided_by[i].present && pbft_digest_eq(&s->decided_by[i].digest, &m->digest);
         n += same;
         view = same && s->decided_by[i].view > view ? s->decided_by[i].view : view;
     }

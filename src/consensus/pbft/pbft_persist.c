@@ -5,13 +5,13 @@
 enum record { RECORD_VIEW = 1, RECORD_CERT, RECORD_STABLE, RECORD_LOST, RECORD_EPOCH };
 
 /* Returns the number of the write that will contain the records being collected. */
-static uint64_t next_no(const struct pbft *r)
+static uint64_t next_write_no(const struct pbft *r)
 {
     return r->taken_no + 1;
 }
 
 /* Starts a record, and returns its offset for the call that finishes it. */
-static size_t begin(struct pbft *r, enum record type)
+static size_t begin_record(struct pbft *r, enum record type)
 {
     size_t at = r->records.len;
     buf_put_u32(&r->records, 0);
@@ -20,15 +20,15 @@ static size_t begin(struct pbft *r, enum record type)
 }
 
 /* Fills in the length of the record that starts at offset `at`, and returns the number of its write. */
-static uint64_t end(struct pbft *r, size_t at)
+static uint64_t end_record(struct pbft *r, size_t at)
 {
     le32_put(r->records.ptr + at, (uint32_t)(r->records.len - at - 4));
-    return next_no(r);
+    return next_write_no(r);
 }
 
 uint64_t pbft_write_view(struct pbft *r)
 {
-    size_t at = begin(r, RECORD_VIEW);
+    size_t at = begin_record(r, RECORD_VIEW);
     buf_put_u64(&r->records, r->view);
     buf_put_u8(&r->records, r->active);
     buf_put_u64(&r->records, r->min_s);
@@ -36,32 +36,32 @@ uint64_t pbft_write_view(struct pbft *r)
     for (uint32_t i = 0; i < r->n_reproposals; i++) {
         buf_append(&r->records, r->reproposals[i].digest.b, PBFT_DIGEST_BYTES);
     }
-    return end(r, at);
+    return end_record(r, at);
 }
 
 uint64_t pbft_write_cert(struct pbft *r, const struct pbft_slot *s)
 {
-    size_t at = begin(r, RECORD_CERT);
+    size_t at = begin_record(r, RECORD_CERT);
     pbft_cert_put(&r->records, &s->prepared);
     if (s->prepared_body != NULL) {
         buf_append(&r->records, s->prepared_body->bytes, s->prepared_body->len);
     }
-    return end(r, at);
+    return end_record(r, at);
 }
 
 uint64_t pbft_write_lost(struct pbft *r)
 {
-    size_t at = begin(r, RECORD_LOST);
+    size_t at = begin_record(r, RECORD_LOST);
     buf_put_u8(&r->records, r->lost);
     buf_put_u64(&r->records, r->lost_until);
-    return end(r, at);
+    return end_record(r, at);
 }
 
 uint64_t pbft_write_epoch(struct pbft *r)
 {
-    size_t at = begin(r, RECORD_EPOCH);
+    size_t at = begin_record(r, RECORD_EPOCH);
     buf_put_u32(&r->records, r->epoch);
-    return end(r, at);
+    return end_record(r, at);
 }
 
 uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const struct pbft_exec_state *base)
@@ -72,17 +72,17 @@ uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const st
     pbft_write_lost(r);
     pbft_write_epoch(r);
     if (stable->signers != 0) {
-        size_t at = begin(r, RECORD_STABLE);
+        size_t at = begin_record(r, RECORD_STABLE);
         pbft_cert_put(&r->records, stable);
         pbft_exec_state_put(r, base, &r->records);
-        end(r, at);
+        end_record(r, at);
     }
     for (uint64_t i = 0; i < r->window; i++) {
         if (r->slots[i].seq > stable->seq && r->slots[i].prepared.signers != 0) {
             pbft_write_cert(r, &r->slots[i]);
         }
     }
-    return next_no(r);
+    return next_write_no(r);
 }
 
 static bool restore_cert(struct pbft *r, struct reader *in)

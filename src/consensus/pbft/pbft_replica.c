@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-enum { BATCH_BYTES = 1 << 20, EARLY_BYTES = 64 << 10, INTERVAL_BYTES = 4 << 20 };
+enum { BATCH_BYTES = 1 << 20, LINGER_BYTES = 64 << 10, INTERVAL_BYTES = 4 << 20 };
 
 uint32_t replica_number(const struct replica *r, node_id_t id)
 {
@@ -44,7 +44,7 @@ static struct pbft_options core_options(const struct replica *r)
                                  .view_ms = 2 * o->election_ms_max,
                                  .resend_ms = o->heartbeat_ms,
                                  .batch_bytes_max = BATCH_BYTES,
-                                 .linger_bytes = EARLY_BYTES,
+                                 .linger_bytes = LINGER_BYTES,
                                  .interval_bytes = INTERVAL_BYTES,
                                  .queue_bytes_max = (uint32_t)o->uncommitted_bytes_max};
 }
@@ -94,7 +94,7 @@ void replica_clock(struct replica *r, uint64_t now_ms)
     r->dirty = true;
 }
 
-static void wall(struct replica *r, uint64_t wall_ms)
+static void set_wall_clock(struct replica *r, uint64_t wall_ms)
 {
     r->wall_ms = wall_ms;
 }
@@ -152,7 +152,7 @@ static void status(const struct replica *r, struct consensus_status *out)
     memcpy(out->refused, r->refused, sizeof out->refused);
 }
 
-static struct consensus_capabilities may(const struct replica *r)
+static struct consensus_capabilities capabilities(const struct replica *r)
 {
     uint32_t n = r->core->o.n, primary = pbft_primary(r->core, r->core->view);
     return (struct consensus_capabilities){
@@ -213,11 +213,11 @@ static void peer_lost(struct replica *r, node_id_t peer, uint64_t now_ms)
 
 static bool step(struct replica *r, const struct consensus_msg *m, bool short_of_memory, uint64_t now_ms)
 {
-    bool heavy = m->type == PBFT_RUN || m->type == PBFT_PRE_PREPARE;
+    bool carries_requests = m->type == PBFT_RUN || m->type == PBFT_PRE_PREPARE;
     replica_clock(r, now_ms);
     r->primary_lost_ms = is_primary(r, m->from) ? 0 : r->primary_lost_ms;
     const char *why =
-        short_of_memory && heavy ? NULL : pbft_step(r->core, replica_number(r, m->from), m->type, m->data);
+        short_of_memory && carries_requests ? NULL : pbft_step(r->core, replica_number(r, m->from), m->type, m->data);
     if (why != NULL) {
         r->refused[refusal_of(why)]++;
     }
@@ -323,13 +323,13 @@ static void check(const struct replica *r)
 
 /* Estimates the last log index of a peer from the batches that it has reported as executed or sent COMMIT for. Each
  * batch that it lags counts as one entry. */
-static uint64_t match_of(const struct replica *r, uint32_t who)
+static uint64_t match_of(const struct replica *r, uint32_t peer)
 {
     const struct pbft *c = r->core;
-    uint64_t seq = c->peers[who].status.executed, last = entry_log_last(&r->log);
+    uint64_t seq = c->peers[peer].status.executed, last = entry_log_last(&r->log);
     for (uint64_t i = 0; i < c->window; i++) {
         const struct pbft_slot *s = &c->slots[i];
-        seq = s->seq > seq && s->commits[who].present ? s->seq : seq;
+        seq = s->seq > seq && s->commits[peer].present ? s->seq : seq;
     }
     uint64_t behind = c->exec.seq > seq ? c->exec.seq - seq : 0;
     return last > behind ? last - behind : 0;
@@ -406,7 +406,7 @@ const struct protocol PBFT = {
     .destroy = destroy,
     .restore_entries = replica_restore_entries,
     .status = status,
-    .capabilities = may,
+    .capabilities = capabilities,
     .msg_invalid = msg_invalid,
     .msg_facts = msg_facts,
     .step = step,
@@ -434,7 +434,7 @@ const struct protocol PBFT = {
     .transfer = transfer,
     .transfer_target = transfer_target,
     .installed = replica_installed,
-    .set_wall_clock = wall,
+    .set_wall_clock = set_wall_clock,
     .origin = origin,
     .checkpoint_digests = replica_checkpoint_digests,
     .wants_part = replica_wants_part,

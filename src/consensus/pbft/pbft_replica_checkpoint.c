@@ -4,20 +4,20 @@
 
 void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests)
 {
-    struct replica_manifest *l = &r->manifests[0];
+    struct replica_manifest *manifest = &r->manifests[0];
     /* At startup, the node supplies the digests of its recovered state before the core's first turn. */
     if (!r->begun) {
         replica_begin(r);
     }
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
-        l = r->manifests[i].seq < l->seq ? &r->manifests[i] : l;
+        manifest = r->manifests[i].seq < manifest->seq ? &r->manifests[i] : manifest;
     }
     uint64_t index = replica_find_checkpoint(r, seq);
     if (index != 0) {
-        l->seq = seq;
-        l->index = index;
-        buf_clear(&l->digests);
-        buf_append_slice(&l->digests, digests);
+        manifest->seq = seq;
+        manifest->index = index;
+        buf_clear(&manifest->digests);
+        buf_append_slice(&manifest->digests, digests);
         replica_sign_durable_manifests(r);
         r->dirty = true;
     }
@@ -28,11 +28,12 @@ void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests
 void replica_sign_durable_manifests(struct replica *r)
 {
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
-        struct replica_manifest *l = &r->manifests[i];
-        if (l->seq != 0 && l->index <= r->durable && pbft_own_checkpoint(r->core, l->seq) != NULL) {
-            pbft_checkpoint(r->core, l->seq, buf_slice(&l->digests));
-            l->seq = 0;
-            buf_fini(&l->digests);
+        struct replica_manifest *manifest = &r->manifests[i];
+        if (manifest->seq != 0 && manifest->index <= r->durable &&
+            pbft_own_checkpoint(r->core, manifest->seq) != NULL) {
+            pbft_checkpoint(r->core, manifest->seq, buf_slice(&manifest->digests));
+            manifest->seq = 0;
+            buf_fini(&manifest->digests);
         }
     }
 }
@@ -102,10 +103,10 @@ void replica_append_verified(struct replica *r, uint64_t first_index, slice_t ru
 void replica_state_transfer_done(struct replica *r, bool ok)
 {
     struct pbft *c = r->core;
-    bool whole =
+    bool complete =
         ok && entry_log_last(&r->log) == replica_checkpoint_index(r, c->transfer.exec.seq, c->transfer.exec.index);
-    pbft_installed(c, whole);
-    if (whole) {
+    pbft_installed(c, complete);
+    if (complete) {
         replica_add_checkpoint(r, c->exec.seq, entry_log_last(&r->log));
         replica_reads_done(r, c->exec.last_request[c->o.self], entry_log_last(&r->log));
     }

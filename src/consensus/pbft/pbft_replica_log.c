@@ -51,17 +51,17 @@ void replica_restore_entries(struct replica *r, uint64_t first_index, slice_t ru
 void replica_begin(struct replica *r)
 {
     struct pbft *c = r->core;
-    uint64_t there = replica_checkpoint_index(r, c->low_watermark, c->exec.index);
+    uint64_t checkpoint_index = replica_checkpoint_index(r, c->low_watermark, c->exec.index);
     r->begun = true;
     /* If the log does not match the core's stable checkpoint, a state transfer must replace it. */
-    if (entry_log_last(&r->log) != there) {
+    if (entry_log_last(&r->log) != checkpoint_index) {
         c->needs_state_transfer = true;
         c->target = c->stable;
     }
     if (c->low_watermark > 0) {
-        replica_add_checkpoint(r, c->low_watermark, there);
+        replica_add_checkpoint(r, c->low_watermark, checkpoint_index);
     }
-    r->stable_index = there;
+    r->stable_index = checkpoint_index;
 }
 
 static struct replica_write *push_write(struct replica *r)
@@ -159,7 +159,7 @@ void replica_persisted(struct replica *r, uint64_t persist_no)
 
 /* Builds the payload of an ENTRY_REQUEST in r->payload: the origin's node ID and replica number, the request number,
  * the batch's time, the log time, and the request. */
-static void put_request_header(struct replica *r, const struct pbft_applied *a)
+static void build_request_payload(struct replica *r, const struct pbft_applied *a)
 {
     buf_clear(&r->payload);
     buf_put_u32(&r->payload, r->ids[a->origin]);
@@ -180,7 +180,7 @@ static void execute(struct replica *r, const struct pbft_applied *a)
         buf_put_u64(&r->payload, a->seq);
         e.payload = buf_slice(&r->payload);
     } else if (a->payload.len > 0) {
-        put_request_header(r, a);
+        build_request_payload(r, a);
         e.type = ENTRY_REQUEST;
         e.payload = buf_slice(&r->payload);
     }

@@ -19,16 +19,17 @@ static void queue_pop(struct pbft_queue *q)
 uint64_t pbft_resend_timeout_ms(const struct pbft *r, uint64_t least_ms, size_t bytes)
 {
     uint64_t wait = least_ms + bytes / PBFT_SLOW_BYTES_PER_MS,
-             usual = 2 * r->avg_latency_ms < 8 * wait ? 2 * r->avg_latency_ms : 8 * wait;
-    return wait > usual ? wait : usual;
+             latency_bound = 2 * r->avg_latency_ms < 8 * wait ? 2 * r->avg_latency_ms : 8 * wait;
+    return wait > latency_bound ? wait : latency_bound;
 }
 
 /* Returns the time at which to retransmit a run that is being sent. The base delay is at most three resend intervals,
  * so that a long election timeout does not delay recovery from a lost message. */
-static uint64_t again_ms(const struct pbft *r, size_t bytes)
+static uint64_t next_resend_ms(const struct pbft *r, size_t bytes)
 {
-    uint32_t few = 3 * r->o.resend_ms;
-    return r->now_ms + pbft_resend_timeout_ms(r, r->o.request_ms < few ? r->o.request_ms : few, bytes);
+    uint32_t max_delay_ms = 3 * r->o.resend_ms;
+    return r->now_ms +
+           pbft_resend_timeout_ms(r, r->o.request_ms < max_delay_ms ? r->o.request_ms : max_delay_ms, bytes);
 }
 
 static void queue_push(struct pbft *r, const struct pbft_run *run, slice_t bytes)
@@ -38,7 +39,7 @@ static void queue_push(struct pbft *r, const struct pbft_run *run, slice_t bytes
     *e = (struct pbft_queued_run){.first = run->first,
                                   .last = run->first + run->count - 1,
                                   .since_ms = r->now_ms,
-                                  .resend_at_ms = again_ms(r, bytes.len),
+                                  .resend_at_ms = next_resend_ms(r, bytes.len),
                                   .len = bytes.len};
     memcpy(e->bytes, bytes.ptr, bytes.len);
     if (q->tail != NULL) {
@@ -77,7 +78,7 @@ void pbft_requests_executed(struct pbft *r, uint32_t origin)
 
 /* Returns true if a request number is available. An epoch has about 4 billion. The next epoch starts only when no
  * request of the current one is outstanding, because such a request could no longer be executed. */
-static bool numbers_left(struct pbft *r)
+static bool ensure_request_number(struct pbft *r)
 {
     if ((uint32_t)r->next_number <= UINT32_MAX - 2 * PBFT_RUN_REQUESTS_MAX) {
         return true;
@@ -118,7 +119,7 @@ static void close_run(struct pbft *r)
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number)
 {
     syn_assert(payload.len <= PBFT_REQUEST_BYTES_MAX);
-    if (r->halted || !numbers_left(r) ||
+    if (r->halted || !ensure_request_number(r) ||
         r->queues[r->o.self].bytes + r->open_run.len + payload.len > r->o.queue_bytes_max) {
         return false;
     }
@@ -161,7 +162,7 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
 }
 
 /* Recomputes the last request of each origin that has been executed or is in a batch awaiting execution. */
-static void count_ordered(struct pbft *r)
+static void recompute_ordered(struct pbft *r)
 {
     memcpy(r->ordered, r->exec.last_request, sizeof r->ordered);
     for (uint64_t seq = r->exec.seq + 1; seq < r->next_seq; seq++) {
@@ -182,7 +183,7 @@ static void count_ordered(struct pbft *r)
 void pbft_requests_new_view(struct pbft *r)
 {
     if (pbft_is_primary(r)) {
-        count_ordered(r);
+        recompute_ordered(r);
         return;
     }
     for (const struct pbft_queued_run *e = r->queues[r->o.self].head; e != NULL; e = e->next) {
@@ -192,7 +193,7 @@ void pbft_requests_new_view(struct pbft *r)
 
 /* Appends queued runs that are in no batch yet to `runs`, up to the batch limits, and returns their count. The origin
  * that goes first rotates with the sequence number. */
-static uint32_t collect(struct pbft *r, struct buf *runs)
+static uint32_t collect_runs(struct pbft *r, struct buf *runs)
 {
     uint32_t n = 0;
     for (uint32_t k = 0; k < r->o.n; k++) {
@@ -232,7 +233,7 @@ static bool any_disk_lost(const struct pbft *r)
     return lost;
 }
 
-static bool empty_wanted(const struct pbft *r)
+static bool needs_empty_batch(const struct pbft *r)
 {
     return pads_to_checkpoint(r) || (r->due && r->next_seq == r->exec.seq + 1) ||
            (r->now_ms >= r->empty_at_ms && any_disk_lost(r));
@@ -240,45 +241,45 @@ static bool empty_wanted(const struct pbft *r)
 
 /* Returns a bit mask of the origins with runs that are in no batch yet. Sets *bytes to the size of those runs and
  * *since_ms to the arrival time of the oldest. The scan stops once it has passed linger_bytes. */
-static uint32_t waiting(const struct pbft *r, size_t *bytes, uint64_t *since_ms)
+static uint32_t unordered_origins(const struct pbft *r, size_t *bytes, uint64_t *since_ms)
 {
-    uint32_t whose = 0;
+    uint32_t origins = 0;
     *bytes = 0;
     *since_ms = UINT64_MAX;
     for (uint32_t i = 0; i < r->o.n; i++) {
         for (const struct pbft_queued_run *e = r->queues[i].head; e != NULL && *bytes <= r->o.linger_bytes;
              e = e->next) {
             if (e->last > r->ordered[i]) {
-                whose |= 1u << i;
+                origins |= 1u << i;
                 *bytes += e->len;
                 *since_ms = e->since_ms < *since_ms ? e->since_ms : *since_ms;
             }
         }
     }
-    return whose;
+    return origins;
 }
 
 /* Returns true if the primary should delay the next batch. A batch costs about ten signatures whatever its size, so a
  * small one waits until the previous batch is executed. It also waits briefly for the origins of the previous batch,
  * which are likely to send more requests. */
-static bool batch_waits(const struct pbft *r)
+static bool should_delay_batch(const struct pbft *r)
 {
     size_t bytes;
     uint64_t since_ms;
-    uint32_t whose = waiting(r, &bytes, &since_ms);
-    bool first = r->next_seq == r->exec.seq + 1, all = (r->expected & ~whose) == 0;
+    uint32_t origins = unordered_origins(r, &bytes, &since_ms);
+    bool first = r->next_seq == r->exec.seq + 1, all = (r->expected & ~origins) == 0;
     return !pads_to_checkpoint(r) && bytes < r->o.linger_bytes &&
-           (!first || (whose != 0 && !all && r->now_ms <= since_ms + PBFT_LINGER_MS));
+           (!first || (origins != 0 && !all && r->now_ms <= since_ms + PBFT_LINGER_MS));
 }
 
 uint64_t pbft_batch_at_ms(const struct pbft *r)
 {
     size_t bytes;
     uint64_t since_ms;
-    if (!pbft_is_primary(r) || r->next_seq != r->exec.seq + 1 || !batch_waits(r)) {
+    if (!pbft_is_primary(r) || r->next_seq != r->exec.seq + 1 || !should_delay_batch(r)) {
         return UINT64_MAX;
     }
-    waiting(r, &bytes, &since_ms);
+    unordered_origins(r, &bytes, &since_ms);
     return since_ms + PBFT_LINGER_MS + 1;
 }
 
@@ -286,13 +287,13 @@ uint64_t pbft_batch_at_ms(const struct pbft *r)
 static bool propose_batch(struct pbft *r)
 {
     if (!pbft_is_primary(r) || !pbft_may_vote(r) || r->next_seq > r->low_watermark + r->window ||
-        (r->next_seq > r->exec.seq + PBFT_PIPELINE && !pads_to_checkpoint(r)) || batch_waits(r)) {
+        (r->next_seq > r->exec.seq + PBFT_PIPELINE && !pads_to_checkpoint(r)) || should_delay_batch(r)) {
         return false;
     }
     r->expected = 0;
     struct buf runs = {0}, batch = {0};
-    uint32_t n = pads_to_checkpoint(r) ? 0 : collect(r, &runs);
-    bool wanted = n > 0 || empty_wanted(r);
+    uint32_t n = pads_to_checkpoint(r) ? 0 : collect_runs(r, &runs);
+    bool wanted = n > 0 || needs_empty_batch(r);
     if (wanted) {
         struct pbft_slot *s = pbft_slot(r, r->next_seq++);
         syn_assert(s != NULL);
@@ -329,7 +330,7 @@ void pbft_requests_turn(struct pbft *r)
     for (uint32_t i = 0; i < r->o.n; i++) {
         for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
             if (r->now_ms >= e->resend_at_ms) {
-                e->resend_at_ms = again_ms(r, 2 * e->len);
+                e->resend_at_ms = next_resend_ms(r, 2 * e->len);
                 /* During a view change, other origins' runs also go to all peers, because no other replica may have
                  * them. */
                 send_run(r, e, i == r->o.self || !r->active ? pbft_peers_mask(r) : 1u << pbft_primary(r, r->view));

@@ -22,14 +22,14 @@ bool pbft_may_serve(struct pbft *r, uint32_t to, size_t bytes)
     return p->served_bytes <= PBFT_SERVED_BYTES_MAX || MUTANT("PB9");
 }
 
-void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf *take_bytes, uint64_t need)
+void pbft_send(struct pbft *r, uint32_t to_mask, enum pbft_type type, struct buf *take_bytes, uint64_t after_write_no)
 {
     if (to_mask == 0) {
         buf_fini(take_bytes);
         return;
     }
     *array_push(r->pending, r->n_pending, r->cap_pending) =
-        (struct pbft_pending_msg){.to = to_mask, .type = type, .after_write_no = need, .bytes = *take_bytes};
+        (struct pbft_pending_msg){.to = to_mask, .type = type, .after_write_no = after_write_no, .bytes = *take_bytes};
     *take_bytes = (struct buf){0};
 }
 
@@ -76,15 +76,15 @@ static void send_status(struct pbft *r, uint32_t to, uint64_t echo)
 
 static bool has_pending_work(const struct pbft *r)
 {
-    bool open = !r->active || r->lost || r->next_stable.no != 0 || r->target.signers != 0 ||
-                pbft_waiting_since_ms(r) != UINT64_MAX;
+    bool has_work = !r->active || r->lost || r->next_stable.no != 0 || r->target.signers != 0 ||
+                    pbft_waiting_since_ms(r) != UINT64_MAX;
     for (uint32_t i = 0; i < r->o.n; i++) {
-        open = open || r->peers[i].status.executed > r->exec.seq;
+        has_work = has_work || r->peers[i].status.executed > r->exec.seq;
     }
-    for (uint64_t i = 0; i < r->window && !open; i++) {
-        open = r->slots[i].seq > r->exec.seq && r->slots[i].pre_prepared;
+    for (uint64_t i = 0; i < r->window && !has_work; i++) {
+        has_work = r->slots[i].seq > r->exec.seq && r->slots[i].pre_prepared;
     }
-    return open;
+    return has_work;
 }
 
 void pbft_retransmit_turn(struct pbft *r)
@@ -144,8 +144,8 @@ static bool is_recent(const struct pbft *r, const struct pbft_slot *s, uint32_t 
              bytes = s->body != NULL ? s->body->len : 0;
     /* The wait stays well below CLOCK_SLACK, because no backup votes for a batch whose time is too old (pbft.md,
      * N3). */
-    uint64_t wait = pbft_resend_timeout_ms(r, r->o.resend_ms, bytes), most = r->o.slack_ms / 4;
-    return r->now_ms < last + (wait < most ? wait : most);
+    uint64_t wait = pbft_resend_timeout_ms(r, r->o.resend_ms, bytes), max_wait = r->o.slack_ms / 4;
+    return r->now_ms < last + (wait < max_wait ? wait : max_wait);
 }
 
 /* Sends the stable checkpoint and this replica's later CHECKPOINTs, as far as they are above a peer's low watermark
@@ -171,19 +171,19 @@ static void resend_checkpoints(struct pbft *r, uint64_t h, uint32_t to)
 /* After a disk loss, sets the low watermark at which this replica may vote again, once a quorum of peers has echoed its
  * nonce. A reported watermark that no certificate proves is ignored, because a faulty peer could otherwise keep this
  * replica from ever voting. */
-static void measure_loss(struct pbft *r)
+static void compute_lost_until(struct pbft *r)
 {
     uint32_t n = 0;
-    uint64_t top = 0,
-             shown = r->target.signers != 0 && r->target.seq > r->low_watermark ? r->target.seq : r->low_watermark;
+    uint64_t highest_h = 0,
+             proven_h = r->target.signers != 0 && r->target.seq > r->low_watermark ? r->target.seq : r->low_watermark;
     for (uint32_t i = 0; i < r->o.n; i++) {
         const struct pbft_peer *p = &r->peers[i];
-        bool counts = p->echoed && (p->status.low_watermark <= shown || MUTANT("D6"));
+        bool counts = p->echoed && (p->status.low_watermark <= proven_h || MUTANT("D6"));
         n += counts;
-        top = counts && p->status.low_watermark > top ? p->status.low_watermark : top;
+        highest_h = counts && p->status.low_watermark > highest_h ? p->status.low_watermark : highest_h;
     }
     if (n >= pbft_quorum(r)) {
-        r->lost_until = top + PBFT_LOST_WINDOWS * r->window;
+        r->lost_until = highest_h + PBFT_LOST_WINDOWS * r->window;
         pbft_write_lost(r);
     }
 }
@@ -196,7 +196,7 @@ const char *pbft_on_status(struct pbft *r, uint32_t from, const struct pbft_stat
     pbft_resign_for_stranded(r, p);
     if (r->lost && r->lost_until == 0 && m->echo != 0 && m->echo == r->nonce) {
         p->echoed = true;
-        measure_loss(r);
+        compute_lost_until(r);
     }
     if (r->now_ms < p->status_replied_ms + r->o.resend_ms / 2) {
         return NULL; /* Limits the rate of replies to one peer. */

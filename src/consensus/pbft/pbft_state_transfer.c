@@ -10,15 +10,15 @@
 static void next_peer(struct pbft *r)
 {
     do {
-        r->transfer.ask = (r->transfer.ask + 1) % r->o.n;
-    } while (r->transfer.ask == r->o.self);
+        r->transfer.source = (r->transfer.source + 1) % r->o.n;
+    } while (r->transfer.source == r->o.self);
 }
 
-static void ask(struct pbft *r)
+static void send_fetch_state(struct pbft *r)
 {
     struct buf b = {0};
     pbft_part_put(&b, &(struct pbft_part){.seq = r->transfer.cert.seq, .part = r->transfer.part}, false);
-    pbft_send(r, 1u << r->transfer.ask, PBFT_FETCH_STATE, &b, 0);
+    pbft_send(r, 1u << r->transfer.source, PBFT_FETCH_STATE, &b, 0);
     r->transfer.asked_ms = r->now_ms;
 }
 
@@ -27,14 +27,14 @@ void pbft_transfer_end(struct pbft *r)
     buf_fini(&r->transfer.digests);
     buf_fini(&r->transfer.bytes);
     free(r->transfer.want);
-    uint32_t last = r->transfer.ask;
+    uint32_t last = r->transfer.source;
     memset(&r->transfer, 0, sizeof r->transfer);
-    r->transfer.ask = last;
+    r->transfer.source = last;
 }
 
 /* Returns true if executing batches is unlikely to reach the target checkpoint: the local state is wrong, the target is
  * beyond the window, or nothing has been executed for four resend intervals. */
-static bool stuck(const struct pbft *r)
+static bool cannot_catch_up(const struct pbft *r)
 {
     return r->needs_state_transfer || r->target.seq > r->low_watermark + r->window ||
            r->now_ms >= r->progress_ms + 4 * (uint64_t)r->o.resend_ms;
@@ -50,10 +50,11 @@ void pbft_transfer_turn(struct pbft *r)
         pbft_transfer_end(r);
         running = false;
     }
-    if (!running && r->target.signers != 0 && (r->target.seq > r->exec.seq || r->needs_state_transfer) && stuck(r)) {
+    if (!running && r->target.signers != 0 && (r->target.seq > r->exec.seq || r->needs_state_transfer) &&
+        cannot_catch_up(r)) {
         r->transfer.cert = r->target;
         next_peer(r);
-        ask(r);
+        send_fetch_state(r);
     } else if (running && !r->transfer.deliver && !r->transfer.done &&
                r->now_ms >= r->transfer.asked_ms + r->o.resend_ms + r->transfer.bytes.len / PBFT_SLOW_BYTES_PER_MS) {
         /* The request timed out. If a newer checkpoint is stable, peers have probably discarded this one. */
@@ -63,22 +64,23 @@ void pbft_transfer_turn(struct pbft *r)
             return;
         }
         next_peer(r);
-        ask(r);
+        send_fetch_state(r);
     }
 }
 
 const char *pbft_on_fetch_state(struct pbft *r, uint32_t from, const struct pbft_part *m)
 {
-    const struct pbft_own_checkpoint *mark = pbft_own_checkpoint(r, m->seq);
-    if (mark == NULL || !mark->has_digest || !pbft_may_serve(r, from, m->part == 0 ? mark->manifest.len : 0)) {
+    const struct pbft_own_checkpoint *checkpoint = pbft_own_checkpoint(r, m->seq);
+    if (checkpoint == NULL || !checkpoint->has_digest ||
+        !pbft_may_serve(r, from, m->part == 0 ? checkpoint->manifest.len : 0)) {
         return NULL;
     }
     if (m->part == 0) {
         struct buf b = {0};
-        pbft_part_put(&b, &(struct pbft_part){.seq = m->seq, .bytes = buf_slice(&mark->manifest)}, true);
+        pbft_part_put(&b, &(struct pbft_part){.seq = m->seq, .bytes = buf_slice(&checkpoint->manifest)}, true);
         pbft_send(r, 1u << from, PBFT_STATE, &b, 0);
     } else {
-        r->wants[from].there = true;
+        r->wants[from].present = true;
         r->wants[from].seq = m->seq;
         r->wants[from].part = m->part;
     }
@@ -88,12 +90,12 @@ const char *pbft_on_fetch_state(struct pbft *r, uint32_t from, const struct pbft
 bool pbft_wants_part(struct pbft *r, uint32_t *to, uint64_t *seq, uint32_t *part)
 {
     for (uint32_t i = 1; i <= r->o.n; i++) {
-        uint32_t who = (r->served + i) % r->o.n;
-        if (r->wants[who].there) {
-            r->wants[who].there = false;
-            *to = r->served = who;
-            *seq = r->wants[who].seq;
-            *part = r->wants[who].part;
+        uint32_t peer = (r->served + i) % r->o.n;
+        if (r->wants[peer].present) {
+            r->wants[peer].present = false;
+            *to = r->served = peer;
+            *seq = r->wants[peer].seq;
+            *part = r->wants[peer].part;
             return true;
         }
     }
@@ -159,9 +161,9 @@ const char *pbft_on_state(struct pbft *r, uint32_t from, const struct pbft_part 
             buf_append_slice(&r->transfer.bytes, m->bytes);
         }
     }
-    if (bad != NULL && from == r->transfer.ask) {
+    if (bad != NULL && from == r->transfer.source) {
         next_peer(r);
-        ask(r);
+        send_fetch_state(r);
     }
     return bad;
 }
@@ -175,7 +177,7 @@ static void next_part(struct pbft *r)
     r->transfer.done = r->transfer.part > r->transfer.n_parts;
     r->transfer.deliver = r->transfer.done;
     if (!r->transfer.done) {
-        ask(r);
+        send_fetch_state(r);
     }
 }
 

@@ -93,12 +93,12 @@ void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p)
 bool pbft_view_of_others(const struct pbft *r, uint64_t *view)
 {
     for (uint32_t i = 0; i < r->o.n; i++) {
-        uint32_t there = 0;
+        uint32_t supporters = 0;
         *view = r->peers[i].status.view;
         for (uint32_t k = 0; k < r->o.n; k++) {
-            there += k != r->o.self && r->peers[k].status.active && r->peers[k].status.view == *view;
+            supporters += k != r->o.self && r->peers[k].status.active && r->peers[k].status.view == *view;
         }
-        if (there >= pbft_quorum(r)) {
+        if (supporters >= pbft_quorum(r)) {
             return true;
         }
     }

@@ -95,11 +95,11 @@ static uint64_t view_reached_by_others(const struct pbft *r)
     uint64_t best = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
         uint64_t view = r->peers[i].change_view;
-        uint32_t there = 0;
+        uint32_t supporters = 0;
         for (uint32_t k = 0; k < r->o.n; k++) {
-            there += k != r->o.self && r->peers[k].change_view >= view;
+            supporters += k != r->o.self && r->peers[k].change_view >= view;
         }
-        best = there > pbft_max_faulty(r) && view > best ? view : best;
+        best = supporters > pbft_max_faulty(r) && view > best ? view : best;
     }
     return best;
 }
@@ -168,14 +168,14 @@ bool pbft_overdue(const struct pbft *r)
 }
 
 /* A replica that already suspects its view has nothing more to do when the timeout expires. */
-static uint64_t deadline(const struct pbft *r)
+static uint64_t suspect_deadline_ms(const struct pbft *r)
 {
     return pbft_suspects(r) && r->timed_out ? UINT64_MAX : view_timeout_at_ms(r);
 }
 
 void pbft_view_turn(struct pbft *r)
 {
-    if (r->now_ms >= deadline(r)) {
+    if (r->now_ms >= suspect_deadline_ms(r)) {
         pbft_suspect(r, r->view + 1, true);
         pbft_view_timer_start(r);
     }
@@ -183,7 +183,7 @@ void pbft_view_turn(struct pbft *r)
 
 uint64_t pbft_deadline_ms(const struct pbft *r)
 {
-    uint64_t at = r->halted ? UINT64_MAX : deadline(r);
+    uint64_t at = r->halted ? UINT64_MAX : suspect_deadline_ms(r);
     for (uint32_t i = 0; i < r->o.n; i++) {
         const struct pbft_queued_run *e = r->queues[i].head;
         at = e != NULL && e->resend_at_ms < at ? e->resend_at_ms : at;

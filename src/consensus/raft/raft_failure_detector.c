@@ -52,10 +52,10 @@ void raft_silence_ended(struct replica *c, uint64_t heard_ms)
  * same factor, which preserves the random spread that keeps replicas from becoming candidates at the same time. */
 uint64_t raft_scaled_timeout_ms(const struct replica *c, uint64_t timeout_ms)
 {
-    uint64_t least = c->o.election_ms_min;
-    bool lately = c->now_ms - c->pause_at_ms <= PAUSE_KEEP_MS && !MUTANT("R17c");
-    uint64_t wanted = lately ? 2 * c->pause_ms : 0;
-    return timeout_ms * min64(max64(wanted, least), TIMEOUT_SCALE_MAX * least) / least;
+    uint64_t min_timeout_ms = c->o.election_ms_min;
+    bool paused_recently = c->now_ms - c->pause_at_ms <= PAUSE_KEEP_MS && !MUTANT("R17c");
+    uint64_t wanted = paused_recently ? 2 * c->pause_ms : 0;
+    return timeout_ms * min64(max64(wanted, min_timeout_ms), TIMEOUT_SCALE_MAX * min_timeout_ms) / min_timeout_ms;
 }
 
 void raft_on_node_contact(struct replica *c, node_id_t node, uint64_t at_ms)
