@@ -11,7 +11,7 @@ void backup_digest_begin(struct backup_digest *d)
     crypto_hash_sha256_init(&d->state);
 }
 
-static void add(struct backup_digest *d, const uint8_t *p, size_t n)
+static void digest_update(struct backup_digest *d, const uint8_t *p, size_t n)
 {
     crypto_hash_sha256_update(&d->state, p, n);
 }
@@ -50,7 +50,7 @@ void backup_put(struct buf *out, const struct backup_record *r, struct backup_di
     }
     le32_put(out->ptr + at + 1, (uint32_t)(out->len - at - BACKUP_HEAD_BYTES));
     buf_put_u32(out, crc32c(0, out->ptr + at, out->len - at));
-    add(d, out->ptr + at, out->len - at);
+    digest_update(d, out->ptr + at, out->len - at);
 }
 
 size_t backup_record_size(const uint8_t head[BACKUP_HEAD_BYTES])
@@ -105,6 +105,6 @@ const char *backup_get(slice_t bytes, struct backup_record *r, struct backup_dig
         why =
             in.ok && memcmp(stored.ptr, digest, sizeof digest) != 0 ? "its digest is not that of what is in it" : NULL;
     }
-    add(d, bytes.ptr, bytes.len);
+    digest_update(d, bytes.ptr, bytes.len);
     return why != NULL ? why : reader_done(&in) ? NULL : "a record is malformed";
 }

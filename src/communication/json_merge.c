@@ -43,7 +43,7 @@ static json_t *first_of(json_t *object, const char **key)
 
 /* Returns true if two array items describe the same thing and should be merged: their first members are equal, and both
  * contain an array. */
-static bool is_same(json_t *a, json_t *b)
+static bool should_merge(json_t *a, json_t *b)
 {
     const char *a_key, *b_key;
     json_t *a_first = first_of(a, &a_key), *b_first = first_of(b, &b_key);
@@ -53,7 +53,7 @@ static bool is_same(json_t *a, json_t *b)
 
 /* The deepest nesting at which objects in arrays are merged. Real parts need no more, and the limit bounds the
  * recursion that a peer's part can cause. */
-enum { LEVELS = 4 };
+enum { MERGE_DEPTH_MAX = 4 };
 
 static void merge(json_t *into, json_t *part, int levels);
 
@@ -61,18 +61,18 @@ static void merge(json_t *into, json_t *part, int levels);
  * duplicate. */
 static void append(json_t *list, json_t *more, int levels)
 {
-    size_t had = json_array_size(list);
+    size_t existing = json_array_size(list);
     for (size_t i = 0; i < json_array_size(more); i++) {
         json_t *item = json_array_get(more, i), *same = NULL;
-        bool known = false;
-        for (size_t k = 0; k < had && same == NULL && !known; k++) {
+        bool duplicate = false;
+        for (size_t k = 0; k < existing && same == NULL && !duplicate; k++) {
             json_t *other = json_array_get(list, k);
-            same = levels > 0 && is_same(other, item) ? other : NULL;
-            known = same == NULL && json_equal(other, item);
+            same = levels > 0 && should_merge(other, item) ? other : NULL;
+            duplicate = same == NULL && json_equal(other, item);
         }
         if (same != NULL) {
             merge(same, item, levels - 1);
-        } else if (!known) {
+        } else if (!duplicate) {
             json_array_append(list, item);
         }
     }
@@ -82,18 +82,18 @@ static void merge(json_t *into, json_t *part, int levels)
 {
     const char *key, *first;
     /* The first member of a nested object identifies it, so that member is not summed. */
-    json_t *value, *identity = levels < LEVELS ? first_of(into, &first) : NULL;
+    json_t *value, *identity = levels < MERGE_DEPTH_MAX ? first_of(into, &first) : NULL;
     json_object_foreach(part, key, value)
     {
-        json_t *had = json_object_get(into, key);
-        if (had == NULL) {
+        json_t *existing = json_object_get(into, key);
+        if (existing == NULL) {
             json_object_set(into, key, value);
-        } else if (json_is_array(had) && json_is_array(value)) {
-            append(had, value, levels);
-        } else if (had != identity && json_is_integer(had) && json_is_integer(value)) {
-            json_object_set_new(
-                into, key,
-                json_integer((json_int_t)((uint64_t)json_integer_value(had) + (uint64_t)json_integer_value(value))));
+        } else if (json_is_array(existing) && json_is_array(value)) {
+            append(existing, value, levels);
+        } else if (existing != identity && json_is_integer(existing) && json_is_integer(value)) {
+            json_object_set_new(into, key,
+                                json_integer((json_int_t)((uint64_t)json_integer_value(existing) +
+                                                          (uint64_t)json_integer_value(value))));
         }
     }
 }
@@ -104,7 +104,7 @@ bool json_merge_add(struct json_merge *j, slice_t part)
     if (p != NULL && j->root == NULL) {
         j->root = p;
     } else if (p != NULL) {
-        merge(j->root, p, LEVELS);
+        merge(j->root, p, MERGE_DEPTH_MAX);
         json_decref(p);
     }
     return p != NULL;
@@ -194,7 +194,7 @@ void json_merge_sort(struct json_merge *j, const char *list, size_t max)
 {
     json_t *items = list_of(j, list);
     size_t n = json_array_size(items);
-    json_object_set_new(j->root, list, sorted_first(items, max, LEVELS));
+    json_object_set_new(j->root, list, sorted_first(items, max, MERGE_DEPTH_MAX));
     if (n > max) {
         json_int_t more = json_integer_value(json_object_get(j->root, "more"));
         json_object_set_new(j->root, "more", json_integer((json_int_t)((uint64_t)more + (n - max))));
@@ -215,29 +215,29 @@ bool json_merge_has(const struct json_merge *j, const char *list, const char *na
     return false;
 }
 
-static uint64_t greatest(json_t *in, const char *name)
+static uint64_t max_member(json_t *in, const char *name)
 {
-    uint64_t most = 0, of;
+    uint64_t largest = 0, candidate;
     const char *key;
     json_t *value;
     size_t i;
     json_object_foreach(in, key, value)
     {
-        of = json_is_integer(value) && strcmp(key, name) == 0 ? (uint64_t)json_integer_value(value)
-                                                              : greatest(value, name);
-        most = of > most ? of : most;
+        candidate = json_is_integer(value) && strcmp(key, name) == 0 ? (uint64_t)json_integer_value(value)
+                                                                     : max_member(value, name);
+        largest = candidate > largest ? candidate : largest;
     }
     json_array_foreach(in, i, value)
     {
-        of = greatest(value, name);
-        most = of > most ? of : most;
+        candidate = max_member(value, name);
+        largest = candidate > largest ? candidate : largest;
     }
-    return most;
+    return largest;
 }
 
 uint64_t json_merge_max(const struct json_merge *j, const char *name)
 {
-    return greatest(j->root, name);
+    return max_member(j->root, name);
 }
 
 void json_merge_set_string(struct json_merge *j, const char *name, const char *value)

@@ -11,7 +11,7 @@ _Static_assert(PEER_SECRET_KEY_BYTES == crypto_sign_SECRETKEYBYTES, "Ed25519");
 #define PUBLIC_KIND "synaxis-public-key"
 #define PRIVATE_KIND "synaxis-private-key"
 
-enum { BASE64 = sodium_base64_VARIANT_ORIGINAL, BASE64_ROOM = sodium_base64_ENCODED_LEN(PEER_KEY_BYTES, BASE64) };
+enum { BASE64 = sodium_base64_VARIANT_ORIGINAL, BASE64_BYTES = sodium_base64_ENCODED_LEN(PEER_KEY_BYTES, BASE64) };
 
 void peer_key_pair(const uint8_t seed[PEER_KEY_BYTES], uint8_t public_key[PEER_KEY_BYTES],
                    uint8_t secret[PEER_SECRET_KEY_BYTES])
@@ -31,7 +31,7 @@ const struct peer_public_keys *peer_keys_of(const struct peer_keys *k, uint32_t 
 
 static void write_line(struct buf *out, const char *kind, const char *name, const uint8_t key[PEER_KEY_BYTES])
 {
-    char text[BASE64_ROOM];
+    char text[BASE64_BYTES];
     sodium_bin2base64(text, sizeof text, key, PEER_KEY_BYTES, BASE64);
     buf_printf(out, "%s %s %s\n", kind, text, name);
     sodium_memzero(text, sizeof text);
@@ -55,7 +55,7 @@ static bool is_blank(uint8_t b)
 }
 
 /* Removes the next whitespace-separated token from *rest and returns it. Returns an empty slice at the end. */
-static slice_t next_word(slice_t *rest)
+static slice_t next_token(slice_t *rest)
 {
     size_t from = 0, to;
     while (from < rest->len && is_blank(rest->ptr[from])) {
@@ -64,14 +64,14 @@ static slice_t next_word(slice_t *rest)
     for (to = from; to < rest->len && !is_blank(rest->ptr[to]);) {
         to++;
     }
-    slice_t word = to > from ? slice_of(rest->ptr + from, to - from) : SLICE_NONE;
+    slice_t token = to > from ? slice_of(rest->ptr + from, to - from) : SLICE_NONE;
     *rest = to < rest->len ? slice_of(rest->ptr + to, rest->len - to) : SLICE_NONE;
-    return word;
+    return token;
 }
 
 static bool read_line(slice_t *rest, const char *kind, const char *name, uint8_t key[PEER_KEY_BYTES], struct buf *error)
 {
-    slice_t found = next_word(rest), text = next_word(rest), whose = next_word(rest);
+    slice_t found = next_token(rest), text = next_token(rest), owner = next_token(rest);
     size_t len = 0;
     if (!slice_eq(found, slice_str(kind))) {
         bool other = slice_eq(found, SLICE_LIT(PUBLIC_KIND)) || slice_eq(found, SLICE_LIT(PRIVATE_KIND));
@@ -87,9 +87,9 @@ static bool read_line(slice_t *rest, const char *kind, const char *name, uint8_t
         buf_append_str(error, "has a key that is damaged: copy the file again");
         return false;
     }
-    if (!slice_eq(whose, slice_str(name))) {
-        buf_printf(error, "has the key of %.*s: copy the right file", whose.len > 63 ? 63 : (int)whose.len,
-                   whose.len > 0 ? (const char *)whose.ptr : "");
+    if (!slice_eq(owner, slice_str(name))) {
+        buf_printf(error, "has the key of %.*s: copy the right file", owner.len > 63 ? 63 : (int)owner.len,
+                   owner.len > 0 ? (const char *)owner.ptr : "");
         return false;
     }
     return true;
@@ -97,7 +97,7 @@ static bool read_line(slice_t *rest, const char *kind, const char *name, uint8_t
 
 static bool at_end(slice_t rest)
 {
-    return next_word(&rest).len == 0;
+    return next_token(&rest).len == 0;
 }
 
 bool peer_keys_read_public(slice_t text, const char *name, struct peer_public_keys *out, struct buf *error)
