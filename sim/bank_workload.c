@@ -19,7 +19,7 @@ enum form { FORM_MOVE = 1, FORM_WATCH, FORM_READ, FORM_SWAP, FORM_AUDIT, FORM_NO
 
 struct transfer {
     uint32_t from, to;
-    int64_t much;
+    int64_t amount;
 };
 
 bool bank_on(const struct sim *s)
@@ -62,7 +62,7 @@ static struct transfer transfer_of(const struct sim_op *o)
 static void bank_write_all(struct buf *out, const struct sim_op *o)
 {
     struct transfer t = transfer_of(o);
-    int64_t left = (int64_t)o->token, has = (int64_t)o->newest;
+    int64_t from_balance = (int64_t)o->token, to_balance = (int64_t)o->newest;
     command(out, "MULTI", NULL, NULL);
     if (o->mode == FORM_AUDIT) {
         for (uint32_t i = 0; i < ACCOUNTS; i++) {
@@ -70,17 +70,19 @@ static void bank_write_all(struct buf *out, const struct sim_op *o)
         }
         command(out, "GET", "{bank}transfers", NULL);
     } else {
-        command(out, o->mode == FORM_MOVE ? "DECRBY" : "SET", account(t.from), o->mode == FORM_MOVE ? &t.much : &left);
-        command(out, o->mode == FORM_MOVE ? "INCRBY" : "SET", account(t.to), o->mode == FORM_MOVE ? &t.much : &has);
+        command(out, o->mode == FORM_MOVE ? "DECRBY" : "SET", account(t.from),
+                o->mode == FORM_MOVE ? &t.amount : &from_balance);
+        command(out, o->mode == FORM_MOVE ? "INCRBY" : "SET", account(t.to),
+                o->mode == FORM_MOVE ? &t.amount : &to_balance);
         command(out, "INCR", "{bank}transfers", NULL);
     }
     command(out, "EXEC", NULL, NULL);
 }
 
-static void script(struct buf *out, const struct transfer *t)
+static void write_transfer_script(struct buf *out, const struct transfer *t)
 {
-    char much[24];
-    snprintf(much, sizeof much, "%lld", (long long)t->much);
+    char amount[24];
+    snprintf(amount, sizeof amount, "%lld", (long long)t->amount);
     const char *const argv[] = {
         "EVAL",
         "redis.call('DECRBY',KEYS[1],ARGV[1]) redis.call('INCRBY',KEYS[2],ARGV[1]) return redis.call('INCR',KEYS[3])",
@@ -88,7 +90,7 @@ static void script(struct buf *out, const struct transfer *t)
         account(t->from),
         account(t->to),
         "{bank}transfers",
-        much};
+        amount};
     uint32_t n = sizeof argv / sizeof argv[0];
     buf_printf(out, "*%u\r\n", n);
     for (uint32_t i = 0; i < n; i++) {
@@ -96,7 +98,7 @@ static void script(struct buf *out, const struct transfer *t)
     }
 }
 
-static bool moves(const struct sim_op *o)
+static bool is_transfer(const struct sim_op *o)
 {
     return o->mode == FORM_MOVE || o->mode == FORM_SWAP || o->mode == FORM_SCRIPT;
 }
@@ -122,7 +124,7 @@ void bank_ask_write(const struct sim_op *o, struct buf *out)
         put_bulk(out, account(t.to));
         break;
     case FORM_SCRIPT:
-        script(out, &t);
+        write_transfer_script(out, &t);
         break;
     case FORM_NOISE:
         command(out, "INCR", "{bank}noise", NULL);
@@ -144,20 +146,20 @@ uint32_t bank_leading_replies(const struct sim_op *o)
                                                           : 0;
 }
 
-static void send_request(struct sim *s, struct sim_client *c, uint8_t form, uint32_t accounts, uint64_t much)
+static void send_request(struct sim *s, struct sim_client *c, uint8_t form, uint32_t accounts, uint64_t amount)
 {
     uint64_t op = op_new(s, c, OP_BANK, 0);
     struct sim_op *o = &s->ops[op];
     o->accounts = (uint16_t)accounts;
     o->mode = form;
-    o->owner = much;
+    o->owner = amount;
     o->untracked = true;
     o->wait_ms = 0;
     if (form == FORM_SWAP) {
-        o->token = c->value - much;
-        o->newest = c->use_until_us + much;
+        o->token = c->value - amount;
+        o->newest = c->use_until_us + amount;
     }
-    s->bank.asked += moves(o);
+    s->bank.asked += is_transfer(o);
     /* An audit must see at least the transfers acknowledged so far. */
     o->enqueue_index = s->bank.done;
     TRACE(s, "client %u op %llu asks n%u: form %d, accounts %u", c->index, (unsigned long long)op, c->node + 1,
@@ -208,12 +210,12 @@ static bool next_number(struct reader *r, int64_t *out)
 {
     struct resp_value v;
     bool ok = resp_next(r, &v) && (v.type == RT_BULK || v.type == RT_NULL || v.type == RT_INT);
-    bool below = ok && v.type == RT_BULK && v.str.len > 0 && v.str.ptr[0] == '-';
+    bool negative = ok && v.type == RT_BULK && v.str.len > 0 && v.str.ptr[0] == '-';
     *out = v.type == RT_INT ? v.num : 0;
-    for (size_t i = below; ok && v.type == RT_BULK && i < v.str.len; i++) {
+    for (size_t i = negative; ok && v.type == RT_BULK && i < v.str.len; i++) {
         *out = *out * 10 + (v.str.ptr[i] - '0');
     }
-    *out = below ? -*out : *out;
+    *out = negative ? -*out : *out;
     return ok;
 }
 
@@ -239,21 +241,21 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
 {
     struct reader r = reader_of(reply);
     struct resp_value v;
-    int64_t left, has;
+    int64_t from_balance, to_balance;
     resp_next(&r, &v);
     o->status = OP_OK;
     if (is_visibility_op(o)) {
         visibility_on_ok(s, o, reply);
     } else if (v.type == RT_NULL) {
         s->bank.changed++;
-    } else if (moves(o)) {
+    } else if (is_transfer(o)) {
         s->bank.done++;
     } else if (o->mode == FORM_AUDIT) {
         check_balances(s, o, r);
-    } else if (o->mode == FORM_READ && next_number(&r, &left) && next_number(&r, &has)) {
+    } else if (o->mode == FORM_READ && next_number(&r, &from_balance) && next_number(&r, &to_balance)) {
         /* The client's `value` and `use_until_us` fields hold the two balances until FORM_SWAP uses them. */
-        c->value = (uint64_t)left;
-        c->use_until_us = (uint64_t)has;
+        c->value = (uint64_t)from_balance;
+        c->use_until_us = (uint64_t)to_balance;
     }
 }
 
@@ -284,8 +286,8 @@ void bank_client_answered(struct sim *s, struct sim_client *c, uint64_t op)
         return;
     }
     /* A cluster that stays on an older cluster version refuses all transactions. */
-    bool none = o.status == OP_REFUSED;
-    c->brought = s->healed && (o.status == OP_OK || none) && o.mode == FORM_AUDIT && o.call_us >= s->healed_us;
+    bool unsupported = o.status == OP_REFUSED;
+    c->brought = s->healed && (o.status == OP_OK || unsupported) && o.mode == FORM_AUDIT && o.call_us >= s->healed_us;
     if (o.status != OP_OK) {
         client_close(s, c); /* Closing the connection clears its WATCH. */
     }

@@ -9,7 +9,7 @@
 
 #include "consensus/protocol.h"
 
-enum { HISTORY = 64, PAYLOAD_MAX = 2048, PER_MILLION = 300000, MESSAGES_PER_MILLION = 60000, KINDS = 40 };
+enum { HISTORY = 64, PAYLOAD_MAX = 2048, FORGERIES_PER_MILLION = 300000, MESSAGES_PER_MILLION = 60000, KINDS = 40 };
 
 static struct protocol forger;
 static struct prng rng;
@@ -26,14 +26,14 @@ static bool record_committed(struct replica *r, struct entry *out)
 {
     /* The header of an ENTRY_REQUEST: the requester, then the log time (nodes/base_node/groups.h). */
     enum { REQUESTER_BYTES = 13 + 8 };
-    bool there = PBFT.take_committed(r, out);
-    if (there && out->type == ENTRY_REQUEST && out->payload.len > REQUESTER_BYTES + 1 &&
+    bool has_output = PBFT.take_committed(r, out);
+    if (has_output && out->type == ENTRY_REQUEST && out->payload.len > REQUESTER_BYTES + 1 &&
         out->payload.len <= PAYLOAD_MAX) {
         struct buf *b = &seen_ops[n_seen_ops++ % HISTORY];
         buf_clear(b);
         buf_append(b, out->payload.ptr + REQUESTER_BYTES, out->payload.len - REQUESTER_BYTES);
     }
-    return there;
+    return has_output;
 }
 
 static void forge(struct replica *r, uint64_t now_ms)
@@ -61,7 +61,7 @@ static void forge(struct replica *r, uint64_t now_ms)
 static enum propose_result propose_and_forge(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
                                              uint64_t *number)
 {
-    if (n_seen_ops > 0 && prng_chance(&rng, PER_MILLION)) {
+    if (n_seen_ops > 0 && prng_chance(&rng, FORGERIES_PER_MILLION)) {
         forge(r, now_ms);
     }
     return PBFT.propose(r, type, payload, now_ms, number);
@@ -81,8 +81,8 @@ static void remember(const struct consensus_msg *m)
  * a digest, the replica equivocates: one peer receives a different digest than the others. */
 static bool take_corrupted_msg(struct replica *r, struct consensus_msg *out)
 {
-    bool there = PBFT.take_msg(r, out);
-    if (there && prng_chance(&rng, MESSAGES_PER_MILLION) && out->data.len > 0) {
+    bool has_output = PBFT.take_msg(r, out);
+    if (has_output && prng_chance(&rng, MESSAGES_PER_MILLION) && out->data.len > 0) {
         buf_clear(&forged_msg.bytes);
         if (n_sent > 0 && prng_chance(&rng, 300000)) {
             uint32_t at = (uint32_t)prng_below(&rng, n_sent < HISTORY ? n_sent : HISTORY);
@@ -94,11 +94,11 @@ static bool take_corrupted_msg(struct replica *r, struct consensus_msg *out)
         }
         out->data = buf_slice(&forged_msg.bytes);
         /* A message that the corruption makes malformed is dropped, because the receiving link would refuse it. */
-        there = PBFT.msg_invalid(out) == NULL || take_corrupted_msg(r, out);
-    } else if (there) {
+        has_output = PBFT.msg_invalid(out) == NULL || take_corrupted_msg(r, out);
+    } else if (has_output) {
         remember(out);
     }
-    return there;
+    return has_output;
 }
 
 const struct protocol *sim_byzantine_protocol(uint64_t seed)

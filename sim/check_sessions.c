@@ -54,9 +54,9 @@ static struct sim_session *session_of(struct sim *s, uint64_t id)
 
 /* Records that a session has left the table and, unless its client ended it, checks that it did not expire early.
  * `leader_us` is when the leader that wrote the entry took office. */
-static void ended(struct sim *s, struct sim_session *x, uint64_t leader_us)
+static void on_session_ended(struct sim *s, struct sim_session *x, uint64_t leader_us)
 {
-    uint64_t least_us = x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);
+    uint64_t min_lifetime_us = x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);
     x->alive = false;
     x->ended = true;
     s->r->sessions++;
@@ -67,7 +67,7 @@ static void ended(struct sim *s, struct sim_session *x, uint64_t leader_us)
     if (s->now_us < x->safe_until_us) {
         sim_fail(s, "L1: session %llu ended %llu ms too early for what its client knows", (unsigned long long)x->id,
                  (unsigned long long)(x->safe_until_us - s->now_us) / 1000);
-    } else if (!consensus_is_bft(s->o.protocol) && s->now_us + 3000 < leader_us + least_us) {
+    } else if (!consensus_is_bft(s->o.protocol) && s->now_us + 3000 < leader_us + min_lifetime_us) {
         sim_fail(s, "L2: session %llu of %llu ms ended %llu ms after its leader began", (unsigned long long)x->id,
                  (unsigned long long)x->ttl_ms, (unsigned long long)(s->now_us - leader_us) / 1000);
     }
@@ -109,7 +109,7 @@ void session_check_entry(struct sim *s, const struct sim_node *n, const struct l
     buf_fini(&all);
     for (uint32_t i = 0; i < s->n_sessions && !s->failed; i++) {
         if (s->sessions[i].alive && !s->sessions[i].seen) {
-            ended(s, &s->sessions[i], leader_us);
+            on_session_ended(s, &s->sessions[i], leader_us);
         }
     }
 }
@@ -118,8 +118,8 @@ void session_check_entry(struct sim *s, const struct sim_node *n, const struct l
  * the request, less a margin for clock drift. */
 void session_check_reply(struct sim *s, const struct sim_op *o)
 {
-    bool lives = o->status == OP_OK && (o->kind == OP_SESSION_CREATE || o->kind == OP_SESSION_KEEPALIVE);
-    if (!lives) {
+    bool confirms_session = o->status == OP_OK && (o->kind == OP_SESSION_CREATE || o->kind == OP_SESSION_KEEPALIVE);
+    if (!confirms_session) {
         return;
     }
     struct sim_session *x = session_of(s, o->session);
@@ -149,12 +149,12 @@ bool sessions_settled(struct sim *s, char *why, size_t size)
         uint64_t id = 0, ttl_ms;
         lock_sm_query(node_locks(l->node, res->group), 0, &q, &info);
         struct reader r = reader_of(buf_slice(&info));
-        bool ghost = false;
-        while (!ghost && next_session(&r, &id, &ttl_ms)) {
-            ghost = id != 0 && session_of(s, id)->ended;
+        bool has_ended_holder = false;
+        while (!has_ended_holder && next_session(&r, &id, &ttl_ms)) {
+            has_ended_holder = id != 0 && session_of(s, id)->ended;
         }
         buf_fini(&info);
-        if (ghost) {
+        if (has_ended_holder) {
             snprintf(why, size, "L3: group %u has a holder of %s whose session %llu has ended", res->group, res->name,
                      (unsigned long long)id);
             return false;

@@ -93,7 +93,7 @@ uint32_t visibility_leading_replies(const struct sim_op *o)
 /* Fails the run if a mark was missed after it had been seen. A pipeline counts only once both its writes are
  * acknowledged, which may happen after a reader sees the mark. Runs with upgrades are exempt, because older releases
  * guarantee neither property. */
-static void judge(struct sim *s, uint64_t mark)
+static void check_mark(struct sim *s, uint64_t mark)
 {
     const struct sim_marker *m = &s->bank.marks[mark];
     if (m->missed && (m->atomic || m->written) && !s->on[FAULT_OP_UPGRADE]) {
@@ -124,13 +124,13 @@ static bool some_line_misses(const struct sim *s, slice_t key, uint64_t mark)
     return false;
 }
 
-static void see(struct sim *s, uint64_t mark)
+static void on_mark_seen(struct sim *s, uint64_t mark)
 {
     if (mark < s->bank.n_marks && s->bank.marks[mark].seen_us == 0) {
         struct sim_marker *m = &s->bank.marks[mark];
         m->seen_us = s->now_us;
         m->missed = some_line_misses(s, SLICE_LIT(KEY_A), mark) || some_line_misses(s, SLICE_LIT(KEY_B), mark);
-        judge(s, mark);
+        check_mark(s, mark);
     }
 }
 
@@ -139,7 +139,7 @@ void visibility_on_leading_reply(struct sim *s, struct sim_op *o, slice_t reply)
     o->token += reply.ptr[0] != '-';
     if (o->mode == VISIBILITY_PIPELINE && o->token == WRITES_OF_PIPELINE) {
         s->bank.marks[o->owner].written = true;
-        judge(s, o->owner);
+        check_mark(s, o->owner);
     }
 }
 
@@ -149,10 +149,10 @@ static void on_value(struct sim *s, const struct sim_op *o, slice_t value)
         struct sim_marker *m = &s->bank.marks[mark];
         bool has = has_bit(value, mark);
         if (has && m->atomic) {
-            see(s, mark);
+            on_mark_seen(s, mark);
         } else if (!has && m->seen_us != 0 && m->seen_us < o->call_us) {
             m->missed = true;
-            judge(s, mark);
+            check_mark(s, mark);
         }
     }
 }
@@ -168,7 +168,7 @@ static void on_holders(struct sim *s, slice_t reply)
             for (size_t i = prefix; i < v.str.len; i++) {
                 mark = mark * 10 + (uint64_t)(v.str.ptr[i] - '0');
             }
-            see(s, mark);
+            on_mark_seen(s, mark);
         }
     }
 }
@@ -193,7 +193,7 @@ void visibility_on_ok(struct sim *s, const struct sim_op *o, slice_t reply)
         }
         break;
     default:
-        see(s, o->owner);
+        on_mark_seen(s, o->owner);
         break;
     }
 }

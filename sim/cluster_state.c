@@ -73,9 +73,9 @@ bool agreement_settled(struct sim *s, char *why, size_t size)
             return false;
         }
         const struct consensus_config *cfg = consensus_config_now(node_consensus(l->node, g));
-        const struct sim_node *too_many = find_stale_replica(s, g, cfg);
-        if (too_many != NULL) {
-            snprintf(why, size, "group %u: n%u keeps a replica that was removed", g, too_many->index + 1);
+        const struct sim_node *stale = find_stale_replica(s, g, cfg);
+        if (stale != NULL) {
+            snprintf(why, size, "group %u: n%u keeps a replica that was removed", g, stale->index + 1);
             return false;
         }
         uint64_t digest = node_digest(l->node, g), state = node_state_hash(l->node, g);
@@ -164,11 +164,11 @@ bool sim_node_is_whole(const struct sim *s, const struct sim_node *n)
     return whole;
 }
 
-bool sim_others_whole(const struct sim *s, const struct sim_node *but)
+bool sim_others_whole(const struct sim *s, const struct sim_node *except)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *n = &s->nodes[i];
-        if (n != but && !(n->off && n->life > 0) &&
+        if (n != except && !(n->off && n->life > 0) &&
             (n->up ? !sim_node_is_whole(s, n) : n->partial_at_death || n->life == 0)) {
             return false;
         }

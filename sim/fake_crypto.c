@@ -16,7 +16,7 @@ static void sim_hash(void *ctx, slice_t bytes, struct pbft_digest *out)
     }
 }
 
-static void seal(uint32_t owner, slice_t bytes, struct pbft_sig *out)
+static void compute_signature(uint32_t owner, slice_t bytes, struct pbft_sig *out)
 {
     uint64_t secret = hash_u64((owner + 1) * UINT64_C(0x9e3779b97f4a7c15)), h = hash_bytes(secret, bytes);
     for (uint32_t i = 0; i < PBFT_SIG_BYTES / 8; i++) {
@@ -26,14 +26,14 @@ static void seal(uint32_t owner, slice_t bytes, struct pbft_sig *out)
 
 static void sim_sign(void *ctx, slice_t bytes, struct pbft_sig *out)
 {
-    seal(*(const uint32_t *)ctx, bytes, out);
+    compute_signature(*(const uint32_t *)ctx, bytes, out);
 }
 
 static bool sim_verify(void *ctx, uint32_t replica, slice_t bytes, const struct pbft_sig *sig)
 {
     (void)ctx;
     struct pbft_sig want;
-    seal(replica, bytes, &want);
+    compute_signature(replica, bytes, &want);
     return memcmp(&want, sig, sizeof want) == 0;
 }
 

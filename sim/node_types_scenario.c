@@ -13,7 +13,7 @@ enum { NODE_TYPES_SEED_PERIOD = 16 };
 
 /* Chooses each node's services at random. It uses its own generator, so that it does not disturb the other random
  * choices. */
-static void draw(struct sim *s)
+static void draw_node_types(struct sim *s)
 {
     struct prng g;
     uint32_t all = layout_all_services(), some = 0;
@@ -36,7 +36,7 @@ void node_types_shape(struct sim *s)
     if (!s->has_node_types) {
         return;
     }
-    draw(s);
+    draw_node_types(s);
     s->n_initial_members = s->n_nodes;
     s->n_groups = s->n_groups < 3 ? 3 : s->n_groups;
     s->o.faults_off |=
@@ -66,7 +66,7 @@ static const struct node *metadata_leader(const struct sim *s)
     return n != NULL ? n->node : NULL;
 }
 
-static struct service_layout division(const struct sim *s)
+static struct service_layout initial_layout(const struct sim *s)
 {
     struct layout_node nodes[SIM_NODES_MAX] = {0};
     struct service_layout served;
@@ -80,13 +80,13 @@ static struct service_layout division(const struct sim *s)
 uint32_t node_types_replicas(const struct sim *s, uint32_t group, uint32_t factor)
 {
     const struct node *leader = metadata_leader(s);
-    struct service_layout served = division(s);
-    uint32_t able = 0;
+    struct service_layout served = initial_layout(s);
+    uint32_t eligible = 0;
     for (uint32_t i = 0; i < s->n_nodes && leader != NULL; i++) {
-        able +=
+        eligible +=
             s->nodes[i].member && (layout_group_services(&served, group) & ~node_member_services(leader, i + 1)) == 0;
     }
-    return able < factor ? able : factor;
+    return eligible < factor ? eligible : factor;
 }
 
 /* Returns the bit mask of the services provided by all members other than `node`. */
@@ -103,14 +103,14 @@ static uint32_t served_without(const struct sim *s, const struct node *leader, c
 bool node_types_settled(const struct sim *s, char *why, size_t size)
 {
     const struct node *leader = metadata_leader(s);
-    struct service_layout served = division(s);
+    struct service_layout served = initial_layout(s);
     for (uint32_t i = 0; i < s->n_nodes && leader != NULL && served.n_classes > 0; i++) {
-        uint32_t now = node_member_services(leader, i + 1), wish = s->nodes[i].opt.services;
-        uint32_t lost = layout_node_services(&served, now) & ~layout_node_services(&served, wish) &
+        uint32_t now = node_member_services(leader, i + 1), requested = s->nodes[i].opt.services;
+        uint32_t lost = layout_node_services(&served, now) & ~layout_node_services(&served, requested) &
                         ~served_without(s, leader, &served, i);
-        if (s->nodes[i].member && now != wish && lost == 0) {
+        if (s->nodes[i].member && now != requested && lost == 0) {
             snprintf(why, size, "n%u was started to serve %u, others could do what it did, and it still serves %u",
-                     i + 1, wish, now);
+                     i + 1, requested, now);
             return false;
         }
     }

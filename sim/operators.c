@@ -56,10 +56,10 @@ void operators_open(struct sim *s)
     struct operators *w = xcalloc(1, sizeof *w);
     s->operators = w;
     prng_init(&w->prng, s->o.seed ^ 0x2545f4914f6cdd1dull);
-    bool lives = prng_chance(&w->prng, 400000);
+    bool has_acts = prng_chance(&w->prng, 400000);
     for (uint32_t a = 0; a < SIM_ACT_COUNT; a++) {
         uint32_t bit = (uint32_t)1 << a;
-        bool drawn = lives && ACTS[a].drawn && prng_chance(&w->prng, 400000);
+        bool drawn = has_acts && ACTS[a].drawn && prng_chance(&w->prng, 400000);
         w->on[a] = ((drawn && !s->o.acts_given) || (s->o.acts & bit)) && !s->queue->polite;
         w->any |= w->on[a];
     }
@@ -273,7 +273,7 @@ static bool plan_grow(struct sim *s, struct operators *w, bool alone)
     return true;
 }
 
-static uint32_t some_member(const struct sim *s, struct prng *g)
+static uint32_t random_member(const struct sim *s, struct prng *g)
 {
     uint32_t i = (uint32_t)prng_below(g, s->n_nodes);
     while (!s->nodes[i].member) {
@@ -287,7 +287,7 @@ static bool plan_shrink(struct sim *s, struct operators *w, bool halve)
     if (halve ? operators_members(s) != 2 : operators_members(s) < 3) {
         return false;
     }
-    uint32_t i = some_member(s, &w->prng);
+    uint32_t i = random_member(s, &w->prng);
     plan_add(w, STEP_REMOVE, i, 0);
     plan_add(w, STEP_SETTLE, 0, 0);
     plan_add(w, STEP_RETIRE, i, 0);
@@ -297,7 +297,7 @@ static bool plan_shrink(struct sim *s, struct operators *w, bool halve)
 /* Plans to replace a machine that is lost with its disk: its name is removed, and a node with a new name is added. */
 static bool plan_replace(struct sim *s, struct operators *w)
 {
-    uint32_t i = some_member(s, &w->prng);
+    uint32_t i = random_member(s, &w->prng);
     if (s->n_nodes == SIM_NODES_MAX || !sim_node_may_lose_disk(s, &s->nodes[i])) {
         return false;
     }
@@ -313,11 +313,11 @@ static bool plan_replace(struct sim *s, struct operators *w)
     return true;
 }
 
-static void plan_rolling(struct sim *s, struct operators *w, bool others)
+static void plan_rolling(struct sim *s, struct operators *w, bool redraw_settings)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         if (s->nodes[i].member) {
-            plan_add(w, STEP_RESTART, i, others);
+            plan_add(w, STEP_RESTART, i, redraw_settings);
             plan_add(w, STEP_WAIT, i, 200000);
         }
     }
@@ -337,7 +337,7 @@ static bool plan_factor(struct sim *s, struct operators *w)
 
 static bool plan_old_copy(struct sim *s, struct operators *w)
 {
-    uint32_t i = some_member(s, &w->prng);
+    uint32_t i = random_member(s, &w->prng);
     if (!sim_node_may_lose_disk(s, &s->nodes[i])) {
         return false;
     }
@@ -388,7 +388,7 @@ static bool plan_act(struct sim *s, enum sim_act a)
     case SIM_ACT_NAMES:
         return plan_names(w);
     case SIM_ACT_SUSPEND:
-        plan_add(w, STEP_SUSPEND, some_member(s, &w->prng), prng_range(&w->prng, 1000000, 20000000));
+        plan_add(w, STEP_SUSPEND, random_member(s, &w->prng), prng_range(&w->prng, 1000000, 20000000));
         return true;
     case SIM_ACT_NIGHT:
         plan_add(w, STEP_QUIET, 0, 0);
@@ -399,7 +399,7 @@ static bool plan_act(struct sim *s, enum sim_act a)
         plan_add(w, STEP_SLEEP, 0, prng_range(&w->prng, 1, 12 * 3600) * 1000000);
         return true;
     case SIM_ACT_SMALL_DISK:
-        plan_add(w, STEP_SHRINK, some_member(s, &w->prng), 0);
+        plan_add(w, STEP_SHRINK, random_member(s, &w->prng), 0);
         return true;
     case SIM_ACT_OLD_LISTS:
         return false; /* This act has no plan; see operators_options. */
@@ -431,7 +431,7 @@ static void begin_act(struct sim *s)
 
 static void send_admin_command(struct sim *s, struct sim_client *c, const struct step *x)
 {
-    uint32_t at = some_member(s, &s->operators->prng);
+    uint32_t at = random_member(s, &s->operators->prng);
     if (c->conn >= 0 && (c->expect_count > 0 || prng_chance(&s->operators->prng, 300000))) {
         client_close(s, c);
     }
@@ -539,9 +539,9 @@ void operators_step(struct sim *s, struct sim_client *c)
 {
     struct operators *w = s->operators;
     if (w->at == w->count) {
-        bool over = w->count > 0;
+        bool plan_finished = w->count > 0;
         w->at = w->count = 0;
-        if (!s->healed && !over) {
+        if (!s->healed && !plan_finished) {
             begin_act(s);
         }
         client_wake(s, c, 1000 + (w->count > 0 ? 0 : draw_exp(&w->prng, THINK_US)));

@@ -15,9 +15,9 @@ static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *o = &s->nodes[i];
         /* At cluster version 1, a link need not report the length of the node's log. */
-        bool raised = o->up && node_cluster_version(o->node) > CLUSTER_VERSION_FIRST;
+        bool reports_log_length = o->up && node_cluster_version(o->node) > CLUSTER_VERSION_FIRST;
         if (o != n && !o->off &&
-            (!raised ||
+            (!reports_log_length ||
              node_peer_blocks(o->node, n->index + 1, on_disk) <= s->operators->copy_blocks + LONELY_BLOCKS)) {
             return false;
         }

@@ -25,7 +25,7 @@ enum {
 };
 enum form {
     FORM_ADD = 1,
-    FORM_ADD_THERE,
+    FORM_ADD_NOMKSTREAM,
     FORM_RANGE,
     FORM_LEN,
     FORM_EXISTS,
@@ -34,7 +34,7 @@ enum form {
     FORM_PERSIST,
     FORM_RENAME,
     FORM_CLEAR,
-    MODEL_LAPSE
+    MODEL_EXPIRY
 };
 #define ANY UINT64_MAX /* Stands for a result that the client never received. */
 
@@ -62,14 +62,14 @@ static void entry_text(uint64_t op, char out[32])
     snprintf(out, 32, "e%llu.", (unsigned long long)op);
 }
 
-static void add_write(uint64_t op, bool there, const char *name, struct buf *out)
+static void add_write(uint64_t op, bool nomkstream, const char *name, struct buf *out)
 {
     char text[32];
     entry_text(op, text);
-    buf_printf(out, "*%d\r\n", there ? 6 : 5);
+    buf_printf(out, "*%d\r\n", nomkstream ? 6 : 5);
     put_bulk(out, "XADD");
     put_bulk(out, name);
-    if (there) {
+    if (nomkstream) {
         put_bulk(out, "NOMKSTREAM");
     }
     put_bulk(out, "*");
@@ -85,8 +85,8 @@ void streams_ask_write(const struct sim *s, uint64_t op, struct buf *out)
     const struct sim_op *o = &s->ops[op];
     const char *name = name_of(o->resource);
     char ms[24];
-    if (o->mode == FORM_ADD || o->mode == FORM_ADD_THERE) {
-        add_write(op, o->mode == FORM_ADD_THERE, name, out);
+    if (o->mode == FORM_ADD || o->mode == FORM_ADD_NOMKSTREAM) {
+        add_write(op, o->mode == FORM_ADD_NOMKSTREAM, name, out);
         return;
     }
     snprintf(ms, sizeof ms, "%u", o->ttl_ms);
@@ -143,35 +143,35 @@ static void wait_for(struct sim *s, struct sim_client *c, uint64_t op)
     }
 }
 
-static enum form some_form(struct sim_client *c)
+static enum form random_form(struct sim_client *c)
 {
-    static const uint8_t forms[] = {FORM_ADD,   FORM_ADD,   FORM_ADD,    FORM_ADD,     FORM_ADD,    FORM_ADD_THERE,
+    static const uint8_t forms[] = {FORM_ADD,   FORM_ADD,   FORM_ADD,    FORM_ADD,     FORM_ADD,    FORM_ADD_NOMKSTREAM,
                                     FORM_RANGE, FORM_RANGE, FORM_RANGE,  FORM_RANGE,   FORM_LEN,    FORM_EXISTS,
                                     FORM_DEL,   FORM_DEL,   FORM_EXPIRE, FORM_PERSIST, FORM_RENAME, FORM_RENAME};
     return prng_chance(&c->prng, 15000) ? FORM_CLEAR : (enum form)forms[prng_below(&c->prng, sizeof forms)];
 }
 
 /* Sends one random command, or sometimes a pipeline of two or three, whose commands must take effect in order. */
-static void act(struct sim *s, struct sim_client *c)
+static void send_random_commands(struct sim *s, struct sim_client *c)
 {
     uint32_t pair = (uint32_t)prng_below(&c->prng, PAIRS),
              n = prng_chance(&c->prng, 150000) ? (uint32_t)prng_range(&c->prng, 2, 3) : 1;
-    uint64_t op = new_request(s, c, some_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
+    uint64_t op = new_request(s, c, random_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
     for (uint32_t i = 1; i < n && c->expect_count < SIM_EXPECT_MAX / 2; i++) {
         op_send(s, c, op);
-        op = new_request(s, c, some_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
+        op = new_request(s, c, random_form(c), 2 * pair + (uint32_t)prng_below(&c->prng, 2));
     }
     wait_for(s, c, op);
 }
 
 /* Returns true if the node is running and treats streams as keys. A new cluster enables that only after all members
  * report support for it, and each node learns of the new cluster version separately. */
-static bool knows_keys(struct sim *s, uint32_t node)
+static bool supports_stream_keys(struct sim *s, uint32_t node)
 {
     const struct sim_node *n = &s->nodes[node];
-    bool knows = n->up && node_cluster_version(n->node) >= FEATURE_STREAM_KEYS;
-    s->has_stream_keys |= knows;
-    return knows;
+    bool supported = n->up && node_cluster_version(n->node) >= FEATURE_STREAM_KEYS;
+    s->has_stream_keys |= supported;
+    return supported;
 }
 
 void streams_next(struct sim *s, struct sim_client *c)
@@ -190,13 +190,13 @@ void streams_next(struct sim *s, struct sim_client *c)
     if (c->conn >= 0 && (s->healed ? c->node != node : prng_chance(&c->prng, 15000))) {
         client_close(s, c);
     }
-    if (!knows_keys(s, c->conn < 0 ? node : c->node) || (c->conn < 0 && !client_connect(s, c, node)) ||
+    if (!supports_stream_keys(s, c->conn < 0 ? node : c->node) || (c->conn < 0 && !client_connect(s, c, node)) ||
         c->expect_count > SIM_EXPECT_MAX / 2) {
         idle(s, c);
     } else if (s->healed) {
         wait_for(s, c, new_request(s, c, FORM_RANGE, c->drain_at % NAMES));
     } else {
-        act(s, c);
+        send_random_commands(s, c);
     }
 }
 
@@ -242,7 +242,7 @@ static uint64_t entry_id(slice_t text)
 
 /* Reads the `count` entries of an XRANGE reply, and sets *hash to an order-dependent hash of them, or to 0 if there are
  * none. Returns false if the reply is malformed. */
-static bool entries(struct sim *s, struct reader *r, uint32_t count, uint64_t *hash)
+static bool read_entries(struct sim *s, struct reader *r, uint32_t count, uint64_t *hash)
 {
     struct resp_value v;
     *hash = count > 0 ? CSIM_HASH_NONE : 0;
@@ -270,12 +270,12 @@ void streams_on_ok(struct sim *s, struct sim_op *o, slice_t reply)
     o->token = v.type == RT_INT ? (uint64_t)v.num : v.type != RT_NULL;
     switch ((enum form)o->mode) {
     case FORM_ADD:
-    case FORM_ADD_THERE:
-        ok = v.type == RT_BULK || (v.type == RT_NULL && o->mode == FORM_ADD_THERE);
+    case FORM_ADD_NOMKSTREAM:
+        ok = v.type == RT_BULK || (v.type == RT_NULL && o->mode == FORM_ADD_NOMKSTREAM);
         o->newest = v.type == RT_BULK ? entry_id(v.str) : 0;
         break;
     case FORM_RANGE:
-        ok = v.type == RT_ARRAY && entries(s, &r, (uint32_t)v.count, &o->token);
+        ok = v.type == RT_ARRAY && read_entries(s, &r, (uint32_t)v.count, &o->token);
         break;
     case FORM_CLEAR:
     case FORM_RENAME:
@@ -329,12 +329,12 @@ static void model_init(struct wgl_state *st)
     *st = (struct wgl_state){{0}};
 }
 
-static bool fits(const struct wgl_op *op, uint64_t result)
+static bool result_matches(const struct wgl_op *op, uint64_t result)
 {
     return op->result == ANY || op->result == result;
 }
 
-static bool add(uint64_t *w, const struct wgl_op *op)
+static bool model_add(uint64_t *w, const struct wgl_op *op)
 {
     char text[32];
     uint64_t id = op->arg[2] & ~UNSEEN;
@@ -352,57 +352,57 @@ static bool add(uint64_t *w, const struct wgl_op *op)
     return true;
 }
 
-static bool gone(uint64_t *w)
+static bool model_delete(uint64_t *w)
 {
     memset(w, 0, W_COUNT * sizeof *w);
     return true;
 }
 
-static bool renamed(uint64_t *from, uint64_t *to, const struct wgl_op *op)
+static bool model_rename(uint64_t *from, uint64_t *to, const struct wgl_op *op)
 {
-    if (from[W_HASH] == 0 || !fits(op, 1)) {
-        return from[W_HASH] == 0 && fits(op, 0);
+    if (from[W_HASH] == 0 || !result_matches(op, 1)) {
+        return from[W_HASH] == 0 && result_matches(op, 0);
     }
     memcpy(to, from, W_COUNT * sizeof *to);
-    return gone(from);
+    return model_delete(from);
 }
 
-static bool timed(uint64_t *w, const struct wgl_op *op, uint64_t ttl)
+static bool model_set_ttl(uint64_t *w, const struct wgl_op *op, uint64_t ttl)
 {
-    bool does = w[W_HASH] != 0 && (ttl != 0 || w[W_TTL] != 0);
-    w[W_TTL] = does ? ttl : w[W_TTL];
-    return fits(op, does);
+    bool applies = w[W_HASH] != 0 && (ttl != 0 || w[W_TTL] != 0);
+    w[W_TTL] = applies ? ttl : w[W_TTL];
+    return result_matches(op, applies);
 }
 
 static bool model_step(struct wgl_state *st, const struct wgl_op *op)
 {
     uint64_t *w = &st->w[op->arg[0] * W_COUNT], *other = &st->w[(op->arg[0] ^ 1u) * W_COUNT];
-    bool there = w[W_HASH] != 0;
+    bool exists = w[W_HASH] != 0;
     switch (op->kind) {
     case FORM_ADD:
-        return add(w, op);
-    case FORM_ADD_THERE:
+        return model_add(w, op);
+    case FORM_ADD_NOMKSTREAM:
         /* XADD NOMKSTREAM may miss a stream that is being created, deleted or renamed, so a null reply is always
          * accepted. */
-        return op->result == 0 || add(w, op);
+        return op->result == 0 || model_add(w, op);
     case FORM_RANGE:
         return op->result == w[W_HASH];
     case FORM_LEN:
         return op->result == w[W_LEN];
     case FORM_EXISTS:
-        return op->result == there;
+        return op->result == exists;
     case FORM_DEL:
-        return fits(op, there) && gone(w);
+        return result_matches(op, exists) && model_delete(w);
     case FORM_EXPIRE:
-        return timed(w, op, op->arg[2]);
+        return model_set_ttl(w, op, op->arg[2]);
     case FORM_PERSIST:
-        return timed(w, op, 0);
+        return model_set_ttl(w, op, 0);
     case FORM_RENAME:
-        return renamed(w, other, op);
+        return model_rename(w, other, op);
     case FORM_CLEAR:
-        return gone(w); /* FLUSHALL deletes each stream separately. */
-    case MODEL_LAPSE:
-        return w[W_TTL] == op->arg[2] ? gone(w) : other[W_TTL] == op->arg[2] && gone(other);
+        return model_delete(w); /* FLUSHALL deletes each stream separately. */
+    case MODEL_EXPIRY:
+        return w[W_TTL] == op->arg[2] ? model_delete(w) : other[W_TTL] == op->arg[2] && model_delete(other);
     default:
         return false;
     }
@@ -410,13 +410,13 @@ static bool model_step(struct wgl_state *st, const struct wgl_op *op)
 
 static const struct wgl_model model = {model_init, model_step, 6};
 
-static uint64_t earliest_end(const struct sim_op *o)
+static uint64_t earliest_expiry_us(const struct sim_op *o)
 {
     uint64_t us = o->ttl_ms * UINT64_C(10) * (100 - TTL_MARGIN_PERCENT);
     return o->call_us + us - (us > 3000 ? 3000 : 0);
 }
 
-static size_t put_clear(const struct sim_op *o, struct wgl_op *out)
+static size_t clear_to_model_ops(const struct sim_op *o, struct wgl_op *out)
 {
     for (uint32_t i = 0; i < 2; i++) {
         out[i] = (struct wgl_op){.kind = FORM_CLEAR,
@@ -428,7 +428,7 @@ static size_t put_clear(const struct sim_op *o, struct wgl_op *out)
 }
 
 /* Converts a client operation to operations of the model in `out`, and returns their number, from 0 to 2. */
-static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
+static size_t to_model_ops(const struct sim *s, uint64_t op, struct wgl_op *out)
 {
     const struct sim_op *o = &s->ops[op];
     bool reads = o->mode == FORM_RANGE || o->mode == FORM_LEN || o->mode == FORM_EXISTS, done = o->status == OP_OK;
@@ -436,9 +436,9 @@ static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
         return 0;
     }
     if (o->mode == FORM_CLEAR) {
-        return put_clear(o, out);
+        return clear_to_model_ops(o, out);
     }
-    bool adds = o->mode == FORM_ADD || o->mode == FORM_ADD_THERE;
+    bool adds = o->mode == FORM_ADD || o->mode == FORM_ADD_NOMKSTREAM;
     out[0] = (struct wgl_op){.kind = o->mode,
                              .call_at = o->call_us,
                              .return_at = o->return_us,
@@ -457,9 +457,9 @@ static size_t put(const struct sim *s, uint64_t op, struct wgl_op *out)
     if (o->mode != FORM_EXPIRE || out[0].result == 0) {
         return 1;
     }
-    out[0].arg[2] = clocks_trusted(s) ? earliest_end(o) : o->call_us;
+    out[0].arg[2] = clocks_trusted(s) ? earliest_expiry_us(o) : o->call_us;
     out[1] = (struct wgl_op){
-        .kind = MODEL_LAPSE, .call_at = out[0].arg[2], .return_at = WGL_NEVER, .arg = {0, 0, out[0].arg[2]}};
+        .kind = MODEL_EXPIRY, .call_at = out[0].arg[2], .return_at = WGL_NEVER, .arg = {0, 0, out[0].arg[2]}};
     return 2;
 }
 
@@ -485,7 +485,7 @@ static void collect(const struct sim *s, uint32_t pair, struct history *h)
     for (uint64_t i = 1; i < s->n_ops; i++) {
         if (s->ops[i].kind == OP_STREAM && (s->ops[i].resource / 2 == pair || s->ops[i].mode == FORM_CLEAR)) {
             h->numbers[h->n] = h->numbers[h->n + 1] = i;
-            h->n += put(s, i, &h->ops[h->n]);
+            h->n += to_model_ops(s, i, &h->ops[h->n]);
         }
     }
 }

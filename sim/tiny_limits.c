@@ -60,10 +60,10 @@ void tiny_limits_draw(struct sim *s)
     s->bounds.reached = s->r->reached;
     bool tiny = prng_chance(&g, 600000) && !s->o.ample;
     for (size_t i = 0; i < sizeof TINY / sizeof TINY[0]; i++) {
-        uint64_t most = prng_range(&g, TINY[i].min, TINY[i].max);
+        uint64_t limit = prng_range(&g, TINY[i].min, TINY[i].max);
         bool drawn = prng_chance(&g, 400000);
         if (tiny && drawn) {
-            s->bounds.max[TINY[i].bound] = most;
+            s->bounds.max[TINY[i].bound] = limit;
         }
     }
     cache_bounds(s);
