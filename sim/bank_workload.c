@@ -228,11 +228,12 @@ static void check_balances(struct sim *s, const struct sim_op *o, struct reader 
         sum += one;
     }
     if (!ok || !next_number(&r, &transfers) || !reader_done(&r)) {
-        sim_fail(s, "a look at all accounts was answered otherwise");
+        sim_fail(s, "an audit of all accounts got a malformed reply");
     } else if (sum != 0) {
-        sim_fail(s, "T-sum: all accounts have %lld together", (long long)sum);
+        sim_fail(s, "T-sum: the balances add up to %lld instead of 0", (long long)sum);
     } else if ((uint64_t)transfers < o->enqueue_index || (uint64_t)transfers > s->bank.asked) {
-        sim_fail(s, "T-count: %lld transfers are there, %llu were acknowledged before and %llu asked for",
+        sim_fail(s,
+                 "T-count: %lld transfers were applied, but %llu were acknowledged before the audit and %llu requested",
                  (long long)transfers, (unsigned long long)o->enqueue_index, (unsigned long long)s->bank.asked);
     }
 }
@@ -265,8 +266,8 @@ void bank_on_error(struct sim *s, struct sim_op *o, slice_t text)
     bool slept = s->slept_us > 0 && text.len > 50 &&
                  memcmp(text.ptr, "ERR Protocol error: the command was not complete", 48) == 0;
     if (!error_find(text, &w) || (w == ERROR_ERR && !slept)) {
-        sim_fail(s, "a transaction, form %u, was answered %.*s", o->mode, (int)(text.len < 160 ? text.len : 160),
-                 (const char *)text.ptr);
+        sim_fail(s, "a transaction of form %u got an unexpected error: %.*s", o->mode,
+                 (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
     } else if (w == ERROR_UNCERTAIN) {
         s->r->answers_uncertain++;
         o->status = OP_UNKNOWN;

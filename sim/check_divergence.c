@@ -55,12 +55,12 @@ void divergence_check_turn(struct sim *s, struct sim_node *n)
     bool declared = node_has_diverged(n->node);
     if (!divergence_is_planted(s, n)) {
         if (declared) {
-            sim_fail(s, "n%u has stopped serving as diverged, but its state is that of the others", n->index + 1);
+            sim_fail(s, "n%u has stopped serving as diverged, but its state matches the other replicas", n->index + 1);
         } else if (s->o.diverge != DIVERGE_NOBODY && p->node == 0 && s->now_us >= PLANT_AT_US) {
             plant_divergence(s, n);
         }
     } else if (!declared && (p->caught_us != 0 || s->now_us > p->at_us + CAUGHT_WITHIN_US)) {
-        sim_fail(s, "n%u has another state than the others and still serves", n->index + 1);
+        sim_fail(s, "n%u has diverged from the other replicas and still serves", n->index + 1);
     } else if (declared && p->caught_us == 0) {
         p->caught_us = s->now_us;
     } else if (declared && !p->restarted && s->now_us > p->caught_us + RESTART_AFTER_US) {

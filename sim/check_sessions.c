@@ -65,8 +65,8 @@ static void on_session_ended(struct sim *s, struct sim_session *x, uint64_t lead
     }
     s->r->sessions_by_time++;
     if (s->now_us < x->safe_until_us) {
-        sim_fail(s, "L1: session %llu ended %llu ms too early for what its client knows", (unsigned long long)x->id,
-                 (unsigned long long)(x->safe_until_us - s->now_us) / 1000);
+        sim_fail(s, "L1: session %llu expired %llu ms before the time guaranteed to its client",
+                 (unsigned long long)x->id, (unsigned long long)(x->safe_until_us - s->now_us) / 1000);
     } else if (!consensus_is_bft(s->o.protocol) && s->now_us + 3000 < leader_us + min_lifetime_us) {
         sim_fail(s, "L2: session %llu of %llu ms ended %llu ms after its leader began", (unsigned long long)x->id,
                  (unsigned long long)x->ttl_ms, (unsigned long long)(s->now_us - leader_us) / 1000);
@@ -100,7 +100,7 @@ void session_check_entry(struct sim *s, const struct sim_node *n, const struct l
     while (next_session(&r, &id, &ttl_ms)) {
         struct sim_session *x = session_of(s, id);
         if (x->ended) {
-            sim_fail(s, "S49: session %llu lives again", (unsigned long long)id);
+            sim_fail(s, "S49: session %llu exists again after it ended", (unsigned long long)id);
         }
         x->seen = x->alive = true;
         x->ttl_ms = ttl_ms;
@@ -126,7 +126,7 @@ void session_check_reply(struct sim *s, const struct sim_op *o)
     uint64_t safe = o->call_us + x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);
     safe = safe > 3000 ? safe - 3000 : 0;
     if (x->ttl_ms == 0) {
-        sim_fail(s, "L1: client %u was told of session %llu, which no applied entry made", o->client,
+        sim_fail(s, "L1: client %u received session %llu, which no applied entry created", o->client,
                  (unsigned long long)o->session);
     } else if (x->ended && !x->end_requested && s->now_us < safe) {
         sim_fail(s, "L1: session %llu ended though it was renewed in time", (unsigned long long)x->id);

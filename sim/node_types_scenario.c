@@ -109,8 +109,9 @@ bool node_types_settled(const struct sim *s, char *why, size_t size)
         uint32_t lost = layout_node_services(&served, now) & ~layout_node_services(&served, requested) &
                         ~served_without(s, leader, &served, i);
         if (s->nodes[i].member && now != requested && lost == 0) {
-            snprintf(why, size, "n%u was started to serve %u, others could do what it did, and it still serves %u",
-                     i + 1, requested, now);
+            snprintf(why, size,
+                     "n%u requested services %u and other nodes could take over, but it still has services %u", i + 1,
+                     requested, now);
             return false;
         }
     }

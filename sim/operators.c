@@ -143,8 +143,8 @@ static bool group_is_placed(struct sim *s, uint32_t g, char *why, size_t size)
         voters += c->members[i].voter && c->members[i].id <= s->n_nodes && s->nodes[c->members[i].id - 1].member;
     }
     if (voters != c->count || (voters != replicas_wanted(s, g) && all_report_settings(s))) {
-        snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; asked for were %u", g,
-                 c->count, voters, replicas_wanted(s, g));
+        snprintf(why, size, "group %u has %u replicas, %u of them voters of the cluster; expected %u", g, c->count,
+                 voters, replicas_wanted(s, g));
         return false;
     }
     return true;

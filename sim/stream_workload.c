@@ -286,7 +286,7 @@ void streams_on_ok(struct sim *s, struct sim_op *o, slice_t reply)
         break;
     }
     if (!ok) {
-        sim_fail(s, "a client that asked for a stream, form %u, was answered %.*s", o->mode,
+        sim_fail(s, "a stream command of form %u got an unexpected reply: %.*s", o->mode,
                  (int)(reply.len < 160 ? reply.len : 160), (const char *)reply.ptr);
     }
 }
@@ -301,7 +301,7 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
         o->status = OP_OK;
         o->token = 0;
     } else if (!known || (w == ERROR_ERR && !slept)) {
-        sim_fail(s, "a client that asked for a stream, form %u, was told %.*s", o->mode,
+        sim_fail(s, "a stream command of form %u got an unexpected error: %.*s", o->mode,
                  (int)(text.len < 160 ? text.len : 160), (const char *)text.ptr);
         /* A FLUSHALL that fails may have been applied in part. */
     } else if (w == ERROR_UNCERTAIN || o->mode == FORM_CLEAR) {

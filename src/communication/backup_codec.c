@@ -65,10 +65,10 @@ static const char *get_head(struct reader *in, struct backup_record *r)
     slice_t magic = reader_take(in, sizeof MAGIC - 1);
     r->format = reader_u16(in);
     if (!in->ok || !slice_eq(magic, slice_of(MAGIC, sizeof MAGIC - 1))) {
-        return "it is no backup of Synaxis";
+        return "the file is not a Synaxis backup";
     }
     if (r->format != BACKUP_FORMAT) {
-        return "a newer program wrote it: use that one";
+        return "the backup has a newer format: restore it with the Synaxis release that wrote it";
     }
     r->groups = reader_u32(in);
     r->cluster_version = reader_u32(in);
@@ -102,8 +102,9 @@ const char *backup_get(slice_t bytes, struct backup_record *r, struct backup_dig
         digest_so_far(d, digest);
         r->wall_ms = reader_u64(&in);
         slice_t stored = reader_take(&in, sizeof digest);
-        why =
-            in.ok && memcmp(stored.ptr, digest, sizeof digest) != 0 ? "its digest is not that of what is in it" : NULL;
+        why = in.ok && memcmp(stored.ptr, digest, sizeof digest) != 0
+                  ? "the backup's digest does not match its contents"
+                  : NULL;
     }
     digest_update(d, bytes.ptr, bytes.len);
     return why != NULL ? why : reader_done(&in) ? NULL : "a record is malformed";

@@ -76,15 +76,15 @@ static bool read_line(slice_t *rest, const char *kind, const char *name, uint8_t
     if (!slice_eq(found, slice_str(kind))) {
         bool other = slice_eq(found, SLICE_LIT(PUBLIC_KIND)) || slice_eq(found, SLICE_LIT(PRIVATE_KIND));
         buf_printf(error,
-                   other ? "has a key of the other kind: it takes a line that begins with %s"
-                         : "is no key file: it takes a line that begins with %s",
+                   other ? "has a key of the other kind: expected a line that begins with %s"
+                         : "is not a key file: expected a line that begins with %s",
                    kind);
         return false;
     }
     if (text.len == 0 ||
         sodium_base642bin(key, PEER_KEY_BYTES, (const char *)text.ptr, text.len, NULL, &len, NULL, BASE64) != 0 ||
         len != PEER_KEY_BYTES) {
-        buf_append_str(error, "has a key that is damaged: copy the file again");
+        buf_append_str(error, "has a damaged key: copy the file again");
         return false;
     }
     if (!slice_eq(owner, slice_str(name))) {
@@ -105,7 +105,8 @@ bool peer_keys_read_public(slice_t text, const char *name, struct peer_public_ke
     *out = (struct peer_public_keys){0};
     do {
         if (out->n == PEER_KEYS_PER_NODE) {
-            buf_printf(error, "has more than %d keys: remove the oldest, which are the last", PEER_KEYS_PER_NODE);
+            buf_printf(error, "has more than %d keys: remove the oldest ones from the end of the file",
+                       PEER_KEYS_PER_NODE);
             return false;
         }
         if (!read_line(&text, PUBLIC_KIND, name, out->keys[out->n], error)) {
@@ -122,7 +123,7 @@ bool peer_keys_read_private(slice_t text, const char *name, uint8_t seed[PEER_KE
         return false;
     }
     if (!at_end(text)) {
-        buf_append_str(error, "has more than one key: a node signs with one");
+        buf_append_str(error, "has more than one key: keep only the key that this node signs with");
         return false;
     }
     return true;

@@ -102,11 +102,10 @@ static void set_wall_clock(struct replica *r, uint64_t wall_ms)
 static const char *why_no_primary(const struct replica *r)
 {
     const struct pbft *c = r->core;
-    return c->halted ? "this replica and the others contradict each other: it takes no part any more (see the log)"
-           : c->lost
-               ? "this replica has lost its disk: it follows, and may vote once the others have gone on for a while"
+    return c->halted ? "this replica has halted because its history conflicts with the others (see the log)"
+           : c->lost ? "this replica lost its disk: it applies entries, and votes again after several more checkpoints"
            : c->active ? NULL
-                       : "the replicas are choosing the next primary";
+                       : "a view change is in progress: the replicas are choosing the next primary";
 }
 
 /* A replica that waits for a view alone does not vote, so it is not ready. The exception is a cluster that may still
