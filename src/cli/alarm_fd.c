@@ -1,4 +1,4 @@
-/* Alarms by the clock of now_ms() (resp_client.c): CLOCK_BOOTTIME. */
+/* Implements alarms with a timerfd on CLOCK_BOOTTIME, which is the clock of now_ms() in resp_client.c. */
 #include "cli/alarm_fd.h"
 
 #include "utils/assert.h"

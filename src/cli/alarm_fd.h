@@ -1,17 +1,18 @@
-/* A descriptor that becomes readable at an instant, also when the machine sleeps meanwhile: the time-outs of poll()
- * stand still then. */
+/* A file descriptor that becomes readable at a given time. Unlike a poll() timeout, it keeps counting while the machine
+ * is suspended. */
 #ifndef SYN_CLI_ALARM_FD_H
 #define SYN_CLI_ALARM_FD_H
 
 #include <stdint.h>
 
+/* Special values for alarm_fd_set: disarm the alarm, or make it fire at once. */
 enum { ALARM_NEVER = 0, ALARM_NOW = 1 };
 
-/* The caller closes it. -1: no descriptor is left (errno says why). */
+/* Creates a disarmed alarm, which the caller must close. Returns -1 and sets errno on failure. */
 int alarm_fd_new(void);
 
-/* at_ms by now_ms() of resp_client.h, or ALARM_NEVER, ALARM_NOW. Takes the place of what was set before; an instant
- * that is over is now. */
+/* Sets the alarm to at_ms, replacing any earlier setting. at_ms is a time on the clock of now_ms() (resp_client.h),
+ * ALARM_NEVER or ALARM_NOW. A time in the past fires at once. */
 void alarm_fd_set(int fd, uint64_t at_ms);
 
 #endif

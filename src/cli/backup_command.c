@@ -1,9 +1,12 @@
-/* synaxis backup: one file with all that a running cluster has (docs/internals/backup.md).
+/* Implements `synaxis backup`, which writes the whole state of a running cluster to one file
+ * (docs/internals/backup.md).
  *
- * Every group is asked for a snapshot of this moment, group 0 last, since the others can be brought to agree with a
- * later state of it and not with an earlier one; where groups are divided by NODE_TYPE, that holds for the first of
- * each kind. Then the snapshots are read, in the same order. One that is gone meanwhile, since its leader changed or
- * made another, is asked for anew, and so are the last ones then. */
+ * The command requests a snapshot of every group, and then downloads the snapshots in the same order. Group 0 comes
+ * last, because a restore can reconcile the other groups with a later state of group 0, but not with an earlier one. If
+ * NODE_TYPE divides the groups into classes, the first group of each class comes last for the same reason.
+ *
+ * A snapshot can disappear before it is downloaded, because the group's leader changed or took a newer one. The command
+ * then requests a new snapshot of that group, and of the groups that come last. */
 #include "cli/backup_file.h"
 #include "cli/cli.h"
 #include "cli/cli_ask.h"
@@ -19,7 +22,9 @@
 
 enum { REQUEST_TIMEOUT_MS = 60000, POLL_MS = 20, SHOW_MS = 200, TRIES_MAX = 50, LAST_MAX = 8 };
 
+/* The snapshot of one group that goes into the backup. */
 struct backup_part {
+    /* The snapshot's log index and the node that has it, as CLUSTER.BACKUP CUT reported them. */
     uint64_t index, source;
     bool made;
 };
@@ -30,11 +35,13 @@ struct backup {
     struct backup_file file;
     struct buf settings, members;
     uint32_t groups, version;
-    uint32_t last[LAST_MAX], n_last; /* groups that come behind all others, in their order */
-    struct backup_part *snapshots;   /* owned; by group */
-    uint32_t done;                   /* groups that are in the file */
+    /* The groups that are backed up after all others, in that order. */
+    uint32_t last[LAST_MAX], n_last;
+    struct backup_part *snapshots; /* owned; indexed by group */
+    uint32_t done;                 /* number of groups written to the file */
     uint64_t began_ms, shown_ms;
-    bool again; /* a group was asked for anew: its state may be later than that of the last ones */
+    /* True if a snapshot had to be requested again. It may be newer than those of the `last` groups. */
+    bool again;
 };
 
 static uint64_t wall_ms(void)
@@ -130,13 +137,12 @@ static bool next_number(struct reader *r, uint64_t *out)
     if (!resp_next(r, &v)) {
         return false;
     }
-    *out = v.type == RT_INT
-               ? (uint64_t)v.num
-               : strtoull((const char *)v.str.ptr, NULL, 10); /* beyond 2^63 it comes as text, and CR ends it */
+    /* A number above 2^63 arrives as a string, whose trailing CR stops strtoull. */
+    *out = v.type == RT_INT ? (uint64_t)v.num : strtoull((const char *)v.str.ptr, NULL, 10);
     return true;
 }
 
-/* Asks for the group's snapshot, or whether it is made by now. */
+/* Requests a snapshot of the group, or polls whether the requested one is complete. */
 static int request_snapshot(struct backup *b, uint32_t group)
 {
     struct words w = {0};
@@ -170,7 +176,8 @@ static bool is_last(const struct backup *b, uint32_t group)
     return last;
 }
 
-/* Of groups [from, to), all at once. Several: without the last ones. */
+/* Has the groups in [from, to) take snapshots in parallel, and waits for them. If the range has more than one group,
+ * the groups in b->last are skipped. */
 static int make_snapshots(struct backup *b, uint32_t from, uint32_t to)
 {
     int code = CLI_OK;
@@ -194,6 +201,8 @@ static int make_snapshots(struct backup *b, uint32_t from, uint32_t to)
 
 enum piece { PIECE_MORE, PIECE_LAST, PIECE_GONE, PIECE_FAILED };
 
+/* Downloads the piece of the group's snapshot at *offset, writes it to the file and advances *offset. Returns
+ * PIECE_GONE if the snapshot no longer exists. On PIECE_FAILED, *code is the exit code. */
 static enum piece read_piece(struct backup *b, uint32_t group, uint64_t *offset, int *code)
 {
     struct words w = {0};

@@ -1,4 +1,4 @@
-/* See backup_file.h. */
+/* Writes a backup file under a temporary name and renames it when it is complete (backup_file.h). */
 #include "cli/backup_file.h"
 
 #include <errno.h>
@@ -53,7 +53,8 @@ bool backup_file_put(struct backup_file *f, const struct backup_record *r)
     return true;
 }
 
-/* A directory that cannot be synced, as on some network disks, is no reason to lose the file. */
+/* Syncs the directory that contains the file `name`. Errors are ignored: some network file systems cannot sync a
+ * directory, and that is no reason to discard the backup. */
 static void sync_directory(const char *name)
 {
     const char *slash = strrchr(name, '/');

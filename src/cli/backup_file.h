@@ -1,4 +1,5 @@
-/* The file of `synaxis backup`, or standard output: whole under its name, or not there at all. */
+/* Writes the output of `synaxis backup` to a file or to standard output. A file is written under a temporary name, and
+ * gets its final name only when it is complete. */
 #ifndef SYN_CLI_BACKUP_FILE_H
 #define SYN_CLI_BACKUP_FILE_H
 
@@ -6,22 +7,26 @@
 
 #include <stdint.h>
 
+/* A backup that is being written. */
 struct backup_file {
-    const char *name; /* "-": standard output */
+    const char *name; /* borrowed; "-" means standard output */
     char temporary[4200];
-    int fd;         /* -1: not open */
+    int fd;         /* -1 if not open */
     uint64_t bytes; /* written so far */
     struct backup_digest digest;
+    /* A scratch buffer for the record that is being encoded. */
     struct buf record;
-    char why[4400]; /* it failed: what, where and why */
+    char why[4400]; /* error message after a failure */
 };
 
-/* False: f->why says why. */
+/* Opens NAME.unfinished, or standard output if `name` is "-" and that is not a terminal. Returns false and sets f->why
+ * on failure. The caller must call backup_file_close in either case. */
 bool backup_file_open(struct backup_file *f, const char *name);
+/* Encodes one record and writes it. Returns false and sets f->why on failure. */
 bool backup_file_put(struct backup_file *f, const struct backup_record *r);
-/* Makes it durable and gives it its name. */
+/* Syncs the file and renames it to its final name. Returns false and sets f->why on failure. */
 bool backup_file_finish(struct backup_file *f);
-/* Whatever came before; of one that is not finished nothing stays. */
+/* Releases the resources of `f`, and deletes the temporary file if the backup was not finished. */
 void backup_file_close(struct backup_file *f);
 
 #endif

@@ -1,5 +1,6 @@
-/* May this node be stopped now? Each group must keep its quorum of replicas that are up and not behind. Where its
- * leader cannot be asked nobody can tell, and the answer is no. */
+/* Implements `synaxis status --can-stop`. A node may be stopped if every group keeps a quorum of replicas that are up
+ * and not lagging. If a group's leader cannot be queried, the state of its replicas is unknown and the verdict is
+ * no. */
 #include "cli/status.h"
 
 #include <inttypes.h>
@@ -25,7 +26,8 @@ static bool counts_in_quorum(struct view *view, const struct replica *r)
     return r->voter && !r->behind && is_up(view, r->id) && !is_changing_view(view, r->id);
 }
 
-/* Once for each replica, whichever groups it is missing in. */
+/* Appends to `reasons` why each of the group's other replicas does not count towards the quorum. A node is mentioned
+ * only once, even if it is unavailable in several groups. */
 static void blame(struct view *view, const struct group *g, const struct member *leaves, struct buf *who)
 {
     for (uint32_t i = 0; i < g->n_all; i++) {
@@ -52,7 +54,7 @@ static void blame(struct view *view, const struct group *g, const struct member 
     }
 }
 
-/* True: the group goes on without the node. */
+/* Returns true if the group still has a quorum without the node `stopping`. */
 static bool keeps_quorum(struct view *view, const struct group *g, const struct member *leaves)
 {
     uint32_t voters = 0, left = 0;
@@ -98,7 +100,7 @@ bool can_stop(struct view *view, const struct member *m, struct buf *why)
                    view->n_groups, (int)groups.len, (const char *)groups.ptr, lost > 16 ? ", ..." : "", (int)who.len,
                    who.len > 0 ? (const char *)who.ptr : "");
         if (who.len == 0) {
-            why->len -= 3; /* ": " and the end of the line */
+            why->len -= 3; /* removes ": " and the newline */
             buf_append_str(why, ": there are too few nodes\n");
         }
     }

@@ -1,4 +1,5 @@
-/* See channel.h. Opened on several threads at once; channel_configure_tls comes before them. */
+/* Implements the command-line client's connections (channel.h). Several threads may open connections at once, but
+ * channel_configure_tls must be called before those threads start. */
 #include "cli/channel.h"
 
 #include "cli/resp_client.h"
@@ -15,7 +16,8 @@
 
 enum { RECV_BYTES = 64 * 1024 };
 
-static struct tls_context *context; /* of this process: its command line says whether the nodes speak TLS */
+/* The TLS context that all connections of this process share, or NULL if TLS is off. */
+static struct tls_context *context;
 
 bool channel_configure_tls(const struct tls_files *f, struct buf *error)
 {
@@ -80,7 +82,7 @@ ssize_t channel_recv(struct channel *c, struct buf *in)
     return n;
 }
 
-/* NULL: done. */
+/* Runs the TLS handshake to its end. Returns NULL on success, and otherwise the reason for the failure. */
 static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
 {
     uint8_t input[RECV_BYTES];
@@ -99,6 +101,7 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
         if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
             return "it closed the connection during the TLS handshake";
         }
+        /* A TLS server begins with a handshake record (0x16) or an alert (0x15). */
         if (n > 0 && !received && input[0] != 0x16 && input[0] != 0x15) {
             return "it speaks without TLS";
         }
@@ -106,12 +109,13 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
         st = n > 0 ? tls_decrypt(c->tls, slice_of(input, (size_t)n), &early, &c->out) : st;
     }
     syn_assert(early.len == 0 || st != TLS_HANDSHAKING);
-    buf_fini(&early); /* a node says nothing before it was asked */
+    buf_fini(&early); /* A node sends no data before the first command. */
     flush(c);
     return st == TLS_FAILED ? tls_why(c->tls) : NULL;
 }
 
-/* Nobody stands between two programs of one machine, and certificates seldom name it. */
+/* Returns true for a loopback host. Its certificate need not name the host: a local connection cannot be intercepted on
+ * the network, and certificates seldom list loopback addresses. */
 static bool is_this_machine(const char *host)
 {
     return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 || strcmp(host, "localhost") == 0;

@@ -1,5 +1,5 @@
-/* A connection to a node that never blocks: plain, or by TLS when the nodes speak it. What it takes and gives are
- * always the plain bytes. */
+/* A non-blocking connection from the command-line client to a node, with or without TLS. Callers always send and
+ * receive plaintext. */
 #ifndef SYN_CLI_CHANNEL_H
 #define SYN_CLI_CHANNEL_H
 
@@ -11,27 +11,33 @@ struct tls;
 struct tls_files;
 struct endpoint;
 
+/* One connection. */
 struct channel {
-    int fd;          /* -1: closed */
-    struct tls *tls; /* NULL: plain */
-    struct buf out;  /* sealed, and not sent yet */
+    int fd;          /* -1 if closed */
+    struct tls *tls; /* NULL without TLS */
+    struct buf out;  /* encrypted bytes that have not been sent yet */
 };
 
-/* Connections that are opened from now on speak TLS; NULL: none does. unchecked: with whatever certificate the node
- * has. False: `error` says why not. */
+/* Sets the TLS files for all connections that are opened afterwards; NULL turns TLS off. Returns false and appends the
+ * reason to `error` if the files cannot be used. */
 bool channel_configure_tls(const struct tls_files *f, struct buf *error);
 
-/* False: a sentence in why, which names the address. */
+/* Connects to `e` and completes the TLS handshake, if any, blocking until deadline_ms (by now_ms()) at most. On
+ * failure, returns false and writes a message that names the address to `why`. */
 bool channel_open(struct channel *c, const struct endpoint *e, uint64_t deadline_ms, char *why, size_t why_size);
+/* Closes the connection and frees its buffers. Closing it again does nothing. */
 void channel_close(struct channel *c);
-/* As send(): how many bytes are no longer the caller's, or -1 with errno. */
+/* Works like send(): returns the number of bytes accepted, or -1 with errno set. With TLS it accepts all bytes, and
+ * buffers those that the socket has no room for. */
 ssize_t channel_send(struct channel *c, slice_t bytes);
-/* Something that was taken is still to be sent: call channel_send, if only with nothing. */
+/* Returns true if accepted bytes are still buffered. The caller must then call channel_send again, with an empty slice
+ * if it has nothing new to send. */
 static inline bool channel_has_unsent(const struct channel *c)
 {
     return c->out.len > 0;
 }
-/* As recv(), appended to in. */
+/* Works like recv(), but appends to `in`. Returns the number of bytes appended, 0 at the end of the stream, or -1 with
+ * errno set (EAGAIN if no data is available yet). */
 ssize_t channel_recv(struct channel *c, struct buf *in);
 
 #endif

@@ -1,5 +1,6 @@
-/* The settings file of the server on this machine, for whoever may read it: there the command line needs no address,
- * password or certificate. Faults in the file are the server's affair; what can be read of it counts. */
+/* Reads the settings file of the server on this machine, so that a user who may read that file need not give the
+ * command-line client an address, a password or a certificate. Errors in the file are left for the server to report;
+ * the client uses the settings that are valid. */
 #include "cli/cli_ask.h"
 
 #include "utils/config.h"

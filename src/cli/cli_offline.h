@@ -1,5 +1,5 @@
-/* What the command line has done with data directories. The rooms that open them are not below this one: src/main.c
- * hands their functions over. */
+/* The operations on data directories that the command-line client offers. They are implemented in src/io, which src/cli
+ * may not include, so src/main.c passes them in as function pointers. */
 #ifndef SYN_CLI_CLI_OFFLINE_H
 #define SYN_CLI_CLI_OFFLINE_H
 
@@ -7,14 +7,17 @@
 
 #include <stdbool.h>
 
-/* Each returns an exit code; error gets one line when that is not 0 and reply is empty. */
+/* Each function returns an exit code. On failure it appends a one-line message to `error`, unless it has written a
+ * `reply`. */
 struct cli_offline {
-    int (*inspect)(const char *dir, struct buf *reply,
-                   struct buf *error); /* reply: a RESP map, as long as anything can be read */
-    /* told: what is to be shown, also when it fails. settings: n flags of the server. */
+    /* Describes a data directory or a backup file. `reply` receives a RESP map if anything could be read. */
+    int (*inspect)(const char *dir, struct buf *reply, struct buf *error);
+    /* Creates a data directory from a backup file. `settings` holds n command-line arguments of `synaxis server`.
+     * `report` receives text to show to the user, even on failure. */
     int (*restore)(const char *file, int n, char *const *settings, struct buf *report, struct buf *error);
-    int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report,
-                  struct buf *error); /* go: false: only tells */
+    /* Creates a data directory from `old`, the directory of a surviving node. If `execute` is false, it only reports
+     * what would be recovered. The other parameters are those of `restore`. */
+    int (*rescue)(const char *old, int n, char *const *settings, bool execute, struct buf *report, struct buf *error);
 };
 
 #endif

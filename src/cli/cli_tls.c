@@ -1,5 +1,5 @@
-/* Whether the nodes speak TLS, and by which files: options, SYNAXIS_TLS_CA, or the settings of the server on this
- * machine. */
+/* Decides whether the command-line client uses TLS, and with which files. They come from its options, from
+ * SYNAXIS_TLS_CA, or from the settings of the server on this machine. */
 #include "cli/cli_ask.h"
 
 #include "cli/cli.h"
@@ -8,7 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* TLS_CA alone may be another program's. */
+/* Returns true if the environment or the local server's settings turn TLS on. TLS_CA alone does not, because another
+ * program may have set that variable. */
 static bool is_set_here(void)
 {
     const char *ca = getenv("SYNAXIS_TLS_CA");
@@ -29,7 +30,7 @@ int cli_tls(struct cli *c, const char *nodes, bool unchecked)
                           .cert = o->cert != NULL ? o->cert : cli_server_setting("TLS_CERT"),
                           .key = o->cert != NULL ? o->cert_key : cli_server_setting("TLS_KEY"),
                           .skip_verify = unchecked};
-    if (f.cert != NULL && f.key == NULL) { /* both in one file, as is usual, too */
+    if (f.cert != NULL && f.key == NULL) { /* One file may hold both the certificate and the key. */
         f.key = f.cert;
     }
     bool ok = channel_configure_tls(&f, &error);

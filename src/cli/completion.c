@@ -1,4 +1,6 @@
-/* Completion scripts for bash, zsh and fish, printed from the tables of commands, options and settings. */
+/* Implements `synaxis completion`, which generates completion scripts for bash, zsh and fish from the tables of
+ * commands, options and settings. A "family" is a set of two-word commands with the same first word, such as
+ * `queue`. */
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "utils/buf.h"
@@ -6,13 +8,14 @@
 
 #include <string.h>
 
-/* First words that stand in no row: src/main.c takes them. */
+/* These commands are not in CLI_COMMANDS, because src/main.c handles them itself. */
 static const struct {
     const char *name, *summary;
 } OTHERS[] = {{"server", "Runs a node; settings come from the environment or flags."},
               {"sim", "Runs the simulator: one seed, one history."}};
 enum { OTHER_COUNT = sizeof OTHERS / sizeof *OTHERS };
 
+/* The flags of `synaxis server` that are not settings. */
 static const struct {
     const char *name, *help;
 } ACTIONS[] = {{"--config", "file with settings"},
@@ -26,7 +29,8 @@ static size_t first_word(const char *path)
     return strcspn(path, " ");
 }
 
-/* The first command with its first word: where that word is listed. */
+/* Returns true if no command before CLI_COMMANDS[i] has the same first word. Callers use this to list each first word
+ * once. */
 static bool is_first_of_family(uint32_t i)
 {
     size_t n = first_word(CLI_COMMANDS[i].path);
@@ -49,7 +53,7 @@ static bool in_family(uint32_t i, const char *path)
     return strncmp(CLI_COMMANDS[i].path, path, n) == 0 && CLI_COMMANDS[i].path[n] == ' ';
 }
 
-/* Inside '...', which zsh and fish end, go on after, and join in the same way. Only the first line. */
+/* Prints the first line of `text`, escaped for use inside single quotes. Both zsh and fish accept '\'' for a quote. */
 static void put_quoted(FILE *f, const char *text)
 {
     for (; *text != '\0' && *text != '\n'; text++) {
@@ -57,7 +61,7 @@ static void put_quoted(FILE *f, const char *text)
     }
 }
 
-/* A family's summary: the second words of its commands. */
+/* Prints the summary of a command family, which is the list of its subcommands. */
 static void put_family(FILE *f, uint32_t first)
 {
     const char *between = "";

@@ -1,5 +1,5 @@
-/* synaxis inspect: what a data directory holds, while its node does not run. Not responsible for reading it
- * (src/io/inspect_directory.c). */
+/* Implements `synaxis inspect`, which shows the contents of a backup file or of a stopped node's data directory. This
+ * file prints the result; src/io/inspect_directory.c reads the data. */
 #include "cli/cli.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"

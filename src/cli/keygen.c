@@ -1,6 +1,6 @@
-/* synaxis keygen: key pairs by which nodes know each other (docs/operating.md, "Keys"). NAME.pub is for all nodes,
- * NAME.key for that node alone. Nothing is overwritten unless --rotate says that a new key follows the one that is
- * there. */
+/* Implements `synaxis keygen`, which generates the key pairs with which nodes authenticate each other
+ * (docs/operating.md, "Keys"). NAME.pub is copied to all nodes, and NAME.key only to the node NAME. Existing files are
+ * replaced only with --rotate, which keeps the previous public key valid beside the new one. */
 #include "cli/keygen.h"
 
 #include "cli/commands.h"
@@ -28,7 +28,8 @@ void key_path(const char *dir, const char *name, const char *suffix, char path[K
     snprintf(path, KEY_PATH_BYTES, "%s/%s%s", dir, name, suffix);
 }
 
-/* The service that reads the earlier file shall read the new one, too. Only root makes files for others. */
+/* Gives the new file `fd` the owner of the file at `path` that it will replace, so that the service can still read it.
+ * This is only needed, and only possible, when running as root. */
 static bool keep_owner(int fd, const char *path)
 {
     struct stat old;
@@ -40,10 +41,10 @@ int key_file_write(const struct cli *c, const char *path, const struct buf *text
     char fresh[KEY_PATH_BYTES + 8];
     snprintf(fresh, sizeof fresh, "%s%s", path, replace ? ".new" : "");
     if (replace) {
-        unlink(fresh); /* of a rotation that was interrupted */
+        unlink(fresh); /* An interrupted rotation may have left this file behind. */
     }
     int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    errno = fd >= 0 ? ENOSPC : errno; /* a write that was cut short sets none */
+    errno = fd >= 0 ? ENOSPC : errno; /* A short write does not set errno. */
     bool ok = fd >= 0 && write(fd, text->ptr, text->len) == (ssize_t)text->len && fsync(fd) == 0 &&
               (!replace || (keep_owner(fd, path) && rename(fresh, path) == 0));
     int err = errno;

@@ -1,6 +1,9 @@
-/* synaxis keygen --tls: an authority, a certificate for each node, and one for clients (docs/tls.md). The authority's
- * key signs later ones, too: its directory belongs on no node. Operands are members as CLUSTER_NODES has them; a node
- * that is named again has that host as well. */
+/* Implements `synaxis keygen --tls`, which generates a certificate authority (CA), a certificate for each node, and one
+ * for clients (docs/tls.md). The CA's key also signs later certificates, so the output directory must not be kept on a
+ * node.
+ *
+ * The operands are members in the syntax of CLUSTER_NODES. A node that is listed several times gets all its hosts in
+ * one certificate. */
 #include "cli/keygen.h"
 
 #include "tls/cert_generate.h"
@@ -14,11 +17,12 @@
 enum { AUTHORITY_DAYS = 3650, NODES_MAX = 64, NAMES_BYTES = 1024, FILE_BYTES_MAX = 64 * 1024 };
 
 #define CLIENT "client"
-static const char OWN_MACHINE[] = "localhost 127.0.0.1 ::1"; /* for what runs beside the node */
+/* Every node certificate includes these names, for clients on the node's own machine. */
+static const char OWN_MACHINE[] = "localhost 127.0.0.1 ::1";
 
 struct named {
     char node[64];
-    char names[NAMES_BYTES]; /* separated by spaces */
+    char names[NAMES_BYTES]; /* hosts and addresses, separated by spaces */
 };
 
 struct wanted {
@@ -26,7 +30,8 @@ struct wanted {
     size_t n;
 };
 
-/* Cuts the port off host:port, [address]:port; an address with colons has none without brackets. */
+/* Returns the host of "host:port" or "[address]:port". An IPv6 address without brackets has no port, and is returned
+ * whole. */
 static slice_t host_of(slice_t s)
 {
     const uint8_t *colon = s.len > 0 ? memchr(s.ptr, ':', s.len) : NULL,
@@ -54,7 +59,8 @@ static struct named *find_or_add_node(struct wanted *w, slice_t node)
     return n;
 }
 
-/* NODE, NODE@HOST, NODE@HOST:PORT, or HOST:PORT, whose name is the node's. */
+/* Parses one member, in the form NODE, NODE@HOST, NODE@HOST:PORT or HOST:PORT, and adds it to `w`. In the last form the
+ * node's name is derived from the host. */
 static bool parse_member(const struct cli *c, struct wanted *w, slice_t text)
 {
     const uint8_t *at = text.len > 0 ? memchr(text.ptr, '@', text.len) : NULL;
@@ -73,7 +79,7 @@ static bool parse_member(const struct cli *c, struct wanted *w, slice_t text)
         return false;
     }
     size_t len = strlen(n->names);
-    if (host.len > 0 && !slice_eq(host, node)) { /* tls_generate_cert looks at its letters */
+    if (host.len > 0 && !slice_eq(host, node)) { /* tls_generate_cert validates the host's characters. */
         int more = snprintf(n->names + len, sizeof n->names - len, " %.*s", (int)host.len, (const char *)host.ptr);
         return more < (int)(sizeof n->names - len);
     }
@@ -120,7 +126,8 @@ static int put_both(const struct cli *c, const char *name, const struct tls_pem_
     return code != CLI_OK ? code : key_file_write(c, cert, &m->cert, 0644, replace);
 }
 
-/* The authority that is there, or a new one with a certificate for clients. */
+/* Loads the CA from the output directory, or generates and writes one if there is none. *is_new says which happened.
+ * Returns an exit code. */
 static int authority(const struct cli *c, struct tls_pem_pair *out, bool *is_new)
 {
     char cert[KEY_PATH_BYTES], key[KEY_PATH_BYTES];
@@ -156,7 +163,8 @@ static int make(const struct cli *c, const struct tls_pem_pair *ca, const char *
     return code;
 }
 
-/* A certificate that is there is in use: only --rotate replaces it. */
+/* Returns false if `name` already has a certificate and --rotate was not given, because that certificate may be in
+ * use. */
 static bool may_make(const struct cli *c, const char *name)
 {
     char cert[KEY_PATH_BYTES];

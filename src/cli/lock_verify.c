@@ -28,8 +28,9 @@ static int descending(const void *a, const void *b)
     return (x < y) - (x > y);
 }
 
-/* The nodes answer at different instants, so the times differ. The (f+1)-th greatest is no greater than that of some
- * honest node. Among 2f+1 answers it is also no smaller than that of some honest node, so liars cannot shorten it. */
+/* Each node replies with the lock's remaining time, and these differ because the nodes reply at different moments. The
+ * (f+1)-th greatest time is no greater than that of some honest node. Among 2f+1 replies it is also no smaller than
+ * that of some honest node, so Byzantine nodes can neither extend nor shorten it. */
 enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms)
 {
     struct words w = {.n = 0};
@@ -64,7 +65,8 @@ enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms)
     return left_ms[n - needed] == 0 ? VERDICT_NOT_HELD : VERDICT_UNKNOWN;
 }
 
-/* Only the token is taken from a grant, and LOCK.VERIFY decides whether it is true. */
+/* Verifies a node's grant reply. Only the token is read from the reply, and LOCK.VERIFY decides whether that token
+ * holds the lock. */
 static enum lock_verdict verify_grant(struct cli *c, struct lock_claim *claim, slice_t grant)
 {
     struct resp_value token;
@@ -75,7 +77,7 @@ static enum lock_verdict verify_grant(struct cli *c, struct lock_claim *claim, s
     return lock_verify(claim, now_ms() + c->opt.timeout_ms);
 }
 
-/* Adds the first word of an error to `words`, and returns how often it is there. */
+/* Records the first word of an error reply in `words`, and returns how many times that word has been recorded. */
 static uint32_t count_refusal(struct buf *words, slice_t word)
 {
     uint32_t count = 0;
@@ -92,12 +94,13 @@ struct attempts {
     int code;            /* the exit code after the last attempt */
 };
 
-/* Judges one node's reply. Returns true if no further node is to be asked. */
+/* Evaluates one node's reply to the acquire command. Returns true if the outcome is final, so that no other node needs
+ * to be tried. */
 static bool judge_reply(struct cli *c, struct lock_claim *claim, slice_t reply, struct attempts *a, struct buf *refusal)
 {
     slice_t word = resp_error_word(reply), agreed;
     if (word.len > 0) {
-        /* Every node that is asked learns the KEY, which is too high a price for confirming a refusal. */
+        /* With a secret KEY the first refusal is accepted, because confirming it would reveal the key to more nodes. */
         const char *key = lock_key(c);
         uint32_t needed = key != NULL && key[0] != '\0' ? 1 : quorum_needed(claim->quorum);
         bool believed = !resp_worth_retrying(reply) && count_refusal(&a->refusals, word) >= needed;

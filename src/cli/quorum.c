@@ -1,4 +1,5 @@
-/* One thread for each node, so that a node which is silent or slow delays nobody else (quorum.h). */
+/* Collects replies from all nodes of a PBFT cluster (quorum.h). Each node has its own thread, so that a slow or
+ * unresponsive node does not delay the others. */
 #include "cli/quorum.h"
 
 #include "cli/cli.h"
@@ -17,14 +18,14 @@ struct member {
     struct quorum *quorum;
     pthread_t thread;
     struct resp_client client;  /* Only the member's thread uses it. */
-    volatile sig_atomic_t stop; /* It is set to end the call in progress. */
+    volatile sig_atomic_t stop; /* Set to interrupt the call in progress. */
     enum member_state state;
     struct buf reply;
-    struct sockaddr_storage address; /* The reply came from here. */
+    struct sockaddr_storage address; /* The address that sent the reply. */
 };
 
 struct quorum {
-    pthread_mutex_t mutex; /* It guards the fields below and each member's state, reply and address. */
+    pthread_mutex_t mutex; /* Guards the fields below and each member's state, reply and address. */
     pthread_cond_t changed;
     uint64_t round, deadline_ms;
     struct buf command; /* Each argument is stored with its length. */
@@ -185,7 +186,8 @@ static bool is_counted(const struct quorum *q, const struct sockaddr_storage *ad
     return false;
 }
 
-/* Counts one new answer and returns its member, or NULL. *pending says whether more answers may come. */
+/* Marks one new reply as counted and returns its member. If there is none, returns NULL, and *pending says whether more
+ * replies may come. */
 static struct member *count_reply(struct quorum *q, bool *pending)
 {
     *pending = false;

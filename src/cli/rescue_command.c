@@ -1,5 +1,6 @@
-/* synaxis rescue: a cluster from what one node has left. Asks before it does anything; making the directory is
- * src/io/rescue_directory.c's. */
+/* Implements `synaxis rescue`, which starts a new cluster from the data directory of one surviving node. It shows what
+ * can be recovered and asks for confirmation before it writes anything. src/io/rescue_directory.c creates the new
+ * directory. */
 #include "cli/cli.h"
 #include "cli/cli_output.h"
 #include "cli/commands.h"

@@ -1,5 +1,5 @@
-/* synaxis restore: the first data directory of a cluster, from a backup. Not responsible for making it
- * (src/io/restore_backup.c). */
+/* Implements `synaxis restore`, which creates the first data directory of a new cluster from a backup. This file
+ * handles options and output; src/io/restore_backup.c creates the directory. */
 #include "cli/cli.h"
 #include "cli/commands.h"
 #include "cli/cli_offline.h"

@@ -1,51 +1,69 @@
-/* What synaxis status has found out about a cluster. */
+/* The state of a cluster as `synaxis status` collects it. status.c fills these structures, and can_stop.c evaluates
+ * them. */
 #ifndef SYN_CLI_STATUS_H
 #define SYN_CLI_STATUS_H
 
 #include "cli/cli_ask.h"
 
-enum { REPLICAS_MAX = 16 /* of a group */ };
+/* The most replicas that are recorded for one group. */
+enum { REPLICAS_MAX = 16 };
 
+/* One node of the cluster. */
 struct member {
     char id[80], address[320], state[16], type[80], version[32];
+    /* The number of groups that the node leads, and the time since the queried node last received anything from it. */
     uint64_t leads, silent_ms;
+    /* The node's RESP address, which is valid if has_endpoint is set. */
     struct endpoint resp;
     bool has_endpoint, answered;
-    bool changing_view; /* Its PBFT replica reports that it waits for a view, so it does not vote. */
+    bool changing_view; /* Its PBFT replica waits for a new view, and does not vote meanwhile. */
 };
 
-/* As the leader of its group sees it. */
+/* One replica of a group, as the group's leader reports it. */
 struct replica {
     char id[64];
+    /* The number of committed entries that the replica lacks. */
     uint64_t lag;
-    bool voter, behind; /* behind: it is being sent what it lacks, and commits nothing in time */
+    /* `behind` is true while the replica is catching up, and so cannot help to commit entries promptly. */
+    bool voter, behind;
 };
 
+/* One group, as described by the most authoritative node that replied. */
 struct group {
     char leader[80], role[16], why[160], serves[80];
     uint64_t id, term, commit, applied, last, worst_lag;
+    /* The replicas as text for display, such as "n1 n2 n3:-12" if n3 lags by 12 entries. */
     char replicas[512];
+    /* Whether any node described the group, whether that node is its leader, and whether that node has a replica of
+     * it. */
     bool known, by_leader, by_replica;
     struct replica all[REPLICAS_MAX];
     uint32_t n_all;
 };
 
+/* The whole cluster. */
 struct view {
     struct member members[ENDPOINTS_MAX];
     uint32_t n_members, n_up;
     struct group *groups;
+    /* n_led is the number of groups that have a leader. */
     uint32_t n_groups, n_led;
     uint64_t worst_lag;
-    bool typed; /* some node does not serve everything, or some group not */
+    /* True if some node or group provides only some of the services (NODE_TYPE). */
+    bool typed;
+    /* The one-line summary that is printed first. */
     char verdict[400];
 };
 
-struct member *view_member(struct view *view, const char *id); /* NULL: none is called so */
+/* Returns the member with this id, or NULL if there is none. */
+struct member *view_member(struct view *view, const char *id);
 
-/* can_stop.c: appends one line that begins with yes or no. True: no group loses its quorum when that node stops. */
+/* Returns true if no group would lose its quorum if node `m` stopped. Appends one line to `why` that begins with "yes"
+ * or "no" and gives the reason. */
 bool can_stop(struct view *view, const struct member *m, struct buf *why);
 
-/* True: a node that is no member any more still has replicas; `why` says so. */
+/* Returns true if the node `id`, which has been removed from the cluster, still has replicas. It then appends a line
+ * that says so to `why`. */
 bool is_leaving(const struct view *view, const char *id, struct buf *why);
 
 #endif
