@@ -1,5 +1,5 @@
-/* See acl_file.h. The file has hashes of passwords, or passwords: it is written for its owner alone, and takes the old
- * one's place as a whole. */
+/* Implements access to ACL_FILE (acl_file.h). The file contains passwords or their hashes, so it is written with mode
+ * 0600. A write replaces it atomically. */
 #include "io/acl_file.h"
 
 #include "nodes/access/access_change.h"

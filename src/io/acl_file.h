@@ -1,13 +1,15 @@
-/* ACL_FILE on the disk (nodes/node.h: struct node_acl_file). */
+/* Reads and writes ACL_FILE for the node, which does no I/O itself (struct node_acl_file in nodes/node.h). */
 #ifndef SYN_IO_ACL_FILE_H
 #define SYN_IO_ACL_FILE_H
 
 #include "nodes/node.h"
 
-/* For a start: reads the file. False: error says what is wrong with it. */
+/* Reads and validates the file at start-up, and sets the callbacks of `f`. `path` is borrowed for the life of `f`.
+ * Returns false and appends the reason to `error` if the file is unreadable or invalid. */
 bool acl_file_open(struct node_acl_file *f, const char *path, struct buf *error);
-/* Returns true if the opened file leaves dangerous commands to clients without a password. */
+/* Returns true if the opened file lets clients without a password run dangerous commands. */
 bool acl_file_leaves_default_open(const struct node_acl_file *f);
+/* Wipes and frees the file's text. */
 void acl_file_close(struct node_acl_file *f);
 
 #endif

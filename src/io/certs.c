@@ -1,5 +1,6 @@
-/* See certs.h. Files are looked at and read on a thread of libuv, since their disk may be slow. A change counts once
- * the files have been the same for two looks: a certificate and its key are copied one after the other. */
+/* Loads and reloads TLS certificates (certs.h). While the node runs, the files are polled and read on a libuv worker
+ * thread, because their disk may be slow. A change is loaded only after two consecutive polls saw the same files,
+ * because a certificate and its key are not replaced at the same instant. */
 #include "io/certs.h"
 
 #include "communication/cert_name_match.h"
@@ -17,17 +18,22 @@ enum { POLL_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S, RETRY_S = 60 }
 
 static const enum setting FILES[] = {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA};
 
+/* One poll of the files, which runs on a worker thread. */
 struct read {
     uv_work_t work;
     struct certs *certs;
-    bool asked, tried;    /* by somebody; it was read */
-    int64_t retry_s;      /* as in struct certs */
-    uint64_t stamp, seen; /* as in struct certs, then as they are */
+    /* `requested` forces a reload even if nothing changed. The worker sets `tried` if it attempted to load the
+     * files. */
+    bool asked, tried;
+    int64_t retry_s; /* copied from struct certs */
+    /* Copies of loaded_stamp and polled_stamp in struct certs. The worker updates `seen`. */
+    uint64_t stamp, seen;
     struct tls_context *clients, *peers;
     struct tls_cert_info own;
     struct buf error;
 };
 
+/* Returns a hash of the files' metadata, which changes when any of the files is modified or replaced. */
 static uint64_t stamp_of(const struct config *c)
 {
     uint64_t sum = 0;
@@ -44,7 +50,9 @@ static uint64_t stamp_of(const struct config *c)
     return sum;
 }
 
-/* The other nodes must believe that certificate, and find this node's name in it: better said here than by them. */
+/* Checks that the other nodes will accept this node's certificate: it must be trusted, and must name this node. Failing
+ * here gives a clearer error than a refused connection would. A host that several members share does not identify the
+ * node. */
 static bool good_for_peers(const struct config *c, const struct tls_context *peers, const struct tls_cert_info *own,
                            struct buf *error)
 {
@@ -104,7 +112,7 @@ bool certs_load(struct config *c, struct certs *out, struct buf *error)
     if (config_text(c, SETTING_TLS_CERT)[0] == '\0') {
         return true;
     }
-    uint64_t plain = config_number(c, SETTING_TLS_PLAIN); /* none, clients, peers, all */
+    uint64_t plain = config_number(c, SETTING_TLS_PLAIN); /* 0 none, 1 clients, 2 peers, 3 all */
     out->plain_clients = plain & 1;
     out->plain_peers = plain & 2;
     out->loaded_stamp = out->polled_stamp = stamp_of(c);
@@ -118,7 +126,7 @@ bool certs_load(struct config *c, struct certs *out, struct buf *error)
     return read_files(c, &out->clients, &out->peers, &out->own, error);
 }
 
-/* --- while the node runs */
+/* --- Reloading while the node runs */
 
 static void log_with_expiry(const struct certs *c, enum log_level level, const char *before, const char *after)
 {
@@ -131,7 +139,8 @@ static void log_with_expiry(const struct certs *c, enum log_level level, const c
     shell_log(c->shell, level, ABOUT(SETTINGS), text);
 }
 
-/* Short-lived ones are renewed when a third of their time is left. */
+/* Logs a warning once a day when the certificate has less than 30 days and less than a quarter of its lifetime left.
+ * The second condition spares short-lived certificates, which are usually renewed when a third is left. */
 static void warn_if_expiring(struct certs *c)
 {
     int64_t now = (int64_t)time(NULL), left = c->own.not_after_s - now,
@@ -172,8 +181,8 @@ static void install_contexts(struct certs *c, struct read *r)
     log_with_expiry(c, LOG_INFO, "certificates were read anew; this node's is good until ", "");
 }
 
-/* Files that were refused may become acceptable without changing: a certificate, or its authority's, is not valid yet
- * when the issuer's clock is ahead of this node's. */
+/* Returns the Unix time at which to retry rejected files. They can become acceptable without changing: the certificate
+ * or its CA's is not valid yet if the issuer's clock is ahead of this node's. */
 static int64_t retry_at(const struct read *r)
 {
     int64_t now = (int64_t)time(NULL), later = now + RETRY_S;
@@ -222,7 +231,7 @@ static void start_reading(struct certs *c, bool asked)
 void certs_reload(struct certs *c)
 {
     if (c->reading) {
-        c->reload_requested = true; /* what is being read may be older */
+        c->reload_requested = true; /* The read in progress may have missed the change. */
     } else {
         start_reading(c, true);
     }

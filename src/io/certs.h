@@ -1,4 +1,4 @@
-/* This node's certificates: read at the start, and again when their files change or somebody asks for it. */
+/* Loads this node's TLS certificates at start-up, and reloads them when their files change or on SIGHUP. */
 #ifndef SYN_IO_CERTS_H
 #define SYN_IO_CERTS_H
 
@@ -9,30 +9,37 @@
 
 struct shell;
 
+/* The TLS contexts in use, and the state of the watcher that reloads them. */
 struct certs {
     const struct config *config;
     struct tls_context *clients, *peers;
-    bool plain_clients, plain_peers; /* TLS_PLAIN */
+    bool plain_clients, plain_peers; /* Whether TLS_PLAIN allows connections without TLS. */
     struct tls_cert_info own;
-    uint64_t loaded_stamp, polled_stamp; /* of the files: as they were read, and as they were at the last look */
-    int64_t warned_s;                    /* when the log last said that it expires */
-    int64_t retry_s;                     /* Unix time at which refused files are read again; 0: none were refused */
+    /* Hashes of the files' inodes, sizes and modification times, at the last attempt to load them and at the last
+     * poll. */
+    uint64_t loaded_stamp, polled_stamp;
+    int64_t warned_s; /* Unix time of the last warning about expiry. */
+    int64_t retry_s;  /* Unix time at which rejected files are read again, or 0 if none were rejected. */
     struct shell *shell;
     uv_timer_t timer;
+    /* `reading` is true while a worker thread checks the files. A reload requested meanwhile runs afterwards. */
     bool reading, reload_requested;
 };
 
-/* Reads TLS_CERT and what belongs to it; certs_enabled says whether there is any. False: `error` gets one line about
- * what is wrong. What is odd but works goes into c->warnings. */
+/* Loads TLS_CERT, TLS_KEY and TLS_CA. It succeeds and leaves TLS disabled if TLS_CERT is not set. Returns false and
+ * appends a one-line message to `error` if the files cannot be used. Warnings are appended to c->warnings. */
 bool certs_load(struct config *c, struct certs *out, struct buf *error);
+/* Returns true if a certificate is loaded. */
 static inline bool certs_enabled(const struct certs *c)
 {
     return c->clients != NULL;
 }
-/* Looks after the files from now on, in the loop of s. */
+/* Starts a timer on the shell's loop that reloads changed files and warns before the certificate expires. */
 void certs_watch(struct certs *c, struct shell *s);
-/* Reads them now; the log says what came of it. Connections go on with what they began with. */
+/* Reloads the files in the background and logs the result. Existing connections keep the certificate with which they
+ * were opened. Requires certs_watch. */
 void certs_reload(struct certs *c);
+/* Releases the TLS contexts. */
 void certs_free(struct certs *c);
 
 #endif

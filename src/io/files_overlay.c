@@ -1,6 +1,6 @@
-/* See files_overlay.h. A file is read where it lies until somebody writes to it: then its copy takes its place.
- *
- * Not responsible for what the files mean. Nothing is synced, since nothing is to last. */
+/* Implements the copy-on-write view of a data directory (files_overlay.h). A file is read from the directory until its
+ * first write, which replaces it with a private copy. Nothing is synced, because no write has to outlive the
+ * process. */
 #include "io/files_overlay.h"
 
 #include "utils/array.h"
@@ -20,10 +20,13 @@
 
 enum { NAME_BYTES = 256, COPY_BYTES = 1024 * 1024 };
 
-struct body {              /* what a name stands for; handles are places in over.bodies */
-    char path[NAME_BYTES]; /* in the directory, while it is no copy */
-    int fd;                /* -1: not open */
+/* The contents of a file, like an inode. A file handle is an index into overlay.bodies. */
+struct body {
+    char path[NAME_BYTES]; /* name of the original in the directory; unused for a copy */
+    int fd;                /* -1 if not open */
+    /* True if `fd` is a private, writable file. */
     bool copy;
+    /* The number of open handles. */
     uint32_t opened;
 };
 
@@ -36,11 +39,12 @@ struct overlay {
     int dir, lock, scratch;
     struct body *bodies;
     uint32_t n_bodies, cap_bodies;
-    struct name *names; /* ascending */
+    struct name *names; /* sorted by text */
     uint32_t n_names, cap_names;
-    uint64_t scratches; /* made so far */
+    uint64_t scratches; /* number of scratch files created, for unique names */
 };
 
+/* Returns the index of `name` in o->names, or the index at which it would be inserted. */
 static uint32_t find(const struct overlay *o, const char *name)
 {
     uint32_t i = 0;
@@ -74,7 +78,7 @@ static void add_name(struct overlay *o, const char *text, uint32_t body)
     o->names[i].body = body;
 }
 
-/* A file without a name: >= 0, or -errno. */
+/* Creates an unlinked temporary file. Returns its descriptor, or a negative errno. */
 static int scratch_file(struct overlay *o)
 {
     char name[64];
@@ -117,7 +121,7 @@ static int copy_all(int from, int to)
     return err;
 }
 
-/* Before b is written to: 0 or -errno. */
+/* Replaces the file with a private copy, unless it already is one. Returns 0 or a negative errno. */
 static int copy_on_write(struct overlay *o, struct body *b)
 {
     int err = b->copy ? 0 : body_open(o, b), fd = !b->copy && err == 0 ? scratch_file(o) : err;
@@ -153,7 +157,8 @@ static int overlay_open(void *ctx, const char *path, bool create)
 static void overlay_close(void *ctx, int at)
 {
     struct body *b = &((struct overlay *)ctx)->bodies[at];
-    if (--b->opened == 0 && !b->copy) { /* there may be more files than one process can have open */
+    /* Unused originals are closed, because the directory may have more files than a process can keep open. */
+    if (--b->opened == 0 && !b->copy) {
         close(b->fd);
         b->fd = -1;
     }
@@ -213,7 +218,7 @@ static int overlay_unlink(void *ctx, const char *path)
     if (b->copy && b->opened == 0) {
         close(b->fd);
         b->fd = -1;
-        b->copy = false; /* nobody has its place any more */
+        b->copy = false; /* No name or handle refers to this body any more. */
     }
     memmove(o->names + i, o->names + i + 1, (o->n_names - i - 1) * sizeof *o->names);
     o->n_names--;
@@ -280,7 +285,7 @@ static int not_hidden(const struct dirent *d)
     return d->d_name[0] != '.';
 }
 
-/* 0 or -errno. */
+/* Adds the directory's regular files to the overlay, except hidden ones. Returns 0 or a negative errno. */
 static int read_names(struct overlay *o)
 {
     struct dirent **found = NULL;

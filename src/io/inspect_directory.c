@@ -1,5 +1,5 @@
-/* `synaxis inspect`: opens a data directory without changing it and has the node say what it holds. Not responsible for
- * how that is shown (cli/inspect_command.c). */
+/* Reads the data for `synaxis inspect`: it opens a data directory without changing it, and has the restored node
+ * describe its contents. cli/inspect_command.c prints the result. */
 #include "io/offline_node.h"
 
 #include "io/restore_backup.h"

@@ -1,4 +1,5 @@
-/* Looks up where to listen. IPv4 goes first, since the other nodes and most clients do so, too. */
+/* Chooses the address to listen on (listen_address.h). IPv4 is preferred, because the other nodes and most clients try
+ * it first. */
 #include "io/listen_address.h"
 
 #include <errno.h>
@@ -8,7 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* 0, or the error's number. Any port will do: those of the settings may be in use by the node that runs. */
+/* Tests whether this machine can bind the address. Returns 0 or an errno. The test uses port 0, because a running node
+ * may hold the configured ports. */
 static int try_address(const struct addrinfo *a)
 {
     int fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);

@@ -1,8 +1,9 @@
-/* The address that NODE_HOST means: it may be a name, as in a container. */
+/* Resolves NODE_HOST, which may be a host name (as is common in containers), to an address to listen on. */
 #ifndef SYN_IO_LISTEN_ADDRESS_H
 #define SYN_IO_LISTEN_ADDRESS_H
 
-/* Looks `host` up and finds an address of this machine among what it means. NULL, or why a node cannot listen there. */
+/* Resolves `host`, and writes to `out` the numeric form of the first of its addresses that this machine can bind.
+ * Returns NULL on success, and otherwise the reason for the failure. */
 const char *listen_address_resolve(const char *host, char out[static 64]);
 
 #endif

@@ -1,5 +1,5 @@
-/* Finds out how much memory this process may use; see machine_memory.h. The libuv of Debian 12 reads only the root
- * cgroup, and so misses the limit of a systemd service. */
+/* Determines how much memory this process may use (machine_memory.h). It does not use libuv for this, because the
+ * version in Debian 12 reads only the root cgroup, and so misses the limit of a systemd service. */
 #include "io/machine_memory.h"
 
 #include <limits.h>
@@ -13,7 +13,7 @@ static uint64_t smaller_limit(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* A file that is missing, or that says "max", sets no limit. */
+/* Returns the limit in a cgroup's file, or UINT64_MAX if the file is missing or contains "max". */
 static uint64_t limit_in_file(const char *hierarchy, const char *cgroup, const char *name)
 {
     char path[PATH_MAX];

@@ -1,4 +1,4 @@
-/* How much memory this process may use, for settings whose defaults depend on it. */
+/* Determines how much memory this process may use, for settings whose defaults depend on that. */
 #ifndef SYN_IO_MACHINE_MEMORY_H
 #define SYN_IO_MACHINE_MEMORY_H
 

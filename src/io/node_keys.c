@@ -1,6 +1,6 @@
-/* Reads the directory PEER_KEYS. A node with a key that is missing, unreadable, open to others or not its own does not
- * start: it would be refused by all others, one link at a time, or prove nothing. Invariant: the private key that was
- * read belongs to this node's public one. */
+/* Reads the directory PEER_KEYS (node_keys.h). A node refuses to start if a required key is missing or unreadable, or
+ * if its private key is accessible to all users or does not match its public key. With such a key it would be refused
+ * by every peer, or its signatures would prove nothing. */
 #include "io/node_keys.h"
 
 #include <dirent.h>
@@ -17,7 +17,7 @@ static void path_of(const struct config *c, const char *name, const char *suffix
     snprintf(path, PATH_BYTES, "%s/%s%s", config_text(c, SETTING_PEER_KEYS), name, suffix);
 }
 
-/* 0, or the error's number. */
+/* Reads up to FILE_BYTES_MAX bytes of a file into `out`, and its mode into *mode. Returns 0 or an errno. */
 static int read_file(const char *path, struct buf *out, mode_t *mode)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -81,7 +81,7 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
     return ok;
 }
 
-/* Adds what the file of `name` has. */
+/* Reads NAME.pub, and adds its keys to k->peers. */
 static bool read_public(const struct config *c, struct node_keys *k, const char *name, struct buf *error)
 {
     char path[PATH_BYTES];
@@ -121,7 +121,8 @@ static bool key_pair_matches(const struct config *c, const struct node_keys *k,
     return false;
 }
 
-/* Nodes that may join later: their links need their keys then. */
+/* Reads the public keys of nodes that are not in CLUSTER_NODES, because such nodes may join later. A bad file only
+ * causes a warning. */
 static void read_others(const struct config *c, struct node_keys *k, struct buf *warnings)
 {
     DIR *dir = opendir(config_text(c, SETTING_PEER_KEYS));
@@ -157,7 +158,7 @@ static void warn_of_private_keys(struct config *c)
     }
 }
 
-/* Replica numbers are the order of the members' node numbers. */
+/* Fills in the PBFT keys. A member's replica number is its position when the members are sorted by node number. */
 static void number_replicas(const struct config *c, struct node_keys *k)
 {
     struct pbft_keys *r = &k->replicas;
@@ -212,7 +213,7 @@ bool node_keys_refresh(const struct config *c, struct node_keys *k)
     struct buf ignored = {0};
     k->peers.n = 0;
     for (uint32_t i = 0; i < c->n_members; i++) {
-        if (!read_public(c, k, c->members[i].name, &ignored)) { /* it may be half copied */
+        if (!read_public(c, k, c->members[i].name, &ignored)) { /* The file may be only partly copied. */
             k->peers.of[k->peers.n++] =
                 (struct peer_key_of){.node = c->members[i].id, .key = *peer_keys_of(&before, c->members[i].id)};
         }

@@ -1,4 +1,4 @@
-/* The directory PEER_KEYS: this node's private key and everybody's public ones, checked before anything starts. */
+/* Loads the directory PEER_KEYS, which holds this node's private key and the public keys of all nodes. */
 #ifndef SYN_IO_NODE_KEYS_H
 #define SYN_IO_NODE_KEYS_H
 
@@ -6,20 +6,25 @@
 #include "consensus/pbft/pbft_crypto.h"
 #include "utils/config.h"
 
+/* The loaded keys, in the forms that their users need. `crypto` points to `replicas`, so the struct must not be
+ * moved. */
 struct node_keys {
-    struct peer_keys peers;    /* for links */
-    struct pbft_keys replicas; /* for CONSENSUS_TYPE=pbft: numbered in the order of the members' node numbers */
+    struct peer_keys peers;    /* Keys that authenticate links between nodes. */
+    struct pbft_keys replicas; /* Keys for PBFT, indexed in the order of the members' node numbers. */
     struct pbft_crypto crypto;
 };
 
-/* Reads PEER_KEYS; nothing to do when it is not set. False: `error` gets one line that says which file is wrong and
- * what to do. What is odd but works goes into c->warnings. */
+/* Reads and validates the keys into `k`, which must be zeroed. It does nothing if PEER_KEYS is not set. On failure,
+ * returns false and appends one line to `error` that names the file and says what to do. Warnings are appended to
+ * c->warnings. */
 bool node_keys_load(struct config *c, struct node_keys *k, struct buf *error);
-/* The public keys again, while the node runs: they may have been changed. What cannot be read stays as it was. True:
- * something is new. */
+/* Reads the public keys again while the node runs. A member whose file cannot be read keeps its previous key. Returns
+ * true if any key changed. */
 bool node_keys_refresh(const struct config *c, struct node_keys *k);
-/* For who only reads what a node wrote: digests can be made, and nothing signed or believed. */
+/* Sets up a zeroed `k` without keys, for tools that only read a node's data. k->crypto can then compute digests, but
+ * cannot make or verify valid signatures. */
 void node_keys_init_empty(struct node_keys *k);
+/* Erases all keys from memory. */
 void node_keys_wipe(struct node_keys *k);
 
 #endif

@@ -1,5 +1,5 @@
-/* See offline_node.h. The directory says itself whose it is and how its cluster was created, so nobody has to know its
- * settings. */
+/* Restores a stopped node from its data directory (offline_node.h). The directory records the node's identity and the
+ * cluster's creation settings, so the caller need not know them. */
 #include "io/offline_node.h"
 
 #include "io/files_overlay.h"
@@ -15,7 +15,8 @@
 
 enum { SEGMENT_BYTES = 16 * 1024 * 1024, HOLD_BYTES = 1024 * 1024 };
 
-/* Which settings the cluster has for ever: of KNOWN, or (3d04532 wrote none) its GROUPS alone. */
+/* Loads the settings that were fixed when the cluster was created, from the cluster metadata. A directory written by a
+ * release that only knew cluster version 1 has no such metadata, so only GROUPS is known for it. */
 static bool load_fixed_settings(struct offline_node *o, uint32_t groups, slice_t known, struct config *reseed,
                                 struct buf *error)
 {
@@ -31,7 +32,7 @@ static bool load_fixed_settings(struct offline_node *o, uint32_t groups, slice_t
     return ok;
 }
 
-/* A group whose snapshot is damaged has no state that could be restored. */
+/* Verifies each group's snapshot. A group whose snapshot is damaged cannot be restored, and is treated as absent. */
 static void verify_snapshots(struct offline_node *o)
 {
     for (uint32_t g = 0; g < o->recovered.n_groups; g++) {
@@ -93,7 +94,7 @@ static enum store_status restore(struct offline_node *o, struct offline_reseed *
         return STORE_MISMATCH;
     }
     if (reseed != NULL) {
-        buf_clear(&o->recovered.cluster_meta); /* the members of the old cluster */
+        buf_clear(&o->recovered.cluster_meta); /* It lists the members of the old cluster. */
     }
     o->node = node_new(&o->options, &o->recovered, 1, 1);
     if (reseed != NULL) {

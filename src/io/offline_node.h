@@ -1,4 +1,5 @@
-/* A node that does not run: what its data directory holds, restored into memory, while the directory stays as it is. */
+/* Restores a stopped node's state into memory without changing its data directory, for `synaxis inspect` and `synaxis
+ * rescue`. */
 #ifndef SYN_IO_OFFLINE_NODE_H
 #define SYN_IO_OFFLINE_NODE_H
 
@@ -8,35 +9,40 @@
 #include "storage/store.h"
 #include "utils/config.h"
 
+/* A node that was restored from a data directory and does not run. */
 struct offline_node {
     struct files files;
     struct store_location location;
     struct store *store;
-    struct store_recovery recovered; /* its damage: all that was found */
-    struct config config;            /* what the cluster was created with; else defaults */
-    struct node_keys keys;           /* none */
+    struct store_recovery recovered; /* recovered.damage lists all damage that was found. */
+    struct config config;            /* The cluster's creation settings, and defaults for the rest. */
+    struct node_keys keys;           /* Always empty. */
     struct node_options options;
-    struct node *node; /* between node_restore and its first event */
+    struct node *node; /* Restored by node_restore; it has not received any event. */
 };
 
-/* The node is to be another cluster's: these settings count, but for what the old one was created with. index: above
- * `highest`, the last index of all its groups. */
+/* Parameters for restoring the node as the first member of a new cluster. */
 struct offline_reseed {
+    /* The new node's settings. The settings that were fixed when the old cluster was created are copied into them. */
     struct config *config;
     uint64_t cluster_id;
-    int (*choose_index)(uint64_t highest, uint64_t *index, struct buf *error); /* 0, or an exit code */
-    uint64_t index;                                                            /* out */
+    /* Chooses the new cluster's first log index, which must be above `highest`, the highest index in any of the old
+     * groups. Returns 0 or an exit code. */
+    int (*choose_index)(uint64_t highest, uint64_t *index, struct buf *error);
+    uint64_t index; /* Output: the index that was chosen. */
 };
 
-/* as: NULL: it is whose it is. scratch: as for files_overlay_open. Not OK: error says why in one line; damage alone is
- * no reason. offline_node_close in any case. */
+/* Restores the node from `dir`. If `reseed` is NULL, the node keeps the identity that the directory records. `scratch`
+ * is passed to files_overlay_open. On failure, appends a one-line message to `error`; damaged data alone is not a
+ * failure. The caller must call offline_node_close in either case. */
 enum store_status offline_node_open(struct offline_node *o, const char *dir, int scratch, struct offline_reseed *as,
                                     struct buf *error);
+/* Frees the node and unlocks its directory. */
 void offline_node_close(struct offline_node *o);
 
-/* `synaxis inspect`, of a data directory or a backup: one RESP map (base_node/observability/inspection.h), or an error.
- * The exit code.
- */
+/* Describes a data directory or a backup file for `synaxis inspect`. Appends a RESP map to `reply`
+ * (nodes/base_node/observability/inspection.h), or a message to `error`. Returns the exit code, which is also non-zero
+ * if the map reports damage. */
 int inspect_directory(const char *dir, struct buf *reply, struct buf *error);
 
 #endif

@@ -1,9 +1,10 @@
-/* Dialling a peer: its host is looked up, and each of its addresses is tried in turn until one answers; by TLS when
- * this node has a certificate.
+/* Opens connections to peers. The peer's host is resolved, and its addresses are tried in turn until one accepts. The
+ * connection uses TLS if this node has a certificate.
  *
- * An address has ATTEMPT_MS. The kernel would ask again ever more rarely, and a link that was cut for a while would
- * come back half a minute after the network did. Invariant: a dial ends with EV_LINK_UP or EV_DIAL_FAILED, but for
- * those that end with the shell. */
+ * Each address gets ATTEMPT_MS. Without that limit the kernel's exponential backoff would apply, and after a long
+ * outage a link could return half a minute later than the network.
+ *
+ * Every dial ends with EV_LINK_UP or EV_DIAL_FAILED, unless the shell shuts down first. */
 #include "io/certs.h"
 #include "io/shell.h"
 
@@ -13,22 +14,26 @@
 #include <netdb.h>
 #include <stdlib.h>
 
-enum { ATTEMPT_MS = 1000 /* more than a round trip anywhere on earth */ };
+/* The time limit for connecting to one address. It is longer than any round trip on Earth. */
+enum { ATTEMPT_MS = 1000 };
 
 struct dial {
-    struct list link; /* in the shell's */
+    struct list link; /* in shell.dials */
     struct shell *shell;
     node_id_t peer;
     uv_getaddrinfo_t lookup;
-    bool resolving; /* a lookup cannot be ended: its callback frees the dial */
+    /* True while a lookup runs. A lookup cannot be cancelled, so the dial is not freed before its callback. */
+    bool resolving;
     bool finished;
     uv_timer_t timer;
     bool timer_closed;
-    struct peer_link *attempt; /* NULL: none under way */
-    struct addrinfo *found;    /* owned by the resolver's library */
+    struct peer_link *attempt; /* the connection attempt in progress, or NULL */
+    struct addrinfo *found;    /* lookup result; freed with uv_freeaddrinfo */
+    /* The next address to try, and the current one. */
     const struct addrinfo *next, *at;
-    bool plain;          /* `at` answered no TLS, and TLS_PLAIN lets it */
-    struct addrinfo one; /* of a host that is an address */
+    /* True to retry `at` without TLS, because it does not use TLS and TLS_PLAIN allows that. */
+    bool plain;
+    struct addrinfo one; /* replaces the lookup result if the host is an IPv4 address */
     struct sockaddr_storage address;
     char host[256];
 };
@@ -110,7 +115,7 @@ static void on_connected(uv_connect_t *req, int status)
     struct peer_link *l = req->data;
     struct dial *d = l->dial;
     if (d == NULL) {
-        return; /* given up */
+        return; /* The attempt was abandoned. */
     }
     if (status != 0) {
         dial_next(d);
@@ -120,11 +125,12 @@ static void on_connected(uv_connect_t *req, int status)
         dial_done(d, l, SLICE_NONE);
         return;
     }
-    uv_timer_stop(&d->timer); /* the handshake has a time of its own */
+    uv_timer_stop(&d->timer); /* The handshake has its own timeout. */
     link_read(l);
     handshake_dial(d->shell, &l->transport, &l->tcp, d->shell->certs->peers, d->host, l, on_handshake_done);
 }
 
+/* Abandons the current attempt and tries the next address. Reports EV_DIAL_FAILED if none is left. */
 static void dial_next(struct dial *d)
 {
     attempt_end(d);
@@ -162,7 +168,7 @@ static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *res)
     }
 }
 
-/* The colon before the port, as in 10.0.0.1:7380 or a name: what the configuration takes. */
+/* `address` is "host:port", as validated by the configuration. The last colon separates the port. */
 void peers_dial(struct shell *s, node_id_t peer, slice_t address)
 {
     struct dial *d = xcalloc(1, sizeof *d);

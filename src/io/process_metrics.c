@@ -1,6 +1,7 @@
-/* What this process costs, and how long its links take, for /metrics: every few seconds, since nobody looks more often.
+/* Samples the process's resource usage and the round-trip times of its links for /metrics. It does so every few
+ * seconds, because metrics are rarely scraped more often.
  *
- * /proc is read on a thread of libuv: a process with ten thousand connections has as many descriptors to count. */
+ * /proc is read on a libuv worker thread, because counting the descriptors of ten thousand connections is slow. */
 #include "io/certs.h"
 #include "io/shell.h"
 #include "utils/alloc.h"
@@ -32,7 +33,7 @@ static uint64_t count_fds(void)
     if (d != NULL) {
         closedir(d);
     }
-    return n > 3 ? n - 3 : 0; /* . and .., and d itself */
+    return n > 3 ? n - 3 : 0; /* excludes ".", ".." and the descriptor of d */
 }
 
 static void on_measure(uv_work_t *w)

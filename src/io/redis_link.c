@@ -1,4 +1,4 @@
-/* See redis_link.h. */
+/* Connects to Redis with hiredis, and retries failed calls with exponential backoff (redis_link.h). */
 #include "io/redis_link.h"
 
 #include "io/redis_tls.h"
@@ -18,25 +18,29 @@
 enum { CONNECT_MS = 2000, REPLY_TIMEOUT_MS = 5000, PAUSE_MS = 20, PAUSE_MS_MAX = 500, ARGS_MAX = 128 };
 
 struct lane {
-    redisContext *c;    /* NULL: not connected */
-    struct tls *tls;    /* NULL: without */
-    redisReply *reply;  /* what the last call was answered */
-    struct buf lines;   /* of an array */
-    uint64_t useful_ms; /* when this lane had its last useful answer, or its first trouble since */
+    redisContext *c;   /* NULL if not connected */
+    struct tls *tls;   /* NULL without TLS */
+    redisReply *reply; /* reply to the last call */
+    struct buf lines;  /* elements of an array reply, one per line */
+    /* The time from which the retry limit is measured, or 0 if the last call succeeded. */
+    uint64_t useful_ms;
+    /* The pause before the next retry. */
     uint32_t pause_ms;
     char why[256];
-    char last_error[256]; /* A copy of `why` for other threads, under the mutex. Empty after a useful answer. */
+    char last_error[256]; /* A copy of `why` for other threads, guarded by the mutex. Empty after a successful call. */
 };
 
 struct redis_link_hiredis {
     struct redis_url url;
     char name[80];
-    struct tls_context *tls; /* of rediss://; NULL: without, or `why` says what is wrong with its files */
+    /* The context for rediss://. It is NULL without TLS, or if the TLS files are unusable; `why` then has the
+     * reason. */
+    struct tls_context *tls;
     char why[256];
     struct lane lanes[REDIS_LANES];
     _Atomic enum redis_retry_policy retry_policy;
     pthread_mutex_t mutex;
-    bool wait_announced; /* A starting node has printed that it waits. */
+    bool wait_announced; /* True once "waiting for Redis" has been printed at start-up. */
 };
 
 static uint64_t now_ms(void)
@@ -65,7 +69,7 @@ static void disconnect(struct lane *l)
     }
 }
 
-/* Resets the connection, so that the kernel stops retransmitting a request that nobody waits for. */
+/* Resets the connection, so that the kernel stops retransmitting a request that has been abandoned. */
 static void abort_connection(struct lane *l)
 {
     if (l->c != NULL && l->c->fd >= 0) {
@@ -84,7 +88,8 @@ static void publish_error(struct redis_link_hiredis *k, struct lane *l, const ch
     pthread_mutex_unlock(&k->mutex);
 }
 
-/* NULL: the lane says why. */
+/* Sends a command and waits for its reply, which the caller must free. Returns NULL and sets l->why if no reply
+ * arrives. */
 static redisReply *send_command(struct lane *l, int n, const char **args, const size_t *lens)
 {
     if (l->tls != NULL) {
@@ -98,7 +103,8 @@ static redisReply *send_command(struct lane *l, int n, const char **args, const 
     return r;
 }
 
-/* One step of the greeting. False: the server said no, or nothing. */
+/* Sends one of the commands that set up a connection. Returns false and sets l->why if there is no reply or an error
+ * reply. */
 static bool send_setup_command(struct lane *l, int n, const char **args)
 {
     redisReply *r = send_command(l, n, args, NULL);
@@ -122,8 +128,8 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
     l->c = u->port == 0 ? redisConnectUnixWithTimeout(u->host, time_of(CONNECT_MS))
                         : redisConnectWithTimeout(u->host, u->port, time_of(CONNECT_MS));
     if (l->c == NULL || l->c->err != 0) {
-        snprintf(l->why, sizeof l->why, "%.250s",
-                 l->c != NULL ? l->c->errstr : "no memory"); /* whoever tells it names the host */
+        /* The caller adds the host to this message. */
+        snprintf(l->why, sizeof l->why, "%.250s", l->c != NULL ? l->c->errstr : "no memory");
         return false;
     }
     redisSetTimeout(l->c, time_of(REPLY_TIMEOUT_MS));
@@ -140,8 +146,9 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
     bool ok = u->password[0] == '\0' ||
               (u->user[0] != '\0' ? send_setup_command(l, 3, with_user) : send_setup_command(l, 2, without));
     ok = ok && (u->database == 0 || send_setup_command(l, 2, pick));
-    return ok && (send_setup_command(l, 3, name) ||
-                  (l->c->err == 0 && (l->tls == NULL || tls_state(l->tls) == TLS_OPEN))); /* nobody needs the name */
+    /* The client name is optional, so a refused SETNAME is ignored as long as the connection still works. */
+    return ok &&
+           (send_setup_command(l, 3, name) || (l->c->err == 0 && (l->tls == NULL || tls_state(l->tls) == TLS_OPEN)));
 }
 
 static void put_line(struct buf *out, const redisReply *r)
@@ -218,7 +225,8 @@ static bool may_try_again(struct redis_link_hiredis *k, struct lane *l, bool rep
            (patience != REDIS_RETRY_NEVER && now - l->useful_ms < REDIS_RETRY_LIMIT_MS);
 }
 
-/* A connection to a server that is starting or no longer the master is of no use either. */
+/* Implements redis_link.retry. It disconnects even after an error reply, because a new connection may reach a different
+ * server than the one that is starting or is no longer the master. */
 static bool again(void *ctx, unsigned lane)
 {
     struct redis_link_hiredis *k = ctx;
@@ -226,7 +234,7 @@ static bool again(void *ctx, unsigned lane)
     bool replied = l->reply != NULL;
     disconnect(l);
     if (k->url.tls && k->tls == NULL) {
-        return false; /* time changes nothing about it */
+        return false; /* Retrying cannot fix unusable TLS files. */
     }
     publish_error(k, l, l->why);
     if (!may_try_again(k, l, replied)) {

@@ -1,28 +1,32 @@
-/* The way to a Redis server by hiredis: a connection for each lane, made when it is needed and again when it broke.
- * Calls block: they are the log threads'. */
+/* Implements struct redis_link with hiredis. Each lane (one of the store's concurrent callers) has its own connection,
+ * which is opened on demand and reopened after a failure. Calls block, so a running node makes them on its store
+ * threads. */
 #ifndef SYN_IO_REDIS_LINK_H
 #define SYN_IO_REDIS_LINK_H
 
 #include "io/redis_url.h"
 #include "storage/redis/redis_link_ops.h"
 
-/* How long a server may be away, in milliseconds, before a call with limited patience gives up. */
+/* How long Redis may be unavailable, in milliseconds, before a call with a limited retry policy fails. */
 enum { REDIS_RETRY_LIMIT_MS = 10000 };
 
-/* When a call that gets no useful answer gives up. */
+/* Determines when a call stops retrying while Redis is unreachable or replies with temporary errors. */
 enum redis_retry_policy {
     REDIS_RETRY_LIMITED,          /* After REDIS_RETRY_LIMIT_MS. This is the default. */
-    REDIS_RETRY_WHILE_RESPONSIVE, /* The time limit does not run while the server answers with temporary errors. */
+    REDIS_RETRY_WHILE_RESPONSIVE, /* After that limit, which restarts whenever the server replies. */
     REDIS_RETRY_FOREVER,
     REDIS_RETRY_NEVER, /* After the attempt in progress. */
 };
 
-/* url is copied. node_name: what the server's CLIENT LIST shows. Connects to nothing yet. */
+/* Creates a link without connecting yet. `url` is copied. The connections appear in CLIENT LIST as "synaxis-" followed
+ * by node_name. */
 void redis_link_open(const struct redis_url *url, const char *node_name, struct redis_link *out);
+/* Closes the connections, wipes the password and frees the link. */
 void redis_link_close(struct redis_link *l);
-/* Any thread may call this. It also applies to calls in progress. */
+/* Changes the retry policy, also for calls in progress. Any thread may call this. */
 void redis_link_set_retry_policy(struct redis_link *l, enum redis_retry_policy patience);
-/* Writes why the lane's last attempt failed, or that it has no answer yet. Any thread may call this. */
+/* Writes to `out` why the lane's last attempt failed, or "no answer yet" if none has failed. Any thread may call
+ * this. */
 void redis_link_last_error(struct redis_link *l, unsigned lane, char *out, size_t size);
 
 #endif

@@ -1,5 +1,5 @@
-/* See redis_stall_monitor.h. It counts ticks instead of reading a clock, so a process that was suspended blames nobody.
- */
+/* Detects stalled calls to Redis (redis_stall_monitor.h). It counts timer ticks instead of reading a clock, so that
+ * time during which this process was suspended is not mistaken for a stall. */
 #include "io/redis_stall_monitor.h"
 
 enum { WATCH_TICK_MS = 500, STALLED_TICKS = 2000 / WATCH_TICK_MS, AWAY_TICKS = 10000 / WATCH_TICK_MS };

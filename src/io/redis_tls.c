@@ -1,4 +1,4 @@
-/* See redis_tls.h. */
+/* Runs hiredis commands over a blocking TLS connection (redis_tls.h). */
 #include "io/redis_tls.h"
 
 #include <errno.h>
@@ -26,7 +26,8 @@ static const char *socket_error(void)
     return errno == EAGAIN ? "no answer in time" : strerror(errno);
 }
 
-/* One read of the socket. False: why says what went wrong. */
+/* Reads from the socket once, appends the decrypted bytes to `plain`, and sends any response that TLS requires. Returns
+ * false with the reason in `why` on failure. */
 static bool receive(int fd, struct tls *t, struct buf *plain, struct buf *out, char *why, size_t why_size)
 {
     uint8_t ciphertext[RECV_BYTES];
@@ -62,7 +63,7 @@ struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *h
         ok = receive(c->fd, t, &plain, &out, why, why_size);
         st = tls_state(t);
     }
-    buf_fini(&plain); /* a server says nothing before it was asked */
+    buf_fini(&plain); /* Redis sends no data before the first command. */
     buf_fini(&out);
     if (!ok) {
         tls_free(t);

@@ -1,4 +1,4 @@
-/* See redis_url.h. */
+/* Parses REDIS_URL; redis_url.h describes the syntax. */
 #include "io/redis_url.h"
 
 #include "utils/units.h"
@@ -13,7 +13,8 @@ static int hex(uint8_t c)
     return c >= '0' && c <= '9' ? c - '0' : (c | 32) >= 'a' && (c | 32) <= 'f' ? (c | 32) - 'a' + 10 : -1;
 }
 
-/* False: too long, or a % that means nothing. */
+/* Decodes the %XX escapes of `s` into the C string `out`. Returns false if the result does not fit, or if an escape is
+ * malformed or is %00. */
 static bool percent_decode(slice_t s, char *out, size_t cap)
 {
     size_t n = 0;
@@ -29,7 +30,8 @@ static bool percent_decode(slice_t s, char *out, size_t cap)
     return true;
 }
 
-/* Cuts s at the first (or last) `at`; what was before it, or all of s when there is none and `whole` says so. */
+/* Splits *s at the first `at`, or at the last one if `last` is set. Returns the part before it, and leaves the part
+ * after it in *s. If there is no `at`, it consumes and returns all of *s if `whole` is set, and otherwise nothing. */
 static slice_t split_at(slice_t *s, char at, bool last, bool whole)
 {
     size_t i = s->len;
@@ -52,7 +54,7 @@ static bool number(slice_t s, uint64_t most, uint64_t *out)
     return units_digits(s, out, &rest) && rest.len == 0 && *out <= most;
 }
 
-/* NULL: it is the name of none. */
+/* Returns the field of `u` for the query parameter ca, cert or key, or NULL for any other name. */
 static char *file_of(struct redis_url *u, slice_t name)
 {
     return slice_ieq(name, "ca") ? u->ca : slice_ieq(name, "cert") ? u->cert : slice_ieq(name, "key") ? u->key : NULL;
@@ -82,6 +84,7 @@ static const char *parse_query(slice_t query, struct redis_url *out)
     return NULL;
 }
 
+/* Returns NULL on success, and otherwise what is wrong with the URL. */
 static const char *parse(slice_t s, struct redis_url *out)
 {
     slice_t scheme = s.len > 6 && memcmp(s.ptr, "unix:", 5) == 0 ? SLICE_LIT("unix") : split_at(&s, ':', false, false);

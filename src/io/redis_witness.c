@@ -1,7 +1,8 @@
-/* See redis_witness.h. The file has one line of fixed length per lane, so the lanes never write the same bytes.
+/* Stores the witness in a file (redis_witness.h). The file has one fixed-length line per lane, so the lanes never write
+ * the same bytes.
  *
- * It is not synced, and failed writes are ignored. An old or missing line only claims less than Redis has, which can
- * hide a loss but never report a false one. */
+ * The file is not synced, and failed writes are ignored. An old or missing line only claims fewer writes than Redis
+ * has, which can hide a loss but never report a false one. */
 #include "io/redis_witness.h"
 
 #include "utils/alloc.h"
@@ -31,7 +32,7 @@ static void witness_format(const struct redis_position *p, char line[WITNESS_LIN
     line[WITNESS_LINE_BYTES - 1] = '\n';
 }
 
-/* Leaves `out` unchanged if the line is missing or damaged. */
+/* Reads the lane's line into `out`. Leaves `out` unchanged if the line is missing or damaged. */
 static void witness_read(int fd, unsigned lane, struct redis_position *out)
 {
     char line[WITNESS_LINE_BYTES + 1] = "", expected[WITNESS_LINE_BYTES], writes[24];

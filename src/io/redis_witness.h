@@ -1,5 +1,6 @@
-/* A small file that records how far this node's writes in Redis were acknowledged (docs/internals/redis-store.md,
- * "The witness"). The next process compares the place with it, and so notices a loss that happened in between. */
+/* The witness is a small local file that records which of this node's writes Redis has acknowledged
+ * (docs/internals/redis-store.md, "The witness"). At the next start it is compared with the node's data in Redis, to
+ * detect writes that Redis lost while the node was down. */
 #ifndef SYN_IO_REDIS_WITNESS_H
 #define SYN_IO_REDIS_WITNESS_H
 

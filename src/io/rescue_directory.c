@@ -1,8 +1,8 @@
-/* `synaxis rescue`: a cluster from the disk of one node, when those of the majority are gone for ever. The old
- * directory is read and stays as it is.
+/* Creates the data directory for `synaxis rescue`, which starts a new cluster from one node's data after the disks of a
+ * majority are permanently lost. The old directory is only read.
  *
- * All entries count that the node has: those that it does not know to be committed may have been acknowledged by the
- * nodes that are lost. */
+ * All entries in the survivor's log are applied, even those that it does not know to be committed, because the lost
+ * nodes may have acknowledged them to clients. */
 #include "io/restore_backup.h"
 
 #include "io/reseed_common.h"
@@ -24,7 +24,7 @@ static int choose_index(uint64_t highest, uint64_t *index, struct buf *error)
     return reseed_first_index(0, highest, index, error);
 }
 
-/* What the survivor had, and what it cannot have. */
+/* Appends a report of the entries that the surviving node has, and of what may be lost. */
 static void describe_survivor(const struct offline_node *o, struct buf *out)
 {
     uint32_t missing = 0;
@@ -73,7 +73,8 @@ static bool is_same(const char *a, const char *b)
     return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
 }
 
-/* What has to be written while the old directory is read goes where the new one will be: there is room. */
+/* Reads the old directory, and then either reports on it or, if `execute` is set, writes the new one. Temporary files
+ * from reading go into the new DATA_DIR, which is expected to have free space. */
 static int rescue(const char *old, struct config *c, bool execute, struct buf *report, struct buf *error)
 {
     struct offline_reseed reseed = {.config = c, .cluster_id = reseed_new_cluster_id(), .choose_index = choose_index};

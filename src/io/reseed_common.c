@@ -1,4 +1,4 @@
-/* See reseed_common.h. */
+/* Chooses the id and first log index of a restored or rescued cluster, and reports the outcome (reseed_common.h). */
 #include "io/reseed_common.h"
 
 #include "utils/assert.h"
@@ -18,7 +18,8 @@ struct index_scale {
 /* Lua's `..` and cjson print 14 significant digits. SHORT_SCALE stays within them until 2048. */
 static const uint64_t SHORT_LIMIT = UINT64_C(100000000000000);
 static const struct index_scale SHORT_SCALE = {1704067200000 /* 2024 */, 128};
-/* Release 0.4 restored on this scale. Its clusters have 15 digits already, and tokens must never decrease. */
+/* Release 0.4 restored on this scale. Its clusters already have 15-digit indexes, and must stay on it because fencing
+ * tokens must never decrease. */
 static const struct index_scale LONG_SCALE = {1577836800000 /* 2020 */, 1024};
 
 static uint64_t index_at(struct index_scale scale, uint64_t wall_ms)

@@ -1,4 +1,5 @@
-/* What `synaxis restore` and `synaxis rescue` have in common: a cluster that begins anew with what another one had. */
+/* Helpers shared by `synaxis restore` and `synaxis rescue`. Both reseed a cluster: they start a new one from the data
+ * of an old one. */
 #ifndef SYN_IO_RESEED_COMMON_H
 #define SYN_IO_RESEED_COMMON_H
 
@@ -6,13 +7,18 @@
 
 struct config;
 
+/* Returns the current Unix time in milliseconds. */
 uint64_t reseed_wall_ms(void);
+/* Returns a random, non-zero cluster id. */
 uint64_t reseed_new_cluster_id(void);
-/* Where all groups go on: above all that the old cluster gave, also after made_ms, when what is known of it was
- * written. 0, or an exit code. */
+/* Chooses the log index at which all groups of the new cluster start. It is derived from the clock, so that it also
+ * exceeds indexes that the old cluster used after the data was saved. made_ms is the Unix time of that data, or 0 if
+ * unknown, and `highest` is its highest index. Returns 0, or an exit code with a message in `error` if the clock is too
+ * far behind. */
 int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error);
-/* What to do next, for people. */
+/* Appends a line that tells the operator which nodes to start next. */
 void reseed_print_next_steps(const struct config *c, struct buf *out);
+/* Returns the exit code for a store status, which is 0 for STORE_OK. */
 int reseed_exit_code(enum store_status st);
 
 #endif

@@ -1,5 +1,6 @@
-/* See restore_backup.h. The file is read twice: all of it is checked before anything is written. Then its snapshots go
- * into a new directory as if another node had sent them, and the node restores itself from there, as at any start. */
+/* Restores a backup file (restore_backup.h). The file is read twice. The first pass verifies all of it before anything
+ * is written. The second writes its snapshots to a new store as if a peer had sent them, and the node then restores
+ * itself from that store as it does at any start. */
 #include "io/restore_backup.h"
 
 #include "communication/backup_codec.h"
@@ -38,12 +39,15 @@ struct restoring {
     struct staged_store staged;
     struct backup_digest digest;
     struct buf record;
-    struct backup_record r; /* the one that was read last */
-    uint64_t at;            /* of the next one in the file */
+    struct backup_record r; /* the record that was read last */
+    uint64_t at;            /* file offset of the next record */
     uint32_t groups, cluster_version;
+    /* The Unix time at which the backup ended, and the highest snapshot index in it. */
     uint64_t wall_ms, highest;
-    uint64_t *newest;            /* owned; by group: where in the file its data begin that count; 0: there are none */
-    struct buf created, members; /* of the cluster */
+    /* For each group, the file offset of its last BACKUP_GROUP record, or 0 if it has none. Earlier records of the
+     * group belong to abandoned downloads. The array is owned. */
+    uint64_t *newest;
+    struct buf created, members; /* the old cluster's creation settings and member names */
 };
 
 static int damaged(struct restoring *s, const char *why)
@@ -52,7 +56,7 @@ static int damaged(struct restoring *s, const char *why)
     return EXIT_DATA;
 }
 
-/* The next record into s->r. 0, or an exit code. */
+/* Reads the next record into s->r. Returns 0 or an exit code. */
 static int next_record(struct restoring *s)
 {
     uint8_t head[BACKUP_HEAD_BYTES];
@@ -87,7 +91,8 @@ static int begin_reading(struct restoring *s)
     return code == 0 && s->r.type != BACKUP_HEAD ? damaged(s, "it is no backup of Synaxis") : code;
 }
 
-/* All of the file, before anything is done with it. */
+/* Verifies the whole file, and collects its header fields and the offset of each group's snapshot. Returns 0 or an exit
+ * code. */
 static int check_file(struct restoring *s)
 {
     int code = begin_reading(s);
@@ -142,7 +147,8 @@ static enum store_status write_piece(struct restoring *s, struct piece *p, bool 
     return st;
 }
 
-/* One piece is held back: the last one of a group has to be known as such. */
+/* Writes each group's snapshot to the staged store. A piece is written only after the following record has been read,
+ * because the store must be told which piece is a snapshot's last. */
 static int import(struct restoring *s)
 {
     struct piece p = {.group = UINT32_MAX};
@@ -192,7 +198,7 @@ static int build_store(struct restoring *s)
     enum store_status st = staged_store_create(&s->staged, &s->config, s->error);
     st = st == STORE_OK ? staged_store_open(&s->staged, &s->config, &s->options, s->error) : st;
     int code = st == STORE_OK ? import(s) : reseed_exit_code(st);
-    if (code == 0) { /* once more: a start finds the snapshots */
+    if (code == 0) { /* Reopen the store, so that recovery finds the imported snapshots. */
         staged_store_close(&s->staged);
         st = staged_store_open(&s->staged, &s->config, &s->options, s->error);
         code = st == STORE_OK ? begin_cluster(s) : reseed_exit_code(st);

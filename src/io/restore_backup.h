@@ -1,5 +1,5 @@
-/* `synaxis restore` and `synaxis rescue`: the data directory of a node that begins a cluster with what another one had
- * (docs/internals/backup.md). */
+/* Creates the first data directory of a new cluster from the data of an old one, for `synaxis restore` and `synaxis
+ * rescue` (docs/internals/backup.md). */
 #ifndef SYN_IO_RESTORE_BACKUP_H
 #define SYN_IO_RESTORE_BACKUP_H
 
@@ -7,14 +7,17 @@
 
 #include <stdbool.h>
 
-/* settings: flags of `synaxis server`, n of them; the environment counts, too. told gets lines for people, also when it
- * fails: then error has one that says why. Returns the exit code. */
+/* Creates a data directory from a backup file, and returns the exit code. `settings` holds n command-line arguments of
+ * `synaxis server`; settings in the environment apply as well. `report` receives text for the operator. On failure,
+ * `error` receives a one-line message. */
 int restore_backup(const char *file, int n, char *const *settings, struct buf *report, struct buf *error);
 
-/* Checks all of the file; one RESP map about it, or an error. */
+/* Verifies a whole backup file, and appends a RESP map that describes it to `reply`, or a message to `error`. Returns
+ * the exit code. */
 int inspect_backup(const char *file, struct buf *reply, struct buf *error);
-/* From the directory `old` of a node, which stays as it is. go: false: only tells what it has and what may be missing.
- */
+/* Creates a data directory from `old`, the directory of a surviving node, which is not changed. If `execute` is false,
+ * it only reports what the node has and what may be missing. The other parameters and the result are those of
+ * restore_backup. */
 int rescue_directory(const char *old, int n, char *const *settings, bool execute, struct buf *report,
                      struct buf *error);
 

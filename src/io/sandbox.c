@@ -1,7 +1,8 @@
-/* Seccomp by a list of what is refused, not of what is allowed: libuv, OpenSSL and the C library choose among system
- * calls by version and machine, and a call that was forgotten in a list of allowed ones would end a node years later.
- * Refused calls fail with EPERM. What the kernel offers of it is used: containers often allow no filter, and a node
- * does not depend on it. */
+/* Restricts the process with no_new_privs and seccomp (sandbox.h).
+ *
+ * The filter is a deny list, not an allow list. libuv, OpenSSL and the C library choose their system calls by version
+ * and architecture, so a call missing from an allow list could break a node years later. Denied calls fail with EPERM.
+ * The node also runs without the filter, because containers often do not permit one. */
 #include "io/sandbox.h"
 
 #include "utils/assert.h"
@@ -30,7 +31,8 @@
 #define MACHINE AUDIT_ARCH_PPC64LE
 #endif
 
-/* The leak checker traces its own process, and reports are made readable by other programs. */
+/* Sanitizer builds have no filter, because the leak checker uses ptrace and reports are symbolized by running another
+ * program. */
 #if defined __has_feature
 #if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer) || __has_feature(memory_sanitizer)
 #define SANITIZED 1
@@ -61,20 +63,21 @@ bool sandbox_no_new_privileges(void)
 
 #if defined MACHINE && !defined SANITIZED
 
-/* Asked thousands of times a second: older kernels walk the whole filter for each. */
+/* These calls are made thousands of times a second. The filter tests them first, because older kernels run it for every
+ * call. */
 static const uint32_t HOT_SYSCALLS[] = {__NR_epoll_pwait, __NR_read,     __NR_write,   __NR_writev, __NR_futex,
                                         __NR_fdatasync,   __NR_pwrite64, __NR_pwritev, __NR_sendto, __NR_recvfrom};
 
 static const uint32_t REFUSED[] = {
-    /* other programs, and other processes' memory */
+    /* Running programs, and accessing other processes */
     __NR_execve,
     __NR_execveat,
     __NR_ptrace,
     __NR_process_vm_readv,
     __NR_process_vm_writev,
     __NR_kcmp,
-    438 /* pidfd_getfd; from 424 on numbers are alike everywhere */,
-    /* what is mounted where, and namespaces */
+    438 /* pidfd_getfd; numbers from 424 on are the same on all architectures */,
+    /* Mounts, namespaces and file system administration */
     __NR_mount,
     __NR_umount2,
     __NR_pivot_root,
@@ -93,7 +96,7 @@ static const uint32_t REFUSED[] = {
     __NR_fanotify_init,
     __NR_quotactl,
     __NR_acct,
-    /* the kernel: its programs, modules, keys, counters and log */
+    /* The kernel's programs, modules, keys, counters and log */
     __NR_bpf,
     __NR_perf_event_open,
     __NR_userfaultfd,
@@ -106,7 +109,7 @@ static const uint32_t REFUSED[] = {
     __NR_keyctl,
     __NR_syslog,
     __NR_personality,
-    /* the machine */
+    /* Administration of the machine */
     __NR_reboot,
     __NR_swapon,
     __NR_swapoff,
@@ -135,7 +138,7 @@ static void step(struct program *p, struct sock_filter s)
     p->steps[p->n++] = s;
 }
 
-/* If the value that was loaded is `is`, the answer is `then`. */
+/* Appends a rule that returns `action` if the system call's number is `number`. */
 static void add_rule(struct program *p, uint32_t is, uint32_t then)
 {
     step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, is, 0, 1));
@@ -146,11 +149,12 @@ static void write_program(struct program *p)
 {
     const uint32_t no = SECCOMP_RET_ERRNO | EPERM;
     step(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)));
+    /* Calls through another architecture's ABI are denied, because its system calls have different numbers. */
     step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, MACHINE, 1, 0));
-    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no)); /* the same calls have other numbers there */
+    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no));
     step(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)));
 #if defined __x86_64__
-    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 0x40000000, 0, 1)); /* x32 */
+    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 0x40000000, 0, 1)); /* x32 ABI */
     step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no));
 #endif
     for (uint32_t i = 0; i < N_HOT_SYSCALLS; i++) {
@@ -162,7 +166,8 @@ static void write_program(struct program *p)
     step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
 }
 
-/* Without SPEC_ALLOW older kernels slow the whole process down, against code that this one does not run. */
+/* Installs the filter on all threads. Without SPEC_ALLOW, older kernels turn on speculation mitigations that slow the
+ * whole process down, and that protect against untrusted native code, which this process does not run. */
 static bool install_filter(void)
 {
     struct program p = {.n = 0};

@@ -1,18 +1,18 @@
-/* What a node's process gives up for good before its first client comes (sandbox.c). */
+/* Restricts the node's process before it accepts clients, to limit the damage that an exploit or a crash can do. */
 #ifndef SYN_IO_SANDBOX_H
 #define SYN_IO_SANDBOX_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Memory has passwords and what clients store: none of it is written to a core file, nor given to a program that takes
- * them. The hard limit stays. */
+/* Disables core dumps, both to files and to a crash handler, because the process's memory contains passwords and client
+ * data. The hard limit RLIMIT_CORE is not changed. */
 void sandbox_disable_core_dumps(void);
-/* No new privileges for this thread and those that it starts: to be called while it is the only one. False: the system
- * has nothing of the kind. */
+/* Sets no_new_privs for the calling thread and the threads that it starts later, so call it while the process has only
+ * one thread. Returns false if the system does not support it. */
 bool sandbox_no_new_privileges(void);
-/* No new privileges, and no more of the system calls that a server never needs; for all threads. Writes what came of it
- * as one sentence, true also where the system offers nothing of it. */
+/* Sets no_new_privs, and installs a seccomp filter on all threads that denies system calls which a server never needs.
+ * Returns true if the filter was installed. In either case it writes a sentence for the log to `message`. */
 bool sandbox_filter_syscalls(char *said, size_t size);
 
 #endif

@@ -1,4 +1,4 @@
-/* See script_memory.h. */
+/* Maps the Lua state's memory, and checks the process limits that scripts depend on (script_memory.h). */
 #include "io/script_memory.h"
 
 #include <stdint.h>
@@ -21,8 +21,9 @@ static void *map_near(uintptr_t address, size_t bytes, int protection)
     return piece != MAP_FAILED ? piece : NULL;
 }
 
-/* The kernel takes a suggested address if it is free. So this tries the multiples of 4 GB below the place where the
- * kernel would map the piece by itself, and never needs more address space than the piece has. */
+/* Maps `bytes` at a multiple of 4 GB, or returns NULL. The kernel honours an address hint if the range is free, so this
+ * tries the multiples below the address that the kernel would choose. It never needs more address space than
+ * `bytes`. */
 static void *map_aligned(size_t bytes)
 {
     const uintptr_t multiple = (uintptr_t)1 << 32;
@@ -45,8 +46,9 @@ static void *lua_piece(void)
     return piece;
 }
 
-/* Both `ulimit -v` and `ulimit -d` count a writable mapping. A kernel that does not overcommit would count it too, and
- * refuse memory that is never used, so nothing is tried without one of these limits. */
+/* Tests with a trial mapping whether `ulimit -v` and `ulimit -d` leave enough spare memory. The test is skipped if
+ * neither limit is set, because a kernel that does not overcommit could refuse the mapping although it is never
+ * used. */
 static bool has_spare_address_space(void)
 {
     struct rlimit all, data;

@@ -1,5 +1,5 @@
-/* The memory that scripts need. A node makes sure at its start that it has it, because a committed script must run on
- * every replica, and again after every restart. */
+/* Reserves the memory that Lua scripts need. A node checks at start-up that this memory is available, because a
+ * committed script must run on every replica, and again after every restart. */
 #ifndef SYN_IO_SCRIPT_MEMORY_H
 #define SYN_IO_SCRIPT_MEMORY_H
 
@@ -11,7 +11,7 @@
 bool script_memory_reserve(struct buf *why);
 
 /* Returns the memory of the Lua state (nodes/scripts/arena.h), which begins at a multiple of 4 GB. The process has one
- * such piece and never unmaps it. It cannot fail after script_memory_reserve has succeeded. */
+ * such region and never unmaps it. This cannot fail after script_memory_reserve has succeeded. */
 void *script_memory(size_t bytes);
 
 /* Returns the fingerprint of this program's script engine (scripts_fingerprint). */

@@ -1,4 +1,5 @@
-/* What a node is told of its settings, by `synaxis server` and by those who open its directory without it. */
+/* Converts the settings into struct node_options, for `synaxis server` and for the commands that open a data directory
+ * offline. */
 #include "io/server.h"
 
 #include "io/script_memory.h"
@@ -12,19 +13,19 @@
 
 static const uint64_t MIB = 1024 * 1024;
 
-/* What must be equal on all nodes of a cluster: GROUPS, CONSENSUS_TYPE and the settings of the ring. Not the members:
- * they change. */
+/* Returns a hash of the settings that must be equal on all nodes of a cluster. The member list is not included, because
+ * it can change. */
 uint64_t server_cluster_key(const struct config *c)
 {
     uint64_t sum = hash_u64(config_number(c, SETTING_GROUPS));
     sum = hash_u64(sum ^ config_number(c, SETTING_VIRTUAL_NODES));
-    sum = hash_u64(sum ^ config_number(c, SETTING_CACHE_LEASE)); /* what one grants, all rely on */
+    sum = hash_u64(sum ^ config_number(c, SETTING_CACHE_LEASE)); /* All nodes rely on the leases that any one grants. */
     sum = hash_bytes(sum, slice_str(config_text(c, SETTING_CACHE_WRITE_POLICY)));
     return hash_bytes(sum, slice_str(config_text(c, SETTING_CONSENSUS_TYPE)));
 }
 
-/* Entries since the last snapshot, entries kept behind it and young messages: a share of a quarter each, over all
- * groups. */
+/* Sets the memory budget for log entries and queue messages. A quarter each is meant for entries since the last
+ * snapshot, entries retained from before it, and messages not yet written to a backlog file, summed over all groups. */
 static void messages_memory(struct node_options *o)
 {
     uint64_t all = (uint64_t)o->groups * MIB > 80 * MIB ? (uint64_t)o->groups * MIB : 80 * MIB;

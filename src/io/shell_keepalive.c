@@ -1,10 +1,10 @@
-/* Clients that are gone without a word, so that what they hold, and what others would get instead of them, does not
- * wait for them.
+/* Detects clients that have disappeared, so that what they hold is released, and what they wait for goes to other
+ * clients.
  *
- * A machine that vanished answers nothing: TCP's own probes notice it. A program that ended its side may have closed it
- * altogether: TCP tells the two apart only when something is sent. So a client whose answer waits for others is sent
- * one byte of urgent data (RFC 9293 section 3.8.5), which is not part of what a program reads; if nobody is there to
- * read, a reset comes back. */
+ * TCP keepalive detects a machine that has vanished. A client that sent FIN is harder: it may have closed its socket,
+ * or only shut down its sending side, and TCP reveals which only when data is sent to it. Such a client with a blocked
+ * command is therefore sent one byte of urgent data (RFC 9293, section 3.8.5). A live client does not see that byte in
+ * its stream, and a closed socket responds with a reset. */
 #include "io/shell.h"
 
 #include "utils/alloc.h"
@@ -19,7 +19,8 @@
 
 enum { POLL_MS = 1000 };
 
-/* The loop does not look at the client's own descriptor while nothing is read or written there. */
+/* Watches a duplicate of a client's descriptor for a reset. It is needed because libuv does not poll a connection that
+ * is neither being read nor written. */
 struct client_watch {
     uv_poll_t poll;
     int fd;
@@ -32,8 +33,8 @@ static void set(int fd, int level, int name, uint32_t value)
     setsockopt(fd, level, name, &v, sizeof v);
 }
 
-/* Connections have the options of the socket that accepts them. Half of the time is silence, three probes share the
- * rest. */
+/* Sets the keepalive options on a listening socket, from which accepted connections inherit them. Probing starts after
+ * half of keepalive_ms without traffic, and up to three probes share the other half. */
 void clients_set_keepalive(const struct shell *s, int listener)
 {
     if (s->keepalive_ms > 0) {
@@ -69,6 +70,7 @@ static void on_event(uv_poll_t *poll, int status, int events)
     }
 }
 
+/* Sends the urgent byte to a client that has sent FIN, and drops the client if a reset comes back. */
 void client_watch(struct client *c)
 {
     uv_os_fd_t fd;
@@ -92,7 +94,8 @@ void client_watch(struct client *c)
     send(fd, "", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
-/* It has more to say, we have more for it, and since the last look nothing has moved. */
+/* Returns true if the connection is deadlocked: bytes are waiting in both directions, and neither amount has changed
+ * since the previous poll. */
 static bool is_stuck(struct client *c, int fd)
 {
     int waits = 0;
@@ -104,8 +107,10 @@ static bool is_stuck(struct client *c, int fd)
     return stuck;
 }
 
-/* The loop hears nothing of a client that is not read: one in whose pipeline a command waits for another, say, which
- * waits for others. Nor of one that reads nothing before it has sent all of its pipeline, as most libraries do it. */
+/* Checks, once a second, the clients from which the node has paused reading, because the loop gets no events for them.
+ * A client that has disconnected meanwhile, for example while its pipeline waits on a blocked command, is probed. A
+ * client that reads no replies until it has sent its whole pipeline, as most libraries do, is reported with
+ * EV_CONN_STUCK. */
 void clients_poll_paused(struct shell *s)
 {
     struct buf stuck = {0};

@@ -1,8 +1,8 @@
-/* The sockets that clients and peers connect to.
+/* Opens the listening sockets, and accepts connections from clients and peers.
  *
- * Not uv_listen: without a free descriptor it gives up a spare one to drop who waits, and when another thread takes
- * that one meanwhile it tries again without end, and the loop never turns again. Here a listener rests instead, and who
- * connects waits in the kernel's queue. */
+ * It does not use uv_listen. When descriptors run out, libuv closes a spare one in order to accept and drop the pending
+ * connections. If another thread takes that descriptor first, libuv retries forever and blocks the event loop. Here the
+ * listener pauses instead, and new connections wait in the kernel's backlog. */
 #include "io/shell.h"
 
 #include "utils/assert.h"
@@ -16,9 +16,9 @@
 
 enum { BACKLOG = 1024, BACKOFF_MS = 100, WARN_INTERVAL_MS = 10 * 1000 };
 
-/* Small messages that each wake somebody gain nothing from a paced congestion control (BBR arms a timer per segment):
- * Reno for ours, where the kernel has it (docs/internals/decisions/003-congestion-control.md). Accepted sockets inherit
- * it. */
+/* Selects Reno congestion control for a socket, if the kernel has it. Small, latency-sensitive messages gain nothing
+ * from pacing, and BBR arms a timer for each segment (docs/internals/decisions/003-congestion-control.md). Accepted
+ * sockets inherit the setting. */
 void shell_tune(int fd)
 {
     setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
@@ -32,6 +32,7 @@ static void on_backoff_end(uv_timer_t *timer)
     uv_poll_start(&l->poll, UV_READABLE, on_readable);
 }
 
+/* Stops accepting for BACKOFF_MS after an error, and logs a rate-limited warning. */
 static void rest(struct listener *l, int err)
 {
     uv_poll_stop(&l->poll);
@@ -67,7 +68,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* The socket, or a negative libuv error. */
+/* Creates a listening socket. Returns its descriptor, or a negative libuv error. */
 static int open_socket(const struct shell *s, const struct sockaddr_storage *addr, int what)
 {
     int on = 1, off = 0, fd = socket(addr->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);

@@ -1,4 +1,5 @@
-/* What the loop says of itself to whoever started the process: that it turns, and how the cluster is. */
+/* Sends the service manager the node's readiness, its watchdog keep-alives and a status line about the cluster. A timer
+ * on the event loop sends the keep-alives, so they stop if the loop hangs. */
 #include "io/systemd_notify.h"
 #include "io/shell.h"
 

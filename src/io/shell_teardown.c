@@ -1,5 +1,5 @@
-/* Spreads the ending of many client connections over several loop iterations. When thousands of clients go at once,
- * closing them all in one iteration would keep peers and the remaining clients waiting. */
+/* Spreads the closing of many client connections over several loop iterations. When thousands of clients disconnect at
+ * once, closing them all in one iteration would keep peers and the remaining clients waiting. */
 #include "io/shell.h"
 
 enum { TEARDOWNS_PER_ITERATION = 128 /* Each step takes some tens of microseconds. */ };
@@ -18,7 +18,7 @@ bool teardown_postponed(struct client *c, enum teardown_step step)
     return true;
 }
 
-/* Takes the client's postponed steps. One that finds no budget any more queues itself again. */
+/* Runs the client's postponed teardown steps. A step for which no budget is left queues itself again. */
 static void run_steps(struct client *c)
 {
     unsigned steps = c->postponed;

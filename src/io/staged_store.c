@@ -1,5 +1,5 @@
-/* See staged_store.h. IDENTITY gets its name last: a start that finds other files without it says that they are
- * damaged, and begins no empty cluster. */
+/* Builds a store under temporary file names (staged_store.h). IDENTITY is renamed last. If the renaming is interrupted,
+ * a node finds data files without IDENTITY and reports damage, instead of starting an empty cluster. */
 #include "io/staged_store.h"
 
 #include "nodes/node.h"
@@ -18,7 +18,7 @@ enum { SEGMENT_BYTES = 16 * 1024 * 1024, HOLD_BYTES = 1024 * 1024, NAME_BYTES = 
 
 #define PREFIX "unfinished."
 
-/* --- files under other names */
+/* --- File operations that add PREFIX to every name */
 
 static const char *staged_name(const char *name, char out[NAME_BYTES])
 {
@@ -110,7 +110,7 @@ static uint64_t staged_room(void *ctx)
     return under(ctx)->room(under(ctx)->ctx);
 }
 
-/* --- the place */
+/* --- Creating and publishing the store */
 
 static uint64_t random_u64(void)
 {
@@ -132,7 +132,7 @@ static void collect(void *arg, const char *name)
     snprintf(l->v[l->n++], NAME_BYTES, "%s", name);
 }
 
-/* Of an attempt that was killed, or of this one. */
+/* Removes all staged files, whether this attempt or an interrupted earlier one wrote them. */
 static void remove_staged_files(struct staged_store *p)
 {
     struct names l = {0};
@@ -143,6 +143,7 @@ static void remove_staged_files(struct staged_store *p)
     free(l.v);
 }
 
+/* A callback for files.list that sets the bool at `arg` if `name` is one of a node's data files. */
 static void find_data(void *arg, const char *name)
 {
     bool data = strcmp(name, "IDENTITY") == 0 || strcmp(name, "KNOWN") == 0 || strncmp(name, "log-", 4) == 0 ||

@@ -1,4 +1,4 @@
-/* See store_backend.h. */
+/* Opens a data directory or a Redis namespace as the backend of the node's store (store_backend.h). */
 #include "io/store_backend.h"
 
 #include "io/files_posix.h"

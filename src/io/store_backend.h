@@ -1,4 +1,5 @@
-/* Where this node keeps its state, as STATE_STORE says: files in DATA_DIR, or the same files in a Redis server. */
+/* Opens the backend that STATE_STORE selects for this node's files: the directory DATA_DIR, or a namespace in a Redis
+ * server. */
 #ifndef SYN_IO_STORE_BACKEND_H
 #define SYN_IO_STORE_BACKEND_H
 
@@ -7,35 +8,43 @@
 #include "storage/store.h"
 #include "utils/config.h"
 
-/* Who uses the place. This decides how long a call waits for Redis. It makes no difference for a directory. */
+/* The phase of the process that uses the backend. It decides how long a call waits for Redis, and makes no difference
+ * for a directory. */
 enum store_backend_phase {
-    BACKEND_TOOL,     /* A command such as restore: it waits for 10 s. */
-    BACKEND_STARTING, /* A node that starts: it waits while Redis answers at all, and may exceed its memory limit. */
-    BACKEND_RUNNING,  /* It waits without limit. */
-    BACKEND_STOPPING, /* It does not wait. */
+    BACKEND_TOOL,     /* A command such as restore waits for 10 s. */
+    BACKEND_STARTING, /* A starting node waits as long as Redis responds, and may exceed Redis' memory limit. */
+    BACKEND_RUNNING,  /* A running node waits without limit. */
+    BACKEND_STOPPING, /* A stopping node does not retry. */
 };
 
+/* An open backend. It contains pointers to its own fields, so it must not be moved. */
 struct store_backend {
     struct files files;
-    struct redis_link link;         /* ctx NULL: the files are in a directory */
+    struct redis_link link;         /* Its ctx is NULL if the files are in a directory. */
     struct redis_witness witness;   /* Its ctx is NULL if there is none. */
-    struct store_location location; /* in these files */
-    char description[300];          /* for people */
+    struct store_location location; /* The embedded store on `files`. */
+    char description[300];          /* The directory or Redis address, for messages. */
     enum store_backend_phase phase;
 };
 
+/* Returns true unless STATE_STORE is redis. */
 bool store_backend_is_directory(const struct config *c);
-/* Appends a line to error for a REDIS_URL that cannot be used. Touches nothing. */
+/* Appends a line to `error` if the backend is Redis and REDIS_URL is malformed. It does no I/O. */
 void store_backend_check(const struct config *c, struct buf *error);
-/* token: randomness. What a server's settings do not promise goes into c->warnings. */
+/* Opens the backend. `token` is a random number that distinguishes this process from others in Redis. Warnings about
+ * Redis' durability settings are appended to c->warnings. On failure it appends a message to `error`, and nothing needs
+ * to be closed. */
 enum store_status store_backend_open(struct config *c, uint64_t token, enum store_backend_phase phase,
                                      struct store_backend *out, struct buf *error);
-/* While the store's threads run, only the change from BACKEND_RUNNING to BACKEND_STOPPING or BACKEND_TOOL is allowed.
- */
+/* Changes the phase. While the store's threads run, only the change from BACKEND_RUNNING to BACKEND_STOPPING or
+ * BACKEND_TOOL is allowed. */
 void store_backend_set_phase(struct store_backend *p, enum store_backend_phase phase);
-/* For a place in Redis: see redis_files_current_call and redis_link_last_error. */
+/* Returns a number that identifies the lane's Redis call in progress, or 0 if the lane is idle. The backend must be
+ * Redis. Any thread may call this. */
 uint64_t store_backend_current_call(const struct store_backend *p, unsigned lane);
+/* Writes to `out` why the lane's last attempt failed. The backend must be Redis. Any thread may call this. */
 void store_backend_last_error(struct store_backend *p, unsigned lane, char *out, size_t size);
+/* Closes the backend. The store on it must be closed first. */
 void store_backend_close(struct store_backend *p);
 
 #endif

@@ -1,5 +1,5 @@
-/* sd_notify(3) without its library: one datagram for each word. A lost one is no fault, since the next says it again.
- */
+/* Implements the sd_notify(3) protocol without libsystemd. Each notification is one datagram. Send errors are ignored,
+ * because watchdog and timeout notifications are repeated. */
 #include "io/systemd_notify.h"
 
 #include <stddef.h>
@@ -9,9 +9,11 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+/* Each extension lasts EXTEND_FACTOR intervals. The process counts as idle if it worked for no more than 1/IDLE_PART of
+ * an interval. */
 enum { EXTEND_FACTOR = 6, IDLE_PART = 20 };
 
-/* A path, or a name in the abstract namespace, which begins with @. */
+/* Parses NOTIFY_SOCKET into w->to. It is an absolute path, or a name in the abstract namespace if it begins with @. */
 static bool address_of(const char *name, struct notify *w)
 {
     size_t n = strlen(name);
@@ -27,7 +29,7 @@ static bool address_of(const char *name, struct notify *w)
     return true;
 }
 
-/* WATCHDOG_USEC, unless it is meant for another process, as WATCHDOG_PID says. */
+/* Returns WATCHDOG_USEC in milliseconds, or 0 if it is not set or WATCHDOG_PID names another process. */
 static uint64_t watchdog_ms(void)
 {
     const char *usec = getenv("WATCHDOG_USEC"), *pid = getenv("WATCHDOG_PID");
@@ -72,7 +74,8 @@ void notify_status(struct notify *w, const char *sentence)
     }
 }
 
-/* Processor time and what was read from disks: who waits for ever has none of it. */
+/* Returns a measure of progress: milliseconds of CPU time plus blocks read from disk. It stops growing if the process
+ * is blocked. */
 static uint64_t work_done(void)
 {
     struct rusage u;

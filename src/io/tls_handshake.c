@@ -1,8 +1,8 @@
-/* Connections that have not said yet whether they speak TLS, or whose handshake is under way.
+/* Handles new connections until it is known whether they use TLS, and until their handshake is complete (transport.h).
  *
- * A handshake costs a signature, and after a restart a thousand clients may want one at once. So bytes are only kept
- * when they come, and each round of the loop works on handshakes for a bounded time: elections and other clients do not
- * wait for them. Whoever is slow or sends much is refused. */
+ * A handshake costs a signature, and after a restart a thousand clients may connect at once. Incoming bytes are
+ * therefore only buffered, and each loop iteration spends a bounded time on handshakes, so that elections and other
+ * clients are not delayed. A connection that is too slow or sends too much is refused. */
 #include "io/certs.h"
 #include "io/shell.h"
 
@@ -19,21 +19,22 @@ enum {
     LINGER_MS = 2 * 1000,
     TIMEOUT_CHECK_MS = 250,
     ROUND_MS = 5,
-    BYTES_MAX = 64 * 1024, /* before it is done: two chains of certificates and more */
+    BYTES_MAX = 64 * 1024, /* limit for a whole handshake; enough for two certificate chains */
 };
 
 struct handshake {
-    struct list all;   /* in the shell's */
-    struct list ready; /* in the shell's, while there is something to do */
+    struct list all;   /* in shell.handshakes */
+    struct list ready; /* in shell.handshakes_ready while there are bytes to process */
     struct shell *shell;
     struct transport *transport;
     uv_tcp_t *tcp;
-    struct tls *tls; /* NULL: the first bytes have not come */
+    struct tls *tls; /* NULL until an accepted connection is known to use TLS */
     struct buf received;
+    /* The total number of bytes received. */
     size_t bytes;
     uint64_t until_ms;
     bool dialled, plain_allowed, lingers, eof;
-    bool peer; /* it came to the port for nodes */
+    bool peer; /* accepted on the peer port */
     void *owner;
     handshake_done_fn fn;
 };
@@ -62,6 +63,7 @@ void transport_fini(struct transport *w)
     w->tls = NULL;
 }
 
+/* Frees the handshake, and then reports the outcome to its owner. */
 static void end(struct handshake *h, enum handshake_outcome how, struct buf *first, const char *why)
 {
     struct handshake_result g = {.outcome = how, .early_data = buf_slice(first), .eof = h->eof, .why = why};
@@ -69,7 +71,7 @@ static void end(struct handshake *h, enum handshake_outcome how, struct buf *fir
     void *owner = h->owner;
     handshake_done_fn fn = h->fn;
     char kept[200];
-    if (why != NULL) { /* it may be the connection's */
+    if (why != NULL) { /* The text may belong to h->tls, which is freed below. */
         snprintf(kept, sizeof kept, "%s", why);
         g.why = kept;
     }
@@ -83,7 +85,7 @@ static void end(struct handshake *h, enum handshake_outcome how, struct buf *fir
     fn(owner, &g);
 }
 
-/* True: it has ended, and h is gone. */
+/* Passes the received bytes to TLS and sends its response. Returns true if the handshake has ended and `h` is freed. */
 static bool advance_tls(struct handshake *h)
 {
     struct buf plain = {0}, out = {0}, came = {0};
@@ -104,14 +106,16 @@ static bool advance_tls(struct handshake *h)
     return over;
 }
 
-/* A server answers with its part of the handshake, or with an alert. */
+/* Determines whether a dialled peer uses TLS. A TLS server's first byte begins a handshake record (0x16) or an alert
+ * (0x15). */
 static enum tls_detection classify_server_reply(const struct handshake *h)
 {
     return h->bytes > h->received.len || h->received.ptr[0] == 0x16 || h->received.ptr[0] == 0x15 ? TLS_DETECT_TLS
                                                                                                   : TLS_DETECT_PLAIN;
 }
 
-/* Likewise. */
+/* Detects the connection's protocol and advances the handshake. Returns true if the handshake has ended and `h` is
+ * freed. */
 static bool step(struct handshake *h)
 {
     enum tls_detection first = h->dialled       ? classify_server_reply(h)
@@ -127,7 +131,8 @@ static bool step(struct handshake *h)
     if (first == TLS_DETECT_NEED_MORE) {
         return false;
     }
-    if (h->tls == NULL) { /* the certificates of now, not of when it came */
+    /* The context is chosen only now, in case the certificates were reloaded since the connection was accepted. */
+    if (h->tls == NULL) {
         h->tls = tls_accept(h->peer ? h->shell->certs->peers : h->shell->certs->clients);
     }
     return advance_tls(h);
@@ -153,7 +158,7 @@ static void expire(struct handshake *h)
     buf_swap(&came, &h->received);
     if (h->lingers) {
         end(h, HANDSHAKE_CLOSED, &came, NULL);
-    } else if (h->plain_allowed && h->bytes == 0) { /* it waits for its first command, as in a pool */
+    } else if (h->plain_allowed && h->bytes == 0) { /* A pooled connection may be idle before its first command. */
         end(h, HANDSHAKE_PLAINTEXT, &came, NULL);
     } else {
         end(h, HANDSHAKE_REFUSED, &came, "its handshake took too long");
@@ -161,7 +166,7 @@ static void expire(struct handshake *h)
     buf_fini(&came);
 }
 
-/* Ending one may end others. */
+/* Expires overdue handshakes. The scan restarts after each one, because its callback may end other handshakes. */
 static void on_timeout_check(uv_timer_t *t)
 {
     struct shell *s = t->data;
@@ -193,7 +198,8 @@ static struct handshake *handshake_new(struct shell *s, struct transport *w, uv_
     return h;
 }
 
-/* Whoever opens links and says nothing takes the place of his own earlier ones. */
+/* Refuses the oldest pending handshake on the peer port. A flood of silent connections then displaces its own earlier
+ * ones, instead of locking real peers out. */
 static void evict_oldest_peer(struct shell *s)
 {
     struct buf none = {0};
@@ -239,7 +245,7 @@ void handshake_bytes(struct transport *w, slice_t bytes)
     }
     h->bytes += bytes.len;
     buf_append_slice(&h->received, bytes);
-    if (h->received.len > BYTES_MAX) { /* it did not wait, so neither does its turn */
+    if (h->received.len > BYTES_MAX) { /* Too much is buffered to wait for the next round. */
         list_remove(&h->ready);
         step(h);
     } else if (list_empty(&h->ready)) {
@@ -255,7 +261,8 @@ void handshake_eof(struct transport *w)
     h->eof = true;
     bool ready = !list_empty(&h->ready);
     list_remove(&h->ready);
-    if (ready && step(h)) { /* it may want to hear the answer to what it has said */
+    /* Process the buffered bytes first: a client that has shut down its sending side may still expect a reply. */
+    if (ready && step(h)) {
         return;
     }
     bool spoke = h->bytes > 0;

@@ -1,5 +1,5 @@
-/* See transport.h. What is sealed goes the way of plain bytes from then on: queues and back-pressure know no
- * difference. */
+/* Encrypts and decrypts the traffic of established connections (transport.h). Encrypted output uses the same write path
+ * as plaintext, so queues and back-pressure work alike for both. */
 #include "io/transport.h"
 
 #include "io/shell.h"
@@ -19,7 +19,7 @@ struct transport_write_req {
 static void on_written(uv_write_t *req, int status)
 {
     struct transport_write_req *w = CONTAINER_OF(req, struct transport_write_req, req);
-    (void)status; /* whoever reads from the connection hears that it broke */
+    (void)status; /* The connection's read callback reports a broken connection. */
     buf_fini(&w->data);
     free(w);
 }
