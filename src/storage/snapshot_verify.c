@@ -1,14 +1,11 @@
-/* See snapshot_verify.h. Not responsible for the log, which recovery reads whole. */
+/* Verifies snapshots and their backlog files (snapshot_verify.h). It does not verify the log, because recovery reads
+ * all of that. */
 #include "storage/snapshot_verify.h"
 
 #include <inttypes.h>
 
-enum {
-    PIECE_BYTES = 1024 * 1024,
-    HEADER_BYTES = 40,
-    COUNT_AT = 32,
-    PAIR_BYTES = 16
-}; /* docs/internals/disk.md, "A snapshot on its way to a peer" */
+/* The header layout is specified in docs/internals/disk.md, "A snapshot on its way to a peer". */
+enum { PIECE_BYTES = 1024 * 1024, HEADER_BYTES = 40, COUNT_AT = 32, PAIR_BYTES = 16 };
 
 static bool any_piece(void *arg, slice_t piece)
 {

@@ -1,4 +1,4 @@
-/* See store_job.h. */
+/* Dispatches a queued job to the store function that it stands for (store_job.h). */
 #include "storage/store_job.h"
 
 #include "utils/alloc.h"
@@ -12,7 +12,8 @@ static bool gather(void *arg, slice_t piece)
     return true;
 }
 
-/* Of each group which log index is not needed, or which files are. */
+/* Runs a job whose data is an array of u64: for JOB_TRIM, the index up to which each group's log may be dropped, and
+ * for JOB_BACKLOG_KEEP, the numbers of the files to keep. */
 static enum store_status run_numbers(struct store *s, const struct store_job *j)
 {
     size_t n = j->data.len / 8;
@@ -25,7 +26,7 @@ static enum store_status run_numbers(struct store *s, const struct store_job *j)
     return st;
 }
 
-/* The answer takes the place of what data was. */
+/* Runs a job that reads, and replaces j->data with the result. */
 static enum store_status run_read(struct store *s, struct store_job *j)
 {
     buf_clear(&j->data);

@@ -1,10 +1,11 @@
-/* One call of a store's upkeep side as a thing that can wait: the log thread runs them one after the other, and so does
- * the simulator. */
+/* A call to the store's upkeep side (snapshots, trimming and backlog files), packaged so that it can be queued. The
+ * shell and the simulator both run these jobs one at a time. */
 #ifndef SYN_STORAGE_STORE_JOB_H
 #define SYN_STORAGE_STORE_JOB_H
 
 #include "storage/store.h"
 
+/* Selects the store function that a job calls. */
 enum store_job_kind {
     JOB_SNAPSHOT_WRITE,
     JOB_READ_RAW,
@@ -21,24 +22,30 @@ enum store_job_kind {
     JOB_SNAPSHOT_READ
 };
 
-/* The fields are the arguments of the store's function of that name. */
+/* The arguments and results of one call. The fields correspond to the parameters of the store function. */
 struct store_job {
     enum store_job_kind kind;
     uint32_t group;
-    uint64_t index; /* BACKLOG: the file's number */
+    uint64_t index; /* For backlog jobs, the file's number. For JOB_LOG_READ, the first index wanted. */
     uint64_t term;
-    uint64_t offset; /* LOG_READ: the last index that is wanted */
-    uint32_t max;    /* READ_RAW, SNAPSHOT_READ, BACKLOG_READ; LOG_READ: out, how many entries */
-    bool last;       /* SNAPSHOT_WRITE, WRITE_RAW: in; READ_RAW: out; KNOWN: sealed */
-    struct buf data; /* in: the piece (TRIM, BACKLOG_KEEP: u64 each, little-endian). out: READ_RAW, SNAPSHOT_READ,
-                        LOG_READ, BACKLOG_READ, and LOAD: all of the snapshot */
+    uint64_t offset; /* For JOB_LOG_READ, the last index wanted. */
+    /* The number of bytes to read for JOB_READ_RAW, JOB_SNAPSHOT_READ and JOB_BACKLOG_READ. JOB_LOG_READ sets it to the
+     * number of entries read. */
+    uint32_t max;
+    /* Marks a snapshot's last piece: an input of JOB_SNAPSHOT_WRITE and JOB_WRITE_RAW, and an output of JOB_READ_RAW.
+     * For JOB_CLUSTER_META it is the `sealed` argument. */
+    bool last;
+    /* The bytes to write; for JOB_TRIM and JOB_BACKLOG_KEEP, an array of little-endian u64. A job that reads replaces
+     * them with its result, which for JOB_LOAD is the whole snapshot. */
+    struct buf data;
     enum store_status status;
-    /* The asker's own. */
+    /* The remaining fields belong to the submitter; store_job_run does not use them. */
     uint64_t seq;
     node_id_t peer;
-    size_t request_bytes; /* bytes of data when it was asked */
+    size_t request_bytes; /* The length of `data` when the job was submitted. */
 };
 
+/* Runs the job synchronously, and stores its result in j->status and the output fields. */
 void store_job_run(struct store *s, struct store_job *j);
 
 #endif

@@ -1,4 +1,5 @@
-/* A look at a data directory before it is opened, when its driver does not know yet with which settings it was made. */
+/* Implements the store operations that run before store_open, when the driver does not yet know the settings with which
+ * the data directory was created. */
 #include "storage/embedded/embedded_private.h"
 #include "storage/embedded/cluster_meta_file.h"
 
@@ -10,7 +11,7 @@ uint32_t embedded_peek(const void *at, struct buf *cluster_meta)
     bool made = identity_read(f, &id, &err) == IDENTITY_OK && id.floor > 0;
     uint32_t groups = made ? id.groups : 0;
     if (made) {
-        cluster_meta_read(f, cluster_meta); /* store_open says what is wrong with it */
+        cluster_meta_read(f, cluster_meta); /* store_open reports any error in this file. */
     }
     identity_fini(&id);
     return groups;
@@ -24,7 +25,9 @@ int embedded_reinit(const void *at, uint64_t cluster_key, uint32_t groups)
     if (identity_read(f, &id, &err) == IDENTITY_OK) {
         id.cluster_key = cluster_key;
         id.groups = groups;
-        id.floor = 0; /* as if its creation had not finished: store_open removes what there is and makes it anew */
+        /* A floor of 0 marks the store's creation as unfinished, so store_open deletes its files and creates it
+         * again. */
+        id.floor = 0;
         err = identity_write(f, &id);
     }
     identity_fini(&id);

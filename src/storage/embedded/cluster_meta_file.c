@@ -1,5 +1,6 @@
-/* The bytes of the file KNOWN: u32 magic, u32 length, the node's bytes, u32 CRC32C of all before it. What they mean is
- * the node's business (nodes/base_node/membership/cluster_meta.c). 3d04532 leaves the file alone. */
+/* Encodes the file KNOWN: u32 magic, u32 length, the metadata, and a u32 CRC32C of everything before it.
+ * nodes/base_node/membership/cluster_meta.c interprets the metadata. A release that only knows cluster version 1
+ * ignores the file. */
 #include "storage/embedded/cluster_meta_file.h"
 
 #include "storage/embedded/identity.h"

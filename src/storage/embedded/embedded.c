@@ -1,9 +1,11 @@
-/* The embedded store as a table of functions: each goes to the side that it belongs to. */
+/* Implements struct store_table for the embedded store. Each function forwards to the log side, which appends to the
+ * log, or to the upkeep side, which does everything else. */
 #include "storage/embedded/embedded.h"
 
 #include "storage/embedded/embedded_private.h"
 
-/* One thread alone sees at once what it did on the other side. */
+/* Returns the embedded store. If one thread runs both sides, it first does a handoff, so that each side sees the
+ * other's latest changes. */
 static struct embedded *enter(struct store *base)
 {
     struct embedded *s = (struct embedded *)base;
@@ -53,6 +55,8 @@ static enum store_status sync(struct store *s)
 static enum store_status prepare(struct store *s, bool *low)
 {
     struct upkeep_side *u = upkeep_of(s);
+    /* Another process can take over shared files (in Redis). There, sync_dir fails if that has happened or data was
+     * lost. */
     int gone = u->files.shared && !u->error.failed ? u->files.sync_dir(u->files.ctx) : 0;
     enum store_status st =
         gone == 0 ? segments_prepare(u) : io_error(&u->error, false, "rely on", "what was written", gone);

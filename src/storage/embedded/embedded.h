@@ -1,15 +1,16 @@
-/* The embedded store: log, snapshots and backlog files in one directory of this node (docs/internals/disk.md; W1-W13).
- */
+/* The embedded store, which keeps a node's log, snapshots and backlog files in one directory. docs/internals/disk.md
+ * specifies its formats and its invariants, W1 to W13. */
 #ifndef SYN_STORAGE_EMBEDDED_H
 #define SYN_STORAGE_EMBEDDED_H
 
 #include "storage/files.h"
 #include "storage/store.h"
 
-/* The directory that these file operations reach. */
+/* Returns the location of an embedded store in `files`, for store_open. `files` is borrowed for as long as the location
+ * is used. */
 struct store_location embedded_location(const struct files *files);
-/* Whether store_open would take the directory for these options', without a change to it. Otherwise *error says why
- * not. */
+/* Checks, without changing anything, whether the directory's identity matches `options`, as store_open requires. If it
+ * does not, returns a failure status and appends the reason to `error`. */
 enum store_status embedded_check_identity(const struct files *f, const struct store_options *options,
                                           struct buf *error);
 

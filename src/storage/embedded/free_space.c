@@ -1,9 +1,8 @@
-/* How much room the disk has left, and how much of it is kept for what gives room back (docs/internals/disk.md, "Full
- * disk"; W8).
+/* Decides when the disk is low on free space (docs/internals/disk.md, "Full disk" and invariant W8).
  *
- * A snapshot lets go of the log before it, of backlog files and of the snapshot before it, but it takes room itself. So
- * the disk counts as full while another snapshot of the largest group still fits, and no segment is made of that room.
- */
+ * A snapshot frees the log before it, backlog files and the previous snapshot, but first needs space itself. The disk
+ * therefore counts as full while another snapshot of the largest group still fits, and log segments never use that
+ * reserve. */
 #include "storage/embedded/embedded_private.h"
 
 static uint64_t largest_snapshot(const struct upkeep_side *s)
@@ -20,8 +19,8 @@ bool room_is_low(struct upkeep_side *s)
     uint64_t segment = segment_next_bytes(s);
     s->reserve = largest_snapshot(s);
     s->room = s->files.room(s->files.ctx);
-    s->low =
-        s->room < s->reserve + (s->low ? 3 : 2) * segment; /* apart, so that it does not change with every segment */
+    /* The threshold for leaving the low state is higher, so that the state does not flip with every segment. */
+    s->low = s->room < s->reserve + (s->low ? 3 : 2) * segment;
     return s->low;
 }
 

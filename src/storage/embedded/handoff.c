@@ -1,15 +1,15 @@
-/* What the two sides of the store tell each other (docs/internals/disk.md, "Threads").
+/* Exchanges state between the store's log side and its upkeep side (docs/internals/disk.md, "Threads").
  *
- * Each owns its struct and works without looking at the other's. Here, and only here, `struct store_handoff` is
- * touched: a side puts there what the other must know, and takes what the other has put. Their driver sees to it that
- * only one is here at a time. No file operations: nobody waits long. */
+ * Each side owns its struct and never reads the other's. Only this file accesses `struct store_handoff`, where each
+ * side publishes what the other needs and collects what the other has published. The driver ensures that only one side
+ * does so at a time. A handoff does no file I/O, so the other side never waits long. */
 #include "storage/embedded/embedded_private.h"
 
 #include "utils/assert.h"
 
 #include <stdlib.h>
 
-/* The first failure is everybody's. */
+/* Propagates a failure in either direction, so that the first failure on one side fails the whole store. */
 static void share_error(struct side_error *mine, struct side_error *between)
 {
     if (mine->failed && !between->failed) {
@@ -72,7 +72,7 @@ void embedded_handoff(struct embedded *s, enum store_side side)
         handoff_upkeep(b, &s->upkeep);
     }
     if (side == STORE_BOTH) {
-        handoff_log(b, &s->log); /* it has heard nothing of the upkeep side yet */
+        handoff_log(b, &s->log); /* Collects what the upkeep side has just published. */
     }
     b->state.blocks = b->synced;
     b->state.log_bytes = b->begun.bytes - b->gone.bytes;

@@ -1,10 +1,12 @@
-/* Entries read back from the log: for a start that replays what its snapshot does not cover, and for followers that
- * need what has left memory (docs/internals/disk.md, "Entries that are read back").
+/* Reads entries back from the log: at start-up, to replay those that no snapshot covers, and for followers that need
+ * entries which are no longer in memory (docs/internals/disk.md, "Entries that are read back").
  *
- * Only committed entries are asked for, but the log may also have entries that they replaced: one is given out when a
- * later hard state says that its index is committed, or when the durable log ends. Runs on the upkeep side, beside the
- * log side: what is not synced is not looked at. A few places are remembered with what was read ahead there, so that
- * reading on costs each block once. */
+ * Callers request only committed entries, but the log may also contain uncommitted ones that were later overwritten. An
+ * entry is therefore returned only when a later hard state shows that its index is committed, or when the durable log
+ * ends.
+ *
+ * This code runs on the upkeep side, concurrently with appends, and ignores blocks that are not synced yet. A few
+ * readers keep their position and read-ahead entries between calls, so that sequential reads load each block once. */
 #include "storage/embedded/embedded_private.h"
 
 #include "utils/alloc.h"
@@ -30,7 +32,8 @@ void log_readers_fini(struct upkeep_side *s)
     }
 }
 
-/* The segment of that number, or the first after it that may have an entry at or beyond index. False: there is none. */
+/* Finds the segment with this number or, if `number` is 0, the first segment that may have an entry of the group at or
+ * after `index`. Returns false if there is none. */
 static bool find_segment(struct upkeep_side *s, uint32_t group, uint64_t index, uint64_t number, struct segment *out)
 {
     bool found = false;
@@ -42,6 +45,8 @@ static bool find_segment(struct upkeep_side *s, uint32_t group, uint64_t index, 
     return found;
 }
 
+/* Returns a reader that is positioned at `from`, or else repositions the least recently used one. Returns NULL if no
+ * segment has the entry. */
 static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group, uint64_t from)
 {
     struct log_reader *oldest = &s->readers[0];
@@ -62,7 +67,8 @@ static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group,
     return oldest;
 }
 
-/* False: it cannot follow what was read. */
+/* Applies one log record to the reader, skipping records of an earlier replica of the group. Returns false if the
+ * record is inconsistent with those before it. */
 static bool apply_record(struct log_reader *r, const struct log_record *rec, uint64_t block)
 {
     if (rec->type == LOG_HARD_STATE && rec->commit == STORE_ENDED) {
@@ -88,7 +94,8 @@ static bool apply_records(struct upkeep_side *s, struct log_reader *r, uint64_t 
 
 enum next { NEXT_BLOCK, NEXT_END, NEXT_BAD };
 
-/* Reads the next block of the open segment into read_body. END: there is no further durable one in it. */
+/* Reads the next block of the open segment into s->read_body. Returns NEXT_END if the segment has no further durable
+ * block. */
 static enum next next_block(struct upkeep_side *s, struct log_position *at, int fd, uint64_t size, uint64_t *number)
 {
     const struct files *f = &s->files;
@@ -131,7 +138,7 @@ static int open_segment(const struct upkeep_side *s, uint64_t number, uint64_t *
     return bytes < 0 ? -1 : fd;
 }
 
-/* What is certain by now, of what is asked for. */
+/* Returns the highest index, at most `upto`, that the reader has read and knows to be committed. */
 static uint64_t settled(const struct log_reader *r, uint64_t upto)
 {
     const struct replay *g = &r->held;
@@ -139,7 +146,7 @@ static uint64_t settled(const struct log_reader *r, uint64_t upto)
     return sure < upto ? sure : upto;
 }
 
-/* Reads on until something is settled, at most to the end of the segment. */
+/* Reads blocks until the reader has a committed entry to return, or the segment ends. */
 static enum next read_segment(struct upkeep_side *s, struct log_reader *r, uint64_t upto)
 {
     uint64_t size, number;
@@ -190,11 +197,12 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
     }
     r->used = ++s->reads;
     *n_entries = replay_take(&r->held, to, run);
-    r->held.mark_index = to; /* what comes again of it later is not given out twice */
+    r->held.mark_index = to; /* Entries up to here are not returned again if they recur in the log. */
     return STORE_OK;
 }
 
-/* Gives out what is settled; all that is asked for when the log has no more. False: the receiver has enough. */
+/* Passes the reader's committed entries to the receiver. At the `end` of the log, all entries up to `upto` count as
+ * committed. Returns false if the receiver wants no more. */
 static bool deliver(struct upkeep_side *s, struct log_reader *r, uint64_t upto, bool end, const struct log_receiver *to)
 {
     uint64_t sure = end && replay_last(&r->held) >= upto ? upto : settled(r, upto), first = r->held.base + 1;
@@ -207,12 +215,14 @@ static bool deliver(struct upkeep_side *s, struct log_reader *r, uint64_t upto, 
     return to->on_entries(to->arg, r->group, first, n, buf_slice(&s->read_body));
 }
 
+/* The state of one pass over the log that replays all groups together. */
 struct walk {
     struct upkeep_side *s;
-    struct log_reader *readers; /* per group */
+    struct log_reader *readers; /* one per group */
     const uint64_t *upto;
     const struct log_receiver *to;
-    uint64_t segment; /* the oldest that is needed */
+    uint64_t segment; /* the oldest segment that is needed */
+    /* True once the receiver wants no more entries. */
     bool enough;
 };
 
@@ -232,7 +242,8 @@ static enum next walk_block(struct walk *w, uint64_t segment, uint64_t number)
     return NEXT_BLOCK;
 }
 
-/* BAD: a block cannot be read. END: there is no further segment. */
+/* Replays the segments in order. Returns NEXT_END after the last one, NEXT_BAD if a block cannot be read, or NEXT_BLOCK
+ * if the receiver stopped early. */
 static enum next walk(struct walk *w)
 {
     struct log_position at = {w->segment, 0};

@@ -1,8 +1,6 @@
-/* See redis_files.h. A file is a name that leads to an id, and pages under that id; a handle is what this process knows
- * of one that it has open.
- *
- * This file turns file operations into commands. redis_session.c runs them, and store_scripts.c is what Redis does with
- * them. */
+/* Translates file operations into script commands (redis_files.h). A file's name maps to an id, and its bytes are
+ * stored in pages under that id. redis_session.c sends the commands, and store_scripts.c has the scripts that execute
+ * them in Redis. */
 #include "storage/redis/redis_files.h"
 
 #include "storage/redis/redis_session.h"
@@ -19,18 +17,19 @@
 
 enum { PAGE_BYTES = 256 * 1024, HANDLES_MAX = 4096, AHEAD_BYTES = 16 * 1024, ID_BYTES = 48 };
 
+/* An open file, with its read-ahead buffer. */
 struct handle {
     char id[ID_BYTES];
-    uint64_t at;      /* where `ahead` begins */
-    struct buf ahead; /* what was read, perhaps more than was asked for; ends with its page */
-    uint64_t next;    /* where the last read ended */
-    uint64_t size;    /* as of the last read */
-    size_t step;      /* how much the next read asks for at least */
+    uint64_t at;      /* file offset of `ahead` */
+    struct buf ahead; /* cached bytes, all from one page */
+    uint64_t next;    /* offset at which the last read ended */
+    uint64_t size;    /* file size at the last fetch from Redis */
+    size_t step;      /* current read-ahead size */
 };
 
 struct redis_files {
     struct redis_session session;
-    _Atomic uint64_t made; /* files, for their ids */
+    _Atomic uint64_t made; /* number of files created, for unique ids */
     _Atomic(struct handle *) handles[HANDLES_MAX];
 };
 
@@ -97,7 +96,8 @@ static void files_close(void *ctx, int fd)
     free(h);
 }
 
-/* Reads from `off` to at least off + n or the end of its page. Who reads on gets more at a time. */
+/* Fetches at least n bytes from `off` into h->ahead, but not beyond the end of the page. The read-ahead grows while
+ * reads are sequential. */
 static int read_page(struct redis_files *f, struct handle *h, uint64_t off, size_t n)
 {
     uint64_t page = off / PAGE_BYTES, from = off % PAGE_BYTES;
@@ -123,7 +123,7 @@ static int read_page(struct redis_files *f, struct handle *h, uint64_t off, size
     }
     buf_consume(&h->ahead, (size_t)(rest.ptr + 1 - h->ahead.ptr));
     size_t want = (size_t)(upto - from), missing = want > h->ahead.len ? want - h->ahead.len : 0;
-    memset(buf_reserve(&h->ahead, missing), 0, missing); /* what nobody wrote */
+    memset(buf_reserve(&h->ahead, missing), 0, missing); /* Unwritten bytes read as zeros. */
     h->ahead.len += missing;
     h->at = off;
     return 0;
@@ -165,7 +165,8 @@ static ssize_t files_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t
         struct redis_command c;
         redis_command_begin(&c, true, "put");
         redis_command_add(&c, slice_str(h->id));
-        size_t first = c.argc; /* the new length, known when all pages are */
+        /* This argument is the file's new length, which is filled in after the pages have been added. */
+        size_t first = c.argc;
         redis_command_add_number(&c, 0);
         for (int i = 0; i < REDIS_PAGES_AT_ONCE && done < n; i++) {
             uint64_t at = off + done, in_page = at % PAGE_BYTES;
@@ -185,7 +186,7 @@ static ssize_t files_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t
     return (ssize_t)n;
 }
 
-/* Whatever was answered is as durable as Redis makes it. */
+/* Only reports an earlier failure, because an acknowledged write is already as durable as Redis makes it. */
 static int files_sync(void *ctx, int fd)
 {
     (void)fd;
@@ -246,7 +247,8 @@ static int files_unlink(void *ctx, const char *path)
     return run(ctx, &c, NULL);
 }
 
-/* Everything is where it was, or the script says what happened. */
+/* There is no directory to sync. Instead this runs a cheap read, which fails if Redis has lost data or another process
+ * has claimed the namespace. */
 static int files_sync_dir(void *ctx)
 {
     struct redis_command c;

@@ -1,9 +1,10 @@
-/* The store's files in a Redis server (docs/internals/redis-store.md): the embedded store on these needs no disk.
+/* Implements `struct files` in a Redis server, so that the embedded store needs no local disk
+ * (docs/internals/redis-store.md). Each node has its own namespace: one hash, and the keys that hold its files' pages.
  *
- * Each change is one script, carried out whole or not at all, once, and only for the process that opened the files
- * last: others hear that their place was taken. Redis answers when its own settings let it (appendfsync always: when it
- * is on the disk), so a sync has nothing left to do. What Redis has lost is noticed at the next call, and no call
- * succeeds after that. */
+ * Each change is one Lua script that takes effect atomically and exactly once. Only the process that opened the
+ * namespace last may use it; an earlier process gets an error. Redis replies once a write is as durable as its settings
+ * make it (on disk, with appendfsync always), so a sync has nothing to do. If Redis loses data, the next call detects
+ * that, and all later calls fail. */
 #ifndef SYN_STORAGE_REDIS_FILES_H
 #define SYN_STORAGE_REDIS_FILES_H
 
@@ -11,39 +12,47 @@
 #include "storage/redis/redis_link_ops.h"
 #include "storage/store.h"
 
+/* The size of a buffer for a namespace id, a Redis run_id or an owner. */
 enum { REDIS_ID_BYTES = 48 };
 
 /* How far Redis has acknowledged the writes of one lane. */
 struct redis_position {
-    char namespace_id[REDIS_ID_BYTES]; /* Changes when the place is deleted and created again. */
-    char run_id[REDIS_ID_BYTES];       /* The Redis process in which the place was taken. */
-    char owner[REDIS_ID_BYTES];        /* Empty if nothing is known. */
+    char namespace_id[REDIS_ID_BYTES]; /* Changes when the namespace is deleted and created again. */
+    char run_id[REDIS_ID_BYTES];       /* The Redis process in which the namespace was claimed. */
+    char owner[REDIS_ID_BYTES];        /* The process that wrote; empty if the position is unknown. */
     uint64_t writes;
 };
 
-/* Keeps positions outside Redis, for the next process of this node. Both lanes may call it at the same time. */
+/* Stores positions outside Redis, so that the node's next process can detect lost writes. Both lanes may call it at the
+ * same time. */
 struct redis_witness {
     void *ctx;
     struct redis_position found[REDIS_LANES]; /* What the previous process saved last. */
+    /* Records a lane's position after each acknowledged write. */
     void (*save)(void *ctx, unsigned lane, const struct redis_position *position);
+    /* Forgets all positions. */
     void (*clear)(void *ctx);
 };
 
+/* The parameters of redis_files_open. */
 struct redis_files_options {
-    slice_t prefix; /* of all keys */
+    slice_t prefix; /* the prefix of all key names */
     slice_t node_name;
-    uint64_t token; /* randomness: tells this process from others */
-    /* May be NULL. It is borrowed until redis_files_close. */
+    uint64_t token; /* a random number that distinguishes this process from others */
+    /* The witness is optional, and is borrowed until redis_files_close. */
     const struct redis_witness *witness;
-    /* A node is starting: the few bytes that it must write for that go through even if Redis is out of memory. */
+    /* True while a node starts. The few writes that a start needs then succeed even if Redis is out of memory. */
     bool starting;
 };
 
-/* Takes the node's place in that Redis. link is borrowed until redis_files_close. warnings: a line each on what this
- * server's settings do not promise. FAILED: it cannot be reached, or is not fit, and error says why. CORRUPT: it lost
- * what a process of this node had written. */
+/* Claims the node's namespace in Redis and fills in `out`. `link` is borrowed until redis_files_close. `warnings`
+ * receives a line for each Redis setting that weakens durability.
+ *
+ * Returns STORE_FAILED if Redis is unreachable or unsuitable, STORE_FULL if it is out of memory, or STORE_CORRUPT if it
+ * has lost writes of this node. In these cases it appends a message to `error`. */
 enum store_status redis_files_open(const struct redis_link *link, const struct redis_files_options *o,
                                    struct files *out, struct buf *warnings, struct buf *error);
+/* Frees the state behind `f`. All file handles must be closed first. The data stays in Redis. */
 void redis_files_close(struct files *f);
 /* Changes redis_files_options.starting. No other thread may use the files meanwhile. */
 void redis_files_set_starting(struct files *files, bool starting);

@@ -1,4 +1,5 @@
-/* The way to a Redis server, as a table: io/redis_link.c goes there, tests play one. */
+/* The interface through which the store talks to a Redis server. io/redis_link.c implements it with hiredis, and tests
+ * provide a fake. */
 #ifndef SYN_STORAGE_REDIS_REDIS_LINK_OPS_H
 #define SYN_STORAGE_REDIS_REDIS_LINK_OPS_H
 
@@ -8,25 +9,32 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* As many calls may be under way at once: the two sides of a store. Each has a connection of its own. */
+/* The number of calls that can be in progress at once, one for each side of the store. Each lane has its own
+ * connection. */
 enum { REDIS_LANES = 2 };
 
+/* The type of a reply. REDIS_NONE is a nil reply, and an array is returned as REDIS_TEXT. */
 enum redis_reply_kind { REDIS_NONE, REDIS_TEXT, REDIS_NUMBER, REDIS_ERROR };
 
+/* A reply from Redis. */
 struct redis_reply {
     enum redis_reply_kind kind;
-    slice_t text; /* TEXT, ERROR; of an array: its texts, a line each. Good until the lane's next call */
+    /* The text of REDIS_TEXT or REDIS_ERROR; an array has one element per line. It is valid until the lane's next
+     * call. */
+    slice_t text;
     int64_t number;
 };
 
+/* The operations of a link. Each lane is used by one thread at a time. */
 struct redis_link {
     void *ctx;
-    /* Sends one command and waits for its answer. False: none came, and nobody knows whether it was carried out. */
+    /* Sends one command and waits for its reply. Returns false if none arrived, in which case the command may or may
+     * not have been executed. */
     bool (*call)(void *ctx, unsigned lane, const slice_t *argv, size_t n, struct redis_reply *out);
-    /* After a call without a useful answer: waits a moment, with a new connection from then on. False: it has taken too
-     * long since the last useful one. */
+    /* Prepares to retry a call that got no reply or a temporary error: it closes the connection and pauses. Returns
+     * false if the caller must give up instead. */
     bool (*retry)(void *ctx, unsigned lane);
-    /* Why the last call of the lane had no answer. */
+    /* Returns why the lane's last call got no reply. */
     const char *(*why)(void *ctx, unsigned lane);
 };
 

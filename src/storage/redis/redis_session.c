@@ -1,7 +1,7 @@
-/* See redis_session.h.
+/* Claims a namespace in Redis, and runs each command in it exactly once (redis_session.h).
  *
- * Invariants: a write keeps its number until Redis has answered it, and no two writes that could both reach Redis
- * share a number. The place is marked as lost only after an answer to a call that this process still waits for. */
+ * Invariants: a write keeps its number until Redis has replied to it, and no two writes that could both reach Redis
+ * share a number. The namespace is marked as lost only after a reply to a call that this process still waits for. */
 #include "storage/redis/redis_session.h"
 
 #include "storage/redis/server_check.h"
@@ -17,10 +17,11 @@
     "Redis has lost writes that it had acknowledged (FLUSHALL, a restart without all of its data, or a failover to a " \
     "replica that was behind)"
 
-/* A command begins with: EVALSHA sha 1 place owner lane number other force. */
+/* The first arguments of every command are: EVALSHA, the script's hash, 1, the namespace key, the owner, the lane, its
+ * write number, the other lane's write number, and the force flag. */
 enum { FORCE_ARGUMENT = 8, FIRST_ARGUMENT = 9, STATE_BYTES = 160, CLAIM_ATTEMPTS = 100 };
 
-/* A place as the scripts describe it. Fields that the hash does not have are "-" or 0. */
+/* The state of a namespace as the scripts report it. Fields that the hash does not have are "-" or 0. */
 struct namespace_state {
     char text[STATE_BYTES];
     char id[REDIS_ID_BYTES], owner[REDIS_ID_BYTES];
@@ -101,7 +102,8 @@ static int wait_for_redis(struct redis_session *s, unsigned lane, const char *wh
                                             : session_fail(s, -EIO, "Redis did not do its work for too long: ", why);
 }
 
-/* Repeats a request until its answer is not an error. Returns 0 or a negative errno. */
+/* Repeats a request until it gets a reply that is not an error. Returns 0, -ENOSPC if Redis is full, or the session's
+ * failure. */
 static int send_request(struct redis_session *s, unsigned lane, struct redis_request *r, struct redis_reply *out)
 {
     for (;;) {
@@ -149,7 +151,7 @@ static bool parse_number(slice_t text, uint64_t *out)
     return units_digits(text, out, &rest) && rest.len == 0;
 }
 
-/* Parses what follows the code of an answer. */
+/* Parses the namespace state that follows the status byte of a reply. */
 static bool parse_state(const struct redis_reply *a, struct namespace_state *out)
 {
     char writes[REDIS_LANES][24], lost;
@@ -164,8 +166,8 @@ static bool parse_state(const struct redis_reply *a, struct namespace_state *out
     return parse_number(slice_str(writes[0]), &out->writes[0]) && parse_number(slice_str(writes[1]), &out->writes[1]);
 }
 
-/* Marks the place as lost if it still is in this state. Returns false if the caller must look again: a replica that is
- * behind refuses the mark, and its state proves nothing. */
+/* Marks the namespace as lost if it is still in this state. Returns false if the mark was not set. The loss is then
+ * unconfirmed: the state may come from a lagging Redis replica, which refuses the mark. */
 static bool mark_lost(struct redis_session *s, unsigned lane, const struct namespace_state *state)
 {
     slice_t argv[] = {SLICE_LIT("EVAL"),      slice_str(store_script_mark_lost),
@@ -192,7 +194,8 @@ static int fail_as_replaced(struct redis_session *s)
     return session_fail(s, -ESTALE, "another process with this NODE_ID has taken this node's place in Redis since", "");
 }
 
-/* Handles STORE_SCRIPT_LOST. Returns 0 if the request is to be sent again. */
+/* Handles a STORE_SCRIPT_LOST reply. Returns 0 if the request is to be sent again, and otherwise the session's
+ * failure. */
 static int confirm_loss(struct redis_session *s, unsigned lane, const struct redis_reply *a)
 {
     struct namespace_state state;
@@ -205,10 +208,11 @@ static int confirm_loss(struct redis_session *s, unsigned lane, const struct red
     return mark_lost(s, lane, &state) ? -ENOTRECOVERABLE : wait_for_redis(s, lane, "it lacks acknowledged writes");
 }
 
+/* Reserves a free lane for one call, and returns it. */
 static unsigned lane_enter(struct redis_session *s)
 {
     for (unsigned lane = 0;; lane++) {
-        syn_assert(lane < REDIS_LANES); /* A store has two sides. */
+        syn_assert(lane < REDIS_LANES); /* At most two threads call, one for each side of the store. */
         if ((atomic_fetch_or(&s->calls[lane], 1) & 1) == 0) {
             return lane;
         }
@@ -299,7 +303,7 @@ uint64_t redis_session_room(struct redis_session *s)
     return !known ? UINT64_MAX : used < limit ? limit - used : 0;
 }
 
-/* Sends one of the requests that open the session. A node's start waits where a full Redis refuses it. */
+/* Sends one of the requests that open the session. If Redis is full, a starting node waits instead of failing. */
 static int send_opening(struct redis_session *s, slice_t *argv, size_t argc, struct redis_reply *out)
 {
     return send_request(s, 0, &(struct redis_request){.argv = argv, .argc = argc, .forced = s->starting}, out);
@@ -319,7 +323,8 @@ static int load_script(struct redis_session *s, const char *script, char sha[RED
     return err;
 }
 
-/* Returns the count of starts with which an owner's name begins, or 0 if there is no owner. */
+/* Returns the sequence number with which an owner's name begins, or 0 if there is no owner. Each claim increments
+ * it. */
 static uint64_t owner_number(const char *owner)
 {
     uint64_t number;
@@ -327,7 +332,7 @@ static uint64_t owner_number(const char *owner)
     return units_digits(slice_str(owner), &number, &rest) ? number : 0;
 }
 
-/* Returns true if the place lacks a write that the witness saw acknowledged on this lane. */
+/* Returns true if the namespace lacks a write that the witness saw acknowledged on this lane. */
 static bool is_behind_witness(const struct redis_session *s, const struct namespace_state *state, unsigned lane)
 {
     const struct redis_position *p = &s->witness->found[lane];
@@ -336,13 +341,15 @@ static bool is_behind_witness(const struct redis_session *s, const struct namesp
         return false;
     }
     if (has == 0) {
-        /* Deleting the keys is how an operator asks for an empty start. A different server has lost them instead. */
+        /* An operator requests an empty start by deleting the keys. If the Redis process has changed, the keys count as
+         * lost instead. */
         return strcmp(p->run_id, s->claimed.run_id) != 0;
     }
     return has < saw || (has == saw && (strcmp(state->owner, p->owner) != 0 || state->writes[lane] < p->writes));
 }
 
-/* Reads the place, and takes it unless it changes meanwhile. Returns 0, -EAGAIN or the session's failure. */
+/* Reads the namespace's state, and claims the namespace unless it changes meanwhile. Returns 0, -EAGAIN or the
+ * session's failure. */
 static int try_to_claim(struct redis_session *s)
 {
     slice_t state_argv[] = {SLICE_LIT("EVAL"), slice_str(store_script_state), SLICE_LIT("1"),
@@ -384,7 +391,7 @@ static int claim_namespace(struct redis_session *s)
     return err == -EAGAIN ? fail_as_replaced(s) : err;
 }
 
-/* Returns 0, -EINVAL after writing to `error` why the server is not fit, or the session's failure. */
+/* Checks that the server is suitable. Returns 0, -EINVAL with the reason in `error`, or the session's failure. */
 static int check_server(struct redis_session *s, struct redis_durability *durability, struct buf *error)
 {
     slice_t info[] = {SLICE_LIT("INFO")}, flushes[] = {SLICE_LIT("CONFIG"), SLICE_LIT("GET"), SLICE_LIT("appendfsync")};

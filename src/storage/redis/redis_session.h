@@ -1,7 +1,8 @@
-/* One process's ownership of its node's place in Redis (docs/internals/redis-store.md, "Calls").
+/* Manages one process's ownership of its node's namespace in Redis (docs/internals/redis-store.md, "Calls").
  *
- * The session numbers the writes, repeats calls that got no answer, and tells a Redis that must be waited for from one
- * that has lost data. redis_files.c builds the file operations on it. One thread per lane may call it at a time. */
+ * The session numbers the writes, retries calls that got no reply, and distinguishes a temporarily unavailable Redis
+ * from one that has lost data. redis_files.c builds the file operations on it. One thread per lane may call it at a
+ * time. */
 #ifndef SYN_STORAGE_REDIS_REDIS_SESSION_H
 #define SYN_STORAGE_REDIS_REDIS_SESSION_H
 
@@ -9,19 +10,22 @@
 
 #include <stdatomic.h>
 
+/* The most pages that one write carries, the most arguments of one command, and the size of a buffer for a script's
+ * hash. */
 enum { REDIS_PAGES_AT_ONCE = 16, REDIS_ARGUMENTS_MAX = 16 + 3 * (REDIS_PAGES_AT_ONCE + 1), REDIS_SHA_BYTES = 64 };
 
+/* The state of a session. Its first permanent failure is recorded, and fails all later calls. */
 struct redis_session {
     struct redis_link link;
     const struct redis_witness *witness;
     char namespace_key[192], token[24];
-    struct redis_position claimed;       /* The place right after this process took it. */
+    struct redis_position claimed;       /* The namespace's state right after this process claimed it. */
     char sha[2][REDIS_SHA_BYTES];        /* The SHA-1 hashes of store_script_read and store_script_write. */
     bool starting;                       /* See redis_files_options.starting. */
-    _Atomic uint64_t calls[REDIS_LANES]; /* Counts beginnings and ends of calls, so it is odd during one. */
-    _Atomic uint64_t done[REDIS_LANES];  /* The number of the last write that was answered. */
-    atomic_flag failing;                 /* A thread is writing `failure` and `why`. */
-    _Atomic bool failed;                 /* They are complete, and every later call fails. */
+    _Atomic uint64_t calls[REDIS_LANES]; /* Incremented when a call begins and ends, so it is odd during one. */
+    _Atomic uint64_t done[REDIS_LANES];  /* The number of each lane's last acknowledged write. */
+    atomic_flag failing;                 /* Set by the one thread that may write `failure` and `why`. */
+    _Atomic bool failed;                 /* Set once `failure` and `why` are complete. */
     int failure;
     char why[400];
 };
@@ -34,11 +38,14 @@ struct redis_command {
     bool write;
 };
 
+/* Initializes `c` for an operation of store_script_write if `write` is set, and otherwise of store_script_read. */
 void redis_command_begin(struct redis_command *c, bool write, const char *operation);
+/* Appends an argument, which is borrowed until the command has run. */
 void redis_command_add(struct redis_command *c, slice_t argument);
+/* Appends a number as a decimal argument. */
 void redis_command_add_number(struct redis_command *c, uint64_t value);
 
-/* Checks the server and takes the place. `s` must be zeroed. The results are those of redis_files_open. */
+/* Checks the server and claims the namespace. `s` must be zeroed. The results are those of redis_files_open. */
 enum store_status redis_session_open(struct redis_session *s, const struct redis_link *link,
                                      const struct redis_files_options *o, struct buf *warnings, struct buf *error);
 
@@ -49,10 +56,10 @@ int redis_session_run(struct redis_session *s, struct redis_command *c, struct b
 /* Returns how many more bytes Redis accepts, or UINT64_MAX if it has no limit or does not say. */
 uint64_t redis_session_room(struct redis_session *s);
 
-/* Fails the session because of a malformed answer, and returns -EIO. */
+/* Fails the session because of a malformed reply, and returns -EIO. */
 int redis_session_bad_reply(struct redis_session *s);
 
-/* Explains an error that a function of the session has returned. */
+/* Returns the message for an error that a function of the session has returned. */
 const char *redis_session_why(struct redis_session *s, int err);
 
 #endif

@@ -1,9 +1,10 @@
-/* See server_check.h. */
+/* Checks whether a Redis server is suitable for the store (server_check.h). */
 #include "storage/redis/server_check.h"
 
 #include "utils/units.h"
 
-enum { OLDEST_VERSION = 5 }; /* the first whose scripts may be replicated by what they change */
+/* Redis 5 is the first version that replicates the effects of scripts by default. */
+enum { OLDEST_VERSION = 5 };
 
 slice_t redis_info_field(slice_t info, const char *name)
 {
@@ -61,7 +62,7 @@ bool redis_check_server(slice_t info, struct redis_durability *out, struct buf *
 
 void redis_parse_appendfsync(slice_t reply, struct redis_durability *out)
 {
-    slice_t value = reply; /* "appendfsync", a new line, and how */
+    slice_t value = reply; /* The reply is "appendfsync", a newline and the value. */
     const uint8_t *line = reply.len > 0 ? memchr(reply.ptr, '\n', reply.len) : NULL;
     if (line != NULL) {
         value = slice_of(line + 1, reply.len - (size_t)(line + 1 - reply.ptr));

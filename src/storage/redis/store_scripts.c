@@ -1,14 +1,14 @@
-/* See store_scripts.h. The hash KEYS[1] has the fields
+/* The source of the store's Lua scripts (store_scripts.h). The hash KEYS[1] has these fields:
  *
  *   owner          number of the process that may write, a dash, and its token
  *   write1 write2  how many writes each lane of that process has done
  *   absent1 absent2  the last write of each lane that did not find its file
- *   id             random, and constant until the place is deleted; version 0.4 neither sets nor reads it
- *   lost           set once something was missing: nobody takes the place until a person has looked
+ *   id             random, and constant until the namespace is deleted; release 0.4 neither sets nor reads it
+ *   lost           set when data was found missing; blocks all claims until an operator removes it
  *   f:NAME         the id of the file NAME
- *   s:ID           its length in bytes
+ *   s:ID           the length in bytes of the file with that id
  *
- * and KEYS[1]:ID:PAGE the bytes of a page, as far as they were written: the rest are zeros. */
+ * The key KEYS[1]:ID:PAGE holds one page of a file, as far as it was written. The rest of the page reads as zeros. */
 #include "storage/redis/store_scripts.h"
 
 #define STATE                                                                                                          \
@@ -21,7 +21,8 @@
 /* Redis checks its memory limit only until a script has run its first write command. This one deletes nothing. */
 #define IGNORE_MEMORY_LIMIT "redis.call('HDEL', place, '')\n"
 
-/* An owner that is older than this process, or none, can only be what an older copy of the data says. */
+/* Checks that the caller owns the namespace and that no acknowledged write is missing. An older owner, or none, means
+ * that Redis has reverted to an older copy of its data. */
 #define CHECK                                                                                                          \
     "local owner, lane, number = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])\n"                                      \
     "local has = redis.call('HMGET', place, 'owner', 'write' .. lane, 'write' .. (3 - lane), 'lost')\n"                \
@@ -49,20 +50,20 @@ const char store_script_read[] = STATE CHECK
     "  table.sort(names)\n"
     "  return '+' .. table.concat(names, '\\n')\n"
     "end\n"
-    "local page, from, upto = tonumber(b), tonumber(c), tonumber(ARGV[10])\n" /* of one page: bytes [from, upto) */
+    "local page, from, upto = tonumber(b), tonumber(c), tonumber(ARGV[10])\n" /* reads [from, upto) of one page */
     "local size = redis.call('HGET', place, 's:' .. a)\n"
     "if not size then return lost() end\n"
     "return '+' .. size .. ' ' .. redis.call('GETRANGE', place .. ':' .. a .. ':' .. page, from, upto - 1)\n";
 
-/* The first change is one that Redis refuses when it has no memory left, unless the whole gives some back: after the
- * first it refuses none. */
+/* Redis checks its memory limit only at a script's first write command. Each operation therefore begins with a command
+ * that a full Redis refuses, unless the operation frees memory. */
 const char store_script_write[] = STATE CHECK
-    "if done == number then\n" /* The answer was lost, not the write. */
+    "if done == number then\n" /* The write was applied, but its reply was lost. */
     "  return redis.call('HGET', place, 'absent' .. lane) == ARGV[3] and '0' or '+'\n"
     "end\n"
     "if done ~= number - 1 then return lost() end\n"
     "if ARGV[5] == '1' then " IGNORE_MEMORY_LIMIT "end\n"
-    "local function absent()\n" /* It uses up its number, so that a late copy cannot find a newer file of that name. */
+    "local function absent()\n" /* It uses up its write number, so a late copy cannot affect a newer file. */
     IGNORE_MEMORY_LIMIT "  redis.call('HSET', place, 'write' .. lane, ARGV[3], 'absent' .. lane, ARGV[3])\n"
     "  return '0'\n"
     "end\n"
@@ -107,7 +108,8 @@ const char store_script_write[] = STATE CHECK
 
 const char store_script_state[] = STATE "return '+' .. state()\n";
 
-/* The previous owner may still be writing, so more writes than were seen are fine. Fewer mean a failover. */
+/* The previous owner may still be writing, so the namespace may have more writes than the caller saw. Fewer writes mean
+ * that Redis has failed over. */
 const char store_script_claim[] = STATE
     "local fields = '^%S+ (%S+) (%d+) (%d+) (%d)$'\n"
     "local owner, write1, write2, lost = string.match(state(), fields)\n"
