@@ -1,5 +1,5 @@
-/* Certificates with keys on the curve P-256, which every client takes and a node signs with in a tenth of a
- * millisecond. */
+/* Generates certificates with OpenSSL (cert_generate.h). Keys use the curve P-256, which every client supports and with
+ * which a signature takes about 0.1 ms. */
 #include "tls/cert_generate.h"
 
 #include "tls/tls_context_internal.h"
@@ -11,7 +11,7 @@
 #include <openssl/x509v3.h>
 #include <string.h>
 
-enum { DAY_S = 24 * 60 * 60, SERIAL_BYTES = 16, AGO_S = 60 * 60 /* clocks differ */ };
+enum { DAY_S = 24 * 60 * 60, SERIAL_BYTES = 16, AGO_S = 60 * 60 /* allows for clock skew */ };
 
 static void put_extension(X509 *x, X509 *issuer, int nid, const char *value)
 {
@@ -27,7 +27,7 @@ static X509 *certificate_new(EVP_PKEY *key, const char *common_name, uint32_t da
     X509 *x = X509_new();
     uint8_t serial[SERIAL_BYTES];
     syn_assert(x != NULL && RAND_bytes(serial, sizeof serial) == 1);
-    serial[0] &= 0x7f; /* a positive number */
+    serial[0] &= 0x7f; /* The serial number must be positive. */
     BIGNUM *number = BN_bin2bn(serial, sizeof serial, NULL);
     BN_to_ASN1_INTEGER(number, X509_get_serialNumber(x));
     BN_free(number);
@@ -48,6 +48,7 @@ static void drain_bio(BIO *b, struct buf *out)
     BIO_free(b);
 }
 
+/* Encodes the certificate and its key as PEM into `out`, and frees both. */
 static void write_both(X509 *x, EVP_PKEY *key, struct tls_pem_pair *out)
 {
     BIO *cert = BIO_new(BIO_s_mem()), *private = BIO_new(BIO_s_secmem());
@@ -73,7 +74,7 @@ void tls_generate_ca(uint32_t days, struct tls_pem_pair *out)
     write_both(x, key, out);
 }
 
-/* As the library reads them: DNS:one,IP:10.0.0.1. */
+/* Converts space-separated names to OpenSSL's subjectAltName syntax, such as "DNS:one,IP:10.0.0.1". */
 static bool alternative_names(const char *names, struct buf *out, struct buf *why)
 {
     for (const char *p = names; *p != '\0';) {

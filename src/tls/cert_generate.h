@@ -1,20 +1,22 @@
-/* A small authority and the certificates that it signs, for clusters that have none. */
+/* Generates a certificate authority (CA) and certificates signed by it, for clusters that have no CA of their own. */
 #ifndef SYN_TLS_CERT_GENERATE_H
 #define SYN_TLS_CERT_GENERATE_H
 
 #include "utils/buf.h"
 
-/* Texts in PEM; tls_pem_pair_wipe when done. */
+/* A certificate and its private key in PEM format. It starts zeroed, and is released with tls_pem_pair_wipe. */
 struct tls_pem_pair {
     struct buf cert, key;
 };
 
-/* A new authority. days: how long it is good. */
+/* Generates a self-signed CA that is valid for `days` days. */
 void tls_generate_ca(uint32_t days, struct tls_pem_pair *out);
-/* A certificate that `authority` signs. names: host names and addresses, separated by spaces; NULL: it is a client's.
- * False: the authority cannot be read, or a name is none; `why` says so. */
+/* Generates a key and a certificate that `authority` signs, valid for `days` days. `names` lists a node's host names
+ * and addresses, separated by spaces, or is NULL for a client certificate. Returns false and appends the reason to
+ * `why` if the CA is unusable or a name is invalid. */
 bool tls_generate_cert(const struct tls_pem_pair *authority, const char *common_name, const char *names, uint32_t days,
                        struct tls_pem_pair *out, struct buf *why);
+/* Erases the private key and frees both buffers. */
 void tls_pem_pair_wipe(struct tls_pem_pair *m);
 
 #endif

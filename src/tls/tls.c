@@ -1,5 +1,5 @@
-/* One connection by TLS. The library reads from and writes to the buffers of the call that is under way, so nothing is
- * kept twice: a record that came in part is in the library's own buffer. */
+/* Implements one TLS connection (tls.h). OpenSSL reads from and writes to the caller's buffers through a custom BIO, so
+ * no data is buffered twice. An incomplete record stays in OpenSSL's own buffer. */
 #include "tls/tls.h"
 
 #include "tls/tls_context.h"
@@ -18,13 +18,14 @@ enum { RECORD_BYTES = 16 * 1024, NAME_BYTES_MAX = 255 };
 struct tls {
     SSL *ssl;
     struct tls_context *x;
-    slice_t in; /* of the call that is under way */
+    /* The unread input and the output buffer of the call in progress. */
+    slice_t in;
     struct buf *out;
     enum tls_state state;
     char why[160];
 };
 
-/* --- the library's way to the bytes */
+/* --- The BIO that connects OpenSSL to the caller's buffers */
 
 static int memory_read(BIO *b, char *p, int n)
 {
@@ -64,12 +65,13 @@ BIO_METHOD *tls_memory_bio_new(void)
     return m;
 }
 
-/* --- a connection */
+/* --- Connections */
 
 enum tls_detection tls_detect(slice_t in)
 {
-    static const uint8_t handshake[] = {
-        0x16, 0x03}; /* RFC 8446 section 5.1; then 1 to 4. A frame between nodes that begins so has a 0 there */
+    /* A TLS connection begins with 0x16 0x03 and a minor version from 1 to 4 (RFC 8446, section 5.1). A plaintext frame
+     * between nodes can begin with the same two bytes, but its third byte is then 0. */
+    static const uint8_t handshake[] = {0x16, 0x03};
     for (size_t i = 0; i < 2 && i < in.len; i++) {
         if (in.ptr[i] != handshake[i]) {
             return TLS_DETECT_PLAIN;
@@ -148,7 +150,8 @@ static void fail(struct tls *t)
     t->state = TLS_FAILED;
 }
 
-/* What SSL_read or SSL_do_handshake has returned. True: there may be more to do with what came. */
+/* Updates the state from the return value of SSL_read or SSL_do_handshake. Returns true if that call succeeded, so that
+ * more input may be ready to process. */
 static bool check_result(struct tls *t, int returned)
 {
     switch (SSL_get_error(t->ssl, returned)) {
@@ -181,13 +184,13 @@ enum tls_state tls_decrypt(struct tls *t, slice_t ciphertext, struct buf *plain,
             break;
         }
     }
-    /* Until the rest comes the library writes nothing either. Nobody sends these few bytes in two records but to see
-     * what happens. */
+    /* A post-handshake message has arrived only in part, and OpenSSL cannot write until the rest arrives. Real clients
+     * do not split such a short message across records, so the connection is failed. */
     if (t->state == TLS_OPEN && SSL_in_init(t->ssl)) {
         t->state = TLS_FAILED;
         snprintf(t->why, sizeof t->why, "a handshake message in pieces");
     }
-    t->in = SLICE_NONE; /* behind the other side's last word nothing counts */
+    t->in = SLICE_NONE; /* Any bytes after close_notify are ignored. */
     t->out = NULL;
     return t->state;
 }
@@ -197,8 +200,8 @@ void tls_encrypt(struct tls *t, slice_t plain, struct buf *out)
     size_t written = 0;
     syn_assert(t->state == TLS_OPEN || t->state == TLS_PEER_CLOSED);
     if (plain.len > 0) {
-        buf_reserve(out,
-                    plain.len + plain.len / 256 + 64); /* a record of 16 KB has 22 bytes more, as has a short one */
+        /* Each record holds up to 16 KB, and adds 22 bytes of overhead. */
+        buf_reserve(out, plain.len + plain.len / 256 + 64);
         t->out = out;
         int ok = SSL_write_ex(t->ssl, plain.ptr, plain.len, &written);
         syn_assert(ok == 1 && written == plain.len);
@@ -227,7 +230,7 @@ const char *tls_why(const struct tls *t)
     return t->why;
 }
 
-/* --- certificates */
+/* --- Certificates */
 
 bool tls_peer_is_verified(const struct tls *t)
 {
@@ -237,7 +240,8 @@ bool tls_peer_is_verified(const struct tls *t)
     return is;
 }
 
-/* Names stand between spaces, so one that could be taken for two is none. */
+/* Appends a name to a space-separated list. A name with spaces or unprintable bytes is skipped, because it could be
+ * mistaken for two names. */
 static void put_name(struct buf *out, const uint8_t *name, size_t len)
 {
     for (size_t i = 0; i < len; i++) {

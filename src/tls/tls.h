@@ -1,46 +1,56 @@
-/* TLS over memory: sealed bytes in, plain bytes out, and the other way. One filter for every connection by TLS, of the
- * server and of the command line; it knows no socket. */
+/* Runs TLS on memory buffers: it turns ciphertext into plaintext and back, and leaves socket I/O to the caller. The
+ * server and the command-line client use it for all their TLS connections. */
 #ifndef SYN_TLS_TLS_H
 #define SYN_TLS_TLS_H
 
 #include "utils/buf.h"
 
-struct tls;         /* one connection */
-struct tls_context; /* what connections of one kind have alike: certificates, and whom they believe. Counted:
-                       connections go on with the one they began with */
+/* The TLS state of one connection. */
+struct tls;
+/* The certificates and trusted CAs that connections of one kind share (tls_context.h). Each connection holds a
+ * reference to the context with which it was created. */
+struct tls_context;
 
+/* The state of a connection. */
 enum tls_state {
-    TLS_HANDSHAKING, /* the handshake is under way */
+    TLS_HANDSHAKING, /* The handshake is in progress. */
     TLS_OPEN,
-    TLS_PEER_CLOSED, /* the other side has said that it sends nothing more */
-    TLS_FAILED,      /* tls_why says why; nothing more may be taken or sealed */
+    TLS_PEER_CLOSED, /* The other side has sent close_notify; sending is still possible. */
+    TLS_FAILED,      /* Nothing more may be encrypted or decrypted; tls_why has the reason. */
 };
 
-/* What the first bytes of a connection are. */
+/* The result of tls_detect. */
 enum tls_detection { TLS_DETECT_NEED_MORE, TLS_DETECT_TLS, TLS_DETECT_PLAIN };
+/* Determines from the first bytes of an accepted connection whether it uses TLS. It needs at most three bytes. */
 enum tls_detection tls_detect(slice_t in);
 
+/* Creates the server side of a connection. The caller frees it with tls_free. */
 struct tls *tls_accept(struct tls_context *x);
-/* host: a name or an address, which the certificate must have; NULL: any will do. Nodes are known by their HELLO: with
- * them host is only told. */
+/* Creates the client side of a connection, which the caller frees with tls_free. The server's certificate must name
+ * `host`, a host name or an address, unless that is NULL. With TLS_ROLE_PEERS, `host` is only sent as SNI, because the
+ * node compares the certificate with the peer's HELLO instead. */
 struct tls *tls_dial(struct tls_context *x, const char *host);
-void tls_free(struct tls *t); /* NULL is fine */
+/* Frees the connection, which may be NULL. */
+void tls_free(struct tls *t);
 
-/* Takes all of `sealed`: what it says is appended to `plain`, what must be sent to the other side to `out`. Whoever
- * dialled begins with nothing in `sealed`. */
+/* Consumes all of `ciphertext`, appends the decrypted bytes to `plain`, and appends any bytes that must be sent in
+ * response to `out`. A client starts the handshake by calling this with empty input. The state must not be TLS_FAILED.
+ * Returns the new state. */
 enum tls_state tls_decrypt(struct tls *t, slice_t ciphertext, struct buf *plain, struct buf *out);
-/* Appends `plain` as it is sent to `out`. Only while TLS_OPEN or TLS_PEER_CLOSED. */
+/* Encrypts `plain` and appends the ciphertext to `out`. The state must be TLS_OPEN or TLS_PEER_CLOSED. */
 void tls_encrypt(struct tls *t, slice_t plain, struct buf *out);
-/* Appends the last word; the connection is TLS_FAILED then. */
+/* Appends a close_notify alert to `out` and changes the state to TLS_FAILED. It does nothing unless the state is
+ * TLS_OPEN or TLS_PEER_CLOSED. */
 void tls_shutdown(struct tls *t, struct buf *out);
 
+/* Returns the connection's current state. */
 enum tls_state tls_state(const struct tls *t);
-/* In words for a log line. */
+/* Returns the reason for TLS_FAILED, as text for a log line. The string belongs to `t`. */
 const char *tls_why(const struct tls *t);
-/* The other side has shown a certificate that the context's authorities signed. */
+/* Returns true if the other side presented a certificate that one of the context's CAs signed. */
 bool tls_peer_is_verified(const struct tls *t);
-/* Appends whom that certificate names, separated by spaces: host names, addresses, and the common name when there is
- * neither. */
+/* Appends the names in the other side's certificate, separated by spaces: its host names and addresses, or its common
+ * name if it has neither. */
 void tls_peer_names(const struct tls *t, struct buf *out);
 
 #endif

@@ -1,5 +1,6 @@
-/* Contexts from files. The rules: TLS 1.2 and 1.3 with forward secrecy and authenticated ciphers; no resumption, so
- * that each connection proves itself by the certificates of today; no renegotiation, no compression. */
+/* Creates TLS contexts from files (tls_context.h). They allow TLS 1.2 and 1.3, with forward secrecy and authenticated
+ * ciphers only. Renegotiation and compression are disabled. So is session resumption, so that every connection is
+ * verified against the current certificates. */
 #include "tls/tls_context.h"
 
 #include "tls/tls_context_internal.h"
@@ -14,16 +15,16 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { CHAIN_BYTES_MAX = 32 * 1024 /* of the other side, before it has proven anything */ };
+enum { CHAIN_BYTES_MAX = 32 * 1024 /* limit on an unauthenticated peer's certificate chain */ };
 
 static const char CIPHERS_1_2[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
-/* The first that the library knows counts. Whoever dials chooses among them what a handshake costs, before it has
- * proven anything: in the largest of those that the library takes by default, ffdhe8192, that is a hundred times as
- * much. */
+/* Lists of key exchange groups; the first list that OpenSSL accepts is used. An unauthenticated client chooses the
+ * group, and with it the cost of the handshake. OpenSSL's default list includes ffdhe8192, which costs a hundred times
+ * as much as these. */
 static const char *const GROUPS[] = {"?X25519MLKEM768:?X25519:P-256:P-384", "X25519:P-256:P-384", "P-256:P-384"};
 
-/* Of an encrypted key; the library's own would ask on the terminal. */
+/* A password callback that refuses encrypted keys. OpenSSL's default callback would prompt on the terminal. */
 static int no_password(char *out, int size, int writing, void *arg)
 {
     (void)writing;
@@ -38,7 +39,8 @@ static bool is_set(const char *path)
 }
 
 enum file { FILE_CERT, FILE_KEY, FILE_CA };
-/* A server knows them by their settings. */
+/* How error messages refer to the files: by setting name for the server's contexts, and in plain words for
+ * TLS_ROLE_DIAL. */
 static const char *const FILE_NAMES[2][3] = {{"TLS_CERT=", "TLS_KEY=", "TLS_CA="},
                                              {"the certificate ", "the key ", "the authority "}};
 
@@ -68,7 +70,7 @@ static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
     if (SSL_CTX_use_certificate_chain_file(ctx, f->cert) != 1) {
         return report_bad_file(error, role, FILE_CERT, f->cert, "is no certificate in PEM that can be used");
     }
-    /* It compares the two as well, and then says so. */
+    /* This call also fails if the key does not match the certificate. */
     if (SSL_CTX_use_PrivateKey_file(ctx, f->key, SSL_FILETYPE_PEM) != 1) {
         bool other = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
                      ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
@@ -98,12 +100,14 @@ static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files 
     SSL_CTX_set_verify(
         ctx, asks && !f->skip_verify ? SSL_VERIFY_PEER | (must ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0) : SSL_VERIFY_NONE,
         NULL);
-    if (role == TLS_ROLE_PEERS) { /* nodes dial each other: a certificate for servers does for both, and one for clients
-                                     alone makes no node */
+    /* A node both accepts and opens links. Requiring the server purpose in both directions lets one certificate serve
+     * for both, and keeps a client certificate from passing as a node's. */
+    if (role == TLS_ROLE_PEERS) {
         SSL_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER);
     }
     if (role == TLS_ROLE_CLIENTS && asks && is_set(f->ca)) {
-        SSL_CTX_set_client_CA_list(ctx, SSL_load_client_CA_file(f->ca)); /* browsers choose by it */
+        /* Browsers choose a certificate by this list. */
+        SSL_CTX_set_client_CA_list(ctx, SSL_load_client_CA_file(f->ca));
     }
 }
 
