@@ -26,7 +26,7 @@ enum { REQUEST_TIMEOUT_MS = 60000, POLL_MS = 20, SHOW_MS = 200, TRIES_MAX = 50, 
 struct backup_part {
     /* The snapshot's log index and the node that has it, as CLUSTER.BACKUP CUT reported them. */
     uint64_t index, source;
-    bool made;
+    bool ready;
 };
 
 struct backup {
@@ -41,7 +41,7 @@ struct backup {
     uint32_t done;                 /* number of groups written to the file */
     uint64_t began_ms, shown_ms;
     /* True if a snapshot had to be requested again. It may be newer than those of the `last` groups. */
-    bool again;
+    bool retaken;
 };
 
 static uint64_t wall_ms(void)
@@ -149,7 +149,7 @@ static int request_snapshot(struct backup *b, uint32_t group)
     struct backup_part *snap = &b->snapshots[group];
     struct resp_value v;
     slice_t reply;
-    uint64_t made;
+    uint64_t ready;
     words_add(&w, "CLUSTER.BACKUP");
     words_add(&w, "CUT");
     words_number(&w, group);
@@ -159,11 +159,11 @@ static int request_snapshot(struct backup *b, uint32_t group)
     if (code != CLI_OK) {
         return code;
     }
-    if (!resp_next(&r, &v) || v.type != RT_ARRAY || v.count != 3 || !next_number(&r, &made) ||
+    if (!resp_next(&r, &v) || v.type != RT_ARRAY || v.count != 3 || !next_number(&r, &ready) ||
         !next_number(&r, &snap->index) || !next_number(&r, &snap->source)) {
         return bad_reply(b);
     }
-    snap->made = made != 0;
+    snap->ready = ready != 0;
     return CLI_OK;
 }
 
@@ -183,13 +183,13 @@ static int make_snapshots(struct backup *b, uint32_t from, uint32_t to)
     int code = CLI_OK;
     uint32_t left = to - from;
     for (uint32_t g = from; g < to; g++) {
-        b->snapshots[g] = (struct backup_part){.made = to - from > 1 && is_last(b, g)};
+        b->snapshots[g] = (struct backup_part){.ready = to - from > 1 && is_last(b, g)};
     }
     while (code == CLI_OK && left > 0) {
         left = 0;
         for (uint32_t g = from; g < to && code == CLI_OK; g++) {
-            code = b->snapshots[g].made ? CLI_OK : request_snapshot(b, g);
-            left += !b->snapshots[g].made;
+            code = b->snapshots[g].ready ? CLI_OK : request_snapshot(b, g);
+            left += !b->snapshots[g].ready;
         }
         show_progress(b, false);
         if (left > 0 && code == CLI_OK) {
@@ -255,7 +255,7 @@ static int read_group(struct backup *b, uint32_t group)
             b->done += p == PIECE_LAST;
             return code;
         }
-        b->again = true;
+        b->retaken = true;
         code = make_snapshots(b, group, group + 1);
         if (code != CLI_OK) {
             return code;
@@ -282,7 +282,7 @@ static int read_all(struct backup *b)
         code = is_last(b, g) ? CLI_OK : read_group(b, g);
     }
     for (uint32_t i = 0; i < b->n_last && code == CLI_OK; i++) {
-        code = b->again ? make_snapshots(b, b->last[i], b->last[i] + 1) : CLI_OK;
+        code = b->retaken ? make_snapshots(b, b->last[i], b->last[i] + 1) : CLI_OK;
         code = code == CLI_OK ? read_group(b, b->last[i]) : code;
     }
     return code;

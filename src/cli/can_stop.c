@@ -28,12 +28,12 @@ static bool counts_in_quorum(struct view *view, const struct replica *r)
 
 /* Appends to `reasons` why each of the group's other replicas does not count towards the quorum. A node is mentioned
  * only once, even if it is unavailable in several groups. */
-static void blame(struct view *view, const struct group *g, const struct member *leaves, struct buf *who)
+static void append_reasons(struct view *view, const struct group *g, const struct member *stopping, struct buf *reasons)
 {
     for (uint32_t i = 0; i < g->n_all; i++) {
         const struct replica *r = &g->all[i];
         char text[160];
-        if (strcmp(r->id, leaves->id) == 0 || counts_in_quorum(view, r)) {
+        if (strcmp(r->id, stopping->id) == 0 || counts_in_quorum(view, r)) {
             continue;
         }
         if (!is_up(view, r->id)) {
@@ -47,32 +47,33 @@ static void blame(struct view *view, const struct group *g, const struct member 
             snprintf(text, sizeof text, "%s is still catching up (group %" PRIu64 ")", r->id, g->id);
         }
         size_t name = strlen(r->id) + sizeof " is" - 1;
-        if (who->len < REASONS_MAX && (who->len == 0 || memmem(who->ptr, who->len, text, name) == NULL)) {
-            buf_append_str(who, who->len > 0 ? ", " : "");
-            buf_append_str(who, text);
+        if (reasons->len < REASONS_MAX &&
+            (reasons->len == 0 || memmem(reasons->ptr, reasons->len, text, name) == NULL)) {
+            buf_append_str(reasons, reasons->len > 0 ? ", " : "");
+            buf_append_str(reasons, text);
         }
     }
 }
 
 /* Returns true if the group still has a quorum without the node `stopping`. */
-static bool keeps_quorum(struct view *view, const struct group *g, const struct member *leaves)
+static bool keeps_quorum(struct view *view, const struct group *g, const struct member *stopping)
 {
-    uint32_t voters = 0, left = 0;
-    bool has_it = false;
+    uint32_t voters = 0, remaining = 0;
+    bool has_replica = false;
     for (uint32_t i = 0; i < g->n_all; i++) {
         const struct replica *r = &g->all[i];
-        bool leaving = strcmp(r->id, leaves->id) == 0;
-        has_it |= leaving;
+        bool leaving = strcmp(r->id, stopping->id) == 0;
+        has_replica |= leaving;
         voters += r->voter;
-        left += !leaving && counts_in_quorum(view, r);
+        remaining += !leaving && counts_in_quorum(view, r);
     }
     uint32_t quorum = strcmp(g->role, "PRIMARY") == 0 ? voters - (voters - 1) / 3 : voters / 2 + 1;
-    return !has_it || (voters > 0 && left >= quorum);
+    return !has_replica || (voters > 0 && remaining >= quorum);
 }
 
 bool can_stop(struct view *view, const struct member *m, struct buf *why)
 {
-    struct buf groups = {0}, who = {0};
+    struct buf groups = {0}, reasons = {0};
     uint32_t lost = 0;
     if (strcmp(m->state, "down") == 0) {
         buf_printf(why, "yes: %s does not run\n", m->id);
@@ -88,24 +89,24 @@ bool can_stop(struct view *view, const struct member *m, struct buf *why)
             buf_printf(&groups, "%s%u", lost > 1 ? ", " : "", i);
         }
         if (known) {
-            blame(view, g, m, &who);
-        } else if (who.len < REASONS_MAX) {
-            buf_printf(&who, "%sgroup %u has no leader that can be asked", who.len > 0 ? ", " : "", i);
+            append_reasons(view, g, m, &reasons);
+        } else if (reasons.len < REASONS_MAX) {
+            buf_printf(&reasons, "%sgroup %u has no leader that can be asked", reasons.len > 0 ? ", " : "", i);
         }
     }
     if (lost == 0 && view->n_groups > 0) {
         buf_printf(why, "yes: all %u groups keep their majority without %s\n", view->n_groups, m->id);
     } else {
         buf_printf(why, "no: without %s %u of %u groups would have no majority (%.*s%s): %.*s\n", m->id, lost,
-                   view->n_groups, (int)groups.len, (const char *)groups.ptr, lost > 16 ? ", ..." : "", (int)who.len,
-                   who.len > 0 ? (const char *)who.ptr : "");
-        if (who.len == 0) {
+                   view->n_groups, (int)groups.len, (const char *)groups.ptr, lost > 16 ? ", ..." : "",
+                   (int)reasons.len, reasons.len > 0 ? (const char *)reasons.ptr : "");
+        if (reasons.len == 0) {
             why->len -= 3; /* removes ": " and the newline */
             buf_append_str(why, ": there are too few nodes\n");
         }
     }
     buf_fini(&groups);
-    buf_fini(&who);
+    buf_fini(&reasons);
     return lost == 0 && view->n_groups > 0;
 }
 
@@ -114,11 +115,11 @@ bool is_leaving(const struct view *view, const char *id, struct buf *why)
     uint32_t groups = 0;
     for (uint32_t i = 0; i < view->n_groups; i++) {
         const struct group *g = &view->groups[i];
-        bool has_it = strcmp(g->leader, id) == 0;
+        bool has_replica = strcmp(g->leader, id) == 0;
         for (uint32_t j = 0; j < g->n_all; j++) {
-            has_it |= strcmp(g->all[j].id, id) == 0;
+            has_replica |= strcmp(g->all[j].id, id) == 0;
         }
-        groups += has_it;
+        groups += has_replica;
     }
     if (groups > 0) {
         buf_printf(why,

@@ -38,7 +38,7 @@ void cli_own_address(const char *port, char *out, size_t size);
 int cli_endpoints(struct cli *c, struct endpoint *out, uint32_t *n);
 
 /* Lets connections speak TLS when --tls and the like, `nodes` (rediss://...) or the environment ask for it. An exit code. cli_endpoints does it. */
-int cli_tls(struct cli *c, const char *nodes, bool unchecked);
+int cli_tls(struct cli *c, const char *nodes, bool skip_verify);
 
 /* From --user and --password, or the environment. */
 struct resp_login cli_login(const struct cli *c);

@@ -42,12 +42,12 @@ void cli_config_read(void)
     if (installed.read || cli_server_setting("RESP_PORT") != NULL || access(path, R_OK) != 0) {
         return;
     }
-    struct buf faults = {0};
+    struct buf errors = {0};
     char *const flags[] = {"--config", (char *)path};
     struct config_input in = {.argc = 2, .argv = flags, .read_file = read_file};
-    config_load(&installed.config, &in, &faults);
+    config_load(&installed.config, &in, &errors);
     installed.read = true;
-    buf_fini(&faults);
+    buf_fini(&errors);
 }
 
 const char *cli_config_setting(const char *name)

@@ -10,26 +10,27 @@
 
 /* Returns true if the environment or the local server's settings turn TLS on. TLS_CA alone does not, because another
  * program may have set that variable. */
-static bool is_set_here(void)
+static bool is_configured_locally(void)
 {
     const char *ca = getenv("SYNAXIS_TLS_CA");
     return (ca != NULL && ca[0] != '\0') ||
            (cli_server_setting("TLS_CERT") != NULL && cli_server_setting("TLS_KEY") != NULL);
 }
 
-int cli_tls(struct cli *c, const char *nodes, bool unchecked)
+int cli_tls(struct cli *c, const char *nodes, bool skip_verify)
 {
     const struct cli_options *o = &c->opt;
-    bool by_url = strstr(nodes, "rediss://") != NULL, asked = o->tls || o->cacert != NULL || o->cert != NULL || by_url;
-    bool plain = !asked && strstr(nodes, "redis://") != NULL;
-    if (plain || (!asked && !is_set_here())) {
+    bool by_url = strstr(nodes, "rediss://") != NULL,
+         requested = o->tls || o->cacert != NULL || o->cert != NULL || by_url;
+    bool plain = !requested && strstr(nodes, "redis://") != NULL;
+    if (plain || (!requested && !is_configured_locally())) {
         return channel_configure_tls(NULL, NULL) ? CLI_OK : CLI_USAGE;
     }
     struct buf error = {0};
     struct tls_files f = {.ca = o->cacert != NULL ? o->cacert : cli_server_setting("TLS_CA"),
                           .cert = o->cert != NULL ? o->cert : cli_server_setting("TLS_CERT"),
                           .key = o->cert != NULL ? o->cert_key : cli_server_setting("TLS_KEY"),
-                          .skip_verify = unchecked};
+                          .skip_verify = skip_verify};
     if (f.cert != NULL && f.key == NULL) { /* One file may hold both the certificate and the key. */
         f.key = f.cert;
     }

@@ -64,11 +64,11 @@ static void put_quoted(FILE *f, const char *text)
 /* Prints the summary of a command family, which is the list of its subcommands. */
 static void put_family(FILE *f, uint32_t first)
 {
-    const char *between = "";
+    const char *separator = "";
     for (uint32_t i = first; i < CLI_COMMAND_COUNT; i++) {
         if (in_family(i, CLI_COMMANDS[first].path)) {
-            fprintf(f, "%s%s", between, CLI_COMMANDS[i].path + first_word(CLI_COMMANDS[i].path) + 1);
-            between = ", ";
+            fprintf(f, "%s%s", separator, CLI_COMMANDS[i].path + first_word(CLI_COMMANDS[i].path) + 1);
+            separator = ", ";
         }
     }
 }

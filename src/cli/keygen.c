@@ -38,15 +38,15 @@ static bool keep_owner(int fd, const char *path)
 
 int key_file_write(const struct cli *c, const char *path, const struct buf *text, mode_t mode, bool replace)
 {
-    char fresh[KEY_PATH_BYTES + 8];
-    snprintf(fresh, sizeof fresh, "%s%s", path, replace ? ".new" : "");
+    char target[KEY_PATH_BYTES + 8];
+    snprintf(target, sizeof target, "%s%s", path, replace ? ".new" : "");
     if (replace) {
-        unlink(fresh); /* An interrupted rotation may have left this file behind. */
+        unlink(target); /* An interrupted rotation may have left this file behind. */
     }
-    int fd = open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+    int fd = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     errno = fd >= 0 ? ENOSPC : errno; /* A short write does not set errno. */
     bool ok = fd >= 0 && write(fd, text->ptr, text->len) == (ssize_t)text->len && fsync(fd) == 0 &&
-              (!replace || (keep_owner(fd, path) && rename(fresh, path) == 0));
+              (!replace || (keep_owner(fd, path) && rename(target, path) == 0));
     int err = errno;
     if (fd >= 0) {
         close(fd);
@@ -75,7 +75,7 @@ static bool read_public(const struct cli *c, const char *path, const char *name,
     return ok;
 }
 
-static bool may_make(const struct cli *c, const char *name)
+static bool may_generate(const struct cli *c, const char *name)
 {
     char private[KEY_PATH_BYTES], public[KEY_PATH_BYTES];
     key_path(c->opt.out, name, ".key", private);
@@ -85,19 +85,19 @@ static bool may_make(const struct cli *c, const char *name)
                 name);
         return false;
     }
-    const char *there = access(public, F_OK) == 0 ? public : access(private, F_OK) == 0 ? private : NULL;
+    const char *existing = access(public, F_OK) == 0 ? public : access(private, F_OK) == 0 ? private : NULL;
     if (c->opt.rotate) {
         struct peer_public_keys p;
         return read_public(c, public, name, &p);
     }
-    if (there != NULL) {
-        keygen_report_error(c, there,
+    if (existing != NULL) {
+        keygen_report_error(c, existing,
                             "is there already, so nothing was written; --rotate makes a new key that follows it");
     }
-    return there == NULL;
+    return existing == NULL;
 }
 
-static int make(const struct cli *c, const char *name)
+static int generate_key_pair(const struct cli *c, const char *name)
 {
     char private[KEY_PATH_BYTES], public[KEY_PATH_BYTES];
     uint8_t seed[PEER_KEY_BYTES], secret[PEER_SECRET_KEY_BYTES];
@@ -155,13 +155,13 @@ int cmd_keygen(struct cli *c)
     }
     c->opt.out = c->opt.out != NULL ? c->opt.out : "keys";
     for (int i = 0; i < c->argc; i++) {
-        if (!may_make(c, c->argv[i])) {
+        if (!may_generate(c, c->argv[i])) {
             return CLI_FAILED;
         }
     }
     int code = key_directory_create(c, c->opt.out);
     for (int i = 0; i < c->argc && code == CLI_OK; i++) {
-        code = make(c, c->argv[i]);
+        code = generate_key_pair(c, c->argv[i]);
     }
     if (code == CLI_OK && !c->opt.json && !c->opt.quiet) {
         print_next_steps(c);

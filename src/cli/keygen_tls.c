@@ -14,19 +14,19 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { AUTHORITY_DAYS = 3650, NODES_MAX = 64, NAMES_BYTES = 1024, FILE_BYTES_MAX = 64 * 1024 };
+enum { CA_DAYS = 3650, NODES_MAX = 64, NAMES_BYTES = 1024, FILE_BYTES_MAX = 64 * 1024 };
 
 #define CLIENT "client"
 /* Every node certificate includes these names, for clients on the node's own machine. */
-static const char OWN_MACHINE[] = "localhost 127.0.0.1 ::1";
+static const char LOOPBACK_NAMES[] = "localhost 127.0.0.1 ::1";
 
-struct named {
+struct node_names {
     char node[64];
     char names[NAMES_BYTES]; /* hosts and addresses, separated by spaces */
 };
 
-struct wanted {
-    struct named of[NODES_MAX];
+struct node_list {
+    struct node_names nodes[NODES_MAX];
     size_t n;
 };
 
@@ -43,25 +43,25 @@ static slice_t host_of(slice_t s)
     return colon != NULL && colon == last ? slice_of(s.ptr, (size_t)(colon - s.ptr)) : s;
 }
 
-static struct named *find_or_add_node(struct wanted *w, slice_t node)
+static struct node_names *find_or_add_node(struct node_list *w, slice_t node)
 {
     for (size_t i = 0; i < w->n; i++) {
-        if (slice_eq(slice_str(w->of[i].node), node)) {
-            return &w->of[i];
+        if (slice_eq(slice_str(w->nodes[i].node), node)) {
+            return &w->nodes[i];
         }
     }
     if (w->n == NODES_MAX) {
         return NULL;
     }
-    struct named *n = &w->of[w->n++];
+    struct node_names *n = &w->nodes[w->n++];
     snprintf(n->node, sizeof n->node, "%.*s", (int)node.len, (const char *)node.ptr);
-    snprintf(n->names, sizeof n->names, "%.*s %s", (int)strlen(n->node), (const char *)node.ptr, OWN_MACHINE);
+    snprintf(n->names, sizeof n->names, "%.*s %s", (int)strlen(n->node), (const char *)node.ptr, LOOPBACK_NAMES);
     return n;
 }
 
 /* Parses one member, in the form NODE, NODE@HOST, NODE@HOST:PORT or HOST:PORT, and adds it to `w`. In the last form the
  * node's name is derived from the host. */
-static bool parse_member(const struct cli *c, struct wanted *w, slice_t text)
+static bool parse_member(const struct cli *c, struct node_list *w, slice_t text)
 {
     const uint8_t *at = text.len > 0 ? memchr(text.ptr, '@', text.len) : NULL;
     slice_t host = at != NULL             ? host_of(slice_of(at + 1, (size_t)(text.ptr + text.len - at - 1)))
@@ -70,7 +70,7 @@ static bool parse_member(const struct cli *c, struct wanted *w, slice_t text)
     slice_t node = at != NULL     ? slice_of(text.ptr, (size_t)(at - text.ptr))
                    : host.len > 0 ? config_host_name(host)
                                   : text;
-    struct named *n = config_name_ok(node) ? find_or_add_node(w, node) : NULL;
+    struct node_names *n = config_name_ok(node) ? find_or_add_node(w, node) : NULL;
     if (n == NULL || slice_eq(node, SLICE_LIT("ca"))) {
         fprintf(c->err,
                 "synaxis: keygen: '%.*s' is no node: it takes NAME or NAME@HOST, at most %d of them, or a whole "
@@ -86,7 +86,7 @@ static bool parse_member(const struct cli *c, struct wanted *w, slice_t text)
     return true;
 }
 
-static bool parse_operands(const struct cli *c, struct wanted *w)
+static bool parse_operands(const struct cli *c, struct node_list *w)
 {
     for (int i = 0; i < c->argc; i++) {
         for (const char *p = c->argv[i];; p++) {
@@ -117,7 +117,7 @@ static bool read_whole(const struct cli *c, const char *path, struct buf *out)
     return n >= 0;
 }
 
-static int put_both(const struct cli *c, const char *name, const struct tls_pem_pair *m, bool replace)
+static int write_pem_pair(const struct cli *c, const char *name, const struct tls_pem_pair *m, bool replace)
 {
     char cert[KEY_PATH_BYTES], key[KEY_PATH_BYTES];
     key_path(c->opt.out, name, ".crt", cert);
@@ -128,7 +128,7 @@ static int put_both(const struct cli *c, const char *name, const struct tls_pem_
 
 /* Loads the CA from the output directory, or generates and writes one if there is none. *is_new says which happened.
  * Returns an exit code. */
-static int authority(const struct cli *c, struct tls_pem_pair *out, bool *is_new)
+static int load_or_create_ca(const struct cli *c, struct tls_pem_pair *out, bool *is_new)
 {
     char cert[KEY_PATH_BYTES], key[KEY_PATH_BYTES];
     key_path(c->opt.out, "ca", ".crt", cert);
@@ -137,17 +137,18 @@ static int authority(const struct cli *c, struct tls_pem_pair *out, bool *is_new
     if (!*is_new) {
         return read_whole(c, cert, &out->cert) && read_whole(c, key, &out->key) ? CLI_OK : CLI_FAILED;
     }
-    tls_generate_ca(AUTHORITY_DAYS, out);
-    return put_both(c, "ca", out, false);
+    tls_generate_ca(CA_DAYS, out);
+    return write_pem_pair(c, "ca", out, false);
 }
 
-static int make(const struct cli *c, const struct tls_pem_pair *ca, const char *name, const char *names, bool replace)
+static int generate_cert(const struct cli *c, const struct tls_pem_pair *ca, const char *name, const char *names,
+                         bool replace)
 {
     struct tls_pem_pair m = {0};
     struct buf why = {0};
     int code = CLI_FAILED;
     if (tls_generate_cert(ca, name, names, (uint32_t)c->opt.days, &m, &why)) {
-        code = put_both(c, name, &m, replace);
+        code = write_pem_pair(c, name, &m, replace);
     } else {
         fprintf(c->err, "synaxis: keygen: %s: %.*s\n", name, (int)why.len, (const char *)why.ptr);
     }
@@ -165,7 +166,7 @@ static int make(const struct cli *c, const struct tls_pem_pair *ca, const char *
 
 /* Returns false if `name` already has a certificate and --rotate was not given, because that certificate may be in
  * use. */
-static bool may_make(const struct cli *c, const char *name)
+static bool may_generate(const struct cli *c, const char *name)
 {
     char cert[KEY_PATH_BYTES];
     key_path(c->opt.out, name, ".crt", cert);
@@ -176,9 +177,9 @@ static bool may_make(const struct cli *c, const char *name)
     return true;
 }
 
-static void print_next_steps(const struct cli *c, const struct wanted *w)
+static void print_next_steps(const struct cli *c, const struct node_list *w)
 {
-    const char *out = c->opt.out, *node = w->of[0].node;
+    const char *out = c->opt.out, *node = w->nodes[0].node;
     if (c->opt.rotate) {
         fprintf(c->err, "Copy the new .crt and .key over the old ones; a running node takes them by itself.\n");
         return;
@@ -192,26 +193,26 @@ static void print_next_steps(const struct cli *c, const struct wanted *w)
 
 int keygen_tls(struct cli *c)
 {
-    struct wanted w = {0};
+    struct node_list w = {0};
     struct tls_pem_pair ca = {0};
-    bool fresh;
+    bool needs_client_cert;
     c->opt.out = c->opt.out != NULL ? c->opt.out : "tls";
     if (!parse_operands(c, &w)) {
         return CLI_FAILED;
     }
     for (size_t i = 0; i < w.n; i++) {
-        if (!may_make(c, w.of[i].node)) {
+        if (!may_generate(c, w.nodes[i].node)) {
             return CLI_FAILED;
         }
     }
     int code = key_directory_create(c, c->opt.out);
-    code = code != CLI_OK ? code : authority(c, &ca, &fresh);
+    code = code != CLI_OK ? code : load_or_create_ca(c, &ca, &needs_client_cert);
     for (size_t i = 0; i < w.n && code == CLI_OK; i++) {
-        bool client = strcmp(w.of[i].node, CLIENT) == 0;
-        code = make(c, &ca, w.of[i].node, client ? NULL : w.of[i].names, c->opt.rotate);
-        fresh = fresh && !client;
+        bool client = strcmp(w.nodes[i].node, CLIENT) == 0;
+        code = generate_cert(c, &ca, w.nodes[i].node, client ? NULL : w.nodes[i].names, c->opt.rotate);
+        needs_client_cert = needs_client_cert && !client;
     }
-    code = code == CLI_OK && fresh ? make(c, &ca, CLIENT, NULL, false) : code;
+    code = code == CLI_OK && needs_client_cert ? generate_cert(c, &ca, CLIENT, NULL, false) : code;
     if (code == CLI_OK && !c->opt.json && !c->opt.quiet) {
         print_next_steps(c, &w);
     }

@@ -103,9 +103,9 @@ static bool judge_reply(struct cli *c, struct lock_claim *claim, slice_t reply, 
         /* With a secret KEY the first refusal is accepted, because confirming it would reveal the key to more nodes. */
         const char *key = lock_key(c);
         uint32_t needed = key != NULL && key[0] != '\0' ? 1 : quorum_needed(claim->quorum);
-        bool believed = !resp_worth_retrying(reply) && count_refusal(&a->refusals, word) >= needed;
-        buf_append_slice(refusal, believed ? reply : SLICE_NONE);
-        return believed;
+        bool accepted = !resp_worth_retrying(reply) && count_refusal(&a->refusals, word) >= needed;
+        buf_append_slice(refusal, accepted ? reply : SLICE_NONE);
+        return accepted;
     }
     enum lock_verdict verdict = verify_grant(c, claim, reply);
     if (verdict == VERDICT_UNKNOWN) {
@@ -120,16 +120,16 @@ int lock_acquire_verified(struct cli *c, struct resp_client *client, const struc
                           struct lock_claim *claim, struct buf *refusal)
 {
     struct attempts a = {.code = CLI_OK};
-    bool over = false;
-    for (uint32_t i = 0; i < client->n_endpoints && !over; i++) {
+    bool done = false;
+    for (uint32_t i = 0; i < client->n_endpoints && !done; i++) {
         const struct endpoint *e = &client->endpoints[i];
         struct resp_client one;
         slice_t reply;
         resp_client_init(&one, e, 1, client->login);
         client->at = i;
         if (resp_call(&one, now_ms() + c->opt.timeout_ms + wait_ms, acquire->v, acquire->n, &reply) == CALL_OK) {
-            over = judge_reply(c, claim, reply, &a, refusal);
-            if (!over && resp_error_word(reply).len == 0 && !c->opt.quiet) {
+            done = judge_reply(c, claim, reply, &a, refusal);
+            if (!done && resp_error_word(reply).len == 0 && !c->opt.quiet) {
                 fprintf(c->err, "synaxis: %s: %s:%u reported a grant that %u nodes deny\n", c->command->path, e->host,
                         e->port, quorum_needed(claim->quorum));
             }
@@ -137,7 +137,7 @@ int lock_acquire_verified(struct cli *c, struct resp_client *client, const struc
         resp_client_fini(&one);
     }
     buf_fini(&a.refusals);
-    if (over) {
+    if (done) {
         return a.code;
     }
     int code = quorum_failed(c, claim->quorum);

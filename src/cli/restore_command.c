@@ -4,7 +4,7 @@
 #include "cli/commands.h"
 #include "cli/cli_offline.h"
 
-static int add(char **argv, int n, const char *flag, const char *value)
+static int add_flag(char **argv, int n, const char *flag, const char *value)
 {
     if (value == NULL) {
         return n;
@@ -16,10 +16,10 @@ static int add(char **argv, int n, const char *flag, const char *value)
 
 int server_flags(const struct cli *c, char *argv[8])
 {
-    int n = add(argv, 0, "--config", c->opt.config);
-    n = add(argv, n, "--data-dir", c->opt.data_dir);
-    n = add(argv, n, "--node-id", c->opt.node_id);
-    return add(argv, n, "--cluster-nodes", c->opt.cluster_nodes);
+    int n = add_flag(argv, 0, "--config", c->opt.config);
+    n = add_flag(argv, n, "--data-dir", c->opt.data_dir);
+    n = add_flag(argv, n, "--node-id", c->opt.node_id);
+    return add_flag(argv, n, "--cluster-nodes", c->opt.cluster_nodes);
 }
 
 int cmd_restore(struct cli *c)
