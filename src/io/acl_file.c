@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { FILE_BYTES_MAX = 4 * LIMIT_USERS_BYTES, PIECE = 16 * 1024 };
+enum { FILE_BYTES_MAX = 4 * LIMIT_USERS_BYTES, READ_BYTES = 16 * 1024 };
 
-static bool fails(struct buf *why)
+static bool fail_with_errno(struct buf *why)
 {
     buf_append_str(why, strerror(errno));
     return false;
@@ -25,10 +25,10 @@ static bool read_file(const char *path, struct buf *out, struct buf *why)
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t got = fd < 0 ? -1 : 1;
     while (got > 0 && out->len <= FILE_BYTES_MAX) {
-        got = read(fd, buf_reserve(out, PIECE), PIECE);
+        got = read(fd, buf_reserve(out, READ_BYTES), READ_BYTES);
         out->len += got > 0 ? (size_t)got : 0;
     }
-    bool ok = got == 0 || (got < 0 ? fails(why) : true);
+    bool ok = got == 0 || (got < 0 ? fail_with_errno(why) : true);
     if (fd >= 0) {
         close(fd);
     }
@@ -53,17 +53,17 @@ static bool write_all(int fd, slice_t text)
 
 static bool write_file(const char *path, slice_t text, struct buf *why)
 {
-    char aside[1100];
-    snprintf(aside, sizeof aside, "%s.%ld.tmp", path, (long)getpid());
-    int fd = open(aside, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    char temporary[1100];
+    snprintf(temporary, sizeof temporary, "%s.%ld.tmp", path, (long)getpid());
+    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0) {
-        return fails(why);
+        return fail_with_errno(why);
     }
-    bool ok = write_all(fd, text) || fails(why);
+    bool ok = write_all(fd, text) || fail_with_errno(why);
     close(fd);
-    ok = ok && (rename(aside, path) == 0 || fails(why));
+    ok = ok && (rename(temporary, path) == 0 || fail_with_errno(why));
     if (!ok) {
-        unlink(aside);
+        unlink(temporary);
     }
     return ok;
 }

@@ -19,12 +19,12 @@ enum { POLL_MS = 1000, DAY_S = 24 * 60 * 60, WARN_S = 30 * DAY_S, RETRY_S = 60 }
 static const enum setting FILES[] = {SETTING_TLS_CERT, SETTING_TLS_KEY, SETTING_TLS_CA};
 
 /* One poll of the files, which runs on a worker thread. */
-struct read {
+struct cert_poll {
     uv_work_t work;
     struct certs *certs;
     /* `requested` forces a reload even if nothing changed. The worker sets `tried` if it attempted to load the
      * files. */
-    bool asked, tried;
+    bool requested, tried;
     int64_t retry_s; /* copied from struct certs */
     /* Copies of loaded_stamp and polled_stamp in struct certs. The worker updates `seen`. */
     uint64_t stamp, seen;
@@ -53,8 +53,8 @@ static uint64_t stamp_of(const struct config *c)
 /* Checks that the other nodes will accept this node's certificate: it must be trusted, and must name this node. Failing
  * here gives a clearer error than a refused connection would. A host that several members share does not identify the
  * node. */
-static bool good_for_peers(const struct config *c, const struct tls_context *peers, const struct tls_cert_info *own,
-                           struct buf *error)
+static bool check_valid_for_peers(const struct config *c, const struct tls_context *peers,
+                                  const struct tls_cert_info *own, struct buf *error)
 {
     const struct config_member *self = config_self(c);
     struct buf why = {0};
@@ -95,7 +95,7 @@ static bool read_files(const struct config *c, struct tls_context **clients, str
         buf_printf(error, "TLS_CERT=%s has expired", f.cert);
         ok = false;
     }
-    ok = ok && (c->n_members == 1 || good_for_peers(c, *peers, own, error));
+    ok = ok && (c->n_members == 1 || check_valid_for_peers(c, *peers, own, error));
     if (!ok) {
         tls_context_release(*clients);
         tls_context_release(*peers);
@@ -158,19 +158,19 @@ static void warn_if_expiring(struct certs *c)
     }
 }
 
-static void on_read_files(uv_work_t *w)
+static void poll_files(uv_work_t *w)
 {
-    struct read *r = w->data;
+    struct cert_poll *r = w->data;
     uint64_t stamp = stamp_of(r->certs->config);
     bool retry = r->retry_s != 0 && (int64_t)time(NULL) >= r->retry_s;
-    r->tried = r->asked || ((stamp != r->stamp || retry) && stamp == r->seen);
+    r->tried = r->requested || ((stamp != r->stamp || retry) && stamp == r->seen);
     r->seen = stamp;
     if (r->tried) {
         read_files(r->certs->config, &r->clients, &r->peers, &r->own, &r->error);
     }
 }
 
-static void install_contexts(struct certs *c, struct read *r)
+static void install_contexts(struct certs *c, struct cert_poll *r)
 {
     tls_context_release(c->clients);
     tls_context_release(c->peers);
@@ -183,15 +183,15 @@ static void install_contexts(struct certs *c, struct read *r)
 
 /* Returns the Unix time at which to retry rejected files. They can become acceptable without changing: the certificate
  * or its CA's is not valid yet if the issuer's clock is ahead of this node's. */
-static int64_t retry_at(const struct read *r)
+static int64_t retry_at(const struct cert_poll *r)
 {
     int64_t now = (int64_t)time(NULL), later = now + RETRY_S;
     return r->own.not_before_s + 1 >= now && r->own.not_before_s < later ? r->own.not_before_s + 1 : later;
 }
 
-static void on_files_read(uv_work_t *w, int status)
+static void on_poll_done(uv_work_t *w, int status)
 {
-    struct read *r = w->data;
+    struct cert_poll *r = w->data;
     struct certs *c = r->certs;
     c->reading = false;
     c->polled_stamp = r->seen;
@@ -212,19 +212,19 @@ static void on_files_read(uv_work_t *w, int status)
     }
 }
 
-static void start_reading(struct certs *c, bool asked)
+static void start_reading(struct certs *c, bool requested)
 {
-    struct read *r = xcalloc(1, sizeof *r);
+    struct cert_poll *r = xcalloc(1, sizeof *r);
     syn_assert(!c->reading);
-    *r = (struct read){.work.data = r,
-                       .certs = c,
-                       .asked = asked,
-                       .retry_s = c->retry_s,
-                       .stamp = c->loaded_stamp,
-                       .seen = c->polled_stamp};
+    *r = (struct cert_poll){.work.data = r,
+                            .certs = c,
+                            .requested = requested,
+                            .retry_s = c->retry_s,
+                            .stamp = c->loaded_stamp,
+                            .seen = c->polled_stamp};
     c->reading = true;
     c->reload_requested = false;
-    int rc = uv_queue_work(&c->shell->loop, &r->work, on_read_files, on_files_read);
+    int rc = uv_queue_work(&c->shell->loop, &r->work, poll_files, on_poll_done);
     syn_assert(rc == 0);
 }
 

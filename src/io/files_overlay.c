@@ -45,7 +45,7 @@ struct overlay {
 };
 
 /* Returns the index of `name` in o->names, or the index at which it would be inserted. */
-static uint32_t find(const struct overlay *o, const char *name)
+static uint32_t find_name(const struct overlay *o, const char *name)
 {
     uint32_t i = 0;
     while (i < o->n_names && strcmp(o->names[i].text, name) < 0) {
@@ -70,7 +70,7 @@ static uint32_t add_body(struct overlay *o, const char *path, int fd, bool copy)
 
 static void add_name(struct overlay *o, const char *text, uint32_t body)
 {
-    uint32_t i = find(o, text);
+    uint32_t i = find_name(o, text);
     if (!name_exists(o, i, text)) {
         (void)array_insert(o->names, o->n_names, o->cap_names, i);
         snprintf(o->names[i].text, NAME_BYTES, "%s", text);
@@ -140,7 +140,7 @@ static int copy_on_write(struct overlay *o, struct body *b)
 static int overlay_open(void *ctx, const char *path, bool create)
 {
     struct overlay *o = ctx;
-    uint32_t i = find(o, path);
+    uint32_t i = find_name(o, path);
     if (!name_exists(o, i, path)) {
         int fd = create ? scratch_file(o) : -ENOENT;
         if (fd < 0) {
@@ -210,7 +210,7 @@ static int overlay_truncate(void *ctx, int at, uint64_t size)
 static int overlay_unlink(void *ctx, const char *path)
 {
     struct overlay *o = ctx;
-    uint32_t i = find(o, path);
+    uint32_t i = find_name(o, path);
     if (!name_exists(o, i, path)) {
         return -ENOENT;
     }
@@ -228,7 +228,7 @@ static int overlay_unlink(void *ctx, const char *path)
 static int overlay_rename(void *ctx, const char *from, const char *to)
 {
     struct overlay *o = ctx;
-    uint32_t i = find(o, from);
+    uint32_t i = find_name(o, from);
     if (!name_exists(o, i, from)) {
         return -ENOENT;
     }
@@ -309,7 +309,7 @@ enum store_status files_overlay_open(const char *dir, int scratch, struct files 
     enum store_status st = err == 0 ? STORE_OK : STORE_FAILED;
     if (err != 0) {
         buf_printf(error, "cannot read the directory %s: %s", dir, strerror(-err));
-    } else if (!name_exists(o, find(o, "IDENTITY"), "IDENTITY")) {
+    } else if (!name_exists(o, find_name(o, "IDENTITY"), "IDENTITY")) {
         buf_printf(error, "%s is no data directory of a node: it has no file IDENTITY", dir);
         st = STORE_CORRUPT;
     } else {

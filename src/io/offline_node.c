@@ -17,17 +17,17 @@ enum { SEGMENT_BYTES = 16 * 1024 * 1024, HOLD_BYTES = 1024 * 1024 };
 
 /* Loads the settings that were fixed when the cluster was created, from the cluster metadata. A directory written by a
  * release that only knew cluster version 1 has no such metadata, so only GROUPS is known for it. */
-static bool load_fixed_settings(struct offline_node *o, uint32_t groups, slice_t known, struct config *reseed,
+static bool load_fixed_settings(struct offline_node *o, uint32_t groups, slice_t cluster_meta, struct config *reseed,
                                 struct buf *error)
 {
     struct config_input in = {0};
     struct buf lines = {0};
     bool ok = config_load(&o->config, &in, error);
     buf_printf(&lines, "GROUPS=%u\n", groups);
-    slice_t created = cluster_meta_creation_settings(known);
-    created = created.len > 0 ? created : buf_slice(&lines);
-    ok = ok && config_adopt_fixed(&o->config, created, error) &&
-         (reseed == NULL || config_adopt_fixed(reseed, created, error));
+    slice_t creation_settings = cluster_meta_creation_settings(cluster_meta);
+    creation_settings = creation_settings.len > 0 ? creation_settings : buf_slice(&lines);
+    ok = ok && config_adopt_fixed(&o->config, creation_settings, error) &&
+         (reseed == NULL || config_adopt_fixed(reseed, creation_settings, error));
     buf_fini(&lines);
     return ok;
 }
@@ -107,21 +107,22 @@ static enum store_status restore(struct offline_node *o, struct offline_reseed *
 enum store_status offline_node_open(struct offline_node *o, const char *dir, int scratch, struct offline_reseed *reseed,
                                     struct buf *error)
 {
-    struct buf known = {0};
+    struct buf cluster_meta = {0};
     *o = (struct offline_node){0};
     enum store_status st = files_overlay_open(dir, scratch, &o->files, error);
     if (st != STORE_OK) {
         return st;
     }
     o->location = embedded_location(&o->files);
-    uint32_t groups = store_peek(&o->location, &known);
+    uint32_t groups = store_peek(&o->location, &cluster_meta);
     if (groups == 0) {
         buf_printf(error, "%s: its IDENTITY is damaged, of a newer program, or of a node that has begun nothing", dir);
         st = STORE_CORRUPT;
-    } else if (!load_fixed_settings(o, groups, buf_slice(&known), reseed != NULL ? reseed->config : NULL, error)) {
+    } else if (!load_fixed_settings(o, groups, buf_slice(&cluster_meta), reseed != NULL ? reseed->config : NULL,
+                                    error)) {
         st = STORE_MISMATCH;
     }
-    buf_fini(&known);
+    buf_fini(&cluster_meta);
     return st == STORE_OK ? restore(o, reseed, error) : st;
 }
 

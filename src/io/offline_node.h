@@ -35,7 +35,7 @@ struct offline_reseed {
 /* Restores the node from `dir`. If `reseed` is NULL, the node keeps the identity that the directory records. `scratch`
  * is passed to files_overlay_open. On failure, appends a one-line message to `error`; damaged data alone is not a
  * failure. The caller must call offline_node_close in either case. */
-enum store_status offline_node_open(struct offline_node *o, const char *dir, int scratch, struct offline_reseed *as,
+enum store_status offline_node_open(struct offline_node *o, const char *dir, int scratch, struct offline_reseed *reseed,
                                     struct buf *error);
 /* Frees the node and unlocks its directory. */
 void offline_node_close(struct offline_node *o);

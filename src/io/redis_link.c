@@ -23,7 +23,7 @@ struct lane {
     redisReply *reply; /* reply to the last call */
     struct buf lines;  /* elements of an array reply, one per line */
     /* The time from which the retry limit is measured, or 0 if the last call succeeded. */
-    uint64_t useful_ms;
+    uint64_t failing_since_ms;
     /* The pause before the next retry. */
     uint32_t pause_ms;
     char why[256];
@@ -50,7 +50,7 @@ static uint64_t now_ms(void)
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
-static struct timeval time_of(uint32_t ms)
+static struct timeval timeval_of_ms(uint32_t ms)
 {
     return (struct timeval){.tv_sec = ms / 1000, .tv_usec = ms % 1000 * 1000};
 }
@@ -125,14 +125,14 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
         snprintf(l->why, sizeof l->why, "%s", k->why);
         return false;
     }
-    l->c = u->port == 0 ? redisConnectUnixWithTimeout(u->host, time_of(CONNECT_MS))
-                        : redisConnectWithTimeout(u->host, u->port, time_of(CONNECT_MS));
+    l->c = u->port == 0 ? redisConnectUnixWithTimeout(u->host, timeval_of_ms(CONNECT_MS))
+                        : redisConnectWithTimeout(u->host, u->port, timeval_of_ms(CONNECT_MS));
     if (l->c == NULL || l->c->err != 0) {
         /* The caller adds the host to this message. */
         snprintf(l->why, sizeof l->why, "%.250s", l->c != NULL ? l->c->errstr : "no memory");
         return false;
     }
-    redisSetTimeout(l->c, time_of(REPLY_TIMEOUT_MS));
+    redisSetTimeout(l->c, timeval_of_ms(REPLY_TIMEOUT_MS));
     if (u->port != 0) {
         redisEnableKeepAlive(l->c);
     }
@@ -142,10 +142,10 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
     char database[16];
     snprintf(database, sizeof database, "%u", u->database);
     const char *with_user[] = {"AUTH", u->user, u->password}, *without[] = {"AUTH", u->password},
-               *pick[] = {"SELECT", database}, *name[] = {"CLIENT", "SETNAME", k->name};
+               *select_db[] = {"SELECT", database}, *name[] = {"CLIENT", "SETNAME", k->name};
     bool ok = u->password[0] == '\0' ||
               (u->user[0] != '\0' ? send_setup_command(l, 3, with_user) : send_setup_command(l, 2, without));
-    ok = ok && (u->database == 0 || send_setup_command(l, 2, pick));
+    ok = ok && (u->database == 0 || send_setup_command(l, 2, select_db));
     /* The client name is optional, so a refused SETNAME is ignored as long as the connection still works. */
     return ok &&
            (send_setup_command(l, 3, name) || (l->c->err == 0 && (l->tls == NULL || tls_state(l->tls) == TLS_OPEN)));
@@ -201,8 +201,8 @@ static bool call(void *ctx, unsigned lane, const slice_t *args, size_t n, struct
     convert_reply(l, out);
     if (out->kind == REDIS_ERROR) {
         snprintf(l->why, sizeof l->why, "%.250s", l->reply->str);
-    } else if (l->useful_ms != 0) {
-        l->useful_ms = 0;
+    } else if (l->failing_since_ms != 0) {
+        l->failing_since_ms = 0;
         l->pause_ms = PAUSE_MS;
         publish_error(k, l, "");
     }
@@ -211,23 +211,23 @@ static bool call(void *ctx, unsigned lane, const slice_t *args, size_t n, struct
 
 static bool may_try_again(struct redis_link_hiredis *k, struct lane *l, bool replied)
 {
-    enum redis_retry_policy patience = atomic_load(&k->retry_policy);
+    enum redis_retry_policy policy = atomic_load(&k->retry_policy);
     uint64_t now = now_ms();
-    l->useful_ms = l->useful_ms == 0 ? now : l->useful_ms;
-    if (patience == REDIS_RETRY_WHILE_RESPONSIVE && replied) {
-        l->useful_ms = now;
+    l->failing_since_ms = l->failing_since_ms == 0 ? now : l->failing_since_ms;
+    if (policy == REDIS_RETRY_WHILE_RESPONSIVE && replied) {
+        l->failing_since_ms = now;
         if (!k->wait_announced) {
             k->wait_announced = true;
             fprintf(stderr, "synaxis: waiting for Redis: %s\n", l->why);
         }
     }
-    return patience == REDIS_RETRY_FOREVER ||
-           (patience != REDIS_RETRY_NEVER && now - l->useful_ms < REDIS_RETRY_LIMIT_MS);
+    return policy == REDIS_RETRY_FOREVER ||
+           (policy != REDIS_RETRY_NEVER && now - l->failing_since_ms < REDIS_RETRY_LIMIT_MS);
 }
 
 /* Implements redis_link.retry. It disconnects even after an error reply, because a new connection may reach a different
  * server than the one that is starting or is no longer the master. */
-static bool again(void *ctx, unsigned lane)
+static bool link_retry(void *ctx, unsigned lane)
 {
     struct redis_link_hiredis *k = ctx;
     struct lane *l = &k->lanes[lane];
@@ -267,12 +267,12 @@ void redis_link_open(const struct redis_url *url, const char *node_name, struct 
     for (unsigned i = 0; i < REDIS_LANES; i++) {
         k->lanes[i].pause_ms = PAUSE_MS;
     }
-    *out = (struct redis_link){.ctx = k, .call = call, .retry = again, .why = why};
+    *out = (struct redis_link){.ctx = k, .call = call, .retry = link_retry, .why = why};
 }
 
-void redis_link_set_retry_policy(struct redis_link *l, enum redis_retry_policy patience)
+void redis_link_set_retry_policy(struct redis_link *l, enum redis_retry_policy policy)
 {
-    atomic_store(&((struct redis_link_hiredis *)l->ctx)->retry_policy, patience);
+    atomic_store(&((struct redis_link_hiredis *)l->ctx)->retry_policy, policy);
 }
 
 void redis_link_last_error(struct redis_link *l, unsigned lane, char *out, size_t size)

@@ -24,7 +24,7 @@ void redis_link_open(const struct redis_url *url, const char *node_name, struct 
 /* Closes the connections, wipes the password and frees the link. */
 void redis_link_close(struct redis_link *l);
 /* Changes the retry policy, also for calls in progress. Any thread may call this. */
-void redis_link_set_retry_policy(struct redis_link *l, enum redis_retry_policy patience);
+void redis_link_set_retry_policy(struct redis_link *l, enum redis_retry_policy policy);
 /* Writes to `out` why the lane's last attempt failed, or "no answer yet" if none has failed. Any thread may call
  * this. */
 void redis_link_last_error(struct redis_link *l, unsigned lane, char *out, size_t size);

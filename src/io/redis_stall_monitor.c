@@ -24,10 +24,10 @@ static void on_watch_tick(uv_timer_t *timer)
     }
 }
 
-void redis_stall_monitor_start(struct redis_stall_monitor *w, struct shell *shell, struct store_backend *place)
+void redis_stall_monitor_start(struct redis_stall_monitor *w, struct shell *shell, struct store_backend *backend)
 {
-    *w = (struct redis_stall_monitor){.shell = shell, .backend = place};
-    if (place->link.ctx != NULL) {
+    *w = (struct redis_stall_monitor){.shell = shell, .backend = backend};
+    if (backend->link.ctx != NULL) {
         uv_timer_init(&shell->loop, &w->timer);
         w->timer.data = w;
         uv_timer_start(&w->timer, on_watch_tick, WATCH_TICK_MS, WATCH_TICK_MS);

@@ -18,6 +18,6 @@ struct redis_stall_monitor {
 };
 
 /* Starts the timer if the backend is Redis. `w` must stay valid until shell_fini, which closes the timer. */
-void redis_stall_monitor_start(struct redis_stall_monitor *w, struct shell *shell, struct store_backend *place);
+void redis_stall_monitor_start(struct redis_stall_monitor *w, struct shell *shell, struct store_backend *backend);
 
 #endif

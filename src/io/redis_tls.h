@@ -12,7 +12,7 @@
 struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *host, char *why, size_t why_size);
 /* Works like redisCommandArgv, over TLS. On failure, returns NULL with the reason in `why`, and the connection must be
  * closed. */
-redisReply *redis_tls_command(redisContext *c, struct tls *t, int n, const char **words, const size_t *lens, char *why,
+redisReply *redis_tls_command(redisContext *c, struct tls *t, int n, const char **argv, const size_t *lens, char *why,
                               size_t why_size);
 
 #endif

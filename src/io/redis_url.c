@@ -8,7 +8,7 @@
 #define PREFIX "synaxis"
 #define FORM "redis:// or rediss://[user:password@]host[:port][/database]"
 
-static int hex(uint8_t c)
+static int hex_digit(uint8_t c)
 {
     return c >= '0' && c <= '9' ? c - '0' : (c | 32) >= 'a' && (c | 32) <= 'f' ? (c | 32) - 'a' + 10 : -1;
 }
@@ -19,7 +19,8 @@ static bool percent_decode(slice_t s, char *out, size_t cap)
 {
     size_t n = 0;
     for (size_t i = 0; i < s.len; i++, n++) {
-        int high = s.ptr[i] == '%' && i + 2 < s.len ? hex(s.ptr[i + 1]) : -1, low = high >= 0 ? hex(s.ptr[i + 2]) : -1;
+        int high = s.ptr[i] == '%' && i + 2 < s.len ? hex_digit(s.ptr[i + 1]) : -1,
+            low = high >= 0 ? hex_digit(s.ptr[i + 2]) : -1;
         if (n + 1 >= cap || (s.ptr[i] == '%' && low < 0) || (low >= 0 && high + low == 0)) {
             return false;
         }
@@ -48,14 +49,14 @@ static slice_t split_at(slice_t *s, char at, bool last, bool whole)
     return head;
 }
 
-static bool number(slice_t s, uint64_t most, uint64_t *out)
+static bool parse_number(slice_t s, uint64_t max, uint64_t *out)
 {
     slice_t rest;
-    return units_digits(s, out, &rest) && rest.len == 0 && *out <= most;
+    return units_digits(s, out, &rest) && rest.len == 0 && *out <= max;
 }
 
 /* Returns the field of `u` for the query parameter ca, cert or key, or NULL for any other name. */
-static char *file_of(struct redis_url *u, slice_t name)
+static char *tls_file_field(struct redis_url *u, slice_t name)
 {
     return slice_ieq(name, "ca") ? u->ca : slice_ieq(name, "cert") ? u->cert : slice_ieq(name, "key") ? u->key : NULL;
 }
@@ -65,7 +66,7 @@ static const char *parse_query(slice_t query, struct redis_url *out)
     while (query.len > 0) {
         slice_t value = split_at(&query, '&', false, true), name = split_at(&value, '=', false, true);
         uint64_t n = 0;
-        char *file = file_of(out, name);
+        char *file = tls_file_field(out, name);
         if (file != NULL) {
             if (!out->tls || value.len == 0 || !percent_decode(value, file, sizeof out->ca)) {
                 return "ca, cert and key are files for rediss://, of at most 255 bytes";
@@ -75,7 +76,7 @@ static const char *parse_query(slice_t query, struct redis_url *out)
                 strpbrk(out->prefix, "{}*?[]\\ ") != NULL) {
                 return "prefix takes 1 to 63 characters without spaces, brackets and wildcards";
             }
-        } else if (slice_ieq(name, "db") && number(value, 1000000, &n)) {
+        } else if (slice_ieq(name, "db") && parse_number(value, 1000000, &n)) {
             out->database = (uint32_t)n;
         } else {
             return "behind ? it takes prefix=TEXT and db=NUMBER; with rediss:// ca=, cert= and key=FILE, too";
@@ -104,7 +105,7 @@ static const char *parse(slice_t s, struct redis_url *out)
         return "user or password is too long, or has a % that is not written as %25";
     }
     slice_t host = is_path ? authority : split_at(&authority, '/', false, true);
-    if (!is_path && authority.len > 0 && !number(authority, 1000000, &database)) {
+    if (!is_path && authority.len > 0 && !parse_number(authority, 1000000, &database)) {
         return "the database behind the address is a number";
     }
     if (!is_path && host.len > 0 && host.ptr[0] == '[') { /* an IPv6 address */
@@ -116,7 +117,7 @@ static const char *parse(slice_t s, struct redis_url *out)
         host = split_at(&authority, ':', true, true);
     }
     if (host.len == 0 || !percent_decode(host, out->host, sizeof out->host) ||
-        (!is_path && authority.len > 0 && (!number(authority, 65535, &port) || port == 0))) {
+        (!is_path && authority.len > 0 && (!parse_number(authority, 65535, &port) || port == 0))) {
         return "it needs a host name or address, and a port from 1 to 65535 when one is given";
     }
     out->port = is_path ? 0 : (uint16_t)port;

@@ -54,20 +54,20 @@ static void describe_survivor(const struct offline_node *o, struct buf *out)
     }
 }
 
-static int write_new_store(struct offline_node *o, const struct offline_reseed *reseed, struct staged_store *place,
+static int write_new_store(struct offline_node *o, const struct offline_reseed *reseed, struct staged_store *staged,
                            struct buf *report, struct buf *error)
 {
-    enum store_status st = staged_store_open(place, reseed->config, &o->options, error);
-    struct reseed renewal = {
-        .index = reseed->index, .disk = place->recovered.node_uuid, .from = o->store, .salvage = true};
-    st = st == STORE_OK ? node_reseed(o->node, &renewal, place->store, error) : st;
-    if (st == STORE_OK && renewal.lost_messages > 0) {
-        buf_printf(report, "%llu messages could not be read and are lost\n", (unsigned long long)renewal.lost_messages);
+    enum store_status st = staged_store_open(staged, reseed->config, &o->options, error);
+    struct reseed job = {
+        .index = reseed->index, .disk = staged->recovered.node_uuid, .from = o->store, .salvage = true};
+    st = st == STORE_OK ? node_reseed(o->node, &job, staged->store, error) : st;
+    if (st == STORE_OK && job.lost_messages > 0) {
+        buf_printf(report, "%llu messages could not be read and are lost\n", (unsigned long long)job.lost_messages);
     }
     return reseed_exit_code(st);
 }
 
-static bool is_same(const char *a, const char *b)
+static bool is_same_file(const char *a, const char *b)
 {
     struct stat x, y;
     return stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino;
@@ -78,9 +78,9 @@ static bool is_same(const char *a, const char *b)
 static int rescue(const char *old, struct config *c, bool execute, struct buf *report, struct buf *error)
 {
     struct offline_reseed reseed = {.config = c, .cluster_id = reseed_new_cluster_id(), .choose_index = choose_index};
-    struct staged_store place = {0};
+    struct staged_store staged = {0};
     struct offline_node o = {0};
-    enum store_status st = execute ? staged_store_create(&place, c, error) : STORE_OK;
+    enum store_status st = execute ? staged_store_create(&staged, c, error) : STORE_OK;
     int scratch =
         execute && st == STORE_OK ? open(config_text(c, SETTING_DATA_DIR), O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     if (st == STORE_OK) {
@@ -90,7 +90,7 @@ static int rescue(const char *old, struct config *c, bool execute, struct buf *r
     if (code == 0 && !execute) {
         describe_survivor(&o, report);
     } else if (code == 0) {
-        code = write_new_store(&o, &reseed, &place, report, error);
+        code = write_new_store(&o, &reseed, &staged, report, error);
     }
     if (o.files.ctx != NULL) {
         offline_node_close(&o);
@@ -98,7 +98,7 @@ static int rescue(const char *old, struct config *c, bool execute, struct buf *r
     if (scratch >= 0) {
         close(scratch);
     }
-    st = staged_store_finish(&place, code == 0, error);
+    st = staged_store_finish(&staged, code == 0, error);
     return code != 0 ? code : reseed_exit_code(st);
 }
 
@@ -107,7 +107,7 @@ int rescue_directory(const char *old, int n, char *const *settings, bool execute
     struct config c;
     umask(077);
     int code = server_settings(n, settings, &c, error) ? 0 : EXIT_USAGE;
-    if (code == 0 && is_same(old, config_text(&c, SETTING_DATA_DIR))) {
+    if (code == 0 && is_same_file(old, config_text(&c, SETTING_DATA_DIR))) {
         buf_printf(error,
                    "%s is DATA_DIR itself, and rescue leaves the old data as they are: mv %s %s.lost, then rescue that",
                    old, old, old);

@@ -30,7 +30,7 @@ enum {
     SNAPSHOT_HEAD_BYTES = 40
 };
 
-struct restoring {
+struct restore_state {
     FILE *in;
     const char *name;
     struct buf *report, *error;
@@ -47,17 +47,17 @@ struct restoring {
     /* For each group, the file offset of its last BACKUP_GROUP record, or 0 if it has none. Earlier records of the
      * group belong to abandoned downloads. The array is owned. */
     uint64_t *newest;
-    struct buf created, members; /* the old cluster's creation settings and member names */
+    struct buf creation_settings, members; /* the old cluster's creation settings and member names */
 };
 
-static int damaged(struct restoring *s, const char *why)
+static int damaged(struct restore_state *s, const char *why)
 {
     buf_printf(s->error, "%s, offset %llu: %s", s->name, (unsigned long long)s->at, why);
     return EXIT_DATA;
 }
 
 /* Reads the next record into s->r. Returns 0 or an exit code. */
-static int next_record(struct restoring *s)
+static int next_record(struct restore_state *s)
 {
     uint8_t head[BACKUP_HEAD_BYTES];
     size_t got = fread(head, 1, sizeof head, s->in), size = got == sizeof head ? backup_record_size(head) : 0;
@@ -82,7 +82,7 @@ static int next_record(struct restoring *s)
     return 0;
 }
 
-static int begin_reading(struct restoring *s)
+static int begin_reading(struct restore_state *s)
 {
     rewind(s->in);
     s->at = 0;
@@ -93,7 +93,7 @@ static int begin_reading(struct restoring *s)
 
 /* Verifies the whole file, and collects its header fields and the offset of each group's snapshot. Returns 0 or an exit
  * code. */
-static int check_file(struct restoring *s)
+static int check_file(struct restore_state *s)
 {
     int code = begin_reading(s);
     if (code != 0) {
@@ -104,7 +104,7 @@ static int check_file(struct restoring *s)
         return damaged(s, "it has an impossible number of groups");
     }
     s->newest = xcalloc(s->groups, sizeof *s->newest);
-    buf_append_slice(&s->created, s->r.fixed_settings);
+    buf_append_slice(&s->creation_settings, s->r.fixed_settings);
     buf_append_slice(&s->members, s->r.cluster);
     s->cluster_version = s->r.cluster_version;
     uint64_t at = s->at;
@@ -131,7 +131,7 @@ struct piece {
     struct buf data;
 };
 
-static enum store_status write_piece(struct restoring *s, struct piece *p, bool last)
+static enum store_status write_piece(struct restore_state *s, struct piece *p, bool last)
 {
     if (p->offset == 0 && p->data.len >= SNAPSHOT_HEAD_BYTES) {
         p->term = le64_get(p->data.ptr + SNAPSHOT_TERM_AT);
@@ -149,7 +149,7 @@ static enum store_status write_piece(struct restoring *s, struct piece *p, bool 
 
 /* Writes each group's snapshot to the staged store. A piece is written only after the following record has been read,
  * because the store must be told which piece is a snapshot's last. */
-static int import(struct restoring *s)
+static int import(struct restore_state *s)
 {
     struct piece p = {.group = UINT32_MAX};
     enum store_status st = STORE_OK;
@@ -173,7 +173,7 @@ static int import(struct restoring *s)
     return code != 0 ? code : st != STORE_OK ? reseed_exit_code(st) : 0;
 }
 
-static int begin_cluster(struct restoring *s)
+static int begin_cluster(struct restore_state *s)
 {
     uint64_t index;
     int code = reseed_first_index(s->wall_ms, s->highest, &index, s->error);
@@ -186,14 +186,14 @@ static int begin_cluster(struct restoring *s)
     struct node *n = node_new(&s->options, &s->staged.recovered, 1, reseed_wall_ms());
     node_reseed_begin(n, reseed_new_cluster_id(), index);
     enum store_status st = node_restore(n, s->staged.store, &s->staged.recovered, s->error);
-    struct reseed renewal = {
+    struct reseed job = {
         .index = index, .backup_time_ms = s->wall_ms, .disk = s->options.node_uuid, .from = s->staged.store};
-    st = st == STORE_OK ? node_reseed(n, &renewal, s->staged.store, s->error) : st;
+    st = st == STORE_OK ? node_reseed(n, &job, s->staged.store, s->error) : st;
     node_free(n);
     return st == STORE_OK ? 0 : reseed_exit_code(st);
 }
 
-static int build_store(struct restoring *s)
+static int build_store(struct restore_state *s)
 {
     enum store_status st = staged_store_create(&s->staged, &s->config, s->error);
     st = st == STORE_OK ? staged_store_open(&s->staged, &s->config, &s->options, s->error) : st;
@@ -207,25 +207,25 @@ static int build_store(struct restoring *s)
     return code == 0 ? reseed_exit_code(st) : code;
 }
 
-static void put_time(uint64_t wall_ms, char out[32])
+static void format_time(uint64_t wall_ms, char out[32])
 {
     time_t t = (time_t)(wall_ms / 1000);
     struct tm tm;
     strftime(out, 32, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&t, &tm));
 }
 
-static void finish(struct restoring *s)
+static void restore_state_fini(struct restore_state *s)
 {
     fclose(s->in);
     free(s->newest);
-    buf_fini(&s->created);
+    buf_fini(&s->creation_settings);
     buf_fini(&s->members);
     buf_fini(&s->record);
 }
 
 int inspect_backup(const char *file, struct buf *reply, struct buf *error)
 {
-    struct restoring s = {.in = fopen(file, "rbe"), .name = file, .error = error};
+    struct restore_state s = {.in = fopen(file, "rbe"), .name = file, .error = error};
     char made[32];
     if (s.in == NULL) {
         buf_printf(error, "cannot read %s: %s", file, strerror(errno));
@@ -233,7 +233,7 @@ int inspect_backup(const char *file, struct buf *reply, struct buf *error)
     }
     int code = check_file(&s);
     if (code == 0) {
-        put_time(s.wall_ms, made);
+        format_time(s.wall_ms, made);
         resp_map(reply, 6);
         inspection_text(reply, "backup_of", buf_slice(&s.members));
         inspection_text(reply, "made", slice_str(made));
@@ -242,35 +242,35 @@ int inspect_backup(const char *file, struct buf *reply, struct buf *error)
         inspection_number(reply, "bytes", s.at);
         inspection_number(reply, "damaged", 0);
     }
-    finish(&s);
+    restore_state_fini(&s);
     return code;
 }
 
-int restore_backup(const char *file, int n, char *const *settings, struct buf *told, struct buf *error)
+int restore_backup(const char *file, int n, char *const *settings, struct buf *report, struct buf *error)
 {
-    struct restoring s = {.in = fopen(file, "rbe"), .name = file, .report = told, .error = error};
+    struct restore_state s = {.in = fopen(file, "rbe"), .name = file, .report = report, .error = error};
     if (s.in == NULL) {
         buf_printf(error, "cannot read %s: %s", file, strerror(errno));
         return EXIT_IO;
     }
     umask(077);
     int code = server_settings(n, settings, &s.config, error) ? check_file(&s) : EXIT_USAGE;
-    if (code == 0 && !config_adopt_fixed(&s.config, buf_slice(&s.created), error)) {
+    if (code == 0 && !config_adopt_fixed(&s.config, buf_slice(&s.creation_settings), error)) {
         code = EXIT_USAGE;
     }
     if (code == 0) {
         server_node_options(&s.config, &s.options);
-        node_reseed_options(&s.options, buf_slice(&s.created));
+        node_reseed_options(&s.options, buf_slice(&s.creation_settings));
         code = build_store(&s);
     }
     if (code == 0) {
         char made[32];
-        put_time(s.wall_ms, made);
-        buf_printf(told, "%s begins a cluster with what %.*s had at %s\n", config_self(&s.config)->name,
+        format_time(s.wall_ms, made);
+        buf_printf(report, "%s begins a cluster with what %.*s had at %s\n", config_self(&s.config)->name,
                    (int)s.members.len, (const char *)s.members.ptr, made);
-        reseed_print_next_steps(&s.config, told);
+        reseed_print_next_steps(&s.config, report);
     }
-    finish(&s);
+    restore_state_fini(&s);
     config_fini(&s.config);
     return code;
 }

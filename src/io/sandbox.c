@@ -20,15 +20,15 @@
 #include <unistd.h>
 
 #if defined __x86_64__ && defined __LP64__
-#define MACHINE AUDIT_ARCH_X86_64
+#define NATIVE_ARCH AUDIT_ARCH_X86_64
 #elif defined __aarch64__ && defined __LP64__ && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
-#define MACHINE AUDIT_ARCH_AARCH64
+#define NATIVE_ARCH AUDIT_ARCH_AARCH64
 #elif defined __riscv && __riscv_xlen == 64
-#define MACHINE AUDIT_ARCH_RISCV64
+#define NATIVE_ARCH AUDIT_ARCH_RISCV64
 #elif defined __s390x__
-#define MACHINE AUDIT_ARCH_S390X
+#define NATIVE_ARCH AUDIT_ARCH_S390X
 #elif defined __powerpc64__ && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
-#define MACHINE AUDIT_ARCH_PPC64LE
+#define NATIVE_ARCH AUDIT_ARCH_PPC64LE
 #endif
 
 /* Sanitizer builds have no filter, because the leak checker uses ptrace and reports are symbolized by running another
@@ -61,14 +61,14 @@ bool sandbox_no_new_privileges(void)
     return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0;
 }
 
-#if defined MACHINE && !defined SANITIZED
+#if defined NATIVE_ARCH && !defined SANITIZED
 
 /* These calls are made thousands of times a second. The filter tests them first, because older kernels run it for every
  * call. */
 static const uint32_t HOT_SYSCALLS[] = {__NR_epoll_pwait, __NR_read,     __NR_write,   __NR_writev, __NR_futex,
                                         __NR_fdatasync,   __NR_pwrite64, __NR_pwritev, __NR_sendto, __NR_recvfrom};
 
-static const uint32_t REFUSED[] = {
+static const uint32_t DENIED_SYSCALLS[] = {
     /* Running programs, and accessing other processes */
     __NR_execve,
     __NR_execveat,
@@ -123,47 +123,47 @@ static const uint32_t REFUSED[] = {
 };
 enum {
     N_HOT_SYSCALLS = sizeof HOT_SYSCALLS / sizeof *HOT_SYSCALLS,
-    N_REFUSED = sizeof REFUSED / sizeof *REFUSED,
-    FILTER_MAX = 8 + 2 * (N_HOT_SYSCALLS + N_REFUSED)
+    N_DENIED_SYSCALLS = sizeof DENIED_SYSCALLS / sizeof *DENIED_SYSCALLS,
+    FILTER_MAX = 8 + 2 * (N_HOT_SYSCALLS + N_DENIED_SYSCALLS)
 };
 
 struct program {
-    struct sock_filter steps[FILTER_MAX];
+    struct sock_filter instructions[FILTER_MAX];
     unsigned short n;
 };
 
-static void step(struct program *p, struct sock_filter s)
+static void add_instruction(struct program *p, struct sock_filter s)
 {
     syn_assert(p->n < FILTER_MAX);
-    p->steps[p->n++] = s;
+    p->instructions[p->n++] = s;
 }
 
 /* Appends a rule that returns `action` if the system call's number is `number`. */
-static void add_rule(struct program *p, uint32_t is, uint32_t then)
+static void add_rule(struct program *p, uint32_t number, uint32_t action)
 {
-    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, is, 0, 1));
-    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, then));
+    add_instruction(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, 1));
+    add_instruction(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, action));
 }
 
 static void write_program(struct program *p)
 {
-    const uint32_t no = SECCOMP_RET_ERRNO | EPERM;
-    step(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)));
+    const uint32_t deny = SECCOMP_RET_ERRNO | EPERM;
+    add_instruction(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, arch)));
     /* Calls through another architecture's ABI are denied, because its system calls have different numbers. */
-    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, MACHINE, 1, 0));
-    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no));
-    step(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)));
+    add_instruction(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, NATIVE_ARCH, 1, 0));
+    add_instruction(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, deny));
+    add_instruction(p, (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)));
 #if defined __x86_64__
-    step(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 0x40000000, 0, 1)); /* x32 ABI */
-    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, no));
+    add_instruction(p, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 0x40000000, 0, 1)); /* x32 ABI */
+    add_instruction(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, deny));
 #endif
     for (uint32_t i = 0; i < N_HOT_SYSCALLS; i++) {
         add_rule(p, HOT_SYSCALLS[i], SECCOMP_RET_ALLOW);
     }
-    for (uint32_t i = 0; i < N_REFUSED; i++) {
-        add_rule(p, REFUSED[i], no);
+    for (uint32_t i = 0; i < N_DENIED_SYSCALLS; i++) {
+        add_rule(p, DENIED_SYSCALLS[i], deny);
     }
-    step(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
+    add_instruction(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
 }
 
 /* Installs the filter on all threads. Without SPEC_ALLOW, older kernels turn on speculation mitigations that slow the
@@ -172,7 +172,7 @@ static bool install_filter(void)
 {
     struct program p = {.n = 0};
     write_program(&p);
-    struct sock_fprog filter = {.len = p.n, .filter = p.steps};
+    struct sock_fprog filter = {.len = p.n, .filter = p.instructions};
     const unsigned long all = SECCOMP_FILTER_FLAG_TSYNC;
     return syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, all | SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0 ||
            (errno == EINVAL && syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, all, &filter) == 0);
@@ -193,7 +193,7 @@ bool sandbox_filter_syscalls(char *message, size_t size)
     }
     snprintf(message, size,
              "no new privileges, and %d system calls that a node never needs are refused (SECCOMP=off allows them)",
-             N_REFUSED);
+             N_DENIED_SYSCALLS);
     return true;
 }
 

@@ -13,6 +13,6 @@ void sandbox_disable_core_dumps(void);
 bool sandbox_no_new_privileges(void);
 /* Sets no_new_privs, and installs a seccomp filter on all threads that denies system calls which a server never needs.
  * Returns true if the filter was installed. In either case it writes a sentence for the log to `message`. */
-bool sandbox_filter_syscalls(char *said, size_t size);
+bool sandbox_filter_syscalls(char *message, size_t size);
 
 #endif

@@ -17,8 +17,8 @@ enum {
 
 static void *map_near(uintptr_t address, size_t bytes, int protection)
 {
-    void *piece = mmap((void *)address, bytes, protection, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    return piece != MAP_FAILED ? piece : NULL;
+    void *region = mmap((void *)address, bytes, protection, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    return region != MAP_FAILED ? region : NULL;
 }
 
 /* Maps `bytes` at a multiple of 4 GB, or returns NULL. The kernel honours an address hint if the range is free, so this
@@ -29,21 +29,21 @@ static void *map_aligned(size_t bytes)
     const uintptr_t multiple = (uintptr_t)1 << 32;
     uintptr_t wanted = 0;
     for (int i = 0; i < ALIGNED_ADDRESSES_TRIED; i++) {
-        void *piece = map_near(wanted, bytes, PROT_READ | PROT_WRITE);
-        if (piece == NULL || (uintptr_t)piece % multiple == 0) {
-            return piece;
+        void *region = map_near(wanted, bytes, PROT_READ | PROT_WRITE);
+        if (region == NULL || (uintptr_t)region % multiple == 0) {
+            return region;
         }
-        munmap(piece, bytes);
-        wanted = wanted == 0 ? (uintptr_t)piece / multiple * multiple : wanted - multiple;
+        munmap(region, bytes);
+        wanted = wanted == 0 ? (uintptr_t)region / multiple * multiple : wanted - multiple;
     }
     return NULL;
 }
 
-static void *lua_piece(void)
+static void *lua_region(void)
 {
-    static void *piece;
-    piece = piece != NULL ? piece : map_aligned(SCRIPT_MEMORY_BYTES);
-    return piece;
+    static void *region;
+    region = region != NULL ? region : map_aligned(SCRIPT_MEMORY_BYTES);
+    return region;
 }
 
 /* Tests with a trial mapping whether `ulimit -v` and `ulimit -d` leave enough spare memory. The test is skipped if
@@ -84,7 +84,7 @@ bool script_memory_reserve(struct buf *why)
                    SCRIPT_STACK_MIB);
         return false;
     }
-    if (lua_piece() == NULL || !has_spare_address_space()) {
+    if (lua_region() == NULL || !has_spare_address_space()) {
         buf_printf(why, "this process may not map the memory that scripts need: raise `ulimit -v` and `ulimit -d` "
                         "(LimitAS and LimitDATA under systemd) to 1 GB more than the node's data takes");
         return false;
@@ -94,9 +94,9 @@ bool script_memory_reserve(struct buf *why)
 
 void *script_memory(size_t bytes)
 {
-    void *piece = lua_piece();
-    syn_assert(piece != NULL && bytes <= SCRIPT_MEMORY_BYTES);
-    return piece;
+    void *region = lua_region();
+    syn_assert(region != NULL && bytes <= SCRIPT_MEMORY_BYTES);
+    return region;
 }
 
 uint64_t script_engine_fingerprint(void)

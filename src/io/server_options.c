@@ -26,7 +26,7 @@ uint64_t server_cluster_key(const struct config *c)
 
 /* Sets the memory budget for log entries and queue messages. A quarter each is meant for entries since the last
  * snapshot, entries retained from before it, and messages not yet written to a backlog file, summed over all groups. */
-static void messages_memory(struct node_options *o)
+static void set_memory_budget(struct node_options *o)
 {
     uint64_t all = (uint64_t)o->groups * MIB > 80 * MIB ? (uint64_t)o->groups * MIB : 80 * MIB;
     uint64_t share = all / 4 / o->groups;
@@ -67,7 +67,7 @@ void server_node_options(const struct config *c, struct node_options *o)
     o->ack_timeout_ms = config_number(c, SETTING_ACK_TIMEOUT);
     o->resp_port = (uint16_t)config_number(c, SETTING_RESP_PORT);
     o->http_port = (uint16_t)config_number(c, SETTING_NODE_PORT);
-    messages_memory(o);
+    set_memory_budget(o);
     o->cache_back = strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0;
     o->cache_s3fifo = strcmp(config_text(c, SETTING_CACHE_POLICY), "s3fifo") == 0;
     uint64_t size = config_number(c, SETTING_CACHE_SIZE);

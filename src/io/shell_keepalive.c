@@ -27,7 +27,7 @@ struct client_watch {
     struct client *client;
 };
 
-static void set(int fd, int level, int name, uint32_t value)
+static void set_option(int fd, int level, int name, uint32_t value)
 {
     int v = (int)value;
     setsockopt(fd, level, name, &v, sizeof v);
@@ -40,13 +40,13 @@ void clients_set_keepalive(const struct shell *s, int listener)
     if (s->keepalive_ms > 0) {
         uint32_t all = s->keepalive_ms < 2000 ? 2 : s->keepalive_ms / 1000, idle = (all + 1) / 2,
                  step = (all - idle + 2) / 3;
-        set(listener, SOL_SOCKET, SO_KEEPALIVE, 1);
-        set(listener, IPPROTO_TCP, TCP_KEEPIDLE, idle < 32767 ? idle : 32767);
-        set(listener, IPPROTO_TCP, TCP_KEEPINTVL, step < 32767 ? step : 32767);
-        set(listener, IPPROTO_TCP, TCP_KEEPCNT, (all - idle) / step);
+        set_option(listener, SOL_SOCKET, SO_KEEPALIVE, 1);
+        set_option(listener, IPPROTO_TCP, TCP_KEEPIDLE, idle < 32767 ? idle : 32767);
+        set_option(listener, IPPROTO_TCP, TCP_KEEPINTVL, step < 32767 ? step : 32767);
+        set_option(listener, IPPROTO_TCP, TCP_KEEPCNT, (all - idle) / step);
     }
     if (s->user_timeout_ms > 0) {
-        set(listener, IPPROTO_TCP, TCP_USER_TIMEOUT, s->user_timeout_ms);
+        set_option(listener, IPPROTO_TCP, TCP_USER_TIMEOUT, s->user_timeout_ms);
     }
 }
 
@@ -77,14 +77,14 @@ void client_watch(struct client *c)
     if (c->watch != NULL) {
         return;
     }
-    int twin = uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 ? dup(fd) : -1;
-    if (twin < 0) {
+    int duplicate = uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0 ? dup(fd) : -1;
+    if (duplicate < 0) {
         return;
     }
     struct client_watch *w = xcalloc(1, sizeof *w);
-    *w = (struct client_watch){.fd = twin, .client = c};
-    if (uv_poll_init(&c->shell->loop, &w->poll, twin) != 0) {
-        close(twin);
+    *w = (struct client_watch){.fd = duplicate, .client = c};
+    if (uv_poll_init(&c->shell->loop, &w->poll, duplicate) != 0) {
+        close(duplicate);
         free(w);
         return;
     }
@@ -98,9 +98,9 @@ void client_watch(struct client *c)
  * since the previous poll. */
 static bool is_stuck(struct client *c, int fd)
 {
-    int waits = 0;
+    int readable = 0;
     uint64_t unsent = uv_stream_get_write_queue_size((const uv_stream_t *)&c->tcp),
-             unread = ioctl(fd, FIONREAD, &waits) == 0 && waits > 0 ? (uint64_t)waits : 0;
+             unread = ioctl(fd, FIONREAD, &readable) == 0 && readable > 0 ? (uint64_t)readable : 0;
     bool stuck = unsent > 0 && unread > 0 && unsent == c->unsent && unread == c->unread;
     c->unsent = unsent;
     c->unread = unread;

@@ -33,7 +33,7 @@ static void on_backoff_end(uv_timer_t *timer)
 }
 
 /* Stops accepting for BACKOFF_MS after an error, and logs a rate-limited warning. */
-static void rest(struct listener *l, int err)
+static void back_off(struct listener *l, int err)
 {
     uv_poll_stop(&l->poll);
     uv_timer_start(&l->backoff, on_backoff_end, BACKOFF_MS, 0);
@@ -64,7 +64,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         }
     }
     if (err != 0 && err != UV_EAGAIN) {
-        rest(l, err);
+        back_off(l, err);
     }
 }
 
@@ -75,16 +75,16 @@ static int open_socket(const struct shell *s, const struct sockaddr_storage *add
     if (fd < 0) {
         return uv_translate_sys_error(errno);
     }
-    bool six = addr->ss_family == AF_INET6;
+    bool ipv6 = addr->ss_family == AF_INET6;
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (six) {
+    if (ipv6) {
         setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off);
     }
     shell_tune(fd);
     if (what != 0) {
         clients_set_keepalive(s, fd);
     }
-    if (bind(fd, (const struct sockaddr *)addr, six ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in)) != 0 ||
+    if (bind(fd, (const struct sockaddr *)addr, ipv6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in)) != 0 ||
         listen(fd, BACKLOG) != 0) {
         int err = uv_translate_sys_error(errno);
         close(fd);

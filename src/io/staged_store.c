@@ -26,7 +26,7 @@ static const char *staged_name(const char *name, char out[NAME_BYTES])
     return out;
 }
 
-static const struct files *under(void *ctx)
+static const struct files *backend_files(void *ctx)
 {
     return &((struct staged_store *)ctx)->backend.files;
 }
@@ -34,53 +34,53 @@ static const struct files *under(void *ctx)
 static int staged_open(void *ctx, const char *path, bool create)
 {
     char name[NAME_BYTES];
-    return under(ctx)->open(under(ctx)->ctx, staged_name(path, name), create);
+    return backend_files(ctx)->open(backend_files(ctx)->ctx, staged_name(path, name), create);
 }
 
 static void staged_close(void *ctx, int fd)
 {
-    under(ctx)->close(under(ctx)->ctx, fd);
+    backend_files(ctx)->close(backend_files(ctx)->ctx, fd);
 }
 static ssize_t staged_pread(void *ctx, int fd, void *p, size_t n, uint64_t off)
 {
-    return under(ctx)->pread(under(ctx)->ctx, fd, p, n, off);
+    return backend_files(ctx)->pread(backend_files(ctx)->ctx, fd, p, n, off);
 }
 static ssize_t staged_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t off)
 {
-    return under(ctx)->pwrite(under(ctx)->ctx, fd, p, n, off);
+    return backend_files(ctx)->pwrite(backend_files(ctx)->ctx, fd, p, n, off);
 }
 static int staged_sync(void *ctx, int fd)
 {
-    return under(ctx)->sync(under(ctx)->ctx, fd);
+    return backend_files(ctx)->sync(backend_files(ctx)->ctx, fd);
 }
 static int staged_uncache(void *ctx, int fd)
 {
-    return under(ctx)->uncache(under(ctx)->ctx, fd);
+    return backend_files(ctx)->uncache(backend_files(ctx)->ctx, fd);
 }
 static int64_t staged_size(void *ctx, int fd)
 {
-    return under(ctx)->size(under(ctx)->ctx, fd);
+    return backend_files(ctx)->size(backend_files(ctx)->ctx, fd);
 }
 static int staged_truncate(void *ctx, int fd, uint64_t size)
 {
-    return under(ctx)->truncate(under(ctx)->ctx, fd, size);
+    return backend_files(ctx)->truncate(backend_files(ctx)->ctx, fd, size);
 }
 
 static int staged_rename(void *ctx, const char *from, const char *to)
 {
     char a[NAME_BYTES], b[NAME_BYTES];
-    return under(ctx)->rename(under(ctx)->ctx, staged_name(from, a), staged_name(to, b));
+    return backend_files(ctx)->rename(backend_files(ctx)->ctx, staged_name(from, a), staged_name(to, b));
 }
 
 static int staged_unlink(void *ctx, const char *path)
 {
     char name[NAME_BYTES];
-    return under(ctx)->unlink(under(ctx)->ctx, staged_name(path, name));
+    return backend_files(ctx)->unlink(backend_files(ctx)->ctx, staged_name(path, name));
 }
 
 static int staged_sync_dir(void *ctx)
 {
-    return under(ctx)->sync_dir(under(ctx)->ctx);
+    return backend_files(ctx)->sync_dir(backend_files(ctx)->ctx);
 }
 
 struct listing {
@@ -98,16 +98,16 @@ static void list_staged_file(void *arg, const char *name)
 
 static int staged_list(void *ctx, void (*fn)(void *arg, const char *name), void *arg)
 {
-    return under(ctx)->list(under(ctx)->ctx, list_staged_file, &(struct listing){fn, arg});
+    return backend_files(ctx)->list(backend_files(ctx)->ctx, list_staged_file, &(struct listing){fn, arg});
 }
 
 static const char *staged_why(void *ctx, int err)
 {
-    return under(ctx)->why(under(ctx)->ctx, err);
+    return backend_files(ctx)->why(backend_files(ctx)->ctx, err);
 }
 static uint64_t staged_room(void *ctx)
 {
-    return under(ctx)->room(under(ctx)->ctx);
+    return backend_files(ctx)->room(backend_files(ctx)->ctx);
 }
 
 /* --- Creating and publishing the store */
@@ -125,7 +125,7 @@ struct names {
     size_t n, cap;
 };
 
-static void collect(void *arg, const char *name)
+static void collect_name(void *arg, const char *name)
 {
     struct names *l = arg;
     array_reserve(l->v, l->cap, l->n + 1);
@@ -136,7 +136,7 @@ static void collect(void *arg, const char *name)
 static void remove_staged_files(struct staged_store *p)
 {
     struct names l = {0};
-    staged_list(p, collect, &l);
+    staged_list(p, collect_name, &l);
     for (size_t i = 0; i < l.n; i++) {
         staged_unlink(p, l.v[i]);
     }
@@ -160,7 +160,7 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
         p->backend.files.ctx = NULL;
         return st;
     }
-    p->files = *under(p);
+    p->files = *backend_files(p);
     p->files.ctx = p;
     p->files.open = staged_open;
     p->files.close = staged_close;
@@ -175,12 +175,12 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
     p->files.sync_dir = staged_sync_dir;
     p->files.list = staged_list;
     p->files.room = staged_room;
-    p->files.why = under(p)->why != NULL ? staged_why : NULL;
+    p->files.why = backend_files(p)->why != NULL ? staged_why : NULL;
     p->location = (struct store_location){p->backend.location.table, &p->files};
-    int err = under(p)->list(under(p)->ctx, find_data, &data);
+    int err = backend_files(p)->list(backend_files(p)->ctx, find_data, &data);
     if (err < 0 || data) {
         if (err < 0) {
-            buf_printf(error, "cannot read %s: %s", p->backend.description, files_why(under(p), err));
+            buf_printf(error, "cannot read %s: %s", p->backend.description, files_why(backend_files(p), err));
         } else {
             buf_printf(error, "%s has data of a node: nothing was changed. Move it away, or name another place",
                        p->backend.description);
@@ -217,13 +217,13 @@ void staged_store_close(struct staged_store *p)
 static int publish_file(struct staged_store *p, const char *name)
 {
     char from[NAME_BYTES];
-    return under(p)->rename(under(p)->ctx, staged_name(name, from), name);
+    return backend_files(p)->rename(backend_files(p)->ctx, staged_name(name, from), name);
 }
 
 static int publish_files(struct staged_store *p)
 {
     struct names l = {0};
-    int err = staged_list(p, collect, &l);
+    int err = staged_list(p, collect_name, &l);
     for (size_t i = 0; i < l.n && err >= 0; i++) {
         err = strcmp(l.v[i], "IDENTITY") != 0 ? publish_file(p, l.v[i]) : 0;
     }
@@ -243,7 +243,7 @@ enum store_status staged_store_finish(struct staged_store *p, bool ok, struct bu
     }
     int err = ok ? publish_files(p) : 0;
     if (err < 0) {
-        buf_printf(error, "cannot give the new files their names: %s", files_why(under(p), err));
+        buf_printf(error, "cannot give the new files their names: %s", files_why(backend_files(p), err));
     }
     remove_staged_files(p);
     store_backend_close(&p->backend);

@@ -11,10 +11,10 @@
 
 /* Each extension lasts EXTEND_FACTOR intervals. The process counts as idle if it worked for no more than 1/IDLE_PART of
  * an interval. */
-enum { EXTEND_FACTOR = 6, IDLE_PART = 20 };
+enum { EXTEND_FACTOR = 6, IDLE_DIVISOR = 20 };
 
 /* Parses NOTIFY_SOCKET into w->to. It is an absolute path, or a name in the abstract namespace if it begins with @. */
-static bool address_of(const char *name, struct notify *w)
+static bool parse_address(const char *name, struct notify *w)
 {
     size_t n = strlen(name);
     if ((name[0] != '/' && name[0] != '@') || n < 2 || n >= sizeof w->to.sun_path) {
@@ -43,7 +43,7 @@ void notify_open(struct notify *w)
 {
     const char *name = getenv("NOTIFY_SOCKET");
     *w = (struct notify){.fd = -1};
-    if (name != NULL && address_of(name, w)) {
+    if (name != NULL && parse_address(name, w)) {
         w->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
         w->watchdog_ms = watchdog_ms();
     }
@@ -84,7 +84,7 @@ static uint64_t work_done(void)
            (uint64_t)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1000 + (uint64_t)u.ru_inblock;
 }
 
-static void on_work(void *arg)
+static void extend_timeout_loop(void *arg)
 {
     struct notify *w = arg;
     char line[96];
@@ -95,7 +95,7 @@ static void on_work(void *arg)
     while (w->working) {
         if (uv_cond_timedwait(&w->wake, &w->mutex, w->work_ms * 1000000) == UV_ETIMEDOUT) {
             uint64_t now = work_done();
-            if (now - before > w->work_ms / IDLE_PART) {
+            if (now - before > w->work_ms / IDLE_DIVISOR) {
                 notify_send(w, line);
             }
             before = now;
@@ -113,7 +113,7 @@ void notify_extend_timeout_start(struct notify *w, uint64_t every_ms)
     w->working = true;
     uv_mutex_init(&w->mutex);
     uv_cond_init(&w->wake);
-    if (uv_thread_create(&w->worker, on_work, w) != 0) {
+    if (uv_thread_create(&w->worker, extend_timeout_loop, w) != 0) {
         w->working = false;
         uv_cond_destroy(&w->wake);
         uv_mutex_destroy(&w->mutex);

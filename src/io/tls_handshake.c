@@ -64,46 +64,46 @@ void transport_fini(struct transport *w)
 }
 
 /* Frees the handshake, and then reports the outcome to its owner. */
-static void end(struct handshake *h, enum handshake_outcome how, struct buf *first, const char *why)
+static void handshake_finish(struct handshake *h, enum handshake_outcome outcome, struct buf *first, const char *why)
 {
-    struct handshake_result g = {.outcome = how, .early_data = buf_slice(first), .eof = h->eof, .why = why};
+    struct handshake_result result = {.outcome = outcome, .early_data = buf_slice(first), .eof = h->eof, .why = why};
     struct transport *w = h->transport;
     void *owner = h->owner;
     handshake_done_fn fn = h->fn;
-    char kept[200];
+    char why_copy[200];
     if (why != NULL) { /* The text may belong to h->tls, which is freed below. */
-        snprintf(kept, sizeof kept, "%s", why);
-        g.why = kept;
+        snprintf(why_copy, sizeof why_copy, "%s", why);
+        result.why = why_copy;
     }
-    if (how == HANDSHAKE_TLS) {
+    if (outcome == HANDSHAKE_TLS) {
         w->tls = h->tls;
         h->tls = NULL;
-        g.eof = g.eof || tls_state(w->tls) == TLS_PEER_CLOSED;
+        result.eof = result.eof || tls_state(w->tls) == TLS_PEER_CLOSED;
     }
-    w->plain = how == HANDSHAKE_PLAINTEXT;
+    w->plain = outcome == HANDSHAKE_PLAINTEXT;
     handshake_free(h);
-    fn(owner, &g);
+    fn(owner, &result);
 }
 
 /* Passes the received bytes to TLS and sends its response. Returns true if the handshake has ended and `h` is freed. */
 static bool advance_tls(struct handshake *h)
 {
-    struct buf plain = {0}, out = {0}, came = {0};
-    buf_swap(&came, &h->received);
-    enum tls_state st = tls_decrypt(h->tls, buf_slice(&came), &plain, &out);
-    bool over = st != TLS_HANDSHAKING || h->bytes > BYTES_MAX;
+    struct buf plain = {0}, out = {0}, input = {0};
+    buf_swap(&input, &h->received);
+    enum tls_state st = tls_decrypt(h->tls, buf_slice(&input), &plain, &out);
+    bool finished = st != TLS_HANDSHAKING || h->bytes > BYTES_MAX;
     transport_write(h->tcp, buf_slice(&out));
     if (st == TLS_FAILED) {
-        end(h, HANDSHAKE_REFUSED, &plain, tls_why(h->tls));
+        handshake_finish(h, HANDSHAKE_REFUSED, &plain, tls_why(h->tls));
     } else if (st != TLS_HANDSHAKING) {
-        end(h, HANDSHAKE_TLS, &plain, NULL);
-    } else if (over) {
-        end(h, HANDSHAKE_REFUSED, &plain, "its handshake is too long");
+        handshake_finish(h, HANDSHAKE_TLS, &plain, NULL);
+    } else if (finished) {
+        handshake_finish(h, HANDSHAKE_REFUSED, &plain, "its handshake is too long");
     }
-    buf_fini(&came);
+    buf_fini(&input);
     buf_fini(&plain);
     buf_fini(&out);
-    return over;
+    return finished;
 }
 
 /* Determines whether a dialled peer uses TLS. A TLS server's first byte begins a handshake record (0x16) or an alert
@@ -116,16 +116,17 @@ static enum tls_detection classify_server_reply(const struct handshake *h)
 
 /* Detects the connection's protocol and advances the handshake. Returns true if the handshake has ended and `h` is
  * freed. */
-static bool step(struct handshake *h)
+static bool handshake_step(struct handshake *h)
 {
     enum tls_detection first = h->dialled       ? classify_server_reply(h)
                                : h->tls == NULL ? tls_detect(buf_slice(&h->received))
                                                 : TLS_DETECT_TLS;
     if (first == TLS_DETECT_PLAIN) {
-        struct buf came = {0};
-        buf_swap(&came, &h->received);
-        end(h, h->plain_allowed ? HANDSHAKE_PLAINTEXT : HANDSHAKE_TLS_REQUIRED, &came, "it speaks without TLS");
-        buf_fini(&came);
+        struct buf input = {0};
+        buf_swap(&input, &h->received);
+        handshake_finish(h, h->plain_allowed ? HANDSHAKE_PLAINTEXT : HANDSHAKE_TLS_REQUIRED, &input,
+                         "it speaks without TLS");
+        buf_fini(&input);
         return true;
     }
     if (first == TLS_DETECT_NEED_MORE) {
@@ -145,7 +146,7 @@ static void on_round(uv_idle_t *i)
     while (!list_empty(&s->handshakes_ready) && uv_hrtime() < until) {
         struct handshake *h = CONTAINER_OF(s->handshakes_ready.next, struct handshake, ready);
         list_remove(&h->ready);
-        step(h);
+        handshake_step(h);
     }
     if (list_empty(&s->handshakes_ready)) {
         uv_idle_stop(i);
@@ -154,16 +155,16 @@ static void on_round(uv_idle_t *i)
 
 static void expire(struct handshake *h)
 {
-    struct buf came = {0};
-    buf_swap(&came, &h->received);
+    struct buf input = {0};
+    buf_swap(&input, &h->received);
     if (h->lingers) {
-        end(h, HANDSHAKE_CLOSED, &came, NULL);
+        handshake_finish(h, HANDSHAKE_CLOSED, &input, NULL);
     } else if (h->plain_allowed && h->bytes == 0) { /* A pooled connection may be idle before its first command. */
-        end(h, HANDSHAKE_PLAINTEXT, &came, NULL);
+        handshake_finish(h, HANDSHAKE_PLAINTEXT, &input, NULL);
     } else {
-        end(h, HANDSHAKE_REFUSED, &came, "its handshake took too long");
+        handshake_finish(h, HANDSHAKE_REFUSED, &input, "its handshake took too long");
     }
-    buf_fini(&came);
+    buf_fini(&input);
 }
 
 /* Expires overdue handshakes. The scan restarts after each one, because its callback may end other handshakes. */
@@ -206,7 +207,7 @@ static void evict_oldest_peer(struct shell *s)
     list_each (it, &s->handshakes) {
         struct handshake *h = CONTAINER_OF(it, struct handshake, all);
         if (h->peer) {
-            end(h, HANDSHAKE_REFUSED, &none, "too many handshakes are under way");
+            handshake_finish(h, HANDSHAKE_REFUSED, &none, "too many handshakes are under way");
             return;
         }
     }
@@ -247,7 +248,7 @@ void handshake_bytes(struct transport *w, slice_t bytes)
     buf_append_slice(&h->received, bytes);
     if (h->received.len > BYTES_MAX) { /* Too much is buffered to wait for the next round. */
         list_remove(&h->ready);
-        step(h);
+        handshake_step(h);
     } else if (list_empty(&h->ready)) {
         list_push_back(&h->shell->handshakes_ready, &h->ready);
         uv_idle_start(&h->shell->handshake_round, on_round);
@@ -262,21 +263,22 @@ void handshake_eof(struct transport *w)
     bool ready = !list_empty(&h->ready);
     list_remove(&h->ready);
     /* Process the buffered bytes first: a client that has shut down its sending side may still expect a reply. */
-    if (ready && step(h)) {
+    if (ready && handshake_step(h)) {
         return;
     }
-    bool spoke = h->bytes > 0;
-    end(h,
-        h->lingers ? HANDSHAKE_CLOSED
-        : spoke    ? HANDSHAKE_REFUSED
-                   : HANDSHAKE_TLS_REQUIRED,
-        &none, spoke ? "it closed the connection during the handshake" : "it closed the connection without a word");
+    bool sent_data = h->bytes > 0;
+    handshake_finish(
+        h,
+        h->lingers  ? HANDSHAKE_CLOSED
+        : sent_data ? HANDSHAKE_REFUSED
+                    : HANDSHAKE_TLS_REQUIRED,
+        &none, sent_data ? "it closed the connection during the handshake" : "it closed the connection without a word");
 }
 
 void handshakes_cancel_all(struct shell *s)
 {
     struct buf none = {0};
     while (!list_empty(&s->handshakes)) {
-        end(CONTAINER_OF(s->handshakes.next, struct handshake, all), HANDSHAKE_CLOSED, &none, NULL);
+        handshake_finish(CONTAINER_OF(s->handshakes.next, struct handshake, all), HANDSHAKE_CLOSED, &none, NULL);
     }
 }

@@ -52,10 +52,10 @@ bool transport_encrypt(struct shell *s, struct transport *w, struct buf *data)
     return true;
 }
 
-enum tls_state transport_decrypt(struct transport *w, uv_tcp_t *tcp, slice_t sealed, struct buf *plain)
+enum tls_state transport_decrypt(struct transport *w, uv_tcp_t *tcp, slice_t ciphertext, struct buf *plain)
 {
     struct buf out = {0};
-    enum tls_state st = tls_decrypt(w->tls, sealed, plain, &out);
+    enum tls_state st = tls_decrypt(w->tls, ciphertext, plain, &out);
     transport_write(tcp, buf_slice(&out));
     buf_fini(&out);
     return st;

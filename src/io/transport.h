@@ -37,7 +37,7 @@ struct handshake_result {
 
 /* Receives the result of a handshake. It is called exactly once, after transport.handshake has been cleared, and may
  * close the connection. */
-typedef void (*handshake_done_fn)(void *owner, const struct handshake_result *g);
+typedef void (*handshake_done_fn)(void *owner, const struct handshake_result *result);
 
 /* Starts the handshake of an accepted connection, whose first bytes show whether it uses TLS. `peer` is true if it
  * arrived on the peer port. `fn` is later called with `owner` and the result. */
@@ -64,7 +64,7 @@ void handshakes_cancel_all(struct shell *s);
 bool transport_encrypt(struct shell *s, struct transport *w, struct buf *data);
 /* Decrypts received bytes, appends the result to `plain`, and sends any response that TLS requires. The handshake must
  * be complete. Returns the new TLS state. */
-enum tls_state transport_decrypt(struct transport *w, uv_tcp_t *tcp, slice_t sealed, struct buf *plain);
+enum tls_state transport_decrypt(struct transport *w, uv_tcp_t *tcp, slice_t ciphertext, struct buf *plain);
 /* Sends a TLS close_notify alert if the connection uses TLS. */
 void transport_shutdown(struct transport *w, uv_tcp_t *tcp);
 /* Sends bytes as they are, after those already queued. It copies what cannot be sent at once, and ignores errors. */
