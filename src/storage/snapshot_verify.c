@@ -7,7 +7,7 @@
 /* The header layout is specified in docs/internals/disk.md, "A snapshot on its way to a peer". */
 enum { PIECE_BYTES = 1024 * 1024, HEADER_BYTES = 40, COUNT_AT = 32, PAIR_BYTES = 16 };
 
-static bool any_piece(void *arg, slice_t piece)
+static bool ignore_piece(void *arg, slice_t piece)
 {
     (void)arg, (void)piece;
     return true;
@@ -43,7 +43,7 @@ bool store_verify_snapshot(struct store *s, uint32_t group, uint64_t index,
 {
     struct buf head = {0};
     bool last = false;
-    enum store_status st = store_snapshot_load(s, group, index, any_piece, NULL);
+    enum store_status st = store_snapshot_load(s, group, index, ignore_piece, NULL);
     if (st != STORE_OK) {
         buf_printf(damage,
                    "group %" PRIu32 ": %s: its state is lost here; move the data directory away and start the node "

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-static bool gather(void *arg, slice_t piece)
+static bool append_piece(void *arg, slice_t piece)
 {
     buf_append_slice(arg, piece);
     return true;
@@ -14,7 +14,7 @@ static bool gather(void *arg, slice_t piece)
 
 /* Runs a job whose data is an array of u64: for JOB_TRIM, the index up to which each group's log may be dropped, and
  * for JOB_BACKLOG_KEEP, the numbers of the files to keep. */
-static enum store_status run_numbers(struct store *s, const struct store_job *j)
+static enum store_status run_u64_list_job(struct store *s, const struct store_job *j)
 {
     size_t n = j->data.len / 8;
     uint64_t *v = xcalloc(n + 1, sizeof *v);
@@ -36,7 +36,7 @@ static enum store_status run_read(struct store *s, struct store_job *j)
     case JOB_SNAPSHOT_READ:
         return store_snapshot_read(s, j->group, j->index, j->offset, j->max, &j->data);
     case JOB_LOAD:
-        return store_snapshot_load(s, j->group, j->index, gather, &j->data);
+        return store_snapshot_load(s, j->group, j->index, append_piece, &j->data);
     case JOB_LOG_READ:
         j->max = 0;
         return store_log_read(s, j->group, j->index, j->offset, &j->data, &j->max);
@@ -63,7 +63,7 @@ static enum store_status run(struct store *s, struct store_job *j)
         return store_cluster_meta_write(s, data, j->last);
     case JOB_TRIM:
     case JOB_BACKLOG_KEEP:
-        return run_numbers(s, j);
+        return run_u64_list_job(s, j);
     case JOB_READ_RAW:
     case JOB_SNAPSHOT_READ:
     case JOB_LOAD:

@@ -8,9 +8,9 @@ uint32_t embedded_peek(const void *at, struct buf *cluster_meta)
     const struct files *f = at;
     struct identity id;
     int err;
-    bool made = identity_read(f, &id, &err) == IDENTITY_OK && id.floor > 0;
-    uint32_t groups = made ? id.groups : 0;
-    if (made) {
+    bool created = identity_read(f, &id, &err) == IDENTITY_OK && id.floor > 0;
+    uint32_t groups = created ? id.groups : 0;
+    if (created) {
         cluster_meta_read(f, cluster_meta); /* store_open reports any error in this file. */
     }
     identity_fini(&id);

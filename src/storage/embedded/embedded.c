@@ -24,13 +24,13 @@ static struct upkeep_side *upkeep_of(struct store *s)
     return &enter(s)->upkeep;
 }
 
-static void apart(struct store *s, bool apart)
+static void set_threaded(struct store *s, bool threaded)
 {
-    enter(s)->threaded = apart;
+    enter(s)->threaded = threaded;
     enter(s);
 }
 
-static const struct store_state *meet(struct store *base, enum store_side side)
+static const struct store_state *do_handoff(struct store *base, enum store_side side)
 {
     struct embedded *s = (struct embedded *)base;
     embedded_handoff(s, s->threaded ? side : STORE_BOTH);
@@ -57,9 +57,9 @@ static enum store_status prepare(struct store *s, bool *low)
     struct upkeep_side *u = upkeep_of(s);
     /* Another process can take over shared files (in Redis). There, sync_dir fails if that has happened or data was
      * lost. */
-    int gone = u->files.shared && !u->error.failed ? u->files.sync_dir(u->files.ctx) : 0;
+    int err = u->files.shared && !u->error.failed ? u->files.sync_dir(u->files.ctx) : 0;
     enum store_status st =
-        gone == 0 ? segments_prepare(u) : io_error(&u->error, false, "rely on", "what was written", gone);
+        err == 0 ? segments_prepare(u) : io_error(&u->error, false, "rely on", "what was written", err);
     if (low != NULL && st != STORE_FAILED) {
         *low = room_is_low(u) || st == STORE_FULL;
     }
@@ -147,8 +147,8 @@ const struct store_table embedded_table = {
     .reinit = embedded_reinit,
     .open = embedded_open,
     .close = embedded_close,
-    .set_threaded = apart,
-    .handoff = meet,
+    .set_threaded = set_threaded,
+    .handoff = do_handoff,
     .error = error,
     .append = append,
     .sync = sync,

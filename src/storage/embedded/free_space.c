@@ -7,11 +7,11 @@
 
 static uint64_t largest_snapshot(const struct upkeep_side *s)
 {
-    uint64_t most = 0;
+    uint64_t largest = 0;
     for (uint32_t g = 0; g < s->options.groups; g++) {
-        most = s->snapshots[g].bytes > most ? s->snapshots[g].bytes : most;
+        largest = s->snapshots[g].bytes > largest ? s->snapshots[g].bytes : largest;
     }
-    return most;
+    return largest;
 }
 
 bool room_is_low(struct upkeep_side *s)

@@ -10,12 +10,12 @@
 #include <stdlib.h>
 
 /* Propagates a failure in either direction, so that the first failure on one side fails the whole store. */
-static void share_error(struct side_error *mine, struct side_error *between)
+static void share_error(struct side_error *own, struct side_error *shared)
 {
-    if (mine->failed && !between->failed) {
-        *between = *mine;
-    } else if (between->failed && !mine->failed) {
-        *mine = *between;
+    if (own->failed && !shared->failed) {
+        *shared = *own;
+    } else if (shared->failed && !own->failed) {
+        *own = *shared;
     }
 }
 

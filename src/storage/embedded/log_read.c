@@ -18,10 +18,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void reader_begin(struct log_reader *r, uint32_t group, uint64_t from, uint64_t segment, uint64_t life)
+static void reader_begin(struct log_reader *r, uint32_t group, uint64_t from, uint64_t segment, uint64_t ended_block)
 {
     replay_fini(&r->held);
-    *r = (struct log_reader){.group = group, .at = {segment, 0}, .ended_block = life};
+    *r = (struct log_reader){.group = group, .at = {segment, 0}, .ended_block = ended_block};
     r->held = (struct replay){.left = from - 1, .base = from - 1, .mark_index = from - 1, .hold_bytes = UINT64_MAX};
 }
 
@@ -51,10 +51,10 @@ static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group,
 {
     struct log_reader *oldest = &s->readers[0];
     struct segment g;
-    uint64_t life = s->ended[group].block;
+    uint64_t ended_block = s->ended[group].block;
     for (size_t i = 0; i < LOG_READERS; i++) {
         struct log_reader *r = &s->readers[i];
-        if (r->at.segment > 0 && r->group == group && r->ended_block == life && r->held.base + 1 == from &&
+        if (r->at.segment > 0 && r->group == group && r->ended_block == ended_block && r->held.base + 1 == from &&
             find_segment(s, group, 0, r->at.segment, &g)) {
             return r;
         }
@@ -63,7 +63,7 @@ static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group,
     if (!find_segment(s, group, from, 0, &g)) {
         return NULL;
     }
-    reader_begin(oldest, group, from, g.number, life);
+    reader_begin(oldest, group, from, g.number, ended_block);
     return oldest;
 }
 
@@ -139,11 +139,11 @@ static int open_segment(const struct upkeep_side *s, uint64_t number, uint64_t *
 }
 
 /* Returns the highest index, at most `upto`, that the reader has read and knows to be committed. */
-static uint64_t settled(const struct log_reader *r, uint64_t upto)
+static uint64_t last_committed(const struct log_reader *r, uint64_t upto)
 {
     const struct replay *g = &r->held;
-    uint64_t last = replay_last(g), sure = g->commit < last ? g->commit : last;
-    return sure < upto ? sure : upto;
+    uint64_t last = replay_last(g), committed = g->commit < last ? g->commit : last;
+    return committed < upto ? committed : upto;
 }
 
 /* Reads blocks until the reader has a committed entry to return, or the segment ends. */
@@ -152,7 +152,7 @@ static enum next read_segment(struct upkeep_side *s, struct log_reader *r, uint6
     uint64_t size, number;
     int fd = open_segment(s, r->at.segment, &size);
     enum next st = fd < 0 ? NEXT_BAD : NEXT_BLOCK;
-    while (st == NEXT_BLOCK && settled(r, upto) <= r->held.base) {
+    while (st == NEXT_BLOCK && last_committed(r, upto) <= r->held.base) {
         st = next_block(s, &r->at, fd, size, &number);
         st = st == NEXT_BLOCK && !apply_records(s, r, number) ? NEXT_BAD : st;
     }
@@ -188,7 +188,9 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
             break;
         }
     }
-    uint64_t to = st == NEXT_BLOCK ? settled(r, upto) : st == NEXT_END && replay_last(&r->held) >= upto ? upto : 0;
+    uint64_t to = st == NEXT_BLOCK                                  ? last_committed(r, upto)
+                  : st == NEXT_END && replay_last(&r->held) >= upto ? upto
+                                                                    : 0;
     if (to < from) {
         if (r != NULL) {
             r->at.segment = 0;
@@ -205,13 +207,14 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
  * committed. Returns false if the receiver wants no more. */
 static bool deliver(struct upkeep_side *s, struct log_reader *r, uint64_t upto, bool end, const struct log_receiver *to)
 {
-    uint64_t sure = end && replay_last(&r->held) >= upto ? upto : settled(r, upto), first = r->held.base + 1;
-    if (sure < first) {
+    uint64_t committed = end && replay_last(&r->held) >= upto ? upto : last_committed(r, upto),
+             first = r->held.base + 1;
+    if (committed < first) {
         return true;
     }
     buf_clear(&s->read_body);
-    uint32_t n = replay_take(&r->held, sure, &s->read_body);
-    r->held.mark_index = sure;
+    uint32_t n = replay_take(&r->held, committed, &s->read_body);
+    r->held.mark_index = committed;
     return to->on_entries(to->arg, r->group, first, n, buf_slice(&s->read_body));
 }
 
@@ -223,7 +226,7 @@ struct walk {
     const struct log_receiver *to;
     uint64_t segment; /* the oldest segment that is needed */
     /* True once the receiver wants no more entries. */
-    bool enough;
+    bool stopped;
 };
 
 static enum next walk_block(struct walk *w, uint64_t segment, uint64_t number)
@@ -236,8 +239,8 @@ static enum next walk_block(struct walk *w, uint64_t segment, uint64_t number)
             return NEXT_BAD;
         }
     }
-    for (uint32_t g = 0; g < w->s->options.groups && !w->enough; g++) {
-        w->enough = w->readers[g].at.segment > 0 && !deliver(w->s, &w->readers[g], w->upto[g], false, w->to);
+    for (uint32_t g = 0; g < w->s->options.groups && !w->stopped; g++) {
+        w->stopped = w->readers[g].at.segment > 0 && !deliver(w->s, &w->readers[g], w->upto[g], false, w->to);
     }
     return NEXT_BLOCK;
 }
@@ -253,7 +256,7 @@ static enum next walk(struct walk *w)
         uint64_t size, number;
         int fd = open_segment(w->s, at.segment, &size);
         st = fd < 0 ? NEXT_BAD : NEXT_BLOCK;
-        while (st == NEXT_BLOCK && !w->enough) {
+        while (st == NEXT_BLOCK && !w->stopped) {
             st = next_block(w->s, &at, fd, size, &number);
             st = st == NEXT_BLOCK ? walk_block(w, at.segment, number) : st;
         }
@@ -280,9 +283,9 @@ enum store_status log_replay(struct upkeep_side *s, const uint64_t *from, const 
     enum store_status st = STORE_OK;
     for (uint32_t g = 0; g < s->options.groups; g++) {
         struct log_reader *r = &w.readers[g];
-        bool wanted = from[g] <= upto[g] && st == STORE_OK && !w.enough;
-        w.enough = w.enough || (wanted && r->at.segment > 0 && end == NEXT_END && !deliver(s, r, upto[g], true, to));
-        st = wanted && !w.enough && r->held.base < upto[g] ? entries_missing(s, g, r->held.base + 1) : st;
+        bool wanted = from[g] <= upto[g] && st == STORE_OK && !w.stopped;
+        w.stopped = w.stopped || (wanted && r->at.segment > 0 && end == NEXT_END && !deliver(s, r, upto[g], true, to));
+        st = wanted && !w.stopped && r->held.base < upto[g] ? entries_missing(s, g, r->held.base + 1) : st;
         replay_fini(&r->held);
     }
     free(w.readers);

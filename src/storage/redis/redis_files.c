@@ -29,7 +29,7 @@ struct handle {
 
 struct redis_files {
     struct redis_session session;
-    _Atomic uint64_t made; /* number of files created, for unique ids */
+    _Atomic uint64_t files_created; /* number of files created, for unique ids */
     _Atomic(struct handle *) handles[HANDLES_MAX];
 };
 
@@ -38,7 +38,7 @@ static int run(struct redis_files *f, struct redis_command *c, struct buf *out)
     return redis_session_run(&f->session, c, out);
 }
 
-static bool whole_number(slice_t s, uint64_t *out)
+static bool parse_number(slice_t s, uint64_t *out)
 {
     slice_t rest;
     return units_digits(s, out, &rest) && rest.len == 0;
@@ -76,7 +76,7 @@ static int files_open(void *ctx, const char *path, bool create)
     redis_command_add(&c, slice_str(path));
     int err = run(f, &c, &id);
     if (err == -ENOENT && create) {
-        buf_printf(&id, "%s.%" PRIx64, f->session.token, atomic_fetch_add(&f->made, 1));
+        buf_printf(&id, "%s.%" PRIx64, f->session.token, atomic_fetch_add(&f->files_created, 1));
         redis_command_begin(&c, true, "make");
         redis_command_add(&c, slice_str(path));
         redis_command_add(&c, buf_slice(&id));
@@ -145,13 +145,13 @@ static ssize_t files_pread(void *ctx, int fd, void *p, size_t n, uint64_t off)
         if (at >= h->size) {
             break;
         }
-        uint64_t there = h->at + h->ahead.len - at, left = h->size - at;
-        size_t take = n - got;
-        take = take < there ? take : (size_t)there;
-        take = take < left ? take : (size_t)left;
-        memcpy((char *)p + got, h->ahead.ptr + (at - h->at), take);
-        got += take;
-        h->next = at + take;
+        uint64_t cached = h->at + h->ahead.len - at, left = h->size - at;
+        size_t chunk = n - got;
+        chunk = chunk < cached ? chunk : (size_t)cached;
+        chunk = chunk < left ? chunk : (size_t)left;
+        memcpy((char *)p + got, h->ahead.ptr + (at - h->at), chunk);
+        got += chunk;
+        h->next = at + chunk;
     }
     return (ssize_t)got;
 }
@@ -170,11 +170,11 @@ static ssize_t files_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t
         redis_command_add_number(&c, 0);
         for (int i = 0; i < REDIS_PAGES_AT_ONCE && done < n; i++) {
             uint64_t at = off + done, in_page = at % PAGE_BYTES;
-            size_t take = n - done < PAGE_BYTES - in_page ? n - done : (size_t)(PAGE_BYTES - in_page);
+            size_t chunk = n - done < PAGE_BYTES - in_page ? n - done : (size_t)(PAGE_BYTES - in_page);
             redis_command_add_number(&c, at / PAGE_BYTES);
             redis_command_add_number(&c, in_page);
-            redis_command_add(&c, slice_of((const char *)p + done, take));
-            done += take;
+            redis_command_add(&c, slice_of((const char *)p + done, chunk));
+            done += chunk;
         }
         redis_command_add_number(&c, off + done);
         c.argv[first] = c.argv[--c.argc];
@@ -209,7 +209,7 @@ static int64_t files_size(void *ctx, int fd)
     redis_command_begin(&c, false, "size");
     redis_command_add(&c, slice_str(handle_of(f, fd)->id));
     int err = run(f, &c, &text);
-    if (err == 0 && !whole_number(buf_slice(&text), &size)) {
+    if (err == 0 && !parse_number(buf_slice(&text), &size)) {
         err = redis_session_bad_reply(&f->session);
     }
     buf_fini(&text);
@@ -258,7 +258,7 @@ static int files_sync_dir(void *ctx)
     return err == -ENOENT ? 0 : err;
 }
 
-static int by_bytes(const void *a, const void *b)
+static int compare_names(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
@@ -280,7 +280,7 @@ static int files_list(void *ctx, void (*fn)(void *arg, const char *name), void *
         }
     }
     if (n > 0) {
-        qsort(names, n, sizeof *names, by_bytes);
+        qsort(names, n, sizeof *names, compare_names);
     }
     for (size_t i = 0; i < n; i++) {
         fn(arg, names[i]);
@@ -295,7 +295,7 @@ static uint64_t files_room(void *ctx)
     return redis_session_room(&((struct redis_files *)ctx)->session);
 }
 
-static const char *reason(void *ctx, int err)
+static const char *files_error_text(void *ctx, int err)
 {
     return redis_session_why(&((struct redis_files *)ctx)->session, err);
 }
@@ -316,7 +316,7 @@ static void set_table(struct redis_files *f, struct files *out)
                           .sync_dir = files_sync_dir,
                           .list = files_list,
                           .room = files_room,
-                          .why = reason,
+                          .why = files_error_text,
                           .shared = true,
                           .zeroed = true};
 }

@@ -23,7 +23,7 @@ slice_t redis_info_field(slice_t info, const char *name)
     return SLICE_NONE;
 }
 
-static bool is(slice_t v, const char *word)
+static bool equals(slice_t v, const char *word)
 {
     return slice_eq(v, slice_str(word));
 }
@@ -42,7 +42,7 @@ bool redis_check_server(slice_t info, struct redis_durability *out, struct buf *
         buf_append_str(error, "the server at REDIS_URL is a node of Synaxis: give the address of a Redis");
         return false;
     }
-    if (is(redis_info_field(info, "role"), "slave")) {
+    if (equals(redis_info_field(info, "role"), "slave")) {
         buf_printf(
             error, "the server at REDIS_URL is a replica: give the address of its master, %.*s:%.*s",
             (int)redis_info_field(info, "master_host").len, (const char *)redis_info_field(info, "master_host").ptr,
@@ -56,7 +56,7 @@ bool redis_check_server(slice_t info, struct redis_durability *out, struct buf *
                    (int)policy.len, (const char *)policy.ptr);
         return false;
     }
-    out->aof_enabled = is(redis_info_field(info, "aof_enabled"), "1");
+    out->aof_enabled = equals(redis_info_field(info, "aof_enabled"), "1");
     return true;
 }
 
@@ -68,7 +68,7 @@ void redis_parse_appendfsync(slice_t reply, struct redis_durability *out)
         value = slice_of(line + 1, reply.len - (size_t)(line + 1 - reply.ptr));
     }
     out->fsync_known = value.len > 0;
-    out->fsync_always = is(value, "always");
+    out->fsync_always = equals(value, "always");
 }
 
 void redis_durability_warnings(const struct redis_durability *f, struct buf *out)
