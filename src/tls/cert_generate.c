@@ -11,7 +11,7 @@
 #include <openssl/x509v3.h>
 #include <string.h>
 
-enum { DAY_S = 24 * 60 * 60, SERIAL_BYTES = 16, AGO_S = 60 * 60 /* allows for clock skew */ };
+enum { DAY_S = 24 * 60 * 60, SERIAL_BYTES = 16, BACKDATE_S = 60 * 60 /* allows for clock skew */ };
 
 static void put_extension(X509 *x, X509 *issuer, int nid, const char *value)
 {
@@ -32,7 +32,7 @@ static X509 *certificate_new(EVP_PKEY *key, const char *common_name, uint32_t da
     BN_to_ASN1_INTEGER(number, X509_get_serialNumber(x));
     BN_free(number);
     X509_set_version(x, 2);
-    X509_gmtime_adj(X509_getm_notBefore(x), -AGO_S);
+    X509_gmtime_adj(X509_getm_notBefore(x), -BACKDATE_S);
     X509_gmtime_adj(X509_getm_notAfter(x), (long)days * DAY_S);
     X509_set_pubkey(x, key);
     X509_NAME_add_entry_by_NID(X509_get_subject_name(x), NID_commonName, MBSTRING_ASC, (const uint8_t *)common_name, -1,
@@ -49,7 +49,7 @@ static void drain_bio(BIO *b, struct buf *out)
 }
 
 /* Encodes the certificate and its key as PEM into `out`, and frees both. */
-static void write_both(X509 *x, EVP_PKEY *key, struct tls_pem_pair *out)
+static void write_pem_pair(X509 *x, EVP_PKEY *key, struct tls_pem_pair *out)
 {
     BIO *cert = BIO_new(BIO_s_mem()), *private = BIO_new(BIO_s_secmem());
     syn_assert(PEM_write_bio_X509(cert, x) == 1 &&
@@ -71,7 +71,7 @@ void tls_generate_ca(uint32_t days, struct tls_pem_pair *out)
     put_extension(x, x, NID_subject_key_identifier, "hash");
     int signed_bytes = X509_sign(x, key, EVP_sha256());
     syn_assert(signed_bytes > 0);
-    write_both(x, key, out);
+    write_pem_pair(x, key, out);
 }
 
 /* Converts space-separated names to OpenSSL's subjectAltName syntax, such as "DNS:one,IP:10.0.0.1". */
@@ -142,7 +142,7 @@ bool tls_generate_cert(const struct tls_pem_pair *authority, const char *common_
     }
     int signed_bytes = X509_sign(x, issuer_key, EVP_sha256());
     syn_assert(signed_bytes > 0);
-    write_both(x, key, out);
+    write_pem_pair(x, key, out);
     X509_free(issuer);
     EVP_PKEY_free(issuer_key);
     buf_fini(&alternatives);

@@ -35,10 +35,10 @@ static int memory_read(BIO *b, char *p, int n)
         BIO_set_retry_read(b);
         return -1;
     }
-    size_t take = (size_t)n < t->in.len ? (size_t)n : t->in.len;
-    memcpy(p, t->in.ptr, take);
-    t->in = slice_of(t->in.ptr + take, t->in.len - take);
-    return (int)take;
+    size_t count = (size_t)n < t->in.len ? (size_t)n : t->in.len;
+    memcpy(p, t->in.ptr, count);
+    t->in = slice_of(t->in.ptr + count, t->in.len - count);
+    return (int)count;
 }
 
 static int memory_write(BIO *b, const char *p, int n)
@@ -235,9 +235,9 @@ const char *tls_why(const struct tls *t)
 bool tls_peer_is_verified(const struct tls *t)
 {
     X509 *x = SSL_get1_peer_certificate(t->ssl);
-    bool is = x != NULL && SSL_get_verify_result(t->ssl) == X509_V_OK;
+    bool verified = x != NULL && SSL_get_verify_result(t->ssl) == X509_V_OK;
     X509_free(x);
-    return is;
+    return verified;
 }
 
 /* Appends a name to a space-separated list. A name with spaces or unprintable bytes is skipped, because it could be
@@ -255,7 +255,7 @@ static void put_name(struct buf *out, const uint8_t *name, size_t len)
     }
 }
 
-static void put_other_name(struct buf *out, const GENERAL_NAME *g)
+static void put_alt_name(struct buf *out, const GENERAL_NAME *g)
 {
     char text[INET6_ADDRSTRLEN];
     if (g->type == GEN_DNS) {
@@ -274,7 +274,7 @@ void tls_cert_names(const X509 *x, struct buf *out)
     size_t before = out->len;
     GENERAL_NAMES *names = X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL);
     for (int i = 0; names != NULL && i < sk_GENERAL_NAME_num(names); i++) {
-        put_other_name(out, sk_GENERAL_NAME_value(names, i));
+        put_alt_name(out, sk_GENERAL_NAME_value(names, i));
     }
     GENERAL_NAMES_free(names);
     char common[NAME_BYTES_MAX + 1];

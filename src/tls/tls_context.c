@@ -72,11 +72,11 @@ static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
     }
     /* This call also fails if the key does not match the certificate. */
     if (SSL_CTX_use_PrivateKey_file(ctx, f->key, SSL_FILETYPE_PEM) != 1) {
-        bool other = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
-                     ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
+        bool mismatch = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
+                        ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
         return report_bad_file(error, role, FILE_KEY, f->key,
-                               other ? "is not the key of that certificate"
-                                     : "is no private key in PEM without a password");
+                               mismatch ? "is not the key of that certificate"
+                                        : "is no private key in PEM without a password");
     }
     return true;
 }
@@ -95,17 +95,19 @@ static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_
 
 static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f)
 {
-    bool asks = role != TLS_ROLE_CLIENTS || f->client_auth != TLS_CLIENT_AUTH_NONE,
-         must = role == TLS_ROLE_PEERS || f->client_auth == TLS_CLIENT_AUTH_REQUIRED;
-    SSL_CTX_set_verify(
-        ctx, asks && !f->skip_verify ? SSL_VERIFY_PEER | (must ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0) : SSL_VERIFY_NONE,
-        NULL);
+    bool requests_cert = role != TLS_ROLE_CLIENTS || f->client_auth != TLS_CLIENT_AUTH_NONE,
+         requires_cert = role == TLS_ROLE_PEERS || f->client_auth == TLS_CLIENT_AUTH_REQUIRED;
+    SSL_CTX_set_verify(ctx,
+                       requests_cert && !f->skip_verify
+                           ? SSL_VERIFY_PEER | (requires_cert ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0)
+                           : SSL_VERIFY_NONE,
+                       NULL);
     /* A node both accepts and opens links. Requiring the server purpose in both directions lets one certificate serve
      * for both, and keeps a client certificate from passing as a node's. */
     if (role == TLS_ROLE_PEERS) {
         SSL_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER);
     }
-    if (role == TLS_ROLE_CLIENTS && asks && is_set(f->ca)) {
+    if (role == TLS_ROLE_CLIENTS && requests_cert && is_set(f->ca)) {
         /* Browsers choose a certificate by this list. */
         SSL_CTX_set_client_CA_list(ctx, SSL_load_client_CA_file(f->ca));
     }
@@ -187,11 +189,11 @@ bool tls_context_verify_own_cert(const struct tls_context *x, struct buf *why)
     syn_assert(check != NULL && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(x->ctx),
                                                     SSL_CTX_get0_certificate(x->ctx), chain) == 1);
     X509_STORE_CTX_set_purpose(check, X509_PURPOSE_SSL_SERVER);
-    bool is = X509_verify_cert(check) == 1;
-    if (!is) {
+    bool valid = X509_verify_cert(check) == 1;
+    if (!valid) {
         buf_append_str(why, X509_verify_cert_error_string(X509_STORE_CTX_get_error(check)));
     }
     X509_STORE_CTX_free(check);
     ERR_clear_error();
-    return is;
+    return valid;
 }
