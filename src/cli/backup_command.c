@@ -63,7 +63,9 @@ static int send_request(struct backup *b, const struct words *w, slice_t *reply)
 
 static int bad_reply(struct backup *b)
 {
-    fprintf(b->c->err, "synaxis: backup: the answer cannot be read: do the nodes run this version?\n");
+    fprintf(
+        b->c->err,
+        "synaxis: backup: cannot parse the node's reply; check that the nodes run the same version as this program\n");
     return CLI_FAILED;
 }
 
@@ -261,7 +263,9 @@ static int read_group(struct backup *b, uint32_t group)
             return code;
         }
     }
-    fprintf(b->c->err, "synaxis: backup: the leader of group %" PRIu32 " changes all the time: see synaxis status\n",
+    fprintf(b->c->err,
+            "synaxis: backup: the leader of group %" PRIu32
+            " keeps changing, so its snapshot cannot be read; see synaxis status\n",
             group);
     return CLI_FAILED;
 }

@@ -12,7 +12,7 @@ static bool failed(struct backup_file *f, const char *what, const char *path)
 {
     int err = errno;
     snprintf(f->why, sizeof f->why, "cannot %s %s: %s%s", what, path, strerror(err),
-             err == ENOSPC || err == EDQUOT ? "; no half file stays" : "");
+             err == ENOSPC || err == EDQUOT ? "; no partial file is left behind" : "");
     return false;
 }
 

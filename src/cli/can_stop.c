@@ -76,7 +76,7 @@ bool can_stop(struct view *view, const struct member *m, struct buf *why)
     struct buf groups = {0}, reasons = {0};
     uint32_t lost = 0;
     if (strcmp(m->state, "down") == 0) {
-        buf_printf(why, "yes: %s does not run\n", m->id);
+        buf_printf(why, "yes: %s is already down\n", m->id);
         return true;
     }
     for (uint32_t i = 0; i < view->n_groups; i++) {
@@ -91,7 +91,7 @@ bool can_stop(struct view *view, const struct member *m, struct buf *why)
         if (known) {
             append_reasons(view, g, m, &reasons);
         } else if (reasons.len < REASONS_MAX) {
-            buf_printf(&reasons, "%sgroup %u has no leader that can be asked", reasons.len > 0 ? ", " : "", i);
+            buf_printf(&reasons, "%sgroup %u has no reachable leader", reasons.len > 0 ? ", " : "", i);
         }
     }
     if (lost == 0 && view->n_groups > 0) {

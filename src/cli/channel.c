@@ -95,15 +95,15 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
         struct pollfd p = {.fd = c->fd, .events = POLLIN};
         flush(c);
         if (now >= deadline_ms || (poll(&p, 1, (int)(deadline_ms - now)) == 0)) {
-            return "no answer to the TLS handshake in time";
+            return "the TLS handshake timed out";
         }
         ssize_t n = recv(c->fd, input, sizeof input, 0);
         if (n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR)) {
-            return "it closed the connection during the TLS handshake";
+            return "the server closed the connection during the TLS handshake";
         }
         /* A TLS server begins with a handshake record (0x16) or an alert (0x15). */
         if (n > 0 && !received && input[0] != 0x16 && input[0] != 0x15) {
-            return "it speaks without TLS";
+            return "the server does not use TLS";
         }
         received = received || n > 0;
         st = n > 0 ? tls_decrypt(c->tls, slice_of(input, (size_t)n), &early, &c->out) : st;

@@ -296,6 +296,6 @@ int cmd_completion(struct cli *c)
             return CLI_OK;
         }
     }
-    fprintf(c->err, "synaxis: completion: bash, zsh and fish are known, '%s' is not\n", c->argv[0]);
+    fprintf(c->err, "synaxis: completion: unknown shell '%s'; use bash, zsh or fish\n", c->argv[0]);
     return CLI_USAGE;
 }

@@ -81,7 +81,7 @@ static bool may_generate(const struct cli *c, const char *name)
     key_path(c->opt.out, name, ".key", private);
     key_path(c->opt.out, name, ".pub", public);
     if (!config_name_ok(slice_str(name))) {
-        fprintf(c->err, "synaxis: keygen: '%s' is not a node's name: it takes letters, digits, - and _, at most 63\n",
+        fprintf(c->err, "synaxis: keygen: '%s' is not a valid node name: use at most 63 letters, digits, - and _\n",
                 name);
         return false;
     }
@@ -91,8 +91,7 @@ static bool may_generate(const struct cli *c, const char *name)
         return read_public(c, public, name, &p);
     }
     if (existing != NULL) {
-        keygen_report_error(c, existing,
-                            "is there already, so nothing was written; --rotate makes a new key that follows it");
+        keygen_report_error(c, existing, "already exists, so nothing was written; use --rotate to replace the key");
     }
     return existing == NULL;
 }
@@ -133,13 +132,14 @@ static void print_next_steps(const struct cli *c)
 {
     if (c->opt.rotate) {
         fprintf(c->err,
-                "Both keys are good now. Copy the .pub file to every node; then give %s its new .key and restart it.\n",
+                "The old and the new key are both valid. Copy the .pub file to every node; then give %s its new .key "
+                "and restart it.\n",
                 c->argv[0]);
         return;
     }
     fprintf(c->err,
-            "Each node takes all .pub files and its own .key, no other: scp %s/*.pub %s/%s.key HOST:keys/\nThen start "
-            "it with PEER_KEYS=keys.\n",
+            "Give each node all .pub files and only its own .key: scp %s/*.pub %s/%s.key HOST:keys/\n"
+            "Then start it with PEER_KEYS=keys.\n",
             c->opt.out, c->opt.out, c->argv[0]);
 }
 

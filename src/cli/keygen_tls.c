@@ -73,8 +73,8 @@ static bool parse_member(const struct cli *c, struct node_list *w, slice_t text)
     struct node_names *n = config_name_ok(node) ? find_or_add_node(w, node) : NULL;
     if (n == NULL || slice_eq(node, SLICE_LIT("ca"))) {
         fprintf(c->err,
-                "synaxis: keygen: '%.*s' is no node: it takes NAME or NAME@HOST, at most %d of them, or a whole "
-                "CLUSTER_NODES\n",
+                "synaxis: keygen: '%.*s' is not a valid node: give NAME or NAME@HOST for at most %d nodes, or the "
+                "value of CLUSTER_NODES\n",
                 (int)text.len, (const char *)text.ptr, NODES_MAX);
         return false;
     }
@@ -156,8 +156,7 @@ static int generate_cert(const struct cli *c, const struct tls_pem_pair *ca, con
         const char *form =
             c->opt.json ? "{\"name\":\"%s\",\"certificate\":\"%s/%s.crt\",\"key\":\"%s/%s.key\",\"names\":\"%s\"}\n"
                         : "%s: %s/%s.crt and %s/%s.key, for %s\n";
-        fprintf(c->out, form, name, c->opt.out, name, c->opt.out, name,
-                names != NULL ? names : "a program that dials nodes");
+        fprintf(c->out, form, name, c->opt.out, name, c->opt.out, name, names != NULL ? names : "client programs");
     }
     tls_pem_pair_wipe(&m);
     buf_fini(&why);
@@ -171,7 +170,7 @@ static bool may_generate(const struct cli *c, const char *name)
     char cert[KEY_PATH_BYTES];
     key_path(c->opt.out, name, ".crt", cert);
     if (!c->opt.rotate && access(cert, F_OK) == 0) {
-        keygen_report_error(c, cert, "is there already, so nothing was written; --rotate replaces it by a new one");
+        keygen_report_error(c, cert, "already exists, so nothing was written; use --rotate to replace it");
         return false;
     }
     return true;
@@ -181,13 +180,13 @@ static void print_next_steps(const struct cli *c, const struct node_list *w)
 {
     const char *out = c->opt.out, *node = w->nodes[0].node;
     if (c->opt.rotate) {
-        fprintf(c->err, "Copy the new .crt and .key over the old ones; a running node takes them by itself.\n");
+        fprintf(c->err, "Copy the new .crt and .key over the old ones; a running node reloads them automatically.\n");
         return;
     }
     fprintf(c->err,
-            "Each node takes ca.crt and its own two files: scp %s/ca.crt %s/%s.crt %s/%s.key HOST:tls/\n"
-            "Then start it with TLS_CERT=tls/%s.crt TLS_KEY=tls/%s.key TLS_CA=tls/ca.crt. Clients take ca.crt. "
-            "%s/ca.key signs certificates: keep it on no node.\n",
+            "Give each node ca.crt and its own two files: scp %s/ca.crt %s/%s.crt %s/%s.key HOST:tls/\n"
+            "Then start it with TLS_CERT=tls/%s.crt TLS_KEY=tls/%s.key TLS_CA=tls/ca.crt. Clients need ca.crt. "
+            "%s/ca.key signs certificates: do not keep it on any node.\n",
             out, out, node, out, node, node, node, out);
 }
 

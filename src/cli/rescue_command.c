@@ -13,11 +13,12 @@ static bool is_confirmed(const struct cli *c)
 {
     char line[16] = "";
     if (!isatty(STDIN_FILENO)) {
-        fprintf(c->err, "synaxis: rescue: nothing was done: there is nobody to ask; with --yes it goes on by itself\n");
+        fprintf(c->err, "synaxis: rescue: nothing was done: standard input is not a terminal; use --yes to proceed "
+                        "without confirmation\n");
         return false;
     }
-    fprintf(c->err, "Have the other nodes' disks gone for ever? Whatever of them comes back later cannot join. Type "
-                    "yes to go on: ");
+    fprintf(c->err, "Are the other nodes' disks permanently lost? Their old data cannot join the new cluster later. "
+                    "Type yes to continue: ");
     fflush(c->err);
     bool yes = fgets(line, sizeof line, stdin) != NULL && strcmp(line, "yes\n") == 0;
     fputs(yes ? "" : "nothing was done\n", c->err);

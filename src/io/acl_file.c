@@ -33,7 +33,7 @@ static bool read_file(const char *path, struct buf *out, struct buf *why)
         close(fd);
     }
     if (ok && out->len > FILE_BYTES_MAX) {
-        buf_printf(why, "it has more than %d bytes", FILE_BYTES_MAX);
+        buf_printf(why, "the file is larger than %d bytes", FILE_BYTES_MAX);
         return false;
     }
     return ok;

@@ -68,12 +68,12 @@ static bool check_valid_for_peers(const struct config *c, const struct tls_conte
     if (!trusted) {
         buf_printf(
             error,
-            "TLS_CERT=%s would not be believed by the other nodes: %.*s; TLS_CA is to be the authority that signed it",
+            "TLS_CERT=%s would not be trusted by the other nodes: %.*s; set TLS_CA to the authority that signed it",
             config_text(c, SETTING_TLS_CERT), (int)why.len, (const char *)why.ptr);
     } else if (!named) {
         buf_printf(error,
-                   "TLS_CERT=%s names %s and not this node: the others would refuse it. Make one for %s%s%s (synaxis "
-                   "keygen --tls)",
+                   "TLS_CERT=%s names %s and not this node, so the other nodes would refuse it. Generate a certificate "
+                   "for %s%s%s (synaxis keygen --tls)",
                    config_text(c, SETTING_TLS_CERT), own->names[0] != '\0' ? own->names : "nobody", self->name,
                    shared ? "" : " or ", shared ? "" : self->host);
     }
@@ -120,8 +120,9 @@ bool certs_load(struct config *c, struct certs *out, struct buf *error)
         buf_printf(&c->warnings, "TLS_KEY: %s can be read by every user of this machine: chmod 600 it\n", key);
     }
     if (out->plain_peers && c->n_members > 1) {
-        buf_printf(&c->warnings,
-                   "TLS_PLAIN lets other nodes do without TLS: take it out once all of them have certificates\n");
+        buf_printf(
+            &c->warnings,
+            "TLS_PLAIN allows other nodes to connect without TLS: remove it once all of them have certificates\n");
     }
     return read_files(c, &out->clients, &out->peers, &out->own, error);
 }
@@ -153,8 +154,8 @@ static void warn_if_expiring(struct certs *c)
         log_with_expiry(c, LOG_WARN, "the certificate of this node expires on ",
                         ": renew it, or clients and peers will refuse this node");
     } else {
-        log_with_expiry(c, LOG_ERROR, "the certificate of this node has expired on ",
-                        ": clients and peers refuse this node until there is a new one");
+        log_with_expiry(c, LOG_ERROR, "the certificate of this node expired on ",
+                        ": clients and peers refuse this node until it is renewed");
     }
 }
 
@@ -178,7 +179,7 @@ static void install_contexts(struct certs *c, struct cert_poll *r)
     c->peers = r->peers;
     c->own = r->own;
     c->warned_s = 0;
-    log_with_expiry(c, LOG_INFO, "certificates were read anew; this node's is good until ", "");
+    log_with_expiry(c, LOG_INFO, "certificates were reloaded; this node's certificate is valid until ", "");
 }
 
 /* Returns the Unix time at which to retry rejected files. They can become acceptable without changing: the certificate
@@ -201,7 +202,7 @@ static void on_poll_done(uv_work_t *w, int status)
         if (r->clients != NULL) {
             install_contexts(c, r);
         } else {
-            buf_printf(&r->error, ". The earlier certificate stays in use; it is good until %c", 0);
+            buf_printf(&r->error, ". The earlier certificate stays in use; it is valid until %c", 0);
             log_with_expiry(c, LOG_ERROR, (const char *)r->error.ptr, "");
         }
     }

@@ -310,12 +310,12 @@ enum store_status files_overlay_open(const char *dir, int scratch, struct files 
     if (err != 0) {
         buf_printf(error, "cannot read the directory %s: %s", dir, strerror(-err));
     } else if (!name_exists(o, find_name(o, "IDENTITY"), "IDENTITY")) {
-        buf_printf(error, "%s is no data directory of a node: it has no file IDENTITY", dir);
+        buf_printf(error, "%s is not a node's data directory: it has no IDENTITY file", dir);
         st = STORE_CORRUPT;
     } else {
         o->lock = openat(o->dir, "LOCK", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
         if (o->lock >= 0 && flock(o->lock, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
-            buf_printf(error, "a node runs on %s: stop it first, or ask it (synaxis status)", dir);
+            buf_printf(error, "a node is running on %s: stop it first, or query it with synaxis status", dir);
             st = STORE_LOCKED;
         }
     }

@@ -36,13 +36,13 @@ static void report_unreadable(const struct config *c, const char *path, int err,
                               struct buf *error)
 {
     if (access(config_text(c, SETTING_PEER_KEYS), F_OK) != 0) {
-        buf_printf(error, "PEER_KEYS=%s: there is no such directory; synaxis keygen makes it, with",
+        buf_printf(error, "PEER_KEYS=%s: there is no such directory; create it with synaxis keygen, for the nodes",
                    config_text(c, SETTING_PEER_KEYS));
         for (uint32_t i = 0; i < c->n_members; i++) {
             buf_printf(error, " %s", c->members[i].name);
         }
     } else if (err == ENOENT) {
-        buf_printf(error, "PEER_KEYS: there is no %s, %s: %s", path, what, advice);
+        buf_printf(error, "PEER_KEYS: %s, %s, is missing: %s", path, what, advice);
     } else {
         buf_printf(error, "PEER_KEYS: %s, %s, cannot be read: %s", path, what, strerror(err));
     }
@@ -62,8 +62,8 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
                           error);
     } else if (mode & S_IRWXO) {
         buf_printf(error,
-                   "PEER_KEYS: %s can be read by every user of this machine: chmod 600 it; if somebody may have read "
-                   "it, make a new one (synaxis keygen --rotate)",
+                   "PEER_KEYS: %s can be read by every user of this machine: chmod 600 it; if it may have been "
+                   "exposed, replace it (synaxis keygen --rotate)",
                    path);
     } else if (!peer_keys_read_private(buf_slice(&text), config_self(c)->name, seed, &why)) {
         buf_printf(error, "PEER_KEYS: %s %.*s", path, (int)why.len, (const char *)why.ptr);
@@ -72,7 +72,8 @@ static bool read_private(struct config *c, struct node_keys *k, uint8_t public_k
         ok = true;
     }
     if (ok && (mode & S_IRWXG)) {
-        buf_printf(&c->warnings, "PEER_KEYS: %s can be read by its group; this node alone needs it\n", path);
+        buf_printf(&c->warnings, "PEER_KEYS: %s can be read by its group; only this node needs it, so chmod 600 it\n",
+                   path);
     }
     explicit_bzero(seed, sizeof seed);
     explicit_bzero(text.ptr, text.cap);
@@ -92,7 +93,8 @@ static bool read_public(const struct config *c, struct node_keys *k, const char 
     int err = read_file(path, &text, &mode);
     bool ok = err == 0 && peer_keys_read_public(buf_slice(&text), name, &of->key, &why);
     if (err != 0) {
-        report_unreadable(c, path, err, "the public key of a member", "copy it here, as to every node", error);
+        report_unreadable(c, path, err, "the public key of a member", "copy it to every node, including this one",
+                          error);
     } else if (!ok) {
         buf_printf(error, "PEER_KEYS: %s %.*s", path, (int)why.len, (const char *)why.ptr);
     } else {
@@ -115,8 +117,8 @@ static bool key_pair_matches(const struct config *c, const struct node_keys *k,
         }
     }
     buf_printf(error,
-               "PEER_KEYS: %s.key and %s.pub in %s are no pair, so the other nodes would not believe this one: copy "
-               "both again from where they were made",
+               "PEER_KEYS: %s.key and %s.pub in %s do not match, so the other nodes would refuse this one: copy both "
+               "again from where they were generated",
                name, name, config_text(c, SETTING_PEER_KEYS));
     return false;
 }
@@ -152,7 +154,8 @@ static void warn_of_private_keys(struct config *c)
         char path[PATH_BYTES];
         path_of(c, c->members[i].name, ".key", path);
         if (i != c->self && strcmp(c->members[i].host, config_self(c)->host) != 0 && access(path, F_OK) == 0) {
-            buf_printf(&c->warnings, "PEER_KEYS: %s is the private key of a node on another machine: remove it here\n",
+            buf_printf(&c->warnings,
+                       "PEER_KEYS: %s is the private key of a node on another machine: remove it from this one\n",
                        path);
         }
     }

@@ -116,7 +116,10 @@ enum store_status offline_node_open(struct offline_node *o, const char *dir, int
     o->location = embedded_location(&o->files);
     uint32_t groups = store_peek(&o->location, &cluster_meta);
     if (groups == 0) {
-        buf_printf(error, "%s: its IDENTITY is damaged, of a newer program, or of a node that has begun nothing", dir);
+        buf_printf(error,
+                   "%s: its IDENTITY file is damaged, was written by a newer version, or belongs to a node that never "
+                   "finished its first start",
+                   dir);
         st = STORE_CORRUPT;
     } else if (!load_fixed_settings(o, groups, buf_slice(&cluster_meta), reseed != NULL ? reseed->config : NULL,
                                     error)) {

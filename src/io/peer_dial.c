@@ -98,14 +98,14 @@ static void on_handshake_done(void *owner, const struct handshake_result *g)
     }
     if (g->outcome == HANDSHAKE_TLS_REQUIRED && s->certs->plain_peers) {
         shell_log(s, LOG_INFO, ABOUT_PEER(LINKED, d->peer),
-                  "a peer speaks no TLS yet: linking without, as TLS_PLAIN allows");
+                  "a peer does not use TLS yet: connecting without TLS, as TLS_PLAIN allows");
         d->plain = true;
         d->next = d->at;
     } else {
         shell_refused(s, g->outcome == HANDSHAKE_TLS_REQUIRED ? REFUSED_TLS_OR_PLAIN : REFUSED_TLS, &l->tcp, true,
-                      g->outcome == HANDSHAKE_TLS_REQUIRED
-                          ? "it speaks no TLS: set its TLS_CERT, or TLS_PLAIN=peers here until it has one"
-                          : g->why);
+                      g->outcome == HANDSHAKE_TLS_REQUIRED ? "it speaks without TLS: set TLS_CERT on that node, or "
+                                                             "TLS_PLAIN=peers on this one until it has a certificate"
+                                                           : g->why);
     }
     dial_next(d);
 }

@@ -129,7 +129,7 @@ static bool connect_lane(struct redis_link_hiredis *k, struct lane *l)
                         : redisConnectWithTimeout(u->host, u->port, timeval_of_ms(CONNECT_MS));
     if (l->c == NULL || l->c->err != 0) {
         /* The caller adds the host to this message. */
-        snprintf(l->why, sizeof l->why, "%.250s", l->c != NULL ? l->c->errstr : "no memory");
+        snprintf(l->why, sizeof l->why, "%.250s", l->c != NULL ? l->c->errstr : "out of memory");
         return false;
     }
     redisSetTimeout(l->c, timeval_of_ms(REPLY_TIMEOUT_MS));

@@ -23,7 +23,7 @@ static bool send_all(int fd, struct buf *out)
 
 static const char *socket_error(void)
 {
-    return errno == EAGAIN ? "no answer in time" : strerror(errno);
+    return errno == EAGAIN ? "timed out" : strerror(errno);
 }
 
 /* Reads from the socket once, appends the decrypted bytes to `plain`, and sends any response that TLS requires. Returns

@@ -69,17 +69,18 @@ static const char *parse_query(slice_t query, struct redis_url *out)
         char *file = tls_file_field(out, name);
         if (file != NULL) {
             if (!out->tls || value.len == 0 || !percent_decode(value, file, sizeof out->ca)) {
-                return "ca, cert and key are files for rediss://, of at most 255 bytes";
+                return "ca, cert and key require rediss://, and a path of 1 to 255 bytes";
             }
         } else if (slice_ieq(name, "prefix")) {
             if (value.len == 0 || !percent_decode(value, out->prefix, sizeof out->prefix) ||
                 strpbrk(out->prefix, "{}*?[]\\ ") != NULL) {
-                return "prefix takes 1 to 63 characters without spaces, brackets and wildcards";
+                return "prefix must have 1 to 63 characters, without spaces, brackets or wildcards";
             }
         } else if (slice_ieq(name, "db") && parse_number(value, 1000000, &n)) {
             out->database = (uint32_t)n;
         } else {
-            return "behind ? it takes prefix=TEXT and db=NUMBER; with rediss:// ca=, cert= and key=FILE, too";
+            return "the parameters after ? must be prefix=TEXT or db=NUMBER, or with rediss:// also ca=, cert= or "
+                   "key=FILE";
         }
     }
     return NULL;
@@ -93,7 +94,7 @@ static const char *parse(slice_t s, struct redis_url *out)
     s = is_path ? slice_of(s.ptr + 5, s.len - 5) : s;
     out->tls = slice_ieq(scheme, "rediss");
     if ((!is_path && !out->tls && !slice_ieq(scheme, "redis")) || s.len < 3 || memcmp(s.ptr, "//", 2) != 0) {
-        return "it begins with redis://, rediss:// or unix://";
+        return "it must begin with redis://, rediss:// or unix://";
     }
     s = slice_of(s.ptr + 2, s.len - 2);
     slice_t authority = split_at(&s, '?', false, true);
@@ -106,7 +107,7 @@ static const char *parse(slice_t s, struct redis_url *out)
     }
     slice_t host = is_path ? authority : split_at(&authority, '/', false, true);
     if (!is_path && authority.len > 0 && !parse_number(authority, 1000000, &database)) {
-        return "the database behind the address is a number";
+        return "the database after the address must be a number";
     }
     if (!is_path && host.len > 0 && host.ptr[0] == '[') { /* an IPv6 address */
         slice_t inner = slice_of(host.ptr + 1, host.len - 1);
@@ -130,7 +131,7 @@ bool redis_url_parse(const char *text, struct redis_url *out, struct buf *error)
     *out = (struct redis_url){.prefix = PREFIX};
     const char *why = parse(slice_str(text), out);
     if (why != NULL) {
-        buf_printf(error, "REDIS_URL is %s: %s", FORM, why);
+        buf_printf(error, "REDIS_URL must have the form %s: %s", FORM, why);
     }
     return why == NULL;
 }

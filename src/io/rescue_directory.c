@@ -28,7 +28,7 @@ static int choose_index(uint64_t highest, uint64_t *index, struct buf *error)
 static void describe_survivor(const struct offline_node *o, struct buf *out)
 {
     uint32_t missing = 0;
-    buf_printf(out, "%.*s was a node of a cluster with %u groups. Of each it has entries up to\n",
+    buf_printf(out, "%.*s was a node of a cluster with %u groups. The last entry that it has of each group:\n",
                (int)o->recovered.node_name.len, (const char *)o->recovered.node_name.ptr, o->recovered.n_groups);
     for (uint32_t g = 0; g < o->recovered.n_groups; g++) {
         const struct store_group *sg = &o->recovered.groups[g];
@@ -43,10 +43,11 @@ static void describe_survivor(const struct offline_node *o, struct buf *out)
         buf_printf(out, "  group %u: %llu, of which it knew %llu to be committed\n", g, (unsigned long long)last,
                    (unsigned long long)(committed < last ? committed : last));
     }
-    buf_append_str(out, "What may be missing:\n  - whatever the other nodes acknowledged behind these entries\n");
+    buf_append_str(out, "What may be missing:\n"
+                        "  - whatever the other nodes acknowledged after these entries\n");
     for (uint32_t g = 0; missing > 0 && g < o->recovered.n_groups; g++) {
         if (!o->recovered.groups[g].exists) {
-            buf_printf(out, "  - all of group %u: this node had no whole replica of it\n", g);
+            buf_printf(out, "  - all of group %u: this node had no intact replica of it\n", g);
         }
     }
     if (o->recovered.damage.len > 0) {
@@ -109,12 +110,13 @@ int rescue_directory(const char *old, int n, char *const *settings, bool execute
     int code = server_settings(n, settings, &c, error) ? 0 : EXIT_USAGE;
     if (code == 0 && is_same_file(old, config_text(&c, SETTING_DATA_DIR))) {
         buf_printf(error,
-                   "%s is DATA_DIR itself, and rescue leaves the old data as they are: mv %s %s.lost, then rescue that",
+                   "%s is DATA_DIR itself, and rescue never overwrites the old data: run mv %s %s.lost, then rescue "
+                   "that directory",
                    old, old, old);
         code = EXIT_USAGE;
     } else if (code == 0 && strcmp(config_text(&c, SETTING_CONSENSUS_TYPE), "pbft") == 0) {
-        buf_append_str(error, "with CONSENSUS_TYPE=pbft one node alone proves nothing: put back a copy of all data "
-                              "directories (docs/operating.md, \"Backing up\")");
+        buf_append_str(error, "with CONSENSUS_TYPE=pbft the data of a single node cannot be trusted: restore a copy of "
+                              "all data directories instead (docs/operating.md, \"Backing up\")");
         code = EXIT_USAGE;
     }
     code = code == 0 ? rescue(old, &c, execute, report, error) : code;

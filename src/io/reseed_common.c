@@ -50,8 +50,8 @@ int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, stru
         *index = index_at(LONG_SCALE, now);
     }
     if (now < made_ms || *index <= highest) {
-        buf_append_str(error, "this machine's clock is behind the time at which these data were written: set it right, "
-                              "since tokens and offsets go on by it");
+        buf_append_str(error, "this machine's clock is behind the time at which the data was written: correct it, "
+                              "because new fencing tokens and offsets are derived from it");
         return EXIT_USAGE;
     }
     return 0;
@@ -67,7 +67,7 @@ void reseed_print_next_steps(const struct config *c, struct buf *out)
                 buf_printf(out, " %s", c->members[i].name);
             }
         }
-        buf_append_str(out, ": it takes them in");
+        buf_append_str(out, ": they will join it");
     }
     buf_append_str(out, "\n");
 }

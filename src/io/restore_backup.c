@@ -66,15 +66,15 @@ static int next_record(struct restore_state *s)
         return EXIT_IO;
     }
     if (size == 0) {
-        return damaged(s, got == sizeof head ? s->at == 0 ? "it is no backup of Synaxis" : "a record is damaged"
-                                             : "the file ends here, in the middle: it was cut short");
+        return damaged(s, got == sizeof head ? s->at == 0 ? "it is not a Synaxis backup" : "a record is damaged"
+                                             : "the file ends unexpectedly: it was truncated");
     }
     buf_clear(&s->record);
     buf_append(&s->record, head, sizeof head);
     got = fread(buf_reserve(&s->record, size - sizeof head), 1, size - sizeof head, s->in);
     s->record.len += got;
     const char *why = got == size - sizeof head ? backup_get(buf_slice(&s->record), &s->r, &s->digest)
-                                                : "the file ends here, in the middle: it was cut short";
+                                                : "the file ends unexpectedly: it was truncated";
     if (why != NULL) {
         return damaged(s, why);
     }
@@ -88,7 +88,7 @@ static int begin_reading(struct restore_state *s)
     s->at = 0;
     backup_digest_begin(&s->digest);
     int code = next_record(s);
-    return code == 0 && s->r.type != BACKUP_HEAD ? damaged(s, "it is no backup of Synaxis") : code;
+    return code == 0 && s->r.type != BACKUP_HEAD ? damaged(s, "it is not a Synaxis backup") : code;
 }
 
 /* Verifies the whole file, and collects its header fields and the offset of each group's snapshot. Returns 0 or an exit
@@ -101,7 +101,7 @@ static int check_file(struct restore_state *s)
     }
     s->groups = s->r.groups;
     if (s->groups == 0 || s->groups > NODE_GROUPS_MAX) {
-        return damaged(s, "it has an impossible number of groups");
+        return damaged(s, "the number of groups is invalid");
     }
     s->newest = xcalloc(s->groups, sizeof *s->newest);
     buf_append_slice(&s->creation_settings, s->r.fixed_settings);
@@ -110,7 +110,7 @@ static int check_file(struct restore_state *s)
     uint64_t at = s->at;
     while ((code = next_record(s)) == 0 && s->r.type != BACKUP_END) {
         if (s->r.type == BACKUP_HEAD || (s->r.type == BACKUP_GROUP && s->r.group >= s->groups)) {
-            return damaged(s, "a record stands in the wrong place");
+            return damaged(s, "a record is out of order or names an unknown group");
         }
         if (s->r.type == BACKUP_GROUP) {
             s->newest[s->r.group] = at;
@@ -122,7 +122,7 @@ static int check_file(struct restore_state *s)
     for (uint32_t g = 0; code == 0 && g < s->groups; g++) {
         code = s->newest[g] == 0 ? damaged(s, "a group is missing") : 0;
     }
-    return code == 0 && fgetc(s->in) != EOF ? damaged(s, "something follows the end") : code;
+    return code == 0 && fgetc(s->in) != EOF ? damaged(s, "there is data after the end of the backup") : code;
 }
 
 struct piece {
@@ -266,7 +266,7 @@ int restore_backup(const char *file, int n, char *const *settings, struct buf *r
     if (code == 0) {
         char made[32];
         format_time(s.wall_ms, made);
-        buf_printf(report, "%s begins a cluster with what %.*s had at %s\n", config_self(&s.config)->name,
+        buf_printf(report, "%s starts a new cluster with the data that %.*s had at %s\n", config_self(&s.config)->name,
                    (int)s.members.len, (const char *)s.members.ptr, made);
         reseed_print_next_steps(&s.config, report);
     }

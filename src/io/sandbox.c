@@ -181,13 +181,14 @@ static bool install_filter(void)
 bool sandbox_filter_syscalls(char *message, size_t size)
 {
     if (!sandbox_no_new_privileges()) {
-        snprintf(message, size, "this system lets no process give up new privileges (%s): the node goes on without it",
+        snprintf(message, size,
+                 "cannot set no_new_privs (%s): the node runs without it and without a system call filter",
                  strerror(errno));
         return false;
     }
     if (!install_filter()) {
         snprintf(message, size,
-                 "no new privileges; this system takes no filter of system calls (%s), and the node goes on without it",
+                 "no new privileges; cannot install the system call filter (%s), so the node runs without it",
                  strerror(errno));
         return false;
     }
@@ -202,7 +203,7 @@ bool sandbox_filter_syscalls(char *message, size_t size)
 bool sandbox_filter_syscalls(char *message, size_t size)
 {
     snprintf(message, size, "%s system calls are not filtered in this build",
-             sandbox_no_new_privileges() ? "no new privileges;" : "nothing was given up:");
+             sandbox_no_new_privileges() ? "no new privileges;" : "cannot set no_new_privs;");
     return false;
 }
 

@@ -43,8 +43,9 @@ static void back_off(struct listener *l, int err)
     }
     l->next_warning_ms = now_ms + WARN_INTERVAL_MS;
     char text[256];
-    snprintf(text, sizeof text, "cannot accept connections on port %u: %s; they wait until there is room%s", l->port,
-             uv_strerror(err), err == UV_EMFILE ? " (raise this process's limit: ulimit -n, LimitNOFILE)" : "");
+    snprintf(text, sizeof text, "cannot accept connections on port %u: %s; new connections wait in the backlog%s",
+             l->port, uv_strerror(err),
+             err == UV_EMFILE ? " (raise this process's limit: ulimit -n, LimitNOFILE)" : "");
     shell_log(l->shell, LOG_WARN, ABOUT(OTHER), text);
 }
 

@@ -182,8 +182,10 @@ enum store_status staged_store_create(struct staged_store *p, struct config *c, 
         if (err < 0) {
             buf_printf(error, "cannot read %s: %s", p->backend.description, files_why(backend_files(p), err));
         } else {
-            buf_printf(error, "%s has data of a node: nothing was changed. Move it away, or name another place",
-                       p->backend.description);
+            buf_printf(
+                error,
+                "%s already holds a node's data: nothing was changed. Move that data away, or choose another location",
+                p->backend.description);
         }
         store_backend_close(&p->backend);
         p->backend.files.ctx = NULL;
@@ -243,7 +245,7 @@ enum store_status staged_store_finish(struct staged_store *p, bool ok, struct bu
     }
     int err = ok ? publish_files(p) : 0;
     if (err < 0) {
-        buf_printf(error, "cannot give the new files their names: %s", files_why(backend_files(p), err));
+        buf_printf(error, "cannot rename the new files to their final names: %s", files_why(backend_files(p), err));
     }
     remove_staged_files(p);
     store_backend_close(&p->backend);

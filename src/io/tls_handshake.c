@@ -98,7 +98,7 @@ static bool advance_tls(struct handshake *h)
     } else if (st != TLS_HANDSHAKING) {
         handshake_finish(h, HANDSHAKE_TLS, &plain, NULL);
     } else if (finished) {
-        handshake_finish(h, HANDSHAKE_REFUSED, &plain, "its handshake is too long");
+        handshake_finish(h, HANDSHAKE_REFUSED, &plain, "its handshake is too large");
     }
     buf_fini(&input);
     buf_fini(&plain);
@@ -207,7 +207,7 @@ static void evict_oldest_peer(struct shell *s)
     list_each (it, &s->handshakes) {
         struct handshake *h = CONTAINER_OF(it, struct handshake, all);
         if (h->peer) {
-            handshake_finish(h, HANDSHAKE_REFUSED, &none, "too many handshakes are under way");
+            handshake_finish(h, HANDSHAKE_REFUSED, &none, "too many handshakes are in progress");
             return;
         }
     }
@@ -267,12 +267,13 @@ void handshake_eof(struct transport *w)
         return;
     }
     bool sent_data = h->bytes > 0;
-    handshake_finish(
-        h,
-        h->lingers  ? HANDSHAKE_CLOSED
-        : sent_data ? HANDSHAKE_REFUSED
-                    : HANDSHAKE_TLS_REQUIRED,
-        &none, sent_data ? "it closed the connection during the handshake" : "it closed the connection without a word");
+    handshake_finish(h,
+                     h->lingers  ? HANDSHAKE_CLOSED
+                     : sent_data ? HANDSHAKE_REFUSED
+                                 : HANDSHAKE_TLS_REQUIRED,
+                     &none,
+                     sent_data ? "it closed the connection during the handshake"
+                               : "it closed the connection without sending anything");
 }
 
 void handshakes_cancel_all(struct shell *s)

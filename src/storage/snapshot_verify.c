@@ -22,7 +22,7 @@ static void verify_file(struct store *s, uint32_t group, uint64_t file, uint64_t
         uint32_t n = bytes - at < PIECE_BYTES ? (uint32_t)(bytes - at) : PIECE_BYTES;
         buf_clear(&piece);
         if (store_backlog_read(s, group, file, at, n, &piece) != STORE_OK) {
-            buf_printf(damage, "%s: messages of it are lost here; the other nodes have them\n",
+            buf_printf(damage, "%s: its messages are lost on this node; the other nodes have them\n",
                        store_error(s, STORE_UPKEEP));
             break;
         }
@@ -30,7 +30,7 @@ static void verify_file(struct store *s, uint32_t group, uint64_t file, uint64_t
         if (check != NULL && !check(&c, buf_slice(&piece), at == bytes)) {
             buf_printf(damage,
                        "back-%08" PRIx32 "-%016" PRIx64 ", before offset %" PRIu64
-                       ": a checksum is wrong: messages are lost here; the other nodes have them\n",
+                       ": a checksum is wrong: messages are lost on this node; the other nodes have them\n",
                        group, file, at);
             break;
         }
@@ -46,8 +46,8 @@ bool store_verify_snapshot(struct store *s, uint32_t group, uint64_t index,
     enum store_status st = store_snapshot_load(s, group, index, ignore_piece, NULL);
     if (st != STORE_OK) {
         buf_printf(damage,
-                   "group %" PRIu32 ": %s: its state is lost here; move the data directory away and start the node "
-                   "with an empty one, which the others fill again\n",
+                   "group %" PRIu32 ": %s: its state is lost on this node; move the data directory away and start the "
+                   "node with an empty one, so that it copies the data from the other nodes\n",
                    group, store_error(s, STORE_UPKEEP));
         return false;
     }

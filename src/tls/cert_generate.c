@@ -83,7 +83,7 @@ static bool alternative_names(const char *names, struct buf *out, struct buf *wh
         char name[256];
         if (len == 0 || len >= sizeof name ||
             strspn(p, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:*") < len) {
-            buf_printf(why, "'%.*s' is neither a host's name nor an address", (int)(len < 100 ? len : 100), p);
+            buf_printf(why, "'%.*s' is neither a host name nor an address", (int)(len < 100 ? len : 100), p);
             return false;
         }
         memcpy(name, p, len);
@@ -108,10 +108,10 @@ static bool read_authority(const struct tls_pem_pair *m, X509 **x, EVP_PKEY **ke
     if (*x != NULL && *key != NULL && X509_check_private_key(*x, *key) == 1) {
         return true;
     }
-    buf_printf(why, "the authority there cannot be used: %s",
-               *x == NULL     ? "its certificate is none in PEM"
-               : *key == NULL ? "its key is none in PEM without a password"
-                              : "its key is another one's");
+    buf_printf(why, "the existing certificate authority cannot be used: %s",
+               *x == NULL     ? "its certificate is not valid PEM"
+               : *key == NULL ? "its key is not an unencrypted PEM key"
+                              : "its key does not match its certificate");
     X509_free(*x);
     EVP_PKEY_free(*key);
     (void)tls_library_reason();

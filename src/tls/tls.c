@@ -135,7 +135,7 @@ const char *tls_library_reason(void)
     unsigned long e = ERR_peek_last_error();
     const char *text = e != 0 ? ERR_reason_error_string(e) : NULL;
     ERR_clear_error();
-    return text != NULL ? text : "the library gives no reason";
+    return text != NULL ? text : "OpenSSL reported no reason";
 }
 
 static void fail(struct tls *t)
@@ -143,7 +143,7 @@ static void fail(struct tls *t)
     long verified = SSL_get_verify_result(t->ssl);
     const char *reason = tls_library_reason();
     if (verified != X509_V_OK && SSL_get_verify_mode(t->ssl) != SSL_VERIFY_NONE) {
-        snprintf(t->why, sizeof t->why, "its certificate is not believed: %s", X509_verify_cert_error_string(verified));
+        snprintf(t->why, sizeof t->why, "its certificate is not trusted: %s", X509_verify_cert_error_string(verified));
     } else {
         snprintf(t->why, sizeof t->why, "%s", reason);
     }
@@ -188,7 +188,7 @@ enum tls_state tls_decrypt(struct tls *t, slice_t ciphertext, struct buf *plain,
      * do not split such a short message across records, so the connection is failed. */
     if (t->state == TLS_OPEN && SSL_in_init(t->ssl)) {
         t->state = TLS_FAILED;
-        snprintf(t->why, sizeof t->why, "a handshake message in pieces");
+        snprintf(t->why, sizeof t->why, "a post-handshake message was split across records");
     }
     t->in = SLICE_NONE; /* Any bytes after close_notify are ignored. */
     t->out = NULL;
@@ -216,7 +216,7 @@ void tls_shutdown(struct tls *t, struct buf *out)
         SSL_shutdown(t->ssl);
         t->out = NULL;
         t->state = TLS_FAILED;
-        snprintf(t->why, sizeof t->why, "it was closed here");
+        snprintf(t->why, sizeof t->why, "the connection was closed locally");
     }
 }
 

@@ -68,15 +68,14 @@ static bool load_own(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f
         return false;
     }
     if (SSL_CTX_use_certificate_chain_file(ctx, f->cert) != 1) {
-        return report_bad_file(error, role, FILE_CERT, f->cert, "is no certificate in PEM that can be used");
+        return report_bad_file(error, role, FILE_CERT, f->cert, "is not a usable PEM certificate");
     }
     /* This call also fails if the key does not match the certificate. */
     if (SSL_CTX_use_PrivateKey_file(ctx, f->key, SSL_FILETYPE_PEM) != 1) {
         bool mismatch = ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_VALUES_MISMATCH ||
                         ERR_GET_REASON(ERR_peek_last_error()) == X509_R_KEY_TYPE_MISMATCH;
         return report_bad_file(error, role, FILE_KEY, f->key,
-                               mismatch ? "is not the key of that certificate"
-                                        : "is no private key in PEM without a password");
+                               mismatch ? "does not match the certificate" : "is not an unencrypted PEM private key");
     }
     return true;
 }
@@ -90,7 +89,7 @@ static bool load_authorities(SSL_CTX *ctx, enum tls_role role, const struct tls_
         return false;
     }
     return SSL_CTX_load_verify_file(ctx, f->ca) == 1 ||
-           report_bad_file(error, role, FILE_CA, f->ca, "has no certificates in PEM");
+           report_bad_file(error, role, FILE_CA, f->ca, "contains no PEM certificates");
 }
 
 static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files *f)

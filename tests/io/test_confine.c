@@ -111,7 +111,7 @@ static int in_a_container(void)
     if (strstr(said, "not filtered in this build") != NULL) {
         return 77;
     }
-    return !done && strstr(said, "the node goes on without it") != NULL && nothing_breaks() == 2 ? 0 : 1;
+    return !done && strstr(said, "the node runs without it") != NULL && nothing_breaks() == 2 ? 0 : 1;
 }
 
 static void test_no_filter_is_no_fault(void **state)

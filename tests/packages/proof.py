@@ -164,7 +164,7 @@ def follow_the_page(machines):
 
 
 def check_certificate(machine):
-    machine.wait('the new certificate', "journalctl -u synaxis | grep 'certificates were read anew'")
+    machine.wait('the new certificate', "journalctl -u synaxis | grep 'certificates were reloaded'")
     machine.run('synaxis healthcheck')
 
 

@@ -107,8 +107,8 @@ def test_a_backup_under_load_begins_a_cluster_of_another_size():
         for node in old.nodes:
             node.kill()
 
-        assert 'it takes them in' in restore(path, new)
-        assert 'has data of a node' in restore(path, new, code=65)
+        assert 'they will join it' in restore(path, new)
+        assert 'already holds' in restore(path, new, code=65)
         new.start()
         say = speaker(new.nodes[3])
         assert [say('GET', f'key{i}') for i in range(200)] == [f'value{i}' for i in range(200)]
@@ -315,7 +315,7 @@ def test_a_cluster_without_disks_begins_from_a_backup():
         back_up(old, path)
         with nodes_in_redis(3, start=False) as (new, _):
             restore(path, new)
-            assert 'has data of a node' in restore(path, new, code=65)
+            assert 'already holds' in restore(path, new, code=65)
             new.start()
             say = speaker(new.nodes[2])
             assert [say('GET', f'key{i}') for i in range(200)] == [f'value{i}' for i in range(200)]

@@ -32,7 +32,7 @@ def test_a_node_may_stop_while_the_others_are_enough():
         wait_for('the death to be seen', lambda: not can_stop(cluster, first.name)[0])
         line = can_stop(cluster, first.name)[1]
         assert f'{last.name} is down' in line and re.search(r'\d of \d groups would have no majority \(0', line), line
-        assert can_stop(cluster, last.name) == (True, f'yes: {last.name} does not run\n')
+        assert can_stop(cluster, last.name) == (True, f'yes: {last.name} is already down\n')
         assert status(cluster, '--can-stop', 'nobody')[0] == 2
 
 

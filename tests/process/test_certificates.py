@@ -92,17 +92,17 @@ def test_what_clients_or_peers_would_refuse_is_not_taken():
         cert, key = kept
         with node.client() as client:
             client.cmd('SET', 'k', 'v')
-            for files, word in (({cert: f'{made}/text'}, 'is no certificate in PEM'), ({key: other.env['TLS_KEY']}, 'is not the key of'),
+            for files, word in (({cert: f'{made}/text'}, 'is not a usable PEM certificate'), ({key: other.env['TLS_KEY']}, 'does not match the certificate'),
                                 ({cert: f'{made}/past.crt'}, 'has expired'), ({cert: other.env['TLS_CERT'], key: other.env['TLS_KEY']}, 'names n2 '),
-                                ({cert: f'{foreign}.crt', key: f'{foreign}.key'}, 'would not be believed by the other nodes')):
+                                ({cert: f'{foreign}.crt', key: f'{foreign}.key'}, 'would not be trusted by the other nodes')):
                 for path, source in files.items():
                     shutil.copy(source, path)
                 wait_for(f'a line with "{word}"', lambda word=word: word in node.log() and 'The earlier certificate stays in use' in node.log().split(word)[1])
                 assert shown(node) == good, word
-                told = node.log().count('read anew')
+                told = node.log().count('were reloaded')
                 for path, source in kept.items():
                     shutil.copy(source, path)
-                wait_for('the good one again', lambda told=told: node.log().count('read anew') > told)
+                wait_for('the good one again', lambda told=told: node.log().count('were reloaded') > told)
             assert client.cmd('GET', 'k') == 'v'
         assert 'lost the link' not in node.log()
 
@@ -114,7 +114,7 @@ def test_a_certificate_is_taken_once_it_becomes_valid():
         sign(cluster, node, 4 / DAY_S, 100, f'{cluster.base}/early.crt')
         os.rename(f'{cluster.base}/early.crt', node.env['TLS_CERT'])
         node.signal(signal.SIGHUP)
-        wait_for('the certificate to be taken', lambda: 'read anew' in node.log(), 70)
+        wait_for('the certificate to be taken', lambda: 'were reloaded' in node.log(), 70)
 
 
 def test_the_end_of_a_certificate_is_told():

@@ -52,7 +52,7 @@ def test_what_a_stopped_node_has():
     with Cluster(1) as cluster:
         fill(cluster)
         node = cluster.nodes[0]
-        assert 'runs on' in inspect(node.data, code=69)
+        assert 'is running on' in inspect(node.data, code=69)
         node.kill()
         before = sums(node.data)
         told = inspect(node.data)

@@ -92,9 +92,9 @@ def test_a_node_with_a_key_that_is_not_right_does_not_start():
             os.chmod(own, 0o600)
 
         os.unlink(own)
-        refuses(own, 'no', 'copy')
+        refuses(own, 'is missing', 'copy')
         os.unlink(other)
-        refuses(other, 'no', 'copy')
+        refuses(other, 'is missing', 'copy')
         os.chmod(own, 0o604)
         refuses(own, 'chmod 600')
         shutil.copy(os.path.join(cluster.base, 'keys', 'n2.key'), own)
@@ -103,7 +103,7 @@ def test_a_node_with_a_key_that_is_not_right_does_not_start():
         refuses(public, 'other kind')
         assert keygen('n1', '--out', 'foreign', cwd=cluster.base).returncode == 0
         copy(cluster, node, 'n1.key', source='foreign')
-        refuses('n1.key', 'n1.pub', 'no pair')
+        refuses('n1.key', 'n1.pub', 'do not match')
         with open(own, 'r+b') as file:
             file.truncate(40)
         refuses(own, 'damaged')

@@ -90,12 +90,12 @@ def test_what_a_redis_must_be_like():
         redis.ask('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')
         refused(redis, 'maxmemory-policy noeviction')
         redis.ask('CONFIG', 'SET', 'maxmemory-policy', 'noeviction')
-        refused(redis, 'REDIS_URL is redis://', code=2, REDIS_URL='localhost:6379')
+        refused(redis, 'REDIS_URL must have the form redis://', code=2, REDIS_URL='localhost:6379')
         refused(redis, 'AUTH', REDIS_URL=redis.url.replace('//', '//:wrong@'))
         with Cluster(1, env=redis.of_node('n1')) as cluster:
             wait_for('the warning', lambda: 'appendfsync always' in cluster.nodes[0].log())
     with tempfile.TemporaryDirectory(prefix='synaxis-redis-') as base, Cluster(1) as other, RedisState(base) as redis:
-        refused(redis, 'is a node of Synaxis', REDIS_URL=f'redis://127.0.0.1:{other.nodes[0].resp}')
+        refused(redis, 'is a Synaxis node', REDIS_URL=f'redis://127.0.0.1:{other.nodes[0].resp}')
         with Cluster(1, env={'REDIS_URL': redis.url}) as cluster:
             wait_for('the word', lambda: 'REDIS_URL is not used' in cluster.nodes[0].log())
 

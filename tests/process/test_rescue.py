@@ -30,9 +30,9 @@ def test_the_survivor_of_three_begins_a_cluster():
             shutil.rmtree(node.data)
         before = sorted(os.listdir(survivor.data))
         told = rescue(survivor.data, new, code=2)
-        assert 'may be missing' in told and 'nobody to ask' in told and not os.path.exists(new.nodes[0].data)
+        assert 'may be missing' in told and 'use --yes' in told and not os.path.exists(new.nodes[0].data)
         told = rescue(survivor.data, new, '--yes')
-        assert 'it takes them in' in told
+        assert 'they will join it' in told
         assert sorted(os.listdir(survivor.data)) == before
         new.start()
         say = speaker(new.nodes[1])

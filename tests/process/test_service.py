@@ -105,7 +105,7 @@ def test_a_node_gives_up_what_it_does_not_need():
         if 'system calls that a node never needs are refused' in confined.log():
             assert all(thread['Seccomp'] == '2' for thread in threads), threads
         else:
-            assert 'the node goes on without it' in confined.log() or 'not filtered in this build' in confined.log()
+            assert 'the node runs without it' in confined.log() or 'not filtered in this build' in confined.log()
         assert {thread['NoNewPrivs'] for thread in status_of(free)} == {'0'} and 'new privileges' not in free.log()
         assert resource.prlimit(confined.proc.pid, resource.RLIMIT_CORE)[0] in (0, 1)
         assert resource.prlimit(free.proc.pid, resource.RLIMIT_CORE) == resource.getrlimit(resource.RLIMIT_CORE)

@@ -90,7 +90,7 @@ def test_a_peer_is_the_node_that_its_certificate_names():
         # A certificate for clients makes no node.
         three.env.update({**own, 'TLS_CERT': f'{cluster.base}/tls/client.crt', 'TLS_KEY': f'{cluster.base}/tls/client.key'})
         three.start()
-        assert three.wait() == 2 and 'would not be believed' in three.log()
+        assert three.wait() == 2 and 'would not be trusted' in three.log()
         three.env = own
         three.start()
         cluster.wait_ready()
@@ -140,7 +140,7 @@ def test_a_cluster_changes_to_tls_and_back_while_it_serves():
                     count = len(taken)
                     wait_for('locks to go on', lambda count=count: len(taken) > count + 5)
                     assert all(n.metric('synaxis_peer_links') == 2 for n in cluster.nodes)
-                assert more is not both or 'TLS_PLAIN lets other nodes do without TLS' in node.log()
+                assert more is not both or 'once all of them have certificates' in node.log()
                 if more is alone:
                     assert plain(node.resp, b'PING\r\n').startswith('-ERR this port speaks TLS')
         finally:
@@ -271,11 +271,11 @@ def test_the_command_line_speaks_tls():
             assert told.returncode == 0, told
         # What goes wrong is said.
         assert 'this port speaks TLS' in cli('cache', 'get', 'k', '--nodes', nodes).stderr
-        assert 'not believed' in cli('cache', 'get', 'k', '--nodes', nodes, '--tls').stderr
+        assert 'not trusted' in cli('cache', 'get', 'k', '--nodes', nodes, '--tls').stderr
         assert 'No such file' in cli('cache', 'get', 'k', '--nodes', nodes, '--cacert', '/nowhere').stderr
     with Cluster(1, env={'TLS_CERT': ''}) as cluster:
         told = cli('cache', 'get', 'k', '--nodes', f'127.0.0.1:{cluster.nodes[0].resp}', '--tls', '--timeout', '2s')
-        assert told.returncode != 0 and 'speaks without TLS' in told.stderr, told
+        assert told.returncode != 0 and 'does not use TLS' in told.stderr, told
 
 
 def test_the_state_may_be_in_a_redis_by_tls():
@@ -286,7 +286,7 @@ def test_the_state_may_be_in_a_redis_by_tls():
         with RedisState(os.path.join(cluster.base), *settings) as redis:
             node.env.update({'STATE_STORE': 'redis', 'REDIS_URL': f'rediss://localhost:{port}'})
             node.start()
-            assert node.wait(30) != 0 and 'TLS: its certificate is not believed' in node.log(), 'a server of an authority that nobody knows'
+            assert node.wait(30) != 0 and 'TLS: its certificate is not trusted' in node.log(), 'a server of an authority that nobody knows'
             url = f'rediss://localhost:{port}?ca={made}/ca.crt&cert={made}/client.crt&key={made}/client.key'
             node.env['REDIS_URL'] = url
             cluster.start()

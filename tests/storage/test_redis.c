@@ -460,7 +460,7 @@ static void test_which_servers_are_fit(void **state)
     expect_fit("redis_version:7.2.4\r\nmaxmemory_policy:volatile-lru\r\n", NULL);
     expect_fit("redis_version:4.0.9\r\n", "is Redis 4.0.9: version 5 or later");
     expect_fit("", "version 5 or later");
-    expect_fit("redis_version:7.2.4\r\nsynaxis_version:0.4.0\r\n", "is a node of Synaxis");
+    expect_fit("redis_version:7.2.4\r\nsynaxis_version:0.4.0\r\n", "is a Synaxis node");
     expect_fit("redis_version:7.0.15\r\nrole:slave\r\nmaster_host:10.0.0.9\r\nmaster_port:6379\r\n",
                "address of its master, 10.0.0.9:6379");
     expect_fit("redis_version:7.0.15\r\nmaxmemory_policy:allkeys-lru\r\n", "set maxmemory-policy noeviction");
@@ -469,7 +469,7 @@ static void test_which_servers_are_fit(void **state)
     redis_parse_appendfsync(SLICE_LIT("appendfsync\neverysec"), &f);
     redis_durability_warnings(&f, &b);
     buf_put_u8(&b, 0);
-    assert_non_null(strstr((const char *)b.ptr, "the last second of what was acknowledged"));
+    assert_non_null(strstr((const char *)b.ptr, "the last second of acknowledged writes"));
     buf_clear(&b);
     redis_parse_appendfsync(SLICE_LIT("appendfsync\nalways"), &f);
     redis_durability_warnings(&f, &b);

@@ -380,10 +380,10 @@ static void test_files_that_are_wrong(void **state)
     static const struct {
         const char *cert, *key, *ca, *says;
     } wrong[] = {{"none", "n1.key", "ca.crt", "none cannot be read: No such file"},
-                 {"bad.crt", "n1.key", "ca.crt", "no certificate in PEM"},
-                 {"n1.crt", "n2.key", "ca.crt", "is not the key of"},
-                 {"n1.crt", "bad.crt", "ca.crt", "is no private key"},
-                 {"n1.crt", "n1.key", "n1.key", "has no certificates"},
+                 {"bad.crt", "n1.key", "ca.crt", "not a usable PEM"},
+                 {"n1.crt", "n2.key", "ca.crt", "does not match"},
+                 {"n1.crt", "bad.crt", "ca.crt", "PEM private key"},
+                 {"n1.crt", "n1.key", "n1.key", "no PEM certificates"},
                  {"n1.crt", "n1.key", "none", "TLS_CA="}};
     struct buf error = {0}, text = {0};
     buf_append_str(&text, "-----BEGIN CERTIFICATE-----\nno\n-----END CERTIFICATE-----\n");

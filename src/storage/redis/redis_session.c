@@ -70,7 +70,7 @@ static int session_fail(struct redis_session *s, int err, const char *why, const
 
 int redis_session_bad_reply(struct redis_session *s)
 {
-    return session_fail(s, -EIO, "Redis gave an answer that makes no sense: is something else at REDIS_URL?", "");
+    return session_fail(s, -EIO, "Redis sent an unexpected reply: check that REDIS_URL points to a Redis server", "");
 }
 
 const char *redis_session_why(struct redis_session *s, int err)
@@ -98,8 +98,7 @@ static int wait_for_redis(struct redis_session *s, unsigned lane, const char *wh
     if (atomic_load(&s->failed)) {
         return s->failure;
     }
-    return s->link.retry(s->link.ctx, lane) ? 0
-                                            : session_fail(s, -EIO, "Redis did not do its work for too long: ", why);
+    return s->link.retry(s->link.ctx, lane) ? 0 : session_fail(s, -EIO, "Redis was unavailable for too long: ", why);
 }
 
 /* Repeats a request until it gets a reply that is not an error. Returns 0, -ENOSPC if Redis is full, or the session's
@@ -130,7 +129,7 @@ static int send_request(struct redis_session *s, unsigned lane, struct redis_req
                 return -ENOSPC;
             }
             if (!full && !error_has_any(why, TEMPORARY_ERRORS)) {
-                return session_fail(s, -EIO, "Redis answers: ", why);
+                return session_fail(s, -EIO, "Redis returned an error: ", why);
             }
         }
         int err = wait_for_redis(s, lane, why);
@@ -191,7 +190,8 @@ static bool is_other_namespace(const struct namespace_state *state, const struct
 
 static int fail_as_replaced(struct redis_session *s)
 {
-    return session_fail(s, -ESTALE, "another process with this NODE_ID has taken this node's place in Redis since", "");
+    return session_fail(s, -ESTALE, "another process with this NODE_ID has taken over this node's namespace in Redis",
+                        "");
 }
 
 /* Handles a STORE_SCRIPT_LOST reply. Returns 0 if the request is to be sent again, and otherwise the session's
@@ -432,11 +432,12 @@ enum store_status redis_session_open(struct redis_session *s, const struct redis
         buf_append_str(error, redis_session_why(s, err));
     }
     if (err == -ENOTRECOVERABLE) {
-        buf_printf(error,
-                   "; if the other nodes still have their data, let this one start with nothing and the others fill "
-                   "it, one node at a time: redis-cli --scan --pattern '%s*' | xargs -n 100 redis-cli UNLINK; if all "
-                   "nodes report this, delete nothing and read \"State in Redis\" in the operating manual",
-                   s->namespace_key);
+        buf_printf(
+            error,
+            "; if the other nodes still have their data, delete this node's keys so that it starts empty and copies "
+            "the data from them, one node at a time: redis-cli --scan --pattern '%s*' | xargs -n 100 redis-cli UNLINK; "
+            "if all nodes report this, delete nothing and read \"State in Redis\" in the operating manual",
+            s->namespace_key);
     }
     return err == -ENOTRECOVERABLE ? STORE_CORRUPT : err == -ENOSPC ? STORE_FULL : STORE_FAILED;
 }

@@ -39,7 +39,7 @@ bool redis_check_server(slice_t info, struct redis_durability *out, struct buf *
         return false;
     }
     if (redis_info_field(info, "synaxis_version").len > 0) {
-        buf_append_str(error, "the server at REDIS_URL is a node of Synaxis: give the address of a Redis");
+        buf_append_str(error, "the server at REDIS_URL is a Synaxis node: give the address of a Redis server");
         return false;
     }
     if (equals(redis_info_field(info, "role"), "slave")) {
@@ -74,15 +74,14 @@ void redis_parse_appendfsync(slice_t reply, struct redis_durability *out)
 void redis_durability_warnings(const struct redis_durability *f, struct buf *out)
 {
     if (!f->aof_enabled) {
-        buf_append_str(out, "Redis keeps no log of its writes (appendonly no): when it restarts, what this node was "
-                            "told is durable is gone. "
-                            "Set appendonly yes and appendfsync always there\n");
+        buf_append_str(out, "Redis keeps no log of its writes (appendonly no): when it restarts, it loses writes that "
+                            "it has acknowledged to this node. Set appendonly yes and appendfsync always there\n");
     } else if (f->fsync_known && !f->fsync_always) {
-        buf_append_str(out, "Redis does not flush each write (appendfsync is not always): when its machine loses "
-                            "power, the last second of what was "
-                            "acknowledged may be gone. Set appendfsync always there\n");
+        buf_append_str(out,
+                       "Redis does not flush each write (appendfsync is not always): when its machine loses power, the "
+                       "last second of acknowledged writes may be lost. Set appendfsync always there\n");
     } else if (!f->fsync_known) {
-        buf_append_str(out, "Redis does not say how often it flushes its log: only with appendfsync always is what was "
-                            "acknowledged on its disk\n");
+        buf_append_str(out, "Redis does not report how often it flushes its log: acknowledged writes are durable only "
+                            "with appendfsync always\n");
     }
 }
