@@ -19,7 +19,7 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = 'build-mutants'
-TIMEOUT_S = 300
+TIMEOUT_S = 900
 
 # What each one breaks. S1-S66 are scenarios in which other systems failed; I, K, N, R and W are rows and invariants of docs/.
 WHAT = {
@@ -188,7 +188,8 @@ def failing_test(mutant, suite):
     """The first test of the suite that fails with the mutant planted, or None."""
     env = dict(os.environ, SYN_MUTANT=mutant)
     try:
-        done = subprocess.run(['meson', 'test', '-C', BUILD, '--no-rebuild', '--num-processes', '2', '--maxfail', '1', '--suite', suite],
+        done = subprocess.run(['meson', 'test', '-C', BUILD, '--no-rebuild', '--num-processes', '2', '--maxfail', '1', '--suite', suite,
+                               '--timeout-multiplier', '4'],  # A test that is only slow must not count as a kill.
                               cwd=ROOT, env=env, capture_output=True, text=True, errors='replace', timeout=TIMEOUT_S, check=False)
     except subprocess.TimeoutExpired:
         return f'{suite} (no end)'
