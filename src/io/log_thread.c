@@ -206,8 +206,10 @@ static void batch_done(struct log_thread *t, uint64_t seq, uint64_t from_ns)
     meet(t, STORE_LOG);
     t->log_full = false;
     update_space(t);
-    t->out.done = true;
-    t->out.done_seq = seq;
+    if (!t->out.failed) { /* The upkeep thread may have failed while this batch was being synced. */
+        t->out.done = true;
+        t->out.done_seq = seq;
+    }
     t->out.sync_us = (now_ns - from_ns) / 1000;
     judge(&t->trust, t->out.sync_us, now_ns);
     bool prepare = t->out.state.needs_prepare, napping = t->napping;
