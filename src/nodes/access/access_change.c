@@ -1,4 +1,5 @@
-/* See access_change.h. All rules of a command count, or none; the words of errors are Redis'. */
+/* Computes the effect of ACL SETUSER, ACL DELUSER and an ACL file on the user table (access_change.h). Either all rules
+ * of a command apply or none does. Error texts are those of Redis. */
 #include "nodes/access/access_change.h"
 
 #include "nodes/access/password.h"
@@ -10,8 +11,9 @@
 
 const char access_default_line[] = "on nopass ~* &* +@all";
 
-/* --- passwords */
+/* --- Passwords */
 
+/* Derives the next salt from the change's random bytes and a counter. */
 static void make_salt(struct access_change *x, uint8_t salt[PASSWORD_SALT_BYTES])
 {
     crypto_generichash(salt, PASSWORD_SALT_BYTES, (const uint8_t *)&x->salts, sizeof x->salts, x->entropy,
@@ -19,6 +21,7 @@ static void make_salt(struct access_change *x, uint8_t salt[PASSWORD_SALT_BYTES]
     x->salts++;
 }
 
+/* Returns the #hash token in `list` that matches `password`, or an empty slice if none does. */
 static slice_t find_password(const struct buf *list, slice_t password)
 {
     slice_t rest = buf_slice(list), w;
@@ -27,8 +30,9 @@ static slice_t find_password(const struct buf *list, slice_t password)
     return w;
 }
 
-/* >password as #hash, <password as !hash. One that the user has, or had before the file was read, stays what it is:
- * salts differ. */
+/* Applies >password as #hash, and <password as !hash. Returns NULL, or the reason for a refusal. A password that the
+ * user already has, or had in `before` when a file is reloaded, keeps its hash. Hashing it again would use a new salt
+ * and look like a change. */
 static const char *apply_password(struct access_change *x, struct access_user *u, const struct buf *before,
                                   slice_t word, const struct access_name_checker *checker)
 {
@@ -65,6 +69,7 @@ static bool has_too_many_passwords(const struct access_user *u)
     return n > LIMIT_USER_PASSWORDS;
 }
 
+/* Applies one rule of any kind to `u`. Returns NULL, or the reason for a refusal. */
 static const char *apply(struct access_change *x, struct access_user *u, const struct buf *before, slice_t word)
 {
     struct access_name_checker checker = access_name_checker_of(x->catalogue);
@@ -73,13 +78,15 @@ static const char *apply(struct access_change *x, struct access_user *u, const s
     return why == NULL && has_too_many_passwords(u) ? "a user may have 16 passwords: remove one first" : why;
 }
 
-/* --- one user */
+/* --- ACL SETUSER and ACL DELUSER */
 
 static bool name_is_valid(slice_t name)
 {
     return name.len > 0 && name.len <= LIMIT_USER_NAME_BYTES && !access_has_blanks(name);
 }
 
+/* Initializes `u` with the rules that the user has in `t`. A user who is not in the table starts without rights, except
+ * for the default user. */
 static void parse_as_is(struct access_user *u, const struct access_table *t, slice_t name)
 {
     const struct access_row *row = access_table_find(t, name);
@@ -91,6 +98,7 @@ static void parse_as_is(struct access_user *u, const struct access_table *t, sli
     }
 }
 
+/* Adds the user to x->puts, unless the table already has exactly these rules. */
 static void put_user(struct access_change *x, slice_t name, const struct access_user *u)
 {
     struct buf line = {0};
@@ -102,7 +110,8 @@ static void put_user(struct access_change *x, slice_t name, const struct access_
     buf_fini(&line);
 }
 
-/* The next rule: a selector may have come as several words. False: there are no more, or its end is missing. */
+/* Reads the next rule, and joins a selector that spans several arguments. Returns false if no argument is left, or if a
+ * selector lacks its closing parenthesis. */
 static bool next_rule(struct reader *r, struct buf *rule)
 {
     buf_clear(rule);
@@ -182,7 +191,7 @@ static void delete_users(struct access_change *x)
     }
 }
 
-/* --- a file */
+/* --- ACL files */
 
 static void apply_line(struct access_change *x, uint32_t number, slice_t name, slice_t rest)
 {
@@ -218,6 +227,7 @@ static slice_t next_line(slice_t *text)
     return line;
 }
 
+/* Computes the change that replaces all users by those of the file. Collects the errors of all lines. */
 static void parse_file(struct access_change *x)
 {
     struct reader r = reader_of(buf_slice(&x->args));
@@ -259,7 +269,7 @@ static void parse_file(struct access_change *x)
     }
 }
 
-/* --- */
+/* --- Public functions */
 
 bool access_change_is_fast(const struct access_change *x)
 {

@@ -1,5 +1,5 @@
-/* See access_machine.h. A snapshot of a state that nobody has changed is empty: programs that know no users read it,
- * too. */
+/* Applies changes to the replicated user table, and snapshots it (access_machine.h). The snapshot of a table that has
+ * never been changed is empty, so that releases without users can read the group's snapshot. */
 #include "nodes/access/access_machine.h"
 
 #include "utils/hash.h"
@@ -38,7 +38,8 @@ static bool is_duplicate(const struct access_machine *m, struct request_id req)
     return false;
 }
 
-/* Looks at all of it before anything changes. bytes: at most so many are there afterwards. */
+/* Validates all `n` rows before any is applied. Adds their sizes to *bytes, which gives an upper bound of the table's
+ * size after the change. */
 static bool is_well_formed(struct reader r, uint32_t n, size_t *bytes)
 {
     for (uint32_t i = 0; i < n && r.ok; i++) {

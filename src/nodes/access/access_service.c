@@ -1,8 +1,7 @@
-/* Users as a service of the node (service.h): their state is group 0's, and nodes without a replica of it are told by
- * its leader.
+/* The service that replicates users and their access rules (service.h). The user table is stored in group 0.
  *
- * Such a node asks for the table with the version that it has, and the answer comes when there is another one: a change
- * reaches all nodes at once, and nobody polls. */
+ * A node without a replica of group 0 long-polls that group's leader. It sends the version that it has, and the leader
+ * replies when the table has a different one. A change therefore reaches all nodes at once. */
 #include "nodes/access/access_service.h"
 
 #include "communication/resp.h"
@@ -19,9 +18,10 @@
 
 #include <stdlib.h>
 
+/* How long a poll for the next table may wait, and the delay before a failed load of ACL_FILE is retried. */
 enum { NEXT_TABLE_MS = 10000 };
 
-/* --- machine */
+/* --- The state machine */
 
 static void *create(struct node *n, uint32_t group)
 {
@@ -88,15 +88,17 @@ static const struct machine_ops MACHINE = {
     .restore_end = restore_end,
 };
 
-/* --- requests */
+/* --- Entries and queries */
 
-/* A node that lies can then do what an administrator could who came to it. */
+/* Under PBFT, accepts any change that a node proposes under its own request ID. A faulty node can therefore do whatever
+ * an administrator who connects to it could do. */
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     struct reader r = reader_of(e->op);
     return g->id == 0 && origin_is(reader_u64(&r), e->origin) && r.ok;
 }
 
+/* Replies with 1 if the change was applied, and with 0 if the table had changed and the requester must start again. */
 static void apply(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct request_id req;
@@ -121,7 +123,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     buf_fini(&reply);
 }
 
-/* A node has one such question at most: an older one was given up. */
+/* Parks a peer's poll until the table changes. It replaces the peer's earlier poll, which the peer has abandoned. */
 static void wait_for_next(struct access_node *h, node_id_t from, uint64_t req)
 {
     uint32_t at = 0;
@@ -163,7 +165,7 @@ static struct reply_format reply_form(bool is_query, slice_t request)
     return (struct reply_format){.text = is_query ? ACCESS_TABLE_FORMAT : NULL};
 }
 
-/* --- nodes without a replica of group 0 */
+/* --- Long polls from nodes without a replica of group 0 */
 
 static void reply_to_waiting(struct node *n)
 {
@@ -177,6 +179,7 @@ static void reply_to_waiting(struct node *n)
     buf_fini(&b);
 }
 
+/* Redirects the parked polls if this node no longer leads group 0. */
 static void leader_changed(struct node *n, struct node_group *g)
 {
     struct access_node *h = access_node(n);
@@ -220,7 +223,7 @@ static void request_next_table(struct node *n)
     request_submit(n, r);
 }
 
-/* --- the file that a new cluster begins with */
+/* --- Seeding a new cluster from ACL_FILE */
 
 static void on_seeded(struct node *n, struct acl_update *e, slice_t error)
 {
@@ -245,7 +248,7 @@ static void seed_from_file(struct node *n)
     acl_update_start(n, e);
 }
 
-/* --- node */
+/* --- Calls from the node */
 
 void access_cron(struct node *n)
 {

@@ -1,4 +1,5 @@
-/* See access_table.h. There are few users, and they change seldom: a sorted row of them. */
+/* Stores the users in an array that is sorted by name (access_table.h). That is enough, because users are few and
+ * rarely change. */
 #include "nodes/access/access_table.h"
 
 #include "utils/array.h"
@@ -14,7 +15,7 @@ static int compare(slice_t a, slice_t b)
     return c != 0 ? c : (a.len > b.len) - (a.len < b.len);
 }
 
-/* Of the user, or where it would stand. */
+/* Returns the index of the user's row, or the index at which it would be inserted. Sets *found accordingly. */
 static uint32_t find_index(const struct access_table *t, slice_t name, bool *found)
 {
     uint32_t from = 0, to = t->n;

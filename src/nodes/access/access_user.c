@@ -1,5 +1,5 @@
-/* See access_user.h. The text of rules follows Redis: a rule takes the place of an earlier one about the same command,
- * and of those about its subcommands. */
+/* Parses ACL rules and prints them again (access_user.h). As in Redis, a rule about a command replaces earlier rules
+ * about that command and its subcommands. */
 #include "nodes/access/access_user.h"
 
 #include "nodes/access/password.h"
@@ -22,7 +22,7 @@ static const char CHANNELS_ARE_ALL[] =
 
 static const char NO_FIRST_ARGUMENT[] = "Allowing first-arg of a subcommand is not supported";
 
-/* --- words */
+/* --- Tokens */
 
 slice_t access_next_token(slice_t *rest)
 {
@@ -45,7 +45,7 @@ static void add_word(struct buf *list, slice_t word)
     buf_put_u8(list, ' ');
 }
 
-/* Takes a word that lies in the list out of it. */
+/* Removes a token and the space after it from `list`. The slice must point into the list. */
 static void remove_token(struct buf *list, slice_t word)
 {
     size_t at = (size_t)(word.ptr - list->ptr), behind = at + word.len + 1;
@@ -76,7 +76,7 @@ static slice_t behind(slice_t s, size_t n)
     return slice_of(s.ptr + n, s.len - n);
 }
 
-/* --- selectors */
+/* --- Selectors */
 
 static void selector_fini(struct access_selector *s)
 {
@@ -85,7 +85,8 @@ static void selector_fini(struct access_selector *s)
     buf_fini(&s->rules);
 }
 
-/* What stands before the pattern; 0: nothing that may. */
+/* Parses the prefix of a key pattern (~, %R~, %W~ or %RW~) into *reads and *writes. Returns its length, or 0 if it is
+ * invalid. */
 static size_t key_prefix(slice_t word, bool *reads, bool *writes)
 {
     *reads = *writes = word.ptr[0] == '~';
@@ -112,7 +113,7 @@ static void put_key(struct buf *list, slice_t pattern, bool reads, bool writes)
     add_word(list, pattern);
 }
 
-/* A pattern that is there already gets the right it lacks. */
+/* Adds a key pattern to the selector. If the same pattern is already present, the two permissions are merged. */
 static const char *add_key(struct access_selector *s, slice_t word)
 {
     bool reads, writes;
@@ -163,6 +164,7 @@ static const char *add_channel(struct access_selector *s, slice_t word)
     return NULL;
 }
 
+/* Returns true if `rule`, given without its sign, names the command `name` or one of its subcommands. */
 static bool is_about(slice_t rule, slice_t name)
 {
     return rule.len >= name.len && memcmp(rule.ptr, name.ptr, name.len) == 0 &&
@@ -181,7 +183,8 @@ static void put_rule(struct access_selector *s, slice_t rule)
     add_word(&s->rules, rule);
 }
 
-/* +select|0 allows a command with this first argument alone; a subcommand has none. */
+/* Returns the error that Redis gives for a rule with an invalid name. A rule such as +select|0 allows a command with
+ * one first argument only, which is not possible for a subcommand. */
 static const char *why_unknown(const struct access_name_checker *checker, slice_t name, bool adds)
 {
     size_t bar = name.len;
@@ -265,7 +268,7 @@ static const char *selector_apply(struct access_selector *s, slice_t word, const
     }
 }
 
-/* --- users */
+/* --- Users */
 
 static struct access_selector *add_selector(struct access_user *u)
 {
@@ -314,6 +317,7 @@ static const char *apply_selector(struct access_user *u, slice_t word, const str
     return NULL;
 }
 
+/* Adds (#hash) or removes (!hash) a password hash. Returns NULL, or the reason for a refusal. */
 static const char *apply_hash(struct access_user *u, slice_t word)
 {
     slice_t hash = behind(word, 1);
@@ -360,7 +364,7 @@ const char *access_user_apply(struct access_user *u, slice_t word, const struct 
     } else if (slice_ieq(word, "clearselectors")) {
         clear_selectors(u);
     } else if (slice_ieq(word, "sanitize-payload") || slice_ieq(word, "skip-sanitize-payload")) {
-        return NULL; /* about RESTORE, which there is not */
+        return NULL; /* These flags affect only RESTORE, which Synaxis does not have. */
     } else if (word.len > 0 && (word.ptr[0] == '#' || word.ptr[0] == '!')) {
         return apply_hash(u, word);
     } else if (word.len > 0 && word.ptr[0] == '(') {
@@ -380,7 +384,7 @@ const char *access_user_parse(struct access_user *u, slice_t line, const struct 
     return why;
 }
 
-/* --- as text */
+/* --- Printing */
 
 static void put_list(struct buf *out, const struct buf *list)
 {

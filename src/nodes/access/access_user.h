@@ -1,56 +1,61 @@
-/* A user as text: what ACL SETUSER may say of one, and the line that ACL LIST shows of it. Redis 7's rules and their
- * order. Pure.
+/* Parses the rules of ACL SETUSER, and prints a user as ACL LIST does. The rules and their order are those of Redis 7.
  *
- * A line is what stands behind "user NAME" in an ACL file: words with a blank between them, a selector's in
- * parentheses. It is also how a user is kept (access_table.h): whoever reads it needs no command of the program that
- * wrote it.
- */
+ * A user's "line" is the text after "user NAME" in an ACL file: rules separated by spaces, with additional selectors in
+ * parentheses. Users are also stored in this form (access_table.h), so a release can read them without knowing all
+ * commands of the release that wrote them. */
 #ifndef SYN_NODES_ACCESS_ACCESS_USER_H
 #define SYN_NODES_ACCESS_ACCESS_USER_H
 
 #include "utils/buf.h"
 
-/* Lists of words have a blank behind each. */
+/* One set of permissions. Each buffer is a list of tokens, and every token is followed by a space. */
 struct access_selector {
     bool all_keys, all_channels, all_commands;
     struct buf keys;     /* ~pattern %R~pattern %W~pattern */
     struct buf channels; /* &pattern */
-    struct buf rules;    /* +get -@dangerous, in the order in which they count */
+    struct buf rules;    /* such as +get -@dangerous, in the order in which they apply */
 };
 
+/* A parsed user. It owns its buffers and selectors. */
 struct access_user {
     bool on, nopass;
-    struct buf passwords; /* #hash: password.h */
-    uint32_t n, cap;      /* selectors; the first is the user's own */
+    struct buf passwords; /* a list of #hash tokens (password.h) */
+    uint32_t n, cap;      /* the number of selectors; the first is the root selector */
     struct access_selector *selectors;
 };
 
-/* What a program knows of commands: is there such a command (get, config|get, get|first-argument) or category (@read)?
- * `adds`: the rule has a plus. */
+/* Returns true if `name` is a known command (get, config|get, select|0) or category (@read). `adds` is true if the rule
+ * begins with a plus. */
 typedef bool (*access_name_check_fn)(const void *arg, slice_t name, bool adds);
+/* A name check with its argument. access_name_checker_of in command_catalogue.h provides the real one. */
 struct access_name_checker {
     access_name_check_fn fn;
     const void *arg;
 };
 
-void access_user_init(struct access_user *u); /* off, without passwords and rights */
+/* Initializes a user that is disabled and has no passwords and no rights. */
+void access_user_init(struct access_user *u);
+/* Frees the user's memory. */
 void access_user_fini(struct access_user *u);
-/* One word of SETUSER but > and <, which need a slow hash (access_change.c). NULL, or why not in Redis' words. known
- * NULL: all names are. */
+/* Applies one rule of ACL SETUSER, except >password and <password, which need a slow hash (access_change.c). Returns
+ * NULL on success, and otherwise Redis' error text. If `checker` is NULL, every command name is accepted. */
 const char *access_user_apply(struct access_user *u, slice_t word, const struct access_name_checker *checker);
-/* The line, without the name. */
+/* Appends the user's line, which does not include its name. */
 void access_user_describe(const struct access_user *u, struct buf *out);
-/* Each field as ACL GETUSER shows it. */
+/* These three functions append one field of a selector, as ACL GETUSER shows it. */
 void access_put_commands(const struct access_selector *s, struct buf *out);
 void access_put_keys(const struct access_selector *s, struct buf *out);
 void access_put_channels(const struct access_selector *s, struct buf *out);
-/* u is new. NULL, or what is wrong with the line. */
+/* Applies all rules of `line` to the newly initialized user `u`. Returns NULL, or the error of the first invalid
+ * rule. */
 const char *access_user_parse(struct access_user *u, slice_t line, const struct access_name_checker *checker);
 
-/* The next word of a line, or of a list; a selector with its parentheses is one word. Empty: there are no more. */
+/* Removes the next token from a line or a list, and returns it. A selector in parentheses is one token. Returns an
+ * empty slice at the end. */
 slice_t access_next_token(slice_t *rest);
-bool access_has_blanks(slice_t s); /* or a zero: no name and no pattern has any */
-/* Redis' words for them are the same everywhere. */
+/* Returns true if `s` contains white space or a NUL byte, which user names and patterns must not. */
+bool access_has_blanks(slice_t s);
+/* Error texts that are copied from Redis. Callers may compare a returned error with these pointers. */
 extern const char access_syntax_error[], access_no_password[], access_unknown_command[], access_bad_hash[];
 
 #endif

@@ -1,7 +1,8 @@
-/* See accounts.h. A user changes seldom and is asked with each command: its rights are worked out when the table
- * changes, in place, so that all its connections have them.
+/* Maintains this node's accounts (accounts.h). Users rarely change but are checked for every command, so their rights
+ * are compiled whenever the table changes. An account is updated in place, so its connections see the new rights at
+ * once.
  *
- * A right password costs a slow hash once for each node and user; from then on its keyed hash is looked up. */
+ * A correct password costs one slow hash per node and user. Later logins compare its keyed hash with a small cache. */
 #include "nodes/access/accounts.h"
 
 #include "nodes/access/access_change.h"
@@ -83,7 +84,7 @@ static void account_free(struct access_account *a)
     free(a);
 }
 
-/* A line that cannot be read is nobody's. */
+/* Compiles `line` into the account. If the line cannot be parsed, the account is disabled. */
 static void account_set(struct node *n, struct access_account *a, slice_t line)
 {
     struct access_user u;
@@ -116,6 +117,7 @@ static struct access_account *account_put(struct node *n, slice_t name, slice_t 
     return a;
 }
 
+/* Creates or updates an account for each user of `t`, and marks the other accounts as deleted. */
 static void load_table(struct node *n, const struct access_table *t)
 {
     struct access_node *h = access_node(n);
@@ -132,7 +134,8 @@ static void load_table(struct node *n, const struct access_table *t)
     h->version = t->version;
 }
 
-/* The start checks ACL_FILE, but the cluster's users may be older than the file, or be changed later. */
+/* Locks out the default user if it may run dangerous commands without a password and only ACL_FILE protects this node.
+ * The file is checked at start-up, but the cluster's users may be older than the file, or may change later. */
 static void guard_default(struct node *n)
 {
     struct access_node *h = access_node(n);

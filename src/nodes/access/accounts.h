@@ -1,4 +1,5 @@
-/* The cluster's users as this node knows them, ready to be asked (accounts.c). */
+/* This node's view of the cluster's users. An "account" is one user, compiled for fast checks of passwords and
+ * rights. */
 #ifndef SYN_NODES_ACCESS_ACCOUNTS_H
 #define SYN_NODES_ACCESS_ACCOUNTS_H
 
@@ -12,69 +13,86 @@
 struct node;
 struct node_group;
 
+/* The service's first byte, the size of a password's keyed hash, and how many verified passwords an account caches. */
 enum { SERVICE_ACCESS = 10, ACCOUNT_MAC_BYTES = 32, ACCOUNT_VERIFIED_MAX = 4 };
 
-/* Queries of the table. READ returns it. NEXT waits until it differs from a u64 version. CONFIRM returns it at once,
- * but as an empty table of version 0 if it still has that version. */
+/* The queries of the user table. ACCESS_READ returns the table. The others carry a u64 version: ACCESS_NEXT waits until
+ * the table has a different version, and ACCESS_CONFIRM replies at once, with an empty table of version 0 if the
+ * version is unchanged. */
 enum { ACCESS_READ = 1, ACCESS_NEXT = 2, ACCESS_CONFIRM = 3 };
 
+/* One user on this node. Authenticated connections point to it. */
 struct access_account {
     struct list link;
-    struct buf name, line; /* as in the table */
+    struct buf name, line; /* copied from the user table */
     bool on, nopass;
-    struct buf passwords; /* #hash, each with a blank behind it */
+    struct buf passwords; /* #hash tokens, each followed by a space */
     struct access_rights rights;
-    bool deleted;                                              /* the user was deleted: its connections end */
-    uint8_t verified[ACCOUNT_VERIFIED_MAX][ACCOUNT_MAC_BYTES]; /* passwords that were checked the slow way
-                                                          (account_mac), newest last; zero: none */
+    bool deleted; /* true while the connections of a deleted user are being closed */
+    /* The keyed hashes (account_mac) of passwords that have passed the slow check, newest last. Unused slots are
+     * zero. */
+    uint8_t verified[ACCOUNT_VERIFIED_MAX][ACCOUNT_MAC_BYTES];
 };
 
-/* What a node keeps of users beside the replicated state. */
+/* The private memory of the access service on one node. None of it is replicated. */
 struct access_node {
     struct access_catalogue *catalogue;
     struct list accounts;
     struct access_account *default_account;
-    uint64_t version;    /* of the table that the accounts are made of */
-    bool loaded;         /* access_is_loaded, as it was last */
-    bool default_locked; /* this node ignores that user default has nopass (node_acl_file.sole_guard) */
+    uint64_t version; /* the version of the table from which the accounts were built */
+    bool loaded;      /* the result of access_is_loaded at the last refresh */
+    /* True if this node ignores the nopass flag of the default user (node_acl_file.sole_guard). */
+    bool default_locked;
     struct freshness freshness;
-    struct access_table received; /* from the leader, where group 0 has no replica here or that is behind */
+    /* The table that the leader last sent. It is used if this node has no replica of group 0, or if that replica
+     * lags. */
+    struct access_table received;
     bool has_received;
-    uint64_t poll_seq; /* the request that waits for the next table; 0: none */
+    uint64_t poll_seq; /* this node's pending poll for the next table; 0 if there is none */
     struct {
         node_id_t from;
         uint64_t req;
-    } waiting[NODE_PEERS_MAX]; /* leader: nodes that do */
+    } waiting[NODE_PEERS_MAX]; /* on the leader: the peers' parked polls */
     uint32_t n_waiting;
-    bool seeding;           /* ACL_FILE is on its way into the state, ... */
-    uint64_t seed_retry_ms; /* ... and if that failed, not again before then */
-    struct list updates;    /* acl_update.h */
+    bool seeding;           /* true while ACL_FILE is being loaded into a new cluster */
+    uint64_t seed_retry_ms; /* the earliest time of the next attempt to load it */
+    struct list updates;    /* the updates in progress (acl_update.h) */
     uint64_t last_update_id;
+    /* The random key of account_mac. */
     uint8_t mac_key[32];
 };
 
+/* Returns the private memory of the access service. */
 struct access_node *access_node(const struct node *n);
-/* The newest table that this node has. */
+/* Returns the newest user table that this node has: that of its replica of group 0, or one that the leader sent. */
 const struct access_table *access_table_of(const struct node *n);
-/* What the leader of group 0 answered. False: it is none, or older than what was heard. */
+/* Stores an encoded table that the leader of group 0 has sent. Returns false, and ignores it, if it is malformed or
+ * older than the table that was received before. */
 bool access_receive_table(struct node *n, slice_t table);
-/* Returns false while the node has no rules at all, because it waits for the cluster to take ACL_FILE. Whether the
+/* Returns false while the node has no rules at all, because it waits for the cluster to load ACL_FILE. Whether the
  * rules that it has are recent is a separate question: see freshness.h. */
 bool access_is_loaded(const struct node *n);
-/* Returns true if the node has heard that the cluster has users, but has no copy of them yet. */
+/* Returns true if the node knows that the cluster has users, but has no copy of them yet. */
 bool access_table_missing(const struct node *n);
-struct access_account *access_account(const struct node *n, slice_t name); /* NULL: there is none */
-/* Makes the accounts anew if the table has changed; tells the doors. Each turn. */
+/* Returns the account of a user, or NULL if there is no such user. */
+struct access_account *access_account(const struct node *n, slice_t name);
+/* Updates the accounts if the user table has changed, and then notifies the client connections. Called in every turn of
+ * the event loop. */
 void access_refresh(struct node *n);
 
-/* Under a key of this process alone. */
+/* Computes a fast keyed hash of a password, with a key that only this process knows. */
 void account_mac(const struct node *n, slice_t password, uint8_t mac[ACCOUNT_MAC_BYTES]);
+/* Returns true if the password with this keyed hash has already been verified for the account. Runs in constant
+ * time. */
 bool account_is_verified(const struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES]);
+/* Remembers that the password with this keyed hash is correct, and evicts the oldest one if the cache is full. */
 void account_mark_verified(struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES]);
-/* Does this password do by a hash that costs nothing (SHA-256)? */
+/* Returns true if the password matches one of the account's SHA-256 hashes. The slow Argon2id hashes are not tried. */
 bool account_check_fast_hash(const struct access_account *a, slice_t password);
 
+/* Initializes the service's private memory, with the default user as its only account. */
 void accounts_open(struct node *n);
+/* Frees the accounts, the received table and the command catalogue. */
 void accounts_close(struct node *n);
 
 #endif

@@ -1,4 +1,5 @@
-/* See acl_update.h. A request finds its errand by number: nothing of an errand is held by what is on its way. */
+/* Runs the read-modify-write cycle of a change to the user table (acl_update.h). The three steps appear below in
+ * reverse order. Requests and worker jobs refer to an update by its ID, so they never hold a pointer to a freed one. */
 #include "nodes/access/acl_update.h"
 
 #include "communication/resp.h"
@@ -53,6 +54,7 @@ static void free_update(struct acl_update *e)
     free(e);
 }
 
+/* Reports the result to the update's caller, and frees the update. */
 static void finish(struct node *n, struct acl_update *e, slice_t error)
 {
     e->done(n, e, error);
@@ -69,7 +71,7 @@ static void fail(struct node *n, struct acl_update *e, const char *word, slice_t
     buf_fini(&b);
 }
 
-/* --- 3: written */
+/* --- Step 3: propose the change */
 
 static void on_written(struct node *n, struct request *r, struct reply a)
 {
@@ -98,7 +100,7 @@ static void write_change(struct node *n, struct acl_update *e)
     request_submit(n, r);
 }
 
-/* --- 2: worked out */
+/* --- Step 2: compute the change */
 
 static void on_computed(struct node *n, struct acl_update *e)
 {
@@ -112,7 +114,7 @@ static void on_computed(struct node *n, struct acl_update *e)
     }
 }
 
-/* What the thread has is its own: the errand may end before it does. */
+/* The job of a worker thread. It owns the change, because the update may be freed before the job finishes. */
 struct working {
     uint64_t update_id;
     struct access_change change;
@@ -153,7 +155,7 @@ static void compute_change(struct node *n, struct acl_update *e)
     node_work(n, &(struct node_work){work, on_worked, discard}, w);
 }
 
-/* --- 1: read */
+/* --- Step 1: read the table */
 
 static void on_read(struct node *n, struct request *r, struct reply a)
 {
@@ -185,7 +187,8 @@ void acl_update_start(struct node *n, struct acl_update *e)
         buf_fini(&text);
         return;
     }
-    if (n->cluster_version < FEATURE_ACCESS) { /* there is user default, and older programs cannot be asked */
+    /* Such a cluster has only the default user, and its leader may run a release that does not know the query. */
+    if (n->cluster_version < FEATURE_ACCESS) {
         finish(n, e, SLICE_NONE);
         return;
     }

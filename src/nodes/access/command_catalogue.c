@@ -1,5 +1,5 @@
-/* See command_catalogue.h. Most categories follow from a command's flags and its group; the tables have what does not,
- * and the subcommands. */
+/* Builds the command catalogue (command_catalogue.h). Most ACL categories follow from a command's flags and its group.
+ * The tables in this file list the exceptions and the subcommands. */
 #include "nodes/access/command_catalogue.h"
 
 #include "communication/resp.h"
@@ -13,7 +13,7 @@
 
 #define C(name) (1u << CATEGORY_##name)
 #define DANGER (C(ADMIN) | C(DANGEROUS) | C(SLOW))
-#define SCRIPTS (C(SCRIPTING) | C(SLOW)) /* what they call has categories of its own */
+#define SCRIPTS (C(SCRIPTING) | C(SLOW)) /* the commands that a script calls have their own categories */
 
 const char *const access_category_names[CATEGORY_COUNT] = {
 #define X(name, text) text,
@@ -21,6 +21,7 @@ const char *const access_category_names[CATEGORY_COUNT] = {
 #undef X
 };
 
+/* The category that each command group implies. */
 static const struct {
     const char *group;
     uint32_t categories;
@@ -30,7 +31,8 @@ static const struct {
               {"cache", C(CACHE)},   {"cluster", C(CLUSTER)},       {"transactions", C(TRANSACTION)},
               {"server", 0}};
 
-/* All categories of these commands. A command with subcommands has its rights by them. */
+/* Commands whose categories are given in full here, instead of being derived. The rights to a command with subcommands
+ * are decided by SUBS. */
 static const struct {
     const char *name;
     uint32_t categories;
@@ -77,10 +79,12 @@ static const struct {
     {"PUNSUBSCRIBE", C(PUBSUB) | C(SLOW)},
     {"WAIT", C(CONNECTION) | C(SLOW)},
     {"CACHE.FLUSH", C(CACHE) | C(WRITE) | DANGER},
-    {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)} /* anybody's, with all that it holds */,
+    /* SESSION.END is dangerous because it can end any client's session, and so release all of its locks. */
+    {"SESSION.END", C(DANGEROUS) | C(LOCK) | C(SLOW) | C(WRITE)},
     {"QUEUE.DELETE", C(QUEUE) | C(WRITE) | C(DANGEROUS) | C(SLOW)},
 };
 
+/* The subcommands, as space-separated lists, with their categories. */
 static const struct {
     const char *command, *words;
     uint32_t categories;
@@ -117,8 +121,9 @@ static const struct {
 
 enum { NONE = 0, R = NEED_READ, W = NEED_WRITE, RW = R | W };
 
-/* Where it is not "reads" for a command that reads, and "writes" for one that writes. A consumer needs to read its
- * topic, whatever that changes in its group. SET reads with GET alone (rights.c). */
+/* The permissions that commands need on their first key and on their other keys. By default a write command needs W and
+ * any other needs R. A consumer needs only read permission on its topic, although it changes its consumer group. SET
+ * also needs R if it has the GET option (rights.c). */
 static const struct {
     const char *names;
     uint8_t first, rest;
@@ -130,6 +135,7 @@ static const struct {
     {"XREADGROUP QUEUE.CONSUME QUEUE.ACK QUEUE.NACK QUEUE.EXTEND QUEUE.JOIN QUEUE.LEAVE CACHE.LEASE", R, R},
 };
 
+/* Takes the next item from a space-separated list. Returns false at the end. */
 static bool next(const char **words, slice_t *word)
 {
     size_t n = strcspn(*words, " ");
@@ -195,8 +201,8 @@ static struct access_entry *add(struct access_catalogue *c, const struct command
     syn_assert(c->n < ACCESS_COMMANDS_MAX);
     struct access_entry *e = &c->entries[c->n++];
     *e = (struct access_entry){.cmd = cmd, .categories = categories, .denied_by = categories};
-    /* No ordinary category grants an administrative command of Synaxis, but -@write still takes CLUSTER.REMOVE away.
-     * The commands of Redis, which have no dot in their names, keep the categories that Redis gives them. */
+    /* No ordinary category grants an administrative command of Synaxis, but -@write still denies CLUSTER.REMOVE. The
+     * commands of Redis, which have no dot in their names, keep the categories that Redis gives them. */
     if (categories & C(ADMIN) && strchr(cmd->name, '.') != NULL) {
         e->categories = C(ADMIN) | C(DANGEROUS);
     }
@@ -273,7 +279,8 @@ bool access_category_find(slice_t name, enum access_category *out)
     return false;
 }
 
-/* As Redis has it: behind a command without subcommands stands a first argument, which may only be allowed. */
+/* Implements access_name_check_fn. As in Redis, a suffix after a command without subcommands is a first argument, which
+ * a rule can allow but not deny. */
 static bool is_known(const void *arg, slice_t name, bool adds)
 {
     const struct access_catalogue *c = arg;

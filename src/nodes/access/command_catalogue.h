@@ -1,12 +1,13 @@
-/* The commands as rights see them: numbered, with their subcommands, each in its categories. Made once from the
- * commands' own rows; where Redis has a command, its categories are Redis'. */
+/* The catalogue of commands for access control. It gives every command and subcommand an ID and a set of ACL
+ * categories. It is built once from the command tables. Commands that Redis also has get the same categories as in
+ * Redis. */
 #ifndef SYN_NODES_ACCESS_COMMAND_CATALOGUE_H
 #define SYN_NODES_ACCESS_COMMAND_CATALOGUE_H
 
 #include "nodes/access/access_user.h"
 #include "nodes/doors/command.h"
 
-/* X(NAME, name): Redis' own in its order, then Synaxis'. */
+/* The ACL categories, as X(NAME, "name"): first those of Redis in its order, then those that Synaxis adds. */
 #define ACCESS_CATEGORIES(X)                                                                                           \
     X(KEYSPACE, "keyspace")                                                                                            \
     X(READ, "read")                                                                                                    \
@@ -40,40 +41,51 @@ enum access_category {
 #undef X
         CATEGORY_COUNT
 };
+/* The categories' names, without the @. */
 extern const char *const access_category_names[CATEGORY_COUNT];
-bool access_category_find(slice_t name, enum access_category *out); /* any case */
+/* Finds a category by its name, ignoring case. Returns false if there is none. */
+bool access_category_find(slice_t name, enum access_category *out);
 
-/* What a command does with the names in its arguments. Neither: it only says whether there is such a thing, and any
- * right to it is enough. */
+/* The permissions that a command needs on a key, topic or lock among its arguments. A command that needs neither only
+ * reveals metadata, such as whether the key exists, so any permission on the key is enough. */
 enum access_need { NEED_READ = 1, NEED_WRITE = 2 };
 
+/* The maximum number of commands and subcommands together. */
 enum { ACCESS_COMMANDS_MAX = 512 };
 
+/* One command or subcommand. Its index in access_catalogue.entries is its ID. */
 struct access_entry {
     const struct command *cmd;
-    slice_t sub;                   /* lower case; empty: the command itself */
-    uint32_t categories;           /* a bit each: +@category allows the command */
-    uint32_t denied_by;            /* -@category denies it: these, and more for an administrative command */
-    uint16_t first_sub, subs;      /* numbers of its subcommands */
-    uint8_t first_need, rest_need; /* access_need of its first name, and of the others */
+    slice_t sub;         /* the subcommand in lower case; empty for the command itself */
+    uint32_t categories; /* one bit for each category whose +@category allows it */
+    /* One bit for each category whose -@category denies it. For an administrative command these are more than
+     * `categories`. */
+    uint32_t denied_by;
+    uint16_t first_sub, subs;      /* the ID of the first subcommand, and how many there are */
+    uint8_t first_need, rest_need; /* access_need bits for the first key, and for the other keys */
 };
 
+/* All commands, followed by all subcommands. It does not change after it has been built. */
 struct access_catalogue {
     uint32_t n;
     struct access_entry entries[ACCESS_COMMANDS_MAX];
-    uint16_t by_name[2 * ACCESS_COMMANDS_MAX]; /* open addressing: one more than the number; 0: free */
+    /* A hash table with open addressing. Each slot holds a command's ID plus 1, or 0 if it is free. */
+    uint16_t by_name[2 * ACCESS_COMMANDS_MAX];
 };
 
-struct access_catalogue *access_catalogue_new(void); /* free() ends it */
-/* Of a command without its subcommand; any case. UINT32_MAX: there is none. */
+/* Builds the catalogue. The caller releases it with free(). */
+struct access_catalogue *access_catalogue_new(void);
+/* Returns the ID of a top-level command, ignoring case, or UINT32_MAX if there is no such command. */
 uint32_t access_command_id(const struct access_catalogue *c, slice_t name);
-/* Of the subcommand that word names, or of the command itself. */
+/* Returns the ID of the named subcommand of `command`, or `command` itself if it has no such subcommand. */
 uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t word);
-/* name, or name|sub; ENTRY_NAME_MAX bytes. */
+/* The buffer size that access_entry_name needs. */
 enum { ENTRY_NAME_MAX = 2 * COMMAND_NAME_MAX };
+/* Writes "command" or "command|subcommand" in lower case to `out`, which must hold ENTRY_NAME_MAX bytes. */
 void access_entry_name(const struct access_entry *e, char *out);
-void access_put_category(const struct access_catalogue *c, enum access_category category,
-                         struct buf *out); /* RESP3: names of what is in it */
+/* Appends a RESP array of the names of all commands and subcommands in a category. */
+void access_put_category(const struct access_catalogue *c, enum access_category category, struct buf *out);
+/* Returns a checker that accepts the commands and categories of `c`, which must outlive it. */
 struct access_name_checker access_name_checker_of(const struct access_catalogue *c);
 
 #endif

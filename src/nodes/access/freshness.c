@@ -1,4 +1,5 @@
-/* See freshness.h. Renewals are driven by use, so an idle replica of group 0 sends nothing while it has a leader. */
+/* Keeps the lease on this node's copy of the users (freshness.h). Renewals are driven by use, so an idle replica of
+ * group 0 sends nothing while it has a leader. */
 #include "nodes/access/freshness.h"
 
 #include "nodes/access/accounts.h"
@@ -32,6 +33,7 @@ bool freshness_is_current(const struct node *n)
     return n->now_ms < freshness_of(n)->current_until_ms;
 }
 
+/* Asks for a new confirmation, unless the current one is not yet due for renewal. */
 static void want(struct node *n)
 {
     struct freshness *f = freshness_of(n);
@@ -69,7 +71,8 @@ static void on_reply(struct node *n, struct request *r, struct reply a)
     f->in_flight = false;
     f->retry_ms = n->now_ms + RETRY_MS;
     if (a.kind == REPLY_RESULT) {
-        /* An answer that is older than what this node has heard since is not kept, but still confirms it. */
+        /* A table that is older than one this node has received since is discarded, but it still confirms the newer
+         * one. */
         access_receive_table(n, a.bytes);
         struct reader in = reader_of(a.bytes);
         uint64_t version = reader_u64(&in);
@@ -87,7 +90,8 @@ static bool group_is_reachable(struct node *n)
     return group_reachable_leader(n, &n->groups[0]) != 0;
 }
 
-/* A program from before users cannot be asked. While it leads group 0, the cluster cannot have any users. */
+/* Returns true if the leader of group 0 runs a release without users. Such a leader does not know the query, and the
+ * cluster cannot have any users while it leads. */
 static bool leader_predates_users(struct node *n)
 {
     if (n->cluster_version >= FEATURE_ACCESS || consensus_is_bft(n->opt.protocol)) {
@@ -112,7 +116,8 @@ static void request_confirmation(struct node *n)
     request_submit(n, r);
 }
 
-/* A cluster without users has nothing to revoke, so its confirmation lasts until a node hears of the first user. */
+/* Recomputes when the lease expires and when it is renewed. A cluster without users has nothing to revoke, so its
+ * confirmation lasts until the node learns of the first user. */
 static void update_lease(struct node *n)
 {
     struct freshness *f = freshness_of(n);

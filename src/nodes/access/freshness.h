@@ -12,6 +12,7 @@
 
 struct node;
 
+/* The state of this node's lease on the user table. Times are on the node's own clock. */
 struct freshness {
     bool confirmed;            /* at least once since the process started */
     bool wanted;               /* a new confirmation is needed */

@@ -1,4 +1,5 @@
-/* See password.h. Parameters of Argon2id: the first choice of the OWASP Password Storage Cheat Sheet. */
+/* Hashes and verifies passwords (password.h). The Argon2id parameters are the first choice of the OWASP Password
+ * Storage Cheat Sheet. */
 #include "nodes/access/password.h"
 
 #include "utils/assert.h"
@@ -19,7 +20,8 @@ static bool is_base64(uint8_t ch)
     return (ch >= '0' && ch <= '9') || ((ch | 32) >= 'a' && (ch | 32) <= 'z') || ch == '+' || ch == '/';
 }
 
-/* Salt and key behind the parameters, which are ours: others might ask for any time and memory. */
+/* Returns true if the parameters are followed by a salt of 22 and a key of 43 base64 characters. Only Synaxis' own
+ * parameters are accepted, because other values could demand any amount of time and memory. */
 static bool slow_is_valid(slice_t hash)
 {
     uint32_t dollars = 0;
@@ -57,7 +59,7 @@ void password_hash(slice_t password, const uint8_t salt[PASSWORD_SALT_BYTES], st
     uint8_t key[KEY_BYTES];
     int rc = crypto_pwhash(key, sizeof key, (const char *)password.ptr, password.len, salt, PASSES,
                            (size_t)MEMORY_KIB * 1024, crypto_pwhash_ALG_ARGON2ID13);
-    syn_assert(rc == 0); /* out of memory */
+    syn_assert(rc == 0); /* It fails only if memory runs out. */
     buf_append_str(out, SLOW);
     put_base64(out, salt, PASSWORD_SALT_BYTES);
     buf_put_u8(out, '$');

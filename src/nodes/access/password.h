@@ -1,8 +1,8 @@
-/* Passwords of users: never kept, only a hash of each. Pure.
+/* Password hashing. Only the hashes of passwords are stored.
  *
- * A hash is Argon2id with a salt, in the form of the PHC string format ($argon2id$v=19$m=...), or SHA-256 as 64
- * hexadecimal digits, which is what Redis' ACL files have. Argon2id takes some 20 ms and 19 MiB: whoever makes or
- * checks one does it on a thread of its own (EF_WORK). */
+ * A hash is either salted Argon2id in the PHC string format ($argon2id$v=19$m=...), or SHA-256 as 64 hexadecimal
+ * digits, which Redis' ACL files use. Argon2id takes about 20 ms and 19 MiB, so it must run on a worker thread
+ * (EF_WORK). */
 #ifndef SYN_NODES_ACCESS_PASSWORD_H
 #define SYN_NODES_ACCESS_PASSWORD_H
 
@@ -10,12 +10,16 @@
 
 enum { PASSWORD_SALT_BYTES = 16, PASSWORD_HASH_BYTES_MAX = 128 };
 
+/* Returns true if `hash` is well formed in one of the two formats. */
 bool password_hash_is_valid(slice_t hash);
-/* Is it one that takes long? */
+/* Returns true if `hash` is an Argon2id hash, which is too slow to check on the event loop. */
 bool password_hash_is_slow(slice_t hash);
+/* Appends the Argon2id hash of a password to `out`. */
 void password_hash(slice_t password, const uint8_t salt[PASSWORD_SALT_BYTES], struct buf *out);
+/* Returns true if the password matches `hash`, which may have either format. */
 bool password_matches(slice_t password, slice_t hash);
-/* What a check of a wrong password costs, where there is none: nobody learns by the time which users there are. */
+/* Takes as long as checking a password, and has no other effect. Call it for unknown users, so that response times do
+ * not reveal which users exist. */
 void password_dummy_check(slice_t password);
 
 #endif

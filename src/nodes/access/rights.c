@@ -1,5 +1,5 @@
-/* See rights.h. What a rule means for which command follows Redis: rules count in their order, a category has the
- * subcommands that are in it, a command all of its own. */
+/* Compiles a user's rules, and checks commands against them (rights.h). The semantics are those of Redis: rules apply
+ * in order, a category covers the subcommands that belong to it, and a command covers all of its subcommands. */
 #include "nodes/access/rights.h"
 
 #include "utils/alloc.h"
@@ -10,25 +10,28 @@
 #include <stdlib.h>
 #include <strings.h>
 
+/* A key pattern, with the permissions that it grants. */
 struct pattern {
     slice_t text;
-    uint8_t may; /* access_need */
+    uint8_t may; /* access_need bits */
 };
+/* A rule such as +select|0, which allows a command only with one particular first argument. */
 struct first_argument {
     uint32_t command;
     slice_t arg;
 };
 
+/* The compiled form of one selector. `commands` has one bit for each ID in the catalogue. */
 struct rights_selector {
     uint64_t commands[RIGHTS_WORDS];
     bool all_keys, all_channels;
     uint32_t n_keys, n_channels, n_firsts;
     struct pattern *keys;
     slice_t *channels;
-    struct first_argument *firsts; /* of commands that are allowed with these alone */
+    struct first_argument *firsts; /* rules that allow a command only with a given first argument */
 };
 
-/* --- compiling */
+/* --- Compiling */
 
 static void set_bit(struct rights_selector *s, uint32_t number, bool yes)
 {
@@ -68,7 +71,7 @@ static void apply_command(struct rights_selector *s, const struct access_catalog
     const uint8_t *bar = memchr(name.ptr, '|', name.len);
     uint32_t number = access_command_id(c, slice_of(name.ptr, bar != NULL ? (size_t)(bar - name.ptr) : name.len));
     if (number == UINT32_MAX) {
-        return; /* of a program that knows more commands */
+        return; /* The rule comes from a release that knows more commands. */
     }
     const struct access_entry *e = &c->entries[number];
     if (bar == NULL) {
@@ -116,6 +119,8 @@ static void compile_names(struct rights_selector *s, slice_t keys, slice_t chann
     }
 }
 
+/* Appends `list` to `text` and returns the copy. The space must have been reserved, so that earlier copies do not
+ * move. */
 static slice_t keep(struct buf *text, const struct buf *list)
 {
     uint8_t *at = text->ptr + text->len;
@@ -151,7 +156,7 @@ void access_rights_compile(struct access_rights *r, const struct access_user *u,
         r->all = r->all || (u->selectors[i].all_keys && u->selectors[i].all_channels && u->selectors[i].all_commands &&
                             u->selectors[i].rules.len == 0);
     }
-    buf_reserve(&r->text, bytes + 1); /* so that it stays where it is */
+    buf_reserve(&r->text, bytes + 1); /* The selectors point into this buffer, so it must never move. */
     for (uint32_t i = 0; i < u->n; i++) {
         compile_selector(r, &r->selectors[i], &u->selectors[i], c);
     }
@@ -169,9 +174,10 @@ void access_rights_fini(struct access_rights *r)
     *r = (struct access_rights){0};
 }
 
-/* --- asking */
+/* --- Checking */
 
-/* The name {db#3}x reaches x in database 3. Only * and a pattern that spells out that prefix match such a name. */
+/* Returns true if a key pattern matches a name. The name {db#3}x refers to x in database 3, so it is matched only by *
+ * and by patterns that spell out that prefix. */
 static bool pattern_matches(slice_t pattern, slice_t name)
 {
     uint32_t database = database_of(name);
@@ -200,7 +206,8 @@ static bool allows_name(const struct rights_selector *s, slice_t name, uint8_t n
     return false;
 }
 
-/* A pattern needs the same one: as in Redis nobody looks whether one includes another. */
+/* Returns true if the selector allows a channel. As in Redis, the pattern of a PSUBSCRIBE must equal an allowed
+ * pattern; it is not enough that an allowed pattern covers it. */
 static bool allows_channel(const struct rights_selector *s, slice_t name, bool pattern)
 {
     for (uint32_t i = 0; i < s->n_channels; i++) {
@@ -223,7 +230,8 @@ static bool allows_first(const struct rights_selector *s, uint32_t command, cons
     return false;
 }
 
-/* SET ... GET answers what the key had. Behind key and value any word may be it. */
+/* Returns true for SET with the GET option, which returns the old value. Any argument after the value counts as that
+ * option. */
 static bool reads_too(const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     for (uint32_t i = 3; i < argc && strcmp(cmd->name, "SET") == 0; i++) {
@@ -234,26 +242,31 @@ static bool reads_too(const struct command *cmd, const slice_t *argv, uint32_t a
     return false;
 }
 
+/* The command that is being checked. */
 struct asking {
-    const struct access_entry *entry; /* of the command, or of its subcommand */
+    const struct access_entry *entry; /* the subcommand's entry if there is one, else the command's */
+    /* The ID of `entry`, and the ID of the top-level command. */
     uint32_t number, command;
-    const struct command *cmd; /* what is run */
+    const struct command *cmd; /* the definition that will be executed */
     const slice_t *argv;
     uint32_t argc;
 };
 
+/* The result of checking a command against one selector. */
 struct refused {
     enum access_verdict why;
-    uint32_t at; /* argument */
+    uint32_t at; /* the index of the argument that was denied */
 };
 
-/* As in Redis the selector that got farthest says what is missing. */
+/* Returns true if check `a` got further than check `b`. As in Redis, the selector that got furthest determines the
+ * error. */
 static bool is_farther(struct refused a, struct refused b)
 {
     return a.why > b.why || (a.why == b.why && a.at > b.at);
 }
 
-/* What a command only checks (FENCE resource) it reads. */
+/* Returns the access_need bits for a name among the arguments. A name of another kind than the command's first, such as
+ * the lock after FENCE, is only checked and needs read permission. */
 static uint8_t need_of(const struct asking *a, const struct name_range *run, bool first)
 {
     if (run->kind != a->cmd->names[0].kind) {
@@ -262,6 +275,7 @@ static uint8_t need_of(const struct asking *a, const struct name_range *run, boo
     return (first ? a->entry->first_need : a->entry->rest_need) | (reads_too(a->cmd, a->argv, a->argc) ? NEED_READ : 0);
 }
 
+/* Returns true if the command reveals all data, so that it requires read permission on every key. */
 static bool shows_everything(const struct command *cmd)
 {
     return strcmp(cmd->name, "CLUSTER.BACKUP") == 0 || strcmp(cmd->name, "MONITOR") == 0;

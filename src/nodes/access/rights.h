@@ -1,36 +1,42 @@
-/* What a user may do, in the form in which each command asks for it: a bit for every command and subcommand, and the
- * patterns of names. Pure. */
+/* A user's permissions, compiled so that each command can be checked quickly: one bit for every command and subcommand,
+ * and the patterns for keys and channels. */
 #ifndef SYN_NODES_ACCESS_RIGHTS_H
 #define SYN_NODES_ACCESS_RIGHTS_H
 
 #include "nodes/access/command_catalogue.h"
 
+/* The number of 64-bit words in a bitmap of commands. */
 enum { RIGHTS_WORDS = ACCESS_COMMANDS_MAX / 64 };
 
-/* Selectors; one of them must allow all of a command. */
+/* The compiled selectors of one user. A command is allowed if a single selector allows it with all of its arguments. */
 struct access_rights {
-    bool all; /* whatever it is: nobody has to look */
+    bool all; /* true if everything is allowed, so that no check is needed */
     uint32_t n;
     struct rights_selector *selectors;
     struct buf text; /* patterns and first arguments, which the selectors point into */
 };
 
+/* Initializes `r` from a parsed user, of which it keeps no pointers. Rules about unknown commands are ignored. */
 void access_rights_compile(struct access_rights *r, const struct access_user *u, const struct access_catalogue *c);
+/* Frees the compiled rights. A zeroed struct is allowed. */
 void access_rights_fini(struct access_rights *r);
 
-/* In the order in which Redis prefers one error to another, when several selectors refuse. */
+/* The result of a check. If several selectors deny a command, the highest value is reported, as in Redis. */
 enum access_verdict { ACCESS_ALLOWED, ACCESS_NO_COMMAND, ACCESS_NO_KEY, ACCESS_NO_CHANNEL };
-/* object: what is missing, borrowed from argv or from the catalogue's command (ENTRY_NAME_MAX bytes in name). cmd: also
- * one that is in no table, of a table's name. */
+/* The reason why a command was denied. `object` is the key or channel, borrowed from argv, or the command's name, which
+ * is stored in `name`. */
 struct access_refusal {
     enum access_verdict verdict;
     slice_t object;
     char name[ENTRY_NAME_MAX];
 };
+/* Returns true if the rights allow the command with these arguments. Otherwise it describes the denial in *out. `cmd`
+ * need not be in a command table itself, but its name must be in the catalogue. */
 bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd,
                          const slice_t *argv, uint32_t argc, struct access_refusal *out);
 /* Returns true if the rights include a command that administers the cluster or destroys data wholesale. */
 bool access_rights_are_dangerous(const struct access_rights *r, const struct access_catalogue *c);
-bool access_rights_read_all(const struct access_rights *r); /* whatever its name */
+/* Returns true if some selector may read every key, whatever its name. */
+bool access_rights_read_all(const struct access_rights *r);
 
 #endif
