@@ -1,4 +1,4 @@
-/* Checked allocation: a failed malloc ends the process with a message. */
+/* Implements checked allocation (alloc.h). If an allocation fails, the process exits with a message. */
 #include "utils/alloc.h"
 
 #include "utils/assert.h"

@@ -1,4 +1,4 @@
-/* The bounds of every day, and their names. */
+/* Defines the production values and the names of the bounds (bounds.h). */
 #include "utils/bounds.h"
 
 const struct bounds BOUNDS_DEFAULT = {.max = {

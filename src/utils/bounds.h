@@ -1,8 +1,8 @@
-/* Bounds of tables and pieces that whoever drives a node may make smaller, so that they are reached all the time
- * (docs/internals/simulator.md, "Tiny limits").
+/* Bounds: size limits that a node's driver may lower, so that tests reach them often (docs/internals/simulator.md,
+ * "Tiny limits").
  *
- * Their values of every day are in limits.h. Those marked * decide what applying an entry does: replicas with other
- * ones would differ, so a server never sets any. */
+ * The production values are given below or in limits.h. A bound marked "replicated" affects how entries are applied, so
+ * replicas with different values would diverge. The server therefore always uses the production values. */
 #ifndef SYN_UTILS_BOUNDS_H
 #define SYN_UTILS_BOUNDS_H
 
@@ -12,47 +12,84 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* X(NAME, "name", its value of every day) */
+/* The bounds, as X(NAME, "name", production value). */
 #define BOUNDS(X)                                                                                                      \
-    X(SESSIONS, "sessions", LIMIT_SESSIONS)                          /* * of group 0 */                                \
-    X(LOCKS, "locks", LIMIT_LOCKS_PER_GROUP)                         /* * names of a group */                          \
-    X(WAITERS, "waiters", LIMIT_WAITERS_PER_RESOURCE)                /* * */                                           \
-    X(SHARERS, "sharers", LIMIT_HOLDERS_PER_RESOURCE)                /* * */                                           \
-    X(FREE_LOCKS, "free_locks", 100 * 1000)                          /* * whose newest token is remembered */          \
-    X(IDEM_ENTRIES, "answers", LIMIT_IDEM_ENTRIES)                   /* * remembered by each machine */                \
-    X(IDEM_MS, "answers_ms", LIMIT_IDEM_MS)                          /* * */                                           \
-    X(PENDING, "pending", LIMIT_PENDING_PER_POSITION)                /* * */                                           \
-    X(DEAD, "dead", LIMIT_DEAD_PER_POSITION)                         /* * */                                           \
-    X(DELAYED, "delayed", LIMIT_DELAYED_PER_PARTITION)               /* * */                                           \
-    X(ERASED, "erased", LIMIT_ERASED_PER_PARTITION)                  /* * */                                           \
-    X(ORDERED, "ordered", LIMIT_ORDERED_BACKLOG)                     /* * */                                           \
-    X(CONSUMERS, "consumers", LIMIT_CONSUMERS_PER_POSITION)          /* * */                                           \
-    X(POSITIONS, "positions", LIMIT_GROUPS_PER_PARTITION)            /* * */                                           \
-    X(TOPICS, "topics", LIMIT_TOPICS)                                /* * */                                           \
-    X(CONSUMER_GROUPS, "consumer_groups", LIMIT_GROUPS_PER_TOPIC)    /* * */                                           \
-    X(CONSUMER_MEMBERS, "consumer_members", LIMIT_MEMBERS_PER_GROUP) /* * */                                           \
-    X(PARKED, "parked", LIMIT_REQUESTS_PARKED)                       /* requests without a leader */                   \
-    X(PIPELINE, "pipeline", LIMIT_PIPELINE)                          /* unanswered, of a connection */                 \
-    X(SLICE_BYTES, "slice_bytes", 256 * 1024)                        /* of a snapshot made in one step */              \
-    X(CHUNK_BYTES, "chunk_bytes", 256 * 1024)                        /* of a snapshot sent in one message */           \
-    X(KEEP_ENTRIES, "keep_entries", 20 * 1000)                       /* behind a snapshot */                           \
-    X(APPEND_BYTES, "append_bytes", 256 * 1024)                      /* of entries in one message */                   \
-    X(FRAME_BYTES, "frame_bytes", 1024 * 1024)                       /* of messages before a new frame */              \
-    X(OUTPUT_BYTES, "output_bytes", 1024 * 1024) /* owed to a client; then nothing more is begun for it */             \
-    X(LARGE_BYTES, "large_bytes", 16 * 1024)     /* of a value that is copied only for who has room for it */          \
-    X(TURN_BYTES, "turn_bytes",                                                                                        \
-      1024 * 1024)                       /* of such values copied in one turn: a ms, others are heard in between */    \
-    X(TURN_WORK, "turn_work", 32 * 1024) /* units of work begun in one loop iteration */                               \
-    X(PENDING_WORK, "pending_work", 8 * 1024)           /* units of work that wait for the cluster */                  \
-    X(COSTLY_WORK, "costly_work", 16 * 1000 * 1000)     /* of scripts in one turn, after which no more begin */        \
-    X(SCRIPT_BUDGET, "script_budget", 32 * 1000 * 1000) /* * work of a group's scripts between two refills */          \
-    X(PORTION_KEYS, "portion_keys", 1024)               /* of one command done in one turn */                          \
-    X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)    /* of a value in one piece */                                  \
-    X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024) /* of a value that is too long for that */                     \
-    X(VALUE_IDLE_MS, "value_idle_ms", 60 * 1000)        /* * that parts stay which no key has */                       \
-    X(PART_BYTES, "part_bytes", 1024 * 1024)     /* * of a state that replicas who may lie prove to each other */      \
-    X(CHUNKS, "chunks", LIMIT_CHECKPOINT_CHUNKS) /* * of messages in such a state */                                   \
-    X(WAVE, "wave", 16) /* clients that write at one node, from which on they wait for each other */
+    /* sessions in group 0 (replicated) */                                                                             \
+    X(SESSIONS, "sessions", LIMIT_SESSIONS)                                                                            \
+    /* lock resources in a group (replicated) */                                                                       \
+    X(LOCKS, "locks", LIMIT_LOCKS_PER_GROUP)                                                                           \
+    /* waiters for one lock (replicated) */                                                                            \
+    X(WAITERS, "waiters", LIMIT_WAITERS_PER_RESOURCE)                                                                  \
+    /* holders of one lock (replicated) */                                                                             \
+    X(SHARERS, "sharers", LIMIT_HOLDERS_PER_RESOURCE)                                                                  \
+    /* free locks whose last fencing token is remembered (replicated) */                                               \
+    X(FREE_LOCKS, "free_locks", 100 * 1000)                                                                            \
+    /* replies that each machine remembers for retries (replicated) */                                                 \
+    X(IDEM_ENTRIES, "answers", LIMIT_IDEM_ENTRIES)                                                                     \
+    /* how long a reply is remembered (replicated) */                                                                  \
+    X(IDEM_MS, "answers_ms", LIMIT_IDEM_MS)                                                                            \
+    /* unacknowledged messages of a consumer group in a partition (replicated) */                                      \
+    X(PENDING, "pending", LIMIT_PENDING_PER_POSITION)                                                                  \
+    /* dead letters of a consumer group in a partition (replicated) */                                                 \
+    X(DEAD, "dead", LIMIT_DEAD_PER_POSITION)                                                                           \
+    /* delayed messages in a partition (replicated) */                                                                 \
+    X(DELAYED, "delayed", LIMIT_DELAYED_PER_PARTITION)                                                                 \
+    /* messages deleted from the middle of a partition (replicated) */                                                 \
+    X(ERASED, "erased", LIMIT_ERASED_PER_PARTITION)                                                                    \
+    /* messages in an ORDERED partition (replicated) */                                                                \
+    X(ORDERED, "ordered", LIMIT_ORDERED_BACKLOG)                                                                       \
+    /* consumers of a consumer group in a partition (replicated) */                                                    \
+    X(CONSUMERS, "consumers", LIMIT_CONSUMERS_PER_POSITION)                                                            \
+    /* consumer groups of a partition (replicated) */                                                                  \
+    X(POSITIONS, "positions", LIMIT_GROUPS_PER_PARTITION)                                                              \
+    /* topics in the cluster (replicated) */                                                                           \
+    X(TOPICS, "topics", LIMIT_TOPICS)                                                                                  \
+    /* consumer groups of a topic (replicated) */                                                                      \
+    X(CONSUMER_GROUPS, "consumer_groups", LIMIT_GROUPS_PER_TOPIC)                                                      \
+    /* members of a consumer group (replicated) */                                                                     \
+    X(CONSUMER_MEMBERS, "consumer_members", LIMIT_MEMBERS_PER_GROUP)                                                   \
+    /* requests that wait for a leader */                                                                              \
+    X(PARKED, "parked", LIMIT_REQUESTS_PARKED)                                                                         \
+    /* unanswered commands of a connection */                                                                          \
+    X(PIPELINE, "pipeline", LIMIT_PIPELINE)                                                                            \
+    /* snapshot bytes that are written in one step */                                                                  \
+    X(SLICE_BYTES, "slice_bytes", 256 * 1024)                                                                          \
+    /* snapshot bytes that are sent in one message */                                                                  \
+    X(CHUNK_BYTES, "chunk_bytes", 256 * 1024)                                                                          \
+    /* applied log entries that are kept in memory */                                                                  \
+    X(KEEP_ENTRIES, "keep_entries", 20 * 1000)                                                                         \
+    /* bytes of entries in one message */                                                                              \
+    X(APPEND_BYTES, "append_bytes", 256 * 1024)                                                                        \
+    /* bytes of messages after which a new frame begins */                                                             \
+    X(FRAME_BYTES, "frame_bytes", 1024 * 1024)                                                                         \
+    /* unread reply bytes at which no further command of the client starts */                                          \
+    X(OUTPUT_BYTES, "output_bytes", 1024 * 1024)                                                                       \
+    /* size from which a value is copied only if its client has room for it */                                         \
+    X(LARGE_BYTES, "large_bytes", 16 * 1024)                                                                           \
+    /* bytes of such values copied in one loop iteration, which takes about 1 ms */                                    \
+    X(TURN_BYTES, "turn_bytes", 1024 * 1024)                                                                           \
+    /* units of work started in one loop iteration */                                                                  \
+    X(TURN_WORK, "turn_work", 32 * 1024)                                                                               \
+    /* units of work that wait for the cluster */                                                                      \
+    X(PENDING_WORK, "pending_work", 8 * 1024)                                                                          \
+    /* script work in one loop iteration after which no further script starts */                                       \
+    X(COSTLY_WORK, "costly_work", 16 * 1000 * 1000)                                                                    \
+    /* work of a group's scripts between two refills (replicated) */                                                   \
+    X(SCRIPT_BUDGET, "script_budget", 32 * 1000 * 1000)                                                                \
+    /* keys of one command that are processed in one loop iteration */                                                 \
+    X(PORTION_KEYS, "portion_keys", 1024)                                                                              \
+    /* size up to which a value is stored in one piece */                                                              \
+    X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)                                                                   \
+    /* size of each part of a larger value */                                                                          \
+    X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024)                                                                \
+    /* how long parts are kept that no key refers to (replicated) */                                                   \
+    X(VALUE_IDLE_MS, "value_idle_ms", 60 * 1000)                                                                       \
+    /* size of one part of a PBFT checkpoint (replicated) */                                                           \
+    X(PART_BYTES, "part_bytes", 1024 * 1024)                                                                           \
+    /* chunks of queue messages in a PBFT checkpoint (replicated) */                                                   \
+    X(CHUNKS, "chunks", LIMIT_CHECKPOINT_CHUNKS)                                                                       \
+    /* number of clients writing at one node from which their writes wait to be batched */                             \
+    X(WAVE, "wave", 16)
 
 enum bound {
 #define X(name, text, value) BOUND_##name,
@@ -64,24 +101,31 @@ enum bound {
 /* A unit of work is one key, message or simple command, or this many bytes of one (nodes/doors/throttle.c). */
 enum { WORK_UNIT_BYTES = 1024 };
 
+/* One value for each bound. */
 struct bounds {
     uint64_t max[BOUND_COUNT];
-    uint64_t *reached; /* how often each was, BOUND_COUNT of them; NULL: nobody counts */
+    /* An array of BOUND_COUNT counters of how often each bound was reached, or NULL if that is not counted. */
+    uint64_t *reached;
 };
 
+/* The production values. */
 extern const struct bounds BOUNDS_DEFAULT;
+/* Returns the bound's name in lower case, as a static string. */
 const char *bound_name(enum bound b);
 
+/* Returns `b`, or the production values if it is NULL. */
 static inline const struct bounds *bounds_or_default(const struct bounds *b)
 {
     return b != NULL ? b : &BOUNDS_DEFAULT;
 }
 
+/* Returns the value of a bound. */
 static inline uint64_t bound_of(const struct bounds *b, enum bound which)
 {
     return b->max[which];
 }
 
+/* Returns true if `have` is at or above the bound, and counts that in b->reached. */
 static inline bool bound_reached(const struct bounds *b, enum bound which, uint64_t have)
 {
     bool full = have >= b->max[which];

@@ -1,7 +1,8 @@
-/* Settings from the environment: SYNAXIS_NAME, or else NAME.
+/* Reads settings from the environment. SYNAXIS_NAME takes precedence over NAME.
  *
- * Others write there too: Kubernetes and Docker for each service that is named like us, the command line tool, a file
- * that a whole deployment shares. So only a name that is nearly one of ours stops the start. */
+ * Other software also sets variables with this prefix: Kubernetes and Docker for services named "synaxis", the command
+ * line tool, and environment files that a whole deployment shares. An unknown variable therefore prevents start-up only
+ * if it looks like a misspelt setting. */
 #include "utils/config_internal.h"
 
 #include "utils/glob.h"
@@ -23,17 +24,18 @@ const char *config_variable(const struct loading *l, const char *name)
     return NULL;
 }
 
-/* Variables with our prefix that are known to be meant for others, as patterns of NAME=value. */
+/* Returns true if a SYNAXIS_ variable is known to be meant for other software. `variable` is NAME=value without the
+ * prefix. */
 static bool is_known_other(slice_t variable)
 {
     static const char *const others[] = {
-        /* what the command line tool reads, and what `lock run` hands to its command */
+        /* The command line tool reads these, or `lock run` passes them to its child process. */
         "NODES=*",
         "PASSWORD=*",
         "TOKEN=*",
         "LOCK_ID=*",
         "RESOURCE=*",
-        /* what Kubernetes and Docker set for a service or container whose name begins with synaxis */
+        /* Kubernetes and Docker set these for a service or container whose name begins with "synaxis". */
         "*SERVICE_HOST=*",
         "*SERVICE_PORT=*",
         "*SERVICE_PORT_*=*",
@@ -68,7 +70,8 @@ bool config_ignore_variable(struct loading *l, slice_t variable, const char *whe
     return true;
 }
 
-/* RESP_PORT=tcp://10.96.0.10:7379 is how Kubernetes and Docker tell everyone of a service named resp. */
+/* Returns true if a port setting holds a URL. Kubernetes and Docker set RESP_PORT=tcp://10.96.0.10:7379, for example,
+ * to announce a service named "resp". */
 static bool is_service_address(enum setting s, slice_t value)
 {
     return setting_table[s].type == SETTING_TYPE_PORT && glob_match(SLICE_LIT("???://*"), value);
@@ -91,7 +94,8 @@ static bool is_spelt_in_capitals(slice_t name)
     return true;
 }
 
-/* LOG_LEVEL may be another program's, with other words; who has this trouble sets SYNAXIS_LOG_LEVEL. */
+/* Returns true if the setting is also given with the SYNAXIS_ prefix. The plain variable is then not even parsed,
+ * because a name such as LOG_LEVEL may belong to another program that uses other values. */
 static bool is_overridden(struct loading *l, enum setting s)
 {
     char name[64];
@@ -107,14 +111,14 @@ static bool load_setting(struct loading *l, enum setting s, slice_t value, bool 
         warn_of_address(l, s, value);
         return true;
     }
+    /* Quotes are removed, except from secrets and paths, because `docker run --env-file` leaves them in the value. */
     enum setting_type type = setting_table[s].type;
-    slice_t plain = type == SETTING_TYPE_SECRET || type == SETTING_TYPE_PATH
-                        ? value
-                        : config_unquoted(value); /* docker run --env-file leaves quotes */
+    slice_t plain = type == SETTING_TYPE_SECRET || type == SETTING_TYPE_PATH ? value : config_unquoted(value);
     return (!prefixed && is_overridden(l, s)) || config_set(l, s, plain, FROM_ENVIRONMENT, "environment");
 }
 
-/* What Kubernetes makes of a secret that came from `echo`. */
+/* Removes trailing line breaks and surrounding blanks. A Kubernetes secret that was made with `echo` ends in a
+ * newline. */
 static slice_t without_newline(slice_t value)
 {
     while (value.len > 0 && (value.ptr[value.len - 1] == '\n' || value.ptr[value.len - 1] == '\r')) {
@@ -123,6 +127,8 @@ static slice_t without_newline(slice_t value)
     return config_trim(value);
 }
 
+/* Loads one NAME=value, if it belongs to the current pass: with the prefix, or without it. Returns false on an
+ * error. */
 static bool load_variable(struct loading *l, const char *variable, bool prefixed)
 {
     const char *equals = strchr(variable, '=');

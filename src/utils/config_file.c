@@ -1,8 +1,8 @@
-/* Settings from the file of --config: lines NAME=value as people write them, and as shells, systemd and Docker read
- * them.
+/* Reads settings from the file given with --config. It has lines of the form NAME=value, and accepts the syntax that
+ * shells, systemd and Docker use for environment files.
  *
- * I1: a secret is never read otherwise than by an earlier release, not even where that was hardly meant: nodes and
- * clients share it, and they are upgraded one by one. What looks like a slip is said instead. */
+ * A secret must be parsed exactly as earlier releases parsed it, even where that was probably not the author's intent,
+ * because nodes and clients share it and are upgraded one at a time. A likely mistake only produces a warning. */
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
@@ -26,7 +26,8 @@ slice_t config_unquoted(slice_t s)
     return quoted ? slice_of(s.ptr + 1, s.len - 2) : s;
 }
 
-/* What stands before a comment: a # behind a blank, outside of quotes. `rest` is all behind the =. */
+/* Returns `rest`, the text after the =, without its comment. A comment begins with a # that follows a blank and is
+ * outside quotes. */
 static slice_t before_comment(slice_t rest)
 {
     slice_t value = config_trim(rest);
@@ -46,7 +47,8 @@ static slice_t before_comment(slice_t rest)
     return value;
 }
 
-/* The value in `rest`; with its comment where an earlier release has made use of that. */
+/* Returns the value in `rest` without quotes. An apparent comment stays part of the value, with a warning, where
+ * earlier releases may have used it that way: in a secret, and in a path that exists under the full name. */
 static slice_t value_of(struct loading *l, enum setting s, bool is_path, slice_t rest, const char *where)
 {
     slice_t whole = config_trim(rest), value = before_comment(rest);
@@ -70,7 +72,7 @@ static slice_t value_of(struct loading *l, enum setting s, bool is_path, slice_t
     return config_unquoted(value);
 }
 
-/* Takes "export " and SYNAXIS_ from the front of a line. True: it had the latter. */
+/* Removes "export " and "SYNAXIS_" from the start of a line. Returns true if the line had the SYNAXIS_ prefix. */
 static bool strip_prefix(slice_t *line)
 {
     static const size_t export = sizeof "export" - 1, prefix = sizeof "SYNAXIS_" - 1;
@@ -82,7 +84,8 @@ static bool strip_prefix(slice_t *line)
     return found;
 }
 
-/* RESP_PORT: 7379 and RESP_PORT 7379. */
+/* If the line looks like "RESP_PORT: 7379" or "RESP_PORT 7379", appends the correct form to the error. Secrets are
+ * never echoed. */
 static void suggest_line(struct loading *l, slice_t line)
 {
     size_t n = 0;
@@ -125,7 +128,8 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
     return prefixed ? config_ignore_variable(l, line, where) : config_refuse_name(l, name, "", where);
 }
 
-/* Lines that end as on an old Mac; a zero byte is UTF-16 without its mark, or no text. */
+/* Converts lone carriage returns (classic Mac OS) to newlines. Returns false with an error if the text has a NUL byte,
+ * which means that the file is binary, or UTF-16 without a byte-order mark. */
 static bool make_lines(struct loading *l, struct buf *text)
 {
     unsigned number = 1;

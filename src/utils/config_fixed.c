@@ -1,5 +1,5 @@
-/* Settings that are fixed when a cluster is created, as the lines NAME=value in which its members keep and tell them.
- */
+/* Handles the settings that are fixed when a cluster is created. Members store and exchange them as NAME=value
+ * lines. */
 #include "utils/config_internal.h"
 
 #include "utils/assert.h"
@@ -31,13 +31,15 @@ void config_typed_lines(const struct config *c, struct buf *out)
     }
 }
 
-/* GROUPS=0 says: as many as there should be. */
+/* Returns true if the operator chose a value for the setting. GROUPS=0 does not count, because it means "automatic". */
 static bool was_chosen(const struct config *c, enum setting s)
 {
     const struct setting_value *v = &c->values[s];
     return config_is_set(c, s) && !(s == SETTING_GROUPS && slice_eq(buf_slice(&v->text), SLICE_LIT("0")));
 }
 
+/* Sets `s` to the value with which the cluster was created. Returns false with an error if that value is unknown to
+ * this release, or if the operator chose a different one. */
 static bool adopt_setting(struct config *c, enum setting s, slice_t text, struct buf *error)
 {
     struct setting_value given = {0}, *v = &c->values[s];

@@ -1,4 +1,5 @@
-/* Names of settings as people write them, and what a misspelt one was meant to be. */
+/* Looks up settings by name, ignoring case and treating - as _, and finds the setting that a misspelt name is closest
+ * to. */
 #include "utils/config_internal.h"
 
 #include "utils/assert.h"
@@ -83,8 +84,8 @@ bool setting_nearest(slice_t name, enum setting *out)
             *out = (enum setting)i;
         }
     }
-    return nearest <=
-           1 + name.len / 5; /* ELECTION_TIMEOUT is ELECTION_TIMEOUT_MIN, PORT and HOME are nothing of ours */
+    /* This tolerance matches ELECTION_TIMEOUT to ELECTION_TIMEOUT_MIN, but matches PORT and HOME to no setting. */
+    return nearest <= 1 + name.len / 5;
 }
 
 bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, const char *where)

@@ -1,10 +1,11 @@
-/* What CONSENSUS_TYPE=pbft asks of the other settings: the number of nodes, one group on all of them, keys. Each
- * refusal says what to set. */
+/* Checks the other settings against the requirements of CONSENSUS_TYPE=pbft: 3f+1 nodes, one group that is replicated
+ * on all of them, and signing keys. Each error says what to set instead. */
 #include "utils/config_internal.h"
 
 enum { NODES_LEAST = 4, NODES_MOST = 16 };
 
-/* n = 3f+1: with fewer nodes f liars could outvote the rest, and one or two more than that let no more of them lie. */
+/* Requires exactly n = 3f+1 nodes. Fewer cannot tolerate f faulty nodes, and one or two more tolerate no additional
+ * fault. */
 static bool check_nodes(const struct config *c, struct buf *error)
 {
     uint32_t n = c->n_members, f = n > 0 ? (n - 1) / 3 : 0;
@@ -26,7 +27,7 @@ static bool check_nodes(const struct config *c, struct buf *error)
     return false;
 }
 
-/* There is one group, and all nodes have it. */
+/* Configures one group with a replica on every node. Returns false if GROUPS or REPLICATION_FACTOR contradicts that. */
 static bool check_groups(struct config *c, struct buf *error)
 {
     struct setting_value *groups = &c->values[SETTING_GROUPS], *replicas = &c->values[SETTING_REPLICATION_FACTOR];
@@ -87,13 +88,13 @@ bool config_check_pbft(struct config *c, struct buf *error)
                                                                     check_keys};
     size_t before = error->len;
     if (!check_nodes(c, error)) {
-        return false; /* the others go by their number */
+        return false; /* The other checks depend on the number of nodes. */
     }
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
         if (!checks[i](c, error)) {
             config_end_fault(error);
         }
     }
-    error->len -= error->len > before; /* the caller ends the last one */
+    error->len -= error->len > before; /* The caller terminates the last error line. */
     return error->len == before;
 }

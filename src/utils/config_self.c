@@ -1,17 +1,18 @@
-/* Which member of CLUSTER_NODES this node is, and by which names and numbers the members go.
+/* Determines which member of CLUSTER_NODES this node is, and assigns the members their names and numbers.
  *
- * A list without ids can be meant in two ways. A node that is called n1, n2, ... goes by the places in it; one that is
- * called like a host, by NODE_ID or by the name of its machine, gives every member the name of its host. Numbers of the
- * latter come from the whole name, so that lock-1 and queue-1 are two.
+ * A list without IDs has two interpretations (enum reading). If this node is called n1, n2 and so on, members are named
+ * by their positions in the list. If it is identified by a host name, through NODE_ID or the machine's name, every
+ * member is named after its host. The number is then a hash of the whole name, so that lock-1 and queue-1 differ.
  *
- * I1: what a data directory was made with goes before how the list is written today: config_read_otherwise gives its
- * owner every other reading. */
+ * The interpretation with which a data directory was created takes precedence over the way the list is written now.
+ * config_read_otherwise lets the caller try each of the other interpretations. */
 #include "utils/config_internal.h"
 
 #include "utils/crc32c.h"
 
 #include <stdio.h>
 
+/* Numbers that are hashed from a name start here, above the numbers 1 to 9999 that a name can end in. */
 enum { NUMBERS_OF_NAMES = 10000 };
 
 uint32_t config_host_number(slice_t name)
@@ -49,6 +50,7 @@ uint32_t config_number_of(const struct config *c, slice_t name)
                                                                        : config_node_number(name);
 }
 
+/* Returns true if `host` is an IP address or localhost, from which no node name can be derived. */
 static bool is_address(slice_t host)
 {
     bool digits = true;
@@ -66,7 +68,7 @@ slice_t config_host_name(slice_t host)
     return host.len > 0 && !is_address(host) && config_name_ok(label) ? label : SLICE_NONE;
 }
 
-/* lock-1 and lock-1.example.com are one host; lock-1.a and lock-1.b are two. */
+/* Returns true if two names refer to the same host. lock-1 and lock-1.example.com do; lock-1.a and lock-1.b do not. */
 static bool same_host(slice_t a, const char *text)
 {
     slice_t b = slice_str(text), shorter = a.len < b.len ? a : b, longer = a.len < b.len ? b : a;
@@ -79,7 +81,7 @@ static bool same_host(slice_t a, const char *text)
     return slice_ieq(slice_of(longer.ptr, shorter.len), head);
 }
 
-/* How many members are on that host; *place is one of them. */
+/* Returns the number of members on `host`, and stores the index of the last of them in *position. */
 static uint32_t count_at(const struct config *c, slice_t host, uint32_t *position)
 {
     uint32_t found = 0;
@@ -103,7 +105,7 @@ static bool find_name(const struct config *c, slice_t name, uint32_t *position)
     return false;
 }
 
-/* Every host has a name that can be a node's, and each another one. */
+/* Returns true if the members can be named after their hosts: every host must yield a valid and distinct node name. */
 static bool hosts_are_names(const struct config *c)
 {
     bool differ = false;
@@ -122,9 +124,10 @@ static bool hosts_are_names(const struct config *c)
             return false;
         }
     }
-    return differ; /* n1:7380,n2:7380 says the same in both ways */
+    return differ; /* For n1:7380,n2:7380, both interpretations give the same names. */
 }
 
+/* Assigns every member its name and number according to `reading`. */
 static void read_as(struct config *c, enum reading reading)
 {
     for (uint32_t i = 0; i < c->n_members; i++) {
@@ -159,7 +162,8 @@ bool config_read_otherwise(struct config *c)
     return true;
 }
 
-/* NODE_ID. A name of the list goes before a host's. */
+/* Sets c->self to the member that NODE_ID names, and returns false if there is none. A member's name takes precedence
+ * over a host name. */
 static bool find_called(struct config *c, slice_t name)
 {
     uint32_t at_host = 0, hosts = count_at(c, name, &at_host);
@@ -183,7 +187,7 @@ static bool find_called(struct config *c, slice_t name)
     return true;
 }
 
-/* The machine's name, when it names one member and no other. */
+/* Sets c->self from the machine's host name. Returns false unless that name identifies exactly one member. */
 static bool find_machine(struct config *c, const char *machine)
 {
     uint32_t at_host = 0, by_name = 0, hosts = machine != NULL ? count_at(c, slice_str(machine), &at_host) : 0;

@@ -1,5 +1,5 @@
-/* How a setting with a fault should have been written: what the refusal ends with. Nothing is proposed that would be
- * refused itself; a secret is never made up. */
+/* Suggests a correct value at the end of the error about an invalid setting. A suggestion must itself be valid, and no
+ * value is ever suggested for a secret. */
 #include "utils/config_internal.h"
 
 #include "utils/log.h"
@@ -27,6 +27,7 @@ void config_suggest_number(const struct config *c, enum setting s, uint64_t valu
     config_suggest_value(c, s, slice_str(text), error);
 }
 
+/* Returns the choice that is closest to `given` by edit distance, or the default if none is close. */
 static slice_t nearest_choice(const struct setting_info *info, slice_t given)
 {
     uint32_t least = 1 + (uint32_t)(given.len < 64 ? given.len : 64) / 3;
@@ -45,7 +46,7 @@ static slice_t nearest_choice(const struct setting_info *info, slice_t given)
     return best;
 }
 
-/* Too much becomes the most; for what is too little or no number at all the default is the better guess. */
+/* Suggests the maximum for a value that is too large, and the default for one that is too small or not a number. */
 static void suggest_number(const struct setting_info *info, slice_t given, struct buf *out)
 {
     uint64_t value;
@@ -60,7 +61,7 @@ static void suggest_number(const struct setting_info *info, slice_t given, struc
     }
 }
 
-/* What can be in a name stays. */
+/* Suggests `given` without the characters that a node name may not contain, or "n1" if nothing remains. */
 static void suggest_name(slice_t given, struct buf *out)
 {
     for (size_t i = 0; i < given.len && out->len < 63; i++) {

@@ -1,4 +1,4 @@
-/* See database.h. */
+/* Adds, parses and removes the prefix that assigns a stored name to a database (database.h). */
 #include "utils/database.h"
 
 #include <string.h>
@@ -18,7 +18,8 @@ size_t database_prefix(uint32_t database, uint8_t out[DATABASE_PREFIX_MAX])
     return n;
 }
 
-/* The length of the prefix, 0: there is none. */
+/* Returns the length of the name's database prefix and stores its number in *database. Returns 0 if there is no
+ * prefix. */
 static size_t prefix_of(slice_t stored, uint32_t *database)
 {
     if (stored.len < 6 || stored.ptr[0] != '{' || memcmp(stored.ptr, "{db#", 4) != 0) {
@@ -77,7 +78,8 @@ void database_put_text(struct buf *out, uint32_t database, slice_t text)
             buf_printf(out, "database %u's ", of);
         }
         text = slice_of(text.ptr + n, text.len - n);
-        text = put_part(out, text, prefix_of(text, &of)); /* a name may begin so by itself */
+        /* If the client's own name begins with another prefix, that one is copied unchanged. */
+        text = put_part(out, text, prefix_of(text, &of));
     }
     buf_append_slice(out, text);
 }

@@ -1,5 +1,6 @@
-/* Databases (SELECT): a name x of database 3 is the name {db#3}x of database 0, so that its {tag} has all names of a
- * database live in one group (docs/internals/decisions/024-a-database-is-a-tag.md). */
+/* Maps the databases of SELECT to name prefixes. The name x in database 3 is stored as {db#3}x. The prefix is a hash
+ * tag, so all names of such a database are in one group. Database 0 has no prefix
+ * (docs/internals/decisions/024-a-database-is-a-tag.md). */
 #ifndef SYN_UTILS_DATABASE_H
 #define SYN_UTILS_DATABASE_H
 
@@ -7,18 +8,19 @@
 
 #include <stdbool.h>
 
+/* The number of databases, and the length of the longest prefix. */
 enum { DATABASES = 16, DATABASE_PREFIX_MAX = 7 };
 
-/* Writes what names of that database begin with, and returns its length; 0 for database 0. */
+/* Writes the prefix of a database's names, and returns its length, which is 0 for database 0. */
 size_t database_prefix(uint32_t database, uint8_t out[DATABASE_PREFIX_MAX]);
-/* Whose name it is, as it is stored. */
+/* Returns the database to which a stored name belongs. */
 uint32_t database_of(slice_t stored);
-/* The name as clients of its database say it. */
+/* Returns a stored name without its prefix, as clients of its database see it. The result points into `stored`. */
 slice_t database_name(slice_t stored);
-/* 0 to 15 in digits alone. */
+/* Parses a database number from 0 to 15, without a sign or leading zeros. Returns false for any other text. */
 bool database_number(slice_t text, uint32_t *out);
-/* Appends the text as clients of that database read it: with its names as they say them, and "database 2's x" for one
- * of another. Database 0 says all names as they are stored. */
+/* Appends `text`, such as an error message, with its stored names rewritten for a client of `database`. Names of that
+ * database lose their prefix, and others become "database 2's x". For database 0 the text is unchanged. */
 void database_put_text(struct buf *out, uint32_t database, slice_t text);
 
 #endif

@@ -1,4 +1,5 @@
-/* See decimal.h. Both directions multiply a big integer by powers of ten and two, and then round once, half to even. */
+/* Converts exactly between doubles and text (decimal.h). Both directions multiply a big integer by powers of ten and
+ * two, and then round once, half to even. */
 #include "utils/decimal.h"
 
 #include "utils/assert.h"
@@ -38,7 +39,7 @@ static void big_multiply_add(struct big *b, uint32_t factor, uint32_t addend)
     }
 }
 
-/* Returns the remainder. */
+/* Divides `b` in place, and returns the remainder. */
 static inline uint32_t big_divide(struct big *b, uint32_t divisor)
 {
     uint64_t rest = 0;
@@ -195,7 +196,8 @@ static const char *read_significand(const char *p, int base, struct significand 
     return p;
 }
 
-/* A letter without digits after it is not part of the number. */
+/* Parses the exponent that `letter` introduces, and returns the position after it. A letter without digits after it is
+ * not part of the number. */
 static const char *read_exponent(const char *p, char letter, int64_t *exponent)
 {
     *exponent = 0;
@@ -358,7 +360,7 @@ static bool is_below(struct binary v, int tens)
 
 static char *put_general(char *p, struct binary v, int precision, bool alternate, bool upper)
 {
-    enum { ZEROS = 4 }; /* the most that stand before the first significant digit */
+    enum { ZEROS = 4 }; /* the most zeros that %g prints before the first significant digit */
     char text[DECIMAL_TEXT_BYTES] = "0000", *digits = text + ZEROS;
     int count = precision > 0 ? precision : 1, tens = significant_digits(digits, v, count);
     bool scientific = tens < -ZEROS || tens >= count;

@@ -8,6 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The largest precision that decimal_print accepts, and the buffer size that it needs. */
 enum { DECIMAL_PRECISION_MAX = 99, DECIMAL_TEXT_BYTES = 512 };
 
 /* Reads a number from the start of a NUL-terminated text, as strtod does: decimal or hexadecimal, "inf" or "nan",

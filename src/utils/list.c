@@ -1,9 +1,9 @@
-/* Sorting of lists; see list.h. */
+/* Sorts a linked list with a stable merge sort (list.h). */
 #include "utils/list.h"
 
 enum { BINS = 64 };
 
-/* Merges two runs linked by next and ended by NULL; of equals those of a come first. */
+/* Merges two sorted, NULL-terminated chains that are linked by `next`. Among equal items, those of `a` come first. */
 static struct list *merge(struct list *a, struct list *b, list_before_fn before)
 {
     struct list head, *tail = &head;
@@ -17,7 +17,8 @@ static struct list *merge(struct list *a, struct list *b, list_before_fn before)
     return head.next;
 }
 
-/* Bottom up: bins[i] holds a sorted run of 2^i nodes. Runs in lower bins came later. */
+/* This is a bottom-up merge sort. bins[i] is empty or holds a sorted chain of 2^i items, and lower bins hold later
+ * items. */
 void list_sort(struct list *l, list_before_fn before)
 {
     struct list *bins[BINS] = {NULL};

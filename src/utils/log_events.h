@@ -1,11 +1,11 @@
-/* What lines of the log are about, declared once: with LOG_FORMAT=json each names its event, and docs/log.md lists
- * them. Names never change. */
+/* Declares the events that classify log lines. With LOG_FORMAT=json each line names its event, and docs/log.md is
+ * generated from this table. The names are a public interface and must never change. */
 #ifndef SYN_UTILS_LOG_EVENTS_H
 #define SYN_UTILS_LOG_EVENTS_H
 
 #include <stdint.h>
 
-/* X(NAME, name, meaning) */
+/* The events, as X(NAME, "name in the log", "description for the manual"). */
 #define LOG_EVENTS(X)                                                                                                  \
     X(OTHER, "other", "Anything without an event of its own.")                                                         \
     X(START, "start", "The node begins: its version, ports and data directory.")                                       \
@@ -44,17 +44,19 @@ enum log_event {
         LOG_EVENT_COUNT
 };
 
-/* What a line is about, for programs that read it. */
+/* The structured fields of a log line, for programs that parse the log. */
 struct log_about {
     enum log_event event;
-    uint32_t group; /* one more than its number; 0: none */
-    uint32_t peer;  /* number of a node; 0: none */
+    uint32_t group; /* the group's number plus 1, or 0 if the line concerns no group */
+    uint32_t peer;  /* a node's number, or 0 if the line concerns no peer */
 };
+/* These macros build a struct log_about from an event's NAME and, optionally, a group number and a peer. */
 #define ABOUT(event) ((struct log_about){LOG_EVENT_##event, 0, 0})
 #define ABOUT_PEER(event, peer) ((struct log_about){LOG_EVENT_##event, 0, (peer)})
 #define ABOUT_GROUP(event, group) ((struct log_about){LOG_EVENT_##event, (group) + 1, 0})
 #define ABOUT_GROUP_PEER(event, group, peer) ((struct log_about){LOG_EVENT_##event, (group) + 1, (peer)})
 
+/* The name and the description of each event. */
 extern const struct log_event_info {
     const char *name, *meaning;
 } log_event_table[LOG_EVENT_COUNT];

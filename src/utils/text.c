@@ -1,5 +1,5 @@
-/* Characters and the forms of text files; see text.h. Not responsible for lines, nor for what a program does with
- * hidden characters. */
+/* Decodes and encodes UTF-8, and converts input with a byte-order mark (text.h). Callers split the text into lines, and
+ * decide what to do with invisible characters. */
 #include "utils/text.h"
 
 size_t utf8_at(slice_t s, size_t i, uint32_t *code)
@@ -31,8 +31,8 @@ void utf8_put(struct buf *out, uint32_t code)
     }
 }
 
-/* Unicode's Default_Ignorable_Code_Point and the separators of lines, but not the variation selectors: every second
- * emoji ends in one. */
+/* The table has the control characters, Unicode's Default_Ignorable_Code_Point set, and the line separators. Variation
+ * selectors are left out, because many emoji end in one. */
 bool text_is_hidden(uint32_t code)
 {
     static const struct {
@@ -60,7 +60,8 @@ void text_put_json_escape(struct buf *out, uint32_t code)
     buf_printf(out, "\\u%04x", code);
 }
 
-/* What the first bytes say, and how many of them say only that. False: more are needed. */
+/* Sets t->form from the first bytes of the input, and *mark to the length of the byte-order mark, or 0 if there is
+ * none. Returns false if more bytes are needed to decide. */
 static bool find_form(struct text_input *t, bool at_end, uint32_t *mark)
 {
     static const struct {
@@ -88,6 +89,7 @@ static bool find_form(struct text_input *t, bool at_end, uint32_t *mark)
     return true;
 }
 
+/* Converts one UTF-16 code unit to UTF-8. An unpaired surrogate becomes U+FFFD. */
 static void read_unit(struct text_input *t, uint32_t unit, struct buf *out)
 {
     uint32_t high = t->high;

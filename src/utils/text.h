@@ -1,30 +1,31 @@
-/* Text that people type and save: UTF-8 character by character, what a screen would hide, and files as Windows writes
- * them. Pure. */
+/* Helpers for text that people type or save: decoding and encoding UTF-8, detecting invisible characters, and reading
+ * files with a byte-order mark or in UTF-16, as Windows writes them. */
 #ifndef SYN_UTILS_TEXT_H
 #define SYN_UTILS_TEXT_H
 
 #include "utils/buf.h"
 
-/* Length of the UTF-8 character at s.ptr[i] (RFC 3629: shortest form, no surrogates, up to U+10FFFF), 0 when it is
- * none. */
+/* Decodes the UTF-8 character at s.ptr[i] into *code, and returns its length. Returns 0 if it is invalid by RFC 3629,
+ * which requires the shortest form, no surrogates, and at most U+10FFFF. `i` must be below s.len. */
 size_t utf8_at(slice_t s, size_t i, uint32_t *code);
+/* Appends a code point in UTF-8. */
 void utf8_put(struct buf *out, uint32_t code);
 
-/* Characters that a screen obeys instead of showing, or does not show at all: controls, marks that reorder text, zero
- * width. */
+/* Returns true for a character that a terminal interprets or does not display: control characters, marks that reorder
+ * text, and zero-width characters. */
 bool text_is_hidden(uint32_t code);
-/* \uNNNN, as JSON has it: two of them beyond U+FFFF. */
+/* Appends a code point as the JSON escape \uNNNN, or as a surrogate pair of two escapes if it is above U+FFFF. */
 void text_put_json_escape(struct buf *out, uint32_t code);
 
-/* Bytes of a file or a pipe, in pieces of any size. A zeroed struct begins one. */
+/* The state for decoding a file or pipe that is read in pieces of any size. A zeroed struct is ready for use. */
 struct text_input {
     enum { TEXT_BEGINS, TEXT_AS_IS, TEXT_UTF16_LE, TEXT_UTF16_BE } form;
-    uint8_t pending[4]; /* the beginning, until the form is known; half a unit of UTF-16 */
+    uint8_t pending[4]; /* the first bytes until the encoding is known; later, half a UTF-16 unit */
     uint32_t n_pending;
-    uint32_t high; /* the first unit of a pair, or 0 */
+    uint32_t high; /* a high surrogate that waits for its low one, or 0 */
 };
-/* Appends the text that `piece` continues: without a byte-order mark, and in UTF-8 where one says UTF-16; other bytes
- * as they are. at_end: nothing follows. */
+/* Decodes the next piece of input and appends it to `out`. A byte-order mark is dropped, and if it indicates UTF-16,
+ * the text is converted to UTF-8. Other input is copied unchanged. `at_end` must be true for the last piece. */
 void text_read(struct text_input *t, slice_t piece, bool at_end, struct buf *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* Numbers with a unit; see units.h. Not responsible for ranges. */
+/* Parses durations and sizes with a unit (units.h). Callers check the range of the result. */
 #include "utils/units.h"
 
 struct unit {
@@ -25,6 +25,7 @@ bool units_digits(slice_t s, uint64_t *out, slice_t *unit)
     return i > 0;
 }
 
+/* Returns the multiplier of a unit, which may be preceded by one space, or 0 if the unit is unknown. */
 static uint64_t unit_factor(const struct unit *units, slice_t name)
 {
     bool spaced = name.len > 1 && name.ptr[0] == ' ';
@@ -48,7 +49,8 @@ static bool parse(slice_t s, const struct unit *units, uint64_t *out)
     return ok;
 }
 
-/* What stands behind the point: digits, and perhaps a unit. */
+/* Parses the digits and the optional unit after a decimal point, and stores the whole duration in milliseconds in
+ * *out. */
 static bool parse_fraction(uint64_t whole, slice_t s, uint64_t *out)
 {
     enum { DIGITS_MAX = 9 };

@@ -1,15 +1,18 @@
-/* Numbers with a unit, as settings and the command line take them; no sign. Pure. */
+/* Parses unsigned numbers with a unit, as they appear in settings and on the command line. */
 #ifndef SYN_UTILS_UNITS_H
 #define SYN_UTILS_UNITS_H
 
 #include "utils/slice.h"
 
-/* Leading digits; *unit is what follows them. False: there are none, or too many for 64 bits. */
+/* Parses the leading digits of `s` into *out, and sets *unit to the rest. Returns false if there are no digits, or if
+ * the number does not fit into 64 bits. */
 bool units_digits(slice_t s, uint64_t *out, slice_t *unit);
-/* 1500, 1500ms, 30s, 5m, 2h, 1d, "30 sec", in either case: milliseconds when there is no unit. A number with a decimal
- * point and no unit is of seconds: 5.0, 0.25. What is no whole number of milliseconds is none. */
+/* Parses a duration such as 1500, 1500ms, 30s, 5m, 2h, 1d or "30 sec", ignoring case. Without a unit, an integer means
+ * milliseconds, and a number with a decimal point (5.0, 0.25) means seconds. Returns false if the text is invalid,
+ * overflows, or is not a whole number of milliseconds. */
 bool units_ms(slice_t s, uint64_t *ms);
-/* 1000, 1000b, 64kb, 64mb, 8gb, "8 GiB", and k, m, g, in either case. */
+/* Parses a size such as 1000, 1000b, 64k, 64mb, 8gb or "8 GiB", ignoring case. All units are powers of 1024. Returns
+ * false if the text is invalid or overflows. */
 bool units_bytes(slice_t s, uint64_t *bytes);
 
 #endif
