@@ -1,16 +1,18 @@
-/* Sums of counts: structs that consist of uint64_t alone. */
+/* Arithmetic on structs of statistics. Such a struct must consist only of uint64_t counters, and `size` is its size in
+ * bytes. */
 #ifndef SYN_NODES_STATE_MACHINE_COUNTS_H
 #define SYN_NODES_STATE_MACHINE_COUNTS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
+/* Adds each counter of `from` to the same counter of `to`. */
 void counts_add(void *to, const void *from, size_t size);
-/* A machine's counts are those of its whole group, and come back with its next replica: the greater one is the newer.
- */
+/* Sets each counter of `now` to the larger of itself and the same counter of `past`. A machine's counters cover its
+ * whole group and reappear in a later replica, so the larger value is the newer one. */
 void counts_merge_max(void *now, const void *past, size_t size);
-/* Adds what a machine has counted since `seen` to *total if it is ours, and has seen it. So a sum over all nodes has
- * each thing once: on the node that led. */
+/* If `ours` is true, adds the growth of each counter between `seen` and `now` to `total`. Always copies `now` to
+ * `seen`. Only the leader passes true, so a sum over all nodes counts each event once. */
 void counts_add_delta(void *total, void *seen, const void *now, size_t size, bool ours);
 
 #endif

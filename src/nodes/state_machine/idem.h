@@ -9,23 +9,26 @@
 #include "utils/buf.h"
 #include "utils/map.h"
 
+/* Who sent an id, and for which request. */
 struct idem_scope {
     uint64_t user;    /* from idem_user(); 0 if the operation names no user */
     uint64_t request; /* a hash of what was requested; ignored if `user` is 0 */
 };
 
+/* An id with its scope, as it is stored and looked up. */
 struct idem_key {
     slice_t id; /* empty if the request has no id */
     struct idem_scope scope;
 };
 
+/* The key of a request that has no id. */
 #define IDEM_NONE ((struct idem_key){0})
 enum { IDEM_SCOPE_BYTES = 16 };
 
 /* Returns the number that stands for a user name in entries and snapshots. It is never 0. */
 uint64_t idem_user(slice_t name);
 
-/* Returns true if an id that is stored with the scope `stored` was given to another request than `wanted`. */
+/* Returns true if an id that is stored with the scope `stored` was used for a different request than `wanted`. */
 bool idem_is_reused(struct idem_scope stored, struct idem_scope wanted);
 
 /* Finds the node of `m` that has the id and the user of `wanted`, or returns NULL. The nodes must have been inserted

@@ -1,9 +1,10 @@
-/* The history of a group since its agreed snapshot (log_history.h). Not responsible for making snapshots, nor for where
- * entries are kept.
+/* Tracks a PBFT group's entries since its agreed snapshot, and decides when the next snapshot is due (log_history.h).
+ * It neither writes snapshots nor stores the log.
  *
- * H1: runs and open have each entry from `from` to `last` once. H2: a run ends where a snapshot is cut, so that it
- * begins right behind the one that is agreed on later. H3: no snapshot is due before the last one is agreed on: the log
- * has whatever a slower replica still needs. */
+ * Invariants:
+ * H1: `runs` and `open` together cover each entry from `from` to `last` exactly once.
+ * H2: A run ends wherever a snapshot is taken, so the next run begins right after that snapshot once it is agreed.
+ * H3: No snapshot is due until the previous one is agreed, so the log still has all that a slower replica needs. */
 #include "nodes/state_machine/log_history.h"
 
 #include "utils/array.h"
@@ -13,9 +14,12 @@
 #include <stdlib.h>
 
 enum {
-    MARK_SHARE = 4, /* a mark closes the open run from this part of its greatest length on: short ones are named anew by
-                       the next mark, and do not pile up */
-    RUNS_MAX = 1 << 13, /* a snapshot is due, however little was logged: a twelfth of what a list may have */
+    /* A mark closes the open run only if the run has reached 1/MARK_SHARE of its maximum size. A shorter run stays open
+     * and is hashed again at the next mark, so that tiny runs do not pile up. */
+    MARK_SHARE = 4,
+    /* With this many runs a snapshot is due, however few bytes were logged. It is a twelfth of what a manifest can
+     * list. */
+    RUNS_MAX = 1 << 13,
 };
 
 void history_init(struct history *h, const struct history_options *o)
@@ -67,11 +71,13 @@ static uint32_t runs_since(const struct history *h, uint64_t index)
     return at == UINT32_MAX ? 0 : h->n_runs - at;
 }
 
+/* Returns f, the number of faulty members that the group tolerates. */
 static uint32_t faulty(const struct history *h)
 {
     return (h->o.members - 1) / 3;
 }
 
+/* Returns true if at least f+1 members have asked for a snapshot. */
 static bool is_wanted(const struct history *h)
 {
     uint32_t n = 0;
@@ -99,6 +105,7 @@ bool history_mark(struct history *h)
     return due;
 }
 
+/* Returns the record of `node`, and inserts an empty one if there is none. */
 static struct history_member *member(struct history *h, node_id_t node)
 {
     uint32_t at = 0;
@@ -115,7 +122,7 @@ static struct history_member *member(struct history *h, node_id_t node)
 
 void history_request_snapshot(struct history *h, node_id_t by)
 {
-    if (h->pending_index == 0) { /* else one is on its way */
+    if (h->pending_index == 0) { /* Otherwise a snapshot is already under way. */
         member(h, by)->wants_snapshot = true;
     }
 }
@@ -135,7 +142,7 @@ static bool same(const struct history_snapshot *a, const struct history_snapshot
     return a->index == b->index && a->bytes == b->bytes && memcmp(&a->root, &b->root, sizeof a->root) == 0;
 }
 
-/* Those before the agreed snapshot are covered by it. */
+/* Drops the runs that the agreed snapshot covers. */
 static void forget_runs(struct history *h)
 {
     uint32_t at = history_run_after(h, h->agreed.index);
@@ -153,7 +160,7 @@ bool history_vote_snapshot(struct history *h, node_id_t by, const struct history
         return false;
     }
     struct history_member *m = member(h, by);
-    if (m->vote.index != s->index) { /* its first word counts */
+    if (m->vote.index != s->index) { /* Only a member's first vote for an index counts. */
         m->vote = *s;
     }
     uint32_t agree = 0, quorum = MUTANT("HISTORY_QUORUM") ? 1 : h->o.members - faulty(h);
@@ -211,8 +218,8 @@ struct history_run *history_runs(const struct history *h, uint32_t *n)
     return runs;
 }
 
-/* What came before the snapshot counts no more once it is agreed on, and a start finds it agreed on
- * (base_node/state_transfer/checkpoint.c): only what members speak is left. */
+/* Only the members' versions are saved. Earlier runs and votes no longer matter once the snapshot is agreed, and a
+ * restarting node finds it agreed (base_node/state_transfer/checkpoint.c). */
 void history_save(const struct history *h, struct buf *out)
 {
     syn_assert(h->pending_index == h->last && h->open.len == 0);

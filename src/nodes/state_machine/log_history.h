@@ -1,9 +1,9 @@
-/* What a group's state is made of, where replicas may lie: the newest snapshot that a quorum agreed on, and all entries
- * since (docs/internals/decisions/020-history-instead-of-buckets.md).
+/* Under PBFT, describes a group's state by digests: the newest snapshot on which a quorum has agreed, and all entries
+ * after it (docs/internals/decisions/020-history-instead-of-buckets.md). The entries are hashed in "runs", which are
+ * ranges of consecutive entries.
  *
- * Replicated state: it is told each entry that is applied and nothing else, so that all replicas cut their snapshots at
- * the same entries and name each state by the same digests. It is pure arithmetic over the log; snapshots themselves
- * are the node's. */
+ * The history is replicated state. Its only input is the applied entries, so all replicas take their snapshots at the
+ * same entries and compute the same digests. It only decides and records; the node writes the snapshots. */
 #ifndef SYN_NODES_STATE_MACHINE_LOG_HISTORY_H
 #define SYN_NODES_STATE_MACHINE_LOG_HISTORY_H
 
@@ -14,76 +14,89 @@ struct history_digest {
     uint8_t b[CONSENSUS_DIGEST_BYTES];
 };
 
-/* Consecutive entries. The digest is of history_run_begin and the entries behind it. */
+/* The entries from `first` to `last`. The digest covers the header from history_run_begin and the encoded entries. */
 struct history_run {
     uint64_t first, last;
     struct history_digest digest;
 };
 
-/* What a member says of the snapshot that it made: all its bytes hang on the root. */
+/* A member's description of a snapshot that it has written. The digest `root` covers all of the snapshot's bytes. */
 struct history_snapshot {
     uint64_t index, bytes;
     struct history_digest root;
 };
 
+/* What one member has reported through the log. */
 struct history_member {
     node_id_t node;
+    /* The newest cluster version that the member supports. */
     uint32_t version;
-    bool wants_snapshot; /* the next snapshot early */
+    bool wants_snapshot; /* the member has asked for an early snapshot */
+    /* The last snapshot that the member has reported. */
     struct history_snapshot vote;
 };
 
 struct history_options {
     const struct pbft_crypto *crypto;
-    uint32_t members;   /* all that there will ever be */
-    uint64_t log_least; /* no snapshot for fewer bytes of entries */
-    uint32_t run_bytes; /* a run has at most so many, or one entry */
+    uint32_t members;   /* the number of members, which never changes */
+    uint64_t log_least; /* the minimum bytes of entries between two regular snapshots */
+    uint32_t run_bytes; /* the maximum size of a run; a larger entry gets a run of its own */
 };
 
 struct history {
     struct history_options o;
-    struct history_snapshot agreed;                      /* index 0: none yet, the state before the first entry */
-    uint64_t pending_index;                              /* entry behind which the next one is made; 0: none is */
-    uint64_t logged_bytes;                               /* bytes of the entries since the later of both */
-    struct history_member member[CONSENSUS_MEMBERS_MAX]; /* that have said something, by rising node id */
+    /* The newest snapshot that a quorum has agreed on. Index 0 stands for the empty state before the first entry. */
+    struct history_snapshot agreed;
+    /* The index of the snapshot that is waiting for a quorum, or 0 if there is none. */
+    uint64_t pending_index;
+    /* The bytes of the entries after the pending snapshot, or after the agreed one if none is pending. */
+    uint64_t logged_bytes;
+    struct history_member member[CONSENSUS_MEMBERS_MAX]; /* the members that have reported, sorted by node ID */
     uint32_t n_members;
-    uint64_t last;            /* entry that it was told of */
-    uint64_t from;            /* the first that runs and open have */
-    struct history_run *runs; /* owned; closed */
+    uint64_t last;            /* the index of the last entry that was added */
+    uint64_t from;            /* the index of the first entry that `runs` and `open` cover */
+    struct history_run *runs; /* the closed runs, oldest first; owned */
     uint32_t n_runs, cap_runs;
-    struct buf open; /* the run that goes on; empty: none */
+    struct buf open; /* the encoding of the run that is still growing; may be empty */
 };
 
+/* Initializes an empty history. */
 void history_init(struct history *h, const struct history_options *o);
+/* Frees the history's memory, and leaves it empty with the same options. */
 void history_fini(struct history *h);
 
-/* The next entry. */
+/* Adds an applied entry. Its index must be h->last + 1. */
 void history_entry(struct history *h, const struct entry *e);
-/* That entry was a mark. True: a snapshot is to be made of the state behind it. */
+/* Reports that the last entry added was a checkpoint mark (ENTRY_MARK). Returns true if the caller must take a snapshot
+ * of the state after that entry. */
 bool history_mark(struct history *h);
-/* A member made the snapshot that is due. True: a quorum has said the same, and it is the agreed one from this entry
- * on. */
+/* Records that member `by` has written the pending snapshot. Returns true if a quorum has now reported the same
+ * snapshot, which thereby becomes the agreed one. */
 bool history_vote_snapshot(struct history *h, node_id_t by, const struct history_snapshot *s);
-/* A member's disk has no room for a longer log. With f+1 of them the next mark is the place of a snapshot: one of them
- * tells the truth. */
+/* Records that member `by` has no disk space for a longer log. Once f+1 members have asked, at least one of them is
+ * correct, so a snapshot is taken at the next mark. */
 void history_request_snapshot(struct history *h, node_id_t by);
-/* A member's program knows these rules. The newest that all members know; 0: not all have said so. */
+/* Records the newest cluster version that member `by` supports. Returns the newest version that all members support, or
+ * 0 if some have not reported yet. */
 uint32_t history_report_version(struct history *h, node_id_t by, uint32_t version);
-const struct history_member *history_member(const struct history *h, node_id_t node); /* NULL: it has said nothing */
+/* Returns what `node` has reported, or NULL if it has reported nothing. */
+const struct history_member *history_member(const struct history *h, node_id_t node);
 
-/* Those since the agreed snapshot, the open one as it is; to be freed. NULL: they are not known yet, after
- * history_load. */
+/* Returns the runs after the agreed snapshot, including the open one, and stores their number in *n. The caller frees
+ * the array. Returns NULL if they are not known, which is so after history_load until the loaded snapshot is agreed. */
 struct history_run *history_runs(const struct history *h, uint32_t *n);
-/* Where the runs behind the entry `index` begin among the closed ones; n_runs: there are none; UINT32_MAX: no run
- * begins there. */
+/* Returns the position in h->runs of the run that begins at entry index + 1. Returns n_runs if the closed runs end at
+ * `index`, and UINT32_MAX if `index` is not a run boundary. */
 uint32_t history_run_after(const struct history *h, uint64_t index);
 
-/* What a snapshot behind the last entry has of it, for that is the one that is being made; and back. False: malformed.
- */
+/* Appends the history's part of a snapshot. The pending snapshot must be at the last entry. */
 void history_save(const struct history *h, struct buf *out);
+/* Replaces the history by what history_save wrote for the snapshot at `index`, which becomes the pending one. Returns
+ * false if the bytes are malformed. */
 bool history_load(struct history *h, uint64_t index, slice_t bytes);
 
-/* A run as its digest covers it, and as replicas hand it to each other. */
+/* Appends the header of a run that begins at entry `first`. The encoded entries follow it, both when the run is hashed
+ * and when it is sent to another replica. */
 static inline void history_run_begin(struct buf *out, uint64_t first)
 {
     buf_put_u64(out, first);

@@ -1,4 +1,4 @@
-/* Writing and reading snapshot records (snapshot_records.h). Not responsible for what is in them. */
+/* Frames and parses the records of a snapshot (snapshot_records.h). The state machines interpret their contents. */
 #include "nodes/state_machine/snapshot_records.h"
 
 #include "utils/assert.h"
@@ -18,7 +18,7 @@ void record_end(struct buf *out, size_t body)
     le32_put(out->ptr + body - 4, (uint32_t)(out->len - body));
 }
 
-/* Bytes of the record that begins here, as far as they can be told; HEAD_BYTES while its length is not there yet. */
+/* Returns the size of the record at the start of `s`, or HEAD_BYTES if its header is still incomplete. */
 static uint64_t record_bytes(slice_t s)
 {
     return s.len < HEAD_BYTES ? HEAD_BYTES : HEAD_BYTES + (uint64_t)le32_get(s.ptr + 1);
@@ -29,7 +29,7 @@ static void deliver(struct record_reader *r, slice_t record, record_fn fn, void 
     r->refused = !fn(arg, record.ptr[0], slice_of(record.ptr + HEAD_BYTES, record.len - HEAD_BYTES));
 }
 
-/* Of the piece as much as the unfinished record lacks. */
+/* Moves the bytes that the unfinished record lacks out of `piece`, and delivers the record if it is then complete. */
 static void complete(struct record_reader *r, slice_t *piece, record_fn fn, void *arg)
 {
     while (r->part.len > 0 && piece->len > 0) {

@@ -1,4 +1,5 @@
-/* Consistent snapshots of tables that go on changing (snapshot_writer.h). */
+/* Writes a consistent snapshot of tables that keep changing, by copying records before they change
+ * (snapshot_writer.h). */
 #include "nodes/state_machine/snapshot_writer.h"
 
 #include "nodes/state_machine/snapshot_records.h"
@@ -9,6 +10,7 @@
 
 enum { VISITS_PER_WRITE = 4096 };
 
+/* An encoded record that waits until the writer reaches its position. */
 struct snap_copy {
     struct snap_position position;
     size_t len;
@@ -71,6 +73,7 @@ void snap_defer_scratch(struct snap_writer *c, struct snap_position position)
     c->copies[at] = x;
 }
 
+/* Removes the copy with the lowest position from the heap, and returns it. The caller frees it. */
 static struct snap_copy *pop_first(struct snap_writer *c)
 {
     struct snap_copy *first = c->copies[0], *last = c->copies[--c->n_copies];
@@ -180,7 +183,9 @@ bool snap_drain(struct snap_writer *c, size_t max, struct buf *out)
     buf_append(out, c->out.ptr + c->out_at, n);
     c->out_at += n;
     if (n < left) {
-        if (c->out_at >= left - n) { /* else `out` would hold all that was ever written */
+        /* Drained bytes are dropped once they are half of the buffer. Otherwise it would grow to the size of the
+         * snapshot. */
+        if (c->out_at >= left - n) {
             buf_consume(&c->out, c->out_at);
             c->out_at = 0;
         }
@@ -189,7 +194,7 @@ bool snap_drain(struct snap_writer *c, size_t max, struct buf *out)
     buf_clear(&c->out);
     c->out_at = 0;
     if (!c->active) {
-        snap_abort(c); /* frees what it held */
+        snap_abort(c); /* The snapshot is complete, so this only frees the buffers. */
     }
     return !c->active;
 }

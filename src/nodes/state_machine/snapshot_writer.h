@@ -1,12 +1,13 @@
-/* Cuts: snapshots of tables that go on changing, as they were when the snapshot began, in bounded steps
+/* Writes a point-in-time snapshot of a state machine's tables in bounded steps, while the tables keep changing
  * (docs/internals/snapshots.md).
  *
- * An object that is about to change before its turn has its record copied first, and the copy waits for the object's
- * turn: the records come out in the order of the tables, whatever happens meanwhile, and nothing is copied but what
- * changes.
+ * The technique is copy-on-write. If an object is about to change before the writer has reached it, its record is
+ * encoded first, and that copy is held until the writer reaches the object's position. The records therefore come out
+ * in table order whatever happens in between, and only objects that change are copied.
  *
- * A machine has one struct snap_writer, and its tables are lists of struct snap_item. It calls snap_touch before an
- * object changes, snap_add and snap_remove where one comes and goes, and writes table after table with snap_write. */
+ * A machine has one struct snap_writer, and its tables are lists of struct snap_item. It calls snap_touch before it
+ * changes an object, inserts and removes objects with snap_add and snap_remove, and writes one table after another with
+ * snap_write. */
 #ifndef SYN_NODES_STATE_MACHINE_SNAPSHOT_WRITER_H
 #define SYN_NODES_STATE_MACHINE_SNAPSHOT_WRITER_H
 
@@ -14,89 +15,105 @@
 #include "utils/list.h"
 #include "utils/mutant.h"
 
-/* Where a record stands in the snapshot: compared field by field. */
+/* The position of a record in the snapshot. Positions are compared lexicographically. */
 struct snap_position {
     uint64_t at[3];
 };
+/* Returns true if position `a` comes before position `b`. */
 bool snap_position_before(const struct snap_position *a, const struct snap_position *b);
 
+/* The limit of snap_item.order. The bits above it hold the table's rank in a position. */
 #define SNAP_ORDER_END (UINT64_C(1) << 56)
+/* The header that each object of a table embeds. */
 struct snap_item {
     struct list link;
-    uint64_t order; /* ascends in its table, below SNAP_ORDER_END: this replica's own numbers, or, set behind snap_add,
-                       the machine's */
-    uint32_t generation; /* number of the newest snapshot that has it, or that began before it came */
-    uint16_t priv[2];    /* the machine's: nothing here looks at it */
+    /* The item's sort key, which must ascend along its table and stay below SNAP_ORDER_END. snap_add assigns a number
+     * that is local to this replica, and the machine may overwrite it afterwards. */
+    uint64_t order;
+    /* The newest snapshot that need not write this item, because it has already done so or began before the item was
+     * added. */
+    uint32_t generation;
+    uint16_t priv[2]; /* free for the machine's own use */
 };
 
-/* A kind of object: `save` appends the body of its record. */
+/* Describes one table of a machine. `save` appends the body of an item's record. */
 struct snap_table {
-    uint8_t rank; /* among the machine's tables, from 1 */
-    uint8_t kind; /* of its records */
+    uint8_t rank; /* the table's position in the snapshot, counted from 1 */
+    uint8_t kind; /* the kind of its records */
     void (*save)(const struct snap_item *x, struct buf *out);
 };
 
 struct snap_copy;
+/* The snapshot state of one machine. A zeroed struct is ready for use. */
 struct snap_writer {
     bool active;
-    uint32_t generation;       /* of the newest snapshot */
-    uint64_t skipped_tables;   /* bits of tables, by place, that this snapshot has in another form */
-    uint64_t last_order;       /* given to items so far */
-    const struct list *next;   /* the item whose turn it is; NULL: the next table's turn begins */
-    struct snap_copy **copies; /* owned: a heap by place */
+    uint32_t generation;       /* the number of the newest snapshot */
+    uint64_t skipped_tables;   /* one bit per rank: tables that this snapshot stores in another form */
+    uint64_t last_order;       /* the last snap_item.order that was assigned */
+    const struct list *next;   /* the next item to write; NULL between tables */
+    struct snap_copy **copies; /* a min-heap ordered by position; owned */
     size_t n_copies, cap_copies;
-    uint64_t copied_bytes; /* bytes of their records */
-    struct buf out;        /* records in order; out_at: taken so far */
+    uint64_t copied_bytes; /* the total size of the records in `copies` */
+    struct buf out;        /* finished records, of which out_at bytes have been drained */
     size_t out_at;
     struct buf scratch;
 };
 
-void snap_begin(struct snap_writer *c, uint64_t skipped_tables); /* none is active */
-void snap_abort(struct snap_writer *c);                          /* harmless when none is; frees all it holds */
+/* Starts a snapshot. No other snapshot may be active. Tables whose rank has its bit set in `skipped_tables` are neither
+ * copied nor written. */
+void snap_begin(struct snap_writer *c, uint64_t skipped_tables);
+/* Abandons the active snapshot, if there is one, and frees all of the writer's memory. */
+void snap_abort(struct snap_writer *c);
 
-/* x goes to the end of the table; it is not part of an active snapshot. */
+/* Appends `x` to a table. A snapshot that is already active does not include it. */
 void snap_add(struct snap_writer *c, struct list *table, struct snap_item *x);
+/* Returns the position of an item of a top-level table. */
 static inline struct snap_position snap_position_of(const struct snap_table *t, const struct snap_item *x)
 {
     return (struct snap_position){{(uint64_t)t->rank << 56 | x->order, 0, 0}};
 }
-/* x is about to change. An item of a list within another one has a place of its own. */
+/* Copies the record of `x`, which is about to change, for output at `position`. Requires snap_needs_copy. Items of a
+ * list nested in another object use this instead of snap_touch, because the machine computes their positions. */
 void snap_copy_at(struct snap_writer *c, const struct snap_table *t, struct snap_item *x,
                   struct snap_position position);
+/* Returns true if the active snapshot has yet to write or copy an object with this generation. */
 static inline bool snap_needs_copy(const struct snap_writer *c, uint32_t generation)
 {
     return c->active && generation != c->generation;
 }
+/* Copies the record of `x` if the active snapshot still needs it. Must be called before `x` changes. */
 static inline void snap_touch(struct snap_writer *c, const struct snap_table *t, struct snap_item *x)
 {
     if (snap_needs_copy(c, x->generation)) {
         snap_copy_at(c, t, x, snap_position_of(t, x));
     }
 }
-/* x is about to go; it is taken out of its table, and may be added to another one. */
+/* Removes `x` from its table, after copying it if necessary. It may then be freed or added to another table. */
 void snap_remove(struct snap_writer *c, const struct snap_table *t, struct snap_item *x);
 
-/* Writes items of the table until `max` bytes wait to be taken or it has looked at some thousands. True: the table is
- * complete. */
+/* Writes the table's next items, until `max` bytes are waiting to be drained or a few thousand items have been visited.
+ * Returns true if the table is complete; otherwise the caller must call it again. */
 bool snap_write(struct snap_writer *c, const struct snap_table *t, const struct list *table, size_t max);
-/* The turn has come to x, which has this place. False: what comes before it fills the step. */
+/* Writes the copies that precede `position`, and then `x` unless the snapshot does not need it any more. Returns false
+ * without writing `x` if the copies filled the output; the caller must then call it again. */
 bool snap_write_at(struct snap_writer *c, const struct snap_table *t, struct snap_item *x,
                    struct snap_position position, size_t max);
-/* Everything is written: nothing is copied any more. */
+/* Ends the snapshot after its last table has been written. Output may remain for snap_drain. */
 void snap_end(struct snap_writer *c);
-/* Moves at most max bytes of what was written to out. True: nothing is left, after snap_end. */
+/* Moves at most `max` bytes of output to `out`. Returns true if snap_end has been called and no output is left. */
 bool snap_drain(struct snap_writer *c, size_t max, struct buf *out);
+/* Returns true if at least `max` bytes are waiting to be drained. */
 static inline bool snap_output_full(const struct snap_writer *c, size_t max)
 {
     return c->out.len - c->out_at >= max && !MUTANT("SNAPSHOT_STEP");
 }
 
-/* For records that are no items of a list. The record is written to snap_scratch, which is empty, and then waits for
- * its turn; */
+/* Returns an empty buffer in which to encode the copy of a record that is not a list item. */
 struct buf *snap_scratch(struct snap_writer *c);
+/* Holds the record in the snap_scratch buffer until the writer reaches `position`. */
 void snap_defer_scratch(struct snap_writer *c, struct snap_position position);
-/* the turn has come to this place: what waits for an earlier one is written, and then this is true; false: max bytes
- * wait to be taken. */
+/* Writes the copies that precede `position`. Returns false if it had to stop because `max` bytes are waiting to be
+ * drained. */
 bool snap_advance_to(struct snap_writer *c, struct snap_position position, size_t max);
 
 #endif

@@ -1,6 +1,8 @@
-/* See transactions.h. */
+/* Encodes and decodes the log entry of a transaction. transactions.h describes the format. */
 #include "nodes/transactions/transactions.h"
 
+/* Reads one part. Returns false unless its first byte is above that of the previous part, and is the main ID of a
+ * service that supports transactions. */
 static bool decode_part(struct reader *r, uint8_t before, struct transaction_part *p)
 {
     p->payload = reader_bytes(r);

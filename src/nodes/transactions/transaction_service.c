@@ -1,10 +1,13 @@
-/* Transactions as a service of the node (service.h): an entry is taken apart, and each service does its part.
+/* The service that applies transactions (service.h). It splits an entry into its parts, and has each service apply its
+ * own part.
  *
- * Invariants: T1 every part may be done, or none is: all are asked (transacts.stands) before the first one changes
- * anything. T2 a request is done once: what it was answered is remembered, also that nothing was done. T3 the leader
- * alone answers, and only once the entry is settled (base_node/replica/settled_index.h). Where replicas may lie the
- * protocol lets nothing come twice and no node has copies, so nothing is remembered, and each node answers its own
- * clients. */
+ * Invariants (docs/internals/transactions.md):
+ * T1: Either all parts are applied or none is. All are validated before the first one changes anything.
+ * T2: A request takes effect once. Its reply is remembered for retries, even if the transaction was aborted.
+ * T3: Only the leader replies, and only once the entry is settled (base_node/replica/settled_index.h).
+ *
+ * Under PBFT the protocol itself drops duplicates and no node caches values. Replies are therefore not remembered, and
+ * each node replies to its own clients. */
 #include "nodes/transactions/transactions.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -27,7 +30,7 @@ static struct transactions_machine *machine_of(const struct node_group *g)
     return g->machine[SERVICE_TRANSACTIONS];
 }
 
-/* --- machine */
+/* --- The state machine */
 
 static void *create(struct node *n, uint32_t group)
 {
@@ -105,8 +108,9 @@ static const struct machine_ops MACHINE = {
     .restore_end = restore_end,
 };
 
-/* --- applying */
+/* --- Applying an entry */
 
+/* Returns part `i` of the transaction as an operation of its service. */
 static struct applied_op part_of(const struct applied_op *e, const struct transaction_entry *t, uint32_t i)
 {
     const struct transaction_part *p = &t->parts[i];
@@ -127,6 +131,7 @@ bool transaction_creates_key(const struct transaction_entry *t, const struct nod
     return makes;
 }
 
+/* Returns the verdict of the first part that cannot be applied, or TXN_OK if all can. */
 static enum txn_verdict validate_all(const struct node_group *g, const struct applied_op *e,
                                      const struct transaction_entry *t, struct buf *why)
 {
@@ -148,7 +153,7 @@ static bool has_cached_part(const struct transaction_entry *t)
     return any;
 }
 
-/* T3 */
+/* Sends the reply once no node can serve a value that the transaction replaced (transactions.md, T3). */
 static void send_reply(struct node *n, struct node_group *g, const struct applied_op *e,
                        const struct transaction_entry *t, bool refused, slice_t bytes)
 {
@@ -170,8 +175,9 @@ static void apply_all(struct node *n, struct node_group *g, const struct applied
     }
 }
 
-/* Services look ahead as far as they can. What still does not fit a frame must not be sent: whoever leads next would be
- * asked for it again. */
+/* Replaces replies that do not fit into a frame by an error, and returns true if it did. Services refuse such
+ * transactions in advance where they can. An oversized reply must never be sent, because the request would be retried
+ * with every new leader. */
 static bool replace_oversized_reply(struct buf *replies)
 {
     if (replies->len <= LIMIT_FRAME_BYTES) {
@@ -185,7 +191,7 @@ static bool replace_oversized_reply(struct buf *replies)
     return true;
 }
 
-/* What was proposed of it, and will not be done. */
+/* Tells each service that its part will not be applied, so that it releases what it prepared. */
 static void abort_all(struct node *n, struct node_group *g, const struct applied_op *e,
                       const struct transaction_entry *t)
 {
@@ -198,7 +204,8 @@ static void abort_all(struct node *n, struct node_group *g, const struct applied
     }
 }
 
-/* T2 */
+/* Returns true if the request was applied before or is too old to tell, so that it must be skipped (transactions.md,
+ * T2). Resends the remembered reply, if there is one. */
 static bool is_duplicate(struct node *n, struct node_group *g, const struct applied_op *e,
                          const struct transaction_entry *t)
 {
@@ -230,10 +237,12 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     }
     struct buf reply = {0};
     enum txn_verdict s = validate_all(g, e, &t, &reply);
-    if (s == TXN_UNREGISTERED) { /* it comes again, and was not here */
+    /* The reply is not remembered, because the request will be resent once its session is registered. */
+    if (s == TXN_UNREGISTERED) {
         buf_fini(&reply);
         abort_all(n, g, e, &t);
-        m->digest = hash_u64(m->digest ^ e->index); /* its origin is known now, in snapshots, too */
+        /* The deduplication table has recorded the origin. A nonzero digest makes snapshots include that table. */
+        m->digest = hash_u64(m->digest ^ e->index);
         group_send_unregistered(n, g, t.req);
         return;
     }
@@ -268,8 +277,8 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     buf_fini(&reply);
 }
 
-/* Where replicas may lie: of a node that asks in its own name, by rules that all members know, for what each service
- * would do for it alone. */
+/* Under PBFT, accepts a transaction only if the cluster version supports it, its request ID belongs to the proposing
+ * node, and every service authorizes its own part. */
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     struct transaction_entry t;
@@ -282,7 +291,7 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
     return may;
 }
 
-/* --- asking: each service with something to say of its part says it, as of a request to it alone */
+/* --- Requests. Each service's hook sees its part as if that were a separate request. */
 
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *st)
@@ -326,7 +335,8 @@ bool transaction_register_session(struct node *n, struct request *r)
 static struct reply_format reply_form(bool query, slice_t request)
 {
     (void)query, (void)request;
-    return (struct reply_format){.text = "b*"}; /* looked at where it is read (doors/exec.c) */
+    /* Any bytes are accepted here, because doors/exec.c validates the reply when it parses it. */
+    return (struct reply_format){.text = "b*"};
 }
 
 const struct service TRANSACTION_SERVICE = {

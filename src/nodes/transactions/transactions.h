@@ -1,43 +1,52 @@
-/* Transactions: commands of several services in one entry of a group's log, all done or none
+/* The format of a transaction: commands of several services in one log entry, which are applied atomically
  * (docs/internals/transactions.md).
  *
- * The operation, behind the first byte: u64 origin, u64 seq, u64 low of the request; then for each service that has
- * commands in it u32 length, its first byte and what its `join` made of them (service.h), ascending by first byte. The
- * result: u8 outcome; of TRANSACTION_DONE the answers, service by service. */
+ * After its first byte, the operation has the request's u64 origin, u64 seq and u64 low. One part follows for each
+ * service that has commands in the transaction, in ascending order of service ID. A part is a u32 length, the service's
+ * first byte, and the operation that txn_ops.add_op built (service.h).
+ *
+ * The result is a u8 transaction_outcome. If the transaction was applied, the replies follow, service by service. */
 #ifndef SYN_NODES_TRANSACTIONS_H
 #define SYN_NODES_TRANSACTIONS_H
 
 #include "nodes/service.h"
 #include "nodes/state_machine/dedup.h"
 
-enum { SERVICE_TRANSACTIONS = 11 }; /* service.h */
+enum { SERVICE_TRANSACTIONS = 11 }; /* the service's first byte (service.h) */
+/* The first byte of a transaction's result. */
 enum transaction_outcome {
     TRANSACTION_DONE,
-    TRANSACTION_WATCH_FAILED /* since WATCH: nothing was done */,
-    TRANSACTION_DONE_AT /* u64 index of its entry; instead of DONE from FEATURE_TXN_INDEX on */
+    TRANSACTION_WATCH_FAILED, /* A watched key had changed, so nothing was applied. */
+    TRANSACTION_DONE_AT       /* Replaces TRANSACTION_DONE from FEATURE_TXN_INDEX on; the entry's u64 index follows. */
 };
 
+/* All commands that a transaction has for one service. */
 struct transaction_part {
     const struct service *service;
-    slice_t payload; /* its first byte and operation, as a request to that service alone */
+    slice_t payload; /* the service's first byte and operation, as in a separate request */
 };
+/* Returns the part's operation without its first byte. */
 static inline slice_t transaction_part_op(const struct transaction_part *p)
 {
     return slice_of(p->payload.ptr + 1, p->payload.len - 1);
 }
 
+/* A decoded transaction. */
 struct transaction_entry {
     struct request_id req;
+    /* The requester has received the replies to all requests below this sequence number, so they can be forgotten. */
     uint64_t low;
     uint32_t n;
     struct transaction_part parts[SERVICE_IDS];
 };
-/* op: behind the first byte. False: damaged, or about something that takes no part in transactions. */
+/* Decodes `op`, the operation after its first byte. The parts in *e point into `op`. Returns false if it is malformed,
+ * or names a service that does not support transactions. */
 bool transaction_decode(slice_t op, struct transaction_entry *e);
-/* all: by first byte, the empty ones are left out. */
+/* Appends the operation without its first byte. `all` holds the parts, indexed by service ID; empty ones are
+ * omitted. */
 void transaction_encode(struct buf *out, struct request_id req, uint64_t low, const struct buf all[SERVICE_IDS]);
-bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g,
-                             slice_t name); /* some part of it may */
+/* Returns true if some part of the transaction may create a key called `name`. */
+bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g, slice_t name);
 
 /* Handles FORWARD_NEED_ATTACH for the transaction `r`: the part that names a session registers it with the group and
  * sends `r` again. Returns false if no part names one. */

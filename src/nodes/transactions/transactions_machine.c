@@ -1,6 +1,7 @@
-/* See transactions_machine.h. */
+/* Initializes, snapshots and restores the replicated state of the transaction service (transactions_machine.h). */
 #include "nodes/transactions/transactions_machine.h"
 
+/* The kinds of snapshot records, in order. Each deduplication table has its own kind, starting at REC_ORIGIN. */
 enum { REC_HEAD = 1, REC_ORIGIN, REC_END = REC_ORIGIN + DEDUP_TABLES };
 
 void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds,
@@ -47,6 +48,7 @@ bool transactions_snapshot_step(struct transactions_machine *m, size_t bytes, st
     return snap_drain(c, bytes, out);
 }
 
+/* Restores one record. The head must come first and only once, and nothing may follow the end record. */
 static bool load(void *arg, uint8_t kind, slice_t body)
 {
     struct transactions_machine *m = arg;

@@ -1,5 +1,5 @@
-/* What a group remembers of its transactions: who was answered what, for nodes that ask again after a change of leader
- * (state_machine/dedup.h). */
+/* The replicated state of the transaction service. It remembers the replies to recent transactions, so that a request
+ * which is resent after a change of leader is not applied twice (state_machine/dedup.h). */
 #ifndef SYN_NODES_TRANSACTIONS_TRANSACTIONS_MACHINE_H
 #define SYN_NODES_TRANSACTIONS_TRANSACTIONS_MACHINE_H
 
@@ -10,21 +10,30 @@
 struct transactions_machine {
     struct dedup dedup;
     struct snap_writer snap_writer;
-    uint8_t table;           /* of the dedup's, that the cut is at */
-    bool empty;              /* the cut: nothing was done before it */
-    uint64_t now_ms, digest; /* log time of the newest transaction; of all of them and what they were answered */
+    uint8_t table; /* the deduplication table that the snapshot is writing */
+    bool empty;    /* true if no transaction preceded the current snapshot */
+    /* The log time of the newest transaction, and a digest of all transactions and their replies. */
+    uint64_t now_ms, digest;
     struct record_reader in;
-    bool head, end; /* of what is restored */
-    bool no_dedup;  /* the protocol lets nothing come twice: what is remembered would be memory for a liar to fill */
+    bool head, end; /* whether a restore has read the head record and the end record */
+    /* True under PBFT, where the protocol drops duplicates and a faulty node could fill memory with remembered
+     * replies. */
+    bool no_dedup;
 };
 
+/* Initializes an empty machine. `bounds` must outlive it. */
 void transactions_machine_init(struct transactions_machine *m, uint64_t hash_key, const struct bounds *bounds,
                                bool no_dedup);
+/* Frees the machine's memory, and abandons a snapshot in progress. */
 void transactions_machine_fini(struct transactions_machine *m);
-/* A group without transactions writes nothing: programs that know none read its snapshot, too. */
+/* Starts a snapshot. It is empty if the group has never had a transaction, so that releases without transactions can
+ * read the group's snapshot. */
 void transactions_snapshot_begin(struct transactions_machine *m);
+/* Appends at most `bytes` bytes of the snapshot to `out`. Returns true if the snapshot is complete. */
 bool transactions_snapshot_step(struct transactions_machine *m, size_t bytes, struct buf *out);
+/* Restores the next piece of a snapshot. Returns false if it is malformed. */
 bool transactions_restore(struct transactions_machine *m, slice_t piece);
+/* Returns true if the restored pieces formed a complete snapshot, which may be empty. */
 bool transactions_restore_end(const struct transactions_machine *m);
 
 #endif
