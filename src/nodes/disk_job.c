@@ -1,8 +1,10 @@
-/* See disk_job.h. */
+/* Translates a node's storage effects into store jobs, and finished jobs into events (disk_job.h). */
 #include "nodes/disk_job.h"
 
 #include "utils/assert.h"
 
+/* Maps each effect to its job, and to the event that reports the job's result. An event of 0 means that there is
+ * none. */
 static const struct {
     enum effect_type effect;
     enum store_job_kind job;

@@ -1,14 +1,16 @@
-/* What a node wants of its store, and what it hears of it: for the drivers of a node (src/io, the simulator). */
+/* Translates between a node's storage effects and the jobs that a store runs. Both drivers of a node use it: the server
+ * in src/io, and the simulator. */
 #ifndef SYN_NODES_DISK_JOB_H
 #define SYN_NODES_DISK_JOB_H
 
 #include "nodes/node.h"
 #include "storage/store_job.h"
 
-/* Of any effect for the store but EF_LOG; takes its data. */
+/* Builds the store job for `e`, which may be any storage effect except EF_LOG. Moves the effect's data into the job. */
 void disk_job_of(struct effect *e, struct store_job *out);
-/* The answer to a job that was run. False: the node hears nothing of it. A snapshot that was loaded (JOB_LOAD, OK) is
- * the driver's to hand over in EV_SNAP_PIECE. */
+/* Builds the event that reports a finished job to the node. The event may borrow the job's data. Returns false if this
+ * kind of job has no event. After a successful JOB_LOAD, the driver itself must deliver the snapshot's bytes in
+ * EV_SNAP_PIECE events. */
 bool disk_job_event(const struct store_job *j, struct event *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* A node's beginning, from its options and what recovery found, and its end. */
+/* Creates a node from its options and from the state that was recovered from disk, and frees it again. */
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/base_node/membership/placement.h"
 #include "nodes/base_node/rejoin.h"
@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 
+/* Prepares the replica of `g` from its stored state `sg`, if this node has a replica. */
 static void node_recover_group(struct node *n, struct node_group *g, const struct store_group *sg)
 {
     if (retire_recovered(g, sg)) {
@@ -21,7 +22,7 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
         placed_here |= g->placement.members[i].id == n->opt.self;
     }
     if (!sg->exists) {
-        return; /* placed here later: its leader will say so */
+        return; /* If the node needs a replica later, the leader will contact it. */
     }
     if (sg->exists && sg->vote == GROUP_AMNESIAC) {
         r.vote = 0;
@@ -31,8 +32,8 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
     r.snapshot_term = sg->snapshot_term;
     r.config = g->placement;
     bool has_first_config = consensus_is_bft(n->opt.protocol) || bootstrap_config(sg, &r.config);
-    r.config_computed =
-        !has_first_config && sg->snapshot_index == 0; /* 3d04532 wrote no first configuration: it was the placement */
+    /* Cluster version 1 stored no initial configuration, and used the placement instead. */
+    r.config_computed = !has_first_config && sg->snapshot_index == 0;
     if (!has_first_config && !placed_here) {
         r.config.count = 0;
     }
@@ -44,7 +45,7 @@ static void node_recover_group(struct node *n, struct node_group *g, const struc
     group_host_machines(n, g);
 }
 
-/* What each service keeps of this node, and of every group whether it has a replica here or not. */
+/* Allocates each service's private memory for the node and for every group, including groups without a replica here. */
 static void alloc_service_priv(struct node *n)
 {
     services_each (s) {
@@ -124,14 +125,16 @@ bool node_restore_end(struct node *n, uint32_t group)
 
 void node_free(struct node *n)
 {
-    wheel_fini(&n->wheel); /* first: nothing that is freed below leaves its timer behind */
+    /* The timing wheel is freed first, so that it never refers to a timer inside an object that has been freed. */
+    wheel_fini(&n->wheel);
     route_fini(n);
     doors_free(n);
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         group_unhost(n, &n->groups[i]);
     }
     services_call(close, n);
-    services_each (s) { /* only now: what a service still has under way may belong to a group */
+    /* Private memory is freed after all close hooks, because a service's pending work may refer to a group's memory. */
+    services_each (s) {
         for (uint32_t i = 0; i < n->opt.groups; i++) {
             free(n->groups[i].priv[(*s)->id]);
         }

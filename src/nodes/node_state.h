@@ -1,5 +1,9 @@
-/* What a node consists of. Its groups, links, requests and snapshots have their own headers in base_node/; what clients
- * see is behind doors/, and what each service keeps behind service.h. Nothing outside src/nodes includes this. */
+/* Defines struct node, and the helpers that all parts of a node share. Groups, links, requests and snapshots have their
+ * own headers in base_node/, client connections are in doors/, and services attach through service.h. Only code in
+ * src/nodes includes this file.
+ *
+ * A "turn" is one iteration of the event loop, and a "step" is one call of node_step. Times are milliseconds on the
+ * node's monotonic clock, unless they are called wall times. */
 #ifndef SYN_NODES_NODE_STATE_H
 #define SYN_NODES_NODE_STATE_H
 
@@ -27,90 +31,133 @@
 struct doors;
 struct request;
 
+/* A group that waits for a log write to become durable. */
 struct persist_wait {
+    /* The sequence number of the EF_LOG effect that contains the group's records. */
     uint64_t seq;
     uint32_t group;
+    /* The number to pass to consensus_persisted once that write is durable. */
     uint64_t persist_no;
 };
 
+/* The whole state of one node. Only the thread that runs the event loop may access it. */
 struct node {
     struct node_options opt;
-    char name[64]; /* as it was at the start; the members may not have it any more */
+    /* The node's name at start-up. It stays valid even if the node is removed from the member list. */
+    char name[64];
+    /* The monotonic time and the Unix time of the current event, and the same two clocks at start-up. */
     uint64_t now_ms, wall_ms, started_ms, started_wall_ms;
-    struct wall_clock wall; /* Unix time as a majority of the nodes has it */
-    uint64_t read_ms;       /* what had come over links by then was handed in */
-    uint64_t turn_no;       /* of the loop turn */
+    struct wall_clock wall; /* Unix time according to a majority of the nodes */
+    /* Everything that peers had sent by this time has been read. Timeouts for silent peers use it instead of now_ms. */
+    uint64_t read_ms;
+    uint64_t turn_no; /* counts the turns of the event loop */
     struct prng prng;
-    uint64_t entropy_calls; /* how often node_entropy was asked */
+    uint64_t entropy_calls; /* the number of node_entropy calls that used the fallback */
+    /* The random key of this process's hash tables. */
     uint64_t hash_key;
-    uint64_t boot_id; /* tells this process from another one with the same incarnation */
-    uint64_t origin;  /* of our immediate requests; | 1 for waiting ones */
+    /* A random number that distinguishes this process from another one with the same incarnation. */
+    uint64_t boot_id;
+    /* Identifies this process in request IDs (node_origin). Requests that may wait at the leader use origin | 1. */
+    uint64_t origin;
+    /* True if the disk held no state at start-up and the node has not joined or created a cluster yet. */
     bool fresh;
+    /* True once the first event has arrived and the consensus instances have been created. */
     bool begun;
-    uint32_t n_rejoin_writes; /* groups with a rejoin_log_seq */
+    uint32_t n_rejoin_writes; /* the number of groups whose rejoin_log_seq is set */
+    /* Shutdown: whether it has begun, whether EF_STOP has been emitted, and the time at which the node stops at the
+     * latest. */
     bool stopping;
     bool stop_sent;
     uint64_t stop_at_ms;
-    bool space_low, space_full; /* no next segment; not even this one takes more */
+    /* space_low means that the disk has no room for another log segment, so only writes that free space are accepted.
+     * space_full means that the current segment cannot grow either. */
+    bool space_low, space_full;
     enum store_reach store_reach;
-    uint64_t low_bytes;  /* taken while low */
-    uint64_t held_bytes; /* entries and young messages in memory */
+    uint64_t low_bytes;  /* bytes of writes accepted while space_low is set */
+    uint64_t held_bytes; /* memory used by log entries and by messages that are still in RAM */
     struct snapshot_disk disk;
-    uint64_t log_blocks;        /* of the log that are durable, of all that were ever written */
-    uint64_t blocks_persist_ms; /* when KNOWN is to have the peers' next */
-    uint64_t log_offset;        /* where the next batch of records lies in the log */
+    /* The number of log blocks that this data directory has made durable over its whole life. */
+    uint64_t log_blocks;
+    /* The earliest time at which the block counts that peers have reported are next saved in the cluster metadata. */
+    uint64_t blocks_persist_ms;
+    uint64_t log_offset; /* the log position at which the next batch of records is written */
     bool failed;
-    bool version_too_old; /* for an entry that is committed: nothing is applied any more, the process ends */
+    /* True if the cluster needs a newer release than this one. The node applies no further entries, and the process
+     * exits. */
+    bool version_too_old;
 
-    struct node_group *groups; /* opt.groups of them */
-    void *priv[SERVICE_IDS];   /* what each service keeps beside the groups, by its id */
+    struct node_group *groups; /* an array of opt.groups items */
+    void *priv[SERVICE_IDS];   /* each service's private memory, indexed by service ID */
+    /* The IDs of the groups to process at the end of this turn, and a spare array that is swapped in while they are
+     * processed. */
     uint32_t *dirty, *dirty_next;
     uint32_t n_dirty;
 
-    struct node_peer peers[NODE_PEERS_MAX]; /* members and others that a group still needs; id 0: free
-                                               (base_node/peers/peer_table.c) */
-    uint32_t n_peers;                       /* places that were ever taken */
-    uint32_t cluster_version;               /* the cluster's version as this node knows it */
-    uint64_t acl_version;  /* newest version of the cluster's users that this node has or has heard of (nodes/access/);
-                        0:  nobody has made any */
-    uint64_t upgrade_term; /* in which this leader of group 0 proposed a newer one */
+    /* The members, and other nodes that some group still needs. A slot with ID 0 is free
+     * (base_node/peers/peer_table.c). */
+    struct node_peer peers[NODE_PEERS_MAX];
+    uint32_t n_peers;         /* the number of slots that have ever been used */
+    uint32_t cluster_version; /* the newest cluster version that this node knows to be in effect */
+    /* The newest version of the user table that this node has, or knows to exist (nodes/access/). It is 0 if no user
+     * has ever been created or changed. */
+    uint64_t acl_version;
+    /* The term in which this node, as leader of group 0, last proposed a newer cluster version. */
+    uint64_t upgrade_term;
     struct cluster_meta meta;
     struct bootstrap bootstrap;
     struct replication_factor replication;
     struct divergence divergence;
     struct costly_entries costly;
-    struct service_layout layout; /* which groups have which services */
-    uint64_t
-        types_announce_ms; /* when peers are told again what this node was started to serve, if it does not count yet */
-    uint64_t types_warn_ms; /* when what is odd about NODE_TYPE may be said again */
-    uint64_t cluster_id;    /* made by the first leader of group 0; 0: not known yet */
+    struct service_layout layout; /* which groups run which services */
+    /* The earliest time at which this node announces its NODE_TYPE to its peers again, if the cluster has not recorded
+     * it yet. */
+    uint64_t types_announce_ms;
+    uint64_t types_warn_ms; /* the earliest time of the next warning about NODE_TYPE */
+    uint64_t cluster_id;    /* chosen by the first leader of group 0; 0 if not known yet */
+    /* Limits the rate of log lines about links. */
     struct log_limit link_log;
-    uint64_t members_version;  /* index of the meta entry that set the member list last; 0: CLUSTER_NODES */
-    uint64_t members_meta_seq; /* the state of KNOWN that has them */
-    struct map links;          /* by link id */
+    /* The index of the entry in group 0 that last changed the member list, or 0 if the list comes from
+     * CLUSTER_NODES. */
+    uint64_t members_version;
+    /* The sequence number of the cluster metadata write that contains the current member list. */
+    uint64_t members_meta_seq;
+    struct map links; /* connections to peers, by link ID */
 
+    /* The sequence number of this node's next request. */
     uint64_t next_seq;
-    struct map requests; /* by seq */
+    struct map requests; /* outstanding requests, by sequence number */
+    /* Finished requests that are kept for reuse. */
     struct request *free_requests;
+    /* The number of outstanding requests, and how many of them are parked because their group has no known leader. */
     uint64_t n_requests, n_parked;
-    uint64_t pending_work; /* units of work that wait for the cluster and time out (doors/throttle.c) */
+    /* The units of work that are waiting for the cluster and can time out (doors/throttle.c). */
+    uint64_t pending_work;
+    /* The time at which parked requests are next retried. */
     uint64_t parked_retry_ms;
-    uint64_t rerouted_ms; /* when a write was last parked or sent again (doors/pipeline_order.c); 0: never */
+    /* The last time at which a write was parked or resent, or 0 if that has never happened (doors/pipeline_order.c). */
+    uint64_t rerouted_ms;
     uint64_t peers_check_ms;
     struct timer_wheel wheel;
 
+    /* The sequence numbers of the last EF_LOG emitted and of the last one known to be durable, and the time at which
+     * the last one was emitted. */
     uint64_t log_seq, log_done, log_began_ms;
-    uint64_t awake_until_ms; /* somebody waits for this node who waits for no log: the loop does not sleep during its
-                                writes */
-    uint32_t batch_entries;  /* proposed here and not yet on their way */
+    /* Until this time, the event loop must keep handling events during log writes (node_stay_awake). */
+    uint64_t awake_until_ms;
+    uint32_t batch_entries; /* entries proposed here that have not been sent out yet */
+    /* The expected size of a batch, estimated from recent ones. A much smaller batch is held back briefly. */
     uint32_t batch_expected;
+    /* The time at which the first entry of the current batch was proposed. */
     uint64_t batch_began_ms;
-    struct buf log_buf;         /* this turn's records */
-    struct persist_wait *waits; /* ring */
+    struct buf log_buf;         /* the log records of this turn */
+    struct persist_wait *waits; /* a ring buffer, oldest first */
     uint32_t waits_head, waits_count, waits_cap;
 
+    /* The ID of the next read confirmation that is requested from the consensus protocol. */
     uint64_t read_ctx_next;
+    /* The times at which periodic work and the keepalives to peers are next due. */
     uint64_t housekeeping_ms, keepalive_ms;
+    /* The group whose leader was last announced to peers. The announcements go round-robin. */
     uint32_t gossip_at;
     struct buf scratch;
 
@@ -118,35 +165,47 @@ struct node {
     struct views views;
     struct doors *doors;
     struct metrics metrics;
-    struct effects *fx;             /* during a step */
-    struct effects startup_effects; /* of the start, for the first step */
+    struct effects *fx;             /* the output list of the current step; NULL between steps */
+    struct effects startup_effects; /* effects produced during start-up, emitted by the first step */
     struct node_observer observer;
+    /* The time by which the driver must deliver the next event. */
     uint64_t deadline_ms;
 };
 
-/* Frees what may hold millions of objects, if it is not NULL: beside the loop (EF_DISCARD), or at once outside of a
- * step. */
+/* Takes ownership of `take_what`, which may be NULL, and frees it with `discard`. Use it for structures that may hold
+ * millions of objects: during a step they are freed on another thread (EF_DISCARD). Outside a step they are freed at
+ * once. */
 void node_discard(struct node *n, void (*discard)(void *what), void *take_what);
-/* Has something done on another thread that takes long (EF_WORK), during a step; worked gets it back. */
+/* The callbacks of a slow job that runs on a worker thread (EF_WORK). */
 struct node_work {
+    /* Does the job on the worker thread. It must access nothing except `what`. */
     void (*work)(void *what);
+    /* Receives the result on the event loop. It is not called if the node stops first. */
     void (*worked)(struct node *n, void *what);
+    /* Frees `what`. It is always called last, on any thread. */
     void (*discard)(void *what);
 };
+/* Starts a job on a worker thread, and takes ownership of `take_what`. Must be called during a step. */
 void node_work(struct node *n, const struct node_work *w, void *take_what);
-void node_entropy(struct node *n, void *out, size_t bytes); /* at most 64; as good as node_options.dice */
-/* The groups that have the names of a service. */
+/* Fills `out` with 16 to 64 random bytes. They are fit for secrets only if node_options.entropy is a secure source. */
+void node_entropy(struct node *n, void *out, size_t bytes);
+/* Returns the range of groups that store the keys, locks or topics of a service. */
 static inline struct group_span node_groups_of(const struct node *n, uint8_t service)
 {
     return n->layout.groups_of[service];
 }
+/* Emits a log line, truncated to 511 bytes. Outside a step the line is dropped. */
 void node_log(struct node *n, enum log_level level, struct log_about about, const char *fmt, ...)
     __attribute__((format(printf, 4, 5)));
-void node_log_text(struct node *n, enum log_level level, struct log_about about,
-                   slice_t text);     /* of any length and bytes */
-void node_stay_awake(struct node *n); /* for a few milliseconds */
+/* Like node_log, but for unformatted text of any length that may contain any bytes. */
+void node_log_text(struct node *n, enum log_level level, struct log_about about, slice_t text);
+/* Keeps the event loop responsive during log writes for the next few milliseconds. Call it when peers depend on replies
+ * that do not need the log. */
+void node_stay_awake(struct node *n);
+/* Begins a graceful shutdown: the node hands over its leaderships and then emits EF_STOP. Further calls do nothing. */
 void node_shutdown(struct node *n);
-/* Who a node instance is in request ids: never 0, lowest bit 0 (waiting requests set it). */
+/* Returns the origin, the number that identifies one run of a node in request IDs. It is never 0. Its lowest bit is 0,
+ * because requests that may wait at the leader set that bit. */
 uint64_t node_origin(uint64_t uuid, uint64_t incarnation);
 
 #endif

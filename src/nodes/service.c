@@ -1,4 +1,4 @@
-/* See service.h. */
+/* Finds the service that owns a first byte (service.h). */
 #include "nodes/service.h"
 
 #include <string.h>

@@ -31,179 +31,228 @@ struct reseed;
 struct request;
 struct view;
 
-/* The first byte of an entry's operation, of a forwarded payload and of a snapshot's piece says whose it is. 2 and 3
- * are the node's own. */
+/* The first byte of an entry's operation, of a forwarded payload and of a snapshot piece identifies the service that
+ * owns it. It is always below SERVICE_IDS. The values 2 and 3 are reserved for the node itself. */
 enum { SERVICE_META = 2, SERVICE_ADMIN = 3, SERVICE_IDS = 16 };
 
 struct transaction_entry;
-struct applied_op { /* an operation of a service, in a committed entry */
+/* One operation of a service, taken from a committed log entry. */
+struct applied_op {
     uint64_t index, term;
-    uint64_t time_ms;    /* log time */
-    uint8_t id;          /* its first byte */
-    slice_t op;          /* what follows that; borrowed for the call */
-    node_id_t requester; /* whose node proposed it, where replicas may lie; 0: somebody who is believed */
-    uint64_t wall_ms;    /* likewise: Unix time as the replicas agreed on it; 0: whatever the operation says */
-    uint64_t ticket;     /* what that node's group_propose answered */
-    uint64_t origin;     /* of that node's present life: its requests bear it (base_node/routing/request_origin.h) */
-    const struct transaction_entry *txn; /* what it is a part of; NULL: it stands alone */
+    uint64_t time_ms; /* log time */
+    uint8_t id;       /* the operation's first byte */
+    slice_t op;       /* the bytes after the first; borrowed for the call */
+    /* Under PBFT, the node that proposed the operation, which must be authorized. It is 0 if the operation is
+     * trusted. */
+    node_id_t requester;
+    /* Under PBFT, the Unix time on which the replicas agreed. If it is 0, the time in the operation itself applies. */
+    uint64_t wall_ms;
+    uint64_t ticket; /* the value that group_propose returned on the requester */
+    /* The origin of the requester's current process, which its request IDs must carry
+     * (base_node/routing/request_origin.h). */
+    uint64_t origin;
+    const struct transaction_entry *txn; /* the enclosing transaction, or NULL if there is none */
 };
 
-/* What a machine's state has in files of its own, where replicas may lie: chunks that are equal on all of them (the
- * queue's messages). Its snapshot names them by their digests (SHA-256), in the order in which they are numbered, from
- * 0. Each node has them somewhere else. */
-typedef void (*chunk_read_fn)(struct node *n, struct node_group *g, uint64_t arg,
-                              slice_t chunk /* empty: it cannot be read now */);
+/* Receives the result of machine_chunks.read. `chunk` is empty if it cannot be read now. */
+typedef void (*chunk_read_fn)(struct node *n, struct node_group *g, uint64_t arg, slice_t chunk);
+/* State transfer under PBFT, for a machine that keeps part of its state in files of its own (the queue's messages).
+ *
+ * That data is divided into chunks that are identical on all replicas. A snapshot lists the chunks by their SHA-256
+ * digests, and their positions in that list number them from 0. The locations of the chunks on disk differ between
+ * nodes. */
 struct machine_chunks {
-    /* Once after snapshot_begin: the digests of the cut's chunks, 32 bytes each, and their places here, which mean
-     * something to this node alone. */
+    /* Appends the 32-byte digests of the snapshot's chunks to `digests`, and their locations, which are valid only on
+     * this node, to `locations`. Called once after snapshot_begin. */
     void (*get_manifest)(void *m, struct buf *digests, struct buf *locations);
-    /* Instead of snapshot_begin, when this replica makes no snapshot behind the entry where others do (it only applies
-     * again what it had): what ends there ends on all. */
+    /* Ends the open chunks, as snapshot_begin does, so that chunk boundaries still match on a replica that skips a
+     * snapshot which the others take. The node does not call this hook. */
     void (*snapshot_skipped)(void *m);
-    /* A snapshot of this node's own: what take_named said, between restore_head and restore_end. */
+    /* Restores the chunks of a snapshot that this node wrote, from the locations that get_manifest returned. Called
+     * between restore_head and restore_end. Returns false if the locations are invalid. */
     bool (*restore)(void *m, slice_t locations);
-    /* One that was fetched: its chunks come into the new machine, in any order, before restore_end. First those that
-     * the old one has; here[i] becomes 1 for them. */
+    /* Moves the chunks that the `old` machine already has into the new machine `m`, and sets present[i] to 1 for each
+     * of them. Called first when a snapshot is fetched from other replicas. The missing chunks then arrive through
+     * `receive`, in any order, before restore_end. */
     void (*reuse)(void *m, void *old, slice_t digests, uint8_t *present);
-    bool (*receive)(void *m, slice_t chunk);    /* its digest is right. False: it is none all the same */
-    uint64_t (*unwritten_bytes)(const void *m); /* that the disk has not taken yet */
-    void (*get_locations)(
-        void *m, struct buf *locations,
-        struct buf *files); /* after restore_end: as take_named, and what snapshot_begin says of files */
-    /* For another replica; done is called later, unless this one ends before. */
+    /* Adds a fetched chunk whose digest has been verified. Returns false if the chunk is malformed nevertheless. */
+    bool (*receive)(void *m, slice_t chunk);
+    /* Returns how many bytes of chunks have not been written to disk yet. */
+    uint64_t (*unwritten_bytes)(const void *m);
+    /* Appends the chunks' locations in the format of get_manifest, and their files in the format of snapshot_begin.
+     * Called after restore_end of a fetched snapshot. */
+    void (*get_locations)(void *m, struct buf *locations, struct buf *files);
+    /* Reads chunk `number` for another replica. Calls `done` with `arg` later, unless this replica is removed first. */
     void (*read)(struct node *n, struct node_group *g, slice_t locations, uint32_t number, chunk_read_fn done,
                  uint64_t arg);
 };
 
-/* The replicated state of a service in one group. Deterministic: it sees no clock, no setting that may differ, and
- * nothing of the node. */
+/* The replicated state of one service in one group. It must be deterministic, so it may not read a clock, a setting
+ * that can differ between nodes, or the state of the node. `m` is the pointer that `create` returned. */
 struct machine_ops {
+    /* Returns a new, empty machine for a group. */
     void *(*create)(struct node *n, uint32_t group);
-    void (*free)(void *m); /* may take long, and runs on any thread */
-    void (*set_version)(void *m, uint32_t cluster_version,
-                        uint64_t log_ms); /* goes on by these; also of an empty one that is to be restored */
+    /* Frees a machine. It may take long, and may run on any thread. */
+    void (*free)(void *m);
+    /* Switches the machine to the behaviour of `cluster_version` from log time `log_ms` on. Also called on an empty
+     * machine before a snapshot is restored into it. NULL if the machine does not depend on the version. */
+    void (*set_version)(void *m, uint32_t cluster_version, uint64_t log_ms);
     /* Sets how far key time is ahead of log time (base_node/clocks/group_clock.h). The node stores that value, and
      * calls this after a snapshot is restored and whenever it changes. NULL: the machine has no keys. */
     void (*set_downtime)(void *m, uint64_t downtime_ms);
-    uint64_t (*digest)(const void *m);         /* of all that was applied; O(1) */
-    void (*reset_digest)(void *m);             /* makes it independent of earlier entries; NULL: it always is */
-    uint64_t (*state_hash)(const void *m);     /* of the state itself, for checkers; O(n) */
-    uint64_t (*snapshot_bytes)(const void *m); /* bytes that a snapshot has to write, roughly */
+    /* Returns a digest of all operations that have been applied, in O(1). Replicas compare it to detect divergence. */
+    uint64_t (*digest)(const void *m);
+    /* Makes the digest independent of earlier entries. NULL if the digest depends only on the current state. */
+    void (*reset_digest)(void *m);
+    /* Returns a hash of the state itself, for tests and the simulator. It takes O(n). */
+    uint64_t (*state_hash)(const void *m);
+    /* Returns the approximate size of a snapshot of the machine. */
+    uint64_t (*snapshot_bytes)(const void *m);
 
-    /* Snapshots: a view of the state as it is at snapshot_begin, taken in bounded pieces while entries are applied.
-     * Parts of the head are written whole, each with its length in front; files names what must be durable on this disk
-     * with the snapshot (EF_SNAP_ATTACH). files NULL: nothing is kept of this cut, and head gets only what all replicas
-     * have alike. */
+    /* Starts a snapshot of the current state. The snapshot is written in bounded pieces while later entries are
+     * applied.
+     *
+     * Appends n_head_parts length-prefixed parts to `head`, and to `files` the files that must be durable on this disk
+     * together with the snapshot (EF_SNAP_ATTACH). If `files` is NULL, the snapshot will not be stored, and `head` must
+     * receive only data that is identical on all replicas. */
     void (*snapshot_begin)(void *m, uint32_t cluster_version, struct buf *head, struct buf *files);
-    bool (*snapshot_step)(void *m, size_t bytes, struct buf *out,
-                          uint8_t *id); /* true: that was its last piece; id: its first byte */
+    /* Appends the snapshot's next piece, of about `bytes` bytes, to `out`, and sets *id to the first byte under which
+     * the piece is stored. Returns true if this was the last piece. */
+    bool (*snapshot_step)(void *m, size_t bytes, struct buf *out, uint8_t *id);
+    /* Abandons the snapshot in progress. */
     void (*snapshot_abort)(void *m);
-    uint32_t n_head_parts; /* how many */
+    uint32_t n_head_parts; /* the number of parts that snapshot_begin appends to `head` */
+    /* Restores head part number `part` into an empty machine. Returns false if it is damaged. */
     bool (*restore_head)(void *m, uint32_t part, slice_t bytes);
-    bool (*restore_piece)(void *m, uint8_t id, slice_t bytes); /* cut anywhere. False: damaged */
-    bool (*restore_end)(void *m);                              /* false: something is missing */
-    const struct machine_chunks *chunks;                       /* NULL: it has none */
+    /* Restores the next piece, which may begin and end in the middle of a record. Returns false if it is damaged. */
+    bool (*restore_piece)(void *m, uint8_t id, slice_t bytes);
+    /* Finishes a restore. Returns false if the snapshot was incomplete. */
+    bool (*restore_end)(void *m);
+    const struct machine_chunks *chunks; /* NULL if the machine keeps no files of its own */
 };
 
-/* A write that the leader was asked for. */
+/* A write request that has reached the leader. */
 struct leader_request {
-    node_id_t from;  /* 0: by this node */
-    uint64_t seq;    /* that node's number of the request */
-    slice_t payload; /* first byte and operation */
+    node_id_t from;  /* the requesting node, or 0 for this node */
+    uint64_t seq;    /* the request's sequence number on that node */
+    slice_t payload; /* the service's first byte, followed by the operation */
 };
 
-/* A command of it that scripts may call. It is run when the script's entry is applied: what it does follows from that
- * and the replicated state alone. */
 struct script_host_call;
+/* A command of a service that Lua scripts may call. It runs while the script's entry is applied, so its effect must
+ * depend only on that entry and the replicated state. */
 struct script_command {
-    const char *name; /* upper case; NULL: the last one */
+    const char *name; /* in upper case; NULL ends the table */
     uint32_t argc_min;
-    bool read_only; /* it changes nothing */
+    bool read_only; /* true if the command changes no state */
+    /* Executes the call `c`, and appends its RESP reply to `reply`. */
     void (*run)(struct node *n, struct node_group *g, const struct applied_op *e, const struct script_host_call *c,
                 struct buf *reply);
 };
 
-/* What a service does in a transaction (transactions/): its commands of one are one operation here, in an entry with
- * those of other services. */
+/* The result of validating a service's part of a transaction. */
 enum txn_verdict {
     TXN_OK,
-    TXN_WATCH_FAILED /* what a WATCH saw is not there any more */,
-    TXN_REFUSED /* why: a RESP error */,
-    TXN_UNREGISTERED /* introduce */,
-    TXN_DEFERRED /* it is skipped now, and its node sends it again */
+    TXN_WATCH_FAILED, /* A watched key has changed. */
+    TXN_REFUSED,      /* The transaction fails with the RESP error in `why`. */
+    TXN_UNREGISTERED, /* A session must first be registered with the group (txn_ops.register_missing). */
+    TXN_DEFERRED      /* The entry is skipped, and the requesting node sends it again. */
 };
+/* How a service takes part in transactions (transactions/transactions.h). All commands that a transaction has for the
+ * service are combined into one operation, its "part", which is passed as `all` or as e->op. The parts of all services
+ * share one log entry. */
 struct txn_ops {
-    /* One more command joins them; all is empty at first. op: as its request has it behind the first byte. False: it
-     * cannot. */
+    /* Adds one command to `all`, which is empty at first. `op` is the command's request without its first byte, and
+     * `query` is true for a read. Returns false if the command cannot be part of a transaction. */
     bool (*add_op)(const struct node *n, struct buf *all, bool query, slice_t op);
-    /* Where replicas may lie, before stands: as authorize of struct service, of its part alone. */
+    /* Under PBFT, returns true if e->requester may request this part, as service.authorize does for a single operation.
+     * Called before `validate`. */
     bool (*authorize)(const struct node_group *g, const struct applied_op *e);
-    /* May all be done? Looks at e and the replicated state alone. */
+    /* Decides whether the whole part can be applied, using only `e` and the replicated state. Changes nothing. For
+     * TXN_REFUSED, it writes a RESP error to `why`. */
     enum txn_verdict (*validate)(const struct node_group *g, const struct applied_op *e, struct buf *why);
-    /* Does it. answers gets one for each that has any, in their order, with its length before it. */
+    /* Applies the part. Appends a length-prefixed reply to `replies` for each command that has one, in command
+     * order. */
     void (*apply)(struct node *n, struct node_group *g, const struct applied_op *e, struct buf *replies);
-    bool (*creates_key)(const struct node_group *g, slice_t all,
-                        slice_t name); /* doing all may make a key of this name; NULL: never */
-    void (*on_abort)(
-        struct node *n, struct node_group *g,
-        const struct applied_op *e); /* instead of apply: nothing is done; NULL: nobody has prepared anything */
-    bool (*register_missing)(struct node *n, struct request *r,
-                             slice_t all); /* as services_register_session; NULL: it never says TXN_UNREGISTERED */
-    void (*on_reply)(struct node *n, struct conn *c, slice_t all,
-                     uint64_t index); /* at the node that asked: its client has the answers, of that entry; NULL: it
-                                         does not matter */
-    void (*on_submit)(struct node *n, struct conn *c); /* at the node that asks: every command has said what it asks
-                                                      for, none has to come again; NULL: nothing is kept until then */
-    void (*on_refused)(
-        struct node *n,
-        slice_t all); /* at the node that asked: what it takes for known may be old; NULL: it keeps nothing */
-    struct reply_format (*reply_format)(bool query, slice_t request); /* of each answer, as service.reply_form; NULL:
-                                                              one RESP value, whatever its requests alone get */
-    const struct script_command *script_commands;                     /* NULL: none */
+    /* Returns true if applying the part may create a key called `name`. NULL means that it never does. */
+    bool (*creates_key)(const struct node_group *g, slice_t all, slice_t name);
+    /* Called instead of `apply` if the transaction is not applied, to release what the leader prepared for it. May be
+     * NULL. */
+    void (*on_abort)(struct node *n, struct node_group *g, const struct applied_op *e);
+    /* Registers the session that the part names, and resends `r`, as services_register_session does. Returns false if
+     * the part names no session. NULL if `validate` never returns TXN_UNREGISTERED. */
+    bool (*register_missing)(struct node *n, struct request *r, slice_t all);
+    /* Called on the requesting node when the client receives the replies of the transaction at log index `index`. May
+     * be NULL. */
+    void (*on_reply)(struct node *n, struct conn *c, slice_t all, uint64_t index);
+    /* Called on the requesting node once every command has produced its operation and no handler has to run again. The
+     * service can release what it kept for that. May be NULL. */
+    void (*on_submit)(struct node *n, struct conn *c);
+    /* Called on the requesting node after a refusal, so that the service drops cached information that may be stale.
+     * NULL if it caches nothing. */
+    void (*on_refused)(struct node *n, slice_t all);
+    /* Returns the format of one command's reply, as service.reply_form does. NULL means that every reply is one RESP
+     * value, whatever format the same request has outside a transaction. */
+    struct reply_format (*reply_format)(bool query, slice_t request);
+    const struct script_command *script_commands; /* NULL if scripts cannot call the service */
 };
 
 struct key_command;
-/* Keys of other types than strings. A command for keys of any type (CMD_ANY_TYPE) is about one of these when no string
- * has the name. */
-struct key_call {        /* such a command, about one key */
-    const slice_t *argv; /* its words, with names as they are stored. Of several keys each has a call: EXISTS or DEL and
-                            its name */
+/* One command on one key that may belong to a service other than the cache. A command that accepts keys of any type
+ * (CMD_ANY_TYPE) is passed to the other services if no string has that name. */
+struct key_call {
+    /* The command's arguments, with key names in their stored form. A command with several keys makes one call per key,
+     * whose arguments are EXISTS or DEL and that key. */
+    const slice_t *argv;
     uint32_t argc;
     slice_t key;
     const struct key_command *command;
-    bool new_is_string; /* RENAMENX, MOVE: a string has the new name */
-    uint64_t priv[5];   /* the service's own, 0 at first */
-    void (*done)(struct node *n, struct key_call *k,
-                 slice_t reply); /* once, and k is the caller's again. reply: RESP; empty: there is no such key */
-    /* Instead: somebody else has just ended or renamed it, and nothing was done. It is looked for anew in a moment:
-     * what is answered must hold for whoever asks next. */
+    bool new_is_string; /* for RENAMENX and MOVE: a string already has the new name */
+    uint64_t priv[5];   /* private to the service; initially 0 */
+    /* Completes the call, and returns ownership of `k` to the caller. Called once. `reply` is RESP, or empty if the key
+     * does not exist. */
+    void (*done)(struct node *n, struct key_call *k, slice_t reply);
+    /* Called instead of `done` if another client has just deleted or renamed the key, so that nothing was done. The
+     * caller looks the key up again shortly, because the reply must be consistent with later commands. */
     void (*retry)(struct node *n, struct key_call *k);
 };
+/* A generic key command, such as DEL or EXPIRE, as a service implements it for its own type of key. */
 struct key_command {
-    const char *name; /* upper case; NULL: the last one */
-    bool writes;      /* it waits for its client's earlier questions about the key, too */
-    void (*run)(struct node *n, struct key_call *k); /* there is such a key */
+    const char *name; /* in upper case; NULL ends the table */
+    bool writes;      /* if true, it also waits for the client's earlier reads of the key */
+    void (*run)(struct node *n, struct key_call *k); /* called only if the key exists */
 };
-enum key_presence { KEY_NONE, KEY_RESERVED /* something has the name, and is no key yet */, KEY_EXISTS };
+/* The result of key_type_ops.lookup. KEY_RESERVED means that the name is taken by an object that is not a key yet. */
+enum key_presence { KEY_NONE, KEY_RESERVED, KEY_EXISTS };
+/* The operations on a type of key other than strings, such as streams. */
 struct key_type_ops {
-    const char *type;     /* as TYPE says it */
-    uint32_t min_version; /* the cluster has none before this version (base_node/membership/cluster_version.h) */
+    const char *type; /* the name that TYPE returns */
+    /* The cluster version that introduced the type (base_node/membership/cluster_version.h). */
+    uint32_t min_version;
     const struct key_command *commands;
-    void (*find)(struct node *n, struct key_call *k); /* runs its command, or says that there is no such key */
-    /* Questions for a group's leader. Behind the first byte of the answers: how many keys the database has there, u64;
-     * or a page of them: u64 cursor of the next one, 0 behind the last, u32 n, and n keys that `take` reads. */
+    /* Looks up k->key, and runs k->command if the key exists. Otherwise it calls k->done with an empty reply. */
+    void (*find)(struct node *n, struct key_call *k);
+    /* Encodes a query for a group's leader that counts the keys of a database. After its first byte, the reply is a
+     * u64. */
     void (*encode_count_query)(struct buf *out, uint32_t database);
+    /* Encodes a query for one page of a database's keys. After its first byte, the reply has the u64 cursor of the next
+     * page (0 after the last page), a u32 count, and that many keys. */
     void (*encode_page_query)(struct buf *out, uint32_t database, uint64_t cursor, uint32_t count);
+    /* Reads one key from the reply to a page query. */
     slice_t (*decode_key)(struct reader *r);
-    /* Deletes those of a database, DATABASES: of all, and answers question `number` of g: +OK or an error. */
+    /* Deletes all keys of this type in `database`, or in all databases if it is DATABASES. Then completes sub-request
+     * `number` of the gather `g` with +OK or an error. */
     void (*clear)(struct node *n, uint32_t database, struct gather *g, uint32_t number);
-    /* In the replicated state: */
+    /* Returns the number of keys of `database` in this replica's state. */
     uint64_t (*count)(const struct node_group *g, uint32_t database);
+    /* Returns whether `key` exists in this replica's state. */
     enum key_presence (*lookup)(const struct node_group *g, slice_t key);
 };
 
-enum query_result { QUERY_DONE, QUERY_LATER /* the service answers it (reads_answer) */, QUERY_UNKNOWN };
-enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE /* goes into no log */ };
+/* The result of service.query. After QUERY_LATER, the service sends the reply itself with reads_answer. */
+enum query_result { QUERY_DONE, QUERY_LATER, QUERY_UNKNOWN };
+/* How a write affects disk space. SPACE_NONE means that the request is not written to the log. */
+enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE };
 
 /* Unless its comment says otherwise, a hook may be NULL, which means that the service has nothing to do. Hooks that
  * concern the node or a group are called for every service, in the order of SERVICES. Hooks that concern an entry or a
@@ -212,7 +261,7 @@ enum space_need { SPACE_CONSUMES, SPACE_FREES, SPACE_NONE /* goes into no log */
 struct service {
     const char *name;
     const char *node_type; /* The NODE_TYPE of the nodes that serve it; NULL: all nodes do. */
-    uint8_t id;            /* Its first byte, and its index in machine[] and kept[]. */
+    uint8_t id;            /* Its first byte, and its index in machine[] and priv[]. */
     uint8_t extra_ids[4];  /* Further first bytes that it owns, padded with 0. */
     const struct machine_ops *machine;
     const struct service_api *api;   /* Its commands and routes; NULL: it has none. */
@@ -220,7 +269,7 @@ struct service {
     const struct key_type_ops *keys; /* NULL: it has no keys of a type of its own. */
     const struct view *view;         /* What the console shows of it (base_node/observability/console_views.h). */
 
-    /* The sizes of the service's private memory, kept[id] of the node and of each group. The node allocates and zeroes
+    /* The sizes of the service's private memory, priv[id] of the node and of each group. The node allocates and zeroes
      * it, also for groups that have no replica here. */
     size_t node_bytes, group_bytes;
 
@@ -272,9 +321,9 @@ struct service {
 
     /* --- Committed entries. These hooks run on every replica. */
 
-    /* Under PBFT, returns true if the node e->asker may request this operation. Called before `apply`; it must depend
-     * only on `e` and the replicated state. An entry that is refused is counted and skipped. NULL refuses every entry.
-     */
+    /* Under PBFT, returns true if the node e->requester may request this operation. Called before `apply`; it must
+     * depend only on `e` and the replicated state. An entry that is refused is counted and skipped. NULL refuses every
+     * entry. */
     bool (*authorize)(const struct node_group *g, const struct applied_op *e);
 
     /* Applies an operation to the machine, in log order. The change must depend only on `e` and the replicated state.
@@ -355,6 +404,7 @@ struct service {
 /* The services of this program, terminated by NULL. */
 extern const struct service *const SERVICES[];
 
+/* Iterates over all services. `s` points into SERVICES, so the current service is *s. */
 #define services_each(s) for (const struct service *const *s = SERVICES; *s != NULL; s++)
 /* Calls a hook of every service that implements it. */
 #define services_call(hook, ...)                                                                                       \

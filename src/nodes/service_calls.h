@@ -13,8 +13,8 @@
 /* Tells the services that the node's time has advanced. Called before each event. */
 void services_update_clock(struct node *n);
 
-/* Lets the services act on what this turn has brought. Called twice at the end of each turn: before and after committed
- * entries are applied. */
+/* Lets the services act on the events of this turn (one iteration of the event loop). Called twice at the end of each
+ * turn: before and after committed entries are applied. */
 void services_turn(struct node *n);
 
 /* Queues the output that the services have batched. Called at the end of each turn, just before frames and replies are

@@ -1,4 +1,4 @@
-/* What a node has done elsewhere (EF_WORK), and its dice. */
+/* Runs slow jobs on a worker thread (EF_WORK), and supplies random bytes. */
 #include "nodes/node_state.h"
 
 #include <sodium.h>
@@ -12,7 +12,8 @@ void node_work(struct node *n, const struct node_work *w, void *take_what)
     e->what = take_what;
 }
 
-/* Without a driver's dice they follow from this life's number, and n->prng draws what it drew. */
+/* If the driver supplies no entropy source, the bytes are derived from boot_id and a counter. They are not drawn from
+ * n->prng, so that calling this function does not change the node's other random choices. */
 void node_entropy(struct node *n, void *out, size_t bytes)
 {
     syn_assert(bytes >= crypto_generichash_BYTES_MIN && bytes <= crypto_generichash_BYTES_MAX);
