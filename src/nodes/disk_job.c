@@ -8,7 +8,7 @@
 static const struct {
     enum effect_type effect;
     enum store_job_kind job;
-    enum event_type answer;
+    enum event_type event;
 } JOBS[] = {
     {EF_SNAP_WRITE, JOB_SNAPSHOT_WRITE, EV_SNAP_WRITTEN},
     {EF_SNAP_READ_RAW, JOB_READ_RAW, EV_SNAP_RAW},
@@ -53,7 +53,7 @@ bool disk_job_event(const struct store_job *j, struct event *out)
         i++;
         syn_assert(i < N_JOBS);
     }
-    *out = (struct event){.type = JOBS[i].answer,
+    *out = (struct event){.type = JOBS[i].event,
                           .group = j->group,
                           .index = j->index,
                           .offset = j->offset,

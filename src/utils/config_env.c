@@ -26,7 +26,7 @@ const char *config_variable(const struct loading *l, const char *name)
 
 /* Returns true if a SYNAXIS_ variable is known to be meant for other software. `variable` is NAME=value without the
  * prefix. */
-static bool is_known_other(slice_t variable)
+static bool is_for_other_software(slice_t variable)
 {
     static const char *const others[] = {
         /* The command line tool reads these, or `lock run` passes them to its child process. */
@@ -60,7 +60,7 @@ bool config_ignore_variable(struct loading *l, slice_t variable, const char *whe
     if (config_same_name(name, "CONFIG")) {
         return true;
     }
-    if (!is_known_other(variable) && setting_nearest(name, &nearest)) {
+    if (!is_for_other_software(variable) && setting_nearest(name, &nearest)) {
         return config_refuse_name(l, name, prefix, where);
     }
     struct buf *ignored = &l->c->ignored;

@@ -130,7 +130,7 @@ static bool load_line(struct loading *l, slice_t line, unsigned number)
 
 /* Converts lone carriage returns (classic Mac OS) to newlines. Returns false with an error if the text has a NUL byte,
  * which means that the file is binary, or UTF-16 without a byte-order mark. */
-static bool make_lines(struct loading *l, struct buf *text)
+static bool normalize_lines(struct loading *l, struct buf *text)
 {
     unsigned number = 1;
     for (size_t i = 0; i < text->len; i++) {
@@ -153,7 +153,7 @@ void config_load_file(struct loading *l)
     struct text_input input = {0};
     bool ok = l->file == NULL || config_read_file(l, slice_str(l->file), "--config", &contents);
     text_read(&input, buf_slice(&contents), true, &text);
-    ok = ok && make_lines(l, &text);
+    ok = ok && normalize_lines(l, &text);
     slice_t rest = buf_slice(&text), line;
     if (!ok) {
         config_end_fault(l->error);

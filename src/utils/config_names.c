@@ -34,7 +34,7 @@ bool setting_find(slice_t name, enum setting *out)
     return false;
 }
 
-static slice_t without_file(slice_t name)
+static slice_t strip_file_suffix(slice_t name)
 {
     static const size_t suffix = sizeof "_FILE" - 1;
     bool has = name.len > suffix && config_same_name(slice_of(name.ptr + name.len - suffix, suffix), "_FILE");
@@ -43,7 +43,7 @@ static slice_t without_file(slice_t name)
 
 bool setting_find_file(slice_t name, enum setting *out)
 {
-    slice_t secret = without_file(name);
+    slice_t secret = strip_file_suffix(name);
     return secret.len < name.len && setting_find(secret, out) && setting_table[*out].type == SETTING_TYPE_SECRET;
 }
 
@@ -68,7 +68,7 @@ uint32_t config_distance(slice_t a, const char *b)
     return row[n];
 }
 
-static slice_t head_of(slice_t name)
+static slice_t truncate_name(slice_t name)
 {
     return slice_of(name.ptr, name.len < 128 ? name.len : 128);
 }
@@ -76,7 +76,7 @@ static slice_t head_of(slice_t name)
 bool setting_nearest(slice_t name, enum setting *out)
 {
     uint32_t nearest = UINT32_MAX;
-    name = without_file(head_of(name));
+    name = strip_file_suffix(truncate_name(name));
     for (int i = 0; i < SETTING_COUNT; i++) {
         uint32_t d = config_distance(name, setting_table[i].name);
         if (d < nearest) {
@@ -93,8 +93,8 @@ bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, con
     enum setting nearest;
     setting_nearest(name, &nearest);
     buf_append_str(l->error, prefix);
-    log_escape_text(l->error, head_of(name));
-    bool file = without_file(name).len < name.len && setting_table[nearest].type == SETTING_TYPE_SECRET;
+    log_escape_text(l->error, truncate_name(name));
+    bool file = strip_file_suffix(name).len < name.len && setting_table[nearest].type == SETTING_TYPE_SECRET;
     buf_printf(l->error, " (%s) is no setting; the nearest is %s%s", where, setting_table[nearest].name,
                file ? "_FILE" : "");
     return false;

@@ -2,23 +2,23 @@
  * on all of them, and signing keys. Each error says what to set instead. */
 #include "utils/config_internal.h"
 
-enum { NODES_LEAST = 4, NODES_MOST = 16 };
+enum { NODES_MIN = 4, NODES_MAX = 16 };
 
 /* Requires exactly n = 3f+1 nodes. Fewer cannot tolerate f faulty nodes, and one or two more tolerate no additional
  * fault. */
 static bool check_nodes(const struct config *c, struct buf *error)
 {
     uint32_t n = c->n_members, f = n > 0 ? (n - 1) / 3 : 0;
-    if (n >= NODES_LEAST && n <= NODES_MOST && n % 3 == 1) {
+    if (n >= NODES_MIN && n <= NODES_MAX && n % 3 == 1) {
         return true;
     }
     buf_printf(error,
                "CONSENSUS_TYPE=pbft takes n = 3f+1 nodes, of which f may fail or lie, up to n = %d: CLUSTER_NODES has "
                "n = %u, ",
-               NODES_MOST, n);
-    if (n < NODES_LEAST) {
+               NODES_MAX, n);
+    if (n < NODES_MIN) {
         buf_printf(error, "so f would be 0; take 4 (f = 1) or 7 (f = 2)");
-    } else if (n > NODES_MOST) {
+    } else if (n > NODES_MAX) {
         buf_printf(error, "so take 13 (f = 4) or 16 (f = 5)");
     } else {
         buf_printf(error, "so f would be %u, as with %u; take %u (f = %u) or %u (f = %u)", f, 3 * f + 1, 3 * f + 1, f,

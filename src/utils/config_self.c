@@ -13,11 +13,11 @@
 #include <stdio.h>
 
 /* Numbers that are hashed from a name start here, above the numbers 1 to 9999 that a name can end in. */
-enum { NUMBERS_OF_NAMES = 10000 };
+enum { HASHED_NUMBER_MIN = 10000 };
 
 uint32_t config_host_number(slice_t name)
 {
-    return NUMBERS_OF_NAMES + (crc32c(0, name.ptr, name.len) & 0x7fffffff);
+    return HASHED_NUMBER_MIN + (crc32c(0, name.ptr, name.len) & 0x7fffffff);
 }
 
 uint32_t config_node_number(slice_t name)
@@ -82,7 +82,7 @@ static bool same_host(slice_t a, const char *text)
 }
 
 /* Returns the number of members on `host`, and stores the index of the last of them in *position. */
-static uint32_t count_at(const struct config *c, slice_t host, uint32_t *position)
+static uint32_t count_on_host(const struct config *c, slice_t host, uint32_t *position)
 {
     uint32_t found = 0;
     for (uint32_t i = 0; i < c->n_members; i++) {
@@ -164,9 +164,9 @@ bool config_read_otherwise(struct config *c)
 
 /* Sets c->self to the member that NODE_ID names, and returns false if there is none. A member's name takes precedence
  * over a host name. */
-static bool find_called(struct config *c, slice_t name)
+static bool find_self_by_node_id(struct config *c, slice_t name)
 {
-    uint32_t at_host = 0, hosts = count_at(c, name, &at_host);
+    uint32_t at_host = 0, hosts = count_on_host(c, name, &at_host);
     if (find_name(c, name, &c->self)) {
         if (c->reading == READ_POSITIONS && hosts == 1 && at_host != c->self) {
             buf_printf(&c->warnings,
@@ -188,9 +188,9 @@ static bool find_called(struct config *c, slice_t name)
 }
 
 /* Sets c->self from the machine's host name. Returns false unless that name identifies exactly one member. */
-static bool find_machine(struct config *c, const char *machine)
+static bool find_self_by_host_name(struct config *c, const char *machine)
 {
-    uint32_t at_host = 0, by_name = 0, hosts = machine != NULL ? count_at(c, slice_str(machine), &at_host) : 0;
+    uint32_t at_host = 0, by_name = 0, hosts = machine != NULL ? count_on_host(c, slice_str(machine), &at_host) : 0;
     bool named =
         machine != NULL && c->reading == READ_IDS && find_name(c, config_host_name(slice_str(machine)), &by_name);
     if (hosts > 1 || (!named && hosts == 0) || (named && hosts == 1 && by_name != at_host)) {
@@ -215,9 +215,9 @@ bool config_find_self(struct loading *l)
     struct config *c = l->c;
     slice_t name = buf_slice(&c->values[SETTING_NODE_ID].text);
     uint32_t position = 0;
-    if (name.len > 0 ? find_called(c, name)
-                     : c->n_members == 1 || find_machine(c, config_variable(l, "HOSTNAME")) ||
-                           find_machine(c, l->in->host_name)) {
+    if (name.len > 0 ? find_self_by_node_id(c, name)
+                     : c->n_members == 1 || find_self_by_host_name(c, config_variable(l, "HOSTNAME")) ||
+                           find_self_by_host_name(c, l->in->host_name)) {
         return true;
     }
     if (name.len == 0) {
@@ -225,7 +225,7 @@ bool config_find_self(struct loading *l)
     } else {
         buf_printf(l->error, "NODE_ID=%.*s is not in CLUSTER_NODES; it takes one of", (int)name.len,
                    (const char *)name.ptr);
-        position = count_at(c, name, &position) == 1 ? position : 0;
+        position = count_on_host(c, name, &position) == 1 ? position : 0;
     }
     append_names(c, l->error);
     config_suggest_value(c, SETTING_NODE_ID, slice_str(c->members[position].name), l->error);

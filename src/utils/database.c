@@ -65,21 +65,21 @@ static slice_t put_part(struct buf *out, slice_t text, size_t n)
 
 void database_put_text(struct buf *out, uint32_t database, slice_t text)
 {
-    uint32_t of;
+    uint32_t found;
     const uint8_t *at;
     while (database != 0 && (at = memmem(text.ptr, text.len, "{db#", 4)) != NULL) {
         text = put_part(out, text, (size_t)(at - text.ptr));
-        size_t n = prefix_of(text, &of);
+        size_t n = prefix_of(text, &found);
         if (n == 0) {
             text = put_part(out, text, 1);
             continue;
         }
-        if (of != database) {
-            buf_printf(out, "database %u's ", of);
+        if (found != database) {
+            buf_printf(out, "database %u's ", found);
         }
         text = slice_of(text.ptr + n, text.len - n);
         /* If the client's own name begins with another prefix, that one is copied unchanged. */
-        text = put_part(out, text, prefix_of(text, &of));
+        text = put_part(out, text, prefix_of(text, &found));
     }
     buf_append_slice(out, text);
 }

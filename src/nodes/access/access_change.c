@@ -34,18 +34,18 @@ static slice_t find_password(const struct buf *list, slice_t password)
  * user already has, or had in `before` when a file is reloaded, keeps its hash. Hashing it again would use a new salt
  * and look like a change. */
 static const char *apply_password(struct access_change *x, struct access_user *u, const struct buf *before,
-                                  slice_t word, const struct access_name_checker *checker)
+                                  slice_t token, const struct access_name_checker *checker)
 {
     if (x->dry_run) {
-        u->nopass = u->nopass && word.ptr[0] != '>';
+        u->nopass = u->nopass && token.ptr[0] != '>';
         return NULL;
     }
-    slice_t password = slice_of(word.ptr + 1, word.len - 1), there = find_password(&u->passwords, password);
-    there = there.len == 0 && word.ptr[0] == '>' ? find_password(before, password) : there;
+    slice_t password = slice_of(token.ptr + 1, token.len - 1), existing = find_password(&u->passwords, password);
+    existing = existing.len == 0 && token.ptr[0] == '>' ? find_password(before, password) : existing;
     struct buf hash = {0};
-    if (there.len > 0) {
-        buf_append_slice(&hash, there);
-    } else if (word.ptr[0] == '>') {
+    if (existing.len > 0) {
+        buf_append_slice(&hash, existing);
+    } else if (token.ptr[0] == '>') {
         uint8_t salt[PASSWORD_SALT_BYTES];
         make_salt(x, salt);
         buf_put_u8(&hash, '#');
@@ -53,7 +53,7 @@ static const char *apply_password(struct access_change *x, struct access_user *u
     } else {
         return access_no_password;
     }
-    hash.ptr[0] = word.ptr[0] == '>' ? '#' : '!';
+    hash.ptr[0] = token.ptr[0] == '>' ? '#' : '!';
     const char *why = access_user_apply(u, buf_slice(&hash), checker);
     buf_fini(&hash);
     return why;
@@ -70,11 +70,11 @@ static bool has_too_many_passwords(const struct access_user *u)
 }
 
 /* Applies one rule of any kind to `u`. Returns NULL, or the reason for a refusal. */
-static const char *apply(struct access_change *x, struct access_user *u, const struct buf *before, slice_t word)
+static const char *apply(struct access_change *x, struct access_user *u, const struct buf *before, slice_t token)
 {
     struct access_name_checker checker = access_name_checker_of(x->catalogue);
-    bool password = word.len > 0 && (word.ptr[0] == '>' || word.ptr[0] == '<');
-    const char *why = password ? apply_password(x, u, before, word, &checker) : access_user_apply(u, word, &checker);
+    bool password = token.len > 0 && (token.ptr[0] == '>' || token.ptr[0] == '<');
+    const char *why = password ? apply_password(x, u, before, token, &checker) : access_user_apply(u, token, &checker);
     return why == NULL && has_too_many_passwords(u) ? "a user may have 16 passwords: remove one first" : why;
 }
 
@@ -87,7 +87,7 @@ static bool name_is_valid(slice_t name)
 
 /* Initializes `u` with the rules that the user has in `t`. A user who is not in the table starts without rights, except
  * for the default user. */
-static void parse_as_is(struct access_user *u, const struct access_table *t, slice_t name)
+static void load_current_user(struct access_user *u, const struct access_table *t, slice_t name)
 {
     const struct access_row *row = access_table_find(t, name);
     access_user_init(u);
@@ -115,14 +115,14 @@ static void put_user(struct access_change *x, slice_t name, const struct access_
 static bool next_rule(struct reader *r, struct buf *rule)
 {
     buf_clear(rule);
-    slice_t word = reader_bytes(r);
+    slice_t token = reader_bytes(r);
     bool whole = r->ok;
-    buf_append_slice(rule, word);
+    buf_append_slice(rule, token);
     while (whole && rule->len > 0 && rule->ptr[0] == '(' && rule->ptr[rule->len - 1] != ')') {
-        word = reader_bytes(r);
+        token = reader_bytes(r);
         whole = r->ok;
         buf_put_u8(rule, ' ');
-        buf_append_slice(rule, word);
+        buf_append_slice(rule, token);
     }
     return whole;
 }
@@ -135,10 +135,10 @@ static void refuse_rule(struct access_change *x, const struct buf *rule, const c
 
 static void refuse_open_selector(struct access_change *x, struct reader r)
 {
-    for (slice_t word; (word = reader_bytes(&r)).len > 0 || r.ok;) {
-        if (word.len > 0 && word.ptr[0] == '(' && word.ptr[word.len - 1] != ')') {
+    for (slice_t token; (token = reader_bytes(&r)).len > 0 || r.ok;) {
+        if (token.len > 0 && token.ptr[0] == '(' && token.ptr[token.len - 1] != ')') {
             buf_printf(&x->error, "Unmatched parenthesis in acl selector starting at '%.*s'.",
-                       (int)(word.len < 128 ? word.len : 128), (const char *)word.ptr);
+                       (int)(token.len < 128 ? token.len : 128), (const char *)token.ptr);
             return;
         }
     }
@@ -157,7 +157,7 @@ static void set_user(struct access_change *x)
     struct reader rules = r;
     struct access_user u;
     struct buf rule = {0}, none = {0};
-    parse_as_is(&u, &x->table, name);
+    load_current_user(&u, &x->table, name);
     while (x->error.len == 0 && reader_left(&r) > 0) {
         if (!next_rule(&r, &rule)) {
             refuse_open_selector(x, rules);
@@ -198,7 +198,7 @@ static void apply_line(struct access_change *x, uint32_t number, slice_t name, s
     struct access_user u, before;
     bool refused = false;
     access_user_init(&u);
-    parse_as_is(&before, &x->table, name);
+    load_current_user(&before, &x->table, name);
     for (slice_t w; (w = access_next_token(&rest)).len > 0;) {
         const char *why = apply(x, &u, &before.passwords, w);
         if (why == access_unknown_command) {
@@ -241,8 +241,8 @@ static void parse_file(struct access_change *x)
         if (rest.len == 0) {
             continue;
         }
-        slice_t word = access_next_token(&rest), name = access_next_token(&rest);
-        if (!slice_eq(word, SLICE_LIT("user")) || !name_is_valid(name)) {
+        slice_t token = access_next_token(&rest), name = access_next_token(&rest);
+        if (!slice_eq(token, SLICE_LIT("user")) || !name_is_valid(name)) {
             buf_printf(&x->error, "%.*s:%u should start with user keyword followed by the username. ", (int)x->file.len,
                        (const char *)x->file.ptr, number);
         } else if (access_table_find(&seen, name) != NULL) {
@@ -274,13 +274,13 @@ static void parse_file(struct access_change *x)
 bool access_change_is_fast(const struct access_change *x)
 {
     struct reader r = reader_of(buf_slice(&x->args));
-    bool quick = x->kind != CHANGE_ALL;
+    bool fast = x->kind != CHANGE_ALL;
     reader_bytes(&r);
-    while (quick && x->kind == CHANGE_SET && reader_left(&r) > 0) {
-        slice_t word = reader_bytes(&r);
-        quick = word.len == 0 || (word.ptr[0] != '>' && word.ptr[0] != '<');
+    while (fast && x->kind == CHANGE_SET && reader_left(&r) > 0) {
+        slice_t token = reader_bytes(&r);
+        fast = token.len == 0 || (token.ptr[0] != '>' && token.ptr[0] != '<');
     }
-    return quick;
+    return fast;
 }
 
 void access_change_compute(struct access_change *x)
@@ -327,7 +327,7 @@ bool access_text_leaves_default_open(slice_t text)
     access_change_compute(&x);
     struct access_user u;
     struct access_rights rights;
-    parse_as_is(&u, &x.puts, SLICE_LIT("default"));
+    load_current_user(&u, &x.puts, SLICE_LIT("default"));
     access_rights_compile(&rights, &u, c);
     bool open = u.on && u.nopass && access_rights_are_dangerous(&rights, c);
     access_rights_fini(&rights);

@@ -108,9 +108,9 @@ void access_machine_snapshot_begin(struct access_machine *m)
 
 bool access_machine_snapshot_step(struct access_machine *m, size_t bytes, struct buf *out)
 {
-    size_t left = m->snapshot.len - m->snapshot_at, take = left < bytes ? left : bytes;
-    buf_append(out, m->snapshot.ptr + m->snapshot_at, take);
-    m->snapshot_at += take;
+    size_t left = m->snapshot.len - m->snapshot_at, n_bytes = left < bytes ? left : bytes;
+    buf_append(out, m->snapshot.ptr + m->snapshot_at, n_bytes);
+    m->snapshot_at += n_bytes;
     if (m->snapshot_at < m->snapshot.len) {
         return false;
     }

@@ -41,7 +41,7 @@ static uint64_t digest(const void *m)
     return ((const struct access_machine *)m)->digest;
 }
 
-static uint64_t weight(const void *m)
+static uint64_t snapshot_bytes(const void *m)
 {
     return ((const struct access_machine *)m)->table.bytes;
 }
@@ -80,7 +80,7 @@ static const struct machine_ops MACHINE = {
     .free = destroy,
     .digest = digest,
     .state_hash = digest,
-    .snapshot_bytes = weight,
+    .snapshot_bytes = snapshot_bytes,
     .snapshot_begin = begin_snapshot,
     .snapshot_step = step_snapshot,
     .snapshot_abort = abort_snapshot,
@@ -124,16 +124,16 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
 }
 
 /* Parks a peer's poll until the table changes. It replaces the peer's earlier poll, which the peer has abandoned. */
-static void wait_for_next(struct access_node *h, node_id_t from, uint64_t req)
+static void park_poll(struct access_node *state, node_id_t from, uint64_t req)
 {
     uint32_t at = 0;
-    while (at < h->n_waiting && h->waiting[at].from != from) {
+    while (at < state->n_waiting && state->waiting[at].from != from) {
         at++;
     }
     if (at < NODE_PEERS_MAX) {
-        h->n_waiting += at == h->n_waiting;
-        h->waiting[at].from = from;
-        h->waiting[at].req = req;
+        state->n_waiting += at == state->n_waiting;
+        state->waiting[at].from = from;
+        state->waiting[at].req = req;
     }
 }
 
@@ -143,17 +143,17 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     const struct access_machine *m = g->machine[SERVICE_ACCESS];
     struct reader r = reader_of(buf_slice(&rd->query));
     reader_u8(&r);
-    uint8_t what = reader_u8(&r);
-    uint64_t version = what == ACCESS_NEXT || what == ACCESS_CONFIRM ? reader_u64(&r) : 0;
+    uint8_t query_kind = reader_u8(&r);
+    uint64_t version = query_kind == ACCESS_NEXT || query_kind == ACCESS_CONFIRM ? reader_u64(&r) : 0;
     (void)kind;
-    if (!reader_done(&r) || g->id != 0 || what < ACCESS_READ || what > ACCESS_CONFIRM) {
+    if (!reader_done(&r) || g->id != 0 || query_kind < ACCESS_READ || query_kind > ACCESS_CONFIRM) {
         return QUERY_UNKNOWN;
     }
-    if (what == ACCESS_NEXT && version == m->table.version && rd->from != 0) {
-        wait_for_next(access_node(n), rd->from, rd->req);
+    if (query_kind == ACCESS_NEXT && version == m->table.version && rd->from != 0) {
+        park_poll(access_node(n), rd->from, rd->req);
         return QUERY_LATER;
     }
-    bool unchanged = what == ACCESS_CONFIRM && version == m->table.version;
+    bool unchanged = query_kind == ACCESS_CONFIRM && version == m->table.version;
     const struct access_table empty = {0};
     access_table_encode(unchanged ? &empty : &m->table, reply);
     return QUERY_DONE;
@@ -169,38 +169,38 @@ static struct reply_format reply_form(bool is_query, slice_t request)
 
 static void reply_to_waiting(struct node *n)
 {
-    struct access_node *h = access_node(n);
+    struct access_node *state = access_node(n);
     struct buf b = {0};
     access_table_encode(access_table_of(n), &b);
-    for (uint32_t i = 0; i < h->n_waiting; i++) {
-        reads_answer(n, h->waiting[i].req, h->waiting[i].from, reply_result(buf_slice(&b)));
+    for (uint32_t i = 0; i < state->n_waiting; i++) {
+        reads_answer(n, state->waiting[i].req, state->waiting[i].from, reply_result(buf_slice(&b)));
     }
-    h->n_waiting = 0;
+    state->n_waiting = 0;
     buf_fini(&b);
 }
 
 /* Redirects the parked polls if this node no longer leads group 0. */
 static void leader_changed(struct node *n, struct node_group *g)
 {
-    struct access_node *h = access_node(n);
-    for (uint32_t i = 0; g->id == 0 && !group_leads(g) && i < h->n_waiting; i++) {
-        reads_redirect(n, h->waiting[i].req, h->waiting[i].from);
+    struct access_node *state = access_node(n);
+    for (uint32_t i = 0; g->id == 0 && !group_leads(g) && i < state->n_waiting; i++) {
+        reads_redirect(n, state->waiting[i].req, state->waiting[i].from);
     }
-    h->n_waiting = g->id == 0 && !group_leads(g) ? 0 : h->n_waiting;
+    state->n_waiting = g->id == 0 && !group_leads(g) ? 0 : state->n_waiting;
 }
 
 void access_forget_peer(struct node *n, node_id_t peer)
 {
-    struct access_node *h = access_node(n);
-    for (uint32_t i = 0; i < h->n_waiting; i++) {
-        if (h->waiting[i].from == peer) {
-            h->waiting[i] = h->waiting[--h->n_waiting];
+    struct access_node *state = access_node(n);
+    for (uint32_t i = 0; i < state->n_waiting; i++) {
+        if (state->waiting[i].from == peer) {
+            state->waiting[i] = state->waiting[--state->n_waiting];
             return;
         }
     }
 }
 
-static void on_next(struct node *n, struct request *r, struct reply a)
+static void on_poll_reply(struct node *n, struct request *r, struct reply a)
 {
     (void)r;
     access_node(n)->poll_seq = 0;
@@ -211,14 +211,14 @@ static void on_next(struct node *n, struct request *r, struct reply a)
 
 static void request_next_table(struct node *n)
 {
-    struct access_node *h = access_node(n);
-    struct request *r = request_new(n, 0, REQUEST_READ, true, on_next);
-    r->wait_ms = h->has_received ? NEXT_TABLE_MS : 0;
-    h->poll_seq = r->seq;
+    struct access_node *state = access_node(n);
+    struct request *r = request_new(n, 0, REQUEST_READ, true, on_poll_reply);
+    r->wait_ms = state->has_received ? NEXT_TABLE_MS : 0;
+    state->poll_seq = r->seq;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
-    buf_put_u8(&r->payload, h->has_received ? ACCESS_NEXT : ACCESS_READ);
-    if (h->has_received) {
-        buf_put_u64(&r->payload, h->received.version);
+    buf_put_u8(&r->payload, state->has_received ? ACCESS_NEXT : ACCESS_READ);
+    if (state->has_received) {
+        buf_put_u64(&r->payload, state->received.version);
     }
     request_submit(n, r);
 }
@@ -253,15 +253,15 @@ static void seed_from_file(struct node *n)
 void access_cron(struct node *n)
 {
     const struct node_group *g = &n->groups[0];
-    struct access_node *h = access_node(n);
+    struct access_node *state = access_node(n);
     if (n->cluster_version < FEATURE_ACCESS) {
         return;
     }
     freshness_duty(n);
-    if (h->poll_seq == 0 && !group_takes_part(n, g)) {
+    if (state->poll_seq == 0 && !group_takes_part(n, g)) {
         request_next_table(n);
     }
-    bool due = n->opt.acl_file != NULL && !h->seeding && n->now_ms >= h->seed_retry_ms;
+    bool due = n->opt.acl_file != NULL && !state->seeding && n->now_ms >= state->seed_retry_ms;
     if (due && group_is_primary(g) && g->ready && access_table_of(n)->version == 0) {
         seed_from_file(n);
     }
@@ -269,19 +269,19 @@ void access_cron(struct node *n)
 
 void access_turn(struct node *n)
 {
-    struct access_node *h = access_node(n);
-    uint64_t before = h->version;
+    struct access_node *state = access_node(n);
+    uint64_t before = state->version;
     access_refresh(n);
     freshness_turn(n);
-    if (h->version != before && h->n_waiting > 0) {
+    if (state->version != before && state->n_waiting > 0) {
         reply_to_waiting(n);
     }
-    if (!list_empty(&h->updates)) {
+    if (!list_empty(&state->updates)) {
         acl_updates_poll(n);
     }
 }
 
-static void closed(struct node *n)
+static void close_service(struct node *n)
 {
     acl_updates_free(n);
     accounts_close(n);
@@ -293,7 +293,7 @@ const struct service ACCESS_SERVICE = {
     .machine = &MACHINE,
     .node_bytes = sizeof(struct access_node),
     .open = accounts_open,
-    .close = closed,
+    .close = close_service,
     .leader_changed = leader_changed,
     .authorize = authorize,
     .apply = apply,

@@ -61,7 +61,7 @@ static void remove_row(struct access_table *t, uint32_t at)
     t->n--;
 }
 
-static void make_room(struct access_table *t, uint32_t at, slice_t name)
+static void insert_row(struct access_table *t, uint32_t at, slice_t name)
 {
     array_reserve(t->rows, t->cap, t->n + 1);
     memmove(&t->rows[at + 1], &t->rows[at], (t->n - at) * sizeof *t->rows);
@@ -82,7 +82,7 @@ void access_table_put(struct access_table *t, slice_t name, slice_t line)
         return;
     }
     if (!found) {
-        make_room(t, at, name);
+        insert_row(t, at, name);
     }
     struct buf *to = &t->rows[at].line;
     t->bytes += line.len - to->len;

@@ -34,29 +34,29 @@ slice_t access_next_token(slice_t *rest)
     while (end < rest->len && (rest->ptr[end] != ' ' || (selector && rest->ptr[end - 1] != ')'))) {
         end++;
     }
-    slice_t word = slice_of(rest->ptr, end);
+    slice_t token = slice_of(rest->ptr, end);
     *rest = slice_of(rest->ptr + end, rest->len - end);
-    return word;
+    return token;
 }
 
-static void add_word(struct buf *list, slice_t word)
+static void add_token(struct buf *list, slice_t token)
 {
-    buf_append_slice(list, word);
+    buf_append_slice(list, token);
     buf_put_u8(list, ' ');
 }
 
 /* Removes a token and the space after it from `list`. The slice must point into the list. */
-static void remove_token(struct buf *list, slice_t word)
+static void remove_token(struct buf *list, slice_t token)
 {
-    size_t at = (size_t)(word.ptr - list->ptr), behind = at + word.len + 1;
-    memmove(list->ptr + at, list->ptr + behind, list->len - behind);
-    list->len -= word.len + 1;
+    size_t at = (size_t)(token.ptr - list->ptr), end = at + token.len + 1;
+    memmove(list->ptr + at, list->ptr + end, list->len - end);
+    list->len -= token.len + 1;
 }
 
-static slice_t find_word(const struct buf *list, slice_t word)
+static slice_t find_token(const struct buf *list, slice_t token)
 {
     slice_t rest = buf_slice(list), w;
-    while ((w = access_next_token(&rest)).len > 0 && !slice_eq(w, word)) {
+    while ((w = access_next_token(&rest)).len > 0 && !slice_eq(w, token)) {
     }
     return w;
 }
@@ -71,7 +71,7 @@ bool access_has_blanks(slice_t s)
     return false;
 }
 
-static slice_t behind(slice_t s, size_t n)
+static slice_t skip_bytes(slice_t s, size_t n)
 {
     return slice_of(s.ptr + n, s.len - n);
 }
@@ -87,15 +87,15 @@ static void selector_fini(struct access_selector *s)
 
 /* Parses the prefix of a key pattern (~, %R~, %W~ or %RW~) into *reads and *writes. Returns its length, or 0 if it is
  * invalid. */
-static size_t key_prefix(slice_t word, bool *reads, bool *writes)
+static size_t key_prefix(slice_t token, bool *reads, bool *writes)
 {
-    *reads = *writes = word.ptr[0] == '~';
+    *reads = *writes = token.ptr[0] == '~';
     if (*reads) {
         return 1;
     }
-    for (size_t i = 1; i < word.len; i++) {
-        uint8_t ch = word.ptr[i] & 0xdf;
-        if (word.ptr[i] == '~') {
+    for (size_t i = 1; i < token.len; i++) {
+        uint8_t ch = token.ptr[i] & 0xdf;
+        if (token.ptr[i] == '~') {
             return *reads || *writes ? i + 1 : 0;
         }
         if (!(ch == 'R' && !*reads) && !(ch == 'W' && !*writes)) {
@@ -110,62 +110,62 @@ static size_t key_prefix(slice_t word, bool *reads, bool *writes)
 static void put_key(struct buf *list, slice_t pattern, bool reads, bool writes)
 {
     buf_append_str(list, reads && writes ? "~" : reads ? "%R~" : "%W~");
-    add_word(list, pattern);
+    add_token(list, pattern);
 }
 
 /* Adds a key pattern to the selector. If the same pattern is already present, the two permissions are merged. */
-static const char *add_key(struct access_selector *s, slice_t word)
+static const char *add_key(struct access_selector *s, slice_t token)
 {
     bool reads, writes;
-    size_t at = key_prefix(word, &reads, &writes);
+    size_t at = key_prefix(token, &reads, &writes);
     if (s->all_keys) {
         return KEYS_ARE_ALL;
     }
-    if (at == 0 || access_has_blanks(behind(word, at))) {
+    if (at == 0 || access_has_blanks(skip_bytes(token, at))) {
         return access_syntax_error;
     }
-    slice_t pattern = behind(word, at), rest = buf_slice(&s->keys), w;
+    slice_t pattern = skip_bytes(token, at), rest = buf_slice(&s->keys), w;
     if (reads && writes && slice_eq(pattern, SLICE_LIT("*"))) {
         s->all_keys = true;
         buf_clear(&s->keys);
         return NULL;
     }
-    struct buf put = {0};
-    bool there = false;
+    struct buf merged = {0};
+    bool existing = false;
     while ((w = access_next_token(&rest)).len > 0) {
         bool r, wr;
         size_t from = key_prefix(w, &r, &wr);
-        if (slice_eq(behind(w, from), pattern)) {
-            put_key(&put, pattern, reads || r, writes || wr);
-            there = true;
+        if (slice_eq(skip_bytes(w, from), pattern)) {
+            put_key(&merged, pattern, reads || r, writes || wr);
+            existing = true;
         } else {
-            add_word(&put, w);
+            add_token(&merged, w);
         }
     }
-    if (!there) {
-        put_key(&put, pattern, reads, writes);
+    if (!existing) {
+        put_key(&merged, pattern, reads, writes);
     }
-    buf_swap(&put, &s->keys);
-    buf_fini(&put);
+    buf_swap(&merged, &s->keys);
+    buf_fini(&merged);
     return NULL;
 }
 
-static const char *add_channel(struct access_selector *s, slice_t word)
+static const char *add_channel(struct access_selector *s, slice_t token)
 {
     if (s->all_channels) {
         return CHANNELS_ARE_ALL;
     }
-    if (access_has_blanks(word)) {
+    if (access_has_blanks(token)) {
         return access_syntax_error;
     }
-    if (find_word(&s->channels, word).len == 0) {
-        add_word(&s->channels, word);
+    if (find_token(&s->channels, token).len == 0) {
+        add_token(&s->channels, token);
     }
     return NULL;
 }
 
 /* Returns true if `rule`, given without its sign, names the command `name` or one of its subcommands. */
-static bool is_about(slice_t rule, slice_t name)
+static bool rule_covers(slice_t rule, slice_t name)
 {
     return rule.len >= name.len && memcmp(rule.ptr, name.ptr, name.len) == 0 &&
            (rule.len == name.len || rule.ptr[name.len] == '|');
@@ -173,19 +173,19 @@ static bool is_about(slice_t rule, slice_t name)
 
 static void put_rule(struct access_selector *s, slice_t rule)
 {
-    slice_t name = behind(rule, 1), rest = buf_slice(&s->rules), w;
+    slice_t name = skip_bytes(rule, 1), rest = buf_slice(&s->rules), w;
     while ((w = access_next_token(&rest)).len > 0) {
-        if (is_about(behind(w, 1), name)) {
+        if (rule_covers(skip_bytes(w, 1), name)) {
             remove_token(&s->rules, w);
             rest = slice_of(w.ptr, (size_t)(s->rules.ptr + s->rules.len - w.ptr));
         }
     }
-    add_word(&s->rules, rule);
+    add_token(&s->rules, rule);
 }
 
 /* Returns the error that Redis gives for a rule with an invalid name. A rule such as +select|0 allows a command with
  * one first argument only, which is not possible for a subcommand. */
-static const char *why_unknown(const struct access_name_checker *checker, slice_t name, bool adds)
+static const char *unknown_name_error(const struct access_name_checker *checker, slice_t name, bool adds)
 {
     size_t bar = name.len;
     while (bar > 0 && name.ptr[bar - 1] != '|') {
@@ -200,17 +200,17 @@ static const char *why_unknown(const struct access_name_checker *checker, slice_
                                                          : access_unknown_command;
 }
 
-static const char *add_rule(struct access_selector *s, slice_t word, const struct access_name_checker *checker)
+static const char *add_rule(struct access_selector *s, slice_t token, const struct access_name_checker *checker)
 {
     struct buf lower = {0};
-    for (size_t i = 0; i < word.len; i++) {
-        buf_put_u8(&lower, (uint8_t)(word.ptr[i] >= 'A' && word.ptr[i] <= 'Z' ? word.ptr[i] + 32 : word.ptr[i]));
+    for (size_t i = 0; i < token.len; i++) {
+        buf_put_u8(&lower, (uint8_t)(token.ptr[i] >= 'A' && token.ptr[i] <= 'Z' ? token.ptr[i] + 32 : token.ptr[i]));
     }
-    slice_t name = behind(buf_slice(&lower), 1);
+    slice_t name = skip_bytes(buf_slice(&lower), 1);
     bool ok = !access_has_blanks(name) && name.len > 0 &&
-              (checker == NULL || checker->fn(checker->arg, name, word.ptr[0] == '+'));
+              (checker == NULL || checker->fn(checker->arg, name, token.ptr[0] == '+'));
     const char *why = ok                ? NULL
-                      : checker != NULL ? why_unknown(checker, name, word.ptr[0] == '+')
+                      : checker != NULL ? unknown_name_error(checker, name, token.ptr[0] == '+')
                                         : access_unknown_command;
     if (ok) {
         put_rule(s, buf_slice(&lower));
@@ -237,32 +237,32 @@ static void set_channels(struct access_selector *s, bool all)
     buf_clear(&s->channels);
 }
 
-static const char *selector_apply(struct access_selector *s, slice_t word, const struct access_name_checker *checker)
+static const char *selector_apply(struct access_selector *s, slice_t token, const struct access_name_checker *checker)
 {
     static const struct {
-        const char *word;
+        const char *token;
         void (*set)(struct access_selector *s, bool all);
         bool all;
-    } whole[] = {{"allkeys", set_keys, true},         {"~*", set_keys, true},
-                 {"resetkeys", set_keys, false},      {"allchannels", set_channels, true},
-                 {"&*", set_channels, true},          {"resetchannels", set_channels, false},
-                 {"allcommands", set_commands, true}, {"+@all", set_commands, true},
-                 {"nocommands", set_commands, false}, {"-@all", set_commands, false}};
-    for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++) {
-        if (slice_ieq(word, whole[i].word)) {
-            whole[i].set(s, whole[i].all);
+    } keywords[] = {{"allkeys", set_keys, true},         {"~*", set_keys, true},
+                    {"resetkeys", set_keys, false},      {"allchannels", set_channels, true},
+                    {"&*", set_channels, true},          {"resetchannels", set_channels, false},
+                    {"allcommands", set_commands, true}, {"+@all", set_commands, true},
+                    {"nocommands", set_commands, false}, {"-@all", set_commands, false}};
+    for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
+        if (slice_ieq(token, keywords[i].token)) {
+            keywords[i].set(s, keywords[i].all);
             return NULL;
         }
     }
-    switch (word.len > 0 ? word.ptr[0] : 0) {
+    switch (token.len > 0 ? token.ptr[0] : 0) {
     case '~':
     case '%':
-        return add_key(s, word);
+        return add_key(s, token);
     case '&':
-        return add_channel(s, word);
+        return add_channel(s, token);
     case '+':
     case '-':
-        return add_rule(s, word, checker);
+        return add_rule(s, token, checker);
     default:
         return access_syntax_error;
     }
@@ -299,12 +299,12 @@ void access_user_fini(struct access_user *u)
     *u = (struct access_user){0};
 }
 
-static const char *apply_selector(struct access_user *u, slice_t word, const struct access_name_checker *checker)
+static const char *apply_selector(struct access_user *u, slice_t token, const struct access_name_checker *checker)
 {
-    if (word.len < 2 || word.ptr[word.len - 1] != ')') {
+    if (token.len < 2 || token.ptr[token.len - 1] != ')') {
         return access_syntax_error;
     }
-    slice_t rest = slice_of(word.ptr + 1, word.len - 2), w;
+    slice_t rest = slice_of(token.ptr + 1, token.len - 2), w;
     struct access_selector *s = add_selector(u);
     while ((w = access_next_token(&rest)).len > 0) {
         const char *why = selector_apply(s, w, checker);
@@ -318,28 +318,28 @@ static const char *apply_selector(struct access_user *u, slice_t word, const str
 }
 
 /* Adds (#hash) or removes (!hash) a password hash. Returns NULL, or the reason for a refusal. */
-static const char *apply_hash(struct access_user *u, slice_t word)
+static const char *apply_hash(struct access_user *u, slice_t token)
 {
-    slice_t hash = behind(word, 1);
+    slice_t hash = skip_bytes(token, 1);
     if (!password_hash_is_valid(hash)) {
         return access_bad_hash;
     }
-    struct buf own = {0};
-    buf_put_u8(&own, '#');
-    buf_append_slice(&own, hash);
-    slice_t there = find_word(&u->passwords, buf_slice(&own));
+    struct buf stored = {0};
+    buf_put_u8(&stored, '#');
+    buf_append_slice(&stored, hash);
+    slice_t existing = find_token(&u->passwords, buf_slice(&stored));
     const char *why = NULL;
-    if (word.ptr[0] == '!' && there.len == 0) {
+    if (token.ptr[0] == '!' && existing.len == 0) {
         why = access_no_password;
-    } else if (word.ptr[0] == '!') {
-        remove_token(&u->passwords, there);
+    } else if (token.ptr[0] == '!') {
+        remove_token(&u->passwords, existing);
     } else {
         u->nopass = false;
-        if (there.len == 0) {
-            add_word(&u->passwords, buf_slice(&own));
+        if (existing.len == 0) {
+            add_token(&u->passwords, buf_slice(&stored));
         }
     }
-    buf_fini(&own);
+    buf_fini(&stored);
     return why;
 }
 
@@ -349,28 +349,28 @@ static void reset(struct access_user *u)
     access_user_init(u);
 }
 
-const char *access_user_apply(struct access_user *u, slice_t word, const struct access_name_checker *checker)
+const char *access_user_apply(struct access_user *u, slice_t token, const struct access_name_checker *checker)
 {
-    if (word.len == 0) {
+    if (token.len == 0) {
         return NULL;
     }
-    if (slice_ieq(word, "on") || slice_ieq(word, "off")) {
-        u->on = word.len == 2;
-    } else if (slice_ieq(word, "nopass") || slice_ieq(word, "resetpass")) {
-        u->nopass = word.ptr[0] == 'n' || word.ptr[0] == 'N';
+    if (slice_ieq(token, "on") || slice_ieq(token, "off")) {
+        u->on = token.len == 2;
+    } else if (slice_ieq(token, "nopass") || slice_ieq(token, "resetpass")) {
+        u->nopass = token.ptr[0] == 'n' || token.ptr[0] == 'N';
         buf_clear(&u->passwords);
-    } else if (slice_ieq(word, "reset")) {
+    } else if (slice_ieq(token, "reset")) {
         reset(u);
-    } else if (slice_ieq(word, "clearselectors")) {
+    } else if (slice_ieq(token, "clearselectors")) {
         clear_selectors(u);
-    } else if (slice_ieq(word, "sanitize-payload") || slice_ieq(word, "skip-sanitize-payload")) {
+    } else if (slice_ieq(token, "sanitize-payload") || slice_ieq(token, "skip-sanitize-payload")) {
         return NULL; /* These flags affect only RESTORE, which Synaxis does not have. */
-    } else if (word.len > 0 && (word.ptr[0] == '#' || word.ptr[0] == '!')) {
-        return apply_hash(u, word);
-    } else if (word.len > 0 && word.ptr[0] == '(') {
-        return apply_selector(u, word, checker);
+    } else if (token.len > 0 && (token.ptr[0] == '#' || token.ptr[0] == '!')) {
+        return apply_hash(u, token);
+    } else if (token.len > 0 && token.ptr[0] == '(') {
+        return apply_selector(u, token, checker);
     } else {
-        return selector_apply(&u->selectors[0], word, checker);
+        return selector_apply(&u->selectors[0], token, checker);
     }
     return NULL;
 }

@@ -39,7 +39,7 @@ void access_user_init(struct access_user *u);
 void access_user_fini(struct access_user *u);
 /* Applies one rule of ACL SETUSER, except >password and <password, which need a slow hash (access_change.c). Returns
  * NULL on success, and otherwise Redis' error text. If `checker` is NULL, every command name is accepted. */
-const char *access_user_apply(struct access_user *u, slice_t word, const struct access_name_checker *checker);
+const char *access_user_apply(struct access_user *u, slice_t token, const struct access_name_checker *checker);
 /* Appends the user's line, which does not include its name. */
 void access_user_describe(const struct access_user *u, struct buf *out);
 /* These three functions append one field of a selector, as ACL GETUSER shows it. */

@@ -22,24 +22,24 @@ struct access_node *access_node(const struct node *n)
 
 const struct access_table *access_table_of(const struct node *n)
 {
-    const struct access_node *h = access_node(n);
+    const struct access_node *state = access_node(n);
     const struct node_group *g = &n->groups[0];
     const struct access_machine *m = g->hosted ? g->machine[SERVICE_ACCESS] : NULL;
-    return m != NULL && m->table.version >= h->received.version ? &m->table : &h->received;
+    return m != NULL && m->table.version >= state->received.version ? &m->table : &state->received;
 }
 
 bool access_receive_table(struct node *n, slice_t table)
 {
-    struct access_node *h = access_node(n);
+    struct access_node *state = access_node(n);
     struct access_table t = {0};
     struct reader in = reader_of(table);
-    if (!access_table_decode(&t, &in) || t.version < h->received.version) {
+    if (!access_table_decode(&t, &in) || t.version < state->received.version) {
         access_table_fini(&t);
         return false;
     }
-    access_table_fini(&h->received);
-    h->received = t;
-    h->has_received = true;
+    access_table_fini(&state->received);
+    state->received = t;
+    state->has_received = true;
     return true;
 }
 
@@ -120,10 +120,10 @@ static struct access_account *account_put(struct node *n, slice_t name, slice_t 
 /* Creates or updates an account for each user of `t`, and marks the other accounts as deleted. */
 static void load_table(struct node *n, const struct access_table *t)
 {
-    struct access_node *h = access_node(n);
-    list_each (it, &h->accounts) {
+    struct access_node *state = access_node(n);
+    list_each (it, &state->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
-        a->deleted = a != h->default_account && access_table_find(t, buf_slice(&a->name)) == NULL;
+        a->deleted = a != state->default_account && access_table_find(t, buf_slice(&a->name)) == NULL;
     }
     if (access_table_find(t, SLICE_LIT("default")) == NULL) {
         account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
@@ -131,43 +131,43 @@ static void load_table(struct node *n, const struct access_table *t)
     for (uint32_t i = 0; i < t->n; i++) {
         account_put(n, buf_slice(&t->rows[i].name), buf_slice(&t->rows[i].line));
     }
-    h->version = t->version;
+    state->version = t->version;
 }
 
 /* Locks out the default user if it may run dangerous commands without a password and only ACL_FILE protects this node.
  * The file is checked at start-up, but the cluster's users may be older than the file, or may change later. */
 static void guard_default(struct node *n)
 {
-    struct access_node *h = access_node(n);
-    const struct access_account *a = h->default_account;
+    struct access_node *state = access_node(n);
+    const struct access_account *a = state->default_account;
     bool locked = n->opt.acl_file != NULL && n->opt.acl_file->sole_guard && a->on && a->nopass &&
-                  access_rights_are_dangerous(&a->rights, h->catalogue);
-    if (locked && !h->default_locked) {
+                  access_rights_are_dangerous(&a->rights, state->catalogue);
+    if (locked && !state->default_locked) {
         node_log(n, LOG_WARN, ABOUT(AUDIT),
                  "user default may run dangerous commands without a password, and other machines can reach this node, "
                  "so it lets nobody in as default: send ACL LOAD or ACL SETUSER default off, or set REQUIREPASS");
     }
-    h->default_locked = locked;
+    state->default_locked = locked;
 }
 
 void access_refresh(struct node *n)
 {
-    struct access_node *h = access_node(n);
+    struct access_node *state = access_node(n);
     const struct access_table *t = access_table_of(n);
     if (t->version > n->acl_version) {
         cluster_version_note_acl(n, t->version);
     }
     bool loaded = access_is_loaded(n);
-    if (t->version == h->version && loaded == h->loaded) {
+    if (t->version == state->version && loaded == state->loaded) {
         return;
     }
-    if (t->version != h->version) {
+    if (t->version != state->version) {
         load_table(n, t);
         guard_default(n);
     }
-    h->loaded = loaded;
+    state->loaded = loaded;
     doors_users_changed(n);
-    list_each_safe (it, &h->accounts) {
+    list_each_safe (it, &state->accounts) {
         struct access_account *a = CONTAINER_OF(it, struct access_account, link);
         if (a->deleted) {
             account_free(a);
@@ -183,11 +183,11 @@ void account_mac(const struct node *n, slice_t password, uint8_t mac[ACCOUNT_MAC
 
 bool account_is_verified(const struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES])
 {
-    bool yes = false;
+    bool matches = false;
     for (uint32_t i = 0; i < ACCOUNT_VERIFIED_MAX; i++) {
-        yes = (sodium_memcmp(a->verified[i], mac, ACCOUNT_MAC_BYTES) == 0) || yes;
+        matches = (sodium_memcmp(a->verified[i], mac, ACCOUNT_MAC_BYTES) == 0) || matches;
     }
-    return yes;
+    return matches;
 }
 
 void account_mark_verified(struct access_account *a, const uint8_t mac[ACCOUNT_MAC_BYTES])
@@ -201,31 +201,31 @@ void account_mark_verified(struct access_account *a, const uint8_t mac[ACCOUNT_M
 bool account_check_fast_hash(const struct access_account *a, slice_t password)
 {
     slice_t rest = buf_slice(&a->passwords), w;
-    bool yes = false;
+    bool matches = false;
     while ((w = access_next_token(&rest)).len > 0) {
         slice_t hash = slice_of(w.ptr + 1, w.len - 1);
-        yes = (!password_hash_is_slow(hash) && password_matches(password, hash)) || yes;
+        matches = (!password_hash_is_slow(hash) && password_matches(password, hash)) || matches;
     }
-    return yes;
+    return matches;
 }
 
 void accounts_open(struct node *n)
 {
-    struct access_node *h = access_node(n);
-    list_init(&h->accounts);
-    list_init(&h->updates);
-    h->catalogue = access_catalogue_new();
-    node_entropy(n, h->mac_key, sizeof h->mac_key);
-    h->default_account = account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
-    h->loaded = access_is_loaded(n);
+    struct access_node *state = access_node(n);
+    list_init(&state->accounts);
+    list_init(&state->updates);
+    state->catalogue = access_catalogue_new();
+    node_entropy(n, state->mac_key, sizeof state->mac_key);
+    state->default_account = account_put(n, SLICE_LIT("default"), slice_str(access_default_line));
+    state->loaded = access_is_loaded(n);
 }
 
 void accounts_close(struct node *n)
 {
-    struct access_node *h = access_node(n);
-    list_each_safe (it, &h->accounts) {
+    struct access_node *state = access_node(n);
+    list_each_safe (it, &state->accounts) {
         account_free(CONTAINER_OF(it, struct access_account, link));
     }
-    access_table_fini(&h->received);
-    free(h->catalogue);
+    access_table_fini(&state->received);
+    free(state->catalogue);
 }

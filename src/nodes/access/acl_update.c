@@ -10,26 +10,26 @@
 
 #include <stdlib.h>
 
-enum { TRIES = 32 };
+enum { TRIES_MAX = 32 };
 
 struct acl_update *acl_update_new(struct node *n, acl_update_done_fn done)
 {
-    struct access_node *h = access_node(n);
-    struct acl_update *e = xcalloc(1, sizeof *e);
-    e->id = ++h->last_update_id;
-    e->done = done;
-    e->change.catalogue = h->catalogue;
-    node_entropy(n, e->change.entropy, sizeof e->change.entropy);
-    list_push_back(&h->updates, &e->link);
-    return e;
+    struct access_node *state = access_node(n);
+    struct acl_update *update = xcalloc(1, sizeof *update);
+    update->id = ++state->last_update_id;
+    update->done = done;
+    update->change.catalogue = state->catalogue;
+    node_entropy(n, update->change.entropy, sizeof update->change.entropy);
+    list_push_back(&state->updates, &update->link);
+    return update;
 }
 
 static struct acl_update *find_update(const struct node *n, uint64_t id)
 {
     list_each (it, &access_node(n)->updates) {
-        struct acl_update *e = CONTAINER_OF(it, struct acl_update, link);
-        if (e->id == id) {
-            return e;
+        struct acl_update *update = CONTAINER_OF(it, struct acl_update, link);
+        if (update->id == id) {
+            return update;
         }
     }
     return NULL;
@@ -45,29 +45,29 @@ bool acl_update_pending_for(const struct node *n, conn_id_t conn)
     return false;
 }
 
-static void free_update(struct acl_update *e)
+static void free_update(struct acl_update *update)
 {
-    list_remove(&e->link);
-    access_change_fini(&e->change);
-    buf_fini(&e->audit_user);
-    buf_fini(&e->audit_text);
-    free(e);
+    list_remove(&update->link);
+    access_change_fini(&update->change);
+    buf_fini(&update->audit_user);
+    buf_fini(&update->audit_text);
+    free(update);
 }
 
 /* Reports the result to the update's caller, and frees the update. */
-static void finish(struct node *n, struct acl_update *e, slice_t error)
+static void finish(struct node *n, struct acl_update *update, slice_t error)
 {
-    e->done(n, e, error);
-    free_update(e);
+    update->done(n, update, error);
+    free_update(update);
 }
 
-static void fail(struct node *n, struct acl_update *e, const char *word, slice_t text)
+static void fail(struct node *n, struct acl_update *update, const char *error_word, slice_t text)
 {
     struct buf b = {0};
-    buf_printf(&b, "-%s ", word);
+    buf_printf(&b, "-%s ", error_word);
     buf_append_slice(&b, text);
     buf_append_str(&b, "\r\n");
-    finish(n, e, buf_slice(&b));
+    finish(n, update, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -75,83 +75,84 @@ static void fail(struct node *n, struct acl_update *e, const char *word, slice_t
 
 static void on_written(struct node *n, struct request *r, struct reply a)
 {
-    struct acl_update *e = find_update(n, r->arg);
-    if (e == NULL) {
+    struct acl_update *update = find_update(n, r->arg);
+    if (update == NULL) {
         return;
     }
     if (a.kind != REPLY_RESULT) {
-        finish(n, e, a.bytes);
+        finish(n, update, a.bytes);
     } else if (slice_eq(a.bytes, SLICE_LIT(":1\r\n"))) {
-        e->until_ms = n->now_ms + n->opt.request_timeout_ms;
-    } else if (e->tries == TRIES) {
-        fail(n, e, "BUSY", SLICE_LIT("others change users all the time: nothing was done, retry"));
+        update->until_ms = n->now_ms + n->opt.request_timeout_ms;
+    } else if (update->tries == TRIES_MAX) {
+        fail(n, update, "BUSY", SLICE_LIT("others change users all the time: nothing was done, retry"));
     } else {
-        access_change_reset(&e->change);
-        acl_update_start(n, e);
+        access_change_reset(&update->change);
+        acl_update_start(n, update);
     }
 }
 
-static void write_change(struct node *n, struct acl_update *e)
+static void write_change(struct node *n, struct acl_update *update)
 {
     struct request *r = request_new(n, 0, REQUEST_WRITE, false, on_written);
-    r->arg = e->id;
+    r->arg = update->id;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
-    access_op_encode(request_id_of(n, r), e->change.table.version, &e->change.puts, &e->change.drops, &r->payload);
+    access_op_encode(request_id_of(n, r), update->change.table.version, &update->change.puts, &update->change.drops,
+                     &r->payload);
     request_submit(n, r);
 }
 
 /* --- Step 2: compute the change */
 
-static void on_computed(struct node *n, struct acl_update *e)
+static void on_computed(struct node *n, struct acl_update *update)
 {
-    const struct access_change *x = &e->change;
+    const struct access_change *x = &update->change;
     if (x->error.len > 0) {
-        fail(n, e, "ERR", buf_slice(&x->error));
+        fail(n, update, "ERR", buf_slice(&x->error));
     } else if (x->puts.n + x->drops.n == 0) {
-        finish(n, e, SLICE_NONE);
+        finish(n, update, SLICE_NONE);
     } else {
-        write_change(n, e);
+        write_change(n, update);
     }
 }
 
 /* The job of a worker thread. It owns the change, because the update may be freed before the job finishes. */
-struct working {
+struct compute_job {
     uint64_t update_id;
     struct access_change change;
 };
 
 static void work(void *what)
 {
-    access_change_compute(&((struct working *)what)->change);
+    access_change_compute(&((struct compute_job *)what)->change);
 }
 
 static void on_worked(struct node *n, void *what)
 {
-    struct working *w = what;
-    struct acl_update *e = find_update(n, w->update_id);
-    if (e != NULL) {
-        e->change = w->change;
+    struct compute_job *w = what;
+    struct acl_update *update = find_update(n, w->update_id);
+    if (update != NULL) {
+        update->change = w->change;
         w->change = (struct access_change){0};
-        on_computed(n, e);
+        on_computed(n, update);
     }
 }
 
 static void discard(void *what)
 {
-    access_change_fini(&((struct working *)what)->change);
+    access_change_fini(&((struct compute_job *)what)->change);
     free(what);
 }
 
-static void compute_change(struct node *n, struct acl_update *e)
+static void compute_change(struct node *n, struct acl_update *update)
 {
-    if (access_change_is_fast(&e->change)) {
-        access_change_compute(&e->change);
-        on_computed(n, e);
+    if (access_change_is_fast(&update->change)) {
+        access_change_compute(&update->change);
+        on_computed(n, update);
         return;
     }
-    struct working *w = xmalloc(sizeof *w);
-    *w = (struct working){e->id, e->change};
-    e->change = (struct access_change){0};
+    struct compute_job *w = xmalloc(sizeof *w);
+    *w = (struct compute_job){update->id, update->change};
+    update->change = (struct access_change){0};
     node_work(n, &(struct node_work){work, on_worked, discard}, w);
 }
 
@@ -159,42 +160,42 @@ static void compute_change(struct node *n, struct acl_update *e)
 
 static void on_read(struct node *n, struct request *r, struct reply a)
 {
-    struct acl_update *e = find_update(n, r->arg);
-    if (e == NULL) {
+    struct acl_update *update = find_update(n, r->arg);
+    if (update == NULL) {
         return;
     }
     struct reader in = reader_of(a.bytes);
     if (a.kind != REPLY_RESULT) {
-        finish(n, e, a.bytes);
-    } else if (!access_table_decode(&e->change.table, &in)) {
-        fail(n, e, "ERR",
+        finish(n, update, a.bytes);
+    } else if (!access_table_decode(&update->change.table, &in)) {
+        fail(n, update, "ERR",
              SLICE_LIT(
                  "the leader's users cannot be read: do the nodes run different versions? CLUSTER.NODES shows them"));
-    } else if (e->read_only) {
-        finish(n, e, SLICE_NONE);
+    } else if (update->read_only) {
+        finish(n, update, SLICE_NONE);
     } else {
-        compute_change(n, e);
+        compute_change(n, update);
     }
 }
 
-void acl_update_start(struct node *n, struct acl_update *e)
+void acl_update_start(struct node *n, struct acl_update *update)
 {
-    if (n->cluster_version < FEATURE_ACCESS && !e->read_only) {
+    if (n->cluster_version < FEATURE_ACCESS && !update->read_only) {
         struct buf text = {0};
         buf_printf(&text, "the cluster has version %u, and users need %d: upgrade all nodes, then send CLUSTER.UPGRADE",
                    n->cluster_version, FEATURE_ACCESS);
-        fail(n, e, "ERR", buf_slice(&text));
+        fail(n, update, "ERR", buf_slice(&text));
         buf_fini(&text);
         return;
     }
     /* Such a cluster has only the default user, and its leader may run a release that does not know the query. */
     if (n->cluster_version < FEATURE_ACCESS) {
-        finish(n, e, SLICE_NONE);
+        finish(n, update, SLICE_NONE);
         return;
     }
-    e->tries++;
+    update->tries++;
     struct request *r = request_new(n, 0, REQUEST_READ, false, on_read);
-    r->arg = e->id;
+    r->arg = update->id;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
     buf_put_u8(&r->payload, ACCESS_READ);
     request_submit(n, r);
@@ -203,9 +204,10 @@ void acl_update_start(struct node *n, struct acl_update *e)
 void acl_updates_poll(struct node *n)
 {
     list_each_safe (it, &access_node(n)->updates) {
-        struct acl_update *e = CONTAINER_OF(it, struct acl_update, link);
-        if (e->until_ms != 0 && (access_node(n)->version > e->change.table.version || n->now_ms >= e->until_ms)) {
-            finish(n, e, SLICE_NONE);
+        struct acl_update *update = CONTAINER_OF(it, struct acl_update, link);
+        if (update->until_ms != 0 &&
+            (access_node(n)->version > update->change.table.version || n->now_ms >= update->until_ms)) {
+            finish(n, update, SLICE_NONE);
         }
     }
 }

@@ -11,7 +11,7 @@
 struct acl_update;
 /* Called once when an update finishes; the update is freed afterwards. `error` is a RESP error, or empty on success. On
  * success, the update's `change` holds the table that was read and the computed result. */
-typedef void (*acl_update_done_fn)(struct node *n, struct acl_update *e, slice_t error);
+typedef void (*acl_update_done_fn)(struct node *n, struct acl_update *update, slice_t error);
 
 /* One update in progress. The node owns it. */
 struct acl_update {
@@ -36,7 +36,7 @@ struct acl_update *acl_update_new(struct node *n, acl_update_done_fn done);
 /* Returns true if the connection is waiting for an update. */
 bool acl_update_pending_for(const struct node *n, conn_id_t conn);
 /* Starts an update. It may finish, and be freed, before this function returns. */
-void acl_update_start(struct node *n, struct acl_update *e);
+void acl_update_start(struct node *n, struct acl_update *update);
 /* Finishes the committed updates that have taken effect on this node, or whose wait has timed out. */
 void acl_updates_poll(struct node *n);
 /* Frees all updates without calling their `done` callbacks. */

@@ -86,7 +86,7 @@ static const struct {
 
 /* The subcommands, as space-separated lists, with their categories. */
 static const struct {
-    const char *command, *words;
+    const char *command, *list;
     uint32_t categories;
 } SUBS[] = {
     {"ACL", "cat genpass help whoami", C(SLOW)},
@@ -136,12 +136,12 @@ static const struct {
 };
 
 /* Takes the next item from a space-separated list. Returns false at the end. */
-static bool next(const char **words, slice_t *word)
+static bool next_item(const char **list, slice_t *item)
 {
-    size_t n = strcspn(*words, " ");
-    *word = slice_of(*words, n);
-    *words += n;
-    *words += strspn(*words, " ");
+    size_t n = strcspn(*list, " ");
+    *item = slice_of(*list, n);
+    *list += n;
+    *list += strspn(*list, " ");
     return n > 0;
 }
 
@@ -168,7 +168,7 @@ static void set_needs(struct access_entry *e)
     e->first_need = e->rest_need = e->cmd->flags & CMD_WRITE ? W : R;
     for (size_t i = 0; i < sizeof NEEDS / sizeof NEEDS[0]; i++) {
         const char *names = NEEDS[i].names;
-        for (slice_t name; next(&names, &name);) {
+        for (slice_t name; next_item(&names, &name);) {
             if (slice_eq(name, slice_str(e->cmd->name))) {
                 e->first_need = NEEDS[i].first;
                 e->rest_need = NEEDS[i].rest;
@@ -210,16 +210,16 @@ static struct access_entry *add(struct access_catalogue *c, const struct command
     return e;
 }
 
-static void add_subs(struct access_catalogue *c, uint32_t of)
+static void add_subs(struct access_catalogue *c, uint32_t parent)
 {
-    c->entries[of].first_sub = (uint16_t)c->n;
+    c->entries[parent].first_sub = (uint16_t)c->n;
     for (size_t i = 0; i < sizeof SUBS / sizeof SUBS[0]; i++) {
-        const char *words = strcmp(SUBS[i].command, c->entries[of].cmd->name) == 0 ? SUBS[i].words : "";
-        for (slice_t word; next(&words, &word);) {
-            add(c, c->entries[of].cmd, SUBS[i].categories)->sub = word;
+        const char *list = strcmp(SUBS[i].command, c->entries[parent].cmd->name) == 0 ? SUBS[i].list : "";
+        for (slice_t item; next_item(&list, &item);) {
+            add(c, c->entries[parent].cmd, SUBS[i].categories)->sub = item;
         }
     }
-    c->entries[of].subs = (uint16_t)(c->n - c->entries[of].first_sub);
+    c->entries[parent].subs = (uint16_t)(c->n - c->entries[parent].first_sub);
 }
 
 struct access_catalogue *access_catalogue_new(void)
@@ -247,12 +247,12 @@ uint32_t access_command_id(const struct access_catalogue *c, slice_t name)
     return UINT32_MAX;
 }
 
-uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t word)
+uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t name)
 {
     const struct access_entry *e = &c->entries[command];
     for (uint32_t i = e->first_sub; i < e->first_sub + e->subs; i++) {
         slice_t sub = c->entries[i].sub;
-        if (sub.len == word.len && strncasecmp((const char *)sub.ptr, (const char *)word.ptr, sub.len) == 0) {
+        if (sub.len == name.len && strncasecmp((const char *)sub.ptr, (const char *)name.ptr, sub.len) == 0) {
             return i;
         }
     }

@@ -78,7 +78,7 @@ struct access_catalogue *access_catalogue_new(void);
 /* Returns the ID of a top-level command, ignoring case, or UINT32_MAX if there is no such command. */
 uint32_t access_command_id(const struct access_catalogue *c, slice_t name);
 /* Returns the ID of the named subcommand of `command`, or `command` itself if it has no such subcommand. */
-uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t word);
+uint32_t access_subcommand_id(const struct access_catalogue *c, uint32_t command, slice_t name);
 /* The buffer size that access_entry_name needs. */
 enum { ENTRY_NAME_MAX = 2 * COMMAND_NAME_MAX };
 /* Writes "command" or "command|subcommand" in lower case to `out`, which must hold ENTRY_NAME_MAX bytes. */

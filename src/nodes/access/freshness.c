@@ -34,7 +34,7 @@ bool freshness_is_current(const struct node *n)
 }
 
 /* Asks for a new confirmation, unless the current one is not yet due for renewal. */
-static void want(struct node *n)
+static void want_confirmation(struct node *n)
 {
     struct freshness *f = freshness_of(n);
     if (!f->wanted && n->now_ms >= f->renew_ms) {
@@ -45,7 +45,7 @@ static void want(struct node *n)
 
 bool freshness_use(struct node *n)
 {
-    want(n);
+    want_confirmation(n);
     return freshness_is_current(n);
 }
 
@@ -123,7 +123,7 @@ static void update_lease(struct node *n)
     struct freshness *f = freshness_of(n);
     if (!f->confirmed || access_table_missing(n)) {
         f->renew_ms = f->current_until_ms = 0;
-        want(n);
+        want_confirmation(n);
     } else if (n->acl_version == 0) {
         f->renew_ms = UINT64_MAX;
         f->current_until_ms = access_is_loaded(n) ? UINT64_MAX : 0;
@@ -162,6 +162,6 @@ void freshness_duty(struct node *n)
     /* A replica notices by itself that its group has lost the leader. Other nodes find out only by asking. */
     const struct node_group *g = &n->groups[0];
     if (!group_takes_part(n, g) || !group_is_reachable(n) || group_reachable_leader(n, g) == 0) {
-        want(n);
+        want_confirmation(n);
     }
 }

@@ -13,7 +13,7 @@
 /* A key pattern, with the permissions that it grants. */
 struct pattern {
     slice_t text;
-    uint8_t may; /* access_need bits */
+    uint8_t permissions; /* access_need bits */
 };
 /* A rule such as +select|0, which allows a command only with one particular first argument. */
 struct first_argument {
@@ -25,18 +25,18 @@ struct first_argument {
 struct rights_selector {
     uint64_t commands[RIGHTS_WORDS];
     bool all_keys, all_channels;
-    uint32_t n_keys, n_channels, n_firsts;
+    uint32_t n_keys, n_channels, n_first_args;
     struct pattern *keys;
     slice_t *channels;
-    struct first_argument *firsts; /* rules that allow a command only with a given first argument */
+    struct first_argument *first_args; /* rules that allow a command only with a given first argument */
 };
 
 /* --- Compiling */
 
-static void set_bit(struct rights_selector *s, uint32_t number, bool yes)
+static void set_bit(struct rights_selector *s, uint32_t number, bool allow)
 {
     uint64_t bit = 1ull << number % 64;
-    s->commands[number / 64] = yes ? s->commands[number / 64] | bit : s->commands[number / 64] & ~bit;
+    s->commands[number / 64] = allow ? s->commands[number / 64] | bit : s->commands[number / 64] & ~bit;
 }
 
 static bool has_bit(const struct rights_selector *s, uint32_t number)
@@ -44,29 +44,29 @@ static bool has_bit(const struct rights_selector *s, uint32_t number)
     return s->commands[number / 64] >> number % 64 & 1;
 }
 
-static void forget_firsts(struct rights_selector *s, uint32_t command)
+static void drop_first_args(struct rights_selector *s, uint32_t command)
 {
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < s->n_firsts; i++) {
-        if (s->firsts[i].command != command) {
-            s->firsts[kept++] = s->firsts[i];
+    uint32_t n_left = 0;
+    for (uint32_t i = 0; i < s->n_first_args; i++) {
+        if (s->first_args[i].command != command) {
+            s->first_args[n_left++] = s->first_args[i];
         }
     }
-    s->n_firsts = kept;
+    s->n_first_args = n_left;
 }
 
-static void apply_category(struct rights_selector *s, const struct access_catalogue *c, slice_t name, bool yes)
+static void apply_category(struct rights_selector *s, const struct access_catalogue *c, slice_t name, bool allow)
 {
     enum access_category category;
     for (uint32_t i = 0; access_category_find(name, &category) && i < c->n; i++) {
-        if ((yes ? c->entries[i].categories : c->entries[i].denied_by) >> category & 1) {
-            set_bit(s, i, yes);
-            forget_firsts(s, i);
+        if ((allow ? c->entries[i].categories : c->entries[i].denied_by) >> category & 1) {
+            set_bit(s, i, allow);
+            drop_first_args(s, i);
         }
     }
 }
 
-static void apply_command(struct rights_selector *s, const struct access_catalogue *c, slice_t name, bool yes)
+static void apply_command(struct rights_selector *s, const struct access_catalogue *c, slice_t name, bool allow)
 {
     const uint8_t *bar = memchr(name.ptr, '|', name.len);
     uint32_t number = access_command_id(c, slice_of(name.ptr, bar != NULL ? (size_t)(bar - name.ptr) : name.len));
@@ -75,23 +75,23 @@ static void apply_command(struct rights_selector *s, const struct access_catalog
     }
     const struct access_entry *e = &c->entries[number];
     if (bar == NULL) {
-        set_bit(s, number, yes);
+        set_bit(s, number, allow);
         for (uint32_t i = e->first_sub; i < e->first_sub + e->subs; i++) {
-            set_bit(s, i, yes);
+            set_bit(s, i, allow);
         }
-        forget_firsts(s, number);
+        drop_first_args(s, number);
         return;
     }
-    slice_t word = slice_of(bar + 1, name.len - (size_t)(bar + 1 - name.ptr));
-    uint32_t sub = access_subcommand_id(c, number, word);
+    slice_t suffix = slice_of(bar + 1, name.len - (size_t)(bar + 1 - name.ptr));
+    uint32_t sub = access_subcommand_id(c, number, suffix);
     if (sub != number) {
-        set_bit(s, sub, yes);
-    } else if (yes && e->subs == 0) {
-        s->firsts[s->n_firsts++] = (struct first_argument){number, word};
+        set_bit(s, sub, allow);
+    } else if (allow && e->subs == 0) {
+        s->first_args[s->n_first_args++] = (struct first_argument){number, suffix};
     }
 }
 
-static uint32_t count_words(const struct buf *list)
+static uint32_t count_tokens(const struct buf *list)
 {
     uint32_t n = 0;
     for (size_t i = 0; i < list->len; i++) {
@@ -100,19 +100,19 @@ static uint32_t count_words(const struct buf *list)
     return n;
 }
 
-static void *room(size_t n, size_t size)
+static void *alloc_items(size_t n, size_t size)
 {
     void *p = xcalloc(n + 1, size);
     return p;
 }
 
-static void compile_names(struct rights_selector *s, slice_t keys, slice_t channels)
+static void compile_patterns(struct rights_selector *s, slice_t keys, slice_t channels)
 {
     slice_t w;
     while ((w = access_next_token(&keys)).len > 0) {
         size_t at = (size_t)((const uint8_t *)memchr(w.ptr, '~', w.len) - w.ptr) + 1;
-        uint8_t may = at == 1 ? NEED_READ | NEED_WRITE : w.ptr[1] == 'R' ? NEED_READ : NEED_WRITE;
-        s->keys[s->n_keys++] = (struct pattern){slice_of(w.ptr + at, w.len - at), may};
+        uint8_t permissions = at == 1 ? NEED_READ | NEED_WRITE : w.ptr[1] == 'R' ? NEED_READ : NEED_WRITE;
+        s->keys[s->n_keys++] = (struct pattern){slice_of(w.ptr + at, w.len - at), permissions};
     }
     while ((w = access_next_token(&channels)).len > 0) {
         s->channels[s->n_channels++] = slice_of(w.ptr + 1, w.len - 1);
@@ -121,7 +121,7 @@ static void compile_names(struct rights_selector *s, slice_t keys, slice_t chann
 
 /* Appends `list` to `text` and returns the copy. The space must have been reserved, so that earlier copies do not
  * move. */
-static slice_t keep(struct buf *text, const struct buf *list)
+static slice_t copy_into(struct buf *text, const struct buf *list)
 {
     uint8_t *at = text->ptr + text->len;
     buf_append_slice(text, buf_slice(list));
@@ -133,23 +133,24 @@ static void compile_selector(struct access_rights *r, struct rights_selector *to
 {
     to->all_keys = s->all_keys;
     to->all_channels = s->all_channels;
-    to->keys = room(count_words(&s->keys), sizeof *to->keys);
-    to->channels = room(count_words(&s->channels), sizeof *to->channels);
-    to->firsts = room(count_words(&s->rules), sizeof *to->firsts);
-    slice_t keys = keep(&r->text, &s->keys), channels = keep(&r->text, &s->channels), rules = keep(&r->text, &s->rules),
-            w;
-    compile_names(to, keys, channels);
+    to->keys = alloc_items(count_tokens(&s->keys), sizeof *to->keys);
+    to->channels = alloc_items(count_tokens(&s->channels), sizeof *to->channels);
+    to->first_args = alloc_items(count_tokens(&s->rules), sizeof *to->first_args);
+    slice_t keys = copy_into(&r->text, &s->keys), channels = copy_into(&r->text, &s->channels),
+            rules = copy_into(&r->text, &s->rules), w;
+    compile_patterns(to, keys, channels);
     memset(to->commands, s->all_commands ? 0xff : 0, sizeof to->commands);
     while ((w = access_next_token(&rules)).len > 1) {
         slice_t name = slice_of(w.ptr + 1, w.len - 1);
-        bool yes = w.ptr[0] == '+', category = name.ptr[0] == '@';
-        category ? apply_category(to, c, slice_of(name.ptr + 1, name.len - 1), yes) : apply_command(to, c, name, yes);
+        bool allow = w.ptr[0] == '+', category = name.ptr[0] == '@';
+        category ? apply_category(to, c, slice_of(name.ptr + 1, name.len - 1), allow)
+                 : apply_command(to, c, name, allow);
     }
 }
 
 void access_rights_compile(struct access_rights *r, const struct access_user *u, const struct access_catalogue *c)
 {
-    *r = (struct access_rights){.n = u->n, .selectors = room(u->n, sizeof *r->selectors)};
+    *r = (struct access_rights){.n = u->n, .selectors = alloc_items(u->n, sizeof *r->selectors)};
     size_t bytes = 0;
     for (uint32_t i = 0; i < u->n; i++) {
         bytes += u->selectors[i].keys.len + u->selectors[i].channels.len + u->selectors[i].rules.len;
@@ -167,7 +168,7 @@ void access_rights_fini(struct access_rights *r)
     for (uint32_t i = 0; i < r->n; i++) {
         free(r->selectors[i].keys);
         free(r->selectors[i].channels);
-        free(r->selectors[i].firsts);
+        free(r->selectors[i].first_args);
     }
     free(r->selectors);
     buf_fini(&r->text);
@@ -191,7 +192,7 @@ static bool reads_every_name(const struct rights_selector *s)
 {
     bool all = s->all_keys;
     for (uint32_t i = 0; i < s->n_keys; i++) {
-        all = all || ((s->keys[i].may & NEED_READ) && slice_eq(s->keys[i].text, SLICE_LIT("*")));
+        all = all || ((s->keys[i].permissions & NEED_READ) && slice_eq(s->keys[i].text, SLICE_LIT("*")));
     }
     return all;
 }
@@ -199,7 +200,7 @@ static bool reads_every_name(const struct rights_selector *s)
 static bool allows_name(const struct rights_selector *s, slice_t name, uint8_t need)
 {
     for (uint32_t i = 0; i < s->n_keys; i++) {
-        if ((s->keys[i].may & need) == need && pattern_matches(s->keys[i].text, name)) {
+        if ((s->keys[i].permissions & need) == need && pattern_matches(s->keys[i].text, name)) {
             return true;
         }
     }
@@ -218,10 +219,10 @@ static bool allows_channel(const struct rights_selector *s, slice_t name, bool p
     return false;
 }
 
-static bool allows_first(const struct rights_selector *s, uint32_t command, const slice_t *argv, uint32_t argc)
+static bool allows_first_arg(const struct rights_selector *s, uint32_t command, const slice_t *argv, uint32_t argc)
 {
-    for (uint32_t i = 0; i < s->n_firsts && argc > 1; i++) {
-        const struct first_argument *f = &s->firsts[i];
+    for (uint32_t i = 0; i < s->n_first_args && argc > 1; i++) {
+        const struct first_argument *f = &s->first_args[i];
         if (f->command == command && f->arg.len == argv[1].len &&
             strncasecmp((const char *)f->arg.ptr, (const char *)argv[1].ptr, f->arg.len) == 0) {
             return true;
@@ -232,7 +233,7 @@ static bool allows_first(const struct rights_selector *s, uint32_t command, cons
 
 /* Returns true for SET with the GET option, which returns the old value. Any argument after the value counts as that
  * option. */
-static bool reads_too(const struct command *cmd, const slice_t *argv, uint32_t argc)
+static bool is_set_with_get(const struct command *cmd, const slice_t *argv, uint32_t argc)
 {
     for (uint32_t i = 3; i < argc && strcmp(cmd->name, "SET") == 0; i++) {
         if (slice_ieq(argv[i], "GET")) {
@@ -243,7 +244,7 @@ static bool reads_too(const struct command *cmd, const slice_t *argv, uint32_t a
 }
 
 /* The command that is being checked. */
-struct asking {
+struct checked_command {
     const struct access_entry *entry; /* the subcommand's entry if there is one, else the command's */
     /* The ID of `entry`, and the ID of the top-level command. */
     uint32_t number, command;
@@ -253,41 +254,43 @@ struct asking {
 };
 
 /* The result of checking a command against one selector. */
-struct refused {
+struct selector_result {
     enum access_verdict why;
     uint32_t at; /* the index of the argument that was denied */
 };
 
 /* Returns true if check `a` got further than check `b`. As in Redis, the selector that got furthest determines the
  * error. */
-static bool is_farther(struct refused a, struct refused b)
+static bool got_further(struct selector_result a, struct selector_result b)
 {
     return a.why > b.why || (a.why == b.why && a.at > b.at);
 }
 
 /* Returns the access_need bits for a name among the arguments. A name of another kind than the command's first, such as
  * the lock after FENCE, is only checked and needs read permission. */
-static uint8_t need_of(const struct asking *a, const struct name_range *run, bool first)
+static uint8_t need_of(const struct checked_command *a, const struct name_range *run, bool first)
 {
     if (run->kind != a->cmd->names[0].kind) {
         return NEED_READ;
     }
-    return (first ? a->entry->first_need : a->entry->rest_need) | (reads_too(a->cmd, a->argv, a->argc) ? NEED_READ : 0);
+    return (first ? a->entry->first_need : a->entry->rest_need) |
+           (is_set_with_get(a->cmd, a->argv, a->argc) ? NEED_READ : 0);
 }
 
 /* Returns true if the command reveals all data, so that it requires read permission on every key. */
-static bool shows_everything(const struct command *cmd)
+static bool reveals_all_data(const struct command *cmd)
 {
     return strcmp(cmd->name, "CLUSTER.BACKUP") == 0 || strcmp(cmd->name, "MONITOR") == 0;
 }
 
-static struct refused check_selector(const struct rights_selector *s, const struct asking *a)
+static struct selector_result check_selector(const struct rights_selector *s, const struct checked_command *a)
 {
-    if (!has_bit(s, a->number) && !(a->cmd->flags & CMD_NO_AUTH) && !allows_first(s, a->command, a->argv, a->argc)) {
-        return (struct refused){ACCESS_NO_COMMAND, 0};
+    if (!has_bit(s, a->number) && !(a->cmd->flags & CMD_NO_AUTH) &&
+        !allows_first_arg(s, a->command, a->argv, a->argc)) {
+        return (struct selector_result){ACCESS_NO_COMMAND, 0};
     }
-    if (!reads_every_name(s) && shows_everything(a->cmd)) {
-        return (struct refused){ACCESS_NO_KEY, 0};
+    if (!reads_every_name(s) && reveals_all_data(a->cmd)) {
+        return (struct selector_result){ACCESS_NO_KEY, 0};
     }
     struct name_range run = {0};
     bool first = true;
@@ -295,7 +298,7 @@ static struct refused check_selector(const struct rights_selector *s, const stru
         for (uint32_t i = 0; i < run.n; i++, first = false) {
             uint32_t at = run.at + i * run.step;
             if (!allows_name(s, a->argv[at], need_of(a, &run, first))) {
-                return (struct refused){ACCESS_NO_KEY, at};
+                return (struct selector_result){ACCESS_NO_KEY, at};
             }
         }
     }
@@ -303,10 +306,10 @@ static struct refused check_selector(const struct rights_selector *s, const stru
          channels = !s->all_channels && (pattern || strcmp(a->cmd->name, "SUBSCRIBE") == 0);
     for (uint32_t i = 1; channels && i < a->argc; i++) {
         if (!allows_channel(s, a->argv[i], pattern)) {
-            return (struct refused){ACCESS_NO_CHANNEL, i};
+            return (struct selector_result){ACCESS_NO_CHANNEL, i};
         }
     }
-    return (struct refused){ACCESS_ALLOWED, 0};
+    return (struct selector_result){ACCESS_ALLOWED, 0};
 }
 
 bool access_rights_allow(const struct access_rights *r, const struct access_catalogue *c, const struct command *cmd,
@@ -316,20 +319,21 @@ bool access_rights_allow(const struct access_rights *r, const struct access_cata
     if (r->all) {
         return true;
     }
-    struct asking a = {.command = access_command_id(c, slice_str(cmd->name)), .cmd = cmd, .argv = argv, .argc = argc};
+    struct checked_command a = {
+        .command = access_command_id(c, slice_str(cmd->name)), .cmd = cmd, .argv = argv, .argc = argc};
     syn_assert(a.command != UINT32_MAX);
     a.number = c->entries[a.command].subs > 0 && argc > 1 ? access_subcommand_id(c, a.command, argv[1]) : a.command;
     a.entry = &c->entries[a.number];
-    struct refused most = {ACCESS_ALLOWED, 0};
+    struct selector_result furthest = {ACCESS_ALLOWED, 0};
     for (uint32_t i = 0; i < r->n; i++) {
-        struct refused v = check_selector(&r->selectors[i], &a);
+        struct selector_result v = check_selector(&r->selectors[i], &a);
         if (v.why == ACCESS_ALLOWED) {
             return true;
         }
-        most = is_farther(v, most) ? v : most;
+        furthest = got_further(v, furthest) ? v : furthest;
     }
-    out->verdict = most.why;
-    out->object = argv[most.at];
+    out->verdict = furthest.why;
+    out->object = argv[furthest.at];
     if (out->verdict == ACCESS_NO_COMMAND) {
         access_entry_name(a.entry, out->name);
         out->object = slice_str(out->name);
@@ -360,8 +364,8 @@ bool access_rights_are_dangerous(const struct access_rights *r, const struct acc
         for (uint32_t i = 0; i < c->n; i++) {
             any = any || (has_bit(s, i) && is_dangerous(&c->entries[i]));
         }
-        for (uint32_t i = 0; i < s->n_firsts; i++) {
-            any = any || is_dangerous(&c->entries[s->firsts[i].command]);
+        for (uint32_t i = 0; i < s->n_first_args; i++) {
+            any = any || is_dangerous(&c->entries[s->first_args[i].command]);
         }
     }
     return any;

@@ -72,26 +72,26 @@ static uint32_t runs_since(const struct history *h, uint64_t index)
 }
 
 /* Returns f, the number of faulty members that the group tolerates. */
-static uint32_t faulty(const struct history *h)
+static uint32_t max_faulty(const struct history *h)
 {
     return (h->o.members - 1) / 3;
 }
 
 /* Returns true if at least f+1 members have asked for a snapshot. */
-static bool is_wanted(const struct history *h)
+static bool snapshot_is_requested(const struct history *h)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < h->n_members; i++) {
         n += h->member[i].wants_snapshot;
     }
-    return n > faulty(h);
+    return n > max_faulty(h);
 }
 
 bool history_mark(struct history *h)
 {
     uint64_t least = h->agreed.bytes > h->o.log_least ? h->agreed.bytes : h->o.log_least;
     bool due = h->pending_index == 0 &&
-               (h->logged_bytes >= least || runs_since(h, h->agreed.index) >= RUNS_MAX || is_wanted(h));
+               (h->logged_bytes >= least || runs_since(h, h->agreed.index) >= RUNS_MAX || snapshot_is_requested(h));
     if (due || h->open.len >= h->o.run_bytes / MARK_SHARE) {
         close_run(h);
     }
@@ -137,7 +137,7 @@ const struct history_member *history_member(const struct history *h, node_id_t n
     return NULL;
 }
 
-static bool same(const struct history_snapshot *a, const struct history_snapshot *b)
+static bool snapshots_equal(const struct history_snapshot *a, const struct history_snapshot *b)
 {
     return a->index == b->index && a->bytes == b->bytes && memcmp(&a->root, &b->root, sizeof a->root) == 0;
 }
@@ -163,9 +163,9 @@ bool history_vote_snapshot(struct history *h, node_id_t by, const struct history
     if (m->vote.index != s->index) { /* Only a member's first vote for an index counts. */
         m->vote = *s;
     }
-    uint32_t agree = 0, quorum = MUTANT("HISTORY_QUORUM") ? 1 : h->o.members - faulty(h);
+    uint32_t agree = 0, quorum = MUTANT("HISTORY_QUORUM") ? 1 : h->o.members - max_faulty(h);
     for (uint32_t i = 0; i < h->n_members; i++) {
-        agree += same(&h->member[i].vote, &m->vote);
+        agree += snapshots_equal(&h->member[i].vote, &m->vote);
     }
     if (agree < quorum) {
         return false;

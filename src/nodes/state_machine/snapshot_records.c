@@ -30,11 +30,11 @@ static void deliver(struct record_reader *r, slice_t record, record_fn fn, void 
 }
 
 /* Moves the bytes that the unfinished record lacks out of `piece`, and delivers the record if it is then complete. */
-static void complete(struct record_reader *r, slice_t *piece, record_fn fn, void *arg)
+static void complete_partial(struct record_reader *r, slice_t *piece, record_fn fn, void *arg)
 {
     while (r->part.len > 0 && piece->len > 0) {
-        uint64_t lacks = record_bytes(buf_slice(&r->part)) - r->part.len;
-        size_t n = lacks < piece->len ? (size_t)lacks : piece->len;
+        uint64_t missing = record_bytes(buf_slice(&r->part)) - r->part.len;
+        size_t n = missing < piece->len ? (size_t)missing : piece->len;
         buf_append(&r->part, piece->ptr, n);
         *piece = slice_of(piece->ptr + n, piece->len - n);
         if (r->part.len >= HEAD_BYTES && r->part.len == record_bytes(buf_slice(&r->part))) {
@@ -47,7 +47,7 @@ static void complete(struct record_reader *r, slice_t *piece, record_fn fn, void
 bool record_reader_feed(struct record_reader *r, slice_t piece, record_fn fn, void *arg)
 {
     if (!r->refused) {
-        complete(r, &piece, fn, arg);
+        complete_partial(r, &piece, fn, arg);
     }
     while (!r->refused && piece.len >= HEAD_BYTES && piece.len >= record_bytes(piece)) {
         size_t n = (size_t)record_bytes(piece);

@@ -27,88 +27,88 @@ bool snap_position_before(const struct snap_position *a, const struct snap_posit
     return a->at[2] < b->at[2];
 }
 
-void snap_begin(struct snap_writer *c, uint64_t skipped_tables)
+void snap_begin(struct snap_writer *writer, uint64_t skipped_tables)
 {
-    syn_assert(!c->active && c->n_copies == 0 && c->out.len == 0);
-    c->active = true;
-    c->generation++;
-    c->skipped_tables = skipped_tables;
-    c->next = NULL;
+    syn_assert(!writer->active && writer->n_copies == 0 && writer->out.len == 0);
+    writer->active = true;
+    writer->generation++;
+    writer->skipped_tables = skipped_tables;
+    writer->next = NULL;
 }
 
-void snap_abort(struct snap_writer *c)
+void snap_abort(struct snap_writer *writer)
 {
-    for (size_t i = 0; i < c->n_copies; i++) {
-        free(c->copies[i]);
+    for (size_t i = 0; i < writer->n_copies; i++) {
+        free(writer->copies[i]);
     }
-    free(c->copies);
-    c->copies = NULL;
-    c->n_copies = c->cap_copies = 0;
-    c->copied_bytes = 0;
-    buf_fini(&c->out);
-    buf_fini(&c->scratch);
-    c->out_at = 0;
-    c->active = false;
+    free(writer->copies);
+    writer->copies = NULL;
+    writer->n_copies = writer->cap_copies = 0;
+    writer->copied_bytes = 0;
+    buf_fini(&writer->out);
+    buf_fini(&writer->scratch);
+    writer->out_at = 0;
+    writer->active = false;
 }
 
-struct buf *snap_scratch(struct snap_writer *c)
+struct buf *snap_scratch(struct snap_writer *writer)
 {
-    buf_clear(&c->scratch);
-    return &c->scratch;
+    buf_clear(&writer->scratch);
+    return &writer->scratch;
 }
 
-void snap_defer_scratch(struct snap_writer *c, struct snap_position position)
+void snap_defer_scratch(struct snap_writer *writer, struct snap_position position)
 {
-    array_reserve(c->copies, c->cap_copies, c->n_copies + 1);
-    struct snap_copy *x = xmalloc(sizeof *x + c->scratch.len);
-    syn_assert(c->scratch.len > 0);
+    array_reserve(writer->copies, writer->cap_copies, writer->n_copies + 1);
+    struct snap_copy *x = xmalloc(sizeof *x + writer->scratch.len);
+    syn_assert(writer->scratch.len > 0);
     x->position = position;
-    x->len = c->scratch.len;
-    c->copied_bytes += x->len;
-    memcpy(x->record, c->scratch.ptr, x->len);
-    size_t at = c->n_copies++;
-    for (; at > 0 && snap_position_before(&position, &c->copies[(at - 1) / 2]->position); at = (at - 1) / 2) {
-        c->copies[at] = c->copies[(at - 1) / 2];
+    x->len = writer->scratch.len;
+    writer->copied_bytes += x->len;
+    memcpy(x->record, writer->scratch.ptr, x->len);
+    size_t at = writer->n_copies++;
+    for (; at > 0 && snap_position_before(&position, &writer->copies[(at - 1) / 2]->position); at = (at - 1) / 2) {
+        writer->copies[at] = writer->copies[(at - 1) / 2];
     }
-    c->copies[at] = x;
+    writer->copies[at] = x;
 }
 
 /* Removes the copy with the lowest position from the heap, and returns it. The caller frees it. */
-static struct snap_copy *pop_first(struct snap_writer *c)
+static struct snap_copy *pop_first(struct snap_writer *writer)
 {
-    struct snap_copy *first = c->copies[0], *last = c->copies[--c->n_copies];
+    struct snap_copy *first = writer->copies[0], *last = writer->copies[--writer->n_copies];
     size_t at = 0;
-    for (size_t child = 1; child < c->n_copies; child = 2 * at + 1) {
-        child += child + 1 < c->n_copies &&
-                 snap_position_before(&c->copies[child + 1]->position, &c->copies[child]->position);
-        if (!snap_position_before(&c->copies[child]->position, &last->position)) {
+    for (size_t child = 1; child < writer->n_copies; child = 2 * at + 1) {
+        child += child + 1 < writer->n_copies &&
+                 snap_position_before(&writer->copies[child + 1]->position, &writer->copies[child]->position);
+        if (!snap_position_before(&writer->copies[child]->position, &last->position)) {
             break;
         }
-        c->copies[at] = c->copies[child];
+        writer->copies[at] = writer->copies[child];
         at = child;
     }
-    c->copies[at] = last;
+    writer->copies[at] = last;
     return first;
 }
 
-bool snap_advance_to(struct snap_writer *c, struct snap_position position, size_t max)
+bool snap_advance_to(struct snap_writer *writer, struct snap_position position, size_t max)
 {
-    while (c->n_copies > 0 && snap_position_before(&c->copies[0]->position, &position)) {
-        if (snap_output_full(c, max)) {
+    while (writer->n_copies > 0 && snap_position_before(&writer->copies[0]->position, &position)) {
+        if (snap_output_full(writer, max)) {
             return false;
         }
-        struct snap_copy *x = pop_first(c);
-        buf_append(&c->out, x->record, x->len);
-        c->copied_bytes -= x->len;
+        struct snap_copy *x = pop_first(writer);
+        buf_append(&writer->out, x->record, x->len);
+        writer->copied_bytes -= x->len;
         free(x);
     }
     return true;
 }
 
-void snap_add(struct snap_writer *c, struct list *table, struct snap_item *x)
+void snap_add(struct snap_writer *writer, struct list *table, struct snap_item *x)
 {
-    x->order = ++c->last_order;
-    x->generation = c->generation;
+    x->order = ++writer->last_order;
+    x->generation = writer->generation;
     list_push_back(table, &x->link);
 }
 
@@ -119,82 +119,84 @@ static void save(const struct snap_table *t, struct snap_item *x, struct buf *ou
     record_end(out, body);
 }
 
-void snap_copy_at(struct snap_writer *c, const struct snap_table *t, struct snap_item *x, struct snap_position position)
+void snap_copy_at(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x,
+                  struct snap_position position)
 {
-    x->generation = MUTANT("SNAPSHOT_COPY") ? x->generation : c->generation;
-    if ((c->skipped_tables >> t->rank & 1) == 0 && !MUTANT("SNAPSHOT_COPY")) {
-        save(t, x, snap_scratch(c));
-        snap_defer_scratch(c, position);
+    x->generation = MUTANT("SNAPSHOT_COPY") ? x->generation : writer->generation;
+    if ((writer->skipped_tables >> t->rank & 1) == 0 && !MUTANT("SNAPSHOT_COPY")) {
+        save(t, x, snap_scratch(writer));
+        snap_defer_scratch(writer, position);
     }
 }
 
-void snap_remove(struct snap_writer *c, const struct snap_table *t, struct snap_item *x)
+void snap_remove(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x)
 {
-    snap_touch(c, t, x);
-    if (c->next == &x->link) {
-        c->next = x->link.next;
+    snap_touch(writer, t, x);
+    if (writer->next == &x->link) {
+        writer->next = x->link.next;
     }
     list_remove(&x->link);
 }
 
-bool snap_write_at(struct snap_writer *c, const struct snap_table *t, struct snap_item *x,
+bool snap_write_at(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x,
                    struct snap_position position, size_t max)
 {
-    if (x->generation != c->generation) {
-        if (!snap_advance_to(c, position, max)) {
+    if (x->generation != writer->generation) {
+        if (!snap_advance_to(writer, position, max)) {
             return false;
         }
-        x->generation = c->generation;
-        save(t, x, &c->out);
+        x->generation = writer->generation;
+        save(t, x, &writer->out);
     }
     return true;
 }
 
-bool snap_write(struct snap_writer *c, const struct snap_table *t, const struct list *table, size_t max)
+bool snap_write(struct snap_writer *writer, const struct snap_table *t, const struct list *table, size_t max)
 {
-    syn_assert(c->active);
-    if (c->skipped_tables >> t->rank & 1) {
+    syn_assert(writer->active);
+    if (writer->skipped_tables >> t->rank & 1) {
         return true;
     }
-    c->next = c->next != NULL ? c->next : table->next;
-    for (int i = 0; c->next != table; i++) {
-        struct snap_item *x = CONTAINER_OF(c->next, struct snap_item, link);
-        if (i == VISITS_PER_WRITE || snap_output_full(c, max) || !snap_write_at(c, t, x, snap_position_of(t, x), max)) {
+    writer->next = writer->next != NULL ? writer->next : table->next;
+    for (int i = 0; writer->next != table; i++) {
+        struct snap_item *x = CONTAINER_OF(writer->next, struct snap_item, link);
+        if (i == VISITS_PER_WRITE || snap_output_full(writer, max) ||
+            !snap_write_at(writer, t, x, snap_position_of(t, x), max)) {
             return false;
         }
-        c->next = c->next->next;
+        writer->next = writer->next->next;
     }
-    if (!snap_advance_to(c, (struct snap_position){{(uint64_t)(t->rank + 1) << 56, 0, 0}}, max)) {
+    if (!snap_advance_to(writer, (struct snap_position){{(uint64_t)(t->rank + 1) << 56, 0, 0}}, max)) {
         return false;
     }
-    c->next = NULL;
+    writer->next = NULL;
     return true;
 }
 
-void snap_end(struct snap_writer *c)
+void snap_end(struct snap_writer *writer)
 {
-    syn_assert(c->active && c->n_copies == 0);
-    c->active = false;
+    syn_assert(writer->active && writer->n_copies == 0);
+    writer->active = false;
 }
 
-bool snap_drain(struct snap_writer *c, size_t max, struct buf *out)
+bool snap_drain(struct snap_writer *writer, size_t max, struct buf *out)
 {
-    size_t left = c->out.len - c->out_at, n = left < max ? left : max;
-    buf_append(out, c->out.ptr + c->out_at, n);
-    c->out_at += n;
+    size_t left = writer->out.len - writer->out_at, n = left < max ? left : max;
+    buf_append(out, writer->out.ptr + writer->out_at, n);
+    writer->out_at += n;
     if (n < left) {
         /* Drained bytes are dropped once they are half of the buffer. Otherwise it would grow to the size of the
          * snapshot. */
-        if (c->out_at >= left - n) {
-            buf_consume(&c->out, c->out_at);
-            c->out_at = 0;
+        if (writer->out_at >= left - n) {
+            buf_consume(&writer->out, writer->out_at);
+            writer->out_at = 0;
         }
         return false;
     }
-    buf_clear(&c->out);
-    c->out_at = 0;
-    if (!c->active) {
-        snap_abort(c); /* The snapshot is complete, so this only frees the buffers. */
+    buf_clear(&writer->out);
+    writer->out_at = 0;
+    if (!writer->active) {
+        snap_abort(writer); /* The snapshot is complete, so this only frees the buffers. */
     }
-    return !c->active;
+    return !writer->active;
 }

@@ -61,12 +61,12 @@ struct snap_writer {
 
 /* Starts a snapshot. No other snapshot may be active. Tables whose rank has its bit set in `skipped_tables` are neither
  * copied nor written. */
-void snap_begin(struct snap_writer *c, uint64_t skipped_tables);
+void snap_begin(struct snap_writer *writer, uint64_t skipped_tables);
 /* Abandons the active snapshot, if there is one, and frees all of the writer's memory. */
-void snap_abort(struct snap_writer *c);
+void snap_abort(struct snap_writer *writer);
 
 /* Appends `x` to a table. A snapshot that is already active does not include it. */
-void snap_add(struct snap_writer *c, struct list *table, struct snap_item *x);
+void snap_add(struct snap_writer *writer, struct list *table, struct snap_item *x);
 /* Returns the position of an item of a top-level table. */
 static inline struct snap_position snap_position_of(const struct snap_table *t, const struct snap_item *x)
 {
@@ -74,46 +74,46 @@ static inline struct snap_position snap_position_of(const struct snap_table *t, 
 }
 /* Copies the record of `x`, which is about to change, for output at `position`. Requires snap_needs_copy. Items of a
  * list nested in another object use this instead of snap_touch, because the machine computes their positions. */
-void snap_copy_at(struct snap_writer *c, const struct snap_table *t, struct snap_item *x,
+void snap_copy_at(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x,
                   struct snap_position position);
 /* Returns true if the active snapshot has yet to write or copy an object with this generation. */
-static inline bool snap_needs_copy(const struct snap_writer *c, uint32_t generation)
+static inline bool snap_needs_copy(const struct snap_writer *writer, uint32_t generation)
 {
-    return c->active && generation != c->generation;
+    return writer->active && generation != writer->generation;
 }
 /* Copies the record of `x` if the active snapshot still needs it. Must be called before `x` changes. */
-static inline void snap_touch(struct snap_writer *c, const struct snap_table *t, struct snap_item *x)
+static inline void snap_touch(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x)
 {
-    if (snap_needs_copy(c, x->generation)) {
-        snap_copy_at(c, t, x, snap_position_of(t, x));
+    if (snap_needs_copy(writer, x->generation)) {
+        snap_copy_at(writer, t, x, snap_position_of(t, x));
     }
 }
 /* Removes `x` from its table, after copying it if necessary. It may then be freed or added to another table. */
-void snap_remove(struct snap_writer *c, const struct snap_table *t, struct snap_item *x);
+void snap_remove(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x);
 
 /* Writes the table's next items, until `max` bytes are waiting to be drained or a few thousand items have been visited.
  * Returns true if the table is complete; otherwise the caller must call it again. */
-bool snap_write(struct snap_writer *c, const struct snap_table *t, const struct list *table, size_t max);
+bool snap_write(struct snap_writer *writer, const struct snap_table *t, const struct list *table, size_t max);
 /* Writes the copies that precede `position`, and then `x` unless the snapshot does not need it any more. Returns false
  * without writing `x` if the copies filled the output; the caller must then call it again. */
-bool snap_write_at(struct snap_writer *c, const struct snap_table *t, struct snap_item *x,
+bool snap_write_at(struct snap_writer *writer, const struct snap_table *t, struct snap_item *x,
                    struct snap_position position, size_t max);
 /* Ends the snapshot after its last table has been written. Output may remain for snap_drain. */
-void snap_end(struct snap_writer *c);
+void snap_end(struct snap_writer *writer);
 /* Moves at most `max` bytes of output to `out`. Returns true if snap_end has been called and no output is left. */
-bool snap_drain(struct snap_writer *c, size_t max, struct buf *out);
+bool snap_drain(struct snap_writer *writer, size_t max, struct buf *out);
 /* Returns true if at least `max` bytes are waiting to be drained. */
-static inline bool snap_output_full(const struct snap_writer *c, size_t max)
+static inline bool snap_output_full(const struct snap_writer *writer, size_t max)
 {
-    return c->out.len - c->out_at >= max && !MUTANT("SNAPSHOT_STEP");
+    return writer->out.len - writer->out_at >= max && !MUTANT("SNAPSHOT_STEP");
 }
 
 /* Returns an empty buffer in which to encode the copy of a record that is not a list item. */
-struct buf *snap_scratch(struct snap_writer *c);
+struct buf *snap_scratch(struct snap_writer *writer);
 /* Holds the record in the snap_scratch buffer until the writer reaches `position`. */
-void snap_defer_scratch(struct snap_writer *c, struct snap_position position);
+void snap_defer_scratch(struct snap_writer *writer, struct snap_position position);
 /* Writes the copies that precede `position`. Returns false if it had to stop because `max` bytes are waiting to be
  * drained. */
-bool snap_advance_to(struct snap_writer *c, struct snap_position position, size_t max);
+bool snap_advance_to(struct snap_writer *writer, struct snap_position position, size_t max);
 
 #endif

@@ -3,10 +3,10 @@
 
 /* Reads one part. Returns false unless its first byte is above that of the previous part, and is the main ID of a
  * service that supports transactions. */
-static bool decode_part(struct reader *r, uint8_t before, struct transaction_part *p)
+static bool decode_part(struct reader *r, uint8_t previous_id, struct transaction_part *p)
 {
     p->payload = reader_bytes(r);
-    if (!r->ok || p->payload.len < 2 || p->payload.ptr[0] <= before) {
+    if (!r->ok || p->payload.len < 2 || p->payload.ptr[0] <= previous_id) {
         return false;
     }
     p->service = service_by_id(p->payload.ptr[0]);
@@ -19,8 +19,8 @@ bool transaction_decode(slice_t op, struct transaction_entry *e)
     *e = (struct transaction_entry){.req.origin = reader_u64(&r)};
     e->req.seq = reader_u64(&r);
     e->low = reader_u64(&r);
-    for (uint8_t before = 0; r.ok && reader_left(&r) > 0; before = e->parts[e->n++].payload.ptr[0]) {
-        if (e->n == SERVICE_IDS || !decode_part(&r, before, &e->parts[e->n])) {
+    for (uint8_t previous_id = 0; r.ok && reader_left(&r) > 0; previous_id = e->parts[e->n++].payload.ptr[0]) {
+        if (e->n == SERVICE_IDS || !decode_part(&r, previous_id, &e->parts[e->n])) {
             return false;
         }
     }

@@ -54,7 +54,7 @@ static uint64_t state_hash(const void *m)
 {
     return dedup_hash(&((const struct transactions_machine *)m)->dedup);
 }
-static uint64_t weight(const void *m)
+static uint64_t snapshot_bytes(const void *m)
 {
     return ((const struct transactions_machine *)m)->dedup.n_records * sizeof(struct record);
 }
@@ -99,7 +99,7 @@ static const struct machine_ops MACHINE = {
     .free = destroy,
     .digest = digest,
     .state_hash = state_hash,
-    .snapshot_bytes = weight,
+    .snapshot_bytes = snapshot_bytes,
     .reset_digest = reset_digest,
     .snapshot_begin = begin_snapshot,
     .snapshot_step = step_snapshot,
@@ -123,12 +123,12 @@ static struct applied_op part_of(const struct applied_op *e, const struct transa
 
 bool transaction_creates_key(const struct transaction_entry *t, const struct node_group *g, slice_t name)
 {
-    bool makes = false;
-    for (uint32_t i = 0; i < t->n && !makes; i++) {
+    bool creates = false;
+    for (uint32_t i = 0; i < t->n && !creates; i++) {
         const struct txn_ops *x = t->parts[i].service->txn_ops;
-        makes = x->creates_key != NULL && x->creates_key(g, transaction_part_op(&t->parts[i]), name);
+        creates = x->creates_key != NULL && x->creates_key(g, transaction_part_op(&t->parts[i]), name);
     }
-    return makes;
+    return creates;
 }
 
 /* Returns the verdict of the first part that cannot be applied, or TXN_OK if all can. */
@@ -282,13 +282,13 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
 static bool authorize(const struct node_group *g, const struct applied_op *e)
 {
     struct transaction_entry t;
-    bool may = g->cluster_version >= FEATURE_BFT_TRANSACTIONS && transaction_decode(e->op, &t) &&
-               origin_is(t.req.origin, e->origin);
-    for (uint32_t i = 0; may && i < t.n; i++) {
+    bool allowed = g->cluster_version >= FEATURE_BFT_TRANSACTIONS && transaction_decode(e->op, &t) &&
+                   origin_is(t.req.origin, e->origin);
+    for (uint32_t i = 0; allowed && i < t.n; i++) {
         struct applied_op part = part_of(e, &t, i);
-        may = t.parts[i].service->txn_ops->authorize(g, &part);
+        allowed = t.parts[i].service->txn_ops->authorize(g, &part);
     }
-    return may;
+    return allowed;
 }
 
 /* --- Requests. Each service's hook sees its part as if that were a separate request. */
@@ -297,15 +297,16 @@ static bool intercept_write(struct node *n, struct node_group *g, const struct l
                             enum forward_status *st)
 {
     struct transaction_entry t;
-    bool taken = !transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
+    bool intercepted = !transaction_decode(slice_of(a->payload.ptr + 1, a->payload.len - 1), &t);
     *st = FORWARD_NOT_READY;
-    for (uint32_t i = 0; i < t.n && !taken; i++) {
+    for (uint32_t i = 0; i < t.n && !intercepted; i++) {
         const struct service *s = t.parts[i].service;
-        taken = s->intercept_write != NULL &&
-                s->intercept_write(
-                    n, g, &(struct leader_request){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload}, st);
+        intercepted =
+            s->intercept_write != NULL &&
+            s->intercept_write(
+                n, g, &(struct leader_request){.from = a->from, .seq = a->seq, .payload = t.parts[i].payload}, st);
     }
-    return taken;
+    return intercepted;
 }
 
 static void write_proposed(struct node *n, struct node_group *g, const struct leader_request *a)

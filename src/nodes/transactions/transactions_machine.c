@@ -36,16 +36,16 @@ void transactions_snapshot_begin(struct transactions_machine *m)
 
 bool transactions_snapshot_step(struct transactions_machine *m, size_t bytes, struct buf *out)
 {
-    struct snap_writer *c = &m->snap_writer;
-    while (c->active && (m->empty || dedup_write(&m->dedup, m->table, bytes))) {
+    struct snap_writer *writer = &m->snap_writer;
+    while (writer->active && (m->empty || dedup_write(&m->dedup, m->table, bytes))) {
         if (++m->table == DEDUP_TABLES || m->empty) {
             if (!m->empty) {
-                record_end(&c->out, record_begin(&c->out, REC_END));
+                record_end(&writer->out, record_begin(&writer->out, REC_END));
             }
-            snap_end(c);
+            snap_end(writer);
         }
     }
-    return snap_drain(c, bytes, out);
+    return snap_drain(writer, bytes, out);
 }
 
 /* Restores one record. The head must come first and only once, and nothing may follow the end record. */
