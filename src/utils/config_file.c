@@ -58,14 +58,13 @@ static slice_t value_of(struct loading *l, enum setting s, bool is_path, slice_t
     if (!is_path && setting_table[s].type == SETTING_TYPE_SECRET) {
         buf_printf(
             &l->c->warnings,
-            "%s (%s): the # and what follows it belong to the secret. Put a comment on a line of its own, or, if it is "
-            "none, the secret in quotes\n",
+            "%s (%s): the # and what follows it belong to the secret. Move a comment to its own line, or quote the "
+            "secret if the # is part of it\n",
             setting_table[s].name, where);
         return config_unquoted(whole);
     }
     if (is_path && config_has_path(l, config_unquoted(whole))) {
-        buf_printf(&l->c->warnings,
-                   "%s (%s): the # and what follows it belong to the path, since there is one of that name\n",
+        buf_printf(&l->c->warnings, "%s (%s): the # and what follows it belong to the path, because that path exists\n",
                    setting_table[s].name, where);
         return config_unquoted(whole);
     }

@@ -44,7 +44,7 @@ static bool adopt_setting(struct config *c, enum setting s, slice_t text, struct
 {
     struct setting_value given = {0}, *v = &c->values[s];
     if (!setting_parse(&setting_table[s], text, &given)) {
-        buf_printf(error, "the cluster was created with a %s that this program does not know: start a newer one",
+        buf_printf(error, "the cluster was created with a %s that this release does not support: start a newer one",
                    setting_table[s].name);
         return false;
     }
@@ -52,7 +52,7 @@ static bool adopt_setting(struct config *c, enum setting s, slice_t text, struct
         return true;
     }
     if (was_chosen(c, s) && given.number != v->number) {
-        buf_printf(error, "%s=%s is set, but the cluster was created with %.*s and keeps it: unset it",
+        buf_printf(error, "%s=%s is set, but the cluster was created with %.*s, which cannot be changed: unset it",
                    setting_table[s].name, config_text(c, s), (int)text.len, (const char *)text.ptr);
         return false;
     }

@@ -95,7 +95,7 @@ bool config_refuse_name(struct loading *l, slice_t name, const char *prefix, con
     buf_append_str(l->error, prefix);
     log_escape_text(l->error, truncate_name(name));
     bool file = strip_file_suffix(name).len < name.len && setting_table[nearest].type == SETTING_TYPE_SECRET;
-    buf_printf(l->error, " (%s) is no setting; the nearest is %s%s", where, setting_table[nearest].name,
+    buf_printf(l->error, " (%s) is not a known setting; the nearest is %s%s", where, setting_table[nearest].name,
                file ? "_FILE" : "");
     return false;
 }

@@ -13,15 +13,15 @@ static bool check_nodes(const struct config *c, struct buf *error)
         return true;
     }
     buf_printf(error,
-               "CONSENSUS_TYPE=pbft takes n = 3f+1 nodes, of which f may fail or lie, up to n = %d: CLUSTER_NODES has "
+               "CONSENSUS_TYPE=pbft requires n = 3f+1 nodes, of which f may be faulty, up to n = %d: CLUSTER_NODES has "
                "n = %u, ",
                NODES_MAX, n);
     if (n < NODES_MIN) {
-        buf_printf(error, "so f would be 0; take 4 (f = 1) or 7 (f = 2)");
+        buf_printf(error, "so f would be 0; use 4 (f = 1) or 7 (f = 2)");
     } else if (n > NODES_MAX) {
-        buf_printf(error, "so take 13 (f = 4) or 16 (f = 5)");
+        buf_printf(error, "so use 13 (f = 4) or 16 (f = 5)");
     } else {
-        buf_printf(error, "so f would be %u, as with %u; take %u (f = %u) or %u (f = %u)", f, 3 * f + 1, 3 * f + 1, f,
+        buf_printf(error, "so f would be %u, as with %u; use %u (f = %u) or %u (f = %u)", f, 3 * f + 1, 3 * f + 1, f,
                    3 * f + 4, f + 1);
     }
     return false;
@@ -32,15 +32,15 @@ static bool check_groups(struct config *c, struct buf *error)
 {
     struct setting_value *groups = &c->values[SETTING_GROUPS], *replicas = &c->values[SETTING_REPLICATION_FACTOR];
     if (groups->number > 1 && config_is_set(c, SETTING_GROUPS)) {
-        buf_printf(error, "GROUPS=%llu does not go with CONSENSUS_TYPE=pbft, which has one group: unset it",
+        buf_printf(error, "GROUPS=%llu is incompatible with CONSENSUS_TYPE=pbft, which has one group: unset it",
                    (unsigned long long)groups->number);
         return false;
     }
     if (replicas->number < c->n_members && config_is_set(c, SETTING_REPLICATION_FACTOR)) {
-        buf_printf(
-            error,
-            "REPLICATION_FACTOR=%llu does not go with CONSENSUS_TYPE=pbft, where all %u nodes are replicas: unset it",
-            (unsigned long long)replicas->number, c->n_members);
+        buf_printf(error,
+                   "REPLICATION_FACTOR=%llu is incompatible with CONSENSUS_TYPE=pbft, where all %u nodes are replicas: "
+                   "unset it",
+                   (unsigned long long)replicas->number, c->n_members);
         return false;
     }
     groups->number = 1;
@@ -63,8 +63,8 @@ static bool check_writes(struct config *c, struct buf *error)
 {
     bool back = strcmp(config_text(c, SETTING_CACHE_WRITE_POLICY), "back") == 0;
     if (back) {
-        buf_append_str(error, "CACHE_WRITE_POLICY=back does not go with CONSENSUS_TYPE=pbft, where no node's word "
-                              "alone counts: unset it");
+        buf_append_str(error, "CACHE_WRITE_POLICY=back is incompatible with CONSENSUS_TYPE=pbft, which trusts no "
+                              "single node: unset it");
     }
     return !back;
 }
@@ -75,7 +75,8 @@ static bool check_keys(struct config *c, struct buf *error)
         return true;
     }
     buf_append_str(
-        error, "CONSENSUS_TYPE=pbft needs PEER_KEYS, the directory of the nodes' keys: make them with synaxis keygen");
+        error,
+        "CONSENSUS_TYPE=pbft needs PEER_KEYS, the directory of the nodes' keys: create them with synaxis keygen");
     for (uint32_t i = 0; i < c->n_members; i++) {
         buf_printf(error, " %s", c->members[i].name);
     }

@@ -169,10 +169,11 @@ static bool find_self_by_node_id(struct config *c, slice_t name)
     uint32_t at_host = 0, hosts = count_on_host(c, name, &at_host);
     if (find_name(c, name, &c->self)) {
         if (c->reading == READ_POSITIONS && hosts == 1 && at_host != c->self) {
-            buf_printf(&c->warnings,
-                       "NODE_ID=%s is the node at %s:%u, the %u. of CLUSTER_NODES, and not the host of that name: "
-                       "write ids before the addresses (id@host:port)\n",
-                       c->members[c->self].name, c->members[c->self].host, c->members[c->self].port, c->self + 1);
+            buf_printf(
+                &c->warnings,
+                "NODE_ID=%s means the node at %s:%u, entry %u of CLUSTER_NODES, and not the host with that name: "
+                "write ids before the addresses (id@host:port)\n",
+                c->members[c->self].name, c->members[c->self].host, c->members[c->self].port, c->self + 1);
         }
         return true;
     }
@@ -221,10 +222,9 @@ bool config_find_self(struct loading *l)
         return true;
     }
     if (name.len == 0) {
-        buf_append_str(l->error, "NODE_ID is not set: it says which node of CLUSTER_NODES this is; one of");
+        buf_append_str(l->error, "NODE_ID is not set: it must name this node in CLUSTER_NODES; use one of");
     } else {
-        buf_printf(l->error, "NODE_ID=%.*s is not in CLUSTER_NODES; it takes one of", (int)name.len,
-                   (const char *)name.ptr);
+        buf_printf(l->error, "NODE_ID=%.*s is not in CLUSTER_NODES; use one of", (int)name.len, (const char *)name.ptr);
         position = count_on_host(c, name, &position) == 1 ? position : 0;
     }
     append_names(c, l->error);

@@ -96,7 +96,7 @@ void config_suggest(const struct config *c, enum setting s, slice_t given, struc
         suggest_name(given, &value);
         break;
     case SETTING_TYPE_SECRET:
-        buf_append_str(error, "; openssl rand -hex 32 makes one");
+        buf_append_str(error, "; openssl rand -hex 32 generates one");
         break;
     case SETTING_TYPE_PATH:
     case SETTING_TYPE_MEMBERS:

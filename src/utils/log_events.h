@@ -7,35 +7,37 @@
 
 /* The events, as X(NAME, "name in the log", "description for the manual"). */
 #define LOG_EVENTS(X)                                                                                                  \
-    X(OTHER, "other", "Anything without an event of its own.")                                                         \
-    X(START, "start", "The node begins: its version, ports and data directory.")                                       \
-    X(SETTINGS, "settings", "What was set, and what is odd about it.")                                                 \
-    X(STOP, "stop", "It was asked to stop, or has stopped.")                                                           \
-    X(LINKED, "linked", "A link with a peer is up.")                                                                   \
-    X(LINK_LOST, "link_lost", "A link that was up has ended.")                                                         \
-    X(LINK_REFUSED, "link_refused", "A link was closed for what the peer said or is.")                                 \
-    X(LEADING, "leading", "This node leads the group.")                                                                \
-    X(NOT_LEADING, "not_leading", "It does not any more; `peer` does, when it is known.")                              \
-    X(HANDOVER, "handover", "Leadership is handed to `peer`.")                                                         \
-    X(REPLICA, "replica", "A replica of the group begins, ends, or changes its place among the others.")               \
-    X(CATCH_UP, "catch_up", "A replica takes state from others.")                                                      \
-    X(SNAPSHOT_FAILED, "snapshot_failed", "A snapshot could not be written, or was not taken.")                        \
-    X(DAMAGED, "damaged", "What is on this node's disk cannot be used.")                                               \
+    X(OTHER, "other", "Any message that has no more specific event.")                                                  \
+    X(START, "start", "The node is starting. Shows its version, ports and data directory.")                            \
+    X(SETTINGS, "settings", "The settings that were given, and warnings about them.")                                  \
+    X(STOP, "stop", "The node was asked to stop, or has stopped.")                                                     \
+    X(LINKED, "linked", "A connection to a peer was established.")                                                     \
+    X(LINK_LOST, "link_lost", "An established connection to a peer was lost.")                                         \
+    X(LINK_REFUSED, "link_refused",                                                                                    \
+      "A peer connection was closed because of the peer's identity, settings or messages.")                            \
+    X(LEADING, "leading", "This node became the leader of the group.")                                                 \
+    X(NOT_LEADING, "not_leading", "This node no longer leads the group. `peer` is the new leader, if known.")          \
+    X(HANDOVER, "handover", "Leadership is being transferred to `peer`.")                                              \
+    X(REPLICA, "replica", "A replica was added, removed or given another role, or the replication factor changed.")    \
+    X(CATCH_UP, "catch_up", "A replica is fetching state from other nodes.")                                           \
+    X(SNAPSHOT_FAILED, "snapshot_failed", "A snapshot could not be written, or a received one was rejected.")          \
+    X(DAMAGED, "damaged", "Data on this node's disk is damaged and cannot be used.")                                   \
     X(DIVERGED, "diverged", "The replicas of a group have different states after the same entry.")                     \
-    X(OLD_COPY, "old_copy", "A node runs on an old copy of its data directory.")                                       \
-    X(BOOTSTRAP, "founding", "A new cluster begins, or waits for its members.")                                        \
+    X(OLD_COPY, "old_copy", "A node is running on an outdated copy of its data directory.")                            \
+    X(BOOTSTRAP, "founding", "A new cluster is being created, or is waiting for its members.")                         \
     X(MEMBER, "member", "A member was added, removed or changed.")                                                     \
-    X(VERSION, "version", "The cluster has another version, or a program is too old for it.")                          \
-    X(DISK_SPACE, "disk_space", "The disk is full, or has room again.")                                                \
-    X(STORE_WAIT, "store_wait", "The Redis of STATE_STORE=redis does not answer, or answers again.")                   \
-    X(CLOCK, "clock", "This node's clock is not like the others'.")                                                    \
-    X(CLIENT_CLOSED, "client_closed", "A client was closed for what it holds, or lost what it held.")                  \
+    X(VERSION, "version", "The cluster version changed, or a node's release is too old for it.")                       \
+    X(DISK_SPACE, "disk_space", "The disk is full, or has free space again.")                                          \
+    X(STORE_WAIT, "store_wait", "The Redis server of STATE_STORE=redis stopped responding, or responds again.")        \
+    X(CLOCK, "clock", "This node's clock differs from those of the other nodes.")                                      \
+    X(CLIENT_CLOSED, "client_closed",                                                                                  \
+      "The node closed a client connection, for example because it used too much memory or may have lost its locks.")  \
     X(CLIENT_REFUSED, "client_refused",                                                                                \
-      "A client that has not authenticated gave a wrong password, or was closed. At most one line a second.")          \
-    X(LOCK_FORCED, "lock_forced", "Somebody freed a lock by LOCK.FORCE.")                                              \
+      "An unauthenticated client gave a wrong password, or was disconnected. At most one line per second.")            \
+    X(LOCK_FORCED, "lock_forced", "A lock was released with LOCK.FORCE.")                                              \
     X(AUDIT, "audit",                                                                                                  \
-      "Who freed another's lock, changed the members or who may do what, or stopped a node, from where, and what "     \
-      "came of it.")
+      "A client forced a lock, changed the members or the access rules, or stopped a node. Shows the user, the "       \
+      "client address and the result.")
 
 enum log_event {
 #define X(name, text, meaning) LOG_EVENT_##name,

@@ -75,7 +75,7 @@ static const char *apply(struct access_change *x, struct access_user *u, const s
     struct access_name_checker checker = access_name_checker_of(x->catalogue);
     bool password = token.len > 0 && (token.ptr[0] == '>' || token.ptr[0] == '<');
     const char *why = password ? apply_password(x, u, before, token, &checker) : access_user_apply(u, token, &checker);
-    return why == NULL && has_too_many_passwords(u) ? "a user may have 16 passwords: remove one first" : why;
+    return why == NULL && has_too_many_passwords(u) ? "a user may have at most 16 passwords; remove one first" : why;
 }
 
 /* --- ACL SETUSER and ACL DELUSER */
@@ -150,7 +150,7 @@ static void set_user(struct access_change *x)
     slice_t name = reader_bytes(&r);
     if (!name_is_valid(name)) {
         buf_append_str(&x->error, name.len > LIMIT_USER_NAME_BYTES
-                                      ? "a username has 128 bytes at most"
+                                      ? "a username may be at most 128 bytes long"
                                       : "Usernames can't contain spaces or null characters");
         return;
     }

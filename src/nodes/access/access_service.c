@@ -228,10 +228,11 @@ static void request_next_table(struct node *n)
 static void on_seeded(struct node *n, struct acl_update *e, slice_t error)
 {
     if (error.len > 0) {
-        node_log(n, LOG_ERROR, ABOUT(AUDIT), "ACL_FILE was not taken, and clients are refused until it is: %.*s",
+        node_log(n, LOG_ERROR, ABOUT(AUDIT),
+                 "ACL_FILE could not be loaded into the cluster; clients are refused until a retry succeeds: %.*s",
                  (int)error.len - 2, (const char *)error.ptr);
     } else if (e->change.puts.n > 0) {
-        node_log(n, LOG_INFO, ABOUT(AUDIT), "the cluster begins with the %u users of ACL_FILE", e->change.puts.n);
+        node_log(n, LOG_INFO, ABOUT(AUDIT), "initialized the cluster with %u users from ACL_FILE", e->change.puts.n);
     }
     access_node(n)->seed_retry_ms = n->now_ms + NEXT_TABLE_MS;
     access_node(n)->seeding = false;

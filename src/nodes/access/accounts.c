@@ -145,7 +145,7 @@ static void guard_default(struct node *n)
     if (locked && !state->default_locked) {
         node_log(n, LOG_WARN, ABOUT(AUDIT),
                  "user default may run dangerous commands without a password, and other machines can reach this node, "
-                 "so it lets nobody in as default: send ACL LOAD or ACL SETUSER default off, or set REQUIREPASS");
+                 "so logins as default are refused: send ACL LOAD or ACL SETUSER default off, or set REQUIREPASS");
     }
     state->default_locked = locked;
 }

@@ -84,7 +84,8 @@ static void on_written(struct node *n, struct request *r, struct reply a)
     } else if (slice_eq(a.bytes, SLICE_LIT(":1\r\n"))) {
         update->until_ms = n->now_ms + n->opt.request_timeout_ms;
     } else if (update->tries == TRIES_MAX) {
-        fail(n, update, "BUSY", SLICE_LIT("others change users all the time: nothing was done, retry"));
+        fail(n, update, "BUSY",
+             SLICE_LIT("concurrent ACL changes kept conflicting with this one; nothing was changed, retry"));
     } else {
         access_change_reset(&update->change);
         acl_update_start(n, update);
@@ -168,9 +169,10 @@ static void on_read(struct node *n, struct request *r, struct reply a)
     if (a.kind != REPLY_RESULT) {
         finish(n, update, a.bytes);
     } else if (!access_table_decode(&update->change.table, &in)) {
-        fail(n, update, "ERR",
-             SLICE_LIT(
-                 "the leader's users cannot be read: do the nodes run different versions? CLUSTER.NODES shows them"));
+        fail(
+            n, update, "ERR",
+            SLICE_LIT(
+                "cannot decode the leader's user table; check with CLUSTER.NODES that all nodes run the same version"));
     } else if (update->read_only) {
         finish(n, update, SLICE_NONE);
     } else {
@@ -182,8 +184,10 @@ void acl_update_start(struct node *n, struct acl_update *update)
 {
     if (n->cluster_version < FEATURE_ACCESS && !update->read_only) {
         struct buf text = {0};
-        buf_printf(&text, "the cluster has version %u, and users need %d: upgrade all nodes, then send CLUSTER.UPGRADE",
-                   n->cluster_version, FEATURE_ACCESS);
+        buf_printf(
+            &text,
+            "the cluster version is %u, but ACL users require version %d: upgrade all nodes, then send CLUSTER.UPGRADE",
+            n->cluster_version, FEATURE_ACCESS);
         fail(n, update, "ERR", buf_slice(&text));
         buf_fini(&text);
         return;
