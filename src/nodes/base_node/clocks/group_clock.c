@@ -1,4 +1,5 @@
-/* See group_clock.h.
+/* Maintains a group's log time and key time: writes ticks while the group is idle, and accounts for downtime after a
+ * leader change.
  *
  * Invariants:
  * - Downtime changes only in an entry, and under Raft only in a leader's first one, before it serves anything.
@@ -12,11 +13,14 @@
 #include "nodes/service_calls.h"
 
 enum {
-    TICK_MS = 601,           /* An idle leader writes a tick at the first multiple of TICK_GRID_MS after this long, */
-    TICK_GRID_MS = 300,      /* that is every 900 ms, and the ticks of several groups share one disk write. */
-    ORIGIN_SLACK_MS = 50,    /* The origin is corrected when it is off by more than this. */
-    RESUME_MARGIN_MS = 100,  /* A new leader counts this much less, to cover the slack and the drift of samples. */
-    CLOCKS_RETRY_MS = 50,    /* How often a new leader that knows no other clock asks for one. */
+    /* An idle leader writes a tick at the first multiple of TICK_GRID_MS after TICK_MS has passed, that is every 900
+     * ms. The grid lets the ticks of several groups share one disk write. */
+    TICK_MS = 601,
+    TICK_GRID_MS = 300,
+    ORIGIN_SLACK_MS = 50, /* The origin is corrected when it is off by more than this. */
+    /* A new leader counts this much less elapsed time, to cover the slack and the drift of clock samples. */
+    RESUME_MARGIN_MS = 100,
+    CLOCKS_RETRY_MS = 50,    /* How often a new leader polls its peers while it knows none of their clocks. */
     CLOCKS_WAIT_MS = 2000,   /* How long a node that has just started waits for the clocks of its peers. */
     PBFT_STEP_MS_MAX = 2000, /* While ticks are due, a longer gap between two entries is an outage. */
 };
@@ -61,7 +65,7 @@ void group_clock_set(struct node_group *g, const struct group_clock *c)
     }
 }
 
-/* Returns how long the group may go without an entry. UINT64_MAX: nothing depends on log time. */
+/* Returns how long the group may go without an entry, or UINT64_MAX if nothing depends on log time. */
 static uint64_t idle_limit_ms(const struct node_group *g)
 {
     uint64_t limit = UINT64_MAX;
@@ -71,7 +75,7 @@ static uint64_t idle_limit_ms(const struct node_group *g)
     return limit;
 }
 
-/* Returns the origin by which the group's log time `log_ms` corresponds to the Unix time `wall_ms`. */
+/* Returns the origin (Unix time minus key time) that maps the log time `log_ms` to the Unix time `wall_ms`. */
 static int64_t origin_at(const struct group_clock *c, uint64_t log_ms, uint64_t wall_ms)
 {
     return (int64_t)(wall_ms - log_ms - c->downtime_ms);
@@ -94,7 +98,7 @@ static uint64_t wall_high_ms(const struct node *n)
     return n->now_ms + (uint64_t)n->wall.agreed.high_ms;
 }
 
-/* Proposes a clock entry. Without a new clock it is a tick, which only records the log time. */
+/* Proposes a clock entry. If `c` is NULL the entry is a tick, which only records the log time. */
 static bool propose(struct node *n, struct node_group *g, const struct group_clock *c)
 {
     struct buf op = {0};
@@ -112,7 +116,8 @@ static bool propose(struct node *n, struct node_group *g, const struct group_clo
 
 bool group_clock_is_resuming(const struct node *n, const struct node_group *g)
 {
-    /* The replica may not have applied its anchor yet, so only the cluster version can rule one out. */
+    /* The replica may not have applied the entry that sets the origin yet, so only the cluster version can show that
+     * there is none. */
     return g->may.keep_time && !g->ready && !g->clock_duty.resumed && cluster_version_of(n, g) >= FEATURE_CLOCK;
 }
 
@@ -167,7 +172,8 @@ bool group_clock_resume(struct node *n, struct node_group *g)
     }
     wall_clock_update(n);
     if (!wall_clock_is_confirmed(n) && !leads_alone(g)) {
-        /* Going on would lose the downtime for good. The peers that elected this node can also report their clocks. */
+        /* Serving without a second clock would lose the downtime for good. The peers that elected this node can also
+         * report their clocks, so poll them again soon. */
         n->wall.poll_ms = least(n->wall.poll_ms, n->now_ms + CLOCKS_RETRY_MS);
     } else if (!waits_for_clocks(n)) {
         propose_resume(n, g);
@@ -195,13 +201,13 @@ static bool needs_origin(const struct node *n, const struct node_group *g, struc
 static uint64_t tick_at_ms(const struct node *n, const struct node_group *g)
 {
     if (g->may.keeps_proposals) {
-        /* Every replica may propose the tick; each waits for those before it. */
+        /* Under PBFT every replica may propose the tick, so each one waits for the replicas before it. */
         uint64_t wait = TICK_MS + TICK_GRID_MS / 2 + (uint64_t)g->may.turn * DUTY_TURN_MS;
         return idle_limit_ms(g) == UINT64_MAX ? UINT64_MAX : g->applied_at_ms + wait;
     }
     uint64_t written_ms = g->lead_at_ms + (g->last_time - g->lead_time);
     if (n->now_ms < written_ms + TICK_MS) {
-        return written_ms + TICK_MS; /* A busy group does not ask its services in every turn. */
+        return written_ms + TICK_MS; /* A busy group returns here, which avoids querying its services in every turn. */
     }
     uint64_t limit = idle_limit_ms(g);
     if (!wall_clock_is_precise(n) && group_next_due_ms(g) != UINT64_MAX) {

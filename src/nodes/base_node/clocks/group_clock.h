@@ -12,24 +12,24 @@ struct applied_op;
 
 /* The replicated part of a group's clocks. It is stored in the head of a snapshot. */
 struct group_clock {
-    uint64_t downtime_ms; /* key time minus log time; never decreases */
-    bool anchored;        /* origin_ms is known */
-    int64_t origin_ms;    /* Unix time minus key time */
-    uint64_t batch_ms;    /* under PBFT: the protocol's time of the newest operation */
-    uint64_t term;        /* under PBFT: the term of that operation */
+    uint64_t downtime_ms; /* Key time minus log time. It never decreases. */
+    bool anchored;        /* True once origin_ms is known. */
+    int64_t origin_ms;    /* Unix time minus key time. */
+    uint64_t batch_ms;    /* PBFT only: the protocol's time of the newest operation. */
+    uint64_t term;        /* PBFT only: the term of the newest operation. */
 };
 
 /* What a leader remembers about its own clock entries. It is zeroed at every leader change. */
 struct clock_duty {
     struct leader_entry entry;
-    bool resumed; /* this leader has accounted for the time before its election, and log time is running */
+    bool resumed; /* This leader has accounted for the time before its election, and log time is running. */
 };
 
 /* The longest time for which a group with a pending deadline writes no entry. */
 enum { CLOCK_IDLE_MS_MAX = 60000 };
 
-/* Append and read the clock in a snapshot of these rules; older rules have none. group_clock_load returns false if the
- * bytes are malformed. */
+/* These functions write and read the clock in a snapshot of cluster version `version`. Versions before FEATURE_CLOCK
+ * store no clock. group_clock_load returns false if the bytes are malformed. */
 void group_clock_save(const struct group_clock *c, uint32_t version, struct buf *out);
 bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r);
 
@@ -43,13 +43,13 @@ bool group_clock_resume(struct node *n, struct node_group *g);
 /* Returns true if this leader must refuse writes for now, because group_clock_resume may still move the clocks. */
 bool group_clock_is_resuming(const struct node *n, const struct node_group *g);
 
-/* Returns when a ready leader has to call group_clock_duty next, on this node's clock. UINT64_MAX: never. */
+/* Returns the monotonic time at which a ready leader must next call group_clock_duty, or UINT64_MAX for never. */
 uint64_t group_clock_wake_ms(const struct node *n, const struct node_group *g);
 
 /* Proposes a clock entry if one is due. Call it after the services have proposed their own entries. */
 void group_clock_duty(struct node *n, struct node_group *g);
 
-/* Records the log time at once, if a deadline depends on it. */
+/* Proposes a tick, an entry that only records the log time, at once if a deadline depends on log time. */
 void group_clock_tick(struct node *n, struct node_group *g);
 
 /* Returns the log time of the operation that is applied next, given the time that its entry carries. Under PBFT this
@@ -59,17 +59,17 @@ uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, u
 /* Applies an operation of SERVICE_META. Returns false if it is not META_CLOCK. */
 bool group_clock_apply(struct node *n, struct node_group *g, const struct applied_op *e);
 
-/* A Raft leader's clocks, for checkers. */
+/* A Raft leader's clocks, as the simulator's checkers see them. */
 struct clock_view {
     uint64_t term, log_ms, key_ms;
-    uint64_t idle_limit_ms; /* as in struct service */
-    bool recorded;          /* the group has an origin, and no clock entry is due or in flight */
-    bool precise;           /* wall_clock_is_precise */
+    uint64_t idle_limit_ms; /* The lowest idle_limit_ms of all services (struct service). */
+    bool recorded;          /* The group has an origin, and no clock entry is due or in flight. */
+    bool precise;           /* The result of wall_clock_is_precise. */
     bool in_step;           /* Key time agrees with the wall clocks. */
-    bool alone;             /* no other node's wall clock is known */
+    bool alone;             /* No other node's wall clock is known. */
 };
 
-/* Returns false unless this node is a ready Raft leader of the group. */
+/* Fills *out and returns true if this node is a ready Raft leader of the group. Otherwise returns false. */
 bool group_clock_inspect(const struct node *n, uint32_t group, struct clock_view *out);
 
 #endif

@@ -1,7 +1,7 @@
-/* See wall_clock.h.
+/* Samples the peers' wall clocks, and derives the interval that a majority of the clocks agrees on.
  *
- * A peer reads its clock between our question and our receipt of its answer. Those two moments bound the reading, so
- * a delayed message or a paused process widens a sample but never makes it wrong. */
+ * A peer reads its clock after this node sends the request and before the reply arrives. Those two moments bound the
+ * reading, so a delayed message or a paused process widens a sample but never makes it wrong. */
 #include "nodes/base_node/clocks/wall_clock.h"
 
 #include "nodes/base_node/peers/admin_requests.h"

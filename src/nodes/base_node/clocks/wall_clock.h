@@ -21,19 +21,21 @@ struct wall_offsets {
 /* The last reading of one peer's wall clock. It outlives the link, so that a dead leader's clock still counts. */
 struct wall_sample {
     struct wall_offsets offsets;
-    uint64_t taken_ms; /* 0: there is no reading */
+    uint64_t taken_ms; /* When the reading arrived; 0 if there is none. */
 };
 
+/* The node's estimate of the agreed Unix time. */
 struct wall_clock {
     struct wall_offsets agreed;
-    uint32_t clocks; /* how many clocks `agreed` is derived from, including this node's */
+    uint32_t clocks; /* The number of clocks that `agreed` is derived from, including this node's. */
+    /* When the peers are polled next. */
     uint64_t poll_ms;
 };
 
 /* Asks a linked peer for its wall clock. Does nothing under PBFT, or if either program is too old. */
 void wall_clock_poll(struct node *n, struct node_peer *p);
 
-/* Handles the payload of a FORWARD_ADMIN message. Returns false if it is not a question or an answer about clocks. */
+/* Handles the payload of a FORWARD_ADMIN message. Returns false if it is neither a clock request nor a clock reply. */
 bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload);
 
 /* Derives the agreed interval from the current samples, and polls the peers when that is due. */

@@ -1,15 +1,18 @@
-/* A new cluster begins as a whole, and once: by an agreement of all members of CLUSTER_NODES before any group of theirs
- * exists.
+/* Bootstraps a new cluster exactly once, by an agreement of all members of CLUSTER_NODES before any group exists.
  *
- * A node with an empty directory hosts nothing. It tells the others what it would begin (its key) and whose directories
- * it has heard so from (its set). When all tell the same key and the same set, that set is sealed: written to KNOWN,
- * and then every group's log begins with the configuration that follows from it. Whoever has sealed a set never tells
- * another one, and answers with it: a founder that has not heard everybody in time finds its own directory in there and
- * begins as well. Who does not is a newcomer, or has lost its disk, and waits until a leader takes it in
- * (base_node/rejoin.c).
+ * A node with an empty data directory hosts nothing. It sends its peers a key, which is a hash of the member list and
+ * the replication factor, and a hash of the set of data directories that have reported the same key. When all members
+ * report the same key and the same set, the node seals the set by storing it in the cluster metadata. Each group's log
+ * then starts with the configuration that follows from the set.
  *
- * Invariants: F1 of two sets that share a living directory at most one is sealed. F2 a group's first entry is the same
- * everywhere: it follows from the key alone. F3 no member begins whose directory may have held a promise. */
+ * A node that has sealed a set never proposes another, and replies to proposals with the sealed set. An initial member
+ * that missed some proposals finds its own data directory in that reply, and bootstraps too. A node that does not find
+ * its directory is new or has lost its disk, and waits until a leader admits it (base_node/rejoin.c).
+ *
+ * Invariants:
+ * - F1: Of two sets that share an existing data directory, at most one is sealed.
+ * - F2: A group's first entry is the same on all nodes, because it follows from the key alone.
+ * - F3: A member never bootstraps if its data directory may have held a vote or an acknowledged entry. */
 #include "nodes/base_node/membership/bootstrap.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -43,7 +46,8 @@ static uint64_t own_disk(const struct node *n)
     return n->opt.node_uuid;
 }
 
-/* All members and the directories that they have now, ascending; only those of peers that would begin the same. */
+/* Lists this node and the linked members that proposed `key`, with their current data directories, in ascending order
+ * of ID. Returns their number. */
 static uint32_t collect_members(struct node *n, uint64_t key, struct initial_member out[NODE_MEMBERS_MAX])
 {
     uint32_t count = 0;
@@ -62,7 +66,8 @@ static uint32_t collect_members(struct node *n, uint64_t key, struct initial_mem
     return count;
 }
 
-/* Members and REPLICATION_FACTOR; what else must be equal is in the cluster key of HELLO. */
+/* Returns the bootstrap key, a nonzero hash of the member IDs and REPLICATION_FACTOR. The other settings that must
+ * match are covered by the cluster key in HELLO. */
 static uint64_t key_of(const struct node *n)
 {
     struct initial_member all[NODE_MEMBERS_MAX] = {0};
@@ -135,7 +140,8 @@ static void seal(struct node *n, const struct initial_member *initial_members, u
     n->bootstrap.restart_seq = again ? n->bootstrap.sealed_seq : 0;
 }
 
-/* Its first entry is the group's first configuration: no replica ever computes it again. */
+/* Creates a replica whose first log entry is the group's initial configuration, so that no replica ever has to compute
+ * that configuration again. */
 static void begin_group(struct node *n, struct node_group *g, const struct consensus_config *first)
 {
     struct consensus_recovered r = {.term = n->opt.first_term > 1 ? n->opt.first_term : 1, .config = *first};
@@ -155,7 +161,8 @@ static void begin_group(struct node *n, struct node_group *g, const struct conse
     group_touch(n, g);
 }
 
-/* Where replicas may lie: the members are what the settings say, and whoever lost its disk has to know it. */
+/* Creates the replica under PBFT, where the settings fix the members. `lost` tells the protocol that this node has lost
+ * its disk, so that it does not vote too early. */
 static void begin_bft(struct node *n, bool lost)
 {
     struct node_group *g = &n->groups[0];
@@ -173,7 +180,8 @@ static void begin_bft(struct node *n, bool lost)
     }
 }
 
-/* By the sealed founders: the members may have changed since the others began. */
+/* Computes every group's initial configuration from the sealed set. The current member list cannot be used, because it
+ * may have changed since the other nodes bootstrapped. */
 static void first_configs(const struct node *n, struct consensus_config *out)
 {
     struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
@@ -217,7 +225,8 @@ static void begin(struct node *n)
              consensus_is_bft(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
 }
 
-/* The next start finds in KNOWN how the groups are divided, and goes on from there. */
+/* Restarts the node once the service layout is durable. The next start reads the layout from the cluster metadata and
+ * continues the bootstrap. */
 static void request_restart(struct node *n)
 {
     if (!n->stop_sent && cluster_meta_is_durable(n, n->bootstrap.restart_seq)) {
@@ -241,8 +250,9 @@ void bootstrap_adopt_layout(struct node *n, slice_t settings)
     }
 }
 
-/* Where groups are divided every program answers FOUND_NEW, and a group may have begun on this node alone: it waits for
- * the answer however long that takes. */
+/* Returns true if this node must wait for a reply to its proposal however long that takes. Every program that supports
+ * a service layout replies to BOOTSTRAP_PROPOSE, and with a layout this node may be the only initial replica of a
+ * group. */
 static bool expects_reply(const struct node *n)
 {
     return n->layout.n_classes > 0 && !consensus_is_bft(n->opt.protocol);
@@ -254,7 +264,7 @@ void bootstrap_start(struct node *n, bool has_state)
     bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
     n->bootstrap = (struct bootstrap){.waiting = !has_state && !sealed && (n->cluster_id == 0 || unanswered),
                                       .warned_ms = n->now_ms};
-    if (sealed && !has_state) { /* it ended between the two */
+    if (sealed && !has_state) { /* The node stopped after sealing, before it created its groups. */
         n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
     }
 }
@@ -327,8 +337,8 @@ bool bootstrap_expects(const struct node *n, const struct node_peer *p)
     return (n->bootstrap.waiting && p->bootstrap.key == key_of(n)) || n->bootstrap.sealed_seq != 0;
 }
 
-/* Is somebody there who would begin, or has begun, the same cluster as this node, and has not said that it did so
- * without it? */
+/* Returns true if a linked peer is bootstrapping, or has bootstrapped, the same cluster as this node, and has not
+ * reported that this node was left out. */
 static bool is_begun_with(const struct node *n)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
@@ -346,8 +356,8 @@ void bootstrap_duty(struct node *n)
         request_restart(n);
         return;
     }
-    if (f->waiting && n->cluster_id != 0 && !expects_reply(n) &&
-        !MUTANT("F2")) { /* a cluster is there; did it begin with this node? */
+    /* A cluster already exists. Wait for up to JOIN_MS to learn whether this node is one of its initial members. */
+    if (f->waiting && n->cluster_id != 0 && !expects_reply(n) && !MUTANT("F2")) {
         f->join_deadline_ms = f->join_deadline_ms != 0 ? f->join_deadline_ms : n->now_ms + JOIN_MS;
         f->waiting = is_begun_with(n) && n->now_ms < f->join_deadline_ms;
     }
@@ -396,8 +406,8 @@ static void digest_initial_members(const struct node *n, const struct initial_me
     buf_fini(&b);
 }
 
-/* How many others have said the same of a cluster that exists: that it began without this directory, or with it and
- * these others. */
+/* Counts the linked peers whose report matches `with`: either that the cluster was bootstrapped without this node's
+ * data directory, or that it was bootstrapped with that directory and the same other members. */
 static uint32_t agreeing(const struct node *n, const struct peer_bootstrap *with)
 {
     uint32_t count = 0;
@@ -409,8 +419,8 @@ static uint32_t agreeing(const struct node *n, const struct peer_bootstrap *with
     return count;
 }
 
-/* One of f+1 tells the truth. Who began with us goes on saying which set it sealed: the others may not have heard it
- * before. */
+/* Handles BOOTSTRAP_DONE under PBFT. The node acts only on f+1 matching reports, since one of them is from a correct
+ * node. A report that includes this node also counts as a proposal of that set, which this node may have missed. */
 static void on_bft_report(struct node *n, struct node_peer *p, bool includes_us,
                           const struct initial_member *initial_members, uint32_t count, uint32_t replicas)
 {

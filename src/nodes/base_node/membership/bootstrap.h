@@ -1,5 +1,5 @@
-/* How a cluster begins, and how a node with an empty directory tells that it does not (docs/internals/raft.md, "A new
- * cluster"). */
+/* Bootstraps a new cluster, and lets a node with an empty data directory find out whether it is an initial member or
+ * must join an existing cluster (docs/internals/raft.md, "A new cluster"). */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_BOOTSTRAP_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_BOOTSTRAP_H
 
@@ -13,36 +13,59 @@ struct node_peer;
 struct store_group;
 struct consensus_config;
 
+/* This node's progress in bootstrapping. The set of initial members is "sealed" when all of them have proposed the same
+ * set, and this node has committed to it. */
 struct bootstrap {
-    bool waiting;         /* this node remembers nothing, and belongs to no cluster yet */
-    uint64_t set_hash;    /* the founders' directories as last told to them; 0: somebody is missing */
-    uint64_t restart_seq; /* state of KNOWN that says how the groups are divided among services: the node starts again
-                       with it. 0: it does not */
-    uint64_t sealed_seq;  /* state of KNOWN that names them; the groups begin once it is durable. 0: not yet */
-    uint64_t log_seq;     /* the log write that holds the groups' first entries; 0: known */
-    uint64_t retry_ms, warned_ms;
-    uint64_t join_deadline_ms; /* when it counts as taken in at the latest; 0: it has heard of no cluster */
-};
-
-/* What a peer has told of itself over the link that it has now. */
-struct peer_bootstrap {
-    uint64_t key; /* of the cluster that it would begin: members and replicas; 0: nothing */
+    bool waiting; /* This node has no state and belongs to no cluster yet. */
+    /* The hash of the initial members and their data directories, as last proposed; 0 while a member is missing. */
     uint64_t set_hash;
-    bool bootstrapped,
-        includes_us; /* it belongs to a cluster that began, ... with this node's directory. Where replicas may lie */
-    uint8_t members_digest[32]; /* digest of the founders that it names then */
+    /* The cluster metadata write that stores the service layout. The node restarts once that write is durable. 0 if no
+     * restart is needed. */
+    uint64_t restart_seq;
+    /* The cluster metadata write that stores the sealed set. The groups are created once that write is durable. 0 if no
+     * such write is pending. */
+    uint64_t sealed_seq;
+    uint64_t log_seq; /* The log write that holds the groups' first entries; 0 if none is pending. */
+    uint64_t retry_ms, warned_ms;
+    /* When this node stops waiting to be named an initial member, and joins as a new node; 0 until it has learned of an
+     * existing cluster. */
+    uint64_t join_deadline_ms;
 };
 
+/* What a peer has reported about bootstrapping on its current link. */
+struct peer_bootstrap {
+    /* The hash of the member list and replication factor that the peer would bootstrap with; 0 if it has proposed
+     * none. */
+    uint64_t key;
+    uint64_t set_hash;
+    /* PBFT only: whether the peer's cluster is already bootstrapped, and whether this node's data directory was among
+     * its initial members. */
+    bool bootstrapped, includes_us;
+    uint8_t members_digest[32]; /* PBFT only: the digest of the initial members that the peer reports. */
+};
+
+/* Initializes the bootstrap state when the node starts. `has_state` is false if it started with an empty disk. */
 void bootstrap_start(struct node *n, bool has_state);
-void bootstrap_duty(struct node *n); /* each turn */
+
+/* Advances the bootstrap: sends proposals, seals the member set and creates the groups. Called in every turn. */
+void bootstrap_duty(struct node *n);
+
+/* Returns when the proposal must be sent again, or UINT64_MAX if this node is not waiting to bootstrap. */
 uint64_t bootstrap_deadline(const struct node *n);
+
+/* Handles an ADMIN_BOOTSTRAP message from peer `p`. A malformed message is counted and ignored. */
 void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r);
-/* This node begins the same cluster as the peer, which is ahead: replicas are made by that, not by the peer's leaders.
- */
+
+/* Returns true if this node is still bootstrapping the same cluster as the peer, which may be further along. The
+ * bootstrap then creates this node's replicas, so a message from one of the peer's leaders must not create them. */
 bool bootstrap_expects(const struct node *n, const struct node_peer *p);
-/* A cluster that is there divides its groups otherwise than this node knows: `created` of it. */
+
+/* Adopts the service layout from the creation settings of an existing cluster, and restarts the node once the layout is
+ * stored. Logs an error if this program does not understand the layout. */
 void bootstrap_adopt_layout(struct node *n, slice_t settings);
-/* The configuration that a group began with, when its log still has it: entry 1. */
+
+/* Reads a group's initial configuration from entry 1 of its recovered log. Returns false if the log does not contain
+ * that entry. */
 bool bootstrap_config(const struct store_group *sg, struct consensus_config *out);
 
 #endif

@@ -1,6 +1,7 @@
-/* The file KNOWN of a node (docs/internals/disk.md, "Known"): its bytes, and writing it one state at a time.
+/* Encodes and decodes the cluster metadata file, KNOWN, and writes it one version at a time (docs/internals/disk.md,
+ * "Known").
  *
- * Invariant: what depends on a fact waits for cluster_meta_is_durable. */
+ * Invariant: an action that depends on a stored fact waits until cluster_meta_is_durable returns true. */
 #include "nodes/base_node/membership/cluster_meta.h"
 
 #include "nodes/base_node/members.h"
@@ -14,7 +15,8 @@
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
-/* TYPES: each founder has its NODE_TYPE. Programs that do not divide groups by it must not start here. */
+/* META_FORMAT_WITH_TYPES adds each initial member's NODE_TYPE. It is a separate format so that programs without support
+ * for service layouts refuse to start on such a directory. */
 enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2 };
 enum { FLAG_DIVERGED = 64 };
 
@@ -92,7 +94,7 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     }
     struct reader r = reader_of(bytes);
     uint16_t version = reader_u16(&r);
-    reader_bytes(&r); /* its driver has taken them: cluster_meta_creation_settings */
+    reader_bytes(&r); /* Skip the creation settings, which the driver reads through cluster_meta_creation_settings. */
     uint32_t cluster_version = reader_u32(&r);
     if (!r.ok || (version != META_FORMAT && version != META_FORMAT_WITH_TYPES) ||
         cluster_version > n->opt.version_max) {
@@ -108,8 +110,8 @@ bool cluster_meta_load(struct node *n, slice_t bytes)
     decode_initial_members(n, &r, version == META_FORMAT_WITH_TYPES);
     struct reader members = reader_of(reader_bytes(&r));
     r.ok = r.ok && members_restore(n, &members);
-    if (n->cluster_id != 0 && factor.current > 0 &&
-        !MUTANT("F4")) { /* one that has not begun goes by today's REPLICATION_FACTOR */
+    /* A node that belongs to no cluster yet uses its current REPLICATION_FACTOR setting instead of the stored value. */
+    if (n->cluster_id != 0 && factor.current > 0 && !MUTANT("F4")) {
         n->replication = factor;
         placement_compute(n);
     }

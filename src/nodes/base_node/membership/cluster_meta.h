@@ -1,38 +1,50 @@
-/* What a node keeps on disk of its cluster beside the log: facts that it must know before it has read or heard
- * anything. */
+/* The cluster metadata: facts that a node must know before it has read its log or contacted a peer. They are stored
+ * outside the log, in the file KNOWN. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_CLUSTER_META_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_CLUSTER_META_H
 
 #include "nodes/node.h"
 
-/* A member and its data directory. */
+/* A member with which the cluster was bootstrapped. */
 struct initial_member {
     node_id_t node;
-    uint64_t disk;     /* uuid of HELLO */
-    uint32_t services; /* of a founder: its NODE_TYPE */
+    uint64_t disk;     /* The ID of its data directory, which HELLO carries as `uuid`. */
+    uint32_t services; /* Its NODE_TYPE, as a set of services. */
 };
 
+/* The stored facts about the bootstrap and the data directory, and the progress of writing the file. */
 struct cluster_meta {
-    uint32_t n_initial_members; /* 0: this node did not begin a cluster */
+    uint32_t n_initial_members; /* 0 if this node did not take part in bootstrapping the cluster. */
     struct initial_member initial_members[NODE_MEMBERS_MAX];
-    uint32_t replicas; /* of each group, as they began */
-    bool bootstrapped; /* and the groups that it began with were in its log */
-    uint64_t disk;     /* what this node calls its directory; 0: its uuid. Another one after an old copy was restored */
-    bool disk_id_changed; /* in this turn */
-    /* States are numbered; the newest is written when the one before it is durable. */
+    uint32_t replicas; /* The number of replicas per group at bootstrap. */
+    bool bootstrapped; /* The first entries of this node's initial groups are durable. */
+    /* The ID that replaces the data directory's uuid after an old copy was detected; 0 if the uuid is used. */
+    uint64_t disk;
+    bool disk_id_changed; /* `disk` has changed in this turn. */
+    /* Every change gets a sequence number. These are the numbers of the latest change, of the write in flight (0 if
+     * none) and of the last durable write. Only one write is in flight at a time. */
     uint64_t seq, writing_seq, durable_seq;
     uint64_t retry_ms;
 };
 
-/* In node_new, once the groups are there: members and peers as they were last known. False: the bytes are not ours, or
- * of a newer program. */
+/* Restores the metadata, members and peers from the file's contents, which may be empty. Called in node_new after the
+ * groups are initialized. Returns false if the bytes are malformed or were written by a newer program. */
 bool cluster_meta_load(struct node *n, slice_t bytes);
-/* Something of it, or the cluster's id or version, has changed: it is written at the end of this turn. Returns the
- * number of the state. */
+
+/* Schedules the metadata to be written at the end of this turn. Call it after changing anything that the file stores,
+ * including the cluster's ID and version. Returns a sequence number for cluster_meta_is_durable. */
 uint64_t cluster_meta_mark_dirty(struct node *n);
+
+/* Returns true if the change with sequence number `seq` is on disk. */
 bool cluster_meta_is_durable(const struct node *n, uint64_t seq);
+
+/* Starts a write if the metadata has changed and no write is in flight. Called at the end of each turn. */
 void cluster_meta_turn(struct node *n);
+
+/* Handles the completion of write `seq`. A failed write is retried after a delay. */
 void cluster_meta_on_written(struct node *n, uint64_t seq, bool ok);
+
+/* Returns when cluster_meta_turn can start a pending write, or UINT64_MAX if there is none to start. */
 uint64_t cluster_meta_deadline(const struct node *n);
 
 #endif

@@ -1,9 +1,11 @@
-/* Raising a cluster to newer rules, and keeping programs out that do not know them.
+/* Raises the cluster version, and keeps programs that do not support it out of the cluster.
  *
- * Invariants: a group's rules never fall. Only an entry of group 0 that every member could apply when it was written
- * raises the cluster; the other groups' leaders follow when they hear of it. An entry of newer rules has a type of its
- * own (ENTRY_VERSIONED), which 3d04532 takes neither from a link nor from a disk: it can refuse such an entry, but
- * never apply it by the old rules. */
+ * Invariants:
+ * - A group's cluster version never decreases.
+ * - The cluster version is raised only by an entry of group 0 that every member could apply when it was written. The
+ *   leaders of the other groups follow when they learn of it.
+ * - An entry of a version above 1 has its own type, ENTRY_VERSIONED. A program of cluster version 1 accepts that type
+ *   neither from a link nor from a disk, so it can refuse such an entry but never apply it wrongly. */
 #include "nodes/base_node/membership/cluster_version.h"
 
 #include "communication/resp.h"
@@ -22,14 +24,14 @@
 #include <stdio.h>
 
 enum { ENGINE_RETRY_MS = 2000 };
-enum { EXIT_TOO_OLD = 65 /* EX_DATAERR, as for a directory of a newer version */ };
+enum { EXIT_TOO_OLD = 65 /* EX_DATAERR, which is also used for a data directory of a newer version. */ };
 
 uint32_t cluster_version_of(const struct node *n, const struct node_group *g)
 {
     return g->cluster_version > n->cluster_version ? g->cluster_version : n->cluster_version;
 }
 
-/* The cluster's rules as this node knows them; all peers hear of it, since some have no replica of group 0. */
+/* All peers are notified, because some of them have no replica of group 0 to learn the version from. */
 void cluster_version_raise(struct node *n, uint32_t version)
 {
     if (version <= n->cluster_version) {
@@ -77,8 +79,8 @@ void cluster_version_note_acl(struct node *n, uint64_t acl_version)
         return;
     }
     cluster_meta_mark_dirty(n);
-    /* A peer that cannot reach the leader of group 0 must learn that its rules are out of date. An older program
-     * is not told, because it would log out its clients until it has the users. */
+    /* A peer that cannot reach the leader of group 0 must learn that its access rules are out of date. An older program
+     * is not notified, because it would log out its clients until it has the users. */
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_ACCESS_CONFIRM) {
             cluster_version_send(n, &n->peers[i]);
@@ -119,7 +121,8 @@ void cluster_version_send(struct node *n, struct node_peer *p)
     buf_fini(&op);
 }
 
-/* Both ends notice this in the other's first message, before they have handled any entry of the other. */
+/* Closes the link to a peer whose script engine differs. Both ends detect the difference in the first message after
+ * HELLO, before either has handled an entry from the other. */
 static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
 {
     char why[200];
@@ -128,7 +131,7 @@ static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
              "): install the same package on all nodes",
              engine, n->opt.script_fingerprint);
     metrics_refused(&n->metrics, REFUSED_PEER_ENGINE);
-    links_flush(n); /* the peer needs this node's fingerprint to log the reason too */
+    links_flush(n); /* The peer needs this node's fingerprint to log the reason too. */
     links_drop(n, p, why);
     p->dial_at_ms = p->dial_at_ms != UINT64_MAX ? n->now_ms + ENGINE_RETRY_MS : UINT64_MAX;
 }
@@ -138,7 +141,8 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     uint32_t peer_max = reader_u32(r), cluster = reader_u32(r);
     uint64_t boot_id = reader_u64(r);
     uint32_t factor_set = reader_u32(r), factor = reader_u32(r);
-    uint64_t factor_epoch = reader_u64(r), began = reader_u64(r); /* what newer programs say behind it is theirs */
+    /* Newer programs may append further fields, so trailing bytes are not an error. */
+    uint64_t factor_epoch = reader_u64(r), began = reader_u64(r);
     if (!r->ok || peer_max < CLUSTER_VERSION_FIRST || cluster > peer_max) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
@@ -151,8 +155,8 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
         refuse_engine(n, p, engine);
         return;
     }
-    n->divergence.repeat_ms = 0;                           /* the peer has none of this node's digests yet */
-    bool other = p->boot_id != 0 && p->boot_id != boot_id; /* two processes, one incarnation */
+    n->divergence.repeat_ms = 0; /* The peer has none of this node's digests yet, so send them all again. */
+    bool other = p->boot_id != 0 && p->boot_id != boot_id; /* Two processes have claimed the same incarnation. */
     if (other || (p->boot_id == 0 && began < p->log_blocks && !MUTANT("F14"))) {
         links_reject_old_copy(n, p);
         return;
@@ -162,12 +166,12 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
         cluster_meta_mark_dirty(n);
     }
     if (consensus_is_bft(n->opt.protocol)) {
-        return; /* the log says the rest */
+        return; /* Under PBFT one peer is not trusted. The remaining facts come from the log. */
     }
     if (cluster <= n->opt.version_max) {
         cluster_version_raise(n, cluster);
     }
-    wall_clock_poll(n, p); /* The answer then arrives before any vote of this peer. */
+    wall_clock_poll(n, p); /* Polling now makes the clock reply arrive before any vote from this peer. */
     replication_factor_receive(n, p, factor_set, factor, factor_epoch);
     cluster_version_note_acl(n, users);
 }
@@ -177,7 +181,8 @@ const char *cluster_version_refusal(const struct node *n, const struct node_peer
     return p->version_max < n->cluster_version ? "its program is older than the cluster's version: upgrade it" : NULL;
 }
 
-/* The name of a member that cannot be asked or does not speak these rules, NULL when all do. */
+/* Returns the name of the first member that is not linked or does not support `version`, or NULL if there is none. The
+ * flag is set if that member is not linked. */
 static const char *first_member_lacking(struct node *n, uint32_t version, bool *away)
 {
     for (uint32_t i = 0; i < n->opt.n_members; i++) {

@@ -1,8 +1,10 @@
-/* GROUPS and its like decide where everything lies, so a cluster keeps those that it was created with. A node that
- * joins would have to be given the same ones; their defaults may differ, since GROUPS follows the number of members. So
- * members tell them to a node that has nothing yet, as the lines NAME=value that their own driver gave them, and it
- * begins again with these. Where replicas may lie nobody is believed so much: one could make the node another
- * protocol's. */
+/* Passes a cluster's creation settings to a node that joins it.
+ *
+ * Settings such as GROUPS decide where data is stored, so a cluster keeps the values that it was created with. A
+ * joining node needs the same values, but its defaults may differ, because the default of GROUPS depends on the number
+ * of members. Members therefore send their settings to an empty node, as the NAME=value lines that their driver gave
+ * them, and that node restarts with them. This is disabled under PBFT, where one faulty member could otherwise switch
+ * the node to another protocol. */
 #include "nodes/base_node/membership/creation_settings.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -30,7 +32,7 @@ bool creation_settings_can_adopt(const struct node *n, const struct peer_hello *
 void creation_settings_send(struct node *n, struct link *l)
 {
     if (n->bootstrap.waiting) {
-        return; /* it is we who learn */
+        return; /* This node is the empty one, so it receives the settings instead. */
     }
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);

@@ -1,4 +1,5 @@
-/* The settings that are fixed for the life of a cluster, and how a node that joins learns them. */
+/* The creation settings, such as GROUPS, which are fixed for the life of a cluster, and how a joining node learns
+ * them. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_CREATION_SETTINGS_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_CREATION_SETTINGS_H
 
@@ -9,14 +10,20 @@
 struct node;
 struct link;
 
-/* The same settings, but its groups are divided otherwise among services (service_layout.h). */
+/* Returns true if the peer's HELLO shows the same creation settings as this node's but a different service layout
+ * (service_layout.h). */
 bool creation_layout_differs(const struct node *n, const struct peer_hello *h);
-/* Other settings than ours, but one of the two has nothing yet and can take the other's. */
+
+/* Given a peer whose creation settings differ, returns true if exactly one of the two nodes is empty and can adopt the
+ * other's settings. Always returns false under PBFT. */
 bool creation_settings_can_adopt(const struct node *n, const struct peer_hello *h);
-/* Over a link that is proven and not accepted: tells an empty node how the cluster was created. */
+
+/* Sends the creation settings to an empty peer, over a link that is authenticated but whose HELLO was not accepted.
+ * Does nothing if this node is the empty one. */
 void creation_settings_send(struct node *n, struct link *l);
-/* An empty node hears it. True: it was that message; the process starts again with these settings (EF_STOP,
- * NODE_EXIT_RESTART). */
+
+/* If `m` carries creation settings and this node is empty, arranges a restart with them (EF_STOP with
+ * NODE_EXIT_RESTART) and returns true. Otherwise returns false. */
 bool creation_settings_receive(struct node *n, const struct link *l, const struct peer_msg *m);
 
 #endif

@@ -1,11 +1,13 @@
-/* How NODE_TYPE gets into a cluster: with its founders, with who joins, and with a restart.
+/* Records the members' NODE_TYPE settings in the cluster: at bootstrap, when a node joins, and when one restarts with
+ * another type.
  *
- * What a node was started with is its wish. What counts is written in the member list, by entries of group 0: so all
- * leaders place their groups alike.
+ * A node's setting is only a request. The type in force is the one in the member list, which entries of group 0 change,
+ * so that all leaders compute the same placement.
  *
- * Invariants: T1 where names go is known before a node's first step and never changes in its life, and nodes that know
- * it differently do not talk (layout_cluster_key). T2 what the cluster began with always has a member that serves it.
- */
+ * Invariants:
+ * - T1: The mapping from names to groups is known before a node's first step and never changes while it runs. Nodes
+ *   with different mappings refuse each other's links (layout_cluster_key).
+ * - T2: Every service that the cluster was created with always has a member that serves it. */
 #include "nodes/base_node/membership/node_types.h"
 
 #include "nodes/base_node/members.h"
@@ -24,7 +26,7 @@ uint32_t node_types_configured(const struct node *n)
     return own != 0 ? own : all;
 }
 
-/* False: no program writes so much. */
+/* Appends a line to the creation settings. Returns false if it does not fit, which no valid line causes. */
 static bool append_setting(struct node *n, slice_t line)
 {
     size_t len = strlen(n->opt.creation_settings);
@@ -45,8 +47,8 @@ static bool append_layout(struct node *n, const struct service_layout *s)
     return fits;
 }
 
-/* Where replicas may lie no node is believed to say what it serves: all have one setting, as they have one group, or do
- * not talk. */
+/* Under PBFT a node is not trusted to report its own type. There is only one group, and all nodes must have the same
+ * NODE_TYPE or they refuse each other's links. */
 static void compute_bft_layout(struct node *n)
 {
     struct layout_node all = {.id = n->opt.self, .services = node_types_configured(n)};
@@ -74,7 +76,7 @@ bool node_types_compatible(slice_t settings, uint32_t services, struct buf *why)
 {
     struct service_layout s;
     if (!layout_parse(layout_find_line(settings), 1, &s) || s.all == (services & layout_all_services())) {
-        return true; /* what cannot be read is refused by node_types_init */
+        return true; /* node_types_init refuses a layout that cannot be parsed. */
     }
     buf_append_str(why, "NODE_TYPE=");
     layout_service_names(services, ',', why);
@@ -133,7 +135,7 @@ bool node_types_adopt_layout(struct node *n, slice_t settings)
     if (!layout_parse(line, n->opt.groups, &s)) {
         return false;
     }
-    if (own.len > 0) { /* it is the last */
+    if (own.len > 0) { /* Remove this node's own layout line, which is always the last setting. */
         n->opt.creation_settings[strlen(n->opt.creation_settings) - own.len] = '\0';
     }
     n->layout = s;
@@ -161,7 +163,9 @@ void node_types_on_bootstrap(struct node *n)
             m->services = n->meta.initial_members[i].services;
         }
     }
-    n->members_version = 1; /* before any entry that changes the list: who is taken in later hears it like a change */
+    /* Version 1 precedes every entry that changes the list. A node that joins later receives it like any other
+     * change. */
+    n->members_version = 1;
     placement_compute(n);
     n->members_meta_seq = cluster_meta_mark_dirty(n);
 }
@@ -223,7 +227,7 @@ static void propose_type(struct node *n, struct node_group *g, const struct node
     buf_fini(&op);
 }
 
-/* Leader of group 0. */
+/* On the leader of group 0, proposes a type change if the member's NODE_TYPE setting differs from the member list. */
 static void check_member(struct node *n, struct node_group *g, const struct node_member *m)
 {
     const struct node_peer *p = node_peer_of(n, m->id);
@@ -242,7 +246,7 @@ static void check_member(struct node *n, struct node_group *g, const struct node
     }
 }
 
-/* What a type does not do, since the cluster began otherwise. */
+/* Warns if this node's NODE_TYPE cannot take full effect under the layout that the cluster was created with. */
 static void check_own_type(struct node *n)
 {
     const struct node_member *m = member_of(n, n->opt.self);
@@ -261,7 +265,8 @@ static void check_own_type(struct node *n)
     }
 }
 
-/* Peers hear it when they are linked, once: the leader of group 0 may have missed it. */
+/* Repeats this node's type to its peers until the member list records it. The type is otherwise sent only when a link
+ * opens, and the leader of group 0 may have missed that message. */
 static void announce_type(struct node *n)
 {
     const struct node_member *m = member_of(n, n->opt.self);

@@ -1,8 +1,8 @@
-/* Which nodes hold which group, and how a group moves one server at a time.
+/* Computes which nodes host each group, and moves a group there one server at a time.
  *
- * The hash ring over the members gives each group its replica set. The group's leader walks its configuration towards
- * that set by learners: add a learner, wait until it has caught up, promote it, then demote and remove what is too much
- * (docs/internals/raft.md, "Membership"). */
+ * The hash ring over the members gives each group its replica set. The group's leader changes the configuration towards
+ * that set in steps: it adds a learner, waits until the learner has caught up, promotes it, and then removes the
+ * surplus replicas (docs/internals/raft.md, "Membership"). */
 #include "nodes/base_node/membership/placement.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -84,8 +84,8 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
     return true;
 }
 
-/* Would a majority of these voters carry the group now? A configuration that waits for who is down, or has lost its
- * disk, stops it. */
+/* Leaders check this before a change, because a configuration whose majority depends on a node that is down, or has
+ * lost its disk, would halt the group. */
 bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c)
 {
     uint32_t voters = 0, there = 0;
@@ -116,7 +116,7 @@ static void config_drop(struct consensus_config *c, int at)
     c->count--;
 }
 
-/* One step from the configuration in force towards `want`; additions before removals. */
+/* Makes one change from the current configuration towards `want`. Additions come before removals. */
 static void step_towards(struct node *n, struct node_group *g, const struct consensus_config *want)
 {
     struct consensus_config next = *consensus_config_now(g->consensus);
@@ -140,8 +140,9 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
     }
     for (uint32_t i = 0; i < next.count; i++) {
         node_id_t id = next.members[i].id;
-        if (config_find(want, id) >= 0 ||
-            (growing && next.members[i].voter)) { /* a learner counts for nothing, and takes room */
+        /* A surplus voter stays until all additions are complete. A surplus learner goes at once, because it adds
+         * nothing to the quorum and occupies a position in the configuration. */
+        if (config_find(want, id) >= 0 || (growing && next.members[i].voter)) {
             continue;
         }
         if (id == n->opt.self) {
@@ -171,7 +172,8 @@ static bool config_is(const struct consensus_config *c, const struct consensus_c
     return same;
 }
 
-/* Leaders go where the ring wants them, so that they are spread over the nodes; never soon after a change (S7). */
+/* Transfers leadership to the node that the ring prefers, which spreads the leaders over the nodes. To avoid churn, a
+ * leader waits for STABLE_MS after its election and between attempts. */
 static void transfer_to_preferred(struct node *n, struct node_group *g)
 {
     node_id_t preferred = g->placement.count > 0 ? g->placement.members[0].id : 0;

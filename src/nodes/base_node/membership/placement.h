@@ -1,4 +1,4 @@
-/* Which nodes hold which group, and how a group moves (placement.c). */
+/* Decides which nodes host each group, and moves replicas and leaderships accordingly. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_PLACEMENT_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_PLACEMENT_H
 
@@ -8,22 +8,37 @@
 struct node;
 struct node_group;
 
-void placement_compute(struct node *n);                         /* every group's replica set, by the ring */
-void placement_duty(struct node *n, struct node_group *g);      /* leader: one step towards it */
-void placement_rebalance(struct node *n, struct node_group *g); /* leadership to its place on the ring, now */
-bool placement_transfer(struct node *n, struct node_group *g, node_id_t to,
-                        struct buf *reply); /* the same to any voter */
+/* Recomputes every group's placement from the member list and the hash ring. */
+void placement_compute(struct node *n);
 
-bool replica_status(const struct node_group *g, node_id_t id,
-                    struct consensus_peer_status *out); /* false: it has no replica, or this node does not lead */
-/* Would a majority of these voters carry the group now? */
+/* On a leader, makes one configuration change towards the group's placement. If the configuration already matches,
+ * transfers leadership to the preferred node. */
+void placement_duty(struct node *n, struct node_group *g);
+
+/* Requests the group's leader to transfer leadership to the preferred node now. The reply is ignored. */
+void placement_rebalance(struct node *n, struct node_group *g);
+
+/* On a leader, starts a leadership transfer to the voter `to`, and writes OK or an error to `reply`. Always returns
+ * true, which tells admin_execute that the reply is complete. */
+bool placement_transfer(struct node *n, struct node_group *g, node_id_t to, struct buf *reply);
+
+/* Stores the leader's view of replica `id` in *out. Returns false if that node has no replica, or if this node is not
+ * the leader. */
+bool replica_status(const struct node_group *g, node_id_t id, struct consensus_peer_status *out);
+
+/* Returns true if a majority of the voters in `c` is responsive and able to vote. Called on the leader. */
 bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c);
-/* Proposes the configuration; what and who go into the log. False: another change is on its way. */
+
+/* Proposes the configuration `next`, and logs the action `what` with the name of node `who`. Returns false if consensus
+ * refuses the change, for example because another one is in progress. */
 bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *what,
                      node_id_t who);
 
-void config_from_row(const uint32_t *row, uint32_t most,
-                     struct consensus_config *out);              /* voters, as layout_place puts them down */
-int config_find(const struct consensus_config *c, node_id_t id); /* -1: not a member */
+/* Builds a configuration of voters from one row of layout_place's output. The row ends at the first 0 or at the given
+ * maximum length. */
+void config_from_row(const uint32_t *row, uint32_t most, struct consensus_config *out);
+
+/* Returns the position of node `id` in the configuration, or -1 if it is absent. */
+int config_find(const struct consensus_config *c, node_id_t id);
 
 #endif

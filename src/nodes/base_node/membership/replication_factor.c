@@ -1,7 +1,8 @@
-/* REPLICATION_FACTOR over a rolling restart. While some leaders have the new setting and others the old one, each would
- * move its groups to its own number, and hand them to nodes that move them back. So a new number is in force when every
- * member is there and was started with it; until then the old one stays. Who joins takes the number that is in force.
- */
+/* Changes REPLICATION_FACTOR safely during a rolling restart.
+ *
+ * If some leaders used the new setting and others the old one, each would resize its groups to its own value, and then
+ * hand them to leaders that undo the change. A new value therefore takes effect only when every member is linked and
+ * was started with it. A joining node adopts the value that is in force. */
 #include "nodes/base_node/membership/replication_factor.h"
 
 #include "nodes/base_node/members.h"

@@ -1,4 +1,5 @@
-/* How many replicas a group has: one number for the whole cluster, whatever single nodes were started with. */
+/* The number of replicas per group. The whole cluster uses one value, even while the nodes' REPLICATION_FACTOR settings
+ * differ. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_REPLICATION_FACTOR_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_REPLICATION_FACTOR_H
 
@@ -7,17 +8,20 @@
 struct node;
 struct node_peer;
 
+/* The replication factor that the cluster has agreed on. */
 struct replication_factor {
-    uint32_t current; /* in force */
-    uint64_t epoch;   /* of the agreement on it; 0: none, it is this node's setting */
+    uint32_t current; /* The value in force. */
+    uint64_t epoch;   /* Increases with each agreement. 0 means that `current` is only this node's setting. */
 };
 
-/* At most as many as there are members. */
+/* Returns the replication factor in force, capped at the number of members and at CONSENSUS_MEMBERS_MAX. */
 uint32_t replication_factor_of(const struct node *n);
-/* A peer has told what it was started with, and what is in force there. */
+
+/* Records a peer's configured factor, and adopts the factor that is in force at the peer if its epoch is newer. */
 void replication_factor_receive(struct node *n, struct node_peer *p, uint32_t configured, uint32_t current,
                                 uint64_t epoch);
-/* Now and then: a new number counts once all members were started with it. */
+
+/* Adopts this node's configured factor once all members are linked and report the same setting. Runs periodically. */
 void replication_factor_duty(struct node *n);
 
 #endif

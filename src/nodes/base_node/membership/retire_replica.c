@@ -1,14 +1,18 @@
-/* The end of a replica that was removed from its group, and its return.
+/* Deletes a replica that was removed from its group, and creates a new one if the group returns to this node.
  *
- * A removed replica does not get the entry that removes it: from when that is in the leader's log nothing is sent to it
- * any more. So it asks, as soon as the ring places the group elsewhere. The leader's word counts when its term is not
- * behind ours and no leader has written to us since we asked: whoever made us a member again, and counts what we have,
- * would have. Then everything goes but the term: first the log says so, durably, then the files are removed, and only
- * then may the group have a replica here again. It begins as one that remembers nothing (base_node/rejoin.c).
+ * A removed replica never receives the entry that removes it, because the leader stops replicating to it as soon as
+ * that entry is appended. The replica therefore queries the leader once the ring places the group elsewhere. It trusts
+ * the reply if the leader's term is not lower than its own and no leader has contacted it since the query. A leader
+ * that had added it again, and counted on its log, would have contacted it.
  *
- * Invariants: E1 what a leader may still count is never dropped. E2 nothing is written of the group between its end and
- * the removal of its files. E3 nobody waits for the replica's answer for ever: what its clients asked is sent to the
- * leader anew. E4 a removed replica ends. */
+ * Everything but the term is then discarded: first the retirement is logged durably, then the files are deleted, and
+ * only then may the group have a replica here again. That replica starts amnesiac (base_node/rejoin.c).
+ *
+ * Invariants:
+ * - E1: Data that a leader may still count on is never deleted.
+ * - E2: Nothing is written for the group between its retirement and the deletion of its files.
+ * - E3: No request waits for the retired replica for ever: its pending requests are sent to the leader again.
+ * - E4: A removed replica is eventually retired. */
 #include "nodes/base_node/membership/retire_replica.h"
 
 #include "communication/resp.h"
@@ -41,7 +45,7 @@ static void done_query(struct node *n, struct request *r, struct reply a)
 static void query_membership(struct node *n, struct node_group *g)
 {
     struct request *r = request_new(n, g->id, REQUEST_ADMIN, false, done_query);
-    g->retirement.next_query_ms = UINT64_MAX; /* when this one has its answer */
+    g->retirement.next_query_ms = UINT64_MAX; /* done_query schedules the next query. */
     g->retirement.leader_msgs_at_query = r->arg = g->leader_msgs;
     buf_put_u8(&r->payload, SERVICE_ADMIN);
     buf_put_u8(&r->payload, ADMIN_IS_MEMBER);
@@ -76,7 +80,7 @@ static void move_list(struct list *to, struct list *from)
     }
 }
 
-/* What the node knows of a group that it has no replica of. */
+/* Resets the group to the state of one that is not hosted, but keeps its placement and its pending requests. */
 static void forget_replica(struct node *n, struct node_group *g)
 {
     struct consensus_config placement = g->placement;
@@ -115,10 +119,11 @@ static void end_replica(struct node *n, struct node_group *g, uint64_t term)
     untouch(n, g);
     forget_replica(n, g);
     services_replica_removed(n, g);
-    route_leader_changed(n, g); /* E3 */
+    route_leader_changed(n, g); /* Resend the requests that waited for this replica (E3 above). */
 }
 
-/* E1. While something is being read into it, its disk answers in pieces that could be taken for the next one's. */
+/* Returns true if the leader's confirmation of the removal is still valid (E1 above). Retirement also waits while a
+ * snapshot is being loaded, because late disk reads could be mistaken for those of the next replica. */
 static bool may_end(const struct node_group *g, uint64_t term)
 {
     return g->retirement.removed_term >= term && g->retirement.leader_msgs_at_query == g->leader_msgs &&
@@ -160,9 +165,10 @@ void retire_on_dropped(struct node_group *g)
 bool retire_rehost(struct node *n, struct node_group *g)
 {
     if ((g->retirement.end_seq != 0 || g->retirement.dropping) && !MUTANT("E2")) {
-        return false; /* E2 */
+        return false; /* The previous replica's files must be deleted first (E2 above). */
     }
-    struct consensus_recovered r = {.term = g->retirement.term}; /* its leader will fill it */
+    /* The replica starts empty, and its leader will fill it. */
+    struct consensus_recovered r = {.term = g->retirement.term};
     g->retirement = (struct replica_retirement){0};
     group_host(n, g, &r);
     rejoin_forgotten(n, g);

@@ -1,4 +1,4 @@
-/* A replica that moved away ends, with its data (docs/internals/raft.md, "Members"). */
+/* Retires a replica that was removed from its group, and deletes its data (docs/internals/raft.md, "Members"). */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_RETIRE_REPLICA_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_RETIRE_REPLICA_H
 
@@ -8,27 +8,40 @@
 struct node;
 struct node_group;
 
-struct replica_retirement {        /* of the group's last replica here; all zero: there was none, or it forgot */
-    uint64_t term;                 /* the next one does not fall behind it */
-    uint64_t end_seq;              /* the EF_LOG that says so is on its way; 0: it is durable, or there is none */
-    bool dropping;                 /* its files are being removed */
-    bool dropped;                  /* ... and are gone: the log may be cut. Not done at once: the disk may be closing */
-    uint64_t next_query_ms;        /* when the leader is asked next whether ours is still a member */
-    uint64_t leader_msgs_at_query; /* node_group.heard when it was asked; as long as that stays ... */
-    uint64_t removed_term;         /* ... this holds: the leader of this term says that it is none. 0: nobody did */
-    uint32_t leader;               /* ... who said so */
+/* The progress of retiring this node's replica of a group. It is all zero if no retirement has begun or is
+ * remembered. */
+struct replica_retirement {
+    uint64_t term;    /* The retired replica's term. A later replica on this node starts from it. */
+    uint64_t end_seq; /* The log write that records the retirement; 0 if none is in flight. */
+    bool dropping;    /* The replica's files are being deleted. */
+    /* The files are deleted, so the log may be trimmed. retire_duty does that later, because the store may be closing
+     * when the deletion completes. */
+    bool dropped;
+    uint64_t next_query_ms; /* When to query the leader next about this replica's membership. */
+    /* The value of node_group.leader_msgs when the query was sent. The reply is valid only while that counter is
+     * unchanged. */
+    uint64_t leader_msgs_at_query;
+    uint64_t removed_term; /* The term of the leader that confirmed the removal; 0 if none has. */
+    uint32_t leader;       /* The leader that confirmed the removal. */
 };
 
-/* Every housekeeping, for all groups: a replica that is not placed here any more asks whether it is still a member, and
- * ends when it is not. */
+/* Advances the retirement. A replica that is no longer placed on this node queries the leader, and is deleted if it is
+ * no longer a member. Called periodically for every group. */
 void retire_duty(struct node *n, struct node_group *g);
-/* The leader: is that node a member of the group? */
+
+/* On a leader, replies to ADMIN_IS_MEMBER with a RESP integer: the leader's term if node `who` is certainly not in the
+ * group, otherwise 0. */
 void retire_reply_is_member(struct node_group *g, uint32_t who, struct buf *reply);
-/* EV_DROPPED. */
+
+/* Handles EV_DROPPED, which reports that the replica's files are deleted. */
 void retire_on_dropped(struct node_group *g);
-/* A leader wants a replica here. False: not now, as long as there is something left of the last one. */
+
+/* Creates an empty, amnesiac replica because a leader has sent a message for it. Returns false while the previous
+ * replica's data is still being deleted. */
 bool retire_rehost(struct node *n, struct node_group *g);
-/* At a start. True: it had ended, there is nothing to host. */
+
+/* Called during recovery. Returns true if the log records the replica as retired, in which case it must not be
+ * hosted. */
 bool retire_recovered(struct node_group *g, const struct store_group *sg);
 
 #endif

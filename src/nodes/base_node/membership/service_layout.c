@@ -1,6 +1,7 @@
-/* See service_layout.h. Everything here is a function of its arguments alone: it has to come to the same on every node.
+/* Computes, formats and parses the service layout. Every function depends only on its arguments, because all nodes must
+ * reach the same result.
  *
- * Not responsible for who has which NODE_TYPE, nor for changes of it (base_node/membership/node_types.c). */
+ * The members' types, and changes to them, are handled in node_types.c. */
 #include "nodes/base_node/membership/service_layout.h"
 
 #include "utils/alloc.h"
@@ -12,7 +13,7 @@
 
 #define LAYOUT_PREFIX "NODE_TYPES="
 
-/* Only services that some nodes may be without have a bit. */
+/* Returns the service that has bit `number`, or NULL if there is none. Only services with a node_type have a bit. */
 static const struct service *typed_service(uint32_t number)
 {
     services_each (s) {
@@ -57,7 +58,7 @@ void layout_service_names(uint32_t services, char separator, struct buf *out)
     }
 }
 
-/* Each service's groups, once the classes are there. */
+/* Derives `all` and `groups_of` from the layout's classes. */
 static void spread(struct service_layout *s, uint32_t groups)
 {
     s->all = s->n_classes == 0 ? layout_all_services() : 0;
@@ -88,7 +89,7 @@ static uint32_t count_of(uint64_t set)
     return (uint32_t)__builtin_popcountll(set);
 }
 
-/* Each class has one group; one after the other goes where there are the most nodes for a group. */
+/* Every class starts with one group. Each remaining group goes to the class that has the most nodes per group. */
 static void distribute_groups(struct service_layout *s, const uint64_t *sets, uint32_t groups)
 {
     for (uint32_t left = groups - s->n_classes; left > 0 && s->n_classes > 0; left--) {
@@ -157,7 +158,7 @@ slice_t layout_find_line(slice_t settings)
     return SLICE_NONE;
 }
 
-/* What stands before one of `ends`, which goes too. */
+/* Returns the text before the first character that is in `ends`, and removes both from *text. */
 static slice_t next_token(slice_t *text, const char *ends)
 {
     size_t len = 0;
@@ -180,7 +181,7 @@ static uint32_t bit_of_name(slice_t name)
     return 0;
 }
 
-/* "queue_node+cache_node:12" */
+/* Parses one class, such as "queue_node+cache_node:12". Returns false if it is malformed. */
 static bool parse_class(slice_t text, struct layout_class *c)
 {
     slice_t names = next_token(&text, ":");

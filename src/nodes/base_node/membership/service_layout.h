@@ -1,60 +1,79 @@
-/* Which groups have which services, and which nodes may have those groups: what NODE_TYPE comes to
- * (docs/internals/decisions/022).
+/* The service layout: which groups hold each service, and which nodes may host those groups. It follows from the
+ * initial members' NODE_TYPE settings (docs/internals/decisions/022-groups-are-divided-by-node-type.md).
  *
- * Fixed when a cluster begins, as a line of `created`. A set of services has a bit for each service that has a
- * node_type, in their order. */
+ * The layout is fixed at bootstrap and stored as one line of the creation settings. A set of services is a bit mask
+ * with one bit for each service that has a node_type, in the order of SERVICES. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_SERVICE_LAYOUT_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_SERVICE_LAYOUT_H
 
 #include "nodes/node.h"
 #include "nodes/service.h"
 
+/* A range of consecutive group IDs. */
 struct group_span {
     uint32_t first, count;
 };
 
-/* Services that the same nodes served when the cluster began: they share groups, which only a node can have that serves
- * all of them. */
+/* A class is a set of services that the same nodes served at bootstrap. Its services share a range of groups, and only
+ * a node that serves all of them may host those groups. */
 struct layout_class {
     uint32_t services;
     struct group_span groups;
 };
 
+/* The division of a cluster's groups among its services. */
 struct service_layout {
-    uint32_t n_classes; /* 0: every node serves everything, in all groups */
+    uint32_t n_classes; /* 0 if the groups are not divided: every node and every group serves everything. */
     struct layout_class classes[SERVICE_IDS];
-    uint32_t all; /* services that the cluster has */
-    struct group_span
-        groups_of[SERVICE_IDS]; /* the groups of each service, by its id; of one that the cluster has not: all */
+    uint32_t all; /* The set of services that the cluster offers. */
+    /* The groups of each service, indexed by service ID. A service that belongs to no class spans all groups. */
+    struct group_span groups_of[SERVICE_IDS];
 };
 
+/* A node and its NODE_TYPE, as input to the functions below. */
 struct layout_node {
     node_id_t id;
     uint32_t services;
 };
 
+/* Returns the set of all services that NODE_TYPE can select. */
 uint32_t layout_all_services(void);
-uint32_t layout_service_bit(const struct service *s); /* 0: it has no node_type, and is everywhere */
-/* Divides groups among services in proportion to the nodes that serve them. False: there are fewer groups than classes.
- */
+
+/* Returns the service's bit, or 0 if it has no node_type and therefore runs on every node. */
+uint32_t layout_service_bit(const struct service *s);
+
+/* Divides `groups` groups among the classes, in proportion to the number of nodes that serve each. Returns false if
+ * there are fewer groups than classes. */
 bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups, struct service_layout *out);
-/* The line of `created` that says it, with its newline; nothing when nothing is divided. */
+
+/* Appends the layout as a line of the creation settings, with its newline. Appends nothing if the groups are not
+ * divided. */
 void layout_format(const struct service_layout *s, struct buf *out);
-slice_t layout_find_line(slice_t settings); /* empty: there is none */
-/* What such a line says of so many groups. False: nothing that this program understands. */
+
+/* Returns the layout line within the creation settings, or an empty slice if there is none. */
+slice_t layout_find_line(slice_t settings);
+
+/* Parses a layout line for a cluster of `groups` groups. An empty line means that the groups are not divided. Returns
+ * false if the line is malformed, names an unknown service or does not add up to `groups`. */
 bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out);
-/* Another one where the groups are divided otherwise, so that no two nodes talk that would look for a name in different
- * groups; the lower half stays. */
+
+/* Mixes the layout line into the upper half of the cluster key, so that nodes which would map a name to different
+ * groups refuse each other's links. The lower half is kept, and an empty line changes nothing. */
 uint64_t layout_cluster_key(uint64_t cluster_key, slice_t line);
 
-uint32_t layout_group_services(const struct service_layout *s, uint32_t group); /* the services that have names in it */
-/* The services that a node has which serves those of `serves`. */
+/* Returns the set of services that store data in `group`. */
+uint32_t layout_group_services(const struct service_layout *s, uint32_t group);
+
+/* Returns the services that a node of type `node_type` actually serves: those of every class that its type covers
+ * completely. */
 uint32_t layout_node_services(const struct service_layout *s, uint32_t node_type);
-/* ring_place for each class on its nodes; on all nodes where there is none. rows: groups x replicas ids, 0 behind the
- * last of a row. */
+
+/* Places each class's groups on the nodes that serve the class, using ring_place, or on all nodes if none serves it.
+ * `rows` is a zeroed array of `groups` rows of `replicas` node IDs. A row with fewer nodes keeps its trailing zeros. */
 void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
                   uint32_t groups, uint32_t replicas, uint32_t *rows);
-/* "lock_manager,queue_node" */
+
+/* Appends the names of a set of services, for example "lock_manager,queue_node". */
 void layout_service_names(uint32_t services, char separator, struct buf *out);
 
 #endif
