@@ -1,8 +1,9 @@
-/* See console_views.h. Not responsible for watchers and what they are sent (doors/http_events.c).
+/* Collects the parts of console views from all nodes and merges them. Sending the result to the watching clients is the
+ * job of doors/http_events.c.
  *
- * The node where somebody watches asks all others once a second (PEER_WATCH) and has their parts a round trip later
- * (PEER_VIEW). Whoever was asked goes on telling events until WATCH_MS after the last question, so that nobody has to
- * say goodbye. Nodes of older programs are not asked. */
+ * A node with a watching client sends PEER_WATCH to all peers once a second, and receives their parts in PEER_VIEW
+ * messages. A peer keeps sending trace events until WATCH_MS after the last request, so no unsubscribe message is
+ * needed. Peers whose program does not support views are not queried. */
 #include "nodes/base_node/observability/console_views.h"
 
 #include "communication/json_merge.h"
@@ -65,7 +66,8 @@ void views_put_unreported(struct node *n, struct json_merge *all, uint8_t servic
     buf_fini(&b);
 }
 
-/* Others' word about a replicated state is worth nothing where replicas may lie. */
+/* Returns the subset of `views` for which peers are queried. Under PBFT a peer's report on replicated state cannot be
+ * trusted, so peers only contribute to views about themselves. */
 static uint32_t views_of_others(const struct node *n, uint32_t views)
 {
     const struct view *v;
@@ -85,7 +87,7 @@ static void make_own(struct node *n, uint32_t i)
     }
 }
 
-/* --- here */
+/* --- On the node with the watching client */
 
 static void join(struct node *n, uint32_t i)
 {
@@ -97,7 +99,7 @@ static void join(struct node *n, uint32_t i)
         v->put_local(n, &more);
         json_merge_add(&j, buf_slice(&more));
     }
-    for (uint32_t at = 0; at < n->opt.n_members; at++) { /* in the order of members, so that nothing jumps */
+    for (uint32_t at = 0; at < n->opt.n_members; at++) { /* Member order keeps the rows stable between updates. */
         const struct node_member *m = &n->opt.members[at];
         const struct node_peer *p = m->id == n->opt.self ? NULL : node_peer_of(n, m->id);
         const struct view_part *part = m->id == n->opt.self          ? &w->own[i]
@@ -124,7 +126,7 @@ static void join(struct node *n, uint32_t i)
     buf_fini(&more);
 }
 
-/* All parts that will come in time are there. */
+/* Merges each pending view whose parts have all arrived, or whose wait for them has timed out. */
 static void join_complete(struct node *n)
 {
     struct views *w = &n->views;
@@ -257,7 +259,7 @@ void views_on_part(struct node *n, struct node_peer *p, const struct peer_view *
     }
 }
 
-/* --- elsewhere */
+/* --- On the nodes that supply parts */
 
 static void send_part(struct node *n, struct node_peer *p, const char *view, slice_t part)
 {
@@ -292,7 +294,7 @@ void views_on_watch(struct node *n, struct node_peer *p, const struct peer_watch
         w->peer_watched = xcalloc(NODE_PEERS_MAX, sizeof *w->peer_watched);
         w->until_ms = xcalloc(NODE_PEERS_MAX, sizeof *w->until_ms);
     }
-    while (views_next_name(&names, &name)) { /* newer programs may want what this one does not know */
+    while (views_next_name(&names, &name)) { /* Unknown names are skipped, since a newer program may have more views. */
         const struct view *v;
         wanted |= slice_eq(name, SLICE_LIT(VIEW_PROTOCOL)) ? VIEW_PROTOCOL_BIT : 0;
         for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {

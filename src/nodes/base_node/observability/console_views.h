@@ -1,8 +1,9 @@
-/* What a console shows of the cluster, made once a second while somebody watches (docs/internals/console.md).
+/* Builds the views of the cluster that the console shows, once a second while a client watches them
+ * (docs/internals/console.md).
  *
- * A view is one JSON object. Each node makes its part of it when the node asks where somebody watches, and there the
- * parts become one. Parts are bounded, so that neither making nor joining them holds up the loop, however much a node
- * has: lists end after views_rows rows, and say how many are missing. */
+ * A view is one JSON object. The node with the watching client requests a part from every node, and merges the parts.
+ * Parts are bounded, so that building and merging them never stalls the event loop: a list stops after views_rows rows
+ * and reports how many were omitted. */
 #ifndef SYN_NODES_BASE_NODE_OBSERVABILITY_CONSOLE_VIEWS_H
 #define SYN_NODES_BASE_NODE_OBSERVABILITY_CONSOLE_VIEWS_H
 
@@ -14,61 +15,93 @@ struct node;
 struct node_group;
 struct node_peer;
 
+/* How the nodes' parts are combined into a view. */
 enum view_kind {
-    VIEW_JOINED, /* each node tells of the groups that it leads, and the parts are joined. Where replicas may lie, each
-                    shows its own replica alone */
-    VIEW_EACH,   /* each node tells of itself: {"nodes":[{"node":..,..},..]} */
+    /* Each node reports on the groups that it leads, and the parts are merged. Under PBFT a node shows only its own
+     * replica. */
+    VIEW_JOINED,
+    VIEW_EACH, /* Each node reports on itself, and the parts are listed: {"nodes":[{"node":..,..},..]} */
 };
 
+/* The definition of one view. */
 struct view {
     const char *name;
-    const char *command; /* that shows as much: who may not run it does not see this */
+    const char *command; /* A command that reveals the same data. Only users who may run it see the view. */
     enum view_kind kind;
-    void (*put)(struct node *n, struct buf *json);       /* this node's part, an object */
-    void (*put_local)(struct node *n, struct buf *json); /* more, at the node where somebody watches; NULL: nothing */
-    void (*after_join)(struct node *n, struct json_merge *all); /* a last look at the whole; NULL: none */
+    void (*put)(struct node *n, struct buf *json); /* Appends this node's part, a JSON object. */
+    /* Appends extra data on the node with the watching client. May be NULL. */
+    void (*put_local)(struct node *n, struct buf *json);
+    /* Makes final changes to the merged view. May be NULL. */
+    void (*after_join)(struct node *n, struct json_merge *all);
 };
 
+/* The maximum number of views, the maximum rows of a list in one part, and the byte budget of one part. */
 enum { VIEWS_MAX = 8, VIEW_ROWS = 100, VIEW_BYTES = 64 * 1024 };
-#define VIEW_PROTOCOL "protocol" /* no view, but told and asked for like one: protocol_trace.h */
+
+/* The protocol trace (protocol_trace.h) is not a view, but it is requested and sent like one, under this name and
+ * bit. */
+#define VIEW_PROTOCOL "protocol"
 #define VIEW_PROTOCOL_BIT (1u << VIEWS_MAX)
 
+/* One node's part of a view, and when it was built or received (0 if never). */
 struct view_part {
     struct buf text;
     uint64_t at_ms;
 };
 
+/* A node's state for all views. A set of views is a bit mask, indexed as in view_at. */
 struct views {
-    uint32_t watched; /* wanted by watchers of this node: a bit for each view */
-    uint32_t pending; /* of those asked for at asked_ms: whose parts have not all come */
+    uint32_t watched; /* The views that this node's clients watch. */
+    uint32_t pending; /* The views requested at requested_ms whose parts have not all arrived. */
     uint64_t requested_ms, next_ms;
     struct view_part own[VIEWS_MAX];
-    struct view_part *parts;     /* of other nodes, while somebody watches: VIEWS_MAX for each place in node.peers */
-    struct buf shown[VIEWS_MAX]; /* as it was joined last */
-    uint64_t version[VIEWS_MAX]; /* of that, ascending; 0: not yet */
-    uint32_t *peer_watched;      /* by other nodes, for each place in node.peers ... */
-    uint64_t *until_ms;          /* ... and for how long */
+    /* The peers' parts, VIEWS_MAX for each slot of node.peers. NULL while no client watches. */
+    struct view_part *parts;
+    struct buf shown[VIEWS_MAX]; /* The latest merged JSON of each view. */
+    uint64_t version[VIEWS_MAX]; /* Incremented whenever `shown` changes; 0 before the first merge. */
+    uint32_t *peer_watched;      /* For each slot of node.peers, the views that the peer watches. */
+    uint64_t *until_ms;          /* For each slot of node.peers, when the peer's subscription expires. */
 };
 
-/* Those of the services, then the node's own (doors/cluster_views.c). */
+/* The views that belong to no service, terminated by NULL (doors/cluster_views.c). */
 extern const struct view *const CLUSTER_VIEWS[];
-const struct view *view_at(uint32_t i); /* NULL: there are no more */
 
-/* What is watched here now: bits of views, VIEW_PROTOCOL_BIT. More than before is made at once. */
+/* Returns view number `i`, or NULL after the last one. The services' views come first, then CLUSTER_VIEWS. */
+const struct view *view_at(uint32_t i);
+
+/* Sets the views that this node's clients watch, as a mask that may include VIEW_PROTOCOL_BIT. Newly watched views are
+ * requested at once. */
 void views_watch(struct node *n, uint32_t views);
-void views_duty(struct node *n); /* several times a second */
+
+/* Requests and merges the parts that are due, and sends pending trace events. Called several times a second. */
+void views_duty(struct node *n);
+
+/* Handles PEER_WATCH: sends the requested parts to the peer, and renews its subscription. */
 void views_on_watch(struct node *n, struct node_peer *p, const struct peer_watch *m);
+
+/* Handles PEER_VIEW, which carries a peer's part of a view or a batch of its trace events. */
 void views_on_part(struct node *n, struct node_peer *p, const struct peer_view *m);
-void views_send_events(struct node *n, slice_t batch); /* to the nodes that watch the protocol */
+
+/* Sends a batch of trace events to the peers that watch the protocol trace. */
+void views_send_events(struct node *n, slice_t batch);
+
+/* Frees the memory of all views and of the protocol trace. */
 void views_fini(struct node *n);
-/* True: the next of names with commas between them; it is taken off. */
+
+/* Moves the first name of the comma-separated list *names into *name. Returns false if that name is empty, as it is at
+ * the end of the list. */
 bool views_next_name(slice_t *names, slice_t *name);
 
-/* For those who make parts. */
-uint32_t views_rows(const struct node *n);                                  /* of a list in a part */
-bool views_reports_group(const struct node *n, const struct node_group *g); /* this node's part has that group */
-/* Adds "unseen" to a joined view: how many of the service's groups nobody told of, since they have no leader or it
- * cannot be asked. */
+/* --- Helpers for the functions that build parts */
+
+/* Returns the maximum number of rows that a list in one part may have. It shrinks as the cluster grows. */
+uint32_t views_rows(const struct node *n);
+
+/* Returns true if this node's part should cover group `g`. */
+bool views_reports_group(const struct node *n, const struct node_group *g);
+
+/* Adds the field "unseen" to a merged view. It counts the service's groups that no node reported on, because they have
+ * no leader or their leader cannot be queried. */
 void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service);
 
 #endif

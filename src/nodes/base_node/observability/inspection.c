@@ -1,5 +1,5 @@
-/* Puts together what a restored node says of its groups and what its services say of theirs. Not responsible for
- * opening the directory (io/inspect_directory.c). */
+/* Assembles the inspection report from a restored node's groups and services. The data directory is opened by
+ * io/inspect_directory.c. */
 #include "nodes/base_node/observability/inspection.h"
 
 #include "communication/resp.h"
@@ -39,7 +39,8 @@ static void put_members(const struct node *n, const struct consensus_config *c, 
     for (uint32_t i = 0; i < c->count; i++) {
         const char *name = node_name_of(n, c->members[i].id);
         char number[16];
-        snprintf(number, sizeof number, "%u", c->members[i].id); /* a directory of 3d04532 does not know their names */
+        /* A data directory of cluster version 1 does not store the members' names. */
+        snprintf(number, sizeof number, "%u", c->members[i].id);
         buf_printf(out, "%s%s%s", i > 0 ? " " : "", name[0] == '?' ? number : name,
                    c->members[i].voter ? "" : " (learner)");
     }
@@ -50,16 +51,17 @@ static void put_group(const struct node *n, const struct node_group *g, const st
 {
     struct buf *row = inspection_row(in, "groups"), members = {0};
     uint64_t committed = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
-    if (!g->recover
-             .config_computed) { /* else CLUSTER_NODES of the first start says who they are, and that is not here */
+    /* A computed configuration depends on the CLUSTER_NODES setting of the first start, which the data directory does
+     * not store. The members are then left blank. */
+    if (!g->recover.config_computed) {
         put_members(n, &g->recover.config, &members);
     }
     resp_map(row, 7);
     inspection_number(row, "group", g->id);
     inspection_number(row, "term", sg->term);
     inspection_number(row, "snapshot_index", sg->snapshot_index);
-    inspection_number(row, "committed_index",
-                      committed < g->applied ? committed : g->applied); /* as far as this disk knows */
+    /* This is the commit index as far as this disk knows it. The cluster may have committed more. */
+    inspection_number(row, "committed_index", committed < g->applied ? committed : g->applied);
     inspection_number(row, "last_index", g->applied);
     inspection_number(row, "log_time_ms", g->applied_time);
     inspection_text(row, "members", buf_slice(&members));

@@ -1,4 +1,5 @@
-/* What a data directory holds, for people: lists of rows, each a RESP map. `synaxis inspect` shows them. */
+/* Builds the report on a data directory that `synaxis inspect` prints. It consists of named lists of rows, and each row
+ * is a RESP map. */
 #ifndef SYN_NODES_BASE_NODE_OBSERVABILITY_INSPECTION_H
 #define SYN_NODES_BASE_NODE_OBSERVABILITY_INSPECTION_H
 
@@ -9,6 +10,7 @@ struct store_recovery;
 
 enum { INSPECTION_LISTS_MAX = 12 };
 
+/* A report under construction: `n` lists, each with its name, its encoded rows and their number. */
 struct inspection {
     struct {
         const char *name;
@@ -18,12 +20,16 @@ struct inspection {
     uint32_t n;
 };
 
-/* One more row of the list of that name, which is made when it is missing: the caller writes one map. */
+/* Adds a row to the named list, creating the list if necessary, and returns the buffer to which the caller must append
+ * exactly one RESP map. The name is not copied. */
 struct buf *inspection_row(struct inspection *in, const char *list);
+
+/* These two functions append one field, its name and its value, to a row's map. */
 void inspection_number(struct buf *row, const char *name, uint64_t value);
 void inspection_text(struct buf *row, const char *name, slice_t value);
 
-/* A node between node_restore and its first event: one RESP map with what its directory has, damage included. */
+/* Appends one RESP map that describes the node's data directory, including any damage. Call it after node_restore and
+ * before the node's first event. */
 void node_inspect(struct node *n, const struct store_recovery *r, struct buf *out);
 
 #endif

@@ -1,5 +1,5 @@
-/* See protocol_trace.h. Events of other nodes are parsed and written anew: whatever a node says, a watcher gets JSON,
- * and the name of the node that said it. */
+/* Buffers protocol trace events and exchanges them with peers. A peer's events are parsed and encoded again, so that
+ * whatever the peer sends, a client receives valid JSON with the sender's true name. */
 #include "nodes/base_node/observability/protocol_trace.h"
 
 #include "communication/json_merge.h"
@@ -18,7 +18,8 @@ static void ring_drop_oldest(struct trace *t)
     buf_clear(b);
 }
 
-/* The members of an event, without its opening brace. */
+/* Adds an event to the ring, prefixed with its number and node name. `members` is the event's JSON object without its
+ * opening brace. */
 static void ring_put(struct node *n, const char *node, slice_t members)
 {
     struct trace *t = &n->trace;
@@ -37,7 +38,8 @@ static void ring_put(struct node *n, const char *node, slice_t members)
     }
 }
 
-/* Whose word counts: of what all replicas do alike, the leader's. */
+/* Returns true if this node reports events about `g`. Raft replicas all apply the same entries, so only the leader
+ * reports them. */
 static bool reports_group(const struct node *n, const struct node_group *g)
 {
     return g == NULL || consensus_is_bft(n->opt.protocol) || group_is_primary(g);

@@ -1,4 +1,4 @@
-/* What nodes ask of one another beside entries and reads: each such request is one byte and what belongs to it. */
+/* Dispatches administrative requests between nodes to their handlers, by the request's code. */
 #include "nodes/base_node/peers/admin_requests.h"
 
 #include "nodes/base_node/members.h"
@@ -40,7 +40,9 @@ bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t
         }
         resp_simple(reply, "OK");
     } else if (what == ADMIN_FRESH) {
-        resp_simple(reply, "OK"); /* 3d04532 begins clusters group by group: bootstrap.c says what came of it */
+        /* Programs of cluster version 1 send this to bootstrap each group separately. It is ignored, because
+         * bootstrap.c bootstraps the cluster as a whole. */
+        resp_simple(reply, "OK");
     } else if (what == ADMIN_BOOTSTRAP) {
         struct node_peer *p = node_peer_of(n, from);
         if (p != NULL) {

@@ -1,4 +1,4 @@
-/* What nodes ask of one another beside entries and reads (admin_requests.c). */
+/* Administrative requests between nodes (FORWARD_ADMIN), which are neither log entries nor reads. */
 #ifndef SYN_NODES_BASE_NODE_PEERS_ADMIN_REQUESTS_H
 #define SYN_NODES_BASE_NODE_PEERS_ADMIN_REQUESTS_H
 
@@ -10,6 +10,7 @@
 struct node;
 struct node_group;
 
+/* An admin request consists of the byte SERVICE_ADMIN, one of these codes, and the code's arguments. */
 enum {
     ADMIN_REJOIN = 1,
     ADMIN_TRANSFER = 2,
@@ -20,15 +21,21 @@ enum {
     ADMIN_UPGRADE = 7,
     ADMIN_IS_MEMBER = 8,
     ADMIN_CLOCK_REQUEST = 12,
-    ADMIN_CLOCK_REPLY = 13, /* u64 the asker's monotonic time, u64 the sender's Unix time */
+    ADMIN_CLOCK_REPLY = 13, /* u64 the requester's monotonic time, u64 the sender's Unix time */
     ADMIN_BOOTSTRAP = 9,
     ADMIN_OLD_COPY = 10,
     ADMIN_CREATION_SETTINGS = 11
 };
 enum { ADMIN_DIGESTS = 20 /* divergence.h */, ADMIN_PAUSES = 21 /* costly_entries.h */ };
 
-bool admin_for_any_node(slice_t op);   /* not only for the one that leads */
-bool admin_allowed_in_bft(slice_t op); /* also of one who may lie */
+/* Returns true if any node may execute this request, and false if only the group's leader may. */
+bool admin_for_any_node(slice_t op);
+
+/* Returns true if this request is accepted under PBFT, where its sender may be faulty. */
+bool admin_allowed_in_bft(slice_t op);
+
+/* Executes the admin request `op` of node `from`. Returns true when `reply` holds the RESP reply, or false if the
+ * request has not finished and must be retried. */
 bool admin_execute(struct node *n, struct node_group *g, uint32_t from, slice_t op, struct buf *reply);
 
 #endif

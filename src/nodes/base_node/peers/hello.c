@@ -1,9 +1,9 @@
-/* HELLO, the first message on every link in both directions: who speaks, and the proof of it (docs/internals/wire.md,
- * "Links and HELLO").
+/* Builds and checks HELLO, the first message in each direction of a link, which identifies and authenticates its sender
+ * (docs/internals/wire.md, "Links and HELLO").
  *
- * Its bytes are those of 3d04532, which refuses any other. So a program says by its nonce, which is even, that it knows
- * frame codes and signatures; the proofs are over both nonces, so that nobody between two nodes can make either believe
- * that the other is older. */
+ * The format of HELLO cannot change, because programs of cluster version 1 refuse any other. A node therefore signals
+ * support for frame MACs and signatures by choosing an even nonce. The authenticators cover both nonces, so an attacker
+ * between two nodes cannot make either believe that the other is older. */
 #include "nodes/base_node/peers/hello.h"
 
 #include "nodes/base_node/membership/creation_settings.h"
@@ -25,7 +25,7 @@ static bool supports_mac(uint64_t nonce)
     return nonce % 2 == 0;
 }
 
-/* Its nonce says that it has neither secret nor keys. */
+/* An odd nonce signals that the peer has neither a secret nor keys. */
 bool hello_certificate_suffices(const struct node *n, const struct link *l, const struct peer_hello *h)
 {
     return n->opt.certificate_suffices && l->cert_names != NULL && !supports_mac(h->nonce) &&
@@ -39,9 +39,9 @@ uint64_t hello_nonce(struct node *n)
     return n->opt.peer_secret[0] != '\0' ? peer_nonce_hint(slice_str(n->opt.peer_secret), nonce) : nonce;
 }
 
-/* While the secret is changed some nodes have the old one alone, some the new one, and some both. Who has both takes
- * what the other shows to have: in its proof, or, when that is still to come, in its nonce. Older programs say nothing
- * there: with them each is tried in turn. */
+/* Chooses between PEER_SECRET and PEER_SECRET_OLD while the secret is being rotated. A node that has both uses the one
+ * that the peer has. The peer's MAC shows which that is or, if it has not sent one yet, a hint in its nonce. Older
+ * programs give no hint, so the choice is then random and a later connection may try the other secret. */
 static void choose_secret(struct node *n, struct link *l, const struct peer_hello *theirs)
 {
     slice_t now = slice_str(n->opt.peer_secret), old = slice_str(n->opt.peer_secret_old);
@@ -62,7 +62,8 @@ static void exchange_secret(const struct node *n, const struct link *l, uint8_t 
     peer_exchange_secret(n->opt.keys, n->opt.node_uuid, n->opt.incarnation, l->id, l->nonce, out);
 }
 
-/* What h owes to a peer that has shown its nonce. */
+/* Writes the authenticator of this node's HELLO `h` over the peer's nonce to `out`: a MAC, a signature or both. Returns
+ * the bytes written. */
 static slice_t make_auth(const struct node *n, const struct link *l, const struct peer_hello *h, uint64_t peer_nonce,
                          uint8_t out[PEER_MAC_BYTES + PEER_SIGNED_BYTES])
 {
@@ -151,7 +152,8 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
     return NULL;
 }
 
-/* Several nodes of one machine have the same: it tells nobody which of them speaks. */
+/* Returns true if another node has the same host as `p`. A certificate for that host then does not identify the
+ * peer. */
 static bool host_is_shared(const struct node *n, const struct node_peer *p)
 {
     bool shared = strcmp(p->member.host, n->opt.client_host) == 0;
@@ -180,7 +182,8 @@ static void macs_begin(const struct node *n, struct link *l, const struct peer_h
     frame_mac_init(&l->out, secret, n->opt.self, h->node, l->nonce, h->nonce);
 }
 
-/* An earlier key is good until the newest one has opened a link: it may have been stolen. */
+/* Authenticates the peer by its signature. An older key of the peer is accepted only until its newest key has opened a
+ * link, because the older key may have been stolen. */
 static const char *authenticate_by_key(struct node *n, struct link *l, const struct peer_hello *h)
 {
     const struct peer_public_keys *known = peer_keys_of(n->opt.keys, h->node);
@@ -220,8 +223,9 @@ static const char *authenticate_by_secret(struct node *n, struct link *l, const 
     return NULL;
 }
 
-/* With both settings a peer that has no key yet may still prove itself by the secret: so a cluster changes from one to
- * the other node by node. Where replicas may lie that is not enough, since any of them could speak as another. */
+/* If this node has both keys and a secret, a peer without a key may still authenticate with the secret, so that a
+ * cluster can migrate node by node. Under PBFT the secret is never enough, because any node that knows it could
+ * impersonate another. */
 const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count)
 {
     bool secret_suffices = n->opt.peer_secret[0] != '\0' && !consensus_is_bft(n->opt.protocol);

@@ -1,4 +1,4 @@
-/* HELLO: what this node says of itself on a link, what speaks against a peer's, and the proof of who it is. */
+/* The HELLO handshake on a link: sends this node's identity, validates the peer's, and authenticates the peer. */
 #ifndef SYN_NODES_BASE_NODE_PEERS_HELLO_H
 #define SYN_NODES_BASE_NODE_PEERS_HELLO_H
 
@@ -8,22 +8,31 @@
 struct node;
 struct link;
 
-/* Ours for a new link; the peer's proof is over it. */
+/* Returns this node's nonce for a new link. The peer's authenticator must cover it. */
 uint64_t hello_nonce(struct node *n);
-/* theirs: the peer's, which this one answers with a proof; NULL: it has not spoken yet. */
+
+/* Sends HELLO on the link. If `theirs`, the peer's HELLO, is given, the message carries an authenticator over the
+ * peer's nonce. Pass NULL if the peer has not sent its HELLO yet. */
 void hello_send(struct node *n, struct link *l, const struct peer_hello *theirs);
-/* The reason to refuse a HELLO, or NULL. */
+
+/* Returns the reason to refuse the peer's HELLO, or NULL if its identity and settings are acceptable. It does not
+ * authenticate the peer. */
 const char *hello_invalid(struct node *n, const struct link *l, const struct peer_hello *h);
-/* A peer with a certificate is the node that this names, by its NODE_ID or by its host in CLUSTER_NODES. False: why
- * says what is wrong. */
+
+/* Returns true if the link required no certificate, or if the certificate names the node that the HELLO claims to be,
+ * by its NODE_ID or its host in CLUSTER_NODES. Otherwise writes the reason to `why`. Requires that hello_invalid has
+ * accepted `h`. */
 bool hello_matches_certificate(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400]);
-/* A peer that has no secret and no keys, and needs none since its certificate has proven it: only while a cluster
- * changes to TLS or back. */
+
+/* Returns true if the peer has neither a secret nor keys, and its certificate alone is enough to authenticate it. This
+ * is allowed only while a cluster migrates to or from TLS. */
 bool hello_certificate_suffices(const struct node *n, const struct link *l, const struct peer_hello *h);
-/* Peers have to prove who they are: there are keys or a secret. */
+
+/* Returns true if peers must authenticate, because this node has keys or a secret. */
 bool hello_needs_auth(const struct node *n);
-/* The reason not to believe it, and what to count, or NULL: then the frames that follow on the link have codes, if its
- * program knows them. */
+
+/* Verifies the authenticator in the peer's HELLO. On success, returns NULL and enables frame MACs on the link if the
+ * peer supports them. On failure, returns the reason and stores the refusal counter to increment in *count. */
 const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count);
 
 #endif

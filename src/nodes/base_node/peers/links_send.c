@@ -1,4 +1,4 @@
-/* What a turn has for its peers: one frame each, or several where it would be too long. */
+/* Batches the messages of one turn into one frame per peer, or into several if one frame would be too long. */
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
 #include "nodes/base_node/peers/peer_table.h"

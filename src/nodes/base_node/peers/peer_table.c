@@ -1,9 +1,9 @@
-/* The table of peers over the life of a cluster: members come and go, places are few.
+/* Manages the fixed-size peer table as members join and leave.
  *
- * A place keeps its number while it is taken: frames of a turn are gathered by it. A removed member stays a peer until
- * no group here has it in its configuration, since its vote and its entries may be needed to let it go, and for a while
- * more so that it hears what became of it. Nor does it go while a replica here remembers nothing: it may lead that
- * group. */
+ * A peer keeps its slot for as long as it is in the table, because a turn's frames are collected by slot. A removed
+ * member stays a peer until no hosted group has it in its configuration, since its vote and its entries may be needed
+ * to commit its removal. It then stays for UNNEEDED_MS more, so that it can learn that it was removed. It also stays
+ * while any local replica is amnesiac, because it may be that group's leader. */
 #include "nodes/base_node/peers/peer_table.h"
 
 #include "nodes/base_node/members.h"
@@ -17,7 +17,8 @@
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
-enum { CHECK_INTERVAL_MS = 2000, UNNEEDED_MS = 300000 /* it may have been cut off when it was removed */ };
+/* UNNEEDED_MS is long because a member may have been partitioned from the cluster when it was removed. */
+enum { CHECK_INTERVAL_MS = 2000, UNNEEDED_MS = 300000 };
 
 struct node_peer *node_peer_of(struct node *n, node_id_t id)
 {
@@ -38,7 +39,7 @@ const char *node_name_of(const struct node *n, node_id_t id)
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (n->peers[i].member.id == id) {
-            return n->peers[i].member.name; /* a member that was removed */
+            return n->peers[i].member.name; /* The peer is a former member. */
         }
     }
     return id == n->opt.self ? n->name : "?";
@@ -72,7 +73,9 @@ struct node_peer *peers_alloc_slot(struct node *n)
     if (n->n_peers < NODE_PEERS_MAX) {
         return &n->peers[n->n_peers++];
     }
-    for (uint32_t i = 0; i < n->n_peers; i++) { /* many changes in a row, as when a log is read again */
+    /* The table can fill up when many membership changes are applied in a row, as during log replay. Evict an unneeded
+     * peer early. */
+    for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];
         if (p->link == 0 && !p->dialling && !is_needed(n, p)) {
             forget(p);
@@ -92,7 +95,7 @@ void peers_duty(struct node *n)
     node_types_duty(n);
     old_copy_persist_blocks(n);
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
-        links_add_peer(n, &n->opt.members[i]); /* those that found no place before */
+        links_add_peer(n, &n->opt.members[i]); /* Add the members for which no slot was free earlier. */
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         struct node_peer *p = &n->peers[i];

@@ -1,4 +1,5 @@
-/* Whom this node must be able to reach: the members, and who is none any more but still in a group of ours. */
+/* The table of nodes that this node must be able to reach: the members, and former members that are still in the
+ * configuration of a hosted group. */
 #ifndef SYN_NODES_BASE_NODE_PEERS_PEER_TABLE_H
 #define SYN_NODES_BASE_NODE_PEERS_PEER_TABLE_H
 
@@ -8,12 +9,18 @@
 struct node;
 struct node_peer;
 
-/* A free place for one more peer; NULL: all are needed. */
+/* Returns a free slot in node.peers, evicting an unneeded peer if the table is full. Returns NULL if no slot can be
+ * freed. */
 struct node_peer *peers_alloc_slot(struct node *n);
-/* Now and then: closes the links to peers that are not needed any more, and forgets them. */
+
+/* Closes the links to peers that have long been unneeded, and frees their slots. It also runs the periodic checks of
+ * the replication factor, node types and log block counts. Calls are rate-limited internally. */
 void peers_duty(struct node *n);
-/* Members that this node is linked with, itself among them. */
+
+/* Returns the number of members to which this node is linked, counting itself. */
 uint32_t members_linked(const struct node *n);
-uint32_t members_quorum(const struct node *n); /* of them, for anything to be done */
+
+/* Returns how many members make a quorum: a majority under Raft, and all but f under PBFT. */
+uint32_t members_quorum(const struct node *n);
 
 #endif

@@ -1,7 +1,7 @@
-/* What this node takes as a group's leader, of its own requests and of those that others forward: a write goes into the
- * log, unless its service has another place for it.
+/* Admits requests on a group's leader, both its own and those that peers forward. A write is proposed to the log unless
+ * its service intercepts it.
  *
- * Not responsible for: requests on their way to a leader, nor for their answers (base_node/requests.c). */
+ * The requesting side, which finds the leader and waits for the reply, is in base_node/requests.c. */
 #include "nodes/base_node/routing/leader_admission.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -9,9 +9,12 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/node_state.h"
 
-enum { LOW_BYTES_MAX = 6 * 1024 * 1024 /* of a segment of 16 MiB */, LOW_ENTRY_BYTES = 512 };
+/* While disk space is low, writes that free space may use LOW_BYTES_MAX of the last 16 MiB log segment. Each is charged
+ * LOW_ENTRY_BYTES in addition to its payload. */
+enum { LOW_BYTES_MAX = 6 * 1024 * 1024, LOW_ENTRY_BYTES = 512 };
 
-/* While the rest of a segment is all there is, what gives room back goes on, up to LOW_BYTES_MAX. */
+/* Returns true if the write must be refused for lack of disk space. When only the rest of the current log segment is
+ * left, writes that free space are still admitted, and are charged against LOW_BYTES_MAX. */
 static bool is_full(struct node *n, const struct service *s, slice_t payload)
 {
     enum space_need need = s == NULL || s->space_needed == NULL ? SPACE_CONSUMES : s->space_needed(payload);
@@ -25,7 +28,6 @@ static bool is_full(struct node *n, const struct service *s, slice_t payload)
     return false;
 }
 
-/* A write that this leader was asked for: into the log, unless its service has another place for it. */
 enum forward_status route_take(struct node *n, struct node_group *g, node_id_t from, uint64_t seq, slice_t payload)
 {
     const struct leader_request a = {.from = from, .seq = seq, .payload = payload};
@@ -56,7 +58,6 @@ enum forward_status route_take(struct node *n, struct node_group *g, node_id_t f
     }
 }
 
-/* The leader's side of a forwarded request. */
 void route_on_forward(struct node *n, struct node_peer *p, const struct peer_forward *f)
 {
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
@@ -67,7 +68,8 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
         return;
     }
     if (consensus_is_bft(n->opt.protocol) && !admin_allowed_in_bft(f->payload)) {
-        metrics_refused(&n->metrics, REFUSED_FORWARD); /* each node asks for itself */
+        /* Under PBFT requests are never forwarded: each node proposes its own. */
+        metrics_refused(&n->metrics, REFUSED_FORWARD);
         return;
     }
     if (f->kind == FORWARD_ADMIN && wall_clock_receive(n, p, f->payload)) {
@@ -82,7 +84,7 @@ void route_on_forward(struct node *n, struct node_peer *p, const struct peer_for
             return;
         }
         if (admin_execute(n, g, p->member.id, f->payload, &reply)) {
-            if (peer_linked(p)) { /* the request may have closed the link */
+            if (peer_linked(p)) { /* Executing the request may have closed the link. */
                 reply_send(n, p, f->req, reply_from_resp(buf_slice(&reply)));
             }
             buf_fini(&reply);

@@ -1,4 +1,5 @@
-/* See outbox.h. Not responsible for what is carried, nor for asking again after a change of leader (requests.c). */
+/* Runs the rounds of an outbox. The services define the items, and requests.c retries requests after a leader
+ * change. */
 #include "nodes/base_node/routing/outbox.h"
 
 #include "nodes/base_node/groups.h"
@@ -7,7 +8,7 @@
 
 #include "utils/assert.h"
 
-/* Nobody waits for it any more: confirmed, or to be told again in the next round. */
+/* Ends an item's part in this round. If it was not confirmed, the next round sends it again. */
 static void finish_item(struct node *n, const struct outbox_ops *kind)
 {
     struct outbox_state *c = kind->state(n);

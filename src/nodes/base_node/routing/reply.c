@@ -1,4 +1,4 @@
-/* See reply.h. */
+/* Sends replies to peers, and classifies and validates the replies that peers send. */
 #include "nodes/base_node/routing/reply.h"
 
 #include "communication/resp.h"
@@ -40,8 +40,9 @@ void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply
     links_send(n, to, &m);
 }
 
-/* Results of writes of services with any_first_byte are never errors. All others begin with the type of a RESP3 value,
- * or with a code below '-'. A program of version 1 takes every '-' for an error. */
+/* Infers the kind of a reply from a peer that does not send it. A write of a service with any_first_byte always yields
+ * a result. Every other result begins with a RESP3 type or with a code below '-', so '-' marks an error. A program of
+ * cluster version 1 treats every leading '-' as an error. */
 static struct reply reply_from_old_peer(const struct node *n, const struct request *r, slice_t bytes)
 {
     syn_assert(r->payload.len > 0);
@@ -62,13 +63,13 @@ struct reply reply_from_peer(const struct node *n, const struct request *r, enum
     }
 }
 
-/* --- forms */
+/* --- Matching formats */
 
 struct format_matcher {
     struct reader r;
     uint32_t groups, n_requested;
-    uint32_t repeat; /* of (...) */
-    uint8_t last;    /* the newest u8 */
+    uint32_t repeat; /* The repeat count for (...), set by p. */
+    uint8_t last;    /* The value of the last b, which {...} tests. */
 };
 
 static bool is_resp(slice_t s)
@@ -76,7 +77,7 @@ static bool is_resp(slice_t s)
     return s.len > 0 && resp_reply_size(s) == s.len;
 }
 
-/* The bracket that closes the one at `open`. */
+/* Returns the bracket that closes the one at `open`. */
 static const char *closing_bracket(const char *open)
 {
     uint32_t depth = 0;
@@ -92,7 +93,8 @@ static const char *closing_bracket(const char *open)
 
 static void match(struct format_matcher *f, const char *from, const char *to);
 
-/* Everything in a form takes at least a byte, so that a large count ends with the answer. */
+/* Matches the format between `from` and `to` n times. Each repetition consumes at least one byte, so even a huge count
+ * stops at the end of the reply. */
 static void match_repeated(struct format_matcher *f, uint32_t n, const char *from, const char *to)
 {
     for (uint32_t i = 0; i < n && f->r.ok; i++) {
@@ -108,7 +110,8 @@ static void match_list(struct format_matcher *f, const char *from, const char *t
     match_repeated(f, n, from + exact, to);
 }
 
-/* Forms are ours, and as deep as their text: nothing from outside decides how often this calls itself. */
+/* Matches the format between `from` and `to`. The recursion depth depends only on the format string, which is part of
+ * this program, and never on the peer's bytes. */
 static void match(struct format_matcher *f, const char *from, const char *to)
 {
     for (const char *at = from; at < to && f->r.ok; at++) {

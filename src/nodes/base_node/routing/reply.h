@@ -1,13 +1,21 @@
-/* What became of a request, as its `done` callback hears it; and the forms of answers of other nodes, which are looked
- * at before anybody reads them: whoever does may take the form for granted.
+/* The reply to a request, as its `done` callback receives it, and the validation of replies from other nodes. A peer's
+ * reply is checked against a format first, so callbacks may assume that it is well formed.
  *
- * Whether an answer is a result or an error stands in its kind, never in its bytes: results of the queue and of the
- * cache may begin with any byte, '-' too.
+ * Only a reply's kind says whether it is a result or an error. Its bytes do not, because results of the queue and the
+ * cache may begin with any byte, including '-'.
  *
- * A form is text, read from left to right: 0 a byte that is 0, b u8, w u32, q u64, s u32 length and bytes, r the same
- * with one whole RESP value in it, g u32 number of a group, p u32 that (...) is repeated by, [...] u32 count and so
- * many, [=...] where the count is that of what was asked, {...} only when the byte before it was 0, * whatever is left.
- */
+ * A format is a string of these elements, matched from left to right:
+ * - 0: a zero byte
+ * - b, w, q: a u8, a u32, a u64
+ * - s: a u32 length and that many bytes
+ * - r: like s, but the bytes must be exactly one RESP value
+ * - g: a u32 that is a valid group ID
+ * - p: a u32 that sets the repeat count for (...)
+ * - (...): the contents, repeated as often as the last p says
+ * - [...]: a u32 count, and the contents that many times
+ * - [=...]: like [...], but the count must equal n_requested
+ * - {...}: the contents, present only if the last b was 0
+ * - *: all remaining bytes */
 #ifndef SYN_NODES_BASE_NODE_ROUTING_REPLY_H
 #define SYN_NODES_BASE_NODE_ROUTING_REPLY_H
 
@@ -21,40 +29,51 @@ struct node;
 struct node_peer;
 struct request;
 
+/* The outcome of a request. */
 enum reply_kind {
-    REPLY_RESULT,    /* of the service that was asked, in its own form; at least one byte */
-    REPLY_REFUSED,   /* a RESP error: nothing was done */
-    REPLY_UNCERTAIN, /* a RESP error: it may have been done, or may still be */
+    REPLY_RESULT,    /* The service's result in its own encoding, at least one byte long. */
+    REPLY_REFUSED,   /* A RESP error. The request had no effect. */
+    REPLY_UNCERTAIN, /* A RESP error. The request may have taken effect, or may still do so. */
 };
 
+/* A reply and its kind. It is passed by value. */
 struct reply {
     enum reply_kind kind;
-    slice_t bytes; /* borrowed for the call */
+    slice_t bytes; /* Borrowed, and valid only during the call. */
 };
 
+/* Wraps a service's result as a reply. */
 static inline struct reply reply_result(slice_t bytes)
 {
     return (struct reply){REPLY_RESULT, bytes};
 }
 
-/* Of a service that answers in RESP3, whose first byte is its type. */
+/* Wraps an encoded RESP3 value as a reply: REPLY_REFUSED if it is an error, otherwise REPLY_RESULT. */
 struct reply reply_from_resp(slice_t reply);
-/* Instead of a result that has another form than its service gives it. */
+
+/* Returns the UNCERTAIN error that replaces a write's result if that result does not match its format. */
 struct reply reply_malformed(void);
 
-/* To the node that asked; `req` is its number of the request. */
+/* Sends a reply to the linked peer `to`. `req` is the peer's sequence number for the request. The kind must not be
+ * REPLY_UNCERTAIN. */
 void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a);
-/* False: a program of version 1 is at one end. It gets errors and results alike, and takes for an error what begins
- * with '-'. */
+
+/* Returns true if replies exchanged with this peer carry their kind. They do not if either program supports only
+ * cluster version 1, which treats every reply that begins with '-' as an error. */
 bool reply_kind_is_sent(const struct node *n, const struct node_peer *to);
-/* status: OK, RESULT or REFUSED. */
+
+/* Builds the reply to `r` from a peer's FORWARD_REPLY. `status` is FORWARD_RESULT, FORWARD_REFUSED, or FORWARD_OK if
+ * the peer does not send the kind. */
 struct reply reply_from_peer(const struct node *n, const struct request *r, enum forward_status status, slice_t bytes);
 
+/* The expected format of a result. */
 struct reply_format {
-    const char *text;     /* NULL: one RESP value */
-    uint32_t n_requested; /* for [= */
+    const char *text;     /* A format string as described above; NULL for one RESP value. */
+    uint32_t n_requested; /* The count that [=...] requires. */
 };
-/* An error, which is one RESP value, may stand for any form. */
+
+/* Returns true if a result matches the format, or if an error is exactly one RESP error. `groups` is the number of
+ * groups in the cluster. */
 bool reply_matches_format(const struct reply_format *form, uint32_t groups, struct reply a);
 
 #endif

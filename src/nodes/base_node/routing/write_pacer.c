@@ -1,9 +1,11 @@
-/* See write_pacer.h. */
+/* Batches client writes by estimating how many clients are writing, and waiting briefly for them. */
 #include "nodes/base_node/routing/write_pacer.h"
 
 #include "utils/assert.h"
 
-enum { QUIET_MS = 10 }; /* without a write: the load is over, or the last wave is stuck */
+/* If no write arrives for this long after a batch, the load has ended or that batch is stuck, so the estimate is
+ * reset. */
+enum { QUIET_MS = 10 };
 
 uint64_t pacer_add(struct write_pacer *p, uint64_t client, uint64_t now_ms)
 {

@@ -1,38 +1,45 @@
-/* When the writes that a node's clients have brought leave for their leaders
- * (docs/internals/decisions/028-writes-leave-in-waves.md).
+/* Decides when a node sends its clients' writes to the leaders (docs/internals/decisions/028-writes-leave-in-waves.md).
  *
- * Sent turn by turn, those of many clients are many small entries in all groups, and each costs flushes and frames on
- * every node. So they leave in waves: the next one when as many clients are in it as were in the last ones. Those of a
- * few clients leave at once, however many writes these are. */
+ * If the writes of many clients were sent in every turn, they would make many small entries in all groups, and each
+ * entry costs disk syncs and frames on every node. The pacer therefore collects writes into a batch, and releases it
+ * when as many clients have joined as took part in recent batches. With only a few clients, writes are sent at once,
+ * however many there are. */
 #ifndef SYN_NODES_BASE_NODE_ROUTING_WRITE_PACER_H
 #define SYN_NODES_BASE_NODE_ROUTING_WRITE_PACER_H
 
 #include "utils/bounds.h"
 
-enum { PACER_WAIT_MS = 2 /* no write waits longer for others */, PACER_BITMAP_WORDS = 4 };
+/* PACER_WAIT_MS is the longest time that a write waits for its batch. PACER_BITMAP_WORDS sizes the set of clients. */
+enum { PACER_WAIT_MS = 2, PACER_BITMAP_WORDS = 4 };
 
+/* The writes that are sent together. */
 struct pacer_batch {
-    uint64_t clients[PACER_BITMAP_WORDS]; /* a bit for each; of more than 256 some share one */
-    uint32_t pending_writes;              /* that have no answer yet */
-    uint64_t at_ms;                       /* when its first write came; once it has left, when it did */
+    /* One bit per client. Client numbers that are equal modulo 256 share a bit. */
+    uint64_t clients[PACER_BITMAP_WORDS];
+    uint32_t pending_writes; /* The number of writes that have no reply yet. */
+    uint64_t at_ms;          /* When the first write arrived or, once the batch is sent, when it was sent. */
 };
 
-/* All zero: nothing was written yet. */
+/* The batch being collected and the one sent last. A zeroed struct is a valid initial state. */
 struct write_pacer {
     struct pacer_batch next, last;
-    uint64_t n_flushed;        /* how many have */
-    uint32_t expected_clients; /* clients that wrote of late */
+    uint64_t n_flushed;        /* The number of batches sent so far. */
+    uint32_t expected_clients; /* An estimate of how many clients have been writing recently. */
 };
 
-/* One more write waits; clients are numbered in a row. Returns the number of the wave that it will leave with, from 1
- * on. */
+/* Adds a write to the next batch, and returns that batch's number, counted from 1. Clients should be numbered
+ * consecutively. */
 uint64_t pacer_add(struct write_pacer *p, uint64_t client, uint64_t now_ms);
-/* At the end of a turn. True: all that wait are to be sent now, and count as sent. Always so with fewer clients than
- * BOUND_WAVE. */
+
+/* Called at the end of a turn. Returns true if the caller must send all waiting writes now; they then count as sent. It
+ * always returns true while fewer than BOUND_WAVE clients are writing. */
 bool pacer_try_flush(struct write_pacer *p, const struct bounds *bounds, uint64_t now_ms);
-/* So many writes of that wave were answered or given up; 0: of none. */
+
+/* Records that `writes` writes of batch number `batch` have completed or failed. Batch 0 stands for writes that were
+ * not paced. */
 void pacer_on_done(struct write_pacer *p, uint64_t batch, uint32_t writes);
-/* When pacer_try_flush will be true at the latest; UINT64_MAX: nothing waits. */
+
+/* Returns the time from which pacer_try_flush is certain to return true, or UINT64_MAX if no write is waiting. */
 uint64_t pacer_deadline_ms(const struct write_pacer *p);
 
 #endif
