@@ -1,8 +1,8 @@
-/* See backup_source.h. The node remembers nothing of a backup: who makes one says each time what it wants, and a slow
- * reader holds one piece at most.
+/* Serves a group's snapshot to `synaxis backup`. The node keeps no session for a backup: each query says what it wants,
+ * so a slow client ties up at most one piece.
  *
- * Invariant: all pieces of a snapshot come from one node. Two replicas may have snapshots of one index whose files of
- * messages differ. */
+ * Invariant: all pieces of a snapshot come from one node, because two replicas' snapshots of the same index may have
+ * different message files. */
 #include "nodes/base_node/recovery/backup_source.h"
 
 #include "communication/resp.h"
@@ -17,13 +17,14 @@ static void put_snapshot_status(const struct node *n, bool made, uint64_t index,
     resp_u64(reply, n->origin);
 }
 
-/* The read was confirmed: what is applied has all that was committed when it was asked. */
+/* Handles BACKUP_SNAPSHOT. The query is a linearizable read, so the applied state includes everything that was
+ * committed when the query was sent. */
 static enum query_result query_snapshot(struct node *n, struct node_group *g, uint64_t index, struct buf *reply,
                                         enum reply_kind *kind)
 {
     index = index != 0 ? index : g->applied;
     bool made = g->snapshot_index >= index && g->snapshot_index > 0;
-    if (!made && !g->snap.making && n->now_ms < g->space.retry_ms) { /* it has just failed */
+    if (!made && !g->snap.making && n->now_ms < g->space.retry_ms) { /* A snapshot attempt has just failed. */
         *kind = REPLY_REFUSED;
         resp_error(reply, "FULL", "the disk of %s has no room for a snapshot of group %u: make room there and retry",
                    n->name, g->id);

@@ -1,19 +1,27 @@
-/* What `synaxis backup` asks of the leader of a group (docs/internals/backup.md): a snapshot of it as it is, and that
- * snapshot's bytes, piece by piece. */
+/* Serves the queries with which `synaxis backup` makes a group's leader create a snapshot, and then downloads that
+ * snapshot in pieces (docs/internals/backup.md). */
 #ifndef SYN_NODES_BASE_NODE_RECOVERY_BACKUP_SOURCE_H
 #define SYN_NODES_BASE_NODE_RECOVERY_BACKUP_SOURCE_H
 
 #include "nodes/service.h"
 
-/* A read of SERVICE_ADMIN: u8 what, then
- *   CUT   u64 index: 0, or as the answer named it. Answers [made, index, source]: with made 1 there is a snapshot at or
- * behind that index, which is the one named, on the disk of `source`; with 0 it is being made: ask again with the index
- * that is named READ  u64 source, u64 index, u64 offset, u32 bytes. Answers [bytes, last]; null: another one has taken
- * its place, or another node leads: begin with CUT */
+/* A backup query is a read that consists of the byte SERVICE_ADMIN, one of these codes, and the code's arguments.
+ *
+ * BACKUP_SNAPSHOT takes a u64 index, which is 0 in the first query. The reply is [made, index, source]. If `made` is 1,
+ * the node `source` has a snapshot at `index`, which is at or after the requested one. If it is 0, the snapshot is
+ * being written, and the client repeats the query with the returned index.
+ *
+ * BACKUP_READ takes u64 source, u64 index, u64 offset and u32 bytes, and returns at most BACKUP_READ_MAX bytes. The
+ * reply is [bytes, last]. It is null if the snapshot was replaced or the leader has changed; the client then starts
+ * again with BACKUP_SNAPSHOT. */
 enum { BACKUP_SNAPSHOT = 1, BACKUP_READ = 2, BACKUP_READ_MAX = 1024 * 1024 };
 
+/* Executes a backup query. Returns QUERY_DONE with the reply in `reply` and *kind, QUERY_LATER if backup_read will
+ * reply after a disk read, or QUERY_UNKNOWN if the query is malformed. */
 enum query_result backup_query(struct node *n, struct node_group *g, const struct pending_read *rd, struct buf *reply,
                                enum reply_kind *kind);
-void backup_read(struct node *n, struct node_group *g, const struct event *ev); /* EV_SNAP_RAW with seq */
+
+/* Replies to a BACKUP_READ query when its disk read completes, which is an EV_SNAP_RAW event with `seq` set. */
+void backup_read(struct node *n, struct node_group *g, const struct event *ev);
 
 #endif

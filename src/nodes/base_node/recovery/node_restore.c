@@ -1,9 +1,9 @@
-/* Not responsible for what is not known to be committed: consensus gets it from recovery and applies it when a leader
- * says so.
+/* Restores snapshots and replays the committed log at startup. Entries that are not known to be committed go to
+ * consensus instead, and are applied when a leader commits them.
  *
- * Nobody waits for an answer yet, so what entries put out is dropped. But messages that are published again may be more
- * than memory takes: what the message store wants written is written at once. Other effects (lines of the log, a
- * program that is too old) wait for the first step. */
+ * No client is waiting yet, so the entries' results are discarded. The replayed queue messages may not fit into memory,
+ * so the message store's writes are executed at once. Other effects, such as log lines or the exit of a program that is
+ * too old, are deferred until the node's first step. */
 #include "nodes/base_node/recovery/node_restore.h"
 #include "nodes/base_node/replica/apply.h"
 
@@ -40,7 +40,8 @@ static bool on_piece(void *arg, slice_t piece)
     return snapshot_restore_piece(r->n, r->g, piece);
 }
 
-/* Where replicas may lie, a start comes by the places where snapshots are due, and makes those that it has not. */
+/* Executes a snapshot write synchronously. Under PBFT the replay passes the entries at which snapshots are due, and
+ * creates those that are missing. */
 static enum store_status write_snapshot(struct restoring *r, struct effect *e)
 {
     struct store_job job;
@@ -54,7 +55,8 @@ static enum store_status write_snapshot(struct restoring *r, struct effect *e)
     return job.status;
 }
 
-/* An answer may lead to the next write: the list grows under way. */
+/* Executes the pending disk writes and defers all other effects. Completing one write may queue another, so the list
+ * can grow during the loop. */
 static enum store_status run_effects(struct restoring *r)
 {
     enum store_status st = STORE_OK;
@@ -92,7 +94,7 @@ static bool on_entries(void *arg, uint32_t group, uint64_t first, uint32_t n_ent
     return r->st == STORE_OK && !r->n->version_too_old;
 }
 
-/* All groups in one walk through the log: it may be as long as their state. */
+/* Replays all groups in a single pass over the log, because the log may be as large as their whole state. */
 static void replay(struct restoring *r, const struct store_recovery *rec)
 {
     uint32_t groups = r->n->opt.groups;

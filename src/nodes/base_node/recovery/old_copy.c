@@ -1,10 +1,14 @@
-/* A restored data directory is a lost disk that looks whole (docs/internals/raft.md, "A replica that lost its disk").
+/* Detects nodes that run on an old copy of their data directory. Such a directory looks intact, but must be treated
+ * like a lost disk (docs/internals/raft.md, "A replica that lost its disk").
  *
- * Three signs give it away, and each member watches for them: its start has a number that was counted before, by this
- * directory or by another process; its log began this start with fewer blocks than it had said were durable (the newest
- * of each member is in KNOWN); or it ends before what it has acknowledged to a leader. Told so, the node forgets its
- * votes in every group and calls its directory by a new name, so that leaders take it in again as learner; its entries
- * stay as far as they agree. */
+ * Every member watches its peers for three signs:
+ * - The peer's start count (incarnation) was already used, by this directory or by another process.
+ * - The peer started with fewer log blocks than it had reported as durable. The latest reports are stored in the
+ *   cluster metadata.
+ * - The peer's log ends before an entry that it had acknowledged to a leader.
+ *
+ * When notified, the node becomes amnesiac in every group and gives its directory a new ID, so that leaders admit it
+ * again as a learner. It keeps its entries as far as they match the leader's. */
 #include "nodes/base_node/recovery/old_copy.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -33,8 +37,9 @@ void old_copy_send_blocks(struct node *n, struct node_peer *p)
 
 void old_copy_on_blocks(struct node_peer *p, uint64_t blocks)
 {
-    p->log_blocks =
-        p->boot_id != 0 ? blocks : p->log_blocks; /* or its start would be compared with what it wrote since */
+    /* Ignore reports until the peer's start has been checked and boot_id is set. Otherwise its block count at startup
+     * would be compared with blocks that it has written since. */
+    p->log_blocks = p->boot_id != 0 ? blocks : p->log_blocks;
 }
 
 uint64_t node_peer_blocks(const struct node *n, node_id_t peer, bool on_disk)
@@ -117,7 +122,7 @@ void old_copy_on_notice(struct node *n, struct reader *r)
 {
     uint64_t disk = reader_u64(r);
     if (!r->ok || disk != n->opt.node_uuid) {
-        return; /* it was said of the name that this directory had before */
+        return; /* The notice is malformed, or refers to an earlier ID of this directory. */
     }
     node_log(n, LOG_ERROR, ABOUT(OLD_COPY),
              "DATA_DIR is an old copy: this node has forgotten votes and writes that it had acknowledged. It rejoins "
@@ -138,7 +143,8 @@ void old_copy_on_notice(struct node *n, struct reader *r)
 void old_copy_turn(struct node *n)
 {
     if (n->meta.disk_id_changed) {
-        links_drop_all(n, "this node's directory has a new name"); /* also where only our HELLO is on its way */
+        /* This includes links that are still in the handshake, whose HELLO carried the old ID. */
+        links_drop_all(n, "this node's directory has a new name");
     }
     n->meta.disk_id_changed = false;
 }

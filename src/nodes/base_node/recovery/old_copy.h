@@ -1,5 +1,5 @@
-/* A node whose data directory was put back to an earlier state: it has forgotten votes and entries that it had
- * acknowledged. */
+/* Detects and repairs an "old copy": a data directory that was put back to an earlier state, so that its node has
+ * forgotten votes and entries that it had acknowledged. */
 #ifndef SYN_NODES_BASE_NODE_RECOVERY_OLD_COPY_H
 #define SYN_NODES_BASE_NODE_RECOVERY_OLD_COPY_H
 
@@ -13,21 +13,39 @@ struct node_peer;
 struct link;
 struct reader;
 
-/* Has a later start of this directory been heard of? */
+/* Returns true if the HELLO comes from an old copy, because this node has seen a later start of the same data
+ * directory. */
 bool old_copy_detect(const struct node_peer *p, const struct peer_hello *h);
-/* What it writes is known to its peers: a start that has less than they have heard of is one of an old copy. */
+
+/* Adds this node's count of durable log blocks to the peer's frame, if the count has changed. A node that later starts
+ * with fewer blocks than it has reported is an old copy. */
 void old_copy_send_blocks(struct node *n, struct node_peer *p); /* with what this turn sends there */
+/* Records the count of durable log blocks that a peer has reported. */
 void old_copy_on_blocks(struct node_peer *p, uint64_t blocks);
+
+/* Schedules a write of the cluster metadata if the peer's latest block count is not stored yet. */
 void old_copy_on_link_down(struct node *n, const struct node_peer *p);
-void old_copy_persist_blocks(struct node *n); /* now and then: all nodes may lose their power at once */
-/* Tells whoever is at the other end of this link that its directory is one; nothing else is said there. */
+
+/* Stores the peers' block counts once a minute, because all nodes may lose power before any of them sees a link go
+ * down. */
+void old_copy_persist_blocks(struct node *n);
+
+/* Notifies the peer that it runs on an old copy, over a link whose HELLO was not accepted. Nothing else is sent on that
+ * link. */
 void old_copy_refuse(struct node *n, struct link *l, const struct node_peer *p);
-void old_copy_notify(struct node *n, struct node_peer *p); /* the same on a link whose HELLO was accepted */
-/* Leader: the same to peers that lack entries that they had acknowledged. */
+
+/* Notifies a linked peer that it runs on an old copy, and logs an error. */
+void old_copy_notify(struct node *n, struct node_peer *p);
+
+/* On a leader, sends the old-copy notice to followers that have lost entries that they had acknowledged. */
 void old_copy_duty(struct node *n, struct node_group *g);
-/* This node hears it: it goes on as after the loss of its disk, under another name for its directory. */
+
+/* Handles a notice that this node runs on an old copy. The node gives its data directory a new ID, and rejoins every
+ * group as if it had lost its disk. */
 void old_copy_on_notice(struct node *n, struct reader *r);
-/* Each turn: peers hear the new name by new links. */
+
+/* Closes all links if the data directory's ID has changed, so that peers learn the new ID from HELLO. Called in every
+ * turn. */
 void old_copy_turn(struct node *n);
 
 #endif

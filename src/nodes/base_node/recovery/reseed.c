@@ -1,10 +1,11 @@
-/* See reseed.h.
+/* Turns restored state into the data directory of a new cluster.
  *
- * The groups' states are of different moments, group 0's of the last (docs/internals/backup.md): so each service makes
- * the others agree with it, by operations that they know anyhow. Then all groups jump to one index, and everything that
- * is numbered by it is above what the old cluster gave.
+ * The groups' states date from different moments, and group 0's is the latest (docs/internals/backup.md). Each service
+ * therefore reconciles the other groups with group 0, using its ordinary operations. All groups then jump to one log
+ * index, so that every number derived from an index exceeds those that the old cluster issued.
  *
- * Invariant: KNOWN is written last. Without it, and the terms before it, nothing here looks like a cluster. */
+ * Invariant: the cluster metadata is written last, after the terms. Until then the directory does not look like part of
+ * a cluster. */
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/base_node/members.h"
@@ -40,12 +41,12 @@ void node_reseed_options(struct node_options *o, slice_t settings)
 void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index)
 {
     n->cluster_id = cluster_id;
-    n->members_version = index; /* lists that are read are older */
+    n->members_version = index; /* This makes every member list in the restored data outdated. */
 }
 
 bool reseed_group_survived(const struct node_group *g)
 {
-    const struct consensus_recovered *r = &g->recover; /* what came from a backup has no term yet */
+    const struct consensus_recovered *r = &g->recover; /* A group from a backup has a snapshot, but no term yet. */
     return r->term > 0 || r->snapshot_index > 0;
 }
 
@@ -100,8 +101,8 @@ static void write_snapshot(struct reseeding *r, struct effect *e)
     buf_fini(&job.data);
 }
 
-/* Messages that were in memory go to files of the old store, which are copied with the others: an answer may lead to
- * the next write. */
+/* Executes the pending disk writes. Messages that were in memory are written to backlog files of the source store, and
+ * copied with its other files. Completing one write may queue another, so the list can grow during the loop. */
 static void run_effects(struct reseeding *r)
 {
     for (uint32_t i = 0; i < r->fx.count && r->st == STORE_OK; i++) {
@@ -121,7 +122,8 @@ static void run_effects(struct reseeding *r)
     effects_clear(&r->fx);
 }
 
-/* A group that nobody had a replica of begins empty, and where the others go on. */
+/* Creates empty state machines if the source had no replica of the group, and raises the group to the newest cluster
+ * version. */
 static void host_empty(struct node *n, struct node_group *g)
 {
     if (!g->hosted) {
@@ -142,7 +144,8 @@ static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
     }
 }
 
-/* This node alone has a say in it, until the groups' leaders have taken in the others. */
+/* Writes a snapshot of the group at `index`, with this node as its only voter, and appends the group's hard state to
+ * `records`. The other nodes are added after the cluster has started. */
 static void begin_group(struct reseeding *r, struct node_group *g, uint64_t index, struct buf *records)
 {
     struct node *n = r->n;
@@ -184,7 +187,8 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
         host_empty(n, &n->groups[i]);
         anchor_clock(&n->groups[i], reseed->backup_time_ms);
     }
-    for (uint32_t i = 0; i < n->opt.groups; i++) { /* group 0 first: the others go by it */
+    /* Group 0 comes first, because the other groups are reconciled with it. */
+    for (uint32_t i = 0; i < n->opt.groups; i++) {
         services_call(reseed, n, &n->groups[i], reseed);
         run_effects(&r);
     }

@@ -1,7 +1,8 @@
-/* A cluster that goes on from what another one had: from its backup (`synaxis restore`), or from the disk of a node
- * that survived it (`synaxis rescue`).
+/* Reseeding starts a new cluster from the data of an old one: from a backup (`synaxis restore`), or from the disk of a
+ * surviving node (`synaxis rescue`).
  *
- * One node begins it, alone in every group; the others start empty and are taken in (base_node/members.c). */
+ * One node starts as the only replica of every group. The others start empty and are added by the leaders
+ * (base_node/members.c). */
 #ifndef SYN_NODES_BASE_NODE_RECOVERY_RESEED_H
 #define SYN_NODES_BASE_NODE_RECOVERY_RESEED_H
 
@@ -11,28 +12,36 @@ struct node;
 struct node_group;
 struct node_options;
 
+/* The parameters and the result of node_reseed. */
 struct reseed {
-    uint64_t index;          /* where all groups go on */
-    uint64_t backup_time_ms; /* Unix time at which the backup was made; 0: unknown */
-    uint64_t disk;           /* uuid of the directory that is made */
-    struct store *from;      /* what was restored from */
-    bool salvage;            /* it may be damaged, and is all there is: messages that cannot be read are given up */
-    uint64_t lost_messages;  /* out: how many those are */
+    uint64_t index;          /* The log index at which all groups continue. */
+    uint64_t backup_time_ms; /* The Unix time at which the backup was made; 0 if unknown. */
+    uint64_t disk;           /* The uuid of the new data directory. */
+    struct store *from;      /* The store from which the node was restored. */
+    bool salvage;            /* The source may be damaged and is the only copy, so unreadable messages are dropped. */
+    uint64_t lost_messages;  /* Output: the number of messages that were dropped. */
 };
 
-/* Before node_new: the options of a node that alone serves what the old cluster did, with its groups divided as that
- * had them. created: of the old one. */
+/* Adjusts the options so that this node alone serves all services, with the old cluster's service layout. `settings`
+ * are the old cluster's creation settings. Call it before node_new. */
 void node_reseed_options(struct node_options *o, slice_t settings);
-/* Between node_new and node_restore: the node takes neither members nor identity from what it reads. index: where all
- * groups go on, above whatever any of them may have given as a token, id or version. */
+
+/* Sets the new cluster's ID, and makes the node ignore the ID and the member lists in the restored data. Call it
+ * between node_new and node_restore. All groups will continue at `index`, which must exceed every token, ID and version
+ * that the old cluster may have issued. */
 void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index);
-/* After node_restore: brings the groups to one state and writes snapshots of them, terms and KNOWN into `to`, which may
- * be the store that was restored from. From then on a node can start there. error: why not. */
+
+/* Makes the restored groups consistent with each other, and writes their snapshots, their terms and the cluster
+ * metadata to `to`, on which a node can then start. `to` may be the source store. Call it after node_restore. On
+ * failure, appends the reason to `error`. */
 enum store_status node_reseed(struct node *n, struct reseed *reseed, struct store *to, struct buf *error);
 
-/* For services: an operation of their own as if it stood in the group's log. */
+/* Applies a service's operation as if it were the group's next log entry, and discards the result. Services call it
+ * from their reseed hook. */
 void reseed_apply(struct node *n, struct node_group *g, uint8_t service, slice_t op);
-/* The group was there. Else what only it knew is lost, and the other groups say what there was. */
+
+/* Returns true if the source contained this group. If it did not, the group's own data is lost, and services rebuild
+ * what they can from the other groups. */
 bool reseed_group_survived(const struct node_group *g);
 
 #endif

@@ -1,6 +1,7 @@
-/* How a group's committed entries are applied: who asked and by which rules, then the service that an entry is for.
+/* Decodes each committed entry's cluster version, requester and log time, and passes its operation to the service that
+ * it belongs to (service.h).
  *
- * Not responsible for: what is in the log, nor for the machines (service.h). Invariants G1 and G2 of groups.c. */
+ * Entries are applied once each and in index order, and log time never decreases (groups.c, G1 and G2). */
 #include "nodes/base_node/replica/apply.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -11,7 +12,7 @@
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
-/* Takes the rules off an entry's payload; what is left looks the same whatever they are. */
+/* Removes the cluster version prefix from the entry's payload, if there is one, and returns the entry's version. */
 static uint32_t strip_version(struct entry *e)
 {
     if (e->type != ENTRY_VERSIONED || e->payload.len == 0) {
@@ -22,7 +23,7 @@ static uint32_t strip_version(struct entry *e)
     return version;
 }
 
-/* The same for who asked. */
+/* Removes the requester prefix from the payload of an ENTRY_REQUEST, and stores its fields in *op. */
 static void strip_requester(struct entry *e, struct applied_op *op)
 {
     if (e->type == ENTRY_REQUEST) {
@@ -49,8 +50,9 @@ static uint64_t entry_time(struct entry e)
     return is_operation(&e) && e.payload.len >= ENTRY_TIME_BYTES ? le64_get(e.payload.ptr) : 0;
 }
 
-/* G2: the newest time anywhere in our log, committed or not; all of it will be committed before what we propose. What
- * we proposed in an earlier term and is not there counts for nothing: hours may have passed for that leader alone. */
+/* Uncommitted entries count, because they will be committed before anything that this leader proposes. Entries that
+ * this node proposed in an earlier term and that are no longer in the log do not count: their time may have run hours
+ * ahead on this node alone. */
 uint64_t group_newest_time(const struct node_group *g, const struct consensus_status *st)
 {
     for (uint64_t i = st->last; i > g->applied; i--) {
@@ -115,13 +117,13 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
     }
 }
 
-/* Nobody is to be answered. */
+/* Discards the results of replayed entries, for which no client is waiting. */
 static void forget_results(struct node *n)
 {
     services_call(discard_results, n);
 }
 
-/* False: it was written by rules that this program does not know. */
+/* Applies one entry. Returns false if this program does not support the entry's cluster version. */
 static bool apply_entry(struct node *n, struct node_group *g, struct entry *e)
 {
     syn_assert(e->index == g->applied + 1);

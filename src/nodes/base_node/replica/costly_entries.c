@@ -1,6 +1,6 @@
-/* See costly_entries.h. One script cannot be interrupted, and may take longer than an election timeout. So a node
- * announces that it will pause before it runs one, and rests after it, which lets heartbeats and other entries through.
- */
+/* Schedules the entries that run scripts. A script cannot be interrupted, and may take longer than an election timeout.
+ * A node therefore announces a pause to its peers before it runs one, and rests afterwards, which lets heartbeats and
+ * other entries through. */
 #include "nodes/base_node/replica/costly_entries.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -8,11 +8,11 @@
 #include "nodes/node_state.h"
 
 enum {
-    REST_SHARE = 4, /* a rest takes this part of the turn before it */
+    REST_SHARE = 4, /* A rest lasts 1 / REST_SHARE of the preceding turn. */
     REST_MS_MAX = 50,
     GRACE_MS = 400, /* Longer than one script, yet a failover and CACHE_LEASE still fit into REQUEST_TIMEOUT. */
     ANNOUNCE_EVERY_MS = 500,
-    ANNOUNCEMENT_COVERS_MS = 1500, /* pauses that begin within this time */
+    ANNOUNCEMENT_COVERS_MS = 1500, /* An announcement covers the pauses that begin within this time. */
     LENIENT_MS = ANNOUNCEMENT_COVERS_MS + GRACE_MS + 500,
     LEADER_HEAD_START_MS = 2000,
 };
@@ -43,7 +43,8 @@ uint64_t costly_grace_ms(const struct node *n)
     return n->now_ms < n->costly.lenient_until_ms ? GRACE_MS : 0;
 }
 
-/* Returns true once the peers have been told. PBFT needs no announcement: its timeouts are longer than a script. */
+/* Announces pauses to the peers if that is due. Returns true once an announcement has been sent, so that a pause may
+ * begin. PBFT needs no announcement, because its timeouts are longer than a script. */
 static bool announce_pauses(struct node *n)
 {
     static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
@@ -64,7 +65,8 @@ static bool announce_pauses(struct node *n)
     return w->announced_turn != n->turn_no;
 }
 
-/* The group that has waited longest goes first. Clients wait for a leader's replica, so that has a head start. */
+/* Returns the group's rank in the queue; the lowest rank goes first. That is the group that has waited longest, except
+ * that leaders get a head start because clients are waiting for them. */
 static uint64_t waiting_rank(const struct node_group *g, uint64_t waiting_since_ms)
 {
     return waiting_since_ms + (g->leads ? 0 : LEADER_HEAD_START_MS);

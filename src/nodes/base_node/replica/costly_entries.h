@@ -9,31 +9,36 @@
 struct node;
 struct node_group;
 
+/* A node's budget and schedule for costly entries. */
 struct costly_entries {
-    uint64_t done; /* in this turn, in the units of SCRIPT_WORK */
+    uint64_t done; /* The work done in this turn, in the units of SCRIPT_WORK. */
     uint64_t turn_began_ms;
-    uint64_t rest_until_ms;    /* no costly entry is applied before this time */
-    bool contended;            /* some group may have a costly entry that waits */
-    uint64_t announced_ms;     /* when the peers were last told to expect pauses; 0: never */
-    uint64_t announced_turn;   /* a turn that has to end, so that the announcement leaves, before a pause begins */
-    uint64_t lenient_until_ms; /* until this time, this node or a peer may pause for a costly entry */
+    uint64_t rest_until_ms; /* No costly entry is applied before this time. */
+    bool contended;         /* Some group may have a costly entry waiting. */
+    uint64_t announced_ms;  /* When pauses were last announced to the peers; 0 if never. */
+    /* No pause may begin in this turn, because the announcement is sent only when the turn ends. */
+    uint64_t announced_turn;
+    uint64_t lenient_until_ms; /* Until this time, this node or a peer may pause for a costly entry. */
 };
 
-/* Called at the start of each turn's end, before entries are applied. */
+/* Resets the work budget, and schedules a rest if the previous turn used it up. Called once per turn, before entries
+ * are applied. */
 void costly_begin_turn(struct node *n);
 
-/* A service reports the work that a costly entry has done. */
+/* Charges the work of a costly entry, as reported by its service, to this turn's budget. */
 void costly_add_work(struct node *n, uint64_t work);
 
-/* Returns true if the group's next entry, which is costly, may be applied now. If not, the group waits in a queue and
- * must ask again at costly_deadline. `waiting_since_ms` is the value that its field of that name had before. */
+/* Returns true if the group's next entry, which is costly, may be applied now. Otherwise the group is queued, and must
+ * try again at costly_deadline. The caller clears g->waiting_since_ms and passes its previous value. */
 bool costly_admits(struct node *n, struct node_group *g, uint64_t waiting_since_ms);
+
+/* Returns when a queued group should call costly_admits again, or UINT64_MAX if the group is not queued. */
 uint64_t costly_deadline(const struct node *n, const struct node_group *g);
 
 /* Returns true if a costly entry of any group waits on this node. */
 bool costly_has_backlog(const struct node *n);
 
-/* A peer has announced that it is about to apply costly entries (ADMIN_PAUSES). */
+/* Handles ADMIN_PAUSES, by which a peer announces that it is about to apply costly entries. */
 void costly_on_peer_pause(struct node *n);
 
 /* Returns how much longer than usual a peer may be silent before it counts as gone. */

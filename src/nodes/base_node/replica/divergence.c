@@ -1,4 +1,4 @@
-/* See divergence.h.
+/* Samples, exchanges and compares the state digests of Raft replicas.
  *
  * Replicas are rarely at the same index at the same moment, so each one samples its digest after the last entry of
  * every second of log time. That is the same index on all of them, and needs no entry of its own. A report has the
@@ -19,7 +19,9 @@ enum {
     SAMPLES_KEPT = 8,
     COMPARE_EVERY_MS = 1000,
     REPEAT_EVERY_MS = 10000,
-    DISPUTE_ROUNDS = 5, /* a difference is undecided only after the other replicas have had time to report */
+    /* A difference is reported as disputed only after this many comparisons, which gives the other replicas time to
+     * send their digests. */
+    DISPUTE_ROUNDS = 5,
 };
 
 struct digest_sample {
@@ -34,7 +36,7 @@ struct digest_samples {
 
 struct digest_report {
     node_id_t from;
-    uint64_t origin; /* of the process that sent it: a later one may have another state */
+    uint64_t origin; /* Identifies the sending process, since the peer may have another state after a restart. */
     struct digest_samples samples;
 };
 
@@ -105,7 +107,8 @@ static void send_report(struct node *n, const struct node_group *g, const struct
     buf_fini(&op);
 }
 
-/* Returns the place for a member's report: its earlier one, or one that no member of the group uses. */
+/* Returns the slot for a member's report: the slot of its previous report, or one that no member of the group uses.
+ * Returns NULL if there is neither. */
 static struct digest_report *report_slot(struct node_group *g, node_id_t from)
 {
     struct digest_report *reports = digests_of(g)->reports, *unused = NULL;
@@ -153,10 +156,11 @@ static bool reported_digest(struct node *n, const struct node_group *g, node_id_
     return false;
 }
 
-/* In ascending order of severity. */
+/* The outcomes of comparing one sample, in ascending order of severity. */
 enum digest_verdict { DIGEST_UNCOMPARED, DIGEST_CONFIRMED, DIGEST_DISPUTED, DIGEST_OUTVOTED };
 
-/* Only a majority of all the group's voters decides, whether they can be reached or not. */
+/* Compares one of this replica's samples with the peers' reports. A verdict needs a majority of all the group's voters,
+ * including those that are unreachable. */
 static enum digest_verdict judge_sample(struct node *n, const struct node_group *g, struct digest_sample own)
 {
     const struct consensus_config *config = consensus_config_applied(g->consensus);
@@ -182,7 +186,8 @@ static enum digest_verdict judge_sample(struct node *n, const struct node_group 
     return differs ? DIGEST_DISPUTED : DIGEST_UNCOMPARED;
 }
 
-/* Without links the node loses its leaderships at once, and cannot pass its state on in a snapshot. */
+/* Takes this diverged node out of service. Without links it loses its leaderships at once, and cannot pass its state on
+ * in a snapshot. */
 static void stop_serving(struct node *n, const struct node_group *g, uint64_t index)
 {
     node_log(n, LOG_ERROR, ABOUT_GROUP(DIVERGED, g->id),

@@ -9,23 +9,26 @@ struct node;
 struct node_group;
 struct node_peer;
 
-/* What a node that has diverged tells its clients, its probes and its log. */
+/* The text with which a diverged node explains itself to clients, to health probes and in its log. */
 #define DIVERGED_TEXT "this node's state differs from the other replicas', so it has stopped serving"
 
+/* A node's state for comparing replicas. */
 struct divergence {
-    bool found;          /* on this node; KNOWN keeps it, so a restart does not clear it */
-    uint32_t disputed;   /* groups in which replicas differ and no majority says which one is wrong */
-    uint64_t compare_ms; /* when digests are next sent and compared */
-    uint64_t repeat_ms;  /* when the digests of idle groups are next sent too */
+    /* This node has diverged. The flag is stored in the cluster metadata, so a restart does not clear it. */
+    bool found;
+    uint32_t disputed;   /* The number of groups whose replicas differ without a majority for any state. */
+    uint64_t compare_ms; /* When digests are next sent and compared. */
+    uint64_t repeat_ms;  /* When the digests of idle groups are next sent too. */
 };
 
-/* Must be called before each entry is applied, with the entry's cluster version and log time. */
+/* Samples the group's digest if the next entry starts a new second of log time. It must be called before each entry is
+ * applied, with the entry's cluster version and log time. */
 void divergence_before_entry(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms);
 
 /* Sends this node's digests and compares them with those of its peers. Called several times a second. */
 void divergence_duty(struct node *n);
 
-/* Takes the digests that a peer has sent for a group (ADMIN_DIGESTS). */
+/* Stores the digests that a peer has sent for a group in ADMIN_DIGESTS. A malformed report is counted and ignored. */
 void divergence_received(struct node *n, struct node_group *g, const struct node_peer *from, struct reader *r);
 
 #endif

@@ -1,5 +1,6 @@
-/* A leader sends from memory to those that are up to date, or a little behind; for others the log on disk has
- * everything since the group's snapshot. So memory does not depend on how rarely snapshots are made. */
+/* Bounds the memory that log entries use. A leader replicates from memory to followers that are nearly up to date, and
+ * from disk to the others; the disk has every entry since the group's snapshot. Memory use therefore does not depend on
+ * how often snapshots are made. */
 #include "nodes/base_node/replica/entries_in_memory.h"
 
 #include "nodes/base_node/members.h"
@@ -12,9 +13,12 @@
 #include "nodes/node_state.h"
 
 enum {
-    KEEP_DIVISOR = 16, /* bytes: this part of the least log, and all groups together a quarter of what may be held */
-    COMMIT_RECORD_DIVISOR =
-        64, /* a start holds this part of the least log, of each group, and reads the rest as it applies it */
+    /* A group keeps at most log_bytes_least / KEEP_DIVISOR bytes of applied entries in memory, and all groups together
+     * at most a quarter of held_bytes_max. */
+    KEEP_DIVISOR = 16,
+    /* A group logs its commit index after every log_bytes_least / COMMIT_RECORD_DIVISOR bytes of entries. Recovery
+     * holds about that much per group in memory, and streams the rest. */
+    COMMIT_RECORD_DIVISOR = 64,
 };
 
 bool entries_commit_record_due(const struct node *n, struct node_group *g, uint64_t bytes)

@@ -1,5 +1,5 @@
-/* Which entries of a group stay in memory, and the way back for those that a follower needs (docs/internals/disk.md,
- * "Entries that are read back"). */
+/* Evicts a group's log entries from memory, and reads them back from disk when a follower needs them
+ * (docs/internals/disk.md, "Entries that are read back"). */
 #ifndef SYN_NODES_BASE_NODE_REPLICA_ENTRIES_IN_MEMORY_H
 #define SYN_NODES_BASE_NODE_REPLICA_ENTRIES_IN_MEMORY_H
 
@@ -10,12 +10,17 @@ struct node;
 struct node_group;
 struct event;
 
-/* True: with these bytes of entries the log must say again what is committed. A start holds in memory what is behind
- * the last word of it. */
+/* Counts `bytes` of newly logged entries, and returns true if the commit index should be logged again. Recovery keeps
+ * all entries after the last logged commit index in memory, so this bounds its memory use. */
 bool entries_commit_record_due(const struct node *n, struct node_group *g, uint64_t bytes);
-void entries_evict(const struct node *n,
-                   struct node_group *g); /* what is applied and on disk, beyond what is kept for followers */
-void entries_request_reads(struct node *n, struct node_group *g); /* asks the log for what followers need */
-void entries_on_read(struct node *n, struct node_group *g, const struct event *ev); /* EV_LOG_READ */
+
+/* Evicts entries that are applied and durable, except for a recent tail that is kept for followers. */
+void entries_evict(const struct node *n, struct node_group *g);
+
+/* Starts disk reads (EF_LOG_READ) for the evicted entries that followers need. */
+void entries_request_reads(struct node *n, struct node_group *g);
+
+/* Handles EV_LOG_READ by passing the entries, or the failure, to consensus. */
+void entries_on_read(struct node *n, struct node_group *g, const struct event *ev);
 
 #endif

@@ -1,4 +1,4 @@
-/* See leader_entry.h. */
+/* Keeps at most one leader-initiated entry of each kind in flight, and delays the retry after a refusal. */
 #include "nodes/base_node/replica/leader_entry.h"
 
 #include "nodes/node_state.h"

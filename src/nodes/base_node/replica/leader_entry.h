@@ -1,5 +1,5 @@
-/* Entries that a group's leader writes by itself, because something in a service's state is due: at most one of a kind
- * is in flight, so that a slow log is not filled with the same word. */
+/* Paces the entries that a leader proposes on its own initiative, such as those that process expired deadlines. At most
+ * one entry of each kind is in flight, so that a slow log does not fill up with duplicates. */
 #ifndef SYN_NODES_BASE_NODE_REPLICA_LEADER_ENTRY_H
 #define SYN_NODES_BASE_NODE_REPLICA_LEADER_ENTRY_H
 
@@ -11,21 +11,28 @@
 struct node;
 struct node_group;
 
-/* Of one kind in one group. All zero: none is in flight, which is also true after any change of leader. */
+/* Tracks one kind of entry in one group. `index` is the ticket of the entry in flight, or 0, and retry_ms is the
+ * earliest time for the next attempt. The owner zeroes the struct at every leader change. */
 struct leader_entry {
     uint64_t index, retry_ms;
 };
 
-/* This node leads, nothing of the kind is in flight, and the last attempt was not refused just now. */
+/* Returns true if this node is a ready leader, no entry of this kind is in flight, and no retry delay is running. */
 bool leader_entry_can_propose(const struct node *n, const struct node_group *g, const struct leader_entry *o);
-/* False: the disk is full, and this entry can wait until it is not. The end of a lock cannot: the others commit it all
- * the same. */
+
+/* Returns false, and delays the next attempt, if this node's disk is full. Call it only for entries that can wait for
+ * free space. The expiry of a lock cannot wait, and the other replicas can commit it without this disk. */
 bool leader_entry_has_room(const struct node *n, struct leader_entry *o);
-/* payload: service byte and operation. False: the log does not take it now. */
+
+/* Proposes `payload` (service ID and operation) and records it as in flight. Returns false, and delays the next
+ * attempt, if the proposal is refused. */
 bool leader_entry_propose(struct node *n, struct node_group *g, struct leader_entry *o, slice_t payload);
-void leader_entry_applied(const struct node_group *g, struct leader_entry *o); /* after entries were */
-/* When to look again, on this node's clock, at what is due at that log time; UINT64_MAX: not before it is applied, or
- * never. */
+
+/* Clears the entry in flight if it has been applied. Call it after applying entries. */
+void leader_entry_applied(const struct node_group *g, struct leader_entry *o);
+
+/* Converts the log-time deadline `due_ms` into the monotonic time at which to propose its entry. Returns UINT64_MAX if
+ * `due_ms` is UINT64_MAX or an entry is still in flight. */
 uint64_t leader_entry_wake_ms(const struct node *n, const struct node_group *g, const struct leader_entry *o,
                               uint64_t due_ms);
 

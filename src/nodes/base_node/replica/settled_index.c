@@ -1,7 +1,7 @@
-/* See settled_index.h.
+/* Maintains the settled index, and releases the output that waits for it.
  *
  * The leader computes the index from its services. Followers need it only to pass the barrier, so the leader sends it
- * only then, and a group without transactions or scripts across services has no further messages.
+ * only then. A group without transactions or scripts across services therefore needs no extra messages.
  *
  * Held output survives a change of leader: it states committed facts, and to its receiver it is just a late message. */
 #include "nodes/base_node/replica/settled_index.h"
@@ -19,8 +19,8 @@
 struct held_output {
     struct list link;
     uint64_t index;
-    settled_send_fn send; /* NULL for an answer */
-    uint64_t to;          /* for an answer, the origin of its request */
+    settled_send_fn send; /* NULL if the output is a reply to a request. */
+    uint64_t to;          /* For a reply, the origin of the request. */
     uint64_t seq;
     enum reply_kind kind;
     size_t len;
@@ -82,7 +82,8 @@ void settled_hold(struct node_group *g, uint64_t index, settled_send_fn send, ui
     hold(g, index, to, bytes)->send = send;
 }
 
-/* An origin names one start of a node, so a late answer never reaches a restarted node that has reused its number. */
+/* Returns the linked peer with this origin, or NULL. An origin identifies one start of a node, so a late reply never
+ * reaches a restarted node that has reused the request's sequence number. */
 static struct node_peer *peer_of_origin(struct node *n, uint64_t origin)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
@@ -132,7 +133,8 @@ void settled_reply_read(struct node *n, struct node_group *g, uint64_t index, ui
     }
 }
 
-/* Sending may hold further output, so what is due leaves the group's list first. */
+/* Sends the held output that has become settled. Sending may hold further output, so the due items are first moved to a
+ * separate list. */
 static void release(struct node *n, struct node_group *g)
 {
     struct list due;

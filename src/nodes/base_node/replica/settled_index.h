@@ -15,41 +15,50 @@ struct node;
 struct node_group;
 struct node_peer;
 
+/* A replica's settled index, and the output that it holds back. */
 struct group_settled {
     /* Every entry up to this one is settled. That stays true under later leaders, so the index never falls. */
     uint64_t index;
     /* The newest applied entry that ties cached keys to another service. Results of locks and queues wait for it. */
     uint64_t barrier;
-    uint64_t announced;  /* the newest index that this node has sent to its followers */
-    struct list held;    /* struct held_output, oldest first */
-    uint64_t held_bytes; /* of their contents */
+    uint64_t announced;  /* The highest index that this node has sent to its followers. */
+    struct list held;    /* A list of struct held_output, oldest first. */
+    uint64_t held_bytes; /* The total payload size of `held`. */
 };
 
 /* Sends output that was held. `to` and `bytes` are what settled_hold was given; `bytes` is borrowed for the call. */
 typedef void (*settled_send_fn)(struct node *n, uint64_t to, slice_t bytes);
 
+/* Initializes the state with index 0 and no held output. */
 void settled_init(struct group_settled *s);
-/* Discards the held output. The nodes that asked for it send their requests again. */
+
+/* Discards the held output. The requesting nodes will send their requests again. */
 void settled_fini(struct group_settled *s);
 
 /* Returns true if output that reveals the entry at `index` may leave now. */
 bool settled_covers(struct node *n, const struct node_group *g, uint64_t index);
+
 /* Raises the barrier to `index`, which is applied or being applied. */
 void settled_raise_barrier(struct node_group *g, uint64_t index);
 
 /* Copies `bytes` and calls `send` once the entry at `index` is settled. Requires !settled_covers(index). */
 void settled_hold(struct node_group *g, uint64_t index, settled_send_fn send, uint64_t to, slice_t bytes);
-/* Answers the write `req` once the entry at `index` is settled. Only the leader answers other nodes. */
+
+/* Replies to the write `req` once the entry at `index` is settled. Only the leader replies to other nodes. */
 void settled_reply(struct node *n, struct node_group *g, uint64_t index, struct request_id req, struct reply a);
-/* Answers read number `seq` of node `from` (0: this node) once the entry at `index` is settled. */
+
+/* Replies to read number `seq` of node `from` (0 for this node) once the entry at `index` is settled. */
 void settled_reply_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
                         struct reply a);
 
 /* On the leader, recomputes the index, sends the output that it releases and informs the followers. Call it between
  * entries, whenever services_settled_index may have risen. */
 void settled_advance(struct node *n, struct node_group *g);
+
 /* On a follower that still waits for the index, asks the leader for it. Called several times a second. */
 void settled_duty(struct node *n, struct node_group *g);
+
+/* Handles PEER_SETTLED. A follower adopts a higher index, and a leader replies with its own if the peer's is lower. */
 void settled_on_peer(struct node *n, struct node_peer *from, const struct peer_settled *m);
 
 #endif

@@ -1,9 +1,8 @@
-/* Keeps the numbers that say when a group is snapshotted (snapshot_policy.h), and has backlog files removed that nobody
- * needs.
+/* Maintains the figures from which snapshot_policy.h decides when to snapshot a group, and triggers the deletion of
+ * unneeded backlog files. The snapshots themselves are made in base_node/snapshots.c.
  *
- * Not responsible for making snapshots (base_node/snapshots.c). Idle groups are looked at, too: one old entry is enough
- * to keep the whole log. Places in the log are counted in bytes that were given to it since the node began; they are a
- * block's header or so off, which does not matter. */
+ * Idle groups are checked too, because one old entry is enough to pin the whole log. Log positions count the bytes
+ * written since the node started. They may be off by about a block header, which does not matter here. */
 #include "nodes/base_node/snapshots/disk_space.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
@@ -15,17 +14,19 @@
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
-#define LOG_BEGINS (UINT64_C(1) << 50) /* what was in the log before the node began lies before it */
+/* The log position at startup. It is large so that recovered entries get positive positions before it. */
+#define LOG_BEGINS (UINT64_C(1) << 50)
 
 enum {
-    BLOCK_BYTES = 512, /* the least that a write takes */
+    BLOCK_BYTES = 512, /* The smallest amount of disk space that a log write uses. */
     CHECK_INTERVAL_MS = 1000,
     LOW_RETRY_MS = 250,
     FAILED_RETRY_MS = 1000,
-    RECLAIM_BYTES_MIN = 16 * 1024 * 1024, /* files that can go at once are worth a look at the directory */
+    /* Scanning the directory is worthwhile once this many bytes can be deleted. */
+    RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
 };
 
-/* Only its changes matter. */
+/* Returns an estimate of the size of the group's state. Only ratios between estimates are used. */
 static uint64_t state_weight(const struct node_group *g)
 {
     uint64_t sum = 0;
@@ -35,7 +36,8 @@ static uint64_t state_weight(const struct node_group *g)
     return sum;
 }
 
-/* The part of the newest snapshot that the next one will not have: as much as the state has become smaller. */
+/* Estimates by how many bytes the next snapshot will be smaller than the newest one, in proportion to how much the
+ * state has shrunk. */
 static uint64_t shrunk(const struct group_space *s, uint64_t weight)
 {
     uint64_t was = s->state_estimate, less = was > weight ? was - weight : 0;
@@ -52,7 +54,8 @@ void space_init(struct node *n)
     n->disk = (struct snapshot_disk){.log_min = n->opt.log_bytes_least, .free_bytes = UINT64_MAX};
 }
 
-/* As long as 3d04532 may be started here again the log is kept short: it holds in memory what no snapshot covers. */
+/* At cluster version 1 the node may still be downgraded to a program that holds every entry after the snapshot in
+ * memory, so the log is kept short. */
 void space_on_disk_status(struct node *n, uint64_t log, uint64_t room)
 {
     n->disk.log = log;

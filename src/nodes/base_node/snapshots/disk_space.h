@@ -1,5 +1,5 @@
-/* What a group has on this node's disk, as its snapshots see it: how much of the log stays because of it, what a newer
- * snapshot would let go of. */
+/* Tracks each group's disk usage, to decide when it needs a snapshot: how much of the shared log the group pins, and
+ * how much space a newer snapshot would free. */
 #ifndef SYN_NODES_BASE_NODE_SNAPSHOTS_DISK_SPACE_H
 #define SYN_NODES_BASE_NODE_SNAPSHOTS_DISK_SPACE_H
 
@@ -8,31 +8,57 @@
 struct node;
 struct node_group;
 
+/* One group's disk usage. Log positions are values of node.log_offset. */
 struct group_space {
-    uint64_t log_from;            /* where in the log its first entry lies that no snapshot covers; 0: it has none */
-    uint64_t log_from_next;       /* the same once the snapshot that is being made counts */
-    uint64_t state_bytes;         /* of its newest snapshot */
-    uint64_t state_estimate;      /* memory of its state when that was made ... */
-    uint64_t state_estimate_next; /* ... and of the one that is being made */
-    uint64_t dead_bytes;          /* as last looked at */
-    uint64_t next_check_ms;       /* when to look again */
-    uint64_t retry_ms;            /* when the next snapshot may be tried */
+    uint64_t log_from; /* The log position of the group's first entry that no snapshot covers; 0 if there is none. */
+    uint64_t log_from_next;       /* The value that log_from gets when the snapshot in progress completes. */
+    uint64_t state_bytes;         /* The size of the newest snapshot. */
+    uint64_t state_estimate;      /* The estimated size of the state when the newest snapshot was started. */
+    uint64_t state_estimate_next; /* The estimated size of the state when the snapshot in progress was started. */
+    uint64_t dead_bytes;          /* The bytes that a new snapshot would free, as last computed. */
+    uint64_t next_check_ms;       /* When dead_bytes is computed next. */
+    uint64_t retry_ms;            /* The earliest time for the next snapshot attempt. */
 };
 
+/* Initializes the node's disk accounting, with the free space unknown. */
 void space_init(struct node *n);
-void space_on_disk_status(struct node *n, uint64_t log,
-                          uint64_t room);                       /* by the disk: how long the log is, what is free */
-void space_recovered(struct node_group *g, uint64_t log_bytes); /* so much of the log stays because of it */
-void space_logged(struct node *n, uint64_t bytes); /* so many bytes of records go to the log as one batch */
-void space_applied(const struct node *n, struct node_group *g); /* an entry */
-void space_restored(struct node *n, struct node_group *g,
-                    uint64_t bytes);                    /* a snapshot of so many bytes, and nothing else */
-void space_ended(struct node *n, struct node_group *g); /* its replica here */
+
+/* Records the size of the log and the free disk space, both in bytes, as the store reports them. */
+void space_on_disk_status(struct node *n, uint64_t log, uint64_t room);
+
+/* Records at startup that the group pins the last `log_bytes` bytes of the log. */
+void space_recovered(struct node_group *g, uint64_t log_bytes);
+
+/* Advances the log position for one write of `bytes` bytes of records. */
+void space_logged(struct node *n, uint64_t bytes);
+
+/* Records that the group has applied an entry, which pins the log until a snapshot covers it. */
+void space_applied(const struct node *n, struct node_group *g);
+
+/* Records that the group's state has been loaded from a snapshot of `bytes` bytes. */
+void space_restored(struct node *n, struct node_group *g, uint64_t bytes);
+
+/* Removes the group's snapshot from the node's total when its replica is retired. */
+void space_ended(struct node *n, struct node_group *g);
+
+/* Records that a snapshot of the group has started. */
 void space_snapshot_started(struct node *n, struct node_group *g);
+
+/* Records that the snapshot is complete, with a size of `bytes`, and unpins the log that it covers. */
 void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes);
+
+/* Delays the next attempt after a snapshot has failed. */
 void space_snapshot_failed(const struct node *n, struct node_group *g);
-bool space_can_defer_snapshot(const struct node *n, const struct node_group *g); /* its snapshot, for a while */
+
+/* Returns true if a due snapshot may be postponed: disk space is not low, and the group pins less than twice the log's
+ * size limit. */
+bool space_can_defer_snapshot(const struct node *n, const struct node_group *g);
+
+/* Returns true if a snapshot of the group is due and no retry delay is running. */
 bool space_wants_snapshot(const struct node *n, const struct node_group *g);
-void space_duty(struct node *n, struct node_group *g); /* each housekeeping */
+
+/* Updates the estimate of reclaimable space, deletes unneeded backlog files, and marks the group for processing if a
+ * snapshot is due. Called periodically for each hosted group. */
+void space_duty(struct node *n, struct node_group *g);
 
 #endif

@@ -1,5 +1,6 @@
-/* What a snapshot would say of a group's state now, as one digest: replicas that applied the same entries have the same
- * (docs/internals/snapshots.md, "Order"). For checkers: the whole cut is made at once. */
+/* Computes a digest of the snapshot that a group would write now. Replicas that have applied the same entries must get
+ * the same digest (docs/internals/snapshots.md, "Order"). It is meant for test checkers only, because it serializes the
+ * whole state in one step. */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 #include "nodes/node_state.h"
 

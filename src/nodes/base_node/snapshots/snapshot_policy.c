@@ -1,17 +1,19 @@
-/* The log of a node is one queue of all groups' entries: it can only be cut as far as every group has a snapshot. So
- * the group to snapshot is the one that holds its end, busy or idle, and only once the log is as long as the state is
- * large. Then each group is written once while that much is logged: snapshots write at most one byte for a byte of the
- * log, two while the state grows, at any size. */
+/* The rule for when to snapshot a group.
+ *
+ * All groups of a node share one log, which can be trimmed only as far as every group has a snapshot. The group to
+ * snapshot is therefore the one with the oldest entry, busy or idle, and only once the log is as large as the state.
+ * Each group is then written once per that many logged bytes. Snapshots thus write at most one byte per byte of log, or
+ * two while the state grows, at any size. */
 #include "nodes/base_node/snapshots/snapshot_policy.h"
 
 #include "utils/mutant.h"
 
 enum {
-    ROOM_SHARE =
-        4, /* the log takes at most this part of what it and the free room are together: snapshots need room, too */
-    DEAD_BYTES_MIN = 16 * 1024 * 1024, /* less is not worth a snapshot while the disk has room */
-    LOW_BYTES_MIN = 64 * 1024,         /* less is not worth one even when it has none */
-    LOW_SHARE = 64,                    /* nor is less than this part of what the snapshot writes */
+    /* The log may use at most 1 / ROOM_SHARE of its own size plus the free space, because snapshots need space too. */
+    ROOM_SHARE = 4,
+    DEAD_BYTES_MIN = 16 * 1024 * 1024, /* While the disk has space, freeing fewer bytes is not worth a snapshot. */
+    LOW_BYTES_MIN = 64 * 1024,         /* Even when space is low, freeing fewer bytes is not worth a snapshot. */
+    LOW_SHARE = 64, /* When space is low, a snapshot must also free at least 1 / LOW_SHARE of its own size. */
 };
 
 static uint64_t more_of(uint64_t a, uint64_t b)

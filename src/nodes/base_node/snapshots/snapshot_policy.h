@@ -1,29 +1,35 @@
-/* When a group is snapshotted: one rule for every size of state, log and disk (docs/internals/disk.md, "When a group is
- * snapshotted"). Pure arithmetic. All fields are bytes. */
+/* Decides when a group needs a snapshot, by one rule for every size of state, log and disk (docs/internals/disk.md,
+ * "When a group is snapshotted"). The functions are pure, and all sizes are in bytes. */
 #ifndef SYN_NODES_BASE_NODE_SNAPSHOTS_SNAPSHOT_POLICY_H
 #define SYN_NODES_BASE_NODE_SNAPSHOTS_SNAPSHOT_POLICY_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The disk usage of the whole node. */
 struct snapshot_disk {
-    uint64_t log_min;    /* the log may be this long whatever the state is */
-    uint64_t log_max;    /* and no longer than this; 0: no such limit */
-    uint64_t state;      /* of the newest snapshots of all groups */
-    uint64_t log;        /* the log's files */
-    uint64_t free_bytes; /* free on the disk; UINT64_MAX: not known */
-    bool low;            /* only what gives room back is taken */
+    uint64_t log_min;    /* The log may grow to this size however small the state is. */
+    uint64_t log_max;    /* The upper limit for the log's size; 0 if there is none. */
+    uint64_t state;      /* The total size of all groups' newest snapshots. */
+    uint64_t log;        /* The total size of the log files. */
+    uint64_t free_bytes; /* The free disk space; UINT64_MAX if unknown. */
+    bool low;            /* Space is so low that only writes that free space are accepted. */
 };
 
+/* The disk usage of one group. */
 struct snapshot_group {
-    uint64_t log;   /* from its first entry that no snapshot covers to the end of the log, entries of other groups
-                       included; 0: it has none */
-    uint64_t state; /* of its newest snapshot */
-    uint64_t dead;  /* on the disk only because its newest snapshot has or names it */
+    /* The length of the log from the group's first entry that no snapshot covers to the end, including other groups'
+     * entries; 0 if there is no such entry. */
+    uint64_t log;
+    uint64_t state; /* The size of the group's newest snapshot. */
+    uint64_t dead;  /* Obsolete data that stays on disk only because the newest snapshot contains or references it. */
 };
 
-/* How long the log may become before the groups that hold its oldest entries are snapshotted. */
+/* Returns the size that the log may reach before the groups with the oldest entries are snapshotted. */
 uint64_t snapshot_log_bound(const struct snapshot_disk *d);
+
+/* Returns true if the group pins too much of the log, or if a new snapshot would free enough space to be worth
+ * writing. */
 bool snapshot_is_due(const struct snapshot_disk *d, const struct snapshot_group *g);
 
 #endif

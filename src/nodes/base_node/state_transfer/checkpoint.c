@@ -1,9 +1,9 @@
-/* Names the state behind each mark, and has the members agree on snapshots and on the rules that all of them know
- * (checkpoint.h).
+/* Builds the manifest for each checkpoint mark, and lets the members agree on snapshots and on the highest cluster
+ * version that all of them support (checkpoint.h).
  *
- * The list for a mark: a row of 32 bytes that says what the others are, the digests of the agreed snapshot's chunks and
- * pieces, and those of the runs of entries since. A mark is named once this node knows the snapshot: it may still be at
- * making its own, which the others have agreed on. */
+ * A manifest consists of a 32-byte header, the digests of the agreed snapshot's chunks and pieces, and the digests of
+ * the runs of entries since. It is published only once this node has the snapshot's digests. That can take a while,
+ * because the others may agree on a snapshot that this node is still writing. */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "nodes/base_node/members.h"
@@ -78,7 +78,7 @@ struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p,
     return s;
 }
 
-/* --- marks */
+/* --- Marks and manifests */
 
 void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *l)
 {
@@ -152,7 +152,9 @@ static void on_mark(struct node *n, struct node_group *g, uint64_t seq)
     bool due = history_mark(&p->history);
     struct checkpoint_mark m = {.seq = seq, .index = g->applied, .snapshot = p->history.agreed.index};
     m.runs = history_runs(&p->history, &m.n_runs);
-    if (m.runs != NULL) { /* else a start comes by it on its way to one that is proven */
+    /* The runs are unknown only while startup replays the log towards a later, stable mark. Such a mark needs no
+     * manifest. */
+    if (m.runs != NULL) {
         struct checkpoint_mark *at = &p->marks[p->n_marks++ % CHECKPOINT_MARKS];
         free(at->runs);
         *at = m;
@@ -176,7 +178,7 @@ void checkpoint_after_entry(struct node *n, struct node_group *g, const struct e
     }
 }
 
-/* --- words */
+/* --- Votes and reports of the members */
 
 static void on_snapshot_vote(struct node *n, struct node_group *g, const struct applied_op *e, struct reader *r)
 {
@@ -213,7 +215,7 @@ void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct ap
         return;
     }
     uint32_t all = history_report_version(&g->checkpoints->history, e->requester, version);
-    cluster_version_advance(n, g, all, e->time_ms); /* lower ones change nothing */
+    cluster_version_advance(n, g, all, e->time_ms); /* A lower version than the current one changes nothing. */
 }
 
 struct history_digest checkpoint_root_digest(const struct node *n, const struct checkpoint_snapshot *s)
@@ -235,7 +237,8 @@ static bool propose(struct node *n, struct node_group *g, struct buf *op)
     return ok;
 }
 
-/* Most of it once in a life of this node: what was proposed is not lost before it ends. */
+/* Proposes this node's snapshot vote, snapshot request and version report when they are due. The vote and the report
+ * are proposed once per process, because PBFT keeps a proposal until it is executed. */
 static void propose_reports(struct node *n, struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
@@ -251,15 +254,16 @@ static void propose_reports(struct node *n, struct node_group *g)
         buf_append(&op, root.b, sizeof root.b);
         p->voted_index = propose(n, g, &op) ? s->index : p->voted_index;
     }
-    if (p->history.pending_index == 0 && n->now_ms >= p->next_request_ms &&
-        space_wants_snapshot(n, g)) { /* again and again: marks come with batches */
+    /* The request is repeated, because a snapshot starts only at a mark, and marks are written only as batches are
+     * executed. */
+    if (p->history.pending_index == 0 && n->now_ms >= p->next_request_ms && space_wants_snapshot(n, g)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
         buf_put_u8(&op, META_SNAPSHOT_REQUEST);
         propose(n, g, &op);
         p->next_request_ms = n->now_ms + REQUEST_INTERVAL_MS;
     }
-    /* Reads carry no time. After a restart this entry counts the downtime before this node answers any. */
+    /* Reads carry no time. After a restart, this entry accounts for the downtime before this node serves any read. */
     if (!p->version_sent && (self == NULL || self->version != n->opt.version_max || self->version >= FEATURE_CLOCK)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);

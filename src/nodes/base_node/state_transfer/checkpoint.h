@@ -1,59 +1,77 @@
-/* How a group's state is proven where replicas may lie (docs/internals/decisions/020-history-instead-of-buckets.md):
- * marks are named, snapshots are agreed on, parts given to others and taken from them. Under Raft a group has none of
- * this (node_group.proof is NULL). */
+/* Checkpoints and state transfer under PBFT (docs/internals/decisions/020-history-instead-of-buckets.md). Under Raft,
+ * node_group.checkpoints is NULL and none of this is used.
+ *
+ * A mark is an ENTRY_CHECKPOINT in the log. The state at a mark is described by a manifest, which lists the digests of
+ * the last snapshot that a quorum agreed on and of the runs of entries since. A lagging replica fetches the parts that
+ * the manifest lists, and verifies each against its digest. */
 #ifndef SYN_NODES_BASE_NODE_STATE_TRANSFER_CHECKPOINT_H
 #define SYN_NODES_BASE_NODE_STATE_TRANSFER_CHECKPOINT_H
 
 #include "nodes/service.h"
 #include "nodes/state_machine/log_history.h"
 
+/* The number of recent marks whose state a replica can still serve. */
 enum { CHECKPOINT_MARKS = 4 };
 
-/* A snapshot as others can fetch it: the digests of its chunks (machine_chunks), then those of its pieces, which are
- * its bytes cut into equal lengths. */
+/* Describes a snapshot as other replicas fetch it. It consists of chunks, which services store outside the snapshot
+ * file (struct machine_chunks), and pieces, which are the file's bytes split into equal lengths. */
 struct checkpoint_snapshot {
     uint64_t index, term, bytes;
-    bool complete; /* all digests are here */
+    bool complete; /* All digests have been computed or received. */
     uint32_t chunks;
+    /* The digests of the `chunks` chunks, followed by those of the pieces. */
     struct buf digests;
-    struct buf locations[SERVICE_IDS]; /* of the chunks, on this node */
+    struct buf locations[SERVICE_IDS]; /* Where this node stores the chunks, by service ID. */
 };
 
-/* The first row of a list, as long as a digest, which tells what the digests behind it are of: chunks and pieces of the
- * snapshot at index, then runs of entries up to `upto`. */
+/* The header of a manifest, which has the size of one digest. It is followed by the digests of the chunks and pieces of
+ * the snapshot at `index`, and then by those of the runs of entries up to index `upto`. */
 struct checkpoint_manifest {
     uint64_t index, term, upto;
     uint32_t chunks, pieces;
 };
-void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *l);
-bool checkpoint_manifest_decode(slice_t manifest,
-                                struct checkpoint_manifest *out); /* false: more than f replicas have signed nonsense */
 
+/* Appends the encoded header to `out`. */
+void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *l);
+
+/* Reads the header of a whole manifest. Returns false if the manifest is inconsistent, which can happen only if more
+ * than f replicas are faulty, since a quorum has signed it. */
+bool checkpoint_manifest_decode(slice_t manifest, struct checkpoint_manifest *out);
+
+/* The data from which the manifest of one mark is built. */
 struct checkpoint_mark {
+    /* The mark's PBFT sequence number, its log index, and the index of the snapshot that was agreed at that point. */
     uint64_t seq, index, snapshot;
+    /* The manifest has been passed to consensus. */
     bool published;
     uint32_t n_runs;
+    /* The runs of entries between the snapshot and the mark. The array is owned by the mark. */
     struct history_run *runs;
 };
 
-/* The snapshot that is being made, restored or taken, as one row of bytes. */
+/* The buffers that split the snapshot being written into frames and pieces. */
 struct checkpoint_stream {
-    struct buf frame;  /* of a machine, that fill no frame yet */
-    struct buf out;    /* that fill no piece yet */
-    bool complete;     /* all are here: out has the last ones, which wait to be written */
-    bool write_failed; /* the disk did not take it: it is named all the same */
+    struct buf frame;  /* State machine output that does not fill a frame yet. */
+    struct buf out;    /* Framed bytes that do not fill a piece yet. */
+    bool complete;     /* The whole state is serialized, and `out` holds the last piece, which is not written yet. */
+    bool write_failed; /* A disk write failed. The snapshot's digests are still computed. */
 };
 
-/* A part on its way to another replica: one at a time. */
+/* The part that is being read from disk for another replica. Only one part is served at a time. */
 struct state_transfer_sender {
     bool busy;
     node_id_t to;
+    /* The PBFT sequence number of the mark whose manifest lists the part. */
     uint64_t seq;
     uint32_t part;
+    /* request_no matches disk reads to the current request. For a run, `next` to `last` are the entries still to be
+     * read. */
     uint64_t request_no, next, last;
     struct buf bytes;
 };
 
+/* The phases of receiving a state. After a failure, the remaining parts are discarded. TRANSFER_WRITING waits for the
+ * snapshot's last piece to reach the disk. */
 enum transfer_phase {
     TRANSFER_IDLE,
     TRANSFER_FAILED,
@@ -62,77 +80,138 @@ enum transfer_phase {
     TRANSFER_WRITING,
     TRANSFER_RUNS
 };
+
+/* The progress of fetching a state from other replicas. */
 struct state_transfer_receiver {
     enum transfer_phase phase;
-    uint64_t index, term; /* of the snapshot */
+    uint64_t index, term; /* The index and term of the snapshot being fetched. */
     uint32_t chunks, pieces;
-    uint32_t part;     /* the newest that came */
-    struct buf wanted; /* of the snapshot's parts, a byte for each; 0: it was here */
-    struct buf piece;  /* being read, up to at */
+    uint32_t part;     /* The number of the last part that was received. */
+    struct buf wanted; /* One byte per part of the snapshot: 1 if it must be fetched, 0 if this node has it. */
+    struct buf piece;  /* The piece being restored. Its first `at` bytes have been consumed. */
     size_t at;
 };
 
+/* A PBFT replica's state for checkpoints, snapshots and state transfer. */
 struct group_checkpoints {
     struct history history;
-    uint64_t agreed_at;                      /* the entry by which history.agreed is what it is */
-    struct checkpoint_snapshot snapshots[2]; /* the agreed one, and the next */
+    uint64_t agreed_at; /* The index of the entry whose vote completed the quorum for history.agreed. */
+    struct checkpoint_snapshot snapshots[2]; /* The agreed snapshot and the next one, in either order. */
     struct checkpoint_mark marks[CHECKPOINT_MARKS];
-    uint32_t n_marks;     /* ever */
-    bool apply_paused;    /* the next snapshot is due here, and the last one is not written yet: nothing is applied */
-    uint64_t voted_index; /* of which snapshot this node has spoken, in this life */
-    bool version_sent;    /* of the rules that it knows */
-    uint64_t next_request_ms; /* when it may ask for the next snapshot */
+    uint32_t n_marks; /* The number of marks ever stored. `marks` is a ring buffer. */
+    /* The next snapshot is due but the previous one is not written yet, so no entries are applied. */
+    bool apply_paused;
+    uint64_t voted_index;     /* The index of the last snapshot that this process has voted for. */
+    bool version_sent;        /* This process has proposed the highest cluster version that it supports. */
+    uint64_t next_request_ms; /* The earliest time at which this node may request a snapshot again. */
     struct checkpoint_stream stream;
-    struct buf trailer,
-        restored_history; /* of a snapshot that is read: what it says for this node alone, and history_save */
+    /* Two sections of a snapshot that is being restored: its node-local trailer, and the output of history_save. */
+    struct buf trailer, restored_history;
     struct state_transfer_sender sender;
     struct state_transfer_receiver receiver;
 };
 
-/* What is about to be replaced stays as it is: it would come by the place of the snapshot that is being taken. */
+/* Returns true if entries may be applied. They may not while a due snapshot waits for the previous one, nor while a
+ * fetched snapshot is replacing the state, because applying could reach that snapshot's index and start it again
+ * locally. */
 static inline bool checkpoint_can_apply(const struct group_checkpoints *p)
 {
     return !p->apply_paused && p->receiver.phase != TRANSFER_CHUNKS && p->receiver.phase != TRANSFER_PIECES &&
            p->receiver.phase != TRANSFER_WRITING;
 }
 
-/* checkpoint.c: marks and words. */
+/* --- Marks and votes (checkpoint.c) */
+
+/* Allocates g->checkpoints. Does nothing under Raft, or if it is already allocated. */
 void checkpoint_init(struct node *n, struct node_group *g);
+
+/* Frees g->checkpoints, if it is allocated, and sets it to NULL. */
 void checkpoint_free(struct node_group *g);
-void checkpoint_before_entry(struct node_group *g, const struct entry *e); /* before it is applied */
+
+/* Adds an entry to the group's history. Call it before the entry is applied. */
+void checkpoint_before_entry(struct node_group *g, const struct entry *e);
+
+/* If the entry just applied is a mark, records it, starts a snapshot if one is due, and publishes the manifest if
+ * possible. */
 void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e);
-void checkpoint_apply_meta(struct node *n, struct node_group *g,
-                           const struct applied_op *e); /* operations of SERVICE_META */
-void checkpoint_publish(struct node_group *g);          /* marks whose snapshots are known by now */
+
+/* Applies a member's SERVICE_META operation: a snapshot vote, a snapshot request or a version report. Anything else is
+ * counted as a refused entry. */
+void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e);
+
+/* Passes to consensus the manifest of each unpublished mark whose snapshot digests are complete. */
+void checkpoint_publish(struct node_group *g);
+
+/* Does one turn's work: proposes this node's votes, publishes manifests, advances the snapshot, and serves and fetches
+ * parts. */
 void checkpoint_turn(struct node *n, struct node_group *g);
-struct checkpoint_snapshot *checkpoint_find_snapshot(struct group_checkpoints *p,
-                                                     uint64_t index); /* NULL: it is not known */
-struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p, uint64_t index,
-                                                    uint64_t term); /* in the place of the one that nobody needs */
+
+/* Returns the description of the snapshot at `index`, or NULL if this node has none. */
+struct checkpoint_snapshot *checkpoint_find_snapshot(struct group_checkpoints *p, uint64_t index);
+
+/* Returns an empty description for the snapshot at `index`. It replaces an existing description of that index, or else
+ * the one that is not the agreed snapshot. */
+struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p, uint64_t index, uint64_t term);
+
+/* Returns the digest over all of a snapshot's chunk and piece digests. Members vote on this value. */
 struct history_digest checkpoint_root_digest(const struct node *n, const struct checkpoint_snapshot *s);
+
+/* Returns the mark with PBFT sequence number `seq`, or NULL if it is not among the recent ones. */
 const struct checkpoint_mark *checkpoint_find_mark(const struct group_checkpoints *p, uint64_t seq);
 
-/* checkpoint_snapshot.c: snapshots that are equal on all replicas. */
-void checkpoint_snapshot_begin(struct node *n, struct node_group *g); /* behind the newest entry */
-void checkpoint_snapshot_step(struct node *n, struct node_group *g);
-void checkpoint_snapshot_finish(struct node *n, struct node_group *g);  /* writes the end of it once that is safe */
-void checkpoint_snapshot_run_all(struct node *n, struct node_group *g); /* at a start: all but the end */
-void checkpoint_snapshot_failed(struct node *n, struct node_group *g);  /* the disk did not take it */
-void checkpoint_snapshot_written(struct node *n,
-                                 struct node_group *g); /* it is the newest here, or none: the next may begin */
-bool checkpoint_restore_head(const struct node *n, struct node_group *g, slice_t part); /* of one that is read */
-bool checkpoint_restore_end(struct node_group *g); /* by a start: all of it was read */
-bool checkpoint_reset(
-    struct group_checkpoints *p,
-    uint64_t index); /* the state is that of the snapshot which was read; index 0: the one before the first entry */
-void checkpoint_put_trailer(struct node_group *g, struct buf *out); /* the end of the file, for this node alone */
+/* --- Snapshots that are identical on all replicas (checkpoint_snapshot.c) */
 
-/* state_transfer_send.c, state_transfer_recv.c: state transfer. */
+/* Starts a snapshot of the state after the last applied entry. If the previous snapshot is unfinished, applying pauses
+ * until this one can start. */
+void checkpoint_snapshot_begin(struct node *n, struct node_group *g);
+
+/* Serializes a bounded portion of the snapshot in progress, if a step is due. */
+void checkpoint_snapshot_step(struct node *n, struct node_group *g);
+
+/* Writes the snapshot's last piece once a stable checkpoint covers the agreement on it. Discards the snapshot instead
+ * if it differs from the agreed one or a write has failed. */
+void checkpoint_snapshot_finish(struct node *n, struct node_group *g);
+
+/* Serializes the rest of the snapshot at once, but does not write its last piece. It is used during log replay at
+ * startup. */
+void checkpoint_snapshot_run_all(struct node *n, struct node_group *g);
+
+/* Handles a failed snapshot write. The digests are still computed, but nothing more is written. */
+void checkpoint_snapshot_failed(struct node *n, struct node_group *g);
+
+/* Called when the snapshot in progress has been stored or discarded. Starts the next one if it was waiting. */
+void checkpoint_snapshot_written(struct node *n, struct node_group *g);
+
+/* Parses the head of a snapshot that is being restored into g->install. Returns false if the head is malformed or has
+ * an unsupported version. */
+bool checkpoint_restore_head(const struct node *n, struct node_group *g, slice_t part);
+
+/* Restores the digests, chunk locations and history after a local snapshot has been read at startup. Returns false if
+ * they are malformed. */
+bool checkpoint_restore_end(struct node_group *g);
+
+/* Replaces the history with that of the restored snapshot at `index`, and forgets all marks. Index 0 stands for the
+ * empty state before the first entry. Returns false if the stored history is malformed. */
+bool checkpoint_reset(struct group_checkpoints *p, uint64_t index);
+
+/* Appends the snapshot file's trailer, which holds the digests and this node's chunk locations. Replicas do not compare
+ * it. */
+void checkpoint_put_trailer(struct node_group *g, struct buf *out);
+
+/* --- State transfer (state_transfer_send.c and state_transfer_recv.c) */
+
+/* Starts reading the next part that another replica has requested, unless a read is in progress. */
 void state_transfer_serve(struct node *n, struct node_group *g);
-void state_transfer_on_read(struct node *n, struct node_group *g,
-                            const struct event *ev); /* EV_SNAP_READ, EV_LOG_READ */
+
+/* Handles EV_SNAP_READ and EV_LOG_READ for the part being served, and sends the part once it is complete. */
+void state_transfer_on_read(struct node *n, struct node_group *g, const struct event *ev);
+
+/* Processes the manifests and verified parts that consensus has received, as fast as the disk and the state machines
+ * accept them. */
 void state_transfer_fetch(struct node *n, struct node_group *g);
-bool state_transfer_on_written(struct node *n, struct node_group *g,
-                               const struct event *ev); /* EV_SNAP_WRITTEN. False: it is not about what is taken */
+
+/* Handles EV_SNAP_WRITTEN for a fetched snapshot, and installs the snapshot after its last piece. Returns false if no
+ * fetched snapshot is being written. */
+bool state_transfer_on_written(struct node *n, struct node_group *g, const struct event *ev);
 
 #endif

@@ -1,12 +1,19 @@
-/* Snapshots that are equal on all replicas, byte for byte, and known by the digests of their pieces (checkpoint.h).
+/* Writes and restores PBFT snapshots, which are byte-for-byte identical on all replicas and are identified by the
+ * digests of their pieces (checkpoint.h).
  *
- * Content: u32 length and the head (u32 version, u64 log time, u32 rules, history_save), what services have before
- * their machines' bytes, then those in frames (u8 id, u32 length, bytes) of FRAME_BYTES each, but for the last of an
- * id. Last stands a frame of SERVICE_META that is no part of what is compared: u64 bytes of all before it, u32 chunks,
- * digests of chunks and pieces, and for each service that has chunks u8 id and where this node has them.
+ * A snapshot contains, in this order:
+ * - A u32 length and the head: u32 format version, u64 log time, u32 cluster version, the output of history_save, and
+ *   the group's clock.
+ * - The bytes that each service writes in snapshot_begin.
+ * - The state machines' bytes in frames (u8 ID, u32 length, bytes). Each frame has FRAME_BYTES, except the last one of
+ *   an ID.
+ * - The trailer, a frame with the ID SERVICE_META that replicas do not compare: the u64 size of everything before it,
+ *   the u32 number of chunks, the digests of chunks and pieces, and for each service with chunks its u8 ID and their
+ *   locations on this node.
  *
- * P1: the last piece is written, and so the snapshot before it goes, only when a start would find a state behind the
- * entry by which it was agreed on: that state, and no earlier one, is named by this snapshot. */
+ * Invariant P1: writing the last piece deletes the previous snapshot. It is therefore written only when a restart would
+ * recover a state at or after the entry that completed the agreement. Manifests of earlier states still refer to the
+ * previous snapshot. */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -88,7 +95,8 @@ static void put_frame(struct group_checkpoints *p, uint8_t id, size_t *at, size_
     *at += bytes;
 }
 
-/* Frames end where the machine's bytes say so, never where a step did. */
+/* Takes one step of the current state machine's snapshot, and emits the frames that are complete. Frame boundaries
+ * depend only on the machine's bytes and not on the size of the steps, so they are the same on all replicas. */
 static void next_frames(struct node_group *g)
 {
     struct group_snapshot *s = &g->snap;
@@ -180,7 +188,8 @@ static void write_end(struct node *n, struct node_group *g)
     buf_fini(&s->out);
 }
 
-/* P1. */
+/* Returns true if the last piece may be written: the snapshot is agreed, and a stable checkpoint covers that agreement
+ * (P1 above). */
 static bool is_safe(const struct node_group *g)
 {
     struct consensus_status st;
@@ -188,13 +197,13 @@ static bool is_safe(const struct node_group *g)
         return false;
     }
     if (g->consensus == NULL || MUTANT("PROOF_EARLY")) {
-        return true; /* a start applies what is proven, and nothing else */
+        return true; /* Startup replays only entries that a stable checkpoint covers. */
     }
     consensus_status(g->consensus, &st);
     return st.stable_index >= g->checkpoints->agreed_at;
 }
 
-/* Ours is not what the others have, or the disk did not take it. */
+/* Returns true if the snapshot must be discarded, because it differs from the agreed one or a write has failed. */
 static bool is_useless(struct node *n, const struct node_group *g)
 {
     struct history_digest root = checkpoint_root_digest(n, checkpoint_find_snapshot(g->checkpoints, g->snap.index));
@@ -224,9 +233,9 @@ void checkpoint_snapshot_finish(struct node *n, struct node_group *g)
 
 void checkpoint_snapshot_begin(struct node *n, struct node_group *g)
 {
-    if (g->snap.making &&
-        g->consensus ==
-            NULL) { /* nobody waits for a start: its answers from the disk come before the next snapshot's */
+    /* Startup replay cannot pause, so it finishes the previous snapshot here. That snapshot's disk writes complete
+     * before those of the next one. */
+    if (g->snap.making && g->consensus == NULL) {
         checkpoint_snapshot_run_all(n, g);
         checkpoint_snapshot_finish(n, g);
         g->snap.making = false;
@@ -246,7 +255,8 @@ void checkpoint_snapshot_written(struct node *n, struct node_group *g)
     group_touch(n, g);
 }
 
-/* Others may name and give what this disk has no room for: the log stays until the next one. */
+/* The replica still votes for a snapshot that does not fit on its disk, and other replicas can serve it. This node
+ * keeps its log until the next snapshot succeeds. */
 void checkpoint_snapshot_failed(struct node *n, struct node_group *g)
 {
     struct checkpoint_stream *s = &g->checkpoints->stream;
@@ -256,14 +266,14 @@ void checkpoint_snapshot_failed(struct node *n, struct node_group *g)
                  (unsigned long long)g->snap.index);
     }
     s->write_failed = true;
-    if (g->snap.all_written && !s->complete) { /* it was the last piece */
+    if (g->snap.all_written && !s->complete) { /* The failed write was the last piece. */
         g->snap.making = false;
         checkpoint_snapshot_written(n, g);
     }
     group_touch(n, g);
 }
 
-/* --- back */
+/* --- Restoring */
 
 bool checkpoint_restore_head(const struct node *n, struct node_group *g, slice_t part)
 {
@@ -281,8 +291,9 @@ bool checkpoint_restore_head(const struct node *n, struct node_group *g, slice_t
         in->cluster_version < FEATURE_BFT || in->cluster_version > n->opt.version_max) {
         return false;
     }
-    group_set_version(in->loading ? in->machine : g->machine, in->cluster_version,
-                      in->time_ms); /* while they are empty: what follows is written by them */
+    /* Set the version while the machines are still empty, because the rest of the snapshot is encoded in that
+     * version. */
+    group_set_version(in->loading ? in->machine : g->machine, in->cluster_version, in->time_ms);
     return true;
 }
 

@@ -1,13 +1,13 @@
-/* Takes over a state that a quorum has signed, when this replica cannot catch up by executing (checkpoint.h;
+/* Fetches a state that a quorum has signed, when this replica cannot catch up by executing requests (checkpoint.h;
  * docs/internals/pbft.md, "State transfer").
  *
- * One whose own history is the beginning of what the others have needs runs of entries alone. Any other takes the
- * agreed snapshot too: chunks first, then its pieces, which go to this disk and into new machines at once, while the
- * old ones still answer; then the runs. Each part was compared with its digest before it comes here. What fails is
- * taken to its end without being looked at, and begins anew.
+ * A replica whose history is a prefix of the manifest's needs only the missing runs of entries. Any other replica first
+ * fetches the agreed snapshot: the chunks, then the pieces. Each piece is written to disk and restored into new state
+ * machines, while the old machines keep serving. The runs follow. Consensus verifies every part against its digest
+ * before passing it here. After a failure the remaining parts are discarded, and the transfer starts again.
  *
- * Memory: a piece, what the disk has not taken of others (PIECES_AWAY_MAX, CHUNKS_BYTES_MAX), and entries that are not
- * applied yet (ENTRIES_BYTES_MAX). */
+ * Memory use is bounded by one piece, the data that waits for the disk (PIECES_IN_FLIGHT_MAX, CHUNKS_BYTES_MAX), and
+ * the entries that are not applied yet (ENTRIES_BYTES_MAX). */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -18,7 +18,8 @@
 
 enum { PIECES_IN_FLIGHT_MAX = 4, CHUNKS_BYTES_MAX = 8 << 20, ENTRIES_BYTES_MAX = 8 << 20, READ_BYTES = 64 * 1024 };
 
-/* Nothing stays of what was taken, but entries: those are applied. */
+/* Resets the receiver and discards a partly fetched snapshot. Entries that were already fetched stay, and are
+ * applied. */
 static void drop(struct node *n, struct node_group *g)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
@@ -46,7 +47,8 @@ static const struct history_digest *digests_of(slice_t manifest, uint32_t from)
     return (const struct history_digest *)(manifest.ptr + (size_t)from * CONSENSUS_DIGEST_BYTES);
 }
 
-/* Is what was applied here the beginning of what they applied? Then *runs of theirs are known here. */
+/* Returns true if the entries applied here are a prefix of the manifest's history. In that case *runs receives the
+ * number of the manifest's runs that this replica already has. */
 static bool is_prefix(const struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest, uint32_t *runs)
 {
     const struct history *h = &g->checkpoints->history;
@@ -81,7 +83,7 @@ static void abort_own_snapshot(struct node_group *g)
     g->checkpoints->stream.complete = false;
 }
 
-/* The runs go on from there. */
+/* Replaces the group's state with the fetched snapshot, and moves on to the runs of entries that follow it. */
 static void install(struct node *n, struct node_group *g)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
@@ -89,16 +91,20 @@ static void install(struct node *n, struct node_group *g)
         fail(n, g, "its history is malformed");
         return;
     }
-    g->cluster_version = g->install.cluster_version; /* they may have been newer */
+    /* Assigned directly, because the replaced state may have had a higher version. */
+    g->cluster_version = g->install.cluster_version;
     if (g->id == 0) {
         cluster_version_raise(n, g->cluster_version);
     }
-    g->ticket = g->ticket_proposed; /* what this node said of itself may be in it: if not, it says so again */
+    /* The snapshot may already contain this node's pending proposals, so treat them as applied. Any that are still
+     * needed are proposed again. */
+    g->ticket = g->ticket_proposed;
     t->phase = TRANSFER_RUNS;
     snapshot_installed(n, g);
 }
 
-/* The chunks that the old machines have need not come. */
+/* Lets the new state machines reuse the chunks that the old ones have, and marks those in `present` so that they are
+ * not fetched. */
 static void reuse_chunks(struct node_group *g, slice_t digests, uint8_t *present)
 {
     services_each (s) {
@@ -127,15 +133,15 @@ static void fetch_snapshot(struct node *n, struct node_group *g, const struct ch
     struct checkpoint_snapshot *s = checkpoint_new_snapshot(g->checkpoints, l->index, l->term);
     buf_append_slice(&s->digests, digests);
     s->chunks = l->chunks;
-    if (l->pieces == 0) { /* the state before the first entry */
+    if (l->pieces == 0) { /* There is no snapshot yet, so start from the empty state. */
         g->install.cluster_version = FEATURE_BFT;
         group_set_version(g->install.machine, FEATURE_BFT, 0);
         install(n, g);
     }
 }
 
-/* Others keep a list for some seconds at most while they are busy, and a large snapshot takes longer: as long as it is
- * the agreed one, what came of it stays. */
+/* Returns true if the new manifest has the snapshot that is already being fetched, so that the received parts can be
+ * kept. Busy replicas keep a manifest for only a few seconds, and fetching a large snapshot takes longer. */
 static bool can_resume(const struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest)
 {
     const struct state_transfer_receiver *t = &g->checkpoints->receiver;
@@ -181,7 +187,7 @@ static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
             want[i] = t->wanted.ptr[i];
         }
     } else {
-        drop(n, g); /* the one before, which nobody has any more */
+        drop(n, g); /* Abandon the previous transfer, whose manifest the other replicas no longer have. */
         start_transfer(n, g, &l, manifest, want, count);
     }
     consensus_request_parts(g->consensus, want, count);
@@ -199,7 +205,8 @@ static void on_chunk(struct node *n, struct node_group *g, slice_t chunk)
     }
 }
 
-/* All chunks are here, or on their way to the disk: the snapshot names their files. */
+/* Starts the snapshot on disk, with references to the chunks' files. Called once all chunks are written or queued for
+ * writing. */
 static void attach(struct node *n, struct node_group *g)
 {
     struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, g->checkpoints->receiver.index);
@@ -251,8 +258,8 @@ static void on_run(struct node_group *g, slice_t part)
 {
     struct reader r = reader_of(part);
     uint64_t first = reader_u64(&r);
-    consensus_append_verified(g->consensus, first, slice_of(r.p, reader_left(&r)),
-                              UINT32_MAX); /* as many as there are */
+    /* UINT32_MAX means that all entries in the part are appended. */
+    consensus_append_verified(g->consensus, first, slice_of(r.p, reader_left(&r)), UINT32_MAX);
 }
 
 static void on_part(struct node *n, struct node_group *g, const struct consensus_part_in *in)
@@ -278,7 +285,8 @@ static void on_end(struct node *n, struct node_group *g)
     consensus_state_transfer_done(g->consensus, ok);
 }
 
-/* What was taken is read a little in each turn, as from a disk: clients of this node are served meanwhile. */
+/* Restores up to READ_BYTES of the current piece. The work is spread over turns so that this node keeps serving its
+ * clients. */
 static void restore_step(struct node *n, struct node_group *g)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
@@ -296,7 +304,7 @@ static void restore_step(struct node *n, struct node_group *g)
     group_touch(n, g);
 }
 
-/* The disk or the machines are behind with what was taken. */
+/* Returns true if no further part should be accepted yet, because the disk or the state machines have a backlog. */
 static bool is_busy(const struct node_group *g)
 {
     const struct state_transfer_receiver *t = &g->checkpoints->receiver;

@@ -1,5 +1,5 @@
-/* Parts of this node's state for replicas that are behind (checkpoint.h): read from the disk, one at a time. Whoever
- * asked asks another replica when nothing comes. */
+/* Serves parts of this node's state to lagging PBFT replicas (checkpoint.h). Parts are read from disk one at a time. A
+ * part that is unavailable gets no reply, and the requester then tries another replica. */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "nodes/node_state.h"
@@ -27,12 +27,13 @@ static void on_chunk(struct node *n, struct node_group *g, uint64_t no, slice_t 
     }
 }
 
-/* Chunks are numbered through all services that have some. */
+/* Starts reading chunk `number` of the snapshot. Chunks are numbered consecutively across all services that have
+ * them. */
 static void read_chunk(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s, uint32_t number)
 {
     services_each (of) {
         const struct machine_chunks *c = (*of)->machine->chunks;
-        if (c != NULL) { /* one service has chunks so far */
+        if (c != NULL) { /* Only one service has chunks, so the number needs no translation. */
             c->read(n, g, buf_slice(&s->locations[(*of)->id]), number, on_chunk, g->checkpoints->sender.request_no);
             return;
         }
@@ -59,14 +60,14 @@ static void read_entries(struct node *n, const struct node_group *g)
     e->offset = g->checkpoints->sender.last;
 }
 
-/* False: it is not here, or not any more. */
+/* Starts reading the requested part. Returns false if this node does not have it. */
 static bool begin(struct node *n, struct node_group *g)
 {
     struct state_transfer_sender *v = &g->checkpoints->sender;
     const struct checkpoint_mark *m = checkpoint_find_mark(g->checkpoints, v->seq);
     const struct checkpoint_snapshot *s = m != NULL ? checkpoint_find_snapshot(g->checkpoints, m->snapshot) : NULL;
-    uint32_t number = v->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES)
-                                                      : 0; /* part 1 is the row that tells what the others are */
+    /* Part 1 is the manifest's header, so the chunks, pieces and runs are numbered from 2. */
+    uint32_t number = v->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) : 0;
     if (m == NULL || v->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
         number >= pieces + m->n_runs) {
         return false;
