@@ -1,4 +1,4 @@
-/* The other nodes as this one knows them, and the links to them (links.c). */
+/* The node's peers, and its connections (links) to them. Implemented in links.c and peers/. */
 #ifndef SYN_NODES_BASE_NODE_LINKS_H
 #define SYN_NODES_BASE_NODE_LINKS_H
 
@@ -11,85 +11,138 @@
 #include "utils/buf.h"
 #include "utils/map.h"
 
-enum { ORIGIN_GONE_MS = 5000 }; /* a node that was not heard of for so long: its clients wait no more */
+/* After a disconnected node has been silent for this long, its clients' waiting requests are given up. */
+enum { ORIGIN_GONE_MS = 5000 };
 
+/* What this node knows about another node. It outlives the links to that node. */
 struct node_peer {
     struct node_member member;
-    link_id_t link;              /* 0: none; valid once HELLO came in */
-    uint64_t round_trip_us;      /* of its link, as TCP measures it; 0: not known yet */
-    struct frame_mac *macs;      /* of what leaves by its link */
-    uint8_t key[PEER_KEY_BYTES]; /* the public one by which it proved itself last */
+    link_id_t link;              /* The current link, set once its HELLO is accepted; 0 if there is none. */
+    uint64_t round_trip_us;      /* The link's round-trip time as measured by TCP; 0 if not known yet. */
+    struct frame_mac *macs;      /* The MAC state for outgoing frames. It is owned by the link. */
+    uint8_t key[PEER_KEY_BYTES]; /* The public key with which the peer last authenticated. */
     bool hello_seen;
-    uint64_t uuid, incarnation,
-        boot_id; /* the newest start of its directory that was heard of, and that process; kept in KNOWN */
-    uint64_t log_blocks, log_blocks_persisted,
-        log_blocks_sent;        /* of its log, as it said last; as KNOWN has it; of ours, as we said (old_copy.c) */
-    uint64_t unneeded_since_ms; /* since when it is no member and in no group of ours; 0: it is needed */
+    /* The ID of the peer's data directory, the highest start count seen for that directory, and the random ID of the
+     * process of that start. All three are stored in the cluster metadata. */
+    uint64_t uuid, incarnation, boot_id;
+    /* Counts of durable log blocks (recovery/old_copy.c): the peer's count as last reported, the peer's count as stored
+     * in the cluster metadata, and this node's count as last sent to the peer. */
+    uint64_t log_blocks, log_blocks_persisted, log_blocks_sent;
+    /* Since when the peer has been neither a member nor part of a hosted group; 0 while it is needed. */
+    uint64_t unneeded_since_ms;
     struct peer_bootstrap bootstrap;
-    uint32_t configured_factor; /* REPLICATION_FACTOR that it was started with; 0: it has not said */
-    uint32_t services;          /* NODE_TYPE that it was started with; 0: it has not said */
-    uint32_t version_max;       /* newest rules that its program knows */
-    uint64_t origin;            /* of its requests (waiting ones: | 1) */
+    uint32_t configured_factor; /* The peer's REPLICATION_FACTOR setting; 0 if not reported yet. */
+    uint32_t services;          /* The peer's NODE_TYPE setting, as a set of services; 0 if not reported yet. */
+    uint32_t version_max;       /* The highest cluster version that the peer's program supports. */
+    uint64_t origin;            /* The origin in the peer's request IDs. Requests that may wait also set bit 0. */
+    /* The peer started with an empty data directory. */
     bool fresh;
     char client_host[256];
     uint16_t resp_port, http_port;
+    /* When data last arrived from the peer. */
     uint64_t heard_ms;
     struct wall_sample wall;
-    uint64_t dial_at_ms; /* next attempt; UINT64_MAX: the peer dials us, or an attempt is on its way */
+    /* When to connect next; UINT64_MAX if no attempt is scheduled, for example because the peer connects to this
+     * node. */
+    uint64_t dial_at_ms;
     uint32_t dial_failures;
     bool dialling;
-    bool gone_told; /* the groups led here were told that its former instance is gone */
-    struct buf out; /* this turn's frame */
+    bool gone_told; /* The services have been notified that the peer's last process is gone. */
+    struct buf out; /* The frames built for the peer in this turn. */
     struct frame_builder frame;
     bool frame_open;
-    uint32_t frames;       /* in out, the open one too */
-    uint64_t numbers_sent; /* of FORWARD and FORWARD_REPLY messages */
+    uint32_t frames;       /* The number of frames in `out`, including the open one. */
+    uint64_t numbers_sent; /* The sequence number of the last FORWARD or FORWARD_REPLY message sent. */
 };
 
+/* One connection to another node, from the moment it opens. */
 struct link {
     struct map_node by_id;
     link_id_t id;
-    node_id_t peer; /* 0 until HELLO on an accepted link */
+    node_id_t peer; /* On an incoming link, 0 until HELLO arrives. */
+    /* The link is incoming: the peer opened it. */
     bool accepted;
     bool hello_sent_back;
     bool hello_seen;
-    bool authenticated;  /* its HELLO was good but for settings that one of the two can learn (creation_settings.c) */
-    bool layout_differs; /* ... and these are not settings: it knows another division of the groups */
-    bool first_message_seen;  /* its first message after HELLO is in: cluster_version_receive */
-    bool ignored;             /* it comes from an old copy, which was told so */
-    bool uses_old_secret;     /* this node proves itself by PEER_SECRET_OLD */
-    uint64_t nonce;           /* ours for this link, echoed through the peer's proof */
-    struct frame_mac in, out; /* on once the peer has proven who it is, if its program knows them */
+    /* The peer's HELLO was valid except for creation settings, which one of the two nodes can adopt from the other
+     * (membership/creation_settings.c). */
+    bool authenticated;
+    bool layout_differs;     /* The peer's creation settings differ only in the service layout. */
+    bool first_message_seen; /* The first message after HELLO, which reports the peer's cluster version, has arrived. */
+    /* The peer runs on an old copy of its data directory and has been notified. Its messages are dropped. */
+    bool ignored;
+    bool uses_old_secret;     /* This node authenticates with PEER_SECRET_OLD on this link. */
+    uint64_t nonce;           /* This node's nonce for the link. The peer's authenticator must cover it. */
+    struct frame_mac in, out; /* Frame MACs. They are enabled after authentication if the peer supports them. */
     uint64_t opened_ms;
-    uint64_t number_seen; /* of the newest FORWARD or FORWARD_REPLY */
-    char *cert_names;     /* whom its certificate names, separated by spaces; NULL: it needed none */
+    uint64_t number_seen; /* The sequence number of the newest FORWARD or FORWARD_REPLY received. */
+    /* The names in the peer's certificate, separated by spaces; NULL if no certificate was required. Owned by the
+     * link. */
+    char *cert_names;
 };
 
-struct node_peer *node_peer_of(struct node *n, node_id_t id); /* NULL: none has that number, or it is this node's */
-const char *node_name_of(const struct node *n, node_id_t id); /* "?" when unknown */
+/* Returns the peer with this ID, or NULL if the ID is unknown or is this node's own. */
+struct node_peer *node_peer_of(struct node *n, node_id_t id);
+
+/* Returns the name of a member, a former member or this node, or "?" if the ID is unknown. */
+const char *node_name_of(const struct node *n, node_id_t id);
+
+/* Returns true if the peer has a link whose HELLO was accepted. */
 bool peer_linked(const struct node_peer *p);
 
+/* Adds member `m` to the peer table, or updates its address. Logs a warning if the table is full. */
 void links_add_peer(struct node *n, const struct node_member *m);
-void links_drop(struct node *n, struct node_peer *p, const char *why); /* closes its link, if there is one */
+
+/* Closes the peer's link, if it has one, and logs `why`. */
+void links_drop(struct node *n, struct node_peer *p, const char *why);
+
+/* Closes all links, including those that have not completed HELLO, and logs `why`. */
 void links_drop_all(struct node *n, const char *why);
-void links_send_now(struct node *n, struct link *l, uint8_t kind,
-                    slice_t payload);                            /* at once, over a link that is not accepted */
-void links_reject_old_copy(struct node *n, struct node_peer *p); /* who is at the other end runs on one */
+
+/* Sends one FORWARD message of the given kind in a frame of its own. This is for links whose HELLO was not accepted, on
+ * which links_send cannot be used. */
+void links_send_now(struct node *n, struct link *l, uint8_t kind, slice_t payload);
+
+/* Notifies the peer that it runs on an old copy of its data directory, and ignores further messages on its link. */
+void links_reject_old_copy(struct node *n, struct node_peer *p);
+
+/* Adds all members to the peer table when the node starts. */
 void links_start(struct node *n);
-/* names: whom its certificate names; NULL: it needed none. */
+
+/* Registers a new link. `peer` is the node that was dialled, or 0 for an incoming link. `names` lists the names in the
+ * peer's certificate and is copied; it is NULL if no certificate was required. */
 void links_up(struct node *n, link_id_t id, node_id_t peer, const char *names);
-bool links_frame(struct node *n, link_id_t id, slice_t body); /* true: the peer has shown who it is */
-void links_partial_frame(struct node *n, link_id_t id); /* bytes of a frame that is not whole yet: its sender lives */
+
+/* Verifies a received frame and handles its messages. Returns true if the link is still open and its HELLO has been
+ * accepted. */
+bool links_frame(struct node *n, link_id_t id, slice_t body);
+
+/* Records that part of a frame has arrived, which shows that the sender is alive. */
+void links_partial_frame(struct node *n, link_id_t id);
+
+/* Frees a closed link, notifies consensus and the services, and schedules a reconnect if this node dials the peer. */
 void links_down(struct node *n, link_id_t id);
-void links_no_frame(struct node *n, link_id_t id, const char *why); /* its bytes were refused, and it is closed */
+
+/* Handles a link that the driver closed because its bytes were not a valid frame. Counts and logs the refusal. */
+void links_no_frame(struct node *n, link_id_t id, const char *why);
+
+/* Schedules another connection attempt, with exponential backoff. */
 void links_dial_failed(struct node *n, node_id_t peer);
+
+/* Dials peers, sends keepalives, and closes links that have been silent for too long. */
 void links_timers(struct node *n);
+
+/* Returns the monotonic time at which links_timers must run next. */
 uint64_t links_deadline(const struct node *n);
+
+/* Frees all links and the peers' output buffers. */
 void links_fini(struct node *n);
 
-/* links_send.c */
-void links_send(struct node *n, struct node_peer *p,
-                const struct peer_msg *m); /* into this turn's frame; lost when down */
+/* Appends a message to this turn's frame for the peer, which must be linked. The message is lost if the link goes
+ * down. */
+void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m);
+
+/* Completes each peer's open frame and hands it to the driver for sending. */
 void links_flush(struct node *n);
 
 #endif

@@ -1,4 +1,4 @@
-/* Who belongs to the cluster (members.c). */
+/* The cluster's member list, and the messages by which nodes announce members and leaders. Implemented in members.c. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERS_H
 #define SYN_NODES_BASE_NODE_MEMBERS_H
 
@@ -10,37 +10,68 @@ struct node_group;
 struct node_peer;
 struct request;
 
+/* The operations of SERVICE_META entries. The values are stored in the log; the comments give the payloads. */
 enum {
     META_MEMBER_ADD = 1,
     META_MEMBER_REMOVE = 2,
     META_CLUSTER_ID = 3,
     META_UPGRADE = 4,
-    META_SNAPSHOT_VOTE = 5 /* u64 index, u64 bytes, digest */,
-    META_VERSION_MAX = 6 /* u32 rules */,
-    META_SNAPSHOT_REQUEST = 7 /* nothing. All three: checkpoint.h */,
-    META_CLOCK = 12 /* nothing, or a struct group_clock: group_clock.h */,
-    META_NODE_TYPE = 8 /* u32 member, u32 services: node_types.h */
+    META_SNAPSHOT_VOTE = 5 /* u64 index, u64 bytes, digest (checkpoint.h) */,
+    META_VERSION_MAX = 6 /* u32 cluster version (checkpoint.h) */,
+    META_SNAPSHOT_REQUEST = 7 /* no payload (checkpoint.h) */,
+    META_CLOCK = 12 /* empty, or a struct group_clock (group_clock.h) */,
+    META_NODE_TYPE = 8 /* u32 member, u32 services (node_types.h) */
 };
 
+/* Returns true if `id` is in the current member list. */
 bool node_is_member(const struct node *n, node_id_t id);
-void members_duty(struct node *n, struct node_group *g); /* of a group's leader, several times a second */
+
+/* Does a leader's periodic membership work: assigns the ID of a new cluster, and moves the group one step towards its
+ * placement. Called several times a second; does nothing on a follower. */
+void members_duty(struct node *n, struct node_group *g);
+
+/* Applies the SERVICE_META operation `op`, which is the entry at `index`. */
 void members_apply(struct node *n, struct node_group *g, uint64_t index, slice_t op);
+
+/* Appends a member's ID, name, host and peer port to `out`. */
 void member_encode(const struct node_member *m, struct buf *out);
+
+/* Reads what member_encode wrote. Returns false if the bytes are malformed. */
 bool member_decode(struct reader *r, struct node_member *m);
+
+/* Appends the cluster ID and the member list, with its version, to `out`. */
 void members_snapshot(const struct node *n, struct buf *out);
+
+/* Reads what members_snapshot wrote. Adopts the list if it is newer than this node's, and the cluster ID if this node
+ * has none. Returns false if the bytes are malformed. */
 bool members_restore(struct node *n, struct reader *r);
+
+/* Sends the cluster ID and the member list to a linked peer, unless this node knows neither yet. */
 void members_announce(struct node *n, struct node_peer *to);
-/* Keeps a quiet link heard, and tells of one group that is led here, each time of the next; _next once for all peers.
- */
+
+/* Selects the next group that this node leads, for members_keepalive to report. Call it once per round of keepalives,
+ * so that every peer learns about every group. */
 void members_keepalive_next(struct node *n);
+
+/* Sends a keepalive to a linked peer. It reports the leader of the group that members_keepalive_next selected. */
 void members_keepalive(struct node *n, struct node_peer *to);
-/* Whoever has no replica of a group that is led here hears so at once: this peer of all, all peers of this one. */
+
+/* Announces to a linked peer every group that this node leads and that is not placed on that peer. */
 void members_tell_led(struct node *n, struct node_peer *to);
+
+/* Announces that this node leads `g` to all linked peers on which the group is not placed. */
 void members_tell_of(struct node *n, const struct node_group *g);
+
+/* Updates a group's leader hint from a peer's announcement, unless the announced term is outdated. */
 void members_on_placement(struct node *n, const struct peer_placement *p);
-/* A group begins with the members that the cluster was created with (base_node/rejoin.c): until every group has had a
- * leader none is added or removed. Asked of the leader of group 0. */
+
+/* Returns true if members may be added or removed. A group starts with the cluster's initial members
+ * (membership/bootstrap.c), so the list is frozen until every group has had a leader. Called on the leader of group
+ * 0. */
 bool members_may_change(const struct node *n);
-void members_payload(struct node *n, struct request *r, uint8_t what, const struct node_member *m); /* META_MEMBER_* */
+
+/* Writes the payload of request `r`, which adds or removes member `m`. `what` is META_MEMBER_ADD or
+ * META_MEMBER_REMOVE. */
+void members_payload(struct node *n, struct request *r, uint8_t what, const struct node_member *m);
 
 #endif

@@ -1,4 +1,5 @@
-/* Linearizable reads at the leader (reads.c). */
+/* Linearizable reads (ReadIndex). A read waits until consensus has confirmed a read index and that index is applied.
+ * Implemented in reads.c. */
 #ifndef SYN_NODES_BASE_NODE_READS_H
 #define SYN_NODES_BASE_NODE_READS_H
 
@@ -9,25 +10,46 @@
 
 struct node_group;
 
+/* A read that is queued at a replica. It is owned by the list node_group.reads. */
 struct pending_read {
     struct list link;
+    /* Identifies the confirmation round that covers this read; 0 until one has started. */
     uint64_t ctx;
     bool confirmed;
+    /* Once the read is confirmed, the index that must be applied before it is served. */
     uint64_t index;
-    uint64_t req;     /* request number, ours or the peer's */
-    node_id_t from;   /* 0: our own request */
-    struct buf query; /* service byte and query */
+    uint64_t req;     /* The request's sequence number on the requesting node. */
+    node_id_t from;   /* The requesting node; 0 for this node. */
+    struct buf query; /* The service ID, followed by the query. */
 };
 
+/* Sends the reply to read `req` of node `from` (0 for this node). The reply is dropped if that node is not linked. */
 void reads_answer(struct node *n, uint64_t req, node_id_t from, struct reply a);
-void reads_redirect(struct node *n, uint64_t req, node_id_t from); /* it is asked again, of whoever leads */
-void reads_retry_later(struct node *n,
-                       const struct pending_read *rd); /* the same, of our own too: not now, ask again soon */
+
+/* Replies NOT_READY to read `req` of peer `from`, which then retries it at the current leader. */
+void reads_redirect(struct node *n, uint64_t req, node_id_t from);
+
+/* Makes the requester retry the read shortly, whether it is this node or a peer. Does not free `rd`. */
+void reads_retry_later(struct node *n, const struct pending_read *rd);
+
+/* Queues a copy of `query` as read `req` of node `from` (0 for this node). Requires group_accepts_reads. Always returns
+ * true. */
 bool reads_add(struct node *n, struct node_group *g, uint64_t req, node_id_t from, slice_t query);
-bool reads_ask(struct node *n, struct node_group *g); /* one round for all that have none; false: nobody had none */
+
+/* Starts one confirmation round for all queued reads that have none. Returns false if there are no such reads, or if
+ * consensus refuses the round. */
+bool reads_ask(struct node *n, struct node_group *g);
+
+/* Collects the completed rounds from consensus, and marks their reads as confirmed. */
 void reads_confirmed(struct node_group *g);
-void reads_forget(struct node *n, node_id_t from);     /* that process is gone */
-void reads_drop(struct node *n, struct node_group *g); /* leadership lost: everyone asks again */
+
+/* Discards all reads of peer `from` without replying, because the process that sent them has ended. */
+void reads_forget(struct node *n, node_id_t from);
+
+/* Discards the group's reads after a leadership change, and makes their requesters retry them. */
+void reads_drop(struct node *n, struct node_group *g);
+
+/* Executes and frees every confirmed read whose index has been applied. */
 void reads_serve(struct node *n, struct node_group *g);
 
 #endif

@@ -1,4 +1,5 @@
-/* Requests on their way to whoever leads their group, and their answers on the way back (requests.c). */
+/* Routes this node's requests to the leaders of their groups, retries them, and delivers their replies. Implemented in
+ * requests.c. */
 #ifndef SYN_NODES_BASE_NODE_REQUESTS_H
 #define SYN_NODES_BASE_NODE_REQUESTS_H
 
@@ -15,75 +16,133 @@
 struct node_group;
 struct node_peer;
 
+/* A write becomes a log entry, a read is linearizable, and an admin request is run by admin_execute. */
 enum request_kind { REQUEST_WRITE = FORWARD_WRITE, REQUEST_READ = FORWARD_READ, REQUEST_ADMIN = FORWARD_ADMIN };
 
 enum request_state {
-    REQUEST_PARKED,   /* no leader to send it to yet */
-    REQUEST_SENT,     /* forwarded to `sent_to` */
-    REQUEST_PROPOSED, /* in our own log */
-    REQUEST_READING,  /* waiting for a read round of ours */
+    REQUEST_PARKED,   /* Waiting for a leader, or for a retry. */
+    REQUEST_SENT,     /* Forwarded to the node `sent_to`. */
+    REQUEST_PROPOSED, /* Proposed to this node's replica. */
+    REQUEST_READING,  /* Queued as a read at this node's replica. */
 };
 
+/* The value of request.wait_ms for a request that never times out. */
 #define WAIT_FOREVER UINT64_MAX
 
-/* Called once. The request is freed by the caller of the callback afterwards. */
+/* Receives the reply to a request. It is called at most once, and the request is freed after it returns. */
 typedef void (*request_done_fn)(struct node *n, struct request *r, struct reply a);
 
+/* A request that this node has made and that has no reply yet. */
 struct request {
     struct map_node by_seq;
-    struct list in_group; /* node_group.pending[waits], ascending seq */
-    struct timer timer;   /* gives up at its time */
+    struct list in_group; /* Links it into node_group.pending[waits], in ascending order of seq. */
+    struct timer timer;   /* Fires when the request times out. */
     uint64_t seq;
     uint32_t group;
     enum request_kind kind;
     enum request_state state;
-    bool waits;     /* may be answered much later (WAIT): its sequence is counted apart */
-    bool not_ready; /* is what a leader said of it last */
-    uint32_t
-        uncertain;    /* how often it was sent or proposed without a word that it was not done: it may have happened */
-    uint64_t wait_ms; /* beyond the time that every request has; WAIT_FOREVER */
-    uint32_t timeout_extensions; /* how many more times it has that time while its group has a leader */
+    /* The reply may come much later, as with WAIT. Such requests have their own origin and their own request_low. */
+    bool waits;
+    bool not_ready; /* The leader's last refusal was FORWARD_NOT_READY. */
+    /* The number of times that this write was sent or proposed and not refused. If it is above 0, the write may have
+     * taken effect. */
+    uint32_t uncertain;
+    uint64_t wait_ms; /* If `waits` is set, the time allowed in addition to REQUEST_TIMEOUT, or WAIT_FOREVER. */
+    /* How many more times the timeout restarts, provided that the group has a leader and a quorum is linked. */
+    uint32_t timeout_extensions;
     node_id_t sent_to;
+    /* The number of retries so far. */
     uint32_t tries;
-    uint32_t items; /* messages that it carries, if they are not counted as pending work elsewhere */
-    uint32_t work;  /* its share of node.pending_work */
+    uint32_t items; /* The number of messages in the request, unless they are counted as pending work elsewhere. */
+    uint32_t work;  /* This request's share of node.pending_work. */
     uint64_t began_ms;
-    struct buf payload; /* service byte and operation or query */
+    struct buf payload; /* The service ID, followed by the operation or query. */
     request_done_fn done;
-    conn_id_t conn; /* 0: internal */
-    uint64_t slot;  /* the connection's reply place */
-    uint64_t arg;   /* for `done` */
+    conn_id_t conn; /* The client's connection; 0 for an internal request, or if the client has gone. */
+    uint64_t slot;  /* The connection's reply slot. */
+    uint64_t arg;   /* arg and arg2 are free for use by `done`. */
     uint64_t arg2;
     enum metric_request_type metric;
     enum metric_operation operation;
 };
 
+/* Allocates a request with the next sequence number. The caller fills in the payload and calls request_submit. */
 struct request *request_new(struct node *n, uint32_t group, enum request_kind kind, bool waits, request_done_fn done);
-struct request *request_find(struct node *n, uint64_t seq); /* NULL: it is gone */
+
+/* Returns the pending request with this sequence number, or NULL if it has finished. */
+struct request *request_find(struct node *n, uint64_t seq);
+
+/* Returns the request's cluster-wide ID, by which state machines detect duplicates. */
 struct request_id request_id_of(const struct node *n, const struct request *r);
+
+/* Returns the lowest sequence number that is still pending for this group and value of `waits`, or the next unused
+ * number if none is. State machines may forget their replies to lower numbers. */
 uint64_t request_low(const struct node *n, uint32_t group, bool waits);
-void request_submit(struct node *n, struct request *r); /* takes it; answers through done, perhaps at once */
-void request_cancel(struct node *n, uint64_t seq);      /* its client is gone */
-/* One that was never submitted: it is asked as a part of another one. From then on nobody finds it; it ends with one of
- * the next two. */
+
+/* Takes ownership of `r` and routes it. The `done` callback may run before this function returns. */
+void request_submit(struct node *n, struct request *r);
+
+/* Records that the request's client has gone, and notifies its service. The request stays pending unless the service
+ * drops it. */
+void request_cancel(struct node *n, uint64_t seq);
+
+/* Removes a request from the node's tables. It is used for a request that is never submitted because it becomes part of
+ * another one. The caller must end it with request_finish_detached or request_free_detached. */
 void request_detach(struct node *n, struct request *r);
+
+/* Passes `a` to the callback of a detached request, and frees the request. */
 void request_finish_detached(struct node *n, struct request *r, struct reply a);
-void request_free_detached(struct node *n, struct request *r);               /* nobody is answered */
-void request_drop(struct node *n, uint64_t seq);                             /* it is not answered */
-void request_done_ignore(struct node *n, struct request *r, struct reply a); /* a `done` for what nobody waits for */
+
+/* Frees a detached request without calling its callback. */
+void request_free_detached(struct node *n, struct request *r);
+
+/* Frees request `seq` without calling its callback. Does nothing if the request has finished. */
+void request_drop(struct node *n, uint64_t seq);
+
+/* A `done` callback that ignores the reply. */
+void request_done_ignore(struct node *n, struct request *r, struct reply a);
+
+/* Passes `a` to the callback of request `seq`, and frees the request. Does nothing if it has already finished. */
 void request_answer(struct node *n, uint64_t seq, struct reply a);
-void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f); /* by another node */
-void request_refuse(struct node *n, uint64_t seq,
-                    slice_t error); /* not done, for this reason; UNCERTAIN when an earlier attempt may be */
+
+/* Validates a reply that a peer has sent, and finishes the request with it, or with an error if it is malformed. */
+void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f);
+
+/* Fails request `seq` with the RESP error `error`. If an earlier attempt may have taken effect, the request fails with
+ * UNCERTAIN instead. */
+void request_refuse(struct node *n, uint64_t seq, slice_t error);
+
+/* Handles the refusal of one attempt by node `from`. Depending on `status`, the request is retried or fails, or its
+ * session is registered first. `leader` is the leader that `from` knows, or 0. */
 void request_refused(struct node *n, uint64_t seq, enum forward_status status, node_id_t leader, node_id_t from);
+
+/* Routes request `seq` again, if it is still pending. */
 void request_again(struct node *n, uint64_t seq);
+
+/* Parks read request `seq` for a later retry. Does nothing unless its state is REQUEST_READING. */
 void request_park(struct node *n, uint64_t seq);
-bool request_group(struct node *n, uint64_t seq, uint32_t *group); /* false: the request is gone */
+
+/* Stores the group of request `seq` in *group. Returns false if the request has finished. */
+bool request_group(struct node *n, uint64_t seq, uint32_t *group);
+
+/* Resends all of the group's pending requests, oldest first, if the group has a known leader. */
 void route_leader_changed(struct node *n, struct node_group *g);
+
+/* Parks the requests that were forwarded to `peer`, whose link is down. */
 void route_peer_lost(struct node *n, node_id_t peer);
+
+/* Fails the requests that have timed out, and retries the parked ones. */
 void route_timers(struct node *n);
-uint64_t route_deadline(const struct node *n);             /* of those that are parked; the wheel has its own */
-void route_no_leader(const struct node *n, struct buf *b); /* -NOQUORUM or -LOADING: nothing was done */
+
+/* Returns when parked requests are retried next, or UINT64_MAX if there are none. Timeouts are not included: the timer
+ * wheel has its own deadline. */
+uint64_t route_deadline(const struct node *n);
+
+/* Appends the error for a request that reached no leader and had no effect: NOQUORUM if too few members are linked,
+ * otherwise LOADING. */
+void route_no_leader(const struct node *n, struct buf *b);
+
+/* Frees all requests without calling their callbacks. */
 void route_fini(struct node *n);
 
 #endif
