@@ -35,8 +35,6 @@ struct node_group {
     bool dirty;     /* The group is listed in node.dirty, and is processed at the end of this turn. */
     bool disk_lost; /* PBFT only: this replica was a voter, and has lost its disk. */
     bool amnesiac;  /* The replica is new or has lost its disk, and must not vote until it has rejoined (rejoin.c). */
-    node_id_t fresh[CONSENSUS_MEMBERS_MAX]; /* other replicas that said that they remember nothing */
-    uint32_t n_fresh;
     uint64_t rejoin_log_seq; /* The log write that records that the replica may vote again; 0 if none is in flight. */
     struct consensus_recovered recover; /* The recovered state, kept from node_new until the first event. */
     const struct store_group *recover_run;

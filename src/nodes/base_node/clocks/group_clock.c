@@ -25,7 +25,7 @@ enum {
     PBFT_STEP_MS_MAX = 2000, /* While ticks are due, a longer gap between two entries is an outage. */
 };
 
-static uint64_t least(uint64_t a, uint64_t b)
+static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -70,7 +70,7 @@ static uint64_t idle_limit_ms(const struct node_group *g)
 {
     uint64_t limit = UINT64_MAX;
     services_each (s) {
-        limit = (*s)->idle_limit_ms != NULL ? least(limit, (*s)->idle_limit_ms(g)) : limit;
+        limit = (*s)->idle_limit_ms != NULL ? min_u64(limit, (*s)->idle_limit_ms(g)) : limit;
     }
     return limit;
 }
@@ -144,8 +144,8 @@ static bool leads_alone(const struct node_group *g)
 static void propose_resume(struct node *n, struct node_group *g)
 {
     uint64_t elapsed = elapsed_ms(g, wall_low_ms(n));
-    elapsed -= least(elapsed, RESUME_MARGIN_MS);
-    uint64_t idle = least(elapsed, least(idle_limit_ms(g), CLOCK_IDLE_MS_MAX)), before = g->last_time;
+    elapsed -= min_u64(elapsed, RESUME_MARGIN_MS);
+    uint64_t idle = min_u64(elapsed, min_u64(idle_limit_ms(g), CLOCK_IDLE_MS_MAX)), before = g->last_time;
     struct group_clock c = g->clock;
     c.downtime_ms += elapsed - idle;
     g->last_time += idle;
@@ -174,7 +174,7 @@ bool group_clock_resume(struct node *n, struct node_group *g)
     if (!wall_clock_is_confirmed(n) && !leads_alone(g)) {
         /* Serving without a second clock would lose the downtime for good. The peers that elected this node can also
          * report their clocks, so poll them again soon. */
-        n->wall.poll_ms = least(n->wall.poll_ms, n->now_ms + CLOCKS_RETRY_MS);
+        n->wall.poll_ms = min_u64(n->wall.poll_ms, n->now_ms + CLOCKS_RETRY_MS);
     } else if (!waits_for_clocks(n)) {
         propose_resume(n, g);
     }
@@ -216,7 +216,7 @@ static uint64_t tick_at_ms(const struct node *n, const struct node_group *g)
     if (limit == UINT64_MAX) {
         return UINT64_MAX;
     }
-    uint64_t wait = limit > TICK_MS ? least(limit, CLOCK_IDLE_MS_MAX) : TICK_MS;
+    uint64_t wait = limit > TICK_MS ? min_u64(limit, CLOCK_IDLE_MS_MAX) : TICK_MS;
     uint64_t at = written_ms + wait;
     return (at + TICK_GRID_MS - 1) / TICK_GRID_MS * TICK_GRID_MS;
 }
@@ -263,8 +263,8 @@ uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, u
     uint64_t previous = c.anchored ? c.batch_ms : g->applied_time;
     uint64_t step = entry_ms > previous ? entry_ms - previous : 0, elapsed = elapsed_ms(g, e->wall_ms);
     if (step > PBFT_STEP_MS_MAX || elapsed > step) {
-        uint64_t idle = least(elapsed, CLOCK_IDLE_MS_MAX);
-        step = idle_limit_ms(g) != UINT64_MAX ? least(step, PBFT_STEP_MS_MAX) : step > idle ? step : idle;
+        uint64_t idle = min_u64(elapsed, CLOCK_IDLE_MS_MAX);
+        step = idle_limit_ms(g) != UINT64_MAX ? min_u64(step, PBFT_STEP_MS_MAX) : step > idle ? step : idle;
     }
     c.downtime_ms += elapsed > step ? elapsed - step : 0;
     c.origin_ms = origin_at(&c, g->applied_time + step, e->wall_ms);

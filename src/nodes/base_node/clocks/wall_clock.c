@@ -19,11 +19,11 @@ enum {
 /* Later times are refused, so that sums and differences of times cannot overflow. */
 static const uint64_t WALL_MS_MAX = UINT64_C(1) << 60;
 
-static void send_times(struct node *n, struct node_peer *p, uint8_t what, uint64_t requested_ms)
+static void send_times(struct node *n, struct node_peer *p, uint8_t code, uint64_t requested_ms)
 {
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
-    buf_put_u8(&op, what);
+    buf_put_u8(&op, code);
     buf_put_u64(&op, requested_ms);
     buf_put_u64(&op, n->wall_ms);
     struct peer_msg m = {.kind = PEER_FORWARD, .u.forward = {.kind = FORWARD_ADMIN, .payload = buf_slice(&op)}};
@@ -33,8 +33,8 @@ static void send_times(struct node *n, struct node_peer *p, uint8_t what, uint64
 
 void wall_clock_poll(struct node *n, struct node_peer *p)
 {
-    bool understood = n->opt.version_max >= FEATURE_CLOCK && p->version_max >= FEATURE_CLOCK;
-    if (understood && peer_linked(p) && !consensus_is_bft(n->opt.protocol)) {
+    bool supported = n->opt.version_max >= FEATURE_CLOCK && p->version_max >= FEATURE_CLOCK;
+    if (supported && peer_linked(p) && !consensus_is_bft(n->opt.protocol)) {
         send_times(n, p, ADMIN_CLOCK_REQUEST, n->now_ms);
     }
 }
@@ -42,14 +42,14 @@ void wall_clock_poll(struct node *n, struct node_peer *p)
 bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload)
 {
     struct reader r = reader_of(payload);
-    uint8_t service = reader_u8(&r), what = reader_u8(&r);
-    if (service != SERVICE_ADMIN || (what != ADMIN_CLOCK_REQUEST && what != ADMIN_CLOCK_REPLY)) {
+    uint8_t service = reader_u8(&r), code = reader_u8(&r);
+    if (service != SERVICE_ADMIN || (code != ADMIN_CLOCK_REQUEST && code != ADMIN_CLOCK_REPLY)) {
         return false;
     }
     uint64_t requested_ms = reader_u64(&r), wall_ms = reader_u64(&r);
-    if (!r.ok || (what == ADMIN_CLOCK_REPLY && (requested_ms > n->now_ms || wall_ms > WALL_MS_MAX))) {
+    if (!r.ok || (code == ADMIN_CLOCK_REPLY && (requested_ms > n->now_ms || wall_ms > WALL_MS_MAX))) {
         metrics_refused(&n->metrics, REFUSED_PEER);
-    } else if (what == ADMIN_CLOCK_REQUEST) {
+    } else if (code == ADMIN_CLOCK_REQUEST) {
         send_times(n, p, ADMIN_CLOCK_REPLY, requested_ms);
     } else {
         p->wall.offsets = (struct wall_offsets){(int64_t)(wall_ms - n->now_ms), (int64_t)(wall_ms - requested_ms)};
@@ -58,7 +58,7 @@ bool wall_clock_receive(struct node *n, struct node_peer *p, slice_t payload)
     return true;
 }
 
-static int ascending(const void *a, const void *b)
+static int compare_offsets(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
     return (x > y) - (x < y);
@@ -81,8 +81,8 @@ void wall_clock_update(struct node *n)
             high[count++] = p->wall.offsets.high_ms;
         }
     }
-    qsort(low, count, sizeof low[0], ascending);
-    qsort(high, count, sizeof high[0], ascending);
+    qsort(low, count, sizeof low[0], compare_offsets);
+    qsort(high, count, sizeof high[0], compare_offsets);
     uint32_t majority = count / 2 + 1;
     n->wall.agreed = (struct wall_offsets){low[count - majority], high[majority - 1]};
     n->wall.clocks = count;

@@ -35,7 +35,7 @@
 
 enum { BOOTSTRAP_PROPOSE = 1, BOOTSTRAP_DONE = 2, SEND_INTERVAL_MS = 300, WARN_INTERVAL_MS = 10000, JOIN_MS = 2000 };
 
-static int by_node(const void *a, const void *b)
+static int compare_by_node(const void *a, const void *b)
 {
     const struct initial_member *x = a, *y = b;
     return x->node < y->node ? -1 : x->node > y->node;
@@ -62,19 +62,19 @@ static uint32_t collect_members(struct node *n, uint64_t key, struct initial_mem
                 .node = id, .disk = p->uuid, .services = p->services != 0 ? p->services : layout_all_services()};
         }
     }
-    qsort(out, count, sizeof *out, by_node);
+    qsort(out, count, sizeof *out, compare_by_node);
     return count;
 }
 
 /* Returns the bootstrap key, a nonzero hash of the member IDs and REPLICATION_FACTOR. The other settings that must
  * match are covered by the cluster key in HELLO. */
-static uint64_t key_of(const struct node *n)
+static uint64_t bootstrap_key(const struct node *n)
 {
     struct initial_member all[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         all[i].node = n->opt.members[i].id;
     }
-    qsort(all, n->opt.n_members, sizeof *all, by_node);
+    qsort(all, n->opt.n_members, sizeof *all, compare_by_node);
     uint64_t h = hash_u64(n->opt.replication_factor);
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         h = hash_u64(h ^ all[i].node);
@@ -82,7 +82,7 @@ static uint64_t key_of(const struct node *n)
     return h | 1;
 }
 
-static uint64_t set_of(const struct initial_member *d, uint32_t count)
+static uint64_t hash_member_set(const struct initial_member *d, uint32_t count)
 {
     uint64_t h = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -92,15 +92,15 @@ static uint64_t set_of(const struct initial_member *d, uint32_t count)
     return h | 1;
 }
 
-static void send_state(struct node *n, struct node_peer *p, uint8_t what)
+static void send_state(struct node *n, struct node_peer *p, uint8_t code)
 {
     struct buf op = {0};
     buf_put_u8(&op, SERVICE_ADMIN);
     buf_put_u8(&op, ADMIN_BOOTSTRAP);
-    buf_put_u8(&op, what);
-    buf_put_u64(&op, key_of(n));
+    buf_put_u8(&op, code);
+    buf_put_u64(&op, bootstrap_key(n));
     buf_put_u64(&op, n->bootstrap.set_hash);
-    uint32_t count = what == BOOTSTRAP_DONE ? n->meta.n_initial_members : 0;
+    uint32_t count = code == BOOTSTRAP_DONE ? n->meta.n_initial_members : 0;
     buf_put_u32(&op, n->meta.replicas);
     buf_put_u32(&op, count);
     for (uint32_t i = 0; i < count; i++) {
@@ -110,7 +110,7 @@ static void send_state(struct node *n, struct node_peer *p, uint8_t what)
     for (uint32_t i = 0; i < count && n->layout.n_classes > 0; i++) {
         buf_put_u32(&op, n->meta.initial_members[i].services);
     }
-    if (what == BOOTSTRAP_PROPOSE) {
+    if (code == BOOTSTRAP_PROPOSE) {
         node_types_encode(n, &op);
     }
     struct peer_msg m = {.kind = PEER_FORWARD};
@@ -135,14 +135,14 @@ static void seal(struct node *n, const struct initial_member *initial_members, u
     n->meta.n_initial_members = count;
     n->meta.replicas = replicas;
     n->bootstrap.waiting = false;
-    bool again = node_types_compute_layout(n, initial_members, count);
+    bool needs_restart = node_types_compute_layout(n, initial_members, count);
     n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
-    n->bootstrap.restart_seq = again ? n->bootstrap.sealed_seq : 0;
+    n->bootstrap.restart_seq = needs_restart ? n->bootstrap.sealed_seq : 0;
 }
 
 /* Creates a replica whose first log entry is the group's initial configuration, so that no replica ever has to compute
  * that configuration again. */
-static void begin_group(struct node *n, struct node_group *g, const struct consensus_config *first)
+static void create_replica(struct node *n, struct node_group *g, const struct consensus_config *first)
 {
     struct consensus_recovered r = {.term = n->opt.first_term > 1 ? n->opt.first_term : 1, .config = *first};
     struct buf config = {0}, run = {0};
@@ -163,7 +163,7 @@ static void begin_group(struct node *n, struct node_group *g, const struct conse
 
 /* Creates the replica under PBFT, where the settings fix the members. `lost` tells the protocol that this node has lost
  * its disk, so that it does not vote too early. */
-static void begin_bft(struct node *n, bool lost)
+static void create_bft_replica(struct node *n, bool lost)
 {
     struct node_group *g = &n->groups[0];
     struct consensus_recovered r = {.config = g->placement};
@@ -182,7 +182,7 @@ static void begin_bft(struct node *n, bool lost)
 
 /* Computes every group's initial configuration from the sealed set. The current member list cannot be used, because it
  * may have changed since the other nodes bootstrapped. */
-static void first_configs(const struct node *n, struct consensus_config *out)
+static void compute_initial_configs(const struct node *n, struct consensus_config *out)
 {
     struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
     uint32_t replicas = n->meta.replicas;
@@ -198,19 +198,19 @@ static void first_configs(const struct node *n, struct consensus_config *out)
     free(rows);
 }
 
-static void begin(struct node *n)
+static void create_groups(struct node *n)
 {
-    uint32_t mine = 0, replicas = n->meta.replicas;
+    uint32_t n_hosted = 0, replicas = n->meta.replicas;
     struct consensus_config *first = xcalloc(n->opt.groups, sizeof *first);
-    first_configs(n, first);
+    compute_initial_configs(n, first);
     if (consensus_is_bft(n->opt.protocol)) {
-        begin_bft(n, false);
-        mine = 1;
+        create_bft_replica(n, false);
+        n_hosted = 1;
     }
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         if (!n->groups[i].hosted && config_find(&first[i], n->opt.self) >= 0) {
-            begin_group(n, &n->groups[i], &first[i]);
-            mine++;
+            create_replica(n, &n->groups[i], &first[i]);
+            n_hosted++;
         }
     }
     free(first);
@@ -221,7 +221,7 @@ static void begin(struct node *n)
     node_types_on_bootstrap(n);
     node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
              "a new cluster of %u: this node holds %u of its %u groups, each on %u nodes, which survive the loss of %u",
-             n->meta.n_initial_members, mine, n->opt.groups, replicas,
+             n->meta.n_initial_members, n_hosted, n->opt.groups, replicas,
              consensus_is_bft(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
 }
 
@@ -269,7 +269,7 @@ void bootstrap_start(struct node *n, bool has_state)
     }
 }
 
-static void warn_missing_members(struct node *n, uint32_t there)
+static void warn_missing_members(struct node *n, uint32_t n_present)
 {
     if (n->now_ms - n->bootstrap.warned_ms < WARN_INTERVAL_MS) {
         return;
@@ -286,7 +286,7 @@ static void warn_missing_members(struct node *n, uint32_t there)
     node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
              "%u of %u members are here: a new cluster begins when all are, an existing one takes this node in; "
              "waiting for %s",
-             there, n->opt.n_members,
+             n_present, n->opt.n_members,
              names[0] != '\0' ? names : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR");
 }
 
@@ -304,7 +304,7 @@ static void warn_too_few_groups(struct node *n)
 static void try_seal(struct node *n)
 {
     struct initial_member all[NODE_MEMBERS_MAX] = {0};
-    uint64_t key = key_of(n);
+    uint64_t key = bootstrap_key(n);
     uint32_t count = collect_members(n, key, all);
     if (MUTANT("F2")) {
         for (uint32_t i = 0; i < n->opt.n_members; i++) {
@@ -313,7 +313,7 @@ static void try_seal(struct node *n)
         seal(n, all, n->opt.n_members, replication_factor_of(n));
         return;
     }
-    uint64_t set = count == n->opt.n_members ? set_of(all, count) : 0;
+    uint64_t set = count == n->opt.n_members ? hash_member_set(all, count) : 0;
     bool same = set != 0;
     for (uint32_t i = 0; i < n->n_peers && same; i++) {
         same = !node_is_member(n, n->peers[i].member.id) || n->peers[i].bootstrap.set_hash == set;
@@ -334,12 +334,12 @@ static void try_seal(struct node *n)
 
 bool bootstrap_expects(const struct node *n, const struct node_peer *p)
 {
-    return (n->bootstrap.waiting && p->bootstrap.key == key_of(n)) || n->bootstrap.sealed_seq != 0;
+    return (n->bootstrap.waiting && p->bootstrap.key == bootstrap_key(n)) || n->bootstrap.sealed_seq != 0;
 }
 
 /* Returns true if a linked peer is bootstrapping, or has bootstrapped, the same cluster as this node, and has not
  * reported that this node was left out. */
-static bool is_begun_with(const struct node *n)
+static bool has_bootstrapping_peer(const struct node *n)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i]) && bootstrap_expects(n, &n->peers[i])) {
@@ -359,13 +359,13 @@ void bootstrap_duty(struct node *n)
     /* A cluster already exists. Wait for up to JOIN_MS to learn whether this node is one of its initial members. */
     if (f->waiting && n->cluster_id != 0 && !expects_reply(n) && !MUTANT("F2")) {
         f->join_deadline_ms = f->join_deadline_ms != 0 ? f->join_deadline_ms : n->now_ms + JOIN_MS;
-        f->waiting = is_begun_with(n) && n->now_ms < f->join_deadline_ms;
+        f->waiting = has_bootstrapping_peer(n) && n->now_ms < f->join_deadline_ms;
     }
     if (f->waiting) {
         try_seal(n);
     }
     if (f->sealed_seq != 0 && cluster_meta_is_durable(n, f->sealed_seq) && f->restart_seq == 0) {
-        begin(n);
+        create_groups(n);
     }
     if (f->log_seq != 0 && n->log_done >= f->log_seq) {
         f->log_seq = 0;
@@ -408,7 +408,7 @@ static void digest_initial_members(const struct node *n, const struct initial_me
 
 /* Counts the linked peers whose report matches `with`: either that the cluster was bootstrapped without this node's
  * data directory, or that it was bootstrapped with that directory and the same other members. */
-static uint32_t agreeing(const struct node *n, const struct peer_bootstrap *with)
+static uint32_t count_matching_reports(const struct node *n, const struct peer_bootstrap *with)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < n->n_peers; i++) {
@@ -427,37 +427,37 @@ static void on_bft_report(struct node *n, struct node_peer *p, bool includes_us,
     uint32_t faulty = (n->opt.n_members - 1) / 3;
     p->bootstrap = (struct peer_bootstrap){.bootstrapped = true,
                                            .includes_us = includes_us,
-                                           .key = includes_us ? key_of(n) : 0,
-                                           .set_hash = includes_us ? set_of(initial_members, count) : 0};
+                                           .key = includes_us ? bootstrap_key(n) : 0,
+                                           .set_hash = includes_us ? hash_member_set(initial_members, count) : 0};
     digest_initial_members(n, initial_members, count, replicas, p->bootstrap.members_digest);
-    if (!n->bootstrap.waiting || agreeing(n, &p->bootstrap) <= faulty) {
+    if (!n->bootstrap.waiting || count_matching_reports(n, &p->bootstrap) <= faulty) {
         return;
     }
     if (includes_us) {
         seal(n, initial_members, count, replicas);
     } else {
-        begin_bft(n, true);
+        create_bft_replica(n, true);
     }
 }
 
 void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
 {
-    uint8_t what = reader_u8(r);
+    uint8_t code = reader_u8(r);
     uint64_t key = reader_u64(r), set = reader_u64(r);
     uint32_t replicas = reader_u32(r);
     struct initial_member initial_members[NODE_MEMBERS_MAX] = {0};
     uint32_t count = 0;
-    bool whole = decode_initial_members(r, initial_members, &count);
-    if (what == BOOTSTRAP_PROPOSE) {
+    bool valid = decode_initial_members(r, initial_members, &count);
+    if (code == BOOTSTRAP_PROPOSE) {
         node_types_decode(p, r);
     }
-    if (!whole || !reader_done(r) ||
+    if (!valid || !reader_done(r) ||
         (count > 0 && (replicas == 0 || replicas > count || !node_types_can_bootstrap(n, initial_members, count))) ||
-        (what != BOOTSTRAP_PROPOSE && what != BOOTSTRAP_DONE)) {
+        (code != BOOTSTRAP_PROPOSE && code != BOOTSTRAP_DONE)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
-    if (what == BOOTSTRAP_PROPOSE) {
+    if (code == BOOTSTRAP_PROPOSE) {
         p->bootstrap = (struct peer_bootstrap){.key = key, .set_hash = set};
         if (!n->bootstrap.waiting) {
             send_state(n, p, BOOTSTRAP_DONE);
@@ -473,9 +473,9 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r)
         return;
     }
     p->bootstrap = (struct peer_bootstrap){0};
-    bool waited = n->bootstrap.waiting;
+    bool was_waiting = n->bootstrap.waiting;
     n->bootstrap.waiting = false;
-    if (waited && includes_us) {
+    if (was_waiting && includes_us) {
         seal(n, initial_members, count, replicas);
     }
 }

@@ -140,24 +140,25 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
 {
     uint32_t peer_max = reader_u32(r), cluster = reader_u32(r);
     uint64_t boot_id = reader_u64(r);
-    uint32_t factor_set = reader_u32(r), factor = reader_u32(r);
+    uint32_t configured_factor = reader_u32(r), factor = reader_u32(r);
     /* Newer programs may append further fields, so trailing bytes are not an error. */
-    uint64_t factor_epoch = reader_u64(r), began = reader_u64(r);
+    uint64_t factor_epoch = reader_u64(r), blocks_at_start = reader_u64(r);
     if (!r->ok || peer_max < CLUSTER_VERSION_FIRST || cluster > peer_max) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }
     p->version_max = peer_max;
     node_types_decode(p, r);
-    uint64_t users = reader_left(r) >= 8 ? reader_u64(r) : 0;
+    uint64_t acl_version = reader_left(r) >= 8 ? reader_u64(r) : 0;
     uint64_t engine = reader_left(r) >= 8 ? reader_u64(r) : 0;
     if (peer_max >= FEATURE_DIGESTS && n->opt.version_max >= FEATURE_DIGESTS && engine != n->opt.script_fingerprint) {
         refuse_engine(n, p, engine);
         return;
     }
     n->divergence.repeat_ms = 0; /* The peer has none of this node's digests yet, so send them all again. */
-    bool other = p->boot_id != 0 && p->boot_id != boot_id; /* Two processes have claimed the same incarnation. */
-    if (other || (p->boot_id == 0 && began < p->log_blocks && !MUTANT("F14"))) {
+    bool is_other_process =
+        p->boot_id != 0 && p->boot_id != boot_id; /* Two processes have claimed the same incarnation. */
+    if (is_other_process || (p->boot_id == 0 && blocks_at_start < p->log_blocks && !MUTANT("F14"))) {
         links_reject_old_copy(n, p);
         return;
     }
@@ -172,8 +173,8 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
         cluster_version_raise(n, cluster);
     }
     wall_clock_poll(n, p); /* Polling now makes the clock reply arrive before any vote from this peer. */
-    replication_factor_receive(n, p, factor_set, factor, factor_epoch);
-    cluster_version_note_acl(n, users);
+    replication_factor_receive(n, p, configured_factor, factor, factor_epoch);
+    cluster_version_note_acl(n, acl_version);
 }
 
 const char *cluster_version_refusal(const struct node *n, const struct node_peer *p)
@@ -183,22 +184,22 @@ const char *cluster_version_refusal(const struct node *n, const struct node_peer
 
 /* Returns the name of the first member that is not linked or does not support `version`, or NULL if there is none. The
  * flag is set if that member is not linked. */
-static const char *first_member_lacking(struct node *n, uint32_t version, bool *away)
+static const char *first_member_lacking(struct node *n, uint32_t version, bool *unreachable)
 {
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_member *m = &n->opt.members[i];
         const struct node_peer *p = m->id == n->opt.self ? NULL : node_peer_of(n, m->id);
-        *away = m->id != n->opt.self && (p == NULL || !peer_linked(p));
-        if (*away || (p != NULL && p->version_max < version)) {
+        *unreachable = m->id != n->opt.self && (p == NULL || !peer_linked(p));
+        if (*unreachable || (p != NULL && p->version_max < version)) {
             return m->name;
         }
     }
     return NULL;
 }
 
-static void refuse_older(struct buf *reply, const char *who, uint32_t version)
+static void refuse_older(struct buf *reply, const char *name, uint32_t version)
 {
-    resp_error(reply, "ERR", "the program of %s does not know version %u: upgrade that node first", who, version);
+    resp_error(reply, "ERR", "the program of %s does not know version %u: upgrade that node first", name, version);
 }
 
 bool cluster_version_leader_is_older(struct node *n, struct buf *reply)
@@ -222,7 +223,7 @@ static void propose(struct node *n, struct node_group *g, uint32_t version)
 
 bool cluster_version_bootstrap(struct node *n, struct node_group *g)
 {
-    bool away, newest = first_member_lacking(n, n->opt.version_max, &away) == NULL;
+    bool unreachable, newest = first_member_lacking(n, n->opt.version_max, &unreachable) == NULL;
     if (newest && cluster_version_of(n, g) < n->opt.version_max) {
         propose(n, g, n->opt.version_max);
     }
@@ -231,9 +232,9 @@ bool cluster_version_bootstrap(struct node *n, struct node_group *g)
 
 bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *reply)
 {
-    bool away;
+    bool unreachable;
     uint32_t version = n->opt.version_max;
-    const char *who = first_member_lacking(n, version, &away);
+    const char *name = first_member_lacking(n, version, &unreachable);
     if (n->cluster_version >= version) {
         resp_simple(reply, "OK");
         return true;
@@ -241,14 +242,14 @@ bool cluster_version_upgrade(struct node *n, struct node_group *g, struct buf *r
     if (n->upgrade_term == g->term) {
         return false;
     }
-    if (who != NULL && away) {
+    if (name != NULL && unreachable) {
         resp_error(reply, "BUSY",
                    "%s cannot be reached, and every member must know version %u: start it or remove it, then ask again",
-                   who, version);
+                   name, version);
         return true;
     }
-    if (who != NULL) {
-        refuse_older(reply, who, version);
+    if (name != NULL) {
+        refuse_older(reply, name, version);
         return true;
     }
     if (g->ready) {

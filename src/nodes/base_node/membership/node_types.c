@@ -99,8 +99,8 @@ void node_types_decode(struct node_peer *p, struct reader *r)
     p->services = received != 0 ? received : all;
 }
 
-static bool divide(const struct node *n, const struct initial_member *initial_members, uint32_t count,
-                   struct service_layout *out)
+static bool compute_layout(const struct node *n, const struct initial_member *initial_members, uint32_t count,
+                           struct service_layout *out)
 {
     struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
     for (uint32_t i = 0; i < count; i++) {
@@ -112,14 +112,15 @@ static bool divide(const struct node *n, const struct initial_member *initial_me
 bool node_types_can_bootstrap(const struct node *n, const struct initial_member *initial_members, uint32_t count)
 {
     struct service_layout s;
-    return n->layout.n_classes > 0 || consensus_is_bft(n->opt.protocol) || divide(n, initial_members, count, &s);
+    return n->layout.n_classes > 0 || consensus_is_bft(n->opt.protocol) ||
+           compute_layout(n, initial_members, count, &s);
 }
 
 bool node_types_compute_layout(struct node *n, const struct initial_member *initial_members, uint32_t count)
 {
     struct service_layout s;
-    if (n->layout.n_classes > 0 || consensus_is_bft(n->opt.protocol) || !divide(n, initial_members, count, &s) ||
-        s.n_classes == 0) {
+    if (n->layout.n_classes > 0 || consensus_is_bft(n->opt.protocol) ||
+        !compute_layout(n, initial_members, count, &s) || s.n_classes == 0) {
         return false;
     }
     bool fits = append_layout(n, &s);
@@ -178,13 +179,13 @@ uint32_t node_member_services(const struct node *n, node_id_t member)
 
 bool node_types_can_change(const struct node *n, node_id_t id, uint32_t services)
 {
-    uint32_t now = 0, then = 0;
+    uint32_t served_before = 0, served_after = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_member *m = &n->opt.members[i];
-        now |= layout_node_services(&n->layout, m->services);
-        then |= layout_node_services(&n->layout, m->id == id ? services : m->services);
+        served_before |= layout_node_services(&n->layout, m->services);
+        served_after |= layout_node_services(&n->layout, m->id == id ? services : m->services);
     }
-    return n->layout.n_classes == 0 || (now & ~then) == 0;
+    return n->layout.n_classes == 0 || (served_before & ~served_after) == 0;
 }
 
 uint32_t node_types_of(const struct node *n, const struct node_member *m)
@@ -202,7 +203,7 @@ uint32_t node_types_effective(const struct node *n)
     return 0;
 }
 
-static void warn(struct node *n, const struct node_member *m, uint32_t wanted, const char *what)
+static void warn(struct node *n, const struct node_member *m, uint32_t wanted, const char *detail)
 {
     struct buf names = {0};
     if (n->now_ms < n->types_warn_ms) {
@@ -211,7 +212,7 @@ static void warn(struct node *n, const struct node_member *m, uint32_t wanted, c
     n->types_warn_ms = n->now_ms + WARN_INTERVAL_MS;
     layout_service_names(wanted, ',', &names);
     node_log(n, LOG_WARN, ABOUT_PEER(MEMBER, m->id), "%s was started with NODE_TYPE=%.*s, %s", m->name, (int)names.len,
-             (const char *)names.ptr, what);
+             (const char *)names.ptr, detail);
     buf_fini(&names);
 }
 

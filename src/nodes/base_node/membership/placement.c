@@ -17,10 +17,10 @@
 
 enum { CAUGHT_UP_ENTRIES = 1000, STABLE_MS = 3000 };
 
-void config_from_row(const uint32_t *row, uint32_t most, struct consensus_config *out)
+void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out)
 {
     out->count = 0;
-    while (out->count < most && row[out->count] != 0) {
+    while (out->count < max_count && row[out->count] != 0) {
         out->members[out->count] = (struct consensus_member){.id = row[out->count], .voter = true};
         out->count++;
     }
@@ -72,14 +72,15 @@ static bool caught_up(const struct node_group *g, node_id_t id)
     return replica_status(g, id, &ps) && ps.active && ps.match > 0 && ps.match + CAUGHT_UP_ENTRIES >= st.last;
 }
 
-bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *what,
-                     node_id_t who)
+bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *action,
+                     node_id_t node)
 {
     uint64_t index;
     if (consensus_change_config(g->consensus, next, n->now_ms, &index) != PROPOSE_OK) {
         return false;
     }
-    node_log(n, LOG_INFO, ABOUT_GROUP_PEER(REPLICA, g->id, who), "group %u: %s %s", g->id, what, node_name_of(n, who));
+    node_log(n, LOG_INFO, ABOUT_GROUP_PEER(REPLICA, g->id, node), "group %u: %s %s", g->id, action,
+             node_name_of(n, node));
     group_touch(n, g);
     return true;
 }
@@ -88,15 +89,15 @@ bool replicas_change(struct node *n, struct node_group *g, const struct consensu
  * lost its disk, would halt the group. */
 bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c)
 {
-    uint32_t voters = 0, there = 0;
+    uint32_t voters = 0, n_available = 0;
     for (uint32_t i = 0; i < c->count; i++) {
         struct consensus_peer_status ps;
         node_id_t id = c->members[i].id;
         voters += c->members[i].voter;
-        there += c->members[i].voter &&
-                 (id == n->opt.self || (replica_status(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
+        n_available += c->members[i].voter &&
+                       (id == n->opt.self || (replica_status(g, id, &ps) && ps.active && ps.match > 0 && !ps.amnesiac));
     }
-    return there > voters / 2;
+    return n_available > voters / 2;
 }
 
 static bool config_add(struct consensus_config *c, node_id_t id, uint64_t disk)
@@ -116,13 +117,13 @@ static void config_drop(struct consensus_config *c, int at)
     c->count--;
 }
 
-/* Makes one change from the current configuration towards `want`. Additions come before removals. */
-static void step_towards(struct node *n, struct node_group *g, const struct consensus_config *want)
+/* Makes one change from the current configuration towards `target`. Additions come before removals. */
+static void step_towards(struct node *n, struct node_group *g, const struct consensus_config *target)
 {
     struct consensus_config next = *consensus_config_now(g->consensus);
     bool growing = false;
-    for (uint32_t i = 0; i < want->count; i++) {
-        node_id_t id = want->members[i].id;
+    for (uint32_t i = 0; i < target->count; i++) {
+        node_id_t id = target->members[i].id;
         int at = config_find(&next, id);
         const struct node_peer *p = node_peer_of(n, id);
         if (at < 0 && config_add(&next, id, p != NULL ? p->uuid : n->opt.node_uuid)) {
@@ -142,12 +143,12 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
         node_id_t id = next.members[i].id;
         /* A surplus voter stays until all additions are complete. A surplus learner goes at once, because it adds
          * nothing to the quorum and occupies a position in the configuration. */
-        if (config_find(want, id) >= 0 || (growing && next.members[i].voter)) {
+        if (config_find(target, id) >= 0 || (growing && next.members[i].voter)) {
             continue;
         }
         if (id == n->opt.self) {
             node_id_t to = consensus_transfer_target(g->consensus);
-            if (to != 0 && config_find(want, to) >= 0) {
+            if (to != 0 && config_find(target, to) >= 0) {
                 group_transfer(n, g, to);
                 group_touch(n, g);
             }
@@ -162,11 +163,11 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
     }
 }
 
-static bool config_is(const struct consensus_config *c, const struct consensus_config *want)
+static bool config_matches(const struct consensus_config *c, const struct consensus_config *target)
 {
-    bool same = c->count == want->count;
-    for (uint32_t i = 0; same && i < want->count; i++) {
-        int at = config_find(c, want->members[i].id);
+    bool same = c->count == target->count;
+    for (uint32_t i = 0; same && i < target->count; i++) {
+        int at = config_find(c, target->members[i].id);
         same = at >= 0 && c->members[at].voter;
     }
     return same;
@@ -196,7 +197,7 @@ static void transfer_to_preferred(struct node *n, struct node_group *g)
 
 void placement_duty(struct node *n, struct node_group *g)
 {
-    if (!config_is(consensus_config_now(g->consensus), &g->placement)) {
+    if (!config_matches(consensus_config_now(g->consensus), &g->placement)) {
         step_towards(n, g, &g->placement);
     } else {
         transfer_to_preferred(n, g);

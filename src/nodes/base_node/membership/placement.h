@@ -29,14 +29,14 @@ bool replica_status(const struct node_group *g, node_id_t id, struct consensus_p
 /* Returns true if a majority of the voters in `c` is responsive and able to vote. Called on the leader. */
 bool replicas_have_quorum(const struct node *n, const struct node_group *g, const struct consensus_config *c);
 
-/* Proposes the configuration `next`, and logs the action `what` with the name of node `who`. Returns false if consensus
+/* Proposes the configuration `next`, and logs `action` with the name of `node`. Returns false if consensus
  * refuses the change, for example because another one is in progress. */
-bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *what,
-                     node_id_t who);
+bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *action,
+                     node_id_t node);
 
 /* Builds a configuration of voters from one row of layout_place's output. The row ends at the first 0 or at the given
  * maximum length. */
-void config_from_row(const uint32_t *row, uint32_t most, struct consensus_config *out);
+void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out);
 
 /* Returns the position of node `id` in the configuration, or -1 if it is absent. */
 int config_find(const struct consensus_config *c, node_id_t id);

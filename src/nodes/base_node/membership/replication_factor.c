@@ -23,10 +23,10 @@ uint32_t replication_factor_of(const struct node *n)
 
 static void adopt_factor(struct node *n, uint32_t current, uint64_t epoch)
 {
-    bool other = current != n->replication.current;
+    bool changed = current != n->replication.current;
     n->replication = (struct replication_factor){current, epoch};
     cluster_meta_mark_dirty(n);
-    if (other) {
+    if (changed) {
         node_log(n, LOG_INFO, ABOUT(REPLICA), "groups have %u replicas from now on", replication_factor_of(n));
         placement_compute(n);
     }

@@ -52,14 +52,14 @@ static void query_membership(struct node *n, struct node_group *g)
     request_submit(n, r);
 }
 
-void retire_reply_is_member(struct node_group *g, uint32_t who, struct buf *reply)
+void retire_reply_is_member(struct node_group *g, uint32_t node, struct buf *reply)
 {
-    bool is_in = config_find(consensus_config_now(g->consensus), who) >= 0 ||
-                 config_find(consensus_config_applied(g->consensus), who) >= 0;
-    resp_u64(reply, g->ready && !is_in ? g->term : 0);
+    bool is_member = config_find(consensus_config_now(g->consensus), node) >= 0 ||
+                     config_find(consensus_config_applied(g->consensus), node) >= 0;
+    resp_u64(reply, g->ready && !is_member ? g->term : 0);
 }
 
-static void untouch(struct node *n, struct node_group *g)
+static void remove_from_dirty(struct node *n, struct node_group *g)
 {
     for (uint32_t i = 0; g->dirty; i++) {
         syn_assert(i < n->n_dirty);
@@ -105,7 +105,7 @@ static void forget_replica(struct node *n, struct node_group *g)
     }
 }
 
-static void end_replica(struct node *n, struct node_group *g, uint64_t term)
+static void retire_replica(struct node *n, struct node_group *g, uint64_t term)
 {
     if (n->log_buf.len == 0) {
         n->log_seq++;
@@ -116,7 +116,7 @@ static void end_replica(struct node *n, struct node_group *g, uint64_t term)
     g->retirement.end_seq = n->log_seq;
     reads_drop(n, g);
     services_call(leader_changed, n, g);
-    untouch(n, g);
+    remove_from_dirty(n, g);
     forget_replica(n, g);
     services_replica_removed(n, g);
     route_leader_changed(n, g); /* Resend the requests that waited for this replica (E3 above). */
@@ -124,7 +124,7 @@ static void end_replica(struct node *n, struct node_group *g, uint64_t term)
 
 /* Returns true if the leader's confirmation of the removal is still valid (E1 above). Retirement also waits while a
  * snapshot is being loaded, because late disk reads could be mistaken for those of the next replica. */
-static bool may_end(const struct node_group *g, uint64_t term)
+static bool may_retire(const struct node_group *g, uint64_t term)
 {
     return g->retirement.removed_term >= term && g->retirement.leader_msgs_at_query == g->leader_msgs &&
            !g->install.loading;
@@ -147,8 +147,8 @@ void retire_duty(struct node *n, struct node_group *g)
     }
     struct consensus_status st;
     consensus_status(g->consensus, &st);
-    if (g->retirement.removed_term != 0 && may_end(g, st.term) && !MUTANT("E4")) {
-        end_replica(n, g, st.term);
+    if (g->retirement.removed_term != 0 && may_retire(g, st.term) && !MUTANT("E4")) {
+        retire_replica(n, g, st.term);
     } else if (n->now_ms >= g->retirement.next_query_ms) {
         g->retirement.removed_term = 0;
         query_membership(n, g);

@@ -29,9 +29,9 @@ struct replica_retirement {
  * no longer a member. Called periodically for every group. */
 void retire_duty(struct node *n, struct node_group *g);
 
-/* On a leader, replies to ADMIN_IS_MEMBER with a RESP integer: the leader's term if node `who` is certainly not in the
+/* On a leader, replies to ADMIN_IS_MEMBER with a RESP integer: the leader's term if `node` is certainly not in the
  * group, otherwise 0. */
-void retire_reply_is_member(struct node_group *g, uint32_t who, struct buf *reply);
+void retire_reply_is_member(struct node_group *g, uint32_t node, struct buf *reply);
 
 /* Handles EV_DROPPED, which reports that the replica's files are deleted. */
 void retire_on_dropped(struct node_group *g);

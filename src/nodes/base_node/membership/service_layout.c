@@ -59,7 +59,7 @@ void layout_service_names(uint32_t services, char separator, struct buf *out)
 }
 
 /* Derives `all` and `groups_of` from the layout's classes. */
-static void spread(struct service_layout *s, uint32_t groups)
+static void fill_service_spans(struct service_layout *s, uint32_t groups)
 {
     s->all = s->n_classes == 0 ? layout_all_services() : 0;
     services_each (v) {
@@ -84,7 +84,7 @@ static uint64_t nodes_with(const struct layout_node *nodes, uint32_t n, uint32_t
     return set;
 }
 
-static uint32_t count_of(uint64_t set)
+static uint32_t count_nodes(uint64_t set)
 {
     return (uint32_t)__builtin_popcountll(set);
 }
@@ -93,13 +93,13 @@ static uint32_t count_of(uint64_t set)
 static void distribute_groups(struct service_layout *s, const uint64_t *sets, uint32_t groups)
 {
     for (uint32_t left = groups - s->n_classes; left > 0 && s->n_classes > 0; left--) {
-        uint32_t most = 0;
+        uint32_t best = 0;
         for (uint32_t i = 1; i < s->n_classes; i++) {
-            bool more =
-                count_of(sets[i]) * s->classes[most].groups.count > count_of(sets[most]) * s->classes[i].groups.count;
-            most = more ? i : most;
+            bool more = count_nodes(sets[i]) * s->classes[best].groups.count >
+                        count_nodes(sets[best]) * s->classes[i].groups.count;
+            best = more ? i : best;
         }
-        s->classes[most].groups.count++;
+        s->classes[best].groups.count++;
     }
     for (uint32_t i = 1; i < s->n_classes; i++) {
         s->classes[i].groups.first = s->classes[i - 1].groups.first + s->classes[i - 1].groups.count;
@@ -130,7 +130,7 @@ bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups
     if (out->n_classes == 1 && out->classes[0].services == layout_all_services()) {
         *out = (struct service_layout){0};
     }
-    spread(out, groups);
+    fill_service_spans(out, groups);
     return true;
 }
 
@@ -165,10 +165,10 @@ static slice_t next_token(slice_t *text, const char *ends)
     while (len < text->len && strchr(ends, text->ptr[len]) == NULL) {
         len++;
     }
-    slice_t word = slice_of(text->ptr, len);
-    size_t gone = len < text->len ? len + 1 : len;
-    *text = slice_of(text->ptr + gone, text->len - gone);
-    return word;
+    slice_t token = slice_of(text->ptr, len);
+    size_t consumed = len < text->len ? len + 1 : len;
+    *text = slice_of(text->ptr + consumed, text->len - consumed);
+    return token;
 }
 
 static uint32_t bit_of_name(slice_t name)
@@ -218,7 +218,7 @@ bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out)
         seen |= c.services;
         out->classes[out->n_classes++] = c;
     }
-    spread(out, groups);
+    fill_service_spans(out, groups);
     return out->n_classes == 0 || next == groups;
 }
 
@@ -237,24 +237,24 @@ uint32_t layout_group_services(const struct service_layout *s, uint32_t group)
     return s->all;
 }
 
-uint32_t layout_node_services(const struct service_layout *s, uint32_t serves)
+uint32_t layout_node_services(const struct service_layout *s, uint32_t node_type)
 {
     uint32_t has = s->n_classes == 0 ? s->all : 0;
     for (uint32_t i = 0; i < s->n_classes; i++) {
-        bool whole = (s->classes[i].services & ~serves) == 0;
-        has |= whole ? s->classes[i].services : 0;
+        bool covered = (s->classes[i].services & ~node_type) == 0;
+        has |= covered ? s->classes[i].services : 0;
     }
     return has;
 }
 
-static void place(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, struct group_span groups, uint32_t replicas,
-                  uint32_t *rows)
+static void place_span(const uint32_t *ids, uint32_t n, uint32_t virtual_nodes, struct group_span groups,
+                       uint32_t replicas, uint32_t *rows)
 {
-    uint32_t most = replicas < n ? replicas : n;
-    uint32_t *placed = xcalloc((size_t)groups.count * most, sizeof *placed);
-    ring_place(ids, n, virtual_nodes, groups.count, most, placed);
+    uint32_t row_len = replicas < n ? replicas : n;
+    uint32_t *placed = xcalloc((size_t)groups.count * row_len, sizeof *placed);
+    ring_place(ids, n, virtual_nodes, groups.count, row_len, placed);
     for (uint32_t g = 0; g < groups.count; g++) {
-        memcpy(&rows[(size_t)(groups.first + g) * replicas], &placed[(size_t)g * most], most * sizeof *rows);
+        memcpy(&rows[(size_t)(groups.first + g) * replicas], &placed[(size_t)g * row_len], row_len * sizeof *rows);
     }
     free(placed);
 }
@@ -278,6 +278,6 @@ void layout_place(const struct service_layout *s, const struct layout_node *node
     for (uint32_t i = 0; i < s->n_classes || i == 0; i++) {
         uint32_t count = nodes_for(classes[i].services, nodes, n, ids);
         count = count > 0 ? count : nodes_for(0, nodes, n, ids);
-        place(ids, count, virtual_nodes, classes[i].groups, replicas, rows);
+        place_span(ids, count, virtual_nodes, classes[i].groups, replicas, rows);
     }
 }

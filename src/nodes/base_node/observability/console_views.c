@@ -46,7 +46,7 @@ static bool supports_views(const struct node_peer *p)
     return p->member.id != 0 && peer_linked(p) && p->version_max >= FEATURE_VIEWS;
 }
 
-static bool is_seen(struct node *n, const struct node_group *g)
+static bool is_reported(struct node *n, const struct node_group *g)
 {
     node_id_t leader = group_reachable_leader(n, g);
     const struct node_peer *p = leader != 0 && leader != n->opt.self ? node_peer_of(n, leader) : NULL;
@@ -55,11 +55,11 @@ static bool is_seen(struct node *n, const struct node_group *g)
 
 void views_put_unreported(struct node *n, struct json_merge *all, uint8_t service)
 {
-    struct group_span of = node_groups_of(n, service);
+    struct group_span span = node_groups_of(n, service);
     struct buf b = {0};
     uint32_t unseen = 0;
-    for (uint32_t i = 0; i < of.count; i++) {
-        unseen += !is_seen(n, &n->groups[of.first + i]);
+    for (uint32_t i = 0; i < span.count; i++) {
+        unseen += !is_reported(n, &n->groups[span.first + i]);
     }
     buf_printf(&b, "{\"unseen\":%u}", unseen);
     json_merge_add(all, buf_slice(&b));
@@ -68,7 +68,7 @@ void views_put_unreported(struct node *n, struct json_merge *all, uint8_t servic
 
 /* Returns the subset of `views` for which peers are queried. Under PBFT a peer's report on replicated state cannot be
  * trusted, so peers only contribute to views about themselves. */
-static uint32_t views_of_others(const struct node *n, uint32_t views)
+static uint32_t views_from_peers(const struct node *n, uint32_t views)
 {
     const struct view *v;
     for (uint32_t i = 0; consensus_is_bft(n->opt.protocol) && (v = view_at(i)) != NULL; i++) {
@@ -77,7 +77,7 @@ static uint32_t views_of_others(const struct node *n, uint32_t views)
     return views;
 }
 
-static void make_own(struct node *n, uint32_t i)
+static void refresh_own_part(struct node *n, uint32_t i)
 {
     struct view_part *part = &n->views.own[i];
     if (part->at_ms == 0 || n->now_ms - part->at_ms >= FRESH_MS) {
@@ -108,9 +108,9 @@ static void join(struct node *n, uint32_t i)
         if (part == NULL || part->at_ms == 0 || n->now_ms - part->at_ms > WATCH_MS) {
             continue;
         }
-        bool taken = v->kind == VIEW_EACH ? json_merge_add_item(&j, "nodes", "node", m->name, buf_slice(&part->text))
-                                          : json_merge_add(&j, buf_slice(&part->text));
-        if (!taken) {
+        bool merged = v->kind == VIEW_EACH ? json_merge_add_item(&j, "nodes", "node", m->name, buf_slice(&part->text))
+                                           : json_merge_add(&j, buf_slice(&part->text));
+        if (!merged) {
             metrics_refused(&n->metrics, REFUSED_PEER);
         }
     }
@@ -133,8 +133,8 @@ static void join_complete(struct node *n)
     for (uint32_t i = 0; view_at(i) != NULL; i++) {
         bool complete = (w->pending & 1u << i) != 0;
         for (uint32_t at = 0; complete && at < n->n_peers; at++) {
-            bool comes = supports_views(&n->peers[at]) && (views_of_others(n, w->pending) & 1u << i) != 0;
-            complete = !comes || w->parts[at * VIEWS_MAX + i].at_ms >= w->requested_ms ||
+            bool expected = supports_views(&n->peers[at]) && (views_from_peers(n, w->pending) & 1u << i) != 0;
+            complete = !expected || w->parts[at * VIEWS_MAX + i].at_ms >= w->requested_ms ||
                        n->now_ms - w->requested_ms >= WAIT_MS;
         }
         if (complete) {
@@ -162,7 +162,7 @@ static void request_parts(struct node *n)
 {
     struct views *w = &n->views;
     struct buf names = {0};
-    put_names(&names, views_of_others(n, w->watched));
+    put_names(&names, views_from_peers(n, w->watched));
     w->requested_ms = n->now_ms + (n->now_ms == 0);
     w->next_ms = n->now_ms + ROUND_MS;
     w->pending = w->watched & ~VIEW_PROTOCOL_BIT;
@@ -175,7 +175,7 @@ static void request_parts(struct node *n)
     buf_fini(&names);
     for (uint32_t i = 0; view_at(i) != NULL; i++) {
         if (w->pending & 1u << i) {
-            make_own(n, i);
+            refresh_own_part(n, i);
         }
     }
     join_complete(n);
@@ -195,15 +195,15 @@ static void forget_parts(struct node *n)
     w->pending = 0;
 }
 
-static void notice_watchers(struct node *n)
+static void update_watchers(struct node *n)
 {
     struct views *w = &n->views;
-    bool there = false;
+    bool remote = false;
     for (uint32_t i = 0; w->peer_watched != NULL && i < n->n_peers; i++) {
         w->peer_watched[i] = n->now_ms < w->until_ms[i] && peer_linked(&n->peers[i]) ? w->peer_watched[i] : 0;
-        there = there || (w->peer_watched[i] & VIEW_PROTOCOL_BIT) != 0;
+        remote = remote || (w->peer_watched[i] & VIEW_PROTOCOL_BIT) != 0;
     }
-    trace_set_watchers(n, (w->watched & VIEW_PROTOCOL_BIT) != 0, there);
+    trace_set_watchers(n, (w->watched & VIEW_PROTOCOL_BIT) != 0, remote);
 }
 
 void views_watch(struct node *n, uint32_t views)
@@ -211,7 +211,7 @@ void views_watch(struct node *n, uint32_t views)
     struct views *w = &n->views;
     uint32_t more = views & ~w->watched;
     w->watched = views;
-    notice_watchers(n);
+    update_watchers(n);
     if (views == 0) {
         forget_parts(n);
         return;
@@ -230,7 +230,7 @@ void views_duty(struct node *n)
     if (!n->trace.on && w->watched == 0) {
         return;
     }
-    notice_watchers(n);
+    update_watchers(n);
     trace_duty(n);
     if (w->pending != 0) {
         join_complete(n);
@@ -249,7 +249,7 @@ void views_on_part(struct node *n, struct node_peer *p, const struct peer_view *
     }
     const struct view *v;
     for (uint32_t i = 0; w->watched != 0 && (v = view_at(i)) != NULL; i++) {
-        if (slice_eq(m->view, slice_str(v->name)) && (views_of_others(n, w->watched) & 1u << i) != 0) {
+        if (slice_eq(m->view, slice_str(v->name)) && (views_from_peers(n, w->watched) & 1u << i) != 0) {
             struct view_part *part = &w->parts[(size_t)(p - n->peers) * VIEWS_MAX + i];
             buf_clear(&part->text);
             buf_append_slice(&part->text, m->part);
@@ -300,14 +300,14 @@ void views_on_watch(struct node *n, struct node_peer *p, const struct peer_watch
         for (uint32_t i = 0; (v = view_at(i)) != NULL; i++) {
             if (slice_eq(name, slice_str(v->name)) && (wanted & 1u << i) == 0) {
                 wanted |= 1u << i;
-                make_own(n, i);
+                refresh_own_part(n, i);
                 send_part(n, p, v->name, buf_slice(&w->own[i].text));
             }
         }
     }
     w->peer_watched[at] = wanted;
     w->until_ms[at] = n->now_ms + WATCH_MS;
-    notice_watchers(n);
+    update_watchers(n);
 }
 
 void views_fini(struct node *n)

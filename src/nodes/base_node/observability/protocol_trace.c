@@ -77,25 +77,25 @@ void trace_end(struct node *n)
     }
 }
 
-struct heard {
+struct event_source {
     struct node *n;
     const char *node;
 };
 
 static void on_event(void *arg, slice_t object)
 {
-    const struct heard *h = arg;
+    const struct event_source *h = arg;
     ring_put(h->n, h->node, slice_of(object.ptr + 1, object.len - 1));
 }
 
 void trace_receive(struct node *n, const char *node, slice_t batch)
 {
-    static const char *const ours[] = {"seq", "node", NULL};
-    struct heard h = {n, node};
+    static const char *const own_fields[] = {"seq", "node", NULL};
+    struct event_source h = {n, node};
     if (!n->trace.local_watchers) {
         return;
     }
-    if (!json_each(batch, "events", ours, on_event, &h)) {
+    if (!json_each(batch, "events", own_fields, on_event, &h)) {
         metrics_refused(&n->metrics, REFUSED_PEER);
         return;
     }

@@ -28,53 +28,53 @@ bool admin_for_any_node(slice_t op)
 bool admin_execute(struct node *n, struct node_group *g, node_id_t from, slice_t op, struct buf *reply)
 {
     struct reader r = reader_of(op);
-    uint8_t service = reader_u8(&r), what = reader_u8(&r);
+    uint8_t service = reader_u8(&r), code = reader_u8(&r);
     if (service != SERVICE_ADMIN || !r.ok) {
         resp_error(reply, "ERR", "the leader does not know this request: it may run an older version (CLUSTER.NODES)");
         return true;
     }
-    if (what == ADMIN_REJOIN) {
-        uint32_t who = reader_u32(&r);
-        if (r.ok && who == from) {
-            rejoin_asked(n, g, who);
+    if (code == ADMIN_REJOIN) {
+        uint32_t node = reader_u32(&r);
+        if (r.ok && node == from) {
+            rejoin_asked(n, g, node);
         }
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_FRESH) {
+    } else if (code == ADMIN_FRESH) {
         /* Programs of cluster version 1 send this to bootstrap each group separately. It is ignored, because
          * bootstrap.c bootstraps the cluster as a whole. */
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_BOOTSTRAP) {
+    } else if (code == ADMIN_BOOTSTRAP) {
         struct node_peer *p = node_peer_of(n, from);
         if (p != NULL) {
             bootstrap_receive(n, p, &r);
         }
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_DAMAGED) {
+    } else if (code == ADMIN_DAMAGED) {
         g->damaged = true;
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_VERSION) {
+    } else if (code == ADMIN_VERSION) {
         struct node_peer *p = node_peer_of(n, from);
         if (p != NULL) {
             cluster_version_receive(n, p, &r);
         }
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_DIGESTS && node_peer_of(n, from) != NULL) {
+    } else if (code == ADMIN_DIGESTS && node_peer_of(n, from) != NULL) {
         divergence_received(n, g, node_peer_of(n, from), &r);
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_PAUSES) {
+    } else if (code == ADMIN_PAUSES) {
         costly_on_peer_pause(n);
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_IS_MEMBER) {
+    } else if (code == ADMIN_IS_MEMBER) {
         retire_reply_is_member(g, from, reply);
-    } else if (what == ADMIN_OLD_COPY) {
+    } else if (code == ADMIN_OLD_COPY) {
         old_copy_on_notice(n, &r);
         resp_simple(reply, "OK");
-    } else if (what == ADMIN_UPGRADE) {
+    } else if (code == ADMIN_UPGRADE) {
         return cluster_version_upgrade(n, g, reply);
-    } else if (what == ADMIN_TRANSFER) {
+    } else if (code == ADMIN_TRANSFER) {
         uint32_t to = reader_u32(&r);
         return placement_transfer(n, g, to, reply);
-    } else if (what == ADMIN_MEMBERS) {
+    } else if (code == ADMIN_MEMBERS) {
         if (!members_restore(n, &r)) {
             metrics_refused(&n->metrics, REFUSED_PEER);
         }

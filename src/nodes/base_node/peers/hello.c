@@ -44,13 +44,13 @@ uint64_t hello_nonce(struct node *n)
  * programs give no hint, so the choice is then random and a later connection may try the other secret. */
 static void choose_secret(struct node *n, struct link *l, const struct peer_hello *theirs)
 {
-    slice_t now = slice_str(n->opt.peer_secret), old = slice_str(n->opt.peer_secret_old);
+    slice_t current = slice_str(n->opt.peer_secret), old = slice_str(n->opt.peer_secret_old);
     if (old.len == 0) {
         return;
     }
     if (peer_hello_mac(theirs).len > 0) {
-        l->uses_old_secret = !peer_mac_valid(now, theirs, l->nonce);
-    } else if (peer_nonce_hint(now, theirs->nonce) == theirs->nonce) {
+        l->uses_old_secret = !peer_mac_valid(current, theirs, l->nonce);
+    } else if (peer_nonce_hint(current, theirs->nonce) == theirs->nonce) {
         l->uses_old_secret = false;
     } else {
         l->uses_old_secret = peer_nonce_hint(old, theirs->nonce) == theirs->nonce || prng_u64(&n->prng) % 2 == 0;
@@ -186,24 +186,24 @@ static void macs_begin(const struct node *n, struct link *l, const struct peer_h
  * link, because the older key may have been stolen. */
 static const char *authenticate_by_key(struct node *n, struct link *l, const struct peer_hello *h)
 {
-    const struct peer_public_keys *known = peer_keys_of(n->opt.keys, h->node);
+    const struct peer_public_keys *public_keys = peer_keys_of(n->opt.keys, h->node);
     struct node_peer *p = node_peer_of(n, h->node);
     uint8_t exchange[PEER_EXCHANGE_BYTES], shared[PEER_EXCHANGE_BYTES];
     if (peer_hello_signed(h).len == 0) {
         return "it has no PEER_KEYS: give every node its key";
     }
-    if (known == NULL) {
+    if (public_keys == NULL) {
         return "its public key is not in PEER_KEYS: copy it there";
     }
     exchange_secret(n, l, exchange);
-    const uint8_t *by = peer_signed_by(known, h, l->nonce, exchange, shared);
-    if (by == NULL) {
+    const uint8_t *signing_key = peer_signed_by(public_keys, h, l->nonce, exchange, shared);
+    if (signing_key == NULL) {
         return "its key is another one than PEER_KEYS has of it: copy its public key to every node";
     }
-    if (by != known->keys[0] && memcmp(p->key, known->keys[0], PEER_KEY_BYTES) == 0) {
+    if (signing_key != public_keys->keys[0] && memcmp(p->key, public_keys->keys[0], PEER_KEY_BYTES) == 0) {
         return "its key is an earlier one, and it has used a newer one since: give it that";
     }
-    memcpy(p->key, by, PEER_KEY_BYTES);
+    memcpy(p->key, signing_key, PEER_KEY_BYTES);
     macs_begin(n, l, h, slice_of(shared, sizeof shared));
     return NULL;
 }
@@ -226,13 +226,13 @@ static const char *authenticate_by_secret(struct node *n, struct link *l, const 
 /* If this node has both keys and a secret, a peer without a key may still authenticate with the secret, so that a
  * cluster can migrate node by node. Under PBFT the secret is never enough, because any node that knows it could
  * impersonate another. */
-const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count)
+const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *reason)
 {
     bool secret_suffices = n->opt.peer_secret[0] != '\0' && !consensus_is_bft(n->opt.protocol);
     if (n->opt.keys != NULL && (peer_hello_signed(h).len > 0 || !secret_suffices)) {
-        *count = REFUSED_PEER_KEY;
+        *reason = REFUSED_PEER_KEY;
         return authenticate_by_key(n, l, h);
     }
-    *count = REFUSED_PEER;
+    *reason = REFUSED_PEER;
     return authenticate_by_secret(n, l, h);
 }

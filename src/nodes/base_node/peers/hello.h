@@ -32,7 +32,7 @@ bool hello_certificate_suffices(const struct node *n, const struct link *l, cons
 bool hello_needs_auth(const struct node *n);
 
 /* Verifies the authenticator in the peer's HELLO. On success, returns NULL and enables frame MACs on the link if the
- * peer supports them. On failure, returns the reason and stores the refusal counter to increment in *count. */
-const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *count);
+ * peer supports them. On failure, returns a message and stores the refusal counter to increment in *reason. */
+const char *hello_authenticate(struct node *n, struct link *l, const struct peer_hello *h, enum refused_reason *reason);
 
 #endif

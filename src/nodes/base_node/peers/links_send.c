@@ -8,7 +8,7 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/node_state.h"
 
-static const struct peer_msg *numbered(struct node_peer *p, const struct peer_msg *m, struct peer_msg *copy)
+static const struct peer_msg *assign_number(struct node_peer *p, const struct peer_msg *m, struct peer_msg *copy)
 {
     if (m->kind != PEER_FORWARD && m->kind != PEER_FORWARD_REPLY) {
         return m;
@@ -30,7 +30,7 @@ void links_send(struct node *n, struct node_peer *p, const struct peer_msg *m)
         p->frame_open = true;
         p->frames = 1;
     }
-    frame_add(&p->frame, numbered(p, m, &copy));
+    frame_add(&p->frame, assign_number(p, m, &copy));
     if (bound_reached(n->opt.bounds, BOUND_FRAME_BYTES, p->out.len - p->frame.start)) {
         frame_end(&p->frame);
         frame_begin(&p->frame, &p->out);

@@ -67,13 +67,13 @@ enum query_result backup_query(struct node *n, struct node_group *g, const struc
 {
     struct reader r = reader_of(buf_slice(&rd->query));
     reader_u8(&r);
-    uint8_t what = reader_u8(&r);
+    uint8_t code = reader_u8(&r);
     *kind = REPLY_RESULT;
-    if (what == BACKUP_SNAPSHOT) {
+    if (code == BACKUP_SNAPSHOT) {
         uint64_t index = reader_u64(&r);
         return reader_done(&r) ? query_snapshot(n, g, index, reply, kind) : QUERY_UNKNOWN;
     }
-    return what == BACKUP_READ ? read_piece(n, g, rd, &r, reply) : QUERY_UNKNOWN;
+    return code == BACKUP_READ ? read_piece(n, g, rd, &r, reply) : QUERY_UNKNOWN;
 }
 
 void backup_read(struct node *n, struct node_group *g, const struct event *ev)

@@ -9,11 +9,11 @@ struct node;
 
 /* Restores each group's snapshot, and applies the later entries that are known to be committed. It needs exclusive use
  * of the store, and may write backlog files. On failure, appends to `error` what could not be read or understood. */
-enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *r, struct buf *error);
+enum store_status node_restore(struct node *n, struct store *s, const struct store_recovery *rec, struct buf *error);
 
 /* Also applies the entries that may not have been committed, for offline tools that want all the data on the disk. Call
  * it after node_restore; the node must not run afterwards. On failure, appends the reason to `error`. */
-enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *r,
+enum store_status node_restore_uncommitted(struct node *n, struct store *s, const struct store_recovery *rec,
                                            struct buf *error);
 
 #endif

@@ -50,17 +50,17 @@ bool reseed_group_survived(const struct node_group *g)
     return r->term > 0 || r->snapshot_index > 0;
 }
 
-void reseed_apply(struct node *n, struct node_group *g, uint8_t id, slice_t op)
+void reseed_apply(struct node *n, struct node_group *g, uint8_t service, slice_t op)
 {
-    const struct service *s = service_by_id(id);
+    const struct service *s = service_by_id(service);
     g->applied++;
     s->apply(n, g,
              &(struct applied_op){
-                 .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time, .id = id, .op = op});
+                 .index = g->applied, .term = g->applied_term, .time_ms = g->applied_time, .id = service, .op = op});
     services_call(discard_results, n);
 }
 
-static void failed(struct reseeding *r, enum store_status st, struct store *s)
+static void record_failure(struct reseeding *r, enum store_status st, struct store *s)
 {
     if (st != STORE_OK && r->st == STORE_OK) {
         r->st = st;
@@ -74,9 +74,9 @@ static void copy_file(struct reseeding *r, uint32_t group, uint64_t file, uint64
     for (uint64_t at = 0; at < bytes && r->st == STORE_OK;) {
         uint32_t n = bytes - at < PIECE_BYTES ? (uint32_t)(bytes - at) : PIECE_BYTES;
         buf_clear(&piece);
-        failed(r, store_backlog_read(r->from, group, file, at, n, &piece), r->from);
+        record_failure(r, store_backlog_read(r->from, group, file, at, n, &piece), r->from);
         if (r->st == STORE_OK) {
-            failed(r, store_backlog_write(r->to, group, file, at, buf_slice(&piece)), r->to);
+            record_failure(r, store_backlog_write(r->to, group, file, at, buf_slice(&piece)), r->to);
         }
         at += n;
     }
@@ -93,7 +93,7 @@ static void write_snapshot(struct reseeding *r, struct effect *e)
     disk_job_of(e, &job);
     if (r->st == STORE_OK) {
         store_job_run(r->to, &job);
-        failed(r, job.status, r->to);
+        record_failure(r, job.status, r->to);
     }
     if (r->st == STORE_OK && disk_job_event(&job, &ev) && ev.type == EV_SNAP_WRITTEN) {
         r->n->groups[ev.group].snap.slices_away--;
@@ -115,7 +115,7 @@ static void run_effects(struct reseeding *r)
             enum store_status st = store_backlog_write(r->from, group, file, offset, buf_slice(&e->data));
             struct event ev = {
                 .type = EV_BACKLOG_WRITTEN, .group = group, .index = file, .offset = offset, .ok = st == STORE_OK};
-            failed(r, st, r->from);
+            record_failure(r, st, r->from);
             services_file_io_done(r->n, &r->n->groups[group], &ev);
         }
     }
@@ -146,7 +146,7 @@ static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
 
 /* Writes a snapshot of the group at `index`, with this node as its only voter, and appends the group's hard state to
  * `records`. The other nodes are added after the cluster has started. */
-static void begin_group(struct reseeding *r, struct node_group *g, uint64_t index, struct buf *records)
+static void reseed_group(struct reseeding *r, struct node_group *g, uint64_t index, struct buf *records)
 {
     struct node *n = r->n;
     struct consensus_recovered c = {
@@ -193,7 +193,7 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
         run_effects(&r);
     }
     for (uint32_t i = 0; i < n->opt.groups && r.st == STORE_OK; i++) {
-        begin_group(&r, &n->groups[i], reseed->index, &records);
+        reseed_group(&r, &n->groups[i], reseed->index, &records);
     }
     if (r.st == STORE_OK) {
         r.st = store_append(to, buf_slice(&records));

@@ -65,11 +65,11 @@ uint64_t group_newest_time(const struct node_group *g, const struct consensus_st
     return g->applied_time;
 }
 
-void group_update_counts(struct node *n, struct node_group *g, bool ours)
+void group_update_counts(struct node *n, struct node_group *g, bool led_here)
 {
-    if (g->counts_metrics != ours) {
+    if (g->counts_metrics != led_here) {
         services_call(collect_stats, n, g, g->counts_metrics);
-        g->counts_metrics = ours;
+        g->counts_metrics = led_here;
     }
 }
 
@@ -118,7 +118,7 @@ static void observe(struct node *n, struct node_group *g, const struct entry *e)
 }
 
 /* Discards the results of replayed entries, for which no client is waiting. */
-static void forget_results(struct node *n)
+static void discard_replayed_results(struct node *n)
 {
     services_call(discard_results, n);
 }
@@ -168,7 +168,7 @@ void group_replay(struct node *n, struct node_group *g, uint64_t first, slice_t 
             syn_assert(ok);
             g->recover.config_computed = false;
         }
-        forget_results(n);
+        discard_replayed_results(n);
     }
     g->recover.applied_index = g->applied;
     g->recover.applied_term = g->applied_term;

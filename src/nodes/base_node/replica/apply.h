@@ -8,9 +8,9 @@
  * new leader continues from this time. */
 uint64_t group_newest_time(const struct node_group *g, const struct consensus_status *st);
 
-/* Sets whether this node's metrics count the entries applied from here on. `ours` is true for entries of a term in
+/* Sets whether this node's metrics count the entries applied from here on. `led_here` is true for entries of a term in
  * which this node led the group, so that a sum over all nodes counts each entry once. */
-void group_update_counts(struct node *n, struct node_group *g, bool ours);
+void group_update_counts(struct node *n, struct node_group *g, bool led_here);
 
 /* Applies the committed entries that may be applied in this turn, and sends their results. */
 void group_apply_committed(struct node *n, struct node_group *g);

@@ -19,13 +19,13 @@ enum {
 
 void costly_begin_turn(struct node *n)
 {
-    struct costly_entries *w = &n->costly;
-    if (w->done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK)) {
-        uint64_t rest = (n->now_ms - w->turn_began_ms) / REST_SHARE;
-        w->rest_until_ms = n->now_ms + (rest < REST_MS_MAX ? rest : REST_MS_MAX);
+    struct costly_entries *costly = &n->costly;
+    if (costly->done >= bound_of(n->opt.bounds, BOUND_COSTLY_WORK)) {
+        uint64_t rest = (n->now_ms - costly->turn_began_ms) / REST_SHARE;
+        costly->rest_until_ms = n->now_ms + (rest < REST_MS_MAX ? rest : REST_MS_MAX);
     }
-    w->done = 0;
-    w->turn_began_ms = n->now_ms;
+    costly->done = 0;
+    costly->turn_began_ms = n->now_ms;
 }
 
 void costly_add_work(struct node *n, uint64_t work)
@@ -48,21 +48,21 @@ uint64_t costly_grace_ms(const struct node *n)
 static bool announce_pauses(struct node *n)
 {
     static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};
-    struct costly_entries *w = &n->costly;
-    uint64_t age = w->announced_ms == 0 ? UINT64_MAX : n->now_ms - w->announced_ms;
+    struct costly_entries *costly = &n->costly;
+    uint64_t age = costly->announced_ms == 0 ? UINT64_MAX : n->now_ms - costly->announced_ms;
     if (age >= ANNOUNCE_EVERY_MS && !consensus_is_bft(n->opt.protocol)) {
         struct peer_msg m = {.kind = PEER_FORWARD};
         m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = slice_of(op, sizeof op)};
         for (uint32_t i = 0; i < n->n_peers; i++) {
             if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_SCRIPT_BUDGET) {
                 links_send(n, &n->peers[i], &m);
-                w->announced_turn = age >= ANNOUNCEMENT_COVERS_MS ? n->turn_no : w->announced_turn;
+                costly->announced_turn = age >= ANNOUNCEMENT_COVERS_MS ? n->turn_no : costly->announced_turn;
             }
         }
-        w->announced_ms = n->now_ms;
-        w->lenient_until_ms = n->now_ms + LENIENT_MS;
+        costly->announced_ms = n->now_ms;
+        costly->lenient_until_ms = n->now_ms + LENIENT_MS;
     }
-    return w->announced_turn != n->turn_no;
+    return costly->announced_turn != n->turn_no;
 }
 
 /* Returns the group's rank in the queue; the lowest rank goes first. That is the group that has waited longest, except
@@ -72,7 +72,7 @@ static uint64_t waiting_rank(const struct node_group *g, uint64_t waiting_since_
     return waiting_since_ms + (g->leads ? 0 : LEADER_HEAD_START_MS);
 }
 
-static bool goes_first(struct node *n, const struct node_group *g, uint64_t waiting_since_ms)
+static bool has_lowest_rank(struct node *n, const struct node_group *g, uint64_t waiting_since_ms)
 {
     bool others = false, first = true;
     for (uint32_t i = 0; i < n->opt.groups && n->costly.contended; i++) {
@@ -90,7 +90,7 @@ bool costly_admits(struct node *n, struct node_group *g, uint64_t waiting_since_
 {
     uint64_t since = waiting_since_ms != 0 ? waiting_since_ms : n->now_ms + 1;
     if (announce_pauses(n) && n->now_ms >= n->costly.rest_until_ms &&
-        !bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) && goes_first(n, g, since)) {
+        !bound_reached(n->opt.bounds, BOUND_COSTLY_WORK, n->costly.done) && has_lowest_rank(n, g, since)) {
         return true;
     }
     g->waiting_since_ms = since;

@@ -31,19 +31,19 @@ bool entries_commit_record_due(const struct node *n, struct node_group *g, uint6
 
 static uint64_t keep_bytes(const struct node *n)
 {
-    uint64_t share = n->opt.held_bytes_max / 4 / n->opt.groups, most = n->opt.log_bytes_least / KEEP_DIVISOR;
-    most = share > 0 && share < most ? share : most;
-    return node_memory_above(n, 3) ? most / 8 : most;
+    uint64_t share = n->opt.held_bytes_max / 4 / n->opt.groups, limit = n->opt.log_bytes_least / KEEP_DIVISOR;
+    limit = share > 0 && share < limit ? share : limit;
+    return node_memory_above(n, 3) ? limit / 8 : limit;
 }
 
 void entries_evict(const struct node *n, struct node_group *g)
 {
     uint64_t durable = consensus_durable(g->consensus), upto = g->applied < durable ? g->applied : durable;
-    uint64_t keep = keep_bytes(n), most = bound_of(n->opt.bounds, BOUND_KEEP_ENTRIES),
+    uint64_t keep = keep_bytes(n), limit = bound_of(n->opt.bounds, BOUND_KEEP_ENTRIES),
              held = consensus_log_entries(g->consensus);
     if (consensus_log_bytes(g->consensus) > keep + keep / 4 ||
-        (held > most + most / 4 && bound_reached(n->opt.bounds, BOUND_KEEP_ENTRIES, held))) {
-        consensus_forget(g->consensus, consensus_keep_from(g->consensus, upto, most, keep));
+        (held > limit + limit / 4 && bound_reached(n->opt.bounds, BOUND_KEEP_ENTRIES, held))) {
+        consensus_forget(g->consensus, consensus_keep_from(g->consensus, upto, limit, keep));
     }
 }
 

@@ -5,39 +5,39 @@
 
 enum { RETRY_MS = 20, SPACE_RETRY_MS = 100 };
 
-bool leader_entry_can_propose(const struct node *n, const struct node_group *g, const struct leader_entry *o)
+bool leader_entry_can_propose(const struct node *n, const struct node_group *g, const struct leader_entry *entry)
 {
-    return g->ready && o->index == 0 && n->now_ms >= o->retry_ms;
+    return g->ready && entry->index == 0 && n->now_ms >= entry->retry_ms;
 }
 
-bool leader_entry_has_room(const struct node *n, struct leader_entry *o)
+bool leader_entry_has_room(const struct node *n, struct leader_entry *entry)
 {
-    o->retry_ms = n->space_full ? n->now_ms + SPACE_RETRY_MS : o->retry_ms;
+    entry->retry_ms = n->space_full ? n->now_ms + SPACE_RETRY_MS : entry->retry_ms;
     return !n->space_full;
 }
 
-bool leader_entry_propose(struct node *n, struct node_group *g, struct leader_entry *o, slice_t payload)
+bool leader_entry_propose(struct node *n, struct node_group *g, struct leader_entry *entry, slice_t payload)
 {
     uint64_t index;
     if (group_propose(n, g, payload, &index) != PROPOSE_OK) {
-        o->retry_ms = n->now_ms + RETRY_MS;
+        entry->retry_ms = n->now_ms + RETRY_MS;
         return false;
     }
-    o->index = index;
+    entry->index = index;
     return true;
 }
 
-void leader_entry_applied(const struct node_group *g, struct leader_entry *o)
+void leader_entry_applied(const struct node_group *g, struct leader_entry *entry)
 {
-    o->index = g->ticket >= o->index ? 0 : o->index;
+    entry->index = g->ticket >= entry->index ? 0 : entry->index;
 }
 
-uint64_t leader_entry_wake_ms(const struct node *n, const struct node_group *g, const struct leader_entry *o,
+uint64_t leader_entry_wake_ms(const struct node *n, const struct node_group *g, const struct leader_entry *entry,
                               uint64_t due_ms)
 {
-    if (due_ms == UINT64_MAX || o->index != 0) {
+    if (due_ms == UINT64_MAX || entry->index != 0) {
         return UINT64_MAX;
     }
     uint64_t now = group_duty_now(n, g), at = due_ms <= now ? n->now_ms : n->now_ms + (due_ms - now);
-    return at < o->retry_ms ? o->retry_ms : at;
+    return at < entry->retry_ms ? entry->retry_ms : at;
 }

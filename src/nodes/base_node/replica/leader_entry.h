@@ -18,22 +18,22 @@ struct leader_entry {
 };
 
 /* Returns true if this node is a ready leader, no entry of this kind is in flight, and no retry delay is running. */
-bool leader_entry_can_propose(const struct node *n, const struct node_group *g, const struct leader_entry *o);
+bool leader_entry_can_propose(const struct node *n, const struct node_group *g, const struct leader_entry *entry);
 
 /* Returns false, and delays the next attempt, if this node's disk is full. Call it only for entries that can wait for
  * free space. The expiry of a lock cannot wait, and the other replicas can commit it without this disk. */
-bool leader_entry_has_room(const struct node *n, struct leader_entry *o);
+bool leader_entry_has_room(const struct node *n, struct leader_entry *entry);
 
 /* Proposes `payload` (service ID and operation) and records it as in flight. Returns false, and delays the next
  * attempt, if the proposal is refused. */
-bool leader_entry_propose(struct node *n, struct node_group *g, struct leader_entry *o, slice_t payload);
+bool leader_entry_propose(struct node *n, struct node_group *g, struct leader_entry *entry, slice_t payload);
 
 /* Clears the entry in flight if it has been applied. Call it after applying entries. */
-void leader_entry_applied(const struct node_group *g, struct leader_entry *o);
+void leader_entry_applied(const struct node_group *g, struct leader_entry *entry);
 
 /* Converts the log-time deadline `due_ms` into the monotonic time at which to propose its entry. Returns UINT64_MAX if
  * `due_ms` is UINT64_MAX or an entry is still in flight. */
-uint64_t leader_entry_wake_ms(const struct node *n, const struct node_group *g, const struct leader_entry *o,
+uint64_t leader_entry_wake_ms(const struct node *n, const struct node_group *g, const struct leader_entry *entry,
                               uint64_t due_ms);
 
 #endif

@@ -49,11 +49,10 @@ struct outbox_state {
 /* Starts a round and returns true if this node is the ready leader of `g`, `g` is the service's first group, and the
  * previous round is finished and its interval has passed. The caller then calls outbox_add for each item and target
  * group, at most CARRY_MAX times. */
-bool outbox_begin_round(struct node *n, const struct node_group *g, const struct outbox_ops *kind);
+bool outbox_begin_round(struct node *n, const struct node_group *g, const struct outbox_ops *ops);
 
 /* Adds an item to the round, and returns a write request for `group`. The caller must fill in its payload and submit
  * it. */
-struct request *outbox_add(struct node *n, const struct outbox_ops *kind, uint32_t group, uint64_t id,
-                           uint64_t version);
+struct request *outbox_add(struct node *n, const struct outbox_ops *ops, uint32_t group, uint64_t id, uint64_t version);
 
 #endif

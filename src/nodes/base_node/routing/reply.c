@@ -162,7 +162,7 @@ static void match(struct format_matcher *f, const char *from, const char *to)
     }
 }
 
-bool reply_matches_format(const struct reply_format *form, uint32_t groups, struct reply a)
+bool reply_matches_format(const struct reply_format *format, uint32_t groups, struct reply a)
 {
     if (MUTANT("I34_ANSWER")) {
         return true;
@@ -170,10 +170,10 @@ bool reply_matches_format(const struct reply_format *form, uint32_t groups, stru
     if (a.kind != REPLY_RESULT) {
         return is_resp(a.bytes) && a.bytes.ptr[0] == '-';
     }
-    if (form->text == NULL) {
+    if (format->text == NULL) {
         return is_resp(a.bytes);
     }
-    struct format_matcher f = {.r = reader_of(a.bytes), .groups = groups, .n_requested = form->n_requested};
-    match(&f, form->text, form->text + strlen(form->text));
+    struct format_matcher f = {.r = reader_of(a.bytes), .groups = groups, .n_requested = format->n_requested};
+    match(&f, format->text, format->text + strlen(format->text));
     return reader_done(&f.r);
 }

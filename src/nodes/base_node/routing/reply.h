@@ -74,6 +74,6 @@ struct reply_format {
 
 /* Returns true if a result matches the format, or if an error is exactly one RESP error. `groups` is the number of
  * groups in the cluster. */
-bool reply_matches_format(const struct reply_format *form, uint32_t groups, struct reply a);
+bool reply_matches_format(const struct reply_format *format, uint32_t groups, struct reply a);
 
 #endif

@@ -31,15 +31,15 @@ bool pacer_try_flush(struct write_pacer *p, const struct bounds *bounds, uint64_
         return true;
     }
     bool quiet = p->next.at_ms > p->last.at_ms + QUIET_MS;
-    uint32_t here = clients_in(&p->next, &p->next), expected = quiet ? 0 : p->expected_clients;
-    uint32_t about = p->last.pending_writes > 0 && !quiet ? clients_in(&p->next, &p->last) : here;
-    uint32_t wanted = about > expected ? about : expected;
-    if (here < wanted && now_ms < pacer_deadline_ms(p) && bound_reached(bounds, BOUND_WAVE, wanted)) {
+    uint32_t waiting = clients_in(&p->next, &p->next), expected = quiet ? 0 : p->expected_clients;
+    uint32_t active = p->last.pending_writes > 0 && !quiet ? clients_in(&p->next, &p->last) : waiting;
+    uint32_t wanted = active > expected ? active : expected;
+    if (waiting < wanted && now_ms < pacer_deadline_ms(p) && bound_reached(bounds, BOUND_WAVE, wanted)) {
         return false;
     }
-    uint32_t fewer = expected - (expected + 3) / 4;
+    uint32_t decayed = expected - (expected + 3) / 4;
     *p = (struct write_pacer){
-        .last = p->next, .n_flushed = p->n_flushed + 1, .expected_clients = about > fewer ? about : fewer};
+        .last = p->next, .n_flushed = p->n_flushed + 1, .expected_clients = active > decayed ? active : decayed};
     p->last.at_ms = now_ms;
     return true;
 }

@@ -15,7 +15,7 @@
 #include "nodes/service_calls.h"
 
 /* The log position at startup. It is large so that recovered entries get positive positions before it. */
-#define LOG_BEGINS (UINT64_C(1) << 50)
+#define LOG_START_OFFSET (UINT64_C(1) << 50)
 
 enum {
     BLOCK_BYTES = 512, /* The smallest amount of disk space that a log write uses. */
@@ -27,7 +27,7 @@ enum {
 };
 
 /* Returns an estimate of the size of the group's state. Only ratios between estimates are used. */
-static uint64_t state_weight(const struct node_group *g)
+static uint64_t estimate_state_bytes(const struct node_group *g)
 {
     uint64_t sum = 0;
     services_each (s) {
@@ -38,34 +38,34 @@ static uint64_t state_weight(const struct node_group *g)
 
 /* Estimates by how many bytes the next snapshot will be smaller than the newest one, in proportion to how much the
  * state has shrunk. */
-static uint64_t shrunk(const struct group_space *s, uint64_t weight)
+static uint64_t shrunk_bytes(const struct group_space *s, uint64_t estimate)
 {
-    uint64_t was = s->state_estimate, less = was > weight ? was - weight : 0;
-    while (was >> 20 != 0) {
-        was >>= 1;
-        less >>= 1;
+    uint64_t before = s->state_estimate, decrease = before > estimate ? before - estimate : 0;
+    while (before >> 20 != 0) {
+        before >>= 1;
+        decrease >>= 1;
     }
-    return was > 0 ? s->state_bytes / was * less : 0;
+    return before > 0 ? s->state_bytes / before * decrease : 0;
 }
 
 void space_init(struct node *n)
 {
-    n->log_offset = LOG_BEGINS;
+    n->log_offset = LOG_START_OFFSET;
     n->disk = (struct snapshot_disk){.log_min = n->opt.log_bytes_least, .free_bytes = UINT64_MAX};
 }
 
 /* At cluster version 1 the node may still be downgraded to a program that holds every entry after the snapshot in
  * memory, so the log is kept short. */
-void space_on_disk_status(struct node *n, uint64_t log, uint64_t room)
+void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes)
 {
     n->disk.log = log;
-    n->disk.free_bytes = room;
+    n->disk.free_bytes = free_bytes;
     n->disk.log_max = n->cluster_version == CLUSTER_VERSION_FIRST ? n->disk.log_min : 0;
 }
 
 void space_recovered(struct node_group *g, uint64_t log_bytes)
 {
-    g->space.log_from = log_bytes > 0 ? LOG_BEGINS - log_bytes : 0;
+    g->space.log_from = log_bytes > 0 ? LOG_START_OFFSET - log_bytes : 0;
 }
 
 void space_logged(struct node *n, uint64_t bytes)
@@ -94,14 +94,14 @@ void space_ended(struct node *n, struct node_group *g)
 void space_restored(struct node *n, struct node_group *g, uint64_t bytes)
 {
     set_state(n, g, bytes);
-    g->space.state_estimate = state_weight(g);
+    g->space.state_estimate = estimate_state_bytes(g);
     g->space.dead_bytes = 0;
 }
 
 void space_snapshot_started(struct node *n, struct node_group *g)
 {
     g->space.log_from_next = 0;
-    g->space.state_estimate_next = state_weight(g);
+    g->space.state_estimate_next = estimate_state_bytes(g);
     g->space.retry_ms = n->disk.low ? n->now_ms + LOW_RETRY_MS : 0;
 }
 
@@ -118,19 +118,20 @@ void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes)
     set_state(n, g, bytes);
 }
 
-static uint64_t log_of(const struct node *n, const struct node_group *g)
+static uint64_t pinned_log_bytes(const struct node *n, const struct node_group *g)
 {
     return g->space.log_from != 0 ? n->log_offset - g->space.log_from + 1 : 0;
 }
 
 bool space_can_defer_snapshot(const struct node *n, const struct node_group *g)
 {
-    return !n->disk.low && log_of(n, g) < 2 * snapshot_log_bound(&n->disk);
+    return !n->disk.low && pinned_log_bytes(n, g) < 2 * snapshot_log_bound(&n->disk);
 }
 
 bool space_wants_snapshot(const struct node *n, const struct node_group *g)
 {
-    struct snapshot_group use = {.log = log_of(n, g), .state = g->space.state_bytes, .dead = g->space.dead_bytes};
+    struct snapshot_group use = {
+        .log = pinned_log_bytes(n, g), .state = g->space.state_bytes, .dead = g->space.dead_bytes};
     return n->now_ms >= g->space.retry_ms && snapshot_is_due(&n->disk, &use);
 }
 
@@ -141,7 +142,7 @@ void space_duty(struct node *n, struct node_group *g)
         uint64_t reclaimable = 0, pinned = 0;
         s->next_check_ms = n->now_ms + CHECK_INTERVAL_MS;
         services_reclaimable_bytes(g, &reclaimable, &pinned);
-        s->dead_bytes = pinned + shrunk(s, state_weight(g));
+        s->dead_bytes = pinned + shrunk_bytes(s, estimate_state_bytes(g));
         if (reclaimable >= (n->disk.low ? 1 : RECLAIM_BYTES_MIN)) {
             services_prune_files(n, g);
         }

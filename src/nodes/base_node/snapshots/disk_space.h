@@ -24,7 +24,7 @@ struct group_space {
 void space_init(struct node *n);
 
 /* Records the size of the log and the free disk space, both in bytes, as the store reports them. */
-void space_on_disk_status(struct node *n, uint64_t log, uint64_t room);
+void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes);
 
 /* Records at startup that the group pins the last `log_bytes` bytes of the log. */
 void space_recovered(struct node_group *g, uint64_t log_bytes);

@@ -6,14 +6,14 @@
 
 #include <sodium.h>
 
-static void hash_snapshot(void *machine, const struct machine_ops *of, crypto_generichash_state *to)
+static void hash_snapshot(void *machine, const struct machine_ops *ops, crypto_generichash_state *hash)
 {
     struct buf piece = {0};
     for (bool end = false; !end; buf_clear(&piece)) {
         uint8_t id = 0;
-        end = of->snapshot_step(machine, SIZE_MAX, &piece, &id);
-        crypto_generichash_update(to, &id, piece.len > 0);
-        crypto_generichash_update(to, piece.ptr, piece.len);
+        end = ops->snapshot_step(machine, SIZE_MAX, &piece, &id);
+        crypto_generichash_update(hash, &id, piece.len > 0);
+        crypto_generichash_update(hash, piece.ptr, piece.len);
     }
     buf_fini(&piece);
 }

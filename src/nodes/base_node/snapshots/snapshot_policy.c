@@ -10,33 +10,33 @@
 
 enum {
     /* The log may use at most 1 / ROOM_SHARE of its own size plus the free space, because snapshots need space too. */
-    ROOM_SHARE = 4,
+    SPACE_SHARE = 4,
     DEAD_BYTES_MIN = 16 * 1024 * 1024, /* While the disk has space, freeing fewer bytes is not worth a snapshot. */
     LOW_BYTES_MIN = 64 * 1024,         /* Even when space is low, freeing fewer bytes is not worth a snapshot. */
     LOW_SHARE = 64, /* When space is low, a snapshot must also free at least 1 / LOW_SHARE of its own size. */
 };
 
-static uint64_t more_of(uint64_t a, uint64_t b)
+static uint64_t max_u64(uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
 }
-static uint64_t less_of(uint64_t a, uint64_t b)
+static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
 
 uint64_t snapshot_log_bound(const struct snapshot_disk *d)
 {
-    uint64_t most = d->free_bytes > UINT64_MAX - d->log ? UINT64_MAX : (d->log + d->free_bytes) / ROOM_SHARE;
-    most = d->log_max > 0 ? less_of(most, d->log_max) : most;
-    return less_of(more_of(d->state, d->log_min), most);
+    uint64_t limit = d->free_bytes > UINT64_MAX - d->log ? UINT64_MAX : (d->log + d->free_bytes) / SPACE_SHARE;
+    limit = d->log_max > 0 ? min_u64(limit, d->log_max) : limit;
+    return min_u64(max_u64(d->state, d->log_min), limit);
 }
 
 bool snapshot_is_due(const struct snapshot_disk *d, const struct snapshot_group *g)
 {
     if (d->low) {
-        return !MUTANT("F7") && g->log + g->dead >= more_of(LOW_BYTES_MIN, g->state / LOW_SHARE);
+        return !MUTANT("F7") && g->log + g->dead >= max_u64(LOW_BYTES_MIN, g->state / LOW_SHARE);
     }
-    uint64_t next = g->state - less_of(g->state, g->dead);
-    return (g->log > 0 && !MUTANT("F6") && g->log >= snapshot_log_bound(d)) || g->dead >= more_of(DEAD_BYTES_MIN, next);
+    uint64_t next = g->state - min_u64(g->state, g->dead);
+    return (g->log > 0 && !MUTANT("F6") && g->log >= snapshot_log_bound(d)) || g->dead >= max_u64(DEAD_BYTES_MIN, next);
 }

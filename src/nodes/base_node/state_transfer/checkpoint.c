@@ -80,13 +80,13 @@ struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p,
 
 /* --- Marks and manifests */
 
-void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *l)
+void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *header)
 {
-    buf_put_u64(out, l->index);
-    buf_put_u64(out, l->term);
-    buf_put_u64(out, l->upto);
-    buf_put_u32(out, l->chunks);
-    buf_put_u32(out, l->pieces);
+    buf_put_u64(out, header->index);
+    buf_put_u64(out, header->term);
+    buf_put_u64(out, header->upto);
+    buf_put_u32(out, header->chunks);
+    buf_put_u32(out, header->pieces);
 }
 
 bool checkpoint_manifest_decode(slice_t manifest, struct checkpoint_manifest *out)
@@ -200,17 +200,17 @@ static void on_snapshot_vote(struct node *n, struct node_group *g, const struct 
 void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e)
 {
     struct reader r = reader_of(e->op);
-    uint8_t what = reader_u8(&r);
-    if (what == META_SNAPSHOT_VOTE) {
+    uint8_t code = reader_u8(&r);
+    if (code == META_SNAPSHOT_VOTE) {
         on_snapshot_vote(n, g, e, &r);
         return;
     }
-    if (what == META_SNAPSHOT_REQUEST && reader_done(&r)) {
+    if (code == META_SNAPSHOT_REQUEST && reader_done(&r)) {
         history_request_snapshot(&g->checkpoints->history, e->requester);
         return;
     }
     uint32_t version = reader_u32(&r);
-    if (what != META_VERSION_MAX || !reader_done(&r) || version == 0) {
+    if (code != META_VERSION_MAX || !reader_done(&r) || version == 0) {
         metrics_refused(&n->metrics, REFUSED_ENTRY);
         return;
     }

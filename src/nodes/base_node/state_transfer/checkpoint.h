@@ -32,7 +32,7 @@ struct checkpoint_manifest {
 };
 
 /* Appends the encoded header to `out`. */
-void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *l);
+void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifest *header);
 
 /* Reads the header of a whole manifest. Returns false if the manifest is inconsistent, which can happen only if more
  * than f replicas are faulty, since a quorum has signed it. */

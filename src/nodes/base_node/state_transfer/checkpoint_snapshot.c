@@ -40,16 +40,16 @@ static void put_head(const struct node_group *g, struct buf *out)
 
 static void collect_chunks(struct node_group *g, struct checkpoint_snapshot *s)
 {
-    services_each (of) {
-        const struct machine_chunks *c = (*of)->machine->chunks;
+    services_each (service) {
+        const struct machine_chunks *c = (*service)->machine->chunks;
         if (c != NULL) {
-            c->get_manifest(g->machine[(*of)->id], &s->digests, &s->locations[(*of)->id]);
+            c->get_manifest(g->machine[(*service)->id], &s->digests, &s->locations[(*service)->id]);
         }
     }
     s->chunks = (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES);
 }
 
-static void begin(struct node *n, struct node_group *g)
+static void start_snapshot(struct node *n, struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
     g->snap = (struct group_snapshot){.making = true,
@@ -102,10 +102,10 @@ static void next_frames(struct node_group *g)
     struct group_snapshot *s = &g->snap;
     struct group_checkpoints *p = g->checkpoints;
     struct buf *f = &p->stream.frame, piece = {0};
-    const struct service *of = SERVICES[s->service];
+    const struct service *service = SERVICES[s->service];
     uint8_t id = 0;
     size_t at = 0;
-    bool end = of->machine->snapshot_step(g->machine[of->id], FRAME_BYTES, &piece, &id);
+    bool end = service->machine->snapshot_step(g->machine[service->id], FRAME_BYTES, &piece, &id);
     if (piece.len > 0 && f->len > 0 && id != s->part_id) {
         put_frame(p, s->part_id, &at, f->len);
         buf_clear(f);
@@ -168,10 +168,10 @@ void checkpoint_put_trailer(struct node_group *g, struct buf *out)
     buf_put_u64(&trailer, s->bytes);
     buf_put_u32(&trailer, s->chunks);
     buf_put_bytes(&trailer, buf_slice(&s->digests));
-    services_each (of) {
-        if ((*of)->machine->chunks != NULL) {
-            buf_put_u8(&trailer, (*of)->id);
-            buf_put_bytes(&trailer, buf_slice(&s->locations[(*of)->id]));
+    services_each (service) {
+        if ((*service)->machine->chunks != NULL) {
+            buf_put_u8(&trailer, (*service)->id);
+            buf_put_bytes(&trailer, buf_slice(&s->locations[(*service)->id]));
         }
     }
     buf_put_u8(out, SERVICE_META);
@@ -190,7 +190,7 @@ static void write_end(struct node *n, struct node_group *g)
 
 /* Returns true if the last piece may be written: the snapshot is agreed, and a stable checkpoint covers that agreement
  * (P1 above). */
-static bool is_safe(const struct node_group *g)
+static bool may_write_last_piece(const struct node_group *g)
 {
     struct consensus_status st;
     if (g->checkpoints->history.agreed.index < g->snap.index) {
@@ -204,7 +204,7 @@ static bool is_safe(const struct node_group *g)
 }
 
 /* Returns true if the snapshot must be discarded, because it differs from the agreed one or a write has failed. */
-static bool is_useless(struct node *n, const struct node_group *g)
+static bool must_discard(struct node *n, const struct node_group *g)
 {
     struct history_digest root = checkpoint_root_digest(n, checkpoint_find_snapshot(g->checkpoints, g->snap.index));
     bool wrong = memcmp(&root, &g->checkpoints->history.agreed.root, sizeof root) != 0;
@@ -219,10 +219,10 @@ static bool is_useless(struct node *n, const struct node_group *g)
 void checkpoint_snapshot_finish(struct node *n, struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
-    if (!p->stream.complete || !is_safe(g)) {
+    if (!p->stream.complete || !may_write_last_piece(g)) {
         return;
     }
-    if (is_useless(n, g)) {
+    if (must_discard(n, g)) {
         p->stream.complete = g->snap.making = false;
         buf_fini(&p->stream.out);
         checkpoint_snapshot_written(n, g);
@@ -242,7 +242,7 @@ void checkpoint_snapshot_begin(struct node *n, struct node_group *g)
     }
     g->checkpoints->apply_paused = g->snap.making;
     if (!g->checkpoints->apply_paused) {
-        begin(n, g);
+        start_snapshot(n, g);
     }
 }
 
@@ -250,7 +250,7 @@ void checkpoint_snapshot_written(struct node *n, struct node_group *g)
 {
     if (g->checkpoints->apply_paused) {
         g->checkpoints->apply_paused = false;
-        begin(n, g);
+        start_snapshot(n, g);
     }
     group_touch(n, g);
 }

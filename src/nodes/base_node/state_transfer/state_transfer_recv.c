@@ -20,7 +20,7 @@ enum { PIECES_IN_FLIGHT_MAX = 4, CHUNKS_BYTES_MAX = 8 << 20, ENTRIES_BYTES_MAX =
 
 /* Resets the receiver and discards a partly fetched snapshot. Entries that were already fetched stay, and are
  * applied. */
-static void drop(struct node *n, struct node_group *g)
+static void reset_receiver(struct node *n, struct node_group *g)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
     if (t->phase == TRANSFER_CHUNKS || t->phase == TRANSFER_PIECES || t->phase == TRANSFER_WRITING) {
@@ -38,7 +38,7 @@ static void fail(struct node *n, struct node_group *g, const char *why)
     node_log(n, LOG_WARN, ABOUT_GROUP(CATCH_UP, g->id),
              "group %u: the state that others have at index %llu was not taken: %s", g->id,
              (unsigned long long)t->index, why);
-    drop(n, g);
+    reset_receiver(n, g);
     t->phase = TRANSFER_FAILED;
 }
 
@@ -49,18 +49,19 @@ static const struct history_digest *digests_of(slice_t manifest, uint32_t from)
 
 /* Returns true if the entries applied here are a prefix of the manifest's history. In that case *runs receives the
  * number of the manifest's runs that this replica already has. */
-static bool is_prefix(const struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest, uint32_t *runs)
+static bool is_prefix(const struct node_group *g, const struct checkpoint_manifest *header, slice_t manifest,
+                      uint32_t *runs)
 {
     const struct history *h = &g->checkpoints->history;
-    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, l->index);
-    uint32_t first = 1 + l->chunks + l->pieces, n = (uint32_t)(manifest.len / CONSENSUS_DIGEST_BYTES) - first,
-             at = history_run_after(h, l->index);
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, header->index);
+    uint32_t first = 1 + header->chunks + header->pieces, n = (uint32_t)(manifest.len / CONSENSUS_DIGEST_BYTES) - first,
+             at = history_run_after(h, header->index);
     if (s != NULL && s->complete &&
         (s->digests.len != (size_t)(first - 1) * sizeof(struct history_digest) ||
          memcmp(s->digests.ptr, digests_of(manifest, 1), s->digests.len) != 0)) {
         return false;
     }
-    if (at == UINT32_MAX || g->applied < l->index || g->applied >= l->upto || h->n_runs - at > n) {
+    if (at == UINT32_MAX || g->applied < header->index || g->applied >= header->upto || h->n_runs - at > n) {
         return false;
     }
     *runs = h->n_runs - at;
@@ -115,25 +116,25 @@ static void reuse_chunks(struct node_group *g, slice_t digests, uint8_t *present
     }
 }
 
-static void fetch_snapshot(struct node *n, struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest,
-                           uint8_t *want)
+static void fetch_snapshot(struct node *n, struct node_group *g, const struct checkpoint_manifest *header,
+                           slice_t manifest, uint8_t *want)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
-    slice_t digests =
-        slice_of(manifest.ptr + CONSENSUS_DIGEST_BYTES, (size_t)(l->chunks + l->pieces) * CONSENSUS_DIGEST_BYTES);
+    slice_t digests = slice_of(manifest.ptr + CONSENSUS_DIGEST_BYTES,
+                               (size_t)(header->chunks + header->pieces) * CONSENSUS_DIGEST_BYTES);
     abort_own_snapshot(g);
-    snapshot_install_begin(n, g, l->index, l->term);
-    uint8_t *present = xcalloc(l->chunks + 1, 1);
-    reuse_chunks(g, slice_of(digests.ptr, (size_t)l->chunks * CONSENSUS_DIGEST_BYTES), present);
+    snapshot_install_begin(n, g, header->index, header->term);
+    uint8_t *present = xcalloc(header->chunks + 1, 1);
+    reuse_chunks(g, slice_of(digests.ptr, (size_t)header->chunks * CONSENSUS_DIGEST_BYTES), present);
     t->phase = TRANSFER_CHUNKS;
-    for (uint32_t i = 0; i < l->chunks; i++) {
+    for (uint32_t i = 0; i < header->chunks; i++) {
         want[1 + i] = !present[i];
     }
     free(present);
-    struct checkpoint_snapshot *s = checkpoint_new_snapshot(g->checkpoints, l->index, l->term);
+    struct checkpoint_snapshot *s = checkpoint_new_snapshot(g->checkpoints, header->index, header->term);
     buf_append_slice(&s->digests, digests);
-    s->chunks = l->chunks;
-    if (l->pieces == 0) { /* There is no snapshot yet, so start from the empty state. */
+    s->chunks = header->chunks;
+    if (header->pieces == 0) { /* There is no snapshot yet, so start from the empty state. */
         g->install.cluster_version = FEATURE_BFT;
         group_set_version(g->install.machine, FEATURE_BFT, 0);
         install(n, g);
@@ -142,33 +143,33 @@ static void fetch_snapshot(struct node *n, struct node_group *g, const struct ch
 
 /* Returns true if the new manifest has the snapshot that is already being fetched, so that the received parts can be
  * kept. Busy replicas keep a manifest for only a few seconds, and fetching a large snapshot takes longer. */
-static bool can_resume(const struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest)
+static bool can_resume(const struct node_group *g, const struct checkpoint_manifest *header, slice_t manifest)
 {
     const struct state_transfer_receiver *t = &g->checkpoints->receiver;
-    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, l->index);
-    return (t->phase == TRANSFER_CHUNKS || t->phase == TRANSFER_PIECES) && t->index == l->index &&
-           t->chunks == l->chunks && t->pieces == l->pieces && s != NULL &&
+    const struct checkpoint_snapshot *s = checkpoint_find_snapshot(g->checkpoints, header->index);
+    return (t->phase == TRANSFER_CHUNKS || t->phase == TRANSFER_PIECES) && t->index == header->index &&
+           t->chunks == header->chunks && t->pieces == header->pieces && s != NULL &&
            memcmp(s->digests.ptr, digests_of(manifest, 1), s->digests.len) == 0;
 }
 
-static void start_transfer(struct node *n, struct node_group *g, const struct checkpoint_manifest *l, slice_t manifest,
-                           uint8_t *want, uint32_t count)
+static void start_transfer(struct node *n, struct node_group *g, const struct checkpoint_manifest *header,
+                           slice_t manifest, uint8_t *want, uint32_t count)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
-    uint32_t snapshot = 1 + l->chunks + l->pieces, known = 0;
+    uint32_t snapshot = 1 + header->chunks + header->pieces, known = 0;
     t->phase = TRANSFER_RUNS;
-    t->index = l->index;
-    t->term = l->term;
-    t->chunks = l->chunks;
-    t->pieces = l->pieces;
-    bool begins = is_prefix(g, l, manifest, &known);
-    uint32_t from = begins ? snapshot + known : 1;
+    t->index = header->index;
+    t->term = header->term;
+    t->chunks = header->chunks;
+    t->pieces = header->pieces;
+    bool has_prefix = is_prefix(g, header, manifest, &known);
+    uint32_t from = has_prefix ? snapshot + known : 1;
     memset(want + from, 1, count - from);
     node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id),
              "group %u: takes %s from others, up to index %llu; their snapshot is at %llu", g->id,
-             begins ? "entries" : "the state", (unsigned long long)l->upto, (unsigned long long)l->index);
-    if (!begins) {
-        fetch_snapshot(n, g, l, manifest, want);
+             has_prefix ? "entries" : "the state", (unsigned long long)header->upto, (unsigned long long)header->index);
+    if (!has_prefix) {
+        fetch_snapshot(n, g, header, manifest, want);
         buf_append(&t->wanted, want, snapshot);
     }
 }
@@ -176,19 +177,19 @@ static void start_transfer(struct node *n, struct node_group *g, const struct ch
 static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
-    struct checkpoint_manifest l;
+    struct checkpoint_manifest header;
     uint32_t count = (uint32_t)(manifest.len / CONSENSUS_DIGEST_BYTES);
     uint8_t *want = xcalloc(count + 1, 1);
-    if (!checkpoint_manifest_decode(manifest, &l)) {
+    if (!checkpoint_manifest_decode(manifest, &header)) {
         fail(n, g, "its list is malformed");
-    } else if (can_resume(g, &l, manifest)) {
+    } else if (can_resume(g, &header, manifest)) {
         memset(want + t->part, 1, count - t->part);
         for (uint32_t i = t->part; i < t->wanted.len; i++) {
             want[i] = t->wanted.ptr[i];
         }
     } else {
-        drop(n, g); /* Abandon the previous transfer, whose manifest the other replicas no longer have. */
-        start_transfer(n, g, &l, manifest, want, count);
+        reset_receiver(n, g); /* Abandon the previous transfer, whose manifest the other replicas no longer have. */
+        start_transfer(n, g, &header, manifest, want, count);
     }
     consensus_request_parts(g->consensus, want, count);
     free(want);
@@ -281,7 +282,7 @@ static void on_part(struct node *n, struct node_group *g, const struct consensus
 static void on_end(struct node *n, struct node_group *g)
 {
     bool ok = g->checkpoints->receiver.phase == TRANSFER_RUNS;
-    drop(n, g);
+    reset_receiver(n, g);
     consensus_state_transfer_done(g->consensus, ok);
 }
 
@@ -290,10 +291,10 @@ static void on_end(struct node *n, struct node_group *g)
 static void restore_step(struct node *n, struct node_group *g)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
-    size_t left = t->piece.len - t->at, take = left < READ_BYTES ? left : READ_BYTES;
-    if (!snapshot_restore_piece(n, g, slice_of(t->piece.ptr + t->at, take))) {
+    size_t left = t->piece.len - t->at, len = left < READ_BYTES ? left : READ_BYTES;
+    if (!snapshot_restore_piece(n, g, slice_of(t->piece.ptr + t->at, len))) {
         fail(n, g, "it is malformed");
-    } else if ((t->at += take) == t->piece.len && is_last_piece(t)) {
+    } else if ((t->at += len) == t->piece.len && is_last_piece(t)) {
         if (snapshot_install_complete(g)) {
             t->phase = TRANSFER_WRITING;
             write_piece(n, g, true);

@@ -6,24 +6,24 @@
 
 static void send_part(struct node_group *g, slice_t bytes)
 {
-    struct state_transfer_sender *v = &g->checkpoints->sender;
-    consensus_send_part(g->consensus, v->to, v->seq, v->part, bytes);
+    struct state_transfer_sender *sender = &g->checkpoints->sender;
+    consensus_send_part(g->consensus, sender->to, sender->seq, sender->part, bytes);
 }
 
-static void end(struct node *n, struct node_group *g)
+static void finish_part(struct node *n, struct node_group *g)
 {
     g->checkpoints->sender.busy = false;
     buf_clear(&g->checkpoints->sender.bytes);
     group_touch(n, g);
 }
 
-static void on_chunk(struct node *n, struct node_group *g, uint64_t no, slice_t chunk)
+static void on_chunk(struct node *n, struct node_group *g, uint64_t request_no, slice_t chunk)
 {
-    if (g->checkpoints->sender.busy && g->checkpoints->sender.request_no == no) {
+    if (g->checkpoints->sender.busy && g->checkpoints->sender.request_no == request_no) {
         if (chunk.len > 0) {
             send_part(g, chunk);
         }
-        end(n, g);
+        finish_part(n, g);
     }
 }
 
@@ -31,10 +31,11 @@ static void on_chunk(struct node *n, struct node_group *g, uint64_t no, slice_t 
  * them. */
 static void read_chunk(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s, uint32_t number)
 {
-    services_each (of) {
-        const struct machine_chunks *c = (*of)->machine->chunks;
+    services_each (service) {
+        const struct machine_chunks *c = (*service)->machine->chunks;
         if (c != NULL) { /* Only one service has chunks, so the number needs no translation. */
-            c->read(n, g, buf_slice(&s->locations[(*of)->id]), number, on_chunk, g->checkpoints->sender.request_no);
+            c->read(n, g, buf_slice(&s->locations[(*service)->id]), number, on_chunk,
+                    g->checkpoints->sender.request_no);
             return;
         }
     }
@@ -61,21 +62,21 @@ static void read_entries(struct node *n, const struct node_group *g)
 }
 
 /* Starts reading the requested part. Returns false if this node does not have it. */
-static bool begin(struct node *n, struct node_group *g)
+static bool start_part(struct node *n, struct node_group *g)
 {
-    struct state_transfer_sender *v = &g->checkpoints->sender;
-    const struct checkpoint_mark *m = checkpoint_find_mark(g->checkpoints, v->seq);
+    struct state_transfer_sender *sender = &g->checkpoints->sender;
+    const struct checkpoint_mark *m = checkpoint_find_mark(g->checkpoints, sender->seq);
     const struct checkpoint_snapshot *s = m != NULL ? checkpoint_find_snapshot(g->checkpoints, m->snapshot) : NULL;
     /* Part 1 is the manifest's header, so the chunks, pieces and runs are numbered from 2. */
-    uint32_t number = v->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) : 0;
-    if (m == NULL || v->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
+    uint32_t number = sender->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) : 0;
+    if (m == NULL || sender->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
         number >= pieces + m->n_runs) {
         return false;
     }
     if (number >= pieces) {
-        v->next = m->runs[number - pieces].first;
-        v->last = m->runs[number - pieces].last;
-        history_run_begin(&v->bytes, v->next);
+        sender->next = m->runs[number - pieces].first;
+        sender->last = m->runs[number - pieces].last;
+        history_run_begin(&sender->bytes, sender->next);
         read_entries(n, g);
     } else if (number >= s->chunks) {
         read_piece(n, g, number - s->chunks);
@@ -87,39 +88,39 @@ static bool begin(struct node *n, struct node_group *g)
 
 void state_transfer_serve(struct node *n, struct node_group *g)
 {
-    struct state_transfer_sender *v = &g->checkpoints->sender;
-    while (!v->busy && consensus_wants_part(g->consensus, &v->to, &v->seq, &v->part)) {
-        v->request_no++;
-        v->busy = begin(n, g);
+    struct state_transfer_sender *sender = &g->checkpoints->sender;
+    while (!sender->busy && consensus_wants_part(g->consensus, &sender->to, &sender->seq, &sender->part)) {
+        sender->request_no++;
+        sender->busy = start_part(n, g);
     }
 }
 
 static void on_entries(struct node *n, struct node_group *g, const struct event *ev)
 {
-    struct state_transfer_sender *v = &g->checkpoints->sender;
+    struct state_transfer_sender *sender = &g->checkpoints->sender;
     if (ev->ok && ev->value > 0) {
-        buf_append_slice(&v->bytes, ev->data);
-        v->next += ev->value;
+        buf_append_slice(&sender->bytes, ev->data);
+        sender->next += ev->value;
     }
-    if (ev->ok && ev->value > 0 && v->next <= v->last) {
+    if (ev->ok && ev->value > 0 && sender->next <= sender->last) {
         read_entries(n, g);
         return;
     }
-    if (v->next > v->last) {
-        send_part(g, buf_slice(&v->bytes));
+    if (sender->next > sender->last) {
+        send_part(g, buf_slice(&sender->bytes));
     }
-    end(n, g);
+    finish_part(n, g);
 }
 
 void state_transfer_on_read(struct node *n, struct node_group *g, const struct event *ev)
 {
-    struct state_transfer_sender *v = &g->checkpoints->sender;
-    if (ev->type == EV_LOG_READ && v->busy && ev->index == v->next) {
+    struct state_transfer_sender *sender = &g->checkpoints->sender;
+    if (ev->type == EV_LOG_READ && sender->busy && ev->index == sender->next) {
         on_entries(n, g, ev);
-    } else if (ev->type == EV_SNAP_READ && v->busy && ev->seq == v->request_no) {
+    } else if (ev->type == EV_SNAP_READ && sender->busy && ev->seq == sender->request_no) {
         if (ev->ok) {
             send_part(g, ev->data);
         }
-        end(n, g);
+        finish_part(n, g);
     }
 }
