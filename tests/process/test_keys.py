@@ -121,7 +121,7 @@ def test_a_node_with_the_keys_of_another_cluster_is_named_and_kept_out():
         odd.start()
         for node in others:
             wait_for('it to be refused', lambda node=node: node.refused('peer_key') > 0)
-            assert 'closing link with n3: its key is another one than PEER_KEYS has of it' in node.log()
+            assert 'closing link with n3: its key does not match its public key in PEER_KEYS' in node.log()
         acquire(others[0].client(), 'on', 'OWNER', 'a')
         odd.kill()
         copy(cluster, odd, 'n1.pub', 'n2.pub', 'n3.pub', 'n3.key')

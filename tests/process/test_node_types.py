@@ -172,7 +172,7 @@ def test_a_node_that_joins_or_restarts_takes_what_its_type_says():
         late.env['NODE_TYPE'] = 'lock_manager'
         late.start()
         cluster.wait_ready()
-        said = 'n4 was started with NODE_TYPE=lock_manager, but nobody else serves what it did'
+        said = 'n4 was started with NODE_TYPE=lock_manager, but no other node serves its previous services'
         wait_for('the log to say what becomes of it', lambda: any(said in node.log() for node in cluster.nodes))
         assert types_of(third)['n4'] == 'queue_node,cache_node'
         check(cluster.nodes[0], token)

@@ -124,7 +124,7 @@ def test_a_lost_disk_is_filled_again_while_clients_write():
             stop.set()
             for writer in writers:
                 writer.join()
-        taken = re.findall(r'takes the state from others, .* snapshot is at (\d+)', lost.log())
+        taken = re.findall(r'fetching the state from other replicas, .* snapshot is at (\d+)', lost.log())
         assert taken and len(set(taken)) == len(taken), f'it began anew with a newer list: {taken}'
         wait_for('the state to be there', lambda: lost.client().cmd('GET', 'k449') == written, 60)
 

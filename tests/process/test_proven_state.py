@@ -39,7 +39,7 @@ def test_a_node_that_was_away_or_lost_its_disk_takes_what_is_proven():
         shutil.rmtree(last.data)
         last.start()
         caught_up(last, first)
-        assert last.log().count('takes entries from others') >= 2  # again for a list that is newer
+        assert last.log().count('fetching entries from other replicas') >= 2  # again for a list that is newer
         assert acquire(last.client(), 'lock20', 'OWNER', 'a')['token'] > max(tokens)
 
 

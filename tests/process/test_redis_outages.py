@@ -152,7 +152,7 @@ def test_a_loss_while_the_node_was_down_is_detected_by_its_peers():
             node.kill()
             relay.point_at(replica)
             node.start()
-            wait_for('the node to be told', lambda: 'It rejoins as after the loss of its disk' in node.log())
+            wait_for('the node to be told', lambda: 'It rejoins as if it had lost its disk' in node.log())
             cluster.wait_ready()
             assert read(node, 'k') == '49'
 

@@ -175,8 +175,8 @@ static void create_bft_replica(struct node *n, bool lost)
         n->meta.bootstrapped = true;
         cluster_meta_mark_dirty(n);
         node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
-                 "this node's disk is empty, and the cluster has one: it takes over the state, and votes again once "
-                 "the others have gone on for a while");
+                 "this node's disk is empty but the cluster already exists: the node will fetch the state from its "
+                 "peers, and vote again after they have made further progress");
     }
 }
 
@@ -220,7 +220,8 @@ static void create_groups(struct node *n)
     n->fresh = false;
     node_types_on_bootstrap(n);
     node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
-             "a new cluster of %u: this node holds %u of its %u groups, each on %u nodes, which survive the loss of %u",
+             "created a new cluster of %u nodes: this node hosts %u of its %u groups; each group has up to %u replicas "
+             "and survives the loss of %u",
              n->meta.n_initial_members, n_hosted, n->opt.groups, replicas,
              consensus_is_bft(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
 }
@@ -232,7 +233,7 @@ static void request_restart(struct node *n)
     if (!n->stop_sent && cluster_meta_is_durable(n, n->bootstrap.restart_seq)) {
         n->stop_sent = true;
         node_log(n, LOG_INFO, ABOUT(BOOTSTRAP),
-                 "the cluster's nodes serve their NODE_TYPE each: starting again with that");
+                 "the cluster's groups are divided by NODE_TYPE: restarting to apply that layout");
         effects_add(n->fx, EF_STOP)->value = NODE_EXIT_RESTART;
     }
 }
@@ -246,7 +247,7 @@ void bootstrap_adopt_layout(struct node *n, slice_t settings)
         n->bootstrap.restart_seq = cluster_meta_mark_dirty(n);
     } else {
         node_log(n, LOG_ERROR, ABOUT(VERSION),
-                 "the cluster has services that this program does not know: start a newer one");
+                 "the cluster has services that this program does not support: upgrade this node");
     }
 }
 
@@ -284,8 +285,8 @@ static void warn_missing_members(struct node *n, uint32_t n_present)
         }
     }
     node_log(n, LOG_WARN, ABOUT(BOOTSTRAP),
-             "%u of %u members are here: a new cluster begins when all are, an existing one takes this node in; "
-             "waiting for %s",
+             "%u of %u members are ready: a new cluster is created when all are, and an existing cluster will add this "
+             "node; waiting for %s",
              n_present, n->opt.n_members,
              names[0] != '\0' ? names : "the others to have the same CLUSTER_NODES and REPLICATION_FACTOR");
 }

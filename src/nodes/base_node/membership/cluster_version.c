@@ -39,8 +39,8 @@ void cluster_version_raise(struct node *n, uint32_t version)
     }
     n->cluster_version = version;
     cluster_meta_mark_dirty(n);
-    node_log(n, LOG_INFO, ABOUT(VERSION), "the cluster has version %u now: older programs cannot join it any more",
-             version);
+    node_log(n, LOG_INFO, ABOUT(VERSION),
+             "the cluster has version %u now: nodes that run older releases can no longer join it", version);
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i])) {
             cluster_version_send(n, &n->peers[i]);
@@ -58,7 +58,7 @@ void cluster_version_halt(struct node *n, const char *why)
 bool cluster_version_advance(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms)
 {
     if (version > n->opt.version_max) {
-        cluster_version_halt(n, "the cluster has a newer version than this program knows: start a newer one");
+        cluster_version_halt(n, "the cluster version is newer than this program supports: upgrade this node");
         return false;
     }
     if (version > g->cluster_version) {

@@ -82,7 +82,7 @@ bool node_types_compatible(slice_t settings, uint32_t services, struct buf *why)
     layout_service_names(services, ',', why);
     buf_append_str(why, " is set, but the cluster was created with ");
     layout_service_names(s.all, ',', why);
-    buf_append_str(why, " and keeps it with CONSENSUS_TYPE=pbft: set that");
+    buf_append_str(why, ", which cannot change under CONSENSUS_TYPE=pbft: set NODE_TYPE to that value");
     return false;
 }
 
@@ -243,7 +243,8 @@ static void check_member(struct node *n, struct node_group *g, const struct node
     if (node_types_can_change(n, m->id, wanted)) {
         propose_type(n, g, m, wanted);
     } else {
-        warn(n, m, wanted, "but nobody else serves what it did: it goes on with that until another node does");
+        warn(n, m, wanted,
+             "but no other node serves its previous services: it keeps serving them until another node does");
     }
 }
 
@@ -258,11 +259,11 @@ static void check_own_type(struct node *n)
     }
     if (n->layout.n_classes == 0) {
         warn(n, m, own,
-             "which changes nothing: this cluster was created with nodes that all serve everything, and goes on so");
+             "which changes nothing: this cluster was created without node types, so every node serves everything");
     } else if (m->services == own && node_types_of(n, m) != own) {
         warn(n, m, own,
-             "and cannot serve all of that: in this cluster some of it is served together with more, or not at all "
-             "(CLUSTER.GROUPS)");
+             "but cannot serve all of it: some of these services share their groups with others, or do not exist in "
+             "this cluster (see CLUSTER.GROUPS)");
     }
 }
 

@@ -189,7 +189,7 @@ static void transfer_to_preferred(struct node *n, struct node_group *g)
         st.transferring_to == 0) {
         g->transfer_retry_ms = n->now_ms + STABLE_MS;
         node_log(n, LOG_INFO, ABOUT_GROUP_PEER(HANDOVER, g->id, preferred),
-                 "group %u: handing leadership to %s, its place on the ring", g->id, node_name_of(n, preferred));
+                 "group %u: handing leadership to %s, the preferred leader", g->id, node_name_of(n, preferred));
         group_transfer(n, g, preferred);
         group_touch(n, g);
     }

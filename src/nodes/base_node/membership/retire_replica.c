@@ -111,7 +111,8 @@ static void retire_replica(struct node *n, struct node_group *g, uint64_t term)
         n->log_seq++;
     }
     log_put_hard_state(&n->log_buf, g->id, term, 0, STORE_ENDED);
-    node_log(n, LOG_INFO, ABOUT_GROUP(REPLICA, g->id), "group %u: its replica here was removed and ends", g->id);
+    node_log(n, LOG_INFO, ABOUT_GROUP(REPLICA, g->id),
+             "group %u: this node's replica was removed from the group: deleting its data", g->id);
     g->retirement.term = term;
     g->retirement.end_seq = n->log_seq;
     reads_drop(n, g);

@@ -123,8 +123,8 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
     if (creation_layout_differs(n, h) && !creation_settings_can_adopt(n, h)) {
         return consensus_is_bft(n->opt.protocol)
                    ? "its NODE_TYPE differs: with CONSENSUS_TYPE=pbft all nodes serve the same"
-                   : "it does not know yet which nodes of a new cluster serve what, or this one does not; if this goes "
-                     "on, check CLUSTER_NODES";
+                   : "its service layout differs, which is normal while a new cluster starts; if this persists, check "
+                     "CLUSTER_NODES";
     }
     if (h->cluster_key != n->opt.cluster_key && !creation_settings_can_adopt(n, h)) {
         return "its GROUPS, CONSENSUS_TYPE, VIRTUAL_NODES, CACHE_LEASE or CACHE_WRITE_POLICY differ: make them equal";
@@ -136,14 +136,14 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
         return "it has this node's own NODE_ID: give each node its own";
     }
     if (p == NULL) {
-        return "its NODE_ID is not a member of this cluster: CLUSTER.ADD it first; or some nodes go by n1, n2, ... and "
-               "others by the names of their hosts: let NODE_ID be of one kind";
+        return "its NODE_ID is not a member of this cluster: add it with CLUSTER.ADD, or check that all nodes use the "
+               "same kind of NODE_ID (either n1, n2, ... or host names)";
     }
     if (l->peer != 0 && l->peer != h->node) {
         return "another node answers at this address: check CLUSTER_NODES";
     }
     if (h->to != 0 && h->to != n->opt.self) {
-        return "it means to talk to another node: check its CLUSTER_NODES";
+        return "it expected a different node at this address: check its CLUSTER_NODES";
     }
     if (p->uuid != 0 && p->uuid != h->uuid && peer_linked(p) && p->link != l->id &&
         n->now_ms - p->heard_ms < n->opt.election_ms_max) {
@@ -198,10 +198,10 @@ static const char *authenticate_by_key(struct node *n, struct link *l, const str
     exchange_secret(n, l, exchange);
     const uint8_t *signing_key = peer_signed_by(public_keys, h, l->nonce, exchange, shared);
     if (signing_key == NULL) {
-        return "its key is another one than PEER_KEYS has of it: copy its public key to every node";
+        return "its key does not match its public key in PEER_KEYS: copy its public key to every node";
     }
     if (signing_key != public_keys->keys[0] && memcmp(p->key, public_keys->keys[0], PEER_KEY_BYTES) == 0) {
-        return "its key is an earlier one, and it has used a newer one since: give it that";
+        return "it uses an old key although it has already used a newer one: give it its newest key";
     }
     memcpy(p->key, signing_key, PEER_KEY_BYTES);
     macs_begin(n, l, h, slice_of(shared, sizeof shared));

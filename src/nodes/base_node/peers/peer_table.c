@@ -104,7 +104,7 @@ void peers_duty(struct node *n)
         } else if (p->unneeded_since_ms == 0) {
             p->unneeded_since_ms = n->now_ms;
         } else if (n->now_ms - p->unneeded_since_ms >= UNNEEDED_MS && !p->dialling) {
-            links_drop(n, p, "it is no member any more");
+            links_drop(n, p, "it is no longer a member");
             forget(p);
             cluster_meta_mark_dirty(n);
         }

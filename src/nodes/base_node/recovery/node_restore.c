@@ -110,7 +110,7 @@ static void replay(struct restoring *r, const struct store_recovery *rec)
     free(from);
     free(upto);
     if (r->st != STORE_OK) {
-        buf_printf(r->error, "what the log has behind the snapshots cannot be replayed: %s",
+        buf_printf(r->error, "the log entries after the snapshots cannot be replayed: %s",
                    store_error(r->s, STORE_UPKEEP));
     }
 }

@@ -77,8 +77,8 @@ static void encode_notice(const struct node_peer *p, struct buf *op)
 static void log_old_copy(struct node *n, const struct node_peer *p)
 {
     node_log(n, LOG_ERROR, ABOUT_PEER(OLD_COPY, p->member.id),
-             "%s runs on an old copy of its data directory, or a second process does: it is told to rejoin as after "
-             "the loss of its disk",
+             "%s runs on an old copy of its data directory, or a second process uses a copy of it: telling it to "
+             "rejoin as if it had lost its disk",
              p->member.name);
 }
 
@@ -126,7 +126,7 @@ void old_copy_on_notice(struct node *n, struct reader *r)
     }
     node_log(n, LOG_ERROR, ABOUT(OLD_COPY),
              "DATA_DIR is an old copy: this node has forgotten votes and writes that it had acknowledged. It rejoins "
-             "as after the loss of its disk");
+             "as if it had lost its disk");
     n->meta.disk = prng_u64(&n->prng) | 1;
     n->opt.node_uuid = n->meta.disk;
     n->origin = node_origin(n->opt.node_uuid, n->opt.incarnation);
@@ -144,7 +144,7 @@ void old_copy_turn(struct node *n)
 {
     if (n->meta.disk_id_changed) {
         /* This includes links that are still in the handshake, whose HELLO carried the old ID. */
-        links_drop_all(n, "this node's directory has a new name");
+        links_drop_all(n, "this node's data directory has a new ID");
     }
     n->meta.disk_id_changed = false;
 }

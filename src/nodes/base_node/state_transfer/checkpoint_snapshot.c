@@ -210,8 +210,9 @@ static bool must_discard(struct node *n, const struct node_group *g)
     bool wrong = memcmp(&root, &g->checkpoints->history.agreed.root, sizeof root) != 0;
     if (wrong) {
         node_log(n, LOG_ERROR, ABOUT_GROUP(DAMAGED, g->id),
-                 "group %u: this node's state at index %llu is not what the others have: it takes theirs", g->id,
-                 (unsigned long long)g->snap.index);
+                 "group %u: this node's state at index %llu differs from the state that the other replicas agreed on: "
+                 "it will fetch theirs",
+                 g->id, (unsigned long long)g->snap.index);
     }
     return wrong || g->checkpoints->stream.write_failed;
 }
@@ -262,8 +263,8 @@ void checkpoint_snapshot_failed(struct node *n, struct node_group *g)
     struct checkpoint_stream *s = &g->checkpoints->stream;
     if (!s->write_failed) {
         node_log(n, LOG_WARN, ABOUT_GROUP(SNAPSHOT_FAILED, g->id),
-                 "group %u: the snapshot at index %llu could not be written: the log stays until the next one", g->id,
-                 (unsigned long long)g->snap.index);
+                 "group %u: the snapshot at index %llu could not be written: keeping the log until the next snapshot",
+                 g->id, (unsigned long long)g->snap.index);
     }
     s->write_failed = true;
     if (g->snap.all_written && !s->complete) { /* The failed write was the last piece. */

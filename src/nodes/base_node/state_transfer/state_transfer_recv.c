@@ -36,8 +36,8 @@ static void fail(struct node *n, struct node_group *g, const char *why)
 {
     struct state_transfer_receiver *t = &g->checkpoints->receiver;
     node_log(n, LOG_WARN, ABOUT_GROUP(CATCH_UP, g->id),
-             "group %u: the state that others have at index %llu was not taken: %s", g->id,
-             (unsigned long long)t->index, why);
+             "group %u: the transfer of the snapshot at index %llu failed: %s", g->id, (unsigned long long)t->index,
+             why);
     reset_receiver(n, g);
     t->phase = TRANSFER_FAILED;
 }
@@ -166,7 +166,7 @@ static void start_transfer(struct node *n, struct node_group *g, const struct ch
     uint32_t from = has_prefix ? snapshot + known : 1;
     memset(want + from, 1, count - from);
     node_log(n, LOG_INFO, ABOUT_GROUP(CATCH_UP, g->id),
-             "group %u: takes %s from others, up to index %llu; their snapshot is at %llu", g->id,
+             "group %u: fetching %s from other replicas, up to index %llu; their snapshot is at %llu", g->id,
              has_prefix ? "entries" : "the state", (unsigned long long)header->upto, (unsigned long long)header->index);
     if (!has_prefix) {
         fetch_snapshot(n, g, header, manifest, want);
@@ -181,7 +181,7 @@ static void on_manifest(struct node *n, struct node_group *g, slice_t manifest)
     uint32_t count = (uint32_t)(manifest.len / CONSENSUS_DIGEST_BYTES);
     uint8_t *want = xcalloc(count + 1, 1);
     if (!checkpoint_manifest_decode(manifest, &header)) {
-        fail(n, g, "its list is malformed");
+        fail(n, g, "its manifest is malformed");
     } else if (can_resume(g, &header, manifest)) {
         memset(want + t->part, 1, count - t->part);
         for (uint32_t i = t->part; i < t->wanted.len; i++) {
