@@ -1,5 +1,5 @@
-/* A second protocol fits: whole nodes run on the toy in the simulator, whose checkers watch locks, queues and cache.
- * Only the options name it. */
+/* Tests that nodes work with another consensus protocol. Complete nodes run on the toy protocol (toy.h) in the
+ * simulator, with its checkers for locks, queues and the cache. Only the simulator's options mention the protocol. */
 #include "toy.h"
 
 #include "sim.h"
@@ -12,8 +12,8 @@
 
 #define BIT(fault) ((uint64_t)1 << FAULT_##fault)
 
-/* Nodes stop in good order and start again. None dies: what only a group's first member had would be lost. Of two nodes
- * none stays dead in the last phase. */
+/* Nodes shut down cleanly and restart, but never crash, because entries that only a group's first member has would be
+ * lost. With two nodes, the simulator leaves no node down in its final phase. */
 static const uint64_t FAULTS = BIT(NET_LOSS) | BIT(NET_DUP) | BIT(NET_REORDER) | BIT(NET_TAIL) | BIT(DISK_SLOW) |
                                BIT(SHUTDOWN) | BIT(CLOCK_WALL) | BIT(CLIENT_RETRY) | BIT(CLIENT_PAUSE) |
                                BIT(CLIENT_SPLIT);

@@ -1,31 +1,30 @@
-/* A second protocol, to show that one fits (toy.h). It has no votes and no elections. What the first member has on its
- * disk is decided; the others ask for what comes next, again and again. A group is lost with the disk of its first
- * member, and has no snapshots. */
+/* Implements the toy consensus protocol (toy.h), which has no votes, elections or snapshots. An entry is committed once
+ * it is on the first member's disk, and the other members poll that member for the next entry. If the first member
+ * loses its disk, the group is lost. */
 #include "toy.h"
 
 #include "utils/assert.h"
 
 #include <stdlib.h>
 
-enum {
-    ASK = 1,
-    TELL,
-    READS_MAX = 64
-}; /* ASK: last index, read round. TELL: index of the entry in data, read round, last decided index */
+/* The numbers of a POLL message are the sender's last index and its read round. The numbers of a REPLY are the index of
+ * the entry in `data`, the read round, and the commit index. */
+enum { ASK = 1, TELL, READS_MAX = 64 };
 
 struct toy_peer {
     node_id_t id;
     uint64_t next, round;
     bool asked, reading;
-    struct buf old; /* entry old_at, which memory does not have any more */
+    /* The entry at index old_at, read back from the log because it is no longer in memory. */
+    struct buf old;
     uint64_t old_at;
 };
 
 struct replica {
     struct consensus_options o;
     struct consensus_config config;
-    uint64_t term, base, last, taken, durable, commit, applied,
-        written; /* entries (base, last] are in memory; `written` was the last at the start */
+    /* The entries (base, last] are in memory. `written` is the last index at start-up. */
+    uint64_t term, base, last, taken, durable, commit, applied, written;
     struct buf *entries;
     struct toy_peer peers[CONSENSUS_MEMBERS_MAX];
     uint64_t beat_at_ms, round, confirmed, confirmed_at;
@@ -34,8 +33,12 @@ struct replica {
     } reads[READS_MAX];
     uint32_t n_reads;
     bool ask;
-    uint8_t starts;        /* noted; numbers its rounds: an answer to an earlier life confirms no read of this one */
-    uint64_t writes, kept; /* the first write is that note, each other one an entry */
+    /* The number of starts, persisted in the log's notes. Read rounds are numbered from it, so that a reply meant for
+     * an earlier start cannot confirm a read of this one. */
+    uint8_t starts;
+    /* The numbers of writes issued and completed. The first write stores `starts`, and each later one stores an
+     * entry. */
+    uint64_t writes, kept;
 };
 
 static node_id_t decider(const struct replica *r)
@@ -79,7 +82,8 @@ static struct replica *toy_create(const struct consensus_options *o, const struc
     syn_assert(r != NULL);
     r->o = *o;
     r->config = rec->config;
-    r->term = rec->term + 1; /* what the former life wrote last may be lost, and others have its place */
+    /* A new term is needed because the last entries before the restart may be lost, and their indexes reused. */
+    r->term = rec->term + 1;
     r->base = rec->applied_index > rec->snapshot_index ? rec->applied_index : rec->snapshot_index;
     r->last = r->taken = r->durable = r->commit = r->applied = r->written = r->base;
     r->beat_at_ms = now_ms;
@@ -111,7 +115,7 @@ static void toy_restore_entries(struct replica *r, uint64_t first_index, slice_t
     for (const uint8_t *from = in.p; entry_decode(&in, &e); from = in.p) {
         push(r, slice_of(from, (size_t)(in.p - from)));
     }
-    syn_assert(r->last <= 1 || r->starts > 1); /* a new group has one entry */
+    syn_assert(r->last <= 1 || r->starts > 1); /* A new group has only one entry. */
     r->taken = r->durable = r->commit = r->written = r->last;
 }
 

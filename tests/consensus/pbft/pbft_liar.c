@@ -1,5 +1,5 @@
-/* What liars say: their replica runs the real code, and this changes its messages on their way out, with its real key
- * (enum lie). */
+/* Implements the Byzantine replicas of the PBFT harness. Such a replica runs the real code, and this file alters its
+ * outgoing messages as enum lie describes, signing them with the replica's own key. */
 #include "pbft_net.h"
 
 static void sign(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uint64_t b, slice_t bytes, struct buf *out)
@@ -11,7 +11,8 @@ static void sign(const struct pbft *r, enum pbft_sign_kind kind, uint64_t a, uin
     buf_append(out, sig.b, sizeof sig.b);
 }
 
-/* Another batch with the same requests for every second listener, who after a while gets the first one. */
+/* Alters the timestamp of a proposed batch. With LIE_EQUIVOCATE, every second recipient gets a different batch with the
+ * same requests, and the two sets of recipients swap every 128 ms. */
 static void lie_pre_prepare(struct net *k, uint32_t from, uint32_t to, slice_t bytes, struct buf *out)
 {
     const struct net_node *d = &k->nodes[from];
@@ -35,7 +36,7 @@ static void lie_pre_prepare(struct net *k, uint32_t from, uint32_t to, slice_t b
     buf_fini(&batch);
 }
 
-/* It votes for what its listener believes. */
+/* Changes a PREPARE or COMMIT into a vote for the batch that the recipient has accepted. */
 static void lie_vote(struct net *k, uint32_t from, uint32_t to, enum pbft_type type, slice_t bytes, struct buf *out)
 {
     struct pbft_vote_msg m;
@@ -65,7 +66,8 @@ static void lie_view_change(struct net *k, uint32_t from, slice_t bytes, struct 
             n++;
         }
     }
-    if (n == 0 && (d->lies & LIE_FORGE) != 0) { /* one from nothing: as if all had signed what it signs itself */
+    /* With no certificate to alter, forge one that repeats this replica's signature for a whole quorum. */
+    if (n == 0 && (d->lies & LIE_FORGE) != 0) {
         memset(&cert, 0, sizeof cert);
         cert.view = c.view - 1;
         cert.seq = c.stable.seq + 1;
@@ -87,7 +89,8 @@ static void lie_view_change(struct net *k, uint32_t from, slice_t bytes, struct 
     buf_fini(&certs);
 }
 
-/* Fewer VIEW-CHANGEs than a quorum, or its own in two forms under two names, by turns. */
+/* Makes a NEW-VIEW invalid. Recipients with an even ID get one VIEW-CHANGE fewer than a quorum. For the others, the
+ * first VIEW-CHANGE is replaced by one without certificates, which this replica signs. */
 static void lie_new_view(struct net *k, uint32_t from, uint32_t to, slice_t bytes, struct buf *out)
 {
     struct pbft_new_view m;
@@ -116,7 +119,7 @@ static void lie_new_view(struct net *k, uint32_t from, uint32_t to, slice_t byte
     sign(k->nodes[from].r, PBFT_SIGN_NEW_VIEW, m.view, 0, buf_slice(out), out);
 }
 
-/* A valid proof in which its own part shows nothing. */
+/* Rewrites a NEW-VIEW so that it stays valid, but this replica's own VIEW-CHANGE in it has no certificates. */
 static void hide_in_new_view(struct net *k, uint32_t from, slice_t bytes, struct buf *out)
 {
     struct pbft_new_view m;
@@ -138,7 +141,8 @@ static void hide_in_new_view(struct net *k, uint32_t from, slice_t bytes, struct
     sign(k->nodes[from].r, PBFT_SIGN_NEW_VIEW, m.view, 0, buf_slice(out), out);
 }
 
-/* Every second listener gets two requests where the others get one, each time in good order. */
+/* Replaces this replica's run of requests. Every second recipient gets two requests where the others get one, and each
+ * version is consecutively numbered and correctly signed. */
 static void lie_run(struct net *k, uint32_t from, uint32_t to, slice_t bytes, struct buf *out)
 {
     struct pbft_run run;

@@ -1,4 +1,4 @@
-/* The network, the disks and the nodes around the replicas (pbft_net.h). */
+/* Simulates the network, the disks and the state machines around the PBFT replicas of the test harness (pbft_net.h). */
 #include "pbft_net.h"
 
 #include <stdarg.h>
@@ -7,7 +7,7 @@
 
 #include "utils/hash.h"
 
-/* ---- Cryptography: fast, and only this file knows the secrets ---- */
+/* ---- Fake cryptography, which is fast. Only this file can derive the signing secrets. ---- */
 
 static void fake_hash(void *ctx, slice_t bytes, struct pbft_digest *out)
 {
@@ -189,6 +189,7 @@ static void apply(struct net *k, uint32_t id, const struct pbft_applied *a)
     s->count[b]++;
 }
 
+/* Saves the current state as the checkpoint at `seq`. It replaces the same checkpoint or else the oldest one. */
 static void keep_state(struct net_node *d, uint64_t seq)
 {
     struct net_state *place = &d->states[0];
@@ -199,6 +200,7 @@ static void keep_state(struct net_node *d, uint64_t seq)
     *place = d->now;
 }
 
+/* Takes the checkpoint at `seq`: saves the state and gives the replica the digests of its buckets. */
 static void name_state(struct net *k, uint32_t id, uint64_t seq)
 {
     struct net_node *d = &k->nodes[id];
@@ -335,6 +337,7 @@ static void show_heard(struct net *k, const struct net_packet *p)
     }
 }
 
+/* Carries out all pending effects of a replica. Returns true if there were any. */
 static bool take_all(struct net *k, uint32_t id)
 {
     struct pbft *r = k->nodes[id].r;

@@ -1,4 +1,5 @@
-/* What always holds, checked over everything that correct replicas do (docs/internals/pbft.md, A1 to A9). */
+/* Checks the safety invariants of PBFT against everything that correct replicas do in the test harness
+ * (docs/internals/pbft.md, "What always holds"). */
 #include "pbft_net.h"
 
 #include <stdlib.h>
@@ -10,7 +11,8 @@ static uint64_t short_of(const struct pbft_digest *d)
     return le64_get(d->b);
 }
 
-/* A1, A4. */
+/* Checks that replicas agree on each operation, and that requests are executed once and in order (pbft.md, A1 and
+ * A4). */
 void oracle_applied(struct net *k, uint32_t id, const struct pbft_applied *a)
 {
     if (k->nodes[id].lies != 0) {
@@ -42,7 +44,7 @@ void oracle_applied(struct net *k, uint32_t id, const struct pbft_applied *a)
     }
 }
 
-/* A9. */
+/* Checks that correct replicas have equal checkpoint digests at equal sequence numbers (pbft.md, A9). */
 void oracle_root(struct net *k, uint32_t id, uint64_t seq, const struct pbft_digest *root)
 {
     uint64_t at = seq / k->options.interval % 64;
@@ -56,7 +58,8 @@ void oracle_root(struct net *k, uint32_t id, uint64_t seq, const struct pbft_dig
     k->roots[at].root = *root;
 }
 
-/* A5: remembers what was said for one key; the second time it must be the same. */
+/* Records `what` as the contents of replica id's message for (type, a, b), and fails if the replica sent different
+ * contents for them before. A correct replica never equivocates (pbft.md, A5). */
 static void one_word(struct net *k, uint32_t id, uint32_t type, uint64_t a, uint64_t b, uint64_t what)
 {
     uint64_t key = hash_u64(hash_u64(hash_u64(a + 1) + b) + id * 100 + type) | 1;
@@ -88,7 +91,8 @@ static void one_word(struct net *k, uint32_t id, uint32_t type, uint64_t a, uint
     k->said[at] = (struct net_said){key, what};
 }
 
-/* Whether the disk of id has a view of at least `view`; a certificate for m, or a checkpoint beyond it. */
+/* If m is NULL, returns true if replica id's disk records a view of at least `view`. Otherwise returns true if the disk
+ * has a certificate for the vote m, or a stable checkpoint that covers it. */
 static bool on_disk(const struct net *k, uint32_t id, uint64_t view, const struct pbft_vote_msg *m)
 {
     struct reader in = reader_of(buf_slice(&k->nodes[id].disk));
@@ -110,7 +114,7 @@ static bool on_disk(const struct net *k, uint32_t id, uint64_t view, const struc
     return false;
 }
 
-/* A5, A6. */
+/* Checks that a replica never equivocates, and that it writes to disk before it sends (pbft.md, A5 and A6). */
 void oracle_sent(struct net *k, uint32_t id, uint32_t type, slice_t bytes)
 {
     struct pbft_vote_msg m;
@@ -180,6 +184,7 @@ static void decided(struct net *k, uint32_t id, const struct pbft_slot *s)
     }
 }
 
+/* Checks that the view that replica id has entered re-proposes every batch decided in an earlier view (pbft.md, A3). */
 static void carried(struct net *k, uint32_t id, const struct pbft *r)
 {
     for (uint64_t seq = r->min_s + 1; seq < k->cap_canon && seq <= r->min_s + r->window; seq++) {
@@ -191,7 +196,7 @@ static void carried(struct net *k, uint32_t id, const struct pbft *r)
     }
 }
 
-/* A7. */
+/* Checks that a view above 0 is active only after a NEW-VIEW with 2f+1 VIEW-CHANGEs (pbft.md, A7). */
 void oracle_view(struct net *k, uint32_t id)
 {
     struct net_node *d = &k->nodes[id];
@@ -206,12 +211,13 @@ void oracle_view(struct net *k, uint32_t id)
             net_fail(k, "A7: %u entered view %llu with %u VIEW-CHANGEs", id, (unsigned long long)r->view, m.n_changes);
         }
         d->proven = r->view > d->proven ? r->view : d->proven;
-    } else if (r->view > d->proven) { /* a crash may have lost a later one */
+        /* A crash may take the replica back to a view below the highest proven one, but never above it. */
+    } else if (r->view > d->proven) {
         net_fail(k, "A7: %u is in view %llu, which nobody has shown it", id, (unsigned long long)r->view);
     }
 }
 
-/* T2: a batch that correct replicas voted for is not from the future. */
+/* Checks that no executed batch has a timestamp further in the future than the clock slack allows (pbft.md, T2). */
 static void timely(struct net *k, uint32_t id, const struct pbft *r)
 {
     if (r->exec.time_ms > WALL_MS + k->now_ms + SLACK_MS + SLACK_MS / 4) {
@@ -233,7 +239,7 @@ void oracle_replica(struct net *k, uint32_t id)
     timely(k, id, r);
     if (r->active && r->view > 0 && r->new_view.len > 0 && d->entered != r->view + (d->lives << 32)) {
         d->entered = r->view + (d->lives << 32);
-        carried(k, id, r); /* before this view decides anything */
+        carried(k, id, r); /* This must run before the view's own decisions are recorded. */
     }
     for (uint64_t i = 0; i < r->window; i++) {
         const struct pbft_slot *s = &r->slots[i];
@@ -244,8 +250,9 @@ void oracle_replica(struct net *k, uint32_t id)
             decided(k, id, s);
         }
         if (s->prepared.signers != 0) {
-            one_word(k, 99, PBFT_PREPARE, s->prepared.view, s->seq,
-                     short_of(&s->prepared.digest)); /* A2: whoever holds it */
+            /* No two replicas may hold conflicting certificates (pbft.md, A2), so all are recorded under the same fake
+             * ID. */
+            one_word(k, 99, PBFT_PREPARE, s->prepared.view, s->seq, short_of(&s->prepared.digest));
         }
     }
     k->proofs += r->equivocations > 0;

@@ -1,4 +1,4 @@
-/* PBFT's messages in words, for traces. */
+/* Formats PBFT messages as text for the traces of the test harness. */
 #include "pbft_net.h"
 
 const char *net_type(uint32_t type)

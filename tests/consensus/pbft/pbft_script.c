@@ -1,18 +1,27 @@
-/* The script language of the transcripts in tests/transcripts/pbft (../transcript.h). Commands stand at the left
- * margin, what happens follows indented.
+/* Interprets the script language of the transcripts in tests/transcripts/pbft (see ../transcript.h). Commands start at
+ * the left margin, and their output follows indented. Nothing happens unless a command causes it.
  *
- *   replicas N [INTERVAL [MS]]    N replicas, 0 to N-1; nothing moves unless told. A checkpoint each INTERVAL batches,
- * 4 unless told; views change after MS propose ID [COUNT]            requests of one turn deliver [A->B|to ID|from ID]
- * [TYPE]   what is under way now, in order; of that message type only drop ...                      loses it instead
- *   persist ID|all                the disk finishes all writes in flight
- *   run [MS]                      delivers and persists until nothing moves; with MS also lets time go on for so long,
- * in steps of 10 ms tick MS [ID...]               time goes on by MS; all (or those) notice crash ID [KEPT], restart
- * ID, lose ID   KEPT writes in flight reach the disk; lose: restart with an empty disk cut ID..., heal these replicas
- * hear and are heard by nobody; all are connected again lie ID LIES, clock ID MS      bits of enum lie; its wall clock
- * is off by so much due ID..., resign ID          something waits for the time of a further batch; the primary leaves
- *   pre-vote                      all replicas send SUSPECT before they leave a view, as from cluster version 7 on
- *   leave ID                      the replica sends VIEW-CHANGE for the next view without a reason
- *   quiet on|off, print */
+ * - replicas N [INTERVAL [MS]]: starts replicas 0 to N-1. They take a checkpoint every INTERVAL batches (default 4),
+ *   and start a view change when a request has waited for MS.
+ * - propose ID [COUNT]: proposes requests at a replica, all in one turn.
+ * - deliver [A->B | to ID | from ID] [TYPE]: delivers the matching messages that are in flight, in order.
+ * - drop [A->B | to ID | from ID] [TYPE]: discards the matching messages.
+ * - persist ID|all: completes all disk writes that are in flight.
+ * - run [MS]: delivers and persists until nothing is in flight. With MS, also advances time by MS in steps of 10 ms.
+ * - tick MS [ID...]: advances time by MS, and fires the timers of the given replicas (default: all).
+ * - crash ID [KEPT]: crashes a replica. The oldest KEPT writes in flight reach its disk.
+ * - restart ID: restarts a replica from its disk.
+ * - lose ID: restarts a replica with an empty disk.
+ * - cut ID...: isolates these replicas from all others.
+ * - heal: reconnects all replicas.
+ * - lie ID LIES: makes a replica Byzantine. LIES is a set of bits of enum lie.
+ * - clock ID MS: sets the error of a replica's wall clock.
+ * - due ID...: makes these replicas wait for one more batch, as they do when a deadline has passed.
+ * - resign ID: makes the primary give up its view.
+ * - pre-vote: makes all replicas send SUSPECT before they leave a view, as they do from cluster version 7 on.
+ * - leave ID: makes a replica send VIEW-CHANGE for the next view without a reason.
+ * - quiet on|off: suppresses or resumes the output of events.
+ * - print: prints the state of every replica. */
 #include <stdio.h>
 #include <stdlib.h>
 

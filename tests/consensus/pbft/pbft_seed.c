@@ -1,4 +1,5 @@
-/* What a seed decides, and what it must come to (pbft_seed.h). */
+/* Runs a randomised PBFT scenario (pbft_seed.h): chooses the faults from the seed, injects them, and then checks that
+ * the cluster recovers. */
 #include "pbft_seed.h"
 
 #include <stdio.h>
@@ -76,7 +77,8 @@ static void heal(struct net *k)
     }
 }
 
-/* Every correct replica has executed all that correct ones ask for. */
+/* Returns true if request wanted[i] of each correct replica i has been executed, and every correct replica has caught
+ * up. */
 static bool settled(const struct net *k, const uint64_t *wanted)
 {
     for (uint32_t i = 0; i < k->n; i++) {
@@ -105,6 +107,7 @@ static void print_state(const struct net *k)
     }
 }
 
+/* Ends all network and disk faults, and checks that a new request of each correct replica is executed (pbft.md, L1). */
 static void peace(struct net *k)
 {
     uint64_t wanted[PBFT_MEMBERS_MAX] = {0}, number;
@@ -140,8 +143,8 @@ static uint32_t next_correct(const struct net *k, uint32_t id)
     return id;
 }
 
-/* When the liars fall silent, nobody waits for something that they have begun, and who had lost its disk takes part
- * again. */
+/* Silences the Byzantine replicas. Then checks that no correct replica keeps waiting for something that they started,
+ * and that a replica that lost its disk takes part again. */
 static void quiet(struct net *k)
 {
     for (uint32_t i = 0; i < k->n; i++) {
@@ -155,7 +158,8 @@ static void quiet(struct net *k)
                               (k->nodes[i].r->lost || pbft_waiting_since_ms(k->nodes[i].r) != UINT64_MAX));
             uint32_t by = next_correct(k, i);
             if (k->nodes[i].r->lost && net_propose(k, by, &number)) {
-                net_pump(k, by); /* the primary may be a liar, and is replaced for a request only */
+                /* The primary may be one of the silent replicas, and it is replaced only when a request is waiting. */
+                net_pump(k, by);
             }
         }
         if (!waits) {
@@ -180,8 +184,8 @@ static bool in_one_view(const struct net *k)
     return true;
 }
 
-/* L3: every correct replica takes part in the same view again. One of them keeps making requests, because a silent
- * primary is only replaced when somebody waits for it. */
+/* Checks that all correct replicas become active in the same view (pbft.md, L3). One of them keeps proposing requests,
+ * because a silent primary is replaced only when a request is waiting. */
 static void reunite(struct net *k)
 {
     uint32_t by = next_correct(k, 0);
@@ -196,7 +200,8 @@ static void reunite(struct net *k)
     }
 }
 
-/* Of seven seeds, four have the pre-vote from the start, one enables it replica by replica, and two never do. */
+/* Enables the pre-vote. Four seeds in seven have it from the start, one enables it replica by replica, and two never
+ * do. */
 static void upgrade(struct net *k, uint32_t round)
 {
     uint64_t kind = k->seed % 7;

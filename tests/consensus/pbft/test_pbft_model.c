@@ -1,11 +1,11 @@
-/* The rules by which a batch is decided, as a small model that is explored to its end: three correct replicas and a
- * liar that is always the primary, one sequence number, two batches and the null batch, three views
- * (docs/internals/pbft.md, "View change"). In each state that can be reached no two batches are decided. With one rule
- * taken away the same search finds two.
+/* Checks a small model of PBFT's decision and view-change rules exhaustively (docs/internals/pbft.md, "View change").
+ * The model has three correct replicas, a Byzantine replica that is always the primary, one sequence number, two
+ * batches plus the null batch, and three views. No reachable state may decide two batches. With any one rule removed,
+ * the same search must find such a state.
  *
- * What was said stays said, so a state is what each correct replica has said and knows; the liar may show or withhold
- * anything that it can sign for, to each replica another thing. A COMMIT forbids nothing to anybody, so each replica is
- * taken to send it with its certificate. */
+ * Messages are never lost from the model, so a state consists of what each correct replica has sent and knows. The
+ * Byzantine replica may send or withhold anything that it can sign, differently for each recipient. Sending a COMMIT
+ * restricts no replica's later steps, so the model sends it as soon as a replica has a certificate. */
 #include "../../utils/test.h"
 
 #include "utils/hash.h"
@@ -13,23 +13,25 @@
 enum { VIEWS = 3, CORRECT = 3, NONE = 0, A = 1, B = 2, EMPTY = 3, ANY = 0, NO_VIEW = 3 };
 enum rule { ALL_RULES, HALF_QUORUM, LOWEST_VIEW, HIDES_CERTIFICATES, VOTES_TWICE, PROOF_WITHOUT_QUORUM };
 
+/* A prepared certificate. Its view is NO_VIEW if there is no certificate. */
 struct cert {
     uint32_t view, batch;
-}; /* view NO_VIEW: none */
+};
 
 struct one {
-    uint32_t view, active, stands; /* what the view carried over: ANY, or a batch */
+    /* `required` is the batch that the NEW-VIEW obliges the replica to vote for, or ANY. */
+    uint32_t view, active, stands;
     uint32_t vote[VIEWS], commit[VIEWS];
-    struct cert cert; /* the highest */
+    struct cert cert; /* The certificate with the highest view. */
     uint32_t asked[VIEWS];
-    struct cert shown[VIEWS]; /* in its VIEW-CHANGE */
+    struct cert shown[VIEWS]; /* The certificate in its VIEW-CHANGE for each view. */
 };
 struct state {
     struct one r[CORRECT];
 };
 
 static enum rule broken;
-static uint64_t (*seen)[CORRECT]; /* open hash */
+static uint64_t (*seen)[CORRECT]; /* The visited states, in a hash table with open addressing. */
 static size_t n_seen, cap_seen;
 static uint64_t (*todo)[CORRECT];
 static size_t n_todo, cap_todo;
@@ -57,7 +59,7 @@ static void unpack(uint64_t v, struct one *o)
     }
 }
 
-/* How many correct replicas are needed with the liar's help. */
+/* Returns how many correct replicas form a quorum together with the Byzantine one. */
 static uint32_t needed(void)
 {
     return broken == HALF_QUORUM ? 1 : 2;
@@ -125,7 +127,8 @@ static uint32_t swapped(uint32_t batch)
     return batch == A ? B : batch == B ? A : batch;
 }
 
-/* With A for B, and without what has no consequences any more. */
+/* Returns a replica's state with the batches A and B exchanged if `swap` is true. The required batch is cleared once
+ * the replica has voted, because it cannot affect any later step. */
 static struct one other_names(const struct one *o, bool swap)
 {
     struct one n = *o;
@@ -152,7 +155,8 @@ static void key_of(const struct state *s, bool swap, uint64_t *key)
     }
 }
 
-/* The replicas are alike, and so are A and B: states that differ by their order or names are one. */
+/* Queues a state for exploration unless it was visited. The replicas are interchangeable, and so are A and B, so states
+ * that differ only by such a permutation count as one. */
 static void reach(const struct state *s)
 {
     uint64_t key[CORRECT], other[CORRECT];
@@ -197,8 +201,9 @@ static struct cert better(struct cert a, struct cert b)
     return (a.view > b.view) != (broken == LOWEST_VIEW) ? a : b;
 }
 
-/* Each proof that can be made for the view: of the correct replicas in `who`, and if that is one too few, of the liar,
- * which shows any certificate that exists, or none. */
+/* Lets replica i enter `view` by every NEW-VIEW that can be built. Each uses the VIEW-CHANGEs of a subset of the
+ * correct replicas. If that is short of a quorum, the Byzantine replica adds its own, with any existing certificate or
+ * none. */
 static void new_views(const struct state *s, uint32_t i, uint32_t view)
 {
     for (uint32_t who = 1; who < 1u << CORRECT; who++) {
@@ -230,7 +235,7 @@ static void votes(const struct state *s, uint32_t i)
     for (uint32_t batch = A; batch <= EMPTY && o->active; batch++) {
         struct state next = *s;
         if ((o->vote[o->view] == NONE || broken == VOTES_TWICE) && (o->stands == ANY || o->stands == batch) &&
-            (batch != EMPTY || o->view > 0)) { /* only a NEW-VIEW puts the null batch anywhere */
+            (batch != EMPTY || o->view > 0)) { /* Only a NEW-VIEW can propose the null batch. */
             next.r[i].vote[o->view] = batch;
             reach(&next);
         }

@@ -1,4 +1,5 @@
-/* PBFT's messages, its real cryptography, and what a replica makes of bytes that nobody correct would send. */
+/* Tests PBFT's message codec, its real signatures, and how a replica handles input that no correct replica would
+ * send. */
 #include "../../utils/test.h"
 
 #include "pbft_net.h"
@@ -9,7 +10,8 @@ struct heard {
     struct buf bytes[PBFT_TYPES];
 };
 
-/* One message of most types, as a small cluster says them. */
+/* Runs a small cluster through a partition and a view change, and keeps the longest message of each type that
+ * occurs. */
 static void collect(struct net *k, struct heard *h)
 {
     uint64_t number;
@@ -46,7 +48,8 @@ static void start(struct net *k)
     }
 }
 
-/* Each cut of a message is none, nor is one with a byte more; a state is any bytes. */
+/* A message is invalid if it is truncated or has an extra byte. STATE is exempt, because its payload can be any
+ * bytes. */
 static void test_cut_short(void **state)
 {
     struct net k;
@@ -71,7 +74,7 @@ static void test_cut_short(void **state)
     net_fini(&k);
 }
 
-/* Changed messages under every type reach no assert, and what is correct goes on (A11). */
+/* Corrupted messages of every type trigger no assertion, and the cluster still makes progress (pbft.md, A11). */
 static void test_garbage(void **state)
 {
     struct net k;
@@ -105,7 +108,7 @@ static void test_garbage(void **state)
     net_fini(&k);
 }
 
-/* A damaged disk is refused, or what it says is whole. */
+/* A replica either rejects a damaged disk or recovers a consistent state from it. */
 static void test_damaged_disk(void **state)
 {
     struct net k;
@@ -141,7 +144,7 @@ static void test_damaged_disk(void **state)
     net_fini(&k);
 }
 
-/* Whoever asks without end does not fill our memory (PB9). */
+/* A peer that floods a replica with FETCH messages cannot exhaust its memory (pbft.md, A10). */
 static void test_flood(void **state)
 {
     struct net k;
@@ -167,7 +170,7 @@ static void test_flood(void **state)
     net_fini(&k);
 }
 
-/* The numbers of an epoch end when all of them are executed. */
+/* Delivers a request from replica `from` for one part of r's stable checkpoint. */
 static void ask_part(struct pbft *r, uint32_t from, uint32_t part)
 {
     struct buf b = {0};
@@ -176,7 +179,7 @@ static void ask_part(struct pbft *r, uint32_t from, uint32_t part)
     buf_fini(&b);
 }
 
-/* Whoever asks for parts all the time does not keep out the others. */
+/* A peer that keeps requesting checkpoint parts does not starve the other peers. */
 static void test_parts_in_turn(void **state)
 {
     struct net k;
@@ -201,7 +204,8 @@ static void test_parts_in_turn(void **state)
     net_fini(&k);
 }
 
-/* What it asks for is executed also when it had begun in the same second before. */
+/* A replica that lost its disk must number its requests in a new epoch, even if its previous start was in the same
+ * second. Otherwise its requests would not be executed. */
 static void test_lost_at_once(void **state)
 {
     struct net k;
@@ -214,6 +218,7 @@ static void test_lost_at_once(void **state)
     net_fini(&k);
 }
 
+/* When the request numbers of an epoch run out, the next epoch begins only after all of them have been executed. */
 static void test_epoch_ends(void **state)
 {
     struct net k;
@@ -238,7 +243,7 @@ static void test_epoch_ends(void **state)
     net_fini(&k);
 }
 
-/* The product's signatures: of this replica, for this statement, in this cluster. */
+/* A real (libsodium) signature is valid only for one replica, one statement and one cluster. */
 static void test_sodium(void **state)
 {
     struct pbft_keys keys[2] = {{.n = 4}, {.n = 4}};

@@ -1,5 +1,8 @@
-/* Shows that the tests would catch each planted fault: test_pbft_mutants FOLDER [NAME...]. A child process runs the
- * transcripts with that fault, then others run random seeds until one fails. Needs a build with -Dmutants=true. */
+/* Checks that the PBFT tests detect each mutant, which is a deliberately planted bug. For each one, a child process
+ * runs the transcripts in FOLDER, and further children run random seeds until one fails. Requires a build with
+ * -Dmutants=true.
+ *
+ * Usage: test_pbft_mutants FOLDER [NAME...] */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +18,8 @@ enum { SEEDS_PER_MUTANT = 200, SEEDS_AT_ONCE = 20 };
 
 static const struct {
     const char *name;
-    uint32_t lies; /* that find it soonest; 0: whatever the seeds have */
+    /* The bits of enum lie that expose the mutant soonest, or 0 to let the seeds choose. */
+    uint32_t lies;
     const char *what;
 } mutants[] = {
     {"PB2", LIE_EQUIVOCATE | LIE_TWO_FACED, "f+1 votes are a quorum"},
@@ -45,7 +49,8 @@ static const struct {
     {"S40", LIE_GARBAGE, "the primary's signature is not compared with the batch"},
 };
 
-/* Runs the transcripts, or 20 seeds from `seed` on, in a process of its own. */
+/* Runs tests in a child process with the mutant `name` enabled, and returns true if they pass. The tests are the
+ * transcripts in `folder` or, if that is NULL, SEEDS_AT_ONCE seeds starting at `seed`. */
 static bool passes(const char *name, const char *folder, uint64_t seed, uint32_t lies)
 {
     fflush(stdout);
@@ -74,7 +79,7 @@ static bool passes(const char *name, const char *folder, uint64_t seed, uint32_t
     return WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }
 
-/* The first seeds that fail; 0: none does. */
+/* Returns the first seed of the first batch of seeds that fails, or 0 if all pass. */
 static uint64_t seed_that_kills(const char *name, uint32_t lies, uint64_t seeds)
 {
     for (uint64_t seed = 1; seed <= seeds; seed += SEEDS_AT_ONCE) {

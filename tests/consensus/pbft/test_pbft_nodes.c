@@ -1,5 +1,6 @@
-/* Whole nodes run on PBFT in the simulator, whose checkers watch locks, keys and queues: test_pbft_nodes [FIRST
- * [COUNT]]. */
+/* Runs complete nodes on PBFT in the simulator, with its checkers for locks, keys and queues.
+ *
+ * Usage: test_pbft_nodes [FIRST_SEED [COUNT]] */
 #include "consensus/protocol.h"
 
 #include "sim.h"
@@ -12,8 +13,9 @@
 static const uint64_t FAULTS = BIT(NET_LOSS) | BIT(NET_DUP) | BIT(NET_REORDER) | BIT(NET_TAIL) | BIT(DISK_SLOW) |
                                BIT(CLIENT_RETRY) | BIT(CLIENT_PAUSE) | BIT(CLIENT_SPLIT);
 
-/* So short that whoever fell behind can catch up from the others' batches. */
-enum { SECONDS = 2, QUEUE_SECONDS = 5 /* the first messages come after two */ };
+/* The runs are short enough that a lagging replica can catch up from the others' batches, without a state transfer.
+ * Queue runs are longer because their first messages arrive after two seconds. */
+enum { SECONDS = 2, QUEUE_SECONDS = 5 };
 
 static const char *const WORKS[] = {
     [SIM_WORK_LOCKS] = "locks", [SIM_WORK_CACHE] = "keys", [SIM_WORK_QUEUES] = "queues"};

@@ -1,5 +1,7 @@
-/* Runs a range of random seeds: test_pbft_random [FIRST [COUNT [LIES]]]. LIES: what liars do, as bits of enum lie, all
- * runs the same. A failing seed prints itself and aborts. */
+/* Runs the randomised PBFT scenario (pbft_seed.h) for a range of seeds. A failure prints its seed and aborts.
+ *
+ * Usage: test_pbft_random [FIRST_SEED [COUNT [LIES]]]
+ * LIES fixes the behaviour of the Byzantine replicas in all runs, as bits of enum lie. */
 #include <stdio.h>
 #include <stdlib.h>
 
