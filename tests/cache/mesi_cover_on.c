@@ -1,4 +1,4 @@
-/* See mesi_cover.h. */
+/* Compiles cacher_on.c with a hook that records which cells of MESI_TABLE it uses (see mesi_cover.h). */
 #include "mesi_cover.h"
 
 static int cover(const struct mesi_cell *cell)

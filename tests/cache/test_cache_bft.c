@@ -1,6 +1,6 @@
-/* Memory behind the cache where replicas may lie: what a node may ask for, of every kind; votes on the bound; the order
- * that stays; answers that are neither remembered nor too large; snapshots that are equal however much was written
- * meanwhile. */
+/* Tests the cache's state machine under PBFT: which kinds of entry a node may propose, voting on the memory limit, that
+ * the SCAN order is set only once, that replies are bounded and not stored for deduplication, and that concurrent
+ * writes do not change a snapshot. */
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/cache_node/cache_authorize.h"
 
@@ -62,7 +62,7 @@ static void set(const char *key, slice_t value)
     apply();
 }
 
-/* Each kind has its place in the table, and that is this one. */
+/* Every kind of entry must have an authorisation rule, and it must be the one listed here. */
 static void test_who_may_ask(void **state)
 {
     static const uint8_t expected[CACHE_ENTRY_MAX] = {
@@ -82,10 +82,10 @@ static void test_who_may_ask(void **state)
         put_head((enum cache_entry_kind)kind, 2);
         slice_t op = buf_slice(&mem.entry);
         assert_int_equal(cache_authorize(op, origin_make(2, LIFE)), may != CACHE_ALLOW_NOBODY);
-        assert_int_equal(cache_authorize(op, origin_make(1, LIFE)),
-                         may == CACHE_ALLOW_ANY_NODE); /* in another node's name */
-        assert_int_equal(cache_authorize(op, origin_make(2, LIFE + 1)),
-                         may == CACHE_ALLOW_ANY_NODE); /* in that of a former life */
+        /* The entry claims to come from another node. */
+        assert_int_equal(cache_authorize(op, origin_make(1, LIFE)), may == CACHE_ALLOW_ANY_NODE);
+        /* The entry claims to come from an earlier incarnation of the node. */
+        assert_int_equal(cache_authorize(op, origin_make(2, LIFE + 1)), may == CACHE_ALLOW_ANY_NODE);
     }
     assert_false(cache_authorize(SLICE_NONE, origin_make(2, LIFE)));
     assert_false(cache_authorize(SLICE_LIT("\1"), 0));
@@ -101,7 +101,7 @@ static void vote(uint32_t member, uint64_t bytes, uint64_t bound)
     assert_int_equal(cache_sm_bound(m), bound);
 }
 
-/* One liar in four moves nothing beyond what two honest nodes have said. */
+/* One Byzantine node in four cannot move the memory limit outside the range that correct nodes voted for. */
 static void test_votes(void **state)
 {
     struct buf saved = {0};
@@ -151,7 +151,8 @@ static void test_order_stays(void **state)
     say_order(6, false);
 }
 
-/* The protocol lets nothing come twice. What is remembered for who asks again would be memory for a liar to fill. */
+/* PBFT never applies a request twice, so no replies are stored for retries. A Byzantine node could use such a table to
+ * exhaust memory. */
 static void test_nothing_is_remembered(void **state)
 {
     (void)state;
@@ -169,7 +170,7 @@ static void test_nothing_is_remembered(void **state)
     assert_true(slice_eq(item.value, SLICE_LIT("abb")));
 }
 
-/* Twenty bytes ask for a megabyte: an entry of half a megabyte would ask for more than there is. */
+/* A GET of twenty bytes can return a megabyte, so without a limit the replies to one entry could exhaust memory. */
 static void test_answers_have_a_bound(void **state)
 {
     enum { OPS = 400 };
@@ -195,7 +196,7 @@ static void test_answers_have_a_bound(void **state)
     assert_in_range(refused, 1, OPS - 200);
 }
 
-/* 80 MiB of values, all of them written anew while a snapshot has hardly begun. */
+/* All 80 MiB of values are overwritten just after a snapshot begins. The snapshot must still have the old values. */
 static void test_equal_snapshots(void **state)
 {
     enum { KEYS = 80 };

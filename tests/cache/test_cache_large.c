@@ -1,6 +1,6 @@
-/* Values in parts, with real commands: they come in any order and are there as a whole or not at all, keys share them,
- * readers and snapshots keep them as they were, and nothing stays that nobody has. Two replicas with different tables
- * are told the same. */
+/* Tests large values, which are stored in parts, using real commands. Parts may arrive in any order, and a value
+ * appears completely or not at all. Keys can share a value, readers and snapshots keep it alive, and unreferenced
+ * values are freed. Every entry is applied to two replicas with different hash keys, which must agree. */
 #include "../utils/test.h"
 
 #include "nodes/cache_node/machine/cache_large.h"
@@ -84,7 +84,7 @@ static void assert_text(slice_t reply, const char *text)
     }
 }
 
-/* Bytes that differ by value and place. */
+/* Returns the test pattern's byte at offset `at` of the large value `number`. */
 static uint8_t byte_at(uint64_t number, uint64_t at)
 {
     return (uint8_t)(number * 31 + at / 1000 + at);
@@ -110,7 +110,8 @@ static void send_all(uint64_t number)
     }
 }
 
-/* SET or one of its like takes value `number` where `words` has "*"; 0: it is a command as any other. */
+/* Applies a command and returns its reply. An argument "*" stands for the large value `number`. For a command without a
+ * large value, `number` is 0. */
 static slice_t run(uint64_t number, const char *words)
 {
     slice_t argv[8];
@@ -134,7 +135,7 @@ static slice_t run(uint64_t number, const char *words)
     return apply();
 }
 
-/* The reply says which bytes to read: they are there, and those of the value. */
+/* Checks that the reply refers to the given range of the large value `number`, and that m has the right bytes there. */
 static void assert_reads(struct cache_sm *m, slice_t reply, uint64_t number, uint64_t from, uint64_t bytes)
 {
     struct cache_large_range x;
@@ -175,18 +176,19 @@ static void test_whole_or_not_at_all(void **state)
     assert_text(send_part(1, 0, PART), "+OK");
     assert_text(run(1, "SET k *"), "-BUSY");
     assert_text(run(0, "GET k"), "$3\r\nold");
-    assert_int_equal(cache_sm_next_due_ms(w.memory[0]), UINT64_MAX); /* nothing was left of it */
+    assert_int_equal(cache_sm_next_due_ms(w.memory[0]), UINT64_MAX); /* The failed SET discarded the parts. */
     assert_text(send_part(1, 2 * PART, PART), "+OK");
     assert_text(send_part(1, 0, PART), "+OK");
-    assert_text(send_part(1, 0, PART), "+OK"); /* once more */
+    assert_text(send_part(1, 0, PART), "+OK"); /* A duplicate part is harmless. */
     assert_text(send_part(1, PART, PART), "+OK");
     assert_text(run(1, "SET k *"), "+OK");
     assert_reads(w.memory[1], run(0, "GET k"), 1, 0, BYTES);
-    assert_text(run(1, "SET other *"), "+OK"); /* the same request again, say: it is there still */
+    assert_text(run(1, "SET other *"), "+OK"); /* A retried request still finds the value. */
     assert_text(run(2, "SET k *"), "-BUSY");
     assert_text(send_part(3, 0, PART), "+OK");
     assert_text(send_part(3, PART, PART), "+OK");
-    assert_text(send_part(3, PART + 1, PART), "+OK"); /* as many bytes as there should be, but not all of them */
+    /* The parts overlap: their total length is right, but they do not cover the value. */
+    assert_text(send_part(3, PART + 1, PART), "+OK");
     assert_text(run(3, "SET k *"), "-BUSY");
     assert_reads(w.memory[0], run(0, "GET k"), 1, 0, BYTES);
 }
@@ -238,9 +240,9 @@ static void test_a_refused_command_leaves_nothing(void **state)
     assert_text(run(1, "SET k * NX"), "_");
     assert_int_equal(memory_bytes(), before);
     send_all(2);
-    assert_text(send_part(2, 0, 0), "+OK"); /* its client is gone */
+    assert_text(send_part(2, 0, 0), "+OK"); /* An empty part cancels the upload when its client has disconnected. */
     assert_int_equal(memory_bytes(), before);
-    send_all(3); /* and so is the node that asked */
+    send_all(3); /* This upload is abandoned, as if its node had crashed. */
     due(IDLE_MS - 1);
     assert_true(memory_bytes() > before + BYTES);
     due(1);
@@ -272,7 +274,7 @@ static void test_keys_share_it(void **state)
     assert_reads(w.memory[0], run(0, "GET b"), 1, 0, BYTES);
     put_head(CACHE_ENTRY_CLEAR);
     apply();
-    assert_true(memory_bytes() > BYTES); /* who was just told of it may still read it */
+    assert_true(memory_bytes() > BYTES); /* A client whose reply refers to the value may still read it. */
     due(IDLE_MS);
     assert_int_equal(memory_bytes(), 0);
 }
@@ -293,7 +295,7 @@ static void test_a_reader_keeps_it(void **state)
     cache_large_free(l);
 }
 
-/* Half of the bound is a value; a second one fits, a third does not, unless one has no key any more. */
+/* The memory limit has room for two values. A third fits only after one of them has lost its last key. */
 static void test_bound(void **state)
 {
     end(state);
@@ -339,7 +341,8 @@ static void take_snapshot(struct cache_sm *m, struct buf *out)
     }
 }
 
-/* One value with a key, one that is coming, one that has left; while it is written all of that changes. */
+/* The snapshot contains a value with keys, a partly uploaded value and a value without keys. All three change while it
+ * is being written. */
 static void test_snapshot(void **state)
 {
     struct buf whole = {0}, sliced = {0};
@@ -379,7 +382,9 @@ static void test_snapshot(void **state)
     assert_true(slice_eq(buf_slice(&whole), buf_slice(&again)));
     cache_sm_free(m);
     struct cache_sm *damaged = memory_new(98, 0);
-    whole.ptr[whole.len / 2] ^= 0xff; /* in the bytes of a part, which the file's own sums guard: it is read */
+    /* This corrupts the data of a part. Restoring accepts it, because detecting that is left to the file's
+     * checksums. */
+    whole.ptr[whole.len / 2] ^= 0xff;
     assert_true(cache_sm_restore_piece(damaged, buf_slice(&whole)));
     cache_sm_free(damaged);
     buf_fini(&whole);

@@ -1,5 +1,5 @@
-/* Scripts as entries of memory, with real commands: what they may do, that replicas stay equal, and that damaged ones
- * change nothing. */
+/* Tests scripts as entries of the cache's state machine, using real commands: what a script may do, that two replicas
+ * stay equal, and that malformed entries are harmless. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -63,7 +63,7 @@ static void put(const struct cache_script *s)
     cache_put_script(&w.entry, s);
 }
 
-/* The reply, or empty: the entry was none. */
+/* Applies w.entry to both replicas. Returns the reply, or an empty slice if the entry was rejected as malformed. */
 static slice_t apply(void)
 {
     slice_t reply = SLICE_NONE;
@@ -138,7 +138,8 @@ static void test_time_is_the_entrys(void **state)
     runs("return redis.call('TIME')", (struct cache_script){0}, "*2\r\n$7\r\n1700000\r\n$1\r\n0\r\n");
 }
 
-/* Each would hold up all replicas for minutes if it went on as it begins. */
+/* Commands count towards a script's work limit. Otherwise each of these scripts could stall all replicas for
+ * minutes. */
 static void test_commands_are_work(void **state)
 {
     (void)state;
@@ -182,7 +183,7 @@ static void test_many_keys(void **state)
     free(keys);
 }
 
-/* A script that makes a value long, and commands on it, as one transaction. */
+/* Builds a transaction in w.entry: a script that stores a 1 MB value, followed by n copies of `command` on that key. */
 static void put_all(slice_t command, uint32_t n)
 {
     const slice_t key = SLICE_LIT("k"), words[] = {command, key, SLICE_LIT("1")};
@@ -191,7 +192,7 @@ static void put_all(slice_t command, uint32_t n)
     put(&(struct cache_script){
         .text = SLICE_LIT("return redis.call('SET', KEYS[1], ('x'):rep(1e6))"), .keys = &key, .n_keys = 1});
     buf_put_u8(&script, CACHE_SEVERAL);
-    buf_append(&script, w.entry.ptr + 25, w.entry.len - 25); /* behind its head */
+    buf_append(&script, w.entry.ptr + 25, w.entry.len - 25); /* Skip the entry's header. */
     assert_true(cache_op_encode(words, slice_eq(command, SLICE_LIT("INCRBYFLOAT")) ? 3 : 2, &read, &access, &read));
     buf_clear(&w.entry);
     cache_put_head(&w.entry, CACHE_ENTRY_ATOMIC, (struct request_id){3, w.index + 1}, w.index);
@@ -206,8 +207,8 @@ static void put_all(slice_t command, uint32_t n)
     buf_fini(&read);
 }
 
-/* A transaction is looked through before it is begun, but nobody knows then how long a script makes a value that is
- * read behind it. */
+/* A transaction is validated before it runs, when the length of a value that one of its scripts writes is still
+ * unknown. Later commands on that value must be bounded anyway. */
 static void test_a_long_value_behind_a_script(void **state)
 {
     (void)state;
@@ -230,7 +231,7 @@ static void test_a_long_value_behind_a_script(void **state)
     }
 }
 
-/* Scripts that one client sent one behind the other, each with the key k and one that is another's. */
+/* Builds one entry in w.entry from n scripts that a client has pipelined. Each script has the keys "k" and "l". */
 static void put_pipeline(const char *const *texts, uint32_t n)
 {
     static const slice_t keys[] = {SLICE_LIT("k"), SLICE_LIT("l")};
@@ -270,8 +271,9 @@ static void answers_are(slice_t all, const char *const *expected, uint32_t n)
 
 #define PIPELINE(...) (const char *const[]){__VA_ARGS__}, sizeof((const char *const[]){__VA_ARGS__}) / sizeof(char *)
 
-/* Each sees what the one before it did, and an error is its own. Whoever works much has the work of one script, and
- * those behind it come again. */
+/* Each script sees the writes of the previous one, and an error affects only its own script. Each has a full work
+ * limit. After an expensive script, the remaining ones get an empty reply, which means that they must be
+ * resubmitted. */
 static void test_scripts_of_a_pipeline(void **state)
 {
     (void)state;
@@ -291,12 +293,14 @@ static void test_scripts_of_a_pipeline(void **state)
     answers_are(apply(), PIPELINE(":4"));
 }
 
-/* Nothing but scripts, and none of them within a transaction of its own. */
+/* A pipeline entry may contain only scripts. One that contains a transaction or any other operation is rejected. */
 static void test_what_is_no_pipeline(void **state)
 {
     (void)state;
     put_pipeline(PIPELINE("return 1", "return 2"));
-    size_t first = 25 + 1 + 8 + 4 + 4 + 1 + 4; /* head, kind, time, count, key, length: CACHE_SEVERAL, then the kind */
+    /* The offset of the first CACHE_SEVERAL byte: after the header, kind, time, count, key and length. The script's
+     * kind follows it. */
+    size_t first = 25 + 1 + 8 + 4 + 4 + 1 + 4;
     assert_int_equal(w.entry.ptr[first], CACHE_SEVERAL);
     static const uint8_t kinds[] = {
         CACHE_MULTI_TXN, CACHE_MULTI_SCRIPTS, CACHE_MULTI_MSETNX, CACHE_MULTI_RENAME, 0, 255};
@@ -308,7 +312,8 @@ static void test_what_is_no_pipeline(void **state)
     answers_are(apply(), PIPELINE(":1", ":2"));
 }
 
-/* Else a transfer could take from one account and find no room at the other. */
+/* A script that has started writing may exceed the memory limit. Otherwise a transfer could debit one account and fail
+ * to credit the other. */
 static void test_a_script_that_began_finds_room(void **state)
 {
     (void)state;
@@ -322,8 +327,8 @@ static void test_a_script_that_began_finds_room(void **state)
     runs("return redis.call('SET', KEYS[1], 1)", (struct cache_script){0}, "+OK");
 }
 
-/* Of any byte that is another one, cut off or too many: the entry is none, or it is another script, on all replicas
- * alike. */
+/* An entry that is truncated or has a changed byte is either rejected or run as a different script, in the same way on
+ * all replicas. */
 static void test_damaged_entries(void **state)
 {
     (void)state;
@@ -337,7 +342,7 @@ static void test_damaged_entries(void **state)
         buf_clear(&w.entry);
         buf_append_slice(&w.entry, slice_of(whole.ptr, i % 3 == 0 ? prng_below(&g, whole.len) : whole.len));
         if (i % 3 != 0) {
-            le64_put(w.entry.ptr + 9, w.index + 1); /* else it is a request that was answered */
+            le64_put(w.entry.ptr + 9, w.index + 1); /* A new sequence number prevents deduplication. */
             w.entry.ptr[25 + prng_below(&g, w.entry.len - 25)] = (uint8_t)prng_below(&g, 256);
         }
         apply();

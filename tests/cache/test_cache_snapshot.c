@@ -1,5 +1,6 @@
-/* Snapshots of the cache's memory: written in steps while entries are applied, they are byte for byte what another
- * replica writes at once that had the same entries until then; and no step is long when every table is full. */
+/* Tests snapshots of the cache's state machine. A snapshot that is written in steps, while entries are applied, must
+ * equal one that another replica wrote at once at the same index. No step may be long, even when every table is
+ * full. */
 #include "../state_machine/full.h"
 
 #include "memory_world.h"
@@ -14,7 +15,8 @@ static void put_lease(slice_t key)
     cache_put_lease(&mem.entry, key, FILL_MS, 0);
 }
 
-/* A value under a right to fill, which is the newest entry's if that gave one. */
+/* Builds an entry that fills a key. Its fill token is the index of the last entry, so it is valid if that entry granted
+ * a lease. */
 static void put_fill(slice_t key)
 {
     struct buf b = {0};
@@ -33,7 +35,7 @@ static void put_set(slice_t key)
                slice_of(bytes, prng_below(&mem.g, sizeof bytes)));
 }
 
-/* The next entry, in mem.entry. */
+/* Builds a random entry in mem.entry and applies it to both replicas. */
 static void step(void)
 {
     slice_t key = mem_key((uint32_t)prng_below(&mem.g, KEYS));
@@ -68,7 +70,8 @@ static void all_at_once(struct cache_sm *m, uint32_t rules, struct buf *out)
     }
 }
 
-static uint32_t machine_rules; /* by the newer ones it knows when absent keys changed, after a snapshot, too */
+/* The state machines' cluster version. Newer versions remember when absent keys changed, also across a snapshot. */
+static uint32_t machine_rules;
 
 static struct cache_sm *restored(slice_t snapshot)
 {
@@ -84,7 +87,8 @@ static struct cache_sm *restored(slice_t snapshot)
     return m;
 }
 
-/* The second replica is put together anew from what the first one wrote; both write the same from then on. */
+/* Compares a snapshot written in steps with one written at once. Then rebuilds the second replica from a snapshot of
+ * the first, and checks that both write equal snapshots after further entries. */
 static void run_once(uint64_t seed, uint32_t rules)
 {
     struct buf whole = {0}, sliced = {0};
@@ -136,7 +140,7 @@ static void it_is_as_it_was_when_it_began(void **state)
     }
 }
 
-/* --- at the limits */
+/* --- Snapshots with every table at its limit */
 
 enum {
     MANY_KEYS = 400 * 1000,
@@ -216,7 +220,8 @@ static void no_step_is_long_at_the_limits(void **state)
     cache_sm_stats(m, &s);
     assert_true(s.keys == MANY_KEYS - GRAVES && s.fills == RIGHTS && s.stales == LAST_VALUES);
     uint64_t digest = cache_sm_digest(m);
-    memset(buf_reserve(&snapshot, 100 << 20), 0, 100 << 20); /* the first touch of memory is not to be measured */
+    /* Touch the buffer first, so that page faults are not timed. */
+    memset(buf_reserve(&snapshot, 100 << 20), 0, 100 << 20);
     clock_t began = clock();
     cache_sm_snapshot_begin(m, 2);
     steps_add(&writing, began);

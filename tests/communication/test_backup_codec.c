@@ -1,4 +1,4 @@
-/* The file of a backup: what was put is read again, and no byte of it can change unnoticed. */
+/* Tests the backup file format: records are read back as they were written, and any corruption is detected. */
 #include "../utils/test.h"
 
 #include "communication/backup_codec.h"
@@ -21,7 +21,8 @@ static void put_all(struct buf *file)
     backup_put(file, &(struct backup_record){.type = BACKUP_END, .wall_ms = 8}, &d);
 }
 
-/* How many records are good; *why: what is wrong with the next one, NULL at the end of the file. */
+/* Returns the number of valid records at the start of `file`. Sets *why to the error in the next record, or to NULL if
+ * the end of the file was reached. */
 static int read_all(slice_t file, struct backup_record *last, const char **why)
 {
     struct backup_digest d;
@@ -72,7 +73,7 @@ static void test_no_bit_can_change(void **state)
     buf_fini(&file);
 }
 
-/* Records are whole, but one is missing: the digest says so. */
+/* The digest detects a missing record even though every remaining record is intact. */
 static void test_no_record_can_be_left_out(void **state)
 {
     struct buf file = {0};

@@ -1,5 +1,5 @@
-/* The codes of frames: the one that RFC 8439's construction gives, and none fits another frame, place, direction, link
- * or secret. */
+/* Tests the message authentication codes (MACs) of peer frames. They must match the construction of RFC 8439, and must
+ * not be valid for another frame, position, direction, link or secret. */
 #include "../utils/test.h"
 
 #include "communication/frame_mac.h"
@@ -29,8 +29,8 @@ static bool takes(struct frame_mac *c, const struct buf *f, const char *text)
     return frame_mac_verify(c, &body) && slice_eq(body, slice_str(text));
 }
 
-/* Computed with Python's hmac and an independent ChaCha20 and Poly1305 (pyca/cryptography) as docs/internals/wire.md
- * describes it. */
+/* The expected MACs were computed as docs/internals/wire.md describes, with Python's hmac and an independent ChaCha20
+ * and Poly1305 (pyca/cryptography). */
 static void the_code_is_the_documented_one(void **state)
 {
     (void)state;

@@ -1,4 +1,5 @@
-/* Parts of an object that several nodes told become one; what is no part changes nothing. */
+/* Tests merging the partial JSON objects that several nodes report into one object, and that invalid input is
+ * ignored. */
 #include "../utils/test.h"
 
 #include "communication/json_merge.h"
@@ -24,7 +25,8 @@ static void numbers_add_and_lists_join(void **state)
         &j, "{\"held\":42,\"by\":\"a\",\"rows\":[{\"name\":\"x\",\"at\":[]},{\"name\":\"y\",\"at\":[1]}],\"more\":7}");
 }
 
-/* A topic has partitions on several nodes, and a number that it is known by is no sum. */
+/* A topic has partitions on several nodes, so objects with the same name are merged. Their counts are added, but
+ * identifying numbers are not. */
 static void objects_of_one_name_become_one(void **state)
 {
     (void)state;
@@ -79,7 +81,7 @@ static void what_is_no_part_changes_nothing(void **state)
         buf_append_str(&deep, "{\"a\":");
     }
     assert_false(json_merge_add(&j, buf_slice(&deep)));
-    json_merge_add(&j, SLICE_LIT("{\"a\":[1]}")); /* another type: the first one stays */
+    json_merge_add(&j, SLICE_LIT("{\"a\":[1]}")); /* When types conflict, the first value is kept. */
     assert_joins(&j, "{\"a\":1}");
     buf_fini(&deep);
 }

@@ -1,4 +1,5 @@
-/* Key files: what is written is read back; a damaged, foreign, misplaced or crowded one is refused with the reason. */
+/* Tests the files that hold node keys. Keys are read back as written. A file is rejected, with the reason, if it is
+ * damaged, belongs to another node, has the wrong kind of key or has too many keys. */
 #include "communication/peer_keys.h"
 
 #include <setjmp.h>
@@ -61,7 +62,7 @@ static void what_does_not_belong_there_is_named(void **state)
     assert_non_null(strstr(refusal(peer_keys_read_private(buf_slice(&file), "n2", seed, &error)), "more than one key"));
 }
 
-/* Cut anywhere, or with any byte changed, it is refused or says the same key: no other one comes out of it. */
+/* A key file is rejected if it is truncated at any point or is not in the expected format. */
 static void damage_is_seen(void **state)
 {
     (void)state;

@@ -1,6 +1,6 @@
-/* libFuzzer: the locks' machine where replicas may lie. The first byte chooses: what a lying node has ordered, after
- * which a snapshot must bring an equal machine; or such a snapshot with bytes changed, which restores to something
- * whole or is refused. */
+/* A libFuzzer target for the lock state machine under PBFT. It applies operations that a Byzantine node could get
+ * committed, and takes a snapshot. The first input byte selects the check: either the snapshot must restore to an equal
+ * state, or it is corrupted first and must then restore safely or be rejected. */
 #include "nodes/base_node/routing/request_origin.h"
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
@@ -20,10 +20,11 @@ static struct lock_sm *machine_new(void)
     return sm;
 }
 
-enum { KEY = 2 }; /* in the third byte of the mask */
+enum { KEY = 2 }; /* The bit for a lock key, in the third byte of an operation's field mask. */
 
-/* u16 length, u8 time that passes, u8 who asks, the operation without its request's origin (bytes 5 to 12), which only
- * that node could write; again and again. */
+/* Applies each operation in the input that passes authorisation. A record consists of a u16 length, a u8 time step, a
+ * u8 that selects the proposing node, and the operation. The request's origin (bytes 5 to 12) is overwritten with that
+ * node's, because authorisation would reject any other. */
 static void apply(struct lock_sm *sm, struct reader *r)
 {
     struct lock_out out;
@@ -40,9 +41,8 @@ static void apply(struct lock_sm *sm, struct reader *r)
         r->p += len;
         if (len >= 13 && (op[1] & 1)) {
             le64_put(op + 5, origin | (who >> 7));
-            if ((op[3] & KEY) &&
-                len > 13 + LOCK_KEY_BYTES +
-                          LOCK_SIGNATURE_BYTES) { /* the node can also sign with a key that a client told it */
+            /* A node can also sign with a secret that one of its clients gave it. */
+            if ((op[3] & KEY) && len > 13 + LOCK_KEY_BYTES + LOCK_SIGNATURE_BYTES) {
                 lock_op_sign(op, len, SLICE_LIT("secret"));
             }
         }
@@ -64,7 +64,7 @@ static bool restore(struct lock_sm *sm, slice_t from)
     return ok && lock_sm_restore_end(sm);
 }
 
-/* u16 place, u8 bits; up to four times. */
+/* Corrupts up to four bytes of `b`. The input gives a count, and then a u16 offset and a u8 XOR mask for each. */
 static void change(struct buf *b, struct reader *r)
 {
     for (uint32_t n = reader_u8(r) % 4 + 1; n > 0 && reader_left(r) >= 3; n--) {

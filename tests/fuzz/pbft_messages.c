@@ -1,6 +1,8 @@
-/* libFuzzer: a PBFT replica that hears messages of any sense, from peers of which more than f lie: any signature that
- * does not begin with 0 is good, and digests are easy to meet. It may halt or execute nonsense then, but nothing
- * reaches an assert. The input is a run of messages: type, sender, u16 length, bytes; type 0 lets time go on. */
+/* A libFuzzer target that feeds arbitrary messages to one PBFT replica, as if more than f of its peers were Byzantine.
+ * Every signature whose first byte is not 0 is accepted, and digests collide easily. The replica may halt or execute
+ * nonsense, but must not fail an assertion.
+ *
+ * The input is a sequence of records: u8 type, u8 sender, u16 length and the message. Type 0 advances the time. */
 #include "consensus/pbft/pbft.h"
 
 #include <stdlib.h>

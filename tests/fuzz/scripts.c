@@ -1,12 +1,13 @@
-/* libFuzzer: a script of any bytes, with its first words as key and argument. Two engines answer the same, one whole
- * reply, and a door that compiled it says whether it could be run. */
+/* A libFuzzer target that runs arbitrary bytes as a script, with its first eight bytes as the key. Two engines must
+ * give the same, complete reply, and scripts_compile must predict whether running the script gives a compile error. */
 #include "communication/resp.h"
 #include "scripts/fake_host.h"
 #include "utils/assert.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static struct scripts *scripts[2]; /* for all inputs: what one leaves is what the next must not see */
+/* The engines are shared by all inputs, to check that no script leaves state that the next one can see. */
+static struct scripts *scripts[2];
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -1,4 +1,5 @@
-/* What a process cannot do any more once it is confined, on its other threads too; and what it still can. */
+/* Tests the process sandbox: the system calls that it blocks on all threads, the operations that must keep working, and
+ * the disabling of core dumps. */
 #include "io/sandbox.h"
 
 #include <errno.h>
@@ -24,6 +25,7 @@
 
 static pthread_barrier_t both;
 
+/* Tries four forbidden system calls and returns how many failed with EPERM. */
 static int refused(void)
 {
     char *const none[] = {NULL};
@@ -36,7 +38,7 @@ static int refused(void)
 
 static void *on_thread(void *arg)
 {
-    pthread_barrier_wait(&both); /* it runs before the filter is there */
+    pthread_barrier_wait(&both); /* This thread is running before the filter is installed. */
     pthread_barrier_wait(&both);
     *(int *)arg = refused();
     return NULL;
@@ -53,7 +55,8 @@ static int nothing_breaks(void)
     return ok;
 }
 
-/* Exit code 77: this system takes no filter. */
+/* Installs the filter and checks its effect. Returns an exit code: 0 for success, or 77 if the system does not support
+ * filters. */
 static int confined(void)
 {
     char said[256];
@@ -93,7 +96,7 @@ static void test_calls(void **state)
     assert_int_equal(code, 0);
 }
 
-/* As in a container whose own filter lets nobody make another one. */
+/* Imitates a container whose own filter forbids installing another one. The node must carry on without its filter. */
 static int in_a_container(void)
 {
     struct sock_filter steps[] = {

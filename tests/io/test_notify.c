@@ -1,5 +1,5 @@
-/* What whoever started the process hears: over a path or an abstract name, and of a long start only while something is
- * done. */
+/* Tests notifications to systemd. They work with both path and abstract socket names, and the start-up timeout is
+ * extended only while the process is doing work. */
 #include "io/systemd_notify.h"
 
 #include <poll.h>
@@ -14,7 +14,7 @@
 
 enum { EVERY_MS = 50 };
 
-/* A socket of that name, and NOTIFY_SOCKET. */
+/* Binds a datagram socket to `name`, sets NOTIFY_SOCKET to that name, and returns the descriptor. */
 static int listen_at(const char *name)
 {
     struct sockaddr_un a = {.sun_family = AF_UNIX};
@@ -110,7 +110,7 @@ static void test_a_long_start(void **state)
     notify_open(&w);
     notify_extend_timeout_start(&w, EVERY_MS);
     const char *said = hear(fd, 4 * EVERY_MS);
-    assert_string_equal(said, ""); /* this thread has done nothing */
+    assert_string_equal(said, ""); /* This thread has used no CPU time, so there is no extension. */
     while ((said = hear(fd, 0))[0] == '\0') {
         for (int i = 0; i < 1000 * 1000; i++) {
             sum += (uint64_t)i;

@@ -1,5 +1,5 @@
-/* The list of protocols of synaxis-liar: its PBFT is the simulator's lying replica (sim/byzantine_node.c).
- * src/consensus/protocols.c stays out of that program. */
+/* The protocol list of the test program synaxis-liar, which replaces src/consensus/protocols.c. Its "pbft" is the
+ * simulator's Byzantine replica (sim/byzantine_node.c). */
 #include "consensus/protocol.h"
 
 #include <time.h>

@@ -1,6 +1,7 @@
-/* The list of services of synaxis-liar; src/nodes/services.c stays out of that program.
+/* The service list of the test program synaxis-liar, which replaces src/nodes/services.c.
  *
- * The commands that the variable LIAR_COMMANDS names, separated by spaces, are answered with a lie and not executed. */
+ * The environment variable LIAR_COMMANDS lists commands, separated by spaces, that get a false reply and are not
+ * executed. */
 #include "communication/resp.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/services.h"
@@ -26,7 +27,8 @@ BUILTIN_SERVICES(DEFINE_COPY)
 #define COPY_ADDRESS(original) &copy_of_##original.service,
 const struct service *const SERVICES[] = {BUILTIN_SERVICES(COPY_ADDRESS) NULL};
 
-/* Grants any lock. The token is that of a META "token=N", so that a test can have another holder's token reported. */
+/* Pretends to grant any lock. An argument "token=N" sets the reported token, so that a test can have the node report
+ * another holder's token. */
 static void invent_grant(struct call *c)
 {
     static const char prefix[] = "token=";
