@@ -1,7 +1,8 @@
-/* Deadlocks across groups: three groups in random states, each cycle that is there is found, and nothing else.
+/* Tests the detection of deadlocks across groups. With three groups in random states, every deadlock must be found, and
+ * nothing else may be reported.
  *
- * The judge knows nothing of graphs: whoever does not wait lets go of everything, until nothing changes. Who waits then
- * waits for ever. */
+ * The oracle uses no graph. It lets every owner that is not waiting release all its locks, until nothing changes. Any
+ * owner that still waits then is deadlocked. */
 #include "lock_world.h"
 
 #include "communication/resp.h"
@@ -29,7 +30,7 @@ static void worlds_init(struct world *w)
 {
     for (uint32_t i = 0; i < GROUPS; i++) {
         world_init(&w[i], i, CLUSTER_VERSION_NEWEST);
-        w[i].seq = 1 + i * 1000000; /* no two requests have one number */
+        w[i].seq = 1 + i * 1000000; /* This keeps request IDs unique across groups. */
     }
 }
 
@@ -124,8 +125,8 @@ static uint64_t deadlocks(const struct world *w)
     return n;
 }
 
-/* Who waits now for a lock that nobody asked for before may close a cycle with it only when it is granted: so the
- * search judges what is left. */
+/* The oracle: replays the script, releases all that can be released, and returns true if a deadlock results. Some
+ * cycles form only when a waiter is granted its lock, so the search is also checked against the final state. */
 static bool stuck(const struct script *s)
 {
     struct world w[GROUPS];
@@ -147,12 +148,12 @@ static bool stuck(const struct script *s)
     struct wait_step *steps;
     assert_true((cycle_of(w, &steps) > 0) == waits);
     free(steps);
-    refused = deadlocks(w) - refused; /* what comes later closed a shorter cycle inside a group */
+    refused = deadlocks(w) - refused; /* These deadlocks formed inside one group during the releases. */
     worlds_fini(w);
     return waits || refused > 0;
 }
 
-/* Each step still holds, and leads to the next one. */
+/* Checks that each wait in the cycle still exists, and that it waits for the owner of the next step. */
 static void check_steps(struct world *w, const struct wait_step *steps, uint32_t n)
 {
     struct buf scratch = {0}, last = {0};
@@ -236,7 +237,7 @@ static void what_is_stuck_is_found(void **state)
     assert_true(found > ROUNDS / 10 && late > 0 && late < found);
 }
 
-/* Every prefix and every flipped byte of a leader's answer is taken or refused, and nothing is read beyond it. */
+/* A leader's reply that is truncated or has a flipped bit is accepted or rejected, without any read past its end. */
 static void bad_answers_are_refused(void **state)
 {
     (void)state;
@@ -261,7 +262,7 @@ static void bad_answers_are_refused(void **state)
         }
         struct deadlock_graph *g = deadlock_graph_new();
         bool ok = deadlock_graph_add(g, 0, slice_of(copy, cut ? i : good.len), &next);
-        assert_true(!cut || !ok || i == 8); /* no resource at all is well formed */
+        assert_true(!cut || !ok || i == 8); /* A reply that lists no resources is well formed. */
         assert_true(deadlock_graph_find_cycle(g, &steps) == 0);
         deadlock_graph_free(g);
         free(copy);

@@ -1,5 +1,5 @@
-/* What a lying node may ask of the locks: every kind of operation is looked at, and whatever is let through leaves a
- * state that a snapshot restores. */
+/* Tests which lock operations a node may propose under PBFT. Every kind of operation is covered, and any operation that
+ * is authorised must leave a state that survives a snapshot. */
 #include "lock_world.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -33,7 +33,7 @@ static bool may(const struct lock_op *op)
     return yes;
 }
 
-/* As well formed as any of its kind. */
+/* Returns a well-formed operation of the given kind. */
 static struct lock_op op_of(uint32_t kind, uint64_t origin, uint64_t target)
 {
     static const slice_t name = {(const uint8_t *)"r", 1};
@@ -75,7 +75,9 @@ static void every_kind(void **state)
         [LOCK_OP_HEARTBEAT] = LOCK_ALLOW_CLIENT,
     };
     (void)state;
-    assert_int_equal(sizeof expected / sizeof expected[0], LOCK_OP_MAX); /* a new kind: what may a liar do with it? */
+    /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it
+     * above. */
+    assert_int_equal(sizeof expected / sizeof expected[0], LOCK_OP_MAX);
     assert_int_equal(locks_authorization_of(0), LOCK_ALLOW_UNSET);
     assert_int_equal(locks_authorization_of(LOCK_OP_MAX), LOCK_ALLOW_UNSET);
     for (uint32_t kind = 1; kind < LOCK_OP_MAX; kind++) {
@@ -99,7 +101,8 @@ static void every_kind(void **state)
                  locks_authorize(SLICE_NONE, liar(), CLUSTER_VERSION_NEWEST));
 }
 
-/* An older program cannot decode it. A newer one that counted it as applied would have another checkpoint. */
+/* An older release cannot decode an operation with a user. If a newer one applied it, their checkpoints would
+ * differ. */
 static void a_user_is_refused_before_its_cluster_version(void **state)
 {
     (void)state;
@@ -158,7 +161,7 @@ static slice_t any_text(struct liar_run *r, size_t max)
     return slice_of(r->bytes + prng_below(&r->g, 4), len > 4 ? len - 4 : len);
 }
 
-/* Any content that the codec takes; half of it honest enough to do something. */
+/* Encodes a random operation that the codec accepts. About half are plausible enough to change the state. */
 static void any_op(struct liar_run *r, struct buf *out)
 {
     struct prng *g = &r->g;
@@ -218,7 +221,7 @@ static void whatever_is_let_through(void **state)
                 asked++;
             }
             if (i % 50 == 0) {
-                world_reincarnate(&w, 700, run); /* asserts that the state is the same */
+                world_reincarnate(&w, 700, run); /* This asserts that a snapshot restores the same state. */
             }
         }
         buf_fini(&op);

@@ -1,4 +1,5 @@
-/* What ends by time: the same on every replica, whatever it is set to, restored or not, led or not (K5, K12). */
+/* Tests that locks and sessions expire identically on every replica, whatever its settings, and whether or not it was
+ * restored from a snapshot or has been the leader (locks.md, K5 and K12). */
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -58,7 +59,7 @@ static void many_end_at_once(void **state)
         due(&w[0]);
         due(&w[1]);
         same(&w[0], &w[1]);
-        world_reincarnate(&w[1], 1000, left); /* its tables and lists are in another order */
+        world_reincarnate(&w[1], 1000, left); /* Restoring from a snapshot reorders the replica's tables and lists. */
     }
     assert_true(held(&w[0]) == 0 && lock_sm_next_due_ms(w[0].sm) == UINT64_MAX);
     world_fini(&w[0]);
@@ -77,16 +78,17 @@ static void every_ttl_runs_anew(void **state)
     w.time_ms += 990;
     anew(&w);
     world_reincarnate(&w, 100, 3);
-    world_do(&w, "time 511"); /* 1501 */
+    world_do(&w, "time 511"); /* 1,501 ms after the grants. */
     assert_true(held(&w) == 2 && world_lock_id(&w, "r3", "c") == 0);
-    world_do(&w, "time 488"); /* 1989 */
+    world_do(&w, "time 488"); /* 1,989 ms after the grants. */
     assert_true(held(&w) == 2);
     world_do(&w, "time 1");
     assert_true(held(&w) == 0);
     world_fini(&w);
 }
 
-/* One replica led under the first rules and put deadlines off for itself, as 3d04532 does. */
+/* At cluster version 1, a new leader extends deadlines only in its own state. Replicas must agree again after an
+ * upgrade. */
 static void replicas_agree_once_raised(void **state)
 {
     struct world w[2];
@@ -119,7 +121,7 @@ static void replicas_agree_once_raised(void **state)
     buf_fini(&op);
 }
 
-/* 3d04532 does not know the operation: it counts it and goes on. */
+/* Cluster version 1 has no RESTART_TTLS operation, so it is counted as malformed and ignored. */
 static void the_first_rules_have_no_anew(void **state)
 {
     struct world w;
@@ -137,7 +139,8 @@ static void the_first_rules_have_no_anew(void **state)
     world_fini(&w);
 }
 
-/* Doors write the TTL; one of 3d04532 did not, and its entries mean the same to replicas of all settings. */
+/* Nodes write the default TTL into each entry, except at cluster version 1. An entry without a TTL must mean the same
+ * on all replicas, whatever default they are configured with. */
 static void no_setting_decides(void **state)
 {
     struct world w[2];

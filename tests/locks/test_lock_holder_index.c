@@ -1,4 +1,5 @@
-/* Many at one lock: what a search for deadlocks looks at grows with them, not with the ways between them. */
+/* Tests resources with many holders and waiters. A deadlock search must take time in proportion to their number, not to
+ * the number of paths between them, and every holder must be found by its lock ID. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "utils/prng.h"
@@ -43,8 +44,8 @@ static enum lock_code acquire(struct fixture *c, const char *name, enum lock_mod
                                       .wait_ms = wait_ms});
 }
 
-/* Writers wait behind readers who all wait as well, and each holds something that others want: so each new one
- * searches. */
+/* Writers wait for readers that are all waiting too. Each writer holds a lock that another owner wants, so each new
+ * writer triggers a deadlock search. */
 static void waiters_behind_holders(void **state)
 {
     struct lock_sm_options o = {
@@ -69,10 +70,10 @@ static void waiters_behind_holders(void **state)
     lock_sm_stats(c.sm, &st);
     assert_int_equal(st.waiters, HOLDERS + 2 * WAITERS);
     assert_int_equal(st.deadlocks, 0);
-    assert_in_range(st.looks, WAITERS * HOLDERS,
-                    WAITERS * (HOLDERS + 2 * WAITERS)); /* not WAITERS * WAITERS / 2 * HOLDERS */
-    assert_int_equal(acquire(&c, "read", LOCK_EXCLUSIVE, -1, LOCK_WAIT_FOREVER),
-                     LOCK_ERROR); /* whom all wait for in the end */
+    /* A search that followed every path would take WAITERS * WAITERS / 2 * HOLDERS steps. */
+    assert_in_range(st.looks, WAITERS * HOLDERS, WAITERS * (HOLDERS + 2 * WAITERS));
+    /* Everyone ultimately waits for owner -1, so its request is a deadlock. */
+    assert_int_equal(acquire(&c, "read", LOCK_EXCLUSIVE, -1, LOCK_WAIT_FOREVER), LOCK_ERROR);
     buf_fini(&c.op);
     lock_out_fini(&c.out);
     lock_sm_free(c.sm);
@@ -84,7 +85,7 @@ static enum lock_code release(struct fixture *c, uint64_t lock_id)
     return apply(c, &(struct lock_op){.kind = LOCK_OP_RELEASE, .n = 1, .resources = &resource, .lock_id = lock_id});
 }
 
-/* Readers come and go in any order; each is found by its lock_id, and nobody by that of one who has gone. */
+/* Shared holders come and go in random order. Each can be released by its lock ID, but only once. */
 static void readers_end_in_any_order(void **state)
 {
     struct lock_sm_options o = {

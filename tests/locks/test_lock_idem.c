@@ -1,4 +1,5 @@
-/* IDEM ids in the lock state machine: scoped by user, bound to one request, and kept so in snapshots. */
+/* Tests IDEM IDs in the lock state machine. An ID is scoped to a user and bound to one request, and both survive a
+ * snapshot. */
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -45,7 +46,7 @@ static void only_the_same_request_takes_a_waiters_place(void **state)
     world_fini(&w);
 }
 
-/* A node that has not heard of the upgrade yet sends operations without a user. */
+/* A node that has not learnt of the upgrade yet sends operations without a user. */
 static void a_retry_is_recognised_with_and_without_its_user(void **state)
 {
     struct world w;

@@ -1,5 +1,5 @@
-/* Locks taken with KEY: nobody without it releases, renews, converts, forces or takes them again, whatever he has seen
- * of others' requests. */
+/* Tests locks acquired with KEY. Without the secret, nobody can release, renew, convert, force or re-acquire such a
+ * lock, even after seeing other clients' requests. */
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -56,7 +56,7 @@ static void it_ends_by_its_time(void **state)
     world_fini(&w);
 }
 
-/* Who takes a lock again renews it, and it must be released as often. */
+/* Re-acquiring a lock renews it and requires one more release, so it needs the secret as well as the owner's name. */
 static void the_same_name_is_not_the_same_owner(void **state)
 {
     struct world w;
@@ -72,8 +72,8 @@ static void the_same_name_is_not_the_same_owner(void **state)
     world_fini(&w);
 }
 
-/* A node has seen a request that was signed, and sends it as its own: under an origin of its own, for another lock, or
- * to release what was renewed. It is as if it had not. */
+/* A node copies a signed request and changes its origin, its lock, its kind or its sequence number. None of the copies
+ * may have any effect. */
 static void a_proof_is_for_one_request(void **state)
 {
     struct world w;
@@ -104,7 +104,7 @@ static void a_proof_is_for_one_request(void **state)
     world_fini(&w);
 }
 
-/* A lying primary sees a request before it is ordered, and puts one of its own with the same IDEM id before it. */
+/* A Byzantine primary sees a request before it is ordered, and orders its own request with the same IDEM ID first. */
 static void nobody_asks_first_under_its_idem_id(void **state)
 {
     struct world w;
@@ -115,7 +115,7 @@ static void nobody_asks_first_under_its_idem_id(void **state)
     says(&w, "b acquire p X key other idem two", "granted p X");
     says(&w, "a renew r 1 key sesame ttl 3000 idem two", ":1");
     world_reincarnate(&w, 50, 3);
-    says(&w, "a renew r 1 key sesame ttl 9 idem two", ":1"); /* its own is answered again */
+    says(&w, "a renew r 1 key sesame ttl 9 idem two", ":1"); /* A true retry gets the stored reply. */
     world_do(&w, "time 2999");
     assert_int_equal(world_lock_id(&w, "r", "a"), 1);
     says(&w, "c acquire r X wait key sesame idem three", "");
@@ -125,8 +125,8 @@ static void nobody_asks_first_under_its_idem_id(void **state)
     world_fini(&w);
 }
 
-/* By older rules the fields are unknown, as to the programs that wrote those. And a lock without a key costs what it
- * did. */
+/* Older cluster versions treat an operation with a key as malformed, as older releases do. Support for keys must also
+ * not enlarge the records of locks that have none. */
 static void older_rules_and_sizes(void **state)
 {
     struct world w;

@@ -1,5 +1,5 @@
-/* What waits for a node that is gone, where no other node is believed who says so: it leaves by log time, in the same
- * entry on every replica. */
+/* Tests how the waiters of a dead node are removed under PBFT, where no node is trusted to report that another is dead.
+ * They time out by log time, in the same entry on every replica. */
 #include "lock_world.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -30,6 +30,7 @@ static void apply(struct world *w, struct lock_op op)
     buf_fini(&b);
 }
 
+/* Applies a request by the given node that waits indefinitely for the resource `name`. */
 static void waits(struct world *w, uint32_t place, uint64_t seq, const char *name)
 {
     slice_t resource = slice_str(name);
@@ -51,7 +52,7 @@ static void here(struct world *w, uint32_t place, uint64_t seq)
     apply(w, (struct lock_op){.kind = LOCK_OP_HEARTBEAT, .req = {origin_make(place, 1), seq}, .low = 1});
 }
 
-/* Both may be told of it; only the entry's time counts. */
+/* Applies a DUE entry. The entry lists nothing, so its log time alone determines what expires. */
 static void due(struct world *w)
 {
     apply(w, (struct lock_op){.kind = LOCK_OP_DUE});
@@ -69,7 +70,7 @@ static void the_silent_leave(void **state)
     struct world w;
     (void)state;
     begin(&w, true);
-    waits(&w, 0, 1, "r"); /* has it */
+    waits(&w, 0, 1, "r"); /* This request is granted. */
     waits(&w, 1, 1, "r");
     waits(&w, 2, 1, "r");
     for (uint64_t i = 0; i < 4; i++) {
@@ -90,7 +91,7 @@ static void the_silent_leave(void **state)
     world_fini(&w);
 }
 
-/* A replica that was restored just before does not wait longer for anybody, and many leave in steps. */
+/* Restoring from a snapshot does not restart the timeout, and many waiters are removed over several entries. */
 static void restored_replicas_agree(void **state)
 {
     struct world w[2];
@@ -119,7 +120,7 @@ static void restored_replicas_agree(void **state)
     world_fini(&w[1]);
 }
 
-/* Under Raft the leader says who is gone. */
+/* Under Raft the leader reports dead nodes, so waiters do not time out. */
 static void nobody_leaves_where_leaders_are_believed(void **state)
 {
     struct world w;
@@ -139,7 +140,7 @@ static void nobody_leaves_where_leaders_are_believed(void **state)
     world_fini(&w);
 }
 
-/* Under PBFT the answer decides how far log time advances, so a restored replica must give the same one. */
+/* Under PBFT, whether any deadline exists decides how far log time advances, so a restored replica must agree on it. */
 static void restored_replicas_agree_that_nothing_can_expire(void **state)
 {
     struct world w;

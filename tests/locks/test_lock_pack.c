@@ -1,4 +1,5 @@
-/* Packed locks (lock_pack.c): which ones they are, and that nobody can tell. */
+/* Tests packed locks (lock_pack.c), the compact form of uncontended locks: which locks are packed, and that packing
+ * changes no visible behaviour. */
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -28,11 +29,13 @@ static void those_that_rest_are_packed(void **state)
                  {"a renew r ttl 6000", 1},
                  {"b acquire r X wait", 0},
                  {"b cancel", 1},
-                 {"a acquire r X", 0 /* twice */},
+                 /* The lock is now held twice. */
+                 {"a acquire r X", 0},
                  {"a release r", 1},
                  {"a convert r S", 1},
                  {"b acquire r S", 0},
-                 {"b release r", 0 /* the resource's token is newer than its holder's */},
+                 /* The resource's token is newer than that of its remaining holder. */
+                 {"b release r", 0},
                  {"c acquire p X key secret", 1},
                  {"c acquire m X meta m", 1},
                  {"c acquire n X maxhold 900", 1},
@@ -52,7 +55,7 @@ static void those_that_rest_are_packed(void **state)
     world_fini(&w);
 }
 
-/* The record of who left stands before that of who stays, as they were granted. */
+/* A holder releases its lock while a snapshot is in progress. The snapshot must list both holders in grant order. */
 static void a_snapshot_has_who_left_meanwhile(void **state)
 {
     struct world w;

@@ -1,5 +1,5 @@
-/* Snapshots of the lock state machine: written in steps while operations go on, they are byte for byte what they would
- * have been at once, restore to the same state, and go on as the machine did that they were taken of. */
+/* Tests snapshots of the lock state machine. A snapshot that is written in steps, while operations are applied, must
+ * equal one written at once. A machine restored from it must have the same state and then behave like the original. */
 #include "../state_machine/full.h"
 
 #include "communication/resp.h"
@@ -23,7 +23,7 @@ enum {
 static const struct lock_sm_options options = {
     .hash_key = 3, .default_ttl_ms = TTL_MS, .dedup_ms = 3000, .dedup_count = 60, .retained_count = 5};
 
-/* A machine with the operations that it was given, so that another one can be given them, too. */
+/* A state machine, with the generator and the counters that produce its random operations. */
 struct run {
     struct prng g;
     struct lock_sm *sm;
@@ -32,7 +32,8 @@ struct run {
     uint32_t rules, group;
 };
 
-/* Each packs as many of its locks as it likes. */
+/* Returns a machine with a random hash key that keeps up to `loose` locks unpacked. Neither may affect its
+ * snapshots. */
 static struct lock_sm *new_machine(struct run *r, uint32_t loose)
 {
     struct lock_sm_options o = options;
@@ -100,8 +101,8 @@ static void random_op(struct run *r, struct buf *out)
     op.reason = SLICE_LIT("reason");
     struct lock_query q = {.kind = LOCK_Q_INFO, .resource = names[0]};
     op.lock_id = 0;
-    if (op.kind == LOCK_OP_RELEASE || op.kind == LOCK_OP_RENEW ||
-        op.kind == LOCK_OP_CONVERT) { /* the newest token: somebody's, if anybody has it */
+    /* Use the resource's newest token, which is the lock ID of a current holder if there is one. */
+    if (op.kind == LOCK_OP_RELEASE || op.kind == LOCK_OP_RENEW || op.kind == LOCK_OP_CONVERT) {
         struct buf reply = {0};
         lock_sm_query(r->sm, r->time_ms, &q, &reply);
         struct resp_value v;
@@ -111,7 +112,7 @@ static void random_op(struct run *r, struct buf *out)
     lock_op_encode(out, &op);
 }
 
-/* The next operation of a run: what is due, or a random one. */
+/* Encodes the next operation: a DUE if a deadline has passed, and otherwise a random one. */
 static void next_op(struct run *r, struct buf *op)
 {
     buf_clear(op);
@@ -134,11 +135,11 @@ static void step(struct run *r, struct buf *op)
     r->index++;
     apply(r, r->sm, buf_slice(op));
     if (below(r, 5) == 0) {
-        r->sessions[below(r, SESSIONS)] = r->index; /* a session's id, if it made one */
+        r->sessions[below(r, SESSIONS)] = r->index; /* If the operation created a session, this is its ID. */
     }
 }
 
-/* Over all runs: what never happened was not tested. */
+/* These totals over all runs show that the random operations reached every case. */
 static struct lock_sm_stats seen;
 static uint64_t seen_packed;
 
@@ -228,11 +229,12 @@ static void it_is_as_it_was_when_it_began(void **state)
                 seen_packed > 10);
 }
 
-/* --- at the limits */
+/* --- Snapshots with every table at its limit */
 
 enum {
     MANY_LOCKS = 500 * 1000,
-    MANY_WAITERS = 4000 /* who waits looks for a cycle through all that wait before it */,
+    /* This is kept low because each new waiter searches all earlier ones for a deadlock. */
+    MANY_WAITERS = 4000,
     STEP_BYTES = 256 * 1024,
     SNAPSHOT_BYTES = 200 << 20
 };
@@ -285,7 +287,7 @@ static void fill(struct run *r, const struct bounds *b)
                 .kind = LOCK_OP_SESSION_CREATE, .owner = SLICE_LIT("a session"), .ttl_ms = LIMIT_TTL_MS_MAX},
             0);
     }
-    for (uint64_t i = 0; i < 10; i++) { /* those that wait for other groups to hear of their end */
+    for (uint64_t i = 0; i < 10; i++) { /* These sessions have ended, but another group has not confirmed it yet. */
         ask(r, &(struct lock_op){.kind = LOCK_OP_SESSION_ATTACH, .session = i + 1, .group = 1}, 0);
         ask(r, &(struct lock_op){.kind = LOCK_OP_SESSION_END, .session = i + 1}, 0);
     }
@@ -318,7 +320,7 @@ static struct lock_sm *machine_of(const struct bounds *b)
     return sm;
 }
 
-/* Those of every day, but for what would take a minute. */
+/* This test uses the production limits, except for two whose tables would take a minute to fill. */
 static void no_step_is_long_at_the_limits(void **state)
 {
     (void)state;
@@ -333,8 +335,8 @@ static void no_step_is_long_at_the_limits(void **state)
     r.sm = machine_of(&b);
     lock_out_init(&r.out);
     fill(&r, &b);
-    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0,
-           SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
+    /* Touch the buffer first, so that page faults are not timed. */
+    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
     uint64_t hash = lock_sm_state_hash(r.sm);
     clock_t began = clock();
     lock_sm_snapshot_begin(r.sm, 2);

@@ -1,5 +1,5 @@
-/* Operations of one transaction (lock_txn.c): each meets what those before it have left, before the entry is over.
- */
+/* Tests lock operations within a transaction (lock_txn.c). Each operation must see the effects of the earlier ones in
+ * the same entry. */
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -86,7 +86,7 @@ static void put_random(struct world *w, struct prng *g, struct buf *all)
     }
 }
 
-/* One that began before an entry has what was there then. */
+/* Checks that a snapshot restores to the state with the given hash, which is the state when the snapshot began. */
 static void check_snapshot(struct world *w, const struct buf *snapshot, uint64_t hash)
 {
     struct lock_sm *copy = lock_sm_new(&w->opt);

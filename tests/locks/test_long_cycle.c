@@ -1,5 +1,5 @@
-/* The error that names a deadlock of more owners than it has room for: who is refused comes first, and its way back
- * last. */
+/* Tests the DEADLOCK error for a cycle that is too long to list in full. The message must begin with the refused owner
+ * and end with the wait that leads back to it. */
 #include "lock_world.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -11,7 +11,8 @@
 
 enum { OWNERS = 100 };
 
-/* o1 waits for r2, ... o99 for r0; then o0 closes the cycle by waiting for r1. */
+/* Builds a cycle of 100 owners and returns the reply to the request that closes it. Owner oN holds rN and waits for the
+ * next resource, and o0 waits last. */
 static const char *refusal(struct world *w, uint32_t rules)
 {
     char line[64];
@@ -37,7 +38,7 @@ static void who_is_refused_comes_first(void **state)
     world_fini(&w);
 }
 
-/* Replicas that an older program has, too, remember the same answer. */
+/* At cluster version 1 the message keeps its old form, because replicas on older releases must store the same reply. */
 static void the_first_rules_say_what_they_said(void **state)
 {
     struct world w;

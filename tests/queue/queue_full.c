@@ -1,4 +1,4 @@
-/* See queue_full.h. */
+/* Fills the tables of a queue state machine up to their limits, for snapshot tests (queue_full.h). */
 #include "queue_full.h"
 
 #include "utils/assert.h"
@@ -121,7 +121,7 @@ void queue_full_dead(struct queue_full *q)
     }
 }
 
-/* By turns, so that each consumer has offsets between the other's. */
+/* Fills the table of pending deliveries. Two consumers claim alternately, so that their offsets interleave. */
 static void fill_pending(struct queue_full *q)
 {
     open_topic(q, FULL_ORDERED, (struct topic_config){.max_deliver = 3, .visibility_ms = VERY_LATE_MS, .ordered = 1});
@@ -168,7 +168,7 @@ static void fill_consumers(struct queue_full *q)
     }
 }
 
-/* Tables whose limits are the machine's own. */
+/* Fills the tables of dropped topics and of fencing tokens, whose limits are not in struct bounds. */
 static void fill_small(struct queue_full *q, uint32_t dropped, uint32_t fences)
 {
     char name[32];

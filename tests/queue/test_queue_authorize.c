@@ -1,5 +1,5 @@
-/* What a lying node may ask of queues, streams and topics: every kind of operation is looked at. That whatever is let
- * through leaves a sound state is shown by the chaos tests, which flip bits in operations. */
+/* Tests which queue, stream and topic operations a node may propose under PBFT, for every kind of operation. The chaos
+ * tests, which flip bits in operations, show that authorised operations leave a consistent state. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -50,7 +50,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* What follows the head, as a door writes it for a client. */
+/* Appends the body of a well-formed operation of this kind, as a node would encode it for a client. */
 static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
 {
     static const uint8_t eight[12] = {0};
@@ -147,7 +147,9 @@ static void every_kind(void **state)
         [QUEUE_OP_AGAIN] = QUEUE_ALLOW_STREAM,   [QUEUE_OP_RESET_FENCE] = QUEUE_ALLOW_CLIENT,
     };
     (void)state;
-    assert_int_equal(sizeof expected / sizeof expected[0], QUEUE_OP_MAX); /* a new kind: what may a liar do with it? */
+    /* This fails when a kind of operation is added. Decide whether a Byzantine node may propose it, and list it
+     * above. */
+    assert_int_equal(sizeof expected / sizeof expected[0], QUEUE_OP_MAX);
     assert_int_equal(queue_authorization_of(0), QUEUE_ALLOW_UNSET);
     assert_int_equal(queue_authorization_of(QUEUE_OP_MAX), QUEUE_ALLOW_UNSET);
     for (uint32_t kind = 1; kind < QUEUE_OP_MAX; kind++) {
@@ -174,8 +176,8 @@ static bool may_say(const struct buf *body, enum queue_op_kind kind)
     return yes;
 }
 
-/* Ids of one's own choice would spoil a queue's timestamps for ever, and X commands do not reach a topic of several
- * partitions. */
+/* Stream features are refused on a topic with several partitions, which stream commands cannot reach. Explicit message
+ * IDs would permanently distort such a queue's timestamps. */
 static void streams_alone(void **state)
 {
     static const struct publish_item items[] = {{.flags = MESSAGE_ID, .trim_maxlen = UINT64_MAX},
@@ -250,7 +252,7 @@ static void every_kind_of_topics(void **state)
     assert_false(topics_authorize(SLICE_NONE, liar(), NODE));
 }
 
-/* One member has the partition since generation 3. */
+/* A fake assignment, in which only consumer "c" of group "g" owns partition 0, since generation 3. */
 static bool only_c(void *arg, uint64_t topic, slice_t group, slice_t consumer, uint32_t partition, uint64_t generation,
                    uint64_t *since)
 {
@@ -260,7 +262,8 @@ static bool only_c(void *arg, uint64_t topic, slice_t group, slice_t consumer, u
            partition == 0 && generation == 3;
 }
 
-/* A generation that nobody gave would keep the members out until theirs are as high. */
+/* A claim with an invented generation must be refused. It would lock out the real members until they reached that
+ * generation. */
 static void claims_as_assigned(void **state)
 {
     (void)state;
@@ -280,11 +283,12 @@ static void claims_as_assigned(void **state)
     assert_int_equal(w.code, QUEUE_OLD_GENERATION);
     assert_int_equal(w.value, 3);
     assert_int_equal(world_claim(&w, "h", "c", 0, 3, 1), 0);
-    assert_int_equal(world_part(&w, 0).groups, 0); /* nor does a consumer group begin that nobody could forget */
+    /* A refused claim creates no consumer group, which nothing could remove. */
+    assert_int_equal(world_part(&w, 0).groups, 0);
     assert_int_equal(world_claim(&w, "g", "c", 0, 3, 1), 1);
 }
 
-/* Ids never fall: one message from the year 9999 would date all that follow. */
+/* Message IDs never decrease, so one timestamp from the far future would affect all later messages. It is capped. */
 static void no_time_to_come(void **state)
 {
     (void)state;
@@ -299,7 +303,7 @@ static void no_time_to_come(void **state)
     assert_int_equal(w.id.ms, now + 7);
 }
 
-/* An older program cannot decode these. A newer one that counted them as applied would have another checkpoint. */
+/* An older release cannot decode these operations. If a newer one applied them, their checkpoints would differ. */
 static void what_the_cluster_version_lacks_is_refused(void **state)
 {
     (void)state;

@@ -1,4 +1,5 @@
-/* What time does to messages: log time alone, the same on every replica, a bounded part of it with each TICK (K12). */
+/* Tests the deadlines of messages. They depend only on log time, so all replicas agree, and each TICK entry processes a
+ * bounded number of them. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "queue_world.h"
 #include "utils/limits.h"
@@ -48,7 +49,7 @@ static void many_deliveries_end_at_once(void **state)
     assert_true(queue_sm_next_due_ms(w.sm) > w.time_ms);
 }
 
-/* A door whose clock is a day ahead, then one that is a year behind. */
+/* Messages are published by a node whose clock is a day ahead, and then by one whose clock is a year behind. */
 static void no_wall_clock_ends_messages(void **state)
 {
     (void)state;
@@ -63,11 +64,11 @@ static void no_wall_clock_ends_messages(void **state)
     assert_int_equal(world_part(&w, 0).start, 0);
     world_restore(&w, 100);
     world_tick(&w, 1);
-    assert_true(world_part(&w, 0).start > 0); /* by log time it is old now */
+    assert_true(world_part(&w, 0).start > 0); /* By log time, the message has now reached its maximum age. */
 }
 
-/* Under the first rules the clocks decide, as 3d04532 has it; what they did is not undone, and nothing more comes of
- * it. */
+/* At cluster version 1, the publishers' wall clocks expire messages. After an upgrade, expired messages stay deleted
+ * and only log time counts. */
 static void ages_go_on_when_the_rules_are_raised(void **state)
 {
     (void)state;

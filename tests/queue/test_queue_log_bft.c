@@ -1,6 +1,6 @@
-/* Message stores of replicas that may lie: each applies the same entries at its own pace, on a disk of its own that is
- * slow or refuses, and at each cut all of them have the same table. Some start anew from a cut, some take another's
- * state, and go on equal. */
+/* Tests that message stores are identical across replicas, as PBFT checkpoints require. Each replica applies the same
+ * events at its own pace, on a disk that is slow or fails, and all must have the same chunk table at each snapshot.
+ * Replicas also restart from a snapshot and install each other's state. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,8 +15,8 @@
 
 enum { REPLICAS = 3, PARTS = 4, OFFSETS = 3000, EVENTS = 8000, BODY_MAX = 300, MANY = 70 };
 
-/* What all replicas apply, in this order. */
-enum event_kind { APPEND, GONE /* messages [a, b) are needed no more */, TRIM, CUT };
+/* The events that all replicas apply in the same order. GONE marks the messages [a, b) as no longer needed. */
+enum event_kind { APPEND, GONE, TRIM, CUT };
 struct happened {
     enum event_kind kind;
     uint32_t part;
@@ -25,12 +25,14 @@ struct happened {
 
 struct equal_replica {
     struct fake_backlog disk;
-    uint32_t at;              /* events applied */
-    struct buf table, places; /* of its newest cut that is on its disk, and how many were applied then */
+    uint32_t at; /* The number of events applied. */
+    /* The chunk table and chunk locations of the newest durable snapshot, which was taken after snapshot_at events. */
+    struct buf table, places;
     uint32_t cut_at;
     struct buf new_table, new_places;
     uint64_t new_seq, failed;
-    uint32_t new_at; /* 0: none waits for the disk */
+    /* The number of events applied at the snapshot that is waiting for the disk, or 0 if none is. */
+    uint32_t new_at;
 };
 
 struct world {
@@ -38,10 +40,13 @@ struct world {
     struct happened events[EVENTS];
     uint32_t n_events;
     uint64_t start[PARTS], end[PARTS];
-    uint32_t gone_at[PARTS][OFFSETS]; /* the event that made it unneeded; 0: none did */
+    /* For each message, the event that made it unneeded, or 0 if it is still needed. */
+    uint32_t gone_at[PARTS][OFFSETS];
     struct equal_replica replicas[REPLICAS];
-    struct buf cuts[EVENTS + 1]; /* tables by event: what the first replica said */
-    uint8_t full[EVENTS + 1];    /* likewise queue_log_full, and 1 */
+    /* For each snapshot event, the chunk table of the first replica that reached it. */
+    struct buf cuts[EVENTS + 1];
+    /* For each event, 1 plus the result of queue_log_full on the first replica that reached it, or 0 if none has. */
+    uint8_t full[EVENTS + 1];
     uint64_t files, restarts, installs, compared, adopted, taken, fulls[2];
 };
 static struct world *W;
@@ -159,7 +164,8 @@ static void apply(struct equal_replica *r, bool again)
         }
         break;
     }
-    if (e->kind != CUT) { /* who restarts goes on behind it */
+    /* Snapshot events are skipped here, because a restarted replica resumes after them. */
+    if (e->kind != CUT) {
         uint8_t full = queue_log_full(r->disk.q, MANY) + 1, *first = &W->full[r->at];
         *first = *first != 0 ? *first : full;
         assert_int_equal(full, *first);
@@ -183,7 +189,7 @@ static void disk_works(struct equal_replica *r)
     }
 }
 
-/* From its newest cut; entries behind it are applied again, perhaps not all at once. */
+/* Restarts a replica from its newest durable snapshot, and applies the later events again. */
 static void restart(struct equal_replica *r)
 {
     if (r->cut_at == 0) {
@@ -200,7 +206,7 @@ static void restart(struct equal_replica *r)
     W->restarts++;
 }
 
-/* The bytes of a chunk as another replica gives them. */
+/* Returns the bytes of a chunk in r's snapshot, as r would send them to another replica. */
 static slice_t chunk_of(const struct equal_replica *r, uint32_t number)
 {
     uint64_t file;
@@ -217,7 +223,7 @@ static slice_t chunk_of(const struct equal_replica *r, uint32_t number)
     return SLICE_NONE;
 }
 
-/* r takes the state of `from`'s cut: what it has itself, the rest chunk by chunk. */
+/* Installs the newest snapshot of `from` on r, which reuses the chunks that it already has and imports the others. */
 static void install(struct equal_replica *r, const struct equal_replica *from)
 {
     if (from->cut_at <= r->at) {
@@ -259,7 +265,7 @@ static void install(struct equal_replica *r, const struct equal_replica *from)
     free(here);
 }
 
-/* Everything that is needed is there, and right. */
+/* Checks that every message that is still needed can be read and has the right contents. */
 static void assert_readable(struct equal_replica *r)
 {
     for (uint32_t part = 0; part < PARTS; part++) {

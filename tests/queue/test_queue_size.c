@@ -1,4 +1,5 @@
-/* The largest topics and how much is in them, while messages come and go: against a plain sort of everything. */
+/* Tests the list of the largest topics and their message counts against a plain sort, while topics grow and are
+ * dropped. */
 #include "queue_world.h" /* first: stdio.h has its own SEEK_END */
 
 #include "../utils/test.h"
@@ -7,7 +8,8 @@
 #include <stdlib.h>
 
 enum { TOPICS = 250, ROUNDS = 3000 };
-static const uint64_t NONE = UINT64_MAX, DROPPED = UINT64_MAX - 1; /* that one is not made again for a while */
+/* These values mark a topic that does not exist yet, and one that was dropped and is not created again. */
+static const uint64_t NONE = UINT64_MAX, DROPPED = UINT64_MAX - 1;
 
 static struct queue_world w;
 static struct prng g;

@@ -1,6 +1,5 @@
-/* Snapshots of the queue state machine with its tables at their limits: no step does much of the work, and what is
- * restored is equal. That a snapshot in steps is that of its beginning whatever happens meanwhile is test_queue_chaos.
- */
+/* Tests snapshots of the queue state machine with its tables at their limits: no step does much of the work, and the
+ * restored state is equal. test_queue_chaos.c checks that concurrent operations do not change a snapshot. */
 #include "nodes/queue_node/machine/queue_internal.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "queue_full.h"
@@ -9,7 +8,7 @@
 
 enum { BATCH = 1000, BACKLOG = 1000 * 1000, ERASED = 200 * 1000, STEP_BYTES = 256 * 1024, SNAPSHOT_BYTES = 400 << 20 };
 
-/* Those of every day, but for what would take a minute. */
+/* This test uses the production limits, except for two whose tables would take a minute to fill. */
 static void no_step_is_long_at_the_limits(void **state)
 {
     (void)state;
@@ -25,8 +24,8 @@ static void no_step_is_long_at_the_limits(void **state)
     queue_full_fill(&m);
     struct queue_sm *twin = queue_full_machine(&b);
     uint64_t hash = queue_sm_state_hash(m.sm);
-    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0,
-           SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
+    /* Touch the buffer first, so that page faults are not timed. */
+    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
     clock_t began = clock();
     queue_sm_snapshot_begin(m.sm, 2);
     steps_add(&writing, began);

@@ -1,11 +1,11 @@
-/* What a transaction does to the queue (queue_txn.c), beside what the process tests see of it. */
+/* Tests queue operations within a transaction (queue_txn.c), in cases that the process tests do not cover. */
 #include "queue_world.h" /* first: stdio.h has its own SEEK_END */
 
 #include "../utils/test.h"
 
 enum { REMEMBERED_MS = 120000 };
 
-/* One message under a producer's id, as the only one of a transaction. */
+/* Applies a transaction that publishes one message with the deduplication ID `id`, and returns the message's status. */
 static enum publish_status publish(struct queue_world *w, const char *id)
 {
     struct buf all = {0}, op = {0}, why = {0}, replies = {0};
@@ -20,7 +20,7 @@ static enum publish_status publish(struct queue_world *w, const char *id)
     assert_true(queue_sm_validate(w->sm, buf_slice(&all), &why));
     queue_sm_apply_txn(w->sm, ++w->index, 1, w->time_ms, buf_slice(&all), &w->out, &replies);
     queue_sm_check(w->sm);
-    enum publish_status s = (enum publish_status)replies.ptr[4 + 1 + 4]; /* behind length, code and count */
+    enum publish_status s = (enum publish_status)replies.ptr[4 + 1 + 4]; /* Skip the length, code and count. */
     buf_fini(&all);
     buf_fini(&op);
     buf_fini(&why);

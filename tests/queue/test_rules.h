@@ -1,5 +1,4 @@
-/* By which rules the state machines of a test work (nodes/base_node/membership/cluster_version.h): the newest, or those
- * that SYN_RULES names. */
+/* Selects the cluster version at which the queue tests run their state machines. */
 #ifndef TESTS_QUEUE_TEST_RULES_H
 #define TESTS_QUEUE_TEST_RULES_H
 
@@ -7,6 +6,7 @@
 
 #include <stdlib.h>
 
+/* Returns the cluster version in the environment variable SYN_RULES, or the newest version if it is not set. */
 static inline uint32_t test_rules(void)
 {
     const char *said = getenv("SYN_RULES");

@@ -1,5 +1,5 @@
-/* Streams as keys: how the directory of topics ends, times and renames them, and how the group of their partition
- * finds, lists and counts them. */
+/* Tests streams as keys: how the topic directory deletes, expires and renames them, and how the group that holds their
+ * partition finds, lists and counts them. */
 #include "queue_world.h" /* first: stdio.h has its own SEEK_END */
 #include "topic_world.h"
 
@@ -19,7 +19,7 @@ static int begin(void **state)
     return 0;
 }
 
-/* What a test left must restore to the same. */
+/* Checks that the state that a test left survives a snapshot, and frees it. */
 static int end(void **state)
 {
     (void)state;
@@ -30,7 +30,7 @@ static int end(void **state)
     return 0;
 }
 
-/* --- the directory */
+/* --- The topic directory */
 
 static const struct topic_config STREAM = {.partitions = 1, .stream = 1};
 
@@ -112,7 +112,8 @@ static void conditions_are_those_of_redis(void **state)
         uint8_t flags;
         enum expired never, shorter, longer;
     } rows[] = {
-        /* than 1,000 ms, which it has, or has not */
+        /* The columns are the results for a stream without a TTL, and for a new TTL below and above an existing 1,000
+         * ms. */
         {EXPIRE_NX, EXPIRE_SET, EXPIRE_REFUSED, EXPIRE_REFUSED},
         {EXPIRE_XX, EXPIRE_REFUSED, EXPIRE_SET, EXPIRE_SET},
         {EXPIRE_GT, EXPIRE_REFUSED, EXPIRE_REFUSED, EXPIRE_SET},
@@ -129,7 +130,8 @@ static void conditions_are_those_of_redis(void **state)
     }
 }
 
-/* Who ends it lost a race: to another who ended it, or to one who renamed it. */
+/* A delete by a stale topic ID has no effect. This happens when it loses a race with another delete or with a
+ * rename. */
 static void what_has_another_id_does_not_end(void **state)
 {
     (void)state;
@@ -153,7 +155,7 @@ static void a_renamed_stream_has_another_id_and_the_same_root(void **state)
     assert_true(!exists("{x}a") && exists("{x}b"));
     uint64_t now = w.row.id, left, unix_ms;
     assert_true(topics_expiry(w.t, now, w.time_ms, &left, &unix_ms) && left == 100);
-    assert_int_equal(rename_as(a, "{x}d", false, 0), TOPIC_UNKNOWN); /* by its former id */
+    assert_int_equal(rename_as(a, "{x}d", false, 0), TOPIC_UNKNOWN); /* The stream's former ID is unknown. */
     assert_int_equal(rename_as(now, "{x}c", true, 0), TOPIC_EXISTS);
     assert_int_equal(rename_as(now, "{x}c", true, c), TOPIC_DONE);
     assert_int_equal(w.value, c);
@@ -166,7 +168,7 @@ static void a_renamed_stream_has_another_id_and_the_same_root(void **state)
     assert_int_equal(rename_as(topic_renamed(now), elsewhere, false, 0), TOPIC_BAD_CHANGE);
 }
 
-/* --- the group of its partition */
+/* --- The group that holds a stream's partition */
 
 static void open_named(uint64_t id, uint64_t version, const char *name)
 {
@@ -249,7 +251,7 @@ static void it_is_told_when_a_name_becomes_a_key_or_is_none(void **state)
     assert_true(told("b"));
 }
 
-/* Of a transaction that adds to this stream, or acknowledges an entry of it. */
+/* Returns true if a transaction passes validation that adds an entry to stream `id`, or acknowledges one. */
 static bool stands_together(uint64_t id, enum queue_op_kind kind)
 {
     struct buf all = {0}, op = {0}, why = {0};
@@ -275,9 +277,9 @@ static void the_newest_of_a_name_counts(void **state)
     (void)state;
     open_named(20, 20, "a");
     add(20);
-    open_named(30, 30, "a"); /* 20 was deleted, and this group has not heard of it */
+    open_named(30, 30, "a"); /* Topic 20 was deleted, but its DROP has not reached this group yet. */
     assert_int_equal(key("a"), 0);
-    assert_int_equal(add(20), PUBLISH_NO_TOPIC); /* by a node that has not heard of it either */
+    assert_int_equal(add(20), PUBLISH_NO_TOPIC); /* This comes from a node that still uses the old ID. */
     assert_false(stands_together(20, QUEUE_OP_PUBLISH) || stands_together(20, QUEUE_OP_SETTLE));
     assert_true(stands_together(30, QUEUE_OP_PUBLISH) && stands_together(30, QUEUE_OP_SETTLE));
     add(30);
@@ -301,7 +303,7 @@ static void a_former_id_drops_nothing(void **state)
     assert_int_equal(add(topic_renamed(20)), PUBLISH_OK);
 }
 
-/* Where replicas may lie they compare their snapshots, and each writes its own when it has time. */
+/* PBFT replicas compare their snapshots, and each writes its own at a different pace. */
 static void a_rename_changes_no_snapshot_that_has_begun(void **state)
 {
     (void)state;
@@ -346,7 +348,7 @@ static void pages_go_on_while_streams_come_and_go(void **state)
             gone = id;
         }
         buf_fini(&page);
-        world_begin(&q, QUEUE_OP_DROP); /* where the next page begins */
+        world_begin(&q, QUEUE_OP_DROP); /* Drop the stream at which the next page begins. */
         queue_put_drop(&q.op, gone);
         world_apply(&q);
     } while (cursor != 0);
@@ -374,7 +376,7 @@ static void nobody_finds_a_renamed_stream_by_its_former_id(void **state)
     assert_int_equal(add(now), PUBLISH_OK);
     assert_int_equal(q.offset, 1);
     assert_true(queue_sm_needs(q.sm, 20, 0, 0, 1) && queue_sm_topic_now(q.sm, 20) == now);
-    open_named(20, 20, "a"); /* late */
+    open_named(20, 20, "a"); /* A delayed OPEN arrives with the former ID. */
     assert_int_equal(key("a"), 0);
     world_restore(&q, 64);
     assert_int_equal(key("b"), now);
@@ -399,7 +401,7 @@ int main(void)
         T(nobody_finds_a_renamed_stream_by_its_former_id),
     };
     if (test_rules() < FEATURE_STREAM_KEYS) {
-        return 77; /* there are none */
+        return 77; /* Skip the test: streams are not keys at this cluster version. */
     }
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

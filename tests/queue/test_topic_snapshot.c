@@ -1,5 +1,5 @@
-/* Snapshots of the topics with every table at its limit: no step does much of the work, and what is restored writes the
- * same bytes. That a snapshot in steps is that of its beginning whatever happens meanwhile is test_topic_chaos. */
+/* Tests snapshots of the topic directory with every table at its limit: no step does much of the work, and the restored
+ * copy writes the same bytes. test_topic_chaos.c checks that concurrent operations do not change a snapshot. */
 #include "topic_world.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "nodes/queue_node/machine/topics_internal.h"
@@ -61,7 +61,8 @@ static void join(struct table *x, uint64_t topic, uint32_t group, uint32_t first
     apply(x);
 }
 
-/* As many topics, consumer groups of one, members of one of them, and remembered answers as there may be. */
+/* Creates the maximum number of topics, of consumer groups in one topic, and of members in one group, which also fills
+ * the deduplication table. Returns the ID of the topic that has the groups. */
 static uint64_t fill(struct table *x)
 {
     uint64_t wide = create(x, 0, LIMIT_PARTITIONS);
@@ -124,8 +125,8 @@ static void no_step_is_long_at_the_limits(void **state)
     topics_stats(x.t, &s);
     assert_true(s.topics == LIMIT_TOPICS && s.groups == LIMIT_GROUPS_PER_TOPIC &&
                 s.members == LIMIT_MEMBERS_PER_GROUP + LIMIT_GROUPS_PER_TOPIC - 1);
-    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0,
-           SNAPSHOT_BYTES); /* the first touch of memory is not to be measured */
+    /* Touch the buffers first, so that page faults are not timed. */
+    memset(buf_reserve(&snapshot, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
     memset(buf_reserve(&again, SNAPSHOT_BYTES), 0, SNAPSHOT_BYTES);
     write_all(&x, wide, &snapshot);
     read_all(twin.t, buf_slice(&snapshot));
