@@ -1,4 +1,5 @@
-/* See four_nodes.h. Frames and dials take a millisecond; between them the nodes have their turns one after another. */
+/* Implements the four-node test harness (four_nodes.h). In each virtual millisecond the nodes run their turns one after
+ * another, and then the frames that they sent are delivered. */
 #include "four_nodes.h"
 
 #include "communication/peer_codec.h"
@@ -36,7 +37,7 @@ struct four_node {
     struct four_conn conns[CONNS];
 };
 
-/* Its ends have the ids 2 * place + 1 and + 2. */
+/* A link between two nodes. The ends of links[i] have the link IDs 2 * i + 1 and 2 * i + 2. */
 struct four_link {
     bool up[2];
     int node[2];
@@ -101,7 +102,7 @@ static void dial(struct four *f, int n, node_id_t peer)
     give(f, n, &(struct event){.type = EV_LINK_UP, .link = id, .peer = peer});
 }
 
-/* Of the log, for a replica that is behind. */
+/* Carries out EF_LOG_READ, with which a node reads log entries for a lagging replica. */
 static void read_log(struct four *f, int n, const struct effect *e)
 {
     struct buf run = {0};
@@ -168,6 +169,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
     }
 }
 
+/* Delivers an event to node n, and carries out the resulting effects. */
 static void give(struct four *f, int n, struct event *ev)
 {
     struct effects fx;
@@ -215,7 +217,8 @@ static void deliver(struct four *f, struct four_link *l, int end)
     buf_fini(&all);
 }
 
-/* What was sent arrives now, not what is sent in answer. */
+/* Advances time by one millisecond. Frames that have been sent arrive, and the responses to them leave in the next
+ * tick. */
 static void tick(struct four *f)
 {
     uint32_t n = f->n_links;

@@ -1,39 +1,76 @@
-/* Four nodes on PBFT in virtual time, with real signatures, links that lose nothing, and disks that are durable at
- * once. For tests that say what a client does at which node; faults of the network and of disks are the simulator's. */
+/* A test harness that runs four complete nodes with one group, in virtual time, on PBFT or Raft. Signatures are real,
+ * links lose nothing, and disk writes are durable at once. It is meant for tests that script what clients do at each
+ * node. The simulator covers random network and disk faults.
+ *
+ * Nodes (`n`) and the client connections of each node (`conn`) are numbered from 0 to 3. Time advances only in the
+ * start functions, four_run and four_ask. Set the environment variable FOUR_LOG to see the nodes' log lines. */
 #ifndef SYN_TESTS_NODES_FOUR_NODES_H
 #define SYN_TESTS_NODES_FOUR_NODES_H
 
 #include "communication/messages.h"
 #include "nodes/node.h"
 
+/* The number of nodes. */
 enum { FOUR = 4 };
 
+/* A running cluster. */
 struct four;
-struct four *four_start(void);                                /* and waits until they take requests */
-struct four *four_start_bounded(const struct bounds *b);      /* which outlive them */
-struct four *four_start_raft(void);                           /* the same nodes on Raft */
-void four_set_clock(struct four *f, int n, int64_t ahead_ms); /* sets the error of its wall clock */
+
+/* Starts four nodes on PBFT and runs them until each serves requests. The caller frees the result with four_stop. */
+struct four *four_start(void);
+
+/* Starts the nodes like four_start, but with the limits in `b`, which must outlive the cluster. */
+struct four *four_start_bounded(const struct bounds *b);
+
+/* Starts the nodes like four_start, but on Raft. */
+struct four *four_start_raft(void);
+
+/* Sets node n's wall clock `ahead_ms` ahead of the true time. A negative value sets it behind. */
+void four_set_clock(struct four *f, int n, int64_t ahead_ms);
+
+/* Stops all nodes and frees the cluster. */
 void four_stop(struct four *f);
+
 /* Starts the nodes like four_start_raft, after `configure` has adjusted the options of each node n. */
 struct four *four_start_raft_with(void (*configure)(int n, struct node_options *options));
-/* Calls `observer` for every effect of every node n, in order, before the effect is carried out. NULL stops the calls.
- */
+
+/* Calls `observer` for each effect of each node n, just before the effect is carried out. NULL stops the calls. */
 void four_observe(struct four *f, void (*observer)(void *arg, int n, const struct effect *effect), void *arg);
+
+/* Runs the cluster for `ms` milliseconds of virtual time. */
 void four_run(struct four *f, uint64_t ms);
-/* An inline command on connection conn (0 to 3) of node n (0 to 3). */
+
+/* Sends an inline RESP command on a connection of node n, which must be up. The line ending is added. */
 void four_send(struct four *f, int n, int conn, const char *command);
-const char *four_take(struct four *f, int n,
-                      int conn); /* what was answered since, as text; valid until the next call */
-const char *four_ask(struct four *f, int n, int conn,
-                     const char *command);        /* both, and at most 3 seconds between them */
-void four_close(struct four *f, int n, int conn); /* its client hangs up, for good */
-void four_cut(struct four *f, int n, bool off);   /* it reaches no other node, or does again */
+
+/* Returns and consumes the output that the connection has received, cut to 16 KiB. The string belongs to the cluster,
+ * and the next four_take or four_ask on any connection overwrites it. */
+const char *four_take(struct four *f, int n, int conn);
+
+/* Sends a command, runs the cluster until the connection has output, and returns it as four_take does. Returns "" if
+ * nothing arrives within 3 seconds. */
+const char *four_ask(struct four *f, int n, int conn, const char *command);
+
+/* Closes a connection from the client's side. It cannot be used again until the node restarts. */
+void four_close(struct four *f, int n, int conn);
+
+/* Isolates node n from the other nodes if `off` is true, and ends the isolation otherwise. Both close its links. */
+void four_cut(struct four *f, int n, bool off);
+
+/* Crashes node n, which must be up. Its disk is kept. */
 void four_kill(struct four *f, int n);
-void four_restart(struct four *f, int n); /* after four_kill: from its disk */
-/* A node lies: has this operation ordered, service byte and all, as if it were its own. */
+
+/* Restarts node n from its disk after four_kill, with new client connections. */
+void four_restart(struct four *f, int n);
+
+/* Makes node n propose an arbitrary operation, as a Byzantine node could. `payload` begins with the service's ID
+ * byte. */
 void four_forge(struct four *f, int n, slice_t payload);
-/* ... or says this to another. */
+
+/* Makes node `from` send an arbitrary peer message to node `to`. */
 void four_say(struct four *f, int from, int to, const struct peer_msg *m);
-struct node *four_node(struct four *f, int n); /* NULL: it is dead */
+
+/* Returns node n for inspection, or NULL while it is down. The pointer is valid until the node is killed. */
+struct node *four_node(struct four *f, int n);
 
 #endif

@@ -1,5 +1,5 @@
-/* Users and rights: rules as Redis reads and writes them, what follows from them against a model that is nothing but a
- * walk through the rules, and users that outlive their node's process. */
+/* Tests users and ACL rules. Rules must be parsed and printed as Redis does, the compiled permissions must agree with a
+ * simple model that scans the rules, and users must survive a restart. */
 #include "one_node.h"
 
 #include "nodes/access/access_change.h"
@@ -22,7 +22,7 @@
 
 static struct access_catalogue *catalogue;
 
-/* What a user's line is after these rules; or the first error. */
+/* Applies the rules to a new user. Returns the user's description, or the first error. */
 static const char *after(const char *rules)
 {
     static char text[4096];
@@ -66,7 +66,7 @@ static void test_rules_become_one_line(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_string_equal(after(rows[i][0]), rows[i][1]);
         char again[4096];
-        snprintf(again, sizeof again, "%s", after(rows[i][1])); /* a line is its own rules */
+        snprintf(again, sizeof again, "%s", after(rows[i][1])); /* A description parses back to itself. */
         assert_string_equal(again, rows[i][1]);
     }
 }
@@ -92,7 +92,7 @@ static void test_bad_rules_are_refused(void **state)
     assert_non_null(strstr(after("&* &a"), "after the * pattern"));
 }
 
-/* --- rights against a model */
+/* --- Permissions, compared with a model */
 
 static struct access_rights rights_of(const char *rules)
 {
@@ -189,7 +189,7 @@ static bool is_about(slice_t name, const struct access_entry *e)
     return slice_eq(name, slice_str(full)) || slice_eq(name, slice_str(of));
 }
 
-/* The last rule that is about a command decides; patterns in any order. */
+/* The model: the last rule that matches a command decides, and any key pattern may match, regardless of order. */
 static enum access_verdict model(const char *rules, const struct access_entry *e, const char *key)
 {
     bool command = false, all = false;
@@ -238,7 +238,7 @@ static void test_random_rules_mean_what_their_last_word_says(void **state)
     }
 }
 
-/* Rules are given by category: a command that is in none would be seen by nobody who writes them. */
+/* Administrators grant permissions by category, so a command without a category would be overlooked. */
 static void test_each_command_has_its_kind(void **state)
 {
     (void)state;
@@ -278,13 +278,13 @@ static void test_passwords_are_known_by_their_hashes(void **state)
     assert_true(password_matches(SLICE_LIT("secret"), buf_slice(&hash)));
     assert_false(password_matches(SLICE_LIT("secret "), buf_slice(&hash)));
     assert_false(password_matches(SLICE_NONE, buf_slice(&hash)));
-    slice_t sha =
-        SLICE_LIT("2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"); /* of "secret", by sha256sum */
+    /* This is the output of sha256sum for "secret". */
+    slice_t sha = SLICE_LIT("2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b");
     assert_true(password_matches(SLICE_LIT("secret"), sha) && !password_matches(SLICE_LIT("Secret"), sha));
     buf_fini(&hash);
 }
 
-/* --- the replicated state */
+/* --- The replicated state */
 
 static enum access_result change(struct access_machine *m, uint64_t index, uint64_t seq, uint64_t version,
                                  const char *name, const char *line)
@@ -311,11 +311,11 @@ static void test_a_change_is_for_what_its_sender_saw(void **state)
     assert_int_equal(change(&m, 10, 1, 0, "alice", "on"), ACCESS_DONE);
     assert_int_equal(change(&m, 11, 2, 0, "bob", "on"), ACCESS_CONFLICT);
     assert_int_equal(change(&m, 12, 3, 10, "bob", "on"), ACCESS_DONE);
-    assert_int_equal(change(&m, 13, 1, 0, "alice", "on"), ACCESS_DONE); /* again: it was done */
+    assert_int_equal(change(&m, 13, 1, 0, "alice", "on"), ACCESS_DONE); /* A retry of the first request succeeds. */
     assert_int_equal(m.table.version, 12);
     assert_int_equal(m.table.n, 2);
     access_machine_snapshot_begin(&m);
-    assert_int_equal(change(&m, 20, 4, 12, "carol", "on"), ACCESS_DONE); /* behind the snapshot */
+    assert_int_equal(change(&m, 20, 4, 12, "carol", "on"), ACCESS_DONE); /* The snapshot must not include this. */
     while (!access_machine_snapshot_step(&m, 7, &copy.restored)) {
     }
     assert_true(access_machine_restore_end(&copy));

@@ -1,8 +1,7 @@
-/* What a peer answers to forwarded commands: whatever it is, this node goes on, and its clients get whole replies
- * (I34).
+/* Tests that a node survives any reply to a forwarded request, and always sends well-formed replies to its clients.
  *
- * The peer is made up: it leads every group, and says anything. Half of its answers have the right form, with contents
- * by chance. */
+ * The test plays a peer that leads every group and replies at random. Many of its replies have the expected format,
+ * with random contents. */
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
@@ -25,8 +24,8 @@ enum { ROUNDS = 1500, ASKS_MAX = 12 };
 struct liar {
     struct one_node o;
     struct prng g;
-    uint64_t number; /* of its newest message */
-    uint32_t asked;  /* answers of this round so far */
+    uint64_t number; /* The sequence number of the peer's last message. */
+    uint32_t asked;  /* The number of replies sent in this round. */
 };
 
 static void put_random(struct liar *l, struct buf *out, uint32_t n)
@@ -58,7 +57,9 @@ static uint64_t some_number(struct liar *l)
     return prng_chance(&l->g, 700000) ? prng_below(&l->g, 4) : prng_u64(&l->g) >> prng_below(&l->g, 64);
 }
 
-/* An answer of this form; returns where its text ends. `times` and `last` as in reply.h. */
+/* Appends a random reply that matches the format string `at` (see reply.h), and returns the end of the part that it
+ * consumed. *times is the last repeat count written, and *last the last status byte. With `skip`, nothing is
+ * written. */
 static const char *put_form(struct liar *l, struct buf *out, const char *at, const struct reply_format *form,
                             uint32_t *times, uint8_t *last, bool skip)
 {
@@ -143,7 +144,8 @@ static struct reply_format form_of(const struct peer_forward *f)
     }
 }
 
-/* A row of a topic with one partition, or every command on topics would end there. */
+/* If the request looks up or creates a topic, appends a valid topic row and returns true. Without valid rows, no queue
+ * command would get past the lookup. */
 static bool put_row(const struct peer_forward *f, struct buf *out)
 {
     bool query = f->kind == FORWARD_READ && f->payload.ptr[0] == SERVICE_QUEUE && f->payload.ptr[1] == QQ_TOPIC;
@@ -170,7 +172,7 @@ static void answer(struct liar *l, const struct peer_forward *f)
     uint32_t times = 0, how = (uint32_t)prng_below(&l->g, 100);
     uint8_t last = 0;
     if (how < 60 && put_row(f, &out)) {
-        /* the truth */
+        /* put_row has written a valid reply. */
     } else if (how < 75 && form.text != NULL) {
         put_form(l, &out, form.text, &form, &times, &last, false);
     } else if (how < 85) {
@@ -191,7 +193,7 @@ static void answer(struct liar *l, const struct peer_forward *f)
     buf_fini(&out);
 }
 
-/* Everything that this node has asked, until it asks no more or has asked enough. */
+/* Replies to the node's forwarded requests until it sends no more. Requests beyond ASKS_MAX per round are ignored. */
 static void answer_all(struct liar *l)
 {
     while (l->o.to_peer.len > 0) {
@@ -284,7 +286,7 @@ static const char *const COMMANDS[] = {
     "CACHE.GET k",
 };
 
-/* A client must be able to read on: whatever the node passes to it is whole. */
+/* Checks that the connection's output consists of complete RESP replies, so that a client could keep parsing it. */
 static void assert_whole(struct liar *l, conn_id_t conn, const char *command)
 {
     const struct buf *out = &l->o.conns[conn].out;
@@ -308,7 +310,7 @@ static uint64_t run_seed(uint64_t seed)
     for (conn_id_t conn = 1; conn <= ROUNDS; conn++) {
         const char *command = COMMANDS[prng_below(&l.g, sizeof COMMANDS / sizeof COMMANDS[0])];
         l.asked = 0;
-        if (l.o.peer_link == 0) { /* something of it was beyond patience */
+        if (l.o.peer_link == 0) { /* The node closed the link because of an earlier reply. */
             l.number = 0;
             one_peer_link(&l.o, 2);
         }
@@ -328,7 +330,7 @@ static uint64_t run_seed(uint64_t seed)
 
 static void test_i34_any_answer(void **state)
 {
-    const char *seeds = getenv("SEEDS"); /* more, by hand */
+    const char *seeds = getenv("SEEDS"); /* Set SEEDS for a longer run. */
     uint64_t n = seeds != NULL ? strtoull(seeds, NULL, 10) : 6, answers = 0;
     (void)state;
     for (uint64_t seed = 1; seed <= n; seed++) {
@@ -337,7 +339,7 @@ static void test_i34_any_answer(void **state)
     assert_true(answers > n * ROUNDS / 2);
 }
 
-/* The answer that stopped a node: a publish is told to attach a session. */
+/* The node must survive a reply that asks it to attach a session for a request that has none. */
 static void test_attach_without_a_session(void **state)
 {
     (void)state;

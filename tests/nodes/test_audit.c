@@ -1,5 +1,5 @@
-/* Audit lines: who, from where, what, and what came of it; nothing that a client chose reads as another line or field.
- */
+/* Tests the audit log. A line records the user, the address, the command and its outcome, and text from a client cannot
+ * forge another line or field. */
 #include "one_node.h"
 
 #include <setjmp.h>
@@ -23,7 +23,7 @@ static int end(void **state)
     return 0;
 }
 
-/* The audit lines since the last call, each with its end. */
+/* Returns the audit lines logged since the last call, each ending in a newline. */
 static const char *audited(struct one_node *o)
 {
     static char lines[8192];
@@ -58,7 +58,7 @@ static void test_refused(void **state)
     one_ask(o, 1, "CLUSTER.TRANSFER 0 n9");
     assert_string_equal(audited(o), "refused user=default addr=127.0.0.1:5 error=\"ERR no such member: see "
                                     "CLUSTER.NODES\": CLUSTER.TRANSFER 0 n9\n");
-    one_ask(o, 1, "CLUSTER.TRANSFER 0 n9"); /* no more than one of these in a second */
+    one_ask(o, 1, "CLUSTER.TRANSFER 0 n9"); /* At most one refusal is logged per second. */
     assert_string_equal(audited(o), "");
     one_ask(o, 1, "CLUSTER.REBALANCE");
     assert_string_equal(audited(o), "done user=default addr=127.0.0.1:5: CLUSTER.REBALANCE\n");
@@ -76,7 +76,7 @@ static void test_words_of_clients(void **state)
         audited(o), "done user=default addr=127.0.0.1:5: LOCK.FORCE \"r: done user=root\" REASON \"say \"\"hi\"\"\"\n");
 }
 
-/* Who asks may be gone before the answer comes: it is done all the same, and the line says so. */
+/* A command still takes effect, and is logged, if its client disconnects before the reply. */
 static void test_the_client_leaves(void **state)
 {
     struct one_node *o = *state;

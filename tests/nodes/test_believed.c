@@ -1,4 +1,5 @@
-/* Whether another replica's answer reaches this node's clients is for the protocol to say (consensus_capabilities). */
+/* Tests that a node passes another replica's reply on to its client only if the consensus protocol trusts such replies
+ * (trust_replies in consensus_capabilities). */
 #include "one_node.h"
 
 #include "consensus/protocol.h"
@@ -18,7 +19,7 @@ static struct consensus_capabilities believes_nobody(const struct replica *r)
     return may;
 }
 
-/* Group 0 has a replica here because the peer, which leads it, speaks to one. */
+/* Starts a node that has no replica of group 0 by placement. A heartbeat from the peer, as leader, then creates one. */
 static void start(struct one_node *o, const struct protocol *p)
 {
     uint32_t members = 4;
@@ -33,7 +34,7 @@ static void start(struct one_node *o, const struct protocol *p)
     assert_true(o->node->groups[0].hosted);
 }
 
-/* What a client hears when the leader answers its request. */
+/* Returns true if the client receives the reply that the leader gives to its forwarded request. */
 static bool hears(const struct protocol *p)
 {
     static struct one_node o;

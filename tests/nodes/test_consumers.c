@@ -1,4 +1,5 @@
-/* Consumers at one node, in virtual time: what blocked consumers cost the log, and consumers that stop polling. */
+/* Tests queue and stream consumers on one node, in virtual time: how many log entries blocked consumers cause, and what
+ * happens to consumers that stop polling. */
 #include "one_node.h"
 
 #include <setjmp.h>

@@ -1,4 +1,5 @@
-/* What a client of a database is answered: names as it says them, and whatever users have stored as it is. */
+/* Tests how replies are rewritten for a client that has selected a database. The database prefix is removed from names,
+ * but never from stored user data. */
 #include "nodes/doors/door.h"
 #include "one_node.h"
 
@@ -15,7 +16,7 @@ static void test_answers(void **state)
     static const struct {
         const char *shows, *stored, *said;
     } rows[] = {
-        {NULL, "$7\r\n{db#3}x\r\n", "$7\r\n{db#3}x\r\n"}, /* GET */
+        {NULL, "$7\r\n{db#3}x\r\n", "$7\r\n{db#3}x\r\n"}, /* A value, as GET returns it, is unchanged. */
         {REPLY_NAMES_STRINGS, "*2\r\n$1\r\n0\r\n*3\r\n$7\r\n{db#3}x\r\n$6\r\n{db#3}\r\n$13\r\n{db#3}{db#3}x\r\n",
          "*2\r\n$1\r\n0\r\n*3\r\n$1\r\nx\r\n$0\r\n\r\n$7\r\n{db#3}x\r\n"},
         {REPLY_NAMES_STRINGS, "*2\r\n$7\r\n{db#4}x\r\n-FENCED token 1 of '{db#3}x' is old\r\n",
@@ -28,7 +29,8 @@ static void test_answers(void **state)
          "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n$7\r\n{db#3}s\r\n"},
         {REPLY_NAMES_STREAMS, "_\r\n", "_\r\n"},
         {NULL, "-LOCKED {db#3}x held by ann\r\n", "-LOCKED x held by ann\r\n"},
-        {"id", "%9\r\n$2\r\nid\r\n$7\r\n{db#3}t\r\n", "%9\r\n$2\r\nid\r\n$7\r\n{db#3}t\r\n"}, /* cut off */
+        /* A truncated reply is left unchanged. */
+        {"id", "%9\r\n$2\r\nid\r\n$7\r\n{db#3}t\r\n", "%9\r\n$2\r\nid\r\n$7\r\n{db#3}t\r\n"},
     };
     struct one_node *o = *state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

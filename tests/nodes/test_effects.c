@@ -1,4 +1,4 @@
-/* The list of what a node wants done: what an effect brings along is freed once, by whoever has it. */
+/* Tests the list of a node's effects: memory that an effect carries is freed exactly once, by the list that owns it. */
 #include "nodes/node.h"
 
 #include <setjmp.h>
@@ -29,7 +29,7 @@ static void test_cleared(void **state)
     assert_int_equal(freed, 1);
 }
 
-/* As a node does at its start with what the log brings, before anybody carries effects out. */
+/* A node moves effects like this at start-up, when it replays its log before the driver can carry any out. */
 static void test_taken(void **state)
 {
     (void)state;

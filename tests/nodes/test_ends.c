@@ -1,5 +1,5 @@
-/* What ends when nobody wants it any more: questions of clients that have gone, locks while the disk is full, several
- * questions with one answer. */
+/* Tests that a node cleans up in unusual situations: after blocked readers disconnect, when stream consumers fall idle,
+ * when a lock expires while the disk is full, and when a gather's request is refused at once. */
 #include "one_node.h"
 
 #include "nodes/doors/gather.h"
@@ -45,7 +45,7 @@ static void test_nothing_is_asked_for_readers_that_have_gone(void **state)
     one_stop(&o);
 }
 
-/* As of a program that makes a name for each of its looks. */
+/* This imitates an application that uses a new consumer name for every read. */
 static void test_consumers_of_a_stream_are_forgotten_while_their_connection_lasts(void **state)
 {
     (void)state;
@@ -64,7 +64,7 @@ static void test_consumers_of_a_stream_are_forgotten_while_their_connection_last
     one_stop(&o);
 }
 
-/* The other nodes' disks make a majority: what a leader proposes is committed, whatever its own disk says. */
+/* A leader with a full disk must still propose expiries, because the other nodes' disks can form a majority. */
 static void test_a_lock_ends_while_the_disk_is_full(void **state)
 {
     (void)state;
@@ -116,7 +116,7 @@ static void test_the_end_comes_again_when_what_it_asks_is_refused_at_once(void *
     static const struct gather_kind KIND = {
         .size = sizeof(struct gather), .take = take, .refused = refused, .end = end};
     static struct one_node o;
-    one_start(&o, 3); /* nobody leads, and nothing may wait for a leader */
+    one_start(&o, 3); /* There is no leader, and the limit below lets no request wait for one. */
     struct bounds none = BOUNDS_DEFAULT;
     none.max[BOUND_PARKED] = 0;
     o.node->opt.bounds = &none;

@@ -1,5 +1,5 @@
-/* GET /events at one node: nothing is written while nobody watches, a watcher that falls behind is told how much it
- * missed, and whatever another node says comes out as JSON under that node's name. */
+/* Tests GET /events on one node. No events are recorded without a watcher, a slow watcher learns how many it missed,
+ * and whatever a peer sends comes out as valid JSON attributed to that peer. */
 #include "one_node.h"
 
 #include "communication/json.h"
@@ -42,7 +42,8 @@ static void watch(const char *views)
     one_run(&o, 200);
 }
 
-/* Of all that the watcher has been sent since the last call: how many events, and how many it missed. */
+/* Consumes the watcher's output. Adds the number of events in it to *events, and the number reported as lost to
+ * *lost. */
 static void count_sent(uint64_t *events, uint64_t *lost)
 {
     struct buf *out = &o.conns[WATCHES].out;
@@ -80,7 +81,7 @@ static void nothing_is_written_for_nobody(void **state)
 static void one_that_falls_behind_knows_how_far(void **state)
 {
     (void)state;
-    enum { LOCKS = 2500 }; /* 20 ms each: the reader is not given up yet */
+    enum { LOCKS = 2500 }; /* Each takes 20 ms, so the stalled watcher is not closed yet. */
     uint64_t events = 0, lost = 0;
     watch("protocol");
     one_take(&o, WATCHES);
@@ -90,7 +91,7 @@ static void one_that_falls_behind_knows_how_far(void **state)
         snprintf(command, sizeof command, "LOCK.ACQUIRE r%d EXCLUSIVE OWNER x TTL 1000000", i);
         one_ask(&o, ASKS, command);
     }
-    assert_true(o.conns[WATCHES].out.len < 64 * 1024); /* what was sent at once */
+    assert_true(o.conns[WATCHES].out.len < 64 * 1024); /* Only the first events were sent. */
     assert_true(o.node->trace.next - o.node->trace.first <= TRACE_RING && o.node->trace.ring_bytes <= TRACE_RING_BYTES);
     one_reads(&o);
     one_run(&o, 1000);
@@ -104,7 +105,7 @@ static void one_that_never_reads_is_closed(void **state)
     (void)state;
     watch("cluster");
     o.stuck = WATCHES;
-    one_run(&o, 2000); /* a view has changed, and is not read */
+    one_run(&o, 2000); /* A view changes, and the watcher does not read it. */
     uint64_t refused = metrics_get_at(&o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_OUTPUT);
     one_ask(&o, ASKS, "LOCK.ACQUIRE a EXCLUSIVE");
     one_run(&o, LIMIT_WATCHER_STALL_MS / 2);
@@ -114,7 +115,7 @@ static void one_that_never_reads_is_closed(void **state)
     assert_int_equal(metrics_get_at(&o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_OUTPUT), refused + 1);
 }
 
-/* More in 100 ms than is told. */
+/* More events occur within 100 ms than the node will send, so it reports the rest as lost. */
 static void what_is_too_much_is_counted(void **state)
 {
     (void)state;
@@ -140,7 +141,7 @@ static void says(const char *view, const char *part)
     one_peer_says(&o, &m);
 }
 
-/* Each data line is one JSON object. */
+/* Checks that each "data:" line of the event stream is one JSON object. */
 static void assert_json(const char *text)
 {
     for (const char *at = text; (at = strstr(at, "\ndata: ")) != NULL;) {
@@ -168,7 +169,8 @@ static void other_nodes_may_say_anything(void **state)
         says("cache", parts[i / 2]);
         says("protocol", parts[i / 2]);
         says("nothing", parts[i / 2]);
-        one_run(&o, 550); /* views are made each second, and a link that is silent for so long is closed */
+        /* Views are built once a second, but the link would be closed if the peer were silent for that long. */
+        one_run(&o, 550);
         assert_json(one_take(&o, WATCHES));
     }
     says("protocol", "{\"events\":[{\"node\":\"n1\",\"seq\":0,\"kind\":\"lock\",\"resource\":\"<b>\"},3],\"lost\":5}");
@@ -179,7 +181,7 @@ static void other_nodes_may_say_anything(void **state)
     assert_true(metrics_get_at(&o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER) > 0);
 }
 
-/* Nothing is known of what no leader tells, which is not the same as nothing. */
+/* Groups for which no leader reports are counted as "unseen", so that they are not mistaken for empty groups. */
 static void what_nobody_tells_of_is_counted(void **state)
 {
     (void)state;
@@ -213,7 +215,7 @@ static void who_asks_is_told(void **state)
     }
     assert_int_equal(told, 1);
     assert_true(o.node->trace.remote_watchers && !o.node->trace.local_watchers);
-    one_run(&o, 4000); /* it has not asked again */
+    one_run(&o, 4000); /* The peer does not renew its subscription. */
     assert_false(o.node->trace.on);
 }
 

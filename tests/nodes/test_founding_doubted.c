@@ -1,4 +1,5 @@
-/* How a cluster began, as others tell it of whom one may lie. */
+/* Tests cluster bootstrap under PBFT. A node accepts its peers' account of the initial members only when enough of them
+ * agree, because one may be Byzantine. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/bootstrap.h"
@@ -10,7 +11,8 @@
 
 enum { BEGUN = 2 };
 
-/* Node `from` tells node 0 that the cluster began with these directories, but for the last one. */
+/* Makes node `from` report the initial members' data directory IDs to node 0, with `last_disk` as that of the last
+ * member. */
 static void tell(struct four *f, int from, uint64_t last_disk)
 {
     struct node *n = four_node(f, 0);
@@ -43,7 +45,7 @@ static void founders_of_a_liar(void **state)
     tell(f, 3, disk);
     assert_false(n->bootstrap.waiting);
     assert_int_equal(n->meta.initial_members[FOUR - 1].disk, disk);
-    n->bootstrap.sealed_seq = 0; /* it has begun long ago */
+    n->bootstrap.sealed_seq = 0; /* Undo the effect on a node that has in fact bootstrapped long ago. */
     four_stop(f);
 }
 

@@ -1,4 +1,5 @@
-/* The lease on a node's access rules, in virtual time: how long a revoked right lasts, and what the lease costs. */
+/* Tests the lease on a node's access rules, in virtual time: how long a revoked permission lasts, and what the lease
+ * costs. */
 #include "four_nodes.h"
 #include "one_node.h"
 

@@ -1,5 +1,5 @@
-/* Who may speak on a link, and what becomes of frames that somebody else has touched. The peer is the test: it dials,
- * proves itself as a node does, and then says what no node would. */
+/* Tests the authentication of peer links and of the frames on them. The test plays the peer: it connects, authenticates
+ * as a node does, and then sends what no correct node would. */
 #include "one_node.h"
 
 #include "communication/peer_auth.h"
@@ -12,13 +12,15 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-enum { NEW = 4, OLD = 5, SELF = 1, PEER = 2 }; /* nonces */
+/* NEW and OLD are nonces: an even one announces support for frame MACs, and an odd one marks an older release. SELF and
+ * PEER are node IDs. */
+enum { NEW = 4, OLD = 5, SELF = 1, PEER = 2 };
 static const char SECRET[] = "a secret of all nodes";
 
 static struct one_node o;
 static struct peer_keys ours, theirs, strangers;
-static struct frame_mac in, out; /* the peer's */
-static struct peer_hello heard;  /* the node's HELLO */
+static struct frame_mac in, out; /* The peer's MAC state for each direction. */
+static struct peer_hello heard;  /* The HELLO that the node sent. */
 static uint8_t heard_proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
 
 static void make_keys(struct peer_keys *k, uint8_t of, uint8_t public_key[PEER_KEY_BYTES])
@@ -68,7 +70,8 @@ static struct peer_msg hello(uint64_t nonce)
                                          .nonce = nonce}};
 }
 
-/* What the node has sent: one frame, whose body is the result. */
+/* Returns the body of the frame at offset *at of the node's output, and advances *at. Returns an empty slice at the
+ * end. */
 static slice_t sent(size_t *at)
 {
     slice_t body = SLICE_NONE;
@@ -82,7 +85,7 @@ static slice_t sent(size_t *at)
     return body;
 }
 
-/* The first HELLO, and what it is answered. */
+/* Opens a link, sends the peer's first HELLO, and saves the node's HELLO. */
 static void greet(uint64_t nonce)
 {
     struct peer_msg m = hello(nonce);
@@ -99,7 +102,8 @@ static void greet(uint64_t nonce)
     buf_clear(&o.to_peer);
 }
 
-/* The second, with what the test wants to prove. In one frame with `more`, if it is not NULL. */
+/* Sends the peer's second HELLO, authenticated with `secret` and `keys`, either of which may be NULL. If `more` is not
+ * NULL, that message follows in the same frame. */
 static void prove(uint64_t nonce, const char *secret, const struct peer_keys *keys, const struct peer_msg *more)
 {
     uint8_t proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES], exchange[PEER_EXCHANGE_BYTES] = {1, 2, 3},
@@ -141,7 +145,7 @@ static bool linked(void)
 
 static const struct peer_msg WORD = {.kind = PEER_BLOCKS, .u.blocks.durable = 5};
 
-/* A frame with WORD, with the code of the peer's next frame. */
+/* Returns a frame body that contains SAMPLE_MESSAGE and the peer's next MAC. The caller frees it. */
 static struct buf coded(void)
 {
     struct buf frame = {0};
@@ -154,7 +158,7 @@ static struct buf coded(void)
     return frame;
 }
 
-/* All that the node has said since has its code. */
+/* Checks that the node has sent frames since its HELLO, and that each has a valid MAC. */
 static void hears_codes(void)
 {
     size_t at = 0;
@@ -200,7 +204,7 @@ static void a_frame_without_a_code_ends_the_link(void **state)
     assert_true(!linked() && refused(REFUSED_PEER_MAC) == 1);
 }
 
-/* The HELLO itself has no code yet, so nobody may hang his own words on it. */
+/* The frame that carries the HELLO has no MAC, so any further message in it could have been added by an attacker. */
 static void nothing_may_stand_behind_the_proof(void **state)
 {
     (void)state;
@@ -214,7 +218,7 @@ static void an_older_program_gets_plain_frames(void **state)
 {
     (void)state;
     use_secret();
-    o.node->opt.keys = &ours; /* it would not understand a signature */
+    o.node->opt.keys = &ours; /* An older release would not understand a signature. */
     greet(OLD);
     assert_int_equal(heard.mac.len, PEER_MAC_BYTES);
     prove(OLD, SECRET, NULL, &WORD);
@@ -224,8 +228,8 @@ static void an_older_program_gets_plain_frames(void **state)
     assert_null(frame_check(sent(&at), NULL));
 }
 
-/* Somebody in between says for the peer that its program is older: the proof that comes back is not over the nonce that
- * the peer has sent. */
+/* An attacker changes the peer's nonce so that the peer appears to run an older release. The node's proof then does not
+ * match the nonce that the peer really sent. */
 static void nobody_can_make_a_node_look_older(void **state)
 {
     (void)state;
@@ -285,14 +289,14 @@ static void an_earlier_key_is_good_until_the_new_one_is_used(void **state)
     greet(NEW);
     prove(NEW, NULL, &theirs, NULL);
     assert_int_equal(refused(REFUSED_PEER_KEY), 1);
-    memcpy(p->keys[1], p->keys[0], PEER_KEY_BYTES); /* the next change */
+    memcpy(p->keys[1], p->keys[0], PEER_KEY_BYTES); /* The key is rotated again. */
     p->keys[0][3] ^= 1;
     greet(NEW);
     prove(NEW, NULL, &strangers, NULL);
     assert_int_equal(refused(REFUSED_PEER_KEY), 1);
 }
 
-/* On the way from PEER_SECRET to PEER_KEYS some nodes have both, and others the secret alone. */
+/* During a migration from PEER_SECRET to PEER_KEYS, some nodes have both settings and others have only the secret. */
 static void with_both_settings_either_does(void **state)
 {
     (void)state;
@@ -312,7 +316,7 @@ static void with_both_settings_either_does(void **state)
     assert_int_equal(refused(REFUSED_PEER_KEY), 1);
 }
 
-/* PEER_SECRET is changed node by node: with both set, a peer is met by the secret that it has. */
+/* PEER_SECRET is rotated node by node. A node with both the old and the new secret uses whichever its peer has. */
 static void two_secrets_open_while_they_are_changed(void **state)
 {
     (void)state;
@@ -332,7 +336,8 @@ static void two_secrets_open_while_they_are_changed(void **state)
     greet(peer_nonce_hint(slice_str(SECRET), NEW));
     prove(peer_nonce_hint(slice_str(SECRET), NEW), "a secret of somebody else", NULL, NULL);
     assert_int_equal(refused(REFUSED_PEER), 1);
-    bool by[2] = {false, false}; /* an older program gives no hint: each secret gets its turn */
+    /* An older release gives no hint of which secret it has, so the node must try both over time. */
+    bool by[2] = {false, false};
     for (uint64_t i = 0; i < 64; i++) {
         greet(OLD);
         by[peer_mac_valid(slice_str(NEXT), &heard, OLD)] = true;

@@ -1,5 +1,6 @@
-/* A follower that is sent a snapshot of half a million sessions and a million dead letters: it restores them beside
- * what it has, a piece in a turn, and what it had is freed outside of its loop. The longest step is printed. */
+/* Tests that a follower installs a snapshot of half a million sessions and a million dead letters without stalling. It
+ * restores one piece per turn beside its old state, and frees the old state outside the event loop. The test prints the
+ * longest step. */
 #include "../queue/queue_full.h" /* before stdio.h, which has a SEEK_END of its own */
 
 #include "communication/peer_codec.h"
@@ -22,7 +23,7 @@ enum {
     SESSIONS = 500 * 1000,
     BATCH = 1000,
     PARTS = 3,
-    MACHINES = 5 /* locks, queue, cache, users, transactions */
+    MACHINES = 5 /* Locks, queues, the cache, users and transactions. */
 };
 
 static void put_piece(struct buf *out, uint8_t service, struct buf *records)
@@ -78,7 +79,8 @@ static void put_dead_letters(struct buf *out)
     buf_fini(&b);
 }
 
-/* With the parts before the pieces, and the cache, from an empty group's. */
+/* Builds the large snapshot. Its leading parts, and everything from the cache on, come from the snapshot of an empty
+ * group. */
 static void put_content(struct buf *out)
 {
     static struct one_node o;
@@ -100,7 +102,7 @@ static void put_content(struct buf *out)
     one_stop(&o);
 }
 
-/* A group that the ring places elsewhere, and of which the peer makes this node a replica. */
+/* Starts the node and returns a group that the hash ring does not place on it. The peer then makes it a replica. */
 static uint32_t begin(struct one_node *o)
 {
     uint32_t group = 0;

@@ -1,5 +1,6 @@
-/* Commands on keys where no node holds lines, since replicas may lie: the same replies as under Raft, the order of a
- * pipeline, rights to fill, and what is refused. The protocol is Raft's of one node, which says that it doubts. */
+/* Tests commands on keys in BFT mode, where nodes cache nothing: that replies equal those under Raft, the order of a
+ * pipeline, fill leases, and the commands that are refused. The protocol is single-node Raft, altered to report itself
+ * as BFT. */
 #include "consensus/protocol.h"
 #include "one_node.h"
 
@@ -143,7 +144,7 @@ static void test_same_replies(void **state)
     }
 }
 
-/* W1 */
+/* A read in a pipeline sees the client's earlier writes, and none of its later ones. */
 static void test_pipeline(void **state)
 {
     struct one_node *o = *state;
@@ -168,7 +169,7 @@ static void test_expiry(void **state)
     assert_has(one_ask(o, 1, "CACHE.STATS"), "memory_expired\r\n:1\r\n");
 }
 
-/* Who waits for another's fill hears of it as soon as it is there, or given up. */
+/* A client that waits for another client's fill is woken as soon as the value is stored or the lease is revoked. */
 static void test_rights(void **state)
 {
     struct one_node *o = *state;
@@ -203,7 +204,7 @@ static void test_looks(void **state)
     assert_has(s, "directory\r\n$1\r\nI\r\n");
 }
 
-/* What is read goes through the log, but takes no room there that anybody has to make. */
+/* Reads go through the log, but like deletes they are still accepted when disk space is low. */
 static void test_little_room(void **state)
 {
     struct one_node *o = *state;
@@ -216,7 +217,7 @@ static void test_little_room(void **state)
     assert_string_equal(one_ask(o, 1, "SET room 2"), "+OK\r\n");
 }
 
-/* Before the cluster begins nobody knows by which origin this node's requests will be known. */
+/* Until the cluster has bootstrapped, the node has no origin for its request IDs, so it must refuse requests. */
 static void test_too_early(void **state)
 {
     static struct one_node o;

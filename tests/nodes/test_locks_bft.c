@@ -1,5 +1,4 @@
-/* Locks on four nodes of which one may lie: clients at every node, what ends by time, who dies while he waits, and
- * forged operations. */
+/* Tests locks on four PBFT nodes: clients at every node, expiry, waiters whose node fails, and forged operations. */
 #include "four_nodes.h"
 
 #include "nodes/lock_manager/lock_introspect.h"
@@ -19,7 +18,7 @@ static struct lock_sm_stats stats(struct four *f, int n)
     return s;
 }
 
-/* Ends a test: whatever happened, it happened at all of them. */
+/* Ends a test: checks that all running nodes have the same state, and stops the cluster. */
 static void agree(struct four *f)
 {
     uint64_t hash = 0;
@@ -48,7 +47,7 @@ static void clients_at_every_node(void **state)
     four_stop(f);
 }
 
-/* What was proposed may still be done, whoever says that he did not take it. */
+/* A request that was proposed may still commit, so another node's claim to have refused it must not be believed. */
 static void refusals_of_others(void **state)
 {
     struct four *f = *state = four_start();
@@ -80,13 +79,13 @@ static void who_hangs_up(void **state)
     four_run(f, 100);
     assert_int_equal(stats(f, 2).waiters, 0);
     four_send(f, 1, 2, "LOCK.ACQUIRE q EXCLUSIVE TTL 60000");
-    four_close(f, 1, 2); /* before it is ordered: what is granted then is released */
+    four_close(f, 1, 2); /* The client leaves before its request is ordered, so the grant is released. */
     four_run(f, 200);
     assert_true(stats(f, 2).grants == 2 && stats(f, 2).held_exclusive == 1);
     agree(f);
 }
 
-/* --- what is due */
+/* --- Deadlines */
 
 struct seen {
     uint32_t due, anew;
@@ -127,7 +126,7 @@ static void one_of_them_says_what_is_due(void **state)
     }
     assert_true(seen.due >= 10 && seen.due <= 12 && seen.anew == 0);
     has(four_ask(f, 2, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 1000"), "lock_id");
-    four_kill(f, 0); /* the primary: until there is another, time stands still */
+    four_kill(f, 0); /* This is the primary. Log time stops until there is a new one. */
     four_run(f, 900);
     assert_int_equal(stats(f, 1).held_exclusive, 1);
     four_run(f, 6000);
@@ -153,7 +152,7 @@ static void waits_and_maxhold(void **state)
     agree(f);
 }
 
-/* --- sessions */
+/* --- Sessions */
 
 static void number_in(const char *answer, char out[24])
 {
@@ -185,14 +184,14 @@ static void sessions_at_every_node(void **state)
     has(four_ask(f, 0, 0, "LOCK.INFO r"), "FREE");
     has(four_ask(f, 3, 2, "LOCK.ACQUIRE r EXCLUSIVE CONNECTION"), "lock_id");
     four_run(f, 20000);
-    has(four_ask(f, 0, 0, "LOCK.INFO r"), "EXCLUSIVE"); /* its node keeps the session alive */
+    has(four_ask(f, 0, 0, "LOCK.INFO r"), "EXCLUSIVE"); /* The client's node keeps the session alive. */
     four_kill(f, 3);
     four_run(f, 11000);
     has(four_ask(f, 0, 0, "LOCK.INFO r"), "FREE");
     agree(f);
 }
 
-/* --- waiting for a node that is gone */
+/* --- Waiters whose node fails */
 
 static void who_waits_at_a_dead_node(void **state)
 {
@@ -201,7 +200,7 @@ static void who_waits_at_a_dead_node(void **state)
     four_send(f, 3, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000 WAIT FOREVER");
     four_send(f, 2, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER cid WAIT FOREVER");
     four_run(f, 60000);
-    assert_int_equal(stats(f, 1).waiters, 2); /* nodes that are there keep their places */
+    assert_int_equal(stats(f, 1).waiters, 2); /* Waiters of running nodes do not time out. */
     four_kill(f, 3);
     four_run(f, 10000);
     assert_int_equal(stats(f, 1).waiters, 2);
@@ -213,7 +212,7 @@ static void who_waits_at_a_dead_node(void **state)
     agree(f);
 }
 
-/* Its client hears it as soon as the node does. */
+/* A waiter that was removed while its node was isolated gets UNBLOCKED as soon as the node catches up. */
 static void who_waits_at_a_node_that_was_cut_off(void **state)
 {
     struct four *f = *state = four_start();
@@ -224,7 +223,7 @@ static void who_waits_at_a_node_that_was_cut_off(void **state)
     four_run(f, 5000);
     four_cut(f, 3, false);
     four_run(f, 30000);
-    assert_int_equal(stats(f, 1).waiters, 1); /* it came back in time */
+    assert_int_equal(stats(f, 1).waiters, 1); /* The node reconnected before the timeout. */
     four_cut(f, 3, true);
     for (int i = 0; i < 20; i++) {
         has(four_ask(f, i % 3, 0, "LOCK.ACQUIRE q SHARED"), "lock_id");
@@ -253,7 +252,7 @@ static void who_waited_before_a_restart(void **state)
     agree(f);
 }
 
-/* --- a node that lies */
+/* --- A Byzantine node */
 
 static uint64_t sent_by(struct four *f, int n)
 {
@@ -331,8 +330,8 @@ static void forged_operations(void **state)
     agree(f);
 }
 
-/* What the liar sees is signed for the node that asked; it sends the same bytes again, and then with a request id of
- * its own. */
+/* The Byzantine node copies a RENEW that was signed for another node's request. It replays the bytes unchanged, and
+ * then with its own request ID. */
 static void keys(void **state)
 {
     struct four *f = *state = four_start();
@@ -357,7 +356,7 @@ static void keys(void **state)
     le64_put(origin + 8, 1000000);
     four_forge(f, 3, buf_slice(&copied.op));
     four_run(f, 300);
-    assert_int_equal(stats(f, 1).held_exclusive, 0); /* nobody renewed it but its holder, once */
+    assert_int_equal(stats(f, 1).held_exclusive, 0); /* The lock has expired, so no replay renewed it. */
     buf_fini(&copied.op);
     agree(f);
 }

@@ -1,4 +1,5 @@
-/* Members come and go all the life of a cluster: those that are gone are forgotten, and a full table is a refusal. */
+/* Tests the member table over many membership changes. Former members are eventually forgotten, and a new member is
+ * refused when the table is full. */
 #include "one_node.h"
 
 #include "nodes/node.h"
@@ -50,7 +51,7 @@ static void test_three_hundred_names_come_and_go(void **state)
     assert_string_equal(one_ask(&o, 1, "SET a 1"), "+OK\r\n");
 }
 
-/* As many members and former members as there may be, with the longest names and addresses. */
+/* The cluster has the maximum number of current and former members, with the longest names and addresses. */
 static void test_all_of_them_fit_into_the_file_of_what_is_known(void **state)
 {
     (void)state;

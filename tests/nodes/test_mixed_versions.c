@@ -1,7 +1,7 @@
-/* A cluster in the middle of a rolling upgrade, in which some nodes still speak version 1.
+/* Tests a cluster in the middle of a rolling upgrade, in which some nodes support only cluster version 1.
  *
- * The leader's reply to a forwarded cache write begins with the low byte of its term. A version 1 node takes every
- * reply that begins with '-' (45) for a RESP error and passes it to the client, so the leader must avoid that byte. */
+ * The leader's reply to a forwarded cache write begins with the low byte of its term. A version 1 node treats every
+ * reply that begins with '-' (45) as a RESP error and passes it to the client, so the leader must avoid that byte. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

@@ -1,5 +1,5 @@
-/* Which arguments of a command are keys, topics and lock resources: rights are given by them, so none may be
- * overlooked. */
+/* Tests how the keys, topics and lock resources are found among a command's arguments. Permissions are checked against
+ * these names, so none may be missed. */
 #include "nodes/doors/door.h"
 
 #include <setjmp.h>
@@ -15,7 +15,8 @@ static const struct command *command_named(slice_t name)
     return c;
 }
 
-/* "k:a r:b": all that is found in a line of words. */
+/* Writes the names found in a command line to `out`, such as "k:a r:b". The letters stand for key, topic and
+ * resource. */
 static void names_of(const char *line, char *out, size_t size)
 {
     slice_t argv[32];
@@ -85,10 +86,10 @@ static void test_names_of_each_kind(void **state)
     }
 }
 
-/* --- no row forgets its names */
+/* --- Every command declares all the names in its syntax */
 
-/* What the arguments in syntax lines are called; a new word goes into one of these, and decides whether rights are
- * asked for it. */
+/* Every placeholder in a command's syntax must be in one of these two lists. Those in the first are names that need a
+ * permission check. */
 static const char NAMES_OF_THINGS[] = " destination key key1 key2 newkey resource source topic ";
 static const char OTHER_ARGUMENTS[] =
     " arg argument bit bits bytes category clientname command consumer count cursor database decrement end event field "
@@ -98,7 +99,7 @@ static const char OTHER_ARGUMENTS[] =
     "section session sha1 start subcommand threshold time timeout token type unix-milliseconds unix-seconds unix-time "
     "username value ";
 
-/* A command that its syntax allows, and the names in it. */
+/* A command generated from its syntax, and the names that were put into it. */
 struct made {
     const struct command *cmd;
     slice_t argv[64];
@@ -113,7 +114,7 @@ static bool is_among(const char *words, slice_t w)
     return strstr(words, spaced) != NULL;
 }
 
-/* Up to the next blank or bar that stands in no bracket. */
+/* Removes and returns the text up to the next `end` character that is outside all brackets. */
 static slice_t take_until(slice_t *rest, char end)
 {
     int depth = 0;
@@ -163,7 +164,8 @@ static void put_argument(struct made *m, slice_t w)
     m->argv[m->argc++] = value;
 }
 
-/* All options once, nothing twice. */
+/* Appends arguments that follow `syntax`, using each option once and no repetitions. m->pick selects among
+ * alternatives. */
 static void make(struct made *m, slice_t syntax)
 {
     while (syntax.len > 0) {

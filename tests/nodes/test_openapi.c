@@ -1,5 +1,5 @@
-/* share/openapi.json describes each route of the HTTP door, and no other. That answers are as it says:
- * tests/process/test_openapi.py. */
+/* Tests that share/openapi.json describes every HTTP route and no others. tests/process/test_openapi.py checks that the
+ * responses match it. */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 
@@ -13,7 +13,8 @@
 static const char *const METHODS[] = {
     [METHOD_GET] = "get", [METHOD_POST] = "post", [METHOD_PUT] = "put", [METHOD_DELETE] = "delete"};
 
-/* Of a documented path: what a row has, since a row that ends in '/' takes all that follows. */
+/* Returns true if the documented path belongs to the route. Only the text before a "{parameter}" is compared, because a
+ * route that ends in '/' matches everything after it. */
 static bool is_described_as(const struct route *r, const char *path)
 {
     size_t n = strcspn(path, "{");

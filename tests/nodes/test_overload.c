@@ -1,4 +1,4 @@
-/* Many clients at one node, each within its own limits: the sum of their work and memory stays bounded. */
+/* Tests that the total work and memory of many clients on one node stay bounded, when each is within its own limits. */
 #include "one_node.h"
 
 #include "nodes/doors/door.h"
@@ -38,7 +38,7 @@ static uint64_t commands_begun(const struct one_node *o)
     return o->node->doors->total_commands;
 }
 
-/* Every client sends DEPTH inline commands. Each has a name of its own between `before` and `after`. */
+/* Sends DEPTH inline commands from every client. Each command has a unique name between `before` and `after`. */
 static void send_pipelines(struct one_node *o, const char *before, const char *after)
 {
     for (unsigned id = 1; id <= CLIENTS; id++) {
@@ -64,7 +64,8 @@ static unsigned successful_replies(const struct one_conn *c)
     return count;
 }
 
-/* While the disk stalls only a part of the pipelines is begun and PING is answered. Afterwards all succeed. */
+/* Checks that only some of the pipelined commands start while the disk stalls, that PING still gets a reply, and that
+ * all commands succeed afterwards. */
 static void check_back_pressure(struct one_node *o, const char *before, const char *after)
 {
     uint64_t begun = commands_begun(o);
@@ -97,7 +98,7 @@ static void pending_messages_are_bounded(void **state)
     check_back_pressure(*state, "QUEUE.PUBLISH topic", "");
 }
 
-/* Requests that wait for a lock are no load, however many they are. */
+/* Requests that wait for a lock do not count as pending work, however many there are. */
 static void blocked_commands_throttle_nobody(void **state)
 {
     struct one_node *o = *state;
@@ -202,7 +203,7 @@ static unsigned send_long_commands(struct one_node *o, size_t missing)
     return open;
 }
 
-/* Together the commands are more than twice CLIENT_MEMORY. */
+/* The commands add up to more than twice CLIENT_MEMORY. */
 static void long_commands_take_turns(void **state)
 {
     assert_int_equal(send_long_commands(*state, 0), CLIENTS);

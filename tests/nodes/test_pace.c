@@ -1,11 +1,12 @@
-/* When writes leave a node (nodes/base_node/routing/write_pacer.h): few at once, many together, none late. */
+/* Tests the write pacer (write_pacer.h). Writes of a few clients are sent at once, those of many clients are batched
+ * into waves, and no write is delayed for long. */
 #include "nodes/base_node/routing/write_pacer.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
 #include <cmocka.h>
 
-/* One write of each client from `first` on. */
+/* Adds one write for each of `clients` clients, numbered from `first`. Returns the wave that the writes belong to. */
 static uint64_t add(struct write_pacer *p, uint64_t first, uint32_t clients, uint64_t now_ms)
 {
     uint64_t wave = 0;
@@ -20,7 +21,7 @@ static bool leaves(struct write_pacer *p, uint64_t now_ms)
     return pacer_try_flush(p, &BOUNDS_DEFAULT, now_ms);
 }
 
-/* A first wave of fifty is on its way at 100 ms. */
+/* Sends a first wave of fifty writes at 100 ms, and returns its number. */
 static uint64_t load(struct write_pacer *p)
 {
     uint64_t wave = add(p, 0, 50, 100);
@@ -76,7 +77,8 @@ static void nobody_waits_long(void **state)
     assert_true(leaves(&p, 101 + PACER_WAIT_MS));
 }
 
-/* The fifty are never answered, as in a group without a leader. */
+/* The first fifty writes never complete, as in a group without a leader. One remaining client must soon stop waiting
+ * for them. */
 static void one_who_stays_soon_waits_no_more(void **state)
 {
     (void)state;

@@ -1,4 +1,5 @@
-/* Parked calls and scatter-gather: what they copy, when they reply, and what happens when the client has gone. */
+/* Tests parked calls and scatter-gather: what they copy, when they reply, and what happens when the client
+ * disconnects. */
 #include "one_node.h"
 
 #include "nodes/doors/door.h"

@@ -1,5 +1,5 @@
-/* Queues and streams on four nodes of which one may lie: clients at every node, who waits, what is due, members that
- * die, and forged operations. */
+/* Tests queues and streams on four PBFT nodes: clients at every node, blocked consumers, deadlines, consumers whose
+ * node fails, and forged operations. */
 #include "four_nodes.h"
 
 #include "nodes/node_state.h"
@@ -16,7 +16,7 @@
 #define has(text, part) assert_non_null(strstr(text, part))
 #define has_not(text, part) assert_null(strstr(text, part))
 
-/* Ends a test: whatever happened, it happened at all of them. */
+/* Ends a test: checks that all running nodes have the same state, and stops the cluster. */
 static void agree(struct four *f)
 {
     uint64_t hash = 0;
@@ -29,7 +29,7 @@ static void agree(struct four *f)
     four_stop(f);
 }
 
-/* The receipt of the first message in an answer. */
+/* Returns the receipt of the first message in a reply, in a static buffer. */
 static const char *receipt(const char *answer)
 {
     static char out[64];
@@ -55,7 +55,8 @@ static void clients_at_every_node(void **state)
     has(four_ask(f, 1, 0, "QUEUE.ALTER t VISIBILITY 60000"), "+OK");
     char *got = strdup(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER c"));
     has(got, "one");
-    has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER c"), "*0"); /* nothing: an answer at once */
+    /* With no message available, the empty reply comes at once. */
+    has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER c"), "*0");
     settle(f, 3, "ACK", got, ":1");
     settle(f, 0, "ACK", got, "-STALERECEIPT");
     free(got);
@@ -66,7 +67,8 @@ static void clients_at_every_node(void **state)
     agree(f);
 }
 
-/* All that the nodes keep is named in the state that they prove to each other, and that has an end. */
+/* Every chunk of messages is listed in the checkpoint's manifest, whose size is limited. Publishing is refused at that
+ * limit, and works again once a message has been consumed. */
 static void more_partitions_than_can_be_proven(void **state)
 {
     struct bounds few = BOUNDS_DEFAULT;
@@ -97,7 +99,8 @@ static void who_waits_is_woken(void **state)
     four_run(f, 200);
     has(four_take(f, 1, 0), "*0");
     for (int i = 1; i < FOUR; i++) {
-        four_send(f, i, 1, "QUEUE.CONSUME t GROUP g CONSUMER one BLOCK 0"); /* the same consumer at three nodes */
+        /* The same consumer blocks at three nodes. */
+        four_send(f, i, 1, "QUEUE.CONSUME t GROUP g CONSUMER one BLOCK 0");
     }
     has(four_ask(f, 1, 0, "QUEUE.LEAVE t GROUP g CONSUMER b"), ":1");
     four_run(f, 300);
@@ -108,7 +111,7 @@ static void who_waits_is_woken(void **state)
         for (int k = 1; k < FOUR; k++) {
             got += strstr(four_take(f, k, 1), "hello") != NULL;
         }
-        assert_int_equal(got, i + 1); /* one of them each time, and at once */
+        assert_int_equal(got, i + 1); /* Each message promptly wakes exactly one of the three. */
     }
     four_send(f, 2, 2, "QUEUE.CONSUME t GROUP g CONSUMER one BLOCK 0");
     four_run(f, 100);
@@ -139,7 +142,7 @@ static void streams(void **state)
     agree(f);
 }
 
-/* --- what is due */
+/* --- Deadlines */
 
 struct seen {
     uint32_t ticks;
@@ -166,12 +169,13 @@ static void what_is_due(void **state)
     assert_string_equal(four_take(f, 3, 0), "");
     four_run(f, 150);
     has(four_take(f, 3, 0), "late");
-    assert_true(seen.ticks >= 1 && seen.ticks <= 3); /* not one of each node; one may come a moment too early */
+    /* Not every node proposes a TICK, though one TICK may come slightly too early. */
+    assert_true(seen.ticks >= 1 && seen.ticks <= 3);
     four_send(f, 3, 0, "QUEUE.CONSUME t GROUP g CONSUMER c VISIBILITY 1000 BLOCK 5000");
     four_run(f, 1100);
-    has(four_take(f, 3, 0), "late"); /* again: nobody acknowledged it */
+    has(four_take(f, 3, 0), "late"); /* The message is redelivered because it was not acknowledged. */
     assert_true(seen.ticks <= 6);
-    four_kill(f, 0); /* the primary: another one says what is due */
+    four_kill(f, 0); /* This is the primary, so another node must propose the TICKs. */
     four_send(f, 3, 0, "QUEUE.CONSUME t GROUP g CONSUMER c VISIBILITY 1000 BLOCK 20000");
     four_run(f, 8000);
     char *third = strdup(four_take(f, 3, 0));
@@ -196,12 +200,12 @@ static void members_that_die(void **state)
     four_send(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER c2 BLOCK 0");
     four_send(f, 3, 0, "QUEUE.CONSUME t GROUP g CONSUMER c3 BLOCK 0");
     four_run(f, 20000);
-    has(four_ask(f, 1, 0, "QUEUE.GROUPS t MEMBERS g"), "c2"); /* their nodes renew them */
+    has(four_ask(f, 1, 0, "QUEUE.GROUPS t MEMBERS g"), "c2"); /* Each consumer's node renews its membership. */
     has(four_ask(f, 1, 0, "QUEUE.GROUPS t MEMBERS g"), "c3");
     four_kill(f, 3);
     four_run(f, 13000);
     has_not(four_ask(f, 1, 0, "QUEUE.GROUPS t MEMBERS g"), "c3");
-    for (int i = 0; i < 4; i++) { /* one for each partition: the other member has them all */
+    for (int i = 0; i < 4; i++) { /* One message goes to each partition, and c2 now owns all four. */
         char line[64];
         snprintf(line, sizeof line, "QUEUE.PUBLISH t m%d", i);
         has(four_ask(f, 1, 0, line), "t:");
@@ -227,7 +231,7 @@ static void restart(void **state)
     agree(f);
 }
 
-/* --- a node that lies */
+/* --- A Byzantine node */
 
 static uint64_t refused(struct four *f)
 {
@@ -300,7 +304,8 @@ static void forged_operations(void **state)
         &b, &(struct topic_join){
                 .topic = topic, .group = SLICE_LIT("g"), .consumer = SLICE_LIT("bob"), .ttl_ms = 600000, .node = 2});
     forge(f, SERVICE_TOPICS, &b, false);
-    put_claim(head(&b, QUEUE_OP_CLAIM, liar), topic, UINT64_MAX); /* would keep ann out for ever */
+    /* If this generation were adopted, it would lock ann out for ever. */
+    put_claim(head(&b, QUEUE_OP_CLAIM, liar), topic, UINT64_MAX);
     forge(f, SERVICE_QUEUE, &b, true);
     queue_put_publish(head(&b, QUEUE_OP_PUBLISH, liar), 1);
     queue_put_item(&b,
@@ -309,9 +314,9 @@ static void forged_operations(void **state)
     buf_fini(&b);
     struct partition_info p;
     assert_true(queue_sm_partition(node_queue(four_node(f, 1), 0), topic, 0, &p));
-    assert_true(p.last_id.ms > 0 && p.last_id.ms < UINT64_C(1) << 42); /* not the end of time */
-    has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann"),
-        "payload"); /* what cannot be read is an empty message */
+    assert_true(p.last_id.ms > 0 && p.last_id.ms < UINT64_C(1) << 42); /* The forged timestamp was not used. */
+    /* A message that cannot be decoded is delivered as an empty one. */
+    has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann"), "payload");
     has(four_ask(f, 2, 0, "QUEUE.PUBLISHBATCH t 2 a b"), "t:");
     has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann COUNT 10"), "payload");
     agree(f);

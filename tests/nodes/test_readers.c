@@ -1,4 +1,5 @@
-/* Readers of streams at one node, in virtual time: what comes while a reader is being set up. */
+/* Tests stream readers on one node, in virtual time, especially with commands that arrive while a read is being set
+ * up. */
 #include "one_node.h"
 
 #include <setjmp.h>
@@ -23,7 +24,7 @@ static int end(void **state)
     return 0;
 }
 
-/* $ is the end when the command comes, not when all streams that are missing have been made. */
+/* "$" means the end of the stream when the command arrives, not when the missing streams have been dealt with. */
 static void a_reader_misses_nothing_while_streams_are_made_for_it(void **state)
 {
     struct one_node *o = *state;
@@ -39,11 +40,11 @@ static void a_reader_misses_nothing_while_streams_are_made_for_it(void **state)
     }
 }
 
-/* Who only looks does not answer for who would make it. */
+/* The failed topic lookup of a read must not be reused for a write, which has to create the stream. */
 static void a_stream_is_made_for_who_writes_though_another_has_just_looked(void **state)
 {
     struct one_node *o = *state;
-    one_send(o, 1, "XLEN s\r\nXADD s 1-1 f v\r\n"); /* at one instant */
+    one_send(o, 1, "XLEN s\r\nXADD s 1-1 f v\r\n"); /* Both commands arrive in the same turn. */
     one_run(o, 100);
     assert_string_equal(one_take(o, 1), ":0\r\n$3\r\n1-1\r\n");
 }
@@ -61,7 +62,7 @@ static void a_pipeline_is_carried_out_in_its_order(void **state)
                                         "*2\r\n$3\r\n2-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n:2\r\n:2\r\n");
 }
 
-/* A row of the directory for each name that somebody waits for would fill it, and no other stream could be made. */
+/* If a blocked read created its streams, readers could fill the topic directory and prevent any new stream. */
 static void nothing_is_made_for_who_reads(void **state)
 {
     struct one_node *o = *state;
@@ -92,7 +93,7 @@ static void what_is_no_key_goes_with_the_keys(void **state)
     assert_non_null(strstr(one_take(o, 2), "1-1"));
 }
 
-/* Both of its reads are the same consumer's, and the answer of one ends the other. */
+/* Both reads belong to the same consumer, and replying to one of them cancels the other. */
 static void a_consumer_that_waits_twice_at_a_stream_leaves(void **state)
 {
     struct one_node *o = *state;
@@ -103,7 +104,7 @@ static void a_consumer_that_waits_twice_at_a_stream_leaves(void **state)
     assert_string_equal(one_take(o, 2), "-UNBLOCKED the consumer left its group\r\n");
 }
 
-/* What is in flight in a queue cannot go. */
+/* XTRIM does not remove messages that were delivered and have not been acknowledged. */
 static void a_queue_is_trimmed_but_for_what_is_in_hand(void **state)
 {
     struct one_node *o = *state;

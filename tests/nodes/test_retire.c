@@ -1,7 +1,7 @@
-/* A replica that was removed from its group: on whose word it ends, and when the group may have another one here
- * (src/nodes/base_node/membership/retire_replica.c).
+/* Tests how a replica that was removed from its group is retired (retire_replica.c): whose confirmation it needs, and
+ * when the node may host a new replica of that group.
  *
- * Node 2 is made up: it leads every group. */
+ * The test plays node 2, which leads every group. */
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
@@ -22,9 +22,9 @@ enum { PEER = 2, TERM = 5, ASK_MS = 1500, LIFE = 77 };
 
 static struct one_node o;
 static uint32_t group;
-static uint64_t number; /* of the peer's newest message */
+static uint64_t number; /* The sequence number of the peer's last message. */
 
-/* What it speaks, and the version of the cluster. */
+/* Makes the peer announce the newest version that it supports, and `cluster` as the current cluster version. */
 static void speaks(uint32_t cluster)
 {
     struct buf op = {0};
@@ -35,10 +35,11 @@ static void speaks(uint32_t cluster)
     buf_put_u32(&op, CLUSTER_VERSION_NEWEST);
     buf_put_u32(&op, cluster);
     buf_put_u64(&op, LIFE);
-    buf_put_u32(&op, 3); /* REPLICATION_FACTOR of its start, the cluster's, and its number */
+    /* The peer's configured REPLICATION_FACTOR, the cluster's current factor, and the number of that change. */
+    buf_put_u32(&op, 3);
     buf_put_u32(&op, 3);
     buf_put_u64(&op, 0);
-    buf_put_u64(&op, 0); /* blocks of its log */
+    buf_put_u64(&op, 0); /* The number of blocks in the peer's log. */
     m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .payload = buf_slice(&op), .number = number};
     one_peer_says(&o, &m);
     buf_fini(&op);
@@ -60,7 +61,7 @@ static bool is_placed(uint32_t g)
     return config_find(&o.node->groups[g].placement, o.options.self) >= 0;
 }
 
-/* A cluster in which the ring gives this node no replica of some group, but the peer has made it one. */
+/* Starts a node with a replica that the hash ring does not place on it, but that the peer's heartbeat has created. */
 static void begin_with(uint32_t version)
 {
     for (uint32_t members = 4; members < 20; members++) {
@@ -101,7 +102,8 @@ static int end(void **state)
     return 0;
 }
 
-/* The number of the newest request of that kind; 0: there was none since. */
+/* Consumes the node's output to the peer. Returns the number of the last matching forwarded request, or 0 if there is
+ * none. */
 static uint64_t asked(uint8_t kind, uint8_t service, uint8_t what)
 {
     uint64_t req = 0;
@@ -128,7 +130,7 @@ static uint64_t asks_whether_member(void)
 {
     uint64_t req = 0;
     for (uint32_t ms = 0; req == 0 && ms < ASK_MS; ms += 100) {
-        speaks(CLUSTER_VERSION_NEWEST); /* or the link would be closed as silent */
+        speaks(CLUSTER_VERSION_NEWEST); /* Without traffic the link would be closed. */
         one_run(&o, 100);
         req = asked(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER);
     }
@@ -163,7 +165,8 @@ static void test_the_word_of_a_former_leader_does_not_count(void **state)
     assert_true(is_hosted());
 }
 
-/* It is a member again, and somebody may count what it has. */
+/* A message from the leader means that the replica may be a member again, and that its log may count towards a
+ * quorum. */
 static void test_who_was_written_to_since_it_asked_stays(void **state)
 {
     (void)state;
@@ -194,10 +197,10 @@ static void test_the_next_replica_waits_until_nothing_is_left_of_the_last(void *
     struct consensus_status st;
     consensus_status(node_consensus(o.node, group), &st);
     assert_int_equal(st.last, 0);
-    assert_false(node_is_whole(o.node)); /* it remembers nothing, and counts for nothing yet */
+    assert_false(node_is_whole(o.node)); /* The new replica is empty and has not joined its group yet. */
 }
 
-/* A name that belongs to the group. */
+/* Finds a lock name that maps to the group under test. */
 static void find_name(char *out, size_t size)
 {
     uint32_t i = 0;
@@ -241,7 +244,8 @@ static void test_who_watches_hears_that_it_moved(void **state)
     assert_int_equal(o.node->doors != NULL && doors_want_events(o.node), 0);
 }
 
-/* Older programs could not read its end: it stays, but nobody waits for it, nor counts what it has. */
+/* Older releases cannot read the log record that retires a replica. The replica therefore stays, but the readiness
+ * check ignores it. */
 static void test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing(void **state)
 {
     (void)state;

@@ -1,4 +1,5 @@
-/* Many long scripts at once (docs/internals/scripts.md): what is bounded per turn, and what a lock waits for. */
+/* Tests many long scripts at once (docs/internals/scripts.md): how much script work one turn may do, and how many
+ * scripts a lock request has to wait for. */
 #include "one_node.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -92,7 +93,8 @@ static void before_the_budget(struct node_options *n)
     n->version_max = FEATURE_SCRIPT_BUDGET - 1;
 }
 
-/* Released programs skip no entry, so a cluster of their version must not either. Turns are bounded all the same. */
+/* Earlier releases never skip an entry, so a cluster at their version must not either. The work per turn is still
+ * bounded. */
 static void test_an_older_cluster_keeps_the_order(void **state)
 {
     (void)state;

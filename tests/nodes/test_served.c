@@ -1,5 +1,5 @@
-/* Groups divided among services by NODE_TYPE: the division, its line, where groups go, and a cluster that begins with
- * it. */
+/* Tests the service layout, which divides groups among services by NODE_TYPE: how it is computed, its text form, the
+ * placement of groups, and the creation of a cluster with a layout. */
 #include "one_node.h"
 
 #include "communication/peer_codec.h"
@@ -115,8 +115,8 @@ static void only_a_division_changes_the_key_and_half_of_it_stays(void **state)
     assert_true(other != layout_cluster_key(key, SLICE_LIT("NODE_TYPES=queue_node:6\n")));
 }
 
-/* Each group is on nodes that serve all it has, on as many as there may be; where nobody does, somebody has it all the
- * same. */
+/* Each group is placed on as many nodes as possible that run all of its services. If no node runs them, the group is
+ * still placed somewhere. */
 static void groups_go_to_nodes_that_serve_them(void **state)
 {
     (void)state;
@@ -150,7 +150,7 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     (void)state;
     one_options = serve_queues;
     one_start(&o, 1);
-    assert_true(o.stopped); /* to begin again, now that it knows them */
+    assert_true(o.stopped); /* The node stops in order to restart with the layout that it has just learnt. */
     one_begin_again(&o);
     one_open(&o, 1, DOOR_RESP);
     assert_non_null(strstr(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"),
@@ -159,7 +159,7 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     assert_non_null(strstr(one_ask(&o, 1, "NOSUCH a"), "-ERR unknown command"));
     assert_string_equal(one_ask(&o, 1, "PING"), "+PONG\r\n");
     assert_non_null(strstr(one_ask(&o, 1, "QUEUE.PUBLISH mail letter"), "mail:"));
-    o.options.services = ALL; /* the next start: what it was founded with stays */
+    o.options.services = ALL; /* A changed setting does not alter the layout that the cluster was created with. */
     one_begin_again(&o);
     one_open(&o, 1, DOOR_RESP);
     assert_false(o.stopped);

@@ -1,7 +1,7 @@
-/* What a node counts as silence of a leader (docs/internals/raft.md, "Silence"): not what it has not read yet, nor what
- * stands behind other bytes.
+/* Tests when a follower considers its leader silent (docs/internals/raft.md, "Silence"). Time does not count while the
+ * node has unread input, or while a long frame from the leader is still arriving.
  *
- * Node 2 is made up: it leads a group in which this node votes, and falls silent. */
+ * The test plays node 2, which leads a group in which this node votes, and then stops sending. */
 #include "one_node.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -39,7 +39,8 @@ static void makes_voter(void)
     buf_fini(&run);
 }
 
-/* One that the ring does not give this node: the peer has only to speak of it. */
+/* Sets up a group that the hash ring does not place on this node, so that a message from the peer is enough to create
+ * the replica. */
 static int begin(void **state)
 {
     (void)state;
@@ -75,7 +76,7 @@ static bool follows(void)
     return st.leader == PEER;
 }
 
-/* For how long the leader is waited for while `meanwhile` happens. */
+/* Returns how long the node keeps following the silent leader. `meanwhile`, if not NULL, is called before each step. */
 static uint64_t patience_ms(void (*meanwhile)(struct one_node *o))
 {
     uint64_t from = o.now_ms;
@@ -112,7 +113,8 @@ static void test_links_that_nobody_read(void **state)
     assert_false(follows());
 }
 
-/* A script may take longer than an election timeout. The patience for it ends, since the node may also be gone. */
+/* A script may run for longer than an election timeout, so a leader can announce pauses. The extra wait is bounded,
+ * because the leader may also have crashed. */
 static void test_a_leader_that_announces_pauses(void **state)
 {
     (void)state;

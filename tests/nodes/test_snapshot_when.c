@@ -1,5 +1,5 @@
-/* The rule by which groups are snapshotted, played through with arithmetic alone: states from 1 MB to 100 GB, even and
- * uneven loads, disks that fill. */
+/* Tests the policy that decides when a group takes a snapshot, using an arithmetic model of the disk. It covers states
+ * from 1 MB to 100 GB, even and uneven loads, and disks that fill up. */
 #include "nodes/base_node/snapshots/snapshot_policy.h"
 
 #include <setjmp.h>
@@ -16,11 +16,12 @@ enum { GROUPS = 6 };
 
 struct play {
     struct snapshot_disk disk;
-    uint64_t at;             /* written to the log so far */
-    uint64_t from[GROUPS];   /* UINT64_MAX: nothing since the snapshot */
-    uint64_t live[GROUPS];   /* what a snapshot would write now */
-    uint64_t newest[GROUPS]; /* what the newest wrote */
-    uint64_t disk_bytes;     /* 0: endless */
+    uint64_t at; /* The total bytes written to the log. */
+    /* The log position of each group's first write since its snapshot, or UINT64_MAX if there is none. */
+    uint64_t from[GROUPS];
+    uint64_t live[GROUPS];   /* The size that a snapshot would have now. */
+    uint64_t newest[GROUPS]; /* The size of the newest snapshot. */
+    uint64_t disk_bytes;     /* The size of the disk, or 0 for unlimited. */
     uint64_t snapshots, snapshot_bytes, log_most;
 };
 
@@ -62,7 +63,7 @@ static void write_to(struct play *p, int g, uint64_t bytes, uint64_t grows)
                                      .state = p->newest[i],
                                      .dead = p->newest[i] > p->live[i] ? p->newest[i] - p->live[i] : 0};
         if (snapshot_is_due(&p->disk, &use)) {
-            assert_true(p->live[i] <= p->disk.free_bytes); /* beside the older one */
+            assert_true(p->live[i] <= p->disk.free_bytes); /* The new snapshot must fit beside the old one. */
             p->snapshots++;
             p->snapshot_bytes += p->newest[i] = p->live[i];
             p->from[i] = UINT64_MAX;
@@ -71,7 +72,8 @@ static void write_to(struct play *p, int g, uint64_t bytes, uint64_t grows)
     }
 }
 
-/* Fills up to `state` and writes all of it over twice; group g gets a share of its own. */
+/* Grows the total state to `state` bytes and then overwrites it twice. Writes go to the groups in `share`, in
+ * rotation. */
 static void play_load(struct play *p, uint64_t state, const int *share, int shares)
 {
     uint64_t step = state / 2000;
@@ -82,7 +84,8 @@ static void play_load(struct play *p, uint64_t state, const int *share, int shar
 
 static const int even[] = {0, 1, 2, 3, 4, 5}, uneven[] = {0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0}, one[] = {3};
 
-/* The log writes a byte twice (a segment is zeroed first): with two more there is one to spare below five. */
+/* Total write amplification should stay below five. The log writes each byte twice, because segments are zeroed first,
+ * so allowing snapshots another factor of two leaves a margin of one. */
 static void test_snapshots_write_little_at_any_size(void **state)
 {
     (void)state;
@@ -118,8 +121,8 @@ static void test_an_idle_group_does_not_hold_the_log(void **state)
     assert_int_equal(p.newest[3], 100);
 }
 
-/* Nearer to full the log is kept short, so that the next snapshot always fits (write_to), at the price of more of them.
- */
+/* On a nearly full disk the log is kept short, at the cost of more snapshots, so that the next snapshot always fits.
+ * write_to asserts that it does. */
 static void test_the_log_leaves_room_for_snapshots(void **state)
 {
     (void)state;
@@ -148,8 +151,8 @@ static void test_what_is_deleted_gives_its_room_back(void **state)
     struct snapshot_disk d = {.log_min = 64 * MB, .state = 8 * GB, .log = 100 * MB, .free_bytes = 100 * GB};
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 100, .state = GB, .dead = GB}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = GB / 2}));
-    assert_false(snapshot_is_due(
-        &d, &(struct snapshot_group){.state = GB, .dead = GB / 3})); /* it would write more than it frees */
+    /* This snapshot would write more than it frees. */
+    assert_false(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = GB / 3}));
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 5 * MB, .state = 100, .dead = MB}));
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){0}));
 }
@@ -161,8 +164,8 @@ static void test_a_full_disk_takes_what_it_can_get(void **state)
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.log = 100000, .state = 1000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.dead = 100000}));
     assert_true(snapshot_is_due(&d, &(struct snapshot_group){.state = GB, .dead = 20 * MB}));
-    assert_false(snapshot_is_due(
-        &d, &(struct snapshot_group){.log = 100000, .state = GB})); /* a gigabyte for a hundred kilobytes */
+    /* Writing a gigabyte to free a hundred kilobytes is not worthwhile. */
+    assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 100000, .state = GB}));
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){.log = 1000}));
 }
 

@@ -1,5 +1,5 @@
-/* Snapshots of a group at the limits of what it may hold: none of their pieces is long, and whatever was ever written
- * is read back. */
+/* Tests snapshots of a group with a very large state. Every piece that is written must be short, and the oversized
+ * pieces that earlier releases wrote must still be readable. */
 #include "nodes/lock_manager/machine/lock_sm.h"
 #include "nodes/lock_manager/lock_introspect.h"
 #include "one_node.h"
@@ -41,7 +41,7 @@ static void restart(struct one_node *o)
     one_open(o, 1, DOOR_RESP);
 }
 
-/* The three parts before the pieces. */
+/* Returns the offset of a snapshot's first piece, which follows three length-prefixed parts. */
 static size_t parts_end(slice_t content)
 {
     size_t at = 0;
@@ -70,7 +70,7 @@ static uint64_t sessions(const struct one_node *o)
     return s.sessions;
 }
 
-/* Records of a lock table with that many sessions. */
+/* Appends the snapshot records of a lock state machine that has SESSIONS sessions. */
 static void many_sessions(struct buf *out)
 {
     struct lock_sm *sm = lock_sm_new(&(struct lock_sm_options){
@@ -99,7 +99,7 @@ static void many_sessions(struct buf *out)
     lock_sm_free(sm);
 }
 
-/* What 3d04532 made of such a table: all sessions in one piece, longer than what it would read. */
+/* The release of cluster version 1 wrote all sessions in one piece, which could be longer than it was able to read. */
 static void test_one_piece_for_all(void **state)
 {
     struct one_node *o = *state;
@@ -129,7 +129,7 @@ static void test_one_piece_for_all(void **state)
     assert_int_equal(sessions(o), SESSIONS);
     assert_true(one_make_snapshot(o));
     assert_true(longest_piece(buf_slice(&o->snapshot)) <= PIECE_BYTES_MAX);
-    o->disk_stands = true; /* a few slices lie in memory then, not all of them */
+    o->disk_stands = true; /* While the disk stalls, only a few slices of the snapshot may be buffered. */
     assert_false(one_make_snapshot(o));
     assert_in_range(o->n_taken, 1, SLICES_MAX);
     one_disk_goes_on(o);

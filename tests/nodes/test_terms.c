@@ -1,5 +1,5 @@
-/* What a node answers does not depend on the term of its groups, whose bytes travel in some answers: the same commands,
- * in every term that a byte can tell apart. */
+/* Tests that replies do not depend on the Raft term, whose bytes are part of some internal results. The same commands
+ * run with every value of the term's low byte, and with some very large terms. */
 #include "one_node.h"
 
 #include "utils/buf.h"
@@ -55,7 +55,7 @@ static const char *const COMMANDS[] = {"SET a 1",
                                        "XREADGROUP GROUP g c STREAMS s >",
                                        "XACK s g 1-1"};
 
-/* All answers, one after the other. */
+/* Runs all commands on a new node that starts in `term`, and stores their replies in `out` as one string. */
 static void play(uint64_t term, struct buf *out)
 {
     static struct one_node o;

@@ -1,5 +1,5 @@
-/* Deadlines across idle periods, leader changes, downtime and wrong clocks (docs/internals/time.md). Four nodes run in
- * virtual time, on Raft and on PBFT. */
+/* Tests deadlines across idle periods, leader changes, downtime and wrong clocks (docs/internals/time.md). Four nodes
+ * run in virtual time, on Raft and on PBFT. */
 #include "four_nodes.h"
 
 #include "nodes/node_state.h"
@@ -13,7 +13,8 @@
 
 enum {
     HOUR_MS = 3600000,
-    ADDED_MS_MAX = 1000, /* by one leader change, beside the time without a leader */
+    /* The most that one leader change may delay a deadline, in addition to the time without a leader. */
+    ADDED_MS_MAX = 1000,
 };
 
 static int on_raft(void **state)
@@ -95,7 +96,7 @@ static uint64_t kill_leader(struct four *f)
     return now_ms(f) - began;
 }
 
-/* As kill_leader, and restarts the old leader. Under Raft it then gets its leadership back. */
+/* Calls kill_leader and then restarts the old leader. Under Raft that node then regains the leadership. */
 static uint64_t restart_leader(struct four *f)
 {
     int leader = leader_of(f);

@@ -1,5 +1,5 @@
-/* Transactions on four nodes of which one may lie: clients at every node, and what a liar makes of the transactions of
- * others. */
+/* Tests transactions on four PBFT nodes: clients at every node, and a Byzantine node that replays or alters other
+ * nodes' transactions. */
 #include "four_nodes.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -17,8 +17,10 @@
 
 enum {
     LIAR = 3,
-    HEAD_BYTES = 1 + 3 * 8 /* of an entry of the cache */,
-    LOCK_REQ_AT = 1 + 4 + 1 + 4 /* query, length, kind, fields */,
+    /* The size of a cache entry's header. */
+    HEAD_BYTES = 1 + 3 * 8,
+    /* The offset of the request ID in the lock part: after the query flag, the length, the kind and the field mask. */
+    LOCK_REQ_AT = 1 + 4 + 1 + 4,
     QUEUE_REQ_AT = 1 + 4 + 1
 };
 
@@ -35,7 +37,8 @@ static struct four *start(void)
     return f;
 }
 
-/* All that EXEC answers, behind OK and QUEUED. */
+/* Runs the commands in MULTI and EXEC at node n. Returns the reply to EXEC, without the preceding OK and QUEUED
+ * replies. */
 static const char *together(struct four *f, int n, const char *commands)
 {
     char all[1024];
@@ -100,7 +103,7 @@ static void clients_at_every_node(void **state)
     agree(f);
 }
 
-/* Who dies and comes back has what was done without it, and does not do again what it did. */
+/* A restarted node catches up with the transactions that it missed, and applies none twice. */
 static void a_node_that_restarts(void **state)
 {
     struct four *f = *state = start();
@@ -113,10 +116,10 @@ static void a_node_that_restarts(void **state)
     agree(f);
 }
 
-/* --- a node that lies */
+/* --- A Byzantine node */
 
 struct copied {
-    struct buf op; /* the first one since it was cleared */
+    struct buf op; /* The first transaction applied since the buffer was cleared. */
 };
 
 static void copy(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
@@ -128,7 +131,8 @@ static void copy(void *arg, uint32_t group, uint64_t index, uint64_t term, slice
     }
 }
 
-/* The transaction that was copied, asked for by `origin`; but of each service's part the number at `at` is another. */
+/* Describes a forged copy of a transaction. It is proposed under `origin`, and the u64 at offset `at` in the part for
+ * `service` is replaced by `number`. */
 struct lie {
     uint64_t origin;
     uint8_t service;
@@ -171,19 +175,20 @@ static void forged_transactions(void **state)
     has(together(f, 1, "INCR n"), ":1");
     forge(f, &c, (struct lie){.origin = honest}, true);
     forge(f, &c, (struct lie){.origin = 0}, true);
-    for (uint64_t seq = 0; seq < 40;
-         seq++) { /* the answer to it would go to whoever has asked node 1 for something under that number */
+    /* If a forged request ID were accepted, the reply would go to the client of node 1 whose request has that ID. */
+    for (uint64_t seq = 0; seq < 40; seq++) {
         forge(f, &c, (struct lie){liar, SERVICE_CACHE, 1, honest}, true);
         forge(f, &c, (struct lie){liar, SERVICE_CACHE, 1 + 8, seq + 1}, true);
     }
     has(four_ask(f, 0, 0, "GET n"), "1");
-    forge(f, &c, (struct lie){.origin = liar}, false); /* any client of it may ask for that */
+    /* This is allowed, because a client of that node could have sent it. */
+    forge(f, &c, (struct lie){.origin = liar}, false);
     has(four_ask(f, 0, 0, "GET n"), "2");
 
     buf_clear(&c.op);
     has(together(f, 1, "LOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), "ann");
     forge(f, &c, (struct lie){liar, SERVICE_LOCKS, LOCK_REQ_AT, honest}, true);
-    forge(f, &c, (struct lie){.origin = liar}, true); /* as it was: the operation in it is another node's */
+    forge(f, &c, (struct lie){.origin = liar}, true); /* The lock operation inside still has the other node's origin. */
     has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 1"), "+OK");
     buf_clear(&c.op);
     has(together(f, 1, "QUEUE.PUBLISH t one"), "t:0:0");
@@ -195,7 +200,7 @@ static void forged_transactions(void **state)
     agree(f);
 }
 
-/* Bytes that are no transaction at all, and some that nearly are. */
+/* The Byzantine node proposes copies of a transaction that are truncated or have one byte inverted. */
 static void damaged_ones(void **state)
 {
     struct four *f = *state = start();

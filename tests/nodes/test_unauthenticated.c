@@ -1,4 +1,5 @@
-/* What a client may send, hold and take before it has authenticated: each limit, and one beyond it. */
+/* Tests the limits on a client's input, memory and time before it has authenticated, both at each limit and just
+ * beyond. */
 #include "one_node.h"
 
 #include "nodes/node_state.h"
@@ -34,7 +35,7 @@ static void assert_begins(const char *text, const char *part)
     }
 }
 
-/* A command of n words, the last of `bytes` bytes. */
+/* Sends an AUTH command of n arguments, counting its name. The last argument is `bytes` long. */
 static void send_words(struct one_node *o, conn_id_t id, uint32_t n, size_t bytes)
 {
     struct buf b = {0};
@@ -52,7 +53,7 @@ static void send_words(struct one_node *o, conn_id_t id, uint32_t n, size_t byte
     buf_fini(&b);
 }
 
-/* Closed once the answer has left. */
+/* Returns true if the connection is still open after its pending replies have been sent. */
 static bool is_open(struct one_node *o, conn_id_t id)
 {
     one_run(o, 10);
@@ -79,13 +80,13 @@ static void test_bytes_of_a_word(void **state)
     send_words(o, 1, 2, LIMIT_PREAUTH_ARG_BYTES + 1);
     assert_begins(one_take(o, 1), "-ERR Protocol error: ");
     assert_false(is_open(o, 1));
-    one_open(o, 2, DOOR_RESP); /* after AUTH both may be more */
+    one_open(o, 2, DOOR_RESP); /* After AUTH, neither limit applies. */
     assert_begins(one_ask(o, 2, "AUTH right"), "+OK");
     send_words(o, 2, LIMIT_PREAUTH_ARGS + 1, LIMIT_PREAUTH_ARG_BYTES + 1);
     assert_begins(one_take(o, 2), "-ERR syntax error\r\n");
 }
 
-/* RESET begins anew for those alone who had authenticated. */
+/* RESET restarts the authentication deadline only for a client that had authenticated. */
 static void test_time_is_not_renewed(void **state)
 {
     struct one_node *o = *state;
@@ -100,7 +101,8 @@ static void test_time_is_not_renewed(void **state)
     assert_false(is_open(o, 1));
 }
 
-/* Who does not read its answers has no more commands read, and a stranger much sooner. */
+/* The node stops reading from a client that does not read its replies, and does so much sooner before
+ * authentication. */
 static void test_unread_answers(void **state)
 {
     struct one_node *o = *state;
@@ -109,7 +111,7 @@ static void test_unread_answers(void **state)
     o->unread = true;
     for (int id = 1; id <= 2; id++) {
         for (int i = 0; i < 8000; i++) {
-            buf_append_str(&o->conns[id].in, "ECHO\r\n"); /* some 50 bytes of error */
+            buf_append_str(&o->conns[id].in, "ECHO\r\n"); /* Each error reply has about 50 bytes. */
         }
         one_send(o, (conn_id_t)id, "");
     }
@@ -126,7 +128,7 @@ static void test_strangers_make_room(void **state)
     }
     assert_begins(one_ask(o, 1, "AUTH right"), "+OK");
     assert_begins(one_ask(o, 3, "AUTH right"), "+OK");
-    assert_true(one_crowded(o)); /* the one that is unknown for longest */
+    assert_true(one_crowded(o)); /* This closes the connection that has been unauthenticated longest. */
     assert_true(o->conns[1].open && !o->conns[2].open && o->conns[3].open && o->conns[4].open);
     assert_true(one_crowded(o));
     assert_false(o->conns[4].open);
@@ -138,7 +140,8 @@ static void test_strangers_make_room(void **state)
     assert_int_equal(metrics_get_at(&o->node->metrics, METRIC_REFUSED_TOTAL, REFUSED_CONNECTIONS), 3);
 }
 
-/* The head of a request with a body of `bytes` bytes, and `sent` of them. */
+/* Sends the header of a POST request that announces a body of `bytes` bytes, and the first `sent` bytes of that
+ * body. */
 static void post(struct one_node *o, const char *path, const char *header, size_t bytes, size_t sent)
 {
     struct buf b = {0};
@@ -181,13 +184,15 @@ static void test_bodies_of_those_who_may(void **state)
     buf_put_u8(&rest, 0);
     one_send(o, HTTP, (const char *)rest.ptr);
     buf_fini(&rest);
-    assert_begins(one_take(o, HTTP), "HTTP/1.1 400 ");                     /* blanks are no JSON */
-    post(o, "/livez", "", LIMIT_HTTP_BODY_BYTES, LIMIT_PREAUTH_BYTES + 1); /* open to all, but not for this */
+    /* The whole body was read, and rejected because spaces are not JSON. */
+    assert_begins(one_take(o, HTTP), "HTTP/1.1 400 ");
+    /* This route needs no authentication, but it does not accept a large body. */
+    post(o, "/livez", "", LIMIT_HTTP_BODY_BYTES, LIMIT_PREAUTH_BYTES + 1);
     assert_begins(one_take(o, HTTP), "HTTP/1.1 413 ");
     assert_false(is_open(o, HTTP));
 }
 
-/* Links that say nothing take each other's places. */
+/* When too many peer links have not authenticated, a new one replaces an existing one. */
 static void test_links(void **state)
 {
     struct one_node *o = *state;
@@ -198,7 +203,7 @@ static void test_links(void **state)
     assert_int_equal(metrics_get_at(&o->node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER), before);
     one_peer_opens(o);
     assert_int_equal(metrics_get_at(&o->node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER), before + 1);
-    one_run(o, 4000); /* all are gone, not one after the other */
+    one_run(o, 4000); /* All of the links time out together, not one after another. */
     assert_int_equal(metrics_get_at(&o->node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER),
                      before + 1 + LIMIT_PREAUTH_LINKS);
 }

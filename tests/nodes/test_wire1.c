@@ -1,5 +1,5 @@
-/* How links open: the first frame in each direction is the HELLO of wire 1 as 3d04532 sends it, byte for byte, since it
- * refuses any other. What newer nodes have to say to each other comes afterwards. */
+/* Tests that the first frame in each direction of a link is, byte for byte, the HELLO of wire version 1. The release of
+ * cluster version 1 rejects anything else, so newer nodes exchange further information only afterwards. */
 #include "one_node.h"
 
 #include "communication/peer_auth.h"
@@ -14,8 +14,8 @@
 
 enum { LINK = 9, THEIR_NONCE = 5, HEAD = 8, NONCE = 8, MAC_AND_NONCE = PEER_MAC_BYTES + 1 + NONCE };
 
-/* Bodies of 3d04532's frames: a msgpack array of one message of 15 fields, up to the mac, which is empty without a
- * secret, and the nonce. */
+/* These frame bodies were recorded from the release of cluster version 1. Each is a msgpack array of one message with
+ * 15 fields. HELLO_1 ends before the last two: the MAC, which is empty without a secret, and the nonce. */
 #define HELLO_1                                                                                                        \
     "dd000000019f0101cf0102030405060708cf21222324252627280102cf1112131415161718cd012c01c4026e31c40a6e312e6578616d706c" \
     "65cd1cd350"
@@ -55,7 +55,8 @@ static int end(void **state)
     return 0;
 }
 
-/* All that the node sends over the link because of an event. */
+/* Delivers an event for the link to the node, and returns all that the node sends on it. The caller frees the
+ * buffer. */
 static struct buf sent_after(struct one_node *o, struct event ev)
 {
     struct effects fx;
@@ -114,7 +115,7 @@ static void test_a_link_that_we_dial(void **state)
     buf_fini(&sent);
 }
 
-/* What a peer that dials us is answered; it speaks first. */
+/* Opens an incoming link, checks that the node waits for the peer's HELLO, and returns the node's response to it. */
 static struct buf answer(struct one_node *o)
 {
     struct buf sent = sent_after(o, (struct event){.type = EV_LINK_UP}), theirs = {0};
