@@ -1,4 +1,4 @@
-/* A host for scripts: see fake_host.h. */
+/* Implements the few Redis commands that tests of the script engine call (fake_host.h). */
 #include "scripts/fake_host.h"
 
 #include <stdio.h>

@@ -1,5 +1,8 @@
-/* Runs scripts from standard input and writes what they answer, for a comparison with Redis: script_tool [2|3]. Each is
- * a RESP command: text, number of keys, keys, arguments. After each answer comes +end. */
+/* Runs scripts from standard input and prints their replies, so that they can be compared with those of Redis. Each
+ * input is a RESP array of the script, the number of keys, the keys and the arguments. Each reply is followed by
+ * "+end".
+ *
+ * Usage: script_tool [2|3], where the number is the RESP version of the replies. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>

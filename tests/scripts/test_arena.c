@@ -1,5 +1,5 @@
-/* Memory of a Lua state: blocks do not overlap, free ones join, and what was kept comes back. Two that are asked the
- * same give the same places. */
+/* Tests the memory arena of a Lua state: blocks do not overlap, free blocks are merged, and a saved image can be
+ * restored. Two arenas that get the same requests must return the same offsets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -42,7 +42,7 @@ static void resize(struct held *h, size_t size, uint8_t mark)
     int done = 0;
     for (int i = 0; i < 2; i++) {
         uint8_t *moved = arena_realloc(owner[i].arena, h->at[i], size);
-        if (moved == NULL) { /* no room */
+        if (moved == NULL) { /* The arena is full. */
             assert_true(size > h->size);
             continue;
         }

@@ -1,5 +1,6 @@
-/* Scripts that would not end, or not soon: each by another thing that Lua does without an instruction of its own. All
- * of them end by a bound, and what they did before stays. No clock: a bound that fails is a test that hangs. */
+/* Tests that runaway scripts are stopped. Each script exploits a different operation that does much work in few Lua
+ * instructions. Each must hit a work or memory limit, and its earlier writes must remain. The test has no timeout of
+ * its own, so a missing limit makes it hang. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -27,7 +28,7 @@ static const char *const endless[] = {
     "while true do collectgarbage() end",
     "while true do redis.call('ping') end",
     "while true do coroutine.wrap(function() local x for i = 1, 10 do x = i end end)() end",
-    /* long strings compared, made again, read as numbers */
+    /* These scripts compare, rebuild, convert and scan long strings. */
     "local a = string.rep('a', 1e6) local b, c = a .. 'x', a .. 'y' while true do local x = b < c end",
     "local a = string.rep('\\0', 1e5) local b, c = a .. 'x', a .. 'y' while true do local x = b < c end",
     "local a = string.rep('a', 1e6) local k = a .. 'x' while true do local b = a .. 'x' end",
@@ -36,7 +37,7 @@ static const char *const endless[] = {
     "local s = string.rep('a', 1e5) while true do s:upper():reverse() end",
     "local s = string.rep('a', 1e6) while true do s:find('b', 1, true) end",
     "local s = string.rep('x', 1e6) while true do redis.sha1hex(s) end",
-    /* tables: places where a key was, numbers that double, keys of one hash, metatables in a row */
+    /* These scripts stress tables with deleted keys, power-of-two indexes, hash collisions and chains of metatables. */
     "local t = {} for i = 1, 1e5 do t[i .. ''] = i end for i = 1, 1e5 do t[i .. ''] = nil end while true do next(t) "
     "end",
     "local t = {} for i = 1, 1e5 do t[i] = i end for i = 0, 31 do t[2 ^ i] = 1 end while true do local n = #t end",
@@ -47,12 +48,12 @@ static const char *const endless[] = {
     "local t = {} for i = 1, 1e5 do t[i] = 1e5 - i end while true do table.sort(t) end",
     "local t = {} for i = 1, 1e5 do t[i] = i end while true do table.remove(t, 1) end",
     "local t = {} for i = 1, 1e5 do t[i] = i .. '' end while true do table.concat(t) end",
-    /* patterns */
+    /* These scripts use expensive patterns. */
     "return (string.rep('a', 30000) .. 'b'):find('.-.-.-c')",
     "return string.rep('a', 50000):match(string.rep('a?', 900) .. string.rep('a', 900) .. 'b')",
     "return string.rep('(', 60000):find('%b()')",
     "local s = string.rep('a', 1e5) while true do for w in s:gmatch('.') do end end",
-    /* the same table many times, and texts that are all structure */
+    /* These scripts encode one table many times over, or parse input that is all structure. */
     "local t = {} for i = 1, 30 do t = {t, t, t, t} end return cjson.encode(t)",
     "local t = {} for i = 1, 13 do t = {t, t, t, t} end return cmsgpack.pack(t)",
     "local s = string.rep('x', 1000) local t = {} for i = 1, 5000 do t[i] = s end t[5001] = pcall while true do "
@@ -88,7 +89,7 @@ static void test_endless(void **state)
     buf_fini(&text);
 }
 
-/* Lua stops these itself, with an error that a script can catch. */
+/* Lua stops these deeply nested or oversized operations itself, with an error that a script can catch. */
 static void test_depth(void **state)
 {
     (void)state;
@@ -131,7 +132,8 @@ static void test_replies(void **state)
         "*1\r\n*1\r\n"));
 }
 
-/* Much of it in all, little at a time: garbage is collected soon enough. */
+/* These scripts allocate much in total but keep little alive, so the collector must run before they hit the memory
+ * limit. */
 static void test_garbage(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* The engine's replacements for the C library give what glibc gave to released programs, and the engine as a whole has
- * the fingerprint that peers expect. */
+/* Tests that the script engine's replacements for C library functions give the results that glibc gave in earlier
+ * releases, and that the engine has the fingerprint that its peers expect. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -96,8 +96,8 @@ static void test_reading_reals(void **state)
         }
         text[length] = '\0';
         check_parse(text);
-        if (i % 20 == 0 &&
-            isfinite(x)) { /* exactly between two doubles, and above that only in the last of many digits */
+        /* Try the exact midpoint of two doubles, and a number that exceeds it only in the last of many digits. */
+        if (i % 20 == 0 && isfinite(x)) {
             snprintf(text, sizeof text, "%.1000Le", ((long double)x + nextafter(x, 0)) / 2);
             check_parse(text);
             strchr(text, 'e')[-1] = '1';
@@ -106,7 +106,7 @@ static void test_reading_reals(void **state)
     }
 }
 
-/* The alphabet has no b, which is where versions of glibc differ. */
+/* The random texts contain no "b", because versions of glibc differ on the prefix "0b". */
 static void test_reading_integers(void **state)
 {
     (void)state;
@@ -145,7 +145,8 @@ static void test_writing(void **state)
         const char *letter = letters[prng_below(&prng, sizeof letters / sizeof letters[0])];
         char format[32] = "%", *p = format + 1;
         for (uint64_t flags = prng_below(&prng, 4); flags > 0; flags--) {
-            *p++ = "-+ #0"[prng_below(&prng, (letter[0] | 32) == 'g' ? 3 : 5)]; /* for %#g see test_released_results */
+            /* %#g is left to test_released_results. */
+            *p++ = "-+ #0"[prng_below(&prng, (letter[0] | 32) == 'g' ? 3 : 5)];
         }
         p += i % 2 ? snprintf(p, 4, "%d", (int)prng_range(&prng, 1, 30)) : 0;
         p += i % 3 ? snprintf(p, 4, ".%d", (int)prng_below(&prng, i % 5 ? 18 : 100)) : 0;
@@ -196,7 +197,7 @@ static void test_character_tables(void **state)
     }
 }
 
-/* These are the results of glibc 2.36, written down because other versions give, or may give, other ones. */
+/* These are the results of glibc 2.36. They are written out because other versions differ, or might. */
 static void test_released_results(void **state)
 {
     static const char *const cases[][2] = {
@@ -225,7 +226,7 @@ static void test_released_results(void **state)
     fake_host_fini(&host);
 }
 
-/* A program with another fingerprint cannot join a running cluster, so it could not be rolled out node by node. */
+/* A build with another fingerprint cannot join a running cluster, so it could not be rolled out node by node. */
 static void test_fingerprint(void **state)
 {
     uint64_t fingerprint = scripts_fingerprint(*state);

@@ -1,5 +1,5 @@
-/* Functions of real numbers: as near to the true value as the C library's, and the same bits on every machine, which a
- * sum over many results holds. */
+/* Tests the deterministic floating-point functions of scripts. Their results must be close to the C library's, and a
+ * checksum over all results shows that they are bit-identical on every machine. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,9 +14,12 @@
 #include "nodes/scripts/metered_libc.h"
 #include "utils/prng.h"
 
-enum { VALUES = 20000, STEPS_MAX = 2 /* to the next double, between two that are not rounded right */ };
+/* STEPS_MAX is the largest distance allowed from the C library's result, in units in the last place. Neither result
+ * need be correctly rounded. */
+enum { VALUES = 20000, STEPS_MAX = 2 };
 
-/* The last of them is nearer to a multiple of pi / 2 than any other double. */
+/* These inputs are edge cases: zeros, infinities, the limits of overflow and underflow, and arguments that are hard to
+ * reduce modulo pi / 2. */
 static const double special[] = {
     0.0,    -0.0,  1,     -1,   INFINITY,          -INFINITY,          NAN, 0.5, 2, 1e308, -1e308,
     5e-324, 709.5, 710.2, -745, 3.141592653589793, 1.5707963267948966, 1e22};
@@ -24,7 +27,7 @@ enum { SPECIAL = sizeof special / sizeof special[0] };
 
 static uint64_t sum;
 
-/* Doubles in their order, as integers. */
+/* Maps a double to an integer so that the order is preserved and adjacent doubles differ by one. */
 static int64_t order_of(double x)
 {
     int64_t bits = 0;
@@ -80,7 +83,7 @@ static void test_two(void **state)
     for (uint32_t i = 0; i < VALUES * 4; i++) {
         double x = any(&g, i / SPECIAL), y = any(&g, i < SPECIAL * SPECIAL ? i % SPECIAL : i);
         check("pow", x, y, metered_pow(x, y), pow(x, y));
-        if (fabs(x) > 1e-250 && fabs(y) < 1e50) { /* beyond, the result has fewer digits */
+        if (fabs(x) > 1e-250 && fabs(y) < 1e50) { /* Outside this range the result loses precision. */
             check("atan2", x, y, metered_atan2(x, y), atan2(x, y));
         }
     }

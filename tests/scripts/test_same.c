@@ -1,5 +1,5 @@
-/* Two engines are two replicas: their memory lies at other addresses, they have run other scripts before, and they give
- * the same bytes. */
+/* Tests that scripts are deterministic. Two engines stand for two replicas: they use different addresses and have run
+ * different scripts before, but must give identical replies. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@ static struct fake_host host[2];
 static struct buf reply[2];
 
 static const char *const texts[] = {
-    /* the order of keys that are objects, and of others among them */
+    /* These scripts expose the iteration order of tables with objects as keys, and the addresses of objects. */
     "local t = {} for i = 1, 40 do t[{}] = i t[function() return i end] = -i t['k' .. i] = 1000 + i t[i * 1.5] = 2000 "
     "+ i end "
     "local r = {} for k, v in pairs(t) do r[#r + 1] = v end return r",
@@ -27,7 +27,7 @@ static const char *const texts[] = {
     "local r = {} for k in pairs(_G) do r[#r + 1] = k end return r",
     "return {tostring({}), tostring(string), tostring(pairs), tostring(coroutine.create(function() end)), "
     "string.format('%s', tostring(redis))}",
-    /* when garbage goes: memory, and weak tables */
+    /* These scripts expose the timing of garbage collection, through memory use and weak tables. */
     "local t = setmetatable({}, {__mode = 'k'}) for i = 1, 30000 do t[{}] = i end local n = 0 for k in pairs(t) do n = "
     "n + 1 end return {n, tostring(collectgarbage('count'))}",
     "local n = 0 local ok, why = pcall(function() while true do n = n + 1 local s = string.rep('x', n) end end) return "
@@ -48,7 +48,7 @@ static const char *const texts[] = {
 };
 enum { TEXTS = sizeof texts / sizeof texts[0] };
 
-/* Engines of one thread share their memory; this one gets its own. */
+/* Engines on one thread share their memory, so this engine runs its first script on another thread to get its own. */
 static void *run_first(void *arg)
 {
     fake_run(arg, &host[1], SLICE_LIT("return 1"), NULL, 0, 0, &reply[1]);
@@ -77,7 +77,7 @@ static void test_same(void **state)
     }
 }
 
-/* In any order, with runs between that only one of them has seen: nothing of them is left. */
+/* The scripts run in random order, between scripts that only one engine runs. Those must leave no trace. */
 static void test_history(void **state)
 {
     (void)state;
@@ -91,7 +91,7 @@ static void test_history(void **state)
             fake_run(scripts[prng_below(&g, 2)], &other, slice_str(texts[prng_below(&g, 6)]), NULL, 0, 0, &ignored);
         }
         fake_host_fini(&other);
-        if (strstr(text, "while true") == NULL) { /* those take a while */
+        if (strstr(text, "while true") == NULL) { /* The endless scripts are skipped because they are slow. */
             run_both(slice_str(text));
         }
     }

@@ -1,4 +1,5 @@
-/* What scripts answer, as Redis 7.0.15 answered the same (test_scripts.py compares many more with a server). */
+/* Tests the replies of scripts against those recorded from Redis 7.0.15. tests/process/test_scripts.py compares many
+ * more scripts with a live server. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -92,7 +93,7 @@ static void test_answers(void **state)
 
 #define WHERE(sha) " script: " sha ", on @user_script:1.\r\n"
 
-/* What libraries do that others of that name did wrong, or do by the machine. */
+/* These are cases in which other implementations of the Lua libraries have had bugs, or depend on the machine. */
 static void test_libraries(void **state)
 {
     (void)state;
@@ -147,7 +148,7 @@ static void test_errors(void **state)
     ASSERT_ALL(examples);
 }
 
-/* What could reach out of a script, or what it could leave for the next. */
+/* A script can neither reach outside its sandbox nor leave state for the next script. */
 static void test_closed(void **state)
 {
     (void)state;

@@ -1,4 +1,5 @@
-/* Records that are cut into pieces anywhere, and cuts of tables that go on changing: against plain arrays. */
+/* Tests the snapshot record reader with input that is split at any point, and the incremental snapshot writer with
+ * tables that change while it runs. */
 #include "../utils/test.h"
 
 #include "nodes/state_machine/snapshot_writer.h"
@@ -70,7 +71,7 @@ static void save(const struct snap_item *x, struct buf *out)
 
 static const struct snap_table tables[2] = {{1, KIND, save}, {2, KIND + 1, save}};
 
-/* Something changes, moves, goes or comes. */
+/* Randomly modifies, removes or moves the item, or adds it if it is absent. */
 static void change(struct prng *g, struct snap_writer *c, struct list *lists, struct item *x, bool *in_second)
 {
     unsigned from = *in_second, to = (unsigned)prng_below(g, 2);
@@ -164,7 +165,7 @@ static void save_large(const struct snap_item *x, struct buf *out)
     buf_append(out, body, sizeof body);
 }
 
-/* Steps that write a little more than is taken: what is left of each must not add up to the whole. */
+/* Each step produces a little more than is drained. The leftovers must not accumulate in the writer's buffer. */
 static void a_cut_holds_one_step(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* The history of a group on several replicas: all of them, and those that begin with a snapshot, name the same state by
- * the same runs and agree on the same snapshots. */
+/* Tests the log history of a PBFT group on several replicas. All of them, including those restored from a snapshot,
+ * must describe the same state by the same runs of entries, and agree on the same snapshots. */
 #include "../utils/test.h"
 
 #include "consensus/pbft/pbft_crypto.h"
@@ -13,10 +13,11 @@ enum { SEEDS = 300, ENTRIES = 1500, COPIES = 4, RUN_BYTES = 2000, LOG_LEAST = 50
 struct group {
     struct prng g;
     struct pbft_crypto crypto;
-    struct history copies[COPIES]; /* [0] has seen everything; the others begin anew with a snapshot, now and then */
+    /* copies[0] applies every entry. The others are occasionally restored from a snapshot. */
+    struct history copies[COPIES];
     struct history_options o;
     uint64_t index, snapshots, restored;
-    struct buf saved; /* of the newest cut */
+    struct buf saved; /* The history as saved with the newest snapshot. */
     uint64_t cut;
 };
 
@@ -25,8 +26,8 @@ static bool equal_snapshot(const struct history_snapshot *a, const struct histor
     return a->index == b->index && a->bytes == b->bytes && memcmp(&a->root, &b->root, sizeof a->root) == 0;
 }
 
-/* What each of them would say of the state now. One that began with a snapshot that is not agreed on yet says nothing.
- */
+/* Checks that all replicas describe the current state by the same runs. A replica that was restored from a snapshot has
+ * no description until that snapshot is agreed. */
 static void compare(const struct group *x)
 {
     uint32_t n, m;
@@ -64,7 +65,7 @@ static void mark(struct group *x)
     }
 }
 
-/* A member says what it made. One in eight lies. */
+/* Applies a random member's vote on the newest snapshot. Some members report a wrong digest or size. */
 static void word(struct group *x)
 {
     node_id_t by = 1 + (node_id_t)prng_below(&x->g, x->o.members);
@@ -96,7 +97,8 @@ static void entry(struct group *x)
     }
 }
 
-/* A replica that was behind takes the newest snapshot, and what the others applied since: here there is nothing yet. */
+/* Restores a random replica from the newest snapshot, which must be at the current index. A truncated copy must be
+ * rejected. */
 static void restore(struct group *x)
 {
     uint32_t i = 1 + (uint32_t)prng_below(&x->g, COPIES - 1);
@@ -144,7 +146,7 @@ static void replicas_have_one_history(void **state)
     assert_true(snapshots > SEEDS && restored > SEEDS);
 }
 
-/* The rules of a group are those that its slowest member knows. */
+/* A group's cluster version is the lowest version that its members support, and is unknown until all have reported. */
 static void rules_wait_for_all(void **state)
 {
     (void)state;
@@ -160,7 +162,7 @@ static void rules_wait_for_all(void **state)
     history_fini(&h);
 }
 
-/* One that says that its disk is full may lie. */
+/* One member's request for an early snapshot is not enough, because it may be lying about a full disk. */
 static void a_snapshot_comes_early_when_enough_want_it(void **state)
 {
     (void)state;
@@ -178,7 +180,7 @@ static void a_snapshot_comes_early_when_enough_want_it(void **state)
     assert_true(history_mark(&h));
     history_request_snapshot(&h, 3);
     history_request_snapshot(&h, 4);
-    assert_false(history_mark(&h)); /* one is being made */
+    assert_false(history_mark(&h)); /* A snapshot is already in progress. */
     history_fini(&h);
 }
 

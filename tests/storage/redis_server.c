@@ -1,5 +1,5 @@
-/* See redis_server.h. Debian's redis-tools has the server under another name: what it is depends on how it is called.
- */
+/* Starts and stops a Redis server for tests (redis_server.h). Debian's redis-tools package contains the server as
+ * redis-check-rdb, which acts as a server when it is run under the name redis-server. */
 #include "redis_server.h"
 
 #include "utils/assert.h"
@@ -41,7 +41,7 @@ static void run(const struct redis_server *s)
     int fd = open(log, O_WRONLY | O_CREAT | O_APPEND, 0600);
     dup2(fd, 1);
     dup2(fd, 2);
-    prctl(PR_SET_PDEATHSIG, SIGKILL); /* a test that fails leaves nothing running */
+    prctl(PR_SET_PDEATHSIG, SIGKILL); /* A failed test must not leave the server running. */
     execl(program(), "redis-server", "--port", "0", "--unixsocket", s->url.host, "--dir", s->dir, "--appendonly", "yes",
           "--appendfsync", "always", "--save", "", (char *)NULL);
     _exit(127);
@@ -67,7 +67,7 @@ const char *redis_server_ask(struct redis_server *s, const char *command)
 
 void redis_server_start(struct redis_server *s)
 {
-    signal(SIGPIPE, SIG_IGN); /* as the program has it */
+    signal(SIGPIPE, SIG_IGN); /* The synaxis program ignores SIGPIPE too. */
     if (s->dir[0] == '\0') {
         strcpy(s->dir, "/tmp/synaxis-redis-XXXXXX");
         syn_assert(mkdtemp(s->dir) != NULL);

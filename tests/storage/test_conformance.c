@@ -1,6 +1,6 @@
-/* What storage/store.h promises, asked of every store: in memory, in a directory, in a Redis server. Each case sees a
- * store by its table alone, and the process die between any two calls; what each does with lost power and damage is for
- * its own tests. */
+/* Tests the contract of storage/store.h against every backend: memory, a directory and a Redis server. The checks use
+ * only the store interface, and simulate the death of the process between calls. Power loss and corruption are covered
+ * by each backend's own tests. */
 #include "fixture.h"
 #include "redis_server.h"
 
@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Where a store can be put down and taken up again. */
+/* A storage backend whose contents persist while a store is closed and reopened. */
 struct shelf {
     enum { IN_MEMORY, IN_DIRECTORY, IN_REDIS } kind;
     struct files_mem *memory;
@@ -93,7 +93,7 @@ static struct store *up(struct shelf *h, struct store_recovery *r)
     return s;
 }
 
-/* The process ends, asked to or not, and the next one looks. */
+/* Simulates a restart: closes the store, or abandons it if `clean` is false, and opens it again. */
 static struct store *down_up(struct shelf *h, struct store *s, bool clean, struct store_recovery *r)
 {
     if (clean) {
@@ -115,8 +115,8 @@ static void expect(struct shelf *h, struct store **s, const struct model *m, boo
     store_recovered_free(&r);
 }
 
-/* Random terms, votes, entries, cuts and snapshots; what was synced is there after each end, all of it and nothing
- * else. */
+/* Writes random terms, votes, entries, truncations and snapshots. After each restart the store must contain exactly
+ * what was synced. */
 static void check_log(struct shelf *h)
 {
     struct model m = {0};
@@ -173,7 +173,8 @@ static void fill(struct store *s, uint64_t file, uint64_t at, uint8_t what)
     assert_int_equal(store_backlog_write(s, 1, file, at, slice_of(chunk, sizeof chunk)), STORE_OK);
 }
 
-/* Messages outside the log: appended, read, kept with the snapshot that names them, gone when none does. */
+/* Checks backlog files, which hold messages outside the log. They can be appended to and read, and are kept only while
+ * a snapshot refers to them. */
 static void check_backlog(struct shelf *h)
 {
     enum { CHUNK = BACKLOG_ALIGN * 3 };
@@ -196,7 +197,7 @@ static void check_backlog(struct shelf *h)
     s = down_up(h, s, false, NULL);
     assert_int_equal(store_backlog_read(s, 1, 10, CHUNK, 100, &b), STORE_OK);
     assert_int_equal(b.ptr[99], 'b');
-    assert_int_equal(store_backlog_read(s, 1, 11, 0, 1, &b), STORE_CORRUPT); /* no snapshot names it */
+    assert_int_equal(store_backlog_read(s, 1, 11, 0, 1, &b), STORE_CORRUPT); /* No snapshot refers to file 11. */
     assert_true(snapshot_is(s, 1, 3));
     assert_int_equal(snapshot_make(s, 1, 4, 1), STORE_OK);
     assert_int_equal(store_backlog_keep(s, 1, NULL, 0), STORE_OK);
@@ -207,8 +208,7 @@ static void check_backlog(struct shelf *h)
     buf_fini(&pairs);
 }
 
-/* A snapshot travels from one store to another of the same kind and comes to one in memory: all speak the same bytes.
- */
+/* Copies a snapshot from this backend to a store in memory, which shows that all backends use the same format. */
 static void check_travel(struct shelf *h)
 {
     struct model m = {0};
@@ -252,7 +252,7 @@ static bool count_entries(void *arg, uint32_t group, uint64_t first, uint32_t n,
     return true;
 }
 
-/* Committed entries come back from the log, one by one and all at a start. */
+/* Checks that committed entries can be read back, both by range and by a replay at start-up. */
 static void check_reading(struct shelf *h)
 {
     struct model m = {0};
@@ -285,7 +285,7 @@ static void check_reading(struct shelf *h)
     buf_fini(&want);
 }
 
-/* What is beside the log: what the node knows, the end of a replica, whose place it is. */
+/* Checks the cluster metadata, the removal of a replica, and that a store created for other options is rejected. */
 static void check_the_rest(struct shelf *h)
 {
     struct store_location place = embedded_location(&h->files);

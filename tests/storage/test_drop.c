@@ -1,6 +1,6 @@
-/* A replica that ends: the log says so first, then its files go, then the group may have another one here
- * (docs/internals/disk.md, "The end of a replica"). Power is lost before every file operation of that, and the next
- * start finds the old one whole, nothing of it, or the new one. */
+/* Tests the removal of a replica from a store (docs/internals/disk.md, "The end of a replica"). The removal is logged,
+ * the files are deleted, and then a new replica of the group may start. Power is lost before each file operation in
+ * turn, and recovery must find the complete old replica, no replica, or the new one. */
 #include "backlog_fixture.h"
 
 #include <stdio.h>
@@ -110,7 +110,8 @@ static void test_power_is_lost_while_a_replica_ends_and_another_begins(void **st
     model_entries(&w->next, &b, GROUP, 1, 20, NEXT_TERM);
     append_sync(s, &b);
     w->stage = NEXT;
-    assert_int_equal(snapshot_make(s, GROUP, 15, NEXT_TERM), STORE_OK); /* older than the one before */
+    /* This index is below that of the old replica's snapshot. */
+    assert_int_equal(snapshot_make(s, GROUP, 15, NEXT_TERM), STORE_OK);
     files_mem_on_op(w->disk, NULL, NULL);
     assert_true(w->seen[OLD] > 0 && w->seen[ENDED] > 0 && w->seen[NEXT] > 0);
     buf_fini(&b);
@@ -126,7 +127,7 @@ static uint64_t trimmed_to(struct store *s)
     return segments_of(s);
 }
 
-/* Its entries kept the whole log behind them. */
+/* Checks that a removed replica's entries no longer prevent the log from being trimmed. */
 static void log_is_cut(bool started_again)
 {
     struct model m = {0};
@@ -136,7 +137,7 @@ static void log_is_cut(bool started_again)
     append_until(s, &m, 5);
     assert_int_equal(trimmed_to(s), 5);
     end_it(s);
-    assert_int_equal(trimmed_to(s), 5); /* not before its files are gone */
+    assert_int_equal(trimmed_to(s), 5); /* The log is kept until the replica's files are deleted. */
     if (started_again) {
         store_abandon(s);
         s = fixture_open(disk, NULL);
@@ -145,7 +146,7 @@ static void log_is_cut(bool started_again)
     }
     assert_int_equal(trimmed_to(s), 1);
     store_close(s);
-    s = fixture_open(disk, NULL); /* and what the segments before had to say is in the next one's preamble */
+    s = fixture_open(disk, NULL); /* The remaining segment's preamble must be enough to reopen the store. */
     store_close(s);
     files_mem_free(disk);
 }

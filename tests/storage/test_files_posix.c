@@ -1,5 +1,5 @@
-/* What the real directory adds to storage/files.h: writes past the page cache, which not every file system, device or
- * piece of memory allows. */
+/* Tests direct I/O in the POSIX implementation of storage/files.h. Writes bypass the page cache where the file system,
+ * the device and the buffer's alignment allow it, and must succeed in any case. */
 #include "fixture.h"
 
 #include "io/files_posix.h"
@@ -55,7 +55,7 @@ static void put(struct place *p, char c, uint8_t *from, size_t n, uint64_t off)
     assert_int_equal(p->files.pwrite(p->files.ctx, p->fd, from, n, off), n);
 }
 
-/* What another handle reads, which has the page cache. */
+/* Reads the file through the page cache, with another descriptor. Checks that sector i is filled with sectors[i]. */
 static void reads(struct place *p, const char *sectors)
 {
     int fd = p->files.open(p->files.ctx, "f", false);

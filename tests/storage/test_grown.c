@@ -1,5 +1,5 @@
-/* A segment that grew while the upkeep side was busy gives back what is beyond a segment's length when the log is done
- * with it. */
+/* Tests that a log segment that outgrew its normal size, while the upkeep thread was busy, is truncated when it is
+ * recycled as the spare segment. */
 #include "fixture.h"
 
 #include <string.h>

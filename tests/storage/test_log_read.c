@@ -1,5 +1,5 @@
-/* Entries that are read back from the log are those that were committed, whatever they replaced, however the groups
- * share segments, after restarts that left them there, across snapshots that were installed and replicas that ended. */
+/* Tests that the entries read back from the log are the committed ones. The random runs include overwritten entries,
+ * groups that share segments, restarts that leave entries on disk, installed snapshots and removed replicas. */
 #include "fixture.h"
 
 #include "utils/prng.h"
@@ -36,7 +36,7 @@ static void expect(const struct play *p, uint32_t group, uint64_t first, uint32_
     buf_fini(&want);
 }
 
-/* All of [from, upto], in as many reads as it takes; now and then only the first. */
+/* Reads and checks the entries [from, upto], in as many reads as needed. Sometimes it stops early. */
 static void read_back(struct play *p, uint32_t group, uint64_t from, uint64_t upto)
 {
     while (from <= upto) {
@@ -54,7 +54,8 @@ static void read_back(struct play *p, uint32_t group, uint64_t from, uint64_t up
     }
 }
 
-/* As a node writes it: the commit index first, although it may count entries behind it that replace others. */
+/* Appends entries as a node does. The commit index is written first, although it may cover entries that follow it in
+ * the same write and replace older ones. */
 static void write_some(struct play *p, uint32_t group)
 {
     struct model_group *g = &p->m.g[group];
@@ -80,7 +81,7 @@ static void write_some(struct play *p, uint32_t group)
     assert_true(store_prepare(p->store, NULL) == STORE_OK);
 }
 
-/* Some of the newest once more, as they were. */
+/* Writes some of the newest entries a second time, unchanged. */
 static void write_again(struct play *p, uint32_t group)
 {
     const struct model_group *g = &p->m.g[group];
@@ -142,7 +143,7 @@ static void end_life(struct play *p, uint32_t group)
 
 struct walk {
     struct play *p;
-    uint64_t from[GROUPS], upto[GROUPS]; /* from: the next one */
+    uint64_t from[GROUPS], upto[GROUPS]; /* `from` is the next index expected for each group. */
     bool enough;
 };
 
@@ -158,7 +159,7 @@ static bool take(void *arg, uint32_t group, uint64_t first, uint32_t n, slice_t 
     return !w->enough;
 }
 
-/* What a start does: all groups in one walk. */
+/* Replays the entries that recovery left on disk, for all groups in one pass, as a starting node does. */
 static void replay_left(struct play *p, const struct store_recovery *r)
 {
     struct walk w = {.p = p};

@@ -1,5 +1,5 @@
-/* What a protocol notes beside its entries is there again at the next start, however many segments ago it was written.
- */
+/* Tests that a consensus protocol's notes are recovered at start-up, even after the segment that held them was
+ * trimmed. */
 #include "fixture.h"
 
 enum { GROUP = 1 };
@@ -22,7 +22,7 @@ static void note(struct store *s, bool anew, const char *notes)
     buf_fini(&b);
 }
 
-/* The log goes on, and lets go of all but its last segment. */
+/* Appends until the log has two more segments, and then trims the older ones. */
 static void leave_behind(struct store *s, struct model *m)
 {
     const uint64_t limits[GROUPS] = {UINT64_MAX, UINT64_MAX, UINT64_MAX};

@@ -1,5 +1,5 @@
-/* A store in a Redis that is slow, restarted, flushed, full, old, or taken by another process
- * (docs/internals/redis-store.md). */
+/* Tests the Redis store with a server that loses replies, restarts, is flushed, is full or reverts to older data, and
+ * with a second process that takes the store over (docs/internals/redis-store.md). */
 #include "fixture.h"
 #include "redis_server.h"
 
@@ -12,7 +12,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct process { /* one that has its state there */
+/* A simulated node process that keeps its state in the Redis server. */
+struct process {
     struct redis_link link, real;
     struct files files;
     struct store *store;
@@ -22,7 +23,7 @@ struct process { /* one that has its state there */
 static struct redis_server server;
 static uint64_t token;
 
-/* The server does what it is asked; the answer is lost on its way back. */
+/* Executes a command on the server, but loses every lose_every-th reply. */
 static bool lossy_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_reply *out)
 {
     struct process *p = ctx;
@@ -46,7 +47,7 @@ static enum store_status begin(struct process *p, unsigned lose_every, struct st
     *p = (struct process){.link = {p, lossy_call, lossy_again, lossy_why}, .lose_every = lose_every};
     redis_link_open(&server.url, "n1", &p->real);
     enum store_status st = redis_files_open(&p->link, &o, &p->files, &warnings, error);
-    assert_int_equal(warnings.len, 0); /* this server flushes each write */
+    assert_int_equal(warnings.len, 0); /* There is no durability warning, because this server syncs every write. */
     return st == STORE_OK ? fixture_open_files(&p->files, &s, &p->store, r, error) : st;
 }
 
@@ -172,7 +173,8 @@ static void test_a_restart_with_all_data_is_waited_for(void **state)
     expect_all(&m);
 }
 
-/* After a loss nothing is written, and nobody starts there until a person has looked. */
+/* Checks that after the server has lost data, writes fail and a new process refuses to start until an operator
+ * intervenes. */
 static void expect_loss(struct process *p, struct model *m)
 {
     struct buf error = {0};
@@ -216,7 +218,7 @@ static void test_an_older_copy_is_noticed(void **state)
     struct process p;
     must_begin(&p, 0, NULL);
     assert_int_equal(write_some(p.store, &m, 5), STORE_OK);
-    copy("appendonlydir", "older"); /* as a replica has it that is one write behind */
+    copy("appendonlydir", "older"); /* This copy is like a Redis replica that lags by one write. */
     assert_int_equal(write_some(p.store, &m, 1), STORE_OK);
     redis_server_kill(&server);
     copy("older", "appendonlydir");
@@ -236,7 +238,7 @@ static void test_a_full_server_refuses_and_recovers(void **state)
     refused = m;
     bool low = false;
     assert_int_equal(write_some(p.store, &refused, 1), STORE_FULL);
-    assert_int_equal(store_prepare(p.store, &low), STORE_OK); /* the segment is there already */
+    assert_int_equal(store_prepare(p.store, &low), STORE_OK); /* The next segment already exists. */
     assert_true(low);
     redis_server_ask(&server, "CONFIG SET maxmemory 0");
     assert_int_equal(write_some(p.store, &m, 20), STORE_OK);
@@ -246,7 +248,7 @@ static void test_a_full_server_refuses_and_recovers(void **state)
     expect_all(&m);
 }
 
-/* Holds back one request, as a network does that drops packets for a while. */
+/* A link that holds back one request, as a network does when it drops packets for a while. */
 struct late {
     struct redis_link real;
     bool hold_next;
@@ -293,7 +295,7 @@ static const char *late_why(void *ctx, unsigned lane)
     return "held back";
 }
 
-/* A write that failed must not take effect later, nor take the number of the next one. */
+/* A write that failed must not take effect later, nor use up the sequence number of the next write. */
 static void test_a_late_copy_of_a_write_does_not_replace_the_next_write(void **state)
 {
     (void)state;
@@ -310,7 +312,8 @@ static void test_a_late_copy_of_a_write_does_not_replace_the_next_write(void **s
 
     redis_server_ask(&server, "CONFIG SET maxmemory 1");
     l.hold_next = true;
-    assert_int_equal(f.pwrite(f.ctx, fd, "a", 1, 0), 1); /* It is in doubt, so it cannot be refused. */
+    /* The outcome of the held write is unknown, so it must not be reported as refused. */
+    assert_int_equal(f.pwrite(f.ctx, fd, "a", 1, 0), 1);
     assert_int_equal(f.pwrite(f.ctx, fd, "x", 1, 0), -ENOSPC);
     redis_server_ask(&server, "CONFIG SET maxmemory 0");
     late_deliver(&l);
@@ -319,7 +322,8 @@ static void test_a_late_copy_of_a_write_does_not_replace_the_next_write(void **s
 
     l.hold_next = true;
     assert_int_equal(f.unlink(f.ctx, "other"), -ENOENT);
-    redis_server_ask(&server, "HSET test:{n1} f:other x s:x 0"); /* As if the other lane had created it. */
+    /* Create the file, as the store's other connection could. */
+    redis_server_ask(&server, "HSET test:{n1} f:other x s:x 0");
     late_deliver(&l);
     assert_int_equal(f.unlink(f.ctx, "other"), 0);
     assert_int_equal(f.pwrite(f.ctx, fd, "c", 1, 0), 1);
@@ -369,7 +373,7 @@ static void test_both_sides_at_once(void **state)
     buf_fini(&b);
 }
 
-/* A server that says anything at all. */
+/* A link that passes on the first `good` commands, and then gives the same fixed reply to every command. */
 struct odd {
     struct redis_reply answer;
     unsigned good, given;

@@ -1,6 +1,5 @@
-/* A second store fits: whole clusters live over one of which they know only the table, with crashes and lost messages,
- * and every checker of the simulator holds. This program's medium takes the place of the simulator's own
- * (sim/sim_storage.c). */
+/* Tests that nodes work with another store. Simulated clusters run on the toy store (toy_store.h), with crashes and
+ * lost messages, and all checkers must pass. This file replaces the simulator's own storage (sim/sim_storage.c). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -48,7 +47,8 @@ bool sim_storage_is_empty(const struct sim_storage *m)
     return m->toy->starts == 0;
 }
 
-void sim_storage_crash(struct sim_storage *m, struct prng *g) /* what was not synced went with the process */
+/* A crash only needs to be counted, because unsynced records were lost when the store was closed. */
+void sim_storage_crash(struct sim_storage *m, struct prng *g)
 {
     (void)g;
     crashes += m->toy->starts > 0;
@@ -59,7 +59,7 @@ void sim_storage_kill(struct sim_storage *m)
     crashes += m->toy->starts > 0;
 }
 
-/* It has no faults of a disk. */
+/* The toy store does not simulate disk faults, so the following functions do nothing. */
 void sim_storage_fail(struct sim_storage *m, enum sim_storage_fault what, uint64_t nth)
 {
     (void)m, (void)what, (void)nth;

@@ -1,4 +1,4 @@
-/* See toy_store.h. Messages outside the log are not for it: they stay in the node's memory. */
+/* Implements the toy store (toy_store.h). It has no backlog files, so queue messages stay in the node's memory. */
 #include "toy_store.h"
 
 #include "storage/replay.h"
@@ -6,11 +6,12 @@
 
 #include <stdlib.h>
 
-struct toy_open { /* what a process has of it */
+/* An open toy store: the state that is lost when the process ends. */
+struct toy_open {
     struct store base;
     struct toy *t;
     struct buf unsynced;
-    struct toy_snapshot *writing; /* owned, per group */
+    struct toy_snapshot *writing; /* An owned array with each group's snapshot in progress. */
     struct store_state state;
 };
 
@@ -55,12 +56,12 @@ static void forget(struct toy_snapshot *n)
 static void recover_group(struct toy *t, uint32_t group, struct store_group *out)
 {
     struct replay r = log_of(t, group);
-    if (r.commit == STORE_ENDED) { /* a crash came before store_drop */
+    if (r.commit == STORE_ENDED) { /* The process crashed before store_drop. */
         forget(&t->snapshots[group]);
     }
     const struct toy_snapshot *n = &t->snapshots[group];
     syn_assert(replay_join_snapshot(&r, n->index, n->term) == NULL);
-    if (n->index > 0) { /* a crash may have come between the snapshot and its mark in the log */
+    if (n->index > 0) { /* A crash may have come between the snapshot and its mark in the log. */
         log_put_snapshot_mark(&t->log, group, n->index, n->term, true);
     }
     *out = (struct store_group){.exists = r.exists,
@@ -193,7 +194,7 @@ static enum store_status toy_log_replay(struct store *s, const uint64_t *from, c
                                         const struct log_receiver *to)
 {
     (void)s, (void)from, (void)upto, (void)to;
-    return STORE_OK; /* recovery handed out all of them */
+    return STORE_OK; /* Recovery has already returned every entry. */
 }
 
 static enum store_status toy_write(struct store *s, uint32_t group, uint64_t index, uint64_t term, uint64_t offset,
@@ -253,8 +254,8 @@ static enum store_status toy_keep(struct store *s, uint32_t group, const uint64_
     return STORE_OK;
 }
 
-/* Nobody asks before it is opened, two threads never use it, and it has no files of messages: those functions are
- * missing. */
+/* The table omits the functions for inspecting an unopened store, for use by two threads, and for reading and writing
+ * backlog files. The test never calls them. */
 const struct store_table toy_table = {
     .open = toy_open,
     .close = toy_close,

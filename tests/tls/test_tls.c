@@ -1,4 +1,5 @@
-/* The filter between two ends in memory: whole, byte by byte, and with what no honest end sends. */
+/* Tests the TLS layer with a client and a server connected in memory. Data is passed whole and byte by byte, and the
+ * tests include bad certificates and records that no correct peer sends. */
 #include "communication/cert_name_match.h"
 #include "tls/tls_context.h"
 #include "tls/tls_context_internal.h"
@@ -21,13 +22,13 @@ static char dir[64];
 
 struct side {
     struct tls *tls;
-    struct buf plain, out; /* what it has heard, and what it has to send */
+    struct buf plain, out; /* The plaintext received, and the ciphertext waiting to be sent. */
     enum tls_state state;
 };
 
 struct pair {
     struct side client, server;
-    size_t step; /* bytes handed over at once; 0: all */
+    size_t step; /* The number of bytes delivered at a time, or 0 for all. */
 };
 
 static const char *path_of(const char *name, char out[128])
@@ -105,7 +106,7 @@ static struct tls_context *context(enum tls_role role, const char *name, const c
     return x;
 }
 
-/* The contexts are released here: connections hold them. */
+/* Creates a client and a server and starts the handshake. Takes over the caller's references to both contexts. */
 static struct pair pair_of(struct tls_context *client, struct tls_context *server, const char *host, size_t step)
 {
     struct pair p = {.client.tls = tls_dial(client, host), .server.tls = tls_accept(server), .step = step};
@@ -202,7 +203,7 @@ static void test_a_host_must_be_named(void **state)
     }
 }
 
-/* Both show one; the names are those of the other side. */
+/* Both peers must present a certificate, and each sees the names in the other's. */
 static void test_peers_show_certificates(void **state)
 {
     (void)state;
@@ -281,7 +282,8 @@ static void test_first_bytes(void **state)
     assert_int_equal(tls_detect(SLICE_LIT("*1\r\n")), TLS_DETECT_PLAIN);
 }
 
-/* Whatever comes, an end fails with a reason or waits; it never says what was not sent. */
+/* After a corrupted byte the server fails with a reason or waits for more input. It never yields plaintext that was not
+ * sent. */
 static void test_changed_bytes(void **state)
 {
     (void)state;
@@ -301,9 +303,9 @@ static void test_changed_bytes(void **state)
     }
 }
 
-/* --- records that no library sends, by the keys of a client */
+/* --- Records that no TLS library sends, built with the client's keys */
 
-static uint8_t secret[EVP_MAX_MD_SIZE]; /* of what the client sends after its handshake */
+static uint8_t secret[EVP_MAX_MD_SIZE]; /* The client's application traffic secret. */
 static size_t secret_len;
 
 static void on_key(const SSL *ssl, const char *line)
@@ -316,7 +318,7 @@ static void on_key(const SSL *ssl, const char *line)
     }
 }
 
-/* RFC 8446 section 7.3 */
+/* Derives a traffic key or IV from `secret`, as in RFC 8446, section 7.3. */
 static void derive(const char *label, uint8_t *out, size_t len)
 {
     EVP_KDF *kdf = EVP_KDF_fetch(NULL, "TLS13-KDF", NULL);
@@ -334,7 +336,8 @@ static void derive(const char *label, uint8_t *out, size_t len)
     EVP_KDF_free(kdf);
 }
 
-/* The client's first record after its handshake, by AES-256-GCM; the last byte of plain is its type. */
+/* Appends the client's first record after the handshake, encrypted with AES-256-GCM. The last byte of `plain` is the
+ * content type. */
 static void put_record(struct buf *out, const uint8_t *plain, uint8_t len)
 {
     uint8_t key[32], iv[12], head[5] = {23, 3, 3, 0, (uint8_t)(len + 16)}, sealed[64], tag[16];
@@ -353,7 +356,8 @@ static void put_record(struct buf *out, const uint8_t *plain, uint8_t len)
     buf_append(out, tag, sizeof tag);
 }
 
-/* The library can neither read nor write until the rest is there: an answer would have nowhere to go. */
+/* With only part of a KeyUpdate, OpenSSL can neither read nor write until the rest arrives. Replies could not be sent,
+ * so the connection must fail. */
 static void test_a_key_update_in_two_records(void **state)
 {
     (void)state;

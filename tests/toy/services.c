@@ -1,4 +1,5 @@
-/* Replaces src/nodes/services.c: the built-in services, and the toy. */
+/* The service list of the toy service's test, which replaces src/nodes/services.c. It adds the toy to the built-in
+ * services. */
 #include "nodes/services.h"
 
 extern const struct service TOY_SERVICE;

@@ -1,5 +1,5 @@
-/* A further service has its place in a node by one line in the list: it is replicated, restored from a snapshot, and
- * asked like the others. */
+/* Tests that one line in the service list is enough to add a service to a node. The toy service is replicated, restored
+ * from a snapshot, and reachable over RESP, HTTP and the metrics. */
 #include "../nodes/one_node.h"
 
 #include "nodes/service.h"

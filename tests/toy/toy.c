@@ -1,6 +1,5 @@
-/* A service in fifty lines: one number that only rises, the same on every node. A request that arrives twice changes
- * nothing the second time; operations for which that is not so remember what they have answered
- * (state_machine/dedup.h). */
+/* A minimal example service: one replicated number, the "mark", that only increases. Applying a request twice is
+ * harmless here. A service whose operations are not idempotent must store its replies (state_machine/dedup.h). */
 #include "nodes/base_node/reads.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"

@@ -1,4 +1,5 @@
-/* Loads settings from words and checks what comes of it: for the tests of utils/config.h. */
+/* Helpers for the tests of utils/config.h. They load settings from a string of flags and environment variables, and
+ * check the result. */
 #ifndef SYN_TESTS_CONFIG_LOAD_H
 #define SYN_TESTS_CONFIG_LOAD_H
 
@@ -6,12 +7,15 @@
 
 #include "utils/config.h"
 
+/* A file that the loader can read. An array of them ends with an entry whose path is NULL. */
 struct fake_file {
     const char *path;
     const char *text;
-    size_t len; /* when a zero byte is in it */
+    /* The length of `text` if it contains a zero byte, and otherwise 0. */
+    size_t len;
 };
 
+/* Appends the file at `path` to `out`, or returns false with a reason. `arg` is an array of fake files, or NULL. */
 static bool read_fake(void *arg, const char *path, struct buf *out, const char **why)
 {
     for (const struct fake_file *f = arg; f != NULL && f->path != NULL; f++) {
@@ -24,6 +28,7 @@ static bool read_fake(void *arg, const char *path, struct buf *out, const char *
     return false;
 }
 
+/* Returns true if the array of fake files `arg` has a file at `path`. */
 static bool has_fake(void *arg, const char *path)
 {
     const struct fake_file *f = arg;
@@ -33,11 +38,13 @@ static bool has_fake(void *arg, const char *path)
     return f != NULL && f->path != NULL;
 }
 
+/* `c` and `error` hold the result of the last load. A test may set `host_name`, the machine's name, before a load. */
 static struct config c;
 static const char *host_name;
 static struct buf error;
 
-/* Words separated by blanks; flags first, then after a lone | the environment. */
+/* Loads the settings into `c`. The string lists flags, then optionally "|" and environment variables, all separated by
+ * spaces. `files` may be NULL. Returns false, with the message in `error`, if the settings are rejected. */
 static bool load(const char *words, const struct fake_file *files)
 {
     static char text[8192];
@@ -68,6 +75,7 @@ static bool load(const char *words, const struct fake_file *files)
     return ok;
 }
 
+/* Fails the test unless the settings load. */
 static void accepts(const char *words)
 {
     if (!load(words, NULL)) {
@@ -75,7 +83,8 @@ static void accepts(const char *words)
     }
 }
 
-/* Refused with one line in which every one of the words (separated by ~) occurs. */
+/* Fails the test unless the settings are rejected with a single line that contains each of the fragments in `mentions`,
+ * which are separated by "~". */
 static void refuses(const char *words, const char *mentions)
 {
     if (load(words, NULL)) {
@@ -91,11 +100,13 @@ static void refuses(const char *words, const char *mentions)
     assert_null(strchr((char *)error.ptr, '\n'));
 }
 
+/* Returns true if the warnings of the last load contain `text`. */
 static bool warns(const char *text)
 {
     return c.warnings.len > 0 && memmem(c.warnings.ptr, c.warnings.len, text, strlen(text)) != NULL;
 }
 
+/* Frees `c` and `error`. This is a cmocka teardown function. */
 static int finish(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* Settings as people write them: units, words of other programs, hosts as names of nodes, and every fault with its
- * correction. */
+/* Tests the forms in which people write settings: units, synonyms from other programs, and host names as node IDs. Also
+ * tests that every error suggests a correction that works. */
 #include "config_load.h"
 
 static void decimal_points_mean_seconds(void **state)
@@ -39,7 +39,7 @@ static void decimal_points_mean_seconds(void **state)
             assert_int_equal(config_number(&c, SETTING_REQUEST_TIMEOUT), cases[i].ms);
         }
     }
-    for (int i = 0; i < SETTING_COUNT; i++) { /* every setting that is a duration */
+    for (int i = 0; i < SETTING_COUNT; i++) { /* Every duration setting accepts a decimal number of seconds. */
         if (setting_table[i].type == SETTING_TYPE_MS) {
             char words[128];
             snprintf(words, sizeof words, "%s| %s=1.0",
@@ -109,7 +109,7 @@ static void hosts_are_ids(void **state)
     assert_true(lock_2 >= 10000);
     is_member("| NODE_ID=lock-2 " HOSTS, NULL, "lock-2", lock_2);
     assert_string_equal(c.members[2].name, "queue-1");
-    assert_true(c.members[0].id != c.members[2].id); /* both end in 1 */
+    assert_true(c.members[0].id != c.members[2].id); /* The IDs differ although both names end in 1. */
     is_member("| " HOSTS, "lock-2", "lock-2", lock_2);
     is_member("| " HOSTS, "LOCK-2.example.com", "lock-2", lock_2);
     is_member("| HOSTNAME=lock-2 " HOSTS, "a-laptop", "lock-2", lock_2);
@@ -121,7 +121,8 @@ static void hosts_are_ids(void **state)
     assert_int_equal(config_number_of(&c, SLICE_LIT("n9")), 9);
 }
 
-/* What 3d04532 took has the names and numbers that it had there. */
+/* A member list that the release of cluster version 1 accepted must give the same node names and numbers as it did
+ * there. */
 static void places_are_ids_as_they_were(void **state)
 {
     (void)state;
@@ -135,9 +136,10 @@ static void places_are_ids_as_they_were(void **state)
     assert_string_equal(config_self(&c)->host, "n2");
     assert_true(warns("write ids before the addresses"));
     is_member("| CLUSTER_NODES=n1:7380,n2:7380,n3:7380", "n2", "n2", 2);
-    is_member("| NODE_ID=10.0.0.3 CLUSTER_NODES=10.0.0.1:7380,10.0.0.2:7380,10.0.0.3:7380", NULL, "n3",
-              3);                                                              /* an address is no name */
-    is_member("| NODE_ID=a.y CLUSTER_NODES=a.x:1,a.y:1,a.z:1", NULL, "n2", 2); /* nor are these different ones */
+    /* An IP address cannot be a node's name. */
+    is_member("| NODE_ID=10.0.0.3 CLUSTER_NODES=10.0.0.1:7380,10.0.0.2:7380,10.0.0.3:7380", NULL, "n3", 3);
+    /* Host names whose first labels are equal cannot be node names either. */
+    is_member("| NODE_ID=a.y CLUSTER_NODES=a.x:1,a.y:1,a.z:1", NULL, "n2", 2);
     host_name = "lock-1";
     refuses("| CLUSTER_NODES=lock-1:7380,lock-1:7390,lock-1:7400", "NODE_ID is not set~n1, n2, n3");
     refuses("| CLUSTER_NODES=lock-1@lock-2:7380,lock-2@lock-1:7380,n3@c:1", "NODE_ID is not set");
@@ -148,7 +150,8 @@ static void places_are_ids_as_they_were(void **state)
             "NODE_ID=lock-2~write NODE_ID=n2");
 }
 
-/* A data directory may have been made with another reading: there is a circle of them. */
+/* A data directory may have been created under another interpretation of the member list. config_read_otherwise cycles
+ * through all of them. */
 static void lists_are_read_in_every_way(void **state)
 {
     (void)state;
@@ -171,8 +174,8 @@ static void lists_are_read_in_every_way(void **state)
     assert_false(config_read_otherwise(&c));
 }
 
-/* Applies what a refusal says to the words that were refused: "; write NAME=value" puts that in, "NAME...: unset it"
- * takes it out. */
+/* Applies the corrections in the error text `faults` to the rejected settings, and writes the result to `out`. A line
+ * with "; write NAME=value" sets that variable, and a line with "unset it" removes the variable that it begins with. */
 static void apply_corrections(const char *words, const char *faults, char out[8192])
 {
     char text[8192], *save = NULL, *line_save = NULL, *flags = out;
@@ -198,7 +201,7 @@ static void apply_corrections(const char *words, const char *faults, char out[81
     assert_true(snprintf(flags, 8192, "|%s", env) < 8192);
 }
 
-/* Every fault of a start is named in it, and what each is said to need is enough. */
+/* One failed start reports every error, and applying the suggested corrections makes the settings valid. */
 static void all_faults_are_named_with_their_corrections(void **state)
 {
     (void)state;

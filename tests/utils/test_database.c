@@ -1,4 +1,4 @@
-/* Names of databases as they are stored, and back. */
+/* Tests the prefixes that put a name into a numbered database: adding, recognising and removing them. */
 #include "test.h"
 
 #include "utils/database.h"
@@ -12,7 +12,7 @@ static void test_every_database_has_a_prefix(void **state)
         assert_true(n <= DATABASE_PREFIX_MAX && (n > 0) == (database > 0));
         memcpy(stored + n, "{a}x", 4);
         assert_int_equal(database_of(slice_of(stored, n + 4)), database);
-        assert_int_equal(database_of(slice_of(stored, n)), database); /* an empty key */
+        assert_int_equal(database_of(slice_of(stored, n)), database); /* The key is empty. */
         assert_true(slice_eq(database_name(slice_of(stored, n + 4)), slice_str("{a}x")));
     }
 }

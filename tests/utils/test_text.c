@@ -1,4 +1,5 @@
-/* Text as people save it: the same in whatever pieces it comes; and what a screen would hide. */
+/* Tests text utilities: decoding UTF-8 and UTF-16 files that arrive in pieces of any size, detecting invisible
+ * characters, and parsing numbers with units. */
 #include "test.h"
 
 #include "utils/text.h"

@@ -1,5 +1,5 @@
-/* Writes manual pages from the tables of settings (config_table.h) and of commands and their options (src/cli). The
- * page of the whole program, docs/man/synaxis.1, is written by hand. */
+/* Generates manual pages from the table of settings (config_table.h) and the tables of commands and options (src/cli).
+ * The main page, docs/man/synaxis.1, is not generated. */
 #include "gen_man.h"
 
 #include "cli/commands.h"
@@ -8,7 +8,7 @@
 #include <ctype.h>
 #include <string.h>
 
-/* Text as roff shows it: a backslash and a dash as themselves, and no line that begins like a request. */
+/* Appends text escaped for roff. Backslashes and dashes print literally, and no line is mistaken for a request. */
 static void put_text(struct buf *out, const char *text)
 {
     bool begins = true;
@@ -21,7 +21,7 @@ static void put_text(struct buf *out, const char *text)
     }
 }
 
-/* An argument of a macro: \& keeps a word from being taken for another macro. */
+/* Appends a quoted macro argument. The leading \& prevents mdoc from interpreting the text as another macro. */
 static void put_argument(struct buf *out, const char *text)
 {
     buf_append_str(out, " \"\\&");
@@ -56,6 +56,7 @@ static void put_option(struct buf *out, const struct cli_option *o)
     buf_append_str(out, "\n");
 }
 
+/* Returns true if every command accepts the option. */
 static bool is_common(const struct cli_option *o)
 {
     static const struct cli_command NONE = {.options = ""};
@@ -95,6 +96,7 @@ static void put_command(struct buf *out, const struct cli_command *c)
     buf_append_str(out, ".El\n");
 }
 
+/* Appends the page for all subcommands whose first word is `family`. */
 static void print_family(struct buf *out, const char *family, const char *does)
 {
     char name[64];

@@ -1,11 +1,16 @@
-/* Manual pages that come from tables in the source: each printer gives one page as mdoc. */
+/* Generates manual pages from the tables in the source. Each function appends one complete page to `out`, in mdoc
+ * format. */
 #ifndef SYN_TOOLS_GEN_MAN_H
 #define SYN_TOOLS_GEN_MAN_H
 
 #include "utils/buf.h"
 
-void man_settings(struct buf *out); /* synaxis.conf(5) */
-void man_lock(struct buf *out);     /* synaxis-lock(1), and so on: the commands that begin with that word */
+/* Appends synaxis.conf(5), which describes the settings. */
+void man_settings(struct buf *out);
+
+/* These functions append synaxis-lock(1), synaxis-session(1) and so on. Each page describes the subcommands that begin
+ * with that word. */
+void man_lock(struct buf *out);
 void man_session(struct buf *out);
 void man_queue(struct buf *out);
 void man_cache(struct buf *out);
