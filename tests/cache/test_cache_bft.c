@@ -6,7 +6,7 @@
 
 #include "memory_world.h"
 
-enum { MEMBERS = 4, FIRST_BOUND = 1 << 30, LIFE = 9, BIG = 1 << 20 };
+enum { MEMBERS = 4, FIRST_BOUND = 1 << 30, INCARNATION = 9, BIG = 1 << 20 };
 
 static struct cache_sm *m;
 static struct cache_out out;
@@ -44,7 +44,7 @@ static int end(void **state)
 static void put_head(enum cache_entry_kind kind, uint32_t member)
 {
     buf_clear(&mem.entry);
-    cache_put_head(&mem.entry, kind, (struct request_id){origin_make(member, LIFE), 1}, 0);
+    cache_put_head(&mem.entry, kind, (struct request_id){origin_make(member, INCARNATION), 1}, 0);
 }
 
 static void apply(void)
@@ -63,7 +63,7 @@ static void set(const char *key, slice_t value)
 }
 
 /* Every kind of entry must have an authorisation rule, and it must be the one listed here. */
-static void test_who_may_ask(void **state)
+static void test_authorization_of_every_kind(void **state)
 {
     static const uint8_t expected[CACHE_ENTRY_MAX] = {
         [CACHE_ENTRY_BATCH] = CACHE_ALLOW_CLIENT,   [CACHE_ENTRY_ATOMIC] = CACHE_ALLOW_CLIENT,
@@ -76,18 +76,18 @@ static void test_who_may_ask(void **state)
         [CACHE_ENTRY_REFILL] = CACHE_ALLOW_ANY_NODE};
     (void)state;
     for (uint32_t kind = 1; kind < CACHE_ENTRY_MAX; kind++) {
-        enum cache_authorization may = cache_authorization_of(kind);
-        assert_int_not_equal(may, CACHE_ALLOW_UNSET);
-        assert_int_equal(may, expected[kind]);
+        enum cache_authorization allowed = cache_authorization_of(kind);
+        assert_int_not_equal(allowed, CACHE_ALLOW_UNSET);
+        assert_int_equal(allowed, expected[kind]);
         put_head((enum cache_entry_kind)kind, 2);
         slice_t op = buf_slice(&mem.entry);
-        assert_int_equal(cache_authorize(op, origin_make(2, LIFE)), may != CACHE_ALLOW_NOBODY);
+        assert_int_equal(cache_authorize(op, origin_make(2, INCARNATION)), allowed != CACHE_ALLOW_NOBODY);
         /* The entry claims to come from another node. */
-        assert_int_equal(cache_authorize(op, origin_make(1, LIFE)), may == CACHE_ALLOW_ANY_NODE);
+        assert_int_equal(cache_authorize(op, origin_make(1, INCARNATION)), allowed == CACHE_ALLOW_ANY_NODE);
         /* The entry claims to come from an earlier incarnation of the node. */
-        assert_int_equal(cache_authorize(op, origin_make(2, LIFE + 1)), may == CACHE_ALLOW_ANY_NODE);
+        assert_int_equal(cache_authorize(op, origin_make(2, INCARNATION + 1)), allowed == CACHE_ALLOW_ANY_NODE);
     }
-    assert_false(cache_authorize(SLICE_NONE, origin_make(2, LIFE)));
+    assert_false(cache_authorize(SLICE_NONE, origin_make(2, INCARNATION)));
     assert_false(cache_authorize(SLICE_LIT("\1"), 0));
     assert_false(cache_authorize(SLICE_LIT("\0"), 0));
     assert_false(cache_authorize(SLICE_LIT("\377........"), 0));
@@ -102,7 +102,7 @@ static void vote(uint32_t member, uint64_t bytes, uint64_t bound)
 }
 
 /* One Byzantine node in four cannot move the memory limit outside the range that correct nodes voted for. */
-static void test_votes(void **state)
+static void test_votes_on_the_memory_limit(void **state)
 {
     struct buf saved = {0};
     (void)state;
@@ -131,29 +131,29 @@ static void test_votes(void **state)
     buf_fini(&saved);
 }
 
-static void say_order(uint64_t secret, bool taken)
+static void propose_order(uint64_t secret, bool accepted)
 {
     put_head(CACHE_ENTRY_ORDER, 0);
     buf_put_u64(&mem.entry, secret);
     apply();
-    assert_int_equal(memcmp(out.replies.ptr + 8, taken ? "+OK" : "-ERR", 3), 0);
+    assert_int_equal(memcmp(out.replies.ptr + 8, accepted ? "+OK" : "-ERR", 3), 0);
 }
 
-static void test_order_stays(void **state)
+static void test_scan_order_is_set_once(void **state)
 {
     (void)state;
     assert_true(cache_sm_wants_order(m));
-    say_order(5, true);
-    say_order(6, false);
+    propose_order(5, true);
+    propose_order(6, false);
     set("k", SLICE_LIT("v"));
     put_head(CACHE_ENTRY_CLEAR, 1);
     apply();
-    say_order(6, false);
+    propose_order(6, false);
 }
 
 /* PBFT never applies a request twice, so no replies are stored for retries. A Byzantine node could use such a table to
  * exhaust memory. */
-static void test_nothing_is_remembered(void **state)
+static void test_requests_are_not_deduplicated(void **state)
 {
     (void)state;
     set("k", SLICE_LIT("a"));
@@ -171,7 +171,7 @@ static void test_nothing_is_remembered(void **state)
 }
 
 /* A GET of twenty bytes can return a megabyte, so without a limit the replies to one entry could exhaust memory. */
-static void test_answers_have_a_bound(void **state)
+static void test_replies_are_bounded(void **state)
 {
     enum { OPS = 400 };
     static uint8_t value[BIG];
@@ -229,11 +229,11 @@ static void test_equal_snapshots(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_who_may_ask, begin, end),
-        cmocka_unit_test_setup_teardown(test_votes, begin, end),
-        cmocka_unit_test_setup_teardown(test_order_stays, begin, end),
-        cmocka_unit_test_setup_teardown(test_nothing_is_remembered, begin, end),
-        cmocka_unit_test_setup_teardown(test_answers_have_a_bound, begin, end),
+        cmocka_unit_test_setup_teardown(test_authorization_of_every_kind, begin, end),
+        cmocka_unit_test_setup_teardown(test_votes_on_the_memory_limit, begin, end),
+        cmocka_unit_test_setup_teardown(test_scan_order_is_set_once, begin, end),
+        cmocka_unit_test_setup_teardown(test_requests_are_not_deduplicated, begin, end),
+        cmocka_unit_test_setup_teardown(test_replies_are_bounded, begin, end),
         cmocka_unit_test_setup_teardown(test_equal_snapshots, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -112,16 +112,16 @@ static void send_all(uint64_t number)
 
 /* Applies a command and returns its reply. An argument "*" stands for the large value `number`. For a command without a
  * large value, `number` is 0. */
-static slice_t run(uint64_t number, const char *words)
+static slice_t run(uint64_t number, const char *command)
 {
     slice_t argv[8];
     uint32_t n = 0;
-    struct buf op = {0}, error = {0}, stand_in = {0};
+    struct buf op = {0}, error = {0}, reference = {0};
     enum cache_access access;
-    cache_put_large_ref(&stand_in, &(struct cache_large_ref){ORIGIN, number, BYTES});
-    for (const char *at = words; *at != '\0'; at += strcspn(at, " "), at += *at == ' ') {
-        slice_t word = slice_of(at, strcspn(at, " "));
-        argv[n++] = slice_eq(word, SLICE_LIT("*")) ? buf_slice(&stand_in) : word;
+    cache_put_large_ref(&reference, &(struct cache_large_ref){ORIGIN, number, BYTES});
+    for (const char *at = command; *at != '\0'; at += strcspn(at, " "), at += *at == ' ') {
+        slice_t arg = slice_of(at, strcspn(at, " "));
+        argv[n++] = slice_eq(arg, SLICE_LIT("*")) ? buf_slice(&reference) : arg;
     }
     assert_true(cache_op_encode(argv, n, &op, &access, &error));
     assert_true(number == 0 || cache_op_make_large(&op));
@@ -131,7 +131,7 @@ static slice_t run(uint64_t number, const char *words)
     cache_put_op(&w.entry, argv[1], buf_slice(&op));
     buf_fini(&op);
     buf_fini(&error);
-    buf_fini(&stand_in);
+    buf_fini(&reference);
     return apply();
 }
 
@@ -168,7 +168,7 @@ static void due(uint64_t after_ms)
     apply();
 }
 
-static void test_whole_or_not_at_all(void **state)
+static void test_a_value_appears_atomically(void **state)
 {
     (void)state;
     assert_text(run(0, "SET k old"), "+OK");
@@ -196,7 +196,7 @@ static void test_whole_or_not_at_all(void **state)
 static void test_commands(void **state)
 {
     static const struct {
-        const char *words, *reply;
+        const char *command, *reply;
     } rows[] = {{"STRLEN k", ":1200000"},
                 {"EXISTS k", ":1"},
                 {"TYPE k", "+string"},
@@ -217,7 +217,7 @@ static void test_commands(void **state)
     send_all(1);
     assert_text(run(1, "SETEX k 100 *"), "+OK");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        assert_text(run(0, rows[i].words), rows[i].reply);
+        assert_text(run(0, rows[i].command), rows[i].reply);
     }
     assert_reads(w.memory[0], run(0, "GETRANGE k 399998 400003"), 1, 399998, 6);
     assert_reads(w.memory[0], run(0, "GETRANGE k -5 -1"), 1, BYTES - 5, 5);
@@ -260,7 +260,7 @@ static slice_t two_keys(enum cache_multi kind, const char *from, const char *to)
     return apply();
 }
 
-static void test_keys_share_it(void **state)
+static void test_keys_share_a_value(void **state)
 {
     (void)state;
     send_all(1);
@@ -279,7 +279,7 @@ static void test_keys_share_it(void **state)
     assert_int_equal(memory_bytes(), 0);
 }
 
-static void test_a_reader_keeps_it(void **state)
+static void test_a_reader_keeps_a_value_alive(void **state)
 {
     (void)state;
     send_all(1);
@@ -296,7 +296,7 @@ static void test_a_reader_keeps_it(void **state)
 }
 
 /* The memory limit has room for two values. A third fits only after one of them has lost its last key. */
-static void test_bound(void **state)
+static void test_memory_limit(void **state)
 {
     end(state);
     begin_with(BYTES * 2 + BYTES / 2);
@@ -314,7 +314,7 @@ static void test_bound(void **state)
     assert_text(run(0, "SET small x"), "+OK");
 }
 
-static void test_no_part_of_another_answer(void **state)
+static void test_a_transaction_cannot_return_a_large_value(void **state)
 {
     struct buf get = {0}, error = {0};
     enum cache_access access;
@@ -395,13 +395,13 @@ static void test_snapshot(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_whole_or_not_at_all, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_value_appears_atomically, begin, end),
         cmocka_unit_test_setup_teardown(test_commands, begin, end),
         cmocka_unit_test_setup_teardown(test_a_refused_command_leaves_nothing, begin, end),
-        cmocka_unit_test_setup_teardown(test_keys_share_it, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_reader_keeps_it, begin, end),
-        cmocka_unit_test_setup_teardown(test_bound, begin, end),
-        cmocka_unit_test_setup_teardown(test_no_part_of_another_answer, begin, end),
+        cmocka_unit_test_setup_teardown(test_keys_share_a_value, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_reader_keeps_a_value_alive, begin, end),
+        cmocka_unit_test_setup_teardown(test_memory_limit, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_transaction_cannot_return_a_large_value, begin, end),
         cmocka_unit_test_setup_teardown(test_snapshot, begin, end)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

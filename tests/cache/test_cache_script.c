@@ -82,7 +82,7 @@ static slice_t apply(void)
     return reply;
 }
 
-static void runs(const char *text, struct cache_script s, const char *expected)
+static void assert_script_reply(const char *text, struct cache_script s, const char *expected)
 {
     static const slice_t keys[] = {SLICE_LIT("{db:1}a"), SLICE_LIT("{db:1}b")}, args[] = {SLICE_LIT("7")};
     s.text = slice_str(text);
@@ -98,49 +98,50 @@ static void runs(const char *text, struct cache_script s, const char *expected)
     }
 }
 
-static void test_keys_are_as_the_client_says_them(void **state)
+static void test_scripts_see_keys_without_the_database_prefix(void **state)
 {
     (void)state;
     struct cache_item item;
     uint64_t version;
-    runs("return redis.call('SET', KEYS[1], ARGV[1])", (struct cache_script){0}, "+OK");
-    runs("return KEYS", (struct cache_script){0}, "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
-    runs("return redis.call('INCR', 'a')", (struct cache_script){0}, ":8");
-    runs("return redis.call('GET', 'c')", (struct cache_script){0},
-         "-ERR Script attempted to access a key that is not among its KEYS");
-    runs("return redis.call('GET', '{db:1}a')", (struct cache_script){0},
-         "-ERR Script attempted to access a key that is not among its KEYS");
+    assert_script_reply("return redis.call('SET', KEYS[1], ARGV[1])", (struct cache_script){0}, "+OK");
+    assert_script_reply("return KEYS", (struct cache_script){0}, "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
+    assert_script_reply("return redis.call('INCR', 'a')", (struct cache_script){0}, ":8");
+    assert_script_reply("return redis.call('GET', 'c')", (struct cache_script){0},
+                        "-ERR Script attempted to access a key that is not among its KEYS");
+    assert_script_reply("return redis.call('GET', '{db:1}a')", (struct cache_script){0},
+                        "-ERR Script attempted to access a key that is not among its KEYS");
     cache_sm_get(w.memory[0], SLICE_LIT("{db:1}a"), w.index, &item, &version);
     assert_true(item.exists && slice_eq(item.value, SLICE_LIT("8")));
 }
 
-static void test_what_a_client_may_not_do_its_scripts_may_not(void **state)
+static void test_scripts_have_their_clients_permissions(void **state)
 {
     (void)state;
-    runs("return redis.call('SET', KEYS[1], 1)", (struct cache_script){.denied = SLICE_LIT("SET get ")},
-         "-ERR The user executing the script can't run this command");
-    runs("return redis.call('GET', KEYS[1])", (struct cache_script){.denied = SLICE_LIT("SET get ")},
-         "-ERR The user executing the script can't run this command");
-    runs("return redis.call('GETSET', KEYS[1], 1)", (struct cache_script){.denied = SLICE_LIT("SET get ")}, "_");
-    runs("return redis.call('DEL', KEYS[1])", (struct cache_script){.reads_only = true},
-         "-ERR Write commands are not allowed");
-    runs("return redis.call('RENAME', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true},
-         "-ERR Write commands are not allowed");
-    runs("return redis.call('MSET', KEYS[1], 2)", (struct cache_script){.reads_only = true},
-         "-ERR Write commands are not allowed");
-    runs("return redis.call('MGET', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true},
-         "*2\r\n$1\r\n1\r\n_");
+    assert_script_reply("return redis.call('SET', KEYS[1], 1)", (struct cache_script){.denied = SLICE_LIT("SET get ")},
+                        "-ERR The user executing the script can't run this command");
+    assert_script_reply("return redis.call('GET', KEYS[1])", (struct cache_script){.denied = SLICE_LIT("SET get ")},
+                        "-ERR The user executing the script can't run this command");
+    assert_script_reply("return redis.call('GETSET', KEYS[1], 1)",
+                        (struct cache_script){.denied = SLICE_LIT("SET get ")}, "_");
+    assert_script_reply("return redis.call('DEL', KEYS[1])", (struct cache_script){.reads_only = true},
+                        "-ERR Write commands are not allowed");
+    assert_script_reply("return redis.call('RENAME', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true},
+                        "-ERR Write commands are not allowed");
+    assert_script_reply("return redis.call('MSET', KEYS[1], 2)", (struct cache_script){.reads_only = true},
+                        "-ERR Write commands are not allowed");
+    assert_script_reply("return redis.call('MGET', KEYS[1], KEYS[2])", (struct cache_script){.reads_only = true},
+                        "*2\r\n$1\r\n1\r\n_");
 }
 
-static void test_time_is_the_entrys(void **state)
+static void test_time_comes_from_the_entry(void **state)
 {
     (void)state;
-    runs("return redis.call('TIME')", (struct cache_script){0}, "*2\r\n$7\r\n1700000\r\n$1\r\n0\r\n");
+    assert_script_reply("return redis.call('TIME')", (struct cache_script){0}, "*2\r\n$7\r\n1700000\r\n$1\r\n0\r\n");
 }
 
 /* Commands count towards a script's work limit. Otherwise each of these scripts could stall all replicas for
  * minutes. */
-static void test_commands_are_work(void **state)
+static void test_commands_count_as_work(void **state)
 {
     (void)state;
     static const char *const texts[] = {
@@ -155,11 +156,12 @@ static void test_commands_are_work(void **state)
         "redis.call('SET', KEYS[1], '1e4900') for i = 1, 200 do redis.call('INCRBYFLOAT', KEYS[1], 1) end",
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        runs(texts[i], (struct cache_script){0}, "-ERR the script was ended: it did more work");
+        assert_script_reply(texts[i], (struct cache_script){0}, "-ERR the script was ended: it did more work");
     }
-    runs("redis.call('SET', KEYS[1], ('x'):rep(1e6)) local t = {} for i = 1, 1000 do t[i] = KEYS[1] end return "
-         "redis.call('MGET', unpack(t))",
-         (struct cache_script){0}, "-ERR these values do not fit");
+    assert_script_reply(
+        "redis.call('SET', KEYS[1], ('x'):rep(1e6)) local t = {} for i = 1, 1000 do t[i] = KEYS[1] end return "
+        "redis.call('MGET', unpack(t))",
+        (struct cache_script){0}, "-ERR these values do not fit");
 }
 
 static void test_many_keys(void **state)
@@ -184,16 +186,16 @@ static void test_many_keys(void **state)
 }
 
 /* Builds a transaction in w.entry: a script that stores a 1 MB value, followed by n copies of `command` on that key. */
-static void put_all(slice_t command, uint32_t n)
+static void put_transaction(slice_t command, uint32_t n)
 {
-    const slice_t key = SLICE_LIT("k"), words[] = {command, key, SLICE_LIT("1")};
+    const slice_t key = SLICE_LIT("k"), argv[] = {command, key, SLICE_LIT("1")};
     struct buf script = {0}, read = {0};
     enum cache_access access;
     put(&(struct cache_script){
         .text = SLICE_LIT("return redis.call('SET', KEYS[1], ('x'):rep(1e6))"), .keys = &key, .n_keys = 1});
     buf_put_u8(&script, CACHE_SEVERAL);
     buf_append(&script, w.entry.ptr + 25, w.entry.len - 25); /* Skip the entry's header. */
-    assert_true(cache_op_encode(words, slice_eq(command, SLICE_LIT("INCRBYFLOAT")) ? 3 : 2, &read, &access, &read));
+    assert_true(cache_op_encode(argv, slice_eq(command, SLICE_LIT("INCRBYFLOAT")) ? 3 : 2, &read, &access, &read));
     buf_clear(&w.entry);
     cache_put_head(&w.entry, CACHE_ENTRY_ATOMIC, (struct request_id){3, w.index + 1}, w.index);
     buf_put_u8(&w.entry, CACHE_MULTI_TXN);
@@ -209,25 +211,25 @@ static void put_all(slice_t command, uint32_t n)
 
 /* A transaction is validated before it runs, when the length of a value that one of its scripts writes is still
  * unknown. Later commands on that value must be bounded anyway. */
-static void test_a_long_value_behind_a_script(void **state)
+static void test_commands_after_a_script_are_bounded(void **state)
 {
     (void)state;
-    put_all(SLICE_LIT("GET"), 2000);
+    put_transaction(SLICE_LIT("GET"), 2000);
     assert_in_range(apply().len, 4 * 1024 * 1024, 8 * 1024 * 1024);
     static const struct {
         const char *command;
         uint32_t n;
-        enum cache_txn_verdict stands;
-    } some[] = {{"GET", 2000, CACHE_TXN_OK},       {"INCR", 9999, CACHE_TXN_OK},
-                {"BITCOUNT", 50, CACHE_TXN_OK},    {"BITCOUNT", 100, CACHE_TXN_WORK_LIMIT},
-                {"INCRBYFLOAT", 20, CACHE_TXN_OK}, {"INCRBYFLOAT", 1000, CACHE_TXN_WORK_LIMIT}};
-    for (size_t i = 0; i < sizeof some / sizeof some[0]; i++) {
+        enum cache_txn_verdict verdict;
+    } cases[] = {{"GET", 2000, CACHE_TXN_OK},       {"INCR", 9999, CACHE_TXN_OK},
+                 {"BITCOUNT", 50, CACHE_TXN_OK},    {"BITCOUNT", 100, CACHE_TXN_WORK_LIMIT},
+                 {"INCRBYFLOAT", 20, CACHE_TXN_OK}, {"INCRBYFLOAT", 1000, CACHE_TXN_WORK_LIMIT}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         put(&(struct cache_script){.text = SLICE_LIT("return redis.call('DEL', KEYS[1])"),
                                    .keys = &(slice_t){(const uint8_t *)"k", 1},
                                    .n_keys = 1});
         apply();
-        put_all(slice_str(some[i].command), some[i].n);
-        assert_int_equal(cache_sm_validate(w.memory[0], w.index, buf_slice(&w.entry)), some[i].stands);
+        put_transaction(slice_str(cases[i].command), cases[i].n);
+        assert_int_equal(cache_sm_validate(w.memory[0], w.index, buf_slice(&w.entry)), cases[i].verdict);
     }
 }
 
@@ -255,7 +257,7 @@ static void put_pipeline(const char *const *texts, uint32_t n)
     buf_fini(&script);
 }
 
-static void answers_are(slice_t all, const char *const *expected, uint32_t n)
+static void assert_replies(slice_t all, const char *const *expected, uint32_t n)
 {
     struct reader r = reader_of(all);
     for (uint32_t i = 0; i < n; i++) {
@@ -280,21 +282,21 @@ static void test_scripts_of_a_pipeline(void **state)
     put_pipeline(PIPELINE("return redis.call('INCR', KEYS[1])", "return redis.call('NOSUCH')",
                           "return redis.call('INCR', KEYS[1])",
                           "return redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]))"));
-    answers_are(apply(), PIPELINE(":1", "-ERR Unknown", ":2", "+OK"));
+    assert_replies(apply(), PIPELINE(":1", "-ERR Unknown", ":2", "+OK"));
     put_pipeline(
         PIPELINE("return redis.call('INCR', KEYS[2])", "while true do end", "return redis.call('INCR', KEYS[2])"));
-    answers_are(apply(), PIPELINE(":3", "-ERR the script was ended: it did more work", ""));
+    assert_replies(apply(), PIPELINE(":3", "-ERR the script was ended: it did more work", ""));
     put_pipeline(PIPELINE("for i = 1, 3e6 do end return 1", "for i = 1, 3e6 do end return 2"));
-    answers_are(apply(), PIPELINE(":1", ":2"));
+    assert_replies(apply(), PIPELINE(":1", ":2"));
     put_pipeline(PIPELINE("return ('x'):rep(1e6)", "return ('x'):rep(1e6)", "return ('x'):rep(1e6)",
                           "return redis.call('INCR', KEYS[2])"));
-    answers_are(apply(), PIPELINE("$1000000", "$1000000", "$1000000", ""));
+    assert_replies(apply(), PIPELINE("$1000000", "$1000000", "$1000000", ""));
     put_pipeline(PIPELINE("return redis.call('INCR', KEYS[2])"));
-    answers_are(apply(), PIPELINE(":4"));
+    assert_replies(apply(), PIPELINE(":4"));
 }
 
 /* A pipeline entry may contain only scripts. One that contains a transaction or any other operation is rejected. */
-static void test_what_is_no_pipeline(void **state)
+static void test_a_pipeline_contains_only_scripts(void **state)
 {
     (void)state;
     put_pipeline(PIPELINE("return 1", "return 2"));
@@ -309,7 +311,7 @@ static void test_what_is_no_pipeline(void **state)
         assert_int_equal(apply().len, 0);
     }
     w.entry.ptr[first + 1] = CACHE_MULTI_SCRIPT;
-    answers_are(apply(), PIPELINE(":1", ":2"));
+    assert_replies(apply(), PIPELINE(":1", ":2"));
 }
 
 /* A script that has started writing may exceed the memory limit. Otherwise a transfer could debit one account and fail
@@ -317,14 +319,15 @@ static void test_what_is_no_pipeline(void **state)
 static void test_a_script_that_began_finds_room(void **state)
 {
     (void)state;
-    runs("redis.call('SET', KEYS[1], string.rep('x', 900)) return redis.call('SET', KEYS[2], string.rep('x', 900))",
-         (struct cache_script){0}, "+OK");
-    runs("return redis.call('INCR', KEYS[1])", (struct cache_script){0}, "-OOM command not allowed");
-    runs("return redis.call('COPY', KEYS[1], KEYS[2], 'REPLACE')", (struct cache_script){0},
-         "-OOM command not allowed");
-    runs("return redis.call('STRLEN', KEYS[1]) + redis.call('DEL', KEYS[1], KEYS[2])", (struct cache_script){0},
-         ":902");
-    runs("return redis.call('SET', KEYS[1], 1)", (struct cache_script){0}, "+OK");
+    assert_script_reply(
+        "redis.call('SET', KEYS[1], string.rep('x', 900)) return redis.call('SET', KEYS[2], string.rep('x', 900))",
+        (struct cache_script){0}, "+OK");
+    assert_script_reply("return redis.call('INCR', KEYS[1])", (struct cache_script){0}, "-OOM command not allowed");
+    assert_script_reply("return redis.call('COPY', KEYS[1], KEYS[2], 'REPLACE')", (struct cache_script){0},
+                        "-OOM command not allowed");
+    assert_script_reply("return redis.call('STRLEN', KEYS[1]) + redis.call('DEL', KEYS[1], KEYS[2])",
+                        (struct cache_script){0}, ":902");
+    assert_script_reply("return redis.call('SET', KEYS[1], 1)", (struct cache_script){0}, "+OK");
 }
 
 /* An entry that is truncated or has a changed byte is either rejected or run as a different script, in the same way on
@@ -334,8 +337,9 @@ static void test_damaged_entries(void **state)
     (void)state;
     struct prng g;
     prng_init(&g, 5);
-    runs("for i, k in ipairs(KEYS) do redis.call('APPEND', k, ARGV[1]) end return redis.call('MGET', unpack(KEYS))",
-         (struct cache_script){.denied = SLICE_LIT("SET ")}, "*2");
+    assert_script_reply(
+        "for i, k in ipairs(KEYS) do redis.call('APPEND', k, ARGV[1]) end return redis.call('MGET', unpack(KEYS))",
+        (struct cache_script){.denied = SLICE_LIT("SET ")}, "*2");
     struct buf whole = {0};
     buf_append_slice(&whole, buf_slice(&w.entry));
     for (int i = 0; i < 3000; i++) {
@@ -355,13 +359,13 @@ int main(void)
     uint64_t small = 1000;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_scripts_of_a_pipeline, begin, end),
-        cmocka_unit_test_setup_teardown(test_what_is_no_pipeline, begin, end),
-        cmocka_unit_test_setup_teardown(test_keys_are_as_the_client_says_them, begin, end),
-        cmocka_unit_test_setup_teardown(test_what_a_client_may_not_do_its_scripts_may_not, begin, end),
-        cmocka_unit_test_setup_teardown(test_time_is_the_entrys, begin, end),
-        cmocka_unit_test_setup_teardown(test_commands_are_work, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_pipeline_contains_only_scripts, begin, end),
+        cmocka_unit_test_setup_teardown(test_scripts_see_keys_without_the_database_prefix, begin, end),
+        cmocka_unit_test_setup_teardown(test_scripts_have_their_clients_permissions, begin, end),
+        cmocka_unit_test_setup_teardown(test_time_comes_from_the_entry, begin, end),
+        cmocka_unit_test_setup_teardown(test_commands_count_as_work, begin, end),
         cmocka_unit_test_setup_teardown(test_many_keys, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_long_value_behind_a_script, begin, end),
+        cmocka_unit_test_setup_teardown(test_commands_after_a_script_are_bounded, begin, end),
         {"test_a_script_that_began_finds_room", test_a_script_that_began_finds_room, begin, end, &small},
         cmocka_unit_test_setup_teardown(test_damaged_entries, begin, end),
     };

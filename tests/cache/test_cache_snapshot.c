@@ -62,21 +62,21 @@ static void step(void)
     mem_apply();
 }
 
-static void all_at_once(struct cache_sm *m, uint32_t rules, struct buf *out)
+static void all_at_once(struct cache_sm *m, uint32_t version, struct buf *out)
 {
     buf_clear(out);
-    cache_sm_snapshot_begin(m, rules);
+    cache_sm_snapshot_begin(m, version);
     while (!cache_sm_snapshot_step(m, 1 << 20, out)) {
     }
 }
 
 /* The state machines' cluster version. Newer versions remember when absent keys changed, also across a snapshot. */
-static uint32_t machine_rules;
+static uint32_t machine_version;
 
 static struct cache_sm *restored(slice_t snapshot)
 {
     struct cache_sm *m = mem_new(HASH_KEY, 0);
-    cache_sm_set_version(m, machine_rules);
+    cache_sm_set_version(m, machine_version);
     for (size_t at = 0, n; at < snapshot.len; at += n) {
         size_t most = 1 + prng_below(&mem.g, 900), left = snapshot.len - at;
         n = most < left ? most : left;
@@ -89,15 +89,15 @@ static struct cache_sm *restored(slice_t snapshot)
 
 /* Compares a snapshot written in steps with one written at once. Then rebuilds the second replica from a snapshot of
  * the first, and checks that both write equal snapshots after further entries. */
-static void run_once(uint64_t seed, uint32_t rules)
+static void run_once(uint64_t seed, uint32_t version)
 {
     struct buf whole = {0}, sliced = {0};
     prng_init(&mem.g, seed);
     for (int i = 0; i < STEPS_BEFORE; i++) {
         step();
     }
-    all_at_once(mem.sm[1], rules, &whole);
-    cache_sm_snapshot_begin(mem.sm[0], rules);
+    all_at_once(mem.sm[1], version, &whole);
+    cache_sm_snapshot_begin(mem.sm[0], version);
     bool done = false;
     for (int i = 0; i < STEPS_LATER || !done; i++) {
         size_t before = sliced.len, most = prng_below(&mem.g, 400);
@@ -124,17 +124,17 @@ static void same_tables(void)
     for (int i = 0; i < 2; i++) {
         cache_sm_free(mem.sm[i]);
         mem.sm[i] = mem_new(HASH_KEY, 0);
-        cache_sm_set_version(mem.sm[i], machine_rules);
+        cache_sm_set_version(mem.sm[i], machine_version);
     }
 }
 
-static void it_is_as_it_was_when_it_began(void **state)
+static void a_snapshot_has_the_state_at_its_start(void **state)
 {
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
-        uint32_t rules = 1 + (uint32_t)(seed % 2);
-        machine_rules = rules > 1 && seed % 3 > 0 ? CLUSTER_VERSION_NEWEST : rules;
+        uint32_t version = 1 + (uint32_t)(seed % 2);
+        machine_version = version > 1 && seed % 3 > 0 ? CLUSTER_VERSION_NEWEST : version;
         same_tables();
-        run_once(seed, rules);
+        run_once(seed, version);
         mem_end(state);
         mem_begin(state);
     }
@@ -144,8 +144,8 @@ static void it_is_as_it_was_when_it_began(void **state)
 
 enum {
     MANY_KEYS = 400 * 1000,
-    GRAVES = 32768,
-    RIGHTS = 65535,
+    TOMBSTONES = 32768,
+    FILL_LEASES = 65535,
     LAST_VALUES = 8000,
     STEP_BYTES = 256 * 1024,
     LONG_MS = 1 << 30
@@ -167,12 +167,12 @@ static void fill(struct cache_sm *m)
         mem_put_op(mem_key(i), FAKE_SET, i % 2 ? LONG_MS + i : 0, slice_of(bytes, 100));
         apply_one(m);
     }
-    for (uint32_t i = 0; i < GRAVES; i++) {
+    for (uint32_t i = 0; i < TOMBSTONES; i++) {
         mem_put_batch(1);
         mem_put_op(mem_key(i), FAKE_DEL, 0, SLICE_NONE);
         apply_one(m);
     }
-    for (uint32_t i = 0; i < RIGHTS + LAST_VALUES; i++) {
+    for (uint32_t i = 0; i < FILL_LEASES + LAST_VALUES; i++) {
         put_lease(mem_key(MANY_KEYS + i));
         apply_one(m);
         if (i < LAST_VALUES) {
@@ -218,7 +218,7 @@ static void no_step_is_long_at_the_limits(void **state)
     cache_out_init(&out);
     fill(m);
     cache_sm_stats(m, &s);
-    assert_true(s.keys == MANY_KEYS - GRAVES && s.fills == RIGHTS && s.stales == LAST_VALUES);
+    assert_true(s.keys == MANY_KEYS - TOMBSTONES && s.fills == FILL_LEASES && s.stales == LAST_VALUES);
     uint64_t digest = cache_sm_digest(m);
     /* Touch the buffer first, so that page faults are not timed. */
     memset(buf_reserve(&snapshot, 100 << 20), 0, 100 << 20);
@@ -258,7 +258,7 @@ static void no_step_is_long_at_the_limits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(it_is_as_it_was_when_it_began, mem_begin, mem_end),
+        cmocka_unit_test_setup_teardown(a_snapshot_has_the_state_at_its_start, mem_begin, mem_end),
         cmocka_unit_test_setup_teardown(no_step_is_long_at_the_limits, mem_begin, mem_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

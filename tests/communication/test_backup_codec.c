@@ -39,7 +39,7 @@ static int read_all(slice_t file, struct backup_record *last, const char **why)
     return n;
 }
 
-static void test_what_was_put_is_read(void **state)
+static void test_records_round_trip(void **state)
 {
     struct buf file = {0};
     struct backup_record r;
@@ -94,7 +94,7 @@ static void test_no_record_can_be_left_out(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_was_put_is_read),
+        cmocka_unit_test(test_records_round_trip),
         cmocka_unit_test(test_no_bit_can_change),
         cmocka_unit_test(test_no_record_can_be_left_out),
     };

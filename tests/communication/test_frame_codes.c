@@ -7,7 +7,7 @@
 
 static const char SECRET[] = "a secret of all nodes";
 
-static void ends(struct frame_mac *out, struct frame_mac *in)
+static void init_both_ends(struct frame_mac *out, struct frame_mac *in)
 {
     frame_mac_init(out, slice_str(SECRET), 1, 2, 10, 20);
     frame_mac_init(in, slice_str(SECRET), 1, 2, 10, 20);
@@ -16,14 +16,14 @@ static void ends(struct frame_mac *out, struct frame_mac *in)
 static struct buf frame(struct frame_mac *c, const char *text)
 {
     struct buf b = {0};
-    uint8_t code[FRAME_MAC_BYTES];
+    uint8_t mac[FRAME_MAC_BYTES];
     buf_append_str(&b, text);
-    frame_mac_compute(c, buf_slice(&b), code);
-    buf_append(&b, code, sizeof code);
+    frame_mac_compute(c, buf_slice(&b), mac);
+    buf_append(&b, mac, sizeof mac);
     return b;
 }
 
-static bool takes(struct frame_mac *c, const struct buf *f, const char *text)
+static bool verifies(struct frame_mac *c, const struct buf *f, const char *text)
 {
     slice_t body = buf_slice(f);
     return frame_mac_verify(c, &body) && slice_eq(body, slice_str(text));
@@ -31,18 +31,18 @@ static bool takes(struct frame_mac *c, const struct buf *f, const char *text)
 
 /* The expected MACs were computed as docs/internals/wire.md describes, with Python's hmac and an independent ChaCha20
  * and Poly1305 (pyca/cryptography). */
-static void the_code_is_the_documented_one(void **state)
+static void the_mac_is_the_documented_one(void **state)
 {
     (void)state;
     static const uint8_t want[2][FRAME_MAC_BYTES] = {
         {0xae, 0x06, 0x98, 0x74, 0x2c, 0x3a, 0x5b, 0xf0, 0x39, 0x9f, 0x0c, 0x1f, 0x19, 0x57, 0x43, 0x1a},
         {0x6b, 0xae, 0x66, 0xda, 0xbb, 0x73, 0x14, 0x2e, 0x77, 0x17, 0x69, 0xa1, 0x5d, 0xd9, 0xff, 0xc6}};
     struct frame_mac out, in;
-    ends(&out, &in);
+    init_both_ends(&out, &in);
     for (int i = 0; i < 2; i++) {
-        uint8_t code[FRAME_MAC_BYTES];
-        frame_mac_compute(&out, SLICE_LIT("a frame"), code);
-        assert_memory_equal(code, want[i], sizeof code);
+        uint8_t mac[FRAME_MAC_BYTES];
+        frame_mac_compute(&out, SLICE_LIT("a frame"), mac);
+        assert_memory_equal(mac, want[i], sizeof mac);
     }
 }
 
@@ -50,15 +50,15 @@ static void frames_come_once_and_in_their_order(void **state)
 {
     (void)state;
     struct frame_mac out, in;
-    ends(&out, &in);
+    init_both_ends(&out, &in);
     struct buf a = frame(&out, "one"), b = frame(&out, "two"), c = frame(&out, "");
     struct frame_mac early = in;
-    assert_false(takes(&early, &b, "two"));
-    assert_true(takes(&in, &a, "one"));
+    assert_false(verifies(&early, &b, "two"));
+    assert_true(verifies(&in, &a, "one"));
     struct frame_mac again = in;
-    assert_false(takes(&again, &a, "one"));
-    assert_true(takes(&in, &b, "two"));
-    assert_true(takes(&in, &c, ""));
+    assert_false(verifies(&again, &a, "one"));
+    assert_true(verifies(&in, &b, "two"));
+    assert_true(verifies(&in, &c, ""));
     buf_fini(&a);
     buf_fini(&b);
     buf_fini(&c);
@@ -68,7 +68,7 @@ static void every_bit_counts(void **state)
 {
     (void)state;
     struct frame_mac out, in;
-    ends(&out, &in);
+    init_both_ends(&out, &in);
     struct buf f = frame(&out, "a frame of some length, more than a block of the cipher and less than two of them");
     for (size_t bit = 0; bit < 8 * f.len; bit++) {
         struct frame_mac c = in;
@@ -85,11 +85,11 @@ static void every_bit_counts(void **state)
     buf_fini(&f);
 }
 
-static void another_link_has_other_codes(void **state)
+static void another_link_has_other_macs(void **state)
 {
     (void)state;
     struct frame_mac out, in;
-    ends(&out, &in);
+    init_both_ends(&out, &in);
     struct buf f = frame(&out, "one");
     static const struct {
         const char *secret;
@@ -104,7 +104,7 @@ static void another_link_has_other_codes(void **state)
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
         frame_mac_init(&in, slice_str(others[i].secret), others[i].from, others[i].to, others[i].nonce_from,
                        others[i].nonce_to);
-        assert_false(takes(&in, &f, "one"));
+        assert_false(verifies(&in, &f, "one"));
     }
     buf_fini(&f);
 }
@@ -112,10 +112,10 @@ static void another_link_has_other_codes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_code_is_the_documented_one),
+        cmocka_unit_test(the_mac_is_the_documented_one),
         cmocka_unit_test(frames_come_once_and_in_their_order),
         cmocka_unit_test(every_bit_counts),
-        cmocka_unit_test(another_link_has_other_codes),
+        cmocka_unit_test(another_link_has_other_macs),
     };
     return cmocka_run_group_tests_name("frame codes", tests, NULL, NULL);
 }

@@ -27,7 +27,7 @@ static int clean(void **state)
 
 static const uint8_t SEED[PEER_KEY_BYTES] = {1, 2, 3};
 
-static void what_is_written_is_read(void **state)
+static void keys_round_trip(void **state)
 {
     (void)state;
     struct peer_public_keys p = {.n = 2}, read;
@@ -43,7 +43,7 @@ static void what_is_written_is_read(void **state)
     assert_memory_equal(seed, SEED, sizeof seed);
 }
 
-static void what_does_not_belong_there_is_named(void **state)
+static void a_wrong_file_is_rejected_with_the_reason(void **state)
 {
     (void)state;
     struct peer_public_keys p = {.n = 1}, read;
@@ -63,7 +63,7 @@ static void what_does_not_belong_there_is_named(void **state)
 }
 
 /* A key file is rejected if it is truncated at any point or is not in the expected format. */
-static void damage_is_seen(void **state)
+static void a_damaged_file_is_rejected(void **state)
 {
     (void)state;
     struct peer_public_keys read;
@@ -87,9 +87,9 @@ static void damage_is_seen(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(what_is_written_is_read, clean),
-        cmocka_unit_test_setup(what_does_not_belong_there_is_named, clean),
-        cmocka_unit_test_setup(damage_is_seen, clean),
+        cmocka_unit_test_setup(keys_round_trip, clean),
+        cmocka_unit_test_setup(a_wrong_file_is_rejected_with_the_reason, clean),
+        cmocka_unit_test_setup(a_damaged_file_is_rejected, clean),
     };
     return cmocka_run_group_tests_name("peer keys", tests, NULL, NULL);
 }

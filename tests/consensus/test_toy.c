@@ -45,14 +45,14 @@ static struct sim_result run(const struct protocol *p, enum sim_work work)
     return all;
 }
 
-static void test_everything_runs_on_it(void **state)
+static void test_all_services_run_on_the_toy_protocol(void **state)
 {
     (void)state;
     struct sim_result r = run(&TOY, SIM_WORK_ALL);
     assert_true(r.deliveries > 0 && r.checked_ops > 0);
 }
 
-static void test_locks_need_nobodys_word(void **state)
+static void test_locks_work_without_trusted_replies(void **state)
 {
     (void)state;
     struct protocol wary = toy_wary();
@@ -61,7 +61,7 @@ static void test_locks_need_nobodys_word(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_everything_runs_on_it),
-                                       cmocka_unit_test(test_locks_need_nobodys_word)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_services_run_on_the_toy_protocol),
+                                       cmocka_unit_test(test_locks_work_without_trusted_replies)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,12 +9,12 @@
 
 /* The numbers of a POLL message are the sender's last index and its read round. The numbers of a REPLY are the index of
  * the entry in `data`, the read round, and the commit index. */
-enum { ASK = 1, TELL, READS_MAX = 64 };
+enum { POLL = 1, REPLY, READS_MAX = 64 };
 
 struct toy_peer {
     node_id_t id;
     uint64_t next, round;
-    bool asked, reading;
+    bool polled, reading;
     /* The entry at index old_at, read back from the log because it is no longer in memory. */
     struct buf old;
     uint64_t old_at;
@@ -32,13 +32,13 @@ struct replica {
         uint64_t ctx, round;
     } reads[READS_MAX];
     uint32_t n_reads;
-    bool ask;
+    bool poll_due;
     /* The number of starts, persisted in the log's notes. Read rounds are numbered from it, so that a reply meant for
      * an earlier start cannot confirm a read of this one. */
     uint8_t starts;
     /* The numbers of writes issued and completed. The first write stores `starts`, and each later one stores an
      * entry. */
-    uint64_t writes, kept;
+    uint64_t writes, writes_done;
 };
 
 static node_id_t decider(const struct replica *r)
@@ -64,9 +64,9 @@ static bool toy_entry_at(const struct replica *r, uint64_t index, struct entry *
 {
     struct reader in =
         reader_of(index > r->base && index <= r->last ? buf_slice(&r->entries[index - r->base - 1]) : SLICE_NONE);
-    bool there = entry_decode(&in, out);
+    bool found = entry_decode(&in, out);
     out->index = index;
-    return there;
+    return found;
 }
 
 static uint64_t toy_term_at(const struct replica *r, uint64_t index)
@@ -122,7 +122,7 @@ static void toy_restore_entries(struct replica *r, uint64_t first_index, slice_t
 static void toy_status(const struct replica *r, struct consensus_status *out)
 {
     *out = (struct consensus_status){.leads = decides(r),
-                                     .ready = decides(r) && r->kept > 0,
+                                     .ready = decides(r) && r->writes_done > 0,
                                      .role_name = decides(r) ? "LEADER" : "FOLLOWER",
                                      .term = r->term,
                                      .leader = decider(r),
@@ -135,13 +135,13 @@ static void toy_status(const struct replica *r, struct consensus_status *out)
                                      .why_no_leader = decider(r) != 0 ? NULL : "it has no members"};
 }
 
-static struct consensus_capabilities toy_may(const struct replica *r)
+static struct consensus_capabilities toy_capabilities(const struct replica *r)
 {
     return (struct consensus_capabilities){
         .reply = decides(r), .trust_replies = true, .read = true, .keep_time = decides(r), .grant_leases = decides(r)};
 }
 
-static struct consensus_capabilities wary_may(const struct replica *r)
+static struct consensus_capabilities wary_capabilities(const struct replica *r)
 {
     return (struct consensus_capabilities){.read = true, .keep_time = decides(r)};
 }
@@ -149,7 +149,7 @@ static struct consensus_capabilities wary_may(const struct replica *r)
 struct protocol toy_wary(void)
 {
     struct protocol p = TOY;
-    p.capabilities = wary_may;
+    p.capabilities = wary_capabilities;
     return p;
 }
 
@@ -157,20 +157,20 @@ static const char *toy_msg_invalid(const struct consensus_msg *m)
 {
     struct reader in = reader_of(m->data);
     struct entry e;
-    bool entry = m->type == TELL && m->data.len > 0;
-    return (m->type != ASK && m->type != TELL) || entry_decode(&in, &e) != entry || !reader_done(&in) ? "toy" : NULL;
+    bool entry = m->type == REPLY && m->data.len > 0;
+    return (m->type != POLL && m->type != REPLY) || entry_decode(&in, &e) != entry || !reader_done(&in) ? "toy" : NULL;
 }
 
 static void toy_msg_facts(const struct consensus_msg *m, struct consensus_msg_facts *out)
 {
-    *out = (struct consensus_msg_facts){.to_member = m->type == TELL, .entries = m->type == TELL};
+    *out = (struct consensus_msg_facts){.to_member = m->type == REPLY, .entries = m->type == REPLY};
     if (m->data.len > 0) {
         out->promise = "a decision";
         out->index = m->numbers[0];
     }
 }
 
-static void on_tell(struct replica *r, const struct consensus_msg *m)
+static void on_reply(struct replica *r, const struct consensus_msg *m)
 {
     if (m->data.len > 0 && m->numbers[0] == r->last + 1) {
         push(r, m->data);
@@ -185,15 +185,15 @@ static void on_tell(struct replica *r, const struct consensus_msg *m)
 static bool toy_step(struct replica *r, const struct consensus_msg *m, bool short_of_memory, uint64_t now_ms)
 {
     (void)now_ms;
-    if (m->type == TELL && m->from == decider(r) && !short_of_memory) {
-        on_tell(r, m);
+    if (m->type == REPLY && m->from == decider(r) && !short_of_memory) {
+        on_reply(r, m);
     }
-    for (uint32_t i = 0; i < r->config.count && m->type == ASK && decides(r); i++) {
+    for (uint32_t i = 0; i < r->config.count && m->type == POLL && decides(r); i++) {
         struct toy_peer *p = &r->peers[i];
         if (p->id == m->from) {
             p->next = m->numbers[0] + 1;
             p->round = m->numbers[1];
-            p->asked = true;
+            p->polled = true;
         }
     }
     return true;
@@ -203,7 +203,7 @@ static void toy_tick(struct replica *r, uint64_t now_ms)
 {
     if (now_ms >= r->beat_at_ms) {
         r->beat_at_ms = now_ms + r->o.heartbeat_ms;
-        r->ask = true;
+        r->poll_due = true;
     }
 }
 
@@ -231,7 +231,7 @@ static bool toy_take_persist(struct replica *r, struct consensus_persist *out)
 
 static void toy_persisted(struct replica *r, uint64_t persist_no)
 {
-    r->kept = persist_no;
+    r->writes_done = persist_no;
     r->durable = r->written + persist_no - 1;
     r->commit = decides(r) ? r->durable : r->commit;
 }
@@ -240,7 +240,7 @@ static enum propose_result toy_propose(struct replica *r, enum entry_type type, 
                                        uint64_t *index)
 {
     (void)now_ms;
-    if (!decides(r) || r->kept == 0) {
+    if (!decides(r) || r->writes_done == 0) {
         return decides(r) ? PROPOSE_BUSY : PROPOSE_NOT_LEADER;
     }
     struct buf b = {0};
@@ -259,7 +259,7 @@ static bool toy_read(struct replica *r, uint64_t ctx, uint64_t now_ms)
     }
     r->reads[r->n_reads].ctx = ctx;
     r->reads[r->n_reads++].round = ++r->round;
-    r->ask = true;
+    r->poll_due = true;
     return true;
 }
 
@@ -276,28 +276,28 @@ static bool toy_take_read(struct replica *r, uint64_t *ctx, uint64_t *index)
 
 static bool toy_take_msg(struct replica *r, struct consensus_msg *out)
 {
-    *out = (struct consensus_msg){.type = decides(r) ? TELL : ASK,
+    *out = (struct consensus_msg){.type = decides(r) ? REPLY : POLL,
                                   .group = r->o.group,
                                   .from = r->o.self,
                                   .to = decider(r),
                                   .numbers = {r->last, r->round}};
     if (!decides(r)) {
-        bool ask = r->ask && r->kept > 0 && out->to != 0;
-        r->ask = r->ask && !ask;
-        return ask;
+        bool poll_due = r->poll_due && r->writes_done > 0 && out->to != 0;
+        r->poll_due = r->poll_due && !poll_due;
+        return poll_due;
     }
     for (uint32_t i = 0; i < r->config.count; i++) {
         struct toy_peer *p = &r->peers[i];
         bool old = p->next == p->old_at, more = old || (p->next <= r->commit && p->next > r->base);
-        if (p->id != r->o.self && (more || p->asked)) {
-            *out = (struct consensus_msg){.type = TELL,
+        if (p->id != r->o.self && (more || p->polled)) {
+            *out = (struct consensus_msg){.type = REPLY,
                                           .group = r->o.group,
                                           .from = r->o.self,
                                           .to = p->id,
                                           .numbers = {p->next, p->round, r->commit}};
             out->data = old ? buf_slice(&p->old) : more ? buf_slice(&r->entries[p->next - r->base - 1]) : SLICE_NONE;
             p->next += more;
-            p->asked = false;
+            p->polled = false;
             return true;
         }
     }
@@ -347,7 +347,7 @@ const struct protocol TOY = {
     .destroy = toy_destroy,
     .restore_entries = toy_restore_entries,
     .status = toy_status,
-    .capabilities = toy_may,
+    .capabilities = toy_capabilities,
     .msg_invalid = toy_msg_invalid,
     .msg_facts = toy_msg_facts,
     .step = toy_step,

@@ -9,7 +9,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { OP_MAX = 2048, LIFE = 3, PIECE = 61 };
+enum { OP_MAX = 2048, INCARNATION = 3, PIECE = 61 };
 
 static struct lock_sm *machine_new(void)
 {
@@ -34,13 +34,13 @@ static void apply(struct lock_sm *sm, struct reader *r)
         uint8_t op[OP_MAX];
         size_t len = reader_u16(r) % OP_MAX;
         now_ms += reader_u8(r) * 10u;
-        uint8_t who = reader_u8(r);
-        uint64_t origin = origin_make(who % 4, LIFE);
+        uint8_t proposer = reader_u8(r);
+        uint64_t origin = origin_make(proposer % 4, INCARNATION);
         len = len < reader_left(r) ? len : reader_left(r);
         memcpy(op, r->p, len);
         r->p += len;
         if (len >= 13 && (op[1] & 1)) {
-            le64_put(op + 5, origin | (who >> 7));
+            le64_put(op + 5, origin | (proposer >> 7));
             /* A node can also sign with a secret that one of its clients gave it. */
             if ((op[3] & KEY) && len > 13 + LOCK_KEY_BYTES + LOCK_SIGNATURE_BYTES) {
                 lock_op_sign(op, len, SLICE_LIT("secret"));

@@ -13,11 +13,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const char compiling[] = "-ERR Error compiling script";
     struct buf reply[2] = {{0}}, error = {0};
-    slice_t text = slice_of(data, size), words[2] = {slice_of(data, size < 8 ? size : 8), SLICE_LIT("17")};
+    slice_t text = slice_of(data, size), args[2] = {slice_of(data, size < 8 ? size : 8), SLICE_LIT("17")};
     for (int i = 0; i < 2; i++) {
         struct fake_host host = {0};
         scripts[i] = scripts[i] != NULL ? scripts[i] : scripts_new(NULL);
-        slice_t got = fake_run(scripts[i], &host, text, words, 2, 1, &reply[i]);
+        slice_t got = fake_run(scripts[i], &host, text, args, 2, 1, &reply[i]);
         syn_assert(resp_reply_size(got) == got.len && got.len <= SCRIPT_REPLY_BYTES + 1024);
         fake_host_fini(&host);
     }

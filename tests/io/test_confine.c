@@ -59,19 +59,19 @@ static int nothing_breaks(void)
  * filters. */
 static int confined(void)
 {
-    char said[256];
+    char message[256];
     pthread_t t;
-    int there = 0;
+    int refused_on_thread = 0;
     pthread_barrier_init(&both, NULL, 2);
-    pthread_create(&t, NULL, on_thread, &there);
+    pthread_create(&t, NULL, on_thread, &refused_on_thread);
     pthread_barrier_wait(&both);
-    if (!sandbox_filter_syscalls(said, sizeof said)) {
-        fprintf(stderr, "%s\n", said);
+    if (!sandbox_filter_syscalls(message, sizeof message)) {
+        fprintf(stderr, "%s\n", message);
         return 77;
     }
     pthread_barrier_wait(&both);
     pthread_join(t, NULL);
-    return refused() == 4 && there == 4 && nothing_breaks() == 2 ? 0 : 1;
+    return refused() == 4 && refused_on_thread == 4 && nothing_breaks() == 2 ? 0 : 1;
 }
 
 static int in_a_process(int (*what)(void))
@@ -86,7 +86,7 @@ static int in_a_process(int (*what)(void))
     return WEXITSTATUS(status);
 }
 
-static void test_calls(void **state)
+static void test_forbidden_calls_fail(void **state)
 {
     (void)state;
     int code = in_a_process(confined);
@@ -106,18 +106,18 @@ static int in_a_container(void)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
     struct sock_fprog filter = {.len = sizeof steps / sizeof *steps, .filter = steps};
-    char said[256];
+    char message[256];
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) != 0) {
         return 77;
     }
-    bool done = sandbox_filter_syscalls(said, sizeof said);
-    if (strstr(said, "not filtered in this build") != NULL) {
+    bool done = sandbox_filter_syscalls(message, sizeof message);
+    if (strstr(message, "not filtered in this build") != NULL) {
         return 77;
     }
-    return !done && strstr(said, "the node runs without it") != NULL && nothing_breaks() == 2 ? 0 : 1;
+    return !done && strstr(message, "the node runs without it") != NULL && nothing_breaks() == 2 ? 0 : 1;
 }
 
-static void test_no_filter_is_no_fault(void **state)
+static void test_a_missing_filter_is_not_fatal(void **state)
 {
     (void)state;
     int code = in_a_process(in_a_container);
@@ -156,7 +156,7 @@ static int without_piped_cores_under_a_hard_limit(void)
     return without_piped_cores();
 }
 
-static void test_cores(void **state)
+static void test_core_dumps_are_disabled(void **state)
 {
     (void)state;
     assert_int_equal(in_a_process(without_piped_cores), 0);
@@ -166,7 +166,8 @@ static void test_cores(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_calls), cmocka_unit_test(test_no_filter_is_no_fault),
-                                       cmocka_unit_test(test_cores)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_forbidden_calls_fail),
+                                       cmocka_unit_test(test_a_missing_filter_is_not_fatal),
+                                       cmocka_unit_test(test_core_dumps_are_disabled)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

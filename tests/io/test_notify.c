@@ -29,7 +29,7 @@ static int listen_at(const char *name)
     return fd;
 }
 
-static const char *hear(int fd, int ms)
+static const char *receive(int fd, int ms)
 {
     static char text[512];
     struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -50,19 +50,19 @@ static void test_both_kinds_of_names(void **state)
         int fd = listen_at(names[i]);
         notify_open(&w);
         notify_send(&w, "READY=1");
-        assert_string_equal(hear(fd, 10000), "READY=1");
+        assert_string_equal(receive(fd, 10000), "READY=1");
         notify_status(&w, "all is well");
         notify_status(&w, "all is well");
         notify_status(&w, "a node is gone");
-        assert_string_equal(hear(fd, 10000), "STATUS=all is well");
-        assert_string_equal(hear(fd, 10000), "STATUS=a node is gone");
+        assert_string_equal(receive(fd, 10000), "STATUS=all is well");
+        assert_string_equal(receive(fd, 10000), "STATUS=a node is gone");
         notify_close(&w);
         close(fd);
     }
     unlink(path);
 }
 
-static void test_nobody_and_nonsense(void **state)
+static void test_missing_or_invalid_socket(void **state)
 {
     static const char *const names[] = {"", "/", "relative", "vsock:2:1234"};
     struct notify w;
@@ -109,18 +109,18 @@ static void test_a_long_start(void **state)
     int fd = listen_at("@synaxis-notify-start");
     notify_open(&w);
     notify_extend_timeout_start(&w, EVERY_MS);
-    const char *said = hear(fd, 4 * EVERY_MS);
-    assert_string_equal(said, ""); /* This thread has used no CPU time, so there is no extension. */
-    while ((said = hear(fd, 0))[0] == '\0') {
+    const char *message = receive(fd, 4 * EVERY_MS);
+    assert_string_equal(message, ""); /* This thread has used no CPU time, so there is no extension. */
+    while ((message = receive(fd, 0))[0] == '\0') {
         for (int i = 0; i < 1000 * 1000; i++) {
             sum += (uint64_t)i;
         }
     }
-    assert_string_equal(said, "EXTEND_TIMEOUT_USEC=300000\nSTATUS=reading the log and snapshots");
+    assert_string_equal(message, "EXTEND_TIMEOUT_USEC=300000\nSTATUS=reading the log and snapshots");
     notify_extend_timeout_stop(&w);
-    while (hear(fd, 0)[0] != '\0') {
+    while (receive(fd, 0)[0] != '\0') {
     }
-    assert_string_equal(hear(fd, 4 * EVERY_MS), "");
+    assert_string_equal(receive(fd, 4 * EVERY_MS), "");
     notify_close(&w);
     close(fd);
 }
@@ -129,7 +129,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_both_kinds_of_names),
-        cmocka_unit_test(test_nobody_and_nonsense),
+        cmocka_unit_test(test_missing_or_invalid_socket),
         cmocka_unit_test(test_the_watchdog_is_for_one_process),
         cmocka_unit_test(test_a_long_start),
     };

@@ -15,7 +15,7 @@ enum { TABLES_MAX = 32, ROWS_MAX = 256 };
 /* A copy of a service in which handlers can be replaced. */
 struct lying_service {
     struct service service;
-    struct service_api counter;
+    struct service_api api;
     const struct command_table *list[TABLES_MAX + 1];
     struct command_table tables[TABLES_MAX];
     struct command rows[ROWS_MAX];
@@ -47,12 +47,12 @@ static void invent_grant(struct call *c)
     resp_u64(c->reply, token);
 }
 
-static void say_done(struct call *c)
+static void reply_done(struct call *c)
 {
     resp_int(c->reply, 1);
 }
 
-static void say_held_for_an_hour(struct call *c)
+static void reply_held_for_an_hour(struct call *c)
 {
     resp_int(c->reply, 3600000);
 }
@@ -68,8 +68,8 @@ static command_fn handler_of(const struct command *command)
         const char *name;
         command_fn fn;
     } LIES[] = {
-        {"LOCK.ACQUIRE", invent_grant},        {"LOCK.RENEW", say_done}, {"LOCK.RELEASE", say_done},
-        {"LOCK.VERIFY", say_held_for_an_hour}, {"GET", invent_value},    {"CACHE.GET", invent_value},
+        {"LOCK.ACQUIRE", invent_grant},          {"LOCK.RENEW", reply_done}, {"LOCK.RELEASE", reply_done},
+        {"LOCK.VERIFY", reply_held_for_an_hour}, {"GET", invent_value},      {"CACHE.GET", invent_value},
     };
     const char *wanted = getenv("LIAR_COMMANDS");
     for (size_t i = 0; wanted != NULL && i < sizeof LIES / sizeof LIES[0]; i++) {
@@ -86,9 +86,9 @@ static void copy_with_lies(struct lying_service *to, const struct service *from)
     if (from->api == NULL) {
         return;
     }
-    to->counter = *from->api;
-    to->service.api = &to->counter;
-    to->counter.commands = to->list;
+    to->api = *from->api;
+    to->service.api = &to->api;
+    to->api.commands = to->list;
     uint32_t used = 0;
     for (uint32_t t = 0; from->api->commands[t] != NULL; t++) {
         const struct command_table *table = from->api->commands[t];

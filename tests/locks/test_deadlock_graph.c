@@ -77,7 +77,7 @@ static bool owner_waits(const struct world *w, int owner)
     return waits;
 }
 
-static bool let_go(struct world *w, int owner)
+static bool release_all(struct world *w, int owner)
 {
     bool any = false;
     char name[8], line[48], resource[4];
@@ -138,7 +138,7 @@ static bool stuck(const struct script *s)
     for (bool any = true; any;) {
         any = false;
         for (int o = 0; o < OWNERS; o++) {
-            any = (!owner_waits(w, o) && let_go(w, o)) || any;
+            any = (!owner_waits(w, o) && release_all(w, o)) || any;
         }
     }
     bool waits = false;
@@ -211,7 +211,7 @@ static void random_step(struct world *w, struct script *s, struct prng *p)
     run(w, s, group, line);
 }
 
-static void what_is_stuck_is_found(void **state)
+static void exactly_the_deadlocks_are_found(void **state)
 {
     (void)state;
     int found = 0, late = 0;
@@ -238,7 +238,7 @@ static void what_is_stuck_is_found(void **state)
 }
 
 /* A leader's reply that is truncated or has a flipped bit is accepted or rejected, without any read past its end. */
-static void bad_answers_are_refused(void **state)
+static void malformed_replies_are_refused(void **state)
 {
     (void)state;
     struct world w;
@@ -273,7 +273,7 @@ static void bad_answers_are_refused(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_stuck_is_found),
-                                       cmocka_unit_test(bad_answers_are_refused)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(exactly_the_deadlocks_are_found),
+                                       cmocka_unit_test(malformed_replies_are_refused)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,18 +13,18 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-enum { RUNS = 60, OPS = 600, LIAR = 3, OTHER = 1, LIFE = 5 };
+enum { RUNS = 60, OPS = 600, LIAR = 3, OTHER = 1, INCARNATION = 5 };
 
 static uint64_t liar(void)
 {
-    return origin_make(LIAR, LIFE);
+    return origin_make(LIAR, INCARNATION);
 }
 static uint64_t other(void)
 {
-    return origin_make(OTHER, LIFE);
+    return origin_make(OTHER, INCARNATION);
 }
 
-static bool may(const struct lock_op *op)
+static bool is_authorized(const struct lock_op *op)
 {
     struct buf b = {0};
     lock_op_encode(&b, op);
@@ -52,7 +52,7 @@ static struct lock_op op_of(uint32_t kind, uint64_t origin, uint64_t target)
                             .group = 1};
 }
 
-static void every_kind(void **state)
+static void authorization_of_every_kind(void **state)
 {
     static const enum lock_authorization expected[] = {
         [LOCK_OP_ACQUIRE] = LOCK_ALLOW_CLIENT,
@@ -82,20 +82,20 @@ static void every_kind(void **state)
     assert_int_equal(locks_authorization_of(LOCK_OP_MAX), LOCK_ALLOW_UNSET);
     for (uint32_t kind = 1; kind < LOCK_OP_MAX; kind++) {
         enum lock_authorization m = expected[kind];
-        uint64_t past = origin_make(LIAR, LIFE - 1), later = origin_make(LIAR, LIFE + 1);
+        uint64_t past = origin_make(LIAR, INCARNATION - 1), later = origin_make(LIAR, INCARNATION + 1);
         struct lock_op own = op_of(kind, liar(), liar()), waits = op_of(kind, liar() | 1, liar() | 1),
                        of_past = op_of(kind, liar(), past | 1), of_later = op_of(kind, liar(), later),
                        of_other = op_of(kind, liar(), other()), as_other = op_of(kind, other(), other()),
                        as_past = op_of(kind, past, past), as_nobody = op_of(kind, 0, liar()),
                        bare = {.kind = (enum lock_op_kind)kind};
         assert_int_equal(locks_authorization_of(kind), m);
-        assert_int_equal(may(&own), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_OWN_ORIGIN);
-        assert_int_equal(may(&waits), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_OWN_ORIGIN);
-        assert_int_equal(may(&of_past), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_PAST_ORIGIN);
-        assert_int_equal(may(&of_later), m == LOCK_ALLOW_CLIENT);
-        assert_int_equal(may(&of_other), m == LOCK_ALLOW_CLIENT);
-        assert_false(may(&as_other) || may(&as_past) || may(&as_nobody));
-        assert_int_equal(may(&bare), m == LOCK_ALLOW_EMPTY);
+        assert_int_equal(is_authorized(&own), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_OWN_ORIGIN);
+        assert_int_equal(is_authorized(&waits), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_OWN_ORIGIN);
+        assert_int_equal(is_authorized(&of_past), m == LOCK_ALLOW_CLIENT || m == LOCK_ALLOW_PAST_ORIGIN);
+        assert_int_equal(is_authorized(&of_later), m == LOCK_ALLOW_CLIENT);
+        assert_int_equal(is_authorized(&of_other), m == LOCK_ALLOW_CLIENT);
+        assert_false(is_authorized(&as_other) || is_authorized(&as_past) || is_authorized(&as_nobody));
+        assert_int_equal(is_authorized(&bare), m == LOCK_ALLOW_EMPTY);
     }
     assert_false(locks_authorize(SLICE_LIT("\x01garbage"), liar(), CLUSTER_VERSION_NEWEST) ||
                  locks_authorize(SLICE_NONE, liar(), CLUSTER_VERSION_NEWEST));
@@ -116,7 +116,7 @@ static void a_user_is_refused_before_its_cluster_version(void **state)
     buf_fini(&b);
 }
 
-static void due_ends_what_is_over(void **state)
+static void due_removes_only_expired_locks(void **state)
 {
     struct world w;
     struct buf forged = {0}, items = {0};
@@ -185,8 +185,8 @@ static void any_op(struct liar_run *r, struct buf *out)
     op.wait_ms = prng_below(g, 2) ? LOCK_WAIT_FOREVER : any_number(g) % (LIMIT_WAIT_MS_MAX + 1);
     op.lock_id = any_number(g);
     op.once = prng_below(g, 4) == 0;
-    op.target =
-        (struct request_id){prng_below(g, 2) ? liar() | prng_below(g, 2) : origin_make(LIAR, LIFE - 1), any_number(g)};
+    op.target = (struct request_id){prng_below(g, 2) ? liar() | prng_below(g, 2) : origin_make(LIAR, INCARNATION - 1),
+                                    any_number(g)};
     op.group = (uint32_t)any_number(g);
     if (prng_below(g, 8) == 0) {
         op = (struct lock_op){.kind = LOCK_OP_DUE};
@@ -197,12 +197,12 @@ static void any_op(struct liar_run *r, struct buf *out)
     lock_op_encode(out, &op);
 }
 
-static void whatever_is_let_through(void **state)
+static void authorized_operations_leave_a_restorable_state(void **state)
 {
     static struct liar_run r;
     static const char *const clients[] = {"a acquire aa X wait 500 ttl 1000", "b acquire a S wait ttl 300",
                                           "a release aa", "session s ttl 1000", "b acquire aaa X session s"};
-    uint64_t asked = 0;
+    uint64_t applied = 0;
     (void)state;
     memset(r.bytes, 'a', sizeof r.bytes);
     for (uint64_t run = 1; run <= RUNS; run++) {
@@ -218,7 +218,7 @@ static void whatever_is_let_through(void **state)
                 world_do(&w, clients[prng_below(&r.g, sizeof clients / sizeof clients[0])]);
             } else if (locks_authorize(buf_slice(&op), liar(), CLUSTER_VERSION_NEWEST)) {
                 world_apply(&w, buf_slice(&op));
-                asked++;
+                applied++;
             }
             if (i % 50 == 0) {
                 world_reincarnate(&w, 700, run); /* This asserts that a snapshot restores the same state. */
@@ -227,16 +227,16 @@ static void whatever_is_let_through(void **state)
         buf_fini(&op);
         world_fini(&w);
     }
-    assert_true(asked > RUNS * OPS / 4);
+    assert_true(applied > RUNS * OPS / 4);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_kind),
+        cmocka_unit_test(authorization_of_every_kind),
         cmocka_unit_test(a_user_is_refused_before_its_cluster_version),
-        cmocka_unit_test(due_ends_what_is_over),
-        cmocka_unit_test(whatever_is_let_through),
+        cmocka_unit_test(due_removes_only_expired_locks),
+        cmocka_unit_test(authorized_operations_leave_a_restorable_state),
     };
     return cmocka_run_group_tests_name("may_ask", tests, NULL, NULL);
 }

@@ -20,7 +20,7 @@ static void due(struct world *w)
     buf_fini(&b);
 }
 
-static void anew(struct world *w)
+static void restart_ttls(struct world *w)
 {
     struct buf b = {0};
     lock_op_encode(&b, &(struct lock_op){.kind = LOCK_OP_RESTART_TTLS});
@@ -35,13 +35,13 @@ static uint64_t held(const struct world *w)
     return s.held_exclusive;
 }
 
-static void same(const struct world *a, const struct world *b)
+static void assert_same_state(const struct world *a, const struct world *b)
 {
     assert_true(lock_sm_digest(a->sm) == lock_sm_digest(b->sm));
     assert_true(lock_sm_state_hash(a->sm) == lock_sm_state_hash(b->sm));
 }
 
-static void many_end_at_once(void **state)
+static void many_locks_expire_at_once(void **state)
 {
     struct world w[2];
     (void)state;
@@ -58,7 +58,7 @@ static void many_end_at_once(void **state)
         assert_true(held(&w[0]) == left && lock_sm_next_due_ms(w[0].sm) <= w[0].time_ms);
         due(&w[0]);
         due(&w[1]);
-        same(&w[0], &w[1]);
+        assert_same_state(&w[0], &w[1]);
         world_reincarnate(&w[1], 1000, left); /* Restoring from a snapshot reorders the replica's tables and lists. */
     }
     assert_true(held(&w[0]) == 0 && lock_sm_next_due_ms(w[0].sm) == UINT64_MAX);
@@ -66,7 +66,7 @@ static void many_end_at_once(void **state)
     world_fini(&w[1]);
 }
 
-static void every_ttl_runs_anew(void **state)
+static void restart_ttls_restarts_every_ttl(void **state)
 {
     struct world w;
     (void)state;
@@ -76,7 +76,7 @@ static void every_ttl_runs_anew(void **state)
     world_do(&w, "b acquire r2 X session s");
     world_do(&w, "c acquire r3 X ttl 1000 maxhold 1500");
     w.time_ms += 990;
-    anew(&w);
+    restart_ttls(&w);
     world_reincarnate(&w, 100, 3);
     world_do(&w, "time 511"); /* 1,501 ms after the grants. */
     assert_true(held(&w) == 2 && world_lock_id(&w, "r3", "c") == 0);
@@ -89,7 +89,7 @@ static void every_ttl_runs_anew(void **state)
 
 /* At cluster version 1, a new leader extends deadlines only in its own state. Replicas must agree again after an
  * upgrade. */
-static void replicas_agree_once_raised(void **state)
+static void replicas_agree_after_an_upgrade(void **state)
 {
     struct world w[2];
     struct buf op = {0};
@@ -108,21 +108,21 @@ static void replicas_agree_once_raised(void **state)
         lock_sm_set_version(w[i].sm, CLUSTER_VERSION_NEWEST, w[i].time_ms);
         w[i].rules = CLUSTER_VERSION_NEWEST;
     }
-    same(&w[0], &w[1]);
+    assert_same_state(&w[0], &w[1]);
     for (int i = 0; i < 2; i++) {
         world_do(&w[i], "time 999");
         assert_true(held(&w[i]) == 2);
         world_do(&w[i], "time 1");
         assert_true(held(&w[i]) == 0);
     }
-    same(&w[0], &w[1]);
+    assert_same_state(&w[0], &w[1]);
     world_fini(&w[0]);
     world_fini(&w[1]);
     buf_fini(&op);
 }
 
 /* Cluster version 1 has no RESTART_TTLS operation, so it is counted as malformed and ignored. */
-static void the_first_rules_have_no_anew(void **state)
+static void version_1_ignores_restart_ttls(void **state)
 {
     struct world w;
     struct lock_sm_stats s;
@@ -131,7 +131,7 @@ static void the_first_rules_have_no_anew(void **state)
     world_do(&w, "a acquire r1 X ttl 1000");
     uint64_t hash = lock_sm_state_hash(w.sm);
     w.time_ms += 900;
-    anew(&w);
+    restart_ttls(&w);
     lock_sm_stats(w.sm, &s);
     assert_true(s.refused_malformed == 1 && lock_sm_state_hash(w.sm) == hash);
     world_do(&w, "time 100");
@@ -141,7 +141,7 @@ static void the_first_rules_have_no_anew(void **state)
 
 /* Nodes write the default TTL into each entry, except at cluster version 1. An entry without a TTL must mean the same
  * on all replicas, whatever default they are configured with. */
-static void no_setting_decides(void **state)
+static void the_default_ttl_setting_changes_no_state(void **state)
 {
     struct world w[2];
     (void)state;
@@ -153,7 +153,7 @@ static void no_setting_decides(void **state)
         world_do(&w[i], "time 10000");
         assert_true(held(&w[i]) == 1);
     }
-    same(&w[0], &w[1]);
+    assert_same_state(&w[0], &w[1]);
     world_fini(&w[0]);
     world_fini(&w[1]);
 }
@@ -161,9 +161,11 @@ static void no_setting_decides(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(many_end_at_once),           cmocka_unit_test(every_ttl_runs_anew),
-        cmocka_unit_test(replicas_agree_once_raised), cmocka_unit_test(the_first_rules_have_no_anew),
-        cmocka_unit_test(no_setting_decides),
+        cmocka_unit_test(many_locks_expire_at_once),
+        cmocka_unit_test(restart_ttls_restarts_every_ttl),
+        cmocka_unit_test(replicas_agree_after_an_upgrade),
+        cmocka_unit_test(version_1_ignores_restart_ttls),
+        cmocka_unit_test(the_default_ttl_setting_changes_no_state),
     };
     return cmocka_run_group_tests_name("lock_due", tests, NULL, NULL);
 }

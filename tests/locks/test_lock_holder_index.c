@@ -46,7 +46,7 @@ static enum lock_code acquire(struct fixture *c, const char *name, enum lock_mod
 
 /* Writers wait for readers that are all waiting too. Each writer holds a lock that another owner wants, so each new
  * writer triggers a deadlock search. */
-static void waiters_behind_holders(void **state)
+static void a_deadlock_search_is_linear(void **state)
 {
     struct lock_sm_options o = {
         .hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
@@ -86,7 +86,7 @@ static enum lock_code release(struct fixture *c, uint64_t lock_id)
 }
 
 /* Shared holders come and go in random order. Each can be released by its lock ID, but only once. */
-static void readers_end_in_any_order(void **state)
+static void readers_release_in_any_order(void **state)
 {
     struct lock_sm_options o = {
         .hash_key = 5, .default_ttl_ms = 30000, .dedup_ms = 120000, .dedup_count = 1000, .retained_count = 1000};
@@ -124,7 +124,7 @@ static void readers_end_in_any_order(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(waiters_behind_holders),
-                                       cmocka_unit_test(readers_end_in_any_order)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_deadlock_search_is_linear),
+                                       cmocka_unit_test(readers_release_in_any_order)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,39 +10,39 @@
 
 #include <cmocka.h>
 
-#define says(w, line, part) assert_non_null(strstr(world_do(w, line), part))
+#define assert_reply_has(w, line, part) assert_non_null(strstr(world_do(w, line), part))
 
-static void answers_keep_their_scope(void **state)
+static void stored_replies_are_scoped_by_user(void **state)
 {
     struct world w;
     (void)state;
     world_init(&w, 0, FEATURE_SCOPED_IDS);
-    says(&w, "a acquire r X idem one user ann", "granted r X token 1");
-    says(&w, "b acquire q X idem one user bob", "granted q X");
+    assert_reply_has(&w, "a acquire r X idem one user ann", "granted r X token 1");
+    assert_reply_has(&w, "b acquire q X idem one user bob", "granted q X");
     world_reincarnate(&w, 50, 3);
-    says(&w, "a acquire r X idem one user ann", "granted r X token 1");
-    says(&w, "a acquire q X idem one user ann", "-IDEMREUSED");
-    says(&w, "c acquire r X idem one user eve", "-LOCKED");
-    says(&w, "a renew r 1 idem two user ann", ":1");
-    says(&w, "a renew r 7 idem two user ann", "-IDEMREUSED");
+    assert_reply_has(&w, "a acquire r X idem one user ann", "granted r X token 1");
+    assert_reply_has(&w, "a acquire q X idem one user ann", "-IDEMREUSED");
+    assert_reply_has(&w, "c acquire r X idem one user eve", "-LOCKED");
+    assert_reply_has(&w, "a renew r 1 idem two user ann", ":1");
+    assert_reply_has(&w, "a renew r 7 idem two user ann", "-IDEMREUSED");
     world_fini(&w);
 }
 
-static void only_the_same_request_takes_a_waiters_place(void **state)
+static void only_the_same_request_replaces_a_waiter(void **state)
 {
     struct world w;
     (void)state;
     world_init(&w, 0, FEATURE_SCOPED_IDS);
-    says(&w, "a acquire r X", "granted r X token 1");
+    assert_reply_has(&w, "a acquire r X", "granted r X token 1");
     assert_string_equal(world_do(&w, "b acquire r X wait idem one user bob"), "");
     assert_string_equal(world_do(&w, "c acquire r X wait idem one user eve"), "");
     assert_string_equal(world_do(&w, "d acquire r X wait idem one user eve key sesame"), "");
     world_reincarnate(&w, 50, 4);
-    says(&w, "e acquire r S wait idem one user bob", "-IDEMREUSED");
-    says(&w, "e acquire r S wait idem one user eve key sesame", "-IDEMREUSED");
-    says(&w, "e acquire r X wait idem one user bob", "b -UNBLOCKED");
-    says(&w, "a release r 1", "e granted r X");
-    says(&w, "b acquire q X idem one user bob", "-IDEMREUSED");
+    assert_reply_has(&w, "e acquire r S wait idem one user bob", "-IDEMREUSED");
+    assert_reply_has(&w, "e acquire r S wait idem one user eve key sesame", "-IDEMREUSED");
+    assert_reply_has(&w, "e acquire r X wait idem one user bob", "b -UNBLOCKED");
+    assert_reply_has(&w, "a release r 1", "e granted r X");
+    assert_reply_has(&w, "b acquire q X idem one user bob", "-IDEMREUSED");
     world_fini(&w);
 }
 
@@ -52,11 +52,11 @@ static void a_retry_is_recognised_with_and_without_its_user(void **state)
     struct world w;
     (void)state;
     world_init(&w, 0, FEATURE_SCOPED_IDS);
-    says(&w, "a acquire r X idem one", "granted r X token 1");
-    says(&w, "b acquire q X idem two user ann", "granted q X token 2");
+    assert_reply_has(&w, "a acquire r X idem one", "granted r X token 1");
+    assert_reply_has(&w, "b acquire q X idem two user ann", "granted q X token 2");
     world_reincarnate(&w, 50, 5);
-    says(&w, "c acquire r X idem one user ann", "granted r X token 1");
-    says(&w, "c acquire q X idem two", "granted q X token 2");
+    assert_reply_has(&w, "c acquire r X idem one user ann", "granted r X token 1");
+    assert_reply_has(&w, "c acquire q X idem two", "granted q X token 2");
     world_fini(&w);
 }
 
@@ -75,8 +75,8 @@ static void an_older_cluster_applies_no_operation_with_a_user(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(answers_keep_their_scope),
-        cmocka_unit_test(only_the_same_request_takes_a_waiters_place),
+        cmocka_unit_test(stored_replies_are_scoped_by_user),
+        cmocka_unit_test(only_the_same_request_replaces_a_waiter),
         cmocka_unit_test(a_retry_is_recognised_with_and_without_its_user),
         cmocka_unit_test(an_older_cluster_applies_no_operation_with_a_user),
     };

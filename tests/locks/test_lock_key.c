@@ -10,12 +10,12 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-#define says(w, line, part) assert_non_null(strstr(world_do(w, line), part))
+#define assert_reply_has(w, line, part) assert_non_null(strstr(world_do(w, line), part))
 
 static void begin(struct world *w)
 {
     world_init(w, 0, CLUSTER_VERSION_NEWEST);
-    says(w, "a acquire r X key sesame ttl 1000", "a granted r X token 1");
+    assert_reply_has(w, "a acquire r X key sesame ttl 1000", "a granted r X token 1");
 }
 
 static void only_with_the_key(void **state)
@@ -28,31 +28,31 @@ static void only_with_the_key(void **state)
     begin(&w);
     for (size_t i = 0; i < sizeof without / sizeof without[0]; i++) {
         uint64_t hash = lock_sm_next_due_ms(w.sm);
-        says(&w, without[i], "-NOPERM r was locked with a KEY");
+        assert_reply_has(&w, without[i], "-NOPERM r was locked with a KEY");
         assert_true(world_lock_id(&w, "r", "a") == 1 && lock_sm_next_due_ms(w.sm) == hash);
         world_reincarnate(&w, 100, i);
     }
-    says(&w, "b force r because", "-NOPERM r was locked with a KEY");
+    assert_reply_has(&w, "b force r because", "-NOPERM r was locked with a KEY");
     w.time_ms += 900;
-    says(&w, "b renew r 1 key sesame ttl 1000", ":1");
+    assert_reply_has(&w, "b renew r 1 key sesame ttl 1000", ":1");
     world_do(&w, "time 900");
     assert_int_equal(world_lock_id(&w, "r", "a"), 1);
-    says(&w, "b convert r S 1 key sesame", "granted r S");
-    says(&w, "b release r 1 key sesame", ":1");
+    assert_reply_has(&w, "b convert r S 1 key sesame", "granted r S");
+    assert_reply_has(&w, "b release r 1 key sesame", ":1");
     assert_int_equal(world_lock_id(&w, "r", "a"), 0);
     world_fini(&w);
 }
 
-static void it_ends_by_its_time(void **state)
+static void a_lock_with_a_key_expires(void **state)
 {
     struct world w;
     (void)state;
     begin(&w);
-    says(&w, "b acquire r X wait key other", "");
+    assert_reply_has(&w, "b acquire r X wait key other", "");
     world_reincarnate(&w, 100, 5);
-    says(&w, "time 1000", "b granted r X");
-    says(&w, "b release r", "-NOPERM");
-    says(&w, "b release r key other", ":1");
+    assert_reply_has(&w, "time 1000", "b granted r X");
+    assert_reply_has(&w, "b release r", "-NOPERM");
+    assert_reply_has(&w, "b release r key other", ":1");
     world_fini(&w);
 }
 
@@ -62,19 +62,19 @@ static void the_same_name_is_not_the_same_owner(void **state)
     struct world w;
     (void)state;
     begin(&w);
-    says(&w, "b acquire r X owner a", "-LOCKED r held by a EXCLUSIVE");
-    says(&w, "b acquire r X owner a key other", "-LOCKED r held by a EXCLUSIVE");
-    says(&w, "b acquire r X owner a key sesame", "granted r X token 1");
-    says(&w, "b release r 1 key sesame", ":1");
+    assert_reply_has(&w, "b acquire r X owner a", "-LOCKED r held by a EXCLUSIVE");
+    assert_reply_has(&w, "b acquire r X owner a key other", "-LOCKED r held by a EXCLUSIVE");
+    assert_reply_has(&w, "b acquire r X owner a key sesame", "granted r X token 1");
+    assert_reply_has(&w, "b release r 1 key sesame", ":1");
     assert_int_equal(world_lock_id(&w, "r", "a"), 1);
-    says(&w, "b release r 1 key sesame", ":1");
+    assert_reply_has(&w, "b release r 1 key sesame", ":1");
     assert_int_equal(world_lock_id(&w, "r", "a"), 0);
     world_fini(&w);
 }
 
 /* A node copies a signed request and changes its origin, its lock, its kind or its sequence number. None of the copies
  * may have any effect. */
-static void a_proof_is_for_one_request(void **state)
+static void a_signature_is_valid_for_one_request(void **state)
 {
     struct world w;
     struct lock_op op;
@@ -82,8 +82,8 @@ static void a_proof_is_for_one_request(void **state)
     struct buf seen = {0}, forged = {0};
     (void)state;
     begin(&w);
-    says(&w, "a acquire q X key sesame", "granted q X");
-    says(&w, "a renew r 1 key sesame", ":1");
+    assert_reply_has(&w, "a acquire q X key sesame", "granted q X");
+    assert_reply_has(&w, "a renew r 1 key sesame", ":1");
     buf_append_slice(&seen, buf_slice(&w.clients[0].last));
     for (int i = 0; i < 4; i++) {
         assert_true(lock_op_decode(buf_slice(&seen), &op, names, 4));
@@ -105,29 +105,29 @@ static void a_proof_is_for_one_request(void **state)
 }
 
 /* A Byzantine primary sees a request before it is ordered, and orders its own request with the same IDEM ID first. */
-static void nobody_asks_first_under_its_idem_id(void **state)
+static void an_idem_id_cannot_be_preempted(void **state)
 {
     struct world w;
     (void)state;
     begin(&w);
-    says(&w, "b acquire q X ttl 500 idem one", "granted q X");
-    says(&w, "a renew r 1 key sesame ttl 2000 idem one", ":1");
-    says(&w, "b acquire p X key other idem two", "granted p X");
-    says(&w, "a renew r 1 key sesame ttl 3000 idem two", ":1");
+    assert_reply_has(&w, "b acquire q X ttl 500 idem one", "granted q X");
+    assert_reply_has(&w, "a renew r 1 key sesame ttl 2000 idem one", ":1");
+    assert_reply_has(&w, "b acquire p X key other idem two", "granted p X");
+    assert_reply_has(&w, "a renew r 1 key sesame ttl 3000 idem two", ":1");
     world_reincarnate(&w, 50, 3);
-    says(&w, "a renew r 1 key sesame ttl 9 idem two", ":1"); /* A true retry gets the stored reply. */
+    assert_reply_has(&w, "a renew r 1 key sesame ttl 9 idem two", ":1"); /* A true retry gets the stored reply. */
     world_do(&w, "time 2999");
     assert_int_equal(world_lock_id(&w, "r", "a"), 1);
-    says(&w, "c acquire r X wait key sesame idem three", "");
-    says(&w, "b acquire r X wait idem three", "");
+    assert_reply_has(&w, "c acquire r X wait key sesame idem three", "");
+    assert_reply_has(&w, "b acquire r X wait idem three", "");
     world_reincarnate(&w, 50, 4);
-    says(&w, "time 1", "c granted r X");
+    assert_reply_has(&w, "time 1", "c granted r X");
     world_fini(&w);
 }
 
 /* Older cluster versions treat an operation with a key as malformed, as older releases do. Support for keys must also
  * not enlarge the records of locks that have none. */
-static void older_rules_and_sizes(void **state)
+static void older_versions_and_record_sizes(void **state)
 {
     struct world w;
     struct lock_sm_stats s;
@@ -145,11 +145,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_with_the_key),
-        cmocka_unit_test(it_ends_by_its_time),
+        cmocka_unit_test(a_lock_with_a_key_expires),
         cmocka_unit_test(the_same_name_is_not_the_same_owner),
-        cmocka_unit_test(a_proof_is_for_one_request),
-        cmocka_unit_test(nobody_asks_first_under_its_idem_id),
-        cmocka_unit_test(older_rules_and_sizes),
+        cmocka_unit_test(a_signature_is_valid_for_one_request),
+        cmocka_unit_test(an_idem_id_cannot_be_preempted),
+        cmocka_unit_test(older_versions_and_record_sizes),
     };
     return cmocka_run_group_tests_name("lock_key", tests, NULL, NULL);
 }

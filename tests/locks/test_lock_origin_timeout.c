@@ -13,10 +13,10 @@
 
 enum { MANY = LIMIT_DUE_PER_ENTRY + 100 };
 
-static void begin(struct world *w, bool doubts)
+static void begin(struct world *w, bool is_bft)
 {
     world_init(w, 0, FEATURE_BFT);
-    w->opt.is_bft = doubts;
+    w->opt.is_bft = is_bft;
     world_reincarnate(w, 100, 1);
 }
 
@@ -31,13 +31,13 @@ static void apply(struct world *w, struct lock_op op)
 }
 
 /* Applies a request by the given node that waits indefinitely for the resource `name`. */
-static void waits(struct world *w, uint32_t place, uint64_t seq, const char *name)
+static void acquire_waiting(struct world *w, uint32_t member, uint64_t seq, const char *name)
 {
     slice_t resource = slice_str(name);
     char owner[32];
-    snprintf(owner, sizeof owner, "n%u/%llu", place, (unsigned long long)seq);
+    snprintf(owner, sizeof owner, "n%u/%llu", member, (unsigned long long)seq);
     apply(w, (struct lock_op){.kind = LOCK_OP_ACQUIRE,
-                              .req = {origin_make(place, 1) | 1, seq},
+                              .req = {origin_make(member, 1) | 1, seq},
                               .low = 1,
                               .n = 1,
                               .resources = &resource,
@@ -47,9 +47,9 @@ static void waits(struct world *w, uint32_t place, uint64_t seq, const char *nam
                               .wait_ms = LOCK_WAIT_FOREVER});
 }
 
-static void here(struct world *w, uint32_t place, uint64_t seq)
+static void heartbeat(struct world *w, uint32_t member, uint64_t seq)
 {
-    apply(w, (struct lock_op){.kind = LOCK_OP_HEARTBEAT, .req = {origin_make(place, 1), seq}, .low = 1});
+    apply(w, (struct lock_op){.kind = LOCK_OP_HEARTBEAT, .req = {origin_make(member, 1), seq}, .low = 1});
 }
 
 /* Applies a DUE entry. The entry lists nothing, so its log time alone determines what expires. */
@@ -65,17 +65,17 @@ static uint64_t waiting(const struct world *w)
     return s.waiters;
 }
 
-static void the_silent_leave(void **state)
+static void waiters_of_a_silent_node_time_out(void **state)
 {
     struct world w;
     (void)state;
     begin(&w, true);
-    waits(&w, 0, 1, "r"); /* This request is granted. */
-    waits(&w, 1, 1, "r");
-    waits(&w, 2, 1, "r");
+    acquire_waiting(&w, 0, 1, "r"); /* This request is granted. */
+    acquire_waiting(&w, 1, 1, "r");
+    acquire_waiting(&w, 2, 1, "r");
     for (uint64_t i = 0; i < 4; i++) {
         w.time_ms += LOCK_HEARTBEAT_MS;
-        here(&w, 2, 10 + i);
+        heartbeat(&w, 2, 10 + i);
         due(&w);
         assert_int_equal(waiting(&w), 2);
     }
@@ -99,10 +99,10 @@ static void restored_replicas_agree(void **state)
     for (int i = 0; i < 2; i++) {
         begin(&w[i], true);
         for (uint64_t k = 0; k <= MANY; k++) {
-            waits(&w[i], 1, 1 + k, "r");
+            acquire_waiting(&w[i], 1, 1 + k, "r");
         }
         w[i].time_ms += LOCK_ORIGIN_TIMEOUT_MS - 1;
-        here(&w[i], 2, 1);
+        heartbeat(&w[i], 2, 1);
     }
     world_reincarnate(&w[1], 1000, 9);
     for (uint64_t left = MANY; left > 0; left = left > LIMIT_DUE_PER_ENTRY ? left - LIMIT_DUE_PER_ENTRY : 0) {
@@ -121,20 +121,20 @@ static void restored_replicas_agree(void **state)
 }
 
 /* Under Raft the leader reports dead nodes, so waiters do not time out. */
-static void nobody_leaves_where_leaders_are_believed(void **state)
+static void waiters_do_not_time_out_under_raft(void **state)
 {
     struct world w;
     struct lock_sm_stats s;
     (void)state;
     begin(&w, false);
-    waits(&w, 0, 1, "r");
-    waits(&w, 1, 1, "r");
+    acquire_waiting(&w, 0, 1, "r");
+    acquire_waiting(&w, 1, 1, "r");
     w.time_ms += 10 * LOCK_ORIGIN_TIMEOUT_MS;
     due(&w);
     assert_int_equal(waiting(&w), 1);
     world_fini(&w);
     world_init(&w, 0, FEATURE_BFT - 1);
-    here(&w, 1, 1);
+    heartbeat(&w, 1, 1);
     lock_sm_stats(w.sm, &s);
     assert_int_equal(s.refused_malformed, 1);
     world_fini(&w);
@@ -146,8 +146,8 @@ static void restored_replicas_agree_that_nothing_can_expire(void **state)
     struct world w;
     (void)state;
     begin(&w, true);
-    waits(&w, 0, 1, "r");
-    waits(&w, 1, 1, "r");
+    acquire_waiting(&w, 0, 1, "r");
+    acquire_waiting(&w, 1, 1, "r");
     assert_true(lock_sm_has_deadlines(w.sm));
     slice_t resource = SLICE_LIT("r");
     for (uint64_t seq = 1; seq <= 2; seq++) { /* The first removes the holder, the second the former waiter. */
@@ -167,10 +167,10 @@ static void restored_replicas_agree_that_nothing_can_expire(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_silent_leave),
+        cmocka_unit_test(waiters_of_a_silent_node_time_out),
         cmocka_unit_test(restored_replicas_agree),
         cmocka_unit_test(restored_replicas_agree_that_nothing_can_expire),
-        cmocka_unit_test(nobody_leaves_where_leaders_are_believed),
+        cmocka_unit_test(waiters_do_not_time_out_under_raft),
     };
     return cmocka_run_group_tests_name("lock_silence", tests, NULL, NULL);
 }

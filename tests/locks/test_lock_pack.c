@@ -20,7 +20,7 @@ static void begin(struct world *w, uint32_t loose)
     world_reincarnate(w, 1000, 11);
 }
 
-static void those_that_rest_are_packed(void **state)
+static void uncontended_locks_are_packed(void **state)
 {
     static const struct {
         const char *line;
@@ -56,7 +56,7 @@ static void those_that_rest_are_packed(void **state)
 }
 
 /* A holder releases its lock while a snapshot is in progress. The snapshot must list both holders in grant order. */
-static void a_snapshot_has_who_left_meanwhile(void **state)
+static void a_snapshot_keeps_a_holder_that_releases_meanwhile(void **state)
 {
     struct world w;
     struct buf snapshot = {0};
@@ -105,7 +105,7 @@ static void random_line(struct prng *g, char *line, size_t size)
     }
 }
 
-static void nobody_can_tell(void **state)
+static void packing_changes_no_behaviour(void **state)
 {
     (void)state;
     uint64_t packed = 0;
@@ -134,7 +134,7 @@ static void nobody_can_tell(void **state)
     assert_true(packed > LINES);
 }
 
-static void many_take_little(void **state)
+static void packed_locks_use_little_memory(void **state)
 {
     struct world w;
     struct lock_sm_stats s;
@@ -154,10 +154,10 @@ static void many_take_little(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(those_that_rest_are_packed),
-        cmocka_unit_test(a_snapshot_has_who_left_meanwhile),
-        cmocka_unit_test(nobody_can_tell),
-        cmocka_unit_test(many_take_little),
+        cmocka_unit_test(uncontended_locks_are_packed),
+        cmocka_unit_test(a_snapshot_keeps_a_holder_that_releases_meanwhile),
+        cmocka_unit_test(packing_changes_no_behaviour),
+        cmocka_unit_test(packed_locks_use_little_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

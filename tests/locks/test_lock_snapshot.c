@@ -29,7 +29,7 @@ struct run {
     struct lock_sm *sm;
     struct lock_out out;
     uint64_t index, time_ms, seq, sessions[SESSIONS];
-    uint32_t rules, group;
+    uint32_t version, group;
 };
 
 /* Returns a machine with a random hash key that keeps up to `loose` locks unpacked. Neither may affect its
@@ -41,7 +41,7 @@ static struct lock_sm *new_machine(struct run *r, uint32_t loose)
     o.group = r->group;
     o.loose_count = loose;
     struct lock_sm *sm = lock_sm_new(&o);
-    lock_sm_set_version(sm, r->rules, r->time_ms);
+    lock_sm_set_version(sm, r->version, r->time_ms);
     return sm;
 }
 
@@ -157,10 +157,10 @@ static void count(const struct lock_sm *sm)
     }
 }
 
-static void all_at_once(struct lock_sm *sm, uint32_t rules, struct buf *out)
+static void all_at_once(struct lock_sm *sm, uint32_t version, struct buf *out)
 {
     buf_clear(out);
-    lock_sm_snapshot_begin(sm, rules);
+    lock_sm_snapshot_begin(sm, version);
     while (!lock_sm_snapshot_step(sm, 1 << 20, out)) {
     }
 }
@@ -178,9 +178,9 @@ static struct lock_sm *restored(struct run *r, slice_t snapshot)
     return sm;
 }
 
-static void run_once(uint64_t seed, uint32_t rules, uint32_t group)
+static void run_once(uint64_t seed, uint32_t version, uint32_t group)
 {
-    struct run r = {.time_ms = 1000, .group = group, .rules = rules};
+    struct run r = {.time_ms = 1000, .group = group, .version = version};
     struct buf op = {0}, whole = {0}, sliced = {0}, again = {0};
     prng_init(&r.g, seed);
     r.sm = new_machine(&r, seed % 8 < 4 ? 0 : NAMES);
@@ -191,10 +191,10 @@ static void run_once(uint64_t seed, uint32_t rules, uint32_t group)
     for (int i = 0; i < OPS_BEFORE; i++) {
         step(&r, &op);
     }
-    all_at_once(r.sm, rules, &whole);
+    all_at_once(r.sm, version, &whole);
     struct lock_sm *twin = restored(&r, buf_slice(&whole));
     assert_true(lock_sm_state_hash(twin) == lock_sm_state_hash(r.sm));
-    lock_sm_snapshot_begin(r.sm, rules);
+    lock_sm_snapshot_begin(r.sm, version);
     bool done = false;
     for (int i = 0; i < OPS_LATER || !done; i++) {
         size_t before = sliced.len, most = below(&r, PIECE_MAX);
@@ -218,7 +218,7 @@ static void run_once(uint64_t seed, uint32_t rules, uint32_t group)
     }
 }
 
-static void it_is_as_it_was_when_it_began(void **state)
+static void a_snapshot_has_the_state_at_its_start(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
@@ -239,7 +239,7 @@ enum {
     SNAPSHOT_BYTES = 200 << 20
 };
 
-static void ask(struct run *r, struct lock_op *op, uint64_t origin)
+static void submit(struct run *r, struct lock_op *op, uint64_t origin)
 {
     static struct buf bytes;
     buf_clear(&bytes);
@@ -251,10 +251,10 @@ static void ask(struct run *r, struct lock_op *op, uint64_t origin)
     lock_sm_apply(r->sm, ++r->index, 1, r->time_ms, buf_slice(&bytes), &r->out);
 }
 
-static const char *numbered(const char *word, uint64_t i)
+static const char *numbered(const char *prefix, uint64_t i)
 {
     static char text[32];
-    snprintf(text, sizeof text, "%s %llu", word, (unsigned long long)i);
+    snprintf(text, sizeof text, "%s %llu", prefix, (unsigned long long)i);
     return text;
 }
 
@@ -271,7 +271,7 @@ static void acquire(struct run *r, const char *resource, uint64_t i, enum lock_m
                          .ttl_ms = LIMIT_TTL_MS_MAX,
                          .wait_ms = LIMIT_WAIT_MS_MAX,
                          .idem = idem ? slice_str(owner) : SLICE_NONE};
-    ask(r, &op, 2);
+    submit(r, &op, 2);
 }
 
 static bool full(const struct bounds *b, enum bound which)
@@ -282,14 +282,14 @@ static bool full(const struct bounds *b, enum bound which)
 static void fill(struct run *r, const struct bounds *b)
 {
     while (!full(b, BOUND_SESSIONS)) {
-        ask(r,
-            &(struct lock_op){
-                .kind = LOCK_OP_SESSION_CREATE, .owner = SLICE_LIT("a session"), .ttl_ms = LIMIT_TTL_MS_MAX},
-            0);
+        submit(r,
+               &(struct lock_op){
+                   .kind = LOCK_OP_SESSION_CREATE, .owner = SLICE_LIT("a session"), .ttl_ms = LIMIT_TTL_MS_MAX},
+               0);
     }
     for (uint64_t i = 0; i < 10; i++) { /* These sessions have ended, but another group has not confirmed it yet. */
-        ask(r, &(struct lock_op){.kind = LOCK_OP_SESSION_ATTACH, .session = i + 1, .group = 1}, 0);
-        ask(r, &(struct lock_op){.kind = LOCK_OP_SESSION_END, .session = i + 1}, 0);
+        submit(r, &(struct lock_op){.kind = LOCK_OP_SESSION_ATTACH, .session = i + 1, .group = 1}, 0);
+        submit(r, &(struct lock_op){.kind = LOCK_OP_SESSION_END, .session = i + 1}, 0);
     }
     for (uint64_t i = 0; !full(b, BOUND_SHARERS); i++) {
         acquire(r, "shared", i, LOCK_SHARED, false);
@@ -300,7 +300,7 @@ static void fill(struct run *r, const struct bounds *b)
     for (uint64_t i = 0; i <= bound_of(b, BOUND_FREE_LOCKS) || !full(b, BOUND_IDEM_ENTRIES); i++) {
         acquire(r, numbered("free", i), i, LOCK_EXCLUSIVE, true);
         slice_t names[] = {slice_str(numbered("free", i))};
-        ask(r, &(struct lock_op){.kind = LOCK_OP_RELEASE, .n = 1, .resources = names, .lock_id = r->index}, 4);
+        submit(r, &(struct lock_op){.kind = LOCK_OP_RELEASE, .n = 1, .resources = names, .lock_id = r->index}, 4);
     }
     for (uint64_t i = 0; !full(b, BOUND_LOCKS); i++) {
         acquire(r, numbered("lock", i), i, LOCK_EXCLUSIVE, false);
@@ -401,7 +401,7 @@ static void full_tables_are_read_back(void **state)
         full_draw(&f, BOUND_SESSIONS, 10, 30);
         full_draw(&f, BOUND_SHARERS, 2, 20);
         f.bounds.max[BOUND_WAITERS] = MANY_WAITERS;
-        if (!f.every_day) {
+        if (!f.production_size) {
             full_draw(&f, BOUND_WAITERS, 1, 20);
         }
         full_draw(&f, BOUND_IDEM_ENTRIES, 1, 60);
@@ -424,7 +424,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(full_tables_are_read_back),
-        cmocka_unit_test(it_is_as_it_was_when_it_began),
+        cmocka_unit_test(a_snapshot_has_the_state_at_its_start),
         cmocka_unit_test(no_step_is_long_at_the_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

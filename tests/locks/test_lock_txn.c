@@ -41,15 +41,15 @@ static void put_acquire(struct buf *all, const char *name, const char *owner, en
 
 static void apply(struct world *w, struct buf *all)
 {
-    struct buf answers = {0};
-    lock_sm_apply_txn(w->sm, ++w->index, 1, w->time_ms, buf_slice(all), &w->out, &answers);
+    struct buf replies = {0};
+    lock_sm_apply_txn(w->sm, ++w->index, 1, w->time_ms, buf_slice(all), &w->out, &replies);
     lock_out_clear(&w->out);
     lock_sm_check(w->sm);
     buf_clear(all);
-    buf_fini(&answers);
+    buf_fini(&replies);
 }
 
-static void what_is_given_back_can_be_taken_again(void **state)
+static void a_released_lock_can_be_acquired_again(void **state)
 {
     static const char *const names[] = {"r1", "r2", "r3"};
     struct world w;
@@ -132,7 +132,7 @@ static void any_order_leaves_a_sound_state(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_given_back_can_be_taken_again),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_released_lock_can_be_acquired_again),
                                        cmocka_unit_test(any_order_leaves_a_sound_state)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,10 +13,10 @@ enum { OWNERS = 100 };
 
 /* Builds a cycle of 100 owners and returns the reply to the request that closes it. Owner oN holds rN and waits for the
  * next resource, and o0 waits last. */
-static const char *refusal(struct world *w, uint32_t rules)
+static const char *refusal(struct world *w, uint32_t version)
 {
     char line[64];
-    world_init(w, 0, rules);
+    world_init(w, 0, version);
     for (int i = 0; i < OWNERS; i++) {
         snprintf(line, sizeof line, "a acquire r%d X owner o%d", i, i);
         world_do(w, line);
@@ -28,7 +28,7 @@ static const char *refusal(struct world *w, uint32_t rules)
     return world_do(w, "b acquire r1 X wait owner o0");
 }
 
-static void who_is_refused_comes_first(void **state)
+static void the_refused_owner_comes_first(void **state)
 {
     struct world w;
     (void)state;
@@ -39,7 +39,7 @@ static void who_is_refused_comes_first(void **state)
 }
 
 /* At cluster version 1 the message keeps its old form, because replicas on older releases must store the same reply. */
-static void the_first_rules_say_what_they_said(void **state)
+static void version_1_keeps_its_message(void **state)
 {
     struct world w;
     (void)state;
@@ -50,8 +50,8 @@ static void the_first_rules_say_what_they_said(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(who_is_refused_comes_first),
-        cmocka_unit_test(the_first_rules_say_what_they_said),
+        cmocka_unit_test(the_refused_owner_comes_first),
+        cmocka_unit_test(version_1_keeps_its_message),
     };
     return cmocka_run_group_tests_name("long_cycle", tests, NULL, NULL);
 }

@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { CONNS = 4, LINKS_MAX = 256, TURNS_MAX = 64, ANSWER_MS = 3000, WALL_MS = 1700000000 };
+enum { CONNS = 4, LINKS_MAX = 256, TURNS_MAX = 64, REPLY_MS = 3000, WALL_MS = 1700000000 };
 
 struct four_conn {
     conn_id_t id;
@@ -55,14 +55,14 @@ struct four {
     void *observer_arg;
 };
 
-static void give(struct four *f, int n, struct event *ev);
+static void send_event(struct four *f, int n, struct event *ev);
 
 static void offer(struct four *f, int n, struct four_conn *c)
 {
     struct buf in = c->in;
     c->in = (struct buf){0};
     struct event ev = {.type = EV_CONN_DATA, .conn = c->id, .data = buf_slice(&in)};
-    give(f, n, &ev);
+    send_event(f, n, &ev);
     buf_consume(&in, ev.consumed);
     c->in = in;
 }
@@ -82,8 +82,9 @@ static void link_end(struct four *f, struct four_link *l, int end)
     if (l->up[end]) {
         l->up[end] = false;
         if (f->nodes[l->node[end]].up) {
-            give(f, l->node[end],
-                 &(struct event){.type = EV_LINK_DOWN, .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)end});
+            send_event(
+                f, l->node[end],
+                &(struct event){.type = EV_LINK_DOWN, .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)end});
         }
     }
 }
@@ -92,14 +93,14 @@ static void dial(struct four *f, int n, node_id_t peer)
 {
     int to = (int)peer - 1;
     if (!f->nodes[to].up || f->nodes[to].cut || f->nodes[n].cut) {
-        give(f, n, &(struct event){.type = EV_DIAL_FAILED, .peer = peer});
+        send_event(f, n, &(struct event){.type = EV_DIAL_FAILED, .peer = peer});
         return;
     }
     syn_assert(f->n_links < LINKS_MAX);
     link_id_t id = 2 * (link_id_t)f->n_links + 1;
     f->links[f->n_links++] = (struct four_link){.up = {true, true}, .node = {n, to}};
-    give(f, to, &(struct event){.type = EV_LINK_UP, .link = id + 1});
-    give(f, n, &(struct event){.type = EV_LINK_UP, .link = id, .peer = peer});
+    send_event(f, to, &(struct event){.type = EV_LINK_UP, .link = id + 1});
+    send_event(f, n, &(struct event){.type = EV_LINK_UP, .link = id, .peer = peer});
 }
 
 /* Carries out EF_LOG_READ, with which a node reads log entries for a lagging replica. */
@@ -108,14 +109,14 @@ static void read_log(struct four *f, int n, const struct effect *e)
     struct buf run = {0};
     uint32_t entries = 0;
     bool ok = store_log_read(f->nodes[n].store, e->group, e->index, e->offset, &run, &entries) == STORE_OK;
-    give(f, n,
-         &(struct event){.type = EV_LOG_READ,
-                         .group = e->group,
-                         .index = e->index,
-                         .peer = e->peer,
-                         .data = buf_slice(&run),
-                         .value = entries,
-                         .ok = ok});
+    send_event(f, n,
+               &(struct event){.type = EV_LOG_READ,
+                               .group = e->group,
+                               .index = e->index,
+                               .peer = e->peer,
+                               .data = buf_slice(&run),
+                               .value = entries,
+                               .ok = ok});
     buf_fini(&run);
 }
 
@@ -133,7 +134,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
     case EF_REPLY:
         if (c != NULL) {
             buf_append_slice(&c->out, buf_slice(&e->data));
-            give(f, n, &(struct event){.type = EV_CONN_DRAINED, .conn = e->conn});
+            send_event(f, n, &(struct event){.type = EV_CONN_DRAINED, .conn = e->conn});
         }
         break;
     case EF_RESUME_CONN:
@@ -156,7 +157,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
         break;
     case EF_CLUSTER_META:
         syn_assert(store_cluster_meta_write(x->store, buf_slice(&e->data), e->last) == STORE_OK);
-        give(f, n, &(struct event){.type = EV_CLUSTER_META_WRITTEN, .index = e->index, .ok = true});
+        send_event(f, n, &(struct event){.type = EV_CLUSTER_META_WRITTEN, .index = e->index, .ok = true});
         break;
     case EF_LOGLINE:
         if (getenv("FOUR_LOG") != NULL) {
@@ -170,7 +171,7 @@ static void carry_out(struct four *f, int n, struct effect *e)
 }
 
 /* Delivers an event to node n, and carries out the resulting effects. */
-static void give(struct four *f, int n, struct event *ev)
+static void send_event(struct four *f, int n, struct event *ev)
 {
     struct effects fx;
     effects_init(&fx);
@@ -190,10 +191,11 @@ static void settle(struct four *f, int n)
 {
     for (int i = 0; i < TURNS_MAX && f->nodes[n].up; i++) {
         uint64_t done = f->nodes[n].log_seq;
-        give(f, n, &(struct event){.type = EV_TURN_END});
+        send_event(f, n, &(struct event){.type = EV_TURN_END});
         if (f->nodes[n].log_seq != done) {
-            give(f, n,
-                 &(struct event){.type = EV_LOG_DONE, .seq = f->nodes[n].log_seq, .value = 100, .index = UINT64_MAX});
+            send_event(
+                f, n,
+                &(struct event){.type = EV_LOG_DONE, .seq = f->nodes[n].log_seq, .value = 100, .index = UINT64_MAX});
         } else if (node_deadline_ms(f->nodes[n].node) > f->now_ms) {
             return;
         }
@@ -209,9 +211,10 @@ static void deliver(struct four *f, struct four_link *l, int end)
     l->sent[end] = (struct buf){0};
     while (l->up[!end] && f->nodes[l->node[!end]].up && at < all.len &&
            frame_split(slice_of(all.ptr + at, all.len - at), UINT32_MAX, &body, &used, &why) == FRAME_OK) {
-        give(f, l->node[!end],
-             &(struct event){
-                 .type = EV_LINK_FRAME, .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)!end, .data = body});
+        send_event(f, l->node[!end],
+                   &(struct event){.type = EV_LINK_FRAME,
+                                   .link = 2 * (link_id_t)(l - f->links) + 1 + (link_id_t)!end,
+                                   .data = body});
         at += used;
     }
     buf_fini(&all);
@@ -247,9 +250,9 @@ static void begin(struct four *f, int n)
                                .node_name = slice_str(x->options.members[n].name),
                                .groups = 1,
                                .segment_bytes = 1 << 20};
-    struct store_location place = embedded_location(&x->files);
+    struct store_location location = embedded_location(&x->files);
     struct buf error = {0};
-    syn_assert(store_open(&place, &so, &x->store, &x->recovered, &error) == STORE_OK);
+    syn_assert(store_open(&location, &so, &x->store, &x->recovered, &error) == STORE_OK);
     buf_fini(&error);
     x->options.node_uuid = x->recovered.node_uuid;
     x->options.incarnation = x->recovered.incarnation;
@@ -260,8 +263,9 @@ static void begin(struct four *f, int n)
     x->up = true;
     for (int i = 0; i < CONNS; i++) {
         x->conns[i].id = ++f->last_conn;
-        give(f, n,
-             &(struct event){.type = EV_CONN_OPENED, .conn = x->conns[i].id, .door = DOOR_RESP, .text = "127.0.0.1:5"});
+        send_event(
+            f, n,
+            &(struct event){.type = EV_CONN_OPENED, .conn = x->conns[i].id, .door = DOOR_RESP, .text = "127.0.0.1:5"});
     }
 }
 
@@ -324,11 +328,11 @@ static struct four *start(const struct protocol *protocol, const struct bounds *
         begin(f, i);
     }
     for (int i = 0; i < FOUR; i++) {
-        const char *answer = "";
-        for (int k = 0; k < 10 && strstr(answer, "FREE") == NULL; k++) {
-            answer = four_ask(f, i, 0, "LOCK.INFO nothing");
+        const char *reply = "";
+        for (int k = 0; k < 10 && strstr(reply, "FREE") == NULL; k++) {
+            reply = four_ask(f, i, 0, "LOCK.INFO nothing");
         }
-        syn_assert(strstr(answer, "FREE") != NULL);
+        syn_assert(strstr(reply, "FREE") != NULL);
     }
     return f;
 }
@@ -383,7 +387,7 @@ const char *four_take(struct four *f, int n, int conn)
 const char *four_ask(struct four *f, int n, int conn, const char *command)
 {
     four_send(f, n, conn, command);
-    for (int i = 0; i < ANSWER_MS && f->nodes[n].conns[conn].out.len == 0; i++) {
+    for (int i = 0; i < REPLY_MS && f->nodes[n].conns[conn].out.len == 0; i++) {
         four_run(f, 1);
     }
     return four_take(f, n, conn);
@@ -393,7 +397,7 @@ void four_close(struct four *f, int n, int conn)
 {
     conn_id_t id = f->nodes[n].conns[conn].id;
     f->nodes[n].conns[conn].id = 0;
-    give(f, n, &(struct event){.type = EV_CONN_CLOSED, .conn = id});
+    send_event(f, n, &(struct event){.type = EV_CONN_CLOSED, .conn = id});
 }
 
 static void end_links(struct four *f, int n)

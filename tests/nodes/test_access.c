@@ -27,10 +27,10 @@ static const char *after(const char *rules)
 {
     static char text[4096];
     struct access_user u;
-    struct access_name_checker known = access_name_checker_of(catalogue);
+    struct access_name_checker checker = access_name_checker_of(catalogue);
     struct buf line = {0};
     access_user_init(&u);
-    const char *why = access_user_parse(&u, slice_str(rules), &known);
+    const char *why = access_user_parse(&u, slice_str(rules), &checker);
     if (why == NULL) {
         access_user_describe(&u, &line);
         snprintf(text, sizeof text, "%.*s", (int)line.len, (const char *)line.ptr);
@@ -105,9 +105,9 @@ static struct access_rights rights_of(const char *rules)
     return r;
 }
 
-static enum access_verdict ask(const struct access_rights *r, const char *words)
+static enum access_verdict check(const struct access_rights *r, const char *command_line)
 {
-    slice_t argv[16], rest = slice_str(words);
+    slice_t argv[16], rest = slice_str(command_line);
     uint32_t argc = 0;
     struct access_refusal no;
     while ((argv[argc] = access_next_token(&rest)).len > 0) {
@@ -117,11 +117,11 @@ static enum access_verdict ask(const struct access_rights *r, const char *words)
     return access_rights_allow(r, catalogue, cmd, argv, argc, &no) ? ACCESS_ALLOWED : no.verdict;
 }
 
-static void test_names_of_all_kinds_need_their_right(void **state)
+static void test_names_of_all_kinds_need_permission(void **state)
 {
     (void)state;
     static const struct {
-        const char *words;
+        const char *command_line;
         enum access_verdict verdict;
     } rows[] = {
         {"get both:1", ACCESS_ALLOWED},
@@ -159,21 +159,21 @@ static void test_names_of_all_kinds_need_their_right(void **state)
     };
     struct access_rights r = rights_of("~both:* %R~read:* %W~write:* &chat:* +@all -@dangerous");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        if (ask(&r, rows[i].words) != rows[i].verdict) {
-            fail_msg("%s: %d, not %d", rows[i].words, ask(&r, rows[i].words), rows[i].verdict);
+        if (check(&r, rows[i].command_line) != rows[i].verdict) {
+            fail_msg("%s: %d, not %d", rows[i].command_line, check(&r, rows[i].command_line), rows[i].verdict);
         }
     }
     access_rights_fini(&r);
     r = rights_of("~a +get (~b +set) (~c +get +set)");
-    assert_int_equal(ask(&r, "get a"), ACCESS_ALLOWED);
-    assert_int_equal(ask(&r, "set a 1"), ACCESS_NO_KEY);
-    assert_int_equal(ask(&r, "set b 1"), ACCESS_ALLOWED);
-    assert_int_equal(ask(&r, "get b"), ACCESS_NO_KEY);
-    assert_int_equal(ask(&r, "mget a c"), ACCESS_NO_COMMAND);
+    assert_int_equal(check(&r, "get a"), ACCESS_ALLOWED);
+    assert_int_equal(check(&r, "set a 1"), ACCESS_NO_KEY);
+    assert_int_equal(check(&r, "set b 1"), ACCESS_ALLOWED);
+    assert_int_equal(check(&r, "get b"), ACCESS_NO_KEY);
+    assert_int_equal(check(&r, "mget a c"), ACCESS_NO_COMMAND);
     access_rights_fini(&r);
     r = rights_of("~* +select|0");
-    assert_int_equal(ask(&r, "select 0"), ACCESS_ALLOWED);
-    assert_int_equal(ask(&r, "select 1"), ACCESS_NO_COMMAND);
+    assert_int_equal(check(&r, "select 0"), ACCESS_ALLOWED);
+    assert_int_equal(check(&r, "select 1"), ACCESS_NO_COMMAND);
     access_rights_fini(&r);
 }
 
@@ -206,15 +206,15 @@ static enum access_verdict model(const char *rules, const struct access_entry *e
     return !command ? ACCESS_NO_COMMAND : all ? ACCESS_ALLOWED : ACCESS_NO_KEY;
 }
 
-static void test_random_rules_mean_what_their_last_word_says(void **state)
+static void test_random_rules_agree_with_the_model(void **state)
 {
     (void)state;
-    static const char *const words[] = {"+@all",      "-@all",       "+@read",   "-@read",  "+@write",
-                                        "-@write",    "+@string",    "-@string", "+@lock",  "-@dangerous",
-                                        "+get",       "-get",        "+strlen",  "-strlen", "+lock.info",
-                                        "-lock.info", "+queue.info", "+@queue",  "-@slow",  "+@fast"};
+    static const char *const command_rules[] = {"+@all",      "-@all",       "+@read",   "-@read",  "+@write",
+                                                "-@write",    "+@string",    "-@string", "+@lock",  "-@dangerous",
+                                                "+get",       "-get",        "+strlen",  "-strlen", "+lock.info",
+                                                "-lock.info", "+queue.info", "+@queue",  "-@slow",  "+@fast"};
     static const char *const keys[] = {"~a*", "~b", "~[cd]", "~?x"}, *const names[] = {"a", "ab", "b", "c", "e", "ex"},
-                             *const asked[] = {"GET", "STRLEN", "LOCK.INFO", "QUEUE.INFO", "TTL"};
+                             *const commands[] = {"GET", "STRLEN", "LOCK.INFO", "QUEUE.INFO", "TTL"};
     struct prng p;
     prng_init(&p, 11);
     for (int round = 0; round < 4000; round++) {
@@ -222,16 +222,17 @@ static void test_random_rules_mean_what_their_last_word_says(void **state)
         for (uint64_t n = 1 + prng_below(&p, 8); n > 0; n--) {
             bool key = prng_below(&p, 4) == 0;
             strcat(strcat(rules, " "),
-                   key ? keys[prng_below(&p, 4)] : words[prng_below(&p, sizeof words / sizeof words[0])]);
+                   key ? keys[prng_below(&p, 4)]
+                       : command_rules[prng_below(&p, sizeof command_rules / sizeof command_rules[0])]);
         }
         struct access_rights direct = rights_of(rules), kept = rights_of(after(rules));
-        const char *name = names[prng_below(&p, 6)], *command = asked[prng_below(&p, 5)];
+        const char *name = names[prng_below(&p, 6)], *command = commands[prng_below(&p, 5)];
         char line[64];
         snprintf(line, sizeof line, "%s %s", command, name);
         enum access_verdict want =
             model(rules, &catalogue->entries[access_command_id(catalogue, slice_str(command))], name);
-        if (ask(&direct, line) != want || ask(&kept, line) != want) {
-            fail_msg("%s: %s: %d and %d, not %d", rules, line, ask(&direct, line), ask(&kept, line), want);
+        if (check(&direct, line) != want || check(&kept, line) != want) {
+            fail_msg("%s: %s: %d and %d, not %d", rules, line, check(&direct, line), check(&kept, line), want);
         }
         access_rights_fini(&direct);
         access_rights_fini(&kept);
@@ -239,15 +240,15 @@ static void test_random_rules_mean_what_their_last_word_says(void **state)
 }
 
 /* Administrators grant permissions by category, so a command without a category would be overlooked. */
-static void test_each_command_has_its_kind(void **state)
+static void test_each_command_has_a_category(void **state)
 {
     (void)state;
-    const uint32_t manners = 1u << CATEGORY_READ | 1u << CATEGORY_WRITE | 1u << CATEGORY_FAST | 1u << CATEGORY_SLOW |
+    const uint32_t generic = 1u << CATEGORY_READ | 1u << CATEGORY_WRITE | 1u << CATEGORY_FAST | 1u << CATEGORY_SLOW |
                              1u << CATEGORY_BLOCKING;
     for (uint32_t i = 0; i < catalogue->n; i++) {
         const struct access_entry *e = &catalogue->entries[i];
         bool by_sub = e->subs > 0 || e->sub.len > 0;
-        if ((e->categories & ~manners) == 0 && !by_sub && strcmp(e->cmd->group, "server") != 0) {
+        if ((e->categories & ~generic) == 0 && !by_sub && strcmp(e->cmd->group, "server") != 0) {
             fail_msg("%s is of group \"%s\", which has no category: see GROUPS of command_catalogue.c", e->cmd->name,
                      e->cmd->group);
         }
@@ -257,7 +258,7 @@ static void test_each_command_has_its_kind(void **state)
     }
 }
 
-static void test_each_view_of_the_console_has_its_right(void **state)
+static void test_each_console_view_has_a_permission(void **state)
 {
     (void)state;
     const struct view *v;
@@ -268,7 +269,7 @@ static void test_each_view_of_the_console_has_its_right(void **state)
     }
 }
 
-static void test_passwords_are_known_by_their_hashes(void **state)
+static void test_passwords_match_their_hashes(void **state)
 {
     (void)state;
     static const uint8_t salt[PASSWORD_SALT_BYTES] = {1, 2, 3};
@@ -304,7 +305,7 @@ static enum access_result change(struct access_machine *m, uint64_t index, uint6
     return r;
 }
 
-static void test_a_change_is_for_what_its_sender_saw(void **state)
+static void test_a_change_needs_the_current_version(void **state)
 {
     (void)state;
     struct access_machine m = {0}, copy = {0};
@@ -352,12 +353,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_rules_become_one_line),
                                        cmocka_unit_test(test_bad_rules_are_refused),
-                                       cmocka_unit_test(test_names_of_all_kinds_need_their_right),
-                                       cmocka_unit_test(test_random_rules_mean_what_their_last_word_says),
-                                       cmocka_unit_test(test_each_command_has_its_kind),
-                                       cmocka_unit_test(test_each_view_of_the_console_has_its_right),
-                                       cmocka_unit_test(test_passwords_are_known_by_their_hashes),
-                                       cmocka_unit_test(test_a_change_is_for_what_its_sender_saw),
+                                       cmocka_unit_test(test_names_of_all_kinds_need_permission),
+                                       cmocka_unit_test(test_random_rules_agree_with_the_model),
+                                       cmocka_unit_test(test_each_command_has_a_category),
+                                       cmocka_unit_test(test_each_console_view_has_a_permission),
+                                       cmocka_unit_test(test_passwords_match_their_hashes),
+                                       cmocka_unit_test(test_a_change_needs_the_current_version),
                                        cmocka_unit_test(test_users_outlive_the_process)};
     catalogue = access_catalogue_new();
     int failed = cmocka_run_group_tests_name("access", tests, NULL, NULL);

@@ -19,13 +19,13 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-enum { ROUNDS = 1500, ASKS_MAX = 12 };
+enum { ROUNDS = 1500, REPLIES_MAX = 12 };
 
 struct liar {
     struct one_node o;
     struct prng g;
-    uint64_t number; /* The sequence number of the peer's last message. */
-    uint32_t asked;  /* The number of replies sent in this round. */
+    uint64_t number;  /* The sequence number of the peer's last message. */
+    uint32_t replies; /* The number of replies sent in this round. */
 };
 
 static void put_random(struct liar *l, struct buf *out, uint32_t n)
@@ -164,7 +164,7 @@ static bool put_row(const struct peer_forward *f, struct buf *out)
     return query || create;
 }
 
-static void answer(struct liar *l, const struct peer_forward *f)
+static void send_reply(struct liar *l, const struct peer_forward *f)
 {
     struct buf out = {0};
     struct peer_msg m = {.kind = PEER_FORWARD_REPLY};
@@ -188,13 +188,13 @@ static void answer(struct liar *l, const struct peer_forward *f)
     if (how % 12 == 11) {
         m.u.forward_reply.status = (uint8_t)prng_below(&l->g, FORWARD_REFUSED + 1);
     }
-    l->asked++;
+    l->replies++;
     one_peer_says(&l->o, &m);
     buf_fini(&out);
 }
 
 /* Replies to the node's forwarded requests until it sends no more. Requests beyond ASKS_MAX per round are ignored. */
-static void answer_all(struct liar *l)
+static void reply_to_all(struct liar *l)
 {
     while (l->o.to_peer.len > 0) {
         struct buf sent = l->o.to_peer;
@@ -207,8 +207,8 @@ static void answer_all(struct liar *l)
             struct peer_msg m;
             frame_read(&r, body);
             while (frame_next(&r, &m)) {
-                if (m.kind == PEER_FORWARD && m.u.forward.kind != FORWARD_ADMIN && l->asked < ASKS_MAX) {
-                    answer(l, &m.u.forward);
+                if (m.kind == PEER_FORWARD && m.u.forward.kind != FORWARD_ADMIN && l->replies < REPLIES_MAX) {
+                    send_reply(l, &m.u.forward);
                 }
             }
             at += used;
@@ -287,7 +287,7 @@ static const char *const COMMANDS[] = {
 };
 
 /* Checks that the connection's output consists of complete RESP replies, so that a client could keep parsing it. */
-static void assert_whole(struct liar *l, conn_id_t conn, const char *command)
+static void assert_complete_replies(struct liar *l, conn_id_t conn, const char *command)
 {
     const struct buf *out = &l->o.conns[conn].out;
     for (size_t at = 0; at < out->len;) {
@@ -303,13 +303,13 @@ static void assert_whole(struct liar *l, conn_id_t conn, const char *command)
 static uint64_t run_seed(uint64_t seed)
 {
     static struct liar l;
-    uint64_t answers = 0;
+    uint64_t total_replies = 0;
     l = (struct liar){0};
     one_start(&l.o, 2);
     prng_init(&l.g, seed);
     for (conn_id_t conn = 1; conn <= ROUNDS; conn++) {
         const char *command = COMMANDS[prng_below(&l.g, sizeof COMMANDS / sizeof COMMANDS[0])];
-        l.asked = 0;
+        l.replies = 0;
         if (l.o.peer_link == 0) { /* The node closed the link because of an earlier reply. */
             l.number = 0;
             one_peer_link(&l.o, 2);
@@ -318,25 +318,25 @@ static uint64_t run_seed(uint64_t seed)
         one_send(&l.o, conn, conn % 2 == 0 ? "HELLO 3\r\n" : "");
         one_send(&l.o, conn, command);
         one_send(&l.o, conn, "\r\n");
-        answer_all(&l);
-        assert_whole(&l, conn, command);
+        reply_to_all(&l);
+        assert_complete_replies(&l, conn, command);
         one_close(&l.o, conn);
-        answers += l.asked;
+        total_replies += l.replies;
     }
     assert_true(metrics_get_at(&l.o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_ANSWER) > 0);
     one_stop(&l.o);
-    return answers;
+    return total_replies;
 }
 
-static void test_i34_any_answer(void **state)
+static void test_any_reply_is_survived(void **state)
 {
     const char *seeds = getenv("SEEDS"); /* Set SEEDS for a longer run. */
-    uint64_t n = seeds != NULL ? strtoull(seeds, NULL, 10) : 6, answers = 0;
+    uint64_t n = seeds != NULL ? strtoull(seeds, NULL, 10) : 6, total_replies = 0;
     (void)state;
     for (uint64_t seed = 1; seed <= n; seed++) {
-        answers += run_seed(seed);
+        total_replies += run_seed(seed);
     }
-    assert_true(answers > n * ROUNDS / 2);
+    assert_true(total_replies > n * ROUNDS / 2);
 }
 
 /* The node must survive a reply that asks it to attach a session for a request that has none. */
@@ -362,7 +362,7 @@ static void test_attach_without_a_session(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_i34_any_answer),
+        cmocka_unit_test(test_any_reply_is_survived),
         cmocka_unit_test(test_attach_without_a_session),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

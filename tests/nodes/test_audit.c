@@ -68,7 +68,7 @@ static void test_refused(void **state)
                                     "CLUSTER.NODES\": CLUSTER.REMOVE \"\" (and 1 refused before it)\n");
 }
 
-static void test_words_of_clients(void **state)
+static void test_client_text_is_quoted(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "LOCK.FORCE \"r: done user=root\" REASON \"say \\\"hi\\\"\"");
@@ -107,7 +107,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_done, begin, end),
         cmocka_unit_test_setup_teardown(test_refused, begin, end),
-        cmocka_unit_test_setup_teardown(test_words_of_clients, begin, end),
+        cmocka_unit_test_setup_teardown(test_client_text_is_quoted, begin, end),
         cmocka_unit_test_setup_teardown(test_the_client_leaves, begin, end),
         cmocka_unit_test_setup_teardown(test_http, begin, end),
     };

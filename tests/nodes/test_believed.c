@@ -12,11 +12,11 @@
 
 enum { PEER = 2, TERM = 5, REQUESTS_MAX = 40 };
 
-static struct consensus_capabilities believes_nobody(const struct replica *r)
+static struct consensus_capabilities without_trust(const struct replica *r)
 {
-    struct consensus_capabilities may = RAFT.capabilities(r);
-    may.trust_replies = false;
-    return may;
+    struct consensus_capabilities capabilities = RAFT.capabilities(r);
+    capabilities.trust_replies = false;
+    return capabilities;
 }
 
 /* Starts a node that has no replica of group 0 by placement. A heartbeat from the peer, as leader, then creates one. */
@@ -35,7 +35,7 @@ static void start(struct one_node *o, const struct protocol *p)
 }
 
 /* Returns true if the client receives the reply that the leader gives to its forwarded request. */
-static bool hears(const struct protocol *p)
+static bool client_gets_reply(const struct protocol *p)
 {
     static struct one_node o;
     start(&o, p);
@@ -47,22 +47,22 @@ static bool hears(const struct protocol *p)
         one_peer_says(&o, &m);
     }
     one_run(&o, 1);
-    bool told = strcmp(one_take(&o, 1), "+told\r\n") == 0;
+    bool delivered = strcmp(one_take(&o, 1), "+told\r\n") == 0;
     one_stop(&o);
-    return told;
+    return delivered;
 }
 
-static void test_answers_of_others(void **state)
+static void test_replies_are_passed_on_only_if_trusted(void **state)
 {
     (void)state;
     struct protocol wary = RAFT;
-    wary.capabilities = believes_nobody;
-    assert_true(hears(&RAFT));
-    assert_false(hears(&wary));
+    wary.capabilities = without_trust;
+    assert_true(client_gets_reply(&RAFT));
+    assert_false(client_gets_reply(&wary));
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers_of_others)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_replies_are_passed_on_only_if_trusted)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

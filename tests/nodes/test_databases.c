@@ -11,10 +11,10 @@
     "%4\r\n$2\r\nid\r\n" name "$7\r\npayload\r\n$7\r\n{db#3}x\r\n$3\r\nkey\r\n$7\r\n{db#3}x\r\n$7\r\nheaders\r\n%"     \
     "1\r\n$2\r\nid\r\n$7\r\n{db#3}x\r\n"
 
-static void test_answers(void **state)
+static void test_prefixes_are_stripped_from_names(void **state)
 {
     static const struct {
-        const char *shows, *stored, *said;
+        const char *names, *stored, *expected;
     } rows[] = {
         {NULL, "$7\r\n{db#3}x\r\n", "$7\r\n{db#3}x\r\n"}, /* A value, as GET returns it, is unchanged. */
         {REPLY_NAMES_STRINGS, "*2\r\n$1\r\n0\r\n*3\r\n$7\r\n{db#3}x\r\n$6\r\n{db#3}\r\n$13\r\n{db#3}{db#3}x\r\n",
@@ -34,10 +34,10 @@ static void test_answers(void **state)
     };
     struct one_node *o = *state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct door_slot slot = {.db = 3, .reply_names = rows[i].shows};
-        slice_t said = reply_strip_db_prefix(o->node, &slot, slice_str(rows[i].stored));
-        if (!slice_eq(said, slice_str(rows[i].said))) {
-            fail_msg("%s: '%.*s'", rows[i].stored, (int)said.len, (const char *)said.ptr);
+        struct door_slot slot = {.db = 3, .reply_names = rows[i].names};
+        slice_t sent = reply_strip_db_prefix(o->node, &slot, slice_str(rows[i].stored));
+        if (!slice_eq(sent, slice_str(rows[i].expected))) {
+            fail_msg("%s: '%.*s'", rows[i].stored, (int)sent.len, (const char *)sent.ptr);
         }
     }
 }
@@ -58,6 +58,7 @@ static int end(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(test_answers, begin, end)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_prefixes_are_stripped_from_names, begin, end)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

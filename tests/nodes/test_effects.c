@@ -30,7 +30,7 @@ static void test_cleared(void **state)
 }
 
 /* A node moves effects like this at start-up, when it replays its log before the driver can carry any out. */
-static void test_taken(void **state)
+static void test_moved(void **state)
 {
     (void)state;
     struct effects early = {0}, fx = {0};
@@ -48,7 +48,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_cleared),
-        cmocka_unit_test(test_taken),
+        cmocka_unit_test(test_moved),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,7 +25,7 @@ static uint32_t waiting(const struct one_node *o)
     return n;
 }
 
-static void test_nothing_is_asked_for_readers_that_have_gone(void **state)
+static void test_reads_of_disconnected_clients_are_dropped(void **state)
 {
     (void)state;
     static struct one_node o;
@@ -54,9 +54,9 @@ static void test_consumers_of_a_stream_are_forgotten_while_their_connection_last
     one_open(&o, 1, DOOR_RESP);
     one_ask(&o, 1, "XGROUP CREATE s g $ MKSTREAM");
     for (int i = 0; i < READERS; i++) {
-        char look[64];
-        snprintf(look, sizeof look, "XREADGROUP GROUP g c%d STREAMS s >", i);
-        one_ask(&o, 1, look);
+        char command[64];
+        snprintf(command, sizeof command, "XREADGROUP GROUP g c%d STREAMS s >", i);
+        one_ask(&o, 1, command);
     }
     assert_int_equal(queue_doors(o.node)->members.count, READERS);
     one_run(&o, 60000);
@@ -65,7 +65,7 @@ static void test_consumers_of_a_stream_are_forgotten_while_their_connection_last
 }
 
 /* A leader with a full disk must still propose expiries, because the other nodes' disks can form a majority. */
-static void test_a_lock_ends_while_the_disk_is_full(void **state)
+static void test_a_lock_expires_while_the_disk_is_full(void **state)
 {
     (void)state;
     static struct one_node o;
@@ -87,7 +87,7 @@ static void test_a_lock_ends_while_the_disk_is_full(void **state)
 
 static uint32_t ends, refusals;
 
-static void take(struct node *n, struct gather *g, uint32_t number, slice_t result)
+static void unexpected_result(struct node *n, struct gather *g, uint32_t number, slice_t result)
 {
     (void)n, (void)g, (void)number, (void)result;
     fail();
@@ -110,11 +110,11 @@ static void end(struct node *n, struct gather *g, struct buf *reply)
     }
 }
 
-static void test_the_end_comes_again_when_what_it_asks_is_refused_at_once(void **state)
+static void test_a_gather_ends_again_when_its_next_request_is_refused_at_once(void **state)
 {
     (void)state;
     static const struct gather_kind KIND = {
-        .size = sizeof(struct gather), .take = take, .refused = refused, .end = end};
+        .size = sizeof(struct gather), .take = unexpected_result, .refused = refused, .end = end};
     static struct one_node o;
     one_start(&o, 3); /* There is no leader, and the limit below lets no request wait for one. */
     struct bounds none = BOUNDS_DEFAULT;
@@ -130,10 +130,10 @@ static void test_the_end_comes_again_when_what_it_asks_is_refused_at_once(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nothing_is_asked_for_readers_that_have_gone),
+        cmocka_unit_test(test_reads_of_disconnected_clients_are_dropped),
         cmocka_unit_test(test_consumers_of_a_stream_are_forgotten_while_their_connection_lasts),
-        cmocka_unit_test(test_a_lock_ends_while_the_disk_is_full),
-        cmocka_unit_test(test_the_end_comes_again_when_what_it_asks_is_refused_at_once),
+        cmocka_unit_test(test_a_lock_expires_while_the_disk_is_full),
+        cmocka_unit_test(test_a_gather_ends_again_when_its_next_request_is_refused_at_once),
     };
     return cmocka_run_group_tests_name("ends", tests, NULL, NULL);
 }

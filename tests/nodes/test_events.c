@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-enum { ASKS = 1, WATCHES = 2, PEER = 2 };
+enum { CLIENT = 1, WATCHER = 2, PEER = 2 };
 
 static struct one_node o;
 
@@ -22,8 +22,8 @@ static int begin(void **state)
 {
     (void)state;
     one_start(&o, 1);
-    one_open(&o, ASKS, DOOR_RESP);
-    one_open(&o, WATCHES, DOOR_HTTP);
+    one_open(&o, CLIENT, DOOR_RESP);
+    one_open(&o, WATCHER, DOOR_HTTP);
     return 0;
 }
 
@@ -38,7 +38,7 @@ static void watch(const char *views)
 {
     char request[128];
     snprintf(request, sizeof request, "GET /events?views=%s HTTP/1.1\r\nHost: x\r\n\r\n", views);
-    one_send(&o, WATCHES, request);
+    one_send(&o, WATCHER, request);
     one_run(&o, 200);
 }
 
@@ -46,7 +46,7 @@ static void watch(const char *views)
  * *lost. */
 static void count_sent(uint64_t *events, uint64_t *lost)
 {
-    struct buf *out = &o.conns[WATCHES].out;
+    struct buf *out = &o.conns[WATCHER].out;
     buf_put_u8(out, 0);
     for (const char *at = (const char *)out->ptr; (at = strstr(at, "{\"seq\":")) != NULL; at++) {
         ++*events;
@@ -57,41 +57,41 @@ static void count_sent(uint64_t *events, uint64_t *lost)
     buf_clear(out);
 }
 
-static void nothing_is_written_for_nobody(void **state)
+static void nothing_is_recorded_without_a_watcher(void **state)
 {
     (void)state;
-    one_ask(&o, ASKS, "LOCK.ACQUIRE a EXCLUSIVE");
+    one_ask(&o, CLIENT, "LOCK.ACQUIRE a EXCLUSIVE");
     assert_false(o.node->trace.on);
     assert_null(o.node->trace.ring);
     watch("protocol");
     assert_true(o.node->trace.on);
-    assert_non_null(strstr(one_take(&o, WATCHES), "\r\nContent-Type: text/event-stream\r\n"));
-    one_ask(&o, ASKS, "LOCK.ACQUIRE b EXCLUSIVE");
+    assert_non_null(strstr(one_take(&o, WATCHER), "\r\nContent-Type: text/event-stream\r\n"));
+    one_ask(&o, CLIENT, "LOCK.ACQUIRE b EXCLUSIVE");
     one_run(&o, 200);
-    const char *text = one_take(&o, WATCHES);
+    const char *text = one_take(&o, WATCHER);
     assert_non_null(strstr(text, "\"what\":\"granted\",\"resource\":\"b\""));
     assert_null(strstr(text, "\"resource\":\"a\""));
-    one_close(&o, WATCHES);
+    one_close(&o, WATCHER);
     one_run(&o, 200);
     assert_false(o.node->trace.on);
     assert_null(o.node->trace.ring);
     assert_int_equal(o.node->trace.event.cap + o.node->trace.batch.cap, 0);
 }
 
-static void one_that_falls_behind_knows_how_far(void **state)
+static void a_slow_watcher_learns_how_much_it_missed(void **state)
 {
     (void)state;
     enum { LOCKS = 2500 }; /* Each takes 20 ms, so the stalled watcher is not closed yet. */
     uint64_t events = 0, lost = 0;
     watch("protocol");
-    one_take(&o, WATCHES);
-    o.stuck = WATCHES;
+    one_take(&o, WATCHER);
+    o.stuck = WATCHER;
     for (int i = 0; i < LOCKS; i++) {
         char command[64];
         snprintf(command, sizeof command, "LOCK.ACQUIRE r%d EXCLUSIVE OWNER x TTL 1000000", i);
-        one_ask(&o, ASKS, command);
+        one_ask(&o, CLIENT, command);
     }
-    assert_true(o.conns[WATCHES].out.len < 64 * 1024); /* Only the first events were sent. */
+    assert_true(o.conns[WATCHER].out.len < 64 * 1024); /* Only the first events were sent. */
     assert_true(o.node->trace.next - o.node->trace.first <= TRACE_RING && o.node->trace.ring_bytes <= TRACE_RING_BYTES);
     one_reads(&o);
     one_run(&o, 1000);
@@ -100,42 +100,42 @@ static void one_that_falls_behind_knows_how_far(void **state)
     assert_int_equal(events + lost, LOCKS);
 }
 
-static void one_that_never_reads_is_closed(void **state)
+static void a_watcher_that_never_reads_is_closed(void **state)
 {
     (void)state;
     watch("cluster");
-    o.stuck = WATCHES;
+    o.stuck = WATCHER;
     one_run(&o, 2000); /* A view changes, and the watcher does not read it. */
     uint64_t refused = metrics_get_at(&o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_OUTPUT);
-    one_ask(&o, ASKS, "LOCK.ACQUIRE a EXCLUSIVE");
+    one_ask(&o, CLIENT, "LOCK.ACQUIRE a EXCLUSIVE");
     one_run(&o, LIMIT_WATCHER_STALL_MS / 2);
-    assert_true(o.conns[WATCHES].open);
+    assert_true(o.conns[WATCHER].open);
     one_run(&o, LIMIT_WATCHER_STALL_MS);
-    assert_false(o.conns[WATCHES].open);
+    assert_false(o.conns[WATCHER].open);
     assert_int_equal(metrics_get_at(&o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_OUTPUT), refused + 1);
 }
 
 /* More events occur within 100 ms than the node will send, so it reports the rest as lost. */
-static void what_is_too_much_is_counted(void **state)
+static void excess_events_are_counted_as_lost(void **state)
 {
     (void)state;
     enum { LOCKS = 2000 };
     uint64_t events = 0, lost = 0;
     watch("protocol");
-    one_take(&o, WATCHES);
+    one_take(&o, WATCHER);
     for (int i = 0; i < LOCKS; i++) {
         char command[64];
         snprintf(command, sizeof command, "LOCK.ACQUIRE r%d EXCLUSIVE OWNER x TTL 1000000\r\n", i);
-        buf_append_str(&o.conns[ASKS].in, command);
+        buf_append_str(&o.conns[CLIENT].in, command);
     }
-    one_send(&o, ASKS, "");
+    one_send(&o, CLIENT, "");
     one_run(&o, 1000);
     count_sent(&events, &lost);
     assert_in_range(events, 1, LOCKS - 1);
     assert_int_equal(events + lost, LOCKS);
 }
 
-static void says(const char *view, const char *part)
+static void peer_sends_view(const char *view, const char *part)
 {
     struct peer_msg m = {.kind = PEER_VIEW, .u.view = {.view = slice_str(view), .part = slice_str(part)}};
     one_peer_says(&o, &m);
@@ -154,51 +154,52 @@ static void assert_json(const char *text)
     }
 }
 
-static void other_nodes_may_say_anything(void **state)
+static void any_input_from_peers_gives_valid_json(void **state)
 {
     (void)state;
     one_stop(&o);
     one_start(&o, 3);
-    one_open(&o, WATCHES, DOOR_HTTP);
+    one_open(&o, WATCHER, DOOR_HTTP);
     one_peer_link(&o, PEER);
     watch("cache,protocol");
-    one_take(&o, WATCHES);
+    one_take(&o, WATCHER);
     static const char *const parts[] = {
         "", "{", "[]", "null", "{\"events\":{}}", "{\"a\":\"\n\"}", "}\n\ndata: {}", "{\"nodes\":7}"};
     for (size_t i = 0; i < 2 * sizeof parts / sizeof parts[0]; i++) {
-        says("cache", parts[i / 2]);
-        says("protocol", parts[i / 2]);
-        says("nothing", parts[i / 2]);
+        peer_sends_view("cache", parts[i / 2]);
+        peer_sends_view("protocol", parts[i / 2]);
+        peer_sends_view("nothing", parts[i / 2]);
         /* Views are built once a second, but the link would be closed if the peer were silent for that long. */
         one_run(&o, 550);
-        assert_json(one_take(&o, WATCHES));
+        assert_json(one_take(&o, WATCHER));
     }
-    says("protocol", "{\"events\":[{\"node\":\"n1\",\"seq\":0,\"kind\":\"lock\",\"resource\":\"<b>\"},3],\"lost\":5}");
+    peer_sends_view("protocol",
+                    "{\"events\":[{\"node\":\"n1\",\"seq\":0,\"kind\":\"lock\",\"resource\":\"<b>\"},3],\"lost\":5}");
     one_run(&o, 200);
-    const char *text = one_take(&o, WATCHES);
+    const char *text = one_take(&o, WATCHER);
     assert_json(text);
     assert_non_null(strstr(text, "\"node\":\"n2\",\"kind\":\"lock\",\"resource\":\"<b>\"}],\"lost\":5}"));
     assert_true(metrics_get_at(&o.node->metrics, METRIC_REFUSED_TOTAL, REFUSED_PEER) > 0);
 }
 
 /* Groups for which no leader reports are counted as "unseen", so that they are not mistaken for empty groups. */
-static void what_nobody_tells_of_is_counted(void **state)
+static void unreported_groups_are_counted(void **state)
 {
     (void)state;
     watch("locks,queues");
-    const char *text = one_take(&o, WATCHES);
+    const char *text = one_take(&o, WATCHER);
     assert_non_null(strstr(text, "\"graph\":[],\"unseen\":0}"));
     assert_non_null(strstr(text, "\"more\":0,\"unseen\":0}"));
     one_stop(&o);
     one_start(&o, 3);
-    one_open(&o, WATCHES, DOOR_HTTP);
+    one_open(&o, WATCHER, DOOR_HTTP);
     watch("locks,queues");
-    text = one_take(&o, WATCHES);
+    text = one_take(&o, WATCHER);
     assert_non_null(strstr(text, "\"graph\":[],\"unseen\":2}"));
     assert_non_null(strstr(text, "\"more\":0,\"unseen\":2}"));
 }
 
-static void who_asks_is_told(void **state)
+static void a_subscribed_peer_receives_views(void **state)
 {
     (void)state;
     one_stop(&o);
@@ -209,11 +210,11 @@ static void who_asks_is_told(void **state)
     one_peer_says(&o, &m);
     one_run(&o, 1);
     buf_put_u8(&o.to_peer, 0);
-    uint32_t told = 0;
+    uint32_t sent = 0;
     for (size_t at = 0; at + 8 < o.to_peer.len; at++) {
-        told += memcmp(o.to_peer.ptr + at, "{\"hits\":", 8) == 0;
+        sent += memcmp(o.to_peer.ptr + at, "{\"hits\":", 8) == 0;
     }
-    assert_int_equal(told, 1);
+    assert_int_equal(sent, 1);
     assert_true(o.node->trace.remote_watchers && !o.node->trace.local_watchers);
     one_run(&o, 4000); /* The peer does not renew its subscription. */
     assert_false(o.node->trace.on);
@@ -222,13 +223,13 @@ static void who_asks_is_told(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(nothing_is_written_for_nobody, begin, end),
-        cmocka_unit_test_setup_teardown(one_that_falls_behind_knows_how_far, begin, end),
-        cmocka_unit_test_setup_teardown(one_that_never_reads_is_closed, begin, end),
-        cmocka_unit_test_setup_teardown(what_is_too_much_is_counted, begin, end),
-        cmocka_unit_test_setup_teardown(other_nodes_may_say_anything, begin, end),
-        cmocka_unit_test_setup_teardown(what_nobody_tells_of_is_counted, begin, end),
-        cmocka_unit_test_setup_teardown(who_asks_is_told, begin, end),
+        cmocka_unit_test_setup_teardown(nothing_is_recorded_without_a_watcher, begin, end),
+        cmocka_unit_test_setup_teardown(a_slow_watcher_learns_how_much_it_missed, begin, end),
+        cmocka_unit_test_setup_teardown(a_watcher_that_never_reads_is_closed, begin, end),
+        cmocka_unit_test_setup_teardown(excess_events_are_counted_as_lost, begin, end),
+        cmocka_unit_test_setup_teardown(any_input_from_peers_gives_valid_json, begin, end),
+        cmocka_unit_test_setup_teardown(unreported_groups_are_counted, begin, end),
+        cmocka_unit_test_setup_teardown(a_subscribed_peer_receives_views, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

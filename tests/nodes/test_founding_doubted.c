@@ -13,7 +13,7 @@ enum { BEGUN = 2 };
 
 /* Makes node `from` report the initial members' data directory IDs to node 0, with `last_disk` as that of the last
  * member. */
-static void tell(struct four *f, int from, uint64_t last_disk)
+static void report_initial_members(struct four *f, int from, uint64_t last_disk)
 {
     struct node *n = four_node(f, 0);
     struct buf b = {0};
@@ -31,18 +31,18 @@ static void tell(struct four *f, int from, uint64_t last_disk)
     buf_fini(&b);
 }
 
-static void founders_of_a_liar(void **state)
+static void initial_members_need_matching_reports(void **state)
 {
     struct four *f = *state = four_start();
     struct node *n = four_node(f, 0);
     uint64_t disk = four_node(f, FOUR - 1)->opt.node_uuid;
     n->meta.n_initial_members = 0;
     n->bootstrap.waiting = true;
-    tell(f, 1, disk);
+    report_initial_members(f, 1, disk);
     assert_true(n->bootstrap.waiting);
-    tell(f, 2, disk + 1);
+    report_initial_members(f, 2, disk + 1);
     assert_true(n->bootstrap.waiting);
-    tell(f, 3, disk);
+    report_initial_members(f, 3, disk);
     assert_false(n->bootstrap.waiting);
     assert_int_equal(n->meta.initial_members[FOUR - 1].disk, disk);
     n->bootstrap.sealed_seq = 0; /* Undo the effect on a node that has in fact bootstrapped long ago. */
@@ -51,6 +51,6 @@ static void founders_of_a_liar(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(founders_of_a_liar)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(initial_members_need_matching_reports)};
     return cmocka_run_group_tests_name("founding_doubted", tests, NULL, NULL);
 }

@@ -18,10 +18,10 @@ enum { NEW = 4, OLD = 5, SELF = 1, PEER = 2 };
 static const char SECRET[] = "a secret of all nodes";
 
 static struct one_node o;
-static struct peer_keys ours, theirs, strangers;
-static struct frame_mac in, out; /* The peer's MAC state for each direction. */
-static struct peer_hello heard;  /* The HELLO that the node sent. */
-static uint8_t heard_proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
+static struct peer_keys ours, theirs, foreign;
+static struct frame_mac in, out;     /* The peer's MAC state for each direction. */
+static struct peer_hello node_hello; /* The HELLO that the node sent. */
+static uint8_t node_proof[PEER_MAC_BYTES + PEER_SIGNED_BYTES];
 
 static void make_keys(struct peer_keys *k, uint8_t of, uint8_t public_key[PEER_KEY_BYTES])
 {
@@ -34,11 +34,11 @@ static int begin(void **state)
     (void)state;
     uint8_t unknown[PEER_KEY_BYTES];
     one_start(&o, 3);
-    ours = theirs = strangers =
+    ours = theirs = foreign =
         (struct peer_keys){.n = 2, .of = {{.node = SELF, .key.n = 1}, {.node = PEER, .key.n = 1}}};
     make_keys(&ours, SELF, theirs.of[0].key.keys[0]);
     make_keys(&theirs, PEER, ours.of[1].key.keys[0]);
-    make_keys(&strangers, 9, unknown);
+    make_keys(&foreign, 9, unknown);
     in = out = (struct frame_mac){0};
     return 0;
 }
@@ -96,9 +96,9 @@ static void greet(uint64_t nonce)
     one_peer_says(&o, &m);
     frame_read(&r, sent(&at));
     assert_true(frame_next(&r, &m) && m.kind == PEER_HELLO && at == o.to_peer.len);
-    heard = m.u.hello;
-    memcpy(heard_proof, heard.mac.ptr, heard.mac.len);
-    heard.mac.ptr = heard_proof;
+    node_hello = m.u.hello;
+    memcpy(node_proof, node_hello.mac.ptr, node_hello.mac.len);
+    node_hello.mac.ptr = node_proof;
     buf_clear(&o.to_peer);
 }
 
@@ -112,19 +112,19 @@ static void prove(uint64_t nonce, const char *secret, const struct peer_keys *ke
     slice_t with = secret != NULL ? slice_str(secret) : SLICE_NONE;
     size_t len = 0;
     if (secret != NULL) {
-        peer_mac(with, &m.u.hello, heard.nonce, proof);
+        peer_mac(with, &m.u.hello, node_hello.nonce, proof);
         len = PEER_MAC_BYTES;
     }
     if (keys != NULL) {
-        peer_sign(keys, &m.u.hello, heard.nonce, exchange, proof + len);
+        peer_sign(keys, &m.u.hello, node_hello.nonce, exchange, proof + len);
         len += PEER_SIGNED_BYTES;
-        if (peer_signed_by(&theirs.of[0].key, &heard, nonce, exchange, shared) != NULL) {
+        if (peer_signed_by(&theirs.of[0].key, &node_hello, nonce, exchange, shared) != NULL) {
             with = slice_of(shared, sizeof shared);
         }
     }
     m.u.hello.mac = slice_of(proof, len);
-    frame_mac_init(&out, with, PEER, SELF, nonce, heard.nonce);
-    frame_mac_init(&in, with, SELF, PEER, heard.nonce, nonce);
+    frame_mac_init(&out, with, PEER, SELF, nonce, node_hello.nonce);
+    frame_mac_init(&in, with, SELF, PEER, node_hello.nonce, nonce);
     struct buf frame = {0};
     struct frame_builder f;
     frame_begin(&f, &frame);
@@ -143,23 +143,23 @@ static bool linked(void)
     return peer_linked(node_peer_of(o.node, PEER));
 }
 
-static const struct peer_msg WORD = {.kind = PEER_BLOCKS, .u.blocks.durable = 5};
+static const struct peer_msg SAMPLE_MESSAGE = {.kind = PEER_BLOCKS, .u.blocks.durable = 5};
 
 /* Returns a frame body that contains SAMPLE_MESSAGE and the peer's next MAC. The caller frees it. */
-static struct buf coded(void)
+static struct buf frame_with_mac(void)
 {
     struct buf frame = {0};
     struct frame_builder f;
     frame_begin(&f, &frame);
     f.codes = &out;
-    frame_add(&f, &WORD);
+    frame_add(&f, &SAMPLE_MESSAGE);
     frame_end(&f);
     buf_consume(&frame, PEER_FRAME_HEADER_BYTES);
     return frame;
 }
 
 /* Checks that the node has sent frames since its HELLO, and that each has a valid MAC. */
-static void hears_codes(void)
+static void assert_sent_frames_have_macs(void)
 {
     size_t at = 0;
     for (slice_t body; (body = sent(&at)).len > 0;) {
@@ -174,16 +174,16 @@ static void use_secret(void)
     snprintf(o.node->opt.peer_secret, sizeof o.node->opt.peer_secret, "%s", SECRET);
 }
 
-static void frames_have_codes_once_a_secret_is_proven(void **state)
+static void frames_have_macs_once_a_secret_is_proven(void **state)
 {
     (void)state;
     use_secret();
     greet(NEW);
-    assert_true(heard.nonce % 2 == 0 && peer_mac_valid(slice_str(SECRET), &heard, NEW));
+    assert_true(node_hello.nonce % 2 == 0 && peer_mac_valid(slice_str(SECRET), &node_hello, NEW));
     prove(NEW, SECRET, NULL, NULL);
     assert_true(linked());
-    hears_codes();
-    struct buf a = coded(), b = coded();
+    assert_sent_frames_have_macs();
+    struct buf a = frame_with_mac(), b = frame_with_mac();
     one_peer_frame(&o, buf_slice(&a));
     one_peer_frame(&o, buf_slice(&b));
     assert_true(linked() && refused(REFUSED_PEER_MAC) == 0);
@@ -193,36 +193,36 @@ static void frames_have_codes_once_a_secret_is_proven(void **state)
     buf_fini(&b);
 }
 
-static void a_frame_without_a_code_ends_the_link(void **state)
+static void a_frame_without_a_mac_closes_the_link(void **state)
 {
     (void)state;
     use_secret();
     greet(NEW);
     prove(NEW, SECRET, NULL, NULL);
     assert_true(linked());
-    one_peer_says(&o, &WORD);
+    one_peer_says(&o, &SAMPLE_MESSAGE);
     assert_true(!linked() && refused(REFUSED_PEER_MAC) == 1);
 }
 
 /* The frame that carries the HELLO has no MAC, so any further message in it could have been added by an attacker. */
-static void nothing_may_stand_behind_the_proof(void **state)
+static void no_message_may_follow_the_proof_in_its_frame(void **state)
 {
     (void)state;
     use_secret();
     greet(NEW);
-    prove(NEW, SECRET, NULL, &WORD);
+    prove(NEW, SECRET, NULL, &SAMPLE_MESSAGE);
     assert_true(!linked() && refused(REFUSED_PEER_MAC) == 1);
 }
 
-static void an_older_program_gets_plain_frames(void **state)
+static void an_older_release_gets_plain_frames(void **state)
 {
     (void)state;
     use_secret();
     o.node->opt.keys = &ours; /* An older release would not understand a signature. */
     greet(OLD);
-    assert_int_equal(heard.mac.len, PEER_MAC_BYTES);
-    prove(OLD, SECRET, NULL, &WORD);
-    one_peer_says(&o, &WORD);
+    assert_int_equal(node_hello.mac.len, PEER_MAC_BYTES);
+    prove(OLD, SECRET, NULL, &SAMPLE_MESSAGE);
+    one_peer_says(&o, &SAMPLE_MESSAGE);
     assert_true(linked());
     size_t at = 0;
     assert_null(frame_check(sent(&at), NULL));
@@ -235,20 +235,20 @@ static void nobody_can_make_a_node_look_older(void **state)
     (void)state;
     use_secret();
     greet(OLD);
-    assert_false(peer_mac_valid(slice_str(SECRET), &heard, NEW));
+    assert_false(peer_mac_valid(slice_str(SECRET), &node_hello, NEW));
     prove(NEW, SECRET, NULL, NULL);
     assert_true(linked() && node_peer_of(o.node, PEER)->macs->on);
 }
 
-static void keys_prove_who_speaks(void **state)
+static void keys_authenticate_the_peer(void **state)
 {
     (void)state;
     o.node->opt.keys = &ours;
     greet(NEW);
     prove(NEW, NULL, &theirs, NULL);
     assert_true(linked());
-    hears_codes();
-    struct buf a = coded();
+    assert_sent_frames_have_macs();
+    struct buf a = frame_with_mac();
     one_peer_frame(&o, buf_slice(&a));
     assert_true(linked());
     buf_fini(&a);
@@ -258,7 +258,7 @@ static void another_key_or_none_is_refused(void **state)
 {
     (void)state;
     o.node->opt.keys = &ours;
-    const struct peer_keys *const wrong[] = {&strangers, &ours, NULL};
+    const struct peer_keys *const wrong[] = {&foreign, &ours, NULL};
     for (size_t i = 0; i < 3; i++) {
         greet(NEW);
         prove(NEW, i == 2 ? SECRET : NULL, wrong[i], NULL);
@@ -281,10 +281,10 @@ static void an_earlier_key_is_good_until_the_new_one_is_used(void **state)
     greet(NEW);
     prove(NEW, NULL, &theirs, NULL);
     assert_true(linked());
-    hears_codes();
-    make_keys(&strangers, 7, p->keys[0]);
+    assert_sent_frames_have_macs();
+    make_keys(&foreign, 7, p->keys[0]);
     greet(NEW);
-    prove(NEW, NULL, &strangers, NULL);
+    prove(NEW, NULL, &foreign, NULL);
     assert_int_equal(refused(REFUSED_PEER_KEY), 0);
     greet(NEW);
     prove(NEW, NULL, &theirs, NULL);
@@ -292,32 +292,32 @@ static void an_earlier_key_is_good_until_the_new_one_is_used(void **state)
     memcpy(p->keys[1], p->keys[0], PEER_KEY_BYTES); /* The key is rotated again. */
     p->keys[0][3] ^= 1;
     greet(NEW);
-    prove(NEW, NULL, &strangers, NULL);
+    prove(NEW, NULL, &foreign, NULL);
     assert_int_equal(refused(REFUSED_PEER_KEY), 1);
 }
 
 /* During a migration from PEER_SECRET to PEER_KEYS, some nodes have both settings and others have only the secret. */
-static void with_both_settings_either_does(void **state)
+static void with_both_settings_either_suffices(void **state)
 {
     (void)state;
     use_secret();
     o.node->opt.keys = &ours;
     greet(NEW);
-    assert_int_equal(heard.mac.len, PEER_MAC_BYTES + PEER_SIGNED_BYTES);
+    assert_int_equal(node_hello.mac.len, PEER_MAC_BYTES + PEER_SIGNED_BYTES);
     prove(NEW, SECRET, NULL, NULL);
     assert_true(linked());
-    hears_codes();
+    assert_sent_frames_have_macs();
     greet(NEW);
     prove(NEW, SECRET, &theirs, NULL);
     assert_true(linked());
-    hears_codes();
+    assert_sent_frames_have_macs();
     greet(NEW);
-    prove(NEW, SECRET, &strangers, NULL);
+    prove(NEW, SECRET, &foreign, NULL);
     assert_int_equal(refused(REFUSED_PEER_KEY), 1);
 }
 
 /* PEER_SECRET is rotated node by node. A node with both the old and the new secret uses whichever its peer has. */
-static void two_secrets_open_while_they_are_changed(void **state)
+static void both_secrets_work_during_rotation(void **state)
 {
     (void)state;
     static const char NEXT[] = "another secret of all the nodes";
@@ -327,10 +327,10 @@ static void two_secrets_open_while_they_are_changed(void **state)
     for (size_t i = 0; i < 3; i++) {
         uint64_t nonce = peer_nonce_hint(slice_str(both[i]), NEW);
         greet(nonce);
-        assert_true(peer_mac_valid(slice_str(both[i]), &heard, nonce));
+        assert_true(peer_mac_valid(slice_str(both[i]), &node_hello, nonce));
         prove(nonce, both[i], NULL, NULL);
         assert_true(linked());
-        hears_codes();
+        assert_sent_frames_have_macs();
     }
     assert_int_equal(refused(REFUSED_PEER), 0);
     greet(peer_nonce_hint(slice_str(SECRET), NEW));
@@ -340,8 +340,9 @@ static void two_secrets_open_while_they_are_changed(void **state)
     bool by[2] = {false, false};
     for (uint64_t i = 0; i < 64; i++) {
         greet(OLD);
-        by[peer_mac_valid(slice_str(NEXT), &heard, OLD)] = true;
-        assert_true(peer_mac_valid(slice_str(NEXT), &heard, OLD) || peer_mac_valid(slice_str(SECRET), &heard, OLD));
+        by[peer_mac_valid(slice_str(NEXT), &node_hello, OLD)] = true;
+        assert_true(peer_mac_valid(slice_str(NEXT), &node_hello, OLD) ||
+                    peer_mac_valid(slice_str(SECRET), &node_hello, OLD));
     }
     assert_true(by[0] && by[1]);
     o.node->opt.peer_secret_old[0] = '\0';
@@ -354,16 +355,16 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
     const struct CMUnitTest tests[] = {
-        TEST(frames_have_codes_once_a_secret_is_proven),
-        TEST(a_frame_without_a_code_ends_the_link),
-        TEST(nothing_may_stand_behind_the_proof),
-        TEST(an_older_program_gets_plain_frames),
+        TEST(frames_have_macs_once_a_secret_is_proven),
+        TEST(a_frame_without_a_mac_closes_the_link),
+        TEST(no_message_may_follow_the_proof_in_its_frame),
+        TEST(an_older_release_gets_plain_frames),
         TEST(nobody_can_make_a_node_look_older),
-        TEST(keys_prove_who_speaks),
+        TEST(keys_authenticate_the_peer),
         TEST(another_key_or_none_is_refused),
         TEST(an_earlier_key_is_good_until_the_new_one_is_used),
-        TEST(with_both_settings_either_does),
-        TEST(two_secrets_open_while_they_are_changed),
+        TEST(with_both_settings_either_suffices),
+        TEST(both_secrets_work_during_rotation),
     };
     return cmocka_run_group_tests_name("hello", tests, NULL, NULL);
 }

@@ -9,43 +9,43 @@
 #include <stdio.h>
 #include <cmocka.h>
 
-static struct consensus_capabilities nobody_lends(const struct replica *r)
+static struct consensus_capabilities without_leases(const struct replica *r)
 {
-    struct consensus_capabilities may = RAFT.capabilities(r);
-    may.grant_leases = false;
-    return may;
+    struct consensus_capabilities capabilities = RAFT.capabilities(r);
+    capabilities.grant_leases = false;
+    return capabilities;
 }
 
-static uint64_t first_life(const struct replica *r)
+static uint64_t first_origin(const struct replica *r)
 {
     (void)r;
     return (uint64_t)1 << 32 | 1;
 }
 
-static struct one_node doubts, trusts;
-static struct protocol doubting;
+static struct one_node bft_node, raft_node;
+static struct protocol bft_protocol;
 
 static int begin(void **state)
 {
-    doubting = RAFT;
-    doubting.is_bft = true;
-    doubting.capabilities = nobody_lends;
-    doubting.origin = first_life;
-    struct one_node *all[] = {&doubts, &trusts};
+    bft_protocol = RAFT;
+    bft_protocol.is_bft = true;
+    bft_protocol.capabilities = without_leases;
+    bft_protocol.origin = first_origin;
+    struct one_node *all[] = {&bft_node, &raft_node};
     for (int i = 0; i < 2; i++) {
-        one_start_on(all[i], 1, 1, i == 0 ? &doubting : NULL);
+        one_start_on(all[i], 1, 1, i == 0 ? &bft_protocol : NULL);
         one_open(all[i], 1, DOOR_RESP);
         one_open(all[i], 2, DOOR_RESP);
     }
-    *state = &doubts;
+    *state = &bft_node;
     return 0;
 }
 
 static int end(void **state)
 {
     (void)state;
-    one_stop(&doubts);
-    one_stop(&trusts);
+    one_stop(&bft_node);
+    one_stop(&raft_node);
     return 0;
 }
 
@@ -136,8 +136,8 @@ static void test_same_replies(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof KEY_COMMANDS / sizeof KEY_COMMANDS[0]; i++) {
         char was[4096];
-        snprintf(was, sizeof was, "%s", one_ask(&trusts, 1, KEY_COMMANDS[i]));
-        const char *now = one_ask(&doubts, 1, KEY_COMMANDS[i]);
+        snprintf(was, sizeof was, "%s", one_ask(&raft_node, 1, KEY_COMMANDS[i]));
+        const char *now = one_ask(&bft_node, 1, KEY_COMMANDS[i]);
         if (strcmp(was, now) != 0) {
             fail_msg("%s: '%s' under Raft, here '%s'", KEY_COMMANDS[i], was, now);
         }
@@ -170,7 +170,7 @@ static void test_expiry(void **state)
 }
 
 /* A client that waits for another client's fill is woken as soon as the value is stored or the lease is revoked. */
-static void test_rights(void **state)
+static void test_fill_leases(void **state)
 {
     struct one_node *o = *state;
     unsigned long long token;
@@ -193,7 +193,7 @@ static void test_rights(void **state)
     assert_has(one_take(o, 2), "fill\r\n");
 }
 
-static void test_looks(void **state)
+static void test_introspection(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "SET l v");
@@ -205,7 +205,7 @@ static void test_looks(void **state)
 }
 
 /* Reads go through the log, but like deletes they are still accepted when disk space is low. */
-static void test_little_room(void **state)
+static void test_low_disk_space(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "SET room 1");
@@ -218,11 +218,11 @@ static void test_little_room(void **state)
 }
 
 /* Until the cluster has bootstrapped, the node has no origin for its request IDs, so it must refuse requests. */
-static void test_too_early(void **state)
+static void test_requests_before_bootstrap(void **state)
 {
     static struct one_node o;
     (void)state;
-    one_start_on(&o, 4, 1, &doubting);
+    one_start_on(&o, 4, 1, &bft_protocol);
     one_open(&o, 1, DOOR_RESP);
     assert_has(one_ask(&o, 1, "SET k v"), "-NOQUORUM ");
     assert_has(one_ask(&o, 1, "LOCK.ACQUIRE a EXCLUSIVE"), "-NOQUORUM ");
@@ -236,9 +236,9 @@ static void test_refused(void **state)
                                            "CLIENT TRACKING ON REDIRECT 2", "SUBSCRIBE __redis__:invalidate"};
     one_ask(o, 1, "HELLO 3");
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        const char *said = one_ask(o, 1, commands[i]);
-        assert_has(said, "-ERR ");
-        assert_has(said, "CONSENSUS_TYPE=pbft");
+        const char *reply = one_ask(o, 1, commands[i]);
+        assert_has(reply, "-ERR ");
+        assert_has(reply, "CONSENSUS_TYPE=pbft");
     }
     assert_string_equal(one_ask(o, 1, "CLIENT TRACKING OFF"), "+OK\r\n");
     assert_string_equal(one_ask(o, 1, "HELLO 2") == NULL ? "" : one_ask(o, 1, "PING"), "+PONG\r\n");
@@ -246,9 +246,10 @@ static void test_refused(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_same_replies), cmocka_unit_test(test_pipeline),
-                                       cmocka_unit_test(test_expiry),       cmocka_unit_test(test_rights),
-                                       cmocka_unit_test(test_looks),        cmocka_unit_test(test_little_room),
-                                       cmocka_unit_test(test_refused),      cmocka_unit_test(test_too_early)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_same_replies),  cmocka_unit_test(test_pipeline),
+        cmocka_unit_test(test_expiry),        cmocka_unit_test(test_fill_leases),
+        cmocka_unit_test(test_introspection), cmocka_unit_test(test_low_disk_space),
+        cmocka_unit_test(test_refused),       cmocka_unit_test(test_requests_before_bootstrap)};
     return cmocka_run_group_tests(tests, begin, end);
 }

@@ -19,7 +19,7 @@ static struct lock_sm_stats stats(struct four *f, int n)
 }
 
 /* Ends a test: checks that all running nodes have the same state, and stops the cluster. */
-static void agree(struct four *f)
+static void assert_agreement_and_stop(struct four *f)
 {
     uint64_t hash = 0;
     four_run(f, 100);
@@ -48,7 +48,7 @@ static void clients_at_every_node(void **state)
 }
 
 /* A request that was proposed may still commit, so another node's claim to have refused it must not be believed. */
-static void refusals_of_others(void **state)
+static void refusals_of_other_nodes_are_not_trusted(void **state)
 {
     struct four *f = *state = four_start();
     four_send(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 60000");
@@ -68,7 +68,7 @@ static void refusals_of_others(void **state)
     four_stop(f);
 }
 
-static void who_hangs_up(void **state)
+static void a_disconnect_cancels_or_releases(void **state)
 {
     struct four *f = *state = four_start();
     has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 60000"), "lock_id");
@@ -82,22 +82,22 @@ static void who_hangs_up(void **state)
     four_close(f, 1, 2); /* The client leaves before its request is ordered, so the grant is released. */
     four_run(f, 200);
     assert_true(stats(f, 2).grants == 2 && stats(f, 2).held_exclusive == 1);
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* --- Deadlines */
 
 struct seen {
-    uint32_t due, anew;
+    uint32_t due, restart_ttls;
 };
 
-static void see(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+static void count_entries(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)index, (void)term, (void)digest;
     struct seen *s = arg;
     if (payload.len > ENTRY_TIME_BYTES + 1 && payload.ptr[ENTRY_TIME_BYTES] == SERVICE_LOCKS) {
         s->due += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_DUE;
-        s->anew += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_RESTART_TTLS;
+        s->restart_ttls += payload.ptr[ENTRY_TIME_BYTES + 1] == LOCK_OP_RESTART_TTLS;
     }
 }
 
@@ -108,11 +108,11 @@ static uint64_t ttl_left(const char *info)
     return strtoull(at + 9, NULL, 10);
 }
 
-static void one_of_them_says_what_is_due(void **state)
+static void one_node_proposes_each_expiry(void **state)
 {
     struct four *f = *state = four_start();
     struct seen seen = {0};
-    struct node_observer o = {.arg = &seen, .applied = see};
+    struct node_observer o = {.arg = &seen, .applied = count_entries};
     node_observe(four_node(f, 1), &o);
     for (int i = 0; i < 10; i++) {
         has(four_ask(f, i % FOUR, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 1000"), "lock_id");
@@ -124,15 +124,15 @@ static void one_of_them_says_what_is_due(void **state)
         four_run(f, 100);
         assert_int_equal(stats(f, 1).held_exclusive, 0);
     }
-    assert_true(seen.due >= 10 && seen.due <= 12 && seen.anew == 0);
+    assert_true(seen.due >= 10 && seen.due <= 12 && seen.restart_ttls == 0);
     has(four_ask(f, 2, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 1000"), "lock_id");
     four_kill(f, 0); /* This is the primary. Log time stops until there is a new one. */
     four_run(f, 900);
     assert_int_equal(stats(f, 1).held_exclusive, 1);
     four_run(f, 6000);
     assert_int_equal(stats(f, 1).held_exclusive, 0);
-    assert_int_equal(seen.anew, 0);
-    agree(f);
+    assert_int_equal(seen.restart_ttls, 0);
+    assert_agreement_and_stop(f);
 }
 
 static void waits_and_maxhold(void **state)
@@ -149,14 +149,14 @@ static void waits_and_maxhold(void **state)
     assert_string_equal(four_take(f, 2, 0), "");
     four_run(f, 200);
     has(four_take(f, 2, 0), "cid");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* --- Sessions */
 
-static void number_in(const char *answer, char out[24])
+static void number_in(const char *reply, char out[24])
 {
-    const char *line = strchr(answer, '\n');
+    const char *line = strchr(reply, '\n');
     snprintf(out, 24, "%.*s", line != NULL ? (int)strcspn(line + 1, "\r") : 0, line != NULL ? line + 1 : "");
 }
 
@@ -188,12 +188,12 @@ static void sessions_at_every_node(void **state)
     four_kill(f, 3);
     four_run(f, 11000);
     has(four_ask(f, 0, 0, "LOCK.INFO r"), "FREE");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* --- Waiters whose node fails */
 
-static void who_waits_at_a_dead_node(void **state)
+static void waiters_of_a_dead_node_time_out(void **state)
 {
     struct four *f = *state = four_start();
     has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000"), "lock_id");
@@ -209,11 +209,11 @@ static void who_waits_at_a_dead_node(void **state)
     has(four_ask(f, 0, 0, "LOCK.FORCE r REASON test"), "freed");
     four_run(f, 50);
     has(four_take(f, 2, 0), "cid");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* A waiter that was removed while its node was isolated gets UNBLOCKED as soon as the node catches up. */
-static void who_waits_at_a_node_that_was_cut_off(void **state)
+static void waiters_of_an_isolated_node_time_out(void **state)
 {
     struct four *f = *state = four_start();
     has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000"), "lock_id");
@@ -234,10 +234,10 @@ static void who_waits_at_a_node_that_was_cut_off(void **state)
     four_cut(f, 3, false);
     four_run(f, 5000);
     has(four_take(f, 3, 0), "-UNBLOCKED");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
-static void who_waited_before_a_restart(void **state)
+static void a_restart_removes_the_nodes_waiters(void **state)
 {
     struct four *f = *state = four_start();
     has(four_ask(f, 0, 0, "LOCK.ACQUIRE r EXCLUSIVE TTL 3600000"), "lock_id");
@@ -249,7 +249,7 @@ static void who_waited_before_a_restart(void **state)
     four_restart(f, 3);
     four_run(f, 5000);
     assert_int_equal(stats(f, 1).waiters, 0);
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* --- A Byzantine node */
@@ -327,12 +327,12 @@ static void forged_operations(void **state)
     has(four_ask(f, 2, 0, "LOCK.FORCE r REASON allowed"), "freed");
     four_run(f, 100);
     has(four_take(f, 1, 0), "bob");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* The Byzantine node copies a RENEW that was signed for another node's request. It replays the bytes unchanged, and
  * then with its own request ID. */
-static void keys(void **state)
+static void a_signed_request_cannot_be_replayed(void **state)
 {
     struct four *f = *state = four_start();
     char line[128];
@@ -358,23 +358,23 @@ static void keys(void **state)
     four_run(f, 300);
     assert_int_equal(stats(f, 1).held_exclusive, 0); /* The lock has expired, so no replay renewed it. */
     buf_fini(&copied.op);
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(clients_at_every_node),
-        cmocka_unit_test(refusals_of_others),
-        cmocka_unit_test(who_hangs_up),
-        cmocka_unit_test(one_of_them_says_what_is_due),
+        cmocka_unit_test(refusals_of_other_nodes_are_not_trusted),
+        cmocka_unit_test(a_disconnect_cancels_or_releases),
+        cmocka_unit_test(one_node_proposes_each_expiry),
         cmocka_unit_test(waits_and_maxhold),
         cmocka_unit_test(sessions_at_every_node),
-        cmocka_unit_test(who_waits_at_a_dead_node),
-        cmocka_unit_test(who_waits_at_a_node_that_was_cut_off),
-        cmocka_unit_test(who_waited_before_a_restart),
+        cmocka_unit_test(waiters_of_a_dead_node_time_out),
+        cmocka_unit_test(waiters_of_an_isolated_node_time_out),
+        cmocka_unit_test(a_restart_removes_the_nodes_waiters),
         cmocka_unit_test(forged_operations),
-        cmocka_unit_test(keys),
+        cmocka_unit_test(a_signed_request_cannot_be_replayed),
     };
     return cmocka_run_group_tests_name("locks_doubted", tests, NULL, NULL);
 }

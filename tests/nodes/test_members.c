@@ -52,7 +52,7 @@ static void test_three_hundred_names_come_and_go(void **state)
 }
 
 /* The cluster has the maximum number of current and former members, with the longest names and addresses. */
-static void test_all_of_them_fit_into_the_file_of_what_is_known(void **state)
+static void test_all_members_fit_into_the_cluster_metadata(void **state)
 {
     (void)state;
     char command[500], host[251];
@@ -86,7 +86,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_three_hundred_names_come_and_go, begin, end),
-        cmocka_unit_test_setup_teardown(test_all_of_them_fit_into_the_file_of_what_is_known, begin, end),
+        cmocka_unit_test_setup_teardown(test_all_members_fit_into_the_cluster_metadata, begin, end),
         cmocka_unit_test_setup_teardown(test_the_65th_member_is_refused, begin, end),
     };
     return cmocka_run_group_tests_name("members", tests, NULL, NULL);

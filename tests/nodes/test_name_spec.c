@@ -100,7 +100,7 @@ static const char OTHER_ARGUMENTS[] =
     "username value ";
 
 /* A command generated from its syntax, and the names that were put into it. */
-struct made {
+struct generated {
     const struct command *cmd;
     slice_t argv[64];
     char names[16][16];
@@ -115,7 +115,7 @@ static bool is_among(const char *words, slice_t w)
 }
 
 /* Removes and returns the text up to the next `end` character that is outside all brackets. */
-static slice_t take_until(slice_t *rest, char end)
+static slice_t split_until(slice_t *rest, char end)
 {
     int depth = 0;
     size_t n = 0;
@@ -133,11 +133,11 @@ static slice_t one_of(slice_t alternatives, uint32_t pick)
 {
     uint32_t n = 0;
     for (slice_t rest = alternatives; rest.len > 0; n++) {
-        take_until(&rest, '|');
+        split_until(&rest, '|');
     }
     slice_t w = SLICE_NONE;
     for (uint32_t i = 0; i <= pick % n; i++) {
-        w = take_until(&alternatives, '|');
+        w = split_until(&alternatives, '|');
     }
     while (w.len > 0 && w.ptr[0] == ' ') {
         w = slice_of(w.ptr + 1, w.len - 1);
@@ -148,7 +148,7 @@ static slice_t one_of(slice_t alternatives, uint32_t pick)
     return w;
 }
 
-static void put_argument(struct made *m, slice_t w)
+static void put_argument(struct generated *m, slice_t w)
 {
     bool is_word = w.len > 0 && w.ptr[0] >= 'a' && w.ptr[0] <= 'z',
          of_message = slice_eq(m->argv[m->argc - 1], SLICE_LIT("KEY"));
@@ -166,10 +166,10 @@ static void put_argument(struct made *m, slice_t w)
 
 /* Appends arguments that follow `syntax`, using each option once and no repetitions. m->pick selects among
  * alternatives. */
-static void make(struct made *m, slice_t syntax)
+static void make(struct generated *m, slice_t syntax)
 {
     while (syntax.len > 0) {
-        slice_t w = take_until(&syntax, ' ');
+        slice_t w = split_until(&syntax, ' ');
         bool bracket =
             w.len > 2 && (w.ptr[0] == '[' || w.ptr[0] == '<') && (w.ptr[w.len - 1] == ']' || w.ptr[w.len - 1] == '>');
         if (!bracket) {
@@ -189,7 +189,7 @@ static void make(struct made *m, slice_t syntax)
     }
 }
 
-static bool finds(const struct made *m, const char *name)
+static bool finds(const struct generated *m, const char *name)
 {
     struct name_range run = {0};
     while (command_next_names(m->cmd, m->argv, m->argc, &run)) {
@@ -202,14 +202,14 @@ static bool finds(const struct made *m, const char *name)
     return false;
 }
 
-static void test_no_row_forgets_its_names(void **state)
+static void test_every_command_declares_its_names(void **state)
 {
     (void)state;
     const struct command *c;
     uint32_t names = 0;
     for (uint32_t i = 0; (c = command_at(i)) != NULL; i++) {
         for (uint32_t pick = 0; pick < 12; pick++) {
-            struct made m = {.cmd = c, .argv = {slice_str(c->name)}, .argc = 1, .pick = pick};
+            struct generated m = {.cmd = c, .argv = {slice_str(c->name)}, .argc = 1, .pick = pick};
             make(&m, slice_str(c->syntax));
             for (uint32_t k = 0; k < m.n_names; k++, names++) {
                 if (!finds(&m, m.names[k])) {
@@ -225,7 +225,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_names_of_each_kind),
-        cmocka_unit_test(test_no_row_forgets_its_names),
+        cmocka_unit_test(test_every_command_declares_its_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

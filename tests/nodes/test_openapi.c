@@ -48,7 +48,7 @@ static const json_t *operation_of(json_t *paths, const struct route *r)
     return NULL;
 }
 
-static uint32_t complain_of_row(json_t *paths, const struct route *r)
+static uint32_t report_undescribed_route(json_t *paths, const struct route *r)
 {
     const json_t *operation = operation_of(paths, r);
     if (operation == NULL) {
@@ -99,7 +99,7 @@ static void test_each_route_is_described(void **state)
     apis_each (k) {
         for (const struct route_table *const *file = k->routes; file != NULL && *file != NULL; file++) {
             for (uint32_t i = 0; i < (*file)->n; i++, rows++) {
-                complaints += complain_of_row(json_object_get(document, "paths"), &(*file)->rows[i]);
+                complaints += report_undescribed_route(json_object_get(document, "paths"), &(*file)->rows[i]);
             }
         }
     }

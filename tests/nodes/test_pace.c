@@ -16,7 +16,7 @@ static uint64_t add(struct write_pacer *p, uint64_t first, uint32_t clients, uin
     return wave;
 }
 
-static bool leaves(struct write_pacer *p, uint64_t now_ms)
+static bool flushes(struct write_pacer *p, uint64_t now_ms)
 {
     return pacer_try_flush(p, &BOUNDS_DEFAULT, now_ms);
 }
@@ -25,7 +25,7 @@ static bool leaves(struct write_pacer *p, uint64_t now_ms)
 static uint64_t load(struct write_pacer *p)
 {
     uint64_t wave = add(p, 0, 50, 100);
-    assert_true(leaves(p, 100));
+    assert_true(flushes(p, 100));
     return wave;
 }
 
@@ -37,21 +37,21 @@ static void few_writers_never_wait(void **state)
         for (uint64_t depth = 0; depth < 1 + turn % 100; depth++) {
             add(&p, 0, 1 + (uint32_t)(turn % 15), turn / 10);
         }
-        assert_true(leaves(&p, turn / 10));
+        assert_true(flushes(&p, turn / 10));
         assert_true(pacer_deadline_ms(&p) == UINT64_MAX);
     }
 }
 
-static void a_wave_leaves_when_all_are_back(void **state)
+static void a_wave_is_sent_when_all_clients_have_written_again(void **state)
 {
     (void)state;
     struct write_pacer p = {0};
     uint64_t wave = load(&p);
     pacer_on_done(&p, wave, 50);
     assert_int_equal(add(&p, 0, 49, 101), wave + 1);
-    assert_false(leaves(&p, 101));
+    assert_false(flushes(&p, 101));
     add(&p, 49, 1, 101);
-    assert_true(leaves(&p, 101));
+    assert_true(flushes(&p, 101));
 }
 
 static void newcomers_wait_for_the_wave_before(void **state)
@@ -60,9 +60,9 @@ static void newcomers_wait_for_the_wave_before(void **state)
     struct write_pacer p = {0};
     uint64_t wave = load(&p);
     add(&p, 50, 60, 100);
-    assert_false(leaves(&p, 100));
+    assert_false(flushes(&p, 100));
     pacer_on_done(&p, wave, 50);
-    assert_true(leaves(&p, 100));
+    assert_true(flushes(&p, 100));
 }
 
 static void nobody_waits_long(void **state)
@@ -73,13 +73,13 @@ static void nobody_waits_long(void **state)
     add(&p, 0, 1, 101);
     add(&p, 0, 1, 102);
     assert_int_equal(pacer_deadline_ms(&p), 101 + PACER_WAIT_MS);
-    assert_false(leaves(&p, 100 + PACER_WAIT_MS));
-    assert_true(leaves(&p, 101 + PACER_WAIT_MS));
+    assert_false(flushes(&p, 100 + PACER_WAIT_MS));
+    assert_true(flushes(&p, 101 + PACER_WAIT_MS));
 }
 
 /* The first fifty writes never complete, as in a group without a leader. One remaining client must soon stop waiting
  * for them. */
-static void one_who_stays_soon_waits_no_more(void **state)
+static void a_lone_client_soon_stops_waiting(void **state)
 {
     (void)state;
     struct write_pacer p = {0};
@@ -87,7 +87,7 @@ static void one_who_stays_soon_waits_no_more(void **state)
     load(&p);
     for (int i = 0; i < 100; i++) {
         uint64_t wave = add(&p, 0, 1, now_ms);
-        while (!leaves(&p, now_ms)) {
+        while (!flushes(&p, now_ms)) {
             now_ms++;
         }
         pacer_on_done(&p, wave, 1);
@@ -101,7 +101,7 @@ static void load_is_forgotten_after_a_pause(void **state)
     struct write_pacer p = {0};
     uint64_t wave = load(&p);
     add(&p, 0, 1, 120);
-    assert_true(leaves(&p, 120));
+    assert_true(flushes(&p, 120));
     pacer_on_done(&p, wave, 50);
     assert_int_equal(p.last.pending_writes, 1);
 }
@@ -110,10 +110,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(few_writers_never_wait),
-        cmocka_unit_test(a_wave_leaves_when_all_are_back),
+        cmocka_unit_test(a_wave_is_sent_when_all_clients_have_written_again),
         cmocka_unit_test(newcomers_wait_for_the_wave_before),
         cmocka_unit_test(nobody_waits_long),
-        cmocka_unit_test(one_who_stays_soon_waits_no_more),
+        cmocka_unit_test(a_lone_client_soon_stops_waiting),
         cmocka_unit_test(load_is_forgotten_after_a_pause),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -17,7 +17,7 @@
 #define has_not(text, part) assert_null(strstr(text, part))
 
 /* Ends a test: checks that all running nodes have the same state, and stops the cluster. */
-static void agree(struct four *f)
+static void assert_agreement_and_stop(struct four *f)
 {
     uint64_t hash = 0;
     four_run(f, 100);
@@ -30,21 +30,21 @@ static void agree(struct four *f)
 }
 
 /* Returns the receipt of the first message in a reply, in a static buffer. */
-static const char *receipt(const char *answer)
+static const char *receipt(const char *reply)
 {
     static char out[64];
-    const char *at = strstr(answer, "receipt");
+    const char *at = strstr(reply, "receipt");
     assert_non_null(at);
     at = strchr(strchr(at, '$'), '\n') + 1;
     snprintf(out, sizeof out, "%.*s", (int)strcspn(at, "\r"), at);
     return out;
 }
 
-static void settle(struct four *f, int n, const char *how, const char *of, const char *answer)
+static void settle(struct four *f, int n, const char *how, const char *of, const char *reply)
 {
     char line[160];
     snprintf(line, sizeof line, "QUEUE.%s t GROUP g %s%s", how, receipt(of), strcmp(how, "NACK") == 0 ? " FATAL" : "");
-    has(four_ask(f, n, 3, line), answer);
+    has(four_ask(f, n, 3, line), reply);
 }
 
 static void clients_at_every_node(void **state)
@@ -64,12 +64,12 @@ static void clients_at_every_node(void **state)
     has(four_ask(f, 3, 0, "QUEUE.DELETE t"), "+OK");
     has(four_ask(f, 0, 0, "QUEUE.INFO t"), "-NOTOPIC");
     has(four_ask(f, 0, 0, "QUEUE.INFO made-by-it"), "partitions");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* Every chunk of messages is listed in the checkpoint's manifest, whose size is limited. Publishing is refused at that
  * limit, and works again once a message has been consumed. */
-static void more_partitions_than_can_be_proven(void **state)
+static void the_chunk_limit_refuses_publishes(void **state)
 {
     struct bounds few = BOUNDS_DEFAULT;
     few.max[BOUND_CHUNKS] = 3;
@@ -86,10 +86,10 @@ static void more_partitions_than_can_be_proven(void **state)
     free(got);
     has(four_ask(f, 3, 0, line), ":1");
     has(four_ask(f, 0, 0, "QUEUE.PUBLISH q3 one"), "q3:");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
-static void who_waits_is_woken(void **state)
+static void blocked_consumers_are_woken(void **state)
 {
     struct four *f = *state = four_start();
     has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 2"), "+OK");
@@ -118,7 +118,7 @@ static void who_waits_is_woken(void **state)
     has(four_ask(f, 3, 0, "QUEUE.DELETE t"), "+OK");
     four_run(f, 500);
     has(four_take(f, 2, 2), "-NOTOPIC");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 static void streams(void **state)
@@ -139,7 +139,7 @@ static void streams(void **state)
     has(four_ask(f, 2, 0, "XLEN s"), ":2");
     has(four_ask(f, 1, 0, "XDEL s 9999999999999-1"), ":1");
     has(four_ask(f, 3, 0, "XTRIM s MAXLEN 0"), ":1");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* --- Deadlines */
@@ -148,7 +148,7 @@ struct seen {
     uint32_t ticks;
 };
 
-static void see(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
+static void count_ticks(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_t payload, uint64_t digest)
 {
     (void)group, (void)index, (void)term, (void)digest;
     struct seen *s = arg;
@@ -156,11 +156,11 @@ static void see(void *arg, uint32_t group, uint64_t index, uint64_t term, slice_
                 payload.ptr[ENTRY_TIME_BYTES + 1] == QUEUE_OP_TICK;
 }
 
-static void what_is_due(void **state)
+static void deadlines_are_processed(void **state)
 {
     struct four *f = *state = four_start();
     struct seen seen = {0};
-    struct node_observer o = {.arg = &seen, .applied = see};
+    struct node_observer o = {.arg = &seen, .applied = count_ticks};
     node_observe(four_node(f, 1), &o);
     has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 1 MAXDELIVER 3 BACKOFF 0"), "+OK");
     has(four_ask(f, 2, 0, "QUEUE.PUBLISH t late DELAY 1000"), "t:");
@@ -190,7 +190,7 @@ static void what_is_due(void **state)
     assert_true(seen.ticks <= 20);
     free(third);
     free(fourth);
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 static void members_that_die(void **state)
@@ -214,7 +214,7 @@ static void members_that_die(void **state)
         has(four_take(f, 2, 0), line);
         four_send(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER c2 BLOCK 0");
     }
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 static void restart(void **state)
@@ -228,7 +228,7 @@ static void restart(void **state)
     four_run(f, 5000);
     has(four_ask(f, 3, 0, "QUEUE.PEEK t 0 0 COUNT 1"), "kept");
     has(four_ask(f, 3, 0, "QUEUE.PEEK t 0 1 COUNT 1"), "missed");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* --- A Byzantine node */
@@ -238,7 +238,7 @@ static uint64_t refused(struct four *f)
     return metrics_get_at(&four_node(f, 1)->metrics, METRIC_REFUSED_TOTAL, REFUSED_ENTRY);
 }
 
-static void forge(struct four *f, uint8_t service, const struct buf *op, bool let_through)
+static void forge(struct four *f, uint8_t service, const struct buf *op, bool authorized)
 {
     struct buf b = {0};
     uint64_t before = refused(f);
@@ -246,7 +246,7 @@ static void forge(struct four *f, uint8_t service, const struct buf *op, bool le
     buf_append_slice(&b, buf_slice(op));
     four_forge(f, 3, buf_slice(&b));
     four_run(f, 100);
-    assert_int_equal(refused(f) - before, !let_through);
+    assert_int_equal(refused(f) - before, !authorized);
     buf_fini(&b);
 }
 
@@ -319,17 +319,17 @@ static void forged_operations(void **state)
     has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann"), "payload");
     has(four_ask(f, 2, 0, "QUEUE.PUBLISHBATCH t 2 a b"), "t:");
     has(four_ask(f, 2, 0, "QUEUE.CONSUME t GROUP g CONSUMER ann COUNT 10"), "payload");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(clients_at_every_node),
-        cmocka_unit_test(more_partitions_than_can_be_proven),
-        cmocka_unit_test(who_waits_is_woken),
+        cmocka_unit_test(the_chunk_limit_refuses_publishes),
+        cmocka_unit_test(blocked_consumers_are_woken),
         cmocka_unit_test(streams),
-        cmocka_unit_test(what_is_due),
+        cmocka_unit_test(deadlines_are_processed),
         cmocka_unit_test(members_that_die),
         cmocka_unit_test(restart),
         cmocka_unit_test(forged_operations),

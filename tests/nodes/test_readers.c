@@ -34,14 +34,14 @@ static void a_reader_misses_nothing_while_streams_are_made_for_it(void **state)
     one_send(o, 2, "XADD b 2-1 f since\r\n");
     one_disk_catches_up(o);
     one_run(o, 100);
-    const char *said = one_take(o, 1);
-    if (strstr(said, "since") == NULL || strstr(said, "before") != NULL) {
-        fail_msg("the reader was told: %s", said);
+    const char *reply = one_take(o, 1);
+    if (strstr(reply, "since") == NULL || strstr(reply, "before") != NULL) {
+        fail_msg("the reader was told: %s", reply);
     }
 }
 
 /* The failed topic lookup of a read must not be reused for a write, which has to create the stream. */
-static void a_stream_is_made_for_who_writes_though_another_has_just_looked(void **state)
+static void a_write_creates_a_stream_that_a_read_just_missed(void **state)
 {
     struct one_node *o = *state;
     one_send(o, 1, "XLEN s\r\nXADD s 1-1 f v\r\n"); /* Both commands arrive in the same turn. */
@@ -63,7 +63,7 @@ static void a_pipeline_is_carried_out_in_its_order(void **state)
 }
 
 /* If a blocked read created its streams, readers could fill the topic directory and prevent any new stream. */
-static void nothing_is_made_for_who_reads(void **state)
+static void reads_create_no_stream(void **state)
 {
     struct one_node *o = *state;
     one_send(o, 1, "XREAD BLOCK 1 STREAMS a b $ 0\r\nXREAD BLOCK 1 STREAMS c 0\r\n");
@@ -78,7 +78,7 @@ static void nothing_is_made_for_who_reads(void **state)
     assert_string_equal(one_take(o, 1), "*1\r\n*2\r\n$1\r\nb\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
 }
 
-static void what_is_no_key_goes_with_the_keys(void **state)
+static void flushall_removes_streams_that_are_not_keys(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "XGROUP CREATE s g $ MKSTREAM");
@@ -105,7 +105,7 @@ static void a_consumer_that_waits_twice_at_a_stream_leaves(void **state)
 }
 
 /* XTRIM does not remove messages that were delivered and have not been acknowledged. */
-static void a_queue_is_trimmed_but_for_what_is_in_hand(void **state)
+static void trimming_a_queue_keeps_pending_messages(void **state)
 {
     struct one_node *o = *state;
     one_ask(o, 1, "QUEUE.CREATE q PARTITIONS 1");
@@ -122,12 +122,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_reader_misses_nothing_while_streams_are_made_for_it, begin, end),
-        cmocka_unit_test_setup_teardown(a_stream_is_made_for_who_writes_though_another_has_just_looked, begin, end),
+        cmocka_unit_test_setup_teardown(a_write_creates_a_stream_that_a_read_just_missed, begin, end),
         cmocka_unit_test_setup_teardown(a_pipeline_is_carried_out_in_its_order, begin, end),
-        cmocka_unit_test_setup_teardown(nothing_is_made_for_who_reads, begin, end),
-        cmocka_unit_test_setup_teardown(what_is_no_key_goes_with_the_keys, begin, end),
+        cmocka_unit_test_setup_teardown(reads_create_no_stream, begin, end),
+        cmocka_unit_test_setup_teardown(flushall_removes_streams_that_are_not_keys, begin, end),
         cmocka_unit_test_setup_teardown(a_consumer_that_waits_twice_at_a_stream_leaves, begin, end),
-        cmocka_unit_test_setup_teardown(a_queue_is_trimmed_but_for_what_is_in_hand, begin, end),
+        cmocka_unit_test_setup_teardown(trimming_a_queue_keeps_pending_messages, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

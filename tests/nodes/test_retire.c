@@ -18,14 +18,14 @@
 #include <stdlib.h>
 #include <cmocka.h>
 
-enum { PEER = 2, TERM = 5, ASK_MS = 1500, LIFE = 77 };
+enum { PEER = 2, TERM = 5, QUERY_MS = 1500, INCARNATION = 77 };
 
 static struct one_node o;
 static uint32_t group;
 static uint64_t number; /* The sequence number of the peer's last message. */
 
 /* Makes the peer announce the newest version that it supports, and `cluster` as the current cluster version. */
-static void speaks(uint32_t cluster)
+static void announce_version(uint32_t cluster)
 {
     struct buf op = {0};
     struct peer_msg m = {.kind = PEER_FORWARD};
@@ -34,7 +34,7 @@ static void speaks(uint32_t cluster)
     buf_put_u8(&op, ADMIN_VERSION);
     buf_put_u32(&op, CLUSTER_VERSION_NEWEST);
     buf_put_u32(&op, cluster);
-    buf_put_u64(&op, LIFE);
+    buf_put_u64(&op, INCARNATION);
     /* The peer's configured REPLICATION_FACTOR, the cluster's current factor, and the number of that change. */
     buf_put_u32(&op, 3);
     buf_put_u32(&op, 3);
@@ -45,7 +45,7 @@ static void speaks(uint32_t cluster)
     buf_fini(&op);
 }
 
-static void leads(uint64_t term)
+static void send_heartbeat(uint64_t term)
 {
     one_leader_says(&o, (struct raft_msg){.type = MSG_HEARTBEAT, .group = group, .from = PEER, .term = term});
     one_run(&o, 1);
@@ -75,9 +75,9 @@ static void begin_with(uint32_t version)
     }
     number = 0;
     one_peer_link(&o, PEER);
-    speaks(version);
+    announce_version(version);
     assert_false(is_hosted());
-    leads(TERM);
+    send_heartbeat(TERM);
     assert_true(is_hosted());
 }
 
@@ -104,7 +104,7 @@ static int end(void **state)
 
 /* Consumes the node's output to the peer. Returns the number of the last matching forwarded request, or 0 if there is
  * none. */
-static uint64_t asked(uint8_t kind, uint8_t service, uint8_t what)
+static uint64_t last_request(uint8_t kind, uint8_t service, uint8_t what)
 {
     uint64_t req = 0;
     size_t at = 0, used = 0;
@@ -126,19 +126,19 @@ static uint64_t asked(uint8_t kind, uint8_t service, uint8_t what)
     return req;
 }
 
-static uint64_t asks_whether_member(void)
+static uint64_t await_membership_query(void)
 {
     uint64_t req = 0;
-    for (uint32_t ms = 0; req == 0 && ms < ASK_MS; ms += 100) {
-        speaks(CLUSTER_VERSION_NEWEST); /* Without traffic the link would be closed. */
+    for (uint32_t ms = 0; req == 0 && ms < QUERY_MS; ms += 100) {
+        announce_version(CLUSTER_VERSION_NEWEST); /* Without traffic the link would be closed. */
         one_run(&o, 100);
-        req = asked(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER);
+        req = last_request(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER);
     }
     assert_true(req != 0);
     return req;
 }
 
-static void answers(uint64_t req, uint64_t removed_term)
+static void reply_with_term(uint64_t req, uint64_t removed_term)
 {
     char text[32];
     snprintf(text, sizeof text, ":%llu\r\n", (unsigned long long)removed_term);
@@ -152,32 +152,32 @@ static void answers(uint64_t req, uint64_t removed_term)
 static void test_a_member_stays(void **state)
 {
     (void)state;
-    answers(asks_whether_member(), 0);
+    reply_with_term(await_membership_query(), 0);
     one_run(&o, 200);
     assert_true(is_hosted());
 }
 
-static void test_the_word_of_a_former_leader_does_not_count(void **state)
+static void test_a_former_leaders_reply_is_ignored(void **state)
 {
     (void)state;
-    answers(asks_whether_member(), TERM - 1);
+    reply_with_term(await_membership_query(), TERM - 1);
     one_run(&o, 200);
     assert_true(is_hosted());
 }
 
 /* A message from the leader means that the replica may be a member again, and that its log may count towards a
  * quorum. */
-static void test_who_was_written_to_since_it_asked_stays(void **state)
+static void test_a_replica_contacted_since_its_query_stays(void **state)
 {
     (void)state;
-    uint64_t req = asks_whether_member();
-    leads(TERM);
-    answers(req, TERM);
+    uint64_t req = await_membership_query();
+    send_heartbeat(TERM);
+    reply_with_term(req, TERM);
     one_run(&o, 200);
     assert_true(is_hosted());
-    req = asks_whether_member();
-    answers(req, TERM);
-    leads(TERM);
+    req = await_membership_query();
+    reply_with_term(req, TERM);
+    send_heartbeat(TERM);
     one_run(&o, 200);
     assert_true(is_hosted());
 }
@@ -185,14 +185,14 @@ static void test_who_was_written_to_since_it_asked_stays(void **state)
 static void test_the_next_replica_waits_until_nothing_is_left_of_the_last(void **state)
 {
     (void)state;
-    answers(asks_whether_member(), TERM);
+    reply_with_term(await_membership_query(), TERM);
     one_run(&o, 200);
     assert_false(is_hosted());
     assert_int_equal(o.drops, 1);
-    leads(TERM + 1);
+    send_heartbeat(TERM + 1);
     assert_false(is_hosted());
     one_dropped(&o, group);
-    leads(TERM + 1);
+    send_heartbeat(TERM + 1);
     assert_true(is_hosted());
     struct consensus_status st;
     consensus_status(node_consensus(o.node, group), &st);
@@ -209,25 +209,25 @@ static void find_name(char *out, size_t size)
     } while (lock_group(slice_str(out), o.options.groups) != group);
 }
 
-static void test_what_clients_asked_is_sent_on(void **state)
+static void test_pending_requests_are_forwarded_again(void **state)
 {
     (void)state;
     char name[16], command[64];
     find_name(name, sizeof name);
     snprintf(command, sizeof command, "LOCK.ACQUIRE %s EXCLUSIVE WAIT 60000\r\n", name);
-    uint64_t req = asks_whether_member();
+    uint64_t req = await_membership_query();
     one_open(&o, 1, DOOR_RESP);
     one_send(&o, 1, command);
     one_run(&o, 1);
-    uint64_t waits = asked(FORWARD_WRITE, SERVICE_LOCKS, 0);
+    uint64_t waits = last_request(FORWARD_WRITE, SERVICE_LOCKS, 0);
     assert_true(waits != 0);
-    answers(req, TERM);
+    reply_with_term(req, TERM);
     one_run(&o, 200);
     assert_false(is_hosted());
-    assert_int_equal(asked(FORWARD_WRITE, SERVICE_LOCKS, 0), waits);
+    assert_int_equal(last_request(FORWARD_WRITE, SERVICE_LOCKS, 0), waits);
 }
 
-static void test_who_watches_hears_that_it_moved(void **state)
+static void test_watchers_are_notified_of_the_move(void **state)
 {
     (void)state;
     char name[16], command[64];
@@ -236,11 +236,11 @@ static void test_who_watches_hears_that_it_moved(void **state)
     one_open(&o, 1, DOOR_RESP);
     one_send(&o, 1, command);
     one_take(&o, 1);
-    answers(asks_whether_member(), TERM);
+    reply_with_term(await_membership_query(), TERM);
     one_run(&o, 200);
-    const char *told = one_take(&o, 1);
-    assert_non_null(strstr(told, "moved"));
-    assert_non_null(strstr(told, name));
+    const char *output = one_take(&o, 1);
+    assert_non_null(strstr(output, "moved"));
+    assert_non_null(strstr(output, name));
     assert_int_equal(o.node->doors != NULL && doors_want_events(o.node), 0);
 }
 
@@ -253,23 +253,23 @@ static void test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing(void 
     snprintf(line, sizeof line, "group %u:", group);
     one_run(&o, 5000);
     assert_true(is_hosted());
-    assert_int_equal(asked(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER), 0);
+    assert_int_equal(last_request(FORWARD_ADMIN, SERVICE_ADMIN, ADMIN_IS_MEMBER), 0);
     one_open(&o, 1, DOOR_HTTP);
     one_send(&o, 1, "GET /readyz?verbose HTTP/1.1\r\nHost: n1\r\n\r\n");
-    const char *told = one_take(&o, 1);
-    assert_non_null(strstr(told, "disk: takes writes"));
-    assert_null(strstr(told, line));
+    const char *output = one_take(&o, 1);
+    assert_non_null(strstr(output, "disk: takes writes"));
+    assert_null(strstr(output, line));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_member_stays, begin, end),
-        cmocka_unit_test_setup_teardown(test_the_word_of_a_former_leader_does_not_count, begin, end),
-        cmocka_unit_test_setup_teardown(test_who_was_written_to_since_it_asked_stays, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_former_leaders_reply_is_ignored, begin, end),
+        cmocka_unit_test_setup_teardown(test_a_replica_contacted_since_its_query_stays, begin, end),
         cmocka_unit_test_setup_teardown(test_the_next_replica_waits_until_nothing_is_left_of_the_last, begin, end),
-        cmocka_unit_test_setup_teardown(test_what_clients_asked_is_sent_on, begin, end),
-        cmocka_unit_test_setup_teardown(test_who_watches_hears_that_it_moved, begin, end),
+        cmocka_unit_test_setup_teardown(test_pending_requests_are_forwarded_again, begin, end),
+        cmocka_unit_test_setup_teardown(test_watchers_are_notified_of_the_move, begin, end),
         cmocka_unit_test_setup_teardown(test_in_a_cluster_of_version_1_it_stays_and_counts_for_nothing, begin_first,
                                         end),
     };

@@ -44,15 +44,15 @@ static const char *divided(uint32_t groups, const uint32_t *serves)
     return layout_compute(nodes, n, groups, &s) ? line_of(&s) : "too few groups";
 }
 
-static void the_words_are_those_of_the_setting(void **state)
+static void service_names_match_the_setting(void **state)
 {
     (void)state;
-    struct buf words = {0};
-    layout_service_names(layout_all_services(), '|', &words);
-    buf_put_u8(&words, 0);
-    assert_string_equal(words.ptr, setting_table[SETTING_NODE_TYPE].choices);
+    struct buf names = {0};
+    layout_service_names(layout_all_services(), '|', &names);
+    buf_put_u8(&names, 0);
+    assert_string_equal(names.ptr, setting_table[SETTING_NODE_TYPE].choices);
     assert_int_equal(layout_all_services(), ALL);
-    buf_fini(&words);
+    buf_fini(&names);
 }
 
 static void groups_are_divided_in_proportion(void **state)
@@ -106,7 +106,7 @@ static void a_line_is_read_as_it_was_written(void **state)
     assert_true(layout_parse(SLICE_NONE, 18, &s) && s.n_classes == 0 && s.all == ALL);
 }
 
-static void only_a_division_changes_the_key_and_half_of_it_stays(void **state)
+static void a_layout_changes_only_the_upper_half_of_the_cluster_key(void **state)
 {
     (void)state;
     uint64_t key = 0x0102030405060708, other = layout_cluster_key(key, SLICE_LIT("NODE_TYPES=lock_manager:6\n"));
@@ -168,14 +168,14 @@ static void a_cluster_begins_with_its_types_and_keeps_them(void **state)
     one_options = NULL;
 }
 
-static void a_node_that_serves_everything_says_what_it_always_said(void **state)
+static void a_node_with_all_services_announces_no_layout(void **state)
 {
     (void)state;
-    struct buf said = {0};
+    struct buf encoded = {0};
     one_start(&o, 1);
     assert_false(o.stopped);
-    node_types_encode(o.node, &said);
-    assert_int_equal(said.len, 0);
+    node_types_encode(o.node, &encoded);
+    assert_int_equal(encoded.len, 0);
     assert_string_equal(o.node->opt.creation_settings, "");
     one_stop(&o);
 }
@@ -183,13 +183,13 @@ static void a_node_that_serves_everything_says_what_it_always_said(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_words_are_those_of_the_setting),
+        cmocka_unit_test(service_names_match_the_setting),
         cmocka_unit_test(groups_are_divided_in_proportion),
         cmocka_unit_test(a_line_is_read_as_it_was_written),
-        cmocka_unit_test(only_a_division_changes_the_key_and_half_of_it_stays),
+        cmocka_unit_test(a_layout_changes_only_the_upper_half_of_the_cluster_key),
         cmocka_unit_test(groups_go_to_nodes_that_serve_them),
         cmocka_unit_test(a_cluster_begins_with_its_types_and_keeps_them),
-        cmocka_unit_test(a_node_that_serves_everything_says_what_it_always_said),
+        cmocka_unit_test(a_node_with_all_services_announces_no_layout),
     };
     return cmocka_run_group_tests_name("served", tests, NULL, NULL);
 }

@@ -19,12 +19,12 @@ enum { PEER = 2, TERM = 5, STEP_MS = 20 };
 static struct one_node o;
 static uint32_t group;
 
-static void leads(void)
+static void send_heartbeat(void)
 {
     one_leader_says(&o, (struct raft_msg){.type = MSG_HEARTBEAT, .group = group, .from = PEER, .term = TERM});
 }
 
-static void makes_voter(void)
+static void make_voter(void)
 {
     struct consensus_config config = {.count = 2, .members = {{.id = 1, .voter = true}, {.id = PEER, .voter = true}}};
     struct buf payload = {0}, run = {0};
@@ -55,10 +55,10 @@ static int begin(void **state)
         one_stop(&o);
     }
     one_peer_link(&o, PEER);
-    leads();
-    makes_voter();
+    send_heartbeat();
+    make_voter();
     one_run(&o, 1);
-    leads();
+    send_heartbeat();
     return 0;
 }
 
@@ -77,7 +77,7 @@ static bool follows(void)
 }
 
 /* Returns how long the node keeps following the silent leader. `meanwhile`, if not NULL, is called before each step. */
-static uint64_t patience_ms(void (*meanwhile)(struct one_node *o))
+static uint64_t time_until_timeout_ms(void (*meanwhile)(struct one_node *o))
 {
     uint64_t from = o.now_ms;
     while (follows() && o.now_ms < from + 10000) {
@@ -92,17 +92,17 @@ static uint64_t patience_ms(void (*meanwhile)(struct one_node *o))
 static void test_silence(void **state)
 {
     (void)state;
-    assert_in_range(patience_ms(NULL), o.options.election_ms_min, o.options.election_ms_max + STEP_MS);
+    assert_in_range(time_until_timeout_ms(NULL), o.options.election_ms_min, o.options.election_ms_max + STEP_MS);
 }
 
 static void test_bytes_of_an_unfinished_frame(void **state)
 {
     (void)state;
     uint64_t most = 5 * o.options.election_ms_max + STEP_MS;
-    assert_in_range(patience_ms(one_peer_part), 4 * o.options.election_ms_max, most);
+    assert_in_range(time_until_timeout_ms(one_peer_part), 4 * o.options.election_ms_max, most);
 }
 
-static void test_links_that_nobody_read(void **state)
+static void test_unread_input_is_not_silence(void **state)
 {
     (void)state;
     o.unread_ms = 2 * o.options.election_ms_max;
@@ -122,7 +122,8 @@ static void test_a_leader_that_announces_pauses(void **state)
     struct peer_msg m = {.kind = PEER_FORWARD};
     m.u.forward = (struct peer_forward){.kind = FORWARD_ADMIN, .number = 1, .payload = slice_of(op, sizeof op)};
     one_peer_says(&o, &m);
-    assert_in_range(patience_ms(NULL), 400 + o.options.election_ms_min, 400 + o.options.election_ms_max + STEP_MS);
+    assert_in_range(time_until_timeout_ms(NULL), 400 + o.options.election_ms_min,
+                    400 + o.options.election_ms_max + STEP_MS);
 }
 
 int main(void)
@@ -130,7 +131,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_silence, begin, end),
         cmocka_unit_test_setup_teardown(test_bytes_of_an_unfinished_frame, begin, end),
-        cmocka_unit_test_setup_teardown(test_links_that_nobody_read, begin, end),
+        cmocka_unit_test_setup_teardown(test_unread_input_is_not_silence, begin, end),
         cmocka_unit_test_setup_teardown(test_a_leader_that_announces_pauses, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

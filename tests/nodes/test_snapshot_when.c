@@ -135,7 +135,7 @@ static void test_the_log_leaves_room_for_snapshots(void **state)
     }
 }
 
-static void test_an_older_program_finds_a_short_log(void **state)
+static void test_log_max_keeps_the_log_short(void **state)
 {
     (void)state;
     struct play p;
@@ -145,7 +145,7 @@ static void test_an_older_program_finds_a_short_log(void **state)
     assert_true(p.log_most <= 65 * MB);
 }
 
-static void test_what_is_deleted_gives_its_room_back(void **state)
+static void test_deleted_data_triggers_a_snapshot(void **state)
 {
     (void)state;
     struct snapshot_disk d = {.log_min = 64 * MB, .state = 8 * GB, .log = 100 * MB, .free_bytes = 100 * GB};
@@ -157,7 +157,7 @@ static void test_what_is_deleted_gives_its_room_back(void **state)
     assert_false(snapshot_is_due(&d, &(struct snapshot_group){0}));
 }
 
-static void test_a_full_disk_takes_what_it_can_get(void **state)
+static void test_low_disk_space_makes_small_gains_worthwhile(void **state)
 {
     (void)state;
     struct snapshot_disk d = {.log_min = 64 * MB, .state = GB, .log = 48 * MB, .free_bytes = 10 * MB, .low = true};
@@ -175,9 +175,9 @@ int main(void)
         cmocka_unit_test(test_snapshots_write_little_at_any_size),
         cmocka_unit_test(test_an_idle_group_does_not_hold_the_log),
         cmocka_unit_test(test_the_log_leaves_room_for_snapshots),
-        cmocka_unit_test(test_an_older_program_finds_a_short_log),
-        cmocka_unit_test(test_what_is_deleted_gives_its_room_back),
-        cmocka_unit_test(test_a_full_disk_takes_what_it_can_get),
+        cmocka_unit_test(test_log_max_keeps_the_log_short),
+        cmocka_unit_test(test_deleted_data_triggers_a_snapshot),
+        cmocka_unit_test(test_low_disk_space_makes_small_gains_worthwhile),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

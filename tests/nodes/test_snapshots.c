@@ -100,7 +100,7 @@ static void many_sessions(struct buf *out)
 }
 
 /* The release of cluster version 1 wrote all sessions in one piece, which could be longer than it was able to read. */
-static void test_one_piece_for_all(void **state)
+static void test_an_oversized_piece_is_read_and_rewritten_in_short_ones(void **state)
 {
     struct one_node *o = *state;
     struct buf records = {0}, content = {0};
@@ -142,7 +142,7 @@ static void test_one_piece_for_all(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_one_piece_for_all, begin, end),
+        cmocka_unit_test_setup_teardown(test_an_oversized_piece_is_read_and_rewritten_in_short_ones, begin, end),
     };
     return cmocka_run_group_tests_name("snapshots", tests, NULL, NULL);
 }

@@ -63,17 +63,17 @@ static void play(uint64_t term, struct buf *out)
     one_open(&o, 1, DOOR_RESP);
     buf_clear(out);
     for (size_t i = 0; i < sizeof COMMANDS / sizeof COMMANDS[0]; i++) {
-        const char *answer = one_ask(&o, 1, COMMANDS[i]);
-        if (answer[0] == '\0') {
+        const char *reply = one_ask(&o, 1, COMMANDS[i]);
+        if (reply[0] == '\0') {
             fail_msg("term %llu: no answer to %s", (unsigned long long)term, COMMANDS[i]);
         }
-        buf_printf(out, "%s: %s", COMMANDS[i], answer);
+        buf_printf(out, "%s: %s", COMMANDS[i], reply);
     }
     buf_put_u8(out, 0);
     one_stop(&o);
 }
 
-static void test_answers_in_every_term(void **state)
+static void test_replies_are_equal_in_every_term(void **state)
 {
     (void)state;
     static const uint64_t later[] = {256 + '-',  512 + '-',          (1ull << 16) + '-',
@@ -94,6 +94,6 @@ static void test_answers_in_every_term(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers_in_every_term)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_replies_are_equal_in_every_term)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

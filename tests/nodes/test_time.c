@@ -57,19 +57,19 @@ static void run_until(struct four *f, uint64_t at_ms)
     four_run(f, at_ms - now_ms(f));
 }
 
-static const char *ask(struct four *f, const char *command)
+static const char *run_command(struct four *f, const char *command)
 {
     return four_ask(f, first_alive(f), 0, command);
 }
 
-static bool says(struct four *f, const char *command, const char *part)
+static bool reply_has(struct four *f, const char *command, const char *part)
 {
-    return strstr(ask(f, command), part) != NULL;
+    return strstr(run_command(f, command), part) != NULL;
 }
 
 static long long number(struct four *f, const char *command)
 {
-    const char *reply = ask(f, command);
+    const char *reply = run_command(f, command);
     assert_int_equal(reply[0], ':');
     return strtoll(reply + 1, NULL, 10);
 }
@@ -77,7 +77,7 @@ static long long number(struct four *f, const char *command)
 /* Returns once the group serves reads and writes. */
 static void await_service(struct four *f)
 {
-    for (int tries = 0; !says(f, "SET probe x", "+OK"); tries++) {
+    for (int tries = 0; !reply_has(f, "SET probe x", "+OK"); tries++) {
         assert_true(tries < 5);
     }
 }
@@ -125,15 +125,15 @@ static void restart_all(struct four *f)
 static void survives_leader_changes(struct four *f, const char *start, const char *probe, const char *expired)
 {
     uint64_t deadline = now_ms(f) + 25000, added = 0;
-    assert_int_not_equal(ask(f, start)[0], '-');
+    assert_int_not_equal(run_command(f, start)[0], '-');
     for (int i = 0; i < 3; i++) {
         four_run(f, 5000);
         added += restart_leader(f) + ADDED_MS_MAX;
     }
     run_until(f, deadline - 100);
-    assert_false(says(f, probe, expired));
+    assert_false(reply_has(f, probe, expired));
     run_until(f, deadline + added);
-    assert_true(says(f, probe, expired));
+    assert_true(reply_has(f, probe, expired));
 }
 
 static void a_key_expires_on_time(void **state)
@@ -143,20 +143,20 @@ static void a_key_expires_on_time(void **state)
 
 static void a_stream_expires_on_time(void **state)
 {
-    assert_true(says(*state, "XADD stream 1-1 a b", "1-1"));
+    assert_true(reply_has(*state, "XADD stream 1-1 a b", "1-1"));
     survives_leader_changes(*state, "PEXPIRE stream 25000", "EXISTS stream", ":0");
 }
 
 static void a_delay_ends_on_time(void **state)
 {
-    assert_true(says(*state, "QUEUE.CREATE jobs PARTITIONS 1", "+OK"));
+    assert_true(reply_has(*state, "QUEUE.CREATE jobs PARTITIONS 1", "+OK"));
     survives_leader_changes(*state, "QUEUE.PUBLISH jobs later DELAY 25000", "QUEUE.CONSUME jobs GROUP g CONSUMER c",
                             "later");
 }
 
 static void retention_deletes_on_time(void **state)
 {
-    assert_true(says(*state, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 25000", "+OK"));
+    assert_true(reply_has(*state, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 25000", "+OK"));
     survives_leader_changes(*state, "QUEUE.PUBLISH jobs old", "QUEUE.INFO jobs", "expired\r\n:1");
 }
 
@@ -168,8 +168,8 @@ static void maxhold_ends_on_time(void **state)
 
 static void a_pending_entry_keeps_its_idle_time(void **state)
 {
-    assert_true(says(*state, "XADD stream 1-1 a b", "1-1"));
-    assert_true(says(*state, "XGROUP CREATE stream g 0", "+OK"));
+    assert_true(reply_has(*state, "XADD stream 1-1 a b", "1-1"));
+    assert_true(reply_has(*state, "XGROUP CREATE stream g 0", "+OK"));
     survives_leader_changes(*state, "XREADGROUP GROUP g c STREAMS stream >", "XPENDING stream g IDLE 25000 - + 1",
                             "1-1");
 }
@@ -177,58 +177,58 @@ static void a_pending_entry_keeps_its_idle_time(void **state)
 static void a_lock_gets_its_whole_ttl_again(void **state)
 {
     struct four *f = *state;
-    assert_true(says(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 6000", "ann"));
+    assert_true(reply_has(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 6000", "ann"));
     four_run(f, 5000);
     uint64_t changed = now_ms(f), unavailable = kill_leader(f);
     run_until(f, changed + 5900);
-    assert_true(says(f, "LOCK.INFO r", "ann"));
+    assert_true(reply_has(f, "LOCK.INFO r", "ann"));
     run_until(f, changed + unavailable + 6100);
-    assert_true(says(f, "LOCK.INFO r", "FREE"));
+    assert_true(reply_has(f, "LOCK.INFO r", "FREE"));
 }
 
 static void downtime_counts_for_keys_only(void **state)
 {
     struct four *f = *state;
-    assert_true(says(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 20000", "+OK"));
-    assert_true(says(f, "QUEUE.PUBLISH jobs kept", "jobs"));
-    assert_true(says(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 20000 MAXHOLD 20000", "ann"));
-    assert_true(says(f, "SET short v PX 20000", "+OK"));
-    assert_true(says(f, "SET long v PX 100000", "+OK"));
+    assert_true(reply_has(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 20000", "+OK"));
+    assert_true(reply_has(f, "QUEUE.PUBLISH jobs kept", "jobs"));
+    assert_true(reply_has(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 20000 MAXHOLD 20000", "ann"));
+    assert_true(reply_has(f, "SET short v PX 20000", "+OK"));
+    assert_true(reply_has(f, "SET long v PX 100000", "+OK"));
     uint64_t deadline = now_ms(f) + 100000;
     four_run(f, 1000);
     kill_all(f);
     four_run(f, 60000);
     restart_all(f);
-    const char *keys = ask(f, "SCAN 0 COUNT 100");
+    const char *keys = run_command(f, "SCAN 0 COUNT 100");
     assert_true(strstr(keys, "long") != NULL && strstr(keys, "short") == NULL);
     assert_int_equal(number(f, "EXISTS short"), 0);
     uint64_t left = (uint64_t)number(f, "PTTL long");
     assert_in_range(now_ms(f) + left, deadline - 50, deadline + 200);
     four_run(f, 1000);
-    assert_true(says(f, "QUEUE.PEEK jobs 0 0", "kept"));
-    assert_true(says(f, "LOCK.INFO r", "ann"));
+    assert_true(reply_has(f, "QUEUE.PEEK jobs 0 0", "kept"));
+    assert_true(reply_has(f, "LOCK.INFO r", "ann"));
 }
 
 /* Without a lock, a new leader counts some of an outage as idle time, but never all that is left. */
 static void repeated_downtime_deletes_no_message(void **state)
 {
     struct four *f = *state;
-    assert_true(says(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 40000", "+OK"));
-    assert_true(says(f, "QUEUE.PUBLISH jobs kept", "jobs"));
+    assert_true(reply_has(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 40000", "+OK"));
+    assert_true(reply_has(f, "QUEUE.PUBLISH jobs kept", "jobs"));
     for (int i = 0; i < 4; i++) {
         kill_all(f);
         four_run(f, 100000);
         restart_all(f);
         await_service(f);
     }
-    assert_true(says(f, "QUEUE.PEEK jobs 0 0", "kept"));
+    assert_true(reply_has(f, "QUEUE.PEEK jobs 0 0", "kept"));
 }
 
 /* Each node in turn has a clock that is ahead or behind, through a leader change and a restart of all nodes. */
 static void one_wrong_clock_changes_no_ttl(void **state)
 {
     struct four *f = *state;
-    assert_true(says(f, "SET key v PX 1800000", "+OK"));
+    assert_true(reply_has(f, "SET key v PX 1800000", "+OK"));
     uint64_t deadline = now_ms(f) + 1800000;
     for (int round = 0; round < 2 * FOUR; round++) {
         four_set_clock(f, round / 2, round % 2 == 0 ? HOUR_MS : -HOUR_MS);
@@ -247,7 +247,7 @@ static void one_wrong_clock_changes_no_ttl(void **state)
 static void setting_all_clocks_is_not_downtime(void **state)
 {
     struct four *f = *state;
-    assert_true(says(f, "SET key v PX 60000", "+OK"));
+    assert_true(reply_has(f, "SET key v PX 60000", "+OK"));
     for (int n = 0; n < FOUR; n++) {
         four_set_clock(f, n, HOUR_MS);
     }
@@ -267,17 +267,17 @@ static uint64_t entries_while_idle(struct four *f, uint64_t ms)
 static void idle_keys_cost_nothing_and_a_lock_one_entry_a_second(void **state)
 {
     struct four *f = *state;
-    assert_true(says(f, "SET key v EX 3600", "+OK"));
+    assert_true(reply_has(f, "SET key v EX 3600", "+OK"));
     assert_int_equal(entries_while_idle(f, 10000), 0);
-    assert_true(says(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 3600000", "ann"));
+    assert_true(reply_has(f, "LOCK.ACQUIRE r EXCLUSIVE OWNER ann TTL 3600000", "ann"));
     assert_in_range(entries_while_idle(f, 10000), 10, 14);
 }
 
 static void a_distant_queue_deadline_costs_one_entry_a_minute(void **state)
 {
     struct four *f = *state;
-    assert_true(says(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 604800000", "+OK"));
-    assert_true(says(f, "QUEUE.PUBLISH jobs kept", "jobs"));
+    assert_true(reply_has(f, "QUEUE.CREATE jobs PARTITIONS 1 MAXAGE 604800000", "+OK"));
+    assert_true(reply_has(f, "QUEUE.PUBLISH jobs kept", "jobs"));
     assert_in_range(entries_while_idle(f, 65000), 1, 2);
 }
 

@@ -39,7 +39,7 @@ static struct four *start(void)
 
 /* Runs the commands in MULTI and EXEC at node n. Returns the reply to EXEC, without the preceding OK and QUEUED
  * replies. */
-static const char *together(struct four *f, int n, const char *commands)
+static const char *run_transaction(struct four *f, int n, const char *commands)
 {
     char all[1024];
     snprintf(all, sizeof all, "MULTI\r\n%s\r\nEXEC", commands);
@@ -52,7 +52,7 @@ static const char *together(struct four *f, int n, const char *commands)
     return got;
 }
 
-static void agree(struct four *f)
+static void assert_agreement_and_stop(struct four *f)
 {
     uint64_t hash = 0;
     four_run(f, 100);
@@ -64,9 +64,9 @@ static void agree(struct four *f)
     four_stop(f);
 }
 
-static uint64_t lock_id(const char *answer)
+static uint64_t lock_id(const char *reply)
 {
-    const char *at = strstr(answer, "lock_id\r\n");
+    const char *at = strstr(reply, "lock_id\r\n");
     assert_non_null(at);
     return strtoull(strchr(at + 9, '\n') + 1, NULL, 10);
 }
@@ -78,7 +78,7 @@ static void clients_at_every_node(void **state)
     for (int i = 0; i < FOUR; i++) {
         snprintf(line, sizeof line, "*3\r\n:%d\r\n+OK\r\n$1\r\n%d\r\n", i + 1, i);
         snprintf(line + 100, 100, "INCR n\r\nSET k %d\r\nGET k", i);
-        assert_string_equal(together(f, i, line + 100), line);
+        assert_string_equal(run_transaction(f, i, line + 100), line);
     }
     has(four_ask(f, 1, 1, "WATCH k none"), "+OK");
     has(four_ask(f, 1, 1, "GET k"), "3");
@@ -92,28 +92,28 @@ static void clients_at_every_node(void **state)
     snprintf(line, sizeof line,
              "QUEUE.PUBLISH t one\r\nLOCK.RELEASE l %llu\r\nLOCK.ACQUIRE m EXCLUSIVE OWNER bob TTL 60000\r\nINCR n",
              (unsigned long long)id);
-    const char *done = together(f, 2, line);
+    const char *done = run_transaction(f, 2, line);
     has(done, "t:0:0");
     has(done, "bob");
     has(done, ":5\r\n");
     has(four_ask(f, 3, 0, "LOCK.INFO l"), "FREE");
-    has(together(f, 3, "LOCK.CHECK l 1\r\nINCR n"), "-FENCED");
+    has(run_transaction(f, 3, "LOCK.CHECK l 1\r\nINCR n"), "-FENCED");
     has(four_ask(f, 3, 0, "GET n"), "5");
     has(four_ask(f, 1, 0, "QUEUE.CONSUME t GROUP g CONSUMER c"), "one");
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* A restarted node catches up with the transactions that it missed, and applies none twice. */
 static void a_node_that_restarts(void **state)
 {
     struct four *f = *state = start();
-    has(together(f, 0, "INCR n\r\nINCR n"), ":2");
+    has(run_transaction(f, 0, "INCR n\r\nINCR n"), ":2");
     four_kill(f, 2);
-    has(together(f, 1, "INCR n\r\nINCR n"), ":4");
+    has(run_transaction(f, 1, "INCR n\r\nINCR n"), ":4");
     four_restart(f, 2);
     four_run(f, 3000);
-    has(together(f, 2, "INCR n\r\nGET n"), "$1\r\n5");
-    agree(f);
+    has(run_transaction(f, 2, "INCR n\r\nGET n"), "$1\r\n5");
+    assert_agreement_and_stop(f);
 }
 
 /* --- A Byzantine node */
@@ -172,7 +172,7 @@ static void forged_transactions(void **state)
     struct node_observer o = {.arg = &c, .applied = copy};
     node_observe(four_node(f, LIAR), &o);
     uint64_t liar = four_node(f, LIAR)->origin, honest = four_node(f, 1)->origin;
-    has(together(f, 1, "INCR n"), ":1");
+    has(run_transaction(f, 1, "INCR n"), ":1");
     forge(f, &c, (struct lie){.origin = honest}, true);
     forge(f, &c, (struct lie){.origin = 0}, true);
     /* If a forged request ID were accepted, the reply would go to the client of node 1 whose request has that ID. */
@@ -186,28 +186,28 @@ static void forged_transactions(void **state)
     has(four_ask(f, 0, 0, "GET n"), "2");
 
     buf_clear(&c.op);
-    has(together(f, 1, "LOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), "ann");
+    has(run_transaction(f, 1, "LOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), "ann");
     forge(f, &c, (struct lie){liar, SERVICE_LOCKS, LOCK_REQ_AT, honest}, true);
     forge(f, &c, (struct lie){.origin = liar}, true); /* The lock operation inside still has the other node's origin. */
     has(four_ask(f, 0, 0, "QUEUE.CREATE t PARTITIONS 1"), "+OK");
     buf_clear(&c.op);
-    has(together(f, 1, "QUEUE.PUBLISH t one"), "t:0:0");
+    has(run_transaction(f, 1, "QUEUE.PUBLISH t one"), "t:0:0");
     forge(f, &c, (struct lie){.origin = liar}, true);
     forge(f, &c, (struct lie){liar, SERVICE_QUEUE, QUEUE_REQ_AT, liar}, false);
-    has(together(f, 0, "QUEUE.PUBLISH t two"), "t:0:2");
+    has(run_transaction(f, 0, "QUEUE.PUBLISH t two"), "t:0:2");
     node_observe(four_node(f, LIAR), NULL);
     buf_fini(&c.op);
-    agree(f);
+    assert_agreement_and_stop(f);
 }
 
 /* The Byzantine node proposes copies of a transaction that are truncated or have one byte inverted. */
-static void damaged_ones(void **state)
+static void damaged_transactions(void **state)
 {
     struct four *f = *state = start();
     struct copied c = {0};
     struct node_observer o = {.arg = &c, .applied = copy};
     node_observe(four_node(f, LIAR), &o);
-    has(together(f, LIAR, "INCR n\r\nLOCK.INFO l\r\nLOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), ":1");
+    has(run_transaction(f, LIAR, "INCR n\r\nLOCK.INFO l\r\nLOCK.ACQUIRE l EXCLUSIVE OWNER ann TTL 60000"), ":1");
     struct buf op = {0};
     for (size_t at = 0; at < c.op.len; at++) {
         buf_clear(&op);
@@ -220,8 +220,8 @@ static void damaged_ones(void **state)
     buf_fini(&op);
     node_observe(four_node(f, LIAR), NULL);
     buf_fini(&c.op);
-    has(together(f, 0, "SET k v\r\nGET k"), "$1\r\nv");
-    agree(f);
+    has(run_transaction(f, 0, "SET k v\r\nGET k"), "$1\r\nv");
+    assert_agreement_and_stop(f);
 }
 
 int main(void)
@@ -230,7 +230,7 @@ int main(void)
         cmocka_unit_test(clients_at_every_node),
         cmocka_unit_test(a_node_that_restarts),
         cmocka_unit_test(forged_transactions),
-        cmocka_unit_test(damaged_ones),
+        cmocka_unit_test(damaged_transactions),
     };
     return cmocka_run_group_tests_name("transactions_doubted", tests, NULL, NULL);
 }

@@ -36,7 +36,7 @@ static void assert_begins(const char *text, const char *part)
 }
 
 /* Sends an AUTH command of n arguments, counting its name. The last argument is `bytes` long. */
-static void send_words(struct one_node *o, conn_id_t id, uint32_t n, size_t bytes)
+static void send_auth(struct one_node *o, conn_id_t id, uint32_t n, size_t bytes)
 {
     struct buf b = {0};
     buf_printf(&b, "*%u\r\n$4\r\nAUTH\r\n", n);
@@ -60,29 +60,29 @@ static bool is_open(struct one_node *o, conn_id_t id)
     return o->conns[id].open;
 }
 
-static void test_words(void **state)
+static void test_argument_count(void **state)
 {
     struct one_node *o = *state;
-    send_words(o, 1, LIMIT_PREAUTH_ARGS, 1);
+    send_auth(o, 1, LIMIT_PREAUTH_ARGS, 1);
     assert_begins(one_take(o, 1), "-ERR syntax error\r\n");
     assert_true(is_open(o, 1));
-    send_words(o, 1, LIMIT_PREAUTH_ARGS + 1, 1);
+    send_auth(o, 1, LIMIT_PREAUTH_ARGS + 1, 1);
     assert_begins(one_take(o, 1), "-ERR Protocol error: ");
     assert_false(is_open(o, 1));
 }
 
-static void test_bytes_of_a_word(void **state)
+static void test_argument_length(void **state)
 {
     struct one_node *o = *state;
-    send_words(o, 1, 2, LIMIT_PREAUTH_ARG_BYTES);
+    send_auth(o, 1, 2, LIMIT_PREAUTH_ARG_BYTES);
     assert_begins(one_take(o, 1), "-WRONGPASS ");
     assert_true(is_open(o, 1));
-    send_words(o, 1, 2, LIMIT_PREAUTH_ARG_BYTES + 1);
+    send_auth(o, 1, 2, LIMIT_PREAUTH_ARG_BYTES + 1);
     assert_begins(one_take(o, 1), "-ERR Protocol error: ");
     assert_false(is_open(o, 1));
     one_open(o, 2, DOOR_RESP); /* After AUTH, neither limit applies. */
     assert_begins(one_ask(o, 2, "AUTH right"), "+OK");
-    send_words(o, 2, LIMIT_PREAUTH_ARGS + 1, LIMIT_PREAUTH_ARG_BYTES + 1);
+    send_auth(o, 2, LIMIT_PREAUTH_ARGS + 1, LIMIT_PREAUTH_ARG_BYTES + 1);
     assert_begins(one_take(o, 2), "-ERR syntax error\r\n");
 }
 
@@ -103,7 +103,7 @@ static void test_time_is_not_renewed(void **state)
 
 /* The node stops reading from a client that does not read its replies, and does so much sooner before
  * authentication. */
-static void test_unread_answers(void **state)
+static void test_unread_replies(void **state)
 {
     struct one_node *o = *state;
     one_open(o, 2, DOOR_RESP);
@@ -120,7 +120,7 @@ static void test_unread_answers(void **state)
     assert_true(o->conns[2].out.len > 4 * LIMIT_PREAUTH_BYTES);
 }
 
-static void test_strangers_make_room(void **state)
+static void test_unauthenticated_clients_are_evicted_first(void **state)
 {
     struct one_node *o = *state;
     for (conn_id_t id = 2; id <= 4; id++) {
@@ -164,13 +164,13 @@ static void test_bodies(void **state)
     post(o, "/lock/acquire", "", LIMIT_HTTP_BODY_BYTES, LIMIT_PREAUTH_BYTES);
     assert_string_equal(one_take(o, HTTP), "");
     one_send(o, HTTP, " ");
-    const char *answer = one_take(o, HTTP);
-    assert_begins(answer, "HTTP/1.1 401 ");
-    assert_non_null(strstr(answer, "Connection: close"));
+    const char *response = one_take(o, HTTP);
+    assert_begins(response, "HTTP/1.1 401 ");
+    assert_non_null(strstr(response, "Connection: close"));
     assert_false(is_open(o, HTTP));
 }
 
-static void test_bodies_of_those_who_may(void **state)
+static void test_bodies_of_authenticated_clients(void **state)
 {
     struct one_node *o = *state;
     one_open(o, HTTP, DOOR_HTTP);
@@ -211,13 +211,13 @@ static void test_links(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_words, begin, end),
-        cmocka_unit_test_setup_teardown(test_bytes_of_a_word, begin, end),
+        cmocka_unit_test_setup_teardown(test_argument_count, begin, end),
+        cmocka_unit_test_setup_teardown(test_argument_length, begin, end),
         cmocka_unit_test_setup_teardown(test_time_is_not_renewed, begin, end),
-        cmocka_unit_test_setup_teardown(test_unread_answers, begin, end),
-        cmocka_unit_test_setup_teardown(test_strangers_make_room, begin, end),
+        cmocka_unit_test_setup_teardown(test_unread_replies, begin, end),
+        cmocka_unit_test_setup_teardown(test_unauthenticated_clients_are_evicted_first, begin, end),
         cmocka_unit_test_setup_teardown(test_bodies, begin, end),
-        cmocka_unit_test_setup_teardown(test_bodies_of_those_who_may, begin, end),
+        cmocka_unit_test_setup_teardown(test_bodies_of_authenticated_clients, begin, end),
         cmocka_unit_test_setup_teardown(test_links, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

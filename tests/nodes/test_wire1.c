@@ -116,7 +116,7 @@ static void test_a_link_that_we_dial(void **state)
 }
 
 /* Opens an incoming link, checks that the node waits for the peer's HELLO, and returns the node's response to it. */
-static struct buf answer(struct one_node *o)
+static struct buf response_to_hello(struct one_node *o)
 {
     struct buf sent = sent_after(o, (struct event){.type = EV_LINK_UP}), theirs = {0};
     assert_int_equal(sent.len, 0);
@@ -127,7 +127,7 @@ static struct buf answer(struct one_node *o)
 
 static void test_a_link_that_the_peer_dials(void **state)
 {
-    struct buf sent = answer(*state);
+    struct buf sent = response_to_hello(*state);
     slice_t body = first_frame(&sent);
     assert_string_equal(hex(slice_of(body.ptr, body.len - NONCE)), PLAIN);
     buf_fini(&sent);
@@ -145,7 +145,7 @@ static void test_a_link_with_a_secret(void **state)
 {
     struct one_node *o = *state;
     snprintf(o->node->opt.peer_secret, sizeof o->node->opt.peer_secret, "%s", SECRET);
-    struct buf sent = answer(o);
+    struct buf sent = response_to_hello(o);
     slice_t body = first_frame(&sent);
     assert_string_equal(hex(slice_of(body.ptr, body.len - MAC_AND_NONCE)), PROVEN);
     assert_true(is_proof(body));

@@ -93,13 +93,13 @@ uint32_t queue_full_claim(struct queue_full *q, uint64_t topic, const char *cons
     apply(q);
     struct reader r = reader_of(buf_slice(&q->out.replies));
     uint8_t code = reader_u8(&r);
-    uint32_t came = reader_u32(&r);
+    uint32_t delivered = reader_u32(&r);
     syn_assert(code == QUEUE_DONE);
     if (kill) {
         struct delivery d;
         begin(q, QUEUE_OP_SETTLE);
-        queue_put_settle(&q->op, topic, SLICE_LIT("g"), came);
-        for (uint32_t i = 0; i < came; i++) {
+        queue_put_settle(&q->op, topic, SLICE_LIT("g"), delivered);
+        for (uint32_t i = 0; i < delivered; i++) {
             bool ok = queue_get_delivery(&r, &d);
             syn_assert(ok);
             queue_put_settle_item(&q->op, &(struct settle_item){.kind = SETTLE_NACK,
@@ -109,7 +109,7 @@ uint32_t queue_full_claim(struct queue_full *q, uint64_t topic, const char *cons
         }
         apply(q);
     }
-    return came;
+    return delivered;
 }
 
 void queue_full_dead(struct queue_full *q)

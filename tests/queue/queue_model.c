@@ -146,7 +146,7 @@ bool model_settle(struct model *m, uint32_t part, int group, const struct settle
     struct model_part *p = &m->parts[part];
     struct model_group *g = &p->groups[group];
     struct model_copy *c = &g->copy[it->receipt.offset];
-    bool moved = c->generation != g->generation && test_rules() < FEATURE_RECEIPTS;
+    bool moved = c->generation != g->generation && test_cluster_version() < FEATURE_RECEIPTS;
     if (c->state != M_IN_FLIGHT || it->receipt.delivery != c->delivery || it->receipt.generation != c->generation || moved) {
         return false;
     }

@@ -343,7 +343,7 @@ static void do_install(struct script *s)
         do_step(s, SIZE_MAX);
     }
     struct queue_sm *sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 99, .dedup_ms = 120000, .dedup_count = 1000});
-    queue_sm_set_version(sm, test_rules());
+    queue_sm_set_version(sm, test_cluster_version());
     bool ok = queue_sm_restore_piece(sm, buf_slice(&s->saved)) && queue_sm_restore_end(sm);
     syn_assert(ok);
     queue_sm_check(sm);

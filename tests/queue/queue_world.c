@@ -10,7 +10,7 @@ void world_init(struct queue_world *w)
 {
     *w = (struct queue_world){.time_ms = 1000, .wall_ms = 1700000000000, .origin = 1};
     w->sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
-    queue_sm_set_version(w->sm, test_rules());
+    queue_sm_set_version(w->sm, test_cluster_version());
     queue_out_init(&w->out);
 }
 
@@ -105,7 +105,7 @@ void world_restore(struct queue_world *w, size_t piece)
     while (!queue_sm_snapshot_step(w->sm, piece, &b)) {
     }
     struct queue_sm *sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 99, .dedup_ms = 120000, .dedup_count = 1000});
-    queue_sm_set_version(sm, test_rules());
+    queue_sm_set_version(sm, test_cluster_version());
     for (size_t at = 0; at < b.len; at += piece) {
         bool ok = queue_sm_restore_piece(sm, slice_of(b.ptr + at, b.len - at < piece ? b.len - at : piece));
         syn_assert(ok);

@@ -12,13 +12,13 @@
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/machine/topics.h"
 
-enum { LIAR = 3, OTHER = 1, LIFE = 5, MANY = WORLD_TOPIC, ONE = 8, GONE = 9, NODE = 4 };
+enum { LIAR = 3, OTHER = 1, INCARNATION = 5, MANY = WORLD_TOPIC, ONE = 8, GONE = 9, NODE = 4 };
 
 static struct queue_world w;
 
 static uint64_t liar(void)
 {
-    return origin_make(LIAR, LIFE);
+    return origin_make(LIAR, INCARNATION);
 }
 
 static void open_topic(uint64_t topic, uint32_t partitions)
@@ -121,7 +121,7 @@ static void put_body(struct buf *b, uint32_t kind, uint64_t topic)
     }
 }
 
-static bool may(uint32_t kind, uint64_t origin, uint64_t topic)
+static bool is_authorized(uint32_t kind, uint64_t origin, uint64_t topic)
 {
     struct buf b = {0};
     queue_put_head(&b, &(struct queue_head){
@@ -134,7 +134,7 @@ static bool may(uint32_t kind, uint64_t origin, uint64_t topic)
     return yes;
 }
 
-static void every_kind(void **state)
+static void authorization_of_every_kind(void **state)
 {
     static const enum queue_authorization expected[] = {
         [QUEUE_OP_OPEN] = QUEUE_ALLOW_NOBODY,    [QUEUE_OP_DROP] = QUEUE_ALLOW_NOBODY,
@@ -156,17 +156,18 @@ static void every_kind(void **state)
         enum queue_authorization m = expected[kind];
         bool client = m == QUEUE_ALLOW_CLIENT || m == QUEUE_ALLOW_STREAM;
         assert_int_equal(queue_authorization_of(kind), m);
-        assert_int_equal(may(kind, liar(), ONE), client);
-        assert_int_equal(may(kind, liar() | 1, GONE), client);
-        assert_int_equal(may(kind, liar(), MANY), m == QUEUE_ALLOW_CLIENT);
-        assert_false(may(kind, origin_make(OTHER, LIFE), ONE) || may(kind, origin_make(LIAR, LIFE - 1), ONE));
-        assert_int_equal(may(kind, 0, 0), m == QUEUE_ALLOW_EMPTY);
-        assert_int_equal(may(kind, 0, ONE), m == QUEUE_ALLOW_EMPTY);
+        assert_int_equal(is_authorized(kind, liar(), ONE), client);
+        assert_int_equal(is_authorized(kind, liar() | 1, GONE), client);
+        assert_int_equal(is_authorized(kind, liar(), MANY), m == QUEUE_ALLOW_CLIENT);
+        assert_false(is_authorized(kind, origin_make(OTHER, INCARNATION), ONE) ||
+                     is_authorized(kind, origin_make(LIAR, INCARNATION - 1), ONE));
+        assert_int_equal(is_authorized(kind, 0, 0), m == QUEUE_ALLOW_EMPTY);
+        assert_int_equal(is_authorized(kind, 0, ONE), m == QUEUE_ALLOW_EMPTY);
     }
     assert_false(queue_authorize(w.sm, SLICE_LIT("\x03garbage"), liar()) || queue_authorize(w.sm, SLICE_NONE, liar()));
 }
 
-static bool may_say(const struct buf *body, enum queue_op_kind kind)
+static bool body_is_authorized(const struct buf *body, enum queue_op_kind kind)
 {
     struct buf b = {0};
     queue_put_head(&b, &(struct queue_head){.kind = kind, .req = {liar(), 7}});
@@ -178,7 +179,7 @@ static bool may_say(const struct buf *body, enum queue_op_kind kind)
 
 /* Stream features are refused on a topic with several partitions, which stream commands cannot reach. Explicit message
  * IDs would permanently distort such a queue's timestamps. */
-static void streams_alone(void **state)
+static void stream_features_need_a_single_partition(void **state)
 {
     static const struct publish_item items[] = {{.flags = MESSAGE_ID, .trim_maxlen = UINT64_MAX},
                                                 {.flags = MESSAGE_ID_AUTO_SEQ, .trim_maxlen = UINT64_MAX},
@@ -193,22 +194,22 @@ static void streams_alone(void **state)
             queue_put_publish(&b, 2);
             queue_put_item(&b, &plain);
             queue_put_item(&b, &it);
-            assert_int_equal(may_say(&b, QUEUE_OP_PUBLISH), topic != MANY);
+            assert_int_equal(body_is_authorized(&b, QUEUE_OP_PUBLISH), topic != MANY);
         }
         buf_clear(&b);
         queue_put_settle(&b, topic, SLICE_LIT("g"), 1);
         queue_put_settle_item(
             &b, &(struct settle_item){.kind = SETTLE_ACK, .by_id = true, .delay_ms = SETTLE_DELAY_DEFAULT});
-        assert_int_equal(may_say(&b, QUEUE_OP_SETTLE), topic != MANY);
+        assert_int_equal(body_is_authorized(&b, QUEUE_OP_SETTLE), topic != MANY);
         buf_clear(&b);
         queue_put_group(&b, &(struct queue_group){
                                 .topic = topic, .group = SLICE_LIT("g"), .action = GROUP_CREATE, .start = SEEK_BEGIN});
-        assert_int_equal(may_say(&b, QUEUE_OP_GROUP), topic != MANY);
+        assert_int_equal(body_is_authorized(&b, QUEUE_OP_GROUP), topic != MANY);
         buf_fini(&b);
     }
 }
 
-static bool topics_may(uint32_t kind, uint64_t origin, bool bare, uint64_t node)
+static bool topic_op_is_authorized(uint32_t kind, uint64_t origin, bool bare, uint64_t node)
 {
     struct buf b = {0};
     topic_put_head(&b, &(struct topic_head){.kind = (enum topic_op_kind)kind, .req = {origin, origin != 0 ? 7 : 0}});
@@ -226,7 +227,7 @@ static bool topics_may(uint32_t kind, uint64_t origin, bool bare, uint64_t node)
     return yes;
 }
 
-static void every_kind_of_topics(void **state)
+static void authorization_of_every_topic_kind(void **state)
 {
     static const enum queue_authorization expected[] = {
         [TOPIC_OP_CREATE] = QUEUE_ALLOW_CLIENT,  [TOPIC_OP_ALTER] = QUEUE_ALLOW_CLIENT,
@@ -243,11 +244,12 @@ static void every_kind_of_topics(void **state)
     for (uint32_t kind = 1; kind < TOPIC_OP_MAX; kind++) {
         enum queue_authorization m = expected[kind];
         assert_int_equal(topics_authorization_of(kind), m);
-        assert_int_equal(topics_may(kind, liar(), false, NODE), m == QUEUE_ALLOW_CLIENT || m == QUEUE_ALLOW_OWN_NODE);
-        assert_int_equal(topics_may(kind, liar(), false, OTHER), m == QUEUE_ALLOW_CLIENT);
-        assert_false(topics_may(kind, origin_make(OTHER, LIFE), false, NODE));
-        assert_int_equal(topics_may(kind, 0, true, NODE), m == QUEUE_ALLOW_EMPTY);
-        assert_false(topics_may(kind, 0, false, NODE));
+        assert_int_equal(topic_op_is_authorized(kind, liar(), false, NODE),
+                         m == QUEUE_ALLOW_CLIENT || m == QUEUE_ALLOW_OWN_NODE);
+        assert_int_equal(topic_op_is_authorized(kind, liar(), false, OTHER), m == QUEUE_ALLOW_CLIENT);
+        assert_false(topic_op_is_authorized(kind, origin_make(OTHER, INCARNATION), false, NODE));
+        assert_int_equal(topic_op_is_authorized(kind, 0, true, NODE), m == QUEUE_ALLOW_EMPTY);
+        assert_false(topic_op_is_authorized(kind, 0, false, NODE));
     }
     assert_false(topics_authorize(SLICE_NONE, liar(), NODE));
 }
@@ -264,7 +266,7 @@ static bool only_c(void *arg, uint64_t topic, slice_t group, slice_t consumer, u
 
 /* A claim with an invented generation must be refused. It would lock out the real members until they reached that
  * generation. */
-static void claims_as_assigned(void **state)
+static void claims_must_match_the_assignment(void **state)
 {
     (void)state;
     world_fini(&w);
@@ -289,7 +291,7 @@ static void claims_as_assigned(void **state)
 }
 
 /* Message IDs never decrease, so one timestamp from the far future would affect all later messages. It is capped. */
-static void no_time_to_come(void **state)
+static void future_timestamps_are_capped(void **state)
 {
     (void)state;
     uint64_t now = w.wall_ms;
@@ -312,24 +314,24 @@ static void what_the_cluster_version_lacks_is_refused(void **state)
     queue_put_publish(&publish, 1);
     queue_put_item(&publish, &(struct publish_item){
                                  .topic = ONE, .trim_maxlen = UINT64_MAX, .body = name, .dedup = name, .user = 7});
-    assert_true(may_say(&publish, QUEUE_OP_PUBLISH) && may(QUEUE_OP_RESET_FENCE, liar(), ONE));
+    assert_true(body_is_authorized(&publish, QUEUE_OP_PUBLISH) && is_authorized(QUEUE_OP_RESET_FENCE, liar(), ONE));
     queue_sm_free(w.sm);
     w.sm = queue_sm_new(&(struct queue_sm_options){.hash_key = 5, .dedup_ms = 120000, .dedup_count = 1000});
     queue_sm_set_version(w.sm, FEATURE_SCOPED_IDS - 1);
-    assert_false(may_say(&publish, QUEUE_OP_PUBLISH));
-    assert_false(may(QUEUE_OP_RESET_FENCE, liar(), ONE));
+    assert_false(body_is_authorized(&publish, QUEUE_OP_PUBLISH));
+    assert_false(is_authorized(QUEUE_OP_RESET_FENCE, liar(), ONE));
     buf_fini(&publish);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(every_kind, setup, teardown),
+        cmocka_unit_test_setup_teardown(authorization_of_every_kind, setup, teardown),
         cmocka_unit_test_setup_teardown(what_the_cluster_version_lacks_is_refused, setup, teardown),
-        cmocka_unit_test_setup_teardown(streams_alone, setup, teardown),
-        cmocka_unit_test(every_kind_of_topics),
-        cmocka_unit_test_setup_teardown(no_time_to_come, setup, teardown),
-        cmocka_unit_test_setup_teardown(claims_as_assigned, setup, teardown),
+        cmocka_unit_test_setup_teardown(stream_features_need_a_single_partition, setup, teardown),
+        cmocka_unit_test(authorization_of_every_topic_kind),
+        cmocka_unit_test_setup_teardown(future_timestamps_are_capped, setup, teardown),
+        cmocka_unit_test_setup_teardown(claims_must_match_the_assignment, setup, teardown),
     };
     return cmocka_run_group_tests_name("queue_may_ask", tests, NULL, NULL);
 }

@@ -365,7 +365,7 @@ int main(int argc, char **argv)
         memset(seen, 0, sizeof seen);
         last_offset = 0;
         world_init(&w);
-        skips = s % 2 == 0 && test_rules() >= FEATURE_GAP_ERASED; /* A restore also raises the version. */
+        skips = s % 2 == 0 && test_cluster_version() >= FEATURE_GAP_ERASED; /* A restore also raises the version. */
         for (int i = 0; i < rounds; i++) {
             one_round(&w);
             if (skips && below(5) == 0) {

@@ -30,7 +30,7 @@ static int end(void **state)
     return 0;
 }
 
-static void many_deliveries_end_at_once(void **state)
+static void many_deliveries_expire_at_once(void **state)
 {
     (void)state;
     for (int i = 0; i < MANY; i++) {
@@ -50,7 +50,7 @@ static void many_deliveries_end_at_once(void **state)
 }
 
 /* Messages are published by a node whose clock is a day ahead, and then by one whose clock is a year behind. */
-static void no_wall_clock_ends_messages(void **state)
+static void wall_clocks_expire_no_message(void **state)
 {
     (void)state;
     world_pub(&w, 0, "old");
@@ -69,7 +69,7 @@ static void no_wall_clock_ends_messages(void **state)
 
 /* At cluster version 1, the publishers' wall clocks expire messages. After an upgrade, expired messages stay deleted
  * and only log time counts. */
-static void ages_go_on_when_the_rules_are_raised(void **state)
+static void retention_continues_after_an_upgrade(void **state)
 {
     (void)state;
     world_fini(&w);
@@ -95,9 +95,9 @@ static void ages_go_on_when_the_rules_are_raised(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(many_deliveries_end_at_once, begin, end),
-        cmocka_unit_test_setup_teardown(no_wall_clock_ends_messages, begin, end),
-        cmocka_unit_test_setup_teardown(ages_go_on_when_the_rules_are_raised, begin, end),
+        cmocka_unit_test_setup_teardown(many_deliveries_expire_at_once, begin, end),
+        cmocka_unit_test_setup_teardown(wall_clocks_expire_no_message, begin, end),
+        cmocka_unit_test_setup_teardown(retention_continues_after_an_upgrade, begin, end),
     };
     return cmocka_run_group_tests_name("queue_due", tests, NULL, NULL);
 }

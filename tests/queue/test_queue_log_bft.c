@@ -16,8 +16,8 @@
 enum { REPLICAS = 3, PARTS = 4, OFFSETS = 3000, EVENTS = 8000, BODY_MAX = 300, MANY = 70 };
 
 /* The events that all replicas apply in the same order. GONE marks the messages [a, b) as no longer needed. */
-enum event_kind { APPEND, GONE, TRIM, CUT };
-struct happened {
+enum event_kind { APPEND, GONE, TRIM, SNAPSHOT };
+struct log_event {
     enum event_kind kind;
     uint32_t part;
     uint64_t a, b;
@@ -27,9 +27,9 @@ struct equal_replica {
     struct fake_backlog disk;
     uint32_t at; /* The number of events applied. */
     /* The chunk table and chunk locations of the newest durable snapshot, which was taken after snapshot_at events. */
-    struct buf table, places;
-    uint32_t cut_at;
-    struct buf new_table, new_places;
+    struct buf table, locations;
+    uint32_t snapshot_at;
+    struct buf new_table, new_locations;
     uint64_t new_seq, failed;
     /* The number of events applied at the snapshot that is waiting for the disk, or 0 if none is. */
     uint32_t new_at;
@@ -37,17 +37,17 @@ struct equal_replica {
 
 struct world {
     struct prng g;
-    struct happened events[EVENTS];
+    struct log_event events[EVENTS];
     uint32_t n_events;
     uint64_t start[PARTS], end[PARTS];
     /* For each message, the event that made it unneeded, or 0 if it is still needed. */
     uint32_t gone_at[PARTS][OFFSETS];
     struct equal_replica replicas[REPLICAS];
     /* For each snapshot event, the chunk table of the first replica that reached it. */
-    struct buf cuts[EVENTS + 1];
+    struct buf snapshots[EVENTS + 1];
     /* For each event, 1 plus the result of queue_log_full on the first replica that reached it, or 0 if none has. */
     uint8_t full[EVENTS + 1];
-    uint64_t files, restarts, installs, compared, adopted, taken, fulls[2];
+    uint64_t files, restarts, installs, compared, adopted, imported, fulls[2];
 };
 static struct world *W;
 
@@ -73,10 +73,10 @@ static struct queue_log_options sizes(void)
                                       .digest = fake_digest};
 }
 
-static void happens(enum event_kind kind, uint32_t part, uint64_t a, uint64_t b)
+static void add_event(enum event_kind kind, uint32_t part, uint64_t a, uint64_t b)
 {
     syn_assert(W->n_events < EVENTS);
-    W->events[W->n_events++] = (struct happened){kind, part, a, b};
+    W->events[W->n_events++] = (struct log_event){kind, part, a, b};
 }
 
 static void make_event(void)
@@ -84,11 +84,11 @@ static void make_event(void)
     uint32_t part = (uint32_t)prng_below(&W->g, PARTS);
     uint64_t what = prng_below(&W->g, 1000);
     if (what < 700 && W->end[part] < OFFSETS) {
-        happens(APPEND, part, W->end[part]++, 0);
+        add_event(APPEND, part, W->end[part]++, 0);
     } else if (what < 850 && W->end[part] > 0) {
         uint64_t from = prng_below(&W->g, W->end[part]), to = from + prng_below(&W->g, 80);
         to = to < W->end[part] ? to : W->end[part];
-        happens(GONE, part, from, to);
+        add_event(GONE, part, from, to);
         for (uint64_t o = from; o < to; o++) {
             W->gone_at[part][o] = W->gone_at[part][o] != 0 ? W->gone_at[part][o] : W->n_events;
         }
@@ -96,9 +96,9 @@ static void make_event(void)
         while (W->start[part] < W->end[part] && W->gone_at[part][W->start[part]] != 0) {
             W->start[part]++;
         }
-        happens(TRIM, part, W->start[part], 0);
+        add_event(TRIM, part, W->start[part], 0);
     } else {
-        happens(CUT, 0, 0, 0);
+        add_event(SNAPSHOT, 0, 0, 0);
     }
 }
 
@@ -123,7 +123,7 @@ static void append(struct equal_replica *r, uint32_t part, uint64_t offset)
 
 static void compare(uint32_t event, const struct buf *table)
 {
-    struct buf *first = &W->cuts[event];
+    struct buf *first = &W->snapshots[event];
     if (first->len == 0) {
         buf_append_slice(first, buf_slice(table));
     }
@@ -131,12 +131,12 @@ static void compare(uint32_t event, const struct buf *table)
     W->compared++;
 }
 
-static void cut(struct equal_replica *r)
+static void take_snapshot(struct equal_replica *r)
 {
     struct buf files = {0};
     buf_clear(&r->new_table);
-    buf_clear(&r->new_places);
-    queue_log_bft_snapshot(r->disk.q, &r->new_table, &r->new_places, &files);
+    buf_clear(&r->new_locations);
+    queue_log_bft_snapshot(r->disk.q, &r->new_table, &r->new_locations, &files);
     compare(r->at, &r->new_table);
     r->new_at = r->at;
     r->new_seq = r->disk.write_seq;
@@ -146,7 +146,7 @@ static void cut(struct equal_replica *r)
 
 static void apply(struct equal_replica *r, bool again)
 {
-    const struct happened *e = &W->events[r->at++];
+    const struct log_event *e = &W->events[r->at++];
     switch (e->kind) {
     case APPEND:
         append(r, e->part, e->a);
@@ -156,16 +156,16 @@ static void apply(struct equal_replica *r, bool again)
     case TRIM:
         queue_log_trim(r->disk.q, e->part / 2, e->part % 2, e->a);
         break;
-    case CUT:
+    case SNAPSHOT:
         if (again) {
             queue_log_close_chunks(r->disk.q);
         } else {
-            cut(r);
+            take_snapshot(r);
         }
         break;
     }
     /* Snapshot events are skipped here, because a restarted replica resumes after them. */
-    if (e->kind != CUT) {
+    if (e->kind != SNAPSHOT) {
         uint8_t full = queue_log_full(r->disk.q, MANY) + 1, *first = &W->full[r->at];
         *first = *first != 0 ? *first : full;
         assert_int_equal(full, *first);
@@ -182,8 +182,8 @@ static void disk_works(struct equal_replica *r)
     if (r->new_at != 0 && r->disk.written_seq >= r->new_seq) {
         if (r->failed == r->disk.failed_writes) {
             buf_swap(&r->new_table, &r->table);
-            buf_swap(&r->new_places, &r->places);
-            r->cut_at = r->new_at;
+            buf_swap(&r->new_locations, &r->locations);
+            r->snapshot_at = r->new_at;
         }
         r->new_at = 0;
     }
@@ -192,15 +192,15 @@ static void disk_works(struct equal_replica *r)
 /* Restarts a replica from its newest durable snapshot, and applies the later events again. */
 static void restart(struct equal_replica *r)
 {
-    if (r->cut_at == 0) {
+    if (r->snapshot_at == 0) {
         return;
     }
     uint32_t upto = r->at;
     struct queue_log_options o = sizes();
     fake_restart(&r->disk, &o);
-    assert_true(queue_log_bft_restore(r->disk.q, buf_slice(&r->table), buf_slice(&r->places)));
+    assert_true(queue_log_bft_restore(r->disk.q, buf_slice(&r->table), buf_slice(&r->locations)));
     r->new_at = 0;
-    for (r->at = r->cut_at; r->at < upto;) {
+    for (r->at = r->snapshot_at; r->at < upto;) {
         apply(r, true);
     }
     W->restarts++;
@@ -211,8 +211,8 @@ static slice_t chunk_of(const struct equal_replica *r, uint32_t number)
 {
     uint64_t file;
     uint32_t at, bytes;
-    bool there = queue_chunk_location(buf_slice(&r->places), number, &file, &at, &bytes);
-    assert_true(there);
+    bool found = queue_chunk_location(buf_slice(&r->locations), number, &file, &at, &bytes);
+    assert_true(found);
     for (uint32_t i = 0; i < r->disk.n_files; i++) {
         if (r->disk.files[i].number == file) {
             assert_true(at + bytes <= r->disk.files[i].bytes.len);
@@ -226,7 +226,7 @@ static slice_t chunk_of(const struct equal_replica *r, uint32_t number)
 /* Installs the newest snapshot of `from` on r, which reuses the chunks that it already has and imports the others. */
 static void install(struct equal_replica *r, const struct equal_replica *from)
 {
-    if (from->cut_at <= r->at) {
+    if (from->snapshot_at <= r->at) {
         return;
     }
     struct buf digests = {0}, table = {0}, files = {0};
@@ -239,7 +239,7 @@ static void install(struct equal_replica *r, const struct equal_replica *from)
     struct queue_log_options o = sizes();
     r->disk.q = NULL;
     fake_restart(&r->disk, &o);
-    r->at = from->cut_at;
+    r->at = from->snapshot_at;
     queue_log_adopt(r->disk.q, old, buf_slice(&digests), here);
     queue_log_free(old);
     for (uint32_t i = n; i > 0; i--) {
@@ -247,16 +247,16 @@ static void install(struct equal_replica *r, const struct equal_replica *from)
         assert_int_equal(queue_log_import(r->disk.q, bytes), here[i - 1] == 0);
         assert_false(queue_log_import(r->disk.q, slice_of(bytes.ptr, bytes.len - 1)));
         W->adopted += here[i - 1];
-        W->taken += !here[i - 1];
+        W->imported += !here[i - 1];
         fake_write(&r->disk, true);
     }
     fake_write_all(&r->disk);
-    buf_clear(&r->places);
-    queue_log_describe(r->disk.q, &table, &r->places, &files);
+    buf_clear(&r->locations);
+    queue_log_describe(r->disk.q, &table, &r->locations, &files);
     assert_true(slice_eq(buf_slice(&table), buf_slice(&from->table)));
     buf_swap(&r->table, &table);
     queue_log_import_done(r->disk.q);
-    r->cut_at = r->at;
+    r->snapshot_at = r->at;
     r->new_at = 0;
     W->installs++;
     buf_fini(&digests);
@@ -288,9 +288,9 @@ static void assert_readable(struct equal_replica *r)
 static void step(struct equal_replica *r)
 {
     uint64_t what = prng_below(&W->g, 1000);
-    bool stands = (uint32_t)(r - W->replicas) == W->n_events / 400 % REPLICAS;
+    bool stalled = (uint32_t)(r - W->replicas) == W->n_events / 400 % REPLICAS;
     if (what < 800) {
-        for (uint64_t n = stands ? 0 : prng_below(&W->g, 20); n > 0 && r->at < W->n_events; n--) {
+        for (uint64_t n = stalled ? 0 : prng_below(&W->g, 20); n > 0 && r->at < W->n_events; n--) {
             apply(r, false);
         }
     } else if (what < 900) {
@@ -329,23 +329,23 @@ static void run(uint64_t seed)
         assert_readable(&W->replicas[i]);
     }
     print_message("seed %d: %d cuts compared, %d restarts, %d installs: %d chunks were here, %d came\n", (int)seed,
-                  (int)W->compared, (int)W->restarts, (int)W->installs, (int)W->adopted, (int)W->taken);
+                  (int)W->compared, (int)W->restarts, (int)W->installs, (int)W->adopted, (int)W->imported);
     assert_true(W->fulls[0] > 0 && W->fulls[1] > 0);
     for (uint32_t i = 0; i < REPLICAS; i++) {
         struct equal_replica *r = &W->replicas[i];
-        struct buf *all[] = {&r->table, &r->places, &r->new_table, &r->new_places};
+        struct buf *all[] = {&r->table, &r->locations, &r->new_table, &r->new_locations};
         for (size_t k = 0; k < sizeof all / sizeof all[0]; k++) {
             buf_fini(all[k]);
         }
         fake_fini(&r->disk);
     }
     for (uint32_t i = 0; i <= EVENTS; i++) {
-        buf_fini(&W->cuts[i]);
+        buf_fini(&W->snapshots[i]);
     }
     free(W);
 }
 
-static void test_equal(void **state)
+static void test_replicas_have_equal_chunk_tables(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 30; seed++) {
@@ -355,6 +355,6 @@ static void test_equal(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_equal)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_replicas_have_equal_chunk_tables)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -267,7 +267,7 @@ static void a_newer_generation_takes_over_and_claims_of_the_older_are_refused(vo
 static void what_a_consumer_has_in_hand_is_its_own_until_the_deadline(void **state)
 {
     (void)state;
-    enum settle_status wanted = test_rules() < FEATURE_RECEIPTS ? SETTLE_STALE : SETTLE_OK;
+    enum settle_status wanted = test_cluster_version() < FEATURE_RECEIPTS ? SETTLE_STALE : SETTLE_OK;
     publish(4);
     struct delivery first = claim1("a", 4), second = claim1("a", 4);
     claim1("b", 5);
@@ -569,7 +569,7 @@ static void what_is_read_again_counts_a_delivery(void **state)
 {
     (void)state;
     uint8_t offsets[24];
-    bool known = test_rules() >= FEATURE_REDELIVERY;
+    bool known = test_cluster_version() >= FEATURE_REDELIVERY;
     for (uint64_t i = 0; i < 3; i++) {
         le64_put(offsets + i * 8, i);
     }
@@ -644,7 +644,7 @@ static void no_ack_takes_nothing_from_who_has_it(void **state)
     seek(SEEK_BEGIN, 0);
     claim_no_ack(9);
     assert_int_equal(w.n, 3);
-    assert_int_equal(world_group(&w, 0, "g").pending, test_rules() < FEATURE_REDELIVERY ? 0 : 2);
+    assert_int_equal(world_group(&w, 0, "g").pending, test_cluster_version() < FEATURE_REDELIVERY ? 0 : 2);
 }
 
 static void no_ack_leaves_nothing_behind(void **state)

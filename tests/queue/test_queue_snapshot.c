@@ -96,7 +96,7 @@ static void full_tables_are_read_back(void **state)
         full_draw(&f, BOUND_CONSUMERS, 3, 10);
         full_draw(&f, BOUND_POSITIONS, 2, 6);
         full_draw(&f, BOUND_IDEM_ENTRIES, 1, 100);
-        queue_full_init(&q, &f.bounds, f.every_day ? BATCH : 1);
+        queue_full_init(&q, &f.bounds, f.production_size ? BATCH : 1);
         queue_full_fill(&q);
         struct queue_sm *copy = queue_full_machine(&f.bounds);
         full_copy(&f, &machine, q.sm, copy);

@@ -28,7 +28,7 @@ static enum publish_status publish(struct queue_world *w, const char *id)
     return s;
 }
 
-static void ids_are_forgotten_where_all_is_done_in_transactions(void **state)
+static void dedup_ids_expire_when_only_transactions_publish(void **state)
 {
     (void)state;
     static struct queue_world w;
@@ -44,6 +44,6 @@ static void ids_are_forgotten_where_all_is_done_in_transactions(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(ids_are_forgotten_where_all_is_done_in_transactions)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(dedup_ids_expire_when_only_transactions_publish)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

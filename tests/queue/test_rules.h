@@ -7,10 +7,10 @@
 #include <stdlib.h>
 
 /* Returns the cluster version in the environment variable SYN_RULES, or the newest version if it is not set. */
-static inline uint32_t test_rules(void)
+static inline uint32_t test_cluster_version(void)
 {
-    const char *said = getenv("SYN_RULES");
-    return said != NULL ? (uint32_t)atoi(said) : CLUSTER_VERSION_NEWEST;
+    const char *value = getenv("SYN_RULES");
+    return value != NULL ? (uint32_t)atoi(value) : CLUSTER_VERSION_NEWEST;
 }
 
 #endif

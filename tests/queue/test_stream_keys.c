@@ -48,7 +48,7 @@ static bool exists(const char *name)
     return topics_find(w.t, slice_str(name), &row);
 }
 
-static uint64_t end_two(uint64_t a, uint64_t b)
+static uint64_t delete_two(uint64_t a, uint64_t b)
 {
     const uint64_t both[] = {a, b};
     topic_world_begin(&w, TOPIC_OP_END);
@@ -74,18 +74,18 @@ static enum topic_code rename_as(uint64_t topic, const char *to, bool only_new, 
     return w.code;
 }
 
-static void only_streams_end_as_keys(void **state)
+static void only_streams_are_deleted_as_keys(void **state)
 {
     (void)state;
     uint64_t a = stream("a"), b = stream("b"), topic = topic_world_create(&w, "t", 1);
-    assert_int_equal(end_two(a, topic), 1);
+    assert_int_equal(delete_two(a, topic), 1);
     assert_true(!exists("a") && exists("b") && exists("t"));
-    assert_int_equal(end_two(a, b), 1);
+    assert_int_equal(delete_two(a, b), 1);
     assert_int_equal(expire(topic, 0, 1), EXPIRE_NONE);
     assert_int_equal(rename_as(topic, "u", false, 0), TOPIC_UNKNOWN);
 }
 
-static void a_stream_goes_when_its_time_is_over(void **state)
+static void a_stream_expires(void **state)
 {
     (void)state;
     uint64_t a = stream("a"), b = stream("b"), left, unix_ms;
@@ -132,14 +132,14 @@ static void conditions_are_those_of_redis(void **state)
 
 /* A delete by a stale topic ID has no effect. This happens when it loses a race with another delete or with a
  * rename. */
-static void what_has_another_id_does_not_end(void **state)
+static void a_stale_id_deletes_nothing(void **state)
 {
     (void)state;
     uint64_t a = stream("{x}a"), b = stream("{x}b");
-    assert_int_equal(end_two(a, a), 1);
-    assert_int_equal(end_two(a, a), 0);
+    assert_int_equal(delete_two(a, a), 1);
+    assert_int_equal(delete_two(a, a), 0);
     assert_int_equal(rename_as(b, "{x}c", false, 0), TOPIC_DONE);
-    assert_true(end_two(b, b) == 0 && exists("{x}c"));
+    assert_true(delete_two(b, b) == 0 && exists("{x}c"));
     assert_int_equal(expire(b, 0, 1), EXPIRE_NONE);
 }
 
@@ -225,20 +225,20 @@ static void a_stream_is_a_key_once_it_was_used(void **state)
     assert_true(key("a") == 0 && key("b") == 0 && queue_sm_key_count(q.sm, 0) == 0);
 }
 
-static bool told(const char *name)
+static bool was_reported(const char *name)
 {
     struct reader r = reader_of(buf_slice(&q.out.keys));
     return reader_left(&r) > 0 && slice_eq(reader_bytes(&r), slice_str(name)) && reader_done(&r);
 }
 
-static void it_is_told_when_a_name_becomes_a_key_or_is_none(void **state)
+static void created_and_removed_keys_are_reported(void **state)
 {
     (void)state;
     uint64_t now = topic_renamed(20);
     open_named(20, 20, "a");
     assert_int_equal(q.out.keys.len, 0);
     add(20);
-    assert_true(told("a"));
+    assert_true(was_reported("a"));
     add(20);
     assert_int_equal(q.out.keys.len, 0);
     open_named(now, 30, "b");
@@ -248,11 +248,11 @@ static void it_is_told_when_a_name_becomes_a_key_or_is_none(void **state)
     world_begin(&q, QUEUE_OP_DROP);
     queue_put_drop(&q.op, now);
     world_apply(&q);
-    assert_true(told("b"));
+    assert_true(was_reported("b"));
 }
 
 /* Returns true if a transaction passes validation that adds an entry to stream `id`, or acknowledges one. */
-static bool stands_together(uint64_t id, enum queue_op_kind kind)
+static bool transaction_is_valid(uint64_t id, enum queue_op_kind kind)
 {
     struct buf all = {0}, op = {0}, why = {0};
     queue_put_head(&op, &(struct queue_head){.kind = kind});
@@ -264,12 +264,12 @@ static bool stands_together(uint64_t id, enum queue_op_kind kind)
         queue_put_settle_item(&op, &(struct settle_item){.kind = SETTLE_ACK, .by_id = true, .id = {1, 1}});
     }
     queue_txn_add(&all, buf_slice(&op));
-    bool stands = queue_sm_validate(q.sm, buf_slice(&all), &why);
-    assert_true(stands || (why.len > 8 && memcmp(why.ptr, "-NOTOPIC", 8) == 0));
+    bool valid = queue_sm_validate(q.sm, buf_slice(&all), &why);
+    assert_true(valid || (why.len > 8 && memcmp(why.ptr, "-NOTOPIC", 8) == 0));
     buf_fini(&all);
     buf_fini(&op);
     buf_fini(&why);
-    return stands;
+    return valid;
 }
 
 static void the_newest_of_a_name_counts(void **state)
@@ -280,8 +280,8 @@ static void the_newest_of_a_name_counts(void **state)
     open_named(30, 30, "a"); /* Topic 20 was deleted, but its DROP has not reached this group yet. */
     assert_int_equal(key("a"), 0);
     assert_int_equal(add(20), PUBLISH_NO_TOPIC); /* This comes from a node that still uses the old ID. */
-    assert_false(stands_together(20, QUEUE_OP_PUBLISH) || stands_together(20, QUEUE_OP_SETTLE));
-    assert_true(stands_together(30, QUEUE_OP_PUBLISH) && stands_together(30, QUEUE_OP_SETTLE));
+    assert_false(transaction_is_valid(20, QUEUE_OP_PUBLISH) || transaction_is_valid(20, QUEUE_OP_SETTLE));
+    assert_true(transaction_is_valid(30, QUEUE_OP_PUBLISH) && transaction_is_valid(30, QUEUE_OP_SETTLE));
     add(30);
     assert_true(key("a") == 30 && queue_sm_key_count(q.sm, 0) == 1);
     world_begin(&q, QUEUE_OP_DROP);
@@ -387,20 +387,20 @@ static void nobody_finds_a_renamed_stream_by_its_former_id(void **state)
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
-        T(only_streams_end_as_keys),
-        T(a_stream_goes_when_its_time_is_over),
+        T(only_streams_are_deleted_as_keys),
+        T(a_stream_expires),
         T(conditions_are_those_of_redis),
         T(a_renamed_stream_has_another_id_and_the_same_root),
         T(a_stream_is_a_key_once_it_was_used),
-        T(it_is_told_when_a_name_becomes_a_key_or_is_none),
+        T(created_and_removed_keys_are_reported),
         T(the_newest_of_a_name_counts),
-        T(what_has_another_id_does_not_end),
+        T(a_stale_id_deletes_nothing),
         T(a_former_id_drops_nothing),
         T(a_rename_changes_no_snapshot_that_has_begun),
         T(pages_go_on_while_streams_come_and_go),
         T(nobody_finds_a_renamed_stream_by_its_former_id),
     };
-    if (test_rules() < FEATURE_STREAM_KEYS) {
+    if (test_cluster_version() < FEATURE_STREAM_KEYS) {
         return 77; /* Skip the test: streams are not keys at this cluster version. */
     }
     return cmocka_run_group_tests(tests, NULL, NULL);

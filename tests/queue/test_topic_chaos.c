@@ -152,8 +152,8 @@ static void next_op(struct buf *b)
 static void step(void)
 {
     struct buf b = {0};
-    bool ends = test_rules() == CLUSTER_VERSION_FIRST || below(8) == 0;
-    if (ends && test_rules() > CLUSTER_VERSION_FIRST) {
+    bool ends = test_cluster_version() == CLUSTER_VERSION_FIRST || below(8) == 0;
+    if (ends && test_cluster_version() > CLUSTER_VERSION_FIRST) {
         topic_put_head(&b, &(struct topic_head){.kind = TOPIC_OP_TICK});
     } else {
         next_op(&b);

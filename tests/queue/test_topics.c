@@ -308,7 +308,7 @@ static void who_has_left_is_not_renewed(void **state)
     assert_int_equal(topic_world_leave(&w, id, "g", "c1"), TOPIC_DONE);
     topic_world_tick(&w, 900);
     put_members(TOPIC_OP_RENEW, id, "g", 3, 0);
-    if (test_rules() < FEATURE_REDELIVERY) {
+    if (test_cluster_version() < FEATURE_REDELIVERY) {
         topic_world_apply(&w);
         assert_false(w.answered);
         return;

@@ -7,7 +7,7 @@
 struct topics *topic_world_table(uint64_t hash_key)
 {
     struct topics *t = topics_new(&(struct topics_options){.groups = TOPIC_WORLD_GROUPS, .hash_key = hash_key, .dedup_ms = 120000, .dedup_count = 1000});
-    topics_set_version(t, test_rules());
+    topics_set_version(t, test_cluster_version());
     return t;
 }
 

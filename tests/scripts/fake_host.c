@@ -92,16 +92,16 @@ void fake_host_call(void *arg, const slice_t *argv, uint32_t argc, struct buf *r
     }
 }
 
-slice_t fake_run(struct scripts *s, struct fake_host *h, slice_t text, const slice_t *words, uint32_t n_words,
+slice_t fake_run(struct scripts *s, struct fake_host *h, slice_t text, const slice_t *args, uint32_t n_args,
                  uint32_t n_keys, struct buf *reply)
 {
     struct script_host host = {h, fake_host_call};
-    struct script_request ask = {.text = text,
-                                 .keys = words,
-                                 .n_keys = n_keys,
-                                 .args = n_words > 0 ? words + n_keys : NULL,
-                                 .n_args = n_words - n_keys};
+    struct script_request request = {.text = text,
+                                     .keys = args,
+                                     .n_keys = n_keys,
+                                     .args = n_args > 0 ? args + n_keys : NULL,
+                                     .n_args = n_args - n_keys};
     buf_clear(reply);
-    scripts_run(s, &ask, &host, reply);
+    scripts_run(s, &request, &host, reply);
     return buf_slice(reply);
 }

@@ -24,9 +24,9 @@ void fake_host_fini(struct fake_host *h);
 /* Executes one command and appends its RESP reply to `reply`. `arg` points to a struct fake_host. */
 void fake_host_call(void *arg, const slice_t *argv, uint32_t argc, struct buf *reply);
 
-/* Runs the script `text` against the host. The first n_keys of `words` become KEYS and the rest become ARGV. Replaces
+/* Runs the script `text` against the host. The first n_keys of `args` become KEYS and the rest become ARGV. Replaces
  * the contents of `reply` with the script's RESP reply, and returns a slice of that buffer. */
-slice_t fake_run(struct scripts *s, struct fake_host *h, slice_t text, const slice_t *words, uint32_t n_words,
+slice_t fake_run(struct scripts *s, struct fake_host *h, slice_t text, const slice_t *args, uint32_t n_args,
                  uint32_t n_keys, struct buf *reply);
 
 #endif

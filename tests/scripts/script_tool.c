@@ -33,10 +33,10 @@ int main(int argc, char **argv)
         }
         syn_assert(status == RESP_OK && parser.argc >= 2);
         uint32_t n_keys = (uint32_t)atoi((const char *)parser.argv[1].ptr);
-        slice_t answer = fake_run(scripts, &host, parser.argv[0], parser.argv + 2, parser.argc - 2, n_keys, &reply);
-        syn_assert(resp_reply_size(answer) == answer.len);
+        slice_t result = fake_run(scripts, &host, parser.argv[0], parser.argv + 2, parser.argc - 2, n_keys, &reply);
+        syn_assert(resp_reply_size(result) == result.len);
         buf_clear(&out);
-        resp_convert(&out, answer, proto);
+        resp_convert(&out, result, proto);
         buf_append_str(&out, "+end\r\n");
         fwrite(out.ptr, 1, out.len, stdout);
         fflush(stdout);

@@ -22,7 +22,7 @@ struct held {
 static struct arena_owner owner[2];
 static struct held held[BLOCKS];
 
-static uint32_t place(int which, const void *p)
+static uint32_t offset_of(int which, const void *p)
 {
     return (uint32_t)((const uint8_t *)p - (const uint8_t *)owner[which].arena);
 }
@@ -60,10 +60,10 @@ static void resize(struct held *h, size_t size, uint8_t mark)
         h->size = size;
         h->mark = mark;
     }
-    assert_true(h->at[0] == NULL || place(0, h->at[0]) == place(1, h->at[1]));
+    assert_true(h->at[0] == NULL || offset_of(0, h->at[0]) == offset_of(1, h->at[1]));
 }
 
-static void give(struct held *h)
+static void release(struct held *h)
 {
     check_marks(h);
     for (int i = 0; i < 2; i++) {
@@ -78,7 +78,7 @@ static void play(struct prng *g, int steps)
         struct held *h = &held[prng_below(g, BLOCKS)];
         size_t size = 1 + prng_below(g, prng_below(g, 4) == 0 ? 30000 : 200);
         if (prng_below(g, 3) == 0) {
-            give(h);
+            release(h);
         } else {
             resize(h, size, (uint8_t)(1 + i % 255));
         }
@@ -99,7 +99,7 @@ static void test_blocks(void **state)
     }
     play(&g, 20000);
     for (int i = 0; i < BLOCKS; i++) {
-        give(&held[i]);
+        release(&held[i]);
     }
     assert_int_equal(arena_used(owner[0].arena), 0);
     assert_null(arena_alloc(owner[0].arena, BYTES));
@@ -108,7 +108,7 @@ static void test_blocks(void **state)
     arena_free(owner[0].arena, all);
 }
 
-static void test_kept(void **state)
+static void test_saved_image(void **state)
 {
     (void)state;
     struct prng g;
@@ -137,6 +137,6 @@ static void test_kept(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_blocks), cmocka_unit_test(test_kept)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_blocks), cmocka_unit_test(test_saved_image)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -215,9 +215,9 @@ static void test_released_results(void **state)
         buf_clear(&expected);
         buf_printf(&text, "return {ok = tostring(%s)}", cases[i][0]);
         buf_printf(&expected, "+%s\r\n", cases[i][1]);
-        slice_t answer = fake_run(*state, &host, buf_slice(&text), NULL, 0, 0, &reply);
-        if (!slice_eq(answer, buf_slice(&expected))) {
-            fail_msg("%s gives %.*s", cases[i][0], (int)answer.len, (const char *)answer.ptr);
+        slice_t result = fake_run(*state, &host, buf_slice(&text), NULL, 0, 0, &reply);
+        if (!slice_eq(result, buf_slice(&expected))) {
+            fail_msg("%s gives %.*s", cases[i][0], (int)result.len, (const char *)result.ptr);
         }
     }
     buf_fini(&text);

@@ -55,7 +55,7 @@ static double any(struct prng *g, uint32_t i)
                         : part * sizes[i % 7];
 }
 
-static void test_one(void **state)
+static void test_unary_functions(void **state)
 {
     (void)state;
     static const struct {
@@ -75,7 +75,7 @@ static void test_one(void **state)
     }
 }
 
-static void test_two(void **state)
+static void test_binary_functions(void **state)
 {
     (void)state;
     struct prng g;
@@ -97,7 +97,7 @@ static void test_same_bits(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_one), cmocka_unit_test(test_two),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_unary_functions), cmocka_unit_test(test_binary_functions),
                                        cmocka_unit_test(test_same_bits)};
     struct meter enough = {.left = INT64_MAX};
     meter = &enough;

@@ -65,7 +65,7 @@ static void run_both(slice_t text)
     }
 }
 
-static void test_same(void **state)
+static void test_engines_give_equal_replies(void **state)
 {
     (void)state;
     for (size_t i = 0; i < TEXTS; i++) {
@@ -78,7 +78,7 @@ static void test_same(void **state)
 }
 
 /* The scripts run in random order, between scripts that only one engine runs. Those must leave no trace. */
-static void test_history(void **state)
+static void test_earlier_scripts_leave_no_trace(void **state)
 {
     (void)state;
     struct buf ignored = {0};
@@ -100,7 +100,8 @@ static void test_history(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_same), cmocka_unit_test(test_history)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_engines_give_equal_replies),
+                                       cmocka_unit_test(test_earlier_scripts_leave_no_trace)};
     for (int i = 0; i < 2; i++) {
         scripts[i] = scripts_new(NULL);
     }

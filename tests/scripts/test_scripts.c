@@ -67,7 +67,7 @@ static void test_results(void **state)
     ASSERT_ALL(examples);
 }
 
-static void test_answers(void **state)
+static void test_command_replies(void **state)
 {
     (void)state;
     static const struct example examples[] = {
@@ -149,7 +149,7 @@ static void test_errors(void **state)
 }
 
 /* A script can neither reach outside its sandbox nor leave state for the next script. */
-static void test_closed(void **state)
+static void test_sandbox(void **state)
 {
     (void)state;
     static const char *const absent[] = {"io",       "os",    "debug",    "package", "require", "dofile",
@@ -194,9 +194,9 @@ static void test_compile(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_results), cmocka_unit_test(test_answers),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_results), cmocka_unit_test(test_command_replies),
                                        cmocka_unit_test(test_errors),  cmocka_unit_test(test_libraries),
-                                       cmocka_unit_test(test_closed),  cmocka_unit_test(test_compile)};
+                                       cmocka_unit_test(test_sandbox), cmocka_unit_test(test_compile)};
     scripts = scripts_new(NULL);
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     scripts_free(scripts);

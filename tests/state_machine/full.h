@@ -23,7 +23,7 @@ struct full {
     struct prng g;
     struct bounds bounds;
     uint64_t reached[BOUND_COUNT];
-    bool every_day;
+    bool production_size;
 };
 
 /* The snapshot functions of the state machine `m` under test. */
@@ -47,7 +47,7 @@ static inline bool full_size(void)
 /* Initialises *f with the production limits, which full_draw can then lower. */
 static inline void full_begin(struct full *f, uint64_t seed)
 {
-    *f = (struct full){.bounds = BOUNDS_DEFAULT, .every_day = full_size()};
+    *f = (struct full){.bounds = BOUNDS_DEFAULT, .production_size = full_size()};
     f->bounds.reached = f->reached;
     prng_init(&f->g, seed);
 }
@@ -56,7 +56,7 @@ static inline void full_begin(struct full *f, uint64_t seed)
 static inline void full_draw(struct full *f, enum bound which, uint64_t least, uint64_t most)
 {
     uint64_t drawn = prng_range(&f->g, least, most);
-    f->bounds.max[which] = f->every_day ? f->bounds.max[which] : drawn;
+    f->bounds.max[which] = f->production_size ? f->bounds.max[which] : drawn;
 }
 
 /* Restores the empty state machine `to` from a snapshot of `from`, piece by piece. Fails the test if a piece is too
@@ -69,7 +69,7 @@ static inline void full_copy(struct full *f, const struct full_machine *t, void 
     t->begin(from);
     steps_add(&writing, began);
     for (bool done = false; !done;) {
-        size_t most = f->every_day ? FULL_PIECE_BYTES : 1 + prng_below(&f->g, FULL_PIECE_TINY);
+        size_t most = f->production_size ? FULL_PIECE_BYTES : 1 + prng_below(&f->g, FULL_PIECE_TINY);
         buf_clear(&b);
         began = clock();
         done = t->step(from, most, &b);
@@ -83,7 +83,7 @@ static inline void full_copy(struct full *f, const struct full_machine *t, void 
     assert_true(t->end(to));
     steps_add(&reading, began);
     buf_fini(&b);
-    if (f->every_day) {
+    if (f->production_size) {
         steps_print("writing", &writing);
         steps_print("reading", &reading);
     }

@@ -16,7 +16,7 @@ static bool append_again(void *arg, uint8_t kind, slice_t body)
     return kind != 0;
 }
 
-static void records_are_whole_however_they_are_cut(void **state)
+static void records_survive_any_split(void **state)
 {
     (void)state;
     struct buf all = {0}, again = {0};
@@ -61,7 +61,7 @@ static void a_refused_record_is_the_last(void **state)
 struct item {
     struct snap_item in;
     uint64_t value;
-    bool there;
+    bool present;
 };
 
 static void save(const struct snap_item *x, struct buf *out)
@@ -75,14 +75,14 @@ static const struct snap_table tables[2] = {{1, KIND, save}, {2, KIND + 1, save}
 static void change(struct prng *g, struct snap_writer *c, struct list *lists, struct item *x, bool *in_second)
 {
     unsigned from = *in_second, to = (unsigned)prng_below(g, 2);
-    switch (x->there ? prng_below(g, 3) : 3) {
+    switch (x->present ? prng_below(g, 3) : 3) {
     case 0:
         snap_touch(c, &tables[from], &x->in);
         x->value = prng_u64(g);
         break;
     case 1:
         snap_remove(c, &tables[from], &x->in);
-        x->there = false;
+        x->present = false;
         break;
     case 2:
         snap_remove(c, &tables[from], &x->in);
@@ -91,7 +91,7 @@ static void change(struct prng *g, struct snap_writer *c, struct list *lists, st
         break;
     default:
         x->value = prng_u64(g);
-        x->there = true;
+        x->present = true;
         snap_add(c, &lists[to], &x->in);
         *in_second = to;
     }
@@ -150,7 +150,7 @@ static void run_once(uint64_t seed)
     buf_fini(&got);
 }
 
-static void a_cut_is_what_was_there_when_it_began(void **state)
+static void a_snapshot_has_the_state_at_its_start(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= RUNS; seed++) {
@@ -166,7 +166,7 @@ static void save_large(const struct snap_item *x, struct buf *out)
 }
 
 /* Each step produces a little more than is drained. The leftovers must not accumulate in the writer's buffer. */
-static void a_cut_holds_one_step(void **state)
+static void the_writer_buffers_only_one_step(void **state)
 {
     (void)state;
     static struct snap_item items[1000];
@@ -193,10 +193,10 @@ static void a_cut_holds_one_step(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(records_are_whole_however_they_are_cut),
+        cmocka_unit_test(records_survive_any_split),
         cmocka_unit_test(a_refused_record_is_the_last),
-        cmocka_unit_test(a_cut_is_what_was_there_when_it_began),
-        cmocka_unit_test(a_cut_holds_one_step),
+        cmocka_unit_test(a_snapshot_has_the_state_at_its_start),
+        cmocka_unit_test(the_writer_buffers_only_one_step),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

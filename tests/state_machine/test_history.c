@@ -18,7 +18,7 @@ struct group {
     struct history_options o;
     uint64_t index, snapshots, restored;
     struct buf saved; /* The history as saved with the newest snapshot. */
-    uint64_t cut;
+    uint64_t snapshot_index;
 };
 
 static bool equal_snapshot(const struct history_snapshot *a, const struct history_snapshot *b)
@@ -61,16 +61,16 @@ static void mark(struct group *x)
         assert_true(i == 0 || slice_eq(buf_slice(&b), buf_slice(&x->saved)));
         buf_swap(&b, &x->saved);
         buf_fini(&b);
-        x->cut = x->index;
+        x->snapshot_index = x->index;
     }
 }
 
 /* Applies a random member's vote on the newest snapshot. Some members report a wrong digest or size. */
-static void word(struct group *x)
+static void vote(struct group *x)
 {
     node_id_t by = 1 + (node_id_t)prng_below(&x->g, x->o.members);
-    struct history_snapshot s = {.index = x->cut, .bytes = 100 * x->cut};
-    memset(&s.root, (int)x->cut & 0xff, sizeof s.root);
+    struct history_snapshot s = {.index = x->snapshot_index, .bytes = 100 * x->snapshot_index};
+    memset(&s.root, (int)x->snapshot_index & 0xff, sizeof s.root);
     s.root.b[1] = by % 4 == 3;
     s.bytes += prng_below(&x->g, 20) == 0;
     for (uint32_t i = 0; i < COPIES && x->index % 5 == 0; i++) {
@@ -102,8 +102,8 @@ static void entry(struct group *x)
 static void restore(struct group *x)
 {
     uint32_t i = 1 + (uint32_t)prng_below(&x->g, COPIES - 1);
-    assert_false(history_load(&x->copies[i], x->cut, slice_of(x->saved.ptr, x->saved.len - 1)));
-    assert_true(history_load(&x->copies[i], x->cut, buf_slice(&x->saved)));
+    assert_false(history_load(&x->copies[i], x->snapshot_index, slice_of(x->saved.ptr, x->saved.len - 1)));
+    assert_true(history_load(&x->copies[i], x->snapshot_index, buf_slice(&x->saved)));
     x->restored++;
 }
 
@@ -121,11 +121,11 @@ static void run(uint64_t seed, uint64_t *snapshots, uint64_t *restored)
         entry(&x);
         if (prng_chance(&x.g, 100000)) {
             mark(&x);
-            if (x.cut == x.index && prng_chance(&x.g, 500000)) {
+            if (x.snapshot_index == x.index && prng_chance(&x.g, 500000)) {
                 restore(&x);
             }
-        } else if (x.cut != 0 && prng_chance(&x.g, 100000)) {
-            word(&x);
+        } else if (x.snapshot_index != 0 && prng_chance(&x.g, 100000)) {
+            vote(&x);
         }
     }
     for (uint32_t i = 0; i < COPIES; i++) {
@@ -147,7 +147,7 @@ static void replicas_have_one_history(void **state)
 }
 
 /* A group's cluster version is the lowest version that its members support, and is unknown until all have reported. */
-static void rules_wait_for_all(void **state)
+static void the_version_waits_for_all_members(void **state)
 {
     (void)state;
     struct history h;
@@ -188,7 +188,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(replicas_have_one_history),
-        cmocka_unit_test(rules_wait_for_all),
+        cmocka_unit_test(the_version_waits_for_all_members),
         cmocka_unit_test(a_snapshot_comes_early_when_enough_want_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 /* A storage backend whose contents persist while a store is closed and reopened. */
-struct shelf {
+struct backend {
     enum { IN_MEMORY, IN_DIRECTORY, IN_REDIS } kind;
     struct files_mem *memory;
     char dir[64];
@@ -24,7 +24,7 @@ struct shelf {
     uint64_t starts;
 };
 
-static void shelf_take(struct shelf *h)
+static void backend_open(struct backend *h)
 {
     struct buf text = {0};
     enum store_status st = STORE_OK;
@@ -52,7 +52,7 @@ static void shelf_take(struct shelf *h)
     buf_fini(&text);
 }
 
-static void shelf_leave(struct shelf *h)
+static void backend_close(struct backend *h)
 {
     if (h->kind == IN_DIRECTORY) {
         files_posix_close(&h->files);
@@ -62,10 +62,10 @@ static void shelf_leave(struct shelf *h)
     }
 }
 
-static void shelf_end(struct shelf *h)
+static void backend_destroy(struct backend *h)
 {
     char command[100];
-    shelf_leave(h);
+    backend_close(h);
     if (h->kind == IN_MEMORY) {
         files_mem_free(h->memory);
     } else if (h->kind == IN_REDIS) {
@@ -76,7 +76,7 @@ static void shelf_end(struct shelf *h)
     }
 }
 
-static struct store *up(struct shelf *h, struct store_recovery *r)
+static struct store *open_store(struct backend *h, struct store_recovery *r)
 {
     struct store_recovery own;
     struct store_options o = fixture_options();
@@ -94,22 +94,22 @@ static struct store *up(struct shelf *h, struct store_recovery *r)
 }
 
 /* Simulates a restart: closes the store, or abandons it if `clean` is false, and opens it again. */
-static struct store *down_up(struct shelf *h, struct store *s, bool clean, struct store_recovery *r)
+static struct store *restart_store(struct backend *h, struct store *s, bool clean, struct store_recovery *r)
 {
     if (clean) {
         store_close(s);
     } else {
         store_abandon(s);
     }
-    shelf_leave(h);
-    shelf_take(h);
-    return up(h, r);
+    backend_close(h);
+    backend_open(h);
+    return open_store(h, r);
 }
 
-static void expect(struct shelf *h, struct store **s, const struct model *m, bool clean)
+static void expect(struct backend *h, struct store **s, const struct model *m, bool clean)
 {
     struct store_recovery r;
-    *s = down_up(h, *s, clean, &r);
+    *s = restart_store(h, *s, clean, &r);
     assert_true(model_equals(m, &r));
     assert_false(r.fresh);
     store_recovered_free(&r);
@@ -117,13 +117,13 @@ static void expect(struct shelf *h, struct store **s, const struct model *m, boo
 
 /* Writes random terms, votes, entries, truncations and snapshots. After each restart the store must contain exactly
  * what was synced. */
-static void check_log(struct shelf *h)
+static void check_log(struct backend *h)
 {
     struct model m = {0};
     struct buf b = {0};
     struct prng g;
     struct store_recovery r;
-    struct store *s = up(h, &r);
+    struct store *s = open_store(h, &r);
     prng_init(&g, 7);
     assert_true(r.fresh && r.incarnation == 1);
     uint64_t uuid = r.node_uuid;
@@ -152,7 +152,7 @@ static void check_log(struct shelf *h)
             expect(h, &s, &m, round % 2 == 0);
         }
     }
-    s = down_up(h, s, true, &r);
+    s = restart_store(h, s, true, &r);
     assert_int_equal(r.node_uuid, uuid);
     assert_true(r.incarnation > 5 && r.blocks > 60);
     store_recovered_free(&r);
@@ -175,12 +175,12 @@ static void fill(struct store *s, uint64_t file, uint64_t at, uint8_t what)
 
 /* Checks backlog files, which hold messages outside the log. They can be appended to and read, and are kept only while
  * a snapshot refers to them. */
-static void check_backlog(struct shelf *h)
+static void check_backlog(struct backend *h)
 {
     enum { CHUNK = BACKLOG_ALIGN * 3 };
     struct model m = {0};
     struct buf b = {0}, pairs = {0};
-    struct store *s = up(h, NULL);
+    struct store *s = open_store(h, NULL);
     model_entries(&m, &b, 1, 1, 4, 1);
     append_sync(s, &b);
     fill(s, 10, 0, 'a');
@@ -194,7 +194,7 @@ static void check_backlog(struct shelf *h)
     put_pair(&pairs, 10, CHUNK + 100);
     assert_int_equal(store_snapshot_attach(s, 1, 3, buf_slice(&pairs)), STORE_OK);
     assert_int_equal(snapshot_make(s, 1, 3, 1), STORE_OK);
-    s = down_up(h, s, false, NULL);
+    s = restart_store(h, s, false, NULL);
     assert_int_equal(store_backlog_read(s, 1, 10, CHUNK, 100, &b), STORE_OK);
     assert_int_equal(b.ptr[99], 'b');
     assert_int_equal(store_backlog_read(s, 1, 11, 0, 1, &b), STORE_CORRUPT); /* No snapshot refers to file 11. */
@@ -209,12 +209,12 @@ static void check_backlog(struct shelf *h)
 }
 
 /* Copies a snapshot from this backend to a store in memory, which shows that all backends use the same format. */
-static void check_travel(struct shelf *h)
+static void check_snapshot_transfer(struct backend *h)
 {
     struct model m = {0};
     struct buf b = {0}, pairs = {0};
     struct files_mem *disk = files_mem_new();
-    struct store *from = up(h, NULL), *to = fixture_open(disk, NULL);
+    struct store *from = open_store(h, NULL), *to = fixture_open(disk, NULL);
     fill(from, 5, 0, 'x');
     put_pair(&pairs, 5, BACKLOG_ALIGN);
     assert_int_equal(store_snapshot_attach(from, 1, 9, buf_slice(&pairs)), STORE_OK);
@@ -227,9 +227,9 @@ static void check_travel(struct shelf *h)
     }
     assert_true(snapshot_is(to, 1, 9));
     store_abandon(from);
-    shelf_leave(h);
-    shelf_take(h);
-    from = up(h, NULL);
+    backend_close(h);
+    backend_open(h);
+    from = open_store(h, NULL);
     assert_int_equal(store_snapshot_read_raw(from, 1, 8, 0, 777, &b, &(bool){false}), STORE_CORRUPT);
     assert_int_equal(store_snapshot_write_raw(from, 2, 9, 2, 0,
                                               SLICE_LIT("this is no snapshot, but long enough to be looked at"), true),
@@ -253,11 +253,11 @@ static bool count_entries(void *arg, uint32_t group, uint64_t first, uint32_t n,
 }
 
 /* Checks that committed entries can be read back, both by range and by a replay at start-up. */
-static void check_reading(struct shelf *h)
+static void check_reading(struct backend *h)
 {
     struct model m = {0};
     struct buf b = {0}, want = {0};
-    struct store *s = up(h, NULL);
+    struct store *s = open_store(h, NULL);
     for (uint64_t i = 1; i <= 300; i += 10) {
         model_entries(&m, &b, 2, i, 10, 1);
         model_hard_state(&m, &b, 2, 1, 1, i + 9);
@@ -275,7 +275,7 @@ static void check_reading(struct shelf *h)
         }
         assert_true(slice_eq(buf_slice(&b), buf_slice(&want)));
     }
-    s = down_up(h, s, true, NULL);
+    s = restart_store(h, s, true, NULL);
     uint64_t from[GROUPS] = {1, 1, 1}, upto[GROUPS] = {0, 0, 250}, seen[GROUPS] = {0};
     struct log_receiver to = {count_entries, seen};
     assert_int_equal(store_log_replay(s, from, upto, &to), STORE_OK);
@@ -286,28 +286,28 @@ static void check_reading(struct shelf *h)
 }
 
 /* Checks the cluster metadata, the removal of a replica, and that a store created for other options is rejected. */
-static void check_the_rest(struct shelf *h)
+static void check_metadata(struct backend *h)
 {
-    struct store_location place = embedded_location(&h->files);
+    struct store_location location = embedded_location(&h->files);
     struct buf b = {0}, error = {0};
     struct store_recovery r;
-    assert_int_equal(store_peek(&place, &b), 0);
-    struct store *s = up(h, NULL);
+    assert_int_equal(store_peek(&location, &b), 0);
+    struct store *s = open_store(h, NULL);
     assert_int_equal(store_cluster_meta_write(s, SLICE_LIT("the others"), false), STORE_OK);
     assert_int_equal(snapshot_make(s, 0, 5, 1), STORE_OK);
     log_put_hard_state(&b, 0, 3, 2, STORE_ENDED);
     append_sync(s, &b);
     assert_int_equal(store_drop(s, 0), STORE_OK);
-    s = down_up(h, s, false, &r);
+    s = restart_store(h, s, false, &r);
     assert_true(slice_eq(buf_slice(&r.cluster_meta), SLICE_LIT("the others")));
     assert_true(r.groups[0].snapshot_index == 0 && r.groups[0].term == 3 && r.groups[0].commit == STORE_ENDED);
     store_recovered_free(&r);
     store_close(s);
-    place = embedded_location(&h->files);
-    assert_int_equal(store_peek(&place, &b), GROUPS);
+    location = embedded_location(&h->files);
+    assert_int_equal(store_peek(&location, &b), GROUPS);
     struct store_options other = fixture_options();
     other.groups = GROUPS + 1;
-    assert_int_equal(store_open(&place, &other, &s, &r, &error), STORE_MISMATCH);
+    assert_int_equal(store_open(&location, &other, &s, &r, &error), STORE_MISMATCH);
     assert_true(error.len > 0);
     store_recovered_free(&r);
     buf_fini(&b);
@@ -316,13 +316,13 @@ static void check_the_rest(struct shelf *h)
 
 static void run_all(int kind)
 {
-    static void (*const checks[])(struct shelf *) = {check_log, check_backlog, check_travel, check_reading,
-                                                     check_the_rest};
+    static void (*const checks[])(struct backend *) = {check_log, check_backlog, check_snapshot_transfer, check_reading,
+                                                       check_metadata};
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
-        struct shelf h = {.kind = kind};
-        shelf_take(&h);
+        struct backend h = {.kind = kind};
+        backend_open(&h);
         checks[i](&h);
-        shelf_end(&h);
+        backend_destroy(&h);
     }
 }
 

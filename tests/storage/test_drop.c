@@ -81,7 +81,7 @@ static void fill(struct store *s, struct model *m, uint32_t group, uint64_t term
     buf_fini(&b);
 }
 
-static void end_it(struct store *s)
+static void log_removal(struct store *s)
 {
     struct buf b = {0};
     log_put_hard_state(&b, GROUP, OLD_TERM, 0, STORE_ENDED);
@@ -89,7 +89,7 @@ static void end_it(struct store *s)
     buf_fini(&b);
 }
 
-static void test_power_is_lost_while_a_replica_ends_and_another_begins(void **state)
+static void test_power_is_lost_while_a_replica_is_replaced(void **state)
 {
     (void)state;
     struct run *w = calloc(1, sizeof *w);
@@ -100,7 +100,7 @@ static void test_power_is_lost_while_a_replica_ends_and_another_begins(void **st
     assert_int_equal(backlog_snapshot(s, GROUP, 40, OLD_TERM, &(struct backlog_list){1, {{1, 1000}}}), STORE_OK);
     files_mem_on_op(w->disk, lose_power, w);
     w->stage = ENDING;
-    end_it(s);
+    log_removal(s);
     w->stage = ENDED;
     assert_int_equal(store_drop(s, GROUP), STORE_OK);
     assert_false(has_files(w->disk));
@@ -128,7 +128,7 @@ static uint64_t trimmed_to(struct store *s)
 }
 
 /* Checks that a removed replica's entries no longer prevent the log from being trimmed. */
-static void log_is_cut(bool started_again)
+static void check_log_is_trimmed(bool started_again)
 {
     struct model m = {0};
     struct files_mem *disk = files_mem_new();
@@ -136,7 +136,7 @@ static void log_is_cut(bool started_again)
     fill(s, &m, GROUP, OLD_TERM, 20);
     append_until(s, &m, 5);
     assert_int_equal(trimmed_to(s), 5);
-    end_it(s);
+    log_removal(s);
     assert_int_equal(trimmed_to(s), 5); /* The log is kept until the replica's files are deleted. */
     if (started_again) {
         store_abandon(s);
@@ -151,24 +151,24 @@ static void log_is_cut(bool started_again)
     files_mem_free(disk);
 }
 
-static void test_the_log_is_cut_when_a_replica_has_ended(void **state)
+static void test_the_log_is_trimmed_after_a_removal(void **state)
 {
     (void)state;
-    log_is_cut(false);
+    check_log_is_trimmed(false);
 }
 
-static void test_the_log_is_cut_after_a_start(void **state)
+static void test_the_log_is_trimmed_after_a_restart(void **state)
 {
     (void)state;
-    log_is_cut(true);
+    check_log_is_trimmed(true);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_power_is_lost_while_a_replica_ends_and_another_begins),
-        cmocka_unit_test(test_the_log_is_cut_when_a_replica_has_ended),
-        cmocka_unit_test(test_the_log_is_cut_after_a_start),
+        cmocka_unit_test(test_power_is_lost_while_a_replica_is_replaced),
+        cmocka_unit_test(test_the_log_is_trimmed_after_a_removal),
+        cmocka_unit_test(test_the_log_is_trimmed_after_a_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -12,7 +12,7 @@
 
 enum { SECTOR = 512 };
 
-struct place {
+struct fixture {
     char dir[64];
     struct files files;
     int fd;
@@ -21,7 +21,7 @@ struct place {
 
 static int set_up(void **state)
 {
-    struct place *p = calloc(1, sizeof *p);
+    struct fixture *p = calloc(1, sizeof *p);
     struct buf text = {0};
     strcpy(p->dir, "/var/tmp/synaxis-files-XXXXXX");
     assert_non_null(mkdtemp(p->dir));
@@ -38,7 +38,7 @@ static int set_up(void **state)
 
 static int tear_down(void **state)
 {
-    struct place *p = *state;
+    struct fixture *p = *state;
     p->files.close(p->files.ctx, p->fd);
     p->files.unlink(p->files.ctx, "f");
     p->files.unlink(p->files.ctx, "LOCK");
@@ -49,14 +49,14 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void put(struct place *p, char c, uint8_t *from, size_t n, uint64_t off)
+static void put(struct fixture *p, char c, uint8_t *from, size_t n, uint64_t off)
 {
     memset(from, c, n);
     assert_int_equal(p->files.pwrite(p->files.ctx, p->fd, from, n, off), n);
 }
 
 /* Reads the file through the page cache, with another descriptor. Checks that sector i is filled with sectors[i]. */
-static void reads(struct place *p, const char *sectors)
+static void assert_sectors(struct fixture *p, const char *sectors)
 {
     int fd = p->files.open(p->files.ctx, "f", false);
     uint8_t all[FILES_ALIGN];
@@ -69,27 +69,27 @@ static void reads(struct place *p, const char *sectors)
 
 static void test_readers_see_each_direct_write(void **state)
 {
-    struct place *p = *state;
+    struct fixture *p = *state;
     p->files.direct(p->files.ctx, p->fd);
-    reads(p, "zzzzzzzz");
+    assert_sectors(p, "zzzzzzzz");
     put(p, 'a', p->aligned, SECTOR, 0);
-    reads(p, "azzzzzzz");
+    assert_sectors(p, "azzzzzzz");
     put(p, 'b', p->aligned, 2 * SECTOR, SECTOR);
-    reads(p, "abbzzzzz");
+    assert_sectors(p, "abbzzzzz");
     assert_int_equal(p->files.sync(p->files.ctx, p->fd), 0);
 }
 
 static void test_what_cannot_be_direct_is_written_all_the_same(void **state)
 {
-    struct place *p = *state;
+    struct fixture *p = *state;
     p->files.direct(p->files.ctx, p->fd);
     put(p, 'a', p->aligned + 1, SECTOR, 0);
-    reads(p, "azzzzzzz");
+    assert_sectors(p, "azzzzzzz");
     p->files.direct(p->files.ctx, p->fd);
     put(p, 'b', p->aligned, SECTOR - 1, SECTOR);
     put(p, 'b', p->aligned, 1, 2 * SECTOR - 1);
     put(p, 'c', p->aligned, SECTOR, 2 * SECTOR);
-    reads(p, "abczzzzz");
+    assert_sectors(p, "abczzzzz");
     assert_int_equal(fcntl(p->fd, F_GETFL) & O_DIRECT, 0);
 }
 

@@ -11,7 +11,7 @@ struct play {
     struct store *store;
     struct model m;
     struct prng g;
-    uint64_t read_back, left, replaced, lives;
+    uint64_t read_back, left, replaced, removals;
 };
 
 static struct store *open_holding(struct files_mem *disk, struct store_recovery *r)
@@ -127,7 +127,7 @@ static void snapshot(struct play *p, uint32_t group, bool installed)
     trim(p);
 }
 
-static void end_life(struct play *p, uint32_t group)
+static void remove_replica(struct play *p, uint32_t group)
 {
     struct buf b = {0};
     uint64_t term = p->m.g[group].term;
@@ -138,7 +138,7 @@ static void end_life(struct play *p, uint32_t group)
     model_hard_state(&p->m, &b, group, term + 1, 0, 0);
     append_sync(p->store, &b);
     buf_fini(&b);
-    p->lives++;
+    p->removals++;
 }
 
 struct walk {
@@ -147,7 +147,7 @@ struct walk {
     bool enough;
 };
 
-static bool take(void *arg, uint32_t group, uint64_t first, uint32_t n, slice_t run)
+static bool check_replayed(void *arg, uint32_t group, uint64_t first, uint32_t n, slice_t run)
 {
     struct walk *w = arg;
     assert_true(n > 0 && first == w->from[group] && first + n - 1 <= w->upto[group]);
@@ -168,7 +168,7 @@ static void replay_left(struct play *p, const struct store_recovery *r)
         from[i] = w.from[i] = r->groups[i].snapshot_index + 1;
         w.upto[i] = r->groups[i].first_index - 1;
     }
-    struct log_receiver to = {take, &w};
+    struct log_receiver to = {check_replayed, &w};
     assert_int_equal(store_log_replay(p->store, from, w.upto, &to), STORE_OK);
     for (uint32_t i = 0; i < GROUPS && !w.enough; i++) {
         assert_true(w.from[i] == w.upto[i] + 1);
@@ -216,7 +216,7 @@ static void test_committed_entries_come_back(void **state)
             } else if (what < 975) {
                 snapshot(&p, group, what < 955);
             } else if (what < 980) {
-                end_life(&p, group);
+                remove_replica(&p, group);
             } else if (what < 990) {
                 restart(&p);
             } else {
@@ -226,10 +226,10 @@ static void test_committed_entries_come_back(void **state)
         store_abandon(p.store);
         files_mem_free(p.disk);
     }
-    assert_true(p.read_back > 10000 && p.left > 1000 && p.replaced > 100 && p.lives > 10);
+    assert_true(p.read_back > 10000 && p.left > 1000 && p.replaced > 100 && p.removals > 10);
 }
 
-static void test_what_was_cut_is_not_there(void **state)
+static void test_trimmed_entries_cannot_be_read(void **state)
 {
     (void)state;
     struct play p = {0};
@@ -256,7 +256,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_committed_entries_come_back),
-        cmocka_unit_test(test_what_was_cut_is_not_there),
+        cmocka_unit_test(test_trimmed_entries_cannot_be_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

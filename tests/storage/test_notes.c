@@ -14,16 +14,16 @@ static void expect_notes(struct files_mem *disk, const char *notes)
     store_recovered_free(&r);
 }
 
-static void note(struct store *s, bool anew, const char *notes)
+static void note(struct store *s, bool replace, const char *notes)
 {
     struct buf b = {0};
-    log_put_notes(&b, GROUP, anew, slice_str(notes));
+    log_put_notes(&b, GROUP, replace, slice_str(notes));
     append_sync(s, &b);
     buf_fini(&b);
 }
 
 /* Appends until the log has two more segments, and then trims the older ones. */
-static void leave_behind(struct store *s, struct model *m)
+static void roll_and_trim(struct store *s, struct model *m)
 {
     const uint64_t limits[GROUPS] = {UINT64_MAX, UINT64_MAX, UINT64_MAX};
     append_until(s, m, segments_of(s) + 2);
@@ -40,14 +40,14 @@ static void test_notes_outlive_their_segment(void **state)
     note(s, false, "one");
     note(s, false, " two");
     expect_notes(disk, "one two");
-    leave_behind(s, &m);
+    roll_and_trim(s, &m);
     expect_notes(disk, "one two");
     note(s, true, "three");
     note(s, false, " four");
-    leave_behind(s, &m);
+    roll_and_trim(s, &m);
     store_abandon(s);
     s = fixture_open(disk, NULL);
-    leave_behind(s, &m);
+    roll_and_trim(s, &m);
     expect_notes(disk, "three four");
     struct buf b = {0};
     log_put_hard_state(&b, GROUP, 1, 0, STORE_ENDED);

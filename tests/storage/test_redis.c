@@ -24,12 +24,12 @@ static struct redis_server server;
 static uint64_t token;
 
 /* Executes a command on the server, but loses every lose_every-th reply. */
-static bool lossy_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_reply *out)
+static bool lossy_call(void *ctx, unsigned lane, const slice_t *argv, size_t n, struct redis_reply *out)
 {
     struct process *p = ctx;
-    return p->real.call(p->real.ctx, lane, words, n, out) && (p->lose_every == 0 || ++p->calls % p->lose_every != 0);
+    return p->real.call(p->real.ctx, lane, argv, n, out) && (p->lose_every == 0 || ++p->calls % p->lose_every != 0);
 }
-static bool lossy_again(void *ctx, unsigned lane)
+static bool lossy_retry(void *ctx, unsigned lane)
 {
     return ((struct process *)ctx)->real.retry(((struct process *)ctx)->real.ctx, lane);
 }
@@ -44,7 +44,7 @@ static enum store_status begin(struct process *p, unsigned lose_every, struct st
     token++;
     struct redis_files_options o = {.prefix = SLICE_LIT("test"), .node_name = SLICE_LIT("n1"), .token = token};
     struct store_options s = fixture_options();
-    *p = (struct process){.link = {p, lossy_call, lossy_again, lossy_why}, .lose_every = lose_every};
+    *p = (struct process){.link = {p, lossy_call, lossy_retry, lossy_why}, .lose_every = lose_every};
     redis_link_open(&server.url, "n1", &p->real);
     enum store_status st = redis_files_open(&p->link, &o, &p->files, &warnings, error);
     assert_int_equal(warnings.len, 0); /* There is no durability warning, because this server syncs every write. */
@@ -122,7 +122,7 @@ static void need_server(void)
     }
 }
 
-static void test_a_write_whose_answer_is_lost_is_done_once(void **state)
+static void test_a_write_whose_reply_is_lost_is_done_once(void **state)
 {
     (void)state;
     need_server();
@@ -138,7 +138,7 @@ static void test_a_write_whose_answer_is_lost_is_done_once(void **state)
     end(&p);
 }
 
-static void test_who_was_replaced_changes_nothing(void **state)
+static void test_a_replaced_process_cannot_write(void **state)
 {
     (void)state;
     need_server();
@@ -269,7 +269,7 @@ static bool late_call(void *ctx, unsigned lane, const slice_t *argv, size_t argc
     return false;
 }
 
-static bool late_again(void *ctx, unsigned lane)
+static bool late_retry(void *ctx, unsigned lane)
 {
     struct late *l = ctx;
     return l->real.retry(l->real.ctx, lane);
@@ -278,11 +278,11 @@ static bool late_again(void *ctx, unsigned lane)
 static void late_deliver(struct late *l)
 {
     slice_t argv[32];
-    struct redis_reply answer;
+    struct redis_reply reply;
     for (size_t i = 0; i < l->argc; i++) {
         argv[i] = buf_slice(&l->argv[i]);
     }
-    assert_true(l->argc > 0 && l->real.call(l->real.ctx, 1, argv, l->argc, &answer));
+    assert_true(l->argc > 0 && l->real.call(l->real.ctx, 1, argv, l->argc, &reply));
     while (l->argc > 0) {
         buf_fini(&l->argv[--l->argc]);
         l->argv[l->argc] = (struct buf){0};
@@ -301,7 +301,7 @@ static void test_a_late_copy_of_a_write_does_not_replace_the_next_write(void **s
     (void)state;
     need_server();
     struct late l = {0};
-    struct redis_link link = {&l, late_call, late_again, late_why};
+    struct redis_link link = {&l, late_call, late_retry, late_why};
     struct redis_files_options o = {.prefix = SLICE_LIT("test"), .node_name = SLICE_LIT("n1"), .token = 1};
     struct buf text = {0};
     struct files f;
@@ -375,22 +375,22 @@ static void test_both_sides_at_once(void **state)
 
 /* A link that passes on the first `good` commands, and then gives the same fixed reply to every command. */
 struct odd {
-    struct redis_reply answer;
+    struct redis_reply reply;
     unsigned good, given;
     struct redis_link real;
 };
-static bool odd_call(void *ctx, unsigned lane, const slice_t *words, size_t n, struct redis_reply *out)
+static bool odd_call(void *ctx, unsigned lane, const slice_t *argv, size_t n, struct redis_reply *out)
 {
     struct odd *o = ctx;
     if (o->good > 0) {
         o->good--;
-        return o->real.call(o->real.ctx, lane, words, n, out);
+        return o->real.call(o->real.ctx, lane, argv, n, out);
     }
-    *out = o->answer;
+    *out = o->reply;
     o->given++;
     return true;
 }
-static bool odd_again(void *ctx, unsigned lane)
+static bool odd_retry(void *ctx, unsigned lane)
 {
     (void)ctx, (void)lane;
     return false;
@@ -401,11 +401,11 @@ static const char *odd_why(void *ctx, unsigned lane)
     return "odd";
 }
 
-static void test_answers_without_sense_stop_the_node(void **state)
+static void test_malformed_replies_stop_the_node(void **state)
 {
     (void)state;
     need_server();
-    static const struct redis_reply answers[] = {
+    static const struct redis_reply replies[] = {
         {.kind = REDIS_NONE},
         {.kind = REDIS_NUMBER, .number = -1},
         {.kind = REDIS_TEXT, .text = {(const uint8_t *)"", 0}},
@@ -416,10 +416,10 @@ static void test_answers_without_sense_stop_the_node(void **state)
         {.kind = REDIS_ERROR, .text = {(const uint8_t *)"", 0}}};
     struct redis_files_options fo = {.prefix = SLICE_LIT("test"), .node_name = SLICE_LIT("n1"), .token = 1};
     struct store_options so = fixture_options();
-    for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
+    for (size_t i = 0; i < sizeof replies / sizeof *replies; i++) {
         for (unsigned good = 0; good < 40; good++) {
-            struct odd o = {.answer = answers[i], .good = good};
-            struct redis_link link = {&o, odd_call, odd_again, odd_why};
+            struct odd o = {.reply = replies[i], .good = good};
+            struct redis_link link = {&o, odd_call, odd_retry, odd_why};
             struct buf error = {0}, warnings = {0};
             struct files files;
             redis_server_ask(&server, "FLUSHALL");
@@ -523,14 +523,14 @@ static void test_addresses(void **state)
 int main(void)
 {
 #define WITH_SERVER(f) cmocka_unit_test_setup_teardown(f, fresh_server, end_server)
-    const struct CMUnitTest tests[] = {WITH_SERVER(test_a_write_whose_answer_is_lost_is_done_once),
-                                       WITH_SERVER(test_who_was_replaced_changes_nothing),
+    const struct CMUnitTest tests[] = {WITH_SERVER(test_a_write_whose_reply_is_lost_is_done_once),
+                                       WITH_SERVER(test_a_replaced_process_cannot_write),
                                        WITH_SERVER(test_a_restart_with_all_data_is_waited_for),
                                        WITH_SERVER(test_a_flush_is_noticed),
                                        WITH_SERVER(test_an_older_copy_is_noticed),
                                        WITH_SERVER(test_a_full_server_refuses_and_recovers),
                                        WITH_SERVER(test_both_sides_at_once),
-                                       WITH_SERVER(test_answers_without_sense_stop_the_node),
+                                       WITH_SERVER(test_malformed_replies_stop_the_node),
                                        WITH_SERVER(test_a_late_copy_of_a_write_does_not_replace_the_next_write),
                                        cmocka_unit_test(test_which_servers_are_fit),
                                        cmocka_unit_test(test_addresses)};

@@ -32,7 +32,7 @@ void toy_fini(struct toy *t)
 {
     snapshots_free(t->snapshots, t->groups);
     buf_fini(&t->log);
-    buf_fini(&t->known);
+    buf_fini(&t->cluster_meta);
     *t = (struct toy){0};
 }
 
@@ -99,7 +99,7 @@ static enum store_status toy_open(const void *at, const struct store_options *o,
     rec->blocks = t->blocks;
     rec->n_groups = t->groups;
     rec->groups = calloc(t->groups, sizeof *rec->groups);
-    buf_append_slice(&rec->cluster_meta, buf_slice(&t->known));
+    buf_append_slice(&rec->cluster_meta, buf_slice(&t->cluster_meta));
     for (uint32_t g = 0; g < t->groups; g++) {
         recover_group(t, g, &rec->groups[g]);
     }
@@ -126,7 +126,7 @@ static void toy_close(struct store *s, bool clean)
     free(s);
 }
 
-static const struct store_state *toy_meet(struct store *s, enum store_side side)
+static const struct store_state *toy_handoff(struct store *s, enum store_side side)
 {
     (void)side;
     of(s)->state = (struct store_state){
@@ -161,11 +161,11 @@ static enum store_status toy_trim(struct store *s, const uint64_t *indexes)
     return STORE_OK;
 }
 
-static enum store_status toy_known(struct store *s, slice_t known, bool sealed)
+static enum store_status toy_cluster_meta_write(struct store *s, slice_t cluster_meta, bool sealed)
 {
     (void)sealed;
-    buf_clear(&of(s)->t->known);
-    buf_append_slice(&of(s)->t->known, known);
+    buf_clear(&of(s)->t->cluster_meta);
+    buf_append_slice(&of(s)->t->cluster_meta, cluster_meta);
     return STORE_OK;
 }
 
@@ -180,14 +180,14 @@ static enum store_status toy_log_read(struct store *s, uint32_t group, uint64_t 
 {
     struct replay r = log_of(of(s)->t, group);
     struct buf before = {0};
-    bool there = r.base < from && replay_last(&r) >= upto;
-    if (there) {
+    bool found = r.base < from && replay_last(&r) >= upto;
+    if (found) {
         replay_take(&r, from - 1, &before);
         *n_entries = replay_take(&r, upto, run);
     }
     buf_fini(&before);
     replay_fini(&r);
-    return there ? STORE_OK : STORE_CORRUPT;
+    return found ? STORE_OK : STORE_CORRUPT;
 }
 
 static enum store_status toy_log_replay(struct store *s, const uint64_t *from, const uint64_t *upto,
@@ -231,9 +231,9 @@ static enum store_status toy_read(struct store *s, uint32_t group, uint64_t inde
     if (n->index != index || offset > n->bytes.len) {
         return STORE_CORRUPT;
     }
-    size_t left = n->bytes.len - offset, take = left < max ? left : max;
-    buf_append(out, n->bytes.ptr + offset, take);
-    *last = take == left;
+    size_t left = n->bytes.len - offset, n_bytes = left < max ? left : max;
+    buf_append(out, n->bytes.ptr + offset, n_bytes);
+    *last = n_bytes == left;
     return STORE_OK;
 }
 
@@ -259,13 +259,13 @@ static enum store_status toy_keep(struct store *s, uint32_t group, const uint64_
 const struct store_table toy_table = {
     .open = toy_open,
     .close = toy_close,
-    .handoff = toy_meet,
+    .handoff = toy_handoff,
     .error = toy_error,
     .append = toy_append,
     .sync = toy_sync,
     .prepare = toy_prepare,
     .trim = toy_trim,
-    .cluster_meta_write = toy_known,
+    .cluster_meta_write = toy_cluster_meta_write,
     .drop = toy_drop,
     .log_read = toy_log_read,
     .log_replay = toy_log_replay,

@@ -17,7 +17,7 @@ struct toy {
     /* The node's UUID, the number of times that the store was opened, and the number of syncs that wrote data. */
     uint64_t uuid, starts, blocks;
     /* The synced log records, and the cluster metadata. */
-    struct buf log, known;
+    struct buf log, cluster_meta;
     struct toy_snapshot *snapshots; /* An owned array with the newest snapshot of each group. */
 };
 

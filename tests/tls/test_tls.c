@@ -90,10 +90,11 @@ static int remove_files(void **state)
     return rmdir(dir);
 }
 
-static struct tls_context *context(enum tls_role role, const char *name, const char *ca, enum tls_client_auth ask)
+static struct tls_context *context(enum tls_role role, const char *name, const char *ca,
+                                   enum tls_client_auth client_auth)
 {
     char cert[128], key[128], authority[128], file[64];
-    struct tls_files f = {.ca = path_of(ca, authority), .client_auth = ask};
+    struct tls_files f = {.ca = path_of(ca, authority), .client_auth = client_auth};
     struct buf error = {0};
     if (name != NULL) {
         snprintf(file, sizeof file, "%s.crt", name);
@@ -129,27 +130,27 @@ static void pair_fini(struct pair *p)
     side_fini(&p->server);
 }
 
-static bool carry(struct side *from, struct side *to, size_t step)
+static bool transfer(struct side *from, struct side *to, size_t step)
 {
-    struct buf way = {0};
-    buf_swap(&way, &from->out);
-    for (size_t at = 0; at < way.len && to->state != TLS_FAILED;) {
-        size_t n = step > 0 && step < way.len - at ? step : way.len - at;
-        to->state = tls_decrypt(to->tls, slice_of(way.ptr + at, n), &to->plain, &to->out);
+    struct buf in_flight = {0};
+    buf_swap(&in_flight, &from->out);
+    for (size_t at = 0; at < in_flight.len && to->state != TLS_FAILED;) {
+        size_t n = step > 0 && step < in_flight.len - at ? step : in_flight.len - at;
+        to->state = tls_decrypt(to->tls, slice_of(in_flight.ptr + at, n), &to->plain, &to->out);
         at += n;
     }
-    bool any = way.len > 0;
-    buf_fini(&way);
+    bool any = in_flight.len > 0;
+    buf_fini(&in_flight);
     return any;
 }
 
 static void settle(struct pair *p)
 {
-    while (carry(&p->client, &p->server, p->step) | carry(&p->server, &p->client, p->step)) {
+    while (transfer(&p->client, &p->server, p->step) | transfer(&p->server, &p->client, p->step)) {
     }
 }
 
-static void says(struct pair *p, struct side *from, struct side *to, const char *text, size_t times)
+static void assert_delivers(struct pair *p, struct side *from, struct side *to, const char *text, size_t times)
 {
     struct buf all = {0};
     for (size_t i = 0; i < times; i++) {
@@ -175,11 +176,11 @@ static void test_two_ends_talk(void **state)
         assert_int_equal(p.server.state, TLS_OPEN);
         assert_true(tls_peer_is_verified(p.client.tls));
         assert_false(tls_peer_is_verified(p.server.tls));
-        says(&p, &p.client, &p.server, "PING\r\n", 1);
-        says(&p, &p.server, &p.client, "a long answer ", 10000);
-        says(&p, &p.client, &p.server, "PING\r\n", 20000);
+        assert_delivers(&p, &p.client, &p.server, "PING\r\n", 1);
+        assert_delivers(&p, &p.server, &p.client, "a long answer ", 10000);
+        assert_delivers(&p, &p.client, &p.server, "PING\r\n", 20000);
         tls_shutdown(p.client.tls, &p.client.out);
-        carry(&p.client, &p.server, p.step);
+        transfer(&p.client, &p.server, p.step);
         assert_int_equal(p.server.state, TLS_PEER_CLOSED);
         pair_fini(&p);
     }
@@ -234,23 +235,23 @@ static void test_peers_show_certificates(void **state)
     }
 }
 
-static void test_clients_are_asked(void **state)
+static void test_client_certificates(void **state)
 {
     (void)state;
     static const struct {
         const char *client;
-        enum tls_client_auth ask;
+        enum tls_client_auth client_auth;
         bool good;
-    } asked[] = {{"user", TLS_CLIENT_AUTH_REQUIRED, true},
+    } cases[] = {{"user", TLS_CLIENT_AUTH_REQUIRED, true},
                  {NULL, TLS_CLIENT_AUTH_REQUIRED, false},
                  {NULL, TLS_CLIENT_AUTH_OPTIONAL, true},
                  {"stranger", TLS_CLIENT_AUTH_OPTIONAL, false},
                  {"stranger", TLS_CLIENT_AUTH_NONE, true}};
-    for (size_t i = 0; i < sizeof asked / sizeof *asked; i++) {
-        struct pair p = pair_of(context(TLS_ROLE_DIAL, asked[i].client, "ca.crt", TLS_CLIENT_AUTH_NONE),
-                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", asked[i].ask), "n1", 0);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct pair p = pair_of(context(TLS_ROLE_DIAL, cases[i].client, "ca.crt", TLS_CLIENT_AUTH_NONE),
+                                context(TLS_ROLE_CLIENTS, "n1", "ca.crt", cases[i].client_auth), "n1", 0);
         settle(&p);
-        assert_int_equal(p.server.state, asked[i].good ? TLS_OPEN : TLS_FAILED);
+        assert_int_equal(p.server.state, cases[i].good ? TLS_OPEN : TLS_FAILED);
         pair_fini(&p);
     }
 }
@@ -369,10 +370,10 @@ static void test_a_key_update_in_two_records(void **state)
         settle(&p);
         assert_int_equal(secret_len, 48);
         put_record(&p.client.out, i == 0 ? whole : part, i == 0 ? sizeof whole : sizeof part);
-        carry(&p.client, &p.server, 0);
+        transfer(&p.client, &p.server, 0);
         assert_int_equal(p.server.state, i == 0 ? TLS_OPEN : TLS_FAILED);
         if (i == 0) {
-            says(&p, &p.server, &p.client, "PONG", 1);
+            assert_delivers(&p, &p.server, &p.client, "PONG", 1);
         }
         pair_fini(&p);
     }
@@ -382,7 +383,7 @@ static void test_files_that_are_wrong(void **state)
 {
     (void)state;
     static const struct {
-        const char *cert, *key, *ca, *says;
+        const char *cert, *key, *ca, *message;
     } wrong[] = {{"none", "n1.key", "ca.crt", "none cannot be read: No such file"},
                  {"bad.crt", "n1.key", "ca.crt", "not a usable PEM"},
                  {"n1.crt", "n2.key", "ca.crt", "does not match"},
@@ -399,7 +400,7 @@ static void test_files_that_are_wrong(void **state)
         buf_clear(&error);
         assert_null(tls_context_new(TLS_ROLE_CLIENTS, &f, &error));
         buf_put_u8(&error, 0);
-        assert_non_null(strstr((const char *)error.ptr, wrong[i].says));
+        assert_non_null(strstr((const char *)error.ptr, wrong[i].message));
     }
     buf_fini(&error);
     buf_fini(&text);
@@ -436,7 +437,7 @@ int main(void)
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_two_ends_talk),
                                        cmocka_unit_test(test_a_host_must_be_named),
                                        cmocka_unit_test(test_peers_show_certificates),
-                                       cmocka_unit_test(test_clients_are_asked),
+                                       cmocka_unit_test(test_client_certificates),
                                        cmocka_unit_test(test_a_client_cannot_choose_a_costly_handshake),
                                        cmocka_unit_test(test_first_bytes),
                                        cmocka_unit_test(test_changed_bytes),

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-static void test_a_snapshot_has_it(void **state)
+static void test_the_service_survives_a_snapshot(void **state)
 {
     (void)state;
     static struct one_node o;
@@ -26,7 +26,7 @@ static void test_a_snapshot_has_it(void **state)
     one_stop(&o);
 }
 
-static void test_it_is_asked_over_http_and_found_by_the_metrics(void **state)
+static void test_the_service_has_a_route_and_a_metric(void **state)
 {
     (void)state;
     static struct one_node o;
@@ -36,9 +36,9 @@ static void test_it_is_asked_over_http_and_found_by_the_metrics(void **state)
     one_ask(&o, 1, "TOY 12");
     one_send(&o, 2, "GET /toy HTTP/1.1\r\nHost: a\r\n\r\n");
     one_run(&o, 100);
-    const char *answer = one_take(&o, 2);
-    assert_non_null(strstr(answer, "200 OK"));
-    assert_string_equal(answer + strlen(answer) - 2, "12");
+    const char *response = one_take(&o, 2);
+    assert_non_null(strstr(response, "200 OK"));
+    assert_string_equal(response + strlen(response) - 2, "12");
     one_send(&o, 2, "GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n");
     one_run(&o, 100);
     assert_non_null(strstr(one_take(&o, 2), "\nsynaxis_toy_mark{node_id=\"n1\"} 12\n"));
@@ -47,7 +47,7 @@ static void test_it_is_asked_over_http_and_found_by_the_metrics(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_snapshot_has_it),
-                                       cmocka_unit_test(test_it_is_asked_over_http_and_found_by_the_metrics)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_the_service_survives_a_snapshot),
+                                       cmocka_unit_test(test_the_service_has_a_route_and_a_metric)};
     return cmocka_run_group_tests_name("toy", tests, NULL, NULL);
 }

@@ -8,7 +8,7 @@
 
 enum { SERVICE_TOY = 9 };
 struct toy {
-    uint64_t mark, at_cut;
+    uint64_t mark, at_snapshot;
 };
 
 static void *create(struct node *n, uint32_t group)
@@ -20,19 +20,19 @@ static uint64_t mark(const void *toy)
 {
     return ((const struct toy *)toy)->mark;
 }
-static void begin_cut(void *toy, uint32_t rules, struct buf *head, struct buf *files)
+static void toy_snapshot_begin(void *toy, uint32_t version, struct buf *head, struct buf *files)
 {
-    (void)rules, (void)head, (void)files;
-    ((struct toy *)toy)->at_cut = mark(toy);
+    (void)version, (void)head, (void)files;
+    ((struct toy *)toy)->at_snapshot = mark(toy);
 }
-static bool step_cut(void *toy, size_t bytes, struct buf *out, uint8_t *id)
+static bool toy_snapshot_step(void *toy, size_t bytes, struct buf *out, uint8_t *id)
 {
     (void)bytes;
     *id = SERVICE_TOY;
-    buf_printf(out, "%llu\n", (unsigned long long)((struct toy *)toy)->at_cut);
+    buf_printf(out, "%llu\n", (unsigned long long)((struct toy *)toy)->at_snapshot);
     return true;
 }
-static void abort_cut(void *toy)
+static void toy_snapshot_abort(void *toy)
 {
     (void)toy;
 }
@@ -53,13 +53,13 @@ static const struct machine_ops MACHINE = {.create = create,
                                            .free = free,
                                            .digest = mark,
                                            .snapshot_bytes = mark,
-                                           .snapshot_begin = begin_cut,
-                                           .snapshot_step = step_cut,
-                                           .snapshot_abort = abort_cut,
+                                           .snapshot_begin = toy_snapshot_begin,
+                                           .snapshot_step = toy_snapshot_step,
+                                           .snapshot_abort = toy_snapshot_abort,
                                            .restore_piece = restore_piece,
                                            .restore_end = restore_end};
 
-static void say(struct buf *out, const struct node_group *g)
+static void put_mark(struct buf *out, const struct node_group *g)
 {
     resp_u64(out, mark(g->machine[SERVICE_TOY]));
 }
@@ -71,7 +71,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     uint64_t to = reader_u64(&r);
     struct buf reply = {0};
     toy->mark = to > toy->mark ? to : toy->mark;
-    say(&reply, g);
+    put_mark(&reply, g);
     group_send_result(n, g, req, buf_slice(&reply));
     buf_fini(&reply);
 }
@@ -79,7 +79,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
                                enum reply_kind *kind)
 {
     (void)n, (void)rd, (void)kind;
-    say(reply, g);
+    put_mark(reply, g);
     return QUERY_DONE;
 }
 
@@ -114,10 +114,10 @@ static const struct command ROWS[] = {
 static const struct command_table COMMANDS = COMMAND_TABLE(ROWS);
 static const struct route PATHS[] = {{"/toy", METHOD_GET, http_toy, NULL}};
 static const struct route_table ROUTES = ROUTE_TABLE(PATHS);
-static const struct service_api COUNTER = {.commands = (const struct command_table *const[]){&COMMANDS, NULL},
-                                           .routes = (const struct route_table *const[]){&ROUTES, NULL},
-                                           .metrics = metrics};
+static const struct service_api API = {.commands = (const struct command_table *const[]){&COMMANDS, NULL},
+                                       .routes = (const struct route_table *const[]){&ROUTES, NULL},
+                                       .metrics = metrics};
 
 extern const struct service TOY_SERVICE;
 const struct service TOY_SERVICE = {
-    .name = "toy", .id = SERVICE_TOY, .machine = &MACHINE, .api = &COUNTER, .apply = apply, .query = query};
+    .name = "toy", .id = SERVICE_TOY, .machine = &MACHINE, .api = &API, .apply = apply, .query = query};

@@ -45,13 +45,13 @@ static struct buf error;
 
 /* Loads the settings into `c`. The string lists flags, then optionally "|" and environment variables, all separated by
  * spaces. `files` may be NULL. Returns false, with the message in `error`, if the settings are rejected. */
-static bool load(const char *words, const struct fake_file *files)
+static bool load(const char *settings, const struct fake_file *files)
 {
     static char text[8192];
     char *argv[64], *env[64], *save = NULL;
     int argc = 0, envc = 0;
     bool in_env = false;
-    snprintf(text, sizeof text, "%s", words);
+    snprintf(text, sizeof text, "%s", settings);
     for (char *w = strtok_r(text, " ", &save); w != NULL; w = strtok_r(NULL, " ", &save)) {
         if (strcmp(w, "|") == 0) {
             in_env = true;
@@ -76,25 +76,25 @@ static bool load(const char *words, const struct fake_file *files)
 }
 
 /* Fails the test unless the settings load. */
-static void accepts(const char *words)
+static void accepts(const char *settings)
 {
-    if (!load(words, NULL)) {
-        fail_msg("'%s' was refused: %s", words, (char *)error.ptr);
+    if (!load(settings, NULL)) {
+        fail_msg("'%s' was refused: %s", settings, (char *)error.ptr);
     }
 }
 
 /* Fails the test unless the settings are rejected with a single line that contains each of the fragments in `mentions`,
  * which are separated by "~". */
-static void refuses(const char *words, const char *mentions)
+static void refuses(const char *settings, const char *mentions)
 {
-    if (load(words, NULL)) {
-        fail_msg("'%s' was accepted", words);
+    if (load(settings, NULL)) {
+        fail_msg("'%s' was accepted", settings);
     }
     char text[512], *save = NULL;
     snprintf(text, sizeof text, "%s", mentions);
     for (char *w = strtok_r(text, "~", &save); w != NULL; w = strtok_r(NULL, "~", &save)) {
         if (strstr((char *)error.ptr, w) == NULL) {
-            fail_msg("'%s': no '%s' in: %s", words, w, (char *)error.ptr);
+            fail_msg("'%s': no '%s' in: %s", settings, w, (char *)error.ptr);
         }
     }
     assert_null(strchr((char *)error.ptr, '\n'));

@@ -30,34 +30,34 @@ static void decimal_points_mean_seconds(void **state)
         {"1.9999999999", 0},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        char words[64];
-        snprintf(words, sizeof words, "| REQUEST_TIMEOUT=%s", cases[i].text);
+        char settings[64];
+        snprintf(settings, sizeof settings, "| REQUEST_TIMEOUT=%s", cases[i].text);
         if (cases[i].ms == 0) {
-            refuses(words, "REQUEST_TIMEOUT=~5.0");
+            refuses(settings, "REQUEST_TIMEOUT=~5.0");
         } else {
-            accepts(words);
+            accepts(settings);
             assert_int_equal(config_number(&c, SETTING_REQUEST_TIMEOUT), cases[i].ms);
         }
     }
     for (int i = 0; i < SETTING_COUNT; i++) { /* Every duration setting accepts a decimal number of seconds. */
         if (setting_table[i].type == SETTING_TYPE_MS) {
-            char words[128];
-            snprintf(words, sizeof words, "%s| %s=1.0",
+            char settings[128];
+            snprintf(settings, sizeof settings, "%s| %s=1.0",
                      i == SETTING_HEARTBEAT_INTERVAL     ? "--election-timeout-min=2.0 --election-timeout-max=3.0 "
                      : i == SETTING_ELECTION_TIMEOUT_MIN ? "--election-timeout-max=3.0 "
                                                          : "",
                      setting_table[i].name);
-            accepts(words);
+            accepts(settings);
             assert_int_equal(config_number(&c, (enum setting)i), 1000);
         }
     }
 }
 
-static void choices_have_the_words_of_others(void **state)
+static void choices_accept_synonyms(void **state)
 {
     (void)state;
     static const struct {
-        const char *words;
+        const char *settings;
         enum setting s;
         const char *means;
     } cases[] = {
@@ -72,16 +72,16 @@ static void choices_have_the_words_of_others(void **state)
         {"LOG_FORMAT=JSON", SETTING_LOG_FORMAT, "json"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        char words[64];
-        snprintf(words, sizeof words, "| %s", cases[i].words);
-        accepts(words);
+        char settings[64];
+        snprintf(settings, sizeof settings, "| %s", cases[i].settings);
+        accepts(settings);
         assert_string_equal(config_text(&c, cases[i].s), cases[i].means);
     }
     static const char *const managers[] = {"LOCK_MANAGER", "lock-manager", "Lock_Manager", "locks"};
     for (size_t i = 0; i < sizeof managers / sizeof *managers; i++) {
-        char words[64];
-        snprintf(words, sizeof words, "| NODE_TYPE=%s,QUEUE-NODE", managers[i]);
-        accepts(words);
+        char settings[64];
+        snprintf(settings, sizeof settings, "| NODE_TYPE=%s,QUEUE-NODE", managers[i]);
+        accepts(settings);
         assert_int_equal(config_number(&c, SETTING_NODE_TYPE), 3);
     }
     struct buf lines = {0};
@@ -93,10 +93,10 @@ static void choices_have_the_words_of_others(void **state)
 
 #define HOSTS "CLUSTER_NODES=lock-1:7380,lock-2:7380,queue-1:7380"
 
-static void is_member(const char *words, const char *machine, const char *name, uint32_t number)
+static void is_member(const char *settings, const char *machine, const char *name, uint32_t number)
 {
     host_name = machine;
-    accepts(words);
+    accepts(settings);
     assert_string_equal(config_self(&c)->name, name);
     assert_int_equal(config_self(&c)->id, number);
     host_name = NULL;
@@ -123,7 +123,7 @@ static void hosts_are_ids(void **state)
 
 /* A member list that the release of cluster version 1 accepted must give the same node names and numbers as it did
  * there. */
-static void places_are_ids_as_they_were(void **state)
+static void list_positions_remain_ids(void **state)
 {
     (void)state;
     is_member("| NODE_ID=n2 " HOSTS, "lock-3", "n2", 2);
@@ -176,12 +176,12 @@ static void lists_are_read_in_every_way(void **state)
 
 /* Applies the corrections in the error text `faults` to the rejected settings, and writes the result to `out`. A line
  * with "; write NAME=value" sets that variable, and a line with "unset it" removes the variable that it begins with. */
-static void apply_corrections(const char *words, const char *faults, char out[8192])
+static void apply_corrections(const char *settings, const char *faults, char out[8192])
 {
     char text[8192], *save = NULL, *line_save = NULL, *flags = out;
     snprintf(text, sizeof text, "%s", faults);
     static char env[8192];
-    snprintf(env, sizeof env, " %s ", strchr(words, '|') + 1);
+    snprintf(env, sizeof env, " %s ", strchr(settings, '|') + 1);
     for (char *line = strtok_r(text, "\n", &line_save); line != NULL; line = strtok_r(NULL, "\n", &line_save)) {
         char *write = strstr(line, "; write "), name[64];
         char *from = write != NULL ? write + 8 : line;
@@ -206,7 +206,7 @@ static void all_faults_are_named_with_their_corrections(void **state)
 {
     (void)state;
     static const struct {
-        const char *words;
+        const char *settings;
         int faults;
     } cases[] = {
         {"| NODE_PORT=80a", 1},
@@ -227,15 +227,15 @@ static void all_faults_are_named_with_their_corrections(void **state)
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char corrected[8192];
-        assert_false(load(cases[i].words, NULL));
+        assert_false(load(cases[i].settings, NULL));
         int lines = 1;
         for (size_t k = 0; k < error.len; k++) {
             lines += error.ptr[k] == '\n';
         }
         if (lines != cases[i].faults) {
-            fail_msg("'%s' has %d faults, not: %s", cases[i].words, cases[i].faults, (char *)error.ptr);
+            fail_msg("'%s' has %d faults, not: %s", cases[i].settings, cases[i].faults, (char *)error.ptr);
         }
-        apply_corrections(cases[i].words, (char *)error.ptr, corrected);
+        apply_corrections(cases[i].settings, (char *)error.ptr, corrected);
         accepts(corrected);
     }
     static const struct fake_file files[] = {
@@ -272,9 +272,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(decimal_points_mean_seconds),
-        cmocka_unit_test(choices_have_the_words_of_others),
+        cmocka_unit_test(choices_accept_synonyms),
         cmocka_unit_test(hosts_are_ids),
-        cmocka_unit_test(places_are_ids_as_they_were),
+        cmocka_unit_test(list_positions_remain_ids),
         cmocka_unit_test(lists_are_read_in_every_way),
         cmocka_unit_test(all_faults_are_named_with_their_corrections),
         cmocka_unit_test(the_log_has_units),

@@ -29,7 +29,7 @@ static void test_other_names_are_database_0s(void **state)
     }
 }
 
-static void test_only_one_prefix_is_taken_away(void **state)
+static void test_only_one_prefix_is_removed(void **state)
 {
     (void)state;
     assert_int_equal(database_of(slice_str("{db#2}{db#1}x")), 2);
@@ -68,7 +68,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_database_has_a_prefix),
         cmocka_unit_test(test_other_names_are_database_0s),
-        cmocka_unit_test(test_only_one_prefix_is_taken_away),
+        cmocka_unit_test(test_only_one_prefix_is_removed),
         cmocka_unit_test(test_numbers),
         cmocka_unit_test(test_texts),
     };

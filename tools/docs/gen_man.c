@@ -29,7 +29,7 @@ static void put_argument(struct buf *out, const char *text)
     buf_append_str(out, "\"");
 }
 
-static void put_head(struct buf *out, const char *name, const char *section, const char *does)
+static void put_head(struct buf *out, const char *name, const char *section, const char *description)
 {
     buf_append_str(out,
                    ".\\\" Made from the tables in the source by tools/docs/gen_docs.c; change those and run: gen_docs "
@@ -37,7 +37,7 @@ static void put_head(struct buf *out, const char *name, const char *section, con
     for (const char *c = name; *c != '\0'; c++) {
         buf_put_u8(out, (uint8_t)toupper((unsigned char)*c));
     }
-    buf_printf(out, " %s\n.Os\n.Sh NAME\n.Nm %s\n.Nd %s\n", section, name, does);
+    buf_printf(out, " %s\n.Os\n.Sh NAME\n.Nm %s\n.Nd %s\n", section, name, description);
 }
 
 static void put_option(struct buf *out, const struct cli_option *o)
@@ -97,12 +97,12 @@ static void put_command(struct buf *out, const struct cli_command *c)
 }
 
 /* Appends the page for all subcommands whose first word is `family`. */
-static void print_family(struct buf *out, const char *family, const char *does)
+static void print_family(struct buf *out, const char *family, const char *description)
 {
     char name[64];
     size_t n = strlen(family);
     snprintf(name, sizeof name, "synaxis-%s", family);
-    put_head(out, name, "1", does);
+    put_head(out, name, "1", description);
     buf_printf(out, ".Sh SYNOPSIS\n.Nm synaxis\n.Cm %s\n.Ar command\n.Op Ar options\n.Ar ...\n.Sh COMMANDS\n", family);
     for (uint32_t i = 0; i < CLI_COMMAND_COUNT; i++) {
         if (strncmp(CLI_COMMANDS[i].path, family, n) == 0 && CLI_COMMANDS[i].path[n] == ' ') {

@@ -99,7 +99,7 @@ void net_fini(struct net *k)
     free(k->packets);
     free(k->ops);
     free(k->canon);
-    free(k->said);
+    free(k->sent);
 }
 
 static uint64_t wall(const struct net *k, uint32_t id)
@@ -120,8 +120,8 @@ void net_start(struct net *k, uint32_t id, bool lost)
     struct net_node *d = &k->nodes[id];
     struct pbft_options o = k->options;
     o.self = id;
-    o.epoch = (uint32_t)++d->lives;
-    o.seed = hash_u64(k->seed + id * 1000 + d->lives);
+    o.epoch = (uint32_t)++d->starts;
+    o.seed = hash_u64(k->seed + id * 1000 + d->starts);
     o.crypto = (struct pbft_crypto){.ctx = &d->key, .hash = fake_hash, .sign = fake_sign, .verify = fake_verify};
     if (lost) {
         buf_clear(&d->disk);
@@ -154,7 +154,7 @@ void net_crash(struct net *k, uint32_t id, size_t writes_kept)
     pbft_free(d->r);
     d->r = NULL;
     for (size_t i = 0; i < writes_kept && i < d->n_writes; i++) {
-        if (d->writes[i].anew) {
+        if (d->writes[i].replace) {
             buf_clear(&d->disk);
         }
         buf_append_slice(&d->disk, buf_slice(&d->writes[i].bytes));
@@ -190,22 +190,22 @@ static void apply(struct net *k, uint32_t id, const struct pbft_applied *a)
 }
 
 /* Saves the current state as the checkpoint at `seq`. It replaces the same checkpoint or else the oldest one. */
-static void keep_state(struct net_node *d, uint64_t seq)
+static void save_state(struct net_node *d, uint64_t seq)
 {
-    struct net_state *place = &d->states[0];
+    struct net_state *slot = &d->states[0];
     for (uint32_t i = 0; i < STATES_KEPT; i++) {
-        place = d->states[i].seq == seq || (d->states[i].seq < place->seq && place->seq != seq) ? &d->states[i] : place;
+        slot = d->states[i].seq == seq || (d->states[i].seq < slot->seq && slot->seq != seq) ? &d->states[i] : slot;
     }
     d->now.seq = seq;
-    *place = d->now;
+    *slot = d->now;
 }
 
 /* Takes the checkpoint at `seq`: saves the state and gives the replica the digests of its buckets. */
-static void name_state(struct net *k, uint32_t id, uint64_t seq)
+static void take_checkpoint(struct net *k, uint32_t id, uint64_t seq)
 {
     struct net_node *d = &k->nodes[id];
     struct buf digests = {0};
-    keep_state(d, seq);
+    save_state(d, seq);
     for (uint32_t i = 0; i < BUCKETS; i++) {
         uint8_t bytes[16];
         struct pbft_digest one;
@@ -228,7 +228,7 @@ static void install(struct net *k, uint32_t id, const struct pbft_install *in)
         if (in->bytes.len != sizeof want * PBFT_DIGEST_BYTES) {
             net_fail(k, "%u got a list of %zu bytes", id, in->bytes.len);
         }
-        d->taken = d->now;
+        d->incoming = d->now;
         for (uint32_t i = 0; i < BUCKETS; i++) {
             uint8_t bytes[16];
             struct pbft_digest one;
@@ -238,17 +238,17 @@ static void install(struct net *k, uint32_t id, const struct pbft_install *in)
         pbft_request_parts(d->r, want, BUCKETS);
     } else if (in->kind == PBFT_INSTALL_PART) {
         bool some = in->bytes.len == 16;
-        d->taken.chain[in->part - 1] = some ? le64_get(in->bytes.ptr) : 0;
-        d->taken.count[in->part - 1] = some ? le64_get(in->bytes.ptr + 8) : 0;
+        d->incoming.chain[in->part - 1] = some ? le64_get(in->bytes.ptr) : 0;
+        d->incoming.count[in->part - 1] = some ? le64_get(in->bytes.ptr + 8) : 0;
     } else {
-        d->now = d->taken;
+        d->now = d->incoming;
         k->transfers++;
-        keep_state(d, in->seq);
+        save_state(d, in->seq);
         pbft_installed(d->r, true);
     }
 }
 
-static void hand_part(struct net *k, uint32_t id, uint32_t to, uint64_t seq, uint32_t part)
+static void serve_part(struct net *k, uint32_t id, uint32_t to, uint64_t seq, uint32_t part)
 {
     const struct net_node *d = &k->nodes[id];
     for (uint32_t i = 0; i < STATES_KEPT; i++) {
@@ -262,13 +262,14 @@ static void hand_part(struct net *k, uint32_t id, uint32_t to, uint64_t seq, uin
 
 /* ---- Effects ---- */
 
-static void take_write(struct net *k, uint32_t id, const struct pbft_write *w)
+static void queue_write(struct net *k, uint32_t id, const struct pbft_write *w)
 {
     struct net_node *d = &k->nodes[id];
     d->writes = realloc(d->writes, (d->n_writes + 1) * sizeof *d->writes);
     uint64_t last = d->n_writes > 0 ? d->writes[d->n_writes - 1].at_ms : k->now_ms;
     struct net_write *to = &d->writes[d->n_writes++];
-    *to = (struct net_write){.no = w->no, .anew = w->replace, .at_ms = last + prng_below(&k->prng, k->disk_ms_max + 1)};
+    *to = (struct net_write){
+        .no = w->no, .replace = w->replace, .at_ms = last + prng_below(&k->prng, k->disk_ms_max + 1)};
     buf_append_slice(&to->bytes, w->records);
     if (k->trace != NULL) {
         buf_printf(k->trace, "  %u writes #%llu%s\n", id, (unsigned long long)w->no, w->replace ? " anew" : "");
@@ -283,7 +284,7 @@ bool net_write_done(struct net *k, uint32_t id)
     }
     struct net_write w = d->writes[0];
     memmove(d->writes, d->writes + 1, --d->n_writes * sizeof w);
-    if (w.anew) {
+    if (w.replace) {
         buf_clear(&d->disk);
     }
     buf_append_slice(&d->disk, buf_slice(&w.bytes));
@@ -328,7 +329,7 @@ static void show_sent(struct net *k, uint32_t from, uint32_t to, uint32_t type, 
     k->last_len = k->trace->len;
 }
 
-static void show_heard(struct net *k, const struct net_packet *p)
+static void show_received(struct net *k, const struct net_packet *p)
 {
     if (k->trace != NULL && p->type != PBFT_STATUS) {
         buf_printf(k->trace, "  < %u hears from %u: ", p->to, p->from);
@@ -338,7 +339,7 @@ static void show_heard(struct net *k, const struct net_packet *p)
 }
 
 /* Carries out all pending effects of a replica. Returns true if there were any. */
-static bool take_all(struct net *k, uint32_t id)
+static bool run_effects(struct net *k, uint32_t id)
 {
     struct pbft *r = k->nodes[id].r;
     struct pbft_write w;
@@ -349,7 +350,7 @@ static bool take_all(struct net *k, uint32_t id)
     uint64_t seq;
     bool any = false;
     for (; pbft_take_write(r, &w); any = true) {
-        take_write(k, id, &w);
+        queue_write(k, id, &w);
     }
     for (; pbft_take_msg(r, &m); any = true) {
         show_sent(k, id, m.to, m.type, m.bytes);
@@ -362,7 +363,7 @@ static bool take_all(struct net *k, uint32_t id)
     }
     for (; pbft_take_committed(r, &a); any = true) {
         if (a.kind == PBFT_TAKE_CHECKPOINT) {
-            name_state(k, id, a.seq);
+            take_checkpoint(k, id, a.seq);
             continue;
         }
         oracle_applied(k, id, &a);
@@ -377,7 +378,7 @@ static bool take_all(struct net *k, uint32_t id)
         install(k, id, &in);
     }
     for (; pbft_wants_part(r, &to, &seq, &part); any = true) {
-        hand_part(k, id, to, seq, part);
+        serve_part(k, id, to, seq, part);
     }
     return any;
 }
@@ -410,7 +411,7 @@ void net_pump(struct net *k, uint32_t id)
             d->due = 0;
             pbft_set_batch_due(d->r, false);
         }
-    } while (take_all(k, id));
+    } while (run_effects(k, id));
     pbft_check(d->r);
     oracle_replica(k, id);
 }
@@ -429,7 +430,7 @@ void net_deliver(struct net *k, size_t i)
     struct net_node *d = &k->nodes[p.to];
     if (d->r != NULL && !k->cut[p.from][p.to] && !prng_chance(&k->prng, k->loss_ppm)) {
         pbft_clock(d->r, k->now_ms, wall(k, p.to));
-        show_heard(k, &p);
+        show_received(k, &p);
         const char *bad = pbft_step(d->r, p.from, p.type, buf_slice(&p.bytes));
         k->refused += bad != NULL;
         oracle_view(k, p.to);

@@ -58,7 +58,7 @@ struct net_write {
     /* The replica's number for the write, which is reported back through pbft_written. */
     uint64_t no;
     /* If true, the write replaces the contents of the disk. Otherwise it is appended. */
-    bool anew;
+    bool replace;
     struct buf bytes;
     /* The virtual time at which net_run completes the write. */
     uint64_t at_ms;
@@ -82,7 +82,7 @@ struct net_node {
     struct net_write *writes;
     size_t n_writes;
     /* The current state, the state that a state transfer is assembling, and the checkpointed states on the disk. */
-    struct net_state now, taken, states[STATES_KEPT];
+    struct net_state now, incoming, states[STATES_KEPT];
     /* `view_seen` is the view after the last turn. `entered` is the view and incarnation for which the oracle last
      * checked the NEW-VIEW's selection. `proven` is the highest view for which the replica has had a NEW-VIEW. */
     uint64_t view_seen, entered, proven;
@@ -91,7 +91,7 @@ struct net_node {
     /* The replica asks for batches, even empty ones, until it has executed this sequence number. 0 means none. */
     uint64_t due;
     /* The number of times that the node has been started. */
-    uint64_t lives;
+    uint64_t starts;
 };
 
 /* A message in flight. */
@@ -104,13 +104,13 @@ struct net_packet {
 
 /* An entry of the hash table with which the oracle detects equivocation. `key` is a hash of the sender, message type,
  * view and sequence number, and `what` is a hash of the contents. */
-struct net_said {
+struct net_sent {
     uint64_t key, what;
 };
 
 /* The batch that was decided at one sequence number, and the lowest view in which a quorum committed it. */
 struct decided {
-    bool there;
+    bool present;
     uint64_t view;
     struct pbft_digest d;
 };
@@ -152,8 +152,8 @@ struct net {
         uint64_t seq;
         struct pbft_digest root;
     } roots[64];
-    struct net_said *said;
-    size_t n_said, cap_said;
+    struct net_sent *sent;
+    size_t n_sent, cap_sent;
     /* For each replica, the number of requests that it has proposed, and the last of them that was executed. */
     uint64_t counter[PBFT_MEMBERS_MAX], last_done[PBFT_MEMBERS_MAX];
     uint64_t refused, views, transfers, crashes, checkpoints, proofs;

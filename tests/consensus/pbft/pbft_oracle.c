@@ -60,35 +60,35 @@ void oracle_root(struct net *k, uint32_t id, uint64_t seq, const struct pbft_dig
 
 /* Records `what` as the contents of replica id's message for (type, a, b), and fails if the replica sent different
  * contents for them before. A correct replica never equivocates (pbft.md, A5). */
-static void one_word(struct net *k, uint32_t id, uint32_t type, uint64_t a, uint64_t b, uint64_t what)
+static void check_no_equivocation(struct net *k, uint32_t id, uint32_t type, uint64_t a, uint64_t b, uint64_t what)
 {
     uint64_t key = hash_u64(hash_u64(hash_u64(a + 1) + b) + id * 100 + type) | 1;
-    if (2 * k->n_said >= k->cap_said) {
-        struct net_said *old = k->said;
-        size_t n = k->cap_said;
-        k->cap_said = n == 0 ? 4096 : 2 * n;
-        k->said = calloc(k->cap_said, sizeof *k->said);
+    if (2 * k->n_sent >= k->cap_sent) {
+        struct net_sent *old = k->sent;
+        size_t n = k->cap_sent;
+        k->cap_sent = n == 0 ? 4096 : 2 * n;
+        k->sent = calloc(k->cap_sent, sizeof *k->sent);
         for (size_t i = 0; i < n; i++) {
             if (old[i].key != 0) {
-                size_t to = old[i].key % k->cap_said;
-                while (k->said[to].key != 0) {
-                    to = (to + 1) % k->cap_said;
+                size_t to = old[i].key % k->cap_sent;
+                while (k->sent[to].key != 0) {
+                    to = (to + 1) % k->cap_sent;
                 }
-                k->said[to] = old[i];
+                k->sent[to] = old[i];
             }
         }
         free(old);
     }
-    size_t at = key % k->cap_said;
-    while (k->said[at].key != 0 && k->said[at].key != key) {
-        at = (at + 1) % k->cap_said;
+    size_t at = key % k->cap_sent;
+    while (k->sent[at].key != 0 && k->sent[at].key != key) {
+        at = (at + 1) % k->cap_sent;
     }
-    if (k->said[at].key == key && k->said[at].what != what) {
+    if (k->sent[at].key == key && k->sent[at].what != what) {
         net_fail(k, "A5: %u says two things as %s %llu/%llu", id, net_type(type), (unsigned long long)a,
                  (unsigned long long)b);
     }
-    k->n_said += k->said[at].key == 0;
-    k->said[at] = (struct net_said){key, what};
+    k->n_sent += k->sent[at].key == 0;
+    k->sent[at] = (struct net_sent){key, what};
 }
 
 /* If m is NULL, returns true if replica id's disk records a view of at least `view`. Otherwise returns true if the disk
@@ -131,25 +131,25 @@ void oracle_sent(struct net *k, uint32_t id, uint32_t type, slice_t bytes)
             k->options.crypto = k->nodes[id].r->o.crypto;
             k->options.crypto.hash(NULL, m.batch, &m.digest);
         }
-        one_word(k, id, PBFT_PREPARE, m.view, m.seq, short_of(&m.digest));
+        check_no_equivocation(k, id, PBFT_PREPARE, m.view, m.seq, short_of(&m.digest));
         if (!on_disk(k, id, m.view, NULL)) {
             net_fail(k, "A6: %u votes in view %llu before it is on its disk", id, (unsigned long long)m.view);
         }
         break;
     case PBFT_COMMIT:
         pbft_vote_get(bytes, PBFT_COMMIT, &m);
-        one_word(k, id, PBFT_COMMIT, m.view, m.seq, short_of(&m.digest));
+        check_no_equivocation(k, id, PBFT_COMMIT, m.view, m.seq, short_of(&m.digest));
         if (!on_disk(k, id, 0, &m)) {
             net_fail(k, "A6: %u commits %llu before it is on its disk", id, (unsigned long long)m.seq);
         }
         break;
     case PBFT_CHECKPOINT:
         pbft_vote_get(bytes, PBFT_CHECKPOINT, &m);
-        one_word(k, id, PBFT_CHECKPOINT, 0, m.seq, short_of(&m.digest));
+        check_no_equivocation(k, id, PBFT_CHECKPOINT, 0, m.seq, short_of(&m.digest));
         break;
     case PBFT_VIEW_CHANGE:
         pbft_view_change_get(bytes, &c);
-        one_word(k, id, PBFT_VIEW_CHANGE, c.view, c.stable.seq, hash_bytes(1, c.body));
+        check_no_equivocation(k, id, PBFT_VIEW_CHANGE, c.view, c.stable.seq, hash_bytes(1, c.body));
         if (!on_disk(k, id, c.view, NULL)) {
             net_fail(k, "A6: %u asks for view %llu before it is on its disk", id, (unsigned long long)c.view);
         }
@@ -167,7 +167,7 @@ static void decided(struct net *k, uint32_t id, const struct pbft_slot *s)
         k->canon = realloc(k->canon, k->cap_canon * sizeof *k->canon);
         memset(k->canon + n, 0, (k->cap_canon - n) * sizeof *k->canon);
     }
-    if (k->canon[s->seq].there && !pbft_digest_eq(&k->canon[s->seq].d, &s->decided_digest)) {
+    if (k->canon[s->seq].present && !pbft_digest_eq(&k->canon[s->seq].d, &s->decided_digest)) {
         net_fail(k, "A1: %u decided another batch at %llu", id, (unsigned long long)s->seq);
     }
     for (uint32_t i = 0; i < k->n; i++) {
@@ -176,8 +176,9 @@ static void decided(struct net *k, uint32_t id, const struct pbft_slot *s)
             n += s->commits[j].present && s->commits[j].view == s->commits[i].view &&
                  pbft_digest_eq(&s->commits[j].digest, &s->decided_digest);
         }
-        if (n >= 2 * ((k->n - 1) / 3) + 1 && (!k->canon[s->seq].there || s->commits[i].view < k->canon[s->seq].view)) {
-            k->canon[s->seq].there = true;
+        if (n >= 2 * ((k->n - 1) / 3) + 1 &&
+            (!k->canon[s->seq].present || s->commits[i].view < k->canon[s->seq].view)) {
+            k->canon[s->seq].present = true;
             k->canon[s->seq].view = s->commits[i].view;
             k->canon[s->seq].d = s->decided_digest;
         }
@@ -185,10 +186,10 @@ static void decided(struct net *k, uint32_t id, const struct pbft_slot *s)
 }
 
 /* Checks that the view that replica id has entered re-proposes every batch decided in an earlier view (pbft.md, A3). */
-static void carried(struct net *k, uint32_t id, const struct pbft *r)
+static void check_carried_over(struct net *k, uint32_t id, const struct pbft *r)
 {
     for (uint64_t seq = r->min_s + 1; seq < k->cap_canon && seq <= r->min_s + r->window; seq++) {
-        if (k->canon[seq].there && k->canon[seq].view < r->view &&
+        if (k->canon[seq].present && k->canon[seq].view < r->view &&
             (seq > r->max_s || !pbft_digest_eq(&r->reproposals[seq - r->min_s - 1].digest, &k->canon[seq].d))) {
             net_fail(k, "A3: view %llu of %u does not carry over %llu", (unsigned long long)r->view, id,
                      (unsigned long long)seq);
@@ -218,7 +219,7 @@ void oracle_view(struct net *k, uint32_t id)
 }
 
 /* Checks that no executed batch has a timestamp further in the future than the clock slack allows (pbft.md, T2). */
-static void timely(struct net *k, uint32_t id, const struct pbft *r)
+static void check_log_time(struct net *k, uint32_t id, const struct pbft *r)
 {
     if (r->exec.time_ms > WALL_MS + k->now_ms + SLACK_MS + SLACK_MS / 4) {
         net_fail(k, "T2: %u executed a batch of %llu ms", id, (unsigned long long)(r->exec.time_ms - WALL_MS));
@@ -236,10 +237,10 @@ void oracle_replica(struct net *k, uint32_t id)
         net_fail(k, "A1: %u found that more than f replicas lie", id);
     }
     oracle_view(k, id);
-    timely(k, id, r);
-    if (r->active && r->view > 0 && r->new_view.len > 0 && d->entered != r->view + (d->lives << 32)) {
-        d->entered = r->view + (d->lives << 32);
-        carried(k, id, r); /* This must run before the view's own decisions are recorded. */
+    check_log_time(k, id, r);
+    if (r->active && r->view > 0 && r->new_view.len > 0 && d->entered != r->view + (d->starts << 32)) {
+        d->entered = r->view + (d->starts << 32);
+        check_carried_over(k, id, r); /* This must run before the view's own decisions are recorded. */
     }
     for (uint64_t i = 0; i < r->window; i++) {
         const struct pbft_slot *s = &r->slots[i];
@@ -252,7 +253,7 @@ void oracle_replica(struct net *k, uint32_t id)
         if (s->prepared.signers != 0) {
             /* No two replicas may hold conflicting certificates (pbft.md, A2), so all are recorded under the same fake
              * ID. */
-            one_word(k, 99, PBFT_PREPARE, s->prepared.view, s->seq, short_of(&s->prepared.digest));
+            check_no_equivocation(k, 99, PBFT_PREPARE, s->prepared.view, s->seq, short_of(&s->prepared.digest));
         }
     }
     k->proofs += r->equivocations > 0;

@@ -28,30 +28,30 @@
 #include "../transcript.h"
 #include "pbft_net.h"
 
-enum { WORDS_MAX = 12 };
+enum { ARGS_MAX = 12 };
 
 struct script {
     struct net k;
     bool open;
     struct buf trace;
-    char *words[WORDS_MAX];
+    char *args[ARGS_MAX];
     int n;
 };
 
 static uint64_t number(const struct script *s, int i, uint64_t otherwise)
 {
-    return i < s->n ? strtoull(s->words[i], NULL, 0) : otherwise;
+    return i < s->n ? strtoull(s->args[i], NULL, 0) : otherwise;
 }
-static bool is(const struct script *s, int i, const char *word)
+static bool is(const struct script *s, int i, const char *arg)
 {
-    return i < s->n && strcmp(s->words[i], word) == 0;
+    return i < s->n && strcmp(s->args[i], arg) == 0;
 }
 
 static uint32_t id_at(const struct script *s, int i)
 {
     uint64_t id = number(s, i, UINT64_MAX);
     if (id >= s->k.n) {
-        net_fail(&s->k, "script: %s wants a replica as word %d", s->words[0], i);
+        net_fail(&s->k, "script: %s wants a replica as word %d", s->args[0], i);
     }
     return (uint32_t)id;
 }
@@ -74,7 +74,7 @@ static bool selects(const struct script *s, const struct net_packet *p)
     if (is(s, 1, "to") || is(s, 1, "from")) {
         yes = (is(s, 1, "to") ? p->to : p->from) == id_at(s, 2);
         i = 3;
-    } else if (i < s->n && sscanf(s->words[1], "%u->%u", &from, &to) == 2) {
+    } else if (i < s->n && sscanf(s->args[1], "%u->%u", &from, &to) == 2) {
         yes = p->from == from && p->to == to;
         i = 2;
     }
@@ -201,7 +201,7 @@ static void cut(struct script *s, bool off)
     }
 }
 
-static void life(struct script *s)
+static void crash_or_start(struct script *s)
 {
     if (is(s, 0, "crash")) {
         net_crash(&s->k, id_at(s, 1), number(s, 2, 0));
@@ -225,13 +225,13 @@ static void command(struct script *s)
     } else if (is(s, 0, "tick")) {
         tick(s, number(s, 1, 0), 2);
     } else if (is(s, 0, "crash") || is(s, 0, "restart") || is(s, 0, "lose")) {
-        life(s);
+        crash_or_start(s);
     } else if (is(s, 0, "cut") || is(s, 0, "heal")) {
         cut(s, is(s, 0, "cut"));
     } else if (is(s, 0, "lie")) {
         s->k.nodes[id_at(s, 1)].lies = (uint32_t)number(s, 2, 0);
     } else if (is(s, 0, "clock")) {
-        s->k.nodes[id_at(s, 1)].clock_off_ms = strtoll(s->words[2], NULL, 10);
+        s->k.nodes[id_at(s, 1)].clock_off_ms = strtoll(s->args[2], NULL, 10);
     } else if (is(s, 0, "due")) {
         for (int i = 1; i < s->n; i++) {
             s->k.nodes[id_at(s, i)].due = s->k.nodes[id_at(s, i)].r->exec.seq + 1;
@@ -254,7 +254,7 @@ static void command(struct script *s)
     } else if (is(s, 0, "print")) {
         print(s);
     } else {
-        net_fail(&s->k, "script: unknown command %s", s->words[0]);
+        net_fail(&s->k, "script: unknown command %s", s->args[0]);
     }
 }
 
@@ -276,8 +276,8 @@ void transcript_run(slice_t text, struct buf *out)
         }
         buf_printf(out, "%s\n", line);
         s.n = 0;
-        for (char *rest = line, *word; s.n < WORDS_MAX && (word = strtok_r(rest, " ", &rest)) != NULL;) {
-            s.words[s.n++] = word;
+        for (char *rest = line, *arg; s.n < ARGS_MAX && (arg = strtok_r(rest, " ", &rest)) != NULL;) {
+            s.args[s.n++] = arg;
         }
         if (s.n > 0 && line[0] != '#') {
             buf_clear(&s.trace);

@@ -6,7 +6,7 @@
 
 #include "pbft_net.h"
 
-enum { ROUNDS = 60, PEACE_MS = 60000 };
+enum { ROUNDS = 60, RECOVERY_MS = 60000 };
 
 struct plan {
     uint32_t liars, lost;
@@ -108,7 +108,7 @@ static void print_state(const struct net *k)
 }
 
 /* Ends all network and disk faults, and checks that a new request of each correct replica is executed (pbft.md, L1). */
-static void peace(struct net *k)
+static void check_liveness(struct net *k)
 {
     uint64_t wanted[PBFT_MEMBERS_MAX] = {0}, number;
     heal(k);
@@ -126,7 +126,7 @@ static void peace(struct net *k)
             }
         }
     }
-    for (uint64_t end = k->now_ms + PEACE_MS; !settled(k, wanted);) {
+    for (uint64_t end = k->now_ms + RECOVERY_MS; !settled(k, wanted);) {
         if (k->now_ms > end) {
             print_state(k);
             net_fail(k, "L1: requests of correct replicas are not executed");
@@ -145,12 +145,12 @@ static uint32_t next_correct(const struct net *k, uint32_t id)
 
 /* Silences the Byzantine replicas. Then checks that no correct replica keeps waiting for something that they started,
  * and that a replica that lost its disk takes part again. */
-static void quiet(struct net *k)
+static void check_after_liars_fall_silent(struct net *k)
 {
     for (uint32_t i = 0; i < k->n; i++) {
         k->nodes[i].lies |= k->nodes[i].lies != 0 ? LIE_SILENT : 0;
     }
-    for (uint64_t end = k->now_ms + PEACE_MS;; net_run(k, 100)) {
+    for (uint64_t end = k->now_ms + RECOVERY_MS;; net_run(k, 100)) {
         bool waits = false;
         uint64_t number;
         for (uint32_t i = 0; i < k->n; i++) {
@@ -186,10 +186,10 @@ static bool in_one_view(const struct net *k)
 
 /* Checks that all correct replicas become active in the same view (pbft.md, L3). One of them keeps proposing requests,
  * because a silent primary is replaced only when a request is waiting. */
-static void reunite(struct net *k)
+static void check_common_view(struct net *k)
 {
     uint32_t by = next_correct(k, 0);
-    for (uint64_t end = k->now_ms + PEACE_MS, number; !in_one_view(k); net_run(k, VIEW_MS)) {
+    for (uint64_t end = k->now_ms + RECOVERY_MS, number; !in_one_view(k); net_run(k, VIEW_MS)) {
         if (k->now_ms > end) {
             print_state(k);
             net_fail(k, "L3: a correct replica stays outside the view of the others");
@@ -229,9 +229,9 @@ void pbft_seed(uint64_t seed, uint32_t lies, struct pbft_totals *t)
         disturb(&k, &p);
         net_run(&k, prng_range(&k.prng, 1, 200));
     }
-    peace(&k);
-    quiet(&k);
-    reunite(&k);
+    check_liveness(&k);
+    check_after_liars_fall_silent(&k);
+    check_common_view(&k);
     t->virtual_ms += k.now_ms;
     t->ops += k.n_ops;
     t->views += k.views;

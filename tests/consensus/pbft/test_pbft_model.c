@@ -20,10 +20,10 @@ struct cert {
 
 struct one {
     /* `required` is the batch that the NEW-VIEW obliges the replica to vote for, or ANY. */
-    uint32_t view, active, stands;
+    uint32_t view, active, required;
     uint32_t vote[VIEWS], commit[VIEWS];
     struct cert cert; /* The certificate with the highest view. */
-    uint32_t asked[VIEWS];
+    uint32_t sent_view_change[VIEWS];
     struct cert shown[VIEWS]; /* The certificate in its VIEW-CHANGE for each view. */
 };
 struct state {
@@ -39,9 +39,10 @@ static bool two_decided;
 
 static uint64_t pack(const struct one *o)
 {
-    uint64_t v = o->view | o->active << 2 | o->stands << 3 | o->cert.view << 5 | o->cert.batch << 7;
+    uint64_t v = o->view | o->active << 2 | o->required << 3 | o->cert.view << 5 | o->cert.batch << 7;
     for (uint32_t i = 0; i < VIEWS; i++) {
-        uint64_t w = o->vote[i] | o->commit[i] << 2 | o->asked[i] << 4 | o->shown[i].view << 5 | o->shown[i].batch << 7;
+        uint64_t w = o->vote[i] | o->commit[i] << 2 | o->sent_view_change[i] << 4 | o->shown[i].view << 5 |
+                     o->shown[i].batch << 7;
         v |= w << (9 + 9 * i);
     }
     return v;
@@ -49,12 +50,12 @@ static uint64_t pack(const struct one *o)
 
 static void unpack(uint64_t v, struct one *o)
 {
-    *o = (struct one){.view = v & 3, .active = v >> 2 & 1, .stands = v >> 3 & 3, .cert = {v >> 5 & 3, v >> 7 & 3}};
+    *o = (struct one){.view = v & 3, .active = v >> 2 & 1, .required = v >> 3 & 3, .cert = {v >> 5 & 3, v >> 7 & 3}};
     for (uint32_t i = 0; i < VIEWS; i++) {
         uint64_t w = v >> (9 + 9 * i);
         o->vote[i] = w & 3;
         o->commit[i] = w >> 2 & 3;
-        o->asked[i] = w >> 4 & 1;
+        o->sent_view_change[i] = w >> 4 & 1;
         o->shown[i] = (struct cert){w >> 5 & 3, w >> 7 & 3};
     }
 }
@@ -98,7 +99,7 @@ static void insert(const uint64_t *key)
     memcpy(seen[at], key, sizeof seen[at]);
 }
 
-static bool known(const uint64_t *key)
+static bool was_visited(const uint64_t *key)
 {
     size_t at = (hash_u64(key[0] ^ hash_u64(key[1] ^ hash_u64(key[2])))) % cap_seen;
     while (seen[at][0] != 0 && memcmp(seen[at], key, sizeof seen[at]) != 0) {
@@ -129,10 +130,10 @@ static uint32_t swapped(uint32_t batch)
 
 /* Returns a replica's state with the batches A and B exchanged if `swap` is true. The required batch is cleared once
  * the replica has voted, because it cannot affect any later step. */
-static struct one other_names(const struct one *o, bool swap)
+static struct one normalized(const struct one *o, bool swap)
 {
     struct one n = *o;
-    n.stands = n.vote[n.view] != NONE && broken != VOTES_TWICE ? ANY : swap ? swapped(n.stands) : n.stands;
+    n.required = n.vote[n.view] != NONE && broken != VOTES_TWICE ? ANY : swap ? swapped(n.required) : n.required;
     n.cert.batch = swap ? swapped(n.cert.batch) : n.cert.batch;
     for (uint32_t v = 0; v < VIEWS && swap; v++) {
         n.vote[v] = swapped(n.vote[v]);
@@ -145,7 +146,7 @@ static struct one other_names(const struct one *o, bool swap)
 static void key_of(const struct state *s, bool swap, uint64_t *key)
 {
     for (uint32_t i = 0; i < CORRECT; i++) {
-        struct one o = other_names(&s->r[i], swap);
+        struct one o = normalized(&s->r[i], swap);
         uint64_t v = pack(&o) | UINT64_C(1) << 63;
         uint32_t at = i;
         for (; at > 0 && key[at - 1] > v; at--) {
@@ -168,7 +169,7 @@ static void reach(const struct state *s)
     if (4 * n_seen >= 3 * cap_seen) {
         grow();
     }
-    if (known(key)) {
+    if (was_visited(key)) {
         return;
     }
     insert(key);
@@ -189,7 +190,7 @@ static void enter(const struct state *s, uint32_t i, uint32_t view, struct cert 
     struct one *o = &next.r[i];
     o->view = view;
     o->active = 1;
-    o->stands = best.view == NO_VIEW ? ANY : best.batch;
+    o->required = best.view == NO_VIEW ? ANY : best.batch;
     reach(&next);
 }
 
@@ -206,16 +207,16 @@ static struct cert better(struct cert a, struct cert b)
  * none. */
 static void new_views(const struct state *s, uint32_t i, uint32_t view)
 {
-    for (uint32_t who = 1; who < 1u << CORRECT; who++) {
+    for (uint32_t senders = 1; senders < 1u << CORRECT; senders++) {
         struct cert best = {NO_VIEW, NONE};
         uint32_t n = 0;
         for (uint32_t k = 0; k < CORRECT; k++) {
-            if ((who >> k & 1) != 0 && s->r[k].asked[view]) {
+            if ((senders >> k & 1) != 0 && s->r[k].sent_view_change[view]) {
                 best = better(best, s->r[k].shown[view]);
                 n++;
             }
         }
-        if (n != (uint32_t)__builtin_popcount(who) || n < (broken == PROOF_WITHOUT_QUORUM ? 1 : 2)) {
+        if (n != (uint32_t)__builtin_popcount(senders) || n < (broken == PROOF_WITHOUT_QUORUM ? 1 : 2)) {
             continue;
         }
         enter(s, i, view, best);
@@ -234,7 +235,7 @@ static void votes(const struct state *s, uint32_t i)
     const struct one *o = &s->r[i];
     for (uint32_t batch = A; batch <= EMPTY && o->active; batch++) {
         struct state next = *s;
-        if ((o->vote[o->view] == NONE || broken == VOTES_TWICE) && (o->stands == ANY || o->stands == batch) &&
+        if ((o->vote[o->view] == NONE || broken == VOTES_TWICE) && (o->required == ANY || o->required == batch) &&
             (batch != EMPTY || o->view > 0)) { /* Only a NEW-VIEW can propose the null batch. */
             next.r[i].vote[o->view] = batch;
             reach(&next);
@@ -256,8 +257,8 @@ static void step(const struct state *s, uint32_t i)
         struct state next = *s;
         next.r[i].view = view;
         next.r[i].active = 0;
-        next.r[i].stands = ANY;
-        next.r[i].asked[view] = 1;
+        next.r[i].required = ANY;
+        next.r[i].sent_view_change[view] = 1;
         next.r[i].shown[view] = broken == HIDES_CERTIFICATES ? (struct cert){NO_VIEW, NONE} : o->cert;
         reach(&next);
         new_views(s, i, view);

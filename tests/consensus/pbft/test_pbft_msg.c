@@ -6,13 +6,13 @@
 
 enum { GARBAGE = 20000 };
 
-struct heard {
+struct samples {
     struct buf bytes[PBFT_TYPES];
 };
 
 /* Runs a small cluster through a partition and a view change, and keeps the longest message of each type that
  * occurs. */
-static void collect(struct net *k, struct heard *h)
+static void collect(struct net *k, struct samples *h)
 {
     uint64_t number;
     for (int i = 0; i < 40; i++) {
@@ -50,10 +50,10 @@ static void start(struct net *k)
 
 /* A message is invalid if it is truncated or has an extra byte. STATE is exempt, because its payload can be any
  * bytes. */
-static void test_cut_short(void **state)
+static void test_truncated_messages(void **state)
 {
     struct net k;
-    struct heard h = {0};
+    struct samples h = {0};
     (void)state;
     start(&k);
     collect(&k, &h);
@@ -78,7 +78,7 @@ static void test_cut_short(void **state)
 static void test_garbage(void **state)
 {
     struct net k;
-    struct heard h = {0};
+    struct samples h = {0};
     struct prng g;
     uint64_t number;
     (void)state;
@@ -112,7 +112,7 @@ static void test_garbage(void **state)
 static void test_damaged_disk(void **state)
 {
     struct net k;
-    struct heard h = {0};
+    struct samples h = {0};
     struct prng g;
     int refused = 0;
     (void)state;
@@ -171,7 +171,7 @@ static void test_flood(void **state)
 }
 
 /* Delivers a request from replica `from` for one part of r's stable checkpoint. */
-static void ask_part(struct pbft *r, uint32_t from, uint32_t part)
+static void request_part(struct pbft *r, uint32_t from, uint32_t part)
 {
     struct buf b = {0};
     pbft_part_put(&b, &(struct pbft_part){.seq = r->low_watermark, .part = part}, false);
@@ -180,7 +180,7 @@ static void ask_part(struct pbft *r, uint32_t from, uint32_t part)
 }
 
 /* A peer that keeps requesting checkpoint parts does not starve the other peers. */
-static void test_parts_in_turn(void **state)
+static void test_parts_are_served_fairly(void **state)
 {
     struct net k;
     uint64_t number, seq;
@@ -194,10 +194,10 @@ static void test_parts_in_turn(void **state)
     }
     struct pbft *r = k.nodes[0].r;
     assert_true(r->low_watermark > 0);
-    ask_part(r, 1, 1);
-    ask_part(r, 3, 2);
+    request_part(r, 1, 1);
+    request_part(r, 3, 2);
     assert_true(pbft_wants_part(r, &to, &seq, &part) && to == 1 && part == 1);
-    ask_part(r, 1, 3);
+    request_part(r, 1, 3);
     assert_true(pbft_wants_part(r, &to, &seq, &part) && to == 3 && part == 2);
     assert_true(pbft_wants_part(r, &to, &seq, &part) && to == 1 && part == 3);
     assert_false(pbft_wants_part(r, &to, &seq, &part));
@@ -206,7 +206,7 @@ static void test_parts_in_turn(void **state)
 
 /* A replica that lost its disk must number its requests in a new epoch, even if its previous start was in the same
  * second. Otherwise its requests would not be executed. */
-static void test_lost_at_once(void **state)
+static void test_a_lost_disk_starts_a_new_epoch(void **state)
 {
     struct net k;
     (void)state;
@@ -219,7 +219,7 @@ static void test_lost_at_once(void **state)
 }
 
 /* When the request numbers of an epoch run out, the next epoch begins only after all of them have been executed. */
-static void test_epoch_ends(void **state)
+static void test_request_numbers_run_out(void **state)
 {
     struct net k;
     uint64_t number;
@@ -288,9 +288,14 @@ static void test_sodium(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_cut_short),  cmocka_unit_test(test_garbage),       cmocka_unit_test(test_damaged_disk),
-        cmocka_unit_test(test_flood),      cmocka_unit_test(test_parts_in_turn), cmocka_unit_test(test_lost_at_once),
-        cmocka_unit_test(test_epoch_ends), cmocka_unit_test(test_sodium),
+        cmocka_unit_test(test_truncated_messages),
+        cmocka_unit_test(test_garbage),
+        cmocka_unit_test(test_damaged_disk),
+        cmocka_unit_test(test_flood),
+        cmocka_unit_test(test_parts_are_served_fairly),
+        cmocka_unit_test(test_a_lost_disk_starts_a_new_epoch),
+        cmocka_unit_test(test_request_numbers_run_out),
+        cmocka_unit_test(test_sodium),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -90,7 +90,7 @@ static uint64_t seed_that_kills(const char *name, uint32_t lies, uint64_t seeds)
     return 0;
 }
 
-static bool asked_for(int argc, char **argv, const char *name)
+static bool is_selected(int argc, char **argv, const char *name)
 {
     for (int i = 2; i < argc; i++) {
         if (strcmp(argv[i], name) == 0) {
@@ -112,7 +112,7 @@ int main(int argc, char **argv)
         return 1;
     }
     for (size_t i = 0; i < sizeof mutants / sizeof mutants[0]; i++) {
-        if (!asked_for(argc, argv, mutants[i].name)) {
+        if (!is_selected(argc, argv, mutants[i].name)) {
             continue;
         }
         bool script = !passes(mutants[i].name, argv[1], 0, 0);
