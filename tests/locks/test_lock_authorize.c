@@ -238,5 +238,5 @@ int main(void)
         cmocka_unit_test(due_removes_only_expired_locks),
         cmocka_unit_test(authorized_operations_leave_a_restorable_state),
     };
-    return cmocka_run_group_tests_name("may_ask", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("lock_authorize", tests, NULL, NULL);
 }

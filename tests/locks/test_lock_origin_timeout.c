@@ -172,5 +172,5 @@ int main(void)
         cmocka_unit_test(restored_replicas_agree_that_nothing_can_expire),
         cmocka_unit_test(waiters_do_not_time_out_under_raft),
     };
-    return cmocka_run_group_tests_name("lock_silence", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("lock_origin_timeout", tests, NULL, NULL);
 }

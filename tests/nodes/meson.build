@@ -2,48 +2,48 @@
 one_node_lib = static_library('one_node', files('one_node.c'), dependencies : [nodes_dep, storage_dep])
 foreach t : [
   'access',
-  'answers',
   'audit',
   'bad_input',
-  'believed',
+  'cleanup',
   'consumers',
   'databases',
   'doors',
   'effects',
-  'ends',
   'events',
+  'failure_detector',
+  'forward_replies',
   'hello',
-  'name_spec',
   'keys_bft',
-  'install',
   'members',
+  'name_spec',
   'overload',
-  'pace',
   'parked_call',
-  'readers',
-  'retire',
+  'retire_replica',
   'script_work',
-  'served',
-  'silence',
-  'snapshot_when',
+  'service_layout',
+  'snapshot_install',
+  'snapshot_policy',
   'snapshots',
+  'stream_readers',
+  'term_independence',
+  'trusted_replies',
   'unauthenticated',
-  'terms',
   'wire1',
+  'write_pacer',
 ]
   test(t, executable('test_' + t, 'test_' + t + '.c', link_with : one_node_lib, dependencies : [nodes_dep, queue_full_dep, storage_dep, cmocka_dep]),
-    suite : t in ['doors', 'install', 'script_work', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
+    suite : t in ['doors', 'snapshot_install', 'script_work', 'snapshots'] ? ['nodes', 'slow'] : 'nodes')
 endforeach
 
 four_nodes_lib = static_library('four_nodes', files('four_nodes.c'), dependencies : [nodes_dep, storage_dep, pbft_dep])
 test('locks_bft', executable('test_locks_bft', 'test_locks_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('time', executable('test_time', 'test_time.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : ['nodes', 'slow'], timeout : 300)
-test('queues_doubted', executable('test_queues_doubted', 'test_queues_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('transactions_doubted', executable('test_transactions_doubted', 'test_transactions_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('queues_bft', executable('test_queues_bft', 'test_queues_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('transactions_bft', executable('test_transactions_bft', 'test_transactions_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('tracking_order', executable('test_tracking_order', 'test_tracking_order.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('mixed_versions', executable('test_mixed_versions', 'test_mixed_versions.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('blocked_read', executable('test_blocked_read', 'test_blocked_read.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 test('freshness', executable('test_freshness', 'test_freshness.c', link_with : [four_nodes_lib, one_node_lib], dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
-test('founding_doubted', executable('test_founding_doubted', 'test_founding_doubted.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
+test('bootstrap_bft', executable('test_bootstrap_bft', 'test_bootstrap_bft.c', link_with : four_nodes_lib, dependencies : [nodes_dep, storage_dep, cmocka_dep]), suite : 'nodes')
 
 test('openapi', executable('test_openapi', 'test_openapi.c', dependencies : [nodes_dep, jansson_dep, cmocka_dep]), suite : 'nodes')

@@ -376,5 +376,5 @@ int main(void)
         cmocka_unit_test(forged_operations),
         cmocka_unit_test(a_signed_request_cannot_be_replayed),
     };
-    return cmocka_run_group_tests_name("locks_doubted", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("locks_bft", tests, NULL, NULL);
 }

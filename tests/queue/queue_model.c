@@ -1,7 +1,7 @@
 /* See queue_model.h. Slow and plain on purpose; shares nothing with the state machine but its header. */
 #include "queue_model.h"
 
-#include "test_rules.h"
+#include "test_cluster_version.h"
 #include "utils/assert.h"
 
 /* Somebody of this key is out, or stands before it. */

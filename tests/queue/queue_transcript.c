@@ -18,7 +18,7 @@
 #include "queue_transcript.h"
 
 #include "../consensus/transcript.h"
-#include "test_rules.h"
+#include "test_cluster_version.h"
 #include "utils/assert.h"
 #include "utils/hash.h"
 

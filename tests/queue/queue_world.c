@@ -1,7 +1,7 @@
 /* See queue_world.h. Asserts itself that replies are well formed and that invariants hold; what they should say is the tests' business. */
 #include "queue_world.h"
 
-#include "test_rules.h"
+#include "test_cluster_version.h"
 #include "utils/assert.h"
 
 #include <stdlib.h>

@@ -333,5 +333,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(future_timestamps_are_capped, setup, teardown),
         cmocka_unit_test_setup_teardown(claims_must_match_the_assignment, setup, teardown),
     };
-    return cmocka_run_group_tests_name("queue_may_ask", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("queue_authorize", tests, NULL, NULL);
 }

@@ -4,7 +4,7 @@
  *
  * test_queue_chaos [SEED [STEPS]] */
 #include "queue_world.h"
-#include "test_rules.h"
+#include "test_cluster_version.h"
 
 #include "utils/assert.h"
 #include "utils/prng.h"

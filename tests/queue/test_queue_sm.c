@@ -2,7 +2,7 @@
 #include "queue_world.h" /* first: stdio.h has its own SEEK_END */
 
 #include "../utils/test.h"
-#include "test_rules.h"
+#include "test_cluster_version.h"
 
 static struct queue_world w;
 static const struct topic_config plain = {.max_deliver = 3, .visibility_ms = 30000, .backoff_ms = 1000, .backoff_ms_max = 3000};

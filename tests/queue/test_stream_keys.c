@@ -4,7 +4,7 @@
 #include "topic_world.h"
 
 #include "../utils/test.h"
-#include "test_rules.h"
+#include "test_cluster_version.h"
 #include "utils/database.h"
 #include "utils/hash_ring.h"
 

@@ -3,7 +3,7 @@
  * flipped bits are refused or applied, and never assert.
  *
  * test_topic_chaos [SEED [STEPS]] */
-#include "test_rules.h"
+#include "test_cluster_version.h"
 #include "topic_world.h"
 
 #include "utils/assert.h"

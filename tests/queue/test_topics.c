@@ -2,7 +2,7 @@
 #include "topic_world.h"
 
 #include "../utils/test.h"
-#include "test_rules.h"
+#include "test_cluster_version.h"
 #include "utils/hash_ring.h"
 
 static struct topic_world w;

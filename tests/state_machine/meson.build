@@ -1,2 +1,2 @@
-test('cut', executable('test_cut', 'test_cut.c', dependencies : [dedup_dep, cmocka_dep], include_directories : src_inc), suite : 'state_machine')
-test('history', executable('test_history', 'test_history.c', dependencies : [nodes_dep, cmocka_dep], include_directories : src_inc), suite : 'state_machine')
+test('snapshot_writer', executable('test_snapshot_writer', 'test_snapshot_writer.c', dependencies : [dedup_dep, cmocka_dep], include_directories : src_inc), suite : 'state_machine')
+test('log_history', executable('test_log_history', 'test_log_history.c', dependencies : [nodes_dep, cmocka_dep], include_directories : src_inc), suite : 'state_machine')

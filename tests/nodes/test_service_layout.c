@@ -191,5 +191,5 @@ int main(void)
         cmocka_unit_test(a_cluster_begins_with_its_types_and_keeps_them),
         cmocka_unit_test(a_node_with_all_services_announces_no_layout),
     };
-    return cmocka_run_group_tests_name("served", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("service_layout", tests, NULL, NULL);
 }

@@ -334,5 +334,5 @@ int main(void)
         cmocka_unit_test(restart),
         cmocka_unit_test(forged_operations),
     };
-    return cmocka_run_group_tests_name("queues_doubted", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("queues_bft", tests, NULL, NULL);
 }

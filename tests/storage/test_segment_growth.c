@@ -42,5 +42,5 @@ static void test_a_spare_is_no_longer_than_a_segment(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_a_spare_is_no_longer_than_a_segment)};
-    return cmocka_run_group_tests_name("grown", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("segment_growth", tests, NULL, NULL);
 }

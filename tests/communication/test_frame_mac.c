@@ -117,5 +117,5 @@ int main(void)
         cmocka_unit_test(every_bit_counts),
         cmocka_unit_test(another_link_has_other_macs),
     };
-    return cmocka_run_group_tests_name("frame codes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("frame_mac", tests, NULL, NULL);
 }

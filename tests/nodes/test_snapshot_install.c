@@ -162,5 +162,5 @@ static void test_no_step_restores_or_frees_much(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_no_step_restores_or_frees_much)};
-    return cmocka_run_group_tests_name("install", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("snapshot_install", tests, NULL, NULL);
 }

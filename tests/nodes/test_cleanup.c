@@ -135,5 +135,5 @@ int main(void)
         cmocka_unit_test(test_a_lock_expires_while_the_disk_is_full),
         cmocka_unit_test(test_a_gather_ends_again_when_its_next_request_is_refused_at_once),
     };
-    return cmocka_run_group_tests_name("ends", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("cleanup", tests, NULL, NULL);
 }

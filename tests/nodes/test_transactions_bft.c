@@ -232,5 +232,5 @@ int main(void)
         cmocka_unit_test(forged_transactions),
         cmocka_unit_test(damaged_transactions),
     };
-    return cmocka_run_group_tests_name("transactions_doubted", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("transactions_bft", tests, NULL, NULL);
 }

@@ -52,5 +52,5 @@ static void initial_members_need_matching_reports(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(initial_members_need_matching_reports)};
-    return cmocka_run_group_tests_name("founding_doubted", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("bootstrap_bft", tests, NULL, NULL);
 }
