@@ -1,4 +1,5 @@
-/* Who may do what (access_check.c, login.c). */
+/* Authentication and authorisation of clients, for both RESP and HTTP: rights (access_check.c), passwords (login.c) and
+ * the log of refusals (acl_log.c). */
 #ifndef SYN_NODES_DOORS_ACCESS_CHECK_H
 #define SYN_NODES_DOORS_ACCESS_CHECK_H
 
@@ -7,55 +8,85 @@
 #include "nodes/doors/admission.h"
 #include "nodes/doors/door.h"
 
-/* Whom it is taken for. */
+/* Returns the name of the connection's user, or an empty slice if it is not authenticated. */
 slice_t access_user(const struct conn *c);
+
 /* Returns the user to whom the IDEM ids and message IDs of this call belong (state_machine/idem.h), or 0 while the
  * cluster version is below FEATURE_SCOPED_IDS. */
 uint64_t access_id_user(const struct call *c);
 struct access_account;
 
-/* Is a client let in as user default before it has said anything? */
+/* Returns true if a new connection is logged in as user default without a password. */
 bool access_is_open(const struct node *n);
-/* A path for machines that know no password. */
+
+/* Returns true if the path needs no authentication: the probes, the metrics, the manual and the console's files. */
 bool access_path_is_open(const struct http_request *r);
-/* One that says a little without the password, and the rest with it. */
+
+/* Returns true if the path gives a short response without authentication, and a full one with it. */
 bool access_path_has_public_part(const struct http_request *r);
-/* May it run this command, with this name if there is one? For what shows the same without a command: pages, and what
- * is pushed. */
+
+/* Returns true if the connection's user may run `command`, which must exist, on `name`, which may be NULL. Use it for
+ * web pages and push messages that reveal the same data as that command. */
 bool access_may(const struct node *n, const struct conn *c, const char *command, const slice_t *name);
+
 /* Like access_may, for a notification. Closes the connection if the rules have lapsed (admission.h). */
 bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name);
-/* May it read whatever there is? */
+
+/* Returns true if the connection's user may read every key, topic and resource. */
 bool access_reads_all(const struct conn *c);
-/* Has it selectors, so that what it may do with one name it may not do with another? */
+
+/* Returns true if the connection's user has additional selectors, so that the commands it may run depend on the
+ * name. */
 bool access_depends_on_names(const struct conn *c);
-/* Is there nothing that it may not do? */
+
+/* Returns true if the connection's user may run every command on every name. */
 bool access_is_unrestricted(const struct conn *c);
-/* Asked before each command, whatever the door: may c's client have c->cmd done with these arguments, as its connection
- * is now? True: no, and the error is in the reply. */
+
+/* Checks whether the client may run c->cmd with these arguments in the connection's current state. Returns true, with
+ * an error in c->reply, if it may not. It is called before every command, over RESP and HTTP. */
 bool access_refuses(struct call *c);
 
-/* login.c: do these let a client in? Who fails is slowed down by conn_login_failed. */
+/* The result of login_try(). */
 enum login {
+    /* The user name or the password is wrong. The caller must call conn_login_failed(), which slows down guessing. */
     LOGIN_NO,
-    LOGIN_YES,   /* the connection is that user's from now on */
-    LOGIN_LATER, /* it takes a while: the connection is not read meanwhile, and the same is to be asked again when it is
-                  */
-    LOGIN_UNKNOWN, /* this node does not know the users yet */
+    /* The connection has been logged in as that user. */
+    LOGIN_YES,
+    /* A slow check has begun. The connection is not read until it ends, and the caller must then repeat the call. */
+    LOGIN_LATER,
+    /* This node has not loaded the user table yet. */
+    LOGIN_UNKNOWN,
 };
+
+/* Frees the password checks that have not started. Call it only when the node stops. */
 void logins_free(struct doors *d);
+
+/* Checks a user name and password, and logs the connection in if they are correct. */
 enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t password);
-/* Whoever was refused by an older table is looked at again. */
+
+/* Resumes a connection whose login was waiting for a newer user table, so that the login is tried again. */
 void login_users_changed(struct node *n, struct conn *c);
-/* An answer that conn_clock.c waits for is due. False: it is none of a login that is being looked at. */
+
+/* Call when c->login_answer_ms has passed. If a login was waiting for a newer user table, refuses it and returns true.
+ * Returns false if no login is pending. */
 bool login_overdue(struct node *n, struct conn *c);
+
+/* The text of the LOADING error for a command that is refused because the access rules are unconfirmed. */
 #define ACCESS_UNCONFIRMED_TEXT ADMISSION_UNCONFIRMED "; nothing was done, retry or ask another node"
 
-/* acl_log.c: refusals, newest first, as ACL LOG shows them */
+/* This node's recent refusals, newest first, as ACL LOG shows them (acl_log.c). */
 struct acl_log;
+
+/* What was refused: the "reason" field of ACL LOG. */
 enum acl_reason { ACL_REASON_COMMAND, ACL_REASON_KEY, ACL_REASON_CHANNEL, ACL_REASON_AUTH };
+
+/* Records a refusal. `object` is the command, key or channel that was refused. The slices are copied. */
 void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slice_t user, slice_t object);
+
+/* Writes the reply of ACL LOG, with up to `most` entries. */
 void acl_log_show(struct call *c, uint64_t most);
+
+/* Empties the log and frees its memory. */
 void acl_log_free(struct doors *d);
 
 #endif

@@ -1,4 +1,4 @@
-/* Decides whether a client's request can be judged now, before access_check.c judges it.
+/* Decides whether a client's request can be authorised now, before access_check.c checks its rights.
  *
  * A request that arrives while the node's access rules are not current (access/freshness.h) is held for up to
  * REQUEST_TIMEOUT, and is then refused. So is a SELECT while the cluster version does not allow databases. */
@@ -14,9 +14,11 @@ struct conn;
 struct http_request;
 struct node;
 
+/* The reason that errors and log lines give while the access rules are unconfirmed. */
 #define ADMISSION_UNCONFIRMED                                                                                          \
     "this node cannot confirm who may do what: it waits for the leader of group 0, or for ACL_FILE to be taken"
 
+/* Whether a request may run now, must be held, or is refused. */
 enum admission { ADMISSION_YES, ADMISSION_LATER, ADMISSION_NO };
 
 /* Returns true if the RESP command may proceed. Otherwise either c->again is set and the connection is resumed later,
@@ -38,14 +40,18 @@ bool admission_allows_push(struct node *n, struct conn *c);
 /* Call when a RESP connection has logged in. A login by unconfirmed rules is checked again after the confirmation. */
 void admission_logged_in(struct node *n, struct conn *c);
 
-/* Call when a connection has got the database that it asked for. */
+/* Call when a connection has successfully selected a database. */
 void admission_selected(struct conn *c);
 
-/* Resumes a held connection when it is time to decide again. */
+/* Resumes a held connection if its request is due to be checked again. */
 void admission_timers(struct node *n, struct conn *c);
 
-/* Notifications from access/freshness.c. */
+/* Called by access/freshness.c when the access rules are confirmed. Rechecks provisional logins and resumes held
+ * connections. */
 void admission_rules_confirmed(struct node *n);
+
+/* Called by access/freshness.c when the access rules have gone unconfirmed for too long. Closes all GET /events
+ * streams. */
 void admission_rules_lapsed(struct node *n);
 
 #endif

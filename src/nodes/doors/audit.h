@@ -1,20 +1,32 @@
-/* The audit line: who changed members, rights or another's lock, and what came of it (audit.c). */
+/* The audit log records who ran a CMD_AUDITED command, such as a change of members, of users or of another client's
+ * lock, and what the outcome was. audit.c describes the format. */
 #ifndef SYN_NODES_DOORS_AUDIT_H
 #define SYN_NODES_DOORS_AUDIT_H
 
 #include "nodes/doors/door.h"
 
-/* Of a command with CMD_AUDITED whose request is on its way: its line is written with the answer, also when the client
- * has left by then. */
+/* Arranges for the audit line of a call to be written when its request completes, even if the client has gone by then.
+ * It replaces r->done. */
 void audit_attach(struct call *c, struct request *r);
-/* The `done` that audit_attach sets: writes the line and answers the client. A handler with its own `done` calls it. */
+
+/* The `done` callback that audit_attach() sets: writes the line and replies to the client. A handler that sets its own
+ * callback must call this from there. */
 void audit_done(struct node *n, struct request *r, struct reply answer);
-/* Of one that was answered at once: the reply is in c->reply. */
+
+/* Writes the audit line of a command that was answered immediately, with its reply in c->reply. */
 void audit_call(struct call *c);
-/* By hand, where the answer is no request's: who and what as the command comes, the line when it is answered. */
+
+/* Appends the client's user, address and name. A handler whose reply does not come from a single request calls
+ * audit_who() and audit_what() when the command arrives, and audit_write() when it has the reply. */
 void audit_who(struct buf *b, const struct conn *c);
+
+/* Appends the command and its arguments, with passwords masked. */
 void audit_what(struct buf *b, const struct call *c);
+
+/* Logs one audit line. `reply` is the command's RESP reply; `who` and `what` come from audit_who() and audit_what(). */
 void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what);
+
+/* Frees the records of unfinished requests without logging them. Call it only when the node stops. */
 void audit_free(struct doors *d);
 
 #endif

@@ -1,5 +1,10 @@
-/* A command: its row, and one that is being executed (commands.c). Every reply is RESP3 bytes until it is written for
- * its connection. */
+/* Declares how a command is described (struct command) and how its handler runs (struct call).
+ *
+ * To add a command, write a handler and add a row to the command table at the end of the handler's file. A new file's
+ * table must also be listed in its service's struct service_api (service_api.h).
+ *
+ * Handlers produce RESP3. A reply is converted to RESP2 or HTTP only when it is written to its connection. In this
+ * file, a "name" among the arguments is a key, topic, stream or lock resource. */
 #ifndef SYN_NODES_DOORS_COMMAND_H
 #define SYN_NODES_DOORS_COMMAND_H
 
@@ -11,195 +16,330 @@ struct conn;
 struct door_slot;
 struct deferred_call;
 struct transaction;
+
+/* A command handler. It runs after the arity and the user's rights have been checked, and does one of three things:
+ * - It writes the reply to c->reply.
+ * - It arranges a later reply, which sets c->later: see call_submit(), gather.h and parked_call.h.
+ * - It sets c->again, so that the command stays in the input and is run again when the connection is resumed. */
 typedef void (*command_fn)(struct call *c);
 
+/* The bits of command.flags. The top 8 bits hold CMD_METRIC(). */
 enum command_flags {
+    /* The command reads data (ACL category @read). */
     CMD_READ = 1,
+    /* The command changes data (ACL category @write). */
     CMD_WRITE = 2,
+    /* The command may wait for other clients, with WAIT or BLOCK (ACL category @blocking). */
     CMD_BLOCKING = 4,
+    /* The command is for operators (ACL categories @admin and @dangerous). MONITOR does not show it. */
     CMD_ADMIN = 8,
+    /* The command is in ACL category @fast. If it has no names, it need not wait for earlier commands of a pipeline. */
     CMD_FAST = 16,
+    /* A client may send the command before it has authenticated. */
     CMD_NO_AUTH = 32,
-    CMD_ALONE = 64 /* D4 */,
-    CMD_BIG_REPLY = 128 /* its answer may be large, and made later */,
-    CMD_MANY_ARGS = 256 /* may have more than LIMIT_COMMAND_ARGS */,
-    CMD_MANY_BYTES = 512 /* the same, and more than LIMIT_COMMAND_BYTES */,
-    CMD_NOT_QUEUED = 1024 /* may stand behind MULTI */,
-    CMD_SUBSCRIBED_OK = 2048 /* a subscribed connection of RESP2 may send it */,
-    CMD_KEEPS_CACHING = 4096 /* what CLIENT said of the next command goes on to the one behind it */,
-    CMD_DEFERS_REPLY = 8192 /* a large answer of it is made when its client has room */,
-    CMD_AUDITED = 16384 /* who sent it, and what came of it, is logged (audit.c) */,
-    CMD_TXN_OK = 65536 /* may be part of a transaction (multi.h) */,
-    CMD_ANY_TYPE = 131072 /* about keys, whatever they hold */,
-    CMD_BATCHABLE = 262144 /* may leave together with the one before it (conn.joining) */,
-    CMD_LONG_ARG = 524288 /* its value may be longer than LIMIT_VALUE_BYTES (service_api.h) */,
-    CMD_SELF_ORDERED = 1 << 22 /* several of it in a pipeline reach the log in order (pipeline_order.c) */,
-    CMD_SKIPS_BLOCKED = 1 << 23 /* it concerns an earlier grant, so a blocked command does not hold it back */,
-    CMD_SECRETS = 32768 /* then: its words may be passwords, as Redis' access rules have them */
+    /* The command begins only after all earlier commands of its connection have been answered (call_alone). */
+    CMD_ALONE = 64,
+    /* The reply is produced later and may be large, so the command begins only when the connection has room for it. */
+    CMD_BIG_REPLY = 128,
+    /* The command may have more than LIMIT_COMMAND_ARGS arguments. */
+    CMD_MANY_ARGS = 256,
+    /* The command may exceed both LIMIT_COMMAND_ARGS and LIMIT_COMMAND_BYTES. */
+    CMD_MANY_BYTES = 512,
+    /* After MULTI the command runs at once instead of being queued, as EXEC and DISCARD do. */
+    CMD_NOT_QUEUED = 1024,
+    /* A RESP2 connection may send the command while it is subscribed to a channel. */
+    CMD_SUBSCRIBED_OK = 2048,
+    /* The command does not use up a pending CLIENT CACHING flag, which then applies to the command after it. */
+    CMD_KEEPS_CACHING = 4096,
+    /* If the reply is large, it is built only when the client has room for it (struct deferred_reply). */
+    CMD_DEFERS_REPLY = 8192,
+    /* The sender and the outcome of the command are written to the audit log (audit.h). */
+    CMD_AUDITED = 16384,
+    /* The command may be part of a transaction (multi.h). */
+    CMD_TXN_OK = 65536,
+    /* The command applies to keys of any type, as DEL does, and not only to strings. */
+    CMD_ANY_TYPE = 131072,
+    /* The command may be submitted in one batch with the command before it (conn.batching). */
+    CMD_BATCHABLE = 262144,
+    /* One argument, the value, may be longer than LIMIT_VALUE_BYTES (struct long_arg_ops in service_api.h). */
+    CMD_LONG_ARG = 524288,
+    /* Repetitions of the command in a pipeline reach the log in order, so they may overlap (pipeline_order.c). */
+    CMD_SELF_ORDERED = 1 << 22,
+    /* The command concerns an earlier grant, as a release does, so it does not wait for a blocked command. */
+    CMD_SKIPS_BLOCKED = 1 << 23,
+    /* The arguments may be ACL rules that contain passwords. The audit log masks those, and MONITOR omits the
+     * command. */
+    CMD_SECRETS = 32768
 };
-/* What it is counted as; without it: OTHER. */
+
+/* Sets the `operation` label under which a command is counted in metrics. Add it to the flags; the default is OTHER. */
 #define CMD_METRIC(operation) ((uint32_t)METRIC_OPERATION_##operation << 24)
 
-/* Where a command has the names that it is about, much as Redis' key specifications say it: rights are given by name
- * (access_check.c). */
-enum name_kind { NAME_KEY = 1, NAME_STREAM /* of messages */, NAME_RESOURCE };
+/* The kinds of names that a command's arguments can contain. NAME_STREAM covers both streams and queue topics. */
+enum name_kind { NAME_KEY = 1, NAME_STREAM, NAME_RESOURCE };
+
+/* Says where a command's names are among its arguments, much like a key specification in Redis. Access checks
+ * (access_check.c), database prefixes (databases.c) and pipeline ordering all rely on it. It has three forms:
+ * - A range, given by `first`, `last` and `step`.
+ * - A count followed by that many names (`has_count`).
+ * - Names that follow a keyword (`keyword`), as in "FENCE resource token". */
 struct name_spec {
-    uint8_t kind;   /* 0: there are none */
-    uint8_t first;  /* index of the first argument that may be one */
-    int8_t last;    /* 0: it is the only one; below 0: counted from the end, which is -1 */
-    uint8_t step;   /* to the next; 0: 1 */
-    bool has_count; /* at `first` stands how many follow it; with `behind` these are none, and it is looked for behind
-                     them */
-    const char
-        *keyword; /* from `first` on this word is looked for, and what follows it is one; it may come several times */
-    const char *options; /* then: the words that may stand there, each as often as values follow it; the word itself,
-                            too, if more than the name does */
-    bool first_half;     /* then: the first half of all that follows it are names */
-    bool per_message;    /* then: from `first` on there are messages: a payload, how many words follow, and these, among
-                     which it    is looked for */
-    bool no_db_prefix;   /* in any database: it is compared with nothing but what came with the same key */
-    const char *reply_names; /* of names[0]: where the answer has names: in this field of its maps, or SHOWS_*; NULL:
-                          nowhere but in errors */
+    uint8_t kind;  /* an enum name_kind, or 0 if this specification is unused */
+    uint8_t first; /* index in argv of the first argument to consider */
+    /* The index of the last name. 0 means that there is only one; a negative index counts from the end, which is -1. */
+    int8_t last;
+    uint8_t step; /* distance from one name to the next; 0 means 1 */
+    /* If true, argv[first] is a count, and that many names follow it. If `keyword` is also set, the counted arguments
+     * are not names, and the search for the keyword starts after them. */
+    bool has_count;
+    /* If not NULL, this keyword is searched for from argv[first] on, and the argument after each occurrence is a
+     * name. */
+    const char *keyword;
+    /* With `keyword`: the options that the search may meet, separated by spaces. Each is listed once per value that it
+     * takes, so that values are skipped. The keyword itself is listed if more than the name follows it. */
+    const char *options;
+    /* With `keyword`: the first half of all arguments after the keyword are names, as in XREAD's STREAMS. */
+    bool first_half;
+    /* With `keyword`: the arguments from argv[first] on are messages. Each has a payload, a count, and that many option
+     * arguments. The keyword is searched for among the option arguments only. */
+    bool per_message;
+    /* If true, the name gets no database prefix. It is only ever compared with names that were given with the same
+     * key. */
+    bool no_db_prefix;
+    /* In names[0] only: where the reply contains names, whose database prefix must be removed. It is the name of a
+     * field in the reply's maps, or REPLY_NAMES_*. NULL means that only error replies contain names. */
+    const char *reply_names;
 };
 
+/* The static description of one command: a row of a command table. */
 struct command {
     const char *name; /* upper case */
-    int arity;        /* as Redis: negative is at least; the name counts */
+    /* The number of arguments, including the command's name. As in Redis, -n means at least n. */
+    int arity;
+    /* A combination of enum command_flags and CMD_METRIC(). */
     uint32_t flags;
     command_fn fn;
-    const char *group; /* for COMMAND DOCS */
+    /* The group in COMMAND DOCS, such as "connection". pipeline_order.c and monitor.c also classify commands by it. */
+    const char *group;
+    /* The description in COMMAND DOCS and in the generated command reference. */
     const char *summary;
-    const char *syntax; /* arguments in the notation of redis.io; COMMAND DOCS arguments are made from it */
+    /* The arguments in the notation of redis.io. The argument list of COMMAND DOCS is derived from this text. */
+    const char *syntax;
+    /* The Synaxis release that introduced the command. */
     const char *since;
-    int first_key, last_key,
-        key_step; /* for COMMAND INFO: 0 where Redis has none, or where clients would take a topic for a key */
+    /* The key positions that COMMAND INFO reports. They are 0 where Redis reports none, and where clients would mistake
+     * a topic for a key. These fields and `names` are filled by one of the NAMES macros below. */
+    int first_key, last_key, key_step;
     struct name_spec names[2];
 };
-#define REPLY_NAMES_STRINGS "*" /* every string is one, or begins with one */
-#define REPLY_NAMES_STREAMS "<" /* each is followed by its entries */
+
+/* A value of name_spec.reply_names: every string in the reply is a name or begins with one. */
+#define REPLY_NAMES_STRINGS "*"
+
+/* A value of name_spec.reply_names: the reply pairs each stream's name with its entries, as XREAD's does. */
+#define REPLY_NAMES_STREAMS "<"
+
+/* Returns the metric label that CMD_METRIC() stored in the command's flags. */
 static inline enum metric_operation command_operation(const struct command *cmd)
 {
     return (enum metric_operation)(cmd->flags >> 24);
 }
-#define NAMES(first, last, step, ...)                                                                                  \
-    first, last, step,                                                                                                 \
-    {                                                                                                                  \
-        __VA_ARGS__                                                                                                    \
-    }
-#define PLAIN_NAMES(of, from, to, by, ...)                                                                             \
-    NAMES(from, to, by, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
-#define HIDDEN_NAMES(of, from, to, by, ...)                                                                            \
-    NAMES(0, 0, 0, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
-#define NO_NAMES                                                                                                       \
-    0, 0, 0,                                                                                                           \
-    {                                                                                                                  \
-        {                                                                                                              \
-            0                                                                                                          \
-        }                                                                                                              \
-    }
 
-/* What stands in one file: each has its rows behind its handlers, and gives them to its counter (service_api.h). */
+/* These macros end a row of a command table.
+ * - NAMES takes the key positions for COMMAND INFO, followed by one or two struct name_spec initialisers.
+ * - PLAIN_NAMES declares one range of names of kind `of`, which COMMAND INFO reports as keys.
+ * - HIDDEN_NAMES declares such a range without reporting it in COMMAND INFO.
+ * - NO_NAMES is for a command without names. */
+/* clang-format off */
+#define NAMES(first, last, step, ...) first, last, step, {__VA_ARGS__}
+#define PLAIN_NAMES(of, from, to, by, ...) \
+    NAMES(from, to, by, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
+#define HIDDEN_NAMES(of, from, to, by, ...) \
+    NAMES(0, 0, 0, {.kind = of, .first = from, .last = to, .step = by, ##__VA_ARGS__})
+#define NO_NAMES 0, 0, 0, {{0}}
+/* clang-format on */
+
+/* The commands that one source file implements. The table follows the handlers in that file, and is listed in
+ * service_api.commands. */
 struct command_table {
     const struct command *rows;
     uint32_t n;
 };
+
+/* Initialises a struct command_table from an array of struct command. */
 /* clang-format off */
 #define COMMAND_TABLE(table) {table, sizeof table / sizeof *table}
 /* clang-format on */
 
+/* The consensus group that stores a name, and the hash under which its service looks the name up. */
 struct name_place {
     uint32_t group, hash;
 };
 
-/* One command being executed. argv[0] is its name. The slices live until the handler returns. */
+/* One execution of a command. argv[0] is the command's name. The arguments are valid only until the handler returns. */
 struct call {
     struct node *n;
     struct conn *conn;
     const struct command *cmd;
+    /* The number of the reply slot that is reserved for this command (conn.h). */
     uint64_t slot;
     uint32_t argc;
     const slice_t *argv;
-    bool placed; /* where its service has argv[1] is known, since it was read ahead: place */
+    /* If true, `place` is the location of argv[1]. It was computed when the command was read ahead. */
+    bool placed;
     struct name_place place;
-    struct buf *reply;               /* scratch; what a handler leaves here is sent unless `later` is set */
-    struct transaction *transaction; /* EXEC runs it: what it asks for joins that; else NULL */
-    bool any_group;                  /* what it asks for names nothing: in a transaction it goes where the others do */
-    bool later;                      /* a request was submitted: it fills the slot */
-    uint32_t
-        long_at; /* this argument stands for a longer one, which its service has taken (long_args.c); 0: none does */
-    bool large;  /* of more words or bytes than most commands may have */
-    bool again;  /* not consumed: parse it again when the connection is resumed */
-    bool skip_audit; /* of a command with CMD_AUDITED: this one changes nothing, and is not logged. Set before
-                      * call_request
-                      */
-    bool missing;    /* the handler found that there is no such thing, which is no error */
-    struct deferred_call *deferred; /* it was put off, and is run again: what its service noted of it; else NULL */
-    uint64_t began_ms;              /* then: when it came; 0: now */
+    /* A scratch buffer for the RESP3 reply. Its content is sent when the handler returns, unless `later` or `again` is
+     * set. */
+    struct buf *reply;
+    /* The transaction to which the command's requests are added if EXEC runs it, and NULL otherwise. */
+    struct transaction *transaction;
+    /* Set by a handler whose request has no names. In a transaction, that request goes to the group of the others. */
+    bool any_group;
+    /* If true, something else fills the reply slot, such as a submitted request, and `reply` is ignored. */
+    bool later;
+    /* If not 0, argv[long_at] is a placeholder for a long argument that the service has already received
+     * (long_args.c). */
+    uint32_t long_at;
+    /* True if the command exceeds LIMIT_COMMAND_ARGS or LIMIT_COMMAND_BYTES. */
+    bool large;
+    /* If true, the command is not consumed. It is parsed and run again when the connection is resumed. */
+    bool again;
+    /* Set by the handler of a CMD_AUDITED command if this call changes nothing and need not be logged. It must be set
+     * before call_request(). */
+    bool skip_audit;
+    /* True if the topic that the handler looked up does not exist, and that is not an error for this command. */
+    bool missing;
+    /* If the queue service deferred this command and is running it again, its record of the command. Otherwise NULL. */
+    struct deferred_call *deferred;
+    /* When the command first began, if it is being run again. 0 means now. */
+    uint64_t began_ms;
 };
 
-/* commands.c */
+/* --- Lookup and execution (commands.c) */
+
+/* Returns the number of commands in all command tables. */
 uint32_t command_count(void);
+
+/* The maximum length of a command's name, in bytes. */
 enum { COMMAND_NAME_MAX = 64 };
-void command_lower_name(const struct command *cmd,
-                        char *out); /* its name, as clients are told it; COMMAND_NAME_MAX + 1 bytes */
-bool command_arity_ok(const struct command *cmd, uint32_t argc);   /* so many words, its name among them */
-const struct command *command_at(uint32_t i);                      /* NULL: there are not so many */
-void door_done(struct node *n, struct request *r, struct reply a); /* of RESP3: fills the connection's reply place */
-/* Finds c->cmd for argv. False: there is none, or it takes other words, and the error is in the reply. */
+
+/* Writes the command's name in lower case, as replies show it. `out` must hold COMMAND_NAME_MAX + 1 bytes. */
+void command_lower_name(const struct command *cmd, char *out);
+
+/* Returns true if the command accepts argc arguments, counting its name. */
+bool command_arity_ok(const struct command *cmd, uint32_t argc);
+
+/* Returns the i-th command of all command tables, or NULL if i >= command_count(). */
+const struct command *command_at(uint32_t i);
+
+/* The default `done` callback of a client's request. It records the request's metrics and, if the client is still
+ * connected, fills the reply slot with `a`, which must be RESP3. */
+void door_done(struct node *n, struct request *r, struct reply a);
+
+/* Sets c->cmd from argv[0]. Returns false, with an error in c->reply, if the command is unknown or has the wrong number
+ * of arguments. */
 bool command_resolve(struct call *c);
-/* Executes argv for c->conn; c has nothing else but what is known of its key. True: it was not consumed. */
+
+/* Reserves a reply slot, then checks and runs a command. The caller sets only n, conn, argc and argv, and what the
+ * parser knows about the arguments (placed, place, large, long_at). Returns true if the command was not consumed and
+ * must be offered again when the connection is resumed. */
 bool command_execute(struct call *c);
 
-/* databases.c */
-void call_run(struct call *c); /* its handler, in its connection's database */
-/* A reply as it stands in that place of its connection: with names as clients of its database say them. The bytes live
- * until the next one. */
+/* --- Databases (databases.c) */
+
+/* Calls the command's handler. In a database other than 0, the handler sees names with the database prefix added. */
+void call_run(struct call *c);
+
+/* Returns the reply with the prefix of the slot's database removed from its names. The result is either `reply` itself
+ * or is valid until the next call. */
 slice_t reply_strip_db_prefix(struct node *n, const struct door_slot *slot, slice_t reply);
-slice_t name_strip_db_prefix(const struct conn *c, slice_t stored); /* the same of a name that is pushed */
-size_t name_db_prefix_len(const struct conn *c, slice_t stored);    /* how many bytes of it its client did not say */
-struct group_span database_groups(const struct node *n, uint8_t service,
-                                  uint32_t database); /* that have its names in this service; DATABASES: those of all */
-bool conn_select(const struct node *n, struct conn *c,
-                 uint32_t database); /* false: the cluster has none but 0 yet, as DATABASES_UNAVAILABLE_TEXT says */
+
+/* Returns a stored name as this client knows it, for use in a push message. The result points into `stored`. */
+slice_t name_strip_db_prefix(const struct conn *c, slice_t stored);
+
+/* Returns the length of the database prefix that call_run() added to a name, which is 0 in database 0. */
+size_t name_db_prefix_len(const struct conn *c, slice_t stored);
+
+/* Returns the groups in which a service stores the names of a database. Pass DATABASES for the groups of all
+ * databases. */
+struct group_span database_groups(const struct node *n, uint8_t service, uint32_t database);
+
+/* Switches the connection to a database. Returns false if the database is not 0 and the cluster version is below
+ * FEATURE_DATABASES. DATABASES_UNAVAILABLE_TEXT is the error text for that case. */
+bool conn_select(const struct node *n, struct conn *c, uint32_t database);
+
 #define DATABASES_UNAVAILABLE_TEXT                                                                                     \
     "databases 1 to 15 need a newer version of the cluster: retry if it was started just now, else upgrade every "     \
     "node and send CLUSTER.UPGRADE"
 
-/* Arguments (cmd_args.c) */
-bool digits_u64(slice_t s, uint64_t *out); /* strict: no sign, no blanks, no zeros before others (I13) */
-/* They set the error in the call and return false. */
+/* --- Helpers for handlers (cmd_args.c, commands.c) */
+
+/* Parses a decimal number. Returns false for a sign, a blank, a leading zero or an overflow (verification.md, I13). */
+bool digits_u64(slice_t s, uint64_t *out);
+
+/* Parses a number from min to max, inclusive. On failure it returns false, with an error in c->reply. `what` describes
+ * the argument in that error. */
 bool arg_u64(struct call *c, slice_t s, const char *what, uint64_t min, uint64_t max, uint64_t *out);
+
+/* Checks that a name has 1 to max bytes, including its database prefix. Otherwise it returns false, with an error in
+ * c->reply. `what` describes the argument in that error. */
 bool arg_name(struct call *c, slice_t s, const char *what, size_t max);
-bool arg_needs_version(struct call *c, const char *what,
-                       uint32_t version); /* the cluster must have at least this one */
-/* A request whose answer goes to this call's reply place. */
+
+/* Checks that the cluster version is at least `version`. Otherwise it returns false, with a LOADING error in c->reply.
+ * `what` describes the feature in that error. */
+bool arg_needs_version(struct call *c, const char *what, uint32_t version);
+
+/* Creates a request to a group's leader on behalf of this call. `waits` is true if the request may wait for other
+ * clients. The caller writes the payload, service byte first, and then calls call_submit() or call_send(). */
 struct request *call_request(struct call *c, uint32_t group, enum request_kind kind, bool waits);
+
+/* Takes ownership of the request, submits it and sets c->later. Its reply fills the call's reply slot, possibly before
+ * this function returns. If the client disconnects first, the request is cancelled. Inside EXEC, the request is added
+ * to the transaction instead. */
 void call_submit(struct call *c, struct request *r);
-void call_send(struct call *c, struct request *r); /* the same with a `done` of its own, which fills the reply place */
-/* D4. False: it is put off until what its connection sent before is answered. */
+
+/* Submits the request, or adds it to the transaction, without tying it to the reply slot or setting c->later. Use it
+ * for a request whose own `done` callback fills the slot. */
+void call_send(struct call *c, struct request *r);
+
+/* Makes the command run alone: no later command of the connection begins until this one is answered. Returns false, and
+ * sets c->again, if earlier commands are still unanswered. The handler must then return without doing anything. */
 bool call_alone(struct call *c);
-/* How much of a name that was given is shown in an error. */
+
+/* Returns how many bytes of a client's argument an error message quotes. Use it with "%.*s". */
 static inline int shown_length(slice_t name)
 {
     return (int)(name.len < 64 ? name.len : 64);
 }
+
+/* The advice at the end of a CROSSGROUP error. */
 #define CROSSGROUP_HINT                                                                                                \
     "Give them one {tag}, as in {user}:1 {user}:2, or use a database from 1 to 15 (SELECT 1, redis://host/1), where "  \
     "all names live together"
-/* Where the answer may be written at once, if it is alike in RESP2 and RESP3 and no error, instead of c->reply; NULL:
- * not now. call_written follows, with the buffer's length before. */
+
+/* Returns the connection's output buffer if the reply may be written there directly, which saves a copy. Otherwise it
+ * returns NULL, and the handler uses c->reply. Use it only for a reply that is no error and is identical in RESP2 and
+ * RESP3. */
 struct buf *call_output(const struct call *c);
+
+/* Completes a reply that was written to call_output(). `from` is the length that the buffer had before the reply. */
 void call_written(struct call *c, size_t from);
+
+/* Replaces the content of c->reply with an error. `word` is the error's first word, such as "ERR" (utils/errors.h). The
+ * formatted text is truncated to 511 bytes. */
 void call_error(struct call *c, const char *word, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
-/* name_spec.c: names among a command's arguments, one run after the other: argv[at], argv[at + step] ..., n of them. */
+/* A range of n names among a command's arguments: argv[at], argv[at + step], and so on. It also serves as the iterator
+ * of command_next_names(). */
 struct name_range {
     enum name_kind kind;
     uint32_t at, n, step;
     bool no_db_prefix;
-    uint32_t spec, next, until; /* where to go on; all 0 at first */
+    uint32_t spec, next, until; /* private iterator state */
 };
-bool command_next_names(const struct command *cmd, const slice_t *argv, uint32_t argc,
-                        struct name_range *run); /* false: there are no more */
+
+/* Finds the next range of names in a command's arguments (name_spec.c). The range must be zeroed before the first call.
+ * Returns false if there are no more names. */
+bool command_next_names(const struct command *cmd, const slice_t *argv, uint32_t argc, struct name_range *run);
 
 #endif

@@ -1,19 +1,27 @@
-/* What commands are counted for (command_stats.c). */
+/* Per-command statistics for INFO commandstats and INFO errorstats. */
 #ifndef SYN_NODES_DOORS_COMMAND_STATS_H
 #define SYN_NODES_DOORS_COMMAND_STATS_H
 
 #include "nodes/doors/door.h"
 
-/* Of one command since the start, or since CONFIG RESETSTAT; doors.stats has them in the places of doors.table. */
+/* The counters of one command since the node started, or since CONFIG RESETSTAT. doors.stats[i] belongs to the command
+ * doors.table[i]. */
 struct command_stats {
-    uint64_t calls, failed; /* that were answered; with an error */
-    uint64_t rejected;      /* that never began */
-    uint64_t ms;            /* from each to its answer */
+    uint64_t calls, failed; /* calls that were answered, and those of them that got an error */
+    uint64_t rejected;      /* calls that were refused before they began */
+    uint64_t ms;            /* total time from the start of each call to its reply */
 };
 
+/* Counts the reply that fills a slot. Does nothing if no command has begun in that slot. */
 void command_stats_record(struct node *n, const struct door_slot *s, bool failed);
+
+/* Implements CONFIG RESETSTAT: zeroes the command and error statistics, and the totals of connections and commands. */
 void command_stats_reset(struct doors *d);
+
+/* Appends the "commandstats" section of INFO. */
 void info_commandstats(struct node *n, struct buf *b);
+
+/* Appends the "errorstats" section of INFO. */
 void info_errorstats(struct node *n, struct buf *b);
 
 #endif

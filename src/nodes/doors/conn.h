@@ -1,4 +1,8 @@
-/* A client's connection: the places of its replies, and what it is owed (conn.c, conn_output.c). */
+/* Declares a client connection, RESP or HTTP, and the functions that send replies on it.
+ *
+ * Each command reserves a reply slot when it begins. Slots may be filled in any order, but replies are written in slot
+ * order. Reply bytes that the client has not read yet are said to be "owed". A "turn" is one iteration of the event
+ * loop; output is handed to the I/O driver at its end. */
 #ifndef SYN_NODES_DOORS_CONN_H
 #define SYN_NODES_DOORS_CONN_H
 
@@ -13,200 +17,283 @@ struct long_arg_ops;
 struct http_answer;
 struct multi_state;
 struct watcher;
-/* Makes an HTTP answer of a reply that is no error. */
+
+/* Converts a successful RESP3 reply to an HTTP response. */
 typedef void (*http_view_fn)(struct http_answer *a, slice_t resp3);
 
-/* A large answer that is made when its client has room (conn_output.c). Its service has it at the head of what it needs
- * for that. */
+/* A large reply that is built only when its client has room for it (conn_output.c). A service makes this the first
+ * member of a struct that holds what it needs to build the reply. Exactly one of the two callbacks is called, and it
+ * takes ownership of that struct. */
 struct deferred_reply {
-    struct list link; /* doors.parts, of a command that is answered with several */
+    struct list link; /* in doors.parts, if this is one part of a combined reply */
     conn_id_t conn;
+    /* Builds and delivers the reply. */
     void (*make)(struct node *n, struct deferred_reply *take_d);
-    void (*discard)(struct node *n, struct deferred_reply *take_d); /* nobody waits for it any more */
+    /* Frees the struct without replying, because the client has gone or the node is stopping. */
+    void (*discard)(struct node *n, struct deferred_reply *take_d);
 };
 
-/* One is emptied for every command, so it has no gaps. */
+/* A reply slot. It is zeroed for each command, so the fields are ordered to avoid padding. */
 struct door_slot {
-    struct buf reply;                /* RESP3, kept while earlier replies are missing */
-    struct command_stats *stats;     /* of the command that it is for; NULL: it has not begun, or is none */
-    uint64_t began_ms;               /* then */
-    uint64_t req;                    /* the request that will fill it, 0: none */
-    http_view_fn view;               /* HTTP: what to make of it; NULL: the reply is the response itself */
-    const char *reply_names;         /* where the answer has names (struct command), if db is not 0 */
-    struct deferred_reply *deferred; /* the client had no room for its answer; NULL: nothing is deferred */
-    struct gather *part_of; /* its answer is a part of this one's, not the client's (conn_alloc_part_slot); NULL: it is
-                               the client's */
-    uint32_t part;          /* then: which */
-    uint32_t name_hash;     /* the hash of a name, if it `writes` one; ... */
-    bool writes, writes_many; /* ... several */
-    bool reads, reads_many;   /* the same of names that it looks at, as far as later commands wait for it */
-    uint8_t db;               /* the connection's when it was taken */
+    /* The RESP3 reply, which is stored here only while an earlier slot is unfilled. */
+    struct buf reply;
+    /* The statistics of the slot's command. NULL if the command has not begun, or the slot belongs to no command. */
+    struct command_stats *stats;
+    uint64_t began_ms; /* when the command began; valid if `stats` is set */
+    uint64_t req;      /* sequence number of the request that will fill the slot, or 0 */
+    /* HTTP only: converts the reply to a response. If NULL, the reply already is the complete response. */
+    http_view_fn view;
+    const char *reply_names; /* the command's name_spec.reply_names; set only if db is not 0 */
+    /* The reply that is waiting for the client to have room, or NULL. */
+    struct deferred_reply *deferred;
+    /* If not NULL, the reply is passed to this gather instead of the client (conn_alloc_part_slot). */
+    struct gather *part_of;
+    uint32_t part; /* the number under which part_of receives the reply */
+    /* These fields record the names that the command uses, so that later commands of the pipeline can be ordered after
+     * it. name_hash identifies the name, unless writes_many or reads_many says that there are several. */
+    uint32_t name_hash;
+    bool writes, writes_many;
+    bool reads, reads_many;
+    uint8_t db; /* the connection's database when the slot was reserved */
+    /* True once the slot has been filled. */
     bool done;
-    bool silent; /* its answer is a part of another one's (exec.c), was taken back, or is not wanted (CLIENT REPLY) */
-    bool blocks; /* its command has WAIT or BLOCK (pipeline_order.c) */
-    bool may_retry;  /* its request may be sent twice even while all is well, so CMD_SELF_ORDERED does not apply */
-    bool big_reply;  /* its answer is made later and may be large */
+    /* If true, nothing is sent for this slot: its reply is part of another reply, was discarded (exec.c), or was
+     * suppressed by CLIENT REPLY. */
+    bool silent;
+    bool blocks; /* the command has WAIT or BLOCK (pipeline_order.c) */
+    /* If true, the request may be sent twice even without a failure, so CMD_SELF_ORDERED does not apply. */
+    bool may_retry;
+    bool big_reply;  /* the reply may be large, and counts in conn.n_big_replies */
     bool http_close; /* HTTP: the response says "Connection: close" */
-    bool http_head;  /* HTTP: the method was HEAD, the body stays here */
+    bool http_head;  /* HTTP: the method was HEAD, so the body is not sent */
 };
 
 /* The commands of a connection that have begun and are not all answered yet (pipeline_order.c). */
 struct conn_pipeline {
-    uint64_t end;                       /* the slot after the newest of them */
+    uint64_t end;                       /* the slot after the newest of these commands */
     uint64_t blocking_end;              /* the slot after the newest one with WAIT or BLOCK */
-    uint64_t turn;                      /* in which the first of them began */
+    uint64_t turn;                      /* the turn in which the first of these commands began */
     const struct command *same_command; /* NULL unless all of them are the same command */
+    /* The class of commands that is in flight (enum lane in pipeline_order.c). */
     uint8_t lane;
     bool recheck; /* the paused command is checked again after each reply */
 };
 
-/* A password that is being looked at, or was (login.c). */
+/* The state of a slow password check for one connection (login.c). */
 struct conn_login {
-    bool pending;        /* the connection is not read until it is known */
-    bool leader_queried; /* the leader of group 0, too */
-    bool refused;        /* it is wrong */
-    uint64_t version;    /* of the users among whom it is looked for */
-    uint64_t user;       /* hash of the name */
-    uint8_t mac[32];     /* of the password (account_mac) */
+    bool pending;        /* the check is running, and the connection is not read */
+    bool leader_queried; /* the leader of group 0 was asked for a newer user table */
+    bool refused;        /* the password turned out to be wrong */
+    uint64_t version;    /* version of the user table that the check uses */
+    uint64_t user;       /* hash of the user name */
+    uint8_t mac[32];     /* MAC of the password (account_mac) */
 };
 
-/* What admission.c keeps of a connection. */
+/* The per-connection state of admission.c, which holds requests while the node's access rules are unconfirmed. */
 struct conn_admission {
-    uint8_t unmet;        /* state that the client asked for and did not get */
-    bool held;            /* its next request waits, and the connection is not read */
-    bool provisional;     /* it logged in while the access rules were unconfirmed */
-    uint64_t wake_ms;     /* when a held request is looked at again */
-    uint64_t deadline_ms; /* when it is refused; 0: none has waited since the last confirmation */
+    uint8_t unmet;    /* UNMET_* bits: connection state that the client requested and was refused */
+    bool held;        /* the next request is held, and the connection is not read */
+    bool provisional; /* the client logged in while the access rules were unconfirmed */
+    uint64_t wake_ms; /* when the held request is checked again */
+    /* When the held request is refused. 0 if no request has been held since the rules were last confirmed. */
+    uint64_t deadline_ms;
 };
 
+/* A client connection. It is freed when the driver reports that it has closed, so code that outlives the current event
+ * keeps its id and calls conn_find(). */
 struct conn {
     struct map_node by_id;
-    struct list all;             /* doors.conns */
-    struct list monitors;        /* doors.monitors: it hears of all commands */
-    struct list dirty;           /* doors.dirty */
-    struct list unauthenticated; /* doors.strangers */
+    struct list all;             /* in doors.all */
+    struct list monitors;        /* in doors.monitors, if the client has sent MONITOR */
+    struct list dirty;           /* in doors.dirty, if it is to be flushed in this turn */
+    struct list unauthenticated; /* in doors.unauthenticated */
     conn_id_t id;
     enum door_kind kind;
-    struct buf out;          /* leaves at the end of the turn */
-    bool closing;            /* nothing more is read; closed after what is owed has left */
-    bool paused;             /* the driver was told not to read */
+    struct buf out;          /* output that is handed to the driver at the end of the turn */
+    bool closing;            /* no more input is read; the connection closes once its replies are sent */
+    bool paused;             /* no further commands are taken from the input */
     bool reads_while_paused; /* paused, but the driver still reads, to notice that the client hangs up */
-    bool input_ended;        /* The client has closed its side, and commands of it are still paused. */
-    bool retry;              /* the last command was not consumed: it waits for the connection's session, or for room */
-    bool alone;              /* no further command begins before all replies that are owed have left (D4), ... */
-    bool batching; /* ... but for those that leave with the last one, at the end of this turn (CMD_BATCHABLE) */
+    bool input_ended;        /* the client has closed its side, but paused commands remain */
+    /* True while an unconsumed command waits for something, such as the connection's session or room for its reply. The
+     * code that ends the wait clears this and calls conn_resume(). */
+    bool retry;
+    /* If true, no further command begins until all reply slots have been filled and written (call_alone). */
+    bool alone;
+    /* An exception to `alone`: CMD_BATCHABLE commands may still join the batch that is submitted at the end of this
+     * turn. */
+    bool batching;
     bool authenticated;
-    struct access_account *account; /* whose it is; NULL while it is not authenticated */
-    bool implicit_login;            /* without a word, as user default */
+    struct access_account *account; /* the client's user; NULL while it is not authenticated */
+    bool implicit_login;            /* logged in as user default without sending AUTH */
     struct conn_login login;
     struct conn_admission admission;
     bool sent_unread; /* replies left and EV_CONN_DRAINED has not come yet */
-    int proto;        /* 2 or 3 */
+    int proto;        /* RESP version: 2 or 3 */
     struct resp_parser resp;
     struct http_parser *http;
-    struct watcher *watcher; /* it reads GET /events; NULL: it does not */
-    uint64_t close_ms; /* when the client's time to take the rest and close first is over; 0: not asked to close yet */
+    struct watcher *watcher; /* the state of its GET /events stream, or NULL */
+    /* The time by which the client must read the remaining output and close its side. 0 until conn_close_now() is
+     * called. */
+    uint64_t close_ms;
+    /* The oldest slot whose reply has not been written to `out`, and the number of the next slot to be reserved. */
     uint64_t first_slot, next_slot;
-    struct door_slot *slots; /* ring of slots_cap, a power of two */
+    struct door_slot *slots; /* ring buffer of slots_cap slots; slots_cap is a power of two */
     uint32_t slots_cap;
+    /* When the connection was opened, and when its input was last processed. */
     uint64_t opened_ms, last_ms;
-    uint64_t unauthenticated_since_ms; /* if it is */
-    uint64_t login_answer_ms;          /* a wrong password is answered then, nothing is read before; 0: none */
+    uint64_t unauthenticated_since_ms; /* valid while the client is not authenticated */
+    /* If not 0, the connection is not read until this time, when a failed login is answered in login_slot. It is
+     * UINT64_MAX while a password check is running. */
+    uint64_t login_answer_ms;
     uint64_t login_slot;
     uint64_t commands;
-    uint64_t output_max;     /* no further command begins while it is owed more */
-    uint64_t unsent_bytes;   /* given to the driver and not drained yet */
-    uint64_t notified_bytes; /* of these, what the client did not ask for one by one */
-    uint64_t held_bytes;     /* answers, or parts of one, that wait for what is missing before them */
-    uint64_t n_big_replies,
-        big_reply_bytes;     /* answers that may be large and are being made; how large one of them is thought to be */
-    bool big_reply_measured; /* bulk_bytes comes from answers */
-    bool big_reply_waits;    /* its next command waits until fewer large answers are being made */
+    uint64_t output_max;     /* no further command begins once this many bytes are owed */
+    uint64_t unsent_bytes;   /* handed to the driver and not drained yet */
+    uint64_t notified_bytes; /* bytes of push messages since the output last drained */
+    uint64_t held_bytes;     /* replies, or parts of a reply, that wait for an earlier one */
+    /* The number of CMD_BIG_REPLY commands in flight, and the estimated size of one of their replies. */
+    uint64_t n_big_replies, big_reply_bytes;
+    bool big_reply_measured; /* big_reply_bytes is based on actual replies */
+    bool big_reply_waits;    /* the next command waits until fewer big replies are in flight */
+    /* The number of deferred replies (struct deferred_reply) that have not been built yet. */
     uint32_t n_deferred;
     struct conn_pipeline order;
-    struct list ready;     /* doors.ready: its oldest answer is a deferred read, and there is room */
+    /* Links the connection into doors.ready when a deferred reply or a CMD_BIG_REPLY command waits only for a turn that
+     * may copy more large values. */
+    struct list ready;
     struct list throttled; /* in throttle.waiting while its next command waits for capacity (throttle.c) */
-    uint64_t wanted_work;  /* the cost of that command */
+    uint64_t wanted_work;  /* the cost of the throttled command */
     uint64_t credit;       /* units of work that it may begin although the node is at capacity */
     struct list at_gate;   /* in input_gate.waiting or .admitted, as gate_state says (input_gate.c) */
+    /* The connection's state at the input gate, which pauses long commands while client memory is scarce. */
     enum { GATE_NONE, GATE_WAITING, GATE_ADMITTED, GATE_STALLED } gate_state;
+    /* When gate_state became GATE_ADMITTED. */
     uint64_t admitted_ms;
-    bool evicted;                    /* it is being closed for CLIENT_MEMORY (client_memory.c) */
-    uint64_t evicted_bytes;          /* what it held at that time */
-    size_t seen_bytes;               /* of the driver's buffer, counted already */
-    size_t argv_bytes;               /* the parser's, for a command of many words */
-    void *priv[SERVICE_IDS];         /* what each service keeps of it (service_api.h), by its id */
-    bool subscribed;                 /* it hears a channel */
-    bool by_sentinel;                /* its client probably found this node through SENTINEL (sentinel_failover.c) */
-    uint32_t n_events;               /* of Redis Sentinel that it hears ... */
-    struct buf events;               /* ... with their names (sentinel_events.c) */
-    uint8_t db;                      /* its database (databases.c) */
-    bool selected;                   /* it has had another than 0 */
-    bool multi;                      /* between MULTI and its EXEC; ... */
-    bool multi_refused;              /* ... something there was refused (multi.c) */
-    size_t multi_bytes;              /* that this takes: no answer, and not in the way of any */
-    struct multi_state *multi_state; /* what came since, and what it watches; NULL: nothing */
-    bool no_evict;                   /* CLIENT NO-EVICT: among those who hold too much it is closed last */
-    bool mute;                       /* CLIENT REPLY OFF: nothing that it asks for is answered */
-    uint64_t skipped_slot;           /* CLIENT REPLY SKIP: nor is this one; 0: it did not say so */
-    uint64_t non_client_commands;    /* its commands but for CLIENT: what that says of the next command is over with the
-                                        next of these */
-    const struct command *last_command; /* NULL: none yet */
-    uint32_t last_table_index;          /* in doors.table, of what it asked for last */
-    const struct long_arg_ops
-        *long_arg_ops;      /* of a long argument that is coming (long_args.c); NULL: none is, or it is thrown away */
-    struct buf long_error;  /* why: that is its command's answer */
-    struct buf long_tail;   /* HTTP: the words behind it (http_long_body.c) */
-    uint64_t long_bytes;    /* that its long arguments and answers take: in the way of no other */
-    bool long_waits;        /* nothing is read until its taker goes on */
-    bool partial_reply;     /* its oldest answer has been written in part: what comes out of band waits, ... */
-    struct buf held_pushes; /* ... here */
+    bool evicted;            /* being closed to enforce CLIENT_MEMORY (client_memory.c) */
+    uint64_t evicted_bytes;  /* the memory that it held when it was evicted */
+    size_t seen_bytes;       /* unconsumed input in the driver's buffer, already counted */
+    size_t argv_bytes;       /* memory that the parser holds for a command with many arguments */
+    void *priv[SERVICE_IDS]; /* per-connection state of each service (service_api.h), by service id */
+    bool subscribed;         /* subscribed to __redis__:invalidate */
+    bool by_sentinel;        /* the client probably found this node through SENTINEL (sentinel_failover.c) */
+    uint32_t n_events;       /* number of subscriptions to Redis Sentinel's channels */
+    struct buf events;       /* the channels and patterns of those subscriptions (sentinel_events.c) */
+    uint8_t db;              /* the selected database (databases.c) */
+    bool selected;           /* a database other than 0 has been selected at some time */
+    bool multi;              /* the client has sent MULTI, and no EXEC or DISCARD yet */
+    bool multi_refused;      /* a command was refused since MULTI, so EXEC will abort (multi.c) */
+    /* The size of the data in multi_state. It counts towards CLIENT_MEMORY, but not towards output_max. */
+    size_t multi_bytes;
+    struct multi_state *multi_state; /* the queued commands and the watched keys, or NULL */
+    bool no_evict;                   /* CLIENT NO-EVICT: closed last when CLIENT_MEMORY is exceeded */
+    bool mute;                       /* CLIENT REPLY OFF: commands get no reply */
+    uint64_t skipped_slot;           /* CLIENT REPLY SKIP: the slot that gets no reply, or 0 */
+    /* The number of commands that have run, except CLIENT and those inside MULTI. CLIENT CACHING applies until this
+     * changes. */
+    uint64_t non_client_commands;
+    const struct command *last_command; /* NULL until the first command begins */
+    uint32_t last_table_index;          /* index in doors.table of the command that was looked up last */
+    /* The receiver of the long argument that is arriving (long_args.c). NULL if there is none, or if it is being
+     * discarded. */
+    const struct long_arg_ops *long_arg_ops;
+    struct buf long_error; /* if not empty, the error reply to the command with the long argument */
+    struct buf long_tail;  /* HTTP: the arguments after the long one, as RESP (http_long_body.c) */
+    /* The memory that large values hold while they are uploaded or downloaded. It counts towards CLIENT_MEMORY, but not
+     * towards output_max. */
+    uint64_t long_bytes;
+    bool long_waits;        /* input is paused until the service calls long_arg_resume() */
+    bool partial_reply;     /* the oldest reply has been written only in part */
+    struct buf held_pushes; /* push messages that wait until the partial reply is complete */
+    /* The values of CLIENT SETNAME and CLIENT SETINFO, and the client's and the server's address. */
     char name[64], lib_name[64], lib_ver[32], remote[64], local[64];
 };
 
+/* Returns a reply slot, which must be reserved and not yet written. Reserving another slot invalidates the pointer. */
 static inline struct door_slot *conn_slot(struct conn *c, uint64_t slot)
 {
     syn_assert(slot >= c->first_slot && slot < c->next_slot);
     return &c->slots[slot & (c->slots_cap - 1)];
 }
 
-/* In RESP2 it could not tell an answer from a message. */
+/* Returns true if the connection is subscribed to a channel. In RESP2 it may then send only CMD_SUBSCRIBED_OK commands,
+ * because its client could not tell a reply from a message. */
 static inline bool conn_is_subscriber(const struct conn *c)
 {
     return c->subscribed || c->n_events > 0;
 }
 
-/* unauthenticated.c */
-void conn_set_authenticated(struct node *n, struct conn *c, bool yes); /* by conn_log_in alone */
+/* --- Authentication (unauthenticated.c, login.c) */
 
-/* login.c */
-void conn_log_in(struct node *n, struct conn *c,
-                 struct access_account *a);               /* as this user from now on; NULL: as nobody */
-void conn_log_in_default(struct node *n, struct conn *c); /* as user default, if that needs no password */
+/* Sets c->authenticated and applies the input and output limits for that state. Except when a connection is opened,
+ * call conn_log_in() instead. */
+void conn_set_authenticated(struct node *n, struct conn *c, bool yes);
 
-/* conn.c */
+/* Makes `a` the connection's user. If `a` is NULL, the connection becomes unauthenticated. */
+void conn_log_in(struct node *n, struct conn *c, struct access_account *a);
+
+/* Logs the connection in as user default if that needs no password. Otherwise the connection becomes
+ * unauthenticated. */
+void conn_log_in_default(struct node *n, struct conn *c);
+
+/* --- Replies, output and closing (conn.c, conn_replies.c, conn_output.c) */
+
+/* Returns the connection with this id, or NULL if it has closed. */
 struct conn *conn_find(const struct node *n, conn_id_t id);
+
+/* Fills a reply slot with a copy of a RESP3 reply. Each slot must be filled exactly once. Database prefixes are removed
+ * from the reply, and an error is counted. The reply of a part slot goes to its gather. */
 void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3);
-void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3); /* the same, counted as nothing */
-void conn_written(struct node *n, struct conn *c, uint64_t slot,
-                  size_t from); /* the oldest answer stands in c->out, from there on */
-void conn_discard_reply(
-    struct node *n, struct conn *c,
-    uint64_t slot); /* nothing leaves from that place, whatever was said; an older one is still awaited */
-/* One error as the last reply of the connection. */
+
+/* Fills a reply slot with exactly these bytes. Unlike conn_reply(), it removes no database prefixes, does not count an
+ * error by its first word, and notifies no gather. */
+void conn_answer(struct node *n, struct conn *c, uint64_t slot, slice_t resp3);
+
+/* Completes the oldest slot, whose reply the caller has appended directly to c->out, starting at offset `from`. */
+void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from);
+
+/* Makes a slot send nothing, whether or not it has been filled. An older slot must still be unfilled. */
+void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot);
+
+/* Sends the error "word text" as the connection's last reply and closes it. The refusal is counted in the metrics under
+ * the reason `counted`. */
 void conn_refuse(struct node *n, struct conn *c, enum refused_reason counted, const char *word, const char *text);
+
+/* Tells the driver to close the connection, without waiting for unfilled slots. After the first call the driver sends
+ * the output that it has and waits for the client to close. After a second call it closes at once. */
 void conn_close_now(struct node *n, struct conn *c);
-void conn_bytes(struct node *n, struct conn *c, slice_t bytes);  /* raw, into this turn's output */
-void conn_push(struct node *n, struct conn *c, slice_t resp3);   /* out of band (RESP3 push), RESP3 connections only */
-void conn_notify(struct node *n, struct conn *c, slice_t resp3); /* out of band, as its protocol has it */
+
+/* Appends raw bytes to this turn's output, bypassing the reply slots. */
+void conn_bytes(struct node *n, struct conn *c, slice_t bytes);
+
+/* Sends a RESP3 push message, bypassing the reply slots. Does nothing on a RESP2 connection or a closing one. */
+void conn_push(struct node *n, struct conn *c, slice_t resp3);
+
+/* Sends an out-of-band message, converted to the connection's RESP version. Does nothing on a closing connection. */
+void conn_notify(struct node *n, struct conn *c, slice_t resp3);
+
+/* Closes the connection gracefully: no more commands are read, and those that have begun are still answered. */
 void conn_close(struct node *n, struct conn *c);
-void conn_end(struct node *n, struct conn *c); /* at once, whatever it is owed */
+
+/* Closes the connection at once, dropping unsent replies. The struct stays valid until the driver reports the close. */
+void conn_end(struct node *n, struct conn *c);
+
+/* Tells the driver to stop reading from the connection. */
 void conn_pause(struct node *n, struct conn *c);
+
+/* Tells the driver to read again and to offer the unconsumed input. Does nothing while any reason to pause remains. */
 void conn_resume(struct node *n, struct conn *c);
+
+/* Marks the connection to be flushed at the end of this turn. */
 void conn_touch(struct node *n, struct conn *c);
-void conn_set_partial_reply(struct conn *c, bool yes); /* an answer is written in several turns */
+
+/* Marks the start or the end of a reply that is written over several turns. Push messages are held back in between. */
+void conn_set_partial_reply(struct conn *c, bool yes);
+
+/* Reserves the next reply slot and returns its number. */
 uint64_t conn_alloc_slot(struct conn *c);
-uint64_t conn_alloc_part_slot(struct conn *c, struct gather *g,
-                              uint32_t part); /* for a command within another one: g hears its answer (gather_answer) */
+
+/* Reserves a slot for a command that runs as a part of another command. The gather `g` awaits its reply, and receives
+ * it under the number `part` (gather_answer). The client does not see it. */
+uint64_t conn_alloc_part_slot(struct conn *c, struct gather *g, uint32_t part);
 
 #endif

@@ -1,4 +1,5 @@
-/* What the node tells its doors, where clients come in (conn.c). */
+/* The interface through which the node drives its doors, the layer that serves RESP and HTTP clients. Most functions
+ * handle one event of node.h. A "turn" is one iteration of the event loop. */
 #ifndef SYN_NODES_DOORS_DOORS_H
 #define SYN_NODES_DOORS_DOORS_H
 
@@ -6,26 +7,67 @@
 
 struct doors;
 
+/* Creates the doors, stores them in n->doors and returns them. */
 struct doors *doors_new(struct node *n);
+
+/* Frees the doors and all connections, without sending anything. */
 void doors_free(struct node *n);
+
+/* Registers a new connection (EV_CONN_OPENED). `remote` and `local` are the client's and the server's address. */
 void doors_opened(struct node *n, conn_id_t id, enum door_kind kind, const char *remote, slice_t local);
+
+/* Runs the commands in a connection's input (EV_CONN_DATA), and returns the number of bytes consumed. The driver must
+ * offer the remaining bytes again. */
 size_t doors_data(struct node *n, conn_id_t id, slice_t data);
+
+/* Cancels what a closed connection was waiting for, and frees it (EV_CONN_CLOSED). */
 void doors_closed(struct node *n, conn_id_t id);
-bool doors_evict_unauthenticated(struct node *n);         /* false: every client has authenticated */
-void doors_users_changed(struct node *n);                 /* users were changed, or are known by now */
-bool doors_input_ended(struct node *n, conn_id_t id);     /* true: an answer waits for others */
-bool doors_drained(struct node *n, conn_id_t id);         /* true: a turn is to follow */
-void doors_client_stalled(struct node *n, conn_id_t id);  /* its client reads nothing before we have read more */
-void doors_turn_begins(struct node *n, uint64_t poll_no); /* of EV_TURN_END */
-void doors_turn(struct node *n);                          /* batches of the turn are sent on their way */
-void doors_flush(struct node *n);                         /* one EF_REPLY per connection that has something */
-void doors_resume_throttled(struct node *n);              /* at the end of a turn, as far as there is capacity */
+
+/* Closes the connection that has been unauthenticated for longest, to make room for a new one (EV_CONN_CROWDED).
+ * Returns false if every client has authenticated. */
+bool doors_evict_unauthenticated(struct node *n);
+
+/* Applies a changed or newly loaded user table to all connections. Connections of deleted users are closed. */
+void doors_users_changed(struct node *n);
+
+/* Handles a client that has closed its sending side (EV_CONN_ENDED). Its commands are answered, and then the connection
+ * closes. Returns true if one of those commands may block on other clients. */
+bool doors_input_ended(struct node *n, conn_id_t id);
+
+/* Records that all output of a connection has been sent (EV_CONN_DRAINED). Returns true if a turn must follow. */
+bool doors_drained(struct node *n, conn_id_t id);
+
+/* Handles a client that will not read replies until it has sent the rest of its pipeline (EV_CONN_STUCK), by allowing
+ * more replies to be buffered for it. */
+void doors_client_stalled(struct node *n, conn_id_t id);
+
+/* Resets the per-turn budgets, unless the previous turn belonged to the same poll of the sockets. poll_no is the value
+ * of EV_TURN_END; 0 means that the turn has a poll of its own. */
+void doors_turn_begins(struct node *n, uint64_t poll_no);
+
+/* Lets the services submit the requests that they batched in this turn, and builds deferred replies that have room. */
+void doors_turn(struct node *n);
+
+/* Emits one EF_REPLY for each connection that has output, and enforces CLIENT_MEMORY. */
+void doors_flush(struct node *n);
+
+/* Resumes throttled connections as far as there is capacity. Call it at the end of a turn. */
+void doors_resume_throttled(struct node *n);
+
+/* Runs the timers of connections and services, if any is due. */
 void doors_timers(struct node *n);
-void doors_check(const struct node *n); /* asserts what node_check does of them; O(connections) */
-void doors_update_watchers(
-    struct node *n); /* several times a second: what there is to see for who watches (http_events.c) */
+
+/* Asserts that the memory accounting of the connections is consistent, for node_check(). It takes O(connections)
+ * time. */
+void doors_check(const struct node *n);
+
+/* Call several times a second: sends new events to the clients of GET /events (http_events.c). */
+void doors_update_watchers(struct node *n);
+
 /* Call several times a second: tells Sentinel drivers to leave this node, or a peer, that has failed. */
 void doors_failover(struct node *n);
+
+/* Returns the time at which the doors next need a turn: 0 for at once, UINT64_MAX for never. */
 uint64_t doors_deadline(const struct node *n);
 
 #endif

@@ -29,16 +29,17 @@ struct gather_kind {
     bool counted;
 };
 
+/* The state of one scatter-gather operation. Its requests are told apart by a `number` that the service chooses. */
 struct gather {
-    struct list link; /* doors.gathers */
+    struct list link; /* in doors.gathers */
     const struct gather_kind *kind;
     conn_id_t conn; /* 0 if there is no client */
     uint64_t slot;
     uint64_t began_ms;
     enum metric_request_type metric;
     enum metric_operation operation;
-    uint32_t awaited, asked; /* outstanding answers; all answers ever awaited */
-    bool over;               /* the slot is filled or handed over */
+    uint32_t awaited, asked; /* answers still outstanding, and the total ever awaited */
+    bool over;               /* the reply slot has been filled or handed over */
     struct buf error;        /* the first error */
 };
 

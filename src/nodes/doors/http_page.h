@@ -4,12 +4,14 @@
 
 #include <stddef.h>
 
+/* An embedded file: its name and its content. */
 struct page {
     const char *name;
     const unsigned char *text;
     size_t bytes;
 };
-/* A name that is empty ends them. */
+
+/* The manual's pages and the console's files. Each array ends with an entry whose name is empty. */
 extern const struct page pages[], console_files[];
 
 #endif

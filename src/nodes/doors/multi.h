@@ -1,5 +1,6 @@
-/* Between a client's MULTI and what it reads behind EXEC: its commands are kept (multi.c), run to learn what they ask
- * for, and sent as one request (exec.c; transactions/transactions.h). */
+/* Handles MULTI and EXEC for clients. Commands after MULTI are queued (multi.c). EXEC runs their handlers to collect
+ * their operations, and submits these as one request (exec.c). transactions/transactions.h describes how a group
+ * applies that request. */
 #ifndef SYN_NODES_DOORS_MULTI_H
 #define SYN_NODES_DOORS_MULTI_H
 
@@ -8,49 +9,81 @@
 
 struct gather;
 
-/* Of a connection that has sent MULTI or WATCH. */
+/* The transaction state of a connection that has sent MULTI or WATCH. */
 struct multi_state {
-    struct buf commands; /* of the commands since MULTI: u32 how many, then each with its length */
+    /* The queued commands. Each is a u32 argument count, followed by the arguments with their lengths. */
+    struct buf commands;
+    /* The number of queued commands. */
     uint32_t n;
-    uint64_t exec_ms;   /* when EXEC came, or began anew; 0: not yet */
-    uint64_t until_ms;  /* it begins anew no later; 0: it has not asked for anything yet */
-    struct buf watched; /* u32 group, u8 service, bytes: what joins the transaction before its commands do */
+    uint64_t exec_ms;  /* when the current attempt of EXEC began, or 0 */
+    uint64_t until_ms; /* the deadline for retries; 0 until all handlers have run once */
+    /* The checks that WATCH added, which precede the commands in the transaction. Each is (u32 group, u8 service, bytes
+     * op). */
+    struct buf watched;
 };
 
-/* One operation of one service. Its answer fills a reply place, or is a part of what `join` gathers. */
+/* One operation that a service adds to a transaction. Its result goes to `request` if that is set, otherwise to the
+ * gather `join` if that is set, and otherwise to the reply slot `slot`. */
 struct transaction_step {
     uint8_t service;
+    /* True if the operation only reads. */
     bool query;
     uint32_t group;
-    bool any_group; /* or the group of any other operation */
-    slice_t op;     /* as transacts.join takes it */
+    bool any_group; /* if true, the operation may run in the group of the other operations */
+    slice_t op;     /* the encoded operation, as txn_ops.add_op expects it */
     uint64_t slot;
-    struct gather *join; /* NULL: none */
+    struct gather *join;
+    /* The number under which `join` receives the result. */
     uint32_t number;
-    struct request *request; /* or it is the answer of this one, which was set aside; else NULL */
+    struct request *request; /* a detached request, which the transaction then owns */
 };
 
-/* multi.c */
-bool multi_state_add(struct call *c, struct multi_state *m); /* one more command; false: it cannot be part of a
-                                                                transaction, and the error is in the reply */
-bool multi_add_command(struct call *c);                      /* true: it stands behind MULTI, and was answered */
-bool multi_watch_is_full(const struct conn *c);              /* more would not fit an entry of the log */
-void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op);
-void multi_state_reset(struct node *n, struct conn *c); /* its commands and what it watched are forgotten */
+/* --- Queueing (multi.c) */
 
-/* exec.c */
-void exec_begin(struct call *c, struct multi_state *m); /* c->again: not yet */
+/* Appends a copy of the command to `m`. Returns false, with an error in c->reply, if the command cannot be part of the
+ * transaction. */
+bool multi_state_add(struct call *c, struct multi_state *m);
+
+/* If the connection is inside MULTI and the command is one that gets queued, writes QUEUED or an error to c->reply and
+ * returns true. Returns false if the command must run now. */
+bool multi_add_command(struct call *c);
+
+/* Returns true if further watched keys would not fit into a log entry. */
+bool multi_watch_is_full(const struct conn *c);
+
+/* Adds a copy of a WATCH check, encoded as an operation of `service`, to the connection's next transaction. */
+void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service, slice_t op);
+
+/* Leaves MULTI, and discards the queued commands and the watched keys. */
+void multi_state_reset(struct node *n, struct conn *c);
+
+/* --- Execution (exec.c) */
+
+/* Runs the queued commands and submits the transaction. Like a handler, it writes c->reply, sets c->later, or sets
+ * c->again if a command cannot run yet. It may move the content out of `m`; the caller still finalises `m`. */
+void exec_begin(struct call *c, struct multi_state *m);
+
+/* Adds an operation to the transaction that EXEC is preparing. */
 void transaction_join(struct transaction *t, const struct transaction_step *s);
-void transaction_add_request(struct call *c, struct request *r); /* instead of submitting it */
+
+/* Adds a handler's request to c->transaction instead of submitting it, and takes ownership of the request. */
+void transaction_add_request(struct call *c, struct request *r);
+
 /* Makes EXEC do nothing and answer with this RESP error, or with an earlier one. */
 void transaction_abort(struct transaction *t, slice_t error);
+
+/* Frees all transactions in flight without answering them. Call it only when the node stops. */
 void transactions_free(struct doors *d);
 
-/* exec_retry.c */
+/* --- Transactions without an EXEC command (exec_retry.c) */
+
 /* Runs the transaction as EXEC would, and answers in the given reply slot. Leaves *take_m empty. */
 void exec_run(struct node *n, struct conn *c, uint64_t slot, struct multi_state *take_m);
+
 /* Parks the transaction in doors.put_off, so that it runs within a few milliseconds. Leaves *take_m empty. */
 void exec_put_off(struct node *n, struct conn *c, uint64_t slot, struct multi_state *take_m);
+
+/* Frees the buffers of `m`, but not the struct itself. */
 void multi_state_fini(struct multi_state *m);
 
 #endif

@@ -11,6 +11,7 @@ static inline uint64_t command_work(uint32_t argc, size_t bytes)
     return (argc > 3 ? argc - 2 : 1) + bytes / WORK_UNIT_BYTES;
 }
 
+/* Returns true if the connection is paused until the node has capacity for its next command. */
 static inline bool conn_is_throttled(const struct conn *c)
 {
     return !list_empty(&c->throttled);
@@ -62,10 +63,10 @@ uint64_t throttle_deadline_ms(const struct node *n);
  * in the middle of a long command and clients already hold much memory. */
 void input_gate_check(struct node *n, struct conn *c, bool consumed);
 
-/* Resumes as many of those connections as have room to finish their commands. */
+/* Resumes as many connections that input_gate_check() paused as have room to finish their commands. */
 void input_gate_turn(struct node *n);
 
-/* Ends the connection's wait or admission, if it has one, without resuming it. */
+/* Removes the connection from the input gate's waiting or admitted list, if it is in one, without resuming it. */
 void input_gate_leave(struct node *n, struct conn *c);
 
 /* Returns the bytes that clients hold, without the connections that are being evicted. */

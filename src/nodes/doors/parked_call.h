@@ -17,7 +17,7 @@ struct parked_kind {
     /* The size of the service's struct, whose first member is the struct parked_call. */
     size_t size;
     /* Runs the command again. Like a command handler, it either writes c->reply or sets c->later. `p` is freed
-     * afterwards, so a command that must wait again parks `c` anew. If this is NULL, calls of this kind can only be
+     * afterwards, so a command that must keep waiting parks `c` again. If this is NULL, calls of this kind can only be
      * answered, and their arguments are not copied. */
     void (*run)(struct call *c, struct parked_call *p);
     /* Frees what the service's struct owns. It may be NULL. */
@@ -26,6 +26,7 @@ struct parked_kind {
     bool counted;
 };
 
+/* A waiting command. The fields are copied from its struct call; argv is empty if the kind has no `run` function. */
 struct parked_call {
     struct list link; /* in a list of the service, or in none */
     const struct parked_kind *kind;

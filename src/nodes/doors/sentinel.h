@@ -14,7 +14,8 @@ struct sentinel *sentinel_new(void);
  * disconnected if the node fails. */
 bool sentinel_serves(struct node *n);
 
-/* Returns the role for ROLE, INFO and HELLO: true while the node is ready, and for the length of an election after. */
+/* Returns true if ROLE, INFO and HELLO should report this node as a master: while it is ready, and afterwards for as
+ * long as an election may take. */
 bool sentinel_is_master(struct node *n);
 
 /* Records that a connection talks to this node as a sentinel. Connections that its host opens soon afterwards count as

@@ -1,4 +1,5 @@
-/* What clients may ask of a service: the doors know each service by this table alone. */
+/* Declares how a service (locks, queues, the cache) plugs into the doors, the layer that serves RESP and HTTP clients.
+ * The doors know a service's commands and routes only through its struct service_api. */
 #ifndef SYN_NODES_DOORS_SERVICE_API_H
 #define SYN_NODES_DOORS_SERVICE_API_H
 
@@ -6,88 +7,119 @@
 
 struct route_table;
 
+/* A section of the INFO reply. */
 struct info_section {
-    const char *name;                             /* lower case; NULL: none */
-    void (*put)(struct node *n, struct buf *out); /* with its heading */
+    const char *name;                             /* lower case; NULL if there is no section */
+    void (*put)(struct node *n, struct buf *out); /* appends the section, including its heading */
 };
 
+/* A numeric setting that CONFIG GET shows. */
 struct config_setting {
     const char *name;
-    size_t offset; /* a uint64_t of struct node_options */
+    size_t offset; /* offset of a uint64_t in struct node_options */
 };
 
+/* A subcommand of CLIENT. */
 struct client_subcommand {
+    /* The name in lower case, and the arguments as CLIENT HELP shows them. */
     const char *name, *syntax;
-    uint32_t argc_min, argc_max; /* max 0: any number */
+    /* The allowed number of arguments, counting CLIENT and the subcommand. An argc_max of 0 means no upper limit. */
+    uint32_t argc_min, argc_max;
     command_fn fn;
 };
 
-/* What CLIENT LIST shows of a connection. */
+/* The fields of a connection's line in CLIENT LIST that a service may change. */
 struct client_list_fields {
+    /* A NUL-terminated string of flag letters, to which a service appends its own. */
     char flags[8];
-    int64_t redirect; /* -1: nowhere */
+    /* The `redir` field: the REDIRECT target of CLIENT TRACKING, or -1 if tracking is off. */
+    int64_t redirect;
 };
 
+/* A short command that was parsed before its turn to run, so that a service can prefetch its key. */
 struct ahead_command {
     struct resp_short words;
-    bool placed; /* as in struct call */
+    bool placed; /* if true, `place` is the location of argv[1] */
     struct name_place place;
 };
 
-/* Arguments beyond LIMIT_VALUE_BYTES, of commands with CMD_LONG_ARG (long_args.c): one at a time for each connection.
- */
+/* Receives an argument that is longer than LIMIT_VALUE_BYTES while it arrives, for commands with CMD_LONG_ARG
+ * (long_args.c). A connection has at most one such argument at a time. */
 struct long_arg_ops {
-    bool (*accepts)(struct call *c,
-                    uint64_t bytes); /* argv: the words before it. False: it is skipped, and refused as too long */
+    /* Returns true if the service wants an argument of this size. c->argv holds the arguments before it. Otherwise the
+     * argument is skipped and the command is refused as too long. */
+    bool (*accepts)(struct call *c, uint64_t bytes);
+    /* Starts to receive an accepted argument, after the user's rights have been checked. */
     void (*begin)(struct call *c, uint64_t bytes);
-    size_t (*consume)(struct node *n, struct conn *c,
-                      slice_t part); /* how much of it; 0: nothing now, and long_arg_resume will be called */
-    bool (*ready)(
-        struct node *n, struct conn *c,
-        slice_t *word); /* all was taken, and this is what the command is given instead. False: likewise, later */
-    void (*end)(struct node *n, struct conn *c); /* the command is done with, or its client is gone */
+    /* Consumes the next bytes of the argument, and returns how many it took. If it returns 0, the connection is paused
+     * until the service calls long_arg_resume(). */
+    size_t (*consume)(struct node *n, struct conn *c, slice_t part);
+    /* Called when the whole command has arrived. Returns true and sets the placeholder that the handler gets instead of
+     * the long argument. If it returns false, the connection is paused until the service calls long_arg_resume(). */
+    bool (*ready)(struct node *n, struct conn *c, slice_t *word);
+    /* Releases what begin() allocated. Called when the command has run or failed, or its client has gone. */
+    void (*end)(struct node *n, struct conn *c);
 };
 
+/* Everything that a service offers to clients. Except for `commands` and `routes`, any member may be NULL or 0. */
 struct service_api {
-    /* One for each file that has some; NULL behind the last. */
+    /* The service's RESP commands and HTTP routes: NULL-terminated arrays with one table for each source file. */
     const struct command_table *const *commands;
     const struct route_table *const *routes;
 
-    /* NULL: it has nothing to say. */
+    /* The service's own section of INFO. */
     struct info_section info;
-    void (*stats)(struct node *n, struct buf *out);    /* lines of INFO's section stats, under Redis' own names */
-    void (*keyspace)(struct node *n, struct buf *out); /* the same, of its section keyspace */
-    void (*metrics)(struct node *n, struct buf *out);  /* sets the gauges that are taken when somebody looks; out:
-                                                          metrics_put, for those without a row in metrics_table.h */
-    void (*error_fields)(struct buf *json, enum error_word word,
-                         slice_t text); /* more fields of an error in JSON, each begun with json_key */
+    /* Appends lines to the "stats" section of INFO, using Redis' field names. */
+    void (*stats)(struct node *n, struct buf *out);
+    /* Appends lines to the "keyspace" section of INFO. */
+    void (*keyspace)(struct node *n, struct buf *out);
+    /* Called before the metrics are rendered, to update gauges that are computed on demand. Metrics without a row in
+     * metrics_table.h are appended to `out` with metrics_put(). */
+    void (*metrics)(struct node *n, struct buf *out);
+    /* Adds fields to the JSON body of an HTTP error. Each field must be started with json_key(). */
+    void (*error_fields)(struct buf *json, enum error_word word, slice_t text);
 
-    const struct config_setting *config;                /* what CONFIG GET shows of it; the last has no name */
-    const struct client_subcommand *client_subcommands; /* further subcommands of CLIENT; the last has no name */
+    /* The service's settings for CONFIG GET. The array ends with an entry whose name is NULL. */
+    const struct config_setting *config;
+    /* Additional subcommands of CLIENT. The array ends with an entry whose name is NULL. */
+    const struct client_subcommand *client_subcommands;
+    /* Adds the service's information to a connection's line in CLIENT LIST. */
     void (*client_list_fields)(const struct conn *c, struct client_list_fields *v);
-    bool (*unblock)(struct node *n, const struct conn *c, uint64_t slot,
-                    enum unblock how); /* false: nothing of this service waits there */
+    /* Implements CLIENT UNBLOCK for the command in a reply slot; UNBLOCK_PROBE only tests whether it is blocked.
+     * Returns false if no command of this service is blocked in that slot. */
+    bool (*unblock)(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
-    /* What it keeps beside the doors, and beside each connection: kept[] of struct doors and struct conn, by the
-     * service's id; zeroed at first. */
+    /* The sizes of the service's private state per node and per connection. The doors allocate it zeroed, as
+     * doors.priv[id] and conn.priv[id], where id is the service's id. */
     size_t doors_bytes, conn_bytes;
-    void (*open)(struct node *n);  /* there is no connection yet */
-    void (*close)(struct node *n); /* the node is freed: connections are still there, and are told nothing */
+    /* Called when the node starts, before there is any connection. */
+    void (*open)(struct node *n);
+    /* Called when the node is freed. The connections still exist, but nothing is sent to them and conn_closed is not
+     * called. */
+    void (*close)(struct node *n);
+    /* Called for each new connection. */
     void (*conn_opened)(struct conn *c);
-    void (*conn_reset)(struct node *n, struct conn *c);  /* RESET: as if it had just been opened */
-    void (*conn_closed)(struct node *n, struct conn *c); /* its client is gone */
-    void (*conn_timers)(struct node *n, struct conn *c); /* both by the time that doors_wake was told, or earlier */
+    /* Called for RESET. It returns the service's state of the connection to that of a new connection. */
+    void (*conn_reset)(struct node *n, struct conn *c);
+    /* Called when a connection has closed, just before it is freed. */
+    void (*conn_closed)(struct node *n, struct conn *c);
+    /* Called for each connection when the time passed to doors_wake() is reached, and possibly earlier. */
+    void (*conn_timers)(struct node *n, struct conn *c);
+    /* Called once after each round of conn_timers calls. */
     void (*timers)(struct node *n);
-    bool (*has_pending_work)(
-        const struct node *n); /* it has something to do in the next turn: turn is to be called soon */
+    /* Returns true if the `turn` hook has work to do, so that the event loop must run again soon. */
+    bool (*has_pending_work)(const struct node *n);
+    /* The receiver for long arguments. Only one service may have one. */
     const struct long_arg_ops *long_args;
-    void (*flush)(struct node *n); /* answers are about to leave */
-    void (*read_ahead)(struct node *n, struct ahead_command *commands,
-                       uint32_t count); /* these come next: it may say where their first argument is */
-    void (*turn)(struct node *n);       /* a turn ends: what its clients asked for goes on its way, together */
+    /* Called just before the buffered output of the connections is handed to the driver. */
+    void (*flush)(struct node *n);
+    /* Shows the service the next commands of a pipeline. It may prefetch their keys, and set `placed` and `place`. */
+    void (*read_ahead)(struct node *n, struct ahead_command *commands, uint32_t count);
+    /* Called at the end of each event-loop iteration, to submit in batches what clients requested during it. */
+    void (*turn)(struct node *n);
 };
 
-/* Calls it in every service that has it. */
+/* Calls a hook with the given arguments in every service that implements it. */
 #define apis_call(hook, ...)                                                                                           \
     do {                                                                                                               \
         services_each (s_) {                                                                                           \
@@ -97,14 +129,20 @@ struct service_api {
         }                                                                                                              \
     } while (0)
 
-/* Those of the services in their order, then the doors' own. */
+/* Iterates over the APIs of all services in order, and then over the node's own commands and routes (doors_api.c). */
 #define apis_each(k) for (const struct service_api *k = api_next(NULL); k != NULL; k = api_next(k))
-const struct service_api *api_next(const struct service_api *k); /* NULL: the first one; there are no more */
 
-/* missing_service.c: its service, if this cluster has no nodes for it (NODE_TYPE), or NULL. */
+/* Returns the API after `k`, or the first one if `k` is NULL. Returns NULL after the last one. */
+const struct service_api *api_next(const struct service_api *k);
+
+/* Returns the service that owns an API if the cluster was created without that service (NODE_TYPE). Otherwise returns
+ * NULL. */
 const struct service *api_missing_service(const struct node *n, const struct service_api *k);
+
+/* Appends the text of the NOSERVICE error for a service that the cluster lacks. */
 void missing_service_message(const struct node *n, const struct service *s, struct buf *out);
-bool command_refuse_missing_service(
-    struct call *c); /* true: its name is a command of such a service, and it is answered */
+
+/* Returns true, with a NOSERVICE error in c->reply, if argv[0] is a command of a service that the cluster lacks. */
+bool command_refuse_missing_service(struct call *c);
 
 #endif
