@@ -1,8 +1,8 @@
-/* Who may do what: the one place that is asked, for RESP and HTTP alike.
+/* Authorises commands, for RESP and HTTP alike.
  *
- * A connection is a user's (nodes/access/), and a user has rights by command, by category and by name: name_spec.c
- * finds the keys, topics and resources among the arguments. Paths of HTTP that run no command name one that shows the
- * same (http_lacks_right). */
+ * A connection belongs to a user (nodes/access/), who has rights by command, by category and by name. name_spec.c finds
+ * the keys, topics and resources among the arguments. An HTTP route that runs no command is checked against a command
+ * that reveals the same data (http_lacks_right). */
 #include "nodes/doors/access_check.h"
 
 #include "nodes/access/accounts.h"
@@ -74,7 +74,7 @@ bool access_reads_all(const struct conn *c)
     return c->authenticated && access_rights_read_all(&c->account->rights);
 }
 
-/* In RESP2 a subscribed client could not tell an answer from a message. */
+/* Refuses most commands on a subscribed RESP2 connection, whose client could not tell a reply from a message. */
 static bool refuse_subscribed(struct call *c)
 {
     if (c->conn->proto == 3 || c->cmd->flags & CMD_SUBSCRIBED_OK) {
@@ -99,7 +99,7 @@ static bool refuse_unauthenticated(struct call *c)
     return true;
 }
 
-/* Redis' words. */
+/* Returns true, with a NOPERM error in Redis' wording, if the user's rights do not allow the command. */
 static bool refuse_by_rights(struct call *c)
 {
     static const enum acl_reason reasons[] = {[ACCESS_NO_COMMAND] = ACL_REASON_COMMAND,

@@ -1,5 +1,5 @@
-/* What ACL LOG shows: refusals of this node, newest first, a bounded number of them. As in Redis one that comes again
- * within a minute is counted, not listed. */
+/* Keeps this node's most recent access refusals for ACL LOG, up to LIMIT_ACL_LOG of them. As in Redis, a refusal that
+ * repeats within a minute increments the count of the existing entry. */
 #include "nodes/doors/access_check.h"
 
 #include "utils/alloc.h"
@@ -11,11 +11,12 @@ enum { SAME_MS = 60 * 1000, SHOWN_BYTES = 128 };
 
 struct acl_entry {
     enum acl_reason why;
-    uint64_t id, count, first_ms, last_ms; /* Unix time */
+    uint64_t id, count, first_ms, last_ms; /* the times are Unix time */
     struct buf user, object, client;
 };
 
 struct acl_log {
+    /* The id of the next new entry. */
     uint64_t ids;
     uint32_t n;
     struct acl_entry entries[LIMIT_ACL_LOG]; /* newest first */
@@ -41,7 +42,8 @@ static struct acl_log *log_of(struct doors *d)
     return d->acl_log;
 }
 
-/* The entry that says the same, or a new one; in front either way. */
+/* Moves the recent entry for the same refusal to the front, or inserts a new entry there, and returns it. A full log
+ * drops its oldest entry. */
 static struct acl_entry *entry_for(struct acl_log *l, uint64_t now_ms, enum acl_reason why, slice_t user,
                                    slice_t object)
 {

@@ -1,4 +1,4 @@
-/* See admission.h.
+/* Holds or refuses requests while the node's access rules are unconfirmed (admission.h).
  *
  * Drivers pipeline their handshake with the first commands, and some ignore its errors. A connection whose AUTH, HELLO,
  * SELECT or MULTI is refused here must therefore not carry on as another user, in another protocol or database, or
@@ -56,7 +56,7 @@ static uint8_t state_set_by(const struct call *c)
         return UNMET_ALL;
     }
     if (c->conn->multi) {
-        return 0; /* It is only queued, and a refusal aborts the whole transaction. */
+        return 0; /* The command is only queued, and a refusal aborts the whole transaction. */
     }
     return (login_user(c, &user) ? UNMET_LOGIN : 0) | (is_command(c, "HELLO") && c->argc > 1 ? UNMET_PROTOCOL : 0) |
            (is_command(c, "SELECT") ? UNMET_DATABASE : 0) |
@@ -87,7 +87,8 @@ static bool logs_in_locally(const struct node *n, slice_t user)
            access_node(n)->default_account->passwords.len == 0 && !access_table_missing(n);
 }
 
-/* Lists what may be answered without current rules. An operator needs the status commands to find out what is wrong. */
+/* Returns true if the command may run without current access rules. That includes the status commands, which an
+ * operator needs to find out what is wrong. */
 static bool needs_no_current_rules(const struct call *c)
 {
     const struct conn *conn = c->conn;
@@ -99,7 +100,7 @@ static bool needs_no_current_rules(const struct call *c)
         return logs_in_locally(c->n, user);
     }
     if (!conn->authenticated) {
-        return c->n->opt.requirepass[0] != '\0'; /* The answer is NOAUTH under any rules. */
+        return c->n->opt.requirepass[0] != '\0'; /* The reply is NOAUTH whatever the access rules say. */
     }
     return conn->account == access_node(c->n)->default_account && !access_table_missing(c->n) && is_status_command(c);
 }
@@ -167,6 +168,7 @@ static void refuse_unmet(struct call *c)
     conn_close(c->n, c->conn);
 }
 
+/* The slow path of admission_allows(). `current` says whether the access rules are confirmed. */
 static bool decide(struct call *c, bool current)
 {
     struct conn *conn = c->conn;
@@ -222,7 +224,7 @@ enum admission admission_of_http(struct node *n, struct conn *c, const struct ht
     if (access_path_is_open(r)) {
         return ADMISSION_YES;
     }
-    /* Health probes and strangers do not start renewals, and are never held. */
+    /* Health probes and unauthenticated clients are never held, and do not make the node reconfirm its access rules. */
     if (user == NULL && (access_path_has_public_part(r) || n->opt.requirepass[0] != '\0')) {
         return access_table_missing(n) && n->opt.requirepass[0] == '\0' ? ADMISSION_NO : ADMISSION_YES;
     }
@@ -266,7 +268,8 @@ void admission_timers(struct node *n, struct conn *c)
     }
 }
 
-/* The connection became user default, without a password or by REQUIREPASS, while the rules were unconfirmed. */
+/* Rechecks a connection that became user default, without a password or by REQUIREPASS, while the access rules were
+ * unconfirmed. It is logged out if the confirmed rules do not allow that login. */
 static void check_provisional_login(struct node *n, struct conn *c)
 {
     c->admission.provisional = false;

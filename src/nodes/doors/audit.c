@@ -1,11 +1,11 @@
-/* Audit lines, of every command whose row has CMD_AUDITED:
+/* Writes an audit line for every command that has CMD_AUDITED. For example:
  *
  *   done user=default addr=10.0.0.7:40312 name=deploy: LOCK.FORCE report REASON "holder is gone"
  *   refused user=default addr=10.0.0.7:40312 error="ERR no such member: see CLUSTER.NODES": CLUSTER.REMOVE n9
  *
- * What clients chose stands in quotes wherever it could be taken for something else; the logger escapes control
- * characters. Passwords of access rules are left out. Refusals are no more than one line a second, so that nobody
- * buries the lines of what was done. */
+ * Text that a client chose is quoted wherever it could be misread, and the logger escapes control characters. Passwords
+ * in ACL rules are masked. Refusals are limited to one line a second, so that they cannot drown out the lines of
+ * commands that succeeded. */
 #include "nodes/doors/audit.h"
 
 #include "nodes/doors/access_check.h"
@@ -14,16 +14,18 @@
 
 #include <stdlib.h>
 
-enum { ARG_BYTES = 256, LINE_BYTES = 1536 }; /* of a word, of a line: beyond it stands "..." */
+/* An argument or a line that exceeds its limit is truncated, and ends in "...". */
+enum { ARG_BYTES = 256, LINE_BYTES = 1536 };
 
+/* The audit line of a command whose request has not completed yet. */
 struct audit {
-    struct list link; /* doors.audits */
-    uint64_t seq;     /* of its request */
+    struct list link; /* in doors.audits */
+    uint64_t seq;     /* the request's sequence number */
     struct buf who, what;
 };
 
-/* As it is, or in quotes with its own quotes doubled: nobody can write a word that reads as two, or as another field.
- */
+/* Appends an argument, in quotes and with its own quotes doubled if necessary. A client therefore cannot craft an
+ * argument that reads as two arguments or as another field. */
 static void put_arg(struct buf *b, slice_t s)
 {
     static const char plain[] =
@@ -60,7 +62,7 @@ void audit_who(struct buf *b, const struct conn *c)
     }
 }
 
-/* `>password`, `<password`, `#hash` and `!hash` are Redis' words of an access rule. */
+/* Returns true if the argument is an ACL rule that contains a secret: `>password`, `<password`, `#hash` or `!hash`. */
 static bool is_secret(const struct command *cmd, slice_t word)
 {
     return cmd->flags & CMD_SECRETS && word.len > 1 && strchr("><#!", word.ptr[0]) != NULL && word.ptr[0] != '\0';
@@ -84,7 +86,8 @@ void audit_what(struct buf *b, const struct call *c)
     }
 }
 
-/* An error says that nothing was done, but for the one that does not know. */
+/* An error reply is logged as "refused", except UNCERTAIN, which is logged as "unknown" because the command may have
+ * taken effect. */
 void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
 {
     bool failed = reply.len > 0 && reply.ptr[0] == '-';
@@ -145,7 +148,8 @@ void audit_attach(struct call *c, struct request *r)
 void audit_call(struct call *c)
 {
     struct buf who = {0}, what = {0};
-    if (c->skip_audit || !c->conn->authenticated) { /* what strangers try is counted (synaxis_refused_total) */
+    /* Attempts by unauthenticated clients are only counted, in synaxis_refused_total. */
+    if (c->skip_audit || !c->conn->authenticated) {
         return;
     }
     audit_who(&who, c->conn);

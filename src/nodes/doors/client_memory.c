@@ -1,7 +1,7 @@
-/* CLIENT_MEMORY, the bound on the unread replies and unprocessed input of all connections together.
+/* Enforces CLIENT_MEMORY, the bound on the unread replies and unprocessed input of all connections together.
  *
- * D9: after each read from a client and at the end of each turn, the connections that are not being evicted
- * hold at most CLIENT_MEMORY. */
+ * Invariant: after each read from a client and at the end of each turn, the connections that are not being evicted hold
+ * at most CLIENT_MEMORY. */
 #include "nodes/doors/overload.h"
 
 #include "utils/alloc.h"
@@ -15,8 +15,9 @@ enum {
     IDLE_BYTES_MIN = 1024,
 };
 
-/* Unauthenticated connections weigh more, or many small ones could have clients evicted that hold much for a good
- * reason. A client that sent CLIENT NO-EVICT goes last. */
+/* Returns a connection's priority for eviction; the highest is closed first. Unauthenticated connections weigh more, or
+ * many small ones could cause the eviction of clients that hold much memory for a good reason. A client that sent
+ * CLIENT NO-EVICT is closed last. */
 static uint64_t weight_of(const struct conn *c)
 {
     uint64_t weight = conn_held(c) * (c->authenticated ? 1 : LIMIT_VALUE_BYTES / LIMIT_PREAUTH_ARG_BYTES);

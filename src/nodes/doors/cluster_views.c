@@ -1,4 +1,4 @@
-/* What a console shows of the cluster itself: its nodes and groups, and every node's metrics. */
+/* Builds two of the web console's JSON views: the cluster's nodes and groups, and each node's metrics. */
 #include "nodes/base_node/observability/console_views.h"
 
 #include "communication/json_merge.h"
@@ -10,9 +10,10 @@
 
 #include <stdio.h>
 
+/* The cluster is shown as healthy only while every replica lags by fewer log entries than this. */
 enum { LAG_OK = 1000 };
 
-/* --- cluster */
+/* --- The "cluster" view */
 
 static void put_serves(struct node *n, struct buf *b, const struct node_member *m)
 {
@@ -73,7 +74,8 @@ static void put_here(struct node *n, struct buf *b)
     buf_append_str(b, "]}");
 }
 
-/* How far a replica is behind what is committed, where this node can know it. */
+/* Appends the number of committed entries that a replica lacks, or null if this node cannot know it, and closes the
+ * replica's JSON object. */
 static void put_lag(struct node *n, struct buf *b, const struct node_group *g, node_id_t id,
                     const struct consensus_status *st)
 {
@@ -136,8 +138,8 @@ static void put_led(struct node *n, struct buf *b)
     buf_append_str(b, "]}");
 }
 
-/* Groups whose leader told nothing, or which have none, as they look from here; and the state of it all in a sentence.
- */
+/* Completes the view after the nodes' reports have been merged. Groups that no leader reported are added as this node
+ * sees them, followed by a one-sentence summary of the cluster's health. */
 static void joined(struct node *n, struct json_merge *all)
 {
     uint32_t led = 0, missing = 0;
@@ -169,9 +171,10 @@ static const struct view CLUSTER = {.name = "cluster",
                                     .put_local = put_here,
                                     .after_join = joined};
 
-/* --- metrics */
+/* --- The "metrics" view */
 
-/* The line without the label that says which node it is; what is 0 is left out. False: there is no room. */
+/* Appends one line of Prometheus text as a JSON member, without its node_id label. Comments and samples of value 0 are
+ * skipped. Once the view exceeds VIEW_BYTES, samples are only counted in *left_out. */
 static void put_sample(struct buf *b, slice_t line, uint32_t *count, uint32_t *left_out)
 {
     static const char node_label[] = "{node_id=\"";

@@ -1,5 +1,5 @@
-/* ACL: the cluster's users and what they may do, by Redis' own commands and words (docs/users.md). What reads or
- * changes users asks the leader of group 0 (nodes/access/acl_update.h). */
+/* Implements the ACL command, with Redis' subcommands and error texts (docs/users.md). Subcommands that read or change
+ * the user table go through the leader of group 0 (nodes/access/acl_update.h). */
 #include "nodes/doors/access_check.h"
 
 #include "nodes/access/acl_update.h"
@@ -11,8 +11,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* --- reading users */
+/* --- Showing users */
 
+/* Appends the tokens of `list` as a RESP array, each without its first `skip` bytes. */
 static void put_words(struct buf *out, slice_t list, size_t skip)
 {
     uint32_t n = 0;
@@ -61,7 +62,8 @@ static void put_user(struct buf *out, const struct access_user *u)
     }
 }
 
-/* As this node has it: REQUIREPASS is asked for, whatever the cluster's state says. */
+/* Parses a user's rules into *u as they apply on this node: if REQUIREPASS is set, user default needs a password
+ * whatever the replicated user table says. */
 static void as_here(const struct node *n, slice_t name, slice_t line, struct access_user *u)
 {
     access_user_init(u);
@@ -69,6 +71,7 @@ static void as_here(const struct node *n, slice_t name, slice_t line, struct acc
     u->nopass = u->nopass && !(slice_eq(name, SLICE_LIT("default")) && n->opt.requirepass[0] != '\0');
 }
 
+/* The values of acl_update.what. The order matters: those up to SAVE_FILE do not change the user table. */
 enum { SHOW_USER, SHOW_USERS, SHOW_LIST, SAVE_FILE, SET_USER, DELETE_USERS, LOAD_FILE };
 
 static void put_file(const struct access_table *t, struct buf *out)
@@ -129,7 +132,7 @@ static void show(struct node *n, struct acl_update *e, struct buf *out)
     }
 }
 
-/* --- the file */
+/* --- Reading and writing ACL_FILE on a worker thread */
 
 struct acl_file_job {
     conn_id_t conn;
@@ -206,7 +209,7 @@ static struct acl_file_job *file_begin(struct node *n, conn_id_t conn, uint64_t 
     return f;
 }
 
-/* --- the end of an errand */
+/* --- Subcommands that go through the leader of group 0 */
 
 static void put_reply(struct node *n, struct acl_update *e, struct buf *out)
 {
@@ -304,7 +307,7 @@ static void acl_load(struct call *c)
     }
 }
 
-/* --- what this node knows */
+/* --- Subcommands that this node answers by itself */
 
 static void acl_whoami(struct call *c)
 {
@@ -406,7 +409,7 @@ static void acl_help(struct call *c);
 
 static const struct sub {
     const char *name;
-    uint32_t argc_min, argc_max; /* max 0: any number */
+    uint32_t argc_min, argc_max; /* an argc_max of 0 means no upper limit */
     command_fn fn;
     const char *words, *help;
 } SUBS[] = {

@@ -1,4 +1,4 @@
-/* CLUSTER.BACKUP: what `synaxis backup` asks, of any node. */
+/* Implements CLUSTER.BACKUP, the command through which `synaxis backup` fetches snapshots. Any node accepts it. */
 #include "nodes/base_node/recovery/backup_source.h"
 #include "nodes/doors/door.h"
 
@@ -9,8 +9,8 @@ static void put_members(const struct node *n, struct buf *out)
     }
 }
 
-/* Groups that others are made to agree with, in the order in which they are to be cut, behind all others: the first of
- * each class. */
+/* Appends the groups that a backup must snapshot after all others, in that order. They are the first group of each
+ * service class, with group 0 last, because a restore makes the other groups consistent with them. */
 static void put_last(const struct service_layout *s, struct buf *out)
 {
     resp_array(out, s->n_classes > 0 ? s->n_classes : 1);

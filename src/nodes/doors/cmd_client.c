@@ -1,10 +1,10 @@
-/* CLIENT: what a connection says of itself, and asks about others; its subcommands stand in one table with those that
- * services add. Replies and error texts are Redis' own. */
+/* Implements the CLIENT command: dispatches its subcommands, including those that services add, and handles the simple
+ * ones. Replies and error texts follow Redis. */
 #include "nodes/doors/service_api.h"
 
 #include <stdio.h>
 
-/* A name as Redis accepts it: printable, without blanks. */
+/* Returns true if Redis would accept this as a client name: printable ASCII without spaces. */
 static bool name_ok(slice_t s)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -78,7 +78,7 @@ static void client_no_evict(struct call *c)
     }
 }
 
-/* What a node has in memory goes by how often it is read, whoever reads it. */
+/* CLIENT NO-TOUCH is accepted but has no effect: a node caches keys by how often they are read, whoever reads them. */
 static void client_no_touch(struct call *c)
 {
     on_or_off(c);
@@ -93,7 +93,7 @@ static void client_pause(struct call *c)
 
 static void client_unpause(struct call *c)
 {
-    resp_simple(c->reply, "OK"); /* nobody is paused */
+    resp_simple(c->reply, "OK"); /* No client is ever paused. */
 }
 
 void client_enable_replies(struct call *c)
@@ -118,7 +118,8 @@ static void client_reply(struct call *c)
     }
 }
 
-/* A client of Redis waits with one command at a time; here several of a pipeline may wait (pipeline_order.c). */
+/* In Redis a client blocks in one command at a time. Here several commands of a pipeline may be blocked
+ * (pipeline_order.c), and only the oldest is unblocked. */
 bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
 {
     for (uint64_t slot = o->first_slot; slot < o->next_slot; slot++) {
@@ -178,7 +179,8 @@ static const struct client_subcommand own_subcommands[] = {
     {NULL, NULL, 0, 0, NULL},
 };
 
-/* The next one, of the services, too; NULL: there are no more. */
+/* Iterates over this file's subcommands and then over those of the services. Both the subcommand and the API cursor
+ * start as NULL. Returns NULL after the last subcommand. */
 static const struct client_subcommand *next_subcommand(const struct client_subcommand *w, const struct service_api **of)
 {
     const struct client_subcommand *next = w != NULL ? w + 1 : own_subcommands;

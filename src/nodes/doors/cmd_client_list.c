@@ -1,4 +1,4 @@
-/* CLIENT LIST, INFO and KILL: who is connected, and which of them are meant. Filters and error texts are Redis' own. */
+/* Implements CLIENT LIST, CLIENT INFO and CLIENT KILL. The filters and error texts follow Redis. */
 #include "nodes/access/accounts.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/multi.h"
@@ -7,19 +7,20 @@
 
 #include <stdio.h>
 
-enum client_type { ANY_TYPE, NORMAL, PUBSUB, NONE_HERE /* master, replica: no client of ours is one */ };
+/* The TYPE filter. NONE_HERE stands for Redis' types master and replica, which match no client of this server. */
+enum client_type { ANY_TYPE, NORMAL, PUBSUB, NONE_HERE };
 
-/* What a client must be; what is not set fits all. */
+/* The conditions that a connection must meet. A field that is zero matches every connection. */
 struct filter {
     enum client_type type;
-    uint64_t id;     /* 0: any */
-    uint64_t age_ms; /* at least */
+    uint64_t id;
+    uint64_t age_ms; /* minimum age */
     slice_t addr, laddr;
-    const struct access_account *user; /* NULL: any */
+    const struct access_account *user;
     bool skip_me;
 };
 
-/* Without the end of the line. */
+/* Appends the connection's line of CLIENT LIST, without the trailing newline. */
 void client_describe(struct node *n, const struct conn *c, struct buf *out)
 {
     slice_t user = c->account != NULL ? buf_slice(&c->account->name) : SLICE_LIT("default");
@@ -97,7 +98,8 @@ static void list_all(struct call *c, const struct filter *f, struct buf *out)
     }
 }
 
-/* In the order of the ids, as often as they are named. */
+/* Implements CLIENT LIST ID: appends one line for each id that exists, in argument order and including duplicates.
+ * Returns false, with an error in c->reply, if an id is not a number. */
 static bool list_ids(struct call *c, struct buf *out)
 {
     for (uint32_t i = 3; i < c->argc; i++) {
@@ -134,7 +136,7 @@ void client_list(struct call *c)
     buf_fini(&b);
 }
 
-/* One option of CLIENT KILL and its value. False: refused. */
+/* Adds one option of CLIENT KILL to the filter. Returns false, with an error in c->reply, if it is invalid. */
 static bool parse_option(struct call *c, slice_t name, slice_t value, struct filter *f)
 {
     int64_t number;
@@ -185,7 +187,8 @@ static uint64_t kill_all(struct call *c, const struct filter *f)
     return killed;
 }
 
-/* CLIENT KILL addr answers OK, filters how many; only the latter spare the caller, unless it says SKIPME NO. */
+/* The form "CLIENT KILL addr" replies OK. The form with filters replies with the number of closed connections, and
+ * spares the caller unless SKIPME NO is given. */
 void client_kill(struct call *c)
 {
     struct filter f = {.skip_me = c->argc > 3};

@@ -1,8 +1,8 @@
-/* CONFIG: settings under the names that Redis' tools ask for, with what is true here, and our own. What cannot change
- * while a node runs is refused by its name.
+/* Implements the CONFIG command. It shows Synaxis' own settings, and those that Redis tools query with the values that
+ * describe this server. Only request-timeout can change at run time; any other change is refused with a reason.
  *
- * Nobody drops a key but its clients and its own time to live: a policy of eviction would take what was acknowledged.
- */
+ * There is no eviction policy, because eviction would drop acknowledged writes. A key disappears only when a client
+ * deletes it or it expires. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
@@ -19,8 +19,10 @@
 #define EVERY_NODE "every node takes every command"
 #define NOT_RECORDED "nothing of the kind is recorded: GET /metrics has histograms"
 
+/* Redis settings that have a fixed value here. `why` is the reason that CONFIG SET gives when it refuses another
+ * value. */
 static const struct {
-    const char *name, *value, *why; /* nothing else can be set */
+    const char *name, *value, *why;
 } FIXED[] = {
     {"save", "", ON_DISKS},
     {"appendonly", "yes", ON_DISKS},
@@ -44,13 +46,14 @@ uint64_t clients_limit(const struct node *n)
     return n->opt.clients_max != 0 ? n->opt.clients_max : LIMIT_CONNECTIONS;
 }
 
+/* The state of one pass over all settings (settings_each). */
 struct config_lookup {
     const struct call *call;
-    struct buf out; /* of CONFIG GET */
+    struct buf out; /* CONFIG GET: the matching names and values */
     uint32_t count;
-    slice_t name; /* of CONFIG SET: it is looked for */
+    slice_t name; /* CONFIG SET: the name to find */
     char value[64];
-    const char *why; /* NULL: there is no such setting */
+    const char *why; /* why the setting cannot change; NULL if it was not found */
 };
 typedef void (*setting_fn)(struct config_lookup *l, const char *name, const char *value, const char *why);
 
@@ -92,7 +95,7 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
     }
 }
 
-/* --- GET */
+/* --- CONFIG GET */
 
 static bool matches_pattern(const struct call *c, const char *name)
 {
@@ -128,7 +131,7 @@ static void config_get(struct call *c)
     buf_fini(&l.out);
 }
 
-/* --- SET */
+/* --- CONFIG SET */
 
 static void find_by_name(struct config_lookup *l, const char *name, const char *value, const char *why)
 {
@@ -158,7 +161,8 @@ static void refuse_policy(struct call *c, slice_t name, slice_t policy)
     refuse(c, name, why);
 }
 
-/* As it is already: programs set what they need without looking. */
+/* Returns true if the setting already has this value. CONFIG SET then succeeds, because applications often set what
+ * they need without checking first. */
 static bool is_same(const struct config_lookup *l, slice_t value)
 {
     uint64_t bytes;
@@ -192,7 +196,7 @@ static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout)
     return false;
 }
 
-/* All or nothing. */
+/* Checks all arguments before it applies any, so that a refused CONFIG SET changes nothing. */
 static void config_set(struct call *c)
 {
     uint64_t request_timeout = c->n->opt.request_timeout_ms;

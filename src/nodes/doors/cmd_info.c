@@ -1,5 +1,5 @@
-/* INFO: facts and counters of this node, under the names that Redis' tools look for; the services' own sections stand
- * between them. */
+/* Implements the INFO command, which shows this node's state and counters under the field names that Redis tools
+ * expect. Each service can add a section of its own. */
 #include "nodes/base_node/membership/node_types.h"
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
@@ -9,7 +9,7 @@
 
 static bool wants(const struct call *c, const char *section)
 {
-    bool usual = strcmp(section, "commandstats") != 0; /* as in Redis, which leaves out what is long */
+    bool usual = strcmp(section, "commandstats") != 0; /* As in Redis, this long section is not shown by default. */
     bool wanted = c->argc == 1 && usual;
     for (uint32_t i = 1; i < c->argc; i++) {
         wanted = wanted || slice_ieq(c->argv[i], section) || slice_ieq(c->argv[i], "all") ||
@@ -77,7 +77,7 @@ static void info_synaxis(struct node *n, struct buf *b)
                n->opt.n_members, linked, n->opt.groups, led, without, n->space_low);
 }
 
-/* As Redis shows bytes to people: 1.50M. */
+/* Appends a size twice, as Redis does: in bytes, and in a "_human" field such as 1.50M. */
 static void put_bytes(struct buf *b, const char *name, uint64_t bytes)
 {
     static const char units[] = "BKMGT";
@@ -110,13 +110,14 @@ static void info_replication(struct node *n, struct buf *b)
     buf_printf(b, "# Replication\r\nrole:%s\r\nconnected_slaves:0\r\n", role);
 }
 
-/* What the kernel did for it is in the same number. */
+/* used_cpu_user includes the time spent in the kernel, so used_cpu_sys is always 0. */
 static void info_cpu(struct node *n, struct buf *b)
 {
     buf_printf(b, "# CPU\r\nused_cpu_sys:0\r\nused_cpu_user:%.6f\r\n", (double)n->metrics.process.cpu_us / 1e6);
 }
 
-/* Of Redis Cluster, which some drivers look for: every node takes every command. */
+/* Some drivers check this section for Redis Cluster. It is reported as disabled, because every node accepts every
+ * command. */
 static void info_cluster(struct node *n, struct buf *b)
 {
     (void)n;

@@ -1,5 +1,5 @@
-/* SENTINEL: drivers that can ask Redis Sentinel find a node that serves, and another when that one dies. The master is
- * whichever ready node they ask. */
+/* Implements the SENTINEL command, so that drivers with Redis Sentinel support can find a working node and fail over to
+ * another. Every node that is ready names itself as the master. */
 #include "nodes/base_node/members.h"
 #include "nodes/doors/sentinel.h"
 
@@ -18,7 +18,7 @@ static void put_field(struct buf *b, const char *name, const char *value)
     resp_bulk_str(b, value);
 }
 
-/* Numbers are strings here, as Sentinel has them. */
+/* Appends a numeric field as a string, as Redis Sentinel does. */
 static void put_count(struct buf *b, const char *name, uint32_t value)
 {
     char text[16];
@@ -26,6 +26,7 @@ static void put_count(struct buf *b, const char *name, uint32_t value)
     put_field(b, name, text);
 }
 
+/* Starts the map that describes a node. The caller appends `more` further fields. */
 static void put_node_info(struct buf *b, const struct sentinel_node_info *f, uint32_t more)
 {
     resp_map(b, 5 + more);
@@ -74,7 +75,7 @@ static void sentinel_address(struct call *c)
 {
     char port[16];
     if (!sentinel_serves(c->n)) {
-        resp_null(c->reply); /* the driver asks the next one */
+        resp_null(c->reply); /* The driver then tries the next sentinel. */
         return;
     }
     snprintf(port, sizeof port, "%u", c->n->opt.resp_port);
@@ -127,7 +128,7 @@ static void sentinel_myid(struct call *c)
 
 static const struct {
     const char *name;
-    uint32_t argc; /* 3: the name of the master follows */
+    uint32_t argc; /* if 3, argv[2] is the name of the master */
     command_fn fn;
 } SUBS[] = {
     {"GET-MASTER-ADDR-BY-NAME", 3, sentinel_address},

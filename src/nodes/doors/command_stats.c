@@ -1,8 +1,8 @@
-/* How often each command was sent, and what came of it: INFO commandstats and errorstats, as Redis' tools read them.
- * GET /metrics has histograms.
+/* Counts calls and errors for INFO commandstats and INFO errorstats, in the format that Redis tools read. Latency
+ * histograms are in GET /metrics instead.
  *
- * A command is counted when it is answered, by the reply place that it has; what was refused before it began (no such
- * right, a wrong number of arguments) is counted apart. */
+ * A command is counted when its reply slot is filled. A command that is refused before it begins, for example for a
+ * missing right or a wrong number of arguments, is counted separately as rejected. */
 #include "nodes/doors/command_stats.h"
 
 #include <string.h>

@@ -477,7 +477,7 @@ bool doors_drained(struct node *n, conn_id_t id)
     }
     n->doors->owed_bytes -= c->unsent_bytes;
     c->unsent_bytes = c->notified_bytes = 0;
-    c->output_max = c->output_max > n->doors->output_max ? n->doors->output_max : c->output_max; /* conn_output.c, D14 */
+    c->output_max = c->output_max > n->doors->output_max ? n->doors->output_max : c->output_max; /* undoes doors_client_stalled() */
     conn_note_ready(n, c);
     conn_resume(n, c);
     if (c->closing) {

@@ -1,15 +1,18 @@
-/* What clients are owed and have not read: how much that may be, for one connection and for all of them.
+/* Limits the memory that unread ("owed") replies take, and flushes the connections' output. client_memory.c enforces
+ * the bound on all connections together.
  *
- * Invariants: D7 a connection that is owed OUTPUT_BYTES (bounds.h) or more has no further command begun, and none whose
- * answer may be large (CMD_BIG_REPLY) while such answers are being made that might together be more. How large they are
- * is learned from the last ones, and so is how many begin in one turn. What waits for others (BLOCK) holds nobody up.
- * D8 a large value that a client has no room for yet is not copied: its answer is deferred, and made when its turn
- * comes (deferred_turn). So all that clients hold of a node's memory is what they are owed, whatever they asked for. D9
- * is in client_memory.c. D14 who has sent a part of its pipeline, and reads nothing before the rest is sent, is owed
- * OWED_TIMES as much, and so on until it reads: most libraries work like that.
+ * A connection that is owed OUTPUT_BYTES (bounds.h) or more begins no further command. It begins no CMD_BIG_REPLY
+ * command if the big replies in flight could together exceed that limit. Their size is estimated from recent replies,
+ * and that estimate also limits how many begin in one turn. Commands with BLOCK do not count as in flight.
  *
- * A deferred read sees what is there when it is done, which is still between question and answer. What the same client
- * wrote to the key after it in its pipeline must not be among that: such a read is not deferred. */
+ * A large value is not copied while its client has no room for it. The reply is deferred, and deferred_turn() builds it
+ * later. Clients therefore hold no more memory than they are owed, whatever they have requested.
+ *
+ * Most client libraries send a whole pipeline before they read. If such a client stalls, its limit is raised to
+ * OWED_TIMES what it is owed, repeatedly, until it reads.
+ *
+ * A deferred read returns the value at the time when the reply is built, which is still between request and reply. It
+ * must not see a later write to its key from the same pipeline, so a read that such a write follows is not deferred. */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
 #include "nodes/doors/overload.h"
@@ -18,11 +21,14 @@
 #include "utils/limits.h"
 
 enum {
-    BIG_REPLY_BYTES_MIN = 1024, /* expected of any such answer: LIMIT_PIPELINE of them are OUTPUT_BYTES */
+    /* The lowest estimate for a big reply. LIMIT_PIPELINE replies of this size add up to OUTPUT_BYTES. */
+    BIG_REPLY_BYTES_MIN = 1024,
     OWED_TIMES = 8,
-    KEEP_BYTES = 128 * 1024, /* a buffer that was larger is given back */
-    PAUSE_MS = 10, /* between turns that copy as much as they may, while entries are on their way to a majority ... */
-    ENTRY_MS = 4,  /* ... which takes them about as long */
+    KEEP_BYTES = 128 * 1024, /* A buffer that has grown larger is freed after use. */
+    /* The pause after a turn that used up its budget for copying large values, if log entries are being replicated. */
+    PAUSE_MS = 10,
+    /* The approximate time that an entry needs to reach a majority. */
+    ENTRY_MS = 4,
 };
 
 void conn_output_opened(const struct node *n, struct conn *c)
@@ -43,7 +49,7 @@ void conn_holds_long(struct node *n, struct conn *c, int64_t more)
     n->doors->owed_bytes += (uint64_t)more;
 }
 
-/* In unread answers, before a large one waits. */
+/* Returns how many bytes of unread replies the connection may have before a large reply has to wait. */
 static uint64_t owed_limit(const struct node *n, const struct conn *c)
 {
     return c->output_max > n->doors->output_max ? c->output_max : n->doors->output_max;
@@ -54,7 +60,8 @@ bool conn_has_big_reply_room(const struct node *n, const struct conn *c)
     return c->n_big_replies == 0 || conn_owed(c) + (c->n_big_replies + 1) * c->big_reply_bytes <= owed_limit(n, c);
 }
 
-/* Of the work that an answer is: what this connection's were like, or anybody's while it had none. */
+/* Estimates the size of the connection's next big reply from its earlier ones, or from those of all connections if it
+ * has had none. */
 static uint64_t expected_bytes(const struct node *n, const struct conn *c)
 {
     return c->big_reply_measured ? c->big_reply_bytes : n->doors->big_reply_bytes;
@@ -104,6 +111,7 @@ static void resume_big_reply(struct node *n, struct conn *c)
     }
 }
 
+/* Returns the new estimate of a big reply's size. It rises at once, but falls by at most half per reply. */
 static uint64_t update_estimate(uint64_t thought, uint64_t bytes)
 {
     uint64_t now = bytes > thought / 2 ? bytes : thought / 2;
@@ -115,7 +123,8 @@ void conn_big_reply_done(struct node *n, struct conn *c, struct door_slot *s, ui
     s->big_reply = false;
     c->n_big_replies--;
     resume_big_reply(n, c);
-    if (bytes > 0) { /* an error does not say how much was gathered for it */
+    /* An error reply counts as 0 bytes, because it does not show how much data was collected for it. */
+    if (bytes > 0) {
         c->big_reply_measured = true;
         c->big_reply_bytes = update_estimate(c->big_reply_bytes, bytes);
         n->doors->big_reply_bytes = update_estimate(n->doors->big_reply_bytes, bytes);
@@ -130,11 +139,12 @@ void door_buf_used(struct buf *b)
     buf_clear(b);
 }
 
-/* --- large values */
+/* --- Deferred replies, and the names that pipelined commands use */
 
 void conn_writes(struct conn *c, uint64_t slot, uint32_t hash)
 {
-    if (slot >= c->first_slot && slot < c->next_slot) { /* else it is a portion of somebody who is gone */
+    /* A slot outside this range belongs to a part of a command whose client has gone. */
+    if (slot >= c->first_slot && slot < c->next_slot) {
         struct door_slot *s = conn_slot(c, slot);
         s->writes_many |= s->writes && s->name_hash != hash;
         s->writes = true;
@@ -206,7 +216,7 @@ void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct
     }
 }
 
-/* Once it has come to this it is answered, whatever that takes: none waits for ever. */
+/* Builds a deferred reply without checking again for room, so that no reply waits forever. */
 static void make_now(struct node *n, struct deferred_reply *d)
 {
     struct conn *c = conn_find(n, d->conn);
@@ -224,7 +234,8 @@ void deferred_turn(struct node *n)
         list_remove(&part->link);
         make_now(n, part);
     }
-    uint64_t resumed = 0; /* the driver offers their commands again after this turn */
+    /* The expected reply bytes of the commands that are resumed here. The driver offers them again after this turn. */
+    uint64_t resumed = 0;
     while (!list_empty(&d->ready) && d->turn_bytes + resumed < d->turn_max) {
         struct conn *c = CONTAINER_OF(d->ready.next, struct conn, ready);
         list_remove(&c->ready);
@@ -273,7 +284,7 @@ void doors_client_stalled(struct node *n, conn_id_t id)
 {
     struct conn *c = conn_find(n, id);
     if (c == NULL || !c->authenticated || conn_owed(c) < c->output_max) {
-        return; /* it waits for something else */
+        return; /* The output limit is not what holds this connection up. */
     }
     c->output_max = conn_owed(c) * OWED_TIMES;
     resume_big_reply(n, c);
@@ -281,7 +292,7 @@ void doors_client_stalled(struct node *n, conn_id_t id)
     conn_resume(n, c);
 }
 
-/* --- all connections */
+/* --- Accounting and flushing */
 
 uint64_t conn_held(const struct conn *c)
 {
@@ -294,7 +305,8 @@ void doors_check(const struct node *n)
     list_each (it, &n->doors->all) {
         held += conn_held(CONTAINER_OF(it, struct conn, all));
     }
-    syn_assert(held == n->doors->owed_bytes); /* else clients are refused for what nobody holds */
+    /* An accounting leak would get clients refused for memory that nobody holds. */
+    syn_assert(held == n->doors->owed_bytes);
 }
 
 void conn_update_argv_bytes(struct node *n, struct conn *c)
@@ -335,13 +347,15 @@ static void conn_flush(struct node *n, struct conn *c)
     }
 }
 
-/* An entry on its way to a majority passes several turns, and each would wait for another value to be copied. */
+/* Returns true if log entries are probably being replicated. That takes several turns, and copying large values in each
+ * of them would delay the commit. */
 static bool entries_wait(const struct node *n)
 {
     return n->log_done < n->log_seq || n->now_ms <= n->log_began_ms + ENTRY_MS;
 }
 
-/* Several turns may pass before anybody else is heard: they share what one may copy. */
+/* Several turns may follow one poll of the sockets. They share one budget, because no other client is served between
+ * them. */
 void doors_turn_begins(struct node *n, uint64_t poll_no)
 {
     struct doors *d = n->doors;

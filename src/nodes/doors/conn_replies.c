@@ -1,8 +1,6 @@
-/* The answers of a connection: each command takes a slot, and what was asked for first leaves first.
+/* Manages a connection's reply slots. Each command reserves a slot, and the slots may be filled in any order.
  *
- * Invariant: D1 replies leave in the order of the commands that asked for them. pipeline_order.c decides when a command
- * begins.
- */
+ * Invariant: replies are sent in the order of their commands. pipeline_order.c decides when a command may begin. */
 #include "nodes/doors/command_stats.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"
@@ -16,7 +14,9 @@
 
 enum {
     SLOTS_FIRST = 4,
-    KEEP_BYTES = 1024 /* by each of a thousand places of a connection, for as long as that lives */
+    /* The largest buffer that a slot keeps for reuse. It is small because a connection may have a thousand slots, which
+     * live as long as it does. */
+    KEEP_BYTES = 1024
 };
 
 static void reply_used(struct door_slot *s)
@@ -71,8 +71,8 @@ static void write_reply(struct node *n, struct conn *c, const struct door_slot *
     }
 }
 
-/* Input that was understood and not taken, by the word of its error. Bytes that were not understood are counted where
- * they came. */
+/* Counts an error reply by its first word, and as a refusal if that word means rejected input. Input that cannot be
+ * parsed is counted where it is read. */
 static void count_refusal(struct node *n, slice_t error)
 {
     static const struct {
@@ -112,7 +112,8 @@ void conn_reply(struct node *n, struct conn *c, uint64_t slot, slice_t resp3)
     conn_answer(n, c, slot, resp3);
 }
 
-/* D1: the oldest is written, and so is everything behind it that was waiting only for that. */
+/* Retires the oldest slot, whose reply has just been written, and writes the filled slots that were waiting only for
+ * it. */
 static inline void flush_done_slots(struct node *n, struct conn *c)
 {
     c->first_slot++;
@@ -144,7 +145,8 @@ static inline struct door_slot *slot_complete(struct node *n, struct conn *c, ui
     return s;
 }
 
-/* What an answer cost to make: of an error nobody knows, but that a frame was too small for what had been gathered. */
+/* Returns how many bytes it took to produce a reply. That is unknown for an error, which counts as 0, except that LIMIT
+ * in place of a big reply means that the result overflowed a frame. */
 static uint64_t reply_cost_bytes(const struct conn *c, uint64_t slot, slice_t resp3)
 {
     if (resp3.len == 0 || resp3.ptr[0] != '-') {

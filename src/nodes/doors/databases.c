@@ -1,6 +1,7 @@
-/* SELECT: a connection's database. Its names are stored with what utils/database.h puts before them: it is put there
- * before a handler sees its arguments, and taken away from what is answered and pushed. What users store is not looked
- * at: each row says where its answer has names. */
+/* Implements numbered databases and SELECT. A name in a database other than 0 is stored with a prefix
+ * (utils/database.h). This file adds the prefix before a handler sees its arguments, and removes it from replies and
+ * push messages. Stored values are never altered, because each command declares where its reply contains names
+ * (name_spec.reply_names). */
 #include "nodes/doors/door.h"
 
 #include "communication/resp.h"
@@ -9,7 +10,7 @@
 #include "utils/database.h"
 #include "utils/hash_ring.h"
 
-/* How many bytes all names take with their prefix. */
+/* Returns an upper bound on the total size of the command's names with their prefixes. */
 static size_t names_bytes(const struct call *c)
 {
     struct name_range run = {0};
@@ -22,7 +23,8 @@ static size_t names_bytes(const struct call *c)
     return bytes;
 }
 
-/* c->argv becomes the words as they are stored. An empty topic or resource stays empty: it is refused. */
+/* Points c->argv to a copy in which the names have their database prefix. An empty topic or resource name stays empty,
+ * so that the handler refuses it. */
 static void prefix_names(struct call *c)
 {
     struct doors *d = c->n->doors;
@@ -31,7 +33,8 @@ static void prefix_names(struct call *c)
     size_t n = database_prefix(c->conn->db, prefix);
     buf_clear(&d->stored_names);
     buf_clear(&d->stored_argv);
-    buf_reserve(&d->stored_names, names_bytes(c) + 1); /* it does not move any more */
+    /* Reserve everything now, because the new arguments point into this buffer. */
+    buf_reserve(&d->stored_names, names_bytes(c) + 1);
     buf_append(&d->stored_argv, c->argv, c->argc * sizeof *c->argv);
     slice_t *argv_copy = (slice_t *)(void *)d->stored_argv.ptr;
     while (command_next_names(c->cmd, c->argv, c->argc, &run)) {
@@ -46,7 +49,7 @@ static void prefix_names(struct call *c)
         }
     }
     c->argv = argv_copy;
-    c->placed = false; /* it was read ahead as a name of database 0 */
+    c->placed = false; /* The location was computed for the name without its prefix. */
 }
 
 void call_run(struct call *c)
@@ -64,7 +67,7 @@ void call_run(struct call *c)
     door_buf_used(&c->n->doors->stored_argv);
 }
 
-/* --- answers */
+/* --- Removing prefixes from replies */
 
 struct prefix_stripper {
     struct reader r;
@@ -72,7 +75,8 @@ struct prefix_stripper {
     uint32_t database;
 };
 
-/* The next value, or the head of several; name: a string is one, or begins with one. */
+/* Copies the next scalar value or aggregate header to the output. The prefix is removed from errors and, if `name` is
+ * true, from the start of a string. Returns false if the reply is malformed. */
 static bool strip_next(struct prefix_stripper *s, bool name, struct resp_value *v)
 {
     const uint8_t *at = s->r.p;
@@ -98,7 +102,8 @@ static bool copy_value(struct prefix_stripper *s)
     return ok;
 }
 
-/* A map's fields: one is a name, what else it has may be anybody's text. */
+/* Copies the fields of a map, and removes the prefix from the field called `name`. Other values are copied unchanged,
+ * because they may hold user data. */
 static bool strip_fields(struct prefix_stripper *s, uint32_t fields, const char *name)
 {
     struct resp_value key, value;
@@ -110,7 +115,8 @@ static bool strip_fields(struct prefix_stripper *s, uint32_t fields, const char 
     return ok;
 }
 
-/* RESP3 has a map of streams, RESP2 an array of pairs. */
+/* Copies a reply that lists streams with their entries, and removes the prefix from the stream names. The list is a map
+ * for RESP3 clients and an array of pairs for RESP2 clients. */
 static bool strip_streams(struct prefix_stripper *s)
 {
     struct resp_value all, v;
@@ -163,9 +169,9 @@ struct group_span database_groups(const struct node *n, uint8_t service, uint32_
     return tag.len == 0 ? all : (struct group_span){all.first + name_group(tag, all.count), 1};
 }
 
-/* --- the command */
+/* --- SELECT and SWAPDB */
 
-/* An older node's FLUSHDB and SCAN would take all databases for one. */
+/* Databases need FEATURE_DATABASES because FLUSHDB and SCAN on an older node would treat all databases as one. */
 bool conn_select(const struct node *n, struct conn *c, uint32_t database)
 {
     if (database != 0 && n->cluster_version < FEATURE_DATABASES) {

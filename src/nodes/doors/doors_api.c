@@ -1,4 +1,5 @@
-/* What clients may ask of the node itself: its cluster, their connection, the server. */
+/* Lists the commands and routes that belong to no service, such as those about the cluster, the connection and the
+ * server. It also iterates over the APIs of all services. */
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/http_door.h"
 

@@ -1,8 +1,8 @@
-/* EXEC: runs the commands that were kept since MULTI, in a way that nothing is sent yet; what they ask for joins one
- * request, and its answer is taken apart again.
+/* Implements EXEC. The handlers of the queued commands run with their requests diverted into one transaction. That is
+ * submitted as a single request, and its result is split into the replies of the commands.
  *
- * The reply of EXEC is the head of an array in its own reply place; its commands have the places behind it. Until the
- * head is written none of them leaves, so a transaction that was not done takes their replies back. */
+ * EXEC's own reply slot holds only the array header, and the queued commands use the slots after it. None of their
+ * replies can be sent before that header, so they can be discarded if the transaction does not commit. */
 #include "nodes/doors/multi.h"
 
 #include "nodes/doors/access_check.h"
@@ -13,6 +13,7 @@
 
 #include <stdlib.h>
 
+/* The destination of one operation's result, as its struct transaction_step gave it, and the expected format. */
 struct part {
     uint64_t slot;
     struct gather *join;
@@ -22,22 +23,28 @@ struct part {
     struct reply_format form;
 };
 
+/* A transaction from the start of EXEC until its reply. */
 struct transaction {
-    struct list link; /* doors.transactions */
+    struct list link; /* in doors.transactions */
     struct node *n;
     conn_id_t conn;
-    uint64_t slot;  /* of EXEC */
-    uint64_t first; /* of its first command; the others follow */
+    uint64_t slot;  /* the reply slot of EXEC */
+    uint64_t first; /* the reply slot of the first command; the others follow it */
     uint32_t commands;
-    uint32_t group;                       /* of all parts, once there are some */
-    uint8_t db;                           /* the connection's before it: SELECT counts as done when the rest is */
-    bool has_ops, has_group, cross_group; /* something is asked for; of one group and no other; of several groups */
-    bool unsupported;                     /* a command is one that cannot be part of a transaction with these words */
-    struct buf error;            /* of a command that could not even be asked for now, or not here: then none is */
-    struct buf all[SERVICE_IDS]; /* what the services are asked for, by first byte */
+    uint32_t group; /* the group of all operations; valid if has_ops */
+    /* The connection's database before EXEC. It is restored on failure, so that a SELECT takes effect only on
+     * commit. */
+    uint8_t db;
+    /* has_ops: there is at least one operation. has_group: an operation requires a particular group. cross_group:
+     * operations require different groups. */
+    bool has_ops, has_group, cross_group;
+    bool unsupported; /* a command has arguments that a transaction does not support */
+    /* If not empty, the error of a command that could not be prepared, now or on this node. Nothing is submitted. */
+    struct buf error;
+    struct buf all[SERVICE_IDS]; /* the encoded operations of each service, by service id */
     struct part *parts;
     uint32_t n_parts, cap_parts;
-    struct multi_state multi_state; /* of one that may have to begin anew; else empty */
+    struct multi_state multi_state; /* kept if the transaction may be retried, otherwise empty */
 };
 
 static void transaction_free(struct transaction *t)
@@ -100,7 +107,7 @@ void transaction_add_request(struct call *c, struct request *r)
                                                                 .request = r});
 }
 
-/* --- the answer */
+/* --- Distributing the result */
 
 static void reply_part(struct node *n, struct conn *c, struct part *p, struct reply a)
 {
@@ -116,7 +123,8 @@ static void reply_part(struct node *n, struct conn *c, struct part *p, struct re
     }
 }
 
-/* Nothing was done: the places of the commands stay empty. */
+/* Undoes the preparation of a transaction that did not commit: its operations fail, the slots of its commands send
+ * nothing, and the previous database is selected again. */
 static void discard_replies(struct node *n, struct conn *c, struct transaction *t)
 {
     for (uint32_t i = 0; i < t->n_parts; i++) {
@@ -137,7 +145,7 @@ static void reply_null(struct node *n, struct conn *c)
     conn_written(n, c, c->first_slot, from);
 }
 
-/* A response of HTTP is one piece: what the commands were answered is put together. */
+/* Sends the replies of all commands as one array in EXEC's slot, because an HTTP response cannot span several slots. */
 static void reply_as_array(struct node *n, struct conn *c, const struct transaction *t)
 {
     struct buf all = {0};
@@ -150,7 +158,8 @@ static void reply_as_array(struct node *n, struct conn *c, const struct transact
     buf_fini(&all);
 }
 
-/* All was done, and nobody hears of it: the service takes back what it gives to who is there alone, as a lock. */
+/* Handles a transaction that committed after its client had gone. The services release grants that only a connected
+ * client can use, such as locks. */
 static void release_orphaned_grants(struct node *n, struct transaction *t)
 {
     for (uint32_t i = 0; i < t->n_parts; i++) {
@@ -194,7 +203,7 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
     }
 }
 
-/* An answer for each part, in the form that it has. */
+/* Returns true if the bytes hold exactly one result for each operation, in the format that the operation expects. */
 static bool is_whole(const struct transaction *t, slice_t answers)
 {
     struct reader r = reader_of(answers);
@@ -209,8 +218,8 @@ static bool is_whole(const struct transaction *t, slice_t answers)
     return reader_done(&r);
 }
 
-/* A topic that it names was deleted, made again, or is still being made: nobody has done anything wrong, and nothing
- * was done. */
+/* Returns true if the transaction was refused with NOTOPIC and there is still time to retry it. One of its topics was
+ * deleted, recreated or is still being created. That is not the client's fault, and nothing was applied. */
 static bool should_retry(const struct transaction *t, struct reply a)
 {
     enum error_word w;
@@ -227,7 +236,8 @@ static void retry(struct node *n, struct conn *c, struct transaction *t)
     exec_put_off(n, c, t->slot, &t->multi_state);
 }
 
-/* What was known here of what it names may be old. */
+/* Tells the services that the transaction did not commit, because what this node has cached about its names may be
+ * stale. */
 static void notify_refused(struct node *n, const struct transaction *t)
 {
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
@@ -273,10 +283,11 @@ static void exec_done(struct node *n, struct request *r, struct reply a)
     transaction_free(t);
 }
 
-/* --- the question */
+/* --- Preparing and submitting the transaction */
 
-/* Returns true for an error that follows from the command's arguments, its user's rights or the data. As in Redis, that
- * is the command's reply and the others are done. Every other error, also an unknown one, aborts the transaction. */
+/* Returns true for an error that follows from the command's arguments, its user's rights or the data. As in Redis, such
+ * an error is that command's reply, and the other commands still run. Every other error, including an unknown one,
+ * aborts the transaction. */
 static bool is_own_error(slice_t error)
 {
     enum error_word w;
@@ -291,7 +302,9 @@ void transaction_abort(struct transaction *t, slice_t error)
     if (t->error.len > 0) {
         return;
     }
-    if (error_find(error, &w) && w == ERROR_UNCERTAIN) { /* only a preparation is in doubt: the entry was never sent */
+    /* Only a preparatory request is uncertain. The transaction itself was never submitted, so the client can safely
+     * retry. */
+    if (error_find(error, &w) && w == ERROR_UNCERTAIN) {
         resp_error(&t->error, "LOADING",
                    "a leader did not answer in time while the transaction was prepared: "
                    "nothing of the transaction was done, retry");
@@ -309,7 +322,8 @@ static uint32_t next_argv(struct reader *r, slice_t *argv)
     return argc;
 }
 
-/* False: it cannot be run yet. */
+/* Reads the next queued command from `r` and runs its handler as a part of the transaction. Returns false if the
+ * command cannot run yet. */
 static bool run_one(struct call *exec, struct transaction *t, const struct multi_state *m, struct reader *r,
                     slice_t *argv)
 {
@@ -326,10 +340,12 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
     conn_slot(c.conn, c.slot)->began_ms = c.n->now_ms;
     t->commands++;
     buf_clear(c.reply);
-    if (!access_refuses(&c)) { /* as in Redis: what lost its right since MULTI is missing, and the others are done */
+    /* As in Redis, a command whose right was revoked since it was queued fails, and the others still run. */
+    if (!access_refuses(&c)) {
         call_run(&c);
     }
-    slice_t reply = buf_slice(c.later ? &conn_slot(c.conn, c.slot)->reply : c.reply); /* `later` may be at once */
+    /* A handler that sets `later` may have filled its slot already. */
+    slice_t reply = buf_slice(c.later ? &conn_slot(c.conn, c.slot)->reply : c.reply);
     if (reply.len > 0 && reply.ptr[0] == '-' && !is_own_error(reply)) {
         transaction_abort(t, reply);
     }
@@ -379,7 +395,7 @@ static void notify_prepared(const struct call *exec)
     }
 }
 
-/* As in Redis: they are seen when they are done, before EXEC. */
+/* Shows the queued commands to MONITOR clients. As in Redis, they appear when they are executed, just before EXEC. */
 static void feed_monitors(const struct call *exec, const struct transaction *t, const struct multi_state *m)
 {
     struct reader r = reader_of(buf_slice(&m->commands));
@@ -402,7 +418,8 @@ static void submit(struct call *c, struct transaction *t)
     call_submit(c, r);
 }
 
-/* Some service may take something for known that is not so any more. */
+/* Returns true if a service in the transaction relies on cached information that may be stale, so that a retry could
+ * succeed. */
 static bool may_retry(const struct transaction *t)
 {
     bool may = false;
@@ -435,7 +452,9 @@ void exec_begin(struct call *c, struct multi_state *m)
     if (!run_all(c, t, m)) {
         discard_replies(c->n, c->conn, t);
         c->conn->next_slot = t->first;
-        c->conn->multi_refused = false; /* a right that is missing now was there when the command came */
+        /* A right that is missing now was present when the command was queued, so it must not abort the next
+         * attempt. */
+        c->conn->multi_refused = false;
         c->again = true;
         transaction_free(t);
         return;
@@ -455,7 +474,7 @@ void exec_begin(struct call *c, struct multi_state *m)
         }
         submit(c, t);
         return;
-    } else { /* nothing but what this node answers by itself */
+    } else { /* This node has answered all commands by itself, so there is nothing to submit. */
         c->later = true;
         reply_all(c->n, c->conn, t, SLICE_NONE);
     }

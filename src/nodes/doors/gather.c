@@ -1,4 +1,5 @@
-/* See gather.h. Not responsible for what is asked, nor for finding who leads (base_node/requests.c). */
+/* Implements scatter-gather (gather.h). The services write the requests, and base_node/requests.c routes them to the
+ * leaders. */
 #include "nodes/doors/gather.h"
 
 #include "nodes/doors/door.h"
@@ -69,14 +70,15 @@ bool gather_is_wanted(const struct node *n, const struct gather *g)
     return !g->over && (g->conn == 0 || conn_find(n, g->conn) != NULL);
 }
 
-/* One answer less is awaited; the last one makes the reply. */
+/* Counts one awaited answer as received. After the last one, it builds and sends the reply and frees the gather. */
 static void gather_took(struct node *n, struct gather *g)
 {
     struct buf reply = {0};
     syn_assert(g->awaited > 0);
     for (uint32_t asked = g->asked - 1;
          g->awaited == 1 && g->asked != asked && g->error.len == 0 && gather_is_wanted(n, g);) {
-        asked = g->asked; /* what it asks now may be answered at once */
+        /* If end() sends further requests that are answered immediately, it must be called again. */
+        asked = g->asked;
         buf_clear(&reply);
         g->kind->end(n, g, &reply);
     }

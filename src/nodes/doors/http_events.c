@@ -1,11 +1,13 @@
-/* GET /events: what a console shows, as server-sent events (HTML standard, section 9.2), for as long as its client
- * reads.
+/* Implements GET /events, which streams the console's data as server-sent events (HTML standard, section 9.2). A client
+ * of this stream is called a watcher.
  *
- * Views and the protocol's events are made once for all watchers (base_node/observability/console_views.h,
- * protocol_trace.h); here each is sent what it has not seen. Invariant: a watcher gets nothing more before all that was
- * sent has left, so one that reads slowly costs what was sent at once, and what it misses is counted ("lost").
+ * Views and protocol events are built once for all watchers (console_views.h and protocol_trace.h in
+ * base_node/observability). This file sends each watcher what it has not seen.
  *
- * The response ends with its connection: that holds for HTTP/1.0 and 1.1 alike. */
+ * Invariant: a watcher is sent nothing more until its previous output has drained. A slow reader therefore holds only
+ * one batch of memory, and the events that it misses are reported as "lost".
+ *
+ * The end of the response is marked by closing the connection, which works in both HTTP/1.0 and HTTP/1.1. */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/service_api.h"
@@ -20,15 +22,15 @@
 enum { COMMENT_MS = 10 * 1000, EVENTS_BYTES = 128 * 1024 };
 
 struct watcher {
-    struct list link; /* doors.watchers */
+    struct list link; /* in doors.watchers */
     struct conn *conn;
-    uint64_t slot;            /* its reply place: it is filled when the stream ends */
-    uint32_t views;           /* bits, as views_watch takes them */
-    uint64_t seen[VIEWS_MAX]; /* version */
-    uint64_t next;            /* number of the protocol's next event */
-    uint64_t lost;            /* as trace.lost_before when it was told last */
-    uint64_t wrote_ms;        /* when something was sent last */
-    bool begun;               /* the response's head has left */
+    uint64_t slot;            /* the request's reply slot, which is filled when the stream ends */
+    uint32_t views;           /* bit mask of the watched views, as for views_watch() */
+    uint64_t seen[VIEWS_MAX]; /* the version of each view that was sent last */
+    uint64_t next;            /* number of the next protocol event to send */
+    uint64_t lost;            /* the value of trace.total_lost at the last report */
+    uint64_t wrote_ms;        /* when output was last sent */
+    bool begun;               /* the response headers have been sent */
 };
 
 static void watch_for_all(struct node *n)
@@ -98,6 +100,7 @@ static void put_head(struct node *n, struct buf *b)
     buf_append_str(b, "Cache-Control: no-store\r\nConnection: close\r\n\r\n");
 }
 
+/* Sends a watcher what is new, unless earlier responses or its own previous output are still pending. */
 static void watcher_go_on(struct node *n, struct watcher *w)
 {
     struct conn *c = w->conn;
@@ -115,7 +118,7 @@ static void watcher_go_on(struct node *n, struct watcher *w)
         put_events(n, w, &b);
     }
     if (b.len == 0 && n->now_ms - w->wrote_ms >= COMMENT_MS) {
-        buf_append_str(&b, ":\n\n"); /* proxies close what is silent */
+        buf_append_str(&b, ":\n\n"); /* A comment line keeps proxies from closing an idle stream. */
     }
     if (b.len > 0) {
         w->wrote_ms = n->now_ms;
@@ -150,7 +153,7 @@ static void put_known_names(struct buf *b)
     buf_append_str(b, VIEW_PROTOCOL);
 }
 
-/* The bit of a name; 0: there is no such view. */
+/* Returns the mask bit of the view with this name, or 0 if there is no such view. */
 static uint32_t bit_of(slice_t name)
 {
     const struct view *v;
@@ -162,7 +165,8 @@ static uint32_t bit_of(slice_t name)
     return slice_eq(name, SLICE_LIT(VIEW_PROTOCOL)) ? VIEW_PROTOCOL_BIT : 0;
 }
 
-/* ?views=a,b; all of them without it. 0: refused. */
+/* Parses the parameter ?views=a,b into a bit mask, which is UINT32_MAX if the parameter is absent. If a name is
+ * unknown, refuses the request and returns 0. */
 static uint32_t wanted_views(struct http_call *h)
 {
     slice_t names, name;
@@ -195,7 +199,8 @@ static uint32_t all_views(void)
     return ((1u << count) - 1) | VIEW_PROTOCOL_BIT;
 }
 
-/* Of these views the ones that its client may see: what the protocol tells has names of all kinds. */
+/* Returns the subset of `views` that the client may see. Protocol events can contain any name, so they require the
+ * right to read all names. */
 static uint32_t allowed_views(const struct node *n, const struct conn *c, uint32_t views)
 {
     const struct view *v;
@@ -205,7 +210,8 @@ static uint32_t allowed_views(const struct node *n, const struct conn *c, uint32
     return views & (access_may(n, c, "INFO", NULL) && access_reads_all(c) ? UINT32_MAX : ~VIEW_PROTOCOL_BIT);
 }
 
-/* One that was asked for by name is refused; without names there is what may be seen. 0: answered. */
+/* Returns the views to stream. A request without ?views gets all views that its user may see. If none is allowed, or a
+ * view that was requested by name is forbidden, refuses the request and returns 0. */
 static uint32_t views_for(struct http_call *h, uint32_t wanted)
 {
     uint32_t there = wanted & all_views(), views = allowed_views(h->n, h->conn, there);
@@ -220,7 +226,8 @@ static uint32_t views_for(struct http_call *h, uint32_t wanted)
     return 0;
 }
 
-/* Whose rights were taken ends: its client comes again, and sees what it may. */
+/* Closes the stream if its user has lost the right to one of its views. The client then reconnects and gets the views
+ * that are still allowed. */
 void watcher_users_changed(struct node *n, struct conn *c)
 {
     if (allowed_views(n, c, c->watcher->views) != c->watcher->views) {
@@ -256,7 +263,7 @@ static void http_events(struct http_call *h)
     h->conn->watcher = w;
     list_push_back(&n->doors->watchers, &w->link);
     n->doors->n_watchers++;
-    conn_close(n, h->conn); /* after this response, and nothing more is read */
+    conn_close(n, h->conn); /* No further request is read, and the connection closes after this response. */
     watch_for_all(n);
     w->next = n->trace.next;
     w->lost = n->trace.total_lost;

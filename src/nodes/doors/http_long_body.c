@@ -1,6 +1,6 @@
-/* PUT with a body of more than LIMIT_HTTP_BODY_BYTES: it is the long argument of a command (long_args.c), as if that
- * had come over RESP. The connection closes behind the answer: whatever goes wrong on the way, nobody has to know where
- * the next request begins. */
+/* Handles a PUT whose body exceeds LIMIT_HTTP_BODY_BYTES. The body is streamed as the long argument of a command
+ * (long_args.c), as if that command had arrived over RESP. The connection closes after the response, so that after a
+ * failure there is no need to find the start of the next request. */
 #include "nodes/doors/http_door.h"
 
 static void put_bulk(struct buf *out, slice_t word)
@@ -37,13 +37,16 @@ void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, 
             "a value has at most 512 MiB, and 1 MiB before the cluster has its newest version (CLUSTER.UPGRADE)");
         return;
     }
-    conn_slot(c, h->slot)->view = view; /* of the command's reply alone: a refusal is whole */
+    /* Set the view only now. It converts the command's reply, whereas the refusal above is already a complete
+     * response. */
+    conn_slot(c, h->slot)->view = view;
     if (h->req->expect_continue && h->slot == c->first_slot) {
         conn_bytes(h->n, c, SLICE_LIT("HTTP/1.1 100 Continue\r\n\r\n"));
     }
 }
 
-/* The whole body is there, and in memory, or it has failed. */
+/* Runs the command once the whole body has been received and stored, or sends the upload's error. Then it closes the
+ * connection. */
 static void finish(struct call *call)
 {
     struct conn *c = call->conn;
@@ -69,7 +72,9 @@ size_t http_long_data(struct node *n, struct conn *c, slice_t data)
             }
             return at;
         }
-        at--; /* the last byte stays: with it the connection is heard once more when the value is in memory */
+        /* Leave the last byte unconsumed, so that the driver offers it again when the connection is resumed after the
+         * value has been stored. */
+        at--;
     }
     struct call call = {.n = n, .conn = c};
     enum resp_status st = resp_parse(&c->resp, buf_slice(&c->long_tail), &used, &reason);

@@ -1,6 +1,5 @@
-/* What a browser shows that was pointed at a node: the console (src/console), and for readers without scripts, as curl
- * is one, how the cluster is and where everything else is, in plain HTML. Not here: what programs read (http_status.c).
- */
+/* Serves the pages for people: the web console (src/console), the manual, and a plain HTML overview with the cluster's
+ * state and links, for clients without JavaScript such as curl. The status routes for programs are in http_status.c. */
 #include "nodes/doors/http_page.h"
 
 #include "nodes/base_node/groups.h"
@@ -12,14 +11,15 @@
 #include "nodes/node_state.h"
 
 #define HTTP_HTML "text/html; charset=utf-8"
-/* Names of other nodes and what users store are on the page: whatever they are, nothing of it runs. */
+/* The pages show node names and user data. This policy keeps the browser from running any script that they contain. */
 #define HTML_POLICY                                                                                                    \
     "Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src "   \
     "'self' data:; frame-ancestors 'none'; "                                                                           \
     "base-uri 'none'; form-action 'none'\r\n"
-/* Stands in index.html where the plain page goes. */
+/* The marker in index.html at which the plain HTML overview is inserted. */
 #define PLAIN_MARK "<!-- plain page -->"
 
+/* Appends text with HTML escaping. */
 static void put_text(struct buf *b, const char *s)
 {
     for (; *s != '\0'; s++) {
@@ -112,13 +112,14 @@ static void put_plain_page(struct http_call *h, struct buf *b)
     put_link(b, "/openapi.json", "all paths, for programs and generators");
     buf_append_str(b, "</ul>\n<h2>Manual</h2>\n<ul>\n");
     for (const struct page *p = pages; p->name[0] != '\0'; p++) {
-        int title = p->bytes > 2 ? (int)strcspn((const char *)p->text + 2, "\n") : 0; /* behind "# " */
+        /* A page's title is its first line, after the leading "# ". */
+        int title = p->bytes > 2 ? (int)strcspn((const char *)p->text + 2, "\n") : 0;
         buf_printf(b, "<li><a href=\"/docs/%s\">%.*s</a></li>\n", p->name, title, (const char *)p->text + 2);
     }
     buf_append_str(b, "</ul>\n");
 }
 
-/* NULL: there is none of that name. */
+/* Returns the page with this name, or NULL. */
 static const struct page *page_find(const struct page *among, slice_t name)
 {
     const struct page *p = among;

@@ -1,4 +1,4 @@
-/* POST /txn: the commands of a transaction in one request (docs/transactions.md). */
+/* Implements POST /txn, which runs the commands in one HTTP request as a transaction (docs/transactions.md). */
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/http_door.h"
 #include "nodes/doors/multi.h"
@@ -15,7 +15,8 @@ static void view_results(struct http_answer *a, slice_t reply)
     buf_put_u8(&a->body, '}');
 }
 
-/* As behind MULTI: what cannot be part of a transaction is refused before anything is asked for. */
+/* Checks one command and queues it in `m`, as after MULTI, so that an invalid command is refused before anything is
+ * submitted. Returns false, with the error in doors.scratch, if it is refused. */
 static bool add(struct http_call *h, struct multi_state *m, slice_t words, uint32_t n)
 {
     struct call c = {.n = h->n, .conn = h->conn, .argc = n, .slot = h->slot, .reply = &h->n->doors->scratch};

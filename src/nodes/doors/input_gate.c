@@ -10,10 +10,12 @@
 
 enum {
     LONG_INPUT_BYTES = 4096,
-    SCARCE_SHARE = 4, /* Memory is scarce when this fraction of it is used, and as much is kept free for replies. */
+    /* Memory is scarce when 1/SCARCE_SHARE of CLIENT_MEMORY is used. The same amount is kept free for replies. */
+    SCARCE_SHARE = 4,
     CHECK_MS = 200,
-    SILENCE_MS = 1000,        /* An admitted connection has stalled if it sends nothing for this long, */
-    ADMISSION_MS = 10 * 1000, /* or if it takes this long in total. */
+    /* An admitted connection has stalled if it sends nothing for SILENCE_MS, or takes ADMISSION_MS in total. */
+    SILENCE_MS = 1000,
+    ADMISSION_MS = 10 * 1000,
 };
 
 void input_gate_leave(struct node *n, struct conn *c)
@@ -28,7 +30,8 @@ void input_gate_check(struct node *n, struct conn *c, bool consumed)
     if (consumed && c->gate_state != GATE_NONE) {
         input_gate_leave(n, c);
     }
-    /* A value in parts waits for memory by itself, and unauthenticated clients have tight limits of their own. */
+    /* The upload of a large value does its own waiting for memory, and unauthenticated clients have tight limits of
+     * their own. */
     if (c->seen_bytes < LONG_INPUT_BYTES || c->gate_state != GATE_NONE || c->paused || c->closing ||
         c->resp.long_at > 0 || !c->authenticated) {
         return;
@@ -58,12 +61,13 @@ static bool may_admit(const struct node *n)
     const struct input_gate *g = &n->doors->gate;
     uint64_t bound = n->opt.client_memory_bytes;
     if (g->n_admitted == 0 || n->now_ms >= g->admitted_ms + ADMISSION_MS) {
-        return true; /* The memory is held by others, and waiting may free nothing. */
+        return true; /* Other connections hold the memory, so waiting longer may free nothing. */
     }
     return client_memory_used(n) + (g->n_admitted + 1) * LIMIT_VALUE_BYTES <= bound - bound / SCARCE_SHARE;
 }
 
-/* A paused connection waits for this node, so its silence is no fault. */
+/* Returns true if an admitted connection sends too slowly. A paused connection is waiting for this node, so it never
+ * counts as stalled. */
 static bool has_stalled(const struct node *n, const struct conn *c)
 {
     uint64_t heard_ms = c->last_ms > c->admitted_ms ? c->last_ms : c->admitted_ms;

@@ -1,10 +1,13 @@
-/* Who a client says that it is, and whether its password shows it.
+/* Checks passwords and logs connections in.
  *
- * REQUIREPASS is a password of user default wherever it is set, whatever the cluster's state says of that user. Other
- * passwords may cost a slow hash, on another thread: the connection is not read meanwhile, and its command, which was
- * not consumed, comes again. There is one such hash at a time, so that guessing takes no more than one processor, and
- * addresses with the fewest wrong passwords come first. What failed by the users that this node knows is looked up at
- * the leader of group 0 once: somebody may have made the user on another node a moment ago. */
+ * On a node where REQUIREPASS is set, it is a password of user default, whatever the replicated user table says.
+ *
+ * Other passwords may need a slow hash, which runs on a worker thread. The connection is not read meanwhile, and its
+ * unconsumed command runs again afterwards. Only one hash runs at a time, so that guessing occupies at most one
+ * processor, and addresses with the fewest failed logins go first.
+ *
+ * If a login fails against this node's user table, the newest table is fetched once from the leader of group 0, because
+ * the user may just have been created through another node. */
 #include "nodes/doors/access_check.h"
 
 #include "communication/peer_auth.h"
@@ -21,15 +24,18 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+/* One slow password check. `hashes` is a copy of the user's password hashes; it is empty for an unknown or disabled
+ * user. */
 struct login_work {
-    struct list link; /* doors.logins */
+    struct list link; /* in doors.logins */
     conn_id_t conn;
     struct buf user, password, hashes;
     uint8_t mac[ACCOUNT_MAC_BYTES];
     bool right;
 };
 
-/* By REQUIREPASS, or by none. */
+/* Returns true if the user needs no password, or is user default and the password is REQUIREPASS or its previous
+ * value. */
 static bool is_let_in(const struct node *n, const struct access_account *a, slice_t password)
 {
     slice_t now = slice_str(n->opt.requirepass), old = slice_str(n->opt.requirepass_old);
@@ -58,7 +64,7 @@ static bool has_slow(const struct access_account *a)
     return false;
 }
 
-/* The connection is read again, and what it asked for is looked at anew. */
+/* Resumes the connection, so that its login command runs again. */
 static void resume(struct node *n, struct conn *c)
 {
     c->login.pending = c->retry = false;
@@ -72,7 +78,7 @@ static void refuse(struct node *n, struct conn *c)
     resume(n, c);
 }
 
-/* --- at the leader */
+/* --- Fetching the newest user table from the leader */
 
 static void on_newest(struct node *n, struct request *r, struct reply a)
 {
@@ -86,7 +92,7 @@ static void on_newest(struct node *n, struct request *r, struct reply a)
         refuse(n, c);
     } else if (newest == access_node(n)->version) {
         resume(n, c);
-    } else { /* it is taken in this turn (access_refresh) */
+    } else { /* access_refresh() installs the newer table in this turn. The timer is only a fallback. */
         c->login_answer_ms = n->now_ms + n->opt.request_timeout_ms;
         doors_wake(n, c->login_answer_ms);
     }
@@ -118,7 +124,7 @@ void login_users_changed(struct node *n, struct conn *c)
     }
 }
 
-/* --- on another thread */
+/* --- Hashing on a worker thread */
 
 static void check_password(void *what)
 {
@@ -166,7 +172,8 @@ static void forget(void *what)
     free(w);
 }
 
-/* Of those whose client still waits. */
+/* Returns the waiting check whose client address has the fewest failed logins, or NULL. Checks whose client has gone
+ * are freed. */
 static struct login_work *pick_next(struct node *n)
 {
     struct login_work *next = NULL;
@@ -264,7 +271,7 @@ void conn_log_in_default(struct node *n, struct conn *c)
     c->implicit_login = c->authenticated;
 }
 
-/* Who has an errand under way hears of its end. */
+/* Closes a connection whose user was deleted. If it has an ACL update in progress, it gets that reply first. */
 static void user_gone(struct node *n, struct conn *c)
 {
     conn_log_in(n, c, NULL);

@@ -1,8 +1,9 @@
-/* Arguments that are longer than LIMIT_VALUE_BYTES: a service takes them as they come (service_api.h), and the
- * connection is not read while it has no room. One that nobody takes is skipped (communication/resp.h).
+/* Streams an argument that is longer than LIMIT_VALUE_BYTES to a service as it arrives (struct long_arg_ops). The
+ * connection is paused while the service has no room. An argument that no service accepts is skipped
+ * (communication/resp.h).
  *
- * What is wrong with the command is known early, mostly. The rest of it is still read, and its error is the answer: the
- * next command begins behind it. */
+ * Most errors are known before the argument has arrived. The rest of the command is still read before the error is
+ * sent, so that the parser finds the start of the next command. */
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/service_api.h"
 #include "nodes/doors/doors.h"

@@ -1,7 +1,8 @@
-/* What a cluster has nobody for, since no node had the NODE_TYPE when it began: its commands and paths are refused, and
- * say so.
+/* Refuses the commands and routes of a service that the cluster lacks, because no node had it in NODE_TYPE when the
+ * cluster was created.
  *
- * The table of commands has none of them, so that those that are served cost nothing more. */
+ * Such commands are left out of the lookup table and are searched for only after a lookup has failed, so the check
+ * costs other commands nothing. */
 #include "nodes/doors/service_api.h"
 
 static const struct service *service_of(const struct service_api *k)

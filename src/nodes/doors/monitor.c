@@ -1,5 +1,6 @@
-/* MONITOR: every command that clients of this node send, as it is begun, in Redis' format. Who can see it sees every
- * name and value, so that it needs the right to read all. Passwords and what administrators say is left out. */
+/* Implements MONITOR, which shows each command of this node's clients as it begins, in Redis' format. That reveals
+ * every name and value, so it requires the right to read all names. Administrative commands and commands that carry
+ * passwords are omitted. */
 #include "nodes/doors/access_check.h"
 #include "nodes/doors/door.h"
 
@@ -23,7 +24,8 @@ static void put_arg(struct buf *b, slice_t s)
     buf_put_u8(b, '"');
 }
 
-/* The KEY option of a lock command is a secret. Whatever follows the word KEY is hidden, even in a bad command. */
+/* Returns true if argv[i] is the value of a lock command's KEY option, which is a secret. Any argument after KEY is
+ * hidden, even in a malformed command. */
 static bool is_secret(const struct call *c, uint32_t i)
 {
     return i > 1 && strcmp(c->cmd->group, "lock") == 0 && slice_ieq(c->argv[i - 1], "KEY");
@@ -44,7 +46,8 @@ void monitors_feed(const struct call *c, uint32_t database)
     buf_append_str(&line, "\r\n");
     list_each_safe (it, &d->monitors) {
         struct conn *to = CONTAINER_OF(it, struct conn, monitors);
-        if (!to->mute && access_may_push(c->n, to, "MONITOR", NULL)) { /* its rights may have changed */
+        /* The rights are checked for every line, because they may have changed since MONITOR. */
+        if (!to->mute && access_may_push(c->n, to, "MONITOR", NULL)) {
             conn_notify(c->n, to, buf_slice(&line));
         }
     }

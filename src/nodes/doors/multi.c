@@ -1,8 +1,8 @@
-/* MULTI, DISCARD, EXEC and UNWATCH: what a connection keeps until it says what is to become of it. WATCH is the
- * cache's, since it is about keys.
+/* Implements MULTI, EXEC, DISCARD and UNWATCH, and queues the commands of a transaction. WATCH belongs to the cache
+ * service, because it concerns keys.
  *
- * A command is looked at when it comes: what cannot be part of a transaction is refused there, and EXEC then does
- * nothing, as in Redis. */
+ * Each command is checked when it is queued. As in Redis, one that cannot be part of a transaction is refused
+ * immediately, and EXEC then aborts. */
 #include "nodes/doors/multi.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -33,6 +33,7 @@ void multi_state_reset(struct node *n, struct conn *c)
     }
 }
 
+/* Updates the connection's memory accounting after its transaction state has grown. */
 static void hold(struct node *n, struct conn *c)
 {
     size_t bytes = c->multi_state->commands.len + c->multi_state->watched.len;
@@ -54,7 +55,8 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service
     hold(n, c);
 }
 
-/* True: it cannot be a part of a transaction, or this cluster has none yet. */
+/* Returns true, with an error in c->reply, if the command cannot be added to the transaction or the cluster version
+ * does not support transactions. `bytes` is the size of the queue including this command. */
 static bool refuse(struct call *c, const struct multi_state *m, size_t bytes)
 {
     char name[COMMAND_NAME_MAX + 1];

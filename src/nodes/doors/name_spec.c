@@ -1,14 +1,15 @@
-/* Finds the keys, topics and resources among a command's arguments, by what its row says of them.
+/* Finds the keys, topics and resources among a command's arguments, as its struct name_spec describes them.
  *
- * Rights are given by them, and in a database other than 0 they are stored otherwise than they are said (databases.c):
- * none may be overlooked, and no value taken for one. So a row whose names are announced by a word (FENCE resource) has
- * all options that a value follows. */
+ * Access rights and database prefixes (databases.c) depend on the result, so no name may be missed and no value may be
+ * mistaken for a name. A specification with a keyword, as in "FENCE resource", must therefore list all options that
+ * take values. */
 #include "nodes/doors/door.h"
 
 #include "utils/units.h"
 
 #include <strings.h>
 
+/* Finds the names that first, last and step describe. Returns false, because there is only one such range. */
 static bool plain(const struct name_spec *s, uint32_t argc, struct name_range *run)
 {
     uint32_t last = s->last == 0 ? s->first : s->last < 0 ? argc - (uint32_t)-s->last : (uint32_t)s->last;
@@ -18,6 +19,7 @@ static bool plain(const struct name_spec *s, uint32_t argc, struct name_range *r
     return false;
 }
 
+/* Finds the names that follow a count. Returns false, because there is only one such range. */
 static bool counted(const struct name_spec *s, const slice_t *argv, uint32_t argc, struct name_range *run)
 {
     uint64_t n;
@@ -29,7 +31,8 @@ static bool counted(const struct name_spec *s, const slice_t *argv, uint32_t arg
     return false;
 }
 
-/* How many values follow an option: they are none, whatever they say. */
+/* Returns how many values follow an option, which is how often `options` lists it. The caller skips those values, even
+ * if one looks like the keyword. */
 static uint32_t values_of(const char *options, slice_t word)
 {
     uint32_t n = 0;
@@ -41,7 +44,8 @@ static uint32_t values_of(const char *options, slice_t word)
     return n;
 }
 
-/* So many words follow a number and itself; more than there are: all. */
+/* Returns the index after the count in argv[at] and the arguments that it counts. Returns argc if the count is invalid
+ * or too large. */
 static uint32_t skip_counted(const slice_t *argv, uint32_t argc, uint32_t at)
 {
     uint64_t n;
@@ -50,7 +54,7 @@ static uint32_t skip_counted(const slice_t *argv, uint32_t argc, uint32_t at)
                                                                                             : argc;
 }
 
-/* True: the word may come again. */
+/* Finds the names after the next occurrence of the keyword. Returns true if the keyword may occur again. */
 static bool find_after_keyword(const struct name_spec *s, const slice_t *argv, uint32_t argc, struct name_range *run)
 {
     uint32_t i = run->next > 0 ? run->next : s->has_count ? skip_counted(argv, argc, s->first) : s->first;

@@ -10,14 +10,15 @@
 /* For this long after a write was parked or sent again, a newer request could overtake it. */
 enum { REROUTED_MS = 1000 };
 
-/* Commands of different lanes never overlap. */
+/* The classes of commands for ordering. Commands of different lanes are not in flight together, except for LANE_NONE
+ * and the case in passes_blocked_commands(). */
 enum lane {
-    LANE_NONE,  /* uses no shared state, as PING */
-    LANE_ALONE, /* may depend on anything, as INFO, ACL or SCAN */
-    /* The service itself orders the commands on each name. */
+    LANE_NONE,  /* uses no shared state, like PING */
+    LANE_ALONE, /* may depend on anything, like INFO, ACL or SCAN */
+    /* In these lanes, the service itself orders the commands on each name. */
     LANE_KEYS,
     LANE_STREAMS,
-    /* The names are compared here. */
+    /* In these lanes, this file compares the names of the commands. */
     LANE_FILLS,
     LANE_MESSAGES,
     LANE_RESOURCES,
@@ -46,7 +47,7 @@ static bool compares_names(enum lane lane)
     return lane >= LANE_FILLS;
 }
 
-/* A command with no name or with several is treated as if it used all names. */
+/* The names that a command uses. A command with no name or with several is treated as if it used all names. */
 struct footprint {
     bool all;
     uint32_t hash;
@@ -95,8 +96,8 @@ static bool is_independent(const struct call *c)
     return true;
 }
 
-/* Writes of one turn travel together and keep their order. Writes of different turns keep it only while none of them
- * has to be sent again. */
+/* Returns true if this write could overtake an earlier one that is being resent. Writes of one turn travel together and
+ * keep their order. Writes of different turns keep it only while none of them has to be resent. */
 static bool may_overtake_retry(const struct call *c)
 {
     const struct node *n = c->n;
@@ -140,7 +141,8 @@ bool pipeline_may_begin(struct call *c)
         return true;
     }
     if (passes_blocked_commands(c)) {
-        o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE; /* No other command overlaps with two lanes. */
+        /* If two lanes are about to be in flight, LANE_ALONE keeps further commands from overlapping with either. */
+        o->lane = lane == o->lane ? o->lane : (uint8_t)LANE_ALONE;
         return true;
     }
     o->recheck = (lane == o->lane || c->cmd->flags & CMD_SKIPS_BLOCKED) && pipeline_is_blocked(c->conn);

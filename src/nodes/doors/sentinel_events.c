@@ -6,7 +6,8 @@
 
 #include "utils/glob.h"
 
-/* `switch-master` is how node-redis writes it. */
+/* The channels to which a client may subscribe. node-redis spells one of them `switch-master`, without the plus
+ * sign. */
 static const char *const EVENTS[] = {"+switch-master",
                                      "switch-master",
                                      "+sdown",
@@ -36,14 +37,16 @@ bool sentinel_event(slice_t name, bool pattern)
 
 static void put_answer(struct call *c, const char *what, const slice_t *name)
 {
-    conn_slot(c->conn, c->slot)->silent = false; /* a message, whatever CLIENT REPLY said */
+    /* The confirmation counts as a message, so it is sent even after CLIENT REPLY OFF. */
+    conn_slot(c->conn, c->slot)->silent = false;
     c->conn->proto < 3 ? resp_array(c->reply, 3) : resp_push(c->reply, 3);
     resp_bulk_str(c->reply, what);
     name != NULL ? resp_bulk(c->reply, *name) : resp_null(c->reply);
     resp_int(c->reply, c->conn->n_events + c->conn->subscribed);
 }
 
-/* Takes it out; false: it was not there. name NULL: the first of its kind, which is put there. */
+/* Removes the subscription to a channel or pattern, and appends its name to the buffer. If `name` is NULL, removes the
+ * first subscription of that kind. Returns false if there was none. */
 static bool leave(struct conn *c, bool pattern, const slice_t *name, struct buf *left)
 {
     struct buf rest = {0};

@@ -152,7 +152,8 @@ static void go_down(struct node *n, struct sentinel *s)
     doors_wake(n, n->now_ms); /* sentinel_check_subscriber closes the subscribers. */
 }
 
-/* An operator keeps a connection that was opened after the node went down, or that is used for administration. */
+/* Returns true for a Sentinel driver's data connection. Connections that were opened after the node went down, or whose
+ * last command was administrative, are spared because they may be an operator's. */
 static bool must_disconnect(const struct sentinel *s, const struct conn *c)
 {
     bool administers = c->last_command != NULL && (c->last_command->flags & CMD_ADMIN) != 0;

@@ -9,7 +9,7 @@
 #include "nodes/doors/overload.h"
 
 enum {
-    IDLE_CREDIT = 16,        /* A driver's handshake or a small transaction fits. */
+    IDLE_CREDIT = 16,        /* Enough for a driver's handshake or a small transaction. */
     IDLE_INPUT_BYTES = 4096, /* Longer input is a pipeline or a large value, and takes its turn. */
     SHARE_MIN = 128,         /* Smaller shares would spend more time on system calls than on commands. */
     ARG_BYTES_MIN = 6,       /* An argument takes at least this much on the wire, unless the command is inline. */
@@ -49,7 +49,8 @@ static uint64_t left_of(const struct node *n, enum bound bound, uint64_t used)
     return used < max ? max - used : 0;
 }
 
-/* Grants a share, but no more than the buffered input can use and no less than the next command costs. */
+/* Returns the credit for a resumed connection: its share, but no more than its buffered input can use and no less than
+ * its next command costs. */
 static uint64_t credit_for(const struct conn *c, uint64_t share)
 {
     uint64_t usable = c->seen_bytes / ARG_BYTES_MIN;

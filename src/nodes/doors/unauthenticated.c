@@ -1,9 +1,9 @@
-/* Clients that have not authenticated: who they are, and what they may cost (S: doors.strangers, the longest unknown
- * first).
+/* Tracks the connections that have not authenticated, and limits what they can cost.
  *
- * Invariants: D12 a connection is in S exactly while its client is not authenticated. D13 when all places are taken,
- * one that is in S makes room for whoever comes: strangers cannot keep out those who know the password. What they may
- * send and hold is in set_limits, their time in conn_clock.c. */
+ * Invariant: a connection is in doors.unauthenticated, oldest first, exactly while its client is not authenticated.
+ *
+ * At the connection limit, the oldest of them is closed to make room for a new client, so they cannot lock out clients
+ * that know the password. set_limits() bounds their input and output, and conn_clock.c bounds their time. */
 #include "nodes/doors/door.h"
 #include "nodes/doors/doors.h"
 
@@ -26,7 +26,8 @@ static void set_limits(const struct node *n, struct conn *c)
 
 void conn_set_authenticated(struct node *n, struct conn *c, bool yes)
 {
-    if (c->authenticated && !yes) { /* who was none before has the time that is left of its first */
+    /* Restart the login deadline only on a logout. A connection that was already unauthenticated keeps its deadline. */
+    if (c->authenticated && !yes) {
         c->unauthenticated_since_ms = n->now_ms;
     }
     c->authenticated = yes;
