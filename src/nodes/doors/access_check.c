@@ -49,9 +49,9 @@ bool access_may(const struct node *n, const struct conn *c, const char *command,
     }
     const slice_t argv[] = {slice_str(command), name != NULL ? *name : SLICE_NONE};
     const struct access_catalogue *k = access_node(n)->catalogue;
-    struct access_refusal no;
+    struct access_refusal refusal;
     return access_rights_allow(&c->account->rights, k, k->entries[access_command_id(k, argv[0])].cmd, argv,
-                               name != NULL ? 2 : 1, &no);
+                               name != NULL ? 2 : 1, &refusal);
 }
 
 bool access_may_push(struct node *n, struct conn *c, const char *command, const slice_t *name)
@@ -106,21 +106,21 @@ static bool refuse_by_rights(struct call *c)
                                               [ACCESS_NO_KEY] = ACL_REASON_KEY,
                                               [ACCESS_NO_CHANNEL] = ACL_REASON_CHANNEL};
     const struct access_account *a = c->conn->account;
-    struct access_refusal no;
-    if (access_rights_allow(&a->rights, access_node(c->n)->catalogue, c->cmd, c->argv, c->argc, &no)) {
+    struct access_refusal refusal;
+    if (access_rights_allow(&a->rights, access_node(c->n)->catalogue, c->cmd, c->argv, c->argc, &refusal)) {
         return false;
     }
     c->conn->multi_refused = true;
-    acl_log_add(c->n, c->conn, reasons[no.verdict], buf_slice(&a->name), no.object);
-    if (no.verdict == ACCESS_NO_COMMAND) {
-        call_error(c, "NOPERM", "this user has no permissions to run the '%.*s' command", (int)no.object.len,
-                   (const char *)no.object.ptr);
-    } else if (no.verdict == ACCESS_NO_KEY && no.object.ptr == c->argv[0].ptr) {
+    acl_log_add(c->n, c->conn, reasons[refusal.verdict], buf_slice(&a->name), refusal.object);
+    if (refusal.verdict == ACCESS_NO_COMMAND) {
+        call_error(c, "NOPERM", "this user has no permissions to run the '%.*s' command", (int)refusal.object.len,
+                   (const char *)refusal.object.ptr);
+    } else if (refusal.verdict == ACCESS_NO_KEY && refusal.object.ptr == c->argv[0].ptr) {
         call_error(c, "NOPERM", "this user has no permissions to read every name, which %s needs: add %%R~*",
                    c->cmd->name);
     } else {
         call_error(c, "NOPERM", "this user has no permissions to access one of the %s used as arguments",
-                   no.verdict == ACCESS_NO_KEY ? "keys" : "channels");
+                   refusal.verdict == ACCESS_NO_KEY ? "keys" : "channels");
     }
     return true;
 }

@@ -84,7 +84,7 @@ enum acl_reason { ACL_REASON_COMMAND, ACL_REASON_KEY, ACL_REASON_CHANNEL, ACL_RE
 void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slice_t user, slice_t object);
 
 /* Writes the reply of ACL LOG, with up to `most` entries. */
-void acl_log_show(struct call *c, uint64_t most);
+void acl_log_show(struct call *c, uint64_t max_entries);
 
 /* Empties the log and frees its memory. */
 void acl_log_free(struct doors *d);

@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-enum { SAME_MS = 60 * 1000, SHOWN_BYTES = 128 };
+enum { MERGE_WINDOW_MS = 60 * 1000, FIELD_BYTES_MAX = 128 };
 
 struct acl_entry {
     enum acl_reason why;
@@ -16,8 +16,7 @@ struct acl_entry {
 };
 
 struct acl_log {
-    /* The id of the next new entry. */
-    uint64_t ids;
+    uint64_t next_id;
     uint32_t n;
     struct acl_entry entries[LIMIT_ACL_LOG]; /* newest first */
 };
@@ -29,9 +28,9 @@ static void entry_fini(struct acl_entry *e)
     buf_fini(&e->client);
 }
 
-static slice_t shown(slice_t s)
+static slice_t truncated(slice_t s)
 {
-    return slice_of(s.ptr, s.len < SHOWN_BYTES ? s.len : SHOWN_BYTES);
+    return slice_of(s.ptr, s.len < FIELD_BYTES_MAX ? s.len : FIELD_BYTES_MAX);
 }
 
 static struct acl_log *log_of(struct doors *d)
@@ -49,15 +48,15 @@ static struct acl_entry *entry_for(struct acl_log *l, uint64_t now_ms, enum acl_
 {
     uint32_t at = 0;
     while (at < l->n &&
-           !(l->entries[at].why == why && now_ms - l->entries[at].last_ms < SAME_MS &&
+           !(l->entries[at].why == why && now_ms - l->entries[at].last_ms < MERGE_WINDOW_MS &&
              slice_eq(buf_slice(&l->entries[at].user), user) && slice_eq(buf_slice(&l->entries[at].object), object))) {
         at++;
     }
-    struct acl_entry e = {.why = why, .id = l->ids, .first_ms = now_ms};
+    struct acl_entry e = {.why = why, .id = l->next_id, .first_ms = now_ms};
     if (at < l->n) {
         e = l->entries[at];
     } else {
-        l->ids++;
+        l->next_id++;
         buf_append_slice(&e.user, user);
         buf_append_slice(&e.object, object);
         if (l->n == LIMIT_ACL_LOG) {
@@ -73,7 +72,7 @@ static struct acl_entry *entry_for(struct acl_log *l, uint64_t now_ms, enum acl_
 
 void acl_log_add(struct node *n, const struct conn *c, enum acl_reason why, slice_t user, slice_t object)
 {
-    struct acl_entry *e = entry_for(log_of(n->doors), n->wall_ms, why, shown(user), shown(object));
+    struct acl_entry *e = entry_for(log_of(n->doors), n->wall_ms, why, truncated(user), truncated(object));
     e->count++;
     e->last_ms = n->wall_ms;
     buf_clear(&e->client);
@@ -106,10 +105,10 @@ static void put_entry(struct buf *out, const struct acl_entry *e, uint64_t now_m
     resp_u64(out, e->last_ms);
 }
 
-void acl_log_show(struct call *c, uint64_t most)
+void acl_log_show(struct call *c, uint64_t max_entries)
 {
     const struct acl_log *l = log_of(c->n->doors);
-    uint32_t n = most < l->n ? (uint32_t)most : l->n;
+    uint32_t n = max_entries < l->n ? (uint32_t)max_entries : l->n;
     resp_array(c->reply, n);
     for (uint32_t i = 0; i < n; i++) {
         put_entry(c->reply, &l->entries[i], c->n->wall_ms);

@@ -23,9 +23,9 @@ static bool is_command(const struct call *c, const char *name)
     return strcmp(c->cmd->name, name) == 0;
 }
 
-static bool is_among(slice_t word, const char *const *names)
+static bool is_among(slice_t arg, const char *const *names)
 {
-    while (*names != NULL && !slice_ieq(word, *names)) {
+    while (*names != NULL && !slice_ieq(arg, *names)) {
         names++;
     }
     return *names != NULL;
@@ -70,12 +70,12 @@ static bool is_status_command(const struct call *c)
                                            "ROLE",          "COMMAND",        "CLUSTER",  "SELECT",    "MULTI",
                                            "CLUSTER.NODES", "CLUSTER.GROUPS", "SENTINEL", "SUBSCRIBE", "UNSUBSCRIBE",
                                            "PSUBSCRIBE",    "PUNSUBSCRIBE",   NULL};
-    static const char *const of_client[] = {"ID", "GETNAME", "SETNAME", "SETINFO", NULL};
+    static const char *const client_subcommands[] = {"ID", "GETNAME", "SETNAME", "SETINFO", NULL};
     return is_among(slice_str(c->cmd->name), commands) ||
-           (is_command(c, "CLIENT") && c->argc > 1 && is_among(c->argv[1], of_client));
+           (is_command(c, "CLIENT") && c->argc > 1 && is_among(c->argv[1], client_subcommands));
 }
 
-static bool only_gives_up_state(const struct call *c)
+static bool only_releases_state(const struct call *c)
 {
     return is_command(c, "QUIT") || is_command(c, "RESET") || is_command(c, "DISCARD");
 }
@@ -93,7 +93,7 @@ static bool needs_no_current_rules(const struct call *c)
 {
     const struct conn *conn = c->conn;
     slice_t user;
-    if (only_gives_up_state(c)) {
+    if (only_releases_state(c)) {
         return true;
     }
     if (login_user(c, &user)) {
@@ -151,7 +151,7 @@ static void refuse_unconfirmed(struct call *c)
 static bool depends_on_unmet(const struct call *c)
 {
     uint8_t unmet = c->conn->admission.unmet;
-    if (state_set_by(c) != 0 || only_gives_up_state(c)) {
+    if (state_set_by(c) != 0 || only_releases_state(c)) {
         return is_command(c, "MULTI") && (unmet & ~UNMET_MULTI) != 0;
     }
     return unmet != UNMET_DATABASE || !(is_status_command(c) || is_command(c, "CLUSTER.UPGRADE"));

@@ -63,9 +63,9 @@ void audit_who(struct buf *b, const struct conn *c)
 }
 
 /* Returns true if the argument is an ACL rule that contains a secret: `>password`, `<password`, `#hash` or `!hash`. */
-static bool is_secret(const struct command *cmd, slice_t word)
+static bool is_secret(const struct command *cmd, slice_t arg)
 {
-    return cmd->flags & CMD_SECRETS && word.len > 1 && strchr("><#!", word.ptr[0]) != NULL && word.ptr[0] != '\0';
+    return cmd->flags & CMD_SECRETS && arg.len > 1 && strchr("><#!", arg.ptr[0]) != NULL && arg.ptr[0] != '\0';
 }
 
 void audit_what(struct buf *b, const struct call *c)
@@ -91,8 +91,8 @@ void audit_what(struct buf *b, const struct call *c)
 void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
 {
     bool failed = reply.len > 0 && reply.ptr[0] == '-';
-    uint64_t held_back = 0;
-    if (failed && !log_limit_pass(&n->doors->audit_refused, n->now_ms, &held_back)) {
+    uint64_t suppressed = 0;
+    if (failed && !log_limit_pass(&n->doors->audit_refused, n->now_ms, &suppressed)) {
         return;
     }
     struct buf line = {0};
@@ -107,14 +107,14 @@ void audit_write(struct node *n, slice_t reply, slice_t who, slice_t what)
     }
     buf_append_str(&line, ": ");
     buf_append_slice(&line, what);
-    if (held_back > 0) {
-        buf_printf(&line, " (and %llu refused before it)", (unsigned long long)held_back);
+    if (suppressed > 0) {
+        buf_printf(&line, " (and %llu refused before it)", (unsigned long long)suppressed);
     }
     node_log_text(n, failed ? LOG_WARN : LOG_INFO, ABOUT(AUDIT), buf_slice(&line));
     buf_fini(&line);
 }
 
-static void audit_forget(struct audit *a)
+static void audit_record_free(struct audit *a)
 {
     list_remove(&a->link);
     buf_fini(&a->who);
@@ -128,7 +128,7 @@ void audit_done(struct node *n, struct request *r, struct reply answer)
         struct audit *a = CONTAINER_OF(it, struct audit, link);
         if (a->seq == r->seq) {
             audit_write(n, answer.bytes, buf_slice(&a->who), buf_slice(&a->what));
-            audit_forget(a);
+            audit_record_free(a);
             break;
         }
     }
@@ -162,6 +162,6 @@ void audit_call(struct call *c)
 void audit_free(struct doors *d)
 {
     list_each_safe (it, &d->audits) {
-        audit_forget(CONTAINER_OF(it, struct audit, link));
+        audit_record_free(CONTAINER_OF(it, struct audit, link));
     }
 }

@@ -15,7 +15,7 @@ enum { LAG_OK = 1000 };
 
 /* --- The "cluster" view */
 
-static void put_serves(struct node *n, struct buf *b, const struct node_member *m)
+static void put_services(struct node *n, struct buf *b, const struct node_member *m)
 {
     struct buf names = {0};
     layout_service_names(node_types_of(n, m), ',', &names);
@@ -31,7 +31,7 @@ static void put_serves(struct node *n, struct buf *b, const struct node_member *
     buf_fini(&names);
 }
 
-static uint32_t led_by(const struct node *n, node_id_t id)
+static uint32_t count_groups_led_by(const struct node *n, node_id_t id)
 {
     uint32_t led = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
@@ -56,12 +56,12 @@ static void put_node(struct node *n, struct buf *b, const struct node_member *m)
                self        ? n->opt.resp_port
                : p != NULL ? p->resp_port
                            : 0,
-               up ? led_by(n, m->id) : 0);
-    put_serves(n, b, m);
+               up ? count_groups_led_by(n, m->id) : 0);
+    put_services(n, b, m);
     buf_printf(b, ",\"silent_ms\":%llu}", (unsigned long long)(self || up || p == NULL ? 0 : n->now_ms - p->heard_ms));
 }
 
-static void put_here(struct node *n, struct buf *b)
+static void put_local_view(struct node *n, struct buf *b)
 {
     buf_append_str(b, "{\"self\":");
     json_put_str(b, node_name_of(n, n->opt.self));
@@ -81,14 +81,14 @@ static void put_lag(struct node *n, struct buf *b, const struct node_group *g, n
 {
     struct consensus_peer_status ps[CONSENSUS_MEMBERS_MAX];
     uint32_t count = g->hosted && group_is_primary(g) ? consensus_peers(g->consensus, ps, CONSENSUS_MEMBERS_MAX) : 0;
-    uint64_t has = id == n->opt.self ? g->applied : UINT64_MAX;
+    uint64_t last_index = id == n->opt.self ? g->applied : UINT64_MAX;
     for (uint32_t i = 0; i < count; i++) {
-        has = ps[i].id == id && id != n->opt.self ? ps[i].match : has;
+        last_index = ps[i].id == id && id != n->opt.self ? ps[i].match : last_index;
     }
-    if (has == UINT64_MAX) {
+    if (last_index == UINT64_MAX) {
         buf_append_str(b, ",\"lag\":null}");
     } else {
-        buf_printf(b, ",\"lag\":%llu}", (unsigned long long)(st->commit > has ? st->commit - has : 0));
+        buf_printf(b, ",\"lag\":%llu}", (unsigned long long)(st->commit > last_index ? st->commit - last_index : 0));
     }
 }
 
@@ -125,7 +125,7 @@ static void put_group(struct node *n, struct buf *b, const struct node_group *g)
     buf_append_str(b, "]}");
 }
 
-static void put_led(struct node *n, struct buf *b)
+static void put_led_groups(struct node *n, struct buf *b)
 {
     uint32_t count = 0;
     buf_append_str(b, "{\"groups\":[");
@@ -140,7 +140,7 @@ static void put_led(struct node *n, struct buf *b)
 
 /* Completes the view after the nodes' reports have been merged. Groups that no leader reported are added as this node
  * sees them, followed by a one-sentence summary of the cluster's health. */
-static void joined(struct node *n, struct json_merge *all)
+static void finish_cluster_view(struct node *n, struct json_merge *all)
 {
     uint32_t led = 0, missing = 0;
     struct buf more = {0};
@@ -167,9 +167,9 @@ static void joined(struct node *n, struct json_merge *all)
 static const struct view CLUSTER = {.name = "cluster",
                                     .command = "CLUSTER.NODES",
                                     .kind = VIEW_JOINED,
-                                    .put = put_led,
-                                    .put_local = put_here,
-                                    .after_join = joined};
+                                    .put = put_led_groups,
+                                    .put_local = put_local_view,
+                                    .after_join = finish_cluster_view};
 
 /* --- The "metrics" view */
 

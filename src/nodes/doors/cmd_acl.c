@@ -14,7 +14,7 @@
 /* --- Showing users */
 
 /* Appends the tokens of `list` as a RESP array, each without its first `skip` bytes. */
-static void put_words(struct buf *out, slice_t list, size_t skip)
+static void put_tokens(struct buf *out, slice_t list, size_t skip)
 {
     uint32_t n = 0;
     slice_t rest = list, w;
@@ -52,7 +52,7 @@ static void put_user(struct buf *out, const struct access_user *u)
         resp_bulk_str(out, "nopass");
     }
     resp_bulk_str(out, "passwords");
-    put_words(out, buf_slice(&u->passwords), 1);
+    put_tokens(out, buf_slice(&u->passwords), 1);
     put_selector(out, &u->selectors[0]);
     resp_bulk_str(out, "selectors");
     resp_array(out, u->n - 1);
@@ -64,7 +64,7 @@ static void put_user(struct buf *out, const struct access_user *u)
 
 /* Parses a user's rules into *u as they apply on this node: if REQUIREPASS is set, user default needs a password
  * whatever the replicated user table says. */
-static void as_here(const struct node *n, slice_t name, slice_t line, struct access_user *u)
+static void parse_effective_user(const struct node *n, slice_t name, slice_t line, struct access_user *u)
 {
     access_user_init(u);
     access_user_parse(u, line, NULL);
@@ -85,19 +85,19 @@ static void put_file(const struct access_table *t, struct buf *out)
     }
 }
 
-static void put_list(const struct node *n, const struct access_table *t, bool names_alone, struct buf *out)
+static void put_list(const struct node *n, const struct access_table *t, bool names_only, struct buf *out)
 {
     resp_array(out, t->n);
     for (uint32_t i = 0; i < t->n; i++) {
         slice_t name = buf_slice(&t->rows[i].name);
         struct access_user u;
         struct buf line = {0};
-        as_here(n, name, buf_slice(&t->rows[i].line), &u);
+        parse_effective_user(n, name, buf_slice(&t->rows[i].line), &u);
         buf_append_str(&line, "user ");
         buf_append_slice(&line, name);
         buf_put_u8(&line, ' ');
         access_user_describe(&u, &line);
-        resp_bulk(out, names_alone ? name : buf_slice(&line));
+        resp_bulk(out, names_only ? name : buf_slice(&line));
         access_user_fini(&u);
         buf_fini(&line);
     }
@@ -111,7 +111,7 @@ static void reply(struct node *n, const struct acl_update *e, slice_t resp3)
     }
 }
 
-static void show(struct node *n, struct acl_update *e, struct buf *out)
+static void put_users_reply(struct node *n, struct acl_update *e, struct buf *out)
 {
     struct access_table *t = &e->change.table;
     struct reader r = reader_of(buf_slice(&e->change.args));
@@ -126,7 +126,7 @@ static void show(struct node *n, struct acl_update *e, struct buf *out)
         resp_null(out);
     } else {
         struct access_user u;
-        as_here(n, name, buf_slice(&row->line), &u);
+        parse_effective_user(n, name, buf_slice(&row->line), &u);
         put_user(out, &u);
         access_user_fini(&u);
     }
@@ -214,7 +214,7 @@ static struct acl_file_job *file_begin(struct node *n, conn_id_t conn, uint64_t 
 static void put_reply(struct node *n, struct acl_update *e, struct buf *out)
 {
     if (e->what <= SHOW_LIST) {
-        show(n, e, out);
+        put_users_reply(n, e, out);
     } else if (e->what == DELETE_USERS) {
         resp_u64(out, e->change.dropped);
     } else {
@@ -242,7 +242,7 @@ static void update_done(struct node *n, struct acl_update *e, slice_t error)
     buf_fini(&out);
 }
 
-static void begin(struct call *c, int what, enum change_kind kind)
+static void start_update(struct call *c, int what, enum change_kind kind)
 {
     struct acl_update *e = acl_update_new(c->n, update_done);
     e->what = what;
@@ -261,26 +261,26 @@ static void begin(struct call *c, int what, enum change_kind kind)
 
 static void acl_getuser(struct call *c)
 {
-    begin(c, SHOW_USER, CHANGE_SET);
+    start_update(c, SHOW_USER, CHANGE_SET);
 }
 static void acl_users(struct call *c)
 {
-    begin(c, SHOW_USERS, CHANGE_SET);
+    start_update(c, SHOW_USERS, CHANGE_SET);
 }
 static void acl_list(struct call *c)
 {
-    begin(c, SHOW_LIST, CHANGE_SET);
+    start_update(c, SHOW_LIST, CHANGE_SET);
 }
 static void acl_setuser(struct call *c)
 {
-    begin(c, SET_USER, CHANGE_SET);
+    start_update(c, SET_USER, CHANGE_SET);
 }
 static void acl_deluser(struct call *c)
 {
-    begin(c, DELETE_USERS, CHANGE_DELETE);
+    start_update(c, DELETE_USERS, CHANGE_DELETE);
 }
 
-static bool lacks_file(struct call *c)
+static bool refuse_without_file(struct call *c)
 {
     if (c->n->opt.acl_file == NULL) {
         call_error(
@@ -292,14 +292,14 @@ static bool lacks_file(struct call *c)
 
 static void acl_save(struct call *c)
 {
-    if (!lacks_file(c)) {
-        begin(c, SAVE_FILE, CHANGE_SET);
+    if (!refuse_without_file(c)) {
+        start_update(c, SAVE_FILE, CHANGE_SET);
     }
 }
 
 static void acl_load(struct call *c)
 {
-    if (!lacks_file(c)) {
+    if (!refuse_without_file(c)) {
         c->later = true;
         struct acl_file_job *f = file_begin(c->n, c->conn->id, c->slot);
         audit_who(&f->who, c->conn);
@@ -349,18 +349,18 @@ static void acl_genpass(struct call *c)
     sodium_memzero(text, sizeof text);
 }
 
-static void refuse_dryrun(struct call *c, const struct access_refusal *no)
+static void refuse_dryrun(struct call *c, const struct access_refusal *refusal)
 {
-    static const char *const things[] = {[ACCESS_NO_KEY] = "key", [ACCESS_NO_CHANNEL] = "channel"};
+    static const char *const object_kinds[] = {[ACCESS_NO_KEY] = "key", [ACCESS_NO_CHANNEL] = "channel"};
     struct buf text = {0};
-    slice_t o = no->object;
-    if (no->verdict == ACCESS_NO_COMMAND) {
+    slice_t o = refusal->object;
+    if (refusal->verdict == ACCESS_NO_COMMAND) {
         buf_printf(&text, "This user has no permissions to run the '%.*s' command", (int)o.len, (const char *)o.ptr);
-    } else if (no->verdict == ACCESS_NO_KEY && o.ptr == c->argv[3].ptr) {
+    } else if (refusal->verdict == ACCESS_NO_KEY && o.ptr == c->argv[3].ptr) {
         buf_append_str(&text, "This user has no permissions to read every name");
     } else {
         buf_printf(&text, "This user has no permissions to access the '%.*s' %s", shown_length(o), (const char *)o.ptr,
-                   things[no->verdict]);
+                   object_kinds[refusal->verdict]);
     }
     resp_bulk(c->reply, buf_slice(&text));
     buf_fini(&text);
@@ -372,7 +372,7 @@ static void acl_dryrun(struct call *c)
     const struct access_catalogue *k = access_node(c->n)->catalogue;
     uint32_t number = access_command_id(k, c->argv[3]);
     bool has_sub = number != UINT32_MAX && k->entries[number].subs > 0;
-    struct access_refusal no;
+    struct access_refusal refusal;
     if (a == NULL) {
         call_error(c, "ERR", "User '%.*s' not found", shown_length(c->argv[2]), (const char *)c->argv[2].ptr);
     } else if (number == UINT32_MAX ||
@@ -382,26 +382,26 @@ static void acl_dryrun(struct call *c)
         char name[COMMAND_NAME_MAX + 1];
         command_lower_name(k->entries[number].cmd, name);
         call_error(c, "ERR", "wrong number of arguments for '%s' command", name);
-    } else if (access_rights_allow(&a->rights, k, k->entries[number].cmd, c->argv + 3, c->argc - 3, &no)) {
+    } else if (access_rights_allow(&a->rights, k, k->entries[number].cmd, c->argv + 3, c->argc - 3, &refusal)) {
         resp_simple(c->reply, "OK");
     } else {
-        refuse_dryrun(c, &no);
+        refuse_dryrun(c, &refusal);
     }
 }
 
 static void acl_log(struct call *c)
 {
-    uint64_t most = 10;
-    bool digits = c->argc == 3 && digits_u64(c->argv[2], &most),
-         below = c->argc == 3 && !digits && c->argv[2].len > 1 && c->argv[2].ptr[0] == '-' &&
-                 digits_u64(slice_of(c->argv[2].ptr + 1, c->argv[2].len - 1), &most);
+    uint64_t max_entries = 10;
+    bool digits = c->argc == 3 && digits_u64(c->argv[2], &max_entries),
+         negative = c->argc == 3 && !digits && c->argv[2].len > 1 && c->argv[2].ptr[0] == '-' &&
+                    digits_u64(slice_of(c->argv[2].ptr + 1, c->argv[2].len - 1), &max_entries);
     if (c->argc == 3 && slice_ieq(c->argv[2], "RESET")) {
         acl_log_free(c->n->doors);
         resp_simple(c->reply, "OK");
-    } else if (c->argc == 3 && !digits && !below) {
+    } else if (c->argc == 3 && !digits && !negative) {
         call_error(c, "ERR", "value is not an integer or out of range");
     } else {
-        acl_log_show(c, below ? 0 : most);
+        acl_log_show(c, negative ? 0 : max_entries);
     }
 }
 
@@ -411,7 +411,7 @@ static const struct sub {
     const char *name;
     uint32_t argc_min, argc_max; /* an argc_max of 0 means no upper limit */
     command_fn fn;
-    const char *words, *help;
+    const char *syntax, *help;
 } SUBS[] = {
     {"CAT", 2, 3, acl_cat, "[<category>]",
      "List all commands that belong to <category>, or all command categories\n    when no category is specified."},
@@ -451,8 +451,8 @@ static void acl_help(struct call *c)
     uint32_t n = 1 + N_SUBS;
     for (uint32_t i = 0; i < N_SUBS; i++) {
         char line[256];
-        snprintf(line, sizeof line, "%s%s%s\n    %s", SUBS[i].name, SUBS[i].words[0] != '\0' ? " " : "", SUBS[i].words,
-                 SUBS[i].help);
+        snprintf(line, sizeof line, "%s%s%s\n    %s", SUBS[i].name, SUBS[i].syntax[0] != '\0' ? " " : "",
+                 SUBS[i].syntax, SUBS[i].help);
         n += 1 + (strchr(SUBS[i].help, '\n') != NULL);
         put_help(&lines, line);
     }

@@ -11,7 +11,7 @@ static void put_members(const struct node *n, struct buf *out)
 
 /* Appends the groups that a backup must snapshot after all others, in that order. They are the first group of each
  * service class, with group 0 last, because a restore makes the other groups consistent with them. */
-static void put_last(const struct service_layout *s, struct buf *out)
+static void put_last_groups(const struct service_layout *s, struct buf *out)
 {
     resp_array(out, s->n_classes > 0 ? s->n_classes : 1);
     for (uint32_t i = s->n_classes; i > 1; i--) {
@@ -28,7 +28,7 @@ static void put_settings(struct call *c)
     resp_bulk_str(c->reply, "groups");
     resp_u64(c->reply, c->n->opt.groups);
     resp_bulk_str(c->reply, "last");
-    put_last(&c->n->layout, c->reply);
+    put_last_groups(&c->n->layout, c->reply);
     resp_bulk_str(c->reply, "version");
     resp_u64(c->reply, c->n->cluster_version);
     resp_bulk_str(c->reply, "settings");

@@ -135,10 +135,10 @@ bool client_unblock(struct node *n, const struct conn *o, enum unblock how)
 
 bool client_number(slice_t s, int64_t *out)
 {
-    bool below = s.len > 1 && s.ptr[0] == '-';
+    bool negative = s.len > 1 && s.ptr[0] == '-';
     uint64_t v;
-    bool ok = digits_u64(below ? slice_of(s.ptr + 1, s.len - 1) : s, &v) && v <= INT64_MAX && !(below && v == 0);
-    *out = ok && below ? -(int64_t)v : ok ? (int64_t)v : 0;
+    bool ok = digits_u64(negative ? slice_of(s.ptr + 1, s.len - 1) : s, &v) && v <= INT64_MAX && !(negative && v == 0);
+    *out = ok && negative ? -(int64_t)v : ok ? (int64_t)v : 0;
     return ok;
 }
 
@@ -181,31 +181,32 @@ static const struct client_subcommand own_subcommands[] = {
 
 /* Iterates over this file's subcommands and then over those of the services. Both the subcommand and the API cursor
  * start as NULL. Returns NULL after the last subcommand. */
-static const struct client_subcommand *next_subcommand(const struct client_subcommand *w, const struct service_api **of)
+static const struct client_subcommand *next_subcommand(const struct client_subcommand *entry,
+                                                       const struct service_api **api)
 {
-    const struct client_subcommand *next = w != NULL ? w + 1 : own_subcommands;
+    const struct client_subcommand *next = entry != NULL ? entry + 1 : own_subcommands;
     while (next == NULL || next->name == NULL) {
-        *of = api_next(*of);
-        if (*of == NULL) {
+        *api = api_next(*api);
+        if (*api == NULL) {
             return NULL;
         }
-        next = (*of)->client_subcommands;
+        next = (*api)->client_subcommands;
     }
     return next;
 }
 
 static void client_help(struct call *c)
 {
-    const struct service_api *of = NULL;
+    const struct service_api *api = NULL;
     uint32_t n = 0;
-    for (const struct client_subcommand *w = NULL; (w = next_subcommand(w, &of)) != NULL;) {
+    for (const struct client_subcommand *entry = NULL; (entry = next_subcommand(entry, &api)) != NULL;) {
         n++;
     }
     resp_array(c->reply, n + 1);
     resp_simple(c->reply, "CLIENT <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
-    for (const struct client_subcommand *w = NULL; (w = next_subcommand(w, &of)) != NULL;) {
+    for (const struct client_subcommand *entry = NULL; (entry = next_subcommand(entry, &api)) != NULL;) {
         char line[160];
-        snprintf(line, sizeof line, "%s %s", w->name, w->syntax);
+        snprintf(line, sizeof line, "%s %s", entry->name, entry->syntax);
         resp_simple(c->reply, line);
     }
 }
@@ -213,19 +214,19 @@ static void client_help(struct call *c)
 static void handle_client(struct call *c)
 {
     slice_t sub = c->argv[1];
-    const struct service_api *of = NULL;
-    const struct client_subcommand *w = NULL;
-    while ((w = next_subcommand(w, &of)) != NULL && !slice_ieq(sub, w->name)) {
+    const struct service_api *api = NULL;
+    const struct client_subcommand *entry = NULL;
+    while ((entry = next_subcommand(entry, &api)) != NULL && !slice_ieq(sub, entry->name)) {
     }
-    if (w == NULL) {
+    if (entry == NULL) {
         call_error(c, "ERR", "unknown subcommand '%.*s'. Try CLIENT HELP.", shown_length(sub), (const char *)sub.ptr);
-    } else if (c->argc < w->argc_min || (c->argc > w->argc_max && w->argc_max == w->argc_min)) {
-        call_error(c, "ERR", "wrong number of arguments for 'client|%s' command", w->name);
-    } else if (c->argc > w->argc_max && w->argc_max != 0) {
+    } else if (c->argc < entry->argc_min || (c->argc > entry->argc_max && entry->argc_max == entry->argc_min)) {
+        call_error(c, "ERR", "wrong number of arguments for 'client|%s' command", entry->name);
+    } else if (c->argc > entry->argc_max && entry->argc_max != 0) {
         call_error(c, "ERR", "unknown subcommand or wrong number of arguments for '%.*s'. Try CLIENT HELP.",
                    shown_length(sub), (const char *)sub.ptr);
     } else {
-        w->fn(c);
+        entry->fn(c);
     }
 }
 

@@ -62,7 +62,7 @@ void client_info(struct call *c)
     buf_fini(&b);
 }
 
-static bool fits(const struct call *c, const struct conn *o, const struct filter *f)
+static bool matches_filter(const struct call *c, const struct conn *o, const struct filter *f)
 {
     bool type = f->type == ANY_TYPE || f->type == (conn_is_subscriber(o) ? PUBSUB : NORMAL);
     return type && (f->id == 0 || f->id == o->id) && (f->addr.ptr == NULL || slice_eq(f->addr, slice_str(o->remote))) &&
@@ -71,7 +71,7 @@ static bool fits(const struct call *c, const struct conn *o, const struct filter
            !(f->skip_me && o == c->conn);
 }
 
-static bool parse_type(struct call *c, slice_t word, enum client_type *out)
+static bool parse_type(struct call *c, slice_t arg, enum client_type *out)
 {
     static const struct {
         const char *name;
@@ -79,12 +79,12 @@ static bool parse_type(struct call *c, slice_t word, enum client_type *out)
     } types[] = {
         {"normal", NORMAL}, {"pubsub", PUBSUB}, {"master", NONE_HERE}, {"replica", NONE_HERE}, {"slave", NONE_HERE}};
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-        if (slice_ieq(word, types[i].name)) {
+        if (slice_ieq(arg, types[i].name)) {
             *out = types[i].type;
             return true;
         }
     }
-    call_error(c, "ERR", "Unknown client type '%.*s'", shown_length(word), (const char *)word.ptr);
+    call_error(c, "ERR", "Unknown client type '%.*s'", shown_length(arg), (const char *)arg.ptr);
     return false;
 }
 
@@ -92,7 +92,7 @@ static void list_all(struct call *c, const struct filter *f, struct buf *out)
 {
     list_each (it, &c->n->doors->all) {
         const struct conn *o = CONTAINER_OF(it, struct conn, all);
-        if (fits(c, o, f)) {
+        if (matches_filter(c, o, f)) {
             client_line(c->n, o, out);
         }
     }
@@ -179,7 +179,7 @@ static uint64_t kill_all(struct call *c, const struct filter *f)
     uint64_t killed = 0;
     list_each (it, &c->n->doors->all) {
         struct conn *o = CONTAINER_OF(it, struct conn, all);
-        if (fits(c, o, f)) {
+        if (matches_filter(c, o, f)) {
             o == c->conn ? conn_close(c->n, o) : conn_end(c->n, o);
             killed++;
         }

@@ -57,14 +57,14 @@ struct config_lookup {
 };
 typedef void (*setting_fn)(struct config_lookup *l, const char *name, const char *value, const char *why);
 
-static void number(struct config_lookup *l, setting_fn take, const char *name, uint64_t value)
+static void visit_number(struct config_lookup *l, setting_fn visit, const char *name, uint64_t value)
 {
     char text[24];
     snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-    take(l, name, text, BY_ENVIRONMENT);
+    visit(l, name, text, BY_ENVIRONMENT);
 }
 
-static void settings_each(const struct node *n, struct config_lookup *l, setting_fn take)
+static void settings_each(const struct node *n, struct config_lookup *l, setting_fn visit)
 {
     const struct {
         const char *name;
@@ -81,16 +81,16 @@ static void settings_each(const struct node *n, struct config_lookup *l, setting
         {"election-timeout-max", n->opt.election_ms_max},
         {"groups", n->opt.groups}};
     for (size_t i = 0; i < sizeof FIXED / sizeof FIXED[0]; i++) {
-        take(l, FIXED[i].name, FIXED[i].value, FIXED[i].why);
+        visit(l, FIXED[i].name, FIXED[i].value, FIXED[i].why);
     }
     for (size_t i = 0; i < sizeof live / sizeof live[0]; i++) {
-        number(l, take, live[i].name, live[i].value);
+        visit_number(l, visit, live[i].name, live[i].value);
     }
     apis_each (k) {
         for (const struct config_setting *s = k->config; s != NULL && s->name != NULL; s++) {
             uint64_t value;
             memcpy(&value, (const char *)&n->opt + s->offset, sizeof value);
-            number(l, take, s->name, value);
+            visit_number(l, visit, s->name, value);
         }
     }
 }
@@ -163,7 +163,7 @@ static void refuse_policy(struct call *c, slice_t name, slice_t policy)
 
 /* Returns true if the setting already has this value. CONFIG SET then succeeds, because applications often set what
  * they need without checking first. */
-static bool is_same(const struct config_lookup *l, slice_t value)
+static bool has_value(const struct config_lookup *l, slice_t value)
 {
     uint64_t bytes;
     bool is_number = l->value[0] >= '0' && l->value[0] <= '9';
@@ -186,7 +186,7 @@ static bool may_set(struct call *c, uint32_t i, uint64_t *request_timeout)
                    (const char *)l.name.ptr);
     } else if (slice_ieq(l.name, "request-timeout")) {
         return arg_u64(c, c->argv[i + 1], "request-timeout", 10, 600000, request_timeout);
-    } else if (is_same(&l, c->argv[i + 1])) {
+    } else if (has_value(&l, c->argv[i + 1])) {
         return true;
     } else if (slice_ieq(l.name, "maxmemory-policy")) {
         refuse_policy(c, l.name, c->argv[i + 1]);

@@ -7,13 +7,14 @@
 
 #include <stdio.h>
 
-static bool wants(const struct call *c, const char *section)
+static bool is_section_requested(const struct call *c, const char *section)
 {
-    bool usual = strcmp(section, "commandstats") != 0; /* As in Redis, this long section is not shown by default. */
-    bool wanted = c->argc == 1 && usual;
+    bool is_default =
+        strcmp(section, "commandstats") != 0; /* As in Redis, this long section is not shown by default. */
+    bool wanted = c->argc == 1 && is_default;
     for (uint32_t i = 1; i < c->argc; i++) {
         wanted = wanted || slice_ieq(c->argv[i], section) || slice_ieq(c->argv[i], "all") ||
-                 slice_ieq(c->argv[i], "everything") || (slice_ieq(c->argv[i], "default") && usual);
+                 slice_ieq(c->argv[i], "everything") || (slice_ieq(c->argv[i], "default") && is_default);
     }
     return wanted;
 }
@@ -62,10 +63,10 @@ static void info_stats(struct node *n, struct buf *b)
 
 static void info_synaxis(struct node *n, struct buf *b)
 {
-    uint32_t led = 0, without = 0, linked = 0;
+    uint32_t led = 0, leaderless = 0, linked = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         led += n->groups[i].hosted && n->groups[i].is_primary;
-        without += group_reachable_leader(n, &n->groups[i]) == 0;
+        leaderless += group_reachable_leader(n, &n->groups[i]) == 0;
     }
     for (uint32_t i = 0; i < n->n_peers; i++) {
         linked += peer_linked(&n->peers[i]);
@@ -74,7 +75,7 @@ static void info_synaxis(struct node *n, struct buf *b)
                "# "
                "Synaxis\r\ncluster_members:%u\r\npeers_linked:%u\r\ngroups:%u\r\ngroups_led:%u\r\ngroups_without_"
                "leader:%u\r\nspace_low:%d\r\n",
-               n->opt.n_members, linked, n->opt.groups, led, without, n->space_low);
+               n->opt.n_members, linked, n->opt.groups, led, leaderless, n->space_low);
 }
 
 /* Appends a size twice, as Redis does: in bytes, and in a "_human" field such as 1.50M. */
@@ -137,7 +138,7 @@ static void info_keyspace(struct node *n, struct buf *b)
 static void put_sections(const struct call *c, const struct info_section *s, size_t count, struct buf *b)
 {
     for (size_t i = 0; i < count; i++) {
-        if (s[i].name != NULL && wants(c, s[i].name)) {
+        if (s[i].name != NULL && is_section_requested(c, s[i].name)) {
             buf_append_str(b, b->len > 0 ? "\r\n" : "");
             s[i].put(c->n, b);
         }
@@ -148,16 +149,16 @@ static void handle_info(struct call *c)
 {
     static const struct info_section before[] = {
         {"server", info_server}, {"clients", info_clients}, {"memory", info_memory}, {"stats", info_stats}};
-    static const struct info_section behind[] = {{"synaxis", info_synaxis},           {"persistence", info_persistence},
-                                                 {"replication", info_replication},   {"cpu", info_cpu},
-                                                 {"commandstats", info_commandstats}, {"errorstats", info_errorstats},
-                                                 {"cluster", info_cluster},           {"keyspace", info_keyspace}};
+    static const struct info_section after[] = {{"synaxis", info_synaxis},           {"persistence", info_persistence},
+                                                {"replication", info_replication},   {"cpu", info_cpu},
+                                                {"commandstats", info_commandstats}, {"errorstats", info_errorstats},
+                                                {"cluster", info_cluster},           {"keyspace", info_keyspace}};
     struct buf b = {0};
     put_sections(c, before, sizeof before / sizeof before[0], &b);
     apis_each (k) {
         put_sections(c, &k->info, 1, &b);
     }
-    put_sections(c, behind, sizeof behind / sizeof behind[0], &b);
+    put_sections(c, after, sizeof after / sizeof after[0], &b);
     resp_verbatim(c->reply, "txt", buf_slice(&b));
     buf_fini(&b);
 }

@@ -37,7 +37,7 @@ static void put_node_info(struct buf *b, const struct sentinel_node_info *f, uin
     put_field(b, "flags", f->flags);
 }
 
-static uint32_t count_others(struct node *n)
+static uint32_t count_linked_peers(struct node *n)
 {
     uint32_t others = 0;
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
@@ -56,7 +56,7 @@ static void put_master(struct node *n, struct buf *b)
                                          .flags = sentinel_serves(n) ? "master" : "s_down,o_down,master"};
     put_node_info(b, &f, 3);
     put_count(b, "num-slaves", 0);
-    put_count(b, "num-other-sentinels", count_others(n));
+    put_count(b, "num-other-sentinels", count_linked_peers(n));
     put_count(b, "quorum", 1);
 }
 
@@ -92,7 +92,7 @@ static void sentinel_sentinels(struct call *c)
         call_error(c, "NOQUORUM", NOT_SERVING);
         return;
     }
-    resp_array(c->reply, count_others(n));
+    resp_array(c->reply, count_linked_peers(n));
     for (uint32_t i = 0; i < n->opt.n_members; i++) {
         const struct node_peer *p = node_peer_of(n, n->opt.members[i].id);
         if (p != NULL && peer_linked(p)) {

@@ -127,8 +127,7 @@ struct conn {
     bool implicit_login;            /* logged in as user default without sending AUTH */
     struct conn_login login;
     struct conn_admission admission;
-    bool sent_unread; /* replies left and EV_CONN_DRAINED has not come yet */
-    int proto;        /* RESP version: 2 or 3 */
+    int proto; /* RESP version: 2 or 3 */
     struct resp_parser resp;
     struct http_parser *http;
     struct watcher *watcher; /* the state of its GET /events stream, or NULL */
@@ -226,7 +225,7 @@ static inline bool conn_is_subscriber(const struct conn *c)
 
 /* Sets c->authenticated and applies the input and output limits for that state. Except when a connection is opened,
  * call conn_log_in() instead. */
-void conn_set_authenticated(struct node *n, struct conn *c, bool yes);
+void conn_set_authenticated(struct node *n, struct conn *c, bool authenticated);
 
 /* Makes `a` the connection's user. If `a` is NULL, the connection becomes unauthenticated. */
 void conn_log_in(struct node *n, struct conn *c, struct access_account *a);
@@ -287,7 +286,7 @@ void conn_resume(struct node *n, struct conn *c);
 void conn_touch(struct node *n, struct conn *c);
 
 /* Marks the start or the end of a reply that is written over several turns. Push messages are held back in between. */
-void conn_set_partial_reply(struct conn *c, bool yes);
+void conn_set_partial_reply(struct conn *c, bool partial);
 
 /* Reserves the next reply slot and returns its number. */
 uint64_t conn_alloc_slot(struct conn *c);

@@ -67,7 +67,7 @@ static uint64_t expected_bytes(const struct node *n, const struct conn *c)
     return c->big_reply_measured ? c->big_reply_bytes : n->doors->big_reply_bytes;
 }
 
-static bool waits_for_others(const struct call *c)
+static bool has_block_option(const struct call *c)
 {
     bool blocks = false;
     for (uint32_t i = 1; c->cmd->flags & CMD_BLOCKING && i < c->argc && !blocks; i++) {
@@ -89,7 +89,7 @@ bool call_admit_big_reply(struct call *c)
         return false;
     }
     c->n->doors->turn_bytes += expected_bytes(c->n, conn);
-    if (!waits_for_others(c)) {
+    if (!has_block_option(c)) {
         conn_slot(conn, c->slot)->big_reply = true;
         conn->n_big_replies++;
     }
@@ -112,9 +112,9 @@ static void resume_big_reply(struct node *n, struct conn *c)
 }
 
 /* Returns the new estimate of a big reply's size. It rises at once, but falls by at most half per reply. */
-static uint64_t update_estimate(uint64_t thought, uint64_t bytes)
+static uint64_t update_estimate(uint64_t estimate, uint64_t bytes)
 {
-    uint64_t now = bytes > thought / 2 ? bytes : thought / 2;
+    uint64_t now = bytes > estimate / 2 ? bytes : estimate / 2;
     return now > BIG_REPLY_BYTES_MIN ? now : BIG_REPLY_BYTES_MIN;
 }
 
@@ -217,7 +217,7 @@ void conn_defer(struct node *n, struct conn *c, uint64_t slot, bool part, struct
 }
 
 /* Builds a deferred reply without checking again for room, so that no reply waits forever. */
-static void make_now(struct node *n, struct deferred_reply *d)
+static void build_deferred_reply(struct node *n, struct deferred_reply *d)
 {
     struct conn *c = conn_find(n, d->conn);
     if (c != NULL) {
@@ -232,7 +232,7 @@ void deferred_turn(struct node *n)
     while (!list_empty(&d->parts) && d->turn_bytes < d->turn_max) {
         struct deferred_reply *part = CONTAINER_OF(d->parts.next, struct deferred_reply, link);
         list_remove(&part->link);
-        make_now(n, part);
+        build_deferred_reply(n, part);
     }
     /* The expected reply bytes of the commands that are resumed here. The driver offers them again after this turn. */
     uint64_t resumed = 0;
@@ -242,7 +242,7 @@ void deferred_turn(struct node *n)
         struct deferred_reply *oldest = c->n_deferred > 0 ? conn_slot(c, c->first_slot)->deferred : NULL;
         if (oldest != NULL) {
             conn_slot(c, c->first_slot)->deferred = NULL;
-            make_now(n, oldest);
+            build_deferred_reply(n, oldest);
         }
         resumed += c->big_reply_waits ? expected_bytes(n, c) : 0;
         resume_big_reply(n, c);
@@ -271,10 +271,10 @@ void conn_output_closed(struct node *n, struct conn *c)
     }
 }
 
-void conn_set_partial_reply(struct conn *c, bool yes)
+void conn_set_partial_reply(struct conn *c, bool partial)
 {
-    c->partial_reply = yes;
-    if (!yes) {
+    c->partial_reply = partial;
+    if (!partial) {
         buf_append_slice(&c->out, buf_slice(&c->held_pushes));
         buf_fini(&c->held_pushes);
     }
@@ -349,7 +349,7 @@ static void conn_flush(struct node *n, struct conn *c)
 
 /* Returns true if log entries are probably being replicated. That takes several turns, and copying large values in each
  * of them would delay the commit. */
-static bool entries_wait(const struct node *n)
+static bool entries_in_flight(const struct node *n)
 {
     return n->log_done < n->log_seq || n->now_ms <= n->log_began_ms + ENTRY_MS;
 }
@@ -363,7 +363,7 @@ void doors_turn_begins(struct node *n, uint64_t poll_no)
         if (d->pause_until_ms == 0 && d->turn_bytes >= d->turn_max) {
             d->copied_ms = n->now_ms;
         }
-        bool pause = n->now_ms < d->copied_ms + PAUSE_MS && entries_wait(n);
+        bool pause = n->now_ms < d->copied_ms + PAUSE_MS && entries_in_flight(n);
         d->pause_until_ms = pause ? d->copied_ms + PAUSE_MS : 0;
         d->turn_bytes = pause ? d->turn_max : 0;
         d->throttle.turn_work = d->throttle.turn_credit = 0;

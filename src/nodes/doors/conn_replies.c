@@ -19,7 +19,7 @@ enum {
     KEEP_BYTES = 1024
 };
 
-static void reply_used(struct door_slot *s)
+static void recycle_reply_buffer(struct door_slot *s)
 {
     if (s->reply.cap > KEEP_BYTES) {
         buf_fini(&s->reply);
@@ -124,7 +124,7 @@ static inline void flush_done_slots(struct node *n, struct conn *c)
         }
         write_reply(n, c, s, buf_slice(&s->reply));
         conn_holds(n, c, -(int64_t)s->reply.len);
-        reply_used(s);
+        recycle_reply_buffer(s);
         c->first_slot++;
     }
     conn_touch(n, c);
@@ -181,7 +181,7 @@ void conn_discard_reply(struct node *n, struct conn *c, uint64_t slot)
     }
     s->silent = true;
     conn_holds(n, c, -(int64_t)s->reply.len);
-    reply_used(s);
+    recycle_reply_buffer(s);
 }
 
 void conn_written(struct node *n, struct conn *c, uint64_t slot, size_t from)

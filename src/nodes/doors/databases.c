@@ -13,11 +13,11 @@
 /* Returns an upper bound on the total size of the command's names with their prefixes. */
 static size_t names_bytes(const struct call *c)
 {
-    struct name_range run = {0};
+    struct name_range range = {0};
     size_t bytes = 0;
-    while (command_next_names(c->cmd, c->argv, c->argc, &run)) {
-        for (uint32_t i = 0; i < run.n; i++) {
-            bytes += DATABASE_PREFIX_MAX + c->argv[run.at + i * run.step].len;
+    while (command_next_names(c->cmd, c->argv, c->argc, &range)) {
+        for (uint32_t i = 0; i < range.n; i++) {
+            bytes += DATABASE_PREFIX_MAX + c->argv[range.at + i * range.step].len;
         }
     }
     return bytes;
@@ -28,7 +28,7 @@ static size_t names_bytes(const struct call *c)
 static void prefix_names(struct call *c)
 {
     struct doors *d = c->n->doors;
-    struct name_range run = {0};
+    struct name_range range = {0};
     uint8_t prefix[DATABASE_PREFIX_MAX];
     size_t n = database_prefix(c->conn->db, prefix);
     buf_clear(&d->stored_names);
@@ -37,14 +37,14 @@ static void prefix_names(struct call *c)
     buf_reserve(&d->stored_names, names_bytes(c) + 1);
     buf_append(&d->stored_argv, c->argv, c->argc * sizeof *c->argv);
     slice_t *argv_copy = (slice_t *)(void *)d->stored_argv.ptr;
-    while (command_next_names(c->cmd, c->argv, c->argc, &run)) {
-        for (uint32_t i = 0; i < run.n; i++) {
-            slice_t *word = &argv_copy[run.at + i * run.step];
+    while (command_next_names(c->cmd, c->argv, c->argc, &range)) {
+        for (uint32_t i = 0; i < range.n; i++) {
+            slice_t *arg = &argv_copy[range.at + i * range.step];
             size_t at = d->stored_names.len;
-            if (!run.no_db_prefix && (word->len > 0 || run.kind == NAME_KEY)) {
+            if (!range.no_db_prefix && (arg->len > 0 || range.kind == NAME_KEY)) {
                 buf_append(&d->stored_names, prefix, n);
-                buf_append_slice(&d->stored_names, *word);
-                *word = slice_of(d->stored_names.ptr + at, n + word->len);
+                buf_append_slice(&d->stored_names, *arg);
+                *arg = slice_of(d->stored_names.ptr + at, n + arg->len);
             }
         }
     }
@@ -127,15 +127,15 @@ static bool strip_streams(struct prefix_stripper *s)
     return ok;
 }
 
-static bool strip(struct prefix_stripper *s, const char *shows)
+static bool strip(struct prefix_stripper *s, const char *reply_names)
 {
     struct resp_value v;
-    bool ok = true, strings = strcmp(shows, REPLY_NAMES_STRINGS) == 0;
-    if (strcmp(shows, REPLY_NAMES_STREAMS) == 0) {
+    bool ok = true, strings = strcmp(reply_names, REPLY_NAMES_STRINGS) == 0;
+    if (strcmp(reply_names, REPLY_NAMES_STREAMS) == 0) {
         return strip_streams(s);
     }
     while (reader_left(&s->r) > 0 && ok) {
-        ok = strip_next(s, strings, &v) && (v.type != RT_MAP || strip_fields(s, v.count, shows));
+        ok = strip_next(s, strings, &v) && (v.type != RT_MAP || strip_fields(s, v.count, reply_names));
     }
     return ok;
 }

@@ -71,24 +71,25 @@ void transactions_free(struct doors *d)
     }
 }
 
-static void joins(struct transaction *t, uint32_t group, bool anywhere, uint8_t service, bool query, slice_t op)
+static void add_operation(struct transaction *t, uint32_t group, bool any_group, uint8_t service, bool query,
+                          slice_t op)
 {
-    t->cross_group = t->cross_group || (t->has_group && !anywhere && group != t->group);
-    t->group = t->has_ops && anywhere ? t->group : group;
-    t->has_group = t->has_group || !anywhere;
+    t->cross_group = t->cross_group || (t->has_group && !any_group && group != t->group);
+    t->group = t->has_ops && any_group ? t->group : group;
+    t->has_group = t->has_group || !any_group;
     t->has_ops = true;
     t->unsupported = !service_by_id(service)->txn_ops->add_op(t->n, &t->all[service], query, op) || t->unsupported;
 }
 
 void transaction_join(struct transaction *t, const struct transaction_step *s)
 {
-    joins(t, s->group, s->any_group, s->service, s->query, s->op);
+    add_operation(t, s->group, s->any_group, s->service, s->query, s->op);
     struct part *p = array_push(t->parts, t->n_parts, t->cap_parts);
     *p = (struct part){
         .slot = s->slot, .join = s->join, .number = s->number, .service = s->service, .request = s->request};
-    const struct txn_ops *of = service_by_id(s->service)->txn_ops;
-    if (s->request != NULL && of->reply_format != NULL) {
-        p->form = of->reply_format(s->query, buf_slice(&s->request->payload));
+    const struct txn_ops *ops = service_by_id(s->service)->txn_ops;
+    if (s->request != NULL && ops->reply_format != NULL) {
+        p->form = ops->reply_format(s->query, buf_slice(&s->request->payload));
     }
 }
 
@@ -179,14 +180,14 @@ static void notify_committed(struct node *n, struct conn *c, const struct transa
     }
 }
 
-static void reply_all(struct node *n, struct conn *c, struct transaction *t, slice_t answers)
+static void reply_all(struct node *n, struct conn *c, struct transaction *t, slice_t results)
 {
-    struct reader r = reader_of(answers);
-    bool together = c != NULL && c->kind == DOOR_HTTP;
+    struct reader r = reader_of(results);
+    bool as_one_array = c != NULL && c->kind == DOOR_HTTP;
     if (c == NULL) {
         release_orphaned_grants(n, t);
     }
-    if (c != NULL && !together) {
+    if (c != NULL && !as_one_array) {
         size_t from = c->out.len;
         resp_array(&c->out, t->commands);
         conn_written(n, c, t->slot, from);
@@ -198,15 +199,15 @@ static void reply_all(struct node *n, struct conn *c, struct transaction *t, sli
             }
         }
     }
-    if (together) {
+    if (as_one_array) {
         reply_as_array(n, c, t);
     }
 }
 
 /* Returns true if the bytes hold exactly one result for each operation, in the format that the operation expects. */
-static bool is_whole(const struct transaction *t, slice_t answers)
+static bool results_are_valid(const struct transaction *t, slice_t results)
 {
-    struct reader r = reader_of(answers);
+    struct reader r = reader_of(results);
     for (uint32_t id = 0; id < SERVICE_IDS; id++) {
         for (uint32_t i = 0; t->all[id].len > 0 && i < t->n_parts && r.ok; i++) {
             if (t->parts[i].service == id) {
@@ -254,18 +255,18 @@ static void exec_done(struct node *n, struct request *r, struct reply a)
     struct conn *c = conn_find(n, t->conn);
     struct reader in = reader_of(a.bytes);
     uint8_t outcome = a.kind == REPLY_RESULT ? reader_u8(&in) : TRANSACTION_WATCH_FAILED;
-    bool changed = a.kind == REPLY_RESULT && outcome == TRANSACTION_WATCH_FAILED,
+    bool watch_failed = a.kind == REPLY_RESULT && outcome == TRANSACTION_WATCH_FAILED,
          done = outcome == TRANSACTION_DONE || outcome == TRANSACTION_DONE_AT;
     uint64_t index = outcome == TRANSACTION_DONE_AT ? reader_u64(&in) : 0;
-    slice_t answers = slice_of(in.p, reader_left(&in));
-    if (a.kind == REPLY_RESULT && !changed && (!done || !is_whole(t, answers))) {
+    slice_t results = slice_of(in.p, reader_left(&in));
+    if (a.kind == REPLY_RESULT && !watch_failed && (!done || !results_are_valid(t, results))) {
         a = reply_malformed();
         done = false;
     }
     metrics_request(&n->metrics, r->metric, r->operation, a.kind == REPLY_RESULT ? SLICE_LIT("+") : a.bytes,
                     n->now_ms - r->began_ms);
     if (done) {
-        reply_all(n, c, t, answers);
+        reply_all(n, c, t, results);
         if (c != NULL && index != 0) {
             notify_committed(n, c, t, index);
         }
@@ -274,7 +275,7 @@ static void exec_done(struct node *n, struct request *r, struct reply a)
         discard_replies(n, c, t);
         if (c != NULL && should_retry(t, a)) {
             retry(n, c, t);
-        } else if (c != NULL && changed) {
+        } else if (c != NULL && watch_failed) {
             reply_null(n, c);
         } else if (c != NULL) {
             conn_reply(n, c, t->slot, a.bytes);
@@ -358,15 +359,15 @@ static bool run_one(struct call *exec, struct transaction *t, const struct multi
 static uint32_t max_argc(const struct multi_state *m)
 {
     struct reader r = reader_of(buf_slice(&m->commands));
-    uint32_t most = 0;
+    uint32_t largest = 0;
     for (uint32_t i = 0; i < m->n; i++) {
         uint32_t argc = reader_u32(&r);
-        most = argc > most ? argc : most;
+        largest = argc > largest ? argc : largest;
         for (uint32_t k = 0; k < argc; k++) {
             reader_bytes(&r);
         }
     }
-    return most;
+    return largest;
 }
 
 static bool run_all(struct call *c, struct transaction *t, const struct multi_state *m)
@@ -375,7 +376,7 @@ static bool run_all(struct call *c, struct transaction *t, const struct multi_st
     while (reader_left(&watched) > 0) {
         uint32_t group = reader_u32(&watched);
         uint8_t service = reader_u8(&watched);
-        joins(t, group, false, service, false, reader_bytes(&watched));
+        add_operation(t, group, false, service, false, reader_bytes(&watched));
     }
     slice_t *argv = xmalloc((max_argc(m) + 1) * sizeof *argv);
     bool all = true;

@@ -4,11 +4,11 @@
 
 #include "nodes/doors/parked_call.h"
 
-enum { AGAIN_MS = 5 };
+enum { RETRY_MS = 5 };
 
 struct parked_exec {
     struct parked_call call;
-    struct multi_state bundle;
+    struct multi_state multi;
 };
 
 void multi_state_fini(struct multi_state *m)
@@ -19,7 +19,7 @@ void multi_state_fini(struct multi_state *m)
 
 static void run(struct call *c, struct parked_call *p)
 {
-    struct multi_state *m = &((struct parked_exec *)p)->bundle;
+    struct multi_state *m = &((struct parked_exec *)p)->multi;
     c->conn->db = conn_slot(c->conn, c->slot)->db; /* An earlier attempt may have run a SELECT. */
     exec_begin(c, m);
     if (c->again) {
@@ -30,7 +30,7 @@ static void run(struct call *c, struct parked_call *p)
 
 static void fini(struct parked_call *p)
 {
-    multi_state_fini(&((struct parked_exec *)p)->bundle);
+    multi_state_fini(&((struct parked_exec *)p)->multi);
 }
 
 static struct parked_call *parked_exec_new(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m)
@@ -38,7 +38,7 @@ static struct parked_call *parked_exec_new(struct node *n, struct conn *conn, ui
     static const struct parked_kind KIND = {.size = sizeof(struct parked_exec), .run = run, .fini = fini};
     struct call c = {.n = n, .conn = conn, .cmd = command_find(n->doors, SLICE_LIT("EXEC")), .slot = slot};
     struct parked_exec *x = parked_call_new(&c, &KIND);
-    x->bundle = *take_m;
+    x->multi = *take_m;
     *take_m = (struct multi_state){0};
     return &x->call;
 }
@@ -46,7 +46,7 @@ static struct parked_call *parked_exec_new(struct node *n, struct conn *conn, ui
 void exec_put_off(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m)
 {
     list_push_back(&n->doors->put_off, &parked_exec_new(n, conn, slot, take_m)->link);
-    doors_wake(n, n->now_ms + AGAIN_MS);
+    doors_wake(n, n->now_ms + RETRY_MS);
 }
 
 void exec_run(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m)

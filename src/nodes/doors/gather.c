@@ -71,7 +71,7 @@ bool gather_is_wanted(const struct node *n, const struct gather *g)
 }
 
 /* Counts one awaited answer as received. After the last one, it builds and sends the reply and frees the gather. */
-static void gather_took(struct node *n, struct gather *g)
+static void count_answer(struct node *n, struct gather *g)
 {
     struct buf reply = {0};
     syn_assert(g->awaited > 0);
@@ -91,7 +91,7 @@ static void gather_took(struct node *n, struct gather *g)
 
 void gather_go(struct node *n, struct gather *g)
 {
-    gather_took(n, g);
+    count_answer(n, g);
 }
 
 void gather_done(struct node *n, struct request *r, struct reply a)
@@ -105,7 +105,7 @@ void gather_done(struct node *n, struct request *r, struct reply a)
     } else if (a.kind != REPLY_RESULT) {
         gather_fail(g, a.bytes);
     }
-    gather_took(n, g);
+    count_answer(n, g);
 }
 
 void gather_expect(struct gather *g, uint32_t answers)
@@ -119,7 +119,7 @@ void gather_answer(struct node *n, struct gather *g, uint32_t number, slice_t re
     if (!g->over) {
         g->kind->take(n, g, number, result);
     }
-    gather_took(n, g);
+    count_answer(n, g);
 }
 
 void gather_cancel(struct node *n, struct gather *g, uint32_t answers)
@@ -127,7 +127,7 @@ void gather_cancel(struct node *n, struct gather *g, uint32_t answers)
     syn_assert(answers <= g->awaited);
     if (answers > 0) {
         g->awaited -= answers - 1;
-        gather_took(n, g);
+        count_answer(n, g);
     }
 }
 

@@ -19,7 +19,7 @@
 
 #include <stdlib.h>
 
-enum { COMMENT_MS = 10 * 1000, EVENTS_BYTES = 128 * 1024 };
+enum { KEEPALIVE_MS = 10 * 1000, EVENTS_BYTES = 128 * 1024 };
 
 struct watcher {
     struct list link; /* in doors.watchers */
@@ -33,7 +33,7 @@ struct watcher {
     bool begun;               /* the response headers have been sent */
 };
 
-static void watch_for_all(struct node *n)
+static void update_watched_views(struct node *n)
 {
     uint32_t views = 0;
     list_each (it, &n->doors->watchers) {
@@ -53,7 +53,7 @@ void watcher_end(struct node *n, struct conn *c)
     n->doors->n_watchers--;
     free(w);
     c->watcher = NULL;
-    watch_for_all(n);
+    update_watched_views(n);
     conn_answer(n, c, slot, SLICE_NONE);
 }
 
@@ -78,9 +78,9 @@ static void put_views(struct node *n, struct watcher *w, struct buf *b)
 static void put_events(const struct node *n, struct watcher *w, struct buf *b)
 {
     const struct trace *t = &n->trace;
-    uint64_t passed = w->next < t->first ? t->first - w->next : 0;
-    uint64_t lost = t->total_lost - w->lost + passed;
-    w->next += passed;
+    uint64_t skipped = w->next < t->first ? t->first - w->next : 0;
+    uint64_t lost = t->total_lost - w->lost + skipped;
+    w->next += skipped;
     w->lost = t->total_lost;
     if (w->next == t->next && lost == 0) {
         return;
@@ -101,7 +101,7 @@ static void put_head(struct node *n, struct buf *b)
 }
 
 /* Sends a watcher what is new, unless earlier responses or its own previous output are still pending. */
-static void watcher_go_on(struct node *n, struct watcher *w)
+static void watcher_send(struct node *n, struct watcher *w)
 {
     struct conn *c = w->conn;
     if (w->slot != c->first_slot || c->unsent_bytes + c->out.len > 0) {
@@ -117,7 +117,7 @@ static void watcher_go_on(struct node *n, struct watcher *w)
     if ((w->views & VIEW_PROTOCOL_BIT) != 0) {
         put_events(n, w, &b);
     }
-    if (b.len == 0 && n->now_ms - w->wrote_ms >= COMMENT_MS) {
+    if (b.len == 0 && n->now_ms - w->wrote_ms >= KEEPALIVE_MS) {
         buf_append_str(&b, ":\n\n"); /* A comment line keeps proxies from closing an idle stream. */
     }
     if (b.len > 0) {
@@ -139,7 +139,7 @@ void doors_update_watchers(struct node *n)
             watcher_end(n, c);
             conn_end(n, c);
         } else {
-            watcher_go_on(n, w);
+            watcher_send(n, w);
         }
     }
 }
@@ -214,11 +214,11 @@ static uint32_t allowed_views(const struct node *n, const struct conn *c, uint32
  * view that was requested by name is forbidden, refuses the request and returns 0. */
 static uint32_t views_for(struct http_call *h, uint32_t wanted)
 {
-    uint32_t there = wanted & all_views(), views = allowed_views(h->n, h->conn, there);
-    if (views != 0 && (views == there || wanted == UINT32_MAX)) {
+    uint32_t requested = wanted & all_views(), views = allowed_views(h->n, h->conn, requested);
+    if (views != 0 && (views == requested || wanted == UINT32_MAX)) {
         return views;
     }
-    uint32_t first = (uint32_t)__builtin_ctz(there & ~views);
+    uint32_t first = (uint32_t)__builtin_ctz(requested & ~views);
     const char *command = first < VIEWS_MAX ? view_at(first)->command : "INFO";
     http_refuse(h, 403, "NOPERM", NULL, "this user may not watch %s: it needs the right to %s%s",
                 first < VIEWS_MAX ? view_at(first)->name : VIEW_PROTOCOL, command,
@@ -264,10 +264,10 @@ static void http_events(struct http_call *h)
     list_push_back(&n->doors->watchers, &w->link);
     n->doors->n_watchers++;
     conn_close(n, h->conn); /* No further request is read, and the connection closes after this response. */
-    watch_for_all(n);
+    update_watched_views(n);
     w->next = n->trace.next;
     w->lost = n->trace.total_lost;
-    watcher_go_on(n, w);
+    watcher_send(n, w);
 }
 
 static const struct route ROUTES[] = {

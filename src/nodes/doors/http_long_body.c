@@ -3,10 +3,10 @@
  * failure there is no need to find the start of the next request. */
 #include "nodes/doors/http_door.h"
 
-static void put_bulk(struct buf *out, slice_t word)
+static void put_bulk(struct buf *out, slice_t arg)
 {
-    buf_printf(out, "$%zu\r\n", word.len);
-    buf_append_slice(out, word);
+    buf_printf(out, "$%zu\r\n", arg.len);
+    buf_append_slice(out, arg);
     buf_append_str(out, "\r\n");
 }
 

@@ -23,9 +23,13 @@
 static void put_text(struct buf *b, const char *s)
 {
     for (; *s != '\0'; s++) {
-        const char *as = *s == '<' ? "&lt;" : *s == '>' ? "&gt;" : *s == '&' ? "&amp;" : *s == '"' ? "&quot;" : NULL;
-        if (as != NULL) {
-            buf_append_str(b, as);
+        const char *entity = *s == '<'   ? "&lt;"
+                             : *s == '>' ? "&gt;"
+                             : *s == '&' ? "&amp;"
+                             : *s == '"' ? "&quot;"
+                                         : NULL;
+        if (entity != NULL) {
+            buf_append_str(b, entity);
         } else {
             buf_put_u8(b, (uint8_t)*s);
         }
@@ -120,9 +124,9 @@ static void put_plain_page(struct http_call *h, struct buf *b)
 }
 
 /* Returns the page with this name, or NULL. */
-static const struct page *page_find(const struct page *among, slice_t name)
+static const struct page *page_find(const struct page *files, slice_t name)
 {
-    const struct page *p = among;
+    const struct page *p = files;
     while (p->name[0] != '\0' && !slice_eq(name, slice_str(p->name))) {
         p++;
     }

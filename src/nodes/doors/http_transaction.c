@@ -17,11 +17,11 @@ static void view_results(struct http_answer *a, slice_t reply)
 
 /* Checks one command and queues it in `m`, as after MULTI, so that an invalid command is refused before anything is
  * submitted. Returns false, with the error in doors.scratch, if it is refused. */
-static bool add(struct http_call *h, struct multi_state *m, slice_t words, uint32_t n)
+static bool add_command(struct http_call *h, struct multi_state *m, slice_t args, uint32_t n)
 {
     struct call c = {.n = h->n, .conn = h->conn, .argc = n, .slot = h->slot, .reply = &h->n->doors->scratch};
     slice_t *argv = xmalloc(n * sizeof *argv);
-    struct reader r = reader_of(words);
+    struct reader r = reader_of(args);
     for (uint32_t i = 0; i < n; i++) {
         argv[i] = reader_bytes(&r);
     }
@@ -37,33 +37,33 @@ static void http_txn(struct http_call *h)
     static const char *const fields[] = {"commands", NULL};
     struct json_in in;
     struct multi_state m = {0};
-    struct buf words = {0};
+    struct buf args = {0};
     size_t n = 0;
-    bool read = http_body(h, &in, fields), taken = true;
+    bool read = http_body(h, &in, fields), accepted = true;
     bool ok = read && json_list(&in, "commands", LIMIT_TRANSACTION_COMMANDS, &n);
     if (ok && n == 0) {
         http_refuse(h, 400, "ERR", NULL, "commands is missing: a list of commands, each a list of words");
-        taken = read = false;
+        accepted = read = false;
     }
-    for (size_t i = 0; i < n && ok && taken; i++) {
+    for (size_t i = 0; i < n && ok && accepted; i++) {
         uint32_t count;
-        buf_clear(&words);
-        ok = json_list_args(&in, "commands", i, LIMIT_COMMAND_ARGS, &words, &count);
-        taken = !ok || add(h, &m, buf_slice(&words), count);
+        buf_clear(&args);
+        ok = json_list_args(&in, "commands", i, LIMIT_COMMAND_ARGS, &args, &count);
+        accepted = !ok || add_command(h, &m, buf_slice(&args), count);
     }
     if (read && !ok) {
         http_bad_field(h, &in);
-    } else if (read && !taken) {
+    } else if (read && !accepted) {
         conn_slot(h->conn, h->slot)->view = view_results;
         conn_reply(h->n, h->conn, h->slot, buf_slice(&h->n->doors->scratch));
     }
-    if (ok && taken) {
+    if (ok && accepted) {
         conn_slot(h->conn, h->slot)->view = view_results;
         exec_run(h->n, h->conn, h->slot, &m);
     } else {
         multi_state_fini(&m);
     }
-    buf_fini(&words);
+    buf_fini(&args);
     json_end(&in);
 }
 

@@ -70,8 +70,8 @@ static bool may_admit(const struct node *n)
  * counts as stalled. */
 static bool has_stalled(const struct node *n, const struct conn *c)
 {
-    uint64_t heard_ms = c->last_ms > c->admitted_ms ? c->last_ms : c->admitted_ms;
-    return !c->paused && (n->read_ms >= heard_ms + SILENCE_MS || n->now_ms >= c->admitted_ms + ADMISSION_MS);
+    uint64_t active_ms = c->last_ms > c->admitted_ms ? c->last_ms : c->admitted_ms;
+    return !c->paused && (n->read_ms >= active_ms + SILENCE_MS || n->now_ms >= c->admitted_ms + ADMISSION_MS);
 }
 
 /* Cancels the reservations of stalled connections, and returns their number. */

@@ -31,12 +31,12 @@ struct login_work {
     conn_id_t conn;
     struct buf user, password, hashes;
     uint8_t mac[ACCOUNT_MAC_BYTES];
-    bool right;
+    bool correct;
 };
 
 /* Returns true if the user needs no password, or is user default and the password is REQUIREPASS or its previous
  * value. */
-static bool is_let_in(const struct node *n, const struct access_account *a, slice_t password)
+static bool passes_without_hash(const struct node *n, const struct access_account *a, slice_t password)
 {
     slice_t now = slice_str(n->opt.requirepass), old = slice_str(n->opt.requirepass_old);
     if (a != access_node(n)->default_account || now.len == 0) {
@@ -46,14 +46,14 @@ static bool is_let_in(const struct node *n, const struct access_account *a, slic
     return is_now || is_old;
 }
 
-static enum login let_in(struct node *n, struct conn *c, struct access_account *a)
+static enum login accept_login(struct node *n, struct conn *c, struct access_account *a)
 {
     c->login = (struct conn_login){0};
     conn_log_in(n, c, a);
     return LOGIN_YES;
 }
 
-static bool has_slow(const struct access_account *a)
+static bool has_slow_hash(const struct access_account *a)
 {
     slice_t rest = buf_slice(&a->passwords), w;
     while ((w = access_next_token(&rest)).len > 0) {
@@ -80,15 +80,15 @@ static void refuse(struct node *n, struct conn *c)
 
 /* --- Fetching the newest user table from the leader */
 
-static void on_newest(struct node *n, struct request *r, struct reply a)
+static void on_user_table(struct node *n, struct request *r, struct reply a)
 {
     struct conn *c = conn_find(n, r->arg);
-    bool heard = a.kind == REPLY_RESULT && access_receive_table(n, a.bytes);
+    bool received = a.kind == REPLY_RESULT && access_receive_table(n, a.bytes);
     if (c == NULL || !c->login.pending) {
         return;
     }
     uint64_t newest = access_table_of(n)->version;
-    if (!heard || newest <= c->login.version) {
+    if (!received || newest <= c->login.version) {
         refuse(n, c);
     } else if (newest == access_node(n)->version) {
         resume(n, c);
@@ -101,7 +101,7 @@ static void on_newest(struct node *n, struct request *r, struct reply a)
 static void query_leader(struct node *n, struct conn *c)
 {
     c->login.leader_queried = true;
-    struct request *r = request_new(n, 0, REQUEST_READ, false, on_newest);
+    struct request *r = request_new(n, 0, REQUEST_READ, false, on_user_table);
     r->arg = c->id;
     buf_put_u8(&r->payload, SERVICE_ACCESS);
     buf_put_u8(&r->payload, ACCESS_READ);
@@ -130,8 +130,8 @@ static void check_password(void *what)
 {
     struct login_work *w = what;
     slice_t rest = buf_slice(&w->hashes), hash;
-    while ((hash = access_next_token(&rest)).len > 0 && !w->right) {
-        w->right = password_matches(buf_slice(&w->password), slice_of(hash.ptr + 1, hash.len - 1));
+    while ((hash = access_next_token(&rest)).len > 0 && !w->correct) {
+        w->correct = password_matches(buf_slice(&w->password), slice_of(hash.ptr + 1, hash.len - 1));
     }
     if (w->hashes.len == 0) {
         password_dummy_check(buf_slice(&w->password));
@@ -147,13 +147,13 @@ static void password_checked(struct node *n, void *what)
     hash_next(n);
     struct access_account *a = access_account(n, buf_slice(&w->user));
     struct conn *c = conn_find(n, w->conn);
-    if (w->right && a != NULL && slice_eq(buf_slice(&a->passwords), buf_slice(&w->hashes))) {
+    if (w->correct && a != NULL && slice_eq(buf_slice(&a->passwords), buf_slice(&w->hashes))) {
         account_mark_verified(a, w->mac);
     }
     if (c == NULL || !c->login.pending) {
         return;
     }
-    if (w->right) {
+    if (w->correct) {
         resume(n, c);
     } else if (c->login.leader_queried) {
         refuse(n, c);
@@ -162,7 +162,7 @@ static void password_checked(struct node *n, void *what)
     }
 }
 
-static void forget(void *what)
+static void login_work_free(void *what)
 {
     struct login_work *w = what;
     sodium_memzero(w->password.ptr, w->password.len);
@@ -184,7 +184,7 @@ static struct login_work *pick_next(struct node *n)
         uint32_t failed = c != NULL ? conn_failed_logins(n, c) : UINT32_MAX;
         if (c == NULL) {
             list_remove(&w->link);
-            forget(w);
+            login_work_free(w);
         } else if (failed < fewest) {
             next = w;
             fewest = failed;
@@ -199,7 +199,7 @@ static void hash_next(struct node *n)
     if (w != NULL) {
         list_remove(&w->link);
         n->doors->hashing = true;
-        node_work(n, &(struct node_work){check_password, password_checked, forget}, w);
+        node_work(n, &(struct node_work){check_password, password_checked, login_work_free}, w);
     }
 }
 
@@ -207,12 +207,12 @@ void logins_free(struct doors *d)
 {
     list_each_safe (it, &d->logins) {
         list_remove(it);
-        forget(CONTAINER_OF(it, struct login_work, link));
+        login_work_free(CONTAINER_OF(it, struct login_work, link));
     }
 }
 
-static enum login begin(struct node *n, struct conn *c, const struct access_account *a, slice_t user, slice_t password,
-                        const uint8_t mac[ACCOUNT_MAC_BYTES])
+static enum login start_slow_check(struct node *n, struct conn *c, const struct access_account *a, slice_t user,
+                                   slice_t password, const uint8_t mac[ACCOUNT_MAC_BYTES])
 {
     struct login_work *w = xcalloc(1, sizeof *w);
     w->conn = c->id;
@@ -236,23 +236,23 @@ enum login login_try(struct node *n, struct conn *c, slice_t user, slice_t passw
         return LOGIN_UNKNOWN;
     }
     struct access_account *a = access_account(n, user);
-    if (a != NULL && a->on && (is_let_in(n, a, password) || account_check_fast_hash(a, password))) {
-        return let_in(n, c, a);
+    if (a != NULL && a->on && (passes_without_hash(n, a, password) || account_check_fast_hash(a, password))) {
+        return accept_login(n, c, a);
     }
     uint8_t mac[ACCOUNT_MAC_BYTES];
     account_mac(n, password, mac);
     if (a != NULL && a->on && account_is_verified(a, mac)) {
-        return let_in(n, c, a);
+        return accept_login(n, c, a);
     }
     bool same = c->login.user == hash_bytes(n->hash_key, user) && sodium_memcmp(c->login.mac, mac, sizeof mac) == 0;
     c->login = same ? c->login : (struct conn_login){0};
     if (c->login.refused || n->cluster_version < FEATURE_ACCESS ||
-        (a == access_node(n)->default_account && !has_slow(a))) {
+        (a == access_node(n)->default_account && !has_slow_hash(a))) {
         c->login = (struct conn_login){0};
         acl_log_add(n, c, ACL_REASON_AUTH, user, c->kind == DOOR_HTTP ? SLICE_LIT("HTTP") : SLICE_LIT("AUTH"));
         return LOGIN_NO;
     }
-    return begin(n, c, a, user, password, mac);
+    return start_slow_check(n, c, a, user, password, mac);
 }
 
 void conn_log_in(struct node *n, struct conn *c, struct access_account *a)
@@ -272,7 +272,7 @@ void conn_log_in_default(struct node *n, struct conn *c)
 }
 
 /* Closes a connection whose user was deleted. If it has an ACL update in progress, it gets that reply first. */
-static void user_gone(struct node *n, struct conn *c)
+static void close_deleted_user(struct node *n, struct conn *c)
 {
     conn_log_in(n, c, NULL);
     watcher_end(n, c);
@@ -284,7 +284,7 @@ void doors_users_changed(struct node *n)
     list_each_safe (it, &n->doors->all) {
         struct conn *c = CONTAINER_OF(it, struct conn, all);
         if (c->account != NULL && c->account->deleted) {
-            user_gone(n, c);
+            close_deleted_user(n, c);
         } else if (!c->authenticated && !c->closing) {
             conn_log_in_default(n, c);
             login_users_changed(n, c);

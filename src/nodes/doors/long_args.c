@@ -33,8 +33,8 @@ size_t long_arg_begin(struct call *c, size_t used)
     c->cmd = command_find(c->n->doors, c->argv[0]);
     c->reply = &c->n->doors->scratch;
     buf_clear(c->reply);
-    const struct long_arg_ops *t = ops_of(c->cmd);
-    if (t == NULL || !t->accepts(c, conn->resp.long_left)) {
+    const struct long_arg_ops *ops = ops_of(c->cmd);
+    if (ops == NULL || !ops->accepts(c, conn->resp.long_left)) {
         resp_long_skip(&conn->resp);
         return used;
     }
@@ -46,8 +46,8 @@ size_t long_arg_begin(struct call *c, size_t used)
     } else if (access_refuses(c)) {
         fail(conn, buf_slice(c->reply));
     } else {
-        conn->long_arg_ops = t;
-        t->begin(c, conn->resp.long_left);
+        conn->long_arg_ops = ops;
+        ops->begin(c, conn->resp.long_left);
     }
     return used;
 }
@@ -55,10 +55,11 @@ size_t long_arg_begin(struct call *c, size_t used)
 size_t long_arg_consume(struct node *n, struct conn *c, slice_t input)
 {
     slice_t part = slice_of(input.ptr, resp_long_bytes(&c->resp, input));
-    size_t took = c->long_arg_ops != NULL && c->long_error.len == 0 ? c->long_arg_ops->consume(n, c, part) : part.len;
-    resp_long_consumed(&c->resp, took);
-    c->long_waits = took == 0;
-    return took;
+    size_t consumed =
+        c->long_arg_ops != NULL && c->long_error.len == 0 ? c->long_arg_ops->consume(n, c, part) : part.len;
+    resp_long_consumed(&c->resp, consumed);
+    c->long_waits = consumed == 0;
+    return consumed;
 }
 
 enum long_arg_status long_arg_ready(struct call *c)

@@ -8,13 +8,13 @@
 
 static void put_arg(struct buf *b, slice_t s)
 {
-    static const char odd[] = "\n\r\t\a\b\\\"", short_for[] = "nrtab\\\"";
+    static const char special[] = "\n\r\t\a\b\\\"", escapes[] = "nrtab\\\"";
     buf_append_str(b, " \"");
     for (size_t i = 0; i < s.len; i++) {
-        const char *at = s.ptr[i] != 0 ? strchr(odd, s.ptr[i]) : NULL;
+        const char *at = s.ptr[i] != 0 ? strchr(special, s.ptr[i]) : NULL;
         if (at != NULL) {
             buf_put_u8(b, '\\');
-            buf_put_u8(b, (uint8_t)short_for[at - odd]);
+            buf_put_u8(b, (uint8_t)escapes[at - special]);
         } else if (s.ptr[i] < ' ' || s.ptr[i] > '~') {
             buf_printf(b, "\\x%02x", s.ptr[i]);
         } else {

@@ -34,7 +34,7 @@ void multi_state_reset(struct node *n, struct conn *c)
 }
 
 /* Updates the connection's memory accounting after its transaction state has grown. */
-static void hold(struct node *n, struct conn *c)
+static void update_multi_bytes(struct node *n, struct conn *c)
 {
     size_t bytes = c->multi_state->commands.len + c->multi_state->watched.len;
     n->doors->owed_bytes += bytes - c->multi_bytes;
@@ -52,7 +52,7 @@ void multi_watch(struct node *n, struct conn *c, uint32_t group, uint8_t service
     buf_put_u32(w, group);
     buf_put_u8(w, service);
     buf_put_bytes(w, op);
-    hold(n, c);
+    update_multi_bytes(n, c);
 }
 
 /* Returns true, with an error in c->reply, if the command cannot be added to the transaction or the cluster version
@@ -103,7 +103,7 @@ bool multi_add_command(struct call *c)
     }
     struct multi_state *m = multi_state_of(conn);
     if (multi_state_add(c, m)) {
-        hold(c->n, conn);
+        update_multi_bytes(c->n, conn);
         resp_simple(c->reply, "QUEUED");
     } else {
         conn->multi_refused = true;

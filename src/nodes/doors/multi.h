@@ -78,10 +78,10 @@ void transactions_free(struct doors *d);
 /* --- Transactions without an EXEC command (exec_retry.c) */
 
 /* Runs the transaction as EXEC would, and answers in the given reply slot. Leaves *take_m empty. */
-void exec_run(struct node *n, struct conn *c, uint64_t slot, struct multi_state *take_m);
+void exec_run(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m);
 
 /* Parks the transaction in doors.put_off, so that it runs within a few milliseconds. Leaves *take_m empty. */
-void exec_put_off(struct node *n, struct conn *c, uint64_t slot, struct multi_state *take_m);
+void exec_put_off(struct node *n, struct conn *conn, uint64_t slot, struct multi_state *take_m);
 
 /* Frees the buffers of `m`, but not the struct itself. */
 void multi_state_fini(struct multi_state *m);

@@ -55,11 +55,11 @@ struct footprint {
 
 static struct footprint footprint_of(const struct call *c)
 {
-    struct name_range run = {0};
-    if (!command_next_names(c->cmd, c->argv, c->argc, &run) || run.n > 1) {
+    struct name_range range = {0};
+    if (!command_next_names(c->cmd, c->argv, c->argc, &range) || range.n > 1) {
         return (struct footprint){.all = true};
     }
-    return (struct footprint){.hash = name_hash(c->n, c->argv[run.at])};
+    return (struct footprint){.hash = name_hash(c->n, c->argv[range.at])};
 }
 
 static bool asks_to_block(const struct call *c)

@@ -28,14 +28,14 @@ enum { EVENTS_BYTES_MAX = 4096 };
 
 bool sentinel_event(slice_t name, bool pattern)
 {
-    bool is = false;
-    for (size_t i = 0; i < sizeof EVENTS / sizeof EVENTS[0] && !is; i++) {
-        is = pattern ? glob_match(name, slice_str(EVENTS[i])) : slice_eq(name, slice_str(EVENTS[i]));
+    bool matches = false;
+    for (size_t i = 0; i < sizeof EVENTS / sizeof EVENTS[0] && !matches; i++) {
+        matches = pattern ? glob_match(name, slice_str(EVENTS[i])) : slice_eq(name, slice_str(EVENTS[i]));
     }
-    return is;
+    return matches;
 }
 
-static void put_answer(struct call *c, const char *what, const slice_t *name)
+static void put_confirmation(struct call *c, const char *what, const slice_t *name)
 {
     /* The confirmation counts as a message, so it is sent even after CLIENT REPLY OFF. */
     conn_slot(c->conn, c->slot)->silent = false;
@@ -47,7 +47,7 @@ static void put_answer(struct call *c, const char *what, const slice_t *name)
 
 /* Removes the subscription to a channel or pattern, and appends its name to the buffer. If `name` is NULL, removes the
  * first subscription of that kind. Returns false if there was none. */
-static bool leave(struct conn *c, bool pattern, const slice_t *name, struct buf *left)
+static bool remove_subscription(struct conn *c, bool pattern, const slice_t *name, struct buf *removed)
 {
     struct buf rest = {0};
     struct reader r = reader_of(buf_slice(&c->events));
@@ -57,7 +57,7 @@ static bool leave(struct conn *c, bool pattern, const slice_t *name, struct buf 
         slice_t one = reader_bytes(&r);
         if (!found && is_pattern == pattern && (name == NULL || slice_eq(one, *name))) {
             found = true;
-            buf_append_slice(left, one);
+            buf_append_slice(removed, one);
         } else {
             buf_put_u8(&rest, is_pattern);
             buf_put_bytes(&rest, one);
@@ -82,12 +82,12 @@ void events_subscribe(struct call *c, bool pattern)
     }
     for (uint32_t i = 1; i < c->argc; i++) {
         struct buf old = {0};
-        leave(c->conn, pattern, &c->argv[i], &old);
+        remove_subscription(c->conn, pattern, &c->argv[i], &old);
         buf_fini(&old);
         buf_put_u8(&c->conn->events, pattern);
         buf_put_bytes(&c->conn->events, c->argv[i]);
         c->conn->n_events++;
-        put_answer(c, pattern ? "psubscribe" : "subscribe", &c->argv[i]);
+        put_confirmation(c, pattern ? "psubscribe" : "subscribe", &c->argv[i]);
     }
     sentinel_check_subscriber(c->n, c->conn);
 }
@@ -95,20 +95,20 @@ void events_subscribe(struct call *c, bool pattern)
 void events_unsubscribe(struct call *c, bool pattern)
 {
     const char *what = pattern ? "punsubscribe" : "unsubscribe";
-    struct buf left = {0};
+    struct buf removed = {0};
     for (uint32_t i = 1; i < c->argc; i++) {
-        leave(c->conn, pattern, &c->argv[i], &left);
-        put_answer(c, what, &c->argv[i]);
+        remove_subscription(c->conn, pattern, &c->argv[i], &removed);
+        put_confirmation(c, what, &c->argv[i]);
     }
-    while (c->argc == 1 && leave(c->conn, pattern, NULL, &left)) {
-        slice_t name = buf_slice(&left);
-        put_answer(c, what, &name);
-        buf_clear(&left);
+    while (c->argc == 1 && remove_subscription(c->conn, pattern, NULL, &removed)) {
+        slice_t name = buf_slice(&removed);
+        put_confirmation(c, what, &name);
+        buf_clear(&removed);
     }
     if (c->reply->len == 0) {
-        put_answer(c, what, NULL);
+        put_confirmation(c, what, NULL);
     }
-    buf_fini(&left);
+    buf_fini(&removed);
 }
 
 static void notify_subscriber(struct node *n, struct conn *c, const char *channel, const char *payload)

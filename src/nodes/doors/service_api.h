@@ -56,7 +56,7 @@ struct long_arg_ops {
     size_t (*consume)(struct node *n, struct conn *c, slice_t part);
     /* Called when the whole command has arrived. Returns true and sets the placeholder that the handler gets instead of
      * the long argument. If it returns false, the connection is paused until the service calls long_arg_resume(). */
-    bool (*ready)(struct node *n, struct conn *c, slice_t *word);
+    bool (*ready)(struct node *n, struct conn *c, slice_t *placeholder);
     /* Releases what begin() allocated. Called when the command has run or failed, or its client has gone. */
     void (*end)(struct node *n, struct conn *c);
 };

@@ -11,27 +11,28 @@
 
 static void set_limits(const struct node *n, struct conn *c)
 {
-    bool known = c->authenticated;
+    bool authenticated = c->authenticated;
     struct resp_limits l = {
-        .args_max = known ? INT32_MAX : LIMIT_PREAUTH_ARGS,
-        .bulk_bytes_max = known ? (uint32_t)bound_of(n->opt.bounds, BOUND_VALUE_BYTES) : LIMIT_PREAUTH_ARG_BYTES,
+        .args_max = authenticated ? INT32_MAX : LIMIT_PREAUTH_ARGS,
+        .bulk_bytes_max =
+            authenticated ? (uint32_t)bound_of(n->opt.bounds, BOUND_VALUE_BYTES) : LIMIT_PREAUTH_ARG_BYTES,
         .inline_bytes_max = LIMIT_INLINE_BYTES,
-        .command_bytes_max = known ? LIMIT_MANY_BYTES : LIMIT_PREAUTH_BYTES,
-        .skip_bytes_max = known ? LIMIT_SKIP_BYTES : 0,
+        .command_bytes_max = authenticated ? LIMIT_MANY_BYTES : LIMIT_PREAUTH_BYTES,
+        .skip_bytes_max = authenticated ? LIMIT_SKIP_BYTES : 0,
     };
     resp_parser_set_limits(&c->resp, &l);
-    c->resp.accepts_long = known;
-    c->output_max = known ? n->doors->output_max : LIMIT_PREAUTH_BYTES;
+    c->resp.accepts_long = authenticated;
+    c->output_max = authenticated ? n->doors->output_max : LIMIT_PREAUTH_BYTES;
 }
 
-void conn_set_authenticated(struct node *n, struct conn *c, bool yes)
+void conn_set_authenticated(struct node *n, struct conn *c, bool authenticated)
 {
     /* Restart the login deadline only on a logout. A connection that was already unauthenticated keeps its deadline. */
-    if (c->authenticated && !yes) {
+    if (c->authenticated && !authenticated) {
         c->unauthenticated_since_ms = n->now_ms;
     }
-    c->authenticated = yes;
-    if (yes) {
+    c->authenticated = authenticated;
+    if (authenticated) {
         list_remove(&c->unauthenticated);
     } else if (list_empty(&c->unauthenticated)) {
         list_push_back(&n->doors->unauthenticated, &c->unauthenticated);
@@ -41,12 +42,12 @@ void conn_set_authenticated(struct node *n, struct conn *c, bool yes)
 
 void log_unauthenticated(struct node *n, const struct conn *c, const char *what)
 {
-    uint64_t before;
-    if (!log_limit_pass(&n->doors->unauthenticated_log, n->now_ms, &before)) {
+    uint64_t suppressed;
+    if (!log_limit_pass(&n->doors->unauthenticated_log, n->now_ms, &suppressed)) {
         metrics_add(&n->metrics, METRIC_LOG_LINES_HELD_BACK_TOTAL, 1);
-    } else if (before > 0) {
+    } else if (suppressed > 0) {
         node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s (and %llu others before it)", c->remote, what,
-                 (unsigned long long)before);
+                 (unsigned long long)suppressed);
     } else {
         node_log(n, LOG_WARN, ABOUT(CLIENT_REFUSED), "%s: %s", c->remote, what);
     }
