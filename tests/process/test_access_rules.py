@@ -123,7 +123,7 @@ def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
         for node, client in zip(cut, clients):
             wait_for(f'{node.name} to refuse eve', lambda node=node: is_refused(node, 'eve'))
             expect_error('LOADING NOQUORUM', client.cmd, 'PING')
-            wait_for('the reason', lambda node=node: 'who may do what' in node.request('GET', '/readyz?verbose')[1])
+            wait_for('the reason', lambda node=node: 'cannot confirm its ACL rules' in node.request('GET', '/readyz?verbose')[1])
             assert not node.ready() and 'redis_version' in run(node, 'INFO', 'server')
         nodes = ','.join(f'{node.host}:{node.resp}' for node in (cut[0], leader))
         run(leader, 'ACL', 'SETUSER', 'admin', *EVERYTHING)

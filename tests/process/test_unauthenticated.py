@@ -23,7 +23,7 @@ def test_strangers_keep_nobody_out():
         assert node.refused('connections') >= 100
         strangers[0].settimeout(10 * SLOW)
         assert strangers[0].recv(100) == b'', 'the first of them had to go'
-        assert 'all places for clients are taken' in node.log()
+        assert 'the connection limit is reached' in node.log()
 
 
 def test_unread_refusals_are_few():

@@ -16,7 +16,7 @@ struct node;
 
 /* The reason that errors and log lines give while the access rules are unconfirmed. */
 #define ADMISSION_UNCONFIRMED                                                                                          \
-    "this node cannot confirm who may do what: it waits for the leader of group 0, or for ACL_FILE to be taken"
+    "this node cannot confirm its ACL rules: it waits for the leader of group 0, or for ACL_FILE to be applied"
 
 /* Whether a request may run now, must be held, or is refused. */
 enum admission { ADMISSION_YES, ADMISSION_LATER, ADMISSION_NO };

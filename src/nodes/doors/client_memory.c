@@ -53,10 +53,10 @@ static void evict(struct node *n, struct conn *c)
 static void log_eviction(struct node *n, const struct candidate *first, size_t count)
 {
     node_log(n, LOG_WARN, ABOUT(CLIENT_CLOSED),
-             "closing client %s: its unread answers and unfinished commands take %llu MiB, %s, and together they "
-             "exceed CLIENT_MEMORY; %zu more are closed with it",
+             "closing client %s: its unread replies and unfinished commands take %llu MiB (%s), and all clients "
+             "together exceed CLIENT_MEMORY; %zu other clients are also closed",
              first->conn->remote, (unsigned long long)(first->held >> 20),
-             first->conn->authenticated ? "the most of all" : "without a password", count - 1);
+             first->conn->authenticated ? "the most of any client" : "unauthenticated", count - 1);
 }
 
 uint64_t client_memory_used(const struct node *n)

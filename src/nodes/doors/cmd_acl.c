@@ -283,9 +283,9 @@ static void acl_deluser(struct call *c)
 static bool refuse_without_file(struct call *c)
 {
     if (c->n->opt.acl_file == NULL) {
-        call_error(
-            c, "ERR",
-            "This node is not configured to use an ACL file: set ACL_FILE. Users are kept by the cluster in any case");
+        call_error(c, "ERR",
+                   "This node is not configured to use an ACL file: set ACL_FILE. The cluster stores its users even "
+                   "without a file");
     }
     return c->n->opt.acl_file == NULL;
 }

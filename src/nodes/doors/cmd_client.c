@@ -87,8 +87,8 @@ static void client_no_touch(struct call *c)
 static void client_pause(struct call *c)
 {
     call_error(c, "ERR",
-               "there is no CLIENT PAUSE: it would stop the clients of this node alone, while others write by other "
-               "nodes. To move clients away, stop the node: SHUTDOWN");
+               "CLIENT PAUSE is not supported: it would pause only the clients of this node, while others keep writing "
+               "through other nodes. To move clients away, stop the node with SHUTDOWN");
 }
 
 static void client_unpause(struct call *c)

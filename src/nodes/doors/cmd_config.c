@@ -15,9 +15,9 @@
 #include <stdlib.h>
 
 #define BY_ENVIRONMENT "it cannot be set at run time: set it in the environment and restart this node"
-#define ON_DISKS "what is acknowledged is on a majority of disks, always"
-#define EVERY_NODE "every node takes every command"
-#define NOT_RECORDED "nothing of the kind is recorded: GET /metrics has histograms"
+#define ON_DISKS "acknowledged writes are always on a majority of disks"
+#define EVERY_NODE "every node accepts every command"
+#define NOT_RECORDED "slow commands and latency events are not recorded: use the histograms of GET /metrics"
 
 /* Redis settings that have a fixed value here. `why` is the reason that CONFIG SET gives when it refuses another
  * value. */
@@ -29,9 +29,9 @@ static const struct {
     {"appendfsync", "always", ON_DISKS},
     {"min-replicas-to-write", "0", ON_DISKS},
     {"databases", "16", "there are always 16"},
-    {"timeout", "0", "a client may be silent for as long as it wants"},
+    {"timeout", "0", "idle clients are never disconnected"},
     {"maxmemory-policy", "noeviction", ""},
-    {"notify-keyspace-events", "", "there are no channels that tell of keys; CLIENT TRACKING does"},
+    {"notify-keyspace-events", "", "keyspace notifications are not supported: use CLIENT TRACKING"},
     {"replica-read-only", "no", EVERY_NODE},
     {"cluster-enabled", "no", EVERY_NODE},
     {"slowlog-log-slower-than", "-1", NOT_RECORDED},
@@ -153,8 +153,8 @@ static void refuse_policy(struct call *c, slice_t name, slice_t policy)
     for (size_t i = 0; i < sizeof EVICTION / sizeof EVICTION[0]; i++) {
         if (slice_ieq(policy, EVICTION[i])) {
             snprintf(why, sizeof why,
-                     "%s would drop keys whose writes were acknowledged, which no node does: give keys a time to live, "
-                     "or raise CACHE_MEMORY. Writes beyond it are refused (OOM)",
+                     "%s would drop keys whose writes were acknowledged, so eviction is not supported: give keys a "
+                     "time to live, or raise CACHE_MEMORY. Writes beyond that limit are refused (OOM)",
                      EVICTION[i]);
         }
     }

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#define NOT_SERVING "this node does not serve now: GET /readyz?verbose says why"
+#define NOT_SERVING "this node is not ready: GET /readyz?verbose says why"
 
 struct sentinel_node_info {
     const char *name, *host, *flags, *node;
@@ -149,7 +149,8 @@ static void handle_sentinel(struct call *c)
     }
     if (i == sizeof SUBS / sizeof SUBS[0]) {
         call_error(c, "ERR",
-                   "unknown subcommand '%.*s': SENTINEL answers drivers that look for a node, and changes nothing",
+                   "unknown subcommand '%.*s': SENTINEL supports only the read-only subcommands that drivers use to "
+                   "find a node",
                    shown_length(c->argv[1]), (const char *)c->argv[1].ptr);
     } else if (c->argc != SUBS[i].argc) {
         call_error(c, "ERR", "wrong number of arguments for 'sentinel|%s' command", SUBS[i].name);

@@ -212,9 +212,9 @@ static void handle_swapdb(struct call *c)
         }
     }
     call_error(c, "ERR",
-               "there is no SWAPDB: a key's stored name says whose it is, so all keys of both databases would have to "
-               "be written anew. Nothing was done. Have clients SELECT the other "
-               "database, under a number that they read from a key, or MOVE single keys");
+               "SWAPDB is not supported: a key's stored name includes its database, so every key of both databases "
+               "would have to be rewritten. Nothing was done. Store the current database number in a key and have "
+               "clients SELECT that database, or MOVE individual keys");
 }
 
 static const struct command ROWS[] = {

@@ -180,8 +180,8 @@ static uint32_t wanted_views(struct http_call *h)
         if (bit == 0) {
             struct buf known = {0};
             put_known_names(&known);
-            http_refuse(h, 400, "ERR", NULL, "views takes some of %.*s, with commas between them", (int)known.len,
-                        (const char *)known.ptr);
+            http_refuse(h, 400, "ERR", NULL, "views must be a comma-separated list of these names: %.*s",
+                        (int)known.len, (const char *)known.ptr);
             buf_fini(&known);
             return 0;
         }
@@ -254,7 +254,7 @@ static void http_events(struct http_call *h)
     if (n->doors->n_watchers >= LIMIT_WATCHERS || n->stopping) {
         http_refuse(h, 503, "BUSY", "Retry-After: 5\r\n",
                     n->stopping ? "this node is shutting down: watch another one"
-                                : "%u clients watch this node already: watch another one, or ask /cluster now and then",
+                                : "%u clients watch this node already: watch another one, or poll /cluster",
                     n->doors->n_watchers);
         return;
     }

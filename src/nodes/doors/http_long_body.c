@@ -32,9 +32,8 @@ void http_long_command(struct http_call *h, const slice_t *argv, uint32_t argc, 
     }
     buf_fini(&head);
     if (c->resp.long_at == 0) {
-        http_refuse(
-            h, 413, "LIMIT", NULL,
-            "a value has at most 512 MiB, and 1 MiB before the cluster has its newest version (CLUSTER.UPGRADE)");
+        http_refuse(h, 413, "LIMIT", NULL,
+                    "a value may have at most 512 MiB, or 1 MiB until the cluster is upgraded (CLUSTER.UPGRADE)");
         return;
     }
     /* Set the view only now. It converts the command's reply, whereas the refusal above is already a complete
@@ -92,8 +91,9 @@ size_t http_long_data(struct node *n, struct conn *c, slice_t data)
 void http_long_ended(struct node *n, struct conn *c)
 {
     if (c->kind == DOOR_HTTP && c->resp.long_left > 0) {
-        conn_reply(n, c, c->next_slot - 1,
-                   SLICE_LIT("-ERR the client ended before its whole body had come: nothing was done\r\n"));
+        conn_reply(
+            n, c, c->next_slot - 1,
+            SLICE_LIT("-ERR the client closed the connection before sending the whole body: nothing was done\r\n"));
         long_arg_end(n, c);
     }
 }

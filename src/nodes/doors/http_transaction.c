@@ -42,7 +42,8 @@ static void http_txn(struct http_call *h)
     bool read = http_body(h, &in, fields), accepted = true;
     bool ok = read && json_list(&in, "commands", LIMIT_TRANSACTION_COMMANDS, &n);
     if (ok && n == 0) {
-        http_refuse(h, 400, "ERR", NULL, "commands is missing: a list of commands, each a list of words");
+        http_refuse(h, 400, "ERR", NULL,
+                    "commands is missing: it must be a list of commands, each a list of arguments");
         accepted = read = false;
     }
     for (size_t i = 0; i < n && ok && accepted; i++) {

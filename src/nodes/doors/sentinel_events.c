@@ -75,8 +75,8 @@ void events_subscribe(struct call *c, bool pattern)
         if (!sentinel_event(c->argv[i], pattern) || c->conn->events.len + c->argv[i].len > EVENTS_BYTES_MAX) {
             buf_clear(c->reply);
             call_error(c, "ERR",
-                       "there are no channels but those of Redis Sentinel, as +switch-master, and "
-                       "__redis__:invalidate; messages have queues and streams: QUEUE.CONSUME, XREAD");
+                       "the only channels are __redis__:invalidate and those of Redis Sentinel, such as "
+                       "+switch-master; for messaging, use queues (QUEUE.CONSUME) or streams (XREAD)");
             return;
         }
     }

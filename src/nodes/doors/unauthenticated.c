@@ -60,7 +60,7 @@ bool doors_evict_unauthenticated(struct node *n)
     }
     struct conn *c = CONTAINER_OF(n->doors->unauthenticated.next, struct conn, unauthenticated);
     metrics_refused(&n->metrics, REFUSED_CONNECTIONS);
-    log_unauthenticated(n, c, "closed without having authenticated: all places for clients are taken");
+    log_unauthenticated(n, c, "closed an unauthenticated connection to make room: the connection limit is reached");
     conn_end(n, c);
     return true;
 }
