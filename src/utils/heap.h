@@ -21,7 +21,7 @@ struct heap_type {
     size_t item_bytes; /* at most HEAP_ITEM_BYTES_MAX */
     /* Returns true if item a must leave the heap before item b. */
     bool (*before)(const void *a, const void *b);
-    /* Tells an item its new index, which its owner needs in order to change or remove it. */
+    /* Tells an item its new index, which its owner needs in order to change or remove it. May be NULL. */
     void (*moved)(void *item, uint32_t index);
 };
 
@@ -43,7 +43,9 @@ __attribute__((always_inline)) static inline void heap_store(const struct heap_t
 {
     uint8_t *slot = items + index * type->item_bytes;
     memcpy(slot, item, type->item_bytes);
-    type->moved(slot, index);
+    if (type->moved != NULL) {
+        type->moved(slot, index);
+    }
 }
 
 /* Moves the item at `index` to where it belongs. All other items must be in heap order. */

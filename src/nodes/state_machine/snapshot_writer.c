@@ -5,6 +5,7 @@
 #include "nodes/state_machine/snapshot_records.h"
 #include "utils/array.h"
 #include "utils/assert.h"
+#include "utils/heap.h"
 
 #include <stdlib.h>
 
@@ -57,38 +58,23 @@ struct buf *snap_scratch(struct snap_writer *writer)
     return &writer->scratch;
 }
 
+static bool copy_before(const void *a, const void *b)
+{
+    return snap_position_before(&(*(struct snap_copy *const *)a)->position, &(*(struct snap_copy *const *)b)->position);
+}
+
+static const struct heap_type COPY_HEAP = {sizeof(struct snap_copy *), copy_before, NULL};
+
 void snap_defer_scratch(struct snap_writer *writer, struct snap_position position)
 {
-    array_reserve(writer->copies, writer->cap_copies, writer->n_copies + 1);
     struct snap_copy *x = xmalloc(sizeof *x + writer->scratch.len);
     syn_assert(writer->scratch.len > 0);
     x->position = position;
     x->len = writer->scratch.len;
     writer->copied_bytes += x->len;
     memcpy(x->record, writer->scratch.ptr, x->len);
-    size_t at = writer->n_copies++;
-    for (; at > 0 && snap_position_before(&position, &writer->copies[(at - 1) / 2]->position); at = (at - 1) / 2) {
-        writer->copies[at] = writer->copies[(at - 1) / 2];
-    }
-    writer->copies[at] = x;
-}
-
-/* Removes the copy with the lowest position from the heap, and returns it. The caller frees it. */
-static struct snap_copy *pop_first(struct snap_writer *writer)
-{
-    struct snap_copy *first = writer->copies[0], *last = writer->copies[--writer->n_copies];
-    size_t at = 0;
-    for (size_t child = 1; child < writer->n_copies; child = 2 * at + 1) {
-        child += child + 1 < writer->n_copies &&
-                 snap_position_before(&writer->copies[child + 1]->position, &writer->copies[child]->position);
-        if (!snap_position_before(&writer->copies[child]->position, &last->position)) {
-            break;
-        }
-        writer->copies[at] = writer->copies[child];
-        at = child;
-    }
-    writer->copies[at] = last;
-    return first;
+    *array_push(writer->copies, writer->n_copies, writer->cap_copies) = x;
+    heap_fix(&COPY_HEAP, writer->copies, writer->n_copies, writer->n_copies - 1);
 }
 
 bool snap_advance_to(struct snap_writer *writer, struct snap_position position, size_t max)
@@ -97,7 +83,8 @@ bool snap_advance_to(struct snap_writer *writer, struct snap_position position, 
         if (snap_output_full(writer, max)) {
             return false;
         }
-        struct snap_copy *x = pop_first(writer);
+        struct snap_copy *x = writer->copies[0];
+        heap_remove(&COPY_HEAP, writer->copies, &writer->n_copies, 0);
         buf_append(&writer->out, x->record, x->len);
         writer->copied_bytes -= x->len;
         free(x);

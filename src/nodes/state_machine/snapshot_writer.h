@@ -52,7 +52,7 @@ struct snap_writer {
     uint64_t last_order;       /* the last snap_item.order that was assigned */
     const struct list *next;   /* the next item to write; NULL between tables */
     struct snap_copy **copies; /* a min-heap ordered by position; owned */
-    size_t n_copies, cap_copies;
+    uint32_t n_copies, cap_copies;
     uint64_t copied_bytes; /* the total size of the records in `copies` */
     struct buf out;        /* finished records, of which out_at bytes have been drained */
     size_t out_at;
