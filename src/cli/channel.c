@@ -88,9 +88,8 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
     uint8_t input[RECV_BYTES];
     struct buf early = {0};
     enum tls_state st = tls_decrypt(c->tls, SLICE_NONE, &early, &c->out);
-    const char *why = NULL;
     bool received = false;
-    while (st == TLS_HANDSHAKING && why == NULL) {
+    while (st == TLS_HANDSHAKING) {
         uint64_t now = now_ms();
         struct pollfd p = {.fd = c->fd, .events = POLLIN};
         flush(c);

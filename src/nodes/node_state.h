@@ -81,7 +81,6 @@ struct node {
     /* The earliest time at which the block counts that peers have reported are next saved in the cluster metadata. */
     uint64_t blocks_persist_ms;
     uint64_t log_offset; /* the log position at which the next batch of records is written */
-    bool failed;
     /* True if the cluster needs a newer release than this one. The node applies no further entries, and the process
      * exits. */
     bool version_too_old;

@@ -65,9 +65,6 @@ struct machine_chunks {
     /* Appends the 32-byte digests of the snapshot's chunks to `digests`, and their locations, which are valid only on
      * this node, to `locations`. Called once after snapshot_begin. */
     void (*get_manifest)(void *m, struct buf *digests, struct buf *locations);
-    /* Ends the open chunks, as snapshot_begin does, so that chunk boundaries still match on a replica that skips a
-     * snapshot which the others take. The node does not call this hook. */
-    void (*snapshot_skipped)(void *m);
     /* Restores the chunks of a snapshot that this node wrote, from the locations that get_manifest returned. Called
      * between restore_head and restore_end. Returns false if the locations are invalid. */
     bool (*restore)(void *m, slice_t locations);

@@ -32,11 +32,6 @@ static void get_manifest(void *machine, struct buf *digests, struct buf *locatio
     buf_fini(&m->locations);
 }
 
-static void snapshot_skipped(void *machine)
-{
-    queue_log_close_chunks(((struct queue_machine *)machine)->log);
-}
-
 static bool restore(void *machine, slice_t locations)
 {
     struct queue_machine *m = machine;
@@ -128,7 +123,6 @@ void chunks_free(struct group_queue *q)
 
 const struct machine_chunks QUEUE_CHUNKS = {
     .get_manifest = get_manifest,
-    .snapshot_skipped = snapshot_skipped,
     .restore = restore,
     .reuse = adopt,
     .receive = import_chunk,

@@ -4,8 +4,7 @@
  *
  * A chunk is closed when it is full, and at every snapshot. The oldest open chunk is also closed when all open chunks
  * together exceed the size of BFT_OPEN_CHUNKS full ones. A node's disk and memory have no influence, and chunk_bytes
- * must be the same on all nodes. All replicas take snapshots after the same entries; a replica that skips one while it
- * replays its log calls queue_log_close_chunks() there instead.
+ * must be the same on all nodes. All replicas take snapshots after the same entries, also while they replay their logs.
  *
  * A snapshot's chunk table lists the chunks that the state machine still needs at that entry, ordered by topic,
  * partition and offset, and numbered from 0. A separate list of locations says where each chunk is stored, and is valid
