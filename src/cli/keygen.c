@@ -104,7 +104,12 @@ static int generate_key_pair(const struct cli *c, const char *name)
     struct buf text = {0};
     key_path(c->opt.out, name, ".key", private);
     key_path(c->opt.out, name, ".pub", public);
-    if (getrandom(seed, sizeof seed, 0) != sizeof seed || (c->opt.rotate && !read_public(c, public, name, &p))) {
+    if (getrandom(seed, sizeof seed, 0) != sizeof seed) {
+        fprintf(c->err, "synaxis: keygen: the system gives no random bytes (%s), so no key was generated\n",
+                strerror(errno));
+        return CLI_FAILED;
+    }
+    if (c->opt.rotate && !read_public(c, public, name, &p)) {
         return CLI_FAILED;
     }
     memcpy(p.keys[1], p.keys[0], PEER_KEY_BYTES);

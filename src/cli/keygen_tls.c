@@ -81,7 +81,12 @@ static bool parse_member(const struct cli *c, struct node_list *w, slice_t text)
     size_t len = strlen(n->names);
     if (host.len > 0 && !slice_eq(host, node)) { /* tls_generate_cert validates the host's characters. */
         int more = snprintf(n->names + len, sizeof n->names - len, " %.*s", (int)host.len, (const char *)host.ptr);
-        return more < (int)(sizeof n->names - len);
+        if (more >= (int)(sizeof n->names - len)) {
+            fprintf(c->err,
+                    "synaxis: keygen: the host names of node '%.*s' exceed %zu bytes: give fewer or shorter ones\n",
+                    (int)node.len, (const char *)node.ptr, sizeof n->names - 1);
+            return false;
+        }
     }
     return true;
 }
