@@ -144,7 +144,9 @@ static void put_topic(struct topics_writer *s, const struct topic_sizes *t)
     uint32_t visited = s->n_rows + s->count + 1;
     s->scan_budget -= visited < s->scan_budget ? visited : s->scan_budget;
     buf_append_str(b, "],\"groups\":[");
-    qsort(s->rows, s->n_rows, sizeof *s->rows, by_group);
+    if (s->n_rows > 0) {
+        qsort(s->rows, s->n_rows, sizeof *s->rows, by_group);
+    }
     for (uint32_t i = 0; i < s->n_rows && b->len < VIEW_BYTES;) {
         buf_append_str(b, i > 0 ? "," : "");
         i += put_group(s, s->rows + i, s->n_rows - i);

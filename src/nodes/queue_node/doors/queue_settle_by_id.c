@@ -173,7 +173,8 @@ static void handle_settle_by_id(struct call *c)
     slice_t topic;
     uint32_t partition = 0;
     uint64_t offset = 0;
-    syn_assert(c->argc >= ARGS_MIN && get_message_id(c->argv[ARG_ID], &topic, &partition, &offset));
+    bool valid = c->argc >= ARGS_MIN && get_message_id(c->argv[ARG_ID], &topic, &partition, &offset);
+    syn_assert(valid);
     struct topic_ref *t = call_topic(c, c->argv[1], WANT_TOPIC);
     if (t == NULL) {
         return;
