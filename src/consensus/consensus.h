@@ -27,13 +27,13 @@ struct protocol; /* consensus/protocol.h */
 struct pbft_crypto; /* consensus/pbft/pbft_crypto.h */
 const struct protocol *consensus_protocol(const char *name); /* as CONSENSUS_TYPE says it; NULL: this program has none of that name */
 /* Its replicas may lie: there is one group, which all members have and which never changes them, each node speaks for its own clients alone, and what a node
- * may ask for is looked at when it is applied (service.h, may_ask). p: NULL is RAFT. */
+ * may ask for is looked at when it is applied (service.h, authorize). p: NULL is RAFT. */
 const char *consensus_name(const struct protocol *p);
 bool consensus_is_bft(const struct protocol *p);
 
-/* Entry types. The log treats all alike; CONFIG entries carry an encoded struct consensus_config. RULES entries are the node's, like NORMAL
- * ones, and say by which rules they are applied (nodes/base_node/membership/cluster_version.h). Where replicas may lie, the protocol makes ASKED of both: whose request it was,
- * and log time as all agree on it, take the place of what the proposer wrote (nodes/base_node/groups.h). A MARK (u64 number) changes nothing: the state
+/* Entry types. The log treats all alike; CONFIG entries carry an encoded struct consensus_config. VERSIONED entries are the node's, like NORMAL
+ * ones, and say by which cluster version they are applied (nodes/base_node/membership/cluster_version.h). Where replicas may lie, the protocol makes REQUEST of both: whose request it was,
+ * and log time as all agree on it, take the place of what the proposer wrote (nodes/base_node/groups.h). A CHECKPOINT (u64 number) changes nothing: the state
  * behind it is to be proven. */
 enum entry_type { ENTRY_NORMAL = 1, ENTRY_NOOP = 2, ENTRY_CONFIG = 3, ENTRY_VERSIONED = 4, ENTRY_REQUEST = 5, ENTRY_CHECKPOINT = 6 };
 

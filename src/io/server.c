@@ -449,7 +449,7 @@ static int take_names(struct server *sv)
     struct store_options o = store_options_of(sv);
     enum reading written = sv->config.reading;
     enum store_status st = embedded_check_identity(&sv->at.files, &o, &first), other = st;
-    while (other == STORE_MISMATCH && config_read_otherwise(&sv->config) && sv->config.reading != written) {
+    while (other == STORE_MISMATCH && config_next_interpretation(&sv->config) && sv->config.reading != written) {
         buf_clear(&error);
         o = store_options_of(sv);
         other = embedded_check_identity(&sv->at.files, &o, &error);

@@ -188,7 +188,7 @@ struct txn_ops {
     /* Called on the requesting node after a refusal, so that the service drops cached information that may be stale.
      * NULL if it caches nothing. */
     void (*on_refused)(struct node *n, slice_t all);
-    /* Returns the format of one command's reply, as service.reply_form does. NULL means that every reply is one RESP
+    /* Returns the format of one command's reply, as service.reply_format does. NULL means that every reply is one RESP
      * value, whatever format the same request has outside a transaction. */
     struct reply_format (*reply_format)(bool query, slice_t request);
     const struct script_command *script_commands; /* NULL if scripts cannot call the service */
@@ -384,7 +384,7 @@ struct service {
 
     /* Returns the form that the reply to `payload`, a read if `query` is true, must have. Called on the requesting node
      * to validate a reply from another node. NULL means one RESP value. */
-    struct reply_format (*reply_form)(bool query, slice_t payload);
+    struct reply_format (*reply_format)(bool query, slice_t payload);
 
     /* --- Offline tools. These hooks run on a node that has loaded a data directory and handles no events. */
 

@@ -116,8 +116,8 @@ void services_txn_part_abandoned(struct node *n, struct request *r);
 /* Reports that the node has started or stopped tracing its events (base_node/observability/protocol_trace.h). */
 void services_set_tracing(struct node *n, bool on);
 
-/* Passes the events of the entry at `index` to the observer's put_out, unless the service did so while applying it.
- * Called after each entry if put_out is set. */
+/* Passes the events of the entry at `index` to the observer's on_output, unless the service did so while applying it.
+ * Called after each entry if on_output is set. */
 void services_report_events(struct node *n, struct node_group *g, uint64_t index);
 
 /* Asserts the invariants of a replica. Called after each event of a checked run. */

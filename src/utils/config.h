@@ -126,7 +126,7 @@ uint32_t config_number_of(const struct config *c, slice_t name);
 /* The part of a host's name that can be a node's: lock-1 of lock-1.example.com. Empty: it is an address, or nothing of the kind. */
 slice_t config_host_name(slice_t host);
 /* Gives the members the names and numbers that CLUSTER_NODES may mean otherwise, in a circle of two or three. False: it can be read in one way only. */
-bool config_read_otherwise(struct config *c);
+bool config_next_interpretation(struct config *c);
 
 /* One member as CLUSTER_NODES names it, id@host:port, or host:port. False: `error` says what it should look like. */
 bool config_parse_member(slice_t text, struct config_member *out, struct buf *error);

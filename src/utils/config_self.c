@@ -5,7 +5,7 @@
  * member is named after its host. The number is then a hash of the whole name, so that lock-1 and queue-1 differ.
  *
  * The interpretation with which a data directory was created takes precedence over the way the list is written now.
- * config_read_otherwise lets the caller try each of the other interpretations. */
+ * config_next_interpretation lets the caller try each of the other interpretations. */
 #include "utils/config_internal.h"
 
 #include "utils/crc32c.h"
@@ -145,7 +145,7 @@ static void read_as(struct config *c, enum reading reading)
     c->reading = reading;
 }
 
-bool config_read_otherwise(struct config *c)
+bool config_next_interpretation(struct config *c)
 {
     bool has_ids = c->reading == READ_IDS || c->reading == READ_IDS_AS_HOSTS;
     if (c->values[SETTING_CLUSTER_NODES].text.len == 0) {

@@ -65,7 +65,7 @@ static slice_t apply(void)
     for (int i = 0; i < REPLICAS; i++) {
         cache_out_clear(&w.out);
         cache_sm_apply(w.memory[i], w.index, w.now_ms, buf_slice(&w.entry), &w.out);
-        cache_large_free(cache_sm_gone_larges(w.memory[i]));
+        cache_large_free(cache_sm_take_released_larges(w.memory[i]));
         if (w.out.n_results > 0) {
             struct reader r =
                 reader_of(slice_of(w.out.replies.ptr + w.out.results[0].reply_off, w.out.results[0].reply_len));

@@ -113,7 +113,7 @@ static void run(uint64_t seed, uint64_t *snapshots, uint64_t *restored)
     struct group x = {.crypto = pbft_sodium(&keys)};
     prng_init(&x.g, seed);
     x.o = (struct history_options){
-        .crypto = &x.crypto, .members = seed % 3 == 0 ? 7 : 4, .log_least = LOG_LEAST, .run_bytes = RUN_BYTES};
+        .crypto = &x.crypto, .members = seed % 3 == 0 ? 7 : 4, .log_bytes_min = LOG_LEAST, .run_bytes = RUN_BYTES};
     for (uint32_t i = 0; i < COPIES; i++) {
         history_init(&x.copies[i], &x.o);
     }
@@ -169,8 +169,8 @@ static void a_snapshot_comes_early_when_enough_want_it(void **state)
     struct pbft_keys keys = {.n = 0};
     struct pbft_crypto crypto = pbft_sodium(&keys);
     struct history h;
-    history_init(
-        &h, &(struct history_options){.crypto = &crypto, .members = 4, .log_least = LOG_LEAST, .run_bytes = RUN_BYTES});
+    history_init(&h, &(struct history_options){
+                         .crypto = &crypto, .members = 4, .log_bytes_min = LOG_LEAST, .run_bytes = RUN_BYTES});
     history_entry(&h, &(struct entry){.index = 1, .term = 1, .type = ENTRY_NOOP});
     assert_false(history_mark(&h));
     history_request_snapshot(&h, 2);

@@ -150,8 +150,8 @@ static void list_positions_remain_ids(void **state)
             "NODE_ID=lock-2~write NODE_ID=n2");
 }
 
-/* A data directory may have been created under another interpretation of the member list. config_read_otherwise cycles
- * through all of them. */
+/* A data directory may have been created under another interpretation of the member list. config_next_interpretation
+ * cycles through all of them. */
 static void lists_are_read_in_every_way(void **state)
 {
     (void)state;
@@ -161,17 +161,17 @@ static void lists_are_read_in_every_way(void **state)
         bool plain;
     } readings[] = {{"lock-2", true}, {"n2", true}, {"lock-2", false}};
     for (int i = 0; i < 3; i++) {
-        assert_true(config_read_otherwise(&c));
+        assert_true(config_next_interpretation(&c));
         assert_string_equal(config_self(&c)->name, readings[i].name);
         assert_int_equal(config_self(&c)->id, readings[i].plain ? 2 : config_host_number(SLICE_LIT("lock-2")));
     }
     accepts("| NODE_ID=lock-2 CLUSTER_NODES=lock-1@a:1,lock-2@b:1,lock-3@c:1");
-    assert_true(config_read_otherwise(&c) && config_self(&c)->id == config_host_number(SLICE_LIT("lock-2")));
-    assert_true(config_read_otherwise(&c) && config_self(&c)->id == 2);
+    assert_true(config_next_interpretation(&c) && config_self(&c)->id == config_host_number(SLICE_LIT("lock-2")));
+    assert_true(config_next_interpretation(&c) && config_self(&c)->id == 2);
     accepts("| NODE_ID=n2 CLUSTER_NODES=10.0.0.1:7380,10.0.0.2:7380,10.0.0.3:7380");
-    assert_false(config_read_otherwise(&c));
+    assert_false(config_next_interpretation(&c));
     accepts("");
-    assert_false(config_read_otherwise(&c));
+    assert_false(config_next_interpretation(&c));
 }
 
 /* Applies the corrections in the error text `faults` to the rejected settings, and writes the result to `out`. A line

@@ -159,7 +159,7 @@ static enum query_result query(struct node *n, struct node_group *g, const struc
     return QUERY_DONE;
 }
 
-static struct reply_format reply_form(bool is_query, slice_t request)
+static struct reply_format reply_format(bool is_query, slice_t request)
 {
     (void)request;
     return (struct reply_format){.text = is_query ? ACCESS_TABLE_FORMAT : NULL};
@@ -299,5 +299,5 @@ const struct service ACCESS_SERVICE = {
     .authorize = authorize,
     .apply = apply,
     .query = query,
-    .reply_form = reply_form,
+    .reply_format = reply_format,
 };

@@ -451,7 +451,7 @@ static void request_not_understood(struct node *n, struct request *r)
 static struct reply_format answer_form(const struct request *r)
 {
     const struct service *s = service_of(buf_slice(&r->payload));
-    return s != NULL && s->reply_form != NULL ? s->reply_form(r->kind == REQUEST_READ, buf_slice(&r->payload)) : (struct reply_format){0};
+    return s != NULL && s->reply_format != NULL ? s->reply_format(r->kind == REQUEST_READ, buf_slice(&r->payload)) : (struct reply_format){0};
 }
 
 void request_on_forward_reply(struct node *n, const struct peer_forward_reply *f)

@@ -286,7 +286,7 @@ uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;
 }
 
-static struct reply_format reply_form(bool query, slice_t request)
+static struct reply_format reply_format(bool query, slice_t request)
 {
     return cache_reply_format(query, operation(request));
 }
@@ -333,7 +333,7 @@ const struct service CACHE_SERVICE = {
     .intercept_write = intercept_write,
     .write_proposed = write_proposed,
     .query = query,
-    .reply_form = reply_form,
+    .reply_format = reply_format,
     .inspect = cache_inspect,
     .reseed = cache_reseed,
 };

@@ -490,7 +490,7 @@ void cache_apply(struct node *n, struct node_group *g, const struct applied_op *
     leader_entry_applied(g, &q->bound);
     leader_entry_applied(g, &q->order);
     leader_entry_applied(g, &q->refill);
-    node_discard(n, cache_large_free, cache_sm_gone_larges(cache_machine(g)));
+    node_discard(n, cache_large_free, cache_sm_take_released_larges(cache_machine(g)));
 }
 
 /* What refuses writes is part of memory, so that all replicas refuse the same: it becomes what this leader's setting says. */

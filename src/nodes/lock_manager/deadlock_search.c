@@ -62,7 +62,7 @@ static void search_fini(struct gather *g)
  * waiter arrives. */
 static void search_end(struct node *n, bool again)
 {
-    struct deadlocks *d = &locks_here(n)->deadlocks;
+    struct deadlocks *d = &locks_of_node(n)->deadlocks;
     uint64_t pause = d->search->bytes / BYTES_PER_MS;
     if (d->search->partial && pause < RETRY_MS) {
         pause = RETRY_MS;
@@ -184,7 +184,7 @@ static const struct gather_kind SEARCH = {.size = sizeof(struct deadlock_search)
 
 static void search_begin(struct node *n)
 {
-    struct deadlocks *d = &locks_here(n)->deadlocks;
+    struct deadlocks *d = &locks_of_node(n)->deadlocks;
     struct deadlock_search *s = d->search = gather_new(n, &SEARCH, NULL);
     s->key = hash_u64(n->hash_key ^ ++d->search_no);
     s->graph = deadlock_graph_new();
@@ -231,7 +231,7 @@ static void note_waits(struct node *n)
 
 void deadlocks_duty(struct node *n)
 {
-    struct deadlocks *d = &locks_here(n)->deadlocks;
+    struct deadlocks *d = &locks_of_node(n)->deadlocks;
     if (node_groups_of(n, SERVICE_LOCKS).count == 1 || d->search != NULL || n->stopping || n->now_ms < d->next_ms) {
         return;
     }

@@ -22,7 +22,7 @@ struct group_locks {
     uint64_t waits_searched, waits_term;
     /* The counters of this node's earlier replicas of the group, kept so that the node's counters never decrease. */
     struct lock_sm_stats past;
-    /* The counters at the last call of locks_count(). */
+    /* The counters at the last call of locks_collect_stats(). */
     struct lock_sm_stats seen;
 };
 
@@ -63,7 +63,7 @@ static inline struct group_locks *group_locks(const struct node_group *g)
     return g->priv[SERVICE_LOCKS];
 }
 /* Returns the lock service's unreplicated state for the node. */
-static inline struct node_locks *locks_here(const struct node *n)
+static inline struct node_locks *locks_of_node(const struct node *n)
 {
     return n->priv[SERVICE_LOCKS];
 }
@@ -73,10 +73,10 @@ static inline struct node_locks *locks_here(const struct node *n)
 struct lock_out *locks_out(struct node *n);
 /* Sets *out to the group's lock statistics. If this node no longer has a replica of the group, the gauges are zero and
  * the counters keep their last values. */
-void lock_counts(const struct node *n, const struct node_group *g, struct lock_sm_stats *out);
+void lock_group_stats(const struct node *n, const struct node_group *g, struct lock_sm_stats *out);
 /* Implements service.collect_stats: adds the increase of the group's counters since the previous call to this node's
  * totals if `ours` is true. */
-void locks_count(struct node *n, struct node_group *g, bool ours);
+void locks_collect_stats(struct node *n, struct node_group *g, bool ours);
 
 /* lock_propose_due.c */
 /* Proposes the entry that expires locks, waits and sessions, or that restarts all TTLs, if one is due. The leader calls

@@ -113,7 +113,7 @@ static void clear_gauges(struct lock_sm_stats *s)
     s->held_shared = s->held_exclusive = s->resources = s->waiters = s->sessions = s->bytes = 0;
 }
 
-void lock_counts(const struct node *n, const struct node_group *g, struct lock_sm_stats *out)
+void lock_group_stats(const struct node *n, const struct node_group *g, struct lock_sm_stats *out)
 {
     *out = (struct lock_sm_stats){0};
     if (lock_machine(g) != NULL) {
@@ -125,12 +125,12 @@ void lock_counts(const struct node *n, const struct node_group *g, struct lock_s
     counts_merge_max(out, &group_locks(g)->past, sizeof *out);
 }
 
-void locks_count(struct node *n, struct node_group *g, bool ours)
+void locks_collect_stats(struct node *n, struct node_group *g, bool ours)
 {
     struct lock_sm_stats now;
-    lock_counts(n, g, &now);
+    lock_group_stats(n, g, &now);
     clear_gauges(&now);
-    counts_add_delta(&locks_here(n)->counted, &group_locks(g)->seen, &now, sizeof now, ours);
+    counts_add_delta(&locks_of_node(n)->counted, &group_locks(g)->seen, &now, sizeof now, ours);
 }
 
 const struct lock_sm *node_locks(const struct node *n, uint32_t group)
@@ -142,19 +142,19 @@ const struct lock_sm *node_locks(const struct node *n, uint32_t group)
 
 static void open_locks(struct node *n)
 {
-    lock_out_init(&locks_here(n)->out);
+    lock_out_init(&locks_of_node(n)->out);
 }
 
 static void close_locks(struct node *n)
 {
-    lock_out_fini(&locks_here(n)->out);
-    buf_fini(&locks_here(n)->owner);
+    lock_out_fini(&locks_of_node(n)->out);
+    buf_fini(&locks_of_node(n)->owner);
 }
 
 static void close_replica(struct node *n, struct node_group *g)
 {
     struct lock_sm_stats past;
-    lock_counts(n, g, &past);
+    lock_group_stats(n, g, &past);
     clear_gauges(&past);
     *group_locks(g) = (struct group_locks){.past = past, .seen = past};
 }
@@ -189,7 +189,7 @@ static bool authorize(const struct node_group *g, const struct applied_op *e)
 
 struct lock_out *locks_out(struct node *n)
 {
-    struct lock_out *out = &locks_here(n)->out;
+    struct lock_out *out = &locks_of_node(n)->out;
     out->want_events = n->trace.on || doors_want_events(n) || n->observer.on_output != NULL;
     return out;
 }
@@ -202,7 +202,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
 
 void locks_report_events(struct node *n, struct node_group *g, uint64_t index)
 {
-    struct node_locks *l = locks_here(n);
+    struct node_locks *l = locks_of_node(n);
     if (l->out.n_events > l->observed_events) {
         n->observer.on_output(n->observer.arg, g->id, &(struct applied_op){.index = index, .id = SERVICE_LOCKS},
                               &l->out, l->observed_events);
@@ -212,13 +212,13 @@ void locks_report_events(struct node *n, struct node_group *g, uint64_t index)
 
 static void discard_results(struct node *n)
 {
-    lock_out_clear(&locks_here(n)->out);
-    locks_here(n)->observed_events = 0;
+    lock_out_clear(&locks_of_node(n)->out);
+    locks_of_node(n)->observed_events = 0;
 }
 
 static void send_results(struct node *n, struct node_group *g)
 {
-    struct lock_out *out = &locks_here(n)->out;
+    struct lock_out *out = &locks_of_node(n)->out;
     for (uint32_t i = 0; i < out->n_results; i++) {
         const struct lock_result *r = &out->results[i];
         if (r->code == LOCK_NEED_ATTACH) {
@@ -311,7 +311,7 @@ const struct service LOCK_SERVICE = {
     .open = open_locks,
     .close = close_locks,
     .close_replica = close_replica,
-    .collect_stats = locks_count,
+    .collect_stats = locks_collect_stats,
     .leader_changed = leader_changed,
     .leader_ready = locks_restart_ttls,
     .cron = cron,

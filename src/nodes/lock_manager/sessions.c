@@ -84,7 +84,7 @@ bool route_attach(struct node *n, struct request *r)
     return true;
 }
 
-static struct outbox_state *ends_here(const struct node *n) { return &locks_here(n)->ends; }
+static struct outbox_state *ends_here(const struct node *n) { return &locks_of_node(n)->ends; }
 
 static void put_detached(struct node *n, struct request *r, const struct outbox_item *c)
 {

@@ -344,5 +344,5 @@ const struct service QUEUE_SERVICE = {
     .intercept_write = intercept_write,
     .write_proposed = write_proposed,
     .query = query,
-    .reply_form = queue_reply_format,
+    .reply_format = queue_reply_format,
 };

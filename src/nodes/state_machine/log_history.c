@@ -89,7 +89,7 @@ static bool snapshot_is_requested(const struct history *h)
 
 bool history_mark(struct history *h)
 {
-    uint64_t least = h->agreed.bytes > h->o.log_least ? h->agreed.bytes : h->o.log_least;
+    uint64_t least = h->agreed.bytes > h->o.log_bytes_min ? h->agreed.bytes : h->o.log_bytes_min;
     bool due = h->pending_index == 0 &&
                (h->logged_bytes >= least || runs_since(h, h->agreed.index) >= RUNS_MAX || snapshot_is_requested(h));
     if (due || h->open.len >= h->o.run_bytes / MARK_SHARE) {

@@ -38,9 +38,9 @@ struct history_member {
 
 struct history_options {
     const struct pbft_crypto *crypto;
-    uint32_t members;   /* the number of members, which never changes */
-    uint64_t log_least; /* the minimum bytes of entries between two regular snapshots */
-    uint32_t run_bytes; /* the maximum size of a run; a larger entry gets a run of its own */
+    uint32_t members;       /* the number of members, which never changes */
+    uint64_t log_bytes_min; /* the minimum bytes of entries between two regular snapshots */
+    uint32_t run_bytes;     /* the maximum size of a run; a larger entry gets a run of its own */
 };
 
 struct history {

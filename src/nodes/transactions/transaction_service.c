@@ -333,7 +333,7 @@ bool transaction_register_session(struct node *n, struct request *r)
     return any;
 }
 
-static struct reply_format reply_form(bool query, slice_t request)
+static struct reply_format reply_format(bool query, slice_t request)
 {
     (void)query, (void)request;
     /* Any bytes are accepted here, because doors/exec.c validates the reply when it parses it. */
@@ -348,5 +348,5 @@ const struct service TRANSACTION_SERVICE = {
     .apply = apply,
     .intercept_write = intercept_write,
     .write_proposed = write_proposed,
-    .reply_form = reply_form,
+    .reply_format = reply_format,
 };

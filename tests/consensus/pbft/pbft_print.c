@@ -4,8 +4,8 @@
 const char *net_type(uint32_t type)
 {
     static const char *const names[PBFT_TYPES] = {
-        "?",      "RUN",    "PRE-PREPARE", "PREPARE", "COMMIT",    "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW",
-        "STATUS", "STABLE", "FETCH",       "BATCH",   "STATE-ASK", "STATE",      "DECIDED",     "SUSPECT"};
+        "?",      "RUN",    "PRE-PREPARE", "PREPARE", "COMMIT",      "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW",
+        "STATUS", "STABLE", "FETCH",       "BATCH",   "FETCH-STATE", "STATE",      "DECIDED",     "SUSPECT"};
     return type < PBFT_TYPES ? names[type] : "?";
 }
 

@@ -23,7 +23,7 @@ void checkpoint_init(struct node *n, struct node_group *g)
     g->checkpoints = xcalloc(1, sizeof *g->checkpoints);
     struct history_options o = {.crypto = n->opt.crypto,
                                 .members = g->placement.count,
-                                .log_least = n->opt.log_bytes_least,
+                                .log_bytes_min = n->opt.log_bytes_least,
                                 .run_bytes = (uint32_t)bound_of(n->opt.bounds, BOUND_PART_BYTES)};
     history_init(&g->checkpoints->history, &o);
 }

@@ -59,13 +59,13 @@ static void read_ahead(struct node *n, struct ahead_command *commands, uint32_t 
 static void turn(struct node *n)
 {
     script_runs_turn(n);
-    cache_manys_turn(n);
+    cache_many_turn(n);
     key_asks_turn(n);
 }
 
 static bool has_pending_work(const struct node *n)
 {
-    return cache_manys_wait(n) || key_asks_wait(n);
+    return cache_many_can_resume(n) || key_asks_wait(n);
 }
 
 static const struct config_setting CONFIG[] = {{"maxmemory", offsetof(struct node_options, cache_memory_bytes)},

@@ -174,7 +174,7 @@ struct cache_clear { const struct command *cmd; uint64_t slot; uint8_t database;
 void cache_many_clear(struct node *n, struct conn *c, const struct cache_clear *what);
 void cache_many_joined(struct node *n, struct cache_join *j, uint64_t bytes);
 void cache_many_fail(struct cache_many *m, slice_t error);
-void cache_manys_turn(struct node *n);
+void cache_many_turn(struct node *n);
 /* back_pressure.c. True: the handler has no more to do, its command waits for room or was refused. */
 bool cache_has_no_room(struct call *c);
 void back_pressure_turn(struct node *n);
@@ -215,7 +215,7 @@ uint64_t right_waiters(const struct node *n);                       /* callers t
 /* cache_door.c */
 void cache_doors_free(struct cache_doors *d);
 void cache_doors_timers(struct node *n);
-bool cache_manys_wait(const struct node *n);                           /* cache_many.c: one could go on in the next turn */
+bool cache_many_can_resume(const struct node *n);                           /* cache_many.c: one could go on in the next turn */
 
 /* cmd_cache_look.c: answers <name> HELP: these lines and those about HELP. */
 void cache_help(struct call *c, const char *name, const char *const *lines, uint32_t n);

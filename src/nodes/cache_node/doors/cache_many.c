@@ -272,7 +272,7 @@ static bool may_begin_portion(const struct node *n)
 
 /* Finishes the commands that are done, and starts at most one portion per turn, for the command that has waited
  * longest. */
-void cache_manys_turn(struct node *n)
+void cache_many_turn(struct node *n)
 {
     struct list *all = &cache_doors(n)->manys;
     bool may_begin = may_begin_portion(n);
@@ -300,7 +300,7 @@ void cache_manys_turn(struct node *n)
     }
 }
 
-bool cache_manys_wait(const struct node *n)
+bool cache_many_can_resume(const struct node *n)
 {
     bool may_begin = may_begin_portion(n);
     list_each (it, &cache_doors(n)->manys) {

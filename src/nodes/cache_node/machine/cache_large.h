@@ -34,11 +34,11 @@ uint64_t cache_sm_idle_larges(const struct cache_sm *m);
  * can be slow. */
 bool cache_large_release(struct cache_large *l);
 
-/* Frees a struct cache_large, or the whole list that cache_sm_gone_larges() returned. Accepts NULL. */
+/* Frees a struct cache_large, or the whole list that cache_sm_take_released_larges() returned. Accepts NULL. */
 void cache_large_free(void *l);
 
 /* Removes and returns the list of values that the store has finished with since the last call, or NULL if there are
  * none. The caller frees it with cache_large_free(), on any thread. */
-struct cache_large *cache_sm_gone_larges(struct cache_sm *m);
+struct cache_large *cache_sm_take_released_larges(struct cache_sm *m);
 
 #endif

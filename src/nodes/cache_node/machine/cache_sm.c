@@ -264,7 +264,7 @@ bool sm_has_room(struct cache_sm *m, uint64_t old_cost, uint64_t new_cost)
     uint64_t need = m->stats.bytes - old_cost + new_cost, most = m->bound + m->beyond;
     bool adds_key = old_cost == 0;
     need += directory_cost(m, m->stats.keys + adds_key, m->key_bytes + (adds_key ? LIMIT_KEY_BYTES : 0));
-    while (need + m->fills.bytes + m->stales.bytes + m->larges.bytes > most && (sm_stale_give_way(m) || sm_large_gives_way(m))) {
+    while (need + m->fills.bytes + m->stales.bytes + m->larges.bytes > most && (sm_stale_give_way(m) || sm_large_evict_oldest(m))) {
     }
     return need + m->fills.bytes + m->stales.bytes + m->larges.bytes <= most;
 }

@@ -123,7 +123,7 @@ static bool shows_part(const struct cache_sm *m, const struct cell *c, slice_t o
 /* A value in parts that the op brings is whole, or the op is refused; whatever becomes of it otherwise, a key has it then or it goes. */
 static bool lacks_parts(struct cache_sm *m, bool puts, slice_t value, struct buf *out, size_t start)
 {
-    if (puts && sm_large_is_there(m, value)) {
+    if (puts && sm_large_is_complete(m, value)) {
         return false;
     }
     sm_large_refused(m, value);
@@ -269,7 +269,7 @@ static void flush_run(struct cache_sm *m, const struct flush *f)
     struct cell *c = sm_cell(m, f->key);
     uint64_t version = sm_version(m, f->key, c);
     bool fits = f->base < m->index && (c != NULL ? f->base == version : f->base >= version);
-    fits = fits && (!f->item.large || sm_large_is_there(m, f->item.value));
+    fits = fits && (!f->item.large || sm_large_is_complete(m, f->item.value));
     if (!fits && !MUTANT("S64")) {
         m->stats.flushes_refused++;
         answer(m, "-STALE memory has a newer version\r\n", version, 0, c != NULL && cell_lives(c, m->now_ms));

@@ -290,14 +290,14 @@ void sm_fills_check(const struct cache_sm *m);
 /* cache_sm_large.c. value: a stand-in. */
 bool sm_part_valid(struct reader r);
 bool sm_part_run(struct cache_sm *m, uint64_t origin, struct reader r); /* false: there is no room */
-bool sm_large_is_there(struct cache_sm *m, slice_t value);          /* as a whole: a key may have it */
+bool sm_large_is_complete(struct cache_sm *m, slice_t value);          /* as a whole: a key may have it */
 void sm_large_ref(struct cache_sm *m, slice_t value);             /* by one more key */
 void sm_large_unref(struct cache_sm *m, const struct cache_large_ref *s); /* by one that had it */
 void sm_large_refused(struct cache_sm *m, slice_t value);           /* the key that it came for does not take it */
 void sm_larges_clear(struct cache_sm *m);                           /* no key has any */
 uint64_t sm_larges_due_ms(const struct cache_sm *m);
 void sm_larges_due(struct cache_sm *m, uint64_t until_ms);
-bool sm_large_gives_way(struct cache_sm *m);                        /* the oldest that no key has any more goes; false: there is none */
+bool sm_large_evict_oldest(struct cache_sm *m);                        /* the oldest that no key has any more goes; false: there is none */
 void sm_larges_init(struct cache_sm *m);
 void sm_larges_fini(struct cache_sm *m);
 void sm_larges_snapshot_begin(struct cache_sm *m);

@@ -110,7 +110,7 @@ bool cache_large_is_gone(const struct cache_large *l)
     return atomic_load(&l->gone);
 }
 
-struct cache_large *cache_sm_gone_larges(struct cache_sm *m)
+struct cache_large *cache_sm_take_released_larges(struct cache_sm *m)
 {
     struct cache_large *all = m->larges.gone;
     m->larges.gone = NULL;
@@ -245,7 +245,7 @@ static bool is_complete(const struct cache_large *l)
 
 /* --- References from keys */
 
-bool sm_large_is_there(struct cache_sm *m, slice_t value)
+bool sm_large_is_complete(struct cache_sm *m, slice_t value)
 {
     struct cache_large_ref s;
     const struct cache_large *l = cache_get_large_ref(value, &s) ? find(m, &s) : NULL;
@@ -318,7 +318,7 @@ void sm_larges_due(struct cache_sm *m, uint64_t until_ms)
     }
 }
 
-bool sm_large_gives_way(struct cache_sm *m)
+bool sm_large_evict_oldest(struct cache_sm *m)
 {
     struct cache_large *l = oldest(m, UNREFERENCED);
     if (l != NULL) {
@@ -488,7 +488,7 @@ void sm_larges_fini(struct cache_sm *m)
             drop(m, l);
         }
     }
-    cache_large_free(cache_sm_gone_larges(m));
+    cache_large_free(cache_sm_take_released_larges(m));
     map_fini(&m->larges.by_id);
 }
 

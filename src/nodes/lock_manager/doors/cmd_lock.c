@@ -213,7 +213,7 @@ static void acquire(struct call *c, const slice_t *names, uint32_t count, enum l
         .n = count,
         .resources = names,
         .mode = mode,
-        .owner = default_owner(c, &o, r, &locks_here(c->n)->owner),
+        .owner = default_owner(c, &o, r, &locks_of_node(c->n)->owner),
         .once = o.once,
         .session = o.session,
         .ttl_ms = o.ttl_ms != 0 || o.session != 0 || MUTANT("K12") ? o.ttl_ms : c->n->opt.lock_ttl_ms, /* replicas may have other settings */

@@ -8,7 +8,7 @@ static void sum_locks(const struct node *n, struct lock_sm_stats *sum)
     *sum = (struct lock_sm_stats){0};
     struct lock_sm_stats stats;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
-        lock_counts(n, &n->groups[i], &stats);
+        lock_group_stats(n, &n->groups[i], &stats);
         counts_add(sum, &stats, sizeof stats);
     }
 }
@@ -17,12 +17,12 @@ void lock_metrics(struct node *n, struct buf *out)
 {
     (void)out;
     struct lock_sm_stats sum = {0}, stats;
-    const struct lock_sm_stats *counted = &locks_here(n)->counted;
+    const struct lock_sm_stats *counted = &locks_of_node(n)->counted;
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < n->opt.groups; i++) {
         struct node_group *g = &n->groups[i];
-        locks_count(n, g, g->counts_metrics);
-        lock_counts(n, g, &stats);
+        locks_collect_stats(n, g, g->counts_metrics);
+        lock_group_stats(n, g, &stats);
         bytes += stats.bytes;
         if (group_is_primary(g)) {
             counts_add(&sum, &stats, sizeof stats);

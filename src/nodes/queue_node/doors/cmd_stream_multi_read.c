@@ -101,7 +101,7 @@ static bool stop_waiting(struct node *n, struct multi_read *x)
     x->stopping = true;
     for (uint32_t i = 0; conn != NULL && i < x->o.n_keys; i++) {
         if (x->slots[i] != 0) {
-            bool is_claiming = consume_hurry(n, conn, x->slots[i]);
+            bool is_claiming = consume_reply_now(n, conn, x->slots[i]);
             /* With NOACK, a claim that is in flight cannot be given back, so its reply must be awaited. */
             all = all && !(is_claiming && x->slots[i] != 0);
         }

@@ -242,7 +242,7 @@ bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum u
     return true;
 }
 
-bool consume_hurry(struct node *n, const struct conn *c, uint64_t slot)
+bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot)
 {
     struct consume *x = NULL;
     list_each(it, &queue_conn(c)->consumes) {

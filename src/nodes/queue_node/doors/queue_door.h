@@ -212,7 +212,7 @@ void consumes_joined(struct node *n, struct local_member *m, slice_t error);
 void consumes_closed(struct node *n, struct conn *c);
 bool consume_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 /* Its answer is wanted now: what is still on its way is given back, or with NOACK waited for. False: none of this reply place waits. */
-bool consume_hurry(struct node *n, const struct conn *c, uint64_t slot);
+bool consume_reply_now(struct node *n, const struct conn *c, uint64_t slot);
 bool multi_read_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_multi_read.c */
 void multi_read_timers(struct node *n);
 bool xread_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how); /* cmd_stream_read.c */

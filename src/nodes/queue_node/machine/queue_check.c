@@ -116,7 +116,7 @@ static void check_messages(const struct partition *p)
     syn_assert(p->floor == p->end ? p->gaps.len == 0 : ids_covered(&p->ids, &first) == part_before(p, p->end) + 1 && first <= p->floor);
     struct id_cursor c = {0};
     struct stream_id last = {0, 0};
-    for (uint64_t offset = p->floor; offset < p->end; offset = part_over(p, offset + 1)) { /* Q3 */
+    for (uint64_t offset = p->floor; offset < p->end; offset = part_skip_gap(p, offset + 1)) { /* Q3 */
         struct stream_id id = ids_get(&p->ids, &c, offset);
         syn_assert(stream_id_cmp(last, id) < 0 && stream_id_cmp(id, p->last_id) <= 0);
         last = id;

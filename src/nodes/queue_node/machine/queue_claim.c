@@ -136,8 +136,8 @@ static void claim_new(struct queue_sm *sm, struct claiming *cl)
         if (hole < p->erased.len && *(uint64_t *)vec_at(&p->erased, hole, sizeof(uint64_t)) == pos->next) {
             hole++;
             pos->next++;
-        } else if (p->gaps.len > 0 && part_over(p, pos->next) != pos->next) {
-            pos->next = part_over(p, pos->next);
+        } else if (p->gaps.len > 0 && part_skip_gap(p, pos->next) != pos->next) {
+            pos->next = part_skip_gap(p, pos->next);
         } else if (r != NULL) {
             claim_again(sm, cl, r);
         } else {

@@ -326,7 +326,7 @@ bool ids_gap(const struct id_index *ix, size_t block, struct gap *out); /* befor
 
 /* queue_offset_gaps.c */
 uint64_t part_gaps(const struct partition *p, uint64_t from, uint64_t to);  /* how many offsets of [from, to) are in gaps */
-uint64_t part_over(const struct partition *p, uint64_t offset);             /* itself, or the end of the gap that it is in */
+uint64_t part_skip_gap(const struct partition *p, uint64_t offset);             /* itself, or the end of the gap that it is in */
 uint64_t part_before(const struct partition *p, uint64_t offset);           /* the one before it that is in no gap */
 bool part_find_gaps(struct partition *p);                                   /* of one that was read; false: its arrays do not fit together */
 

@@ -22,7 +22,7 @@ uint64_t part_gaps(const struct partition *p, uint64_t from, uint64_t to)
     return n;
 }
 
-uint64_t part_over(const struct partition *p, uint64_t offset)
+uint64_t part_skip_gap(const struct partition *p, uint64_t offset)
 {
     for (size_t i = 0; i < p->gaps.len; i++) {
         if (offset >= gap_at(p, i)->from && offset < gap_at(p, i)->to) {

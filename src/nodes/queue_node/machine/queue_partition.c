@@ -34,7 +34,7 @@ size_t part_erased_from(const struct partition *p, uint64_t offset)
 bool part_erased(const struct partition *p, uint64_t offset)
 {
     size_t i = p->erased.len > 0 ? part_erased_from(p, offset) : 0;
-    return (i < p->erased.len && *(const uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t)) == offset) || part_over(p, offset) != offset;
+    return (i < p->erased.len && *(const uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t)) == offset) || part_skip_gap(p, offset) != offset;
 }
 
 bool part_deleted(const struct partition *p, uint64_t offset)
@@ -180,7 +180,7 @@ static void positions_raise(struct queue_sm *sm, struct partition *p, uint64_t t
 
 uint64_t part_raise(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
-    to = part_over(p, to < p->end ? to : p->end);
+    to = part_skip_gap(p, to < p->end ? to : p->end);
     if (to <= p->floor) {
         return 0;
     }

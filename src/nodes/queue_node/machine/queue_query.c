@@ -110,7 +110,7 @@ static uint64_t first_live(const struct partition *p)
     for (size_t i = 0; i < p->erased.len && *(uint64_t *)vec_at(&p->erased, i, sizeof(uint64_t)) == offset; i++) {
         offset++;
     }
-    return part_over(p, offset);
+    return part_skip_gap(p, offset);
 }
 
 bool queue_sm_partition(const struct queue_sm *sm, uint64_t topic, uint32_t partition, struct partition_info *out)
@@ -297,7 +297,7 @@ uint64_t queue_sm_there(const struct queue_sm *sm, uint64_t topic, uint32_t part
 {
     const struct partition *p = part_find(sm, topic, partition);
     if (p == NULL || offset >= p->floor) {
-        return p == NULL ? UINT64_MAX : reverse ? part_before(p, offset + 1) : part_over(p, offset);
+        return p == NULL ? UINT64_MAX : reverse ? part_before(p, offset + 1) : part_skip_gap(p, offset);
     }
     uint64_t found = reverse ? UINT64_MAX : p->floor;
     list_each(it, (struct list *)&p->positions_all) {

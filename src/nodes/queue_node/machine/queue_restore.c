@@ -320,7 +320,7 @@ static bool load_any(void *arg, uint8_t kind, slice_t body)
     case QREC_POSITION: return load_position(sm, &r);
     case QREC_END: return load_end(sm, &r);
     case QREC_FENCES: return queue_fences_load(sm, &r);
-    default: return kind > QREC_FENCES ? queue_load_later(sm, kind, &r) : dedup_restore(&sm->dedup, (uint8_t)(kind - QREC_ORIGIN), body, sm->time_ms);
+    default: return kind > QREC_FENCES ? queue_load_record(sm, kind, &r) : dedup_restore(&sm->dedup, (uint8_t)(kind - QREC_ORIGIN), body, sm->time_ms);
     }
 }
 

@@ -21,7 +21,7 @@ void queue_view_leave(struct queue_sm *sm, struct partition *p);/* it is about t
 void queue_view_erase(struct partition *p, size_t at);           /* an offset is about to be put into p->erased at this place */
 void queue_views_close(struct queue_sm *sm);                    /* nobody needs them any more */
 /* queue_snapshot_load.c: records that queue_snapshot_write.c writes. */
-bool queue_load_later(struct queue_sm *sm, uint8_t kind, struct reader *r);
+bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r);
 bool queue_load_complete(struct queue_sm *sm);                  /* before a record that begins something new */
 /* queue_restore.c: shared with queue_snapshot_load.c. */
 bool load_state(struct queue_sm *sm, struct pend *r, uint8_t state, struct consumer *c, struct reader *in);

@@ -232,7 +232,7 @@ static bool load_pend(struct queue_sm *sm, struct reader *in)
     return ok && reader_done(in);
 }
 
-bool queue_load_later(struct queue_sm *sm, uint8_t kind, struct reader *r)
+bool queue_load_record(struct queue_sm *sm, uint8_t kind, struct reader *r)
 {
     switch (kind) {
     case QREC_FENCE:

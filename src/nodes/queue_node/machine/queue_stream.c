@@ -8,7 +8,7 @@ static uint64_t seek_target(const struct partition *p, enum seek_to to, uint64_t
 {
     uint64_t at = to == SEEK_END ? p->end : to == SEEK_OFFSET ? offset : p->floor;
     at = at < p->floor ? p->floor : at;
-    return at < p->end ? part_over(p, at) : p->end;
+    return at < p->end ? part_skip_gap(p, at) : p->end;
 }
 
 static void group_create(struct queue_sm *sm, struct partition *p, const struct queue_group *o)
