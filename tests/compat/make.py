@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Writes the data directories of a release, and what must be answered over them, into tests/compat/COMMIT.
+"""Records a release's data directories, and the replies expected from them, in tests/compat/COMMIT.
 
   tests/compat/make.py COMMIT
 
-Run it for each release whose formats differ from those of the releases before. The release itself writes the data and answers the questions;
-a second copy of the data must be answered in the same way before anything is kept. `stored_fill.py` says what is in them.
+Run it for each release whose formats differ from those of earlier releases. The release itself writes the data and
+produces the expected replies. A second copy of the data must give the same replies, or the script fails.
+`stored_fill.py` defines the contents of the data sets.
 """
 import json
 import lzma
@@ -24,8 +25,10 @@ import stored  # noqa: E402
 import stored_fill as fill  # noqa: E402
 from resp import Client, encode  # noqa: E402
 
-PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}  # of the set whose members changed: their addresses are part of the data
-Made = tuple[harness.Cluster, list[str], dict[str, str]]  # the nodes that are left, tags of different groups, settings that must stay
+# Fixed peer ports for the data set whose members changed, because the addresses are stored in its data.
+PORTS = {'n1': 19381, 'n2': 19382, 'n3': 19383, 'n4': 19384}
+# A filled cluster: its remaining nodes, hash tags of different groups, and the settings needed to reopen it.
+Made = tuple[harness.Cluster, list[str], dict[str, str]]
 
 
 def has_version_6(say: fill.Say) -> bool:
@@ -39,7 +42,7 @@ def fill_all(say: fill.Say, when: str, tags: list[str]) -> None:
 
 
 def one_node() -> Made:
-    """Killed while a client waits for a lock."""
+    """Fills a single node, and kills it while a client waits for a lock."""
     cluster = harness.Cluster(1, env=harness.CALM)
     node = cluster.nodes[0]
     say = stored.speaker(node)
@@ -57,7 +60,7 @@ def one_node() -> Made:
 
 
 def three_nodes() -> Made:
-    """The third is killed early and is behind; the others stop when asked."""
+    """Fills three nodes. The third is killed early, so it lags; the other two shut down cleanly."""
     cluster = harness.Cluster(3, env=harness.CALM)
     say = stored.speaker(cluster.nodes[0])
     tags = stored.tags_of(say, 6)[:3]
@@ -70,7 +73,7 @@ def three_nodes() -> Made:
 
 
 def pbft_nodes() -> Made:
-    """Four nodes under PBFT. Their keys are packed with the data, and are good for nothing else."""
+    """Fills four PBFT nodes. Their signing keys are archived with the data and must not be used elsewhere."""
     cluster = harness.Cluster(4, env=harness.CALM, pbft=True)
     say = stored.speaker(cluster.nodes[0])
     tags = stored.tags_of(say, 1)
@@ -82,7 +85,7 @@ def pbft_nodes() -> Made:
 
 
 def changed_members() -> Made:
-    """A fourth node was added, and one of the first three removed."""
+    """Fills a cluster to which a fourth node is added, and from which one of the first three is removed."""
     members = ','.join(f'{name}@127.0.0.1:{port}' for name, port in PORTS.items())
     founders = members.rsplit(',', 1)[0]
     fixed = {name: {'PEER_PORT': str(port), 'CLUSTER_NODES': members if name == 'n4' else founders} for name, port in PORTS.items()}
@@ -115,7 +118,7 @@ def stop(nodes: list[harness.Node]) -> None:
 
 
 def pack(cluster: harness.Cluster, path: str) -> None:
-    """The same bytes for the same data, whoever packs them."""
+    """Archives the nodes' directories without owners or timestamps, so that the archive is reproducible."""
     def plain(info: tarfile.TarInfo) -> tarfile.TarInfo:
         info.uid = info.gid = info.mtime = 0
         info.uname = info.gname = ''
@@ -132,7 +135,11 @@ def record(client: Client, commands: list[fill.Command], tokens: dict[str, int])
 
 
 def record_settled(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
-    """Reads, once nothing moves any more: what ended with a session goes a little later, other nodes hear of changes."""
+    """Records the replies to read commands once they are stable.
+
+    They can change for a moment: the locks of an ended session are released a little later, and changes take time to
+    reach other nodes.
+    """
     lines: list[Any] = []
 
     def same() -> bool:
@@ -143,7 +150,7 @@ def record_settled(client: Client, commands: list[fill.Command], tokens: dict[st
 
 
 def talk(path: str, tags: list[str]) -> list[dict[str, Any]]:
-    """The stages of the conversation over a copy of the data, as the release that wrote them answers."""
+    """Opens a copy of the data set with the release that wrote it, and returns its commands and replies by stage."""
     cluster, _ = stored.open_stored(path)
     with cluster:
         cluster.start()
@@ -159,7 +166,7 @@ def talk(path: str, tags: list[str]) -> list[dict[str, Any]]:
 
 
 def write(path: str, nodes: dict[str, dict[str, str]], stages: list[dict[str, Any]]) -> None:
-    """JSON with a line for each command, so that two releases can be compared."""
+    """Writes the data set's JSON file with one line per command, so that the files of two releases can be diffed."""
     def lines(rows: list[Any]) -> str:
         return '[' + ','.join('\n' + json.dumps(row, ensure_ascii=False) for row in rows) + ']'
     told = ',\n'.join(f'{{"ask": {lines(stage["ask"])},\n"do": {lines(stage["do"])}}}' for stage in stages)
@@ -179,7 +186,7 @@ def make(path: str, made: Made) -> None:
 
 
 def back_up(path: str) -> None:
-    """Has the release write a backup of a data set, beside it."""
+    """Uses the release to write a backup of a data set, next to the data set's files."""
     cluster, _ = stored.open_stored(path)
     with cluster:
         cluster.start()

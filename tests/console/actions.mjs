@@ -1,4 +1,7 @@
-/* What cannot be taken back asks first and says what it does; Cancel and Escape change nothing. Copying, and the try-it box. */
+/*
+ * Destructive actions ask for confirmation and explain their effect, and Cancel and Escape change nothing. This script
+ * also tests the try-it box and its copy button.
+ */
 import assert from 'node:assert/strict';
 import { nodes, open, redis, test, until } from './browser.mjs';
 
@@ -54,7 +57,7 @@ async function remove() {
   assert.doesNotMatch(await redis(one, 'QUEUE.LIST'), /mail/);
 }
 
-/** Sets a key with quotes in its value, and copies the same for a shell. */
+/** Sets a key whose value contains a quote, and checks that the copied shell command escapes it. */
 async function tryIt() {
   await page.getByRole('button', { name: 'Try it' }).click();
   const box = page.locator('#try');

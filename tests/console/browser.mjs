@@ -1,4 +1,4 @@
-/* What every test of the console uses: a page in Debian's Chromium that notes all errors, and Redis commands beside it. */
+/* Helpers for the console tests: a Chromium page that records all errors, and functions that run redis-cli. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
@@ -12,22 +12,22 @@ export const load = createRequire(path.join(ROOT, '.run/tools/console/package.js
 const { chromium } = load('playwright-core');
 const run = promisify(execFile);
 
-/** The cluster: [{name, resp, http, pid}], as test_console.py started it. */
+/** The nodes that test_console.py started, as [{name, resp, http, pid}]. */
 export const nodes = JSON.parse(process.env.SYNAXIS_NODES ?? '[]');
 export const SLOW = Number(process.env.SYN_TEST_SLOW ?? 1);
 const WAIT_MS = 15000 * SLOW;
 
-/** A command of redis-cli; its answer as text. */
+/** Runs one command through redis-cli, and returns its reply as text. */
 export const redis = async (node, ...words) => (await run('redis-cli', ['-p', String(node.resp), ...words])).stdout.trimEnd();
 
-/** Many commands, each a line. */
+/** Runs several commands through redis-cli, one per line, and returns the output. */
 export async function redisLines(node, lines) {
   const answered = run('redis-cli', ['-p', String(node.resp)]);
   answered.child.stdin.end(`${lines.join('\n')}\n`);
   return (await answered).stdout;
 }
 
-/** The same while its answer is not wanted yet: it waits for a lock. */
+/** Starts a command that may block, such as a lock request. The promise never rejects, so it need not be awaited. */
 export const later = (node, ...words) => redis(node, ...words).catch((error) => String(error));
 
 export async function until(what, condition) {
@@ -44,11 +44,11 @@ export async function until(what, condition) {
 
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium', args: ['--no-sandbox', '--disable-gpu'] });
 
-const pending = new Set(); // requests of all pages, for when one is stuck
+const pending = new Set(); // unanswered requests of all pages, printed when a test fails
 
 /**
- * A page on a node's console. `errors` has what the page did wrong: exceptions, refused content, messages of the browser but those about answers that a test
- * provokes.
+ * Opens a node's console. The returned `errors` collects exceptions, unexpected dialogs, and the browser's warnings and
+ * errors, except those about failed requests, which tests cause on purpose.
  */
 export async function open(node, { hash = '', sentence = '.sentence.good, .sentence.bad', ...options } = {}) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, ...options });
@@ -73,7 +73,7 @@ export async function open(node, { hash = '', sentence = '.sentence.good, .sente
   return { page, errors, context };
 }
 
-/** Runs it and ends the browser; the process ends with 1 when it failed. */
+/** Runs the test steps, closes the browser, and exits. The exit code is 1 if a step failed. */
 export async function test(steps) {
   try {
     await steps();
@@ -88,6 +88,6 @@ export async function test(steps) {
     }
   } finally {
     await browser.close();
-    process.exit(); // commands that still wait for a lock are not waited for
+    process.exit(); // Exit without waiting for commands that are still blocked on a lock.
   }
 }

@@ -1,4 +1,4 @@
-/* Everything without a mouse: tabs, shortcuts and the list of them, the try-it box, a dialog, and the focus that comes back. */
+/* The console works without a mouse: tabs, shortcuts and their help, the try-it box, dialogs, and focus return. */
 import assert from 'node:assert/strict';
 import { nodes, open, redis, redisLines, test, until } from './browser.mjs';
 
@@ -12,7 +12,7 @@ const press = async (...keys) => {
 const focused = () => page.evaluate(() => document.activeElement?.textContent);
 const shown = (tab) => page.locator(`#panel[data-tab=${tab}]`).waitFor();
 
-/** With the key Tab alone. */
+/** Presses Tab until the element whose text starts with `name` has the focus. */
 async function goTo(name) {
   for (let steps = 0; steps < 60; steps += 1) {
     if ((await focused())?.startsWith(name)) {
@@ -42,7 +42,7 @@ async function help() {
   for (const text of ['open or close the try-it box', 'Protocol: pause, go on', 'Charts']) {
     await list.getByText(text).waitFor();
   }
-  await press('3', 'Escape'); // keys of the page do nothing while a dialog is open
+  await press('3', 'Escape'); // Page shortcuts are disabled while a dialog is open.
   await shown('protocol');
   await press('Space');
   await page.getByRole('button', { name: 'Go on' }).waitFor();
@@ -50,18 +50,18 @@ async function help() {
   await page.getByRole('button', { name: 'Pause' }).waitFor();
 }
 
-/** Takes a lock in the try-it box, then takes it away from its holder. */
+/** Acquires a lock in the try-it box, then forces its release from the locks panel. */
 async function work() {
   await press('2', 't');
   await page.locator('#try form').waitFor();
   await press('Tab');
-  await page.keyboard.type('1?t'); // letters in a field are letters
+  await page.keyboard.type('1?t'); // Shortcut keys are ordinary text inside an input field.
   assert.equal(await page.getByLabel('Lock', { exact: true }).inputValue(), '1?t');
   await press('Enter');
   await until('the lock', async () => /alice/.test(await redis(one, 'LOCK.INFO', '1?t')));
   await press('Escape');
   assert.equal(await focused(), 'Try it');
-  await page.getByRole('button', { name: /^Take away/ }).waitFor(); // the page hears of the lock within a second
+  await page.getByRole('button', { name: /^Take away/ }).waitFor(); // The page shows the new lock within a second.
   await goTo('Take away');
   await press('Enter');
   await page.keyboard.type('by hand');
@@ -69,7 +69,7 @@ async function work() {
   await until('the lock to be free', async () => !/alice/.test(await redis(one, 'LOCK.INFO', '1?t')));
 }
 
-/** Ten more locks, of which one is looked for. */
+/** Acquires ten locks, and finds one of them with the search field. */
 async function search() {
   await redisLines(one, Array.from({ length: 10 }, (_, number) => `LOCK.ACQUIRE job-${number} EXCLUSIVE OWNER worker-${number} TTL 600000`));
   const rows = page.getByRole('region', { name: 'Locks' }).locator('tbody tr');
@@ -81,7 +81,7 @@ async function search() {
   await press('Tab');
 }
 
-/** A lock that is not among the hundred that the page has: the node is asked for it. */
+/** Searches for a lock that is not among the hundred loaded ones, so that the page must query the node. */
 async function searchFurther() {
   const names = Array.from({ length: 110 }, (_, number) => `far-${number}`);
   await redisLines(one, names.map((name) => `LOCK.ACQUIRE ${name} EXCLUSIVE OWNER carol TTL 600000`));

@@ -1,4 +1,4 @@
-/* Every tab, in light and dark: nothing that axe-core finds, and on a phone nothing that has to be scrolled sideways. */
+/* Every tab passes axe-core's accessibility checks in both themes, and fits a phone without horizontal scrolling. */
 import assert from 'node:assert/strict';
 import { load, nodes, open, redis, test, until, later } from './browser.mjs';
 
@@ -8,7 +8,7 @@ const axe = load.resolve('axe-core/axe.min.js');
 const violations = [];
 
 async function check(page, where) {
-  // A script of the test's own: the page's policy would refuse it as a tag.
+  // axe-core was injected with evaluate(), because the page's content security policy would block a script tag.
   const found = await page.evaluate(async () => (await globalThis.axe.run(document, { resultTypes: ['violations'] })).violations.map(({ id, nodes: places }) => `${id}: ${places.map(({ html, failureSummary }) => `${html} ${failureSummary}`).join('\n')}`));
   violations.push(...found.map((line) => `${where}: ${line}`));
 }

@@ -1,4 +1,4 @@
-/* Each tab shows what was done with Redis commands on any node, and names as they were typed, whatever they look like. */
+/* Each tab shows the effect of commands sent to any node, and displays names literally even if they look like HTML. */
 import assert from 'node:assert/strict';
 import { later, nodes, open, redis, test, until } from './browser.mjs';
 
@@ -21,13 +21,13 @@ const panel = page.locator('#panel');
 
 const tab = (name) => page.getByRole('tab', { name }).click();
 
-/** Characters that nobody sees, one of which turns what follows it. */
+/** Invisible characters, including a right-to-left override, are displayed as code points. */
 async function hiddenCharacters() {
   await redis(two, 'LOCK.ACQUIRE', 'pay\u202Eroll\n', 'EXCLUSIVE', 'OWNER', 'مرحبا 😀', 'TTL', '600000');
   await shows('pay[U+202E]roll[U+000A]', 'مرحبا 😀');
 }
 
-/** The text is there as typed, and no element was made of it. */
+/** Checks that the panel shows each name literally, and that none was interpreted as HTML. */
 async function shows(...names) {
   for (const name of names) {
     await panel.locator('bdi, pre', { hasText: name }).filter({ visible: true }).first().waitFor();
@@ -39,7 +39,7 @@ async function shows(...names) {
 }
 
 async function locks() {
-  await panel.getByText('Nobody holds a lock').waitFor(); // and says what to type
+  await panel.getByText('Nobody holds a lock').waitFor(); // The empty panel also suggests a command.
   await panel.getByText(/LOCK\.ACQUIRE report/).first().waitFor();
   await redis(two, 'LOCK.ACQUIRE', NAMES.lock, 'EXCLUSIVE', 'OWNER', NAMES.owner, 'TTL', '600000');
   later(one, 'LOCK.ACQUIRE', NAMES.lock, 'EXCLUSIVE', 'OWNER', NAMES.waiter, 'WAIT', '600000');
@@ -60,7 +60,7 @@ async function queues() {
   const message = await redis(one, 'QUEUE.CONSUME', NAMES.topic, 'GROUP', NAMES.group, 'CONSUMER', NAMES.consumer, 'BLOCK', '5000');
   await topic.getByText('in flight 1').waitFor();
   await topic.getByText('lag 2').waitFor();
-  const busy = topic.locator('tbody tr', { hasText: '2 / 1' }); // the partition of the key
+  const busy = topic.locator('tbody tr', { hasText: '2 / 1' }); // the partition that the key maps to
   await busy.waitFor();
   assert.equal(await busy.count(), 1);
   await redis(one, 'QUEUE.NACK', NAMES.topic, 'GROUP', NAMES.group, message.split('\n').at(-1), 'FATAL', 'REASON', NAMES.reason);

@@ -1,13 +1,13 @@
-/* A cluster with a password: the page asks for it, says what it is waiting for without it, and works with it. */
+/* On a cluster with a password, the console asks for it, explains why it shows nothing, and works after login. */
 import assert from 'node:assert/strict';
 import { nodes, open, redis, test } from './browser.mjs';
 
 const [one, two] = nodes;
 
-/** A user who may look at locks alone: the other tabs say so, and what to do. */
+/** For a user who may only list locks, other tabs name the missing permission. */
 async function rights() {
   if ((await redis(one, 'ACL', 'SETUSER', 'bob', 'on', '>his', '~*', '+lock.list', '+cluster.nodes')) !== 'OK') {
-    return; // a cluster before version 5 has no users
+    return; // Users need cluster version 5 or later.
   }
   const { page, errors } = await open(one, { sentence: '.sentence.warn', httpCredentials: { username: 'bob', password: 'his' } });
   await page.getByRole('button', { name: 'Log in' }).click();
@@ -23,7 +23,7 @@ async function rights() {
 await test(async () => {
   const stranger = await open(one, { sentence: '.sentence.warn' });
   await stranger.page.getByText('This cluster wants a password.').waitFor();
-  await stranger.page.getByRole('button', { name: 'Log in' }).click(); // and gives no password
+  await stranger.page.getByRole('button', { name: 'Log in' }).click(); // No password is entered.
   await stranger.page.getByText('This cluster wants a password.').waitFor();
   const friend = await open(one, { sentence: '.sentence.warn', httpCredentials: { username: 'default', password: 'secret' } });
   await friend.page.getByRole('button', { name: 'Log in' }).click();

@@ -1,4 +1,4 @@
-/* The protocol as it happens, one event at a time, and what the page says when nodes end. */
+/* Tests the Protocol tab, live and step by step, and what the console shows when nodes die. */
 import assert from 'node:assert/strict';
 import process from 'node:process';
 import { nodes, open, redis, test, until } from './browser.mjs';
@@ -65,7 +65,8 @@ async function nodesEnd() {
   await page.getByText('n1 does not answer; trying again.').waitFor();
   assert.equal(await page.locator('#status a').getAttribute('href'), `http://127.0.0.1:${two.http}/#protocol`);
   const left = await open(two, { hash: '#locks' });
-  await left.page.getByRole('heading', { name: 'Locks cannot be seen now' }).waitFor(); // not that there are none
+  // Without a quorum the page must not claim that there are no locks.
+  await left.page.getByRole('heading', { name: 'Locks cannot be seen now' }).waitFor();
 }
 
 await test(async () => {

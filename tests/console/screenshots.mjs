@@ -1,4 +1,4 @@
-/* Takes the pictures of docs/console.md, of a cluster that some made-up clients keep busy: tools/docs/screenshots.sh runs it. */
+/* Takes the screenshots for docs/console.md on a cluster with simulated clients. tools/docs/screenshots.sh runs it. */
 import { createConnection } from 'node:net';
 import path from 'node:path';
 import process from 'node:process';
@@ -8,14 +8,14 @@ const folder = process.argv[2];
 const [one, two, three] = nodes;
 const pick = (list) => list[Math.floor(Math.random() * list.length)];
 
-/** One connection, commands as words in a line: nobody waits for the answers. */
+/** Opens a connection, and returns a function that sends an inline command and ignores the reply. */
 function client(node) {
   const socket = createConnection(node.resp, '127.0.0.1');
   socket.on('data', () => {}).on('error', () => {});
   return (...words) => socket.write(`${words.join(' ')}\r\n`);
 }
 
-/** What a small shop might do, a few dozen requests a second. */
+/** Simulates the traffic of a small shop, at a few dozen requests per second. */
 function work() {
   const clients = nodes.map(client);
   let turn = 0;
@@ -34,7 +34,7 @@ function work() {
   consume(three, 'invoices', 'accounting', 'a1', 450);
 }
 
-/** Takes one message after the other, and works on each for so long. */
+/** Consumes messages one at a time, and acknowledges each after `ms` milliseconds. */
 function consume(node, topic, group, consumer, ms) {
   const socket = createConnection(node.resp, '127.0.0.1');
   const next = () => socket.write(`QUEUE.CONSUME ${topic} GROUP ${group} CONSUMER ${consumer} BLOCK 5000\r\n`);
@@ -70,12 +70,13 @@ const picture = (page, name) => page.screenshot({ path: path.join(folder, `conso
 
 async function wide(colorScheme, tabs) {
   const { page } = await open(one, { colorScheme, viewport: { width: 1180, height: 700 } });
-  await page.waitForTimeout(40000); // for the charts to have something to draw
+  await page.waitForTimeout(40000); // Let the charts collect data.
   for (const tab of tabs) {
     await page.getByRole('tab', { name: tab }).click();
     await page.waitForTimeout(1200);
     if (tab === 'Locks') {
-      await later(two, 'LOCK.ACQUIRE', 'nightly-report', 'EXCLUSIVE', 'OWNER', 'importer', 'WAIT', '60000'); // who holds it waits for the importer
+      // This closes a deadlock: the holder of nightly-report already waits for the importer.
+      await later(two, 'LOCK.ACQUIRE', 'nightly-report', 'EXCLUSIVE', 'OWNER', 'importer', 'WAIT', '60000');
       await page.getByText('Deadlock refused').waitFor();
     }
     if (tab === 'Queues') {
@@ -90,7 +91,7 @@ async function wide(colorScheme, tabs) {
         return (await page.locator('.events li', { hasText: 'gives up' }).count()) > 3 && /gives up/.test(await page.locator('.caption').innerText()) && (await page.locator('.flight line').count()) > 0;
       });
       await page.evaluate(() => document.activeElement.blur());
-      await page.waitForTimeout(350); // it is on its way
+      await page.waitForTimeout(350); // Catch the message in the middle of its animation.
     }
     await picture(page, `${tab.toLowerCase()}-${colorScheme}`);
   }

@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Builds the image, starts docker/compose.yml as a newcomer would, uses all three services through its published ports, kills a leader, starts everything anew,
-looks for all data, and takes it down.
+"""End-to-end test of the container image and docker/compose.yml.
 
-  tools/testing/engine.sh tests/containers/proof.py [--pbft]      with docker/compose.pbft.yml
+  tools/testing/engine.sh tests/containers/proof.py [--pbft]      --pbft adds docker/compose.pbft.yml
 
-No registry is asked: the images begin with a bare Debian of tools/testing/bare-debian.sh. As another user than root, who cannot make one, they begin with
-debian:bookworm-slim. Prints a line for each step; the last is 'containers: N steps passed' or what failed.
+It builds the image, starts the Compose project, uses all three services through the published ports, kills a leader,
+recreates all containers, checks that the data is still there, and removes the project.
+
+As root it contacts no registry: the images are based on the minimal Debian that tools/testing/bare-debian.sh creates.
+Other users cannot create that, and use debian:bookworm-slim. The script prints one line per step, and finally
+'containers: N steps passed' or the failure.
 """
 import contextlib
 import json
@@ -29,7 +32,7 @@ PBFT = '--pbft' in sys.argv[1:]
 NAME = f'synaxis-proof-{os.getpid()}'
 REDIS = 'FROM {}\nRUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends redis-server\nWORKDIR /data\n'
 FILES = ['compose.yml', 'compose.pbft.yml'] if PBFT else ['compose.yml']
-# What a user has in the shell wins over .env: here .env.example, as it is.
+# Variables in the environment override Compose's env file, which is the unmodified .env.example here.
 ENV = {**os.environ, 'COMPOSE_PROJECT_NAME': NAME, 'COMPOSE_FILE': ':'.join(FILES), 'SYNAXIS_IMAGE': NAME, 'SYNAXIS_REDIS_IMAGE': f'{NAME}-redis',
        'SYNAXIS_PORT_PREFIX': '2'}
 PASSWORD = 'first-try'
@@ -37,7 +40,7 @@ PORTS = {f'{kind}-{i + 1}': first + 10 * i for kind, first in (('lock', 27379), 
 
 
 def run(*words, env=None, **options):
-    """The command's output; its errors are the reason of a failure."""
+    """Runs a command in docker/ and returns its output. A non-zero exit code fails the test and shows the output."""
     done = subprocess.run(words, cwd=os.path.join(ROOT, 'docker'), env=env or ENV, capture_output=True, text=True, errors='replace', check=False, **options)
     assert done.returncode == 0, f"{' '.join(words)}: exit code {done.returncode}\n{done.stdout[-2000:]}{done.stderr[-3000:]}"
     return done.stdout.strip()
@@ -62,13 +65,13 @@ def client(service):
 
 
 def ask(service, *words):
-    """One command on a connection of its own, sent again while there is no leader."""
+    """Sends one command on a new connection, and retries it while there is no leader."""
     with client(service) as connection:
         return retry(connection.cmd, *words)
 
 
 def make_base():
-    """The bare Debian that all images begin with."""
+    """Creates the minimal Debian image on which all other images are based."""
     if os.geteuid() != 0:
         ENV['SYNAXIS_BASE'] = 'debian:bookworm-slim'
         return
@@ -84,7 +87,7 @@ def make_base():
 
 
 def without_settings():
-    """Who starts it without .env is told what to do."""
+    """Checks that starting without a .env file fails with instructions for creating one."""
     with tempfile.NamedTemporaryFile() as empty:
         try:
             compose('config', env_file=empty.name, env={k: v for k, v in ENV.items() if not k.startswith('SYNAXIS')})
@@ -109,7 +112,7 @@ def up():
 
 
 def use():
-    """Each service, through one node and seen through another."""
+    """Writes to each service through one node, and checks it through another. Returns the lock's fencing token."""
     with client('lock-1') as first, client('lock-2') as second:
         held = acquire(first, 'nightly', 'OWNER', 'ann', 'TTL', 3600000)
         expect_error('LOCKED', second.cmd, 'LOCK.ACQUIRE', 'nightly', 'EXCLUSIVE')
@@ -129,13 +132,13 @@ def use():
 
 
 def leader_of(first):
-    """The service whose node leads the group of the untagged locks."""
+    """Returns the name of the Compose service whose node leads the group that holds untagged locks."""
     with client(first) as connection:
         return as_map(retry(connection.cmd, 'CLUSTER.GROUPS')[0])['leader']
 
 
 def kill_a_leader():
-    """Nothing is lost, the others go on at once, and the node comes back."""
+    """Kills the lock leader. The other nodes must keep serving without losing a lock, and the node must rejoin."""
     killed = leader_of('lock-1')
     other = next(name for name in PORTS if name.startswith('lock') and name != killed)
     run('docker', 'kill', container(killed))
@@ -147,7 +150,7 @@ def kill_a_leader():
 
 
 def restart_redis(token):
-    """The nodes wait for it."""
+    """Restarts Redis. The nodes must wait for it and keep their state."""
     run('docker', 'restart', container('redis'))
     with client('lock-1') as connection:
         acquire(connection, 'after Redis')
@@ -155,7 +158,7 @@ def restart_redis(token):
 
 
 def find_all(token):
-    """All containers were made anew, with other addresses."""
+    """Checks that all data is intact after the containers were recreated with new addresses."""
     with client('lock-3') as connection:
         assert f'token {token}' in expect_error('LOCKED', connection.cmd, 'LOCK.ACQUIRE', 'nightly', 'EXCLUSIVE')
     messages, deadline = [], time.monotonic() + 30
@@ -178,7 +181,10 @@ def is_ready(pod):
 
 
 def pods():
-    """deploy/kubernetes' pods as Kubernetes would start them: their variables, names and user, and a new file system that belongs to their group."""
+    """Starts the pods of deploy/kubernetes as Kubernetes would.
+
+    Each gets the manifest's variables, host name and user, and a new volume that belongs to the pod's group.
+    """
     nodes, made = parts()[0], []
     run('docker', 'network', 'create', NAME)
     try:
@@ -229,14 +235,14 @@ def prove():
 
 
 def show_nodes():
-    """What Docker and the nodes say of themselves, for a failure."""
+    """Prints the container list and the end of each node's log, to diagnose a failure."""
     print(run('docker', 'ps', '-a'))
     for name in PORTS:
         print(f'== {name}', run('sh', '-c', f'docker logs --tail 8 {container(name)} 2>&1'), sep='\n')
 
 
 def leftovers():
-    """What the project still has, as commands that remove it."""
+    """Yields the commands that remove the project's remaining containers, volumes and networks."""
     for kind, listing, remove in (('container', ['ls', '-a'], ['rm', '-fv']), ('volume', ['ls'], ['rm']), ('network', ['ls'], ['rm'])):
         found = run('docker', kind, *listing, '-q', '--filter', f'label=com.docker.compose.project={NAME}').split()
         if found:
@@ -244,7 +250,10 @@ def leftovers():
 
 
 def clean_up():
-    """For an engine that goes on after us. It may still be starting what a Compose that was interrupted had asked for."""
+    """Removes all that the test created, because the Docker engine may outlive it.
+
+    It repeats until two passes find nothing: the engine may still be starting containers for an interrupted Compose.
+    """
     seen_none = 0
     while seen_none < 2:
         found = list(leftovers())
@@ -257,7 +266,7 @@ def clean_up():
 
 
 def main():
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # not before what it started is gone
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # Exit through `finally`, so that clean-up runs.
     try:
         print(f'containers: {prove()} steps passed')
         return 0

@@ -1,6 +1,7 @@
-"""Debian machines that boot under systemd, in namespaces: their processes, mounts and network end with this process, and nobody else sees them.
+"""Boots Debian machines under systemd, in Linux namespaces. Requires root.
 
-Needs root. Each is a layer over one bare Debian; they reach one another at 10.0.0.1, 10.0.0.2, ... and nothing beyond.
+Their processes, mounts and network are isolated from the host and end with this process. Each machine is an overlay on
+one minimal Debian. They reach each other at 10.0.0.1, 10.0.0.2 and so on, and have no other network.
 """
 import os
 import shlex
@@ -9,7 +10,7 @@ import tempfile
 import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-# What the package depends on is there already: a machine has no network to fetch it.
+# These include the package's dependencies, because a machine has no network from which to fetch them.
 PACKAGES = 'systemd-sysv,dbus,adduser,iproute2,procps,curl,openssh-server,redis-tools,libhiredis0.14,libjansson4,libmpack0,libsodium23,libssl3,libuv1,libzstd1'
 BOOT = r'''
 set -e
@@ -42,11 +43,11 @@ exec env -i container=other /lib/systemd/systemd --log-target=null
 
 
 class NoMachine(Exception):
-    """None can be booted here; its text says why."""
+    """This host cannot boot a machine. The message gives the reason."""
 
 
 def isolated(*words):
-    """The command with mounts, processes and a network of its own, which end with it and with who runs it."""
+    """Wraps a command so that it runs in new mount, PID and network namespaces, which end with it or its parent."""
     return ['setpriv', '--pdeathsig', 'KILL', 'unshare', '--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc', *words]
 
 
@@ -64,7 +65,7 @@ def mount(*words):
 
 
 def make_base():
-    """A directory for Machines; the first one ever made here is fetched from Debian. Who asked for it removes it."""
+    """Creates the base directory for Machines, which the caller must remove. The first call downloads Debian."""
     base = tempfile.mkdtemp(prefix='synaxis-machines.', dir='/var/tmp')
     os.mkdir(f'{base}/debian')
     run(os.path.join(ROOT, 'tools', 'testing', 'bare-debian.sh'), f'{base}/debian', PACKAGES)
@@ -72,7 +73,7 @@ def make_base():
 
 
 class Machines:
-    """In a process that isolated() has started; a context manager that ends them all."""
+    """A set of machines on one bridge, and a context manager that kills them. It must run under isolated()."""
 
     def __init__(self, base, names):
         self.base, self.names = base, names
@@ -92,7 +93,7 @@ class Machines:
         return path
 
     def start(self, name):
-        """A new machine, once its services are up."""
+        """Boots a new machine, and returns it once its services are up."""
         number = self.names.index(name) + 1
         root = self._folder(name, 'root')
         layers = f"lowerdir={self._folder('debian')},upperdir={self._folder(name, 'upper')},workdir={self._folder(name, 'work')}"
@@ -115,12 +116,12 @@ class Machines:
             while os.path.isdir(path) and time.monotonic() < deadline:
                 try:
                     os.rmdir(path)
-                except OSError:  # something in it is still dying
+                except OSError:  # A process in the cgroup is still exiting.
                     time.sleep(0.05)
 
 
 class Machine:
-    """One that runs; commands are typed into it as root."""
+    """A running machine. Commands run in it as root."""
 
     def __init__(self, name, root, address, cgroup):
         self.name, self.root, self.address = name, root, address
@@ -146,12 +147,12 @@ class Machine:
             run('nsenter', '-t', self.pid, '--net', 'ip', *words.split())
 
     def words(self, *command):
-        """What runs a command in it."""
+        """Returns the argument list that runs `command` inside the machine."""
         return ['nsenter', '-t', self.pid, '--all', 'env', '-i', '-C', '/srv', 'HOME=/root', 'LANG=C.UTF-8',
                 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', 'DEBIAN_FRONTEND=noninteractive', *command]
 
     def says(self, command):
-        """(exit code, output) of a line for its shell."""
+        """Runs a shell command in the machine, and returns (exit code, output)."""
         done = subprocess.run(self.words('sh', '-c', command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                               errors='replace', check=False, timeout=120)
         return done.returncode, done.stdout.strip()
@@ -162,7 +163,7 @@ class Machine:
         return said
 
     def wait(self, what, command, timeout=60):
-        """Until a line for its shell ends with 0."""
+        """Repeats a shell command until it exits with 0, and returns its output."""
         deadline = time.monotonic() + timeout
         while True:
             code, said = self.says(command)
@@ -178,7 +179,7 @@ class Machine:
             raise NoMachine(f'systemd does not boot here: {error}') from error
 
     def give(self, source, target):
-        """Copies files of this machine's into it."""
+        """Copies a file or directory from the host into the machine's directory `target`."""
         run('sh', '-c', f'tar -C {shlex.quote(os.path.dirname(source))} -c {shlex.quote(os.path.basename(source))} | '
             + shlex.join(self.words('tar', '-C', target, '-x', '--no-same-owner')))
 

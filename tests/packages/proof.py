@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Builds the Debian package, has lintian look at it, and uses it as docs/install.md says, on machines that boot under systemd.
+"""End-to-end test of the Debian package, on machines that boot under systemd.
 
-  tests/packages/proof.py [--package DIRECTORY]      with what tools/package.sh has put there
+  tests/packages/proof.py [--package DIRECTORY]      --package uses what tools/package.sh built in DIRECTORY
 
-The first five minutes of README.md on the installed service, an upgrade, removal and purge; then the page from the package to a secured
-cluster, typed on three machines. Prints a line for each step; the last is 'packages: all passed' or what failed. Exit code 77 where no machine boots,
-with the reason, after what can be done without one.
+It builds the package and checks it with lintian. On one machine it runs the five-minute tutorial of README.md against
+the installed service, then an upgrade, a removal and a purge. On three machines it follows docs/install.md from the
+package to a secured cluster.
+
+The script prints one line per step, and finally 'packages: all passed' or the failure. If this host cannot boot a
+machine, it runs the steps that need none, prints the reason, and exits with 77.
 """
 import concurrent.futures
 import glob
@@ -45,7 +48,7 @@ def lintian(folder):
 
 
 def make_newer(folder):
-    """The same program under a higher version, whose configuration has another line."""
+    """Builds newer.deb: the same package with a higher version and one more line in its configuration file."""
     tree = f'{folder}/tree'
     run('dpkg-deb', '--raw-extract', the_package(folder), tree)
     run('sed', '-i', f's/^Version: .*/Version: {NEWER}/', f'{tree}/DEBIAN/control')
@@ -56,7 +59,7 @@ def make_newer(folder):
 
 
 def terminal(machine):
-    """A shell of it for the blocks of a page."""
+    """Returns a shell on the machine, in which to run the examples of a manual page."""
     machine.run('mkdir -p /srv/typed')
     return Terminal(f'/proc/{machine.pid}/root/srv/typed', {}, shell=machine.words('bash', '--noprofile', '--norc'), inside='/srv/typed')
 
@@ -79,7 +82,7 @@ def start(machine):
 
 
 def first_minutes(machine):
-    """What README.md has typed on three nodes; here one is all of them."""
+    """Runs the tutorial of README.md. It is written for three nodes, so all its ports are mapped to this one node."""
     text = read('README.md').split('\n## Five minutes by hand\n')[1].split('\n**Kill a node.**')[0]
 
     def ours(said):
@@ -107,14 +110,14 @@ def killed(machine):
 
 
 def restored(machine):
-    """From a backup, by the user whose files they are."""
+    """Makes a backup, deletes the data, and restores it as the user who owns the data directory."""
     machine.run('synaxis backup /tmp/all && chmod 644 /tmp/all && systemctl stop synaxis && rm -r /var/lib/synaxis/*')
     machine.run('runuser -u synaxis -- synaxis restore /tmp/all --config /etc/synaxis/synaxis.conf && systemctl start synaxis')
     is_back(machine)
 
 
 def upgrade(machine, folder):
-    """What somebody has changed stays, and the node that runs is the new one."""
+    """Upgrades the package. Local configuration changes must survive, and the service must be restarted."""
     machine.run('echo CACHE_SIZE=32mb >>/etc/synaxis/synaxis.conf; chmod 600 /etc/synaxis/synaxis.conf; chown synaxis /etc/synaxis/synaxis.conf')
     before = machine.run('pgrep -x synaxis')
     machine.give(f'{folder}/newer.deb', '/srv')
@@ -127,7 +130,7 @@ def upgrade(machine, folder):
 
 
 def remove(machine):
-    """Settings and data stay, until they are purged."""
+    """Checks that removing the package keeps its configuration and data, and that purging deletes them."""
     machine.run('apt-get remove -y synaxis')
     assert machine.says('pgrep -x synaxis')[0] != 0 and machine.says('command -v synaxis')[0] != 0
     machine.run('apt-get install -y ./newer.deb')
@@ -138,7 +141,7 @@ def remove(machine):
 
 
 def know_each_other(machines):
-    """root of the first may use the others, as an operator does."""
+    """Gives root on the first machine SSH access to the others, as an operator would have."""
     first, *others = machines
     first.run('ssh-keygen -q -t ed25519 -N "" -f ~/.ssh/id_ed25519; '
               'printf "Host *\\nStrictHostKeyChecking accept-new\\nLogLevel ERROR\\n" >~/.ssh/config')
@@ -149,7 +152,7 @@ def know_each_other(machines):
 
 
 def follow_the_page(machines):
-    """docs/install.md, each block where it says."""
+    """Runs each example of docs/install.md on the machines that the page names for it."""
     shells = {machine.name: terminal(machine) for machine in machines}
     known, complaints = {}, []
     try:
@@ -169,7 +172,7 @@ def check_certificate(machine):
 
 
 def check_security(machines):
-    """Nobody gets in without TLS and the password, and each machine has its own key alone."""
+    """Checks that access needs TLS and the password, and that each machine has only its own private key."""
     for machine in machines:
         assert 'this port speaks TLS' in machine.run('redis-cli -h n1 -p 7379 GET price 2>&1; true')
         assert 'NOAUTH' in machine.run('redis-cli --tls --cacert /etc/synaxis/tls/ca.crt -h n1 -p 7379 GET price 2>&1; true')
@@ -198,7 +201,7 @@ def use_all(lab, folder):
 
 
 def on_machines(base, folder):
-    """In namespaces of its own."""
+    """Runs the steps that need machines. This is the child process that runs under isolated()."""
     with Machines(base, ['n1', 'n2', 'n3', 'alone']) as lab:
         try:
             use_all(lab, folder)
@@ -213,7 +216,8 @@ def prove(folder):
         run('sh', '-c', 'cp "$1"/synaxis* "$2"', 'cp', sys.argv[sys.argv.index('--package') + 1], folder)
     else:
         step('the package is built', run, os.path.join(ROOT, 'tools', 'package.sh'), folder)
-    with concurrent.futures.ThreadPoolExecutor(1) as beside:  # machines wait more than they work
+    # Lintian runs in parallel, because the machines spend most of their time waiting.
+    with concurrent.futures.ThreadPoolExecutor(1) as beside:
         looked = beside.submit(step, 'lintian finds nothing', lintian, folder)
         try:
             return use(folder)

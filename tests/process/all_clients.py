@@ -1,4 +1,4 @@
-"""Clients of every service at once, each with the check of what it was promised."""
+"""Runs load on every service at once, and checks that each service kept its guarantees."""
 from cache_history import Counters
 from harness import SLOW, Node, retry, wait_for
 from history import Load
@@ -10,7 +10,7 @@ SESSION_MS = int(60000 * SLOW)
 
 
 class Clients:
-    """All loads at once, and a lock that a session holds all the time."""
+    """Lock, queue, cache and stream clients, plus a session that must keep its lock throughout. A context manager."""
 
     def __init__(self, nodes):
         self.nodes = nodes

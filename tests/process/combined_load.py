@@ -81,7 +81,7 @@ class Connection:
             self.close()
         if any(isinstance(reply, RespError) for reply in replies[:len(greeting)]):
             self.close()
-            # Before a login, a long command is a protocol error. It says no more than the failed login does.
+            # Before login, a long command gets a protocol error. Treat that error like the failed login.
             replies = [RespError(f'NOAUTH {reply}') if getattr(reply, 'word', '') == 'ERR' else reply for reply in replies]
         replies = replies[len(greeting):]
         return replies + [RespError('UNCERTAIN the connection was lost')] * (len(commands) - len(replies))
@@ -93,7 +93,10 @@ class Connection:
 
 
 def requires_login(node):
-    """Uses a new connection, because one that was let in before user default was turned off stays logged in."""
+    """Returns whether the node requires a login.
+
+    It uses a new connection, because existing ones stay logged in when user default is turned off.
+    """
     with contextlib.closing(Connection(node, None)) as anonymous:
         return getattr(anonymous.send([['GET', 'any']])[0], 'word', '') == 'NOAUTH'
 
@@ -209,7 +212,7 @@ class CombinedLoad:
         return outcome == OK
 
     def _random_steps(self, chance):
-        """Uses few keys, for contention. They change as the history grows, so that values stay short."""
+        """Returns random steps on a few keys, for contention. The keys change over time, so that values stay short."""
         first = len(self.history) // 300
         names = [f'app:{first + chance.randrange(4)}' for _ in range(chance.randint(1, 4))]
         return [(APPEND, name, next(self.elements)) if chance.random() < 0.4 else (READ, name, []) for name in names]
@@ -245,7 +248,7 @@ class CombinedLoad:
                           [write, ['LOCK.CHECK', LOCK, grant['token']], release])
 
     def _consumer(self, connections, home, chance):
-        """Takes messages, reads what was written with each, and acknowledges each together with a write."""
+        """Consumes messages, reads the key written with each, and acknowledges each in a transaction with a write."""
         connection, start = connections[home], time.monotonic()
         reply = connection.send([['QUEUE.CONSUME', TOPIC, 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', 4, 'BLOCK', 200]])[0]
         if self._outcome(reply) != OK:
@@ -262,7 +265,7 @@ class CombinedLoad:
         return True
 
     def _intruder(self, connections, home, chance):
-        """Tries to write without the right to. The write is in no transaction of the history, so it must not exist."""
+        """Attempts a forbidden write. It is not in the history, so the checker fails if it is applied."""
         user = chance.choice([None, 'reader', 'deleted'])
         write = ['APPEND', FORBIDDEN, f'{next(self.elements)} ']
         commands = chance.choice([[write], [['MULTI'], write, ['EXEC']], [['EVAL', SCRIPT, 1, *write[1:]]]])

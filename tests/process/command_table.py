@@ -44,10 +44,10 @@ XINFO STREAM log | XINFO HELP
 class Call:
     name: str         # as ACL CAT lists it: get, or client|kill
     words: list
-    before: list      # the calls of its example that come first
+    before: list  # the calls that precede this one in its example
     arity: int
-    flags: set        # of the command, as COMMAND INFO lists them
-    syntax: str       # of the command
+    flags: set  # the command's flags, as COMMAND INFO lists them
+    syntax: str  # the command's syntax, from COMMAND DOCS
     open_ended: bool  # any number of further values may follow
 
 

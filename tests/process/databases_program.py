@@ -1,5 +1,8 @@
-"""Databases as redis-py has them; prints what it saw as JSON. It knows nothing of Synaxis: test_databases.py runs it against a Redis server
-and against a cluster and compares what it prints."""
+"""Uses several databases through redis-py, and prints the results as JSON.
+
+The program is not specific to Synaxis. test_databases.py runs it against Redis and a cluster, and compares the
+output.
+"""
 import json
 import sys
 

@@ -1,4 +1,4 @@
-"""Reads GET /events: a small client of server-sent events, in a thread of its own."""
+"""A small client for the server-sent events of GET /events. It reads in its own thread."""
 import contextlib
 import http.client
 import json
@@ -10,7 +10,7 @@ from harness import SLOW, wait_for
 
 
 class Events:
-    """What a node's stream said: .views has the newest object of each view, .events all of the protocol's in their order."""
+    """A node's event stream. `views` has the latest object of each view, and `events` the protocol events in order."""
 
     def __init__(self, node, views=None, headers=None):
         self.node, self.views, self.events, self.lost, self.problem = node, {}, [], 0, None
@@ -19,7 +19,7 @@ class Events:
         if 'REQUIREPASS' in node.env:
             sent.setdefault('Authorization', f"Bearer {node.env['REQUIREPASS']}")
         self.door.request('GET', '/events' + (f'?views={views}' if views else ''), headers=sent)
-        self.sock = self.door.sock  # the answer takes it over
+        self.sock = self.door.sock  # Keep the socket, because getresponse() takes it from the connection.
         self.answer = self.door.getresponse()
         self.status, self.headers = self.answer.status, self.answer.headers
         self.ended = threading.Event()
@@ -72,7 +72,7 @@ class Events:
         self.events += value['events']
 
     def view(self, name, true=lambda view: True):
-        """The view as soon as true(view) holds."""
+        """Waits until the named view satisfies the predicate `true`, and returns the view."""
         def look():
             view = self.views.get(name)
             return view if view is not None and true(view) else None
@@ -82,7 +82,7 @@ class Events:
             raise AssertionError(f'{error}: {json.dumps(self.views.get(name))[:2000]}') from error
 
     def event(self, count=1, **wanted):
-        """The first `count` events with these members, once they came; one alone is no list."""
+        """Waits for `count` events with the fields `wanted`. Returns them as a list, or the event if `count` is 1."""
         def look():
             found = [event for event in list(self.events) if all(event.get(name) == value for name, value in wanted.items())]
             return found[:count] if len(found) >= count else None
@@ -93,7 +93,7 @@ class Events:
         return found[0] if count == 1 else found
 
     def quiet(self, seconds=0.5):
-        """Until no event came for so long."""
+        """Waits until no event has arrived for `seconds`."""
         count, since = len(self.events), time.monotonic()
         while time.monotonic() - since < seconds:
             if len(self.events) != count:

@@ -1,4 +1,4 @@
-"""Somebody between the nodes who understands frames: changes, repeats, leaves out or swaps them, with a checksum that fits."""
+"""A proxy between nodes that changes, repeats, drops or reorders frames, and gives them valid checksums."""
 import struct
 
 from proxy import CHUNK, Proxy
@@ -20,7 +20,10 @@ def frame(body):
 
 
 class Meddler(Proxy):
-    """meddle(pair, number, body) is asked about each frame of a connection, numbered from 0. It answers the bodies that go on instead; None: as it came."""
+    """A proxy that calls meddle(pair, number, body) for each frame of a connection, numbered from 0.
+
+    The function returns the frame bodies to forward instead, or None to forward the frame unchanged.
+    """
     meddle = None
 
     async def _pump(self, pair, reader, writer):

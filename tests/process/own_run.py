@@ -1,4 +1,4 @@
-"""A ./run of a test's own: its ports, its folder, and its end."""
+"""Starts the ./run script for one test, with private ports and a private directory, and stops it afterwards."""
 import contextlib
 import os
 import shutil
@@ -11,7 +11,7 @@ from harness import BINARY, ROOT, Skip, free_port, take_if_free, wait_for
 
 @contextlib.contextmanager
 def place():
-    """Environment of a ./run of our own; whatever it leaves behind is stopped."""
+    """Yields the environment for a private ./run, and afterwards stops any nodes that are still running."""
     if not shutil.which('redis-cli') or not shutil.which('curl'):
         raise Skip('./run needs redis-cli and curl')
     base = tempfile.mkdtemp(prefix='synaxis-run-')
@@ -25,7 +25,7 @@ def place():
 
 
 def ports_in_row(step):
-    """The first of three ports that are free: ./run derives the others from it."""
+    """Reserves three free ports that are `step` apart, and returns the first. ./run derives the others from it."""
     while True:
         first = free_port()
         if take_if_free(first + step) and take_if_free(first + 2 * step):
@@ -33,16 +33,17 @@ def ports_in_row(step):
 
 
 def settle(env):
-    """Every group is led where the ring wants it, which else comes about seconds after the start."""
+    """Moves each group's leadership to its preferred node. Otherwise that would happen some seconds into the test."""
     def moved():
         return subprocess.run(['redis-cli', '-p', env['RESP_PORT'], 'CLUSTER.REBALANCE'], capture_output=True, text=True, check=False).stdout.strip()
     wait_for('leaderships to be in place', lambda: moved() == '0')
 
 
 def up(env, *words):
-    """Starts ./run with these words; (its process, what it said) once the cluster is ready."""
+    """Starts ./run with these arguments. Returns (process, output so far) once the cluster is ready."""
     child = subprocess.Popen(['./run', *words], cwd=ROOT, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                             preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))  # a shell's background jobs ignore Ctrl-C, and so would it
+                             # A shell's background jobs ignore SIGINT, and ./run would inherit that.
+                             preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL))
     lines = []
     for line in child.stdout:
         lines.append(line)

@@ -1,14 +1,18 @@
-"""The examples of README.md and docs/, typed as they stand and compared with what the page shows.
+"""Runs the examples of README.md and docs/, and compares their output with what the page shows.
 
-Blocks marked sh, python, js, go, java and c are carried out in their order, on a cluster of the page's own whose ports stand for those of the page.
-The block without a mark right behind one is what a terminal shows then. `...` in it stands for anything, alone on a line for any lines.
-A block marked redis has both: what stands behind `> ` is given to redis-cli, where varying words of the page are those of this run; then comes its answer.
-Comments, which readers do not see, stand between the two blocks, or before the first:
+Code blocks marked sh, python, js, go, java or c run in order. Each page gets its own cluster, whose ports are
+substituted for those on the page. An unmarked block directly after a code block is its expected terminal output. In
+that output, `...` matches any text, including several lines.
 
-  <!-- varies: 6 n2 -->      these words may be others; the same everywhere, until a comment names them again
-  <!-- soon -->              the answer takes a moment: the block is typed again until it comes
-  <!-- not typed: why -->    the next block is for the reader alone
-  <!-- on: n1 n2 -->         it is typed on each of these machines (docs/install.md alone has several: tests/packages/proof.py)
+A block marked redis contains both input and output: lines that start with `> ` are sent to redis-cli, and the other
+lines are the expected replies. Varying words in those commands are replaced with their values in this run.
+
+HTML comments before a code block, or between it and its output, control the check:
+
+  <!-- varies: 6 n2 -->      these words may have other values, which stay fixed until a comment lists them again
+  <!-- soon -->              the block is rerun until its output matches
+  <!-- not typed: why -->    the next block is not run
+  <!-- on: n1 n2 -->         the block runs on each of these machines (docs/install.md; see tests/packages/proof.py)
 """
 import json
 import os
@@ -27,15 +31,15 @@ from own_run import place, settle, up
 
 FENCE = re.compile(r'^ *```(\w*)$')
 COMMENT = re.compile(r'^ *<!-- (varies|soon|not typed|on)(?:: (.*))? -->$')
-PYTHON = '/usr/bin/python3'  # which has Debian's python3-redis
-GO = '/usr/share/gocode'  # Debian's golang-github-gomodule-redigo-dev
+PYTHON = '/usr/bin/python3'  # the interpreter that sees Debian's python3-redis
+GO = '/usr/share/gocode'  # where Debian installs golang-github-gomodule-redigo-dev
 RUN = {'sh': '. {0}', 'python': PYTHON + ' {0}', 'js': 'mv {0} {0}.mjs && node {0}.mjs', 'java': 'java {0}',
        'go': f'GO111MODULE=off GOPATH={GO} GOCACHE=$HOME/go go run {{0}}', 'c': 'cc -o {0}.out {0} -lhiredis && {0}.out'}
 
 
 @dataclass
 class Example:
-    """One typed block, and what the page shows behind it (None: nothing)."""
+    """One runnable block of a page. `reply` is its expected output, or None if the page shows none."""
     line: int
     language: str
     code: str
@@ -46,7 +50,7 @@ class Example:
 
 
 def examples(text):
-    """The typed blocks of a page, in their order."""
+    """Returns the runnable blocks of a page, in order."""
     found, notes, block, last = [], {}, None, None
     for number, line in enumerate(text.split('\n'), 1):
         fence, comment = FENCE.match(line), COMMENT.match(line)
@@ -77,14 +81,14 @@ def examples(text):
 
 
 def dialogue(line, block, notes):
-    """The example of a block with commands and replies."""
+    """Returns the Example for a redis block, which contains both commands and replies."""
     typed = [text[2:] for text in block if text.startswith('> ')]
     reply = '\n'.join(text for text in block if not text.startswith('> '))
     return Example(line, 'redis', '\n'.join(typed), reply, (notes.get('varies') or '').split(), 'soon' in notes)
 
 
 def for_shell(commands, port, known):
-    """Lines for redis-cli as lines for a shell: one as its arguments, several as what is typed into it, on one connection."""
+    """Converts redis-cli commands to a shell command. Several commands go to its stdin, so they share a connection."""
     lines = [[known.get(word, word) for word in shlex.split(command)] for command in commands.split('\n')]
     if len(lines) == 1:
         return f"redis-cli {'' if lines[0][0].endswith('SUBSCRIBE') else '-3 '}-p {port} {shlex.join(lines[0])}"
@@ -93,7 +97,10 @@ def for_shell(commands, port, known):
 
 
 def pattern(reply, varies, known):
-    """What a terminal must show. `known` has what stood for a word so far, by the word of the page."""
+    """Returns a regular expression for the expected output, and the names of its groups for the varying words.
+
+    `known` maps each varying word of the page to the value that it has had in this run.
+    """
     for word in varies:
         known.pop(word, None)
     words = sorted({*varies, *known}, key=len, reverse=True)
@@ -115,7 +122,7 @@ def pattern(reply, varies, known):
 
 
 def matches(example, said, known):
-    """Is this what the page shows? Then `known` learns what stands for its varying words."""
+    """Returns whether the output `said` matches the page. If so, adds the values of its varying words to `known`."""
     wanted, groups = pattern(example.reply, example.varies, known)
     found = wanted.fullmatch(said)
     if found:
@@ -124,7 +131,10 @@ def matches(example, said, known):
 
 
 class Terminal:
-    """One shell for a whole page, whose commands believe that a person looks at them. `inside`: what the folder is called for the shell."""
+    """One shell for a whole page, on a pseudo-terminal so that programs format their output for a person.
+
+    `inside` is the path of `folder` as the shell sees it, if that differs.
+    """
 
     def __init__(self, folder, env, shell=('bash', '--noprofile', '--norc'), inside=None):
         self.folder, self.inside, self.count = folder, inside or folder, 0
@@ -135,7 +145,7 @@ class Terminal:
         os.close(terminal)
 
     def type(self, language, code):
-        """(exit code, what the terminal shows)."""
+        """Runs a block of code, and returns (exit code, terminal output)."""
         self.count += 1
         path = os.path.join(self.inside, f'example{self.count}.{language}')
         with open(os.path.join(self.folder, os.path.basename(path)), 'w', encoding='utf-8') as stream:
@@ -158,7 +168,7 @@ class Terminal:
 
 
 def translated(env):
-    """A function that puts the ports and paths of our own cluster in the place of those that every page has."""
+    """Returns a function that replaces the ports and paths in a page's text with those of the test's cluster."""
     resp, http = int(env['RESP_PORT']), int(env['NODE_PORT'])
     ours = {'build/synaxis': BINARY, '10.0.0.4:7380': '127.0.0.1:1',
             '.run/': env['RUN_DIR'] + '/', **{str(7379 + 10 * n): str(resp + 10 * n) for n in range(3)},
@@ -168,7 +178,7 @@ def translated(env):
 
 
 def is_missing(language, folder):
-    """Why this machine cannot carry out examples in a language, or None."""
+    """Returns the missing dependency that keeps examples in this language from running, or None."""
     needs = {'python': PYTHON, 'js': os.path.join(folder, 'node_modules', 'ioredis'), 'java': '/usr/bin/java', 'c': '/usr/include/hiredis/hiredis.h',
              'go': f'{GO}/src/github.com/gomodule/redigo'}
     if language == 'python' and subprocess.run([PYTHON, '-c', 'import redis'], capture_output=True, check=False).returncode:
@@ -177,7 +187,7 @@ def is_missing(language, folder):
 
 
 def type_example(example, terminal, ours, known):
-    """A list with the complaint about it, or an empty one."""
+    """Runs one example. Returns a list with a description of the mismatch, or an empty list."""
     if example.reply is not None:
         example.reply = ours(example.reply)
     if example.language == 'redis':
@@ -193,7 +203,7 @@ def type_example(example, terminal, ours, known):
 
 
 def type_page(text, ours, terminal):
-    """Types all examples of a page, with `ours` in the place of its ports and paths; the complaints about them."""
+    """Runs all examples of a page, and returns the mismatches. The function `ours` substitutes ports and paths."""
     known, complaints = {}, []
     for example in examples(text):
         missing = is_missing(example.language, terminal.folder)
@@ -205,7 +215,7 @@ def type_page(text, ours, terminal):
 
 
 def type_on_own_cluster(text, modules=None):
-    """type_page with a fresh ./run; `modules` is the folder with the drivers for Node.js."""
+    """Runs type_page() against a new ./run cluster. `modules` is the directory with the Node.js drivers."""
     with place() as env:
         child, _ = up(env)
         settle(env)

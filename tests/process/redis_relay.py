@@ -1,4 +1,4 @@
-"""The address at which nodes reach their Redis. It records their requests, and can be pointed at another server."""
+"""A TCP relay between nodes and their Redis. It records the requests, and can be pointed at another server."""
 
 import contextlib
 import select

@@ -1,4 +1,4 @@
-"""A real Redis server that keeps the state of a test's nodes: each change on its disk before it is answered."""
+"""A real Redis server that stores the state of a test's nodes. By default it syncs each write before it replies."""
 import contextlib
 import os
 import shutil
@@ -11,7 +11,7 @@ from resp import Client
 
 
 class RedisState:
-    """A server in a directory of its own, which may be killed and started again; a context manager."""
+    """A redis-server in its own directory, which can be killed and restarted. A context manager."""
 
     def __init__(self, base, *settings):
         self.program = shutil.which('redis-server') or shutil.which('redis-server', path=os.path.join(harness.ROOT, '.run', 'tools'))

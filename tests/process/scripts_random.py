@@ -1,14 +1,14 @@
-"""Random scripts for a comparison of two servers (test_scripts.py): calls of the libraries with values that they mean to get, and with others."""
+"""Generates random Lua scripts for test_scripts.py. They call library functions with valid and invalid arguments."""
 import random
 
 
 def quoted(raw):
-    """Bytes as a string of Lua's."""
+    """Returns the bytes as a Lua string literal."""
     return '"' + ''.join(f'\\{byte:03d}' for byte in raw) + '"'
 
 
 class Scripts:
-    """The same seed, the same scripts."""
+    """A generator of scripts. The seed determines the sequence."""
 
     TEXTS = (b'', b'a', b'abc', b'10', b'0x10', b' 7 ', b'-3.5', b'\x00\xff', b'\xc3\xa9', b'a"b\\c\n', b'x' * 31, b'y' * 32, b'z' * 256, b'1e5',
              b'[1,2]', b'{}')
@@ -102,7 +102,7 @@ class Scripts:
         return self.random.choice(self.EXPRESSIONS)
 
     def script(self):
-        """Values that functions give are written out, so that the answer shows them all."""
+        """Returns a random script. It also serializes its results as text, so that the reply shows every value."""
         what = self.random.choice((self.patterns, self.formats, self.packed, self.json, self.expression, self.expression))()
         if 'ipairs' not in what and what in self.EXPRESSIONS:
             what = f'(function(a,b) return {what} end)({self.value()},{self.value()})'

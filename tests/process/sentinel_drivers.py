@@ -14,7 +14,8 @@ PROGRAMS = os.path.join(ROOT, 'tests', 'programs')
 FAULTS = {
     'kill': lambda cluster: cluster.nodes[0].kill(),
     'freeze': lambda cluster: cluster.nodes[0].signal(signal.SIGSTOP),
-    'partition': lambda cluster: cluster.proxy.isolate(cluster.nodes[0].name),  # Its clients still reach the node.
+    # Clients can still reach the isolated node.
+    'partition': lambda cluster: cluster.proxy.isolate(cluster.nodes[0].name),
 }
 
 

@@ -1,9 +1,11 @@
-"""Data directories that earlier releases left (tests/compat), and the conversations that must go on over them.
+"""Opens the data directories of earlier releases (tests/compat), and replays the commands recorded with them.
 
-A data set is NAME.tar.xz with the directories of its nodes, and NAME.json: the nodes' settings, and stages between which all nodes are restarted. In a stage
-`ask` are reads, asked until their answer comes (later stages name those whose answer has changed), and `do` commands that are sent once.
-Answers are those of the release that wrote the data; "about N ms" and "above N" in them stand for numbers that no two runs share,
-{"error": WORD} for an error, whose first word counts.
+A data set consists of NAME.tar.xz, with the directories of its nodes, and NAME.json, with the nodes' settings and a
+list of stages. All nodes are restarted between stages. In a stage, `ask` lists reads, which are retried until the reply
+matches; later stages list only the reads whose reply has changed. `do` lists commands that are sent once.
+
+The expected replies come from the release that wrote the data. "about N ms" and "above N" match numbers that differ
+between runs. {"error": WORD} matches any error that starts with WORD.
 """
 import json
 import os
@@ -15,11 +17,12 @@ from resp import RespError
 
 FOLDER = os.path.join(ROOT, 'tests', 'compat')
 ELAPSED = ('ttl_ms', 'held_ms', 'waited_ms', 'ttl_left_ms', 'heard_ms', 'oldest_ms', 'idle', 'inactive')
-NEAR_MS = 15 * 60 * 1000  # a test, on whatever machine, and what a release took to write the data
+# The tolerance of "about N ms". It covers a test on a slow machine plus the time taken to write the data set.
+NEAR_MS = 15 * 60 * 1000
 
 
 def matches(expected, got):
-    """Whether an answer is the expected one. Later versions may add fields to a map, and take none."""
+    """Returns whether a reply matches the expected one. Later versions may add fields to a map, but not remove any."""
     if isinstance(expected, dict):
         return isinstance(got, dict) and all(name in got and matches(value, got[name]) for name, value in expected.items())
     if isinstance(expected, list):
@@ -32,13 +35,13 @@ def matches(expected, got):
 
 
 def speaker(node):
-    """Sends commands to a node; those that were certainly not done again."""
+    """Returns a function that sends a command to the node, and retries it after errors that mean nothing was done."""
     client = node.client(proto=3, timeout=30)
     return lambda *command: retry(client.cmd, *command)
 
 
 def tags_of(say, groups):
-    """A tag for each group."""
+    """Returns one hash tag for each group, in group order."""
     found = {}
     for number in range(100 * groups):
         found.setdefault(say('CACHE.STATE', f'{{{number}}}')['group'], str(number))
@@ -47,7 +50,7 @@ def tags_of(say, groups):
 
 
 def make_snapshots(say, nodes, tags):
-    """Writes until every node has made a snapshot of each tag's group."""
+    """Writes filler data until every node has taken a snapshot of each tag's group."""
     for tag in tags:
         before = {node.name: node.metric('synaxis_snapshots_total') for node in nodes}
         while any(node.metric('synaxis_snapshots_total') == before[node.name] for node in nodes):
@@ -56,9 +59,11 @@ def make_snapshots(say, nodes, tags):
 
 
 def steady(command, reply, tokens):
-    """A reply without what differs from run to run: elapsed times, and tokens that were granted over a copy of the data.
+    """Replaces the parts of a reply that differ between runs with patterns for matches().
 
-    tokens: the newest of each resource when the data were written."""
+    These are elapsed times, and fencing tokens granted after the data set was opened. `tokens` maps each resource to
+    its latest token at the time when the data set was written.
+    """
     if isinstance(reply, dict):
         return {name: f'about {value} ms' if name in ELAPSED else
                 f'above {tokens[command[1]]}' if name in ('token', 'lock_id') and int(value) > tokens.get(command[1], int(value)) else
@@ -71,7 +76,7 @@ def steady(command, reply, tokens):
 
 
 def answer(client, command):
-    """A command may have 'SELECT' and a number in front of it; it then runs in that database."""
+    """Returns the reply to a command, or {'error': WORD}. A command prefixed with 'SELECT', N runs in database N."""
     if command[0] == 'SELECT':
         retry(client.cmd, *command[:2])
         reply = answer(client, command[2:])
@@ -84,7 +89,7 @@ def answer(client, command):
 
 
 def differences(cluster, stage):
-    """Holds one conversation, asking all nodes in turn; what was answered otherwise, as text."""
+    """Replays one stage, spreading its reads over all nodes. Returns a description of each reply that differs."""
     clients, wrong = [node.client(proto=3) for node in cluster.nodes], []
 
     def check(client, command, expected, wait):
@@ -99,7 +104,8 @@ def differences(cluster, stage):
             wrong.append(f'{" ".join(map(str, command))}\n    expected {json.dumps(expected)}\n    got      {json.dumps(got[0])}')
     for number, (command, expected) in enumerate(stage['ask']):
         check(clients[number % len(clients)], command, expected, True)
-    for command, expected in stage['do']:  # a consumer is a member by the node that it talks to
+    # These all go to one node, because a consumer's membership is tied to the node that it uses.
+    for command, expected in stage['do']:
         check(clients[0], command, expected, False)
     for client in clients:
         client.close()
@@ -107,7 +113,7 @@ def differences(cluster, stage):
 
 
 def read_stages(told):
-    """Each stage with all its questions."""
+    """Yields each stage with its full list of reads, including the unchanged ones of earlier stages."""
     known = {}
     for stage in told['stages']:
         known.update((json.dumps(command), (command, expected)) for command, expected in stage['ask'])
@@ -115,7 +121,7 @@ def read_stages(told):
 
 
 def open_stored(path):
-    """A cluster over a copy of a data set, not yet started, and the stages of its conversation. path: without .tar.xz or .json."""
+    """Returns an unstarted cluster on a copy of a data set, and the set's stages. `path` has no file extension."""
     with open(path + '.json', encoding='utf-8') as stream:
         told = json.load(stream)
     cluster = Cluster(len(told['nodes']), names=list(told['nodes']), env=CALM, start=False)
@@ -141,9 +147,9 @@ def restart(cluster):
 
 
 def with_streams(stage):
-    """From version 6 on streams are keys."""
+    """Adjusts a stage's expected replies for cluster version 6 and later, in which streams count as keys."""
     if any(command[0] == 'SELECT' for command, _ in stage['ask']):
-        return stage  # The release that wrote it had databases, and so version 6.
+        return stage  # The release that wrote the stage had databases, so it already ran version 6.
     streams = {command[1] for command, _ in stage['ask'] if command[0] == 'XRANGE'}
     ask = [(command, answer + len(streams) if command == ['DBSIZE'] else answer) for command, answer in stage['ask']]
     return {**stage, 'ask': ask + [(['TYPE', stream], 'stream') for stream in streams]}
@@ -155,7 +161,10 @@ def agree(cluster, stage, when):
 
 
 def converse(path, afterwards=None):
-    """Opens a copy of a data set with the binary under test and holds the whole conversation; afterwards(cluster, last stage) goes on from there."""
+    """Opens a copy of a data set with the binary under test, and replays all stages.
+
+    It then calls afterwards(cluster, last stage), if given.
+    """
     cluster, stages = open_stored(path)
     with cluster:
         cluster.start()
@@ -168,6 +177,6 @@ def converse(path, afterwards=None):
 
 
 def data_sets(name):
-    """The paths of a data set in every release that left one."""
+    """Returns the path of the named data set in every release that has one."""
     paths = [os.path.join(FOLDER, release, name) for release in sorted(os.listdir(FOLDER))]
     return [path for path in paths if os.path.exists(path + '.json')]

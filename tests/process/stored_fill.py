@@ -1,7 +1,7 @@
-"""What the data sets hold: records of every service and state, and what to ask of them afterwards.
+"""Defines the compatibility data sets: records of every service in every state, and the commands that check them.
 
-All is written twice, `early` and `late`: snapshots cover the first, the log alone has the second. Times to live are as long as they
-may be, and run on log time, which stands still while a cluster is stopped; keys have decades.
+Everything is written twice. The `early` records end up in snapshots, and the `late` ones only in the log. TTLs have
+their maximum length and run on log time, which does not advance while a cluster is stopped. Keys expire in decades.
 """
 from typing import Any, Callable
 
@@ -16,7 +16,7 @@ def locks(say: Say, when: str, tags: list[str]) -> None:
     session = say('SESSION.CREATE', 'TTL', DAY_MS, 'NAME', f'{when} worker', 'IDEM', f'{when} session')
     say('LOCK.ACQUIRE', f'{when}:orders', 'EXCLUSIVE', 'OWNER', 'clerk', 'TTL', DAY_MS, 'META', 'job=17', 'IDEM', f'{when} lock')
     for tag in tags:
-        for owner in ('reader', 'second reader', 'reader'):  # the last is held twice
+        for owner in ('reader', 'second reader', 'reader'):  # `reader` acquires the lock twice.
             say('LOCK.ACQUIRE', f'{{{tag}}}{when}:stock', 'SHARED', 'OWNER', owner, 'TTL', DAY_MS, 'MAXHOLD', DAY_MS)
         say('LOCK.ACQUIREALL', 'EXCLUSIVE', 2, f'{{{tag}}}{when}:a', f'{{{tag}}}{when}:b', 'SESSION', session)
         freed = say('LOCK.ACQUIRE', f'{{{tag}}}{when}:freed', 'EXCLUSIVE', 'OWNER', 'gone')
@@ -41,7 +41,7 @@ def keys(say: Say, when: str, tags: list[str]) -> None:
 
 
 def messages(say: Say, when: str, parts: int) -> None:
-    """One consumer group in the middle of its work, one that has only begun, one that nobody ever saw."""
+    """Creates topics with one consumer group in mid-work, one that has just joined, and a backlog without consumers."""
     topic = f'{when}:jobs'
     say('QUEUE.CREATE', topic, 'PARTITIONS', parts, 'MAXDELIVER', 3, 'VISIBILITY', DAY_MS, 'BACKOFF', DAY_MS, 'BACKOFFMAX', DAY_MS)
     for group in ('workers', 'audit'):
@@ -83,7 +83,7 @@ def streams(say: Say, when: str, tags: list[str]) -> None:
 
 
 def all_of(say: Say, when: str, tags: list[str]) -> None:
-    """tags: one for each group."""
+    """Writes locks, keys, messages and streams. `tags` has one hash tag for each group to fill."""
     locks(say, when, tags)
     keys(say, when, tags)
     messages(say, when, len(tags))
@@ -115,7 +115,7 @@ def questions_since_version_6(times: tuple[str, ...] = ('early', 'late')) -> lis
 
 
 def passing(say: Say, when: str, tags: list[str]) -> None:
-    """What ends by time: locks, waits, a session, keys, deliveries; all of it has ended on return."""
+    """Creates locks, waits, a session, keys and deliveries with short timeouts, and returns when they have expired."""
     session = say('SESSION.CREATE', 'TTL', 3000)
     for tag in tags:
         name = f'{{{tag}}}{when}:'
@@ -135,7 +135,7 @@ def passing(say: Say, when: str, tags: list[str]) -> None:
 
 
 def passed(when: str, tags: list[str]) -> list[Command]:
-    """Reads of what passing() left."""
+    """Returns the read commands that check the state left by passing()."""
     topic = f'{when}:passing'
     asked: list[Command] = [['QUEUE.INFO', topic], ['QUEUE.DLQ', topic, 'GROUP', 'workers', 'COUNT', 1000], ['QUEUE.LAG', topic, 'GROUP', 'workers']]
     for tag in tags:
@@ -145,7 +145,7 @@ def passed(when: str, tags: list[str]) -> list[Command]:
 
 
 def questions(say: Say, tags: list[str], times: tuple[str, ...] = ('early', 'late')) -> list[Command]:
-    """Reads; say: answers what some of them need to know."""
+    """Returns the read commands that check a data set. `say` fetches the tokens that some of them need."""
     asked: list[Command] = [['SESSION.LIST'], ['QUEUE.LIST'], ['DBSIZE'], ['LOCK.INFO', 'busy']]
     for when in times:
         asked += [['LOCK.INFO', f'{when}:orders']]
@@ -170,7 +170,7 @@ def questions(say: Say, tags: list[str], times: tuple[str, ...] = ('early', 'lat
 
 
 def acts(say: Say, tags: list[str]) -> list[Command]:
-    """What clients that were there before go on with."""
+    """Returns the commands with which the data set's original clients would continue their work."""
     done: list[Command] = []
     for holder in say('LOCK.INFO', 'busy')['holders']:
         done += [['LOCK.RELEASE', 'busy', holder['lock_id']],

@@ -1,6 +1,7 @@
-"""Streams under load: producers XADD numbered entries, readers of one consumer group take and acknowledge them; check() holds what they saw to what is stored.
+"""Load on streams: producers add numbered entries, and the readers of one consumer group read and acknowledge them.
 
-Every entry whose id was answered is stored once under that id, ids of a producer rise, and the group is given every entry.
+finish() checks that every acknowledged entry is stored once under its ID, that each producer's entries are in order,
+and that the group received every entry.
 """
 import collections
 import contextlib
@@ -13,12 +14,12 @@ from resp import RespError
 
 
 class StreamLoad:
-    """A producer and a reader for each stream; a context manager: leaving it stops and joins them."""
+    """One producer thread and one reader thread per stream. A context manager that stops and joins them on exit."""
 
     def __init__(self, nodes, streams=3, pause=0.002):
         self.nodes, self.pause = nodes, pause
         self.names = [f'{{s{i}}}events' for i in range(streams)]
-        self.added = {name: {} for name in self.names}              # id -> number, of what was acknowledged
+        self.added = {name: {} for name in self.names}  # per stream: acknowledged ID -> number
         self.read = {name: collections.Counter() for name in self.names}
         self.refused, self.surprises = collections.Counter(), []
         self.stopping, self.quiet = threading.Event(), threading.Event()
@@ -65,7 +66,7 @@ class StreamLoad:
         self.added[name][client.cmd('XADD', name, '*', 'turn', turn)] = turn
 
     def _take(self, client, name, _):
-        """What was taken and not acknowledged when a connection broke is pending: it comes first."""
+        """Reads and acknowledges entries, starting with those left pending by a broken connection."""
         for since in ('0', '>'):
             got = client.cmd('XREADGROUP', 'GROUP', 'g', 'reader', 'COUNT', 100, 'STREAMS', name, since)
             entries = got[0][1] if got else []
@@ -75,7 +76,7 @@ class StreamLoad:
                 client.cmd('XACK', name, 'g', *(identity for identity, _ in entries))
 
     def finish(self, client, within=30):
-        """No more entries; waits until the group has read all, and checks."""
+        """Stops the producers, waits until the group has read every entry, and checks the streams."""
         self.stopping.set()
         for thread in self.producers:
             thread.join(30 * SLOW)
@@ -102,7 +103,8 @@ class StreamLoad:
         lost = {identity: turn for identity, turn in self.added[name].items() if stored.get(identity) != turn}
         assert not lost, f'{name}: {len(lost)} acknowledged entries are not stored as they were: {list(lost.items())[:5]}'
         assert len(set(stored.values())) == len(stored), f'{name}: an entry is there twice'
-        known = [turn for identity, turn in stored.items() if identity in self.added[name]]  # one without an answer may have come late
+        # Unacknowledged entries are left out, because they may have been applied late.
+        known = [turn for identity, turn in stored.items() if identity in self.added[name]]
         assert known == sorted(known), f'{name}: entries of one producer are out of order'
         unread = set(self.added[name]) - set(self.read[name])
         assert not unread, f'{name}: {len(unread)} entries were never given to the group: {sorted(unread)[:5]}'

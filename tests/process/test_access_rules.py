@@ -1,4 +1,4 @@
-"""A node decides access only by rules that it has confirmed, and leaks nothing around them."""
+"""A node grants access only by ACL rules that it has confirmed as current, and no side channel bypasses them."""
 import hashlib
 import os
 import shutil
@@ -32,7 +32,7 @@ def words_of(client, count):
 
 
 def ask_wiped_node(cluster, pipelines):
-    """Restarts n3 with an empty disk, and sends each pipeline before it can hear from its peers."""
+    """Restarts n3 with an empty disk, and sends it each pipeline before it can reach its peers. Returns the clients."""
     *others, node = cluster.nodes
     node.kill()
     shutil.rmtree(node.data)
@@ -104,7 +104,7 @@ def is_refused(node, user):
 
 
 def test_a_node_that_is_cut_off_from_group_0_stops_serving_a_deleted_user():
-    """Of five nodes two have no replica of group 0. One of each kind is cut off."""
+    """Two of the five nodes have no replica of group 0. The test cuts off one node with a replica and one without."""
     needs_one_program('it goes on by old rules')
     with ProxiedCluster(4 if PBFT else 5, {'REQUEST_TIMEOUT': '1000'}) as cluster:
         wait_raised(cluster)

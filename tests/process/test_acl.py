@@ -1,4 +1,4 @@
-"""Users and their rights: over keys, topics and locks, by RESP and HTTP, on every node, and after whatever may happen to a cluster."""
+"""ACL users and their permissions on keys, topics and locks: over RESP and HTTP, on every node, and after faults."""
 import base64
 import os
 import re
@@ -13,7 +13,7 @@ from test_backup import back_up, restore
 from test_openapi import story
 
 RULES = ('on', '>secret', '~orders:*', '%R~price:*', '+@read', '+lock.acquire', '+queue.publish')
-# What needs no right: read by machines, or the same on every node. /health says less.
+# These routes need no permission: they serve probes and scrapers, or static content. /health omits its details.
 OPEN = ('/livez', '/readyz', '/metrics', '/openapi.json', '/health', '/', '/docs/{page}', '/console/{file}')
 WRONG = 'WRONGPASS invalid username-password pair or user is disabled.'
 
@@ -34,7 +34,7 @@ def basic(name, password):
 
 
 def check_alice(node):
-    """What RULES allow, and nothing else."""
+    """Checks that alice can do what RULES allow, and nothing else."""
     with as_user(node, 'alice', 'secret') as client:
         for allowed in (('GET', 'orders:1'), ('GET', 'price:1'), ('LOCK.ACQUIRE', 'orders:lock', 'SHARED'), ('LOCK.INFO', 'price:1')):
             retry(client.cmd, *allowed)
@@ -58,7 +58,7 @@ def test_rights_hold_over_keys_topics_and_locks_on_all_nodes():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         set_user(cluster.nodes[0], 'alice', *RULES)
-        for node in cluster.nodes:  # who was made on another node a moment ago may come at once
+        for node in cluster.nodes:  # A new user can log in on every node immediately.
             check_alice(node)
 
 
@@ -82,7 +82,7 @@ def test_a_wrong_password_lets_nobody_in():
 
 
 def test_commands_behind_a_login_are_the_new_users():
-    """The password takes a slow hash: what was sent behind it waits."""
+    """Hashing the password is slow, so commands pipelined after AUTH must wait for it."""
     needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
@@ -117,7 +117,7 @@ def test_http_asks_for_the_same_rights():
 
 
 class Twice:
-    """Sends each request first as a user without rights, who is to be refused."""
+    """Sends each request first as a user without permissions, who must be refused, and then as the default user."""
 
     def __init__(self, node):
         self.node, self.door = node, Checked(node)
@@ -130,7 +130,7 @@ class Twice:
 
 
 def test_no_path_of_http_needs_no_right():
-    """But for those that machines read, and the manual. That story() has all paths is in test_openapi."""
+    """Only the routes in OPEN are exempt. test_openapi.py checks that story() covers every route."""
     needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
@@ -166,7 +166,7 @@ def test_watchers_see_what_they_may_read():
 
 
 def pushes_of(client):
-    """What has been pushed until now: it lies before the answer to a PING."""
+    """Returns and clears the pushes received so far. They all arrive before the reply to a PING."""
     assert client.cmd('PING') == 'PONG'
     out, client.pushes[:] = list(client.pushes), []
     return out
@@ -210,7 +210,8 @@ def test_a_right_that_went_since_multi_is_missing_for_its_command_alone():
         set_user(node, 'bob', 'on', '>pw', '~*', '+@all')
         with as_user(node, 'bob', 'pw') as client:
             assert client.cmd('MULTI') == 'OK' and client.cmd('SET', '{a}1', 'x') == 'QUEUED'
-            assert client.cmd('QUEUE.PUBLISH', '{a}new', 'x') == 'QUEUED'  # EXEC has to ask for the topic first, and comes again
+            # EXEC must look up this new topic first, and is then run again.
+            assert client.cmd('QUEUE.PUBLISH', '{a}new', 'x') == 'QUEUED'
             set_user(node, 'bob', '-set')
             refused, published = client.cmd('EXEC')
             assert refused.word == 'NOPERM' and published.startswith('{a}new:'), (refused, published)
@@ -224,7 +225,7 @@ def test_users_outlive_restarts_snapshots_and_leaders():
         leader = cluster.leader()
         leader.kill()
         rest = [node for node in cluster.nodes if node is not leader]
-        if not PBFT:  # a primary is missed by those alone who ask for something
+        if not PBFT:  # Under PBFT, a dead primary is noticed only when a request is pending.
             wait_for('another leader', lambda: cluster.leader(rest))
         for node in rest:
             check_alice(node)
@@ -276,7 +277,7 @@ def test_a_change_holds_for_open_connections():
             set_user(node, 'alice', '+set')
             assert may(client, 'SET', 'orders:1', 'x')
             set_user(node, 'alice', 'off', 'resetkeys')
-            assert not may(client, 'GET', 'orders:1')  # as in Redis the connection stays
+            assert not may(client, 'GET', 'orders:1')  # As in Redis, disabling a user leaves its connections open.
             assert expect_error('WRONGPASS', as_user, node, 'alice', 'secret')
 
 
@@ -310,7 +311,7 @@ def test_requirepass_is_a_password_of_user_default():
             client.cmd('AUTH', 'first')
             client.cmd('ACL', 'SETUSER', 'default', 'nopass')
             assert 'nopass' not in client.cmd('ACL', 'LIST')[0]
-        with Client(node.resp) as client:  # the setting is stronger than the state
+        with Client(node.resp) as client:  # REQUIREPASS overrides the stored `nopass`.
             expect_error('NOAUTH', client.cmd, 'GET', 'a')
             expect_error('WRONGPASS', client.cmd, 'AUTH', 'other')
             client.cmd('AUTH', 'default', 'first')
@@ -456,7 +457,7 @@ def test_a_restored_cluster_has_the_users():
 
 
 def test_the_manuals_examples_do_what_they_say():
-    """The rules of docs/users.md, "Examples", in the order of the table: what each is for, and what it keeps out."""
+    """Checks one allowed and one refused command for each row of the table in docs/users.md, "Examples"."""
     needs_one_program('it does not know users')
     with open(os.path.join(ROOT, 'docs', 'users.md'), encoding='utf-8') as stream:
         rows = re.findall(r'^\| (.*) \| `(on >pw .*)` \|$', stream.read(), re.M)

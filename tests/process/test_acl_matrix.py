@@ -26,7 +26,7 @@ session.keepalive session.list slowlog subscribe swapdb time unsubscribe unwatch
 config fcall fcall_ro""".split())
 # Consumers change their group's position, but need only the right to read the topic.
 CONSUMERS = set('xreadgroup queue.consume queue.ack queue.nack queue.extend queue.join queue.leave cache.lease'.split())
-# These return what the name held, so they need the right to read it as well.
+# These return the previous value, so they need read permission as well.
 READ_AND_WRITE = set("""
 incr decr incrby decrby incrbyfloat getdel getex getset setbit eval evalsha rename renamenx move copy
 cache.resetfence queue.resetfence""".split())
@@ -153,7 +153,7 @@ def test_every_command_as_each_kind_of_user():
 
 
 class EachUser:
-    """For story(): sends each request as every restricted user that must be refused, then as one that may."""
+    """A client for story(). It sends each request as every user that must be refused, then as a permitted user."""
 
     USERS = {'no-commands': '~* &*', 'no-names': '+@all', 'other-names': '~elsewhere:* +@all',
              'read-names': '%R~* +@all', 'write-names': '%W~* +@all', 'only-read': '~* +@read',

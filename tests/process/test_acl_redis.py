@@ -1,4 +1,4 @@
-"""ACL rules mean what they mean to a real Redis server: the same random rules, right and wrong ones, then what a user with them may do."""
+"""Applies the same random ACL rules, valid and invalid, to Redis and Synaxis, and compares the permissions."""
 import random
 
 from harness import Cluster, needs_one_program, wait_raised
@@ -18,7 +18,7 @@ XRANGE a - +|XGROUP CREATE a g 0|XINFO STREAM a|ACL WHOAMI|ACL LIST|SETBIT a 1 1
 MEMORY USAGE a|APPEND a 1|GETRANGE a 0 1|GETEX a|TOUCH a|UNLINK a|DBSIZE|TIME|MULTI|WAIT 0 0|COMMAND COUNT|LCS a b|MSETNX a 1
 XCLAIM a g c 0 1|XAUTOCLAIM a g c 0 0|XPENDING a g|SCRIPT LOAD x|RESET|QUIT|NOSUCH a|GET|GET a b|CLIENT NOSUCH|RANDOMKEY|SHUTDOWN|ROLE
 SETEX a 1 1""".replace('\n', '|').split('|')
-# Its scripts write, and the commands in them are not looked at (docs/users.md, "Unlike Redis").
+# The ACL categories of these commands differ from those in Redis, because Synaxis treats scripts as writes.
 OTHER_HERE = ('eval', 'evalsha')
 
 

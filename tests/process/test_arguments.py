@@ -1,4 +1,4 @@
-"""No command ignores an argument that it does not understand. The commands are those of the running program."""
+"""No command ignores an argument that it does not understand. The list of commands comes from the running server."""
 import re
 
 from command_table import all_calls
@@ -41,14 +41,14 @@ def test_every_command_refuses_arguments_that_it_does_not_know():
         all_keywords = set().union(*(keywords(call.syntax) for call in calls))
         for call in calls:
             if call.name in ('quit', 'shutdown'):
-                continue  # They have a test of their own, since an accepted call would end this one.
+                continue  # These have their own tests, because a wrongly accepted call would end this one.
             replies(node, call.before)
             wrong = list(wrong_calls(call, all_keywords))
             for words, reply in zip(wrong, replies(node, wrong)):
                 if not (isinstance(reply, RespError) and reply.word == 'ERR'):
                     accepted.setdefault(call.name, []).append(' '.join(words))
             if 'admin' not in call.flags:
-                replies(node, [call.words])  # Later examples need what this one makes.
+                replies(node, [call.words])  # Later examples depend on what this call creates.
         listed = '\n'.join(f'{lines[:4]} ({len(lines)} in all)' for lines in accepted.values())
         assert not accepted, f'answer these with ERR, or add the option to the syntax in the command\'s row:\n{listed}'
 

@@ -1,4 +1,4 @@
-"""Who frees another's lock or changes the members is in the log, whatever names the clients chose."""
+"""The audit log records who forced a lock or changed the members, even if the names contain control characters."""
 import contextlib
 import json
 
@@ -7,7 +7,7 @@ from resp import RespError
 
 
 def audited(node):
-    """The text of each audit line, as JSON gives it back."""
+    """Returns the message of each audit line in the node's JSON log."""
     lines = [json.loads(line) for line in node.log().splitlines()]
     return [line['msg'] for line in lines if line['event'] == 'audit']
 

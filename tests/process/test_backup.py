@@ -1,4 +1,4 @@
-"""`synaxis backup` of a running cluster, and `synaxis restore`: a new one with what it has, where no number of the old one comes again."""
+"""Tests `synaxis backup` and `synaxis restore`. A restored cluster has the data, and reuses no token, offset or ID."""
 import json
 import os
 import subprocess
@@ -13,7 +13,7 @@ from test_redis_state import nodes_in_redis
 
 
 def tool(*words, code=0, env=None):
-    """Runs the command line; its exit code must be this one. Returns what it printed, stderr last."""
+    """Runs the CLI and checks its exit code. Returns its stdout followed by its stderr."""
     done = subprocess.run([BINARY, *words], capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
     assert done.returncode == code, f'exit code {done.returncode}, expected {code}: {done.stdout[-300:]}{done.stderr[-500:]}'
     return done.stdout + done.stderr
@@ -24,13 +24,13 @@ def back_up(cluster, path, code=0):
 
 
 def restore(path, cluster, code=0):
-    """Makes the data directory of a cluster's first node, with the settings that it will start with."""
+    """Restores a backup into the data directory of the cluster's first node, using that node's settings."""
     node = cluster.nodes[0]
     return tool('restore', path, code=code, env=node.env)
 
 
 class Work(threading.Thread):
-    """A client that takes locks, publishes and writes keys until it is stopped, and remembers every number that it was given."""
+    """A client that locks, publishes and writes until it is stopped. It records every token, offset and session ID."""
 
     def __init__(self, node, name):
         super().__init__(daemon=True)
@@ -75,7 +75,7 @@ def fill(say):
 
 
 def consume_all(say, topic, group):
-    """Payloads and receipts of all that a consumer group is given until nothing more comes."""
+    """Consumes and acknowledges messages until none is left, and returns them."""
     found = []
     while True:
         came = say('QUEUE.CONSUME', topic, 'GROUP', group, 'CONSUMER', 'c2', 'COUNT', 100, 'BLOCK', 300) or []
@@ -119,7 +119,7 @@ def test_a_backup_under_load_begins_a_cluster_of_another_size():
 
         highest = max(number for worker in workers for number in worker.tokens + worker.offsets + worker.sessions)
         for name in ('payroll', 'w00', 'w11', '{x}new', '{y}new', '{z}new'):
-            for holder in say('LOCK.INFO', name)['holders']:  # a worker had it at the moment of the copy
+            for holder in say('LOCK.INFO', name)['holders']:  # A worker may have held the lock during the backup.
                 say('LOCK.RELEASE', name, holder['lock_id'])
             lock = acquire(new.nodes[0].client(), name, 'OWNER', 'carol')
             assert int(lock['token']) > highest and int(lock['lock_id']) > highest, (name, lock, highest)
@@ -137,19 +137,21 @@ def test_a_backup_under_load_begins_a_cluster_of_another_size():
         by_payload = {message['payload']: message['id'] for message in came}
         assert all(by_payload[f'job{i}'] == ids[i] for i in range(60) if f'job{i}' in by_payload), 'a message changed its id'
         assert later not in by_payload.values()
-        for message in taken[20:]:  # what was in flight is still the old consumer's, until its time is over
+        # Messages that were in flight still belong to the old consumer, until their visibility timeout expires.
+        for message in taken[20:]:
             assert say('QUEUE.ACK', 'jobs', 'GROUP', 'billing', message['receipt']) == 1
         assert say('QUEUE.LAG', 'jobs', 'GROUP', 'billing') is not None
-        new.nodes[0].kill()  # everything is on the others, too
+        new.nodes[0].kill()  # The other nodes must have received all data too.
         new.wait_ready(new.nodes[1:])
         assert [say('GET', f'key{i}') for i in range(200)] == [f'value{i}' for i in range(200)]
 
 
-CHANGED = ('end', 'next', 'generation', 'rebalances', 'members', 'waiters', 'queue_length')  # as docs/operating.md says it
+# The reply fields that a restore may change (docs/operating.md).
+CHANGED = ('end', 'next', 'generation', 'rebalances', 'members', 'waiters', 'queue_length')
 
 
 def but_for(expected, names):
-    """An expected answer without these fields, wherever they are."""
+    """Returns the expected reply with the named fields removed at every level."""
     if isinstance(expected, dict):
         return {name: but_for(value, names) for name, value in expected.items() if name not in names}
     return [but_for(value, names) for value in expected] if isinstance(expected, list) else expected
@@ -350,7 +352,7 @@ def test_groups_that_are_divided_by_node_type():
 
 
 class Churn(threading.Thread):
-    """Makes and ends what lives in group 0 and in others at once: sessions with locks, topics with partitions everywhere."""
+    """Keeps creating and deleting state that spans group 0 and other groups: sessions with locks, and topics."""
 
     def __init__(self, node, name):
         super().__init__(daemon=True)

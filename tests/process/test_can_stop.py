@@ -1,4 +1,4 @@
-"""synaxis status answers what operators ask before each restart: may this node stop now, and who runs which version."""
+"""`synaxis status` tells an operator whether a node can be stopped safely, and which version each node runs."""
 import json
 import re
 import shutil
@@ -10,7 +10,7 @@ from test_growth import grow
 
 
 def status(cluster, *words):
-    """(exit code, output) of a command that may ask every node, on a machine that knows them as they know each other."""
+    """Runs `synaxis status` on all nodes, with the first node's host names. Returns (exit code, output)."""
     nodes = ','.join(f'{node.host}:{node.resp}' for node in cluster.all)
     done = subprocess.run([*cluster.all[0].wrapper, BINARY, 'status', '--nodes', nodes, *words], capture_output=True, text=True, timeout=60 * SLOW, check=False)
     return done.returncode, done.stdout + done.stderr
@@ -37,7 +37,7 @@ def test_a_node_may_stop_while_the_others_are_enough():
 
 
 def test_a_yes_holds_while_a_replica_catches_up():
-    """A node that lost its disk counts again only when it has all: who believes the first yes loses no majority."""
+    """A node that lost its disk counts only once it has caught up, so acting on the first "yes" keeps a quorum."""
     needs_one_program('it knows no version of its own')
     with Cluster(3, env=CALM) as cluster:
         first, *others, last = cluster.all
@@ -50,7 +50,8 @@ def test_a_yes_holds_while_a_replica_catches_up():
         wait_for('a yes', lambda: can_stop(cluster, first.name)[0], 60)
         first.kill()
         with last.client(timeout=30) as client:
-            again = (*RETRY_WORDS, 'UNCERTAIN')  # it may have been the primary, whose end takes longer to notice here than a request may
+            # The killed node may have been the PBFT primary, and replacing it can take longer than the request timeout.
+            again = (*RETRY_WORDS, 'UNCERTAIN')
             retry(client.cmd, 'LOCK.ACQUIRE', 'after', 'EXCLUSIVE', 'OWNER', 'a', words=again, timeout=60)
             assert retry(client.cmd, 'SET', '{k3}after', '1', words=again, timeout=60) == 'OK'
             assert len(retry(client.cmd, 'GET', '{k3}3')) == 500000

@@ -1,4 +1,4 @@
-"""Certificates that change while a node runs: a good one is taken, any other is refused, and nobody's connection ends for it."""
+"""Reloading TLS certificates at run time: valid ones are used, invalid ones are refused, and no connection drops."""
 import contextlib
 import os
 import shutil
@@ -19,14 +19,14 @@ def keygen(cluster, *words, out='tls'):
 
 
 def shown(node, port=None):
-    """The certificate that a node shows today, as bytes."""
+    """Returns the certificate that the node currently presents, in DER form."""
     with socket.create_connection(('127.0.0.1', port or node.resp), timeout=10 * SLOW) as sock:
         with node.tls().wrap_socket(sock, server_hostname='localhost') as tls:
             return tls.getpeercert(binary_form=True)
 
 
 def sign(cluster, node, from_day, to_day, out):
-    """A certificate for the node's own key, good between two days from now."""
+    """Writes a certificate for the node's key to `out`. It is valid from `from_day` to `to_day`, counted from now."""
     made = f'{cluster.base}/tls'
     index = os.path.join(made, 'index')
     if not os.path.exists(index):
@@ -53,7 +53,7 @@ def test_nobody_notices_a_new_certificate():
         node.signal(signal.SIGHUP)
         wait_for('the new certificate', lambda: shown(node) != before)
         assert shown(node, node.http) == shown(node)
-        # Who came before and had said nothing yet gets the new one.
+        # A client that connected before the reload, but had not begun its handshake, gets the new certificate.
         with node.tls().wrap_socket(silent, server_hostname='localhost') as late:
             assert late.getpeercert(binary_form=True) == shown(node)
             late.sendall(b'PING\r\n')
@@ -71,7 +71,7 @@ def test_a_pair_is_replaced_one_file_after_the_other():
         begun = time.monotonic()
         for file in ('ca.crt', 'n1.crt', 'n1.key'):
             shutil.copy(f'{cluster.base}/next/{file}', f'{cluster.base}/tls/{file}')
-            time.sleep(0.2)  # as a slow copy
+            time.sleep(0.2)  # Simulate a slow copy.
         soon = time.monotonic() - begun < 0.9
         wait_for('the new certificate', lambda: shown(node) != before)
         assert not soon or 'stays in use' not in node.log()
@@ -108,7 +108,7 @@ def test_what_clients_or_peers_would_refuse_is_not_taken():
 
 
 def test_a_certificate_is_taken_once_it_becomes_valid():
-    """The clock of its authority is a few seconds ahead."""
+    """The certificate is not valid yet, as if the CA's clock were a few seconds ahead."""
     with Cluster(3, tls=True) as cluster:
         node = cluster.nodes[0]
         sign(cluster, node, 4 / DAY_S, 100, f'{cluster.base}/early.crt')
@@ -125,7 +125,7 @@ def test_the_end_of_a_certificate_is_told():
             told = subprocess.run(['openssl', 'x509', '-noout', '-enddate'], stdin=stream, capture_output=True, text=True, check=True).stdout
         end = ssl.cert_time_to_seconds(told.strip()[len('notAfter='):])
         wait_for('the metric', lambda: node.metric('synaxis_tls_certificate_expiry_timestamp_seconds') == end)
-        sign(cluster, node, -18, 2, node.env['TLS_CERT'])  # the last quarter of its life has begun
+        sign(cluster, node, -18, 2, node.env['TLS_CERT'])  # The certificate is in the last quarter of its lifetime.
         wait_for('a word about its end', lambda: 'expires on' in node.log())
 
 

@@ -1,4 +1,8 @@
-"""CLIENT_MEMORY and values in parts: clients that send wait for each other, who waits for too long is refused, and a value that only readers hold is theirs."""
+"""CLIENT_MEMORY with large values.
+
+Senders wait for each other, and are refused if they wait too long. A deleted value that is still being read counts
+against its readers.
+"""
 import threading
 
 from harness import CALM, Cluster, wait_for, wait_raised
@@ -11,7 +15,7 @@ def held(node):
 
 
 def test_senders_take_turns():
-    """Together they would hold more than the bound: some are not read for a while, and all values arrive."""
+    """The senders together would exceed CLIENT_MEMORY. The node pauses some of them, and all values arrive."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '16mb', 'REQUEST_TIMEOUT': '60000'}) as cluster:
         wait_raised(cluster)
         node, errors, most, crowded = cluster.nodes[0], [], 0, threading.Event()
@@ -44,7 +48,7 @@ def test_senders_take_turns():
 
 
 def test_a_sender_without_room_is_refused():
-    """Others hold more than half with commands that do not end. Nothing is done, and it can be when they are gone."""
+    """Unfinished commands hold over half of CLIENT_MEMORY. A large SET gets BUSY, and succeeds once they are gone."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '4mb', 'REQUEST_TIMEOUT': '1000'}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -65,7 +69,7 @@ def test_a_sender_without_room_is_refused():
 
 
 def test_readers_of_what_no_key_has():
-    """A value that was replaced is there for who reads it, and counts as theirs: at the bound one of them is closed, the other has all of it."""
+    """A deleted value counts against the clients that still read it. At the limit one is closed; the other finishes."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '40mb', 'CACHE_MEMORY': '40mb', 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         node, value = cluster.nodes[0], value_of(24 * MB)

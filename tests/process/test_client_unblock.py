@@ -1,4 +1,4 @@
-"""CLIENT UNBLOCK of every command that waits: its client goes on, and what it waited for is neither lost nor kept by nobody."""
+"""CLIENT UNBLOCK on every blocking command: the client continues, and no lock or message is lost or orphaned."""
 import re
 import select
 
@@ -10,12 +10,12 @@ ERROR = 'UNBLOCKED client unblocked via CLIENT UNBLOCK'
 
 
 def waits(client, who):
-    """CLIENT LIST says so."""
+    """Returns whether CLIENT LIST shows the client with ID `who` as blocked."""
     return re.search(r' flags=\S*b', client.cmd('CLIENT', 'LIST', 'ID', who))
 
 
 def unblocked(client, other, *words, how=()):
-    """What `other` is answered when it is freed from these words."""
+    """Blocks `other` on the command `words`, unblocks it through `client`, and returns the reply that `other` gets."""
     who = other.cmd('CLIENT', 'ID')
     other.send(' '.join(map(str, words)).encode() + b'\r\n')
     wait_for(f'{words[0]} to wait', lambda: waits(client, who))
@@ -26,7 +26,7 @@ def unblocked(client, other, *words, how=()):
 
 
 def test_as_redis():
-    """The answers to a reader of streams, and to who asks for it."""
+    """Compares with Redis the replies to an unblocked stream reader, and to malformed CLIENT UNBLOCK commands."""
     said = []
     with Redis() as redis, Cluster(1) as cluster:
         for port in redis.port, cluster.nodes[0].resp:
@@ -72,7 +72,7 @@ def test_a_right_to_fill():
 
 
 def test_a_grant_at_the_same_moment():
-    """Whatever the client is told is true: with the lock it can release it, without it anybody can take it."""
+    """A grant races with CLIENT UNBLOCK. Either the client holds the lock, or it gets an error and the lock is free."""
     seen = set()
     with Cluster(3) as cluster, cluster.nodes[1].client() as one, cluster.nodes[0].client() as other, cluster.nodes[0].client() as third:
         who = other.cmd('CLIENT', 'ID')
@@ -100,7 +100,7 @@ def test_a_grant_at_the_same_moment():
 
 
 def test_an_entry_at_the_same_moment():
-    """With NOACK nobody can give it back: who waited gets it, or the next who asks."""
+    """XADD races with CLIENT UNBLOCK. A NOACK entry cannot be redelivered, so this read or the next must return it."""
     with Cluster(3) as cluster, cluster.nodes[0].client() as one, cluster.nodes[0].client() as other, cluster.nodes[2].client() as writer:
         who = other.cmd('CLIENT', 'ID')
         one.cmd('XGROUP', 'CREATE', 's', 'g', '$', 'MKSTREAM')

@@ -1,4 +1,4 @@
-"""CLIENT and what it says of connections: a Redis server and Synaxis get the same lines, and must answer the same bytes."""
+"""Tests the CLIENT command, mostly by sending the same lines to Redis and Synaxis and comparing the reply bytes."""
 import re
 import socket
 
@@ -12,7 +12,7 @@ END = b'$7\r\nthe-end\r\n'
 
 
 def said(port, lines):
-    """All that a new connection hears until its last question is answered, or it is closed."""
+    """Sends the commands on a new connection. Returns all bytes received up to a final PING, or until it is closed."""
     with socket.create_connection(('127.0.0.1', port), timeout=20 * SLOW) as door:
         door.sendall('\r\n'.join([*lines.split(' / '), 'CLIENT REPLY ON', 'PING the-end', '']).encode())
         heard = b''
@@ -35,7 +35,7 @@ def compare(dialogues, ready=lambda cluster: None):
 
 
 def test_client_words():
-    """What drivers and people send, and what they mistype."""
+    """Compares the replies to CLIENT subcommands with those of Redis, including malformed calls."""
     compare('''
 CLIENT / CLIENT FOO / CLIENT HELP x / CLIENT ID x / CLIENT INFO x / CLIENT GETREDIR / CLIENT GETREDIR x
 CLIENT GETNAME / CLIENT SETNAME / CLIENT SETNAME a b / CLIENT SETNAME "a b" / CLIENT SETNAME abc / CLIENT GETNAME / CLIENT SETNAME "" / CLIENT GETNAME
@@ -62,7 +62,7 @@ def field(client, name):
 
 
 def test_client_kill_by_each_filter():
-    """It ends those that are meant, all of them, and nobody else."""
+    """Each filter of CLIENT KILL closes all matching connections and no others."""
     with Cluster(1) as cluster, cluster.nodes[0].client() as admin, cluster.nodes[0].client() as bystander:
         node = cluster.nodes[0]
         wait_raised(cluster)
@@ -93,7 +93,7 @@ def test_client_kill_by_each_filter():
 
 
 def test_redis_py_has_its_client_side_cache():
-    """What redis-py 7 and 8 send with cache_config, and what they look at: the name of the server and a version of at least 7.4."""
+    """Emulates redis-py 7 and 8 with cache_config. They require the server name "redis" and version 7.4 or later."""
     needs_raft('CLIENT TRACKING')
     with Cluster(1) as cluster, cluster.nodes[0].client() as one, cluster.nodes[0].client() as other:
         hello = one.cmd('HELLO', '3')
@@ -108,7 +108,7 @@ def test_redis_py_has_its_client_side_cache():
 
 
 def test_client_reply():
-    """Errors are silent, too; CLIENT REPLY ON is answered whatever came before."""
+    """CLIENT REPLY OFF and SKIP also suppress errors. CLIENT REPLY ON always gets a reply."""
     compare('''
 PING
 CLIENT REPLY OFF / PING / NOSUCH / GET / SET a 1 / MGET a b
@@ -132,7 +132,10 @@ CLIENT REPLY SKIP / XREAD BLOCK 20 STREAMS none 0 / PING 2
 
 
 def test_client_reply_is_about_replies():
-    """A transaction has one; what a channel says is none. A connection that is to end does, though there is nothing to read (not so in Redis 7.0)."""
+    """CLIENT REPLY suppresses a transaction's reply, but not pub/sub messages.
+
+    A connection that must close does so even though it has no reply to send, unlike in Redis 7.0.
+    """
     needs_raft('CLIENT TRACKING')
     with Cluster(1) as cluster:
         assert [said(cluster.nodes[0].resp, f'CLIENT REPLY OFF / {last}') for last in ('QUIT', '*abc')] == [b'', b'']
@@ -147,7 +150,7 @@ CLIENT REPLY OFF / MULTI / SET a 3 / DISCARD / CLIENT REPLY ON / GET a
 
 
 def test_differences_are_documented():
-    """Each row of the table is what a test of these looks at."""
+    """Every documented difference from Redis for clients has a test, which is listed here."""
     looked_at = {
         'CLIENT LIST, KILL': test_client_kill_by_each_filter,
         'CLIENT UNBLOCK': test_client_unblock.test_the_first_of_a_pipeline,

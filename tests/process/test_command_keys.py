@@ -1,4 +1,4 @@
-"""COMMAND GETKEYS: which arguments are keys, for any command that a real Redis server knows as well; the answers must be the same."""
+"""COMMAND GETKEYS gives the same replies as Redis, for commands that both servers have."""
 from harness import Cluster
 from resp import Client, RespError
 from streams_compare import Redis

@@ -10,7 +10,7 @@ PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console', 'node_modules')
 
 
 def browse(script, **options):
-    """Runs a script against a cluster of its own; what it prints is why it failed."""
+    """Runs a script of tests/console against a new cluster. If the script fails, its output is the failure message."""
     needs_one_program('it has no console')
     if not shutil.which('node') or not os.path.isdir(os.path.join(PACKAGES, 'playwright-core')):
         raise Skip('playwright-core is not there: tools/setup.sh test could not fetch it from npm')

@@ -1,4 +1,4 @@
-"""Databases (SELECT, docs/redis.md): each has names of its own, and those of one from 1 to 15 live together."""
+"""Numbered databases (SELECT, docs/redis.md). Each is a separate namespace, and each of 1 to 15 lives in one group."""
 import os
 import re
 
@@ -23,7 +23,7 @@ def in_database(node, number, proto=3):
 
 
 class Replies(test_cache.Replies):
-    """The same from one database."""
+    """A test_cache.Replies whose clients all select the given database."""
 
     def __init__(self, ports, proto, database):
         super().__init__(ports, proto)
@@ -32,7 +32,7 @@ class Replies(test_cache.Replies):
 
 
 def compare(proto, env=None):
-    """What test_cache.py compares with Redis, in database 5; there keys of different groups are no difference."""
+    """Runs the Redis comparison of test_cache.py in database 5, where no command can fail with CROSSGROUP."""
     wrong = []
     with Redis() as redis, Cluster(3, env=env) as cluster:
         wait_raised(cluster)
@@ -68,7 +68,7 @@ class StreamReplies(streams_compare.Replies):
 
 
 def compare_streams(proto):
-    """What test_streams.py compares with Redis, in database 12."""
+    """Runs the Redis comparison of test_streams.py in database 12."""
     wrong = []
     with Redis() as redis, Cluster(1) as cluster:
         wait_raised(cluster)
@@ -208,7 +208,7 @@ def test_queues_of_one_name():
 
 
 def test_a_job_is_settled_with_its_lock_and_state():
-    """As in docs/transactions.md, with names that have nothing in common."""
+    """Runs the example of docs/transactions.md in database 1, where its names need no common hash tag."""
     with Cluster(3) as cluster:
         wait_raised(cluster)
         client = in_database(cluster.nodes[0], 1)
@@ -225,7 +225,7 @@ def test_a_job_is_settled_with_its_lock_and_state():
 
 
 def test_select_in_a_transaction():
-    """It counts when the rest does."""
+    """A SELECT inside MULTI takes effect only if the transaction commits."""
     with Redis() as redis, Cluster(1, env={'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -242,7 +242,7 @@ def test_select_in_a_transaction():
 
 
 def test_keys_move_as_in_redis():
-    """Where all databases share a group; TTLs and what is there already go along."""
+    """With one group for all databases, MOVE and COPY treat TTLs and existing keys as Redis does."""
     lines = ('SET k v EX 100', 'MOVE k 2', 'MOVE k 2', 'GET k', 'MOVE k 0', 'MOVE k 16', 'MOVE k x', 'SET k w', 'MOVE k 2', 'COPY k k DB 2',
              'COPY k k DB 2 REPLACE', 'COPY k k DB 0', 'COPY k k DB 3', 'SELECT 2', 'GET k', 'TTL k', 'MOVE k 0', 'MOVE k 4', 'DBSIZE',
              'COPY k new DB 0', 'SELECT 4', 'COPY k new DB 0', 'SELECT 0', 'MGET k new')
@@ -283,7 +283,8 @@ def many_keys(env):
             two.cmd('SET', 'new', 1)
             two.cmd('DEL', 'new')
             assert client.cmd('FLUSHDB', timeout=60 * SLOW) == 'OK' and client.cmd('GET', 'key:1') is None
-            wait_for(f'{left} keys', lambda left=left: [other.cmd('DBSIZE') for other in names] == left)  # with write-back deletions come later, too
+            # With write-back, DBSIZE reflects deletions only after a delay.
+            wait_for(f'{left} keys', lambda left=left: [other.cmd('DBSIZE') for other in names] == left)
         zero.cmd('SET', 'key', 1)
         assert two.cmd('GET', 'key:1') == '1' and two.cmd('FLUSHALL') == 'OK' and two.cmd('GET', 'key:1') is None and zero.cmd('GET', 'key') is None
 
@@ -298,7 +299,7 @@ def test_keys_are_listed_counted_and_deleted_by_database_back():
 
 
 def test_database_0_is_as_it_was():
-    """It has the names that begin like those of others, too: they can be read, written and locked as before."""
+    """Names in database 0 that start with another database's internal prefix can be read, written and locked."""
     with Cluster(1) as cluster, cluster.nodes[0].client(proto=3) as client:
         for name in ('{db#16}x', '{db#0}x', '{db#01}x', '{db#}x', '{db#1x', 'db#1'):
             client.cmd('SET', name, 1)
@@ -359,7 +360,7 @@ def test_a_database_outlives_its_leader():
 
 
 def test_databases_wait_for_the_clusters_version():
-    """An older node would take FLUSHDB for FLUSHALL."""
+    """SELECT needs an upgraded cluster, because an older node would apply FLUSHDB as FLUSHALL."""
     needs_raft('the earlier release does not speak it')
     old = released()
     with Cluster(3, env=CALM, start=False) as cluster:
@@ -410,7 +411,8 @@ def test_http_takes_transactions_of_a_database():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         commands = [['SET', name, name] for name in 'abcdef'] + [['MGET', 'a', 'f']]
-        assert cluster.nodes[0].request('POST', '/txn', {'commands': commands})[0] == (200 if PBFT else 422)  # there is one group
+        # PBFT has only one group, so the transaction cannot span groups.
+        assert cluster.nodes[0].request('POST', '/txn', {'commands': commands})[0] == (200 if PBFT else 422)
         status, answer = cluster.nodes[0].request('POST', '/txn?db=2', {'commands': commands})
         assert status == 200 and answer['results'][-1] == ['a', 'f'], answer
         assert cluster.nodes[1].request('GET', '/cache?key=f&db=2')[0] == 200

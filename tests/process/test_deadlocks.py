@@ -1,4 +1,4 @@
-"""Who waits costs nothing while nothing changes, and deadlocks across groups are found however many others wait."""
+"""Idle lock waiters cause no traffic, and deadlocks across groups are found however many other clients wait."""
 import time
 
 from harness import Cluster, acquire, needs_one_program, wait_for
@@ -38,7 +38,7 @@ def test_who_waits_costs_nothing_and_stops_nobody():
         memory = [node.memory_kib() for node in nodes]
         hold(client, 'read', [f'r{i}' for i in range(READERS)])
         waiting = [wait_in_line(nodes[i % 3], 'read', f'w{i}') for i in range(WRITERS)]
-        # A ladder: at each step two hold, and both wait for the two above them. The ways up double with each step.
+        # Build a ladder: two owners share each step, and both wait for the next. The number of paths doubles per step.
         for step in range(STEPS + 1):
             hold(client, f'step{step}', [f'a{step}', f'b{step}'])
         for step in reversed(range(STEPS)):

@@ -8,7 +8,8 @@ import harness
 from harness import CALM, Cluster, Skip, expect_error, needs_one_program, needs_raft, retry, wait_for, wait_raised
 
 VALUE = 'a value that faulty memory will change'
-SETTINGS = {**CALM, 'GROUPS': '1', 'CORE_DUMPS': 'on'}  # which lets a test without root reach the nodes' memory
+# CORE_DUMPS=on lets a test without root access the nodes' memory.
+SETTINGS = {**CALM, 'GROUPS': '1', 'CORE_DUMPS': 'on'}
 
 
 def damage_memory(node):
@@ -38,7 +39,7 @@ def wait_compared(nodes):
 
 
 def diverge(cluster, node):
-    """A script copies the value, which `node` alone has damaged."""
+    """Corrupts a value in the memory of `node` only, then runs a script that copies the value on every replica."""
     cluster.may_diverge = True
     client = cluster.nodes[0].client()
     retry(client.cmd, 'SET', '{a}from', VALUE)
@@ -121,7 +122,7 @@ def test_a_node_with_another_script_engine_is_refused():
             program = stream.read()
         other = os.path.join(cluster.base, 'other')
         with open(other, 'wb', opener=lambda path, flags: os.open(path, flags, 0o700)) as stream:
-            stream.write(program.replace(b'%.14g\0', b'%.13g\0'))  # how Lua writes numbers
+            stream.write(program.replace(b'%.14g\0', b'%.13g\0'))  # Change Lua's number format.
         odd.terminate()
         odd.start(other)
         for node in cluster.nodes:

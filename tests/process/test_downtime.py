@@ -59,7 +59,8 @@ def test_one_wrong_clock_expires_nothing():
         clocks = [Faults(node) for node in cluster.all]
         cluster.start()
         wait_raised(cluster)
-        say, keys = speaker(cluster.nodes[0]), [f'key{i}' for i in range(50)]  # Each node leads some of them.
+        # Each node leads the group of some of these keys.
+        say, keys = speaker(cluster.nodes[0]), [f'key{i}' for i in range(50)]
         for key in keys:
             say('SET', key, 'v', 'EX', 1800)
         restart_with_clocks(cluster, clocks, [0, HOUR_MS, 0, 0])
@@ -119,7 +120,7 @@ def test_tokens_stay_exact_in_lua_after_two_restores():
 
 
 def test_tokens_of_15_digits_keep_growing():
-    """Release 0.4 restored a cluster with such tokens."""
+    """Release 0.4 issued tokens of 15 digits after a restore."""
     needs_raft('there is no restore')
     with Cluster(1, env=ONE_GROUP, start=False) as first, Cluster(1, env=ONE_GROUP, start=False) as second:
         earlier, path = released('a027c02'), os.path.join(first.base, 'backup')

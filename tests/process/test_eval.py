@@ -1,4 +1,4 @@
-"""EVAL and its like: a real Redis and a cluster of three get the same scripts; then what only a cluster can show."""
+"""Tests EVAL and related commands: first against a real Redis, then for behaviour that is specific to a cluster."""
 import hashlib
 import os
 import threading
@@ -18,7 +18,7 @@ NOT_IN_SCRIPTS = NOT_TOGETHER + ('LCS',)
 SEVERAL_KEYS = ('DEL', 'UNLINK', 'EXISTS', 'TOUCH', 'MGET', 'MSET', 'MSETNX', 'RENAME', 'RENAMENX', 'COPY')
 KEYS = ['{t}a', '{t}b', '{t}c', 'other{t}']
 
-# Each with its keys, one a letter, and its arguments. They run one after the other on the same keys.
+# Each line is `script @ keys @ arguments`, with one letter per key. The scripts run in order on the same keys.
 SAME = [line.split(' @ ') for line in r'''
 return redis.call('SET', KEYS[1], ARGV[1]) @ a @ 10
 return redis.call('GET', KEYS[1]) @ a @
@@ -155,7 +155,7 @@ class ScriptWords(TiedWords):
                 return words
 
     def spoilt(self, words):
-        """No other key than those that the script is given: it could not read them here."""
+        """Corrupts a command, but never so that it names a key outside KEYS, which Synaxis would refuse."""
         spoilt = words if words[0] in SEVERAL_KEYS else super().spoilt(words)
         return spoilt if len(spoilt) < 2 or spoilt[1] in KEYS else words
 
@@ -196,7 +196,7 @@ def test_random_commands_in_scripts_back():
 
 
 def test_a_script_is_one_step_for_everybody():
-    """Clients of all nodes move money by script; whoever looks, by script, sees all of it, also while a leader dies."""
+    """Scripts on all nodes transfer money. A reading script always sees the full total, even while a leader dies."""
     move = "redis.call('DECRBY', KEYS[1], ARGV[1]) redis.call('INCRBY', KEYS[2], ARGV[1]) return redis.call('INCR', KEYS[3])"
     look = "return redis.call('GET', KEYS[1]) + redis.call('GET', KEYS[2])"
     with Cluster(3, env={'GROUPS': '1'}) as cluster:
@@ -263,7 +263,7 @@ def test_what_a_script_may_not_do():
         client.cmd('SET', 'k', 1)
         refused('KEYS', client.cmd, 'EVAL', "return redis.call('GET', 'k')", 0)
         refused('KEYS', client.cmd, 'EVAL', "return redis.call('GET', ARGV[1])", 1, 'k', 'other')
-        if not PBFT:  # there is one group
+        if not PBFT:  # PBFT has only one group.
             refused('CROSSGROUP', client.cmd, 'EVAL', 'return 1', 4, 'a', 'b', 'c', 'd')
         refused('read-only', client.cmd, 'EVAL_RO', "return redis.call('SET', KEYS[1], 2)", 1, 'k')
         refused('read-only', client.cmd, 'EVAL_RO', "return redis.call('SET', KEYS[1], 2, 'FOO')", 1, 'k')
@@ -280,7 +280,7 @@ def test_what_a_script_may_not_do():
 
 
 def test_long_values_count_as_work():
-    """A million bits set in a value of a megabyte would take minutes."""
+    """Commands on a 1 MB value count towards the work limit by its size. A million of them would take minutes."""
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', 'k', 'x' * VALUE_BYTES_MAX)
@@ -289,7 +289,7 @@ def test_long_values_count_as_work():
 
 
 def test_scripts_need_no_more_memory_than_they_have():
-    """Where a system promises no more memory than there is, gigabytes that nobody touches are refused, too."""
+    """Scripts work under a data size limit. As without overcommit, even untouched reservations count against it."""
     if MEMORY_SLACK > 1:
         raise Skip('sanitizers reserve terabytes')
     with Cluster(1, wrapper=['prlimit', f'--data={512 * 1024 * 1024}']) as cluster, cluster.nodes[0].client() as client:
@@ -312,7 +312,7 @@ def test_users_have_no_more_rights_in_scripts():
 
 
 def test_each_selector_has_names_of_its_own_in_scripts():
-    """Who may read some names and write others by another selector may not write the first by a script."""
+    """A script cannot combine one ACL selector's keys with another selector's commands."""
     get, put = "return redis.call('GET', KEYS[1])", "return redis.call('SET', KEYS[1], 1)"
     with Cluster(1) as cluster, cluster.nodes[0].client() as admin, cluster.nodes[0].client() as user:
         wait_raised(cluster)
@@ -353,7 +353,7 @@ def test_untagged_names_share_a_database():
 
 
 def test_a_pipeline_is_done_in_its_order():
-    """Also among other commands, with errors, with keys of several groups and scripts that this node does by itself."""
+    """Pipelined scripts keep their order among other commands, errors, keys of several groups and keyless scripts."""
     add = "return redis.call('INCRBY', KEYS[1], ARGV[1])"
     with Cluster(3) as cluster:
         wait_raised(cluster)
@@ -386,7 +386,7 @@ def test_what_is_refused_at_once_among_scripts_has_its_own_answer():
 
 
 def test_long_scripts_of_a_pipeline_are_all_done():
-    """An entry has the work of one of them, and the others go with the next."""
+    """Each script uses up the work limit of one log entry, so the remaining scripts must go into later entries."""
     busy = "for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])"
     with Cluster(1) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[0].client(timeout=60) as other:
         wait_raised(cluster)
@@ -408,7 +408,7 @@ def test_a_script_takes_no_topic_of_several_partitions_for_a_stream():
 
 
 def test_a_script_uses_locks_and_messages():
-    """What a transaction can do with them, and its answers decide what it does next."""
+    """A script can use the lock and queue commands that a transaction can, and can branch on their replies."""
     job = '''
 if redis.call('LOCK.CHECK', KEYS[1], ARGV[1]) ~= 1 then return redis.error_reply('LOST the lock') end
 redis.call('SET', KEYS[2], ARGV[2])
@@ -466,7 +466,7 @@ def test_what_a_script_cannot_call_it_is_told():
         assert client.cmd('EVAL', call, 1, '{a}l', 'XACK', '{a}l', 'g', '1-1') == 0
         refused('read-only', client.cmd, 'EVAL_RO', call, 1, '{a}l', 'LOCK.ACQUIRE', '{a}l', 'SHARED')
         assert as_map(client.cmd('EVAL_RO', call, 1, '{a}l', 'LOCK.INFO', '{a}l'))['state'] == 'FREE'
-        if not PBFT:  # there is one group
+        if not PBFT:  # PBFT has only one group.
             said = [client.cmd('EVAL', "return tostring(redis.pcall('LOCK.INFO', KEYS[1]).err)", 1, f'lock{i}') for i in range(50)]
             assert any('CROSSGROUP' in one for one in said) and 'nil' in said, said
 
@@ -486,7 +486,7 @@ def test_scripts_in_a_transaction():
 def test_a_script_without_keys_goes_with_any_transaction():
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
-        for at in range(8):  # in several groups
+        for at in range(8):  # The keys fall into several groups.
             for first in (True, False):
                 commands = [('EVAL', 'return ARGV[1]', 0, at), ('SET', f'k{at}', at)]
                 client.cmd('MULTI')
@@ -496,11 +496,12 @@ def test_a_script_without_keys_goes_with_any_transaction():
 
 
 def test_a_script_without_keys_runs_where_locks_are():
-    """With NODE_TYPE the group of the transaction may be one that has no keys."""
+    """With NODE_TYPE, a transaction may run in a group that does not serve the cache."""
     needs_raft('all nodes serve the same')
     types = {'n1': {'NODE_TYPE': 'lock_manager'}, 'n2': {'NODE_TYPE': 'cache_node'}, 'n3': {'NODE_TYPE': 'queue_node'}}
     with Cluster(3, per_node=types) as cluster, cluster.nodes[1].client() as client:
-        retry(client.cmd, 'CLUSTER.UPGRADE')  # a cluster that begins with several types does not always do it
+        # A cluster that starts with several node types does not always raise its version by itself.
+        retry(client.cmd, 'CLUSTER.UPGRADE')
         wait_raised(cluster)
         client.cmd('MULTI')
         client.cmd('EVAL', 'return ARGV[1]', 0, 'x')
@@ -510,7 +511,7 @@ def test_a_script_without_keys_runs_where_locks_are():
 
 
 def test_a_transaction_has_the_work_of_one_script():
-    """Else ten thousand that do not end would hold up every replica for a quarter of an hour."""
+    """A transaction's scripts share one work limit, or 10,000 endless ones would stall replicas for 15 minutes."""
     with Cluster(1) as cluster, cluster.nodes[0].client(timeout=30) as client:
         wait_raised(cluster)
         client.cmd('MULTI')
@@ -522,7 +523,7 @@ def test_a_transaction_has_the_work_of_one_script():
 
 
 def test_scripts_are_there_after_all_nodes_restart():
-    """What a script did is done again from the log, on every replica, with the same result."""
+    """Every replica replays scripts from the log with the same results, even if they use TIME or math.random()."""
     script = "local n = redis.call('INCR', KEYS[1]) return redis.call('SET', KEYS[2], cjson.encode({n, ARGV[1], redis.call('TIME')[1], math.random()}))"
     with Cluster(3) as cluster:
         wait_raised(cluster)

@@ -1,4 +1,4 @@
-"""GET /events: every view has what was done through another node, and every kind of event comes when its cause is made."""
+"""GET /events: each view reflects changes made through other nodes, and each kind of event is sent when it occurs."""
 import base64
 import socket
 import time
@@ -8,7 +8,7 @@ from harness import PBFT, Cluster, acquire, needs_one_program, needs_raft, relea
 from openapi import Checked
 from resp import as_map, encode
 
-# What comes out as text must be what went in.
+# A name with markup, escapes and non-ASCII characters, which must come back unchanged.
 ODD = '<script>alert(1)</script>\n"quoted" \\ é 🔒'
 
 
@@ -109,12 +109,12 @@ def steps(seen, node, key):
 
 
 def lines(policy, wanted):
-    """Three nodes read and write one key; what their lines did must be `wanted`, by node."""
+    """Two nodes read and write one key. `wanted` lists the expected MESI transitions of each node's cache line."""
     needs_one_program('it has no events')
     needs_raft('there are no lines')
     with Cluster(3, env={'CACHE_WRITE_POLICY': policy, 'CACHE_LEASE': '60000', 'CACHE_FLUSH_INTERVAL': '60000'}) as cluster:
         with Events(cluster.nodes[2], 'protocol') as seen, cluster.nodes[0].client() as one, cluster.nodes[1].client() as two:
-            for client in (one, two):  # each has its lease with the home
+            for client in (one, two):  # Give both nodes a lease from the group's leader first.
                 client.cmd('GET', '{k}warm')
             with cluster.nodes[2].client() as three:
                 three.cmd('MSET', '{k}', '0', '{k}more', '0')
@@ -161,7 +161,8 @@ def test_an_election():
             else:
                 seen.event(kind='election', what='candidate', group=0)
             view = seen.view('cluster', lambda view: not view['ok'] and all(group['leader'] not in (None, leader.name) for group in view['groups']))
-            seen.event(kind='election', what='leader', group=0, node=view['groups'][0]['leader'])  # on a busy machine not the first that won
+            # On a busy machine the final leader may not be the first one that was elected.
+            seen.event(kind='election', what='leader', group=0, node=view['groups'][0]['leader'])
             assert next(node for node in view['nodes'] if node['name'] == leader.name)['state'] == 'down', view
 
 
@@ -172,7 +173,7 @@ def raw(node, request):
 
 
 def test_a_reader_that_stops_reading():
-    """It holds what it was sent at once, and nobody else sees less."""
+    """Clients that stop reading the stream use bounded memory, and do not hold up other readers."""
     needs_one_program('it has no events')
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
@@ -215,7 +216,7 @@ def test_what_the_route_refuses():
 
 
 def test_the_stream_on_the_wire():
-    """HTTP/1.0, HEAD, a request in front of it, and the end of the node."""
+    """Checks the raw stream with HEAD, after a pipelined request, with HTTP/1.0, and when the node shuts down."""
     needs_one_program('it has no events')
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
@@ -243,7 +244,7 @@ def test_the_stream_on_the_wire():
 
 
 def test_a_cluster_that_is_being_upgraded():
-    """Nodes of an older program are not asked, and their links stay."""
+    """A node sends no event requests to peers that run an older release, so its links to them stay up."""
     needs_raft('3d04532 has none')
     older = released()
     with Cluster(3, start=False) as cluster:

@@ -1,4 +1,7 @@
-"""Beyond loopback nothing opens without authentication; with a password each port asks for it, but for the few paths that the API's document calls open."""
+"""A node listens beyond loopback only with authentication.
+
+With a password set, every port requires it, except on the routes that the OpenAPI document marks as open.
+"""
 import os
 import subprocess
 
@@ -11,7 +14,7 @@ GUARDED = {**PASSWORD, **SECRET}
 
 
 def checked(env, *wrapper):
-    """(exit code, text) of --check-config."""
+    """Runs `synaxis server --check-config` with these settings, and returns (exit code, output)."""
     done = subprocess.run([*wrapper, BINARY, 'server', '--check-config'], env={'PATH': os.environ['PATH'], 'DATA_DIR': '/tmp', **env},
                           capture_output=True, text=True, check=False)
     return done.returncode, done.stdout + done.stderr
@@ -61,7 +64,7 @@ def test_every_port_asks_for_the_password():
                         opened.add(path)
                         continue
                     status, _ = node.request(method.upper(), path.replace('{', '').replace('}', ''), headers={'Authorization': ''})
-                    # Two of them say a little to everybody.
+                    # / and /health return a reduced response without a password.
                     assert status == 401 or path in ('/', '/health'), f'{method} {path} on {port}: {status}'
         assert opened == {'/docs/{page}', '/console/{file}', '/livez', '/readyz', '/metrics'}, opened
 

@@ -1,4 +1,4 @@
-"""Clients that end their side and read on, and clients that are gone: the first get their answers, the second hold nobody up."""
+"""Clients that half-close still get their replies, and clients that have disconnected block no one else."""
 import contextlib
 import os
 import signal
@@ -12,7 +12,7 @@ from test_partition import namespaces
 
 
 def ask(port, raw, host='127.0.0.1'):
-    """Everything that comes back to a client that sends, ends its side and reads to the end."""
+    """Sends `raw`, half-closes the connection, and returns everything that the server sends back."""
     with socket.create_connection((host, port), 60 * SLOW) as door:
         door.sendall(raw)
         door.shutdown(socket.SHUT_WR)
@@ -54,7 +54,7 @@ def test_an_answer_that_waits_for_others_comes_to_who_still_reads():
 
 
 def test_who_is_gone_waits_no_more():
-    """A program that is killed has ended its side, too: the lock goes to the next."""
+    """A killed client looks like a half-close. Its lock request must be cancelled in favour of the next waiter."""
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client, cluster.nodes[0].client(timeout=60) as heir:
         node = cluster.nodes[0]
         held = acquire(client, 'l', 'OWNER', 'a')
@@ -73,7 +73,7 @@ def test_who_is_gone_waits_no_more():
 
 
 def test_who_is_gone_is_noticed_though_its_next_command_waits():
-    """Nothing is read of a client whose DBSIZE waits for a message that never comes."""
+    """The node has stopped reading from the client, whose DBSIZE is queued after a CONSUME that blocks forever."""
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
         node = cluster.nodes[0]
         retry(client.cmd, 'QUEUE.CREATE', 't', 'PARTITIONS', 1)
@@ -89,7 +89,7 @@ def test_who_is_gone_is_noticed_though_its_next_command_waits():
 
 
 def test_who_is_gone_is_noticed_whatever_stands_behind_its_wait():
-    """Each of them ends its side with a wait under way, and commands behind it that do not wait."""
+    """Each client disconnects during a blocking command that has non-blocking commands pipelined after it."""
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client:
         node = cluster.nodes[0]
         retry(client.cmd, 'QUEUE.CREATE', 't', 'PARTITIONS', 1)
@@ -122,7 +122,11 @@ def test_an_upload_that_breaks_off_leaves_nothing():
 
 
 def test_a_machine_that_vanishes_is_noticed():
-    """Its cable is pulled: its CONNECTION lock and its messages go to the living, whether it was idle or is owed an answer."""
+    """The client's network link goes down.
+
+    Its CONNECTION lock and its messages must pass to other clients, whether its connection was idle or had a reply
+    pending.
+    """
     needs_raft('one machine is no cluster')
     quick = {'TCP_KEEPALIVE': '3000', 'TCP_USER_TIMEOUT': '3000', 'ACK_TIMEOUT': '2000', 'REQUIREPASS': 'p', 'PEER_SECRET': 'a-secret-of-32-bytes-for-the-test'}
     with namespaces(2) as (spaces, addresses, cable):

@@ -1,10 +1,10 @@
-"""The first day and the growth of a cluster as operators do it: settings by default, the longer list of members for those who come later."""
+"""Grows a cluster as an operator would: with default settings, and a longer CLUSTER_NODES on the new nodes only."""
 from harness import Cluster, Node, acquire, expect_error, free_port, retry, wait_for
 from resp import as_map
 
 
 def newcomers(cluster, names, env=None):
-    """Further nodes with the longer list, as docs/operating.md says; not started yet."""
+    """Returns new, unstarted nodes whose CLUSTER_NODES lists the old and new members (docs/operating.md)."""
     ports = [free_port() for _ in names]
     members = ','.join([cluster.nodes[0].env['CLUSTER_NODES']] + [f'{name}@127.0.0.1:{port}' for name, port in zip(names, ports)])
     nodes = [Node(name, cluster.base, {'NODE_ID': name, 'CLUSTER_NODES': members, 'RESP_PORT': str(free_port()), 'PEER_PORT': str(port),
@@ -35,7 +35,7 @@ def test_three_nodes_become_six_at_once_with_default_settings():
             assert len(groups_of(node)) == 6, 'it keeps the GROUPS that the cluster was created with'
             text = expect_error('LOCKED', retry, node.client().cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
             assert f"token {held['token']}" in text
-        for node in cluster.nodes:  # and with the longer list at the older ones, as at the next rolling restart
+        for node in cluster.nodes:  # Give the old nodes the longer list too, as the next rolling restart would.
             node.terminate()
             node.env['CLUSTER_NODES'] = new[0].env['CLUSTER_NODES']
             node.start()

@@ -1,6 +1,8 @@
-"""HTTP as its users send it: deliveries by their message, answers sent back as they came, names with any characters.
+"""Usability of the HTTP API.
 
-Beside them what people see: probes without a password, and a page."""
+It covers acknowledging by message ID, reusing responses as requests, names with any characters, probes without a
+password, and the status page.
+"""
 import base64
 import html.parser
 import urllib.parse
@@ -11,7 +13,7 @@ from openapi import Checked
 
 
 def consume(door, group, topic='mail', **more):
-    """The messages that one POST gives."""
+    """Returns the messages from one POST /consume."""
     return door.request('POST', '/consume', {'topic': topic, 'consumer_group': group, 'consumer_id': 'c', 'timeout': 10, **more})[1]['messages']
 
 
@@ -35,7 +37,7 @@ def test_a_delivery_is_settled_by_its_message_alone():
         assert in_flight(door, 'a') == 0
         status, again = door.request('POST', '/ack', {'message_id': sent})
         assert (status, again['code']) == (409, 'STALERECEIPT'), again
-        # back to the queue, and delivered once more
+        # A nack returns the message to the queue, and it is delivered again.
         sent = publish(door, 'two', key='k')
         assert consume(door, 'a')[0]['deliveries'] == 1
         assert other.request('POST', '/nack', {'message_id': sent, 'delay_ms': 0}) == (200, {'nacked': 1})
@@ -103,7 +105,7 @@ def test_answers_are_sent_back_as_they_came():
 
 
 def test_names_of_any_characters():
-    """In a path, with every byte encoded and with as few as there may be, and as a parameter."""
+    """Each name is used in the path and as a query parameter, both fully and minimally percent-encoded."""
     names = ['a b', 'ä/ö', '日本語', '🔒', 'a%2Fb', '100%', 'a+b', 'a?b#c', 'a&b=c', '"quoted"', "it's", 'a\\b', '/', '//', '/a/', 'a/',
              '...', '~', 'new\nline', 'tab\t', '\u202eabc',
              'acquire', 'dlq', 'x' * 1024, 'ü' * 512, '/' * 1024]
@@ -131,7 +133,7 @@ def test_a_topic_may_be_called_like_a_way():
 
 
 class Links(html.parser.HTMLParser):
-    """What a page links to; it must close what it opens and run nothing but the console's files."""
+    """Collects a page's links, and checks that its tags are balanced and that it runs only the console's scripts."""
 
     def __init__(self, text):
         super().__init__()

@@ -55,7 +55,7 @@ def test_idem_ids_belong_to_a_user_and_a_request():
                 expect_error('IDEMREUSED', retry, ann_again.cmd, *command, 'IDEM', 'one')
             assert as_map(retry(ann.cmd, 'LOCK.INFO', 'orders:x'))['state'] == 'EXCLUSIVE'
             assert as_map(retry(ann.cmd, 'LOCK.INFO', 'other'))['state'] == 'FREE'
-            assert acquire(ann, 'orders:x', 'IDEM', 'one') == orders  # The refusals did not replace the answer.
+            assert acquire(ann, 'orders:x', 'IDEM', 'one') == orders  # The refusals did not replace the stored reply.
 
             assert retry(ann.cmd, 'SESSION.CREATE', 'IDEM', 's') != retry(bob.cmd, 'SESSION.CREATE', 'IDEM', 's')
 

@@ -1,4 +1,4 @@
-"""`synaxis inspect` reads what a stopped node left, whole or damaged, and changes nothing there."""
+"""`synaxis inspect` reads the data directory of a stopped node, intact or damaged, without changing it."""
 import hashlib
 import json
 import os
@@ -10,14 +10,14 @@ from stored import data_sets, make_snapshots, open_stored, speaker, tags_of
 
 
 def inspect(path, code=0):
-    """What it says as JSON; its exit code must be this one."""
+    """Runs `synaxis inspect --json` and checks its exit code. Returns the parsed report, or stderr if there is none."""
     done = subprocess.run([BINARY, 'inspect', path, '--json'], capture_output=True, text=True, check=False)
     assert done.returncode == code, f'exit code {done.returncode}, expected {code}: {done.stderr[-500:]}{done.stdout[-500:]}'
     return json.loads(done.stdout) if done.stdout else done.stderr
 
 
 def sums(path):
-    """Of each file in a directory, so that a change of any shows."""
+    """Returns the SHA-256 of each file in a directory."""
     found = {}
     for name in sorted(os.listdir(path)):
         with open(os.path.join(path, name), 'rb') as stream:
@@ -26,7 +26,7 @@ def sums(path):
 
 
 def fill(cluster):
-    """Some of everything; one group has a snapshot with messages in files of their own, and a log that goes on behind it."""
+    """Stores data in every service. Under Raft one group also gets a snapshot, backlog files, and later log entries."""
     say = speaker(cluster.nodes[0])
     tags = tags_of(say, len(say('CLUSTER.GROUPS')))
     session = say('SESSION.CREATE', 'TTL', 600000, 'NAME', 'worker')
@@ -59,7 +59,7 @@ def test_what_a_stopped_node_has():
         assert told['node'] == node.name and told['damaged'] == 0, told
         assert row(told['locks'], resource='payroll')['owner'] == 'alice'
         assert row(told['sessions'], name='worker')['locks'] == 1
-        missing = 1 if PBFT else 0  # the newest batch may be in the protocol's own notes alone
+        missing = 1 if PBFT else 0  # Under PBFT the latest batch may exist only in the protocol's own log records.
         assert row(told['topics'], topic='jobs')['messages'] >= 21 - missing
         assert 21 - missing <= sum(group['keys'] for group in told['keys']) <= 21, told['keys']
         assert all(group['last_index'] >= group['snapshot_index'] for group in told['groups'])
@@ -89,7 +89,7 @@ def flip(path, at):
 
 
 def written(path):
-    """How many bytes of a file were ever written: segments are zeros behind them."""
+    """Returns the length of a log segment without its trailing zeros, which were never written."""
     with open(path, 'rb') as stream:
         return len(stream.read().rstrip(b'\0'))
 

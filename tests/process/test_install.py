@@ -1,4 +1,7 @@
-"""What `meson install` puts beside the program, and that the program needs nothing else: no checkout, no docs. The Debian package: tests/packages/proof.py."""
+"""`meson install` installs the expected files, and the server runs without its source tree.
+
+tests/packages/proof.py tests the Debian package.
+"""
 import json
 import os
 import re
@@ -18,7 +21,7 @@ def run(*words, cwd='/', **options):
 
 
 def test_the_example_configuration_is_good():
-    """As it is installed, and with each of its suggestions taken."""
+    """The example is valid as shipped, and also with all its commented-out settings enabled."""
     with open(EXAMPLE, encoding='utf-8') as stream:
         example = stream.read()
     suggested = re.findall(r'^#([A-Z_]+=.*)', example, re.M)
@@ -36,7 +39,7 @@ def test_the_example_configuration_is_good():
 
 
 def installed_from_a_clone(folder):
-    """What a newcomer does: clone, build, install. The clone is gone then. Optimising is left to the package's build."""
+    """Clones, builds and installs, then deletes the clone. Returns the prefix. The build is unoptimized, for speed."""
     if not os.path.exists(os.path.join(ROOT, '.git')) or not shutil.which('meson'):
         raise Skip('only a git checkout can be cloned, and meson builds it')
     clone, prefix = f'{folder}/clone', f'{folder}/prefix'

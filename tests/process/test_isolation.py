@@ -12,7 +12,7 @@ WAIT_MS = int(PATIENCE * 1000)
 
 
 def test_a_failed_topic_lookup_aborts_the_whole_transaction():
-    """The asking node cannot reach the directory of topics, but reaches the leaders of some of the keys."""
+    """The client's node cannot reach the topic directory, but can reach the leaders of some of the keys."""
     with ProxiedCluster(3, env={'REQUEST_TIMEOUT': '1500'}) as cluster:
         wait_raised(cluster)
         leader = cluster.leader()
@@ -28,7 +28,7 @@ def test_a_failed_topic_lookup_aborts_the_whole_transaction():
             replies = list(pool.map(pay, tags))
         cluster.proxy.heal()
         for tag, reply in zip(tags, replies):
-            if isinstance(reply, list):  # the directory has found another leader meanwhile
+            if isinstance(reply, list):  # The topic directory elected a new leader in time.
                 assert not any(isinstance(part, RespError) for part in reply), reply
             elif reply.word != 'UNCERTAIN':
                 assert retry(leader.client().cmd, 'GET', f'{tag}state') is None, reply
@@ -71,7 +71,7 @@ def observers(node):
 
 
 def check_no_stale_read(write, policy):
-    """One node is cut off with a cached `total`. Whoever sees the write reads `total` there at once."""
+    """Cuts off a node that has `total` cached. No client that has seen the write may read the old value there."""
     env = {'GROUPS': '1', 'CACHE_LEASE': '4000', 'REQUEST_TIMEOUT': str(WAIT_MS), 'CACHE_WRITE_POLICY': policy}
     with ProxiedCluster(3, env=env) as cluster:
         wait_raised(cluster)
@@ -84,14 +84,14 @@ def check_no_stale_read(write, policy):
         lock_id = acquire(writer, 'order', 'TTL', 10 * WAIT_MS)['lock_id']
         ways = {(node.name, way): see for node in (leader, follower) for way, see in observers(node).items()}
         readers = {way: (connect(cut_off), connect(cut_off)) for way in ways}
-        for node in (leader, cut_off):  # two sharers, so that nobody owns the key under write-back
+        for node in (leader, cut_off):  # With two sharers, no node owns the key under write-back.
             assert connect(node).cmd('GET', 'total') == 'old'
         cluster.proxy.isolate(cut_off.name)
 
         def see_then_read(way):
             ways[way]()
             readers[way][0].send(encode('GET', 'total'))
-            readers[way][1].cmd('PING')  # the node has taken the GET before the partition heals
+            readers[way][1].cmd('PING')  # This ensures that the node has received the GET before the partition heals.
         with ThreadPoolExecutor(len(ways)) as pool:
             seen = [pool.submit(see_then_read, way) for way in ways]
             write(writer, [('SET', 'total', 'new'), ('SET', 'other', 'new'), ('DEL', 'doomed'),

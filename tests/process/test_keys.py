@@ -1,4 +1,4 @@
-"""The nodes' keys: how they are made, and what a node says that has the wrong ones."""
+"""Peer authentication keys (PEER_KEYS): generation, rotation, errors for wrong keys, and detection of tampering."""
 import os
 import shutil
 import stat
@@ -47,7 +47,7 @@ def test_keygen_rotates_one_key_and_the_old_one_stays_good():
 
 
 def keyed(cluster):
-    """Gives the nodes of a cluster that has not started their keys, each in a directory of its own."""
+    """Generates keys for an unstarted cluster, and gives each node its own PEER_KEYS directory."""
     needs_one_program('it has no PEER_KEYS')
     names = [node.name for node in cluster.nodes]
     assert keygen(*names, cwd=cluster.base).returncode == 0
@@ -130,7 +130,7 @@ def test_a_node_with_the_keys_of_another_cluster_is_named_and_kept_out():
 
 
 def test_a_key_is_changed_while_the_cluster_runs():
-    """Only the node whose key it is starts anew: the others look at PEER_KEYS when it links with them."""
+    """Only the node whose key changes is restarted. The others reread PEER_KEYS when it reconnects."""
     with keyed(Cluster(3, start=False)) as cluster:
         cluster.start()
         two = cluster.nodes[1]
@@ -172,7 +172,7 @@ def test_a_new_member_brings_its_key():
 
 
 def test_from_a_secret_to_keys_node_by_node():
-    """The released program with a secret; then this one; then keys beside the secret; then keys alone."""
+    """Rolls from the earlier release with a secret to this binary, then to a secret plus keys, then to keys only."""
     secret = {'PEER_SECRET': 'a secret of all nodes'}
     with keyed(Cluster(3, start=False, env=secret)) as cluster:
         folders = {node.name: node.env.pop('PEER_KEYS') for node in cluster.nodes}
@@ -199,7 +199,7 @@ def changes(body):
 
 
 def check_meddling(env, keys):
-    """Each frame in a hundred is harmed in one way after the other: the links end and come again, and what clients see stays right."""
+    """Changes, then repeats, then drops every hundredth frame. Links must reconnect, and clients see no anomaly."""
     with meddled(env, keys) as cluster, Load(cluster.nodes, workers=8) as load:
         cluster.start()
         for way in (changes, lambda body: [body, body], lambda body: []):
@@ -222,7 +222,7 @@ def test_frames_that_are_changed_on_their_way_with_keys():
 
 
 def test_nobody_in_between_makes_two_nodes_speak_without_codes():
-    """The nonce of a HELLO says whether its program knows them. Whoever changes that gets no link at all."""
+    """A bit in the HELLO nonce says whether the sender supports MACs. Tampering with it must make the link fail."""
     def older(pair, number, body):
         return [body[:-1] + bytes([body[-1] | 1])] if set(pair) == {'n1', 'n2'} and number < 2 else None
     with meddled({'PEER_SECRET': 'a secret of all nodes'}, keys=False) as cluster:
@@ -246,7 +246,7 @@ def test_four_nodes_that_need_not_trust_each_other():
 
 
 def test_what_an_earlier_key_has_signed_is_good_where_nodes_may_lie():
-    """Nothing is written after the change, so the certificates for the next views are the old ones."""
+    """Nothing is written after the key rotation, so later views rely on certificates signed with the old key."""
     with keyed(Cluster(4, start=False, env={'CONSENSUS_TYPE': 'pbft'})) as cluster:
         cluster.start()
         with Load(cluster.nodes, workers=16) as load:

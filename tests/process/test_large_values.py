@@ -1,4 +1,7 @@
-"""Values of more than a megabyte: every way in and out, while nodes die, clients leave, memory is full; and that nobody else has to wait for them."""
+"""Values above 1 MiB, through every command and route, and with dying nodes, departing clients and full memory.
+
+Transferring such a value must not block other clients.
+"""
 import os
 import signal
 import subprocess
@@ -13,18 +16,18 @@ from test_cache_coherence import clients_of, settled
 
 MB = 1 << 20
 LONG = bool(os.environ.get('SYN_FULL'))
-# Megabytes on a busy disk hold a request up for longer than its default, and a batch for longer than nodes that may lie allow for clocks.
+# On a busy disk, large writes can exceed the default request timeout, and under PBFT the default CLOCK_SLACK.
 PATIENT = {**CALM, 'REQUEST_TIMEOUT': '60000', **({'CLOCK_SLACK': '30000'} if PBFT else {})}
 
 
 def value_of(size, seed=1):
-    """Bytes of which no two megabytes are alike."""
+    """Returns `size` deterministic bytes in which no two megabytes are equal."""
     line = b''.join(b'%08x' % (i * 2654435761 + seed & 0xffffffff) for i in range(12345))
     return (line * (size // len(line) + 1))[:size]
 
 
 def read_bulk(client):
-    """One bulk string, without copying it again and again."""
+    """Reads one bulk string into a preallocated buffer, to avoid repeated copying."""
     while b'\r\n' not in client.buffer:
         client.buffer += client.sock.recv(65536)
     if client.buffer[:1] == b'>':
@@ -56,7 +59,7 @@ def get(client, *command):
 
 
 def owed(client):
-    """How many clients of its node have not read their answers."""
+    """Returns the number of clients on this node that have unread replies."""
     return sum(' omem=0 ' not in line for line in client.cmd('CLIENT', 'LIST').splitlines())
 
 
@@ -106,11 +109,11 @@ def test_large_values_in_and_out():
 
 
 def test_large_values_in_a_pipeline():
-    """What a client wrote it reads, and what it sends behind a large value is answered in its order; pushes do not come in between."""
+    """A pipeline reads its own large writes, replies keep their order, and no push interrupts a large reply."""
     needs_raft('there is no CLIENT TRACKING')
     with Cluster(1, env=PATIENT) as cluster:
         wait_raised(cluster)
-        value = value_of(16 * MB)  # more than sockets keep
+        value = value_of(16 * MB)  # larger than the socket buffers
         with cluster.nodes[0].client(proto=3) as client, cluster.nodes[0].client() as other:
             client.sock.settimeout(60 * SLOW)
             assert client.cmd('CLIENT', 'TRACKING', 'ON') == 'OK'
@@ -138,7 +141,10 @@ def read_array(client):
 
 
 def test_large_values_among_others():
-    """MGET, of few keys and of so many that they are asked for in portions; its values stay as they were while a client reads."""
+    """MGET returns large values, also when it has so many keys that it runs in batches.
+
+    Deleting the keys while the client reads does not change the reply.
+    """
     with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
         clients = clients_of(cluster)
@@ -184,7 +190,7 @@ def test_large_values_that_are_refused():
         cluster.nodes[0].kill()
         cluster.nodes[0].start()
         cluster.wait_ready()
-        with cluster.nodes[0].client() as client:  # its log has the parts of what was refused
+        with cluster.nodes[0].client() as client:  # The restarted node has replayed the parts of the refused values.
             assert retry(client.cmd, 'GET', 'k') == 'old'
 
 
@@ -237,7 +243,7 @@ def test_large_values_by_http():
 
 
 def test_large_values_where_others_have_the_replicas():
-    """The parts come from the leader then. A value that is replaced while it is read, and has no key any more, is read to its end."""
+    """A node without a replica fetches the parts from the leader. A read completes even if its key is overwritten."""
     needs_raft('every node has every group')
     with Cluster(3, env={**CALM, 'REPLICATION_FACTOR': '1', 'GROUPS': '3'}) as cluster:
         wait_raised(cluster)
@@ -275,7 +281,7 @@ def test_large_values_are_in_a_backup():
 
 
 def test_large_value_outlives_its_leader():
-    """The leader of its group dies in the middle: the client's own node goes on with the next one. Then all start again."""
+    """The leader dies in mid-upload, and the client's node continues with the next leader. Then all nodes restart."""
     needs_raft('a primary that is gone is another test')
     with Cluster(3, env={**CALM, 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)
@@ -326,7 +332,7 @@ def test_large_value_whose_client_leaves():
 
 
 def test_large_values_wait_for_slow_disks():
-    """What makes a small write give up does not end a large one, which has a leader all the time."""
+    """A stall that makes a small write time out does not abort a large write, as long as its group has a leader."""
     needs_raft('no node answers alone for a while')
     with Cluster(3, env={**CALM, 'GROUPS': '1', 'REQUEST_TIMEOUT': '200'}) as cluster:
         wait_raised(cluster)
@@ -340,7 +346,7 @@ def test_large_values_wait_for_slow_disks():
             for node in others:
                 node.signal(signal.SIGSTOP)
             client.send(command[:2 * MB])
-            for _ in range(2):  # the second is asked when parts are on their way
+            for _ in range(2):  # By the second attempt, parts of the large value are in flight.
                 expect_error('UNCERTAIN', small.cmd, 'SET', 'small', 'y')
             for node in others:
                 node.signal(signal.SIGCONT)
@@ -350,7 +356,7 @@ def test_large_values_wait_for_slow_disks():
 
 
 def test_large_values_within_the_bound():
-    """A memory that is full says so, and has room again when something went."""
+    """A large value that exceeds CACHE_MEMORY gets OOM, and fits after another is deleted."""
     with Cluster(1, env={**PATIENT, 'GROUPS': '1', 'CACHE_MEMORY': '20mb'}) as cluster:
         wait_raised(cluster)
         with cluster.nodes[0].client() as client:
@@ -368,7 +374,7 @@ def lock_and_release(client, name):
 
 
 def test_large_values_hold_up_nobody():
-    """Locks are taken and given back while values stand half way in or out. Slow readers cost little."""
+    """Locks keep working while large values are half sent or half read, and slow readers use little memory."""
     with Cluster(3, env=PATIENT) as cluster:
         wait_raised(cluster)
         settled(cluster)
@@ -392,7 +398,7 @@ def test_large_values_hold_up_nobody():
 
 
 def test_large_values_at_all_nodes_at_once():
-    """Locks go on meanwhile, and nobody stands for an election. Nodes that may lie write 5 GB for it."""
+    """Locks keep working during the transfers, and no election starts. Under PBFT this test writes 5 GB."""
     if not LONG:
         raise Skip('./test --long has it')
     with Cluster(3, env=PATIENT) as cluster:

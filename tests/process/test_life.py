@@ -1,4 +1,4 @@
-"""The life of one cluster from its first day to its last, with clients that check what they were promised all the time."""
+"""Takes one cluster through an upgrade, growth, a lost disk and a node's removal, under load that checks guarantees."""
 import shutil
 
 from all_clients import Clients
@@ -20,7 +20,7 @@ def fill(client):
 
 
 def is_there(node):
-    """What is stored is read at the node itself, whoever has it."""
+    """Checks that the stored keys and the lock are visible through this node, wherever their replicas are."""
     with node.client(timeout=20) as client:
         wrong = [i for i in range(KEYS) if retry(client.cmd, 'GET', f'price:{i}') != f'{i}' * 1000]
         assert not wrong, f'{node.name} has lost the prices {wrong}'

@@ -1,4 +1,4 @@
-"""Who has a lock: workers of one name, clients that hang up before the answer, connections that were cut off."""
+"""Lock ownership: shared owner names, locks with a secret key, and clients that disconnect or are cut off."""
 import contextlib
 import signal
 import subprocess
@@ -61,7 +61,7 @@ def free(client, name):
 
 @contextlib.contextmanager
 def no_majority(cluster, awake):
-    """Nothing is granted meanwhile: all nodes but one stand still."""
+    """Freezes all nodes except `awake`, so that nothing can commit."""
     others = [node for node in cluster.nodes if node is not awake]
     for node in others:
         node.signal(signal.SIGSTOP)
@@ -96,7 +96,7 @@ def test_a_grant_that_nobody_heard_of_is_released():
 
 
 def test_who_hangs_up_as_it_is_granted_holds_nothing():
-    """The end of a wait is in the log behind the release that grants it."""
+    """The cancellation of the wait reaches the log after the release that grants the lock to that waiter."""
     with Cluster(3) as cluster:
         leader = cluster.leader()
         client, waiting = leader.client(timeout=60), leader.client()

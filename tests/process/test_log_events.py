@@ -1,4 +1,4 @@
-"""Lines of the log in JSON name their event, and the group and peer that they are about; docs/log.md lists the events."""
+"""Each JSON log line names its event, and its group or peer where it has one. docs/log.md lists the events."""
 import json
 import os
 import re

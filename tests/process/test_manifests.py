@@ -1,4 +1,4 @@
-"""deploy/kubernetes and docker/compose*.yml: held to Kubernetes' own types and to the schema of Compose 2, and to what neither says."""
+"""Checks deploy/kubernetes and docker/compose*.yml against their schemas, and for mistakes that schemas miss."""
 import fcntl
 import functools
 import glob
@@ -42,12 +42,12 @@ def read(*files):
 
 @functools.lru_cache(None)
 def kubernetes():
-    """The documents by kind and name."""
+    """Returns the documents of deploy/kubernetes, keyed by (kind, name)."""
     return {(one['kind'], one['metadata']['name']): one for one in read(*sorted(glob.glob(os.path.join(ROOT, 'deploy', 'kubernetes', '*.yaml'))))}
 
 
 def parts():
-    """The set, its pods, their only container."""
+    """Returns the StatefulSet's spec, its pod template, and the template's only container."""
     nodes = kubernetes()['StatefulSet', 'synaxis']['spec']
     [container] = nodes['template']['spec']['containers']
     return nodes, nodes['template'], container
@@ -57,7 +57,7 @@ def test_manifests_have_kubernetes_types():
     lines = [f"import type {{ {kind} }} from 'kubernetes-types/{place}';" for kind, place in TYPES.items()]
     for number, document in enumerate(kubernetes().values()):
         lines.append(f"export const d{number}: {document['kind']} = {json.dumps(document)};")
-    # The compiler must refuse this one, or it would refuse nothing.
+    # Plant a misspelled field that the compiler must reject, to prove that the check works.
     planted = json.dumps(kubernetes()['StatefulSet', 'synaxis']).replace('"periodSeconds"', '"periodsSeconds"')
     lines += ['// @ts-expect-error', f'export const planted: StatefulSet = {planted};']
     source = os.path.join(HERE, 'node_modules', 'manifests.ts')
@@ -85,7 +85,7 @@ def test_services_and_the_budget_find_the_pods():
 
 
 def test_pods_are_what_kubernetes_lets_run():
-    """Users, volumes and probes: none of it is in a type."""
+    """Checks users, volumes and probes, which the type check does not cover."""
     nodes, pods, container = parts()
     with open(os.path.join(ROOT, 'Dockerfile'), encoding='utf-8') as stream:
         user = int(re.search(r'^USER (\d+)', stream.read(), re.M)[1])
@@ -101,7 +101,10 @@ def test_pods_are_what_kubernetes_lets_run():
 
 
 def pod_environment(number):
-    """What the program finds in a pod: the image's variables, the manifest's, secrets, and Kubernetes' own of each Service, were they not switched off."""
+    """Returns the environment of a pod: the variables of the image, the manifest and its secrets.
+
+    It includes the variables that Kubernetes would add for each Service if the manifest did not disable them.
+    """
     env = {'SYNAXIS_NODE_HOST': '0.0.0.0', 'KUBERNETES_SERVICE_HOST': '10.96.0.1', 'KUBERNETES_PORT': 'tcp://10.96.0.1:443'}
     for (kind, name), document in kubernetes().items():
         if kind == 'Service' and document['spec'].get('clusterIP') != 'None':
@@ -133,7 +136,7 @@ def test_the_server_takes_what_a_pod_gives_it():
 
 
 def settings():
-    """Names of the server's settings."""
+    """Returns the names of the server's settings, with the SYNAXIS_ prefix."""
     shown = subprocess.run([BINARY, 'server', '--print-config'], env={}, capture_output=True, text=True, timeout=30 * SLOW, check=True).stdout
     return {f'SYNAXIS_{name}' for name in re.findall(r'^(\w+)=', shown, re.M)}
 
@@ -168,7 +171,7 @@ def test_compose_publishes_each_port_once_and_on_loopback():
 
 
 def test_each_variable_of_compose_is_ours():
-    """Those of other projects, in the same shell, change nothing here."""
+    """All variables start with SYNAXIS_, so that those of other projects in the same shell have no effect."""
     for path in COMPOSE:
         with open(path, encoding='utf-8') as stream:
             used = set(re.findall(r'\$\{(\w+)', stream.read()))

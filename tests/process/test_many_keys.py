@@ -1,4 +1,7 @@
-"""Commands of many words and of many megabytes: done in portions, or refused with the limit that they met; the connection goes on in either case."""
+"""Commands with many arguments or many megabytes run in batches, or are refused with the limit that they exceed.
+
+The connection stays usable in both cases.
+"""
 from harness import CALM, SLOW, Cluster, expect_error, needs_raft, retry, wait_for
 from resp import encode
 
@@ -40,7 +43,7 @@ def test_writes_go_on_when_their_client_is_gone():
 
 
 def test_keys_of_a_long_command_are_tracked():
-    """CLIENT CACHING YES holds for all of the next command, not for its first portion."""
+    """CLIENT CACHING YES applies to the whole next command, not only to its first batch of keys."""
     needs_raft('there is no CLIENT TRACKING')
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(proto=3, timeout=120) as client, cluster.nodes[0].client() as writer:
         retry(writer.cmd, 'SET', 'k4999', 'v')

@@ -1,4 +1,4 @@
-"""The program of docs/migrate.md that copies the keys of a Redis."""
+"""Runs the program in docs/migrate.md that copies keys from a Redis server."""
 import re
 import subprocess
 

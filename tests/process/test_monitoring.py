@@ -1,5 +1,8 @@
-"""Prometheus and Grafana as docker/monitoring sets them up: a real Prometheus scrapes loaded clusters by that configuration, evaluates the alert rules,
-and answers every query of every dashboard. Grafana is not in Debian: the dashboards are held to its published types."""
+"""Tests the Prometheus and Grafana configuration in docker/monitoring.
+
+A real Prometheus scrapes clusters under load, evaluates the alert rules, and runs every dashboard query. Debian has no
+Grafana package, so the dashboards are checked against Grafana's published TypeScript types.
+"""
 import contextlib
 import fcntl
 import filecmp
@@ -25,7 +28,7 @@ RULES = os.path.join(MONITORING, 'rules', 'synaxis.yml')
 DASHBOARDS = os.path.join(MONITORING, 'grafana', 'dashboards')
 GRAFANA = os.path.join(os.path.dirname(os.path.abspath(__file__)), 'grafana')
 SIZE = re.compile(r'^synaxis_queue_size\{node_id="\w+"(?:,topic="((?:[^"\\]|\\.)*)")?\} (\d+)$', re.M)
-# Nothing but 0 is seen there in half a minute in which all is well.
+# These panels may show only zeros during a short, healthy run.
 QUIET = ('Snapshots', 'Not committed', 'Groups without a leader', 'Nodes that are not ready', 'Failed', 'Disks that are full', 'Writes lost', 'Slow nodes',
          'PBFT: messages refused')
 
@@ -53,12 +56,12 @@ def dashboards():
 
 
 def queries():
-    """(dashboard, panel, query) of everything that is shown."""
+    """Returns (dashboard, panel title, query) for every query of every dashboard."""
     return [(name, panel['title'], target['expr']) for name, board in dashboards().items() for panel in board['panels'] for target in panel.get('targets', ())]
 
 
 def as_grafana(query, cluster='.*'):
-    """Variables as it fills them in with everything chosen."""
+    """Substitutes the dashboard variables as Grafana does when "All" is selected."""
     for name, value in {'$cluster': cluster, '$instance': '.*', '$__rate_interval': '20s'}.items():
         query = query.replace(name, value)
     assert '$' not in query, query
@@ -66,7 +69,7 @@ def as_grafana(query, cluster='.*'):
 
 
 class Prometheus:
-    """A real one on loopback, with docker/monitoring/prometheus.yml, but for its targets and a shorter interval."""
+    """A real Prometheus on loopback. It uses docker/monitoring/prometheus.yml with other targets and a 1 s interval."""
 
     def __init__(self, base, clusters):
         self.port = free_port()
@@ -75,7 +78,8 @@ class Prometheus:
             targets = ', '.join(f'"127.0.0.1:{node.http}"' for node in nodes)
             config, found = re.subn(rf'targets: \[.*\]\n( *labels: {{cluster: {name}}})', rf'targets: [{targets}]\n\1', config)
             assert found == 1, name
-        config = re.sub(r'    dns_sd_configs:.*\n(?:      .*\n)+', '', config)  # nodes with names of their own: there are none here
+        # Drop DNS discovery, because the test's nodes have no DNS names.
+        config = re.sub(r'    dns_sd_configs:.*\n(?:      .*\n)+', '', config)
         self.path = os.path.join(base, 'prometheus.yml')
         with open(self.path, 'w', encoding='utf-8') as stream:
             stream.write(config)
@@ -98,8 +102,8 @@ class Prometheus:
             return json.load(answer)['data']
 
     def values(self, query):
-        """All numbers that a graph from the beginning until now would show."""
-        end = time.time() + 1  # the newest sample lies behind the last whole step
+        """Returns all values that a graph of the query would show since Prometheus started."""
+        end = time.time() + 1  # The latest sample is newer than the last whole step.
         found = self.ask('query_range', query=query, start=self.begun, end=end, step=1)['result']
         return [value for series in found for _, text in series['values'] if not math.isnan(value := float(text))]
 
@@ -125,7 +129,7 @@ def use_locks(nodes):
         one.send(encode('LOCK.ACQUIRE', 'other', 'EXCLUSIVE', 'OWNER', 'a', 'WAIT', 600000))
         wait_for('it to wait', lambda: 'other' in str(two.cmd('LOCK.WAITGRAPH')))
         expect_error('DEADLOCK', two.cmd, 'LOCK.ACQUIRE', 'held', 'EXCLUSIVE', 'OWNER', 'b', 'WAIT', 600000)
-        time.sleep(2.5)  # a scrape has to see somebody who waits
+        time.sleep(2.5)  # Keep the waiter blocked long enough for a scrape to see it.
 
 
 def use_queues(nodes):
@@ -163,7 +167,7 @@ def use_cache(nodes):
 
 
 def publish_again(prometheus, *nodes):
-    """A topic has a series since it is there: what is published from then on has a rate."""
+    """Publishes more messages once the topic's series has been scraped, so that the series has a non-zero rate."""
     def seen():
         return prometheus.now('sum by (cluster) (synaxis_queue_topic_published_total{topic="mail"})')
     before = wait_for('both topics to be seen', lambda: len(seen()) == 2 and seen())
@@ -175,7 +179,7 @@ def publish_again(prometheus, *nodes):
 
 
 def both_counted(prometheus, name):
-    """The same was asked of both; one has three replicas of everything and one four."""
+    """Returns whether both clusters report the same total. They got the same load, but have three and four replicas."""
     counts = list(prometheus.now(f'sum by (cluster) ({name})').values())
     return len(counts) == 2 and counts[0] == counts[1] > 0
 
@@ -233,7 +237,7 @@ def test_every_query_of_every_dashboard_has_data_from_a_real_prometheus():
 
 
 def test_alert_rules():
-    """They are good, each fires in a test of promtool's, and the manual says of each what to do."""
+    """The rules are valid, each alert fires in a promtool test, and the manual says what to do about each."""
     promtool = tool('promtool')
     run(promtool, 'check', 'config', os.path.join(MONITORING, 'prometheus.yml'))
     run(promtool, 'test', 'rules', RULES.replace('.yml', '_test.yml'))
@@ -248,7 +252,7 @@ def test_alert_rules():
 
 def test_dashboards_are_what_their_script_makes():
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(Cluster(1, start=False))  # for its directory
+        cluster = stack.enter_context(Cluster(1, start=False))  # Only its temporary directory is used.
         run(sys.executable, os.path.join(ROOT, 'tools', 'codegen', 'dashboards.py'), cluster.base)
         names = [f'{name}.json' for name in dashboards()]
         assert sorted(names) == ['cache.json', 'consensus.json', 'locks.json', 'overview.json', 'queues.json']
@@ -264,7 +268,7 @@ def test_dashboards_use_metrics_that_there_are():
 
 
 def test_every_container_is_scraped():
-    """The targets are the nodes of docker/compose*.yml, and Grafana's types those of the version that is started there."""
+    """Prometheus scrapes exactly the nodes of docker/compose*.yml, and the Grafana types match its Grafana image."""
     compose, pbft = (text_of(os.path.join(ROOT, 'docker', name)) for name in ('compose.yml', 'compose.pbft.yml'))
     targets = set(re.findall(r'\b((?:lock|queue|cache)-\d)\b', text_of(os.path.join(MONITORING, 'prometheus.yml'))))
     nodes = {node for text in (compose, pbft) for node in re.findall(r'^  ((?:lock|queue|cache)-\d+):\n', text.split('\nvolumes:')[0], re.M)}
@@ -293,7 +297,7 @@ def test_dashboards_have_grafanas_types():
 
 
 def test_sums_over_all_nodes_have_each_thing_once():
-    """While leaders change under load, and after a node was started again."""
+    """Cluster-wide sums count each event once, while leaders change under load and after a node restarts."""
     needs_one_program('it counts what its replicas have')
 
     def total(name):
@@ -341,7 +345,7 @@ def test_a_hundred_topics_are_named():
     needs_one_program('it names none')
 
     def sizes():
-        """By topic, over all nodes; '': those without a name."""
+        """Returns each topic's size, summed over all nodes. The key '' is the total of topics that have no label."""
         found = {}
         for node in cluster.nodes:
             for topic, value in SIZE.findall(node.request('GET', '/metrics')[1]):

@@ -1,4 +1,4 @@
-"""The steps of docs/operating.md, "Moving to other machines", while clients go on, and what CLUSTER_NODES must say after a change."""
+"""Follows docs/operating.md, "Moving to other machines", and checks what CLUSTER_NODES must list afterwards."""
 import shutil
 
 from harness import CALM, PBFT, Cluster, acquire, needs_one_program, needs_raft, retry, wait_for
@@ -10,7 +10,7 @@ from test_settings import Hosts, host_cluster
 
 
 def replicas(node):
-    """The names in all groups, as the node sees them."""
+    """Returns the names of all nodes that hold a replica of any group, as this node sees them."""
     with node.client() as client:
         return {as_map(row)['id'] for group in client.cmd('CLUSTER.GROUPS') for row in as_map(group)['replicas']}
 
@@ -43,7 +43,7 @@ def test_nodes_move_with_their_data_where_hosts_have_names():
 
 
 def test_new_nodes_take_the_place_of_old_ones():
-    """All machines are replaced one by one; then a lost disk and a restart show what CLUSTER_NODES must say."""
+    """Replaces all machines one by one, then restarts them with outdated member lists, and replaces a lost disk."""
     needs_raft('members are fixed')
     needs_one_program('it keeps replicas that moved away')
     env = {**CALM, 'GROUPS': '4'}
@@ -63,7 +63,7 @@ def test_new_nodes_take_the_place_of_old_ones():
             assert leaving.terminate() == 0
         news = cluster.nodes[3:]
         assert set(members_of(news[0])) == {'n4', 'n5', 'n6'}
-        for node in news:  # with the lists that they had
+        for node in news:  # Restart each node with its outdated CLUSTER_NODES.
             assert node.terminate() == 0
             node.start()
             cluster.wait_ready([node])

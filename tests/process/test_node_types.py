@@ -1,15 +1,16 @@
-"""NODE_TYPE: one cluster of nine nodes with a type each, three clusters of three with one type, and what a change of type does."""
+"""NODE_TYPE: a cluster with three nodes of each type, clusters with a single type, and changing a node's type."""
 from harness import PBFT, Cluster, acquire, expect_error, needs_one_program, needs_raft, retry, wait_for
 from resp import as_map
 from test_cli import synaxis
 from test_growth import newcomers
 
 WORDS = {'lock': 'lock_manager', 'queue': 'queue_node', 'cache': 'cache_node'}
-NINE = [f'{kind}{3 * at + i}' for at, kind in enumerate(WORDS) for i in (1, 2, 3)]  # lock1 to cache9: each has a number of its own
+# The names are lock1 to cache9, so that each node has a distinct number.
+NINE = [f'{kind}{3 * at + i}' for at, kind in enumerate(WORDS) for i in (1, 2, 3)]
 
 
 def typed(types, **options):
-    """A cluster with a NODE_TYPE for each name."""
+    """Returns a cluster in which each node has the NODE_TYPE that `types` gives for its name."""
     needs_one_program('it does not divide groups among services')
     return Cluster(len(types), names=list(types), per_node={name: {'NODE_TYPE': word} for name, word in types.items()}, **options)
 
@@ -38,7 +39,7 @@ def types_of(node):
 
 
 def fill(node):
-    """Something of each service by one node; the lock's token."""
+    """Stores a lock, keys and messages through one node. Returns the lock's fencing token."""
     with node.client() as client:
         token = acquire(client, 'payroll', 'OWNER', 'alice', 'TTL', 600000)['token']
         for i in range(20):
@@ -48,7 +49,7 @@ def fill(node):
 
 
 def check(node, token):
-    """All of it is found by another node."""
+    """Checks that everything stored by fill() is visible through this node."""
     with node.client() as client:
         text = expect_error('LOCKED', retry, client.cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
         assert f'token {token}' in text, text
@@ -60,7 +61,7 @@ def check(node, token):
 
 
 def leader_of(cluster, service):
-    """A node that leads a group with names of that service."""
+    """Returns a node that leads one of the service's groups."""
     def look():
         for node in cluster.nodes:
             if node.alive() and any(row['role'] == 'LEADER' for row in groups(node) if service in row['serves'].split(',')):
@@ -115,7 +116,7 @@ def test_the_queue_goes_on_without_the_nodes_of_the_locks():
 
 
 def only(word):
-    """A cluster of three that serves one thing, and refuses the others by name on a connection that stays."""
+    """Checks that a cluster with one node type refuses other services with NOSERVICE, and keeps the connection open."""
     asked = {'lock_manager': (('LOCK.ACQUIRE', 'a', 'EXCLUSIVE'), ('POST', '/lock/acquire')),
              'queue_node': (('QUEUE.PUBLISH', 'a', 'b'), ('GET', '/topics')),
              'cache_node': (('SET', 'a', 'b'), ('GET', '/cache/a'))}

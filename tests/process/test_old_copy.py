@@ -1,4 +1,4 @@
-"""A node whose directory was put back to an earlier state, as when a virtual machine's snapshot is restored, is one that lost its disk."""
+"""A node whose data directory was rolled back, as by restoring a VM snapshot, rejoins as if it had lost its disk."""
 import shutil
 import signal
 
@@ -8,7 +8,7 @@ KEYS, TOLD = 150, 'DATA_DIR is an old copy'
 
 
 def copy_of(node):
-    """What a snapshot of the machine would hold: all of one instant."""
+    """Copies the data directory while the node is frozen, as a VM snapshot would. Returns the copy's path."""
     node.signal(signal.SIGSTOP)
     shutil.copytree(node.data, node.data + '.copy')
     node.signal(signal.SIGCONT)
@@ -34,7 +34,8 @@ def test_a_restored_copy_is_told_and_rejoins():
         copy = copy_of(third)
         write(first.client(), 'new')
         acquire(first.client(), 'payroll', 'OWNER', 'alice', 'TTL', 600000)
-        for _ in range(3):  # from the second time on its starts have been counted before, too
+        # From the second round on, the node also reuses a start count that its peers have already seen.
+        for _ in range(3):
             told = third.log().count(TOLD)
             put_back(third, copy)
             wait_for('it to be told', lambda told=told: third.log().count(TOLD) > told)

@@ -1,6 +1,7 @@
-"""share/openapi.json is an OpenAPI document, and what a live node answers is as it says: every operation, done and refused.
+"""share/openapi.json is valid OpenAPI, and describes a live node's responses to successful and refused requests.
 
-That it has every route, and no other, is in tests/nodes/test_openapi.c."""
+tests/nodes/test_openapi.c checks that the document lists exactly the server's routes.
+"""
 import http.client
 import subprocess
 
@@ -10,7 +11,7 @@ from test_drivers import node_modules
 
 
 def story(door, other):
-    """Each operation once, so that it is done. A new one gets its request here."""
+    """Sends a successful request for every operation. Add a request here for each new operation."""
     def ask(method, path, body=None, template=None):
         status, answer = door.request(method, path, body, template=template)
         assert status < 300, (method, path, status, answer)
@@ -80,7 +81,7 @@ def test_every_operation_answers_as_described():
 
 
 def operations(document):
-    """(method, path of the document, a path to ask for, operation)"""
+    """Yields (method, path template, concrete path, operation) for each operation in the document."""
     for path, methods in document['paths'].items():
         for method, operation in methods.items():
             if method != 'parameters':
@@ -89,7 +90,7 @@ def operations(document):
 
 
 def test_every_refusal_is_as_described():
-    """Without a password, with a wrong one, with a body that is none, and without the fields that are needed."""
+    """Sends requests without a password, with a wrong one, with a malformed body, and without the required fields."""
     needs_one_program('it wants the password for other paths')
     with Cluster(1, env={'REQUIREPASS': 'secret'}) as cluster:
         node = cluster.nodes[0]
@@ -97,7 +98,8 @@ def test_every_refusal_is_as_described():
         password = {'Authorization': f"Bearer {node.env.pop('REQUIREPASS')}"}
         for method, path, asked, operation in operations(door.document):
             closed = operation.get('security', door.document['security'])
-            if path in ('/health', '/locks', '/publish'):  # after a few guesses the next ones wait
+            # Only a few paths get a wrong password, because the node delays logins after repeated failures.
+            if path in ('/health', '/locks', '/publish'):
                 assert door.request(method, asked, headers={'Authorization': 'Bearer guess'}, template=path)[0] == 401, path
             if {} not in closed and closed:
                 assert door.request(method, asked, template=path)[0] == 401, (method, path)
@@ -137,7 +139,7 @@ def test_an_answer_that_differs_is_noticed():
 
 
 def test_the_document_is_openapi():
-    """By a validator of others; a node serves the same document, with its version in it."""
+    """Checks the document that a node serves, which includes its version, with a third-party validator."""
     with Cluster(1) as cluster:
         port = cluster.nodes[0].http
         door = http.client.HTTPConnection('127.0.0.1', port, timeout=10)

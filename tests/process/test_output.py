@@ -1,4 +1,7 @@
-"""What clients are owed and do not read (docs/operating.md, "Memory for clients"): answers of any size come, whoever reads nothing costs little."""
+"""Unread replies (docs/operating.md, "Memory for clients").
+
+Large replies arrive intact, and a client that reads nothing uses little memory.
+"""
 import contextlib
 import re
 import socket
@@ -16,7 +19,7 @@ def rss(node):
 
 
 def connect(node, raw):
-    """A client that sends and does not read: its window is small, so that the rest stays with the node."""
+    """Sends `raw` on a new socket with a small receive buffer, so that unread replies stay in the node's memory."""
     door = socket.socket()
     door.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     door.settimeout(60 * SLOW)
@@ -41,7 +44,7 @@ def test_answers_of_many_megabytes():
         for i in range(100):
             retry(writer.cmd, 'SET', f'b{i}', bytes([i]) * 100_000)
         raw = b''.join(encode('GET', f'b{i}') for i in range(100))
-        for _ in range(2):  # of other nodes' lines, then of its own
+        for _ in range(2):  # The first pass misses this node's cache, and the second hits it.
             assert read_replies(reader, raw, 100) == [bytes([i]) * 100_000 for i in range(100)]
         for i in range(10):
             retry(writer.cmd, 'MSET', *(word for k in range(500) for word in (f'{i}-{k}-' + 'n' * 1000, '')))
@@ -49,7 +52,7 @@ def test_answers_of_many_megabytes():
 
 
 def test_a_client_that_reads_nothing_holds_little():
-    """20 clients ask for 1 GiB of values each way, and are given them when they read."""
+    """For each kind of read, 20 clients request 1 GB in total and read nothing. One then reads all its replies."""
     needs_one_program('it has no metric of what clients hold')
     with Cluster(3, env=BIG) as cluster:
         writer, reader = cluster.nodes[0].client(timeout=60), cluster.nodes[2]
@@ -61,7 +64,7 @@ def test_a_client_that_reads_nothing_holds_little():
                  'SET with GET': encode('SET', 'v', 'x', 'NX', 'GET') * 50,
                  'HTTP': b'GET /cache/v HTTP/1.1\r\nHost: x\r\n\r\n' * 50}
         for kind, raw in kinds.items():
-            retry(writer.cmd, 'SET', 'v', value)  # no other node has it now
+            retry(writer.cmd, 'SET', 'v', value)  # The write invalidates other nodes' cached copies.
             doors = [connect(reader, raw) for _ in range(20)]
             wait_for('all to be owed something', lambda: reader.metric('synaxis_client_bytes') >= 20 * 500_000, 60)
             assert reader.client().cmd('PING') == 'PONG'
@@ -79,7 +82,7 @@ def test_a_client_that_reads_nothing_holds_little():
 
 
 def test_answers_that_waited_leave_no_memory_behind():
-    """Each stood behind a write, in another reply place than the one before."""
+    """Each large reply waits for an earlier write, and uses a different reply slot than the previous one."""
     with Cluster(1, env=BIG) as cluster, contextlib.ExitStack() as opened:
         node = cluster.nodes[0]
         clients = [opened.enter_context(node.client(timeout=60)) for _ in range(5)]
@@ -98,7 +101,7 @@ def test_answers_that_waited_leave_no_memory_behind():
 
 
 def test_a_pipeline_is_sent_as_a_whole_before_it_is_read():
-    """As libraries do it: more each way than sockets and OUTPUT_BYTES hold."""
+    """Sends the whole pipeline first, as drivers do. Both directions exceed the socket buffers and OUTPUT_BYTES."""
     with Cluster(1, env=BIG) as cluster, cluster.nodes[0].client(timeout=60) as other:
         node = cluster.nodes[0]
         retry(other.cmd, 'SET', 'v', b'v' * 100)
@@ -114,7 +117,7 @@ def test_a_pipeline_is_sent_as_a_whole_before_it_is_read():
 
 
 def test_a_pipeline_sees_its_own_writes_in_their_order():
-    """What a read is answered later must not be what the same client wrote after it."""
+    """A read whose reply is delayed must not return a value that the same client wrote later."""
     with Cluster(3, env=BIG) as cluster:
         writer, reader = cluster.nodes[0].client(timeout=60), cluster.nodes[2]
         names = [f'k{i}' for i in range(40)]
@@ -135,7 +138,7 @@ def test_a_pipeline_sees_its_own_writes_in_their_order():
 
 
 def test_what_is_in_memory_waits_for_earlier_answers():
-    """A write takes its time on disk; the reads behind it could be answered at once."""
+    """Cached reads could be answered at once, but their replies must follow those of earlier writes."""
     with Cluster(1, env=BIG) as cluster:
         with cluster.nodes[0].client(timeout=60) as client:
             retry(client.cmd, 'SET', 'here', 'value')
@@ -145,7 +148,7 @@ def test_what_is_in_memory_waits_for_earlier_answers():
 
 
 def test_who_holds_most_is_closed():
-    """CLIENT_MEMORY: of answers, and of commands that do not end."""
+    """At CLIENT_MEMORY, the client that holds the most is closed. Unread replies and unfinished commands both count."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '16mb'}) as cluster:
         node = cluster.nodes[0]
         with node.client(timeout=60) as client:
@@ -169,7 +172,7 @@ def test_who_holds_most_is_closed():
 
 
 def test_who_sent_no_evict_is_closed_last():
-    """CLIENT NO-EVICT: somebody else goes, though he holds less."""
+    """With CLIENT NO-EVICT, another client is closed first, even though it holds less memory."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '16mb'}) as cluster:
         node = cluster.nodes[0]
         with node.client(timeout=60) as client:

@@ -141,7 +141,7 @@ def test_accounting_is_close_to_resident_memory():
 
 
 def test_a_full_cache_of_a_release_survives_the_new_accounting():
-    """Keys count as before until the cluster version is raised. After that all are still there, and none is added."""
+    """Memory accounting changes only when the cluster version is raised. All keys then remain, but new ones get OOM."""
     needs_one_program('it chooses its programs itself')
     with Cluster(1, env={**CALM, 'CACHE_MEMORY': '4mb', 'GROUPS': '1'}, start=False) as cluster:
         node = cluster.nodes[0].start(released('a027c02'))

@@ -1,4 +1,4 @@
-"""What README.md and the pages for users tell people to type, typed; how they say it: pages.py."""
+"""Runs the examples in README.md and the user manual, and checks the pages' references. pages.py has the notation."""
 import contextlib
 import glob
 import os
@@ -31,7 +31,7 @@ def test_choose():
 
 def test_clients():
     modules = None
-    with contextlib.suppress(Skip):  # no npm: the other languages are typed all the same
+    with contextlib.suppress(Skip):  # Without npm, the examples in the other languages still run.
         modules = os.path.join(node_modules(), 'node_modules')
     typed('docs/clients.md', modules=modules)
 

@@ -1,4 +1,4 @@
-"""The life of a cluster of which one node may lie: restarts, a dead primary, a lost disk, a replaced machine, a liar, wrong clocks."""
+"""PBFT clusters under faults: restarts, a dead primary, a lost disk, a new machine, a Byzantine node, wrong clocks."""
 import os
 import re
 import shutil
@@ -19,7 +19,7 @@ def state(node):
 
 
 def primary(cluster):
-    """The node that 2f+1 of those that are alive take for the primary."""
+    """Returns the node that at least 2f+1 live nodes report as the primary."""
     def look():
         said = [state(node)['primary'] for node in cluster.all if node.alive()]
         name = max(set(said), key=said.count)
@@ -28,7 +28,7 @@ def primary(cluster):
 
 
 def keep_busy(cluster, batches):
-    """Goes on until so many further batches were executed."""
+    """Writes keys until `batches` more batches have been executed."""
     node = next(node for node in cluster.all if node.alive())
     until = state(node)['executed'] + batches
     with node.client() as client:
@@ -99,7 +99,7 @@ def test_a_lost_disk_is_filled_again_and_votes_later():
 
 
 def test_a_lost_disk_is_filled_again_while_clients_write():
-    """The snapshot takes longer than the others keep the list of a checkpoint that it stands in."""
+    """The snapshot transfer takes longer than the other replicas normally keep that checkpoint's manifest."""
     with Cluster(4, pbft=True) as cluster:
         lost, written, stop = cluster.all[3], 'x' * 200000, threading.Event()
         again = RETRY_WORDS + ('UNCERTAIN',)
@@ -130,7 +130,7 @@ def test_a_lost_disk_is_filled_again_while_clients_write():
 
 
 def test_a_machine_is_replaced_under_its_name():
-    """With a new disk and a new key, which the others read from their directories."""
+    """The replacement has an empty disk and a new key, which the other nodes read from their PEER_KEYS directories."""
     with Cluster(4, pbft=True) as cluster:
         old = cluster.all[1]
         with cluster.all[0].client() as client:
@@ -215,7 +215,7 @@ def test_a_suspended_replica_catches_up():
 
 
 def test_a_replica_that_timed_out_alone_votes_again():
-    """Nobody answered it for a while. The others noticed nothing, and stay in their view."""
+    """One replica times out while the others are frozen. They notice nothing and stay in their view."""
     with Cluster(4, pbft=True) as cluster:
         wait_raised(cluster)
         first = primary(cluster)
@@ -236,7 +236,7 @@ def test_a_replica_that_timed_out_alone_votes_again():
 
 
 def test_a_replica_left_alone_by_the_released_program_is_reported_and_rejoins():
-    """The released primary never resigns for it, so it waits for its view until that primary is upgraded too."""
+    """The older primary never resigns for a lone replica, so that replica waits until the primary is upgraded too."""
     earlier = released('a027c02')
     with Cluster(4, pbft=True, env={**CALM, 'REQUEST_TIMEOUT': '60000'}, start=False) as cluster:
         for node in cluster.all:

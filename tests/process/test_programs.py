@@ -1,4 +1,7 @@
-"""Libraries that keep locks, counts and caches in Redis do their main job while a leader is killed and comes back (tests/programs/)."""
+"""Third-party lock, rate-limit and cache libraries keep working while a leader is killed and restarted.
+
+The programs that use them are in tests/programs/.
+"""
 import os
 import re
 import subprocess
@@ -14,7 +17,7 @@ OTHERS = 'redsync, redlock-rb, walrus, Jedis'
 
 
 class Program:
-    """One of tests/programs/ at its job, with a node as its Redis server; what it prints and complains of is in a file."""
+    """Runs a program of tests/programs/ with a node as its Redis server. All its output goes to the file `path`."""
 
     def __init__(self, words, finds, server, path):
         self.finds, self.path = finds, path
@@ -34,7 +37,7 @@ class Program:
             return stream.read().splitlines()
 
     def wait_for_rounds(self, when):
-        """Two whole ones: the first may have begun earlier."""
+        """Waits for two more successful rounds, because the first may have begun before this call."""
         wanted = self.said().count(self.finds) + 2
         try:
             wait_for(f'the program {when}', lambda: self.said().count(self.finds) >= wanted or self.child.poll() is not None)
@@ -43,7 +46,7 @@ class Program:
             raise AssertionError('\n'.join([str(error), *self.said()[-30:]])) from None
 
     def end(self):
-        """Its last round is done; True: all was as it should be."""
+        """Lets the program finish its last round. Returns whether it exited cleanly and printed only expected lines."""
         self.child.stdin.close()
         return self.child.wait(20 * SLOW) == 0 and all(line == self.finds or line.startswith('again: ') for line in self.said())
 
@@ -56,7 +59,10 @@ def leader_of_database_1(cluster):
 
 
 def goes_on(words, finds, with_its_node=True):
-    """The program finds the same in each whole round: before the leader dies, without it, when it is back, and when the program's own node was away, too."""
+    """Checks that the program keeps printing `finds`: before the leader dies, while it is down, and after it returns.
+
+    If `with_its_node` is set, the node that the program is connected to is then restarted too.
+    """
     with Cluster(3) as cluster:
         wait_raised(cluster)
         leader = leader_of_database_1(cluster)
@@ -109,7 +115,7 @@ def test_keyv():
 
 
 def test_pipelines_of_ioredis():
-    # When its connection is lost, ioredis sends again what has no answer yet, and an INCR counts twice.
+    # The program's own node stays up: after a reconnect ioredis resends unanswered commands, so an INCR counts twice.
     of_npm('pipelines_ioredis.mjs', 'whole, in order, and no money lost', with_its_node=False)
 
 

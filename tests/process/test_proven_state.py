@@ -1,4 +1,4 @@
-"""A node of four that need not trust each other lost its disk, or was away for long: it takes over what the others prove to it."""
+"""PBFT state transfer: a replica that lost its disk or fell far behind fetches verified state from the others."""
 import contextlib
 import glob
 import os
@@ -12,13 +12,13 @@ from test_space import send_all
 
 
 def fill(client, first, count):
-    """Each in a batch of its own: the others keep 128 of them for those who are behind."""
+    """Writes keys one at a time, so that each is its own batch. Replicas keep only 128 batches for lagging peers."""
     for i in range(first, first + count):
         assert client.cmd('SET', f'key{i}', str(i) * 100) == 'OK'
 
 
 def caught_up(node, other):
-    """What it answers from its own state."""
+    """Waits until `node` lists the same locks as `other`, and checks that it has the keys."""
     expected = other.client().cmd('LOCK.LIST')
     wait_for(f'{node.name} to list the same locks', lambda: node.ready() and node.client().cmd('LOCK.LIST') == expected, 60)
     client = node.client()
@@ -39,7 +39,8 @@ def test_a_node_that_was_away_or_lost_its_disk_takes_what_is_proven():
         shutil.rmtree(last.data)
         last.start()
         caught_up(last, first)
-        assert last.log().count('fetching entries from other replicas') >= 2  # again for a list that is newer
+        # A transfer may restart with a newer manifest, so there can be more than two.
+        assert last.log().count('fetching entries from other replicas') >= 2
         assert acquire(last.client(), 'lock20', 'OWNER', 'a')['token'] > max(tokens)
 
 

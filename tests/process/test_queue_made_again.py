@@ -1,4 +1,4 @@
-"""Topics that are deleted, and made again, through one node while another one knows them as they were: it answers as the first does."""
+"""One node deletes and recreates a topic while another has the old topic cached. Both nodes must reply alike."""
 import re
 
 from harness import SLOW, Cluster, blocked, expect_error, retry, wait_for
@@ -52,7 +52,7 @@ def answer(client, line, topic):
 
 
 def compare(lines, begin, again):
-    """Each command for two topics with one past: through the node that deleted its topic, and through the other."""
+    """Runs each command on two topics with the same history: through the node that deleted it, and through another."""
     wrong = []
     with Cluster(3) as cluster:
         new, old = (cluster.nodes[i].client(timeout=20 * SLOW) for i in (0, 1))
@@ -92,7 +92,7 @@ def test_stream_commands_for_a_stream_that_was_deleted_elsewhere():
 
 
 def test_who_waits_at_a_topic_hears_at_once_that_it_is_deleted():
-    """Long before a request's time is over: that is set to minutes here."""
+    """REQUEST_TIMEOUT is five minutes here, so the waiting client must be woken by the deletion itself."""
     with Cluster(3, env={'REQUEST_TIMEOUT': '300s'}) as cluster:
         here, there = cluster.nodes[0].client(timeout=20 * SLOW), cluster.nodes[1].client(timeout=20 * SLOW)
 
@@ -101,17 +101,18 @@ def test_who_waits_at_a_topic_hears_at_once_that_it_is_deleted():
             wait_for('it to wait', lambda: blocked(cluster.nodes[1]) > 0)
             assert retry(here.cmd, 'QUEUE.DELETE', topic) == 'OK'
 
-        for _ in range(2):  # the second time its consumer is known to find nothing at once
+        for _ in range(2):  # In the second round, the node already knows that this consumer has no messages ready.
             publish(here, 'jobs', 'x')
             assert len(consume(there, 'jobs')) == 1 and consume(there, 'jobs') == []
             deleted_while('jobs', 'QUEUE.CONSUME', 'jobs', 'GROUP', 'g', 'CONSUMER', 'c', 'BLOCK', 0)
             expect_error('NOTOPIC', there.cmd_reply)
-            expect_error('NOTOPIC', here.cmd, 'QUEUE.INFO', 'jobs')  # its consumers do not make it again
+            expect_error('NOTOPIC', here.cmd, 'QUEUE.INFO', 'jobs')  # The consumer has not recreated the topic.
         retry(here.cmd, 'XGROUP', 'CREATE', 's', 'g', '0', 'MKSTREAM')
         deleted_while('s', 'XREADGROUP', 'GROUP', 'g', 'c', 'BLOCK', 0, 'STREAMS', 's', '>')
         expect_error('NOGROUP', there.cmd_reply)
         retry(here.cmd, 'XADD', 's', '1-1', 'f', 'before')
-        deleted_while('s', 'XREAD', 'BLOCK', 0, 'STREAMS', 'other', 's', '0', '$')  # as in Redis: it waits for what comes
+        # As in Redis, XREAD keeps waiting after its stream is deleted.
+        deleted_while('s', 'XREAD', 'BLOCK', 0, 'STREAMS', 'other', 's', '0', '$')
         assert retry(here.cmd, 'XADD', 's', '2-1', 'f', 'since') == '2-1'
         assert there.cmd_reply() == [['s', [['2-1', ['f', 'since']]]]]
 

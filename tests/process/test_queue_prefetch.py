@@ -1,4 +1,7 @@
-"""Messages that reach a node for a CONSUME which another group has answered: the consumer's next one has them, unless they are its own no more."""
+"""Prefetch: messages from other groups that arrive after a CONSUME has returned are kept for the next CONSUME.
+
+They are dropped if they no longer belong to the consumer.
+"""
 import time
 
 from harness import SLOW, Cluster, blocked, expect_error, retry, wait_for, wait_raised
@@ -9,7 +12,7 @@ GROUPS, PARTITIONS, MESSAGES = 6, 12, 48
 
 
 def begin(cluster):
-    """A topic with partitions in every group, and a consumer that knows its assignment."""
+    """Creates a topic with partitions in every group. Returns a publisher, and a consumer that has its assignment."""
     wait_raised(cluster)
     publisher, consumer = cluster.nodes[0].client(), cluster.nodes[1].client()
     assert retry(publisher.cmd, 'QUEUE.CREATE', 't', 'PARTITIONS', PARTITIONS) == 'OK'
@@ -19,7 +22,7 @@ def begin(cluster):
 
 
 def first_of_many(cluster, publisher, consumer, payload='m'):
-    """Messages come to all groups while the consumer waits at each; what it is answered."""
+    """Publishes to all groups while the consumer is blocked on each of them. Returns the consumer's first reply."""
     consumer.send(encode('QUEUE.CONSUME', 't', 'GROUP', 'g', 'CONSUMER', 'c', 'COUNT', 100, 'BLOCK', 20000))
     wait_for('the consumer waits at every group', lambda: blocked(cluster.nodes[1]) == GROUPS)
     publisher.send(b''.join(encode('QUEUE.PUBLISH', 't', f'{payload}{i}', 'KEY', f'k{i}') for i in range(MESSAGES)))
@@ -29,7 +32,7 @@ def first_of_many(cluster, publisher, consumer, payload='m'):
 
 
 def consume_whole(consumer, count):
-    """Answers one by one until so many messages have come: the bytes of each."""
+    """Consumes and acknowledges `count` messages. Returns the total payload size of each reply."""
     sizes = []
     while count > 0:
         got = consume(consumer, 't', count=100, block=5000)

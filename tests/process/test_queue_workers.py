@@ -1,4 +1,4 @@
-"""Many workers on one topic, through all nodes: what they cost the log, and one that hangs."""
+"""Many workers on one topic across all nodes: the log entries that they cause, and takeover from a hung worker."""
 import contextlib
 import select
 

@@ -22,7 +22,7 @@ def new_redis():
 
 
 def stored_at(place):
-    """Returns the settings of nodes that keep their state there. Their DATA_DIR exists only if a test creates it."""
+    """Returns the settings for storing state in the Redis at `place`. DATA_DIR exists only if a test creates it."""
     return {'STATE_STORE': 'redis', 'REDIS_URL': place.url}
 
 
@@ -202,7 +202,7 @@ def test_noreplicas_is_waited_out():
 def test_a_node_starts_while_redis_is_full():
     with new_redis() as redis, Cluster(1, env=stored_at(redis), start=False) as cluster:
         node = cluster.nodes[0]
-        for expected in (None, 'v'):  # The first start is that of a new node.
+        for expected in (None, 'v'):  # The first round starts a new node, and the second restarts it.
             redis.ask('CONFIG', 'SET', 'maxmemory', '1')
             node.start()
             wait_for('the node to say why it is not ready', lambda: not node.alive() or says_full(node))
@@ -225,12 +225,12 @@ def test_what_the_released_program_stored_opens():
         os.mkdir(node.data)
         node.start(earlier)
         cluster.wait_ready()
-        large = 'x' * 700_000  # It spans several pages.
+        large = 'x' * 700_000  # The value spans several storage pages.
         write(node, 'large', large)
         with node.client() as client:
             token = acquire(client, 'job', 'OWNER', 'w1', 'TTL', 600000)['token']
             retry(client.cmd, 'XADD', 'orders', '1-1', 'f', 'v')
-        for turn, program in enumerate((None, earlier, None)):  # It is upgraded, rolled back, and upgraded again.
+        for turn, program in enumerate((None, earlier, None)):  # Upgrade the node, roll it back, and upgrade it again.
             write(node, 'turn', turn)
             node.kill()
             node.start(program)

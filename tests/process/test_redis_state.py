@@ -1,4 +1,7 @@
-"""STATE_STORE=redis: nodes without a disk, and a Redis that restarts, forgets, or is not fit. Their replies are tested by run.py --store redis."""
+"""STATE_STORE=redis: nodes without a disk, and a Redis that restarts, loses data or is misconfigured.
+
+`run.py --store redis` tests ordinary commands in this mode.
+"""
 import contextlib
 import tempfile
 
@@ -103,7 +106,8 @@ def test_what_a_redis_must_be_like():
 def test_a_full_redis_refuses_writes_until_there_is_room():
     with nodes_in_redis(1) as (cluster, redis), cluster.nodes[0].client() as client:
         retry(client.cmd, 'SET', 'a', '1')
-        assert retry(client.cmd, 'GET', 'a') == '1'  # a node's first read of a group's keys is an entry in its log
+        # Read once now, because a node's first read from a group needs a log write.
+        assert retry(client.cmd, 'GET', 'a') == '1'
         redis.ask('CONFIG', 'SET', 'maxmemory', '1')
         wait_for('a refusal', lambda: _refuses(cluster.nodes[0]))
         assert client.cmd('GET', 'a') == '1'

@@ -1,4 +1,4 @@
-"""`synaxis rescue`: a cluster from the disk of one node when the others' are gone for ever."""
+"""`synaxis rescue` starts a new cluster from one node's disk, after the other disks are lost for good."""
 import json
 import os
 import shutil
@@ -50,7 +50,7 @@ def test_a_directory_is_not_rescued_onto_itself():
 
 
 def test_what_a_damaged_disk_has_left():
-    """Messages that cannot be read are given up, and hold nobody up."""
+    """Unreadable messages are dropped, and do not block consumers."""
     needs_raft('one node alone proves nothing')
     for path in data_sets('one'):
         old, _ = open_stored(path)
@@ -72,7 +72,7 @@ def test_what_a_damaged_disk_has_left():
 
 
 def test_a_survivor_that_had_not_every_group():
-    """Of five nodes each has some groups only. What was of group 0 alone is made up from the others."""
+    """Each of five nodes hosts only some groups. The survivor lacks group 0, which is rebuilt from its groups."""
     needs_raft('one node alone proves nothing')
     with Cluster(5) as old, Cluster(1, start=False) as new:
         say = speaker(old.nodes[0])

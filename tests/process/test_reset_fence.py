@@ -1,11 +1,11 @@
-"""The way back after a write with an invented, huge FENCE token: CACHE.RESETFENCE and QUEUE.RESETFENCE."""
+"""CACHE.RESETFENCE and QUEUE.RESETFENCE recover from a write that used a huge, invented fencing token."""
 from harness import CALM, Cluster, acquire, expect_error, needs_one_program, retry, wait_for, wait_raised
 
 HUGE = 2 ** 64 - 1
 
 
 def lock_out_and_recover(cluster, database, name, write, reset):
-    """`write` makes a command of a fencing token. The former holder must stay fenced after the reset."""
+    """`write` builds a command that carries a fencing token. The former holder must stay fenced after the reset."""
     with cluster.nodes[0].client() as holder, cluster.nodes[1].client() as operator:
         for client in (holder, operator):
             retry(client.cmd, 'SELECT', database)
@@ -20,7 +20,7 @@ def lock_out_and_recover(cluster, database, name, write, reset):
         assert retry(operator.cmd, reset, name, 'another-lock', token) == 0
         expect_error('FENCED', retry, holder.cmd, *write(token, 0))
         assert retry(operator.cmd, reset, name, 'guard', token) == 1
-        assert retry(operator.cmd, reset, name, 'guard', HUGE) == 0  # It never raises the token.
+        assert retry(operator.cmd, reset, name, 'guard', HUGE) == 0  # A reset never raises the token.
         for spread in range(12):
             expect_error('FENCED', retry, holder.cmd, *write(former['token'], spread))
             retry(holder.cmd, *write(token, spread))

@@ -1,4 +1,4 @@
-"""PEER_SECRET and REQUIREPASS are changed by rolling restarts, with clients of every service that go on meanwhile (docs/operating.md, "Changing secrets")."""
+"""Changes PEER_SECRET and REQUIREPASS by rolling restarts under load (docs/operating.md, "Changing secrets")."""
 from all_clients import Clients
 from harness import CALM, SLOW, Cluster, expect_error, needs_one_program, needs_raft, released
 from resp import Client
@@ -12,13 +12,13 @@ def with_old(now, before):
 
 
 def use_password(nodes, password):
-    """Whatever a node calls its password, its clients have this one from now on."""
+    """Makes node.client() log in with this password, regardless of the node's own settings."""
     for node in nodes:
         node.client = lambda proto=2, timeout=10.0, node=node: Client(node.resp, host=node.host, proto=proto, timeout=timeout * SLOW, password=password)
 
 
 def restart_with(cluster, settings, clients, what):
-    """A rolling restart; no node refuses another one for its secret at any time."""
+    """Does a rolling restart with new settings, and checks that no node ever refuses a peer's secret."""
     for node in cluster.all:
         assert node.terminate() == 0
         for name in [*with_old(FIRST, SECOND)]:
@@ -51,7 +51,7 @@ def test_secrets_change_while_clients_go_on():
 
 
 def test_an_older_program_is_met_by_the_secret_that_it_has():
-    """It gives no hint which one that is: the links come all the same, whoever dials."""
+    """The older release does not indicate which secret it uses. Links must come up whichever side connects."""
     needs_one_program('this test has its own')
     needs_raft('there is no earlier release with it')
     old = released()

@@ -1,4 +1,4 @@
-"""No script takes a cluster down: neither under tight limits of the process, nor when many never end."""
+"""Scripts cannot take a cluster down, either under tight process limits or when many of them loop forever."""
 import subprocess
 
 import harness

@@ -1,6 +1,7 @@
-"""Scripts: a real Redis server and the engine (tests/scripts/script_tool.c) run the same ones and must answer the same bytes.
+"""Runs the same scripts on Redis and on the script engine (tests/scripts/script_tool.c), and compares the replies.
 
-What differs on purpose: tests/scripts/test_scripts.c and docs/internals/scripts.md."""
+tests/scripts/test_scripts.c and docs/internals/scripts.md cover the intended differences.
+"""
 import os
 import re
 import socket
@@ -19,7 +20,7 @@ LARGE = b"-ERR the script"
 
 
 class Tool(Client):
-    """script_tool behind a pair of sockets."""
+    """A client that talks to script_tool over a socket pair."""
 
     def __init__(self, proto):
         program = os.path.join(os.path.dirname(harness.BINARY), 'tests', 'scripts', 'script_tool')
@@ -36,7 +37,7 @@ class Tool(Client):
 
 
 def until(client, mark):
-    """The bytes of a reply, up to the mark behind it."""
+    """Returns the bytes received before `mark`, and consumes the mark."""
     while mark not in client.buffer:
         client._fill(None)
     raw, client.buffer = client.buffer.split(mark, 1)
@@ -44,13 +45,13 @@ def until(client, mark):
 
 
 def same(raw):
-    """Without what differs: addresses, the sign of what is no number, string.dump, and so the lengths of texts that have one of them."""
+    """Removes expected differences from a reply: addresses, the sign of NaN, string.dump, and so all string lengths."""
     raw = re.sub(rb'0x[0-9a-f]{8,}', b'0x', re.sub(rb'-nan', b'nan', raw, flags=re.I).replace(b'string:dump=f,', b''))
     return re.sub(rb'\$\d+\r\n', b'$', raw)
 
 
 def compare(proto, scripts):
-    """The first script of each batch that is answered in two ways, as text."""
+    """Runs the scripts on both sides, and returns a description of each one whose replies differ."""
     found = []
     with Redis() as redis, Client(redis.port, proto=proto, timeout=60 * SLOW) as theirs, Tool(proto) as ours:
         for at in range(0, len(scripts), BATCH):

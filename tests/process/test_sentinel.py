@@ -1,4 +1,4 @@
-"""Drivers that know Redis Sentinel go on with another node when theirs dies, freezes or is cut off."""
+"""Drivers with Redis Sentinel support fail over to another node when theirs dies, freezes or is cut off."""
 import contextlib
 import errno
 import os
@@ -12,7 +12,7 @@ from proxy import ProxiedCluster
 from resp import Client, RespError, as_map, text
 from streams_compare import Redis
 
-# Few elections on a busy machine, so that the drivers stay at the first node until it fails.
+# Long election timeouts avoid elections on a busy machine, so the drivers stay on the first node until it fails.
 STEADY = {'ELECTION_TIMEOUT_MIN': '500', 'ELECTION_TIMEOUT_MAX': '800'}
 
 
@@ -67,7 +67,7 @@ def test_the_others_announce_the_switch():
 
 
 def test_a_node_with_a_full_disk_names_a_successor():
-    """Its links stay up, so the others have nothing to announce."""
+    """The node's links stay up, so its peers see no failure and it must announce the switch itself."""
     with Cluster(3, CALM, start=False) as cluster:
         faults = {node: Faults(node) for node in cluster.nodes}
         cluster.start()
@@ -111,7 +111,7 @@ def test_a_node_that_cannot_serve_closes_the_connections_of_sentinel_drivers_onl
 
 
 def test_what_a_sentinel_tells_can_be_subscribed_to():
-    """Answers as Redis gives them; what is no event of a sentinel is refused, whole."""
+    """Subscribing to Sentinel events works as in Redis. A command that names any other channel is refused."""
     with Redis() as redis, Cluster(1) as cluster:
         for proto in 2, 3:
             heard = []
@@ -133,7 +133,7 @@ def test_what_a_sentinel_tells_can_be_subscribed_to():
 
 
 def test_who_hears_a_node_without_a_majority_is_let_go():
-    """Drivers take the end of that connection for the end of their sentinel, and ask another."""
+    """Drivers treat a closed subscription as the loss of that sentinel, and switch to another."""
     with Cluster(3) as cluster, cluster.nodes[0].client(proto=3) as client, cluster.nodes[0].client() as other:
         client.send(b'PSUBSCRIBE +switch-master\r\n')
         assert client.read_push(5 * SLOW) == ['psubscribe', '+switch-master', 1]

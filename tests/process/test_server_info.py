@@ -1,4 +1,4 @@
-"""INFO and CONFIG as programs read them: counters of commands and errors beside those of a Redis server, settings with what is true here."""
+"""INFO and CONFIG: command and error counters match those of Redis, and Redis settings report this server's values."""
 import re
 
 from harness import SLOW, Cluster, expect_error, wait_raised
@@ -10,7 +10,7 @@ WORK = ['GET a', 'GET', 'GET b x', 'SET a x', 'INCR a', 'NOSUCH', 'MULTI', 'GET 
 
 
 def counted(client):
-    """name: (calls, rejected, failed), and the errors by their word."""
+    """Returns {command: (calls, rejected, failed)} and {error code: count}, from INFO."""
     said = client.cmd('INFO', 'commandstats', 'errorstats')
     rows = re.findall(r'cmdstat_([a-z]+)\S*:calls=(\d+),usec=\d+,usec_per_call=\d+\.\d\d,rejected_calls=(\d+),failed_calls=(\d+)\r\n', said)
     return {row[0]: row[1:] for row in rows if row[0] not in ('info', 'config')}, dict(re.findall(r'errorstat_(\w+):count=(\d+)\r\n', said))

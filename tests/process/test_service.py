@@ -1,4 +1,4 @@
-"""What systemd has of a node: its unit, and the words of sd_notify(3) that the unit relies on."""
+"""Tests the systemd unit, the sd_notify(3) messages that it relies on, and the privileges that a node drops."""
 import configparser
 import contextlib
 import os
@@ -16,7 +16,7 @@ UNIT = os.path.join(ROOT, 'deploy', 'systemd', 'synaxis.service')
 
 
 class Listener:
-    """Who started a node, as systemd is to it."""
+    """Plays systemd's part: it receives a node's notifications on NOTIFY_SOCKET."""
 
     def __init__(self, name):
         self.env = {'NOTIFY_SOCKET': name, 'WATCHDOG_USEC': str(int(1000000 * SLOW))}
@@ -24,14 +24,14 @@ class Listener:
         self.sock.bind(name.replace('@', '\0', 1))
 
     def hear(self, timeout):
-        """The next datagram's lines; none in time: []."""
+        """Returns the lines of the next datagram, or [] after the timeout."""
         self.sock.settimeout(timeout)
         with contextlib.suppress(socket.timeout):
             return self.sock.recv(4096).decode().split('\n')
         return []
 
     def wait(self, word, timeout=20.0):
-        """Hears until a line is, or begins with, word; returns all lines on the way."""
+        """Receives until a line starts with `word`, and returns all lines received."""
         lines, deadline = [], time.monotonic() + timeout * SLOW
         while not any(line.startswith(word) for line in lines):
             assert time.monotonic() < deadline, f'{word} has not come: {lines}'
@@ -83,12 +83,13 @@ def test_a_cluster_without_a_majority_says_so():
     listener = Listener(f'@synaxis-test-{os.getpid()}')
     with Cluster(3, start=False, per_node={'n1': listener.env}) as cluster:
         cluster.nodes[0].start()
-        listener.wait('READY=1')  # or the first start of a cluster would wait for its last node
+        # READY=1 needs no quorum. Otherwise starting the first node would block until the others are up.
+        listener.wait('READY=1')
         listener.wait('STATUS=not ready: ')
 
 
 def status_of(node):
-    """What /proc says of each thread of a node, by name."""
+    """Returns the fields of /proc/PID/task/TID/status for each thread of the node."""
     threads = []
     for thread in os.listdir(f'/proc/{node.proc.pid}/task'):
         with open(f'/proc/{node.proc.pid}/task/{thread}/status', encoding='ascii') as stream:

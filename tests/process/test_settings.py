@@ -1,4 +1,4 @@
-"""Settings as people write them: hosts as names of nodes, all faults of a start at once, and --check-config, which says what the start would say."""
+"""Settings: host names as node names, reporting all errors at once, and --check-config agreeing with a real start."""
 import os
 import subprocess
 import tempfile
@@ -10,7 +10,7 @@ GOOD = 'the settings are good'
 
 
 def run_server(env, *flags):
-    """(exit code or None when it runs, what it wrote); one that runs is ended."""
+    """Runs the server and returns (exit code, output). If it starts, it is killed and the exit code is None."""
     settings = {'PATH': os.environ['PATH'], 'HOME': '/', **env}
     with tempfile.TemporaryFile('w+') as written:
         proc = subprocess.Popen([BINARY, 'server', *flags], env=settings, stdin=subprocess.DEVNULL, stdout=written, stderr=written)
@@ -26,7 +26,7 @@ def run_server(env, *flags):
 
 
 def table(base, ports):
-    """Settings, each with the exit code of both; None: good."""
+    """Returns pairs of (exit code, settings) for both --check-config and a real start. None marks valid settings."""
     file = os.path.join(base, 'a-file')
     open(file, 'w', encoding='ascii').close()
     three = 'CLUSTER_NODES', f'n1@127.0.0.1:{ports["PEER_PORT"]},n2@127.0.0.1:2,n3@127.0.0.1:3'
@@ -47,7 +47,7 @@ def table(base, ports):
 
 
 def elsewhere(base):
-    """Settings that are good, but not for this machine."""
+    """Returns pairs of (exit code, settings) that are valid, but cannot start on this machine."""
     secrets = {'REQUIREPASS': 'x', 'PEER_SECRET': 16 * 'x'}
     return [(69, {'NODE_HOST': 'no-such-host.invalid', **secrets}), (69, {'NODE_HOST': '192.0.2.1', **secrets}),
             (74, {'DATA_DIR': os.path.join(base, 'no', 'such')})]
@@ -100,7 +100,7 @@ def test_the_start_logs_values_with_units():
 
 
 class Hosts:
-    """Machines for a cluster: each node sees a host name of its own, and finds the others by theirs."""
+    """Simulates separate machines: each node gets its own host name, and they share an /etc/hosts file."""
 
     def __init__(self):
         needs_namespaces('each node needs a host name of its own')
@@ -114,7 +114,7 @@ class Hosts:
             node.wrapper = ['unshare', '-m', '-u', 'sh', '-c', script]
 
     def move(self, name, address):
-        """The name means another machine from now on, for all who ask again."""
+        """Points a host name at a new address, for all later lookups."""
         self.addresses[name] = address
         self.write()
 
@@ -126,7 +126,7 @@ class Hosts:
 
 
 def host_cluster(names, **options):
-    """A cluster whose list has hosts alone."""
+    """Returns an unstarted cluster whose CLUSTER_NODES lists only host names and ports, without node IDs."""
     return Cluster(len(names), start=False, names=names, listed=lambda name, port: f'{name}:{port}', **options)
 
 
@@ -143,7 +143,7 @@ def start_again(cluster):
 
 
 def test_hosts_are_the_names_of_nodes():
-    """With NODE_ID, without it, and when somebody writes the same names as ids: the data say which nodes these are."""
+    """Nodes keep their names with NODE_ID, without it, and when CLUSTER_NODES repeats the host names as IDs."""
     needs_one_program('it knows ids and places only')
     hosts, names = Hosts(), ['lock-1', 'lock-2', 'lock-3', 'lock-4'][:4 if PBFT else 3]
     with host_cluster(names) as cluster:
@@ -164,7 +164,7 @@ def test_hosts_are_the_names_of_nodes():
 
 
 def test_a_released_cluster_keeps_its_names():
-    """Its list of hosts meant n1, n2, n3, and its data still do when NODE_ID becomes a host's name or is left out."""
+    """The earlier release named the hosts n1, n2 and n3. Those names stay if NODE_ID is a host name or unset."""
     needs_raft('there is no earlier release with it')
     needs_one_program('this test has its own')
     hosts, names, old = Hosts(), ['lock-1', 'lock-2', 'lock-3'], released()
@@ -184,7 +184,7 @@ def test_a_released_cluster_keeps_its_names():
 
 
 def test_a_cluster_of_hosts_grows():
-    """CLUSTER.ADD takes a member as the list has it."""
+    """CLUSTER.ADD accepts a member in the same host:port form as CLUSTER_NODES."""
     needs_raft('members are fixed')
     needs_one_program('it knows ids and places only')
     hosts, names = Hosts(), ['lock-1', 'lock-2', 'lock-3', 'queue-1']

@@ -1,4 +1,4 @@
-"""Sockets that take 20 KB at a time, as networks do: on loopback a whole frame nearly always fits at once."""
+"""Limits socket writes to 20 KB, as on a real network. On loopback a whole frame nearly always fits in one write."""
 import hashlib
 import shutil
 
@@ -10,7 +10,7 @@ VALUES = 8
 
 
 def large(number):
-    """900 KB that no other value has, at any place."""
+    """Returns 900 KB of text that differs throughout from that of any other number."""
     return ''.join(hashlib.sha256(b'%d %d' % (number, i)).hexdigest() for i in range(14063))
 
 
@@ -51,7 +51,7 @@ def test_large_values_and_messages_arrive_whole():
 
 
 def test_a_lost_disk_is_filled_again_in_small_writes():
-    """Its snapshots and entries come in parts; what it has then is what a majority with it serves."""
+    """The node receives snapshots and entries in short writes, then serves them as part of a bare majority."""
     with Cluster(3, env=CALM, start=False) as cluster:
         slow_sockets(cluster)
         client = cluster.nodes[0].client()

@@ -1,4 +1,4 @@
-"""Disk space follows what is stored: the log is cut however little some groups do, and what is deleted gives its room back."""
+"""Disk usage follows the stored data: idle groups do not prevent log truncation, and deletions free their space."""
 import os
 import time
 
@@ -16,7 +16,7 @@ def used(place):
 
 
 def send_all(client, commands):
-    """The replies of commands sent at once; errors as such."""
+    """Sends the commands as one pipeline, and returns the replies with errors as values."""
     client.send(b''.join(encode(*c) for c in commands))
     replies = []
     for _ in commands:
@@ -34,7 +34,7 @@ def one_node(place, **env):
 
 
 def fill(client, command):
-    """Sends command(i) until one is refused for want of room; how many were taken."""
+    """Sends command(i) in batches of 8 until one gets FULL. Returns the number sent before that batch."""
     for i in range(0, 100000, 8):
         for reply in send_all(client, [command(k) for k in range(i, i + 8)]):
             if isinstance(reply, RespError) and reply.word == 'FULL':
@@ -49,7 +49,7 @@ def restart(cluster):
 
 
 def writes_go_on(client, command, what):
-    """A write is taken within two seconds of now, and a hundred more after it."""
+    """Checks that a write succeeds within two seconds, and that a hundred more succeed after it."""
     begun = time.monotonic()
     wait_for(f'a write after {what}', lambda: not isinstance(send_all(client, [command(0)])[0], RespError), 20)
     took = time.monotonic() - begun
@@ -59,7 +59,7 @@ def writes_go_on(client, command, what):
 
 
 def test_a_small_disk_takes_writes_for_ever_while_other_groups_are_idle():
-    """Each group has an entry or two from the beginning; then one key is written over and over, several times the disk."""
+    """Every group gets a few early entries. Then one key is overwritten with several times the disk's capacity."""
     with small_tmpfs('160m') as place, one_node(place, GROUPS='8') as cluster:
         cluster.start()
         client, value = cluster.nodes[0].client(timeout=60), os.urandom(20000)

@@ -1,10 +1,10 @@
-"""What earlier releases stored opens, whole: their data directories (tests/compat), the answers that they gave over them, and work that goes on."""
+"""The data directories of earlier releases (tests/compat) open, give the recorded replies, and accept new work."""
 from harness import Skip, wait_for, wait_raised
 from stored import agree, converse, data_sets, make_snapshots, restart, speaker, tags_of, with_streams
 
 
 def raise_version(cluster, stage):
-    """Neither the rules of a newer version nor its snapshots change what was stored."""
+    """Checks that the data is unchanged after raising the cluster version, and after snapshots in the new format."""
     say = speaker(cluster.nodes[0])
     if 'PEER_KEYS' not in cluster.nodes[0].env:  # Under PBFT the cluster raises its version by itself.
         wait_for('the cluster to be raised', lambda: say('CLUSTER.UPGRADE') == 'OK', 30)

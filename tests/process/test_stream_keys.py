@@ -1,4 +1,4 @@
-"""Streams are keys like strings: what a real Redis answers, what every node sees, and XREADGROUP over several streams."""
+"""Streams as keys: generic key commands compared with Redis, consistency across nodes, and multi-stream XREADGROUP."""
 import random
 import threading
 import time
@@ -7,7 +7,7 @@ from harness import SLOW, Cluster, blocked, expect_error, needs_raft, retry, wai
 from resp import Client, RespError, encode
 from streams_compare import Redis, Replies
 
-# Both servers get these, in database 1, where all names live together. Sorted: lists without an order.
+# Both servers run these in database 1, where all keys share a group. Unordered replies are sorted for comparison.
 SAME = '''
     EXISTS a
     XADD a 1-1 n 1
@@ -209,7 +209,7 @@ def clients(cluster):
 
 
 def test_every_node_sees_what_was_acknowledged():
-    """Names in all groups; each made, looked at and ended by another node than the one before."""
+    """Streams in all groups are created, read and deleted, with each step on a different node."""
     with Cluster(3) as cluster:
         wait_raised(cluster)
         nodes = clients(cluster)
@@ -236,7 +236,7 @@ def outcome(client, *command):
 
 
 def test_every_node_hears_that_a_name_is_a_stream():
-    """They keep what they have read, also that there was nothing."""
+    """Nodes cache the absence of a key, so creating a stream must invalidate that entry."""
     with Cluster(3) as cluster:
         wait_raised(cluster)
         nodes = clients(cluster)
@@ -253,7 +253,10 @@ def test_every_node_hears_that_a_name_is_a_stream():
 
 
 def test_nodes_agree_whatever_a_name_becomes():
-    """Three clients make strings and streams of the same few names, and end them. In the end all nodes read what a script finds in memory."""
+    """Three clients create and delete strings and streams under the same few names.
+
+    In the end, every node must read the same value that a script reads from the replicated store.
+    """
     keys = [f'{{t}}{i}' for i in range(4)]
     with Cluster(3) as cluster:
         wait_raised(cluster)
@@ -291,7 +294,7 @@ def test_what_was_acknowledged_holds_when_leaders_die():
                 for key in ended:
                     try:
                         retry(other.cmd, 'DEL', key)
-                    except RespError as error:  # it may have been done
+                    except RespError as error:  # The DEL may or may not have been applied.
                         assert error.word == 'UNCERTAIN', error
                         wait_for('a leader', lambda key=key: other.cmd('DEL', key) >= 0)
                     assert retry(one.cmd, 'EXISTS', key) == 0, key
@@ -313,12 +316,12 @@ def test_a_stream_goes_at_its_time_for_every_reader():
         wait_for('the stream to go', lambda: nodes[0].cmd('EXISTS', 's') == 0)
         assert [node.cmd('XLEN', 's') for node in nodes] == [0, 0, 0]
         assert nodes[1].cmd('TTL', 's') == -2
-        nodes[2].cmd('XADD', 's', '1-1', 'n', 2)  # a new one, whose ids begin anew
+        nodes[2].cmd('XADD', 's', '1-1', 'n', 2)  # This creates a new stream, so its IDs start over.
         assert nodes[0].cmd('TTL', 's') == -1 and nodes[1].cmd('XLEN', 's') == 1
 
 
 def test_a_renamed_stream_is_nowhere_else():
-    """The node that does not hear of it has used both names."""
+    """Another node has both names cached, and is not notified of the rename."""
     with Cluster(3) as cluster:
         wait_raised(cluster)
         one, two, three = clients(cluster)
@@ -382,7 +385,7 @@ def test_topics_are_no_keys_and_flushall_leaves_them():
 
 
 def test_a_string_and_a_stream_of_one_name():
-    """Programs that have both go on: commands for keys are about the string as long as it is there."""
+    """Applications that use one name for both keep working: key commands apply to the string while it exists."""
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
@@ -459,7 +462,7 @@ def test_xreadgroup_waits_for_all_of_its_streams():
 
 
 def waits(node, number):
-    """Does this client wait? Its first look at the streams is over, then."""
+    """Returns whether the client with this ID is blocked, and so has finished its first read of the streams."""
     with node.client() as client:
         return any(line.startswith(f'id={number} ') and ' flags=b' in line for line in client.cmd('CLIENT', 'LIST').splitlines())
 
@@ -488,13 +491,13 @@ def test_who_waits_for_several_streams_may_be_unblocked_or_leave():
 
 
 def delivered(client, key, seen):
-    """How many entries a consumer has seen, or has pending since its answer was lost."""
+    """Returns how many entries consumers have received, or have pending because the reply was lost."""
     pending = retry(client.cmd, 'XPENDING', key, 'g', '-', '+', 10000)
     return len(set(seen) | {row[0] for row in pending})
 
 
 def test_xreadgroup_of_several_loses_nothing():
-    """Two consumers read four streams while a node dies and comes back: each entry is delivered, and those delivered are pending or acknowledged."""
+    """Two consumers read four streams while a node dies and restarts. Every entry must be received or be pending."""
     needs_raft('one node of four may be away, which test_pbft.py has')
     keys, count = [f's{i}' for i in range(4)], 150
     with Cluster(3) as cluster:

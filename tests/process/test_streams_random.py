@@ -1,8 +1,12 @@
-"""Random Streams commands over few keys, consumer groups and consumers: a real Redis server and a cluster of three get the same ones, one after the other, from
-clients of which some wait (BLOCK 0) while others go on, and must answer the same. What docs/commands.md, "What differs from Redis", names is not asked, or
-forgiven here.
+"""Sends the same random stream commands to Redis and to a three-node cluster, and compares the replies.
 
-Nobody guesses whether a client waits: Redis counts those in INFO clients, the cluster in synaxis_queue_waiting."""
+The commands use a few keys, consumer groups and consumers. They are sent one at a time, by clients of which some block
+(BLOCK 0) while others continue. The differences listed in docs/commands.md, "What differs from Redis", are avoided or
+ignored.
+
+The test reads the number of blocked clients from INFO clients on Redis, and from synaxis_queue_waiting on the
+cluster.
+"""
 import os
 import random
 import select
@@ -34,7 +38,7 @@ DIFFER = {'XINFO STREAM': ('radix-tree-keys', 'radix-tree-nodes'), 'XINFO GROUPS
           'XINFO CONSUMERS': ('inactive',)}
 
 
-# What ends a waiting XREADGROUP in Redis 7.0; 7.2 carries the command out anew, and so do we.
+# Redis 7.0 ends a blocked XREADGROUP with these errors. Redis 7.2 and Synaxis run the command again instead.
 ENDED = ('-UNBLOCKED the stream key no longer exists', '-NOGROUP the consumer group this client was blocked on no longer exists')
 
 
@@ -83,14 +87,14 @@ class Words:
         return self.pick('x', 'y', 'z')
 
     def spoilt(self, words):
-        """One word too many, too few, or another. Of what is wrong then another thing may be named first, or in other words."""
+        """Drops, repeats or replaces one argument. The two servers may then report different errors."""
         self.wrong = True
         at = self.random.randrange(1, len(words))
         return words[:at] + self.pick([], [words[at]] * 2, ['x'], ['-1'], ['99999999999999999999']) + words[at + 1:]
 
     def command(self):
         template, out, self.wrong = self.pick(*TEMPLATES), [], False
-        if ' there ' in template and not self.there_now():  # there is nothing to wait at
+        if ' there ' in template and not self.there_now():  # No stream exists to block on.
             template = 'XADD key next pairs'
         for word in template.split():
             made = self.pick('-', '-', self.id()) if word == 'from' else getattr(self, word)() if word.islower() else word
@@ -99,7 +103,7 @@ class Words:
 
 
 class Server(Replies):
-    """Clients by number, spread over the ports of a server; their names of ids are one."""
+    """Numbered clients, spread over a server's ports. They share one mapping of generated entry IDs."""
 
     def __init__(self, ports):
         super().__init__(ports[0], 2, '')
@@ -115,13 +119,13 @@ class Server(Replies):
 
 
 def common(line, reply, wrong):
-    """What must be the same of both. wrong: the command may be."""
+    """Reduces a reply to the parts that must match on both servers. `wrong` means that the command may be malformed."""
     words = line.split()
     if reply in ENDED:
         return f"-NOGROUP No such key '{streams_of(line)[0]}' or consumer group '{words[2]}' in XREADGROUP with GROUP option"
     if isinstance(reply, str) and reply.startswith('-'):
         return '-' if wrong else reply
-    if wrong and words[0] == 'XACK' and reply == 0:  # there is no such group, and Redis does not look at the ids
+    if wrong and words[0] == 'XACK' and reply == 0:  # Redis does not validate the IDs if the group is missing.
         return '-'
     if words[0] == 'XINFO':
         rows = [as_map(row) for row in reply] if words[1] != 'STREAM' else [as_map(reply)]
@@ -131,13 +135,13 @@ def common(line, reply, wrong):
 
 
 def streams_of(line):
-    """The keys that a reading command names."""
+    """Returns the keys of an XREAD or XREADGROUP command."""
     words = line.split(' STREAMS ')[1].split()
     return words[:len(words) // 2]
 
 
 class Compared:
-    """Both servers, and who waits at both."""
+    """Runs commands on both servers, compares the replies, and tracks which clients are blocked."""
 
     def __init__(self, redis, cluster, seed):
         self.theirs, self.ours, self.nodes = Server([redis.port]), Server([n.resp for n in cluster.nodes]), cluster.nodes
@@ -151,11 +155,11 @@ class Compared:
             f'seed {self.seed}: {line}\n  Redis:   {theirs}\n  Synaxis: {ours}\n  waiting: {self.waits}\n  before:\n  ' + '\n  '.join(self.told[-41:-1]))
 
     def waiting(self):
-        """At Redis, then as many as there must be at the cluster."""
+        """Returns the number of clients blocked on Redis. The same clients must be blocked on the cluster."""
         return int(self.control.cmd('INFO', 'clients').split('blocked_clients:')[1].split()[0])
 
     def both_wait(self):
-        """The cluster has a question for each stream that a client waits for: nobody was answered, and all are in their order."""
+        """Waits until each blocked client has one request per stream pending on the cluster. This fixes the order."""
         questions = sum(len(streams_of(line)) for line in self.waits.values())
         wait_for(f'{questions} questions to wait (seed {self.seed}, {self.waits}, after {self.told[-1:]})',
                  lambda: sum(n.metric('synaxis_queue_waiting') for n in self.nodes) == questions)
@@ -182,7 +186,7 @@ class Compared:
             self.both_wait()
 
     def delete(self, key):
-        """DEL is of keys of the cache; a stream is a topic."""
+        """Deletes a stream: with DEL on Redis, and with QUEUE.DELETE on the cluster, where a stream is a topic."""
         there = self.control.cmd('DEL', key)
         try:
             ours = self.ours.client('0').cmd('QUEUE.DELETE', key) == 'OK'
@@ -191,7 +195,8 @@ class Compared:
             ours = False
         self.same(f'DEL {key}', there, int(ours))
         if any(key in streams_of(line) for line in self.waits.values() if line.startswith('XREAD ')):
-            self.one(f'XADD {key} 1-1 f v', '0')  # who waits there has made it again
+            # The blocked XREAD has recreated the topic on the cluster, so create the stream on both servers.
+            self.one(f'XADD {key} 1-1 f v', '0')
 
     def one(self, line, name):
         waits = ' BLOCK 0 ' in line
@@ -205,11 +210,12 @@ class Compared:
             self.answers(name, line)
 
     def pipeline(self):
-        """Several at once from one client, while nobody waits who might be given more or less by chance."""
+        """Pipelines six commands from one client. No client may be blocked, as its reply would depend on timing."""
         name, lines = self.words.pick('1', '2', '3'), []
         while len(lines) < 6:
             line = ' '.join(self.words.command())
-            if not any(word in line for word in (' BLOCK ', 'DEL ', ' * ')) and not self.words.wrong:  # of one instant two streams may have one id
+            # Generated IDs are left out, because two streams could get the same one within a millisecond.
+            if not any(word in line for word in (' BLOCK ', 'DEL ', ' * ')) and not self.words.wrong:
                 lines.append(line)
         for server in (self.theirs, self.ours):
             server.client(name).send(b''.join(encode(*line.split()) for line in lines))
@@ -221,10 +227,11 @@ class Compared:
             self.pipeline()
             return
         line = ' '.join(self.words.command())
-        if line.startswith(('XGROUP SETID ', 'XSETID ')) and self.waits:  # KNOWN woken, KNOWN empty
+        # Avoid the known differences from Redis that test_streams.py labels "woken" and "empty".
+        if line.startswith(('XGROUP SETID ', 'XSETID ')) and self.waits:
             line = 'XINFO GROUPS a'
         free = [str(i) for i in range(1, CLIENTS) if str(i) not in self.waits]
-        if len(free) == 1:  # somebody must go on
+        if len(free) == 1:  # Keep one client unblocked, to send commands.
             line = line.replace('BLOCK 0 ', '')
         if line.startswith('DEL '):
             self.delete(line[4:])

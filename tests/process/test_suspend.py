@@ -1,4 +1,4 @@
-"""Machines that sleep: a clock that stood still meanwhile must not keep a promise alive that is over for everybody else."""
+"""Suspended machines: a stopped clock must not keep a lease or lock alive after it has expired for everyone else."""
 import contextlib
 import signal
 import subprocess
@@ -18,7 +18,10 @@ SHORT = {**CALM, 'CACHE_LEASE': '1000'}
 
 @contextlib.contextmanager
 def woken(clocks):
-    """A cluster whose n1 has slept, cut off, while a key was written that it had read: it is awake, and still cut off. With a client of n1 and the key."""
+    """Yields (cluster, client of n1, key) after n1 has been suspended and resumed, and while it is still cut off.
+
+    n1 cached the key before the suspension, and the key was overwritten during it.
+    """
     with ProxiedCluster(3, SHORT, start=False) as cluster:
         sleeper = cluster.nodes[0]
         faults = Faults(sleeper)
@@ -30,7 +33,8 @@ def woken(clocks):
         cluster.proxy.isolate(sleeper.name)
         sleeper.signal(signal.SIGSTOP)
         begun = time.monotonic()
-        retry(clients[1].cmd, 'SET', key, 'new', words=NOTHING_DONE)  # it waits for the end of the sleeper's lease
+        # This write waits until the suspended node's lease expires.
+        retry(clients[1].cmd, 'SET', key, 'new', words=NOTHING_DONE)
         slept = int((time.monotonic() - begun) * 1000)
         faults.set(**{name: sign * slept for name, sign in clocks.items()})
         sleeper.signal(signal.SIGCONT)
@@ -47,7 +51,7 @@ def test_a_node_that_slept_serves_no_old_value():
 
 
 def test_lock_run_ends_when_the_machine_slept_beyond_the_lock():
-    """Nobody answers it: by its own clock alone it knows that the lock is over."""
+    """The server is frozen, so `synaxis lock run` must tell from its own clock that the lock has expired."""
     with Cluster(1) as cluster:
         shell = types.SimpleNamespace(name='lock-run', data=cluster.nodes[0].data + '-run', env=environment(cluster))
         faults = Faults(shell)
@@ -61,7 +65,7 @@ def test_lock_run_ends_when_the_machine_slept_beyond_the_lock():
 
 
 def test_a_lock_outlasts_the_sleep_of_its_only_node():
-    """Nobody could renew it: its TTL runs in full again from when the node is awake."""
+    """The holder could not renew during the suspension, so the full TTL starts again when the node resumes."""
     with Cluster(1, start=False) as cluster:
         node = cluster.nodes[0]
         faults = Faults(node)
@@ -75,7 +79,7 @@ def test_a_lock_outlasts_the_sleep_of_its_only_node():
 
 
 def test_a_node_whose_host_slept_serves_an_old_value_for_a_lease_at_most():
-    """All its clocks stood still, as in a virtual machine that was paused: it hears from the home that its lease was over."""
+    """All the node's clocks stopped, as in a paused VM. The group's leader tells it that its lease has expired."""
     needs_raft('no node keeps copies')
     with woken({'monotonic_ms': -1}) as (cluster, client, key):
         cluster.proxy.heal()

@@ -1,4 +1,4 @@
-"""TLS on every port: clients, peers, certificates that change, and whoever speaks the other way."""
+"""TLS on every port: clients, peers, enabling it on a live cluster, and plaintext sent to a TLS port or the reverse."""
 import contextlib
 import os
 import select
@@ -18,7 +18,7 @@ def keygen(cluster, *words, out='tls'):
 
 
 def plain(port, request):
-    """What the port answers to bytes that are not TLS, until it closes."""
+    """Sends plaintext to the port, and returns all that it replies before it closes."""
     with socket.create_connection(('127.0.0.1', port), timeout=10 * SLOW) as sock:
         sock.sendall(request)
         answer = b''
@@ -72,7 +72,8 @@ def test_a_peer_is_the_node_that_its_certificate_names():
         keygen(cluster, 'n3', out='foreign')
         three.kill()
         own = dict(three.env)
-        # Another node's certificate: n3 itself would not start with it, so its own list names it by a host that the certificate has.
+        # n3 refuses to start with n2's certificate, unless its own CLUSTER_NODES gives it a host that the certificate
+        # covers. Its peers must still reject it.
         three.env.update({'TLS_CERT': two.env['TLS_CERT'], 'TLS_KEY': two.env['TLS_KEY']})
         three.start()
         assert three.wait() == 2 and 'names n2 ' in three.log() and 'not this node' in three.log()
@@ -81,13 +82,13 @@ def test_a_peer_is_the_node_that_its_certificate_names():
         wait_for('n1 to refuse it', lambda: one.refused('peer_certificate') > 0)
         assert 'says that it is n3, but its certificate names n2 ' in one.log()
         three.kill()
-        # An authority that the others do not know; with both it would be believed by nobody either.
+        # Peers reject a certificate from a CA that they do not trust.
         made = os.path.join(cluster.base, 'foreign')
         three.env.update({**own, 'TLS_CERT': f'{made}/n3.crt', 'TLS_KEY': f'{made}/n3.key', 'TLS_CA': f'{made}/ca.crt'})
         three.start()
         wait_for('n1 to refuse its authority', lambda: one.refused('tls') > 0)
         three.kill()
-        # A certificate for clients makes no node.
+        # A client certificate cannot serve as a node certificate.
         three.env.update({**own, 'TLS_CERT': f'{cluster.base}/tls/client.crt', 'TLS_KEY': f'{cluster.base}/tls/client.key'})
         three.start()
         assert three.wait() == 2 and 'would not be trusted' in three.log()
@@ -113,7 +114,7 @@ def test_clients_may_have_to_show_a_certificate():
 
 
 def test_a_cluster_changes_to_tls_and_back_while_it_serves():
-    """Plain with a secret, then both, then TLS alone, and the same way back: one node after the other, and somebody takes locks all the time."""
+    """Rolls from plaintext with a secret through mixed mode to TLS only, and back, while a client takes locks."""
     with Cluster(3, tls=True, start=False) as cluster:
         files = [{name: node.env.pop(name) for name in ('TLS_CERT', 'TLS_KEY', 'TLS_CA')} for node in cluster.nodes]
         secret = {'PEER_SECRET': 'sixteen bytes and more'}
@@ -168,7 +169,7 @@ def test_handshakes_are_bounded():
             while True:
                 huge.sendall(b'\x16\x03\x01\x40\x00' + b'\x01\xff\xff\xff' + b'x' * 0x3ffc)
         huge.close()
-        for _ in range(50):  # gone after a whole hello
+        for _ in range(50):  # These clients reset the connection after a complete ClientHello.
             came, goes = ssl.MemoryBIO(), ssl.MemoryBIO()
             with contextlib.suppress(ssl.SSLWantReadError):
                 node.tls().wrap_bio(came, goes, server_hostname='localhost').do_handshake()
@@ -188,7 +189,7 @@ def test_handshakes_are_bounded():
 
 
 class Dialogue:
-    """openssl s_client, which takes lines of one letter as orders."""
+    """Drives `openssl s_client`, which treats single-letter lines as commands."""
 
     def __init__(self, node, *options):
         self.proc = subprocess.Popen(['openssl', 's_client', '-connect', f'127.0.0.1:{node.resp}', '-CAfile', node.env['TLS_CA'], '-crlf', *options],
@@ -203,7 +204,7 @@ class Dialogue:
         self.proc.communicate()
 
     def say(self, line, until):
-        """Returns what came until a word."""
+        """Sends a line, if given, and reads output until it contains `until`."""
         if line:
             self.proc.stdin.write(line.encode() + b'\n')
             self.proc.stdin.flush()
@@ -264,12 +265,12 @@ def test_the_command_line_speaks_tls():
         assert big in cli('queue', 'consume', 't', '--group', 'g', '--count', '1', '--nodes', nodes, '--cacert', ca).stdout
         told = cli('bench', 'lock', '--nodes', nodes, '--cacert', ca, '--seconds', '1', '--warmup', '0', '--connections', '8', '--pipeline', '4', '--json')
         assert told.returncode == 0 and '"errors":{}' in told.stdout and '"reconnects":0' in told.stdout, told
-        # Beside the node, with its settings.
+        # On a node's own machine, the CLI finds the port and certificates in the node's settings.
         own = {name: value for name, value in node.env.items() if name.startswith('TLS_') or name.endswith('_PORT')}
         for words in (('healthcheck',), ('cache', 'set', 'k', 'v'), ('status',), ('backup', os.path.join(cluster.base, 'kept'))):
             told = cli(*words, **own)
             assert told.returncode == 0, told
-        # What goes wrong is said.
+        # Each kind of TLS failure has a specific message.
         assert 'this port speaks TLS' in cli('cache', 'get', 'k', '--nodes', nodes).stderr
         assert 'not trusted' in cli('cache', 'get', 'k', '--nodes', nodes, '--tls').stderr
         assert 'No such file' in cli('cache', 'get', 'k', '--nodes', nodes, '--cacert', '/nowhere').stderr
@@ -303,7 +304,7 @@ def test_the_state_may_be_in_a_redis_by_tls():
 
 
 def test_who_ends_its_side_by_tls_gets_its_answers():
-    """The last word of TLS goes one way alone: the other side may go on."""
+    """TLS close_notify closes only one direction, so the node can still send its replies."""
     with Cluster(1, tls=True) as cluster, socket.create_connection(('127.0.0.1', cluster.nodes[0].resp), timeout=20 * SLOW) as sock:
         came, goes = ssl.MemoryBIO(), ssl.MemoryBIO()
         tls = cluster.nodes[0].tls().wrap_bio(came, goes, server_hostname='localhost')

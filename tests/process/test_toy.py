@@ -1,4 +1,4 @@
-"""A service that the product does not have (tests/toy) is replicated like its own: one folder and one line in a list."""
+"""The example service in tests/toy is replicated like a built-in one. Adding it takes one folder and one list entry."""
 import os
 
 from harness import BINARY, Cluster, retry, wait_for

@@ -1,4 +1,4 @@
-"""MULTI, EXEC and WATCH: several commands, on keys and locks, in one entry of the log or not at all."""
+"""MULTI, EXEC and WATCH: commands on keys, locks and queues are applied in one log entry, or not at all."""
 import random
 import re
 import threading
@@ -12,7 +12,7 @@ POLICIES = ('through',) if PBFT else ('through', 'back')
 
 
 def together(client, *commands):
-    """All in one write, as drivers' pipelines do it. What EXEC answers."""
+    """Sends MULTI, the commands and EXEC in one write, as a driver's pipeline does. Returns the reply to EXEC."""
     client.send(b''.join(encode(*words) for words in [('MULTI',), *commands, ('EXEC',)]))
     answers = [client.cmd_reply(10 * SLOW) for _ in range(len(commands) + 1)]
     assert answers == ['OK'] + ['QUEUED'] * len(commands), answers
@@ -29,7 +29,7 @@ def test_all_commands_are_answered_in_their_order():
                                ('MGET', '{a}1', '{a}2', '{a}none'), ('DEL', '{a}1', '{a}2', '{a}n'), ('GET', '{a}1'))
                 assert got == ['OK', 'x', 'PONG', 1, 'OK', ['x', 'y', None], 3, None], got
                 assert client.cmd('GET', '{a}3') == 'z' and client.cmd('PING') == 'PONG'
-                with node.client(proto) as fresh:  # how large its answers are is not known yet
+                with node.client(proto) as fresh:  # A new connection has no estimate of its reply sizes yet.
                     got = together(fresh, *(('SET', '{a}old', i, 'GET') for i in range(3)), ('GETSET', '{a}old', 3), ('GETDEL', '{a}old'))
                     assert got == [None, '0', '1', '2', '3'], got
 
@@ -40,7 +40,8 @@ def test_client_list_shows_how_much_is_queued():
         for command, queued in ((None, -1), (('MULTI',), 0), (('PING',), 1), (('EXEC',), -1)):
             if command:
                 client.cmd(*command)
-            wait_for(f'{queued} after {command}', lambda queued=queued:  # a client that wait_raised closed may still be there
+            # A connection that wait_raised() closed may still be listed for a moment.
+            wait_for(f'{queued} after {command}', lambda queued=queued:
                      sorted(re.findall(r' multi=(\S+) ', other.cmd('CLIENT', 'LIST'))) == sorted(['-1', str(queued)]))
 
 
@@ -76,7 +77,7 @@ def test_names_that_nothing_has_are_asked_for_once():
 
 
 def test_a_stream_that_somebody_else_has_ended_is_made_anew():
-    """What a node knows of a topic may be old: a client hears nothing of that."""
+    """A node's cached topic metadata may be stale, but that must be invisible to clients."""
     with Cluster(3) as cluster:
         wait_raised(cluster)
         one, two = (node.client() for node in cluster.nodes[:2])
@@ -109,7 +110,7 @@ def test_what_is_no_stream_yet_is_no_key():
 
 
 def test_what_cannot_be_done_together_is_refused_and_nothing_is_done():
-    """KNOWN transaction, of test_cache.py."""
+    """This covers the known difference from Redis that test_cache.py labels "transaction"."""
     with Cluster(1, env={'GROUPS': '4'}) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -121,7 +122,7 @@ def test_what_cannot_be_done_together_is_refused_and_nothing_is_done():
             else:
                 expect_error('EXECABORT', client.cmd, 'EXEC')
             assert client.cmd('GET', '{a}1') is None
-        if not PBFT:  # there is one group
+        if not PBFT:  # PBFT has only one group.
             names = [f'key{i}' for i in range(20)]
             answer = together(client, *[('SET', name, 'x') for name in names])
             assert isinstance(answer, RespError) and answer.word == 'CROSSGROUP', answer
@@ -210,7 +211,10 @@ def test_a_watched_key_that_changed_stops_it():
 
 
 def test_an_absent_key_is_watched_past_flushall():
-    """As in Redis: it was absent, and is. With write-back nobody knows whether it had a value meanwhile that was not flushed."""
+    """As in Redis, FLUSHALL does not abort a transaction that watches an absent key.
+
+    With write-back it does, because the key may have had an unflushed value in between.
+    """
     for policy in POLICIES:
         with Cluster(3, env={'CACHE_WRITE_POLICY': policy}) as cluster:
             wait_raised(cluster)
@@ -423,7 +427,7 @@ def test_transactions_by_http():
 
 
 class Transfers:
-    """Clients that move money between accounts, by WATCH or by DECRBY and INCRBY, while others look at all accounts at once."""
+    """Clients that transfer money, with WATCH or with DECRBY and INCRBY, while others check the total."""
     ACCOUNTS, EACH = 8, 1000
 
     def __init__(self, nodes):

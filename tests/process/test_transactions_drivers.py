@@ -1,4 +1,4 @@
-"""Transactions by unmodified drivers: each sees of a cluster what it sees of Redis."""
+"""Unmodified drivers get the same transaction results from a cluster as from Redis."""
 import os
 
 from harness import ROOT, Skip

@@ -1,4 +1,7 @@
-"""Random transactions over few keys: a real Redis and a cluster of three get the same ones, while others change watched keys, and must answer the same."""
+"""Runs the same random transactions on Redis and on a three-node cluster, and compares the replies.
+
+The transactions use a few keys, and a second client changes the watched ones.
+"""
 import os
 
 from harness import SLOW, Cluster, needs_raft, wait_raised
@@ -14,24 +17,25 @@ TRANSACTIONS = int(os.environ.get('SYN_TEST_TRANSACTIONS', '400'))
 NOT_TOGETHER = ('FLUSHDB', 'FLUSHALL', 'LCS', 'OBJECT', 'MEMORY', 'EXPIRETIME', 'PEXPIRETIME')
 
 
-TIMELESS = [words for words in TEMPLATES + SEVERAL if 'EX' not in words]  # a key that comes with a time that is over never was, here
+# The second client avoids EX, because Synaxis treats a key that is set with a past expiry as never having existed.
+TIMELESS = [words for words in TEMPLATES + SEVERAL if 'EX' not in words]
 
 
 class TiedWords(MoreWords):
-    """Keys of one group."""
+    """A command generator whose keys all belong to one group."""
 
     def key(self):
         return self.tied()
 
     def one(self, templates):
-        """A command that Redis would keep, too: no wrong number of words."""
+        """Returns a random command that both servers accept inside MULTI."""
         while True:
             words = self.command(templates)
             if words[0].upper() not in NOT_TOGETHER:
                 return words
 
     def transaction(self, templates):
-        """What the client sends in one write, and what another one sends before its MULTI arrives."""
+        """Returns three command lists: an optional WATCH, a second client's optional command, and the transaction."""
         watched = [['WATCH'] + self.keys()] if self.random.random() < 0.5 else []
         between = [self.one(TIMELESS)] if self.random.random() < 0.3 else []
         end = ['DISCARD'] if self.random.random() < 0.1 else ['EXEC']
@@ -39,7 +43,7 @@ class TiedWords(MoreWords):
 
 
 def replies(client, commands):
-    """The bytes of each; of EXEC a list, an element for each of its commands."""
+    """Pipelines the commands and returns each raw reply. The reply to EXEC is a list with one item per command."""
     client.send(b''.join(encode(*as_bytes(words)) for words in commands))
     return [elements(client) if words == ['EXEC'] else client.raw_value() for words in commands]
 

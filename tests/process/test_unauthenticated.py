@@ -1,4 +1,4 @@
-"""What clients without the password, and peers without the secret, cost a real node: little, and nobody else anything."""
+"""Clients without the password and peers without the secret use few resources, and cannot lock others out."""
 import contextlib
 import re
 import socket
@@ -8,7 +8,7 @@ from harness import SLOW, Cluster, acquire, needs_one_program, wait_for
 from resp import Client, encode
 
 KIB = 1024
-PLACES = 344  # of clients: 600 open files, less those that a node keeps for itself
+PLACES = 344  # The client connection limit: 600 open files, minus those that a node reserves for itself.
 
 
 def test_strangers_keep_nobody_out():

@@ -1,7 +1,8 @@
-"""Upgrades node by node, and back: today's nodes beside those of an earlier release, with clients of every service that go on meanwhile.
+"""Rolling upgrades from an earlier release, and rollbacks, with clients of every service running throughout.
 
-The earlier release is built from the repository's history (tools/testing/released.py). Clients may see errors that say "nothing was done", UNCERTAIN, and lost
-connections; nothing else. What they were promised is checked by the histories that the tests of faults use, too.
+tools/testing/released.py builds the earlier release from the repository's history. Clients may see only lost
+connections, UNCERTAIN, and errors that mean nothing was done. The history checkers of the fault tests verify their
+guarantees.
 """
 import shutil
 
@@ -10,7 +11,7 @@ from harness import BINARY, Cluster, released, retry, wait_for, wait_raised
 
 
 def fill_logs(cluster):
-    """Writes until each node has made snapshots of all that it hosts: the next program begins with them."""
+    """Writes until each node has taken a snapshot of every group, so that the next binary starts from snapshots."""
     def made():
         return {node.name: node.metric('synaxis_snapshots_total') for node in cluster.nodes}
     before = made()
@@ -26,7 +27,7 @@ def fill_logs(cluster):
 
 
 def change(cluster, clients, binary, what, end):
-    """Each node in turn ends and starts again as `binary`; logs are filled while both programs are there."""
+    """Stops each node in turn with `end` and restarts it as `binary`. Forces snapshots while versions are mixed."""
     for number, node in enumerate(cluster.nodes):
         end(node)
         clients.go_on(f'{what}, the end of {node.name}', 30)
@@ -98,7 +99,7 @@ def test_upgrade_from_version_6_under_pbft():
 
 
 def replace_disks(cluster, clients, binary, what):
-    """Each node in turn comes back as `binary` with an empty disk: what it has from then on was sent by the other program."""
+    """Restarts each node in turn as `binary` with an empty disk, so that it must install its peers' snapshots."""
     for node in cluster.nodes:
         fill_logs(cluster)
         stop(node)

@@ -1,4 +1,4 @@
-"""Clusters of two programs whose members change: a node that is added may run either of them."""
+"""Membership changes in a cluster that runs two releases. An added node may run either release."""
 from harness import BINARY, CALM, Cluster, Node, acquire, expect_error, free_port, released, retry, wait_for
 from history import Load
 from resp import as_map
@@ -10,7 +10,7 @@ def goes_on(load, what, by=100):
 
 
 def add(cluster, name, binary):
-    """An empty node, as the manual says: CLUSTER.ADD, then a start with the full list."""
+    """Adds an empty node as the manual describes: CLUSTER.ADD, then a start with the full member list."""
     first, peer = cluster.nodes[0], free_port()
     members = f'{first.env["CLUSTER_NODES"]},{name}@127.0.0.1:{peer}'
     node = Node(name, cluster.base, {**CALM, 'NODE_ID': name, 'CLUSTER_NODES': members, 'GROUPS': '6', 'RESP_PORT': str(free_port()),
@@ -22,7 +22,7 @@ def add(cluster, name, binary):
 
 
 def grow_and_shrink(began_as, added_as):
-    """began_as: the programs of the first three nodes."""
+    """Adds a node that runs `added_as` and removes another, under load. `began_as` lists the first three binaries."""
     with Cluster(3, env={'GROUPS': '6', **CALM}, start=False) as cluster:
         for node in cluster.nodes:
             node.start(released())
@@ -55,7 +55,10 @@ def test_upgrade_and_adding_an_older_node():
 
 
 def test_another_replication_factor_in_a_cluster_that_an_older_program_began():
-    """Nobody had written down who has its groups: after the upgrade it is in their logs, and another setting moves them step by step."""
+    """The older release did not store group membership.
+
+    After the upgrade it is in each group's log, so a new REPLICATION_FACTOR moves replicas one step at a time.
+    """
     with Cluster(3, env={'GROUPS': '6', **CALM}, start=False) as cluster:
         for node in cluster.nodes:
             node.start(released())
@@ -70,6 +73,6 @@ def test_another_replication_factor_in_a_cluster_that_an_older_program_began():
                 for asked in cluster.nodes:
                     expect_error('LOCKED', retry, asked.client().cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')
         with cluster.nodes[0].client() as client:
-            retry(client.cmd, 'CLUSTER.UPGRADE')  # replicas that were removed end from then on
+            retry(client.cmd, 'CLUSTER.UPGRADE')  # Removed replicas are deleted only after this.
             wait_for('one replica of each group', lambda: all(len(as_map(row)['replicas']) == 1 for row in client.cmd('CLUSTER.GROUPS')), 20)
         expect_error('LOCKED', retry, cluster.nodes[0].client().cmd, 'LOCK.ACQUIRE', 'payroll', 'EXCLUSIVE', 'OWNER', 'bob')

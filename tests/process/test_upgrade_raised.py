@@ -1,4 +1,4 @@
-"""CLUSTER.UPGRADE as an operator meets it: when it is refused, and what becomes of an older program afterwards."""
+"""CLUSTER.UPGRADE: when it is refused, and what happens to a node that runs an older release afterwards."""
 from harness import BINARY, CALM, Cluster, acquire, cluster_version, expect_error, released, retry, wait_for, wait_raised
 from resp import as_map
 
@@ -12,7 +12,7 @@ def replace(cluster, node, binary):
 
 
 def upgrade_but_one(old, cluster):
-    """The last node keeps the older program."""
+    """Starts all nodes with the binary `old`, and upgrades all but the last."""
     for node in cluster.nodes:
         node.start(old)
     cluster.wait_ready()
@@ -33,7 +33,7 @@ def test_upgrade_is_refused_while_a_member_is_older_or_away():
             text = wait_for('the node to be missed', lambda: expect_error('BUSY', client.cmd, 'CLUSTER.UPGRADE'))
             assert last.name in text and 'cannot be reached' in text, text
             assert cluster_version(first) == 1
-            last.start(old)  # nothing was changed by asking
+            last.start(old)  # The refused upgrade changed nothing, so the old binary still starts.
             cluster.wait_ready()
             replace(cluster, last, BINARY)
             wait_for('the cluster to be raised', lambda: client.cmd('CLUSTER.UPGRADE') == 'OK')

@@ -1,4 +1,7 @@
-"""While two programs are in a cluster, each applies what the other wrote to its log, and comes to the same state: every node leads in turn and is asked."""
+"""Replicas of two releases apply each other's log entries and reach the same state.
+
+To read a node's own state, the tests make it the leader of every group.
+"""
 import json
 
 import stored_fill
@@ -18,7 +21,7 @@ def lead_all(node):
 
 
 def ask(node, commands, keys):
-    """What the state machines of a node answer: copies of keys in its cache, or in others', go first."""
+    """Returns the replies from this node's own state machines. Cached copies of `keys` are invalidated first."""
     lead_all(node)
     with node.client(proto=3, timeout=30) as client:
         for key in keys:
@@ -26,7 +29,7 @@ def ask(node, commands, keys):
         answers = [answer(client, command) for command in commands]
     for command, reply in zip(commands, answers):
         if command[0] == 'CACHE.GET':
-            reply.pop('state')  # of this node's copy
+            reply.pop('state')  # This field describes the node's cached copy, so it may differ.
     return answers
 
 
@@ -47,7 +50,7 @@ def replicas_agree(cluster, tags, times):
 
 
 def test_upgrade_replicas_of_two_programs_agree():
-    """Each program takes requests for the other, and writes the log that the other applies."""
+    """Each release forwards requests to the other, and writes log entries that the other applies."""
     old = released()
     with Cluster(3, env=CALM, start=False) as cluster:
         for node in cluster.nodes:
@@ -68,7 +71,7 @@ def test_upgrade_replicas_of_two_programs_agree():
 
 
 def test_upgrade_and_back_with_every_record():
-    """What today's program wrote for a cluster that was not raised, in snapshots and in the log, is all there for the older one."""
+    """Until the cluster version is raised, the older release can read all snapshots and log entries of this binary."""
     old = released()
     with Cluster(1, env=CALM, start=False) as cluster:
         node = cluster.nodes[0]

@@ -1,4 +1,4 @@
-"""A program written for an earlier release keeps working: whatever that release has to offer is still there. New things may be added."""
+"""Every command, route, metric, setting and flag of an earlier release still exists. Additions are allowed."""
 import re
 import subprocess
 
@@ -8,7 +8,7 @@ WORDS_FOR_PEOPLE = ('summary', 'description', 'example', 'info', 'title')
 
 
 def missing(old, new, where=''):
-    """What `new` lacks of `old`, as places: names of maps, items of lists, values."""
+    """Returns the path of each map key, list item or value that is in `old` but missing or changed in `new`."""
     if isinstance(old, dict) and isinstance(new, dict):
         return [place for name, value in old.items() if name not in WORDS_FOR_PEOPLE
                 for place in (missing(value, new[name], f'{where}/{name}') if name in new else [f'{where}/{name}'])]
@@ -18,12 +18,12 @@ def missing(old, new, where=''):
 
 
 def required(http):
-    """{(path, method, field)} that a request must have."""
+    """Returns (path, method, field) for each required request field in an OpenAPI document."""
     found = set()
     for path, methods in http['paths'].items():
         for method, told in methods.items():
             if method == 'parameters':
-                continue  # of the path itself
+                continue  # This key holds the path's shared parameters, and is not a method.
             body = told.get('requestBody', {}).get('content', {}).get('application/json', {}).get('schema', {})
             schema = http['components']['schemas'][body['$ref'].rsplit('/', 1)[1]] if '$ref' in body else body
             found |= {(path, method, name) for name in schema.get('required', [])}
@@ -32,7 +32,7 @@ def required(http):
 
 
 def as_3_1(described):
-    """OpenAPI 3.0's `nullable` as 3.1 says it."""
+    """Converts OpenAPI 3.0's `nullable` to its 3.1 form."""
     if isinstance(described, list):
         return [as_3_1(one) for one in described]
     if not isinstance(described, dict):
@@ -44,7 +44,7 @@ def as_3_1(described):
 
 
 def let_requests_take_more(http):
-    """What a request may leave out, or say beside the rest, is nothing that a program misses."""
+    """Removes `required` and `additionalProperties: false` from request schemas. Relaxing them breaks no client."""
     for methods in http['paths'].values():
         for told in methods.values():
             body = told.get('requestBody', {}).get('content', {}).get('application/json', {}).get('schema', {}) if isinstance(told, dict) else {}
@@ -59,7 +59,7 @@ def run(binary, *words):
 
 
 def command_line(binary):
-    """{command: its flags}, and the exit codes."""
+    """Returns the flags of each CLI command, and the exit codes, as the help text lists them."""
     shown = run(binary, 'help')
     names = re.findall(r'^  ((?:[a-z]+ ?){1,2}) {2,}[A-Z]', shown, re.M)
     assert len(names) > 20, shown
@@ -68,18 +68,18 @@ def command_line(binary):
 
 
 def settings(binary):
-    """{setting: default}"""
+    """Returns the default value of each setting."""
     return dict(re.findall(r'^([A-Z_]+)=(.*?) +# default', run(binary, 'server', '--print-config'), re.M))
 
 
 def words_of(documented):
-    """{command: the words that may be written}; how they are grouped may change."""
+    """Returns the keywords that each command accepts. Their grouping is ignored, because it may change."""
     return {name: sorted(set(re.findall(r'\b[A-Z]{2,}\b', str([(a['name'], a.get('token')) for a in told.get('arguments', [])]))))
             for name, told in documented.items()}
 
 
 def offered(binary):
-    """All that a node says of itself to clients, HTTP programs, dashboards and operators."""
+    """Returns a binary's public interface: commands, INFO fields, HTTP routes, metrics, settings and CLI flags."""
     with Cluster(1, start=False) as cluster:
         cluster.nodes[0].start(binary)
         cluster.wait_ready()
@@ -95,7 +95,7 @@ def offered(binary):
 
 
 def takes_as_many(old, new):
-    """Numbers of arguments as COMMAND gives them: exactly so many, or when negative at least."""
+    """Returns whether arity `new` accepts all argument counts that `old` does. A negative arity is a minimum."""
     return new == old or new < 0 and -new <= abs(old)
 
 
@@ -113,7 +113,7 @@ def test_upgrade_keeps_all_that_programs_use():
 
 
 def test_upgrade_leaves_the_older_command_line_useful():
-    """Scripts and operators have the program of their release; nodes are newer, and the other way round."""
+    """The CLI of the earlier release, like the current one, works against nodes that run this binary."""
     old = released()
     with Cluster(3, env=CALM) as cluster:
         nodes = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)

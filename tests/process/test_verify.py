@@ -1,4 +1,4 @@
-"""LOCK.VERIFY, and --verify on the command line against a node that lies to its clients (tests/liar)."""
+"""Tests LOCK.VERIFY, and the CLI's --verify against a Byzantine node that forges replies to clients (tests/liar)."""
 import contextlib
 import json
 import os

@@ -1,5 +1,8 @@
-"""Transactions as redis-py makes them, its default pipelines among them; prints what it saw as JSON. It knows nothing of Synaxis:
-test_transactions_drivers.py runs it against a Redis server and against a cluster and compares what it prints."""
+"""Runs transactions through redis-py, including its default pipelines, and prints the results as JSON.
+
+The program is not specific to Synaxis. test_transactions_drivers.py runs it against Redis and a cluster, and compares
+the output.
+"""
 import json
 import sys
 
@@ -21,7 +24,7 @@ tries = []
 
 
 def raise_by_ten(pipe):
-    """Somebody else writes the key at the first try."""
+    """Adds 10 to the watched key. On the first attempt another client changes the key, which forces a retry."""
     now = int(pipe.get('{a}x'))
     tries.append(now)
     if len(tries) == 1:

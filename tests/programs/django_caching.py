@@ -1,4 +1,4 @@
-"""django-redis: Django's cache with its README's settings, and what django-redis adds to it: locks, patterns and times to live."""
+"""Uses Django's cache through django-redis, set up as in its README, including its locks, key patterns and TTLs."""
 import time
 
 from django.conf import settings

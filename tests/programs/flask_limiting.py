@@ -1,4 +1,4 @@
-"""Flask-Limiter: two applications together let a visitor in three times, and again when the window is over."""
+"""Uses Flask-Limiter: two applications share a limit of three requests, and a limit resets when its window ends."""
 import time
 
 from flask import Flask, request
@@ -29,7 +29,7 @@ APPS = [application(), application()]
 
 
 def visits(path, visitor, count):
-    """The status of each of `count` visits, by turns to both applications."""
+    """Makes `count` requests, alternating between the two applications, and returns their status codes."""
     return [APPS[i % 2].get(path, headers={'visitor': visitor}).status_code for i in range(count)]
 
 

@@ -1,4 +1,4 @@
-// keyv with @keyv/redis (npm): values of two namespaces are kept, read back, over in time and cleared.
+// Uses keyv with @keyv/redis (npm): values in separate namespaces are stored, read back, expired and cleared.
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import KeyvRedis from '@keyv/redis';

@@ -1,4 +1,4 @@
-// ioredis' pipelines and transactions: names without tags, and money that never gets less or more.
+// Uses ioredis pipelines and transactions on keys without hash tags. Transfers must preserve the total balance.
 import assert from 'node:assert/strict';
 import Redis from 'ioredis';
 import { own, repeat, url } from './repeat.mjs';
@@ -7,7 +7,7 @@ const redis = new Redis(url);
 redis.on('error', () => {});
 const [ann, bob] = [`ann:${own}`, `bob:${own}`];
 
-/** The answers; an error of one command is thrown. */
+/** Executes the pipeline and returns its replies. Throws if any command failed. */
 async function answers(pipeline) {
   return (await pipeline.exec()).map(([error, answer]) => {
     if (error) throw error;

@@ -1,4 +1,4 @@
-// node-redis' transactions, and commands that it sends together: names without tags, and money that never gets less or more.
+// Uses node-redis pipelining and transactions on keys without hash tags. Transfers must preserve the total balance.
 import assert from 'node:assert/strict';
 import { createClient } from 'redis';
 import { own, repeat, url } from './repeat.mjs';

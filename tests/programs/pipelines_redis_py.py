@@ -1,4 +1,7 @@
-"""redis-py's pipelines, which are transactions unless one says otherwise: names without tags, and money that never gets less or more."""
+"""Uses redis-py pipelines, which are transactions by default, on keys without hash tags.
+
+Transfers between two accounts must preserve the total balance.
+"""
 import redis
 
 from repeat import OWN, URL, repeat

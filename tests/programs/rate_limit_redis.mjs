@@ -1,4 +1,5 @@
-// rate-limit-redis (npm) for express-rate-limit, with node-redis: two servers together let a visitor in three times, and again when the window is over.
+// Uses express-rate-limit with rate-limit-redis (npm) and node-redis. Two servers share a limit of three requests per
+// visitor, which resets when the window ends.
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import express from 'express';
@@ -35,7 +36,7 @@ async function serve() {
 
 const servers = [await serve(), await serve()];
 
-/** [status, how often the visitor may still come] of each of `count` visits, by turns to both servers. */
+/** Makes `count` requests, alternating between the servers. Returns [status, remaining requests] for each. */
 async function visits(path, visitor, count) {
   const seen = [];
   for (let i = 0; i < count; i++) {

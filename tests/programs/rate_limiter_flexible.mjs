@@ -1,4 +1,5 @@
-// rate-limiter-flexible (npm), with ioredis and node-redis: two processes' limiters share their points, block, reward and forget.
+// Uses rate-limiter-flexible (npm). One limiter on ioredis and one on node-redis share their points, and see each
+// other's blocks, rewards and deletions.
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import Redis from 'ioredis';
@@ -16,7 +17,7 @@ const one = new RateLimiterRedis({ ...options, storeClient: ioredis });
 const two = new RateLimiterRedis({ ...options, storeClient: nodeRedis, useRedisPackage: true });
 const brief = new RateLimiterRedis({ points: 1, duration: 1, keyPrefix: 'brief', storeClient: ioredis });
 
-/** What is left of the points, or 'refused'; an error of the server is thrown. */
+/** Consumes points, and returns the remaining points or 'refused'. Server errors are thrown. */
 async function consume(limiter, key, points) {
   try {
     return (await limiter.consume(key, points)).remainingPoints;

@@ -1,4 +1,5 @@
-// redlock 4 (npm), with ioredis: one worker has several resources, and another gets none of them until they are given back or their time is over.
+// Uses redlock 4 (npm) with ioredis. While one worker holds several resources, another can acquire none of them until
+// they are released or expire.
 import assert from 'node:assert/strict';
 import Redis from 'ioredis';
 import Redlock from 'redlock4';
@@ -12,7 +13,7 @@ const hurried = new Redlock(two.servers, { retryCount: 0 });
 let trouble = null;
 hurried.on('clientError', (error) => { trouble = error; });
 
-/** Nobody else gets these; an error of the server is thrown. */
+/** Checks that a second worker cannot lock these resources. Server errors are thrown. */
 async function refused(resources) {
   trouble = null;
   const error = await hurried.lock(resources, 60_000).then(() => null, (reason) => reason);

@@ -1,4 +1,5 @@
-// redlock 5 (npm), with ioredis: one worker has several resources, and another gets none of them until they are given back or their time is over.
+// Uses redlock 5 (npm) with ioredis. While one worker holds several resources, another can acquire none of them until
+// they are released or expire.
 import assert from 'node:assert/strict';
 import Redis from 'ioredis';
 import Redlock, { ResourceLockedError } from 'redlock5';
@@ -9,7 +10,7 @@ const [one, two] = [new Redis(url), new Redis(url)].map((client) => {
   return new Redlock([client], { retryDelay: 50, retryJitter: 50, retryCount: 40 });
 });
 
-/** Nobody else gets these; an error that says something else is thrown. */
+/** Checks that a second worker cannot lock these resources. Errors other than "already locked" are thrown. */
 async function refused(resources) {
   const error = await two.acquire(resources, 60_000, { retryCount: 0 }).then(() => null, (reason) => reason);
   assert.ok(error, `${resources} have two owners`);

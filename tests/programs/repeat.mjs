@@ -1,5 +1,6 @@
-// What the programs here share. Each is started with a server's URL and does its job again and again until its standard input ends; a line says what a round has
-// found. A round that an error of the server or of the connection ended is begun anew, with new names. A wrong answer, which an assertion finds, ends the program.
+// The main loop of the JavaScript programs in this directory. A program takes a server URL, repeats its job until stdin
+// is closed, and prints one line per round. After a server or connection error it starts a new round with new key
+// names. A failed assertion, which means a wrong reply, ends the program.
 import { AssertionError } from 'node:assert';
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -7,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 export const url = process.argv[2] ?? 'redis://127.0.0.1:6379';
 export const own = randomUUID().slice(0, 8);
 
-/** job(name) resolves to what it has found; `name` is another one each time. */
+/** Calls job(name) in a loop, with a new name each time, and prints the text that it resolves to. */
 export async function repeat(job) {
   let [more, good] = [true, false];
   process.stdin.on('end', () => { more = false; }).resume();

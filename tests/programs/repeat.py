@@ -1,4 +1,4 @@
-"""What the programs here share: as repeat.mjs, in Python."""
+"""The main loop of the Python programs in this directory. repeat.mjs describes the protocol."""
 import select
 import sys
 import time
@@ -9,9 +9,10 @@ OWN = uuid.uuid4().hex[:8]
 
 
 def repeat(job, errors):
-    """job(name) returns what it has found; `errors` are those of the server and of the connection."""
+    """Calls job(name) in a loop and prints its result. `errors` are the server and connection errors to retry after."""
     turn, good = 0, False
-    while not good or not select.select([sys.stdin], [], [], 0)[0]:  # nobody writes there: it can be read when it ends
+    # Nothing is written to stdin, so it becomes readable only when it is closed.
+    while not good or not select.select([sys.stdin], [], [], 0)[0]:
         turn += 1
         try:
             print(job(f'{OWN}:{turn}'), flush=True)

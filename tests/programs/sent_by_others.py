@@ -1,4 +1,7 @@
-"""What redsync (Go), redlock-rb (Ruby), walrus (Python) and Jedis (Java) send while they do their job; neither Debian nor npm has these."""
+"""Emulates the commands of redsync (Go), redlock-rb (Ruby), walrus (Python) and Jedis (Java).
+
+The libraries themselves are available from neither Debian nor npm.
+"""
 import hashlib
 import uuid
 
@@ -37,7 +40,7 @@ TAKE_NEW = '''
 
 
 def script(text, key, *words, load=False):
-    """By its hash; where that is unknown by its text, or again by its hash when it has been loaded."""
+    """Runs a script with EVALSHA. After NOSCRIPT it uses EVAL, or SCRIPT LOAD and EVALSHA if `load` is set."""
     sha = hashlib.sha1(text.encode()).hexdigest()
     try:
         return r.evalsha(sha, 1, key, *words)
@@ -77,21 +80,21 @@ def walrus(name):
 
 
 def walrus_consumer_group(*streams):
-    """ConsumerGroup.create and .read of several streams."""
+    """Emulates walrus' ConsumerGroup.create() and read() on several streams."""
     for stream in streams:
         if not r.exists(stream):
             r.xdel(stream, r.xadd(stream, {'': ''}, id='0-1'))
         assert r.type(stream) == 'stream' and r.xgroup_create(stream, 'readers', id='0-0')
     ids = [r.xadd(stream, {'of': stream}) for stream in streams]
     got = dict(r.xreadgroup('readers', 'ann', {stream: '>' for stream in streams}, count=10, block=1000))
-    while len(got) < len(streams):  # one was slow: it is answered by the next
+    while len(got) < len(streams):  # A slow stream's entry arrives with a later read.
         got.update(r.xreadgroup('readers', 'ann', {stream: '>' for stream in streams}, count=10, block=1000))
     assert got == {stream: [(i, {'of': stream})] for stream, i in zip(streams, ids)}
     assert r.delete(*streams) == 2 and r.exists(*streams) == 0
 
 
 def jedis(name):
-    """Its Pipeline and its Transaction: all is sent before anything is read."""
+    """Emulates Jedis' Pipeline and Transaction, which send all commands before they read any reply."""
     order, visits = f'order:{name}', f'visits:{name}'
     connection = r.connection_pool.get_connection('PING')
     try:

@@ -1,6 +1,6 @@
-"""sentinel_redis_py.py PORT...: redis-py finds a node through Sentinel and prints what INCR answers, again and again.
+"""Finds a node through redis-py's Sentinel support, then runs INCR in a loop and prints each reply.
 
-The options are those of docs/clients.md.
+Usage: sentinel_redis_py.py PORT... The options are those that docs/clients.md recommends.
 """
 import os
 import sys

@@ -1,5 +1,5 @@
-// node manifests.mjs read FILE...      the documents of YAML files, as JSON
-// node manifests.mjs compose FILE...   what the schema of Compose 2 finds in them
+// node manifests.mjs read FILE...      prints the documents of YAML files as JSON
+// node manifests.mjs compose FILE...   prints their violations of the Compose 2 schema
 import { readFileSync } from 'node:fs';
 import Ajv from 'ajv';
 import { parseAllDocuments } from 'yaml';

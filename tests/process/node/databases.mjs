@@ -1,5 +1,6 @@
-// node databases.mjs PORT: databases as ioredis and node-redis have them; prints what it saw as JSON.
-// It knows nothing of Synaxis; test_databases.py runs it against Redis and against a cluster and compares what it prints.
+// Usage: node databases.mjs PORT
+// Uses several databases through ioredis and node-redis, and prints the results as JSON. The program is not specific to
+// Synaxis. test_databases.py runs it against Redis and a cluster, and compares the output.
 import Redis from 'ioredis5';
 import { createClient } from 'redis5';
 

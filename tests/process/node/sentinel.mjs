@@ -1,5 +1,6 @@
-// node sentinel.mjs PACKAGE PORT...: ioredis finds a node as it finds the master of Redis Sentinel, and prints what INCR answers, again and again.
-// The options are those of docs/clients.md.
+// Usage: node sentinel.mjs PACKAGE PORT...
+// Finds a node through ioredis' Sentinel support, then runs INCR in a loop and prints each reply. The options are those
+// that docs/clients.md recommends.
 const [driver, ...ports] = process.argv.slice(2);
 const { default: Redis } = await import(driver);
 

@@ -1,4 +1,6 @@
-// node sentinel_node_redis.mjs PACKAGE PORT...: as sentinel.mjs, with node-redis, which also subscribes to what a sentinel says of its masters.
+// Usage: node sentinel_node_redis.mjs PACKAGE PORT...
+// Finds a node through node-redis' Sentinel support, then runs INCR in a loop and prints each reply. This driver also
+// subscribes to the sentinel's events about its masters.
 const [driver, ...ports] = process.argv.slice(2);
 const { createSentinel } = await import(driver);
 

@@ -1,5 +1,6 @@
-// node transactions.mjs DRIVER PORT: transactions as ioredis and node-redis make them; prints what it saw as JSON.
-// It knows nothing of Synaxis; test_transactions_drivers.py runs it against Redis and against a cluster and compares what it prints.
+// Usage: node transactions.mjs DRIVER PORT
+// Runs transactions through ioredis or node-redis, and prints the results as JSON. The program is not specific to
+// Synaxis. test_transactions_drivers.py runs it against Redis and a cluster, and compares the output.
 const [driver, port] = [process.argv[2], Number(process.argv[3])];
 const said = {};
 
