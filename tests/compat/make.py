@@ -5,7 +5,7 @@
 
 Run it for each release whose formats differ from those of earlier releases. The release itself writes the data and
 produces the expected replies. A second copy of the data must give the same replies, or the script fails.
-`stored_fill.py` defines the contents of the data sets.
+`compat_contents.py` defines the contents of the data sets.
 """
 import json
 import lzma
@@ -21,8 +21,8 @@ ROOT = os.path.dirname(os.path.dirname(HERE))
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
 import harness  # noqa: E402
-import stored  # noqa: E402
-import stored_fill as fill  # noqa: E402
+import compat_data  # noqa: E402
+import compat_contents as fill  # noqa: E402
 from resp import Client, encode  # noqa: E402
 
 # Fixed peer ports for the data set whose members changed, because the addresses are stored in its data.
@@ -45,14 +45,14 @@ def one_node() -> Made:
     """Fills a single node, and kills it while a client waits for a lock."""
     cluster = harness.Cluster(1, env=harness.CALM)
     node = cluster.nodes[0]
-    say = stored.speaker(node)
-    tags = stored.tags_of(say, 2)
+    say = compat_data.speaker(node)
+    tags = compat_data.tags_of(say, 2)
     say('LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', fill.DAY_MS)
     patient = node.client()
     patient.send(encode('LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', 'patient', 'TTL', fill.DAY_MS, 'WAIT', 'FOREVER', 'IDEM', 'patient'))
     harness.wait_for('the waiter', lambda: say('LOCK.INFO', 'busy')['queue_length'] == 1)
     fill_all(say, 'early', tags)
-    stored.make_snapshots(say, cluster.nodes, tags)
+    compat_data.make_snapshots(say, cluster.nodes, tags)
     fill_all(say, 'late', tags)
     node.kill()
     patient.close()
@@ -62,10 +62,10 @@ def one_node() -> Made:
 def three_nodes() -> Made:
     """Fills three nodes. The third is killed early, so it lags; the other two shut down cleanly."""
     cluster = harness.Cluster(3, env=harness.CALM)
-    say = stored.speaker(cluster.nodes[0])
-    tags = stored.tags_of(say, 6)[:3]
+    say = compat_data.speaker(cluster.nodes[0])
+    tags = compat_data.tags_of(say, 6)[:3]
     fill_all(say, 'early', tags)
-    stored.make_snapshots(say, cluster.nodes, tags[:2])
+    compat_data.make_snapshots(say, cluster.nodes, tags[:2])
     cluster.nodes[2].kill()
     fill_all(say, 'late', tags)
     stop(cluster.nodes[:2])
@@ -75,10 +75,10 @@ def three_nodes() -> Made:
 def pbft_nodes() -> Made:
     """Fills four PBFT nodes. Their signing keys are archived with the data and must not be used elsewhere."""
     cluster = harness.Cluster(4, env=harness.CALM, pbft=True)
-    say = stored.speaker(cluster.nodes[0])
-    tags = stored.tags_of(say, 1)
+    say = compat_data.speaker(cluster.nodes[0])
+    tags = compat_data.tags_of(say, 1)
     fill_all(say, 'early', tags)
-    stored.make_snapshots(say, cluster.nodes, tags)
+    compat_data.make_snapshots(say, cluster.nodes, tags)
     fill_all(say, 'late', tags)
     stop(cluster.nodes)
     return cluster, tags, {}
@@ -95,8 +95,8 @@ def changed_members() -> Made:
     for node in cluster.nodes[:3]:
         node.start()
     cluster.wait_ready(cluster.nodes[:3])
-    say = stored.speaker(cluster.nodes[0])
-    tags = stored.tags_of(say, 4)[:3]
+    say = compat_data.speaker(cluster.nodes[0])
+    tags = compat_data.tags_of(say, 4)[:3]
     fill_all(say, 'early', tags)
     say('CLUSTER.ADD', f'n4@127.0.0.1:{PORTS["n4"]}')
     cluster.nodes[3].start()
@@ -104,7 +104,7 @@ def changed_members() -> Made:
     say('CLUSTER.REMOVE', 'n2')
     harness.wait_for('all groups to leave n2', lambda: all('n2' not in [r['id'] for r in group['replicas']] for group in say('CLUSTER.GROUPS')), 60)
     cluster.nodes.pop(1).kill()
-    stored.make_snapshots(say, cluster.nodes, tags[:1])
+    compat_data.make_snapshots(say, cluster.nodes, tags[:1])
     fill_all(say, 'late', tags)
     stop(cluster.nodes)
     return cluster, tags, {'GROUPS': '4'}
@@ -131,7 +131,7 @@ def pack(cluster: harness.Cluster, path: str) -> None:
 
 
 def record(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
-    return [[command, stored.steady(command, stored.answer(client, command), tokens)] for command in commands]
+    return [[command, compat_data.steady(command, compat_data.answer(client, command), tokens)] for command in commands]
 
 
 def record_settled(client: Client, commands: list[fill.Command], tokens: dict[str, int]) -> list[Any]:
@@ -144,22 +144,22 @@ def record_settled(client: Client, commands: list[fill.Command], tokens: dict[st
 
     def same() -> bool:
         lines[:] = record(client, commands, tokens)
-        return all(stored.matches(answer, stored.answer(client, command)) for command, answer in lines)
+        return all(compat_data.matches(answer, compat_data.answer(client, command)) for command, answer in lines)
     harness.wait_for('answers that stay', same, 60)
     return lines
 
 
 def talk(path: str, tags: list[str]) -> list[dict[str, Any]]:
     """Opens a copy of the data set with the release that wrote it, and returns its commands and replies by stage."""
-    cluster, _ = stored.open_stored(path)
+    cluster, _ = compat_data.open_stored(path)
     with cluster:
         cluster.start()
-        say, client = stored.speaker(cluster.nodes[0]), cluster.nodes[0].client(proto=3, timeout=30)
+        say, client = compat_data.speaker(cluster.nodes[0]), cluster.nodes[0].client(proto=3, timeout=30)
         commands = fill.questions(say, tags) + (fill.questions_since_version_6() if has_version_6(say) else [])
         tokens = {command[1]: say(*command)['token'] for command in commands if command[0] == 'LOCK.INFO'}
         first = {'ask': record_settled(client, commands, tokens), 'do': record(client, fill.acts(say, tags), tokens)}
         harness.wait_for('the locks of the session that has ended', lambda: all(say('LOCK.INFO', f'{{{tag}}}early:a')['state'] == 'FREE' for tag in tags))
-        stored.restart(cluster)
+        compat_data.restart(cluster)
         client = cluster.nodes[0].client(proto=3, timeout=30)
         again = record_settled(client, commands, tokens)
         return [first, {'ask': [line for line in again if line not in first['ask']], 'do': []}]
@@ -181,13 +181,13 @@ def make(path: str, made: Made) -> None:
         pack(cluster, path + '.tar.xz')
     write(path, nodes, [])
     write(path, nodes, talk(path, tags))
-    stored.converse(path)
+    compat_data.converse(path)
     print(f'{path}: {os.path.getsize(path + ".tar.xz")} and {os.path.getsize(path + ".json")} bytes')
 
 
 def back_up(path: str) -> None:
     """Uses the release to write a backup of a data set, next to the data set's files."""
-    cluster, _ = stored.open_stored(path)
+    cluster, _ = compat_data.open_stored(path)
     with cluster:
         cluster.start()
         nodes = ','.join(f'127.0.0.1:{node.resp}' for node in cluster.nodes)

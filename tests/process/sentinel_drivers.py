@@ -7,7 +7,7 @@ import threading
 import time
 
 from harness import ROOT, Skip, wait_for
-from pages import GO, PYTHON
+from manual_examples import GO, PYTHON
 from test_drivers import need, node_modules, run
 
 PROGRAMS = os.path.join(ROOT, 'tests', 'programs')

@@ -2,13 +2,14 @@
 
 # These run under --consensus pbft. A test that does not apply there skips itself with harness.needs_raft().
 ON_PBFT = """
-    test_access_rules test_acl test_bad_http test_bad_resp test_cache_lease test_cache_ops test_cache_random test_cache_scripts
-    test_can_stop test_client_unblock test_clients test_combined test_command_keys test_crash test_databases test_deadlocks
-    test_downtime test_drivers test_eval test_events test_gone test_http test_http_people test_ids test_inspect test_large_values
-    test_life test_lock_owners test_locks test_log_events test_many_keys test_moving test_node_types test_pbft test_pipeline_order
-    test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_made_again test_queue_workers
-    test_reset_fence test_rotation test_script_limits test_server_info test_settings test_stream_keys test_streams test_streams_random
-    test_suspend test_transactions test_transactions_drivers test_transactions_random
+    test_access_rules test_acl test_bad_http test_bad_resp test_cache_lease test_cache_ops test_cache_random
+    test_cache_scripts test_can_stop test_client_unblock test_clients test_cluster_lifecycle test_combined
+    test_command_keys test_crash test_databases test_deadlocks test_disconnects test_downtime test_drivers test_eval
+    test_events test_http test_http_usability test_idempotency_ids test_inspect test_large_values test_lock_owners
+    test_locks test_log_events test_machine_moves test_many_keys test_node_types test_pbft test_pipeline_order
+    test_queue test_queue_crash test_queue_fence test_queue_http test_queue_input test_queue_recreate test_queue_workers
+    test_reset_fence test_rotation test_script_limits test_server_info test_settings test_stream_keys test_streams
+    test_streams_random test_suspend test_transactions test_transactions_drivers test_transactions_random
 """.split()
 
 # These run under --store redis. They do not depend on a data directory.
@@ -48,7 +49,7 @@ FULL_ONLY = [
     'test_bad_resp.test_a_slow_reader_of_pushes_is_cut_off_not_buffered',
     'test_client_memory.test_senders_take_turns',
     'test_many_keys.test_a_million_keys',
-    'test_output.test_a_client_that_reads_nothing_holds_little',
+    'test_client_output.test_a_client_that_reads_nothing_holds_little',
     'test_pbft.test_a_lost_disk_is_filled_again_while_clients_write',
     'test_queue_disk.test_a_backlog_is_written_out_and_read_back_after_kill_9_of_all',
     'test_queue_disk.test_a_replica_without_its_disk_catches_up_with_the_backlog',
@@ -67,16 +68,16 @@ FULL_ONLY = [
     'test_cache_random.test_cache_random_commands_with_few_lines',
     'test_console.test_actions_ask_first',
     'test_console.test_keyboard_alone',
-    'test_console.test_looks_and_accessibility',
+    'test_console.test_accessibility_and_phone_layout',
     'test_console.test_the_protocol_step_by_step',
     'test_eval.test_random_commands_in_scripts_back',
-    'test_keys.test_frames_that_are_changed_on_their_way_with_a_secret',
-    'test_life',
-    'test_moving.test_nodes_move_with_their_data_where_hosts_have_names',
-    'test_proven_state.test_small_disks_get_snapshots_early_and_a_lost_one_is_filled_again',
-    'test_space.test_a_topic_that_filled_the_disk_gives_its_room_back_when_it_is_deleted',
-    'test_stored.test_stored_by_a_cluster_whose_members_changed',
-    'test_stored.test_stored_by_one_node',
+    'test_peer_keys.test_tampered_frames_are_detected_with_a_secret',
+    'test_cluster_lifecycle',
+    'test_machine_moves.test_nodes_move_with_their_data_where_hosts_have_names',
+    'test_pbft_state_transfer.test_small_disks_get_snapshots_early_and_a_lost_one_is_filled_again',
+    'test_disk_space.test_a_topic_that_filled_the_disk_gives_its_room_back_when_it_is_deleted',
+    'test_compat_data.test_stored_by_a_cluster_whose_members_changed',
+    'test_compat_data.test_stored_by_one_node',
     'test_transactions_random.test_random_transactions_back',
     'test_upgrade.test_upgrade_by_snapshots_from_the_others',
     'test_upgrade.test_upgrade_from_version_6_under_pbft',
@@ -84,7 +85,7 @@ FULL_ONLY = [
     'test_upgrade.test_upgrade_with_secrets_and_write_back',
     'test_upgrade_replicas.test_upgrade_and_back_with_every_record',
     # These wait for long timeouts.
-    'test_gone.test_a_machine_that_vanishes_is_noticed',
+    'test_disconnects.test_a_machine_that_vanishes_is_noticed',
     'test_partition.test_a_long_cut_link_comes_back_with_the_network',
 ]
 
@@ -99,7 +100,7 @@ PBFT_SAMPLE = [
     'test_reset_fence',
     'test_streams.test_streams_read_only_greater_ids',
     'test_transactions.test_a_job_leaves_its_result_and_the_next_message_once',
-    'test_transactions.test_a_watched_key_that_changed_stops_it',
+    'test_transactions.test_a_changed_watched_key_aborts_the_transaction',
 ]
 
 # These take longest, so they start first and the run does not end with one test running alone.
@@ -107,15 +108,15 @@ START_FIRST = [
     'test_combined',
     'test_console',
     'test_install',
-    'test_life',
+    'test_cluster_lifecycle',
     'test_monitoring',
     'test_rotation',
-    'test_stored',
+    'test_compat_data',
     'test_streams_random',
     'test_upgrade',
 ]
 
 # These test the storage layer, so under Raft their data is on the real disk. Other tests keep their data in memory if there is room.
 ON_DISK = """
-    test_crash test_disk test_inspect test_queue_crash test_queue_disk test_rescue test_short_writes test_stored
+    test_crash test_disk test_inspect test_queue_crash test_queue_disk test_rescue test_short_writes test_compat_data
 """.split()

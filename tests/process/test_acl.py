@@ -8,7 +8,7 @@ from events import Events
 from harness import BINARY, CALM, PBFT, ROOT, Cluster, expect_error, needs_one_program, needs_raft, released, retry, wait_for, wait_raised
 from openapi import Checked
 from resp import Client, RespError, as_map, text
-from stored import make_snapshots
+from compat_data import make_snapshots
 from test_backup import back_up, restore
 from test_openapi import story
 
@@ -81,7 +81,7 @@ def test_a_wrong_password_lets_nobody_in():
             assert 'secret' not in str(client.cmd('ACL', 'LIST')) and 'argon2id' in str(client.cmd('ACL', 'LIST'))
 
 
-def test_commands_behind_a_login_are_the_new_users():
+def test_commands_pipelined_after_auth_run_as_the_new_user():
     """Hashing the password is slow, so commands pipelined after AUTH must wait for it."""
     needs_one_program('it does not know users')
     with Cluster(1) as cluster:
@@ -129,7 +129,7 @@ class Twice:
         return self.node.request(method, path, body)
 
 
-def test_no_path_of_http_needs_no_right():
+def test_every_http_route_requires_a_permission():
     """Only the routes in OPEN are exempt. test_openapi.py checks that story() covers every route."""
     needs_one_program('it does not know users')
     with Cluster(1) as cluster:
@@ -202,7 +202,7 @@ def test_pushes_leave_out_what_a_user_may_not_read():
             assert client.cmd('PING') == 'PONG'
 
 
-def test_a_right_that_went_since_multi_is_missing_for_its_command_alone():
+def test_a_permission_revoked_after_multi_fails_only_its_command():
     needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
@@ -281,7 +281,7 @@ def test_a_change_holds_for_open_connections():
             assert expect_error('WRONGPASS', as_user, node, 'alice', 'secret')
 
 
-def test_a_transaction_has_the_rights_of_its_end():
+def test_a_transaction_uses_the_permissions_at_exec():
     needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)
@@ -322,7 +322,7 @@ def test_requirepass_is_a_password_of_user_default():
                 client.cmd('AUTH', password)
 
 
-def test_the_file_fills_a_new_cluster_and_only_that():
+def test_acl_file_is_loaded_automatically_only_into_a_new_cluster():
     needs_one_program('it does not know users')
     with Cluster(3, start=False) as cluster:
         path = os.path.join(cluster.base, 'users.acl')
@@ -400,7 +400,7 @@ def test_users_wait_for_the_clusters_version():
             check_alice(node)
 
 
-def test_refusals_and_changes_are_written_down():
+def test_refusals_and_acl_changes_are_logged():
     needs_one_program('it does not know users')
     with Cluster(1) as cluster:
         wait_raised(cluster)

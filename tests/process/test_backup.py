@@ -6,7 +6,7 @@ import threading
 
 from harness import BINARY, Cluster, acquire, expect_error, needs_raft, read_terminal, retry, wait_for
 from resp import RespError
-from stored import data_sets, differences, open_stored, speaker, with_streams
+from compat_data import data_sets, differences, open_stored, speaker, with_streams
 from test_disk import small_tmpfs
 import test_node_types
 from test_redis_state import nodes_in_redis
@@ -86,7 +86,7 @@ def consume_all(say, topic, group):
             say('QUEUE.ACK', topic, 'GROUP', group, message['receipt'])
 
 
-def test_a_backup_under_load_begins_a_cluster_of_another_size():
+def test_a_backup_under_load_restores_to_a_cluster_of_another_size():
     needs_raft('it is a copy of all directories')
     with Cluster(3) as old, Cluster(names=['m1', 'm2', 'm3', 'm4', 'm5'], start=False) as new:
         say = speaker(old.nodes[0])
@@ -243,7 +243,7 @@ def test_a_backup_goes_to_a_pipe_and_needs_a_cluster():
         assert speaker(new.nodes[0])('GET', 'key7') == 'value7'
 
 
-def test_a_leader_that_dies_under_way_does_not_end_a_backup():
+def test_a_backup_survives_the_death_of_a_leader():
     needs_raft('it is a copy of all directories')
     with Cluster(3, env={'GROUPS': '2'}) as old, Cluster(1, start=False) as new:
         say = speaker(old.nodes[0])
@@ -287,7 +287,7 @@ def test_nodes_of_the_old_cluster_are_refused():
         assert speaker(others[1])('GET', 'key0') == 'value0'
 
 
-def test_where_nodes_may_lie_it_says_what_to_do():
+def test_backup_under_pbft_is_refused_with_advice():
     with Cluster(1, pbft=True) as cluster:
         assert 'copy of all data directories' in back_up(cluster, os.path.join(cluster.base, 'backup'), code=1)
 
@@ -323,7 +323,7 @@ def test_a_cluster_without_disks_begins_from_a_backup():
             assert [say('GET', f'key{i}') for i in range(200)] == [f'value{i}' for i in range(200)]
 
 
-def test_a_terminal_sees_how_far_it_is():
+def test_backup_shows_progress_on_a_terminal():
     needs_raft('it is a copy of all directories')
     with Cluster(1) as cluster:
         fill(speaker(cluster.nodes[0]))
@@ -375,7 +375,7 @@ class Churn(threading.Thread):
             self.rounds += 1
 
 
-def test_groups_of_different_moments_agree_after_a_restore():
+def test_groups_copied_at_different_times_are_consistent_after_a_restore():
     needs_raft('it is a copy of all directories')
     with Cluster(3) as old, Cluster(1, start=False) as new:
         churns = [Churn(node, f'c{i}') for i, node in enumerate(old.nodes)]

@@ -36,7 +36,7 @@ def test_a_node_may_stop_while_the_others_are_enough():
         assert status(cluster, '--can-stop', 'nobody')[0] == 2
 
 
-def test_a_yes_holds_while_a_replica_catches_up():
+def test_can_stop_waits_for_a_replica_to_catch_up():
     """A node that lost its disk counts only once it has caught up, so acting on the first "yes" keeps a quorum."""
     needs_one_program('it knows no version of its own')
     with Cluster(3, env=CALM) as cluster:
@@ -106,7 +106,7 @@ def test_a_removed_node_serves_until_its_groups_have_moved():
         assert refused, 'the groups were gone before anybody could ask'
 
 
-def test_a_node_that_is_stopped_hides_no_other():
+def test_status_works_while_the_first_node_is_frozen():
     with Cluster(3) as cluster:
         cluster.all[0].signal(signal.SIGSTOP)
         try:

@@ -77,7 +77,7 @@ def test_a_pair_is_replaced_one_file_after_the_other():
         assert not soon or 'stays in use' not in node.log()
 
 
-def test_what_clients_or_peers_would_refuse_is_not_taken():
+def test_an_invalid_certificate_is_not_loaded():
     with Cluster(3, tls=True) as cluster:
         node, other = cluster.nodes[:2]
         good, made, foreign = shown(node), f'{cluster.base}/tls', f'{cluster.base}/foreign/n1'
@@ -117,7 +117,7 @@ def test_a_certificate_is_taken_once_it_becomes_valid():
         wait_for('the certificate to be taken', lambda: 'were reloaded' in node.log(), 70)
 
 
-def test_the_end_of_a_certificate_is_told():
+def test_certificate_expiry_is_reported():
     with Cluster(1, tls=True) as cluster:
         node = cluster.nodes[0]
         assert 'expires on' not in node.log()

@@ -68,7 +68,7 @@ def test_a_sender_without_room_is_refused():
             assert node.refused('output') == 0
 
 
-def test_readers_of_what_no_key_has():
+def test_a_deleted_value_counts_against_its_readers():
     """A deleted value counts against the clients that still read it. At the limit one is closed; the other finishes."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '40mb', 'CACHE_MEMORY': '40mb', 'GROUPS': '1'}) as cluster:
         wait_raised(cluster)

@@ -63,7 +63,7 @@ def test_every_command_that_waits():
         assert other.cmd('LOCK.RELEASE', 'r', read['lock_id']) == 1, 'who did not get more keeps what it had'
 
 
-def test_a_right_to_fill():
+def test_unblocking_a_wait_for_a_fill_lease():
     with Cluster(3) as cluster, cluster.nodes[0].client() as one, cluster.nodes[0].client() as other:
         right = as_map(one.cmd('CACHE.LEASE', 'k', 'FILL', 100000))
         assert as_map(unblocked(one, other, 'CACHE.LEASE', 'k', 'WAIT', 50000))[b'result'] == b'wait'
@@ -71,7 +71,7 @@ def test_a_right_to_fill():
         assert one.cmd('SET', 'k', 'v', 'FILL', right['token']) == 'OK'
 
 
-def test_a_grant_at_the_same_moment():
+def test_unblock_races_with_a_lock_grant():
     """A grant races with CLIENT UNBLOCK. Either the client holds the lock, or it gets an error and the lock is free."""
     seen = set()
     with Cluster(3) as cluster, cluster.nodes[1].client() as one, cluster.nodes[0].client() as other, cluster.nodes[0].client() as third:
@@ -99,7 +99,7 @@ def test_a_grant_at_the_same_moment():
     assert len(seen) > 1, seen
 
 
-def test_an_entry_at_the_same_moment():
+def test_unblock_races_with_a_stream_entry():
     """XADD races with CLIENT UNBLOCK. A NOACK entry cannot be redelivered, so this read or the next must return it."""
     with Cluster(3) as cluster, cluster.nodes[0].client() as one, cluster.nodes[0].client() as other, cluster.nodes[2].client() as writer:
         who = other.cmd('CLIENT', 'ID')
@@ -118,7 +118,7 @@ def test_an_entry_at_the_same_moment():
         assert sorted(int(fields[1]) for _, fields in got) == list(range(150)), len(got)
 
 
-def test_the_first_of_a_pipeline():
+def test_unblock_affects_only_the_first_blocked_command_of_a_pipeline():
     with Cluster(1) as cluster, cluster.nodes[0].client() as one, cluster.nodes[0].client() as other:
         for name in 'a', 'b':
             acquire(one, name, 'TTL', 100000)

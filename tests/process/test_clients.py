@@ -34,7 +34,7 @@ def compare(dialogues, ready=lambda cluster: None):
     assert not wrong, '\n'.join(wrong)
 
 
-def test_client_words():
+def test_client_subcommands_reply_as_in_redis():
     """Compares the replies to CLIENT subcommands with those of Redis, including malformed calls."""
     compare('''
 CLIENT / CLIENT FOO / CLIENT HELP x / CLIENT ID x / CLIENT INFO x / CLIENT GETREDIR / CLIENT GETREDIR x
@@ -131,7 +131,7 @@ CLIENT REPLY SKIP / XREAD BLOCK 20 STREAMS none 0 / PING 2
 ''')
 
 
-def test_client_reply_is_about_replies():
+def test_client_reply_with_transactions_pushes_and_quit():
     """CLIENT REPLY suppresses a transaction's reply, but not pub/sub messages.
 
     A connection that must close does so even though it has no reply to send, unlike in Redis 7.0.
@@ -153,9 +153,9 @@ def test_differences_are_documented():
     """Every documented difference from Redis for clients has a test, which is listed here."""
     looked_at = {
         'CLIENT LIST, KILL': test_client_kill_by_each_filter,
-        'CLIENT UNBLOCK': test_client_unblock.test_the_first_of_a_pipeline,
-        'CLIENT PAUSE': test_client_words,
-        'SUBSCRIBE and PSUBSCRIBE': test_sentinel.test_what_a_sentinel_tells_can_be_subscribed_to,
+        'CLIENT UNBLOCK': test_client_unblock.test_unblock_affects_only_the_first_blocked_command_of_a_pipeline,
+        'CLIENT PAUSE': test_client_subcommands_reply_as_in_redis,
+        'SUBSCRIBE and PSUBSCRIBE': test_sentinel.test_sentinel_events_can_be_subscribed_to,
         'commandstats': test_server_info.test_a_wait_counts_until_its_answer,
         'CONFIG RESETSTAT': test_server_info.test_commands_are_counted_as_in_redis,
         'CONFIG SET': test_server_info.test_config}

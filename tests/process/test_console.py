@@ -39,8 +39,8 @@ def test_the_protocol_step_by_step():
     browse('protocol.mjs')
 
 
-def test_looks_and_accessibility():
-    browse('looks.mjs')
+def test_accessibility_and_phone_layout():
+    browse('accessibility.mjs')
 
 
 def test_a_password():

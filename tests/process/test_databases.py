@@ -97,7 +97,7 @@ def test_node_drivers_with_a_database():
     test_streams.both_run('node', 'databases.mjs', cwd=node_modules())
 
 
-def test_locks_of_one_name():
+def test_each_database_has_its_own_locks():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         zero, one, two = (in_database(node, number) for number, node in enumerate(cluster.nodes))
@@ -125,7 +125,7 @@ def test_a_refusal_says_what_to_do():
             assert '{tag}' in said and 'SELECT 1' in said and 'redis://host/1' in said, said
 
 
-def test_who_waits_is_shown_to_its_database():
+def test_lock_waiters_are_listed_only_in_their_database():
     with Cluster(1) as cluster, cluster.nodes[0].client() as zero:
         wait_raised(cluster)
         node = cluster.nodes[0]
@@ -142,7 +142,7 @@ def test_who_waits_is_shown_to_its_database():
         assert watcher.read_push(5 * SLOW)[:3] == ['lock', 'a', 'granted']
 
 
-def test_who_waits_in_two_databases():
+def test_a_deadlock_across_two_databases_is_detected():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         one, two, waiter = (in_database(cluster.nodes[0], number) for number in (1, 2, 1))
@@ -154,7 +154,7 @@ def test_who_waits_in_two_databases():
         assert said == "DEADLOCK ann waits b held by bob, bob waits database 1's a held by ann", said
 
 
-def test_a_script_compares_tokens_with_what_is_no_script():
+def test_scripts_and_plain_commands_share_fencing_tokens():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = in_database(cluster.nodes[0], 3)
@@ -164,7 +164,7 @@ def test_a_script_compares_tokens_with_what_is_no_script():
         assert "token 5 of 'job' is old" in expect_error('FENCED', client.cmd, 'SET', 'k', 5, 'FENCE', 'job', 5) and client.cmd('GET', 'k') == '6'
 
 
-def test_too_long_names_are_counted_as_they_are_said():
+def test_name_length_errors_exclude_the_database_prefix():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = in_database(cluster.nodes[0], 12)
@@ -183,7 +183,7 @@ def test_any_key_may_be_the_random_one():
             assert len(seen) > 80, len(seen)
 
 
-def test_queues_of_one_name():
+def test_each_database_has_its_own_topics():
     payload = '{db#1}jobs'
     with Cluster(3) as cluster:
         wait_raised(cluster)
@@ -314,7 +314,7 @@ def test_database_0_is_as_it_was():
         assert other.read_push(5 * SLOW)[:2] == ['lock', '{db#1}y']
 
 
-def test_rights_are_about_names_as_they_are_said():
+def test_acl_patterns_match_names_without_the_database_prefix():
     with Cluster(1) as cluster, cluster.nodes[0].client() as admin:
         wait_raised(cluster)
         retry(admin.cmd, 'ACL', 'SETUSER', 'ann', 'on', 'nopass', '~app:*', '+@all')
@@ -328,7 +328,7 @@ def test_rights_are_about_names_as_they_are_said():
                 expect_error('NOPERM', client.cmd, *words)
 
 
-def test_a_client_is_told_names_without_their_database():
+def test_pushes_and_monitor_omit_the_database_prefix():
     needs_raft('CLIENT TRACKING')
     with Cluster(1) as cluster, cluster.nodes[0].client() as monitor:
         wait_raised(cluster)
@@ -382,7 +382,7 @@ def test_databases_wait_for_the_clusters_version():
             assert client.cmd('SELECT', 0) == 'OK' and client.cmd('GET', 'old') == 'data'
 
 
-def test_http_has_a_parameter():
+def test_http_selects_a_database_with_the_db_parameter():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         node = cluster.nodes[0]

@@ -31,7 +31,7 @@ def quiet(cluster):
     return all(node.metric('synaxis_peer_bytes_out_total') - was < 20_000 for node, was in zip(cluster.nodes, before))
 
 
-def test_who_waits_costs_nothing_and_stops_nobody():
+def test_idle_waiters_cause_no_traffic_and_block_no_other_lock():
     needs_one_program('it looks for deadlocks along every path')
     with Cluster(3) as cluster:
         nodes, client = cluster.nodes, cluster.nodes[0].client()

@@ -10,7 +10,7 @@ import time
 
 from faults import Faults
 from harness import CALM, Cluster, acquire, needs_raft, released, wait_for, wait_raised
-from stored import make_snapshots, speaker
+from compat_data import make_snapshots, speaker
 from test_backup import back_up, restore
 
 HOUR_MS = 3600 * 1000

@@ -195,7 +195,7 @@ def test_random_commands_in_scripts_back():
     run(BACK, SEED + 1)
 
 
-def test_a_script_is_one_step_for_everybody():
+def test_a_script_is_atomic_on_all_nodes():
     """Scripts on all nodes transfer money. A reading script always sees the full total, even while a leader dies."""
     move = "redis.call('DECRBY', KEYS[1], ARGV[1]) redis.call('INCRBY', KEYS[2], ARGV[1]) return redis.call('INCR', KEYS[3])"
     look = "return redis.call('GET', KEYS[1]) + redis.call('GET', KEYS[2])"
@@ -237,7 +237,7 @@ def test_a_script_is_one_step_for_everybody():
             assert count >= sum(done), f'{sum(done)} scripts were acknowledged, {count} are there'
 
 
-def test_evalsha_and_what_a_node_knows():
+def test_evalsha_uses_a_script_cache_per_node():
     text = "return redis.call('SET', KEYS[1], ARGV[1])"
     sha = hashlib.sha1(text.encode()).hexdigest()
     with Cluster(3) as cluster, cluster.nodes[0].client() as one, cluster.nodes[1].client() as two:
@@ -372,7 +372,7 @@ def test_a_pipeline_is_done_in_its_order():
                     assert isinstance(said, RespError) if expected is RespError else said == expected, (words, said, expected)
 
 
-def test_what_is_refused_at_once_among_scripts_has_its_own_answer():
+def test_a_rejected_command_among_pipelined_scripts_gets_its_own_error():
     add = ('EVAL', "return redis.call('INCR', KEYS[1])", 1, 'n')
     refused_ones = (('NOSUCH',), ('GET',), ('EVAL', 'return 1', 'x'), ('EVAL', 'return 1', 5), ('EVAL', 'wrong(', 0), ('EVALSHA', 'x', 0),
                     ('EVAL', 'return 1', 1, 'x' * 2000), ('DEL', 'n' * 2000))
@@ -396,7 +396,7 @@ def test_long_scripts_of_a_pipeline_are_all_done():
         assert [len(client.cmd_reply(60 * SLOW)) for _ in range(6)] == [1000000] * 6
 
 
-def test_a_script_takes_no_topic_of_several_partitions_for_a_stream():
+def test_a_script_cannot_use_a_partitioned_topic_as_a_stream():
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SELECT', 1)
@@ -450,7 +450,7 @@ return redis.call('LOCK.CONVERT', KEYS[1], took.map.lock_id, 'EXCLUSIVE')"""
                 assert wait_for('every replica to have it', lambda node=node: node.alive())
 
 
-def test_what_a_script_cannot_call_it_is_told():
+def test_forbidden_calls_in_a_script_get_specific_errors():
     with Cluster(3) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         call = 'return redis.call(unpack(ARGV))'
@@ -510,7 +510,7 @@ def test_a_script_without_keys_runs_where_locks_are():
         assert script == 'x' and as_map(lock)['resource'] == 'r'
 
 
-def test_a_transaction_has_the_work_of_one_script():
+def test_the_scripts_of_a_transaction_share_one_work_limit():
     """A transaction's scripts share one work limit, or 10,000 endless ones would stall replicas for 15 minutes."""
     with Cluster(1) as cluster, cluster.nodes[0].client(timeout=30) as client:
         wait_raised(cluster)

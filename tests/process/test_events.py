@@ -43,7 +43,7 @@ def test_views_show_what_other_nodes_did():
             seen.view('metrics', lambda view: sum(node['values'].get(published, 0) for node in view['nodes']) == 12)
 
 
-def test_names_that_are_no_text():
+def test_binary_names_are_base64_encoded():
     needs_one_program('it has no events')
     with Cluster(1) as cluster, Events(cluster.nodes[0], 'locks,protocol') as seen, cluster.nodes[0].client() as client:
         name = b'a\x00b\xff'
@@ -125,7 +125,7 @@ def lines(policy, wanted):
                 assert steps(seen, node, '{k}') == done, (node, steps(seen, node, '{k}'))
 
 
-def test_lines_with_write_back():
+def test_cache_line_events_with_write_back():
     lines('back', {'n1': [('IS', 'BusRd'), ('SM', 'BusUpgr'), ('MS', 'Flush'), ('SI', 'BusUpgr'), ('IM', 'BusRdX')],
                    'n2': [('IS', 'BusRd'), ('SM', 'BusUpgr'), ('MI', 'Flush')]})
 
@@ -142,7 +142,7 @@ def test_a_line_that_is_flushed_and_written_again():
             assert steps(seen, 'n1', 'k')[:4] == [('IM', 'BusRdX'), ('ME', 'Flush'), ('EM', None), ('ME', 'Flush')], steps(seen, 'n1', 'k')
 
 
-def test_lines_with_write_through():
+def test_cache_line_events_with_write_through():
     lines('through', {'n1': [('IE', 'BusRd'), ('EM', None), ('ME', 'Flush'), ('ES', 'BusRd'), ('SI', 'BusUpgr'), ('IM', 'BusRdX'), ('ME', 'Flush')],
                       'n2': [('IS', 'BusRd'), ('SM', 'BusUpgr'), ('ME', 'Flush'), ('EI', 'BusRdX')]})
 

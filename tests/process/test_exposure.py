@@ -32,7 +32,7 @@ def test_no_address_beyond_loopback_without_authentication():
         assert code == 0 and 'the settings are good' in text, text
 
 
-def test_a_name_that_means_more_than_it_says():
+def test_localhost_that_resolves_beyond_loopback_needs_authentication():
     needs_one_program('it believes the name')
     needs_namespaces('the node needs a hosts file of its own')
     with Cluster(1, start=False) as cluster:

@@ -51,7 +51,7 @@ def test_one_node_becomes_three():
         assert retry(new[1].client().cmd, 'GET', 'price') == '10'
 
 
-def test_settings_that_a_cluster_has_fixed_are_named():
+def test_a_joining_node_reports_a_conflict_with_a_fixed_setting():
     with Cluster(3) as cluster:
         late, = newcomers(cluster, ['n4'], {'GROUPS': '12'})
         retry(cluster.nodes[0].client().cmd, 'CLUSTER.ADD', f'n4@127.0.0.1:{late.peer}')

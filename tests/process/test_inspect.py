@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 from harness import BINARY, PBFT, Cluster, acquire, needs_raft, retry
-from stored import data_sets, make_snapshots, open_stored, speaker, tags_of
+from compat_data import data_sets, make_snapshots, open_stored, speaker, tags_of
 
 
 def inspect(path, code=0):

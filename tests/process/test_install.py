@@ -1,6 +1,6 @@
 """`meson install` installs the expected files, and the server runs without its source tree.
 
-tests/packages/proof.py tests the Debian package.
+tests/packages/e2e.py tests the Debian package.
 """
 import json
 import os

@@ -116,13 +116,13 @@ def as_script(client, commands):
     assert client.cmd('EVAL', calls + ' return 1', len(names), *names) == 1
 
 
-def test_who_sees_a_transaction_reads_nothing_older():
+def test_no_stale_read_after_observing_a_transaction():
     check_no_stale_read(as_transaction, 'through')
 
 
-def test_who_sees_a_script_reads_nothing_older():
+def test_no_stale_read_after_observing_a_script():
     check_no_stale_read(as_script, 'through')
 
 
-def test_who_sees_a_transaction_reads_nothing_older_under_write_back():
+def test_no_stale_read_after_observing_a_transaction_under_write_back():
     check_no_stale_read(as_transaction, 'back')

@@ -140,7 +140,7 @@ def read_array(client):
     return [read_bulk(client) for _ in range(int(head[1:]))]
 
 
-def test_large_values_among_others():
+def test_large_values_in_mget():
     """MGET returns large values, also when it has so many keys that it runs in batches.
 
     Deleting the keys while the client reads does not change the reply.
@@ -242,7 +242,7 @@ def test_large_values_by_http():
         assert curl(first, '/value/k') == (200, b'small')
 
 
-def test_large_values_where_others_have_the_replicas():
+def test_large_values_through_a_node_without_a_replica():
     """A node without a replica fetches the parts from the leader. A read completes even if its key is overwritten."""
     needs_raft('every node has every group')
     with Cluster(3, env={**CALM, 'REPLICATION_FACTOR': '1', 'GROUPS': '3'}) as cluster:
@@ -355,7 +355,7 @@ def test_large_values_wait_for_slow_disks():
             assert get(client, 'GET', 'k') == value
 
 
-def test_large_values_within_the_bound():
+def test_large_values_respect_cache_memory():
     """A large value that exceeds CACHE_MEMORY gets OOM, and fits after another is deleted."""
     with Cluster(1, env={**PATIENT, 'GROUPS': '1', 'CACHE_MEMORY': '20mb'}) as cluster:
         wait_raised(cluster)

@@ -79,7 +79,7 @@ def hang_up(node, client):
     wait_for('the node to see it', lambda: node.metric(clients) < before)
 
 
-def test_a_grant_that_nobody_heard_of_is_released():
+def test_a_grant_to_a_disconnected_client_is_released():
     with Cluster(3) as cluster:
         leader = cluster.leader()
         client = leader.client(timeout=60)
@@ -95,7 +95,7 @@ def test_a_grant_that_nobody_heard_of_is_released():
                 wait_for('both to be free', lambda: free(client, 'one') and free(client, 'two'))
 
 
-def test_who_hangs_up_as_it_is_granted_holds_nothing():
+def test_a_waiter_that_disconnects_during_its_grant_holds_nothing():
     """The cancellation of the wait reaches the log after the release that grants the lock to that waiter."""
     with Cluster(3) as cluster:
         leader = cluster.leader()

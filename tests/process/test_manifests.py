@@ -123,7 +123,7 @@ def pod_environment(number):
     return env
 
 
-def test_the_server_takes_what_a_pod_gives_it():
+def test_the_server_accepts_the_environment_of_a_pod():
     nodes, _, container = parts()
     members = next(one['value'] for one in container['env'] if one['name'] == 'SYNAXIS_CLUSTER_NODES').split(',')
     peers = next(port['containerPort'] for port in container['ports'] if port['name'] == 'peers')
@@ -150,7 +150,7 @@ def test_compose_files_keep_to_the_schema():
         assert '"port"' in node('manifests.mjs', 'compose', planted.name)[1]
 
 
-def test_compose_gives_nodes_settings_that_there_are():
+def test_compose_uses_only_existing_settings():
     known = settings()
     documents = read(*COMPOSE)
     assert documents[0]['x-passed'] == documents[1]['x-passed'], 'the fourth nodes must agree with the others'

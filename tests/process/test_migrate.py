@@ -3,7 +3,7 @@ import re
 import subprocess
 
 from harness import SLOW, Cluster, Skip, wait_raised
-from pages import PYTHON, read
+from manual_examples import PYTHON, read
 from resp import Client
 from streams_compare import Redis
 

@@ -260,7 +260,7 @@ def test_dashboards_are_what_their_script_makes():
         assert sorted(same) == sorted(names), f'run tools/codegen/dashboards.py: {other}'
 
 
-def test_dashboards_use_metrics_that_there_are():
+def test_dashboards_use_only_existing_metrics():
     known = set(re.findall(r'`(synaxis_\w+)`', text_of(os.path.join(ROOT, 'docs', 'metrics.md'))))
     for where, text in [(f'{name}, {panel}', query) for name, panel, query in queries()] + [('rules', text_of(RULES))]:
         for metric in re.findall(r'\bsynaxis_\w+', text):
@@ -341,7 +341,7 @@ def test_sums_over_all_nodes_have_each_thing_once():
             wait_for(f'{name} to be {expected} again', lambda name=name, expected=expected: total(name) == expected)
 
 
-def test_a_hundred_topics_are_named():
+def test_only_the_hundred_largest_topics_get_a_label():
     needs_one_program('it names none')
 
     def sizes():

@@ -202,7 +202,7 @@ def test_too_few_groups_for_the_types_are_named():
         wait_for('the log to name GROUPS', lambda: 'GROUPS=2 is too few' in cluster.nodes[0].log(), 30)
 
 
-def test_where_nodes_may_lie_all_serve_the_same():
+def test_pbft_requires_the_same_node_type_on_all_nodes():
     needs_one_program('it has no PBFT')
     with Cluster(4, names=['n1', 'n2', 'n3', 'n4'], pbft=True, env={'NODE_TYPE': 'lock_manager'}) as cluster:
         with cluster.nodes[0].client() as client:

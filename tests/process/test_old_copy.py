@@ -27,7 +27,7 @@ def write(client, text):
         retry(client.cmd, 'SET', f'key{i}', f'{text}{i}')
 
 
-def test_a_restored_copy_is_told_and_rejoins():
+def test_a_rolled_back_node_is_detected_and_rejoins():
     with Cluster(3) as cluster:
         first, second, third = cluster.nodes
         write(first.client(), 'old')

@@ -273,7 +273,7 @@ def test_a_replica_left_alone_by_the_released_program_is_reported_and_rejoins():
         wait_for('all four to vote', lambda: status().stdout.startswith('OK'))
 
 
-def test_a_wrong_clock_is_named_where_it_is():
+def test_only_the_node_with_a_wrong_clock_logs_it():
     with Cluster(4, pbft=True, start=False) as cluster:
         wrong = cluster.all[2]
         Faults(wrong).set(wall_ms=-60000)

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 
 from harness import ROOT, SLOW, Cluster, Skip, wait_for, wait_raised
-from pages import GO, PYTHON
+from manual_examples import GO, PYTHON
 from resp import as_map
 from test_drivers import need, node_modules, run
 
@@ -147,8 +147,8 @@ def test_django_redis():
               'read back, one by one and together, counted, locked, found by pattern, deleted, over in time, kept')
 
 
-def test_what_others_send():
-    of_debian('sent_by_others.py', 'redis', 'python3-redis', OTHERS)
+def test_emulated_libraries():
+    of_debian('emulated_libraries.py', 'redis', 'python3-redis', OTHERS)
 
 
 def test_the_page_lists_these_libraries():
@@ -156,6 +156,6 @@ def test_the_page_lists_these_libraries():
         section = page.read().split('## Libraries that run unchanged')[1].split('\n## ')[0]
     rows = re.findall(r'^\| .+ \| (.+) \|$', section, re.M)[2:]
     listed = [re.sub(r'\W', '_', name.lower()) for name in ', '.join(rows).split(', ')]
-    tests = {name for name in globals() if name.startswith('test_')} - {'test_what_others_send', 'test_the_page_lists_these_libraries'}
+    tests = {name for name in globals() if name.startswith('test_')} - {'test_emulated_libraries', 'test_the_page_lists_these_libraries'}
     shown = [re.sub('^test_(pipelines_of_)?', '', name) for name in tests]
     assert sorted(listed) == sorted(shown + re.sub('-', '_', OTHERS.lower()).split(', ')), (listed, shown)

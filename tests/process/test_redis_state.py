@@ -59,7 +59,7 @@ def test_a_flushed_redis_stops_the_nodes_and_they_stay_down():
             assert "redis-cli --scan --pattern 'synaxis:{" + node.name in node.log()
 
 
-def test_one_place_that_was_lost_is_filled_by_the_others():
+def test_a_node_whose_redis_keys_were_deleted_recovers_from_its_peers():
     with nodes_in_redis() as (cluster, redis):
         with cluster.nodes[0].client() as client:
             retry(client.cmd, 'SET', 'a', '1')
@@ -88,7 +88,7 @@ def refused(redis, *words, code=74, **env):
         assert all(word in node.log() for word in words), node.log()
 
 
-def test_what_a_redis_must_be_like():
+def test_unsuitable_redis_configurations_are_reported():
     with tempfile.TemporaryDirectory(prefix='synaxis-redis-') as base, RedisState(base, '--appendonly', 'no') as redis:
         redis.ask('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')
         refused(redis, 'maxmemory-policy noeviction')

@@ -4,7 +4,7 @@ import os
 import shutil
 
 from harness import Cluster, acquire, expect_error, needs_raft, retry, wait_for
-from stored import data_sets, open_stored, speaker
+from compat_data import data_sets, open_stored, speaker
 from test_backup import fill, tool
 from test_inspect import files_of, flip
 import test_node_types

@@ -50,7 +50,7 @@ def test_secrets_change_while_clients_go_on():
         assert 'second' not in ''.join(other.log() for other in cluster.all), 'a secret is in a log'
 
 
-def test_an_older_program_is_met_by_the_secret_that_it_has():
+def test_an_older_release_links_with_the_old_secret():
     """The older release does not indicate which secret it uses. Links must come up whichever side connects."""
     needs_one_program('this test has its own')
     needs_raft('there is no earlier release with it')

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 
 from harness import BINARY, CALM, ROOT, SLOW, wait_for
-from own_run import place, up
+from run_script import place, up
 from resp import Client
 
 

@@ -110,7 +110,7 @@ def test_a_node_that_cannot_serve_closes_the_connections_of_sentinel_drivers_onl
         wait_for('the role of a master again', lambda: roles(operator) == ('master', 'master', 'master'))
 
 
-def test_what_a_sentinel_tells_can_be_subscribed_to():
+def test_sentinel_events_can_be_subscribed_to():
     """Subscribing to Sentinel events works as in Redis. A command that names any other channel is refused."""
     with Redis() as redis, Cluster(1) as cluster:
         for proto in 2, 3:
@@ -132,7 +132,7 @@ def test_what_a_sentinel_tells_can_be_subscribed_to():
             assert client.cmd('PING') == 'PONG', 'it is not subscribed'
 
 
-def test_who_hears_a_node_without_a_majority_is_let_go():
+def test_a_node_without_a_majority_disconnects_sentinel_subscribers():
     """Drivers treat a closed subscription as the loss of that sentinel, and switch to another."""
     with Cluster(3) as cluster, cluster.nodes[0].client(proto=3) as client, cluster.nodes[0].client() as other:
         client.send(b'PSUBSCRIBE +switch-master\r\n')

@@ -81,7 +81,7 @@ def test_the_check_runs_beside_the_node():
         assert code == 69 and 'in use by another process' in said, said
 
 
-def test_all_faults_have_a_line():
+def test_every_invalid_setting_is_reported_at_once():
     with tempfile.NamedTemporaryFile('w', suffix='.txt') as file:
         file.write('RESP_PORT: 7000\nLOGLEVEL=info\nCONSENSUS_TYPE=rfat\n')
         file.flush()

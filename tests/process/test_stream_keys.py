@@ -235,7 +235,7 @@ def outcome(client, *command):
         return error.word
 
 
-def test_every_node_hears_that_a_name_is_a_stream():
+def test_creating_a_stream_invalidates_cached_misses_on_every_node():
     """Nodes cache the absence of a key, so creating a stream must invalidate that entry."""
     with Cluster(3) as cluster:
         wait_raised(cluster)
@@ -305,7 +305,7 @@ def test_what_was_acknowledged_holds_when_leaders_die():
                 assert retry(back.cmd, 'EXISTS', *made) == len(made) and retry(back.cmd, 'EXISTS', *ended) == 0
 
 
-def test_a_stream_goes_at_its_time_for_every_reader():
+def test_a_stream_expires_on_every_node():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         nodes = clients(cluster)
@@ -398,7 +398,7 @@ def test_a_string_and_a_stream_of_one_name():
         assert client.cmd('DEL', 'x') == 1 and client.cmd('EXISTS', 'x') == 0
 
 
-def test_a_transaction_refuses_what_it_would_not_see():
+def test_a_transaction_refuses_unsupported_key_commands_on_streams():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]
@@ -467,7 +467,7 @@ def waits(node, number):
         return any(line.startswith(f'id={number} ') and ' flags=b' in line for line in client.cmd('CLIENT', 'LIST').splitlines())
 
 
-def test_who_waits_for_several_streams_may_be_unblocked_or_leave():
+def test_a_reader_blocked_on_several_streams_can_be_unblocked_or_disconnect():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         one, two, _ = clients(cluster)
@@ -531,7 +531,7 @@ def test_xreadgroup_of_several_loses_nothing():
             reader.join(30 * SLOW)
 
 
-def test_a_user_ends_only_the_streams_of_its_names():
+def test_a_user_can_delete_only_permitted_streams():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = clients(cluster)[0]

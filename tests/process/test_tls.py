@@ -48,7 +48,7 @@ def test_clients_and_nodes_speak_tls():
             assert client.sock.version() == 'TLSv1.2' and client.cmd('PING') == 'PONG'
 
 
-def test_who_speaks_the_other_way_is_told():
+def test_a_mismatch_of_tls_and_plaintext_is_reported():
     with Cluster(1, tls=True) as cluster:
         node = cluster.nodes[0]
         assert plain(node.resp, b'PING\r\n').startswith('-ERR this port speaks TLS: use rediss://')
@@ -216,7 +216,7 @@ class Dialogue:
             self.heard += chunk
 
 
-def test_keys_are_changed_and_nothing_else_is_agreed_anew():
+def test_key_update_works_and_renegotiation_is_refused():
     with Cluster(1, tls=True) as cluster:
         node = cluster.nodes[0]
         with Dialogue(node, '-tls1_3') as client:
@@ -303,7 +303,7 @@ def test_the_state_may_be_in_a_redis_by_tls():
             node.terminate()
 
 
-def test_who_ends_its_side_by_tls_gets_its_answers():
+def test_a_client_gets_its_replies_after_close_notify():
     """TLS close_notify closes only one direction, so the node can still send its replies."""
     with Cluster(1, tls=True) as cluster, socket.create_connection(('127.0.0.1', cluster.nodes[0].resp), timeout=20 * SLOW) as sock:
         came, goes = ssl.MemoryBIO(), ssl.MemoryBIO()

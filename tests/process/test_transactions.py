@@ -45,7 +45,7 @@ def test_client_list_shows_how_much_is_queued():
                      sorted(re.findall(r' multi=(\S+) ', other.cmd('CLIENT', 'LIST'))) == sorted(['-1', str(queued)]))
 
 
-def test_monitor_shows_what_is_done_together():
+def test_monitor_shows_the_commands_of_a_transaction():
     with Cluster(1) as cluster, cluster.nodes[0].client() as client, cluster.nodes[0].client() as watcher:
         wait_raised(cluster)
         assert watcher.cmd('MONITOR') == 'OK'
@@ -55,7 +55,7 @@ def test_monitor_shows_what_is_done_together():
         assert seen == [b'"MULTI"', b'"SET" "a" "1"', b'"PING"', b'"EXEC"', b'"GET" "a"'], seen
 
 
-def test_what_a_command_answers_alone_it_answers_among_others():
+def test_an_error_of_one_command_does_not_abort_the_others():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -64,7 +64,7 @@ def test_what_a_command_answers_alone_it_answers_among_others():
         assert [type(one) for one in got] == [RespError, int, RespError, int] and got[3] == 2, got
 
 
-def test_names_that_nothing_has_are_asked_for_once():
+def test_missing_streams_are_looked_up_once():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         for node in cluster.nodes:
@@ -76,7 +76,7 @@ def test_names_that_nothing_has_are_asked_for_once():
             assert (status, said) == (200, {'results': [0, 0]}), said
 
 
-def test_a_stream_that_somebody_else_has_ended_is_made_anew():
+def test_a_stream_deleted_by_another_client_is_recreated():
     """A node's cached topic metadata may be stale, but that must be invisible to clients."""
     with Cluster(3) as cluster:
         wait_raised(cluster)
@@ -98,7 +98,7 @@ def test_a_stream_that_somebody_else_has_ended_is_made_anew():
                 ends.cmd('DEL', 's')
 
 
-def test_what_is_no_stream_yet_is_no_key():
+def test_a_stream_that_was_only_waited_for_does_not_exist():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -109,7 +109,7 @@ def test_what_is_no_stream_yet_is_no_key():
         assert said.word == 'ERR' and 'is a stream' in said.text and client.cmd('XLEN', 's') == 0, said
 
 
-def test_what_cannot_be_done_together_is_refused_and_nothing_is_done():
+def test_an_invalid_transaction_is_refused_and_changes_nothing():
     """This covers the known difference from Redis that test_cache.py labels "transaction"."""
     with Cluster(1, env={'GROUPS': '4'}) as cluster:
         wait_raised(cluster)
@@ -132,7 +132,7 @@ def test_what_cannot_be_done_together_is_refused_and_nothing_is_done():
         assert together(client) == [] and client.cmd('PING') == 'PONG'
 
 
-def test_answers_too_large_to_travel_stop_it():
+def test_oversized_replies_abort_the_transaction():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         retry(cluster.nodes[0].client().cmd, 'SET', '{a}large', 'x' * 1000000)
@@ -150,7 +150,7 @@ def test_answers_too_large_to_travel_stop_it():
             assert len(together(client, *[('GET', '{a}large')] * 3, *short)) == 1203
 
 
-def test_one_that_would_hold_up_all_replicas_is_refused():
+def test_a_transaction_above_the_work_limit_is_refused():
     with Cluster(1) as cluster, cluster.nodes[0].client() as client:
         wait_raised(cluster)
         client.cmd('SET', '{a}1', 'x' * 1000000)
@@ -183,7 +183,7 @@ def test_numbers_of_thousands_of_digits_do_not_hold_up_the_cluster():
         assert together(client, *[('INCRBYFLOAT', '{a}small', '0.5')] * 9000)[-1] == '4500'
 
 
-def test_a_watched_key_that_changed_stops_it():
+def test_a_changed_watched_key_aborts_the_transaction():
     for policy in POLICIES:
         with Cluster(3, env={'CACHE_WRITE_POLICY': policy}) as cluster:
             wait_raised(cluster)
@@ -253,7 +253,7 @@ def test_a_worker_that_lost_its_lock_changes_nothing():
         assert client.cmd('GET', '{job}result') == 'paid'
 
 
-def test_a_value_with_an_old_token_stops_it():
+def test_a_stale_fencing_token_aborts_the_transaction():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -263,7 +263,7 @@ def test_a_value_with_an_old_token_stops_it():
         assert together(client, ('SET', '{q}k', 'newer', 'FENCE', '{q}lock', 8), ('INCR', '{q}n')) == ['OK', 1]
 
 
-def test_a_lock_that_is_given_back_goes_to_who_waits():
+def test_a_released_lock_goes_to_its_waiter():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         client, waiter = cluster.nodes[0].client(), cluster.nodes[1].client()
@@ -278,7 +278,7 @@ def test_a_lock_that_is_given_back_goes_to_who_waits():
         assert granted['owner'] == 'b' and int(granted['token']) > int(held['token'])
 
 
-def test_locks_that_are_given_back_can_be_taken_again_at_once():
+def test_released_locks_can_be_reacquired_in_the_same_transaction():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -303,7 +303,7 @@ def test_a_lock_whose_client_has_gone_is_released():
         assert client.cmd('LOCK.RELEASE', 'one', held['lock_id']) == 1
 
 
-def test_a_session_that_the_group_does_not_know_is_introduced():
+def test_a_new_session_is_attached_to_the_group():
     with Cluster(3, env={'GROUPS': '6'}) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -316,7 +316,7 @@ def test_a_session_that_the_group_does_not_know_is_introduced():
             wait_for('the lock to end', lambda i=i: as_map(client.cmd('LOCK.INFO', f'{{{i}}}lock'))['state'] == 'FREE')
 
 
-def test_a_session_of_many_locks_is_introduced_once():
+def test_a_session_with_many_locks_is_attached_once():
     with Cluster(3, env={'GROUPS': '6'}) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -351,7 +351,7 @@ def test_a_job_leaves_its_result_and_the_next_message_once():
         assert text(other.cmd(*take))[0]['payload'] == 'two'
 
 
-def test_a_fenced_message_goes_with_the_lock_that_is_given_back():
+def test_a_fenced_publish_commits_with_the_release_of_its_lock():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client, waiter = cluster.nodes[0].client(), cluster.nodes[0].client()
@@ -366,7 +366,7 @@ def test_a_fenced_message_goes_with_the_lock_that_is_given_back():
         assert isinstance(late, RespError) and late.word == 'FENCED', late
 
 
-def test_a_full_partition_stops_it():
+def test_a_full_partition_aborts_the_transaction():
     with Cluster(1) as cluster:
         wait_raised(cluster)
         client = cluster.nodes[0].client()
@@ -396,7 +396,7 @@ def test_a_topic_that_was_made_again_is_found():
         assert wait_for('the new topic to be known', published)[0].endswith(':1')
 
 
-def test_a_transaction_that_waits_for_a_topic_keeps_its_words_once():
+def test_a_transaction_waiting_for_a_topic_stores_its_arguments_once():
     with Cluster(3) as cluster:
         wait_raised(cluster)
         node = cluster.leader()

@@ -11,7 +11,7 @@ KIB = 1024
 PLACES = 344  # The client connection limit: 600 open files, minus those that a node reserves for itself.
 
 
-def test_strangers_keep_nobody_out():
+def test_unauthenticated_clients_cannot_use_up_all_connections():
     needs_one_program('it gives a place to whoever came first')
     with Cluster(1, env={'REQUIREPASS': 'right'}, wrapper=['prlimit', '--nofile=600:600']) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
@@ -26,7 +26,7 @@ def test_strangers_keep_nobody_out():
         assert 'the connection limit is reached' in node.log()
 
 
-def test_unread_refusals_are_few():
+def test_unread_errors_before_login_use_little_memory():
     needs_one_program('it keeps megabytes of them')
     with Cluster(1, env={'REQUIREPASS': 'right'}) as cluster, contextlib.ExitStack() as stack:
         node = cluster.nodes[0]
@@ -56,7 +56,7 @@ def test_wrong_passwords_are_logged():
         assert 'secret-guess' not in node.log()
 
 
-def test_peers_that_say_nothing_and_too_much():
+def test_silent_peers_and_oversized_handshakes_are_dropped():
     needs_one_program('it waits for 8 MiB')
     with Cluster(3, env={'PEER_SECRET': 'sixteen bytes and more'}) as cluster:
         node = cluster.nodes[0]

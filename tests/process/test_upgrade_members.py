@@ -54,7 +54,7 @@ def test_upgrade_and_adding_an_older_node():
     grow_and_shrink([BINARY, BINARY, released()], released())
 
 
-def test_another_replication_factor_in_a_cluster_that_an_older_program_began():
+def test_changing_the_replication_factor_after_an_upgrade():
     """The older release did not store group membership.
 
     After the upgrade it is in each group's log, so a new REPLICATION_FACTOR moves replicas one step at a time.

@@ -4,10 +4,10 @@ To read a node's own state, the tests make it the leader of every group.
 """
 import json
 
-import stored_fill
+import compat_contents
 from harness import BINARY, CALM, Cluster, released, retry, wait_for
 from resp import encode
-from stored import answer, make_snapshots, matches, speaker, steady, tags_of
+from compat_data import answer, make_snapshots, matches, speaker, steady, tags_of
 
 
 def lead_all(node):
@@ -40,7 +40,7 @@ def differ(commands, one, other, names):
 
 def replicas_agree(cluster, tags, times):
     say = speaker(cluster.nodes[0])
-    commands = stored_fill.questions(say, tags, times) + [command for when in times for command in stored_fill.passed(when, tags)]
+    commands = compat_contents.questions(say, tags, times) + [command for when in times for command in compat_contents.passed(when, tags)]
     keys = {command[1] for command in commands if command[0] in ('GET', 'CACHE.GET')}
     answers = {node.name: ask(node, commands, keys) for node in cluster.nodes}
     first = answers.pop(cluster.nodes[0].name)
@@ -63,7 +63,7 @@ def test_upgrade_replicas_of_two_programs_agree():
         tags = tags_of(speaker(newer), 6)[:3]
         times = ()
         for when, asked, leader in (('written by the older', newer, older), ('written by the newer', older, newer)):
-            for write in (stored_fill.all_of, stored_fill.passing):
+            for write in (compat_contents.all_of, compat_contents.passing):
                 lead_all(leader)
                 write(speaker(asked), when, tags)
             times += (when,)
@@ -81,16 +81,16 @@ def test_upgrade_and_back_with_every_record():
         cluster.start()
         say = speaker(node)
         tags = tags_of(say, 2)
-        say('LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', stored_fill.DAY_MS)
+        say('LOCK.ACQUIRE', 'busy', 'EXCLUSIVE', 'OWNER', 'holder', 'TTL', compat_contents.DAY_MS)
         with node.client() as patient:
             patient.send(encode('LOCK.ACQUIRE', 'busy', 'SHARED', 'OWNER', 'patient', 'WAIT', 'FOREVER', 'IDEM', 'patient'))
             wait_for('the waiter', lambda: say('LOCK.INFO', 'busy')['queue_length'] == 1)
-            stored_fill.all_of(say, 'early', tags)
-            stored_fill.passing(say, 'early', tags)
+            compat_contents.all_of(say, 'early', tags)
+            compat_contents.passing(say, 'early', tags)
             make_snapshots(say, cluster.nodes, tags)
-            stored_fill.all_of(say, 'late', tags)
-            commands = stored_fill.questions(say, tags) + stored_fill.passed('early', tags)
-            commands += [['SESSION.CREATE', 'TTL', stored_fill.DAY_MS, 'NAME', f'{when} worker', 'IDEM', f'{when} session'] for when in ('early', 'late')]
+            compat_contents.all_of(say, 'late', tags)
+            commands = compat_contents.questions(say, tags) + compat_contents.passed('early', tags)
+            commands += [['SESSION.CREATE', 'TTL', compat_contents.DAY_MS, 'NAME', f'{when} worker', 'IDEM', f'{when} session'] for when in ('early', 'late')]
             commands += [['QUEUE.PUBLISH', f'{when}:jobs', 'job 3', 'KEY', 'customer 3', 'ID', f'{when} 3'] for when in ('early', 'late')]
             answers = [answer(node.client(proto=3), command) for command in commands]
             node.kill()

@@ -78,8 +78,8 @@ FULL: list[Step] = [
     *simulator('full'),
     Processes('process', '--tier full'),
     Processes('process-pbft', '--tier full --consensus pbft'),
-    Script('containers', ('tools/testing/engine.sh', 'tests/containers/proof.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
-    Script('packages', ('tests/packages/proof.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
+    Script('containers', ('tools/testing/engine.sh', 'tests/containers/e2e.py'), needs=('process', 'drivers'), passes=r'^containers: .*: good, '),
+    Script('packages', ('tests/packages/e2e.py',), needs=('process', 'package', 'lintian'), passes=r'^packages: .*: good, '),
 ]
 
 ASAN_IN_PROCESS: list[Step] = [Unit('unit', slow=20, env=SANITIZER_OPTIONS, build=ASAN), *simulator('asan', ASAN)]

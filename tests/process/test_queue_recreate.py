@@ -91,7 +91,7 @@ def test_stream_commands_for_a_stream_that_was_deleted_elsewhere():
     compare(STREAM, begin, again)
 
 
-def test_who_waits_at_a_topic_hears_at_once_that_it_is_deleted():
+def test_deleting_a_topic_wakes_its_blocked_consumers():
     """REQUEST_TIMEOUT is five minutes here, so the waiting client must be woken by the deletion itself."""
     with Cluster(3, env={'REQUEST_TIMEOUT': '300s'}) as cluster:
         here, there = cluster.nodes[0].client(timeout=20 * SLOW), cluster.nodes[1].client(timeout=20 * SLOW)
@@ -117,7 +117,7 @@ def test_who_waits_at_a_topic_hears_at_once_that_it_is_deleted():
         assert there.cmd_reply() == [['s', [['2-1', ['f', 'since']]]]]
 
 
-def test_a_consumer_goes_on_with_the_topic_that_takes_the_place_of_its_own():
+def test_a_consumer_continues_with_a_recreated_topic():
     with Cluster(3) as cluster:
         here, there = cluster.nodes[0].client(), cluster.nodes[1].client(timeout=20 * SLOW)
         for i in range(5):

@@ -1,11 +1,11 @@
-"""Runs the examples in README.md and the user manual, and checks the pages' references. pages.py has the notation."""
+"""Runs the examples in README.md and docs/, and checks the pages' references. manual_examples.py has the notation."""
 import contextlib
 import glob
 import os
 import re
 
 from harness import ROOT, Skip
-from pages import examples, read, type_on_own_cluster
+from manual_examples import examples, read, type_on_own_cluster
 from test_drivers import node_modules
 
 TYPED = {'README.md',
@@ -76,9 +76,9 @@ def test_transactions():
     typed('docs/transactions.md')
 
 
-def test_every_page_with_examples_is_typed():
+def test_every_page_with_examples_is_tested():
     pages = ['README.md', *(os.path.relpath(path, ROOT) for path in glob.glob(f'{ROOT}/docs/*.md'))]
-    assert {page for page in pages if examples(read(page))} == TYPED | {'docs/install.md'}, 'that one is typed on three machines: tests/packages/proof.py'
+    assert {page for page in pages if examples(read(page))} == TYPED | {'docs/install.md'}, 'that one is typed on three machines: tests/packages/e2e.py'
 
 
 def test_links_lead_somewhere():

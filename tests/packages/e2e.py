@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """End-to-end test of the Debian package, on machines that boot under systemd.
 
-  tests/packages/proof.py [--package DIRECTORY]      --package uses what tools/package.sh built in DIRECTORY
+  tests/packages/e2e.py [--package DIRECTORY]      --package uses what tools/package.sh built in DIRECTORY
 
 It builds the package and checks it with lintian. On one machine it runs the five-minute tutorial of README.md against
 the installed service, then an upgrade, a removal and a purge. On three machines it follows docs/install.md from the
@@ -25,7 +25,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)
 sys.path.insert(0, os.path.join(ROOT, 'tests', 'process'))
 
 from machines import Machines, NoMachine, isolated, make_base, run  # noqa: E402
-from pages import Terminal, examples, read, type_example, type_page  # noqa: E402
+from manual_examples import Terminal, examples, read, type_example, type_page  # noqa: E402
 
 NEWER = '99.0'
 LISTENS = "ss -Hltn | awk '{ print $4 }'"

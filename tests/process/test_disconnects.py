@@ -23,7 +23,7 @@ def http(method, path, body=''):
     return f'{method} {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}'.encode()
 
 
-def test_a_client_that_ends_its_side_gets_its_answers():
+def test_a_half_closed_client_gets_its_replies():
     needs_one_program('it closes at once')
     with Cluster(3, env=CALM) as cluster:
         first, other = cluster.nodes[0], cluster.nodes[1]
@@ -39,7 +39,7 @@ def test_a_client_that_ends_its_side_gets_its_answers():
         wait_for('their connections to end', lambda: len(first.client().cmd('CLIENT', 'LIST').splitlines()) == 1)
 
 
-def test_an_answer_that_waits_for_others_comes_to_who_still_reads():
+def test_a_half_closed_client_gets_the_reply_to_a_blocked_command():
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client:
         node = cluster.nodes[0]
         held = acquire(client, 'l', 'OWNER', 'a')
@@ -53,7 +53,7 @@ def test_an_answer_that_waits_for_others_comes_to_who_still_reads():
             assert answer.startswith(b'*') and b'lock_id' in answer, answer
 
 
-def test_who_is_gone_waits_no_more():
+def test_a_killed_client_leaves_the_lock_queue():
     """A killed client looks like a half-close. Its lock request must be cancelled in favour of the next waiter."""
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client, cluster.nodes[0].client(timeout=60) as heir:
         node = cluster.nodes[0]
@@ -72,7 +72,7 @@ def test_who_is_gone_waits_no_more():
         assert b'lock_id' in heir.read(30 * SLOW)
 
 
-def test_who_is_gone_is_noticed_though_its_next_command_waits():
+def test_a_disconnect_is_noticed_while_reading_is_paused():
     """The node has stopped reading from the client, whose DBSIZE is queued after a CONSUME that blocks forever."""
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
         node = cluster.nodes[0]
@@ -88,7 +88,7 @@ def test_who_is_gone_is_noticed_though_its_next_command_waits():
         assert as_map(client.cmd('LOCK.ACQUIRE', 'l', 'EXCLUSIVE', 'OWNER', 'living', 'WAIT', int(20000 * SLOW)))['lock_id']
 
 
-def test_who_is_gone_is_noticed_whatever_stands_behind_its_wait():
+def test_a_disconnect_is_noticed_with_commands_queued_after_a_blocked_one():
     """Each client disconnects during a blocking command that has non-blocking commands pipelined after it."""
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client() as client:
         node = cluster.nodes[0]
@@ -163,7 +163,7 @@ def test_a_machine_that_vanishes_is_noticed():
             wait_for('its connections to be closed', lambda: len(client.cmd('CLIENT', 'LIST').splitlines()) == 1, 30)
 
 
-def test_client_kill_ends_who_waits():
+def test_client_kill_closes_a_blocked_client():
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client, cluster.nodes[0].client(timeout=60) as waiter:
         acquire(client, 'l', 'OWNER', 'a')
         number = waiter.cmd('CLIENT', 'ID')

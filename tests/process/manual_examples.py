@@ -12,7 +12,7 @@ HTML comments before a code block, or between it and its output, control the che
   <!-- varies: 6 n2 -->      these words may have other values, which stay fixed until a comment lists them again
   <!-- soon -->              the block is rerun until its output matches
   <!-- not typed: why -->    the next block is not run
-  <!-- on: n1 n2 -->         the block runs on each of these machines (docs/install.md; see tests/packages/proof.py)
+  <!-- on: n1 n2 -->         the block runs on each of these machines (docs/install.md; see tests/packages/e2e.py)
 """
 import json
 import os
@@ -27,7 +27,7 @@ import time
 from dataclasses import dataclass, field
 
 from harness import BINARY, ROOT, SLOW
-from own_run import place, settle, up
+from run_script import place, settle, up
 
 FENCE = re.compile(r'^ *```(\w*)$')
 COMMENT = re.compile(r'^ *<!-- (varies|soon|not typed|on)(?:: (.*))? -->$')

@@ -27,7 +27,7 @@ def in_flight(door, group, topic='mail'):
     return sum(part['in_flight'] for part in answer['partitions'])
 
 
-def test_a_delivery_is_settled_by_its_message_alone():
+def test_ack_nack_and_extend_need_only_the_message_id():
     needs_one_program('it takes receipts only')
     with Cluster(3) as cluster:
         door, other = Checked(cluster.nodes[0]), Checked(cluster.nodes[1])
@@ -48,7 +48,7 @@ def test_a_delivery_is_settled_by_its_message_alone():
         assert [(m['message_id'], m['reason']) for m in dead] == [(sent, 'no such address')]
 
 
-def test_a_message_of_several_groups_needs_one_named():
+def test_ack_needs_a_consumer_group_if_several_hold_the_message():
     needs_one_program('it takes receipts only')
     with Cluster(3) as cluster:
         door = Checked(cluster.nodes[0])
@@ -79,7 +79,7 @@ def test_messages_that_are_not_there():
             assert got == status and words in answer['error'], (body, got, answer)
 
 
-def test_answers_are_sent_back_as_they_came():
+def test_responses_can_be_reused_as_requests():
     needs_one_program('it refuses fields that it does not need')
     with Cluster(1) as cluster:
         door = Checked(cluster.nodes[0])
@@ -123,7 +123,7 @@ def test_names_of_any_characters():
         assert door.request('POST', '/lock/acquire', {'resource_id': 'x' * 1025})[0] == 400
 
 
-def test_a_topic_may_be_called_like_a_way():
+def test_a_topic_name_may_look_like_a_route():
     needs_one_program('it takes %2F for a slash')
     with Cluster(1) as cluster:
         door = Checked(cluster.nodes[0])
@@ -152,7 +152,7 @@ class Links(html.parser.HTMLParser):
         assert self.open.pop() == tag, tag
 
 
-def test_a_page_for_people():
+def test_the_status_page():
     needs_one_program('it has none')
     with Cluster(3) as cluster:
         node = cluster.nodes[0]

@@ -7,8 +7,8 @@ import time
 
 from harness import SLOW, Cluster, acquire, retry, wait_for
 from test_disk import small_tmpfs
-from test_keys import keyed
-from test_space import send_all
+from test_peer_keys import keyed
+from test_disk_space import send_all
 
 
 def fill(client, first, count):
@@ -25,7 +25,7 @@ def caught_up(node, other):
     assert retry(lambda: client.cmd('GET', 'key3')) == '3' * 100 and client.cmd('GET', 'key449') == '449' * 100
 
 
-def test_a_node_that_was_away_or_lost_its_disk_takes_what_is_proven():
+def test_a_lagging_or_wiped_node_catches_up_by_state_transfer():
     with keyed(Cluster(4, start=False, env={'CONSENSUS_TYPE': 'pbft'})) as cluster:
         cluster.start()
         first, second, _, last = cluster.nodes

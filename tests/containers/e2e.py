@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """End-to-end test of the container image and docker/compose.yml.
 
-  tools/testing/engine.sh tests/containers/proof.py [--pbft]      --pbft adds docker/compose.pbft.yml
+  tools/testing/engine.sh tests/containers/e2e.py [--pbft]      --pbft adds docker/compose.pbft.yml
 
 It builds the image, starts the Compose project, uses all three services through the published ports, kills a leader,
 recreates all containers, checks that the data is still there, and removes the project.

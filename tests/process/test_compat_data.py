@@ -1,6 +1,6 @@
 """The data directories of earlier releases (tests/compat) open, give the recorded replies, and accept new work."""
 from harness import Skip, wait_for, wait_raised
-from stored import agree, converse, data_sets, make_snapshots, restart, speaker, tags_of, with_streams
+from compat_data import agree, converse, data_sets, make_snapshots, restart, speaker, tags_of, with_streams
 
 
 def raise_version(cluster, stage):

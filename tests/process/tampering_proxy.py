@@ -19,12 +19,12 @@ def frame(body):
     return struct.pack('<II', len(body), crc32c(body)) + body
 
 
-class Meddler(Proxy):
-    """A proxy that calls meddle(pair, number, body) for each frame of a connection, numbered from 0.
+class TamperingProxy(Proxy):
+    """A proxy that calls tamper(pair, number, body) for each frame of a connection, numbered from 0.
 
     The function returns the frame bodies to forward instead, or None to forward the frame unchanged.
     """
-    meddle = None
+    tamper = None
 
     async def _pump(self, pair, reader, writer):
         kept, number = b'', 0
@@ -33,7 +33,7 @@ class Meddler(Proxy):
                 kept += chunk
                 while len(kept) >= HEAD and len(kept) >= HEAD + (size := struct.unpack_from('<I', kept)[0]):
                     whole, kept = kept[:HEAD + size], kept[HEAD + size:]
-                    bodies = self.meddle(pair, number, whole[HEAD:]) if self.meddle else None
+                    bodies = self.tamper(pair, number, whole[HEAD:]) if self.tamper else None
                     writer.write(whole if bodies is None else b''.join(frame(body) for body in bodies))
                     number += 1
                 await writer.drain()

@@ -7,7 +7,7 @@ import tempfile
 
 from harness import BINARY, CALM, SLOW, Cluster, acquire, needs_one_program, released, retry, wait_for
 from history import Load
-from meddler import Meddler
+from tampering_proxy import TamperingProxy
 from proxy import ProxiedCluster
 
 
@@ -188,9 +188,9 @@ def test_from_a_secret_to_keys_node_by_node():
         assert refusals(cluster) == 0
 
 
-def meddled(env, keys):
+def tampered(env, keys):
     needs_one_program('its frames have no codes')
-    cluster = ProxiedCluster(3, {**CALM, **env}, start=False, proxy=Meddler)
+    cluster = ProxiedCluster(3, {**CALM, **env}, start=False, proxy=TamperingProxy)
     return keyed(cluster) if keys else cluster
 
 
@@ -198,46 +198,46 @@ def changes(body):
     return [body[:len(body) // 2] + bytes([body[len(body) // 2] ^ 1]) + body[len(body) // 2 + 1:]]
 
 
-def check_meddling(env, keys):
+def check_tampering(env, keys):
     """Changes, then repeats, then drops every hundredth frame. Links must reconnect, and clients see no anomaly."""
-    with meddled(env, keys) as cluster, Load(cluster.nodes, workers=8) as load:
+    with tampered(env, keys) as cluster, Load(cluster.nodes, workers=8) as load:
         cluster.start()
         for way in (changes, lambda body: [body, body], lambda body: []):
             before, begun = sum(n.refused('peer_code') for n in cluster.nodes), load.count()
-            cluster.proxy.meddle = lambda pair, number, body, way=way: way(body) if number % 100 == 99 else None
+            cluster.proxy.tamper = lambda pair, number, body, way=way: way(body) if number % 100 == 99 else None
             wait_for('wrong codes', lambda before=before: sum(n.refused('peer_code') for n in cluster.nodes) >= before + 5, 60)
-            cluster.proxy.meddle = None
+            cluster.proxy.tamper = None
             wait_for('clients to go on', lambda begun=begun: load.moved_on(begun, 100), 40)
         load.stop()
         load.check()
         assert any('a frame has a wrong code' in n.log() for n in cluster.nodes)
 
 
-def test_frames_that_are_changed_on_their_way_with_a_secret():
-    check_meddling({'PEER_SECRET': 'a secret of all nodes'}, keys=False)
+def test_tampered_frames_are_detected_with_a_secret():
+    check_tampering({'PEER_SECRET': 'a secret of all nodes'}, keys=False)
 
 
-def test_frames_that_are_changed_on_their_way_with_keys():
-    check_meddling({}, keys=True)
+def test_tampered_frames_are_detected_with_keys():
+    check_tampering({}, keys=True)
 
 
-def test_nobody_in_between_makes_two_nodes_speak_without_codes():
+def test_a_proxy_cannot_downgrade_a_link_to_frames_without_macs():
     """A bit in the HELLO nonce says whether the sender supports MACs. Tampering with it must make the link fail."""
     def older(pair, number, body):
         return [body[:-1] + bytes([body[-1] | 1])] if set(pair) == {'n1', 'n2'} and number < 2 else None
-    with meddled({'PEER_SECRET': 'a secret of all nodes'}, keys=False) as cluster:
+    with tampered({'PEER_SECRET': 'a secret of all nodes'}, keys=False) as cluster:
         cluster.start()
         one, two = cluster.nodes[:2]
-        cluster.proxy.meddle = older
+        cluster.proxy.tamper = older
         assert two.terminate() == 0
         two.start()
         wait_for('the links to be refused', lambda: one.refused('peer') >= 3)
         assert 'closing link with n2: its PEER_SECRET differs' in one.log() and 'linked with n1' not in two.log().split('synaxis 0.')[-1]
-        cluster.proxy.meddle = None
+        cluster.proxy.tamper = None
         cluster.wait_ready()
 
 
-def test_four_nodes_that_need_not_trust_each_other():
+def test_a_pbft_cluster_runs_with_generated_keys():
     with keyed(Cluster(4, start=False, env={'CONSENSUS_TYPE': 'pbft'})) as cluster:
         cluster.start()
         tokens = [acquire(node.client(), f'lock{node.name}', 'OWNER', 'a')['token'] for node in cluster.nodes]
@@ -245,7 +245,7 @@ def test_four_nodes_that_need_not_trust_each_other():
         assert len(cluster.nodes[0].client().cmd('LOCK.LIST')[1]) == 4
 
 
-def test_what_an_earlier_key_has_signed_is_good_where_nodes_may_lie():
+def test_pbft_accepts_certificates_signed_before_a_key_rotation():
     """Nothing is written after the key rotation, so later views rely on certificates signed with the old key."""
     with keyed(Cluster(4, start=False, env={'CONSENSUS_TYPE': 'pbft'})) as cluster:
         cluster.start()

@@ -137,7 +137,7 @@ def test_a_pipeline_sees_its_own_writes_in_their_order():
             assert [value[:3] for value in all_old] == [b'old'] * 40 and done == [b'OK'] * 40
 
 
-def test_what_is_in_memory_waits_for_earlier_answers():
+def test_cached_reads_reply_after_earlier_writes():
     """Cached reads could be answered at once, but their replies must follow those of earlier writes."""
     with Cluster(1, env=BIG) as cluster:
         with cluster.nodes[0].client(timeout=60) as client:
@@ -147,7 +147,7 @@ def test_what_is_in_memory_waits_for_earlier_answers():
         assert replies == [reply for i in range(20) for reply in (i + 1, b'value')]
 
 
-def test_who_holds_most_is_closed():
+def test_the_client_with_the_most_memory_is_closed():
     """At CLIENT_MEMORY, the client that holds the most is closed. Unread replies and unfinished commands both count."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '16mb'}) as cluster:
         node = cluster.nodes[0]
@@ -171,7 +171,7 @@ def test_who_holds_most_is_closed():
                 door.close()
 
 
-def test_who_sent_no_evict_is_closed_last():
+def test_a_no_evict_client_is_closed_last():
     """With CLIENT NO-EVICT, another client is closed first, even though it holds less memory."""
     with Cluster(1, env={**CALM, 'CLIENT_MEMORY': '16mb'}) as cluster:
         node = cluster.nodes[0]
@@ -190,7 +190,7 @@ def test_who_sent_no_evict_is_closed_last():
             kept.close()
 
 
-def test_an_answer_has_an_end():
+def test_a_reply_above_64_mib_is_refused():
     with Cluster(1, env=CALM) as cluster, cluster.nodes[0].client(timeout=60) as client:
         retry(client.cmd, 'SET', 'v', b'v' * MIB)
         try:

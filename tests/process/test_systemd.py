@@ -43,7 +43,7 @@ class Listener:
             pass
 
 
-def test_a_node_says_how_it_is():
+def test_a_node_notifies_systemd_of_its_state():
     needs_one_program('it says nothing')
     listener = Listener(f'@synaxis-test-{os.getpid()}')
     with Cluster(1, start=False, env=listener.env) as cluster:
@@ -97,7 +97,7 @@ def status_of(node):
     return threads
 
 
-def test_a_node_gives_up_what_it_does_not_need():
+def test_a_node_drops_unneeded_privileges():
     needs_one_program('it keeps all')
     with Cluster(2, per_node={'n2': {'SECCOMP': 'off', 'CORE_DUMPS': 'on'}}) as cluster:
         confined, free = cluster.nodes
@@ -114,7 +114,7 @@ def test_a_node_gives_up_what_it_does_not_need():
             acquire(client, 'a', 'OWNER', 'me')
 
 
-def test_the_unit_is_tight():
+def test_the_unit_has_a_low_exposure_score():
     if not shutil.which('systemd-analyze'):
         raise Skip('there is no systemd-analyze here')
     done = subprocess.run(['systemd-analyze', 'security', '--offline=true', '--no-pager', UNIT], capture_output=True, text=True, check=False)
@@ -124,7 +124,7 @@ def test_the_unit_is_tight():
     assert score and float(score[1]) <= 2.0, done.stdout[-300:] + done.stderr
 
 
-def test_the_unit_relies_on_what_is_there():
+def test_the_unit_uses_notify_the_watchdog_and_the_installed_paths():
     unit = configparser.ConfigParser(strict=False, interpolation=None)
     unit.optionxform = str
     unit.read(UNIT)
