@@ -1,4 +1,7 @@
-/** What buttons do: a name in data-do, its arguments in data-arg. One listener serves elements that are refreshed each second. */
+/**
+ * Dispatches button clicks to named actions. A button has the action's name in `data-do` and its arguments, as JSON, in
+ * `data-arg`. One listener on the document serves all buttons, because they are redrawn every second.
+ */
 
 /** @type {Map<string, (...args: unknown[]) => unknown>} */
 const actions = new Map();
@@ -6,19 +9,21 @@ const actions = new Map();
 let after = () => {};
 
 /**
+ * Registers the handler of the action `name`.
  * @param {string} name
  * @param {(...args: unknown[]) => unknown} does
  */
 export const on = (name, does) => actions.set(name, does);
 
 /**
- * The attributes of a button that does `name`.
+ * Returns the attributes that make a button run the action `name` with these arguments.
  * @param {string} name
  * @param {...unknown} args
  */
 export const act = (name, ...args) => ({ 'data-do': name, 'data-arg': JSON.stringify(args) });
 
 /**
+ * Runs an action, waits for it to finish, and redraws the page.
  * @param {string} name
  * @param {...unknown} args
  */
@@ -27,10 +32,13 @@ export async function run(name, ...args) {
   after();
 }
 
-/** What happened by itself is shown like what a button did. */
+/** Redraws the page after a change that no action caused. */
 export const changed = () => after();
 
-/** @param {() => void} refresh what shows the result */
+/**
+ * Starts dispatching clicks to actions.
+ * @param {() => void} refresh redraws the page after each action
+ */
 export function listen(refresh) {
   after = refresh;
   document.addEventListener('click', (event) => {

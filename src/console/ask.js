@@ -1,22 +1,23 @@
-/** Asks before something is done that cannot be taken back, and says afterwards what came of it. */
+/** Shows the confirmation dialog before a destructive action, and a notification with the action's result. */
 import { h } from './dom.js';
 import { problemOf, send } from './request.js';
 
 /**
  * @typedef {object} Question
  * @property {string} title
- * @property {import('./types').Child[]} text what will happen, and what will not
- * @property {string} button the word that does it
- * @property {{label: string, value: string}} [field] something to be said with it
+ * @property {import('./types').Child[]} text paragraphs that explain the consequences
+ * @property {string} button the label of the confirming button
+ * @property {{label: string, value: string}} [field] a text field that the user must fill in
  */
 
 /**
+ * Opens a modal confirmation dialog and waits until the user closes it.
  * @param {Question} question
- * @returns {Promise<string | null>} what the field holds ('' without one), or null: do not
+ * @returns {Promise<string | null>} the field's text ('' if there is no field), or null if the user cancelled
  */
 export function ask({ title, text, button, field }) {
   const input = field && h('input', { name: 'field', value: field.value, required: true, maxlength: 256, autocomplete: 'off' });
-  // Not a button that submits: Enter in the field would press the first of those.
+  // Cancel must not be a submit button, because Enter in the text field activates the first submit button.
   const cancel = h('button', { type: 'button', autofocus: !field }, 'Cancel');
   const dialog = /** @type {HTMLDialogElement} */ (
     h(
@@ -44,7 +45,7 @@ export function ask({ title, text, button, field }) {
 }
 
 /**
- * A line at the foot of the page, for a while; read aloud.
+ * Shows a temporary notification at the bottom of the page, which screen readers announce. `bad` marks an error.
  * @param {import('./types').Child} text
  * @param {boolean} [bad]
  */
@@ -56,7 +57,7 @@ export function say(text, bad = false) {
 }
 
 /**
- * Sends it and says what came of it.
+ * Sends a request and shows its outcome as a notification. `done` builds the success message from the response body.
  * @param {import('./types').Request} request
  * @param {(body: Record<string, unknown>) => string} done
  */

@@ -1,4 +1,4 @@
-/** The tab Cache: how often nodes answer from their own copies, and in which state these are. */
+/** The Cache tab: each node's hit ratio, and the MESI states of its cached copies. */
 import { chartsOf } from './charts.js';
 import { h, s } from './dom.js';
 import { bytes, count, figure, percent } from './format.js';
@@ -9,6 +9,7 @@ import { absent, empty } from './teach.js';
 const STATES = /** @type {const} */ ({ M: 'modified: this node alone has the newest value', E: 'exclusive: no other node has a copy', S: 'shared: other nodes may have copies' });
 
 /**
+ * Draws a node's cached copies as a bar divided by MESI state. A node with `most` copies fills the width.
  * @param {CacheNode} node
  * @param {number} most
  */
@@ -27,6 +28,7 @@ function lines({ node, lines: has }, most) {
 }
 
 /**
+ * Renders one node's table row. `most` is the largest number of copies on any node.
  * @param {CacheNode} node
  * @param {number} most
  */
@@ -45,7 +47,10 @@ const row = (node, most) =>
     h('td', { class: 'n' }, bytes(node.bytes)),
   );
 
-/** @param {import('./types').Views} now */
+/**
+ * Renders the Cache tab.
+ * @param {import('./types').Views} now
+ */
 export function cache({ cache: view }) {
   if (!view) {
     return [absent('cache', 'the cache')];

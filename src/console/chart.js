@@ -1,4 +1,4 @@
-/** One panel: a small chart with its legend, a number, or a band for each node. */
+/** Renders one dashboard panel: a time-series chart with a legend, a single number, or a state timeline per node. */
 import { h, s } from './dom.js';
 import { clock, inUnit } from './format.js';
 import { latest, linesOf, spanOf } from './history.js';
@@ -8,12 +8,14 @@ import { latest, linesOf, spanOf } from './history.js';
 
 const WIDTH = 300;
 const HEIGHT = 72;
-const GAP_MS = 10000; // longer than this without a value: the line is broken
-const LEAST_MS = 20000; // so that a page that was just opened has a picture soon
+const GAP_MS = 10000; // a longer gap between points breaks the line
+// The shortest time span shown, so that a newly opened page has a readable chart soon.
+const LEAST_MS = 20000;
+/** The maximum number of lines in one panel. */
 const MOST = 8;
 
 /**
- * Stretches time over the width: what is known fills it until there are minutes of it.
+ * Returns the displayed time range and the function that maps a time to x. The available history fills the width.
  * @param {Line[]} lines
  */
 function timeScale(lines) {
@@ -24,14 +26,17 @@ function timeScale(lines) {
   return { since, until, x };
 }
 
-/** @param {number} value */
+/**
+ * Rounds a value up to a round number for the top of the y axis.
+ * @param {number} value
+ */
 function roundUp(value) {
   const step = 10 ** Math.floor(Math.log10(value || 1));
   return [1, 1.5, 2, 3, 4, 5, 6, 8, 10].map((times) => times * step).find((bound) => bound >= value * 0.999) ?? value;
 }
 
 /**
- * Each line on top of those before it.
+ * Stacks the lines: each value becomes the sum of itself and the earlier lines' values at the same time.
  * @param {Line[]} lines
  * @returns {Line[]}
  */
@@ -49,6 +54,7 @@ function stack(lines) {
 }
 
 /**
+ * Returns the SVG path data of a line and of the area below it, with breaks where points are missing.
  * @param {Line} line
  * @param {(at: number) => number} x
  * @param {(value: number) => number} y
@@ -68,6 +74,7 @@ function curve({ points }, x, y) {
 }
 
 /**
+ * Draws a time-series chart with its axis labels.
  * @param {Panel} panel
  * @param {Line[]} lines
  */
@@ -86,7 +93,7 @@ function plot(panel, lines) {
     s(
       'svg',
       { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', role: 'img', 'aria-label': `${panel.title}: ${label}` },
-      // The highest of a stack first, so that each one below covers what is not its own.
+      // Paint the top of a stack first, so that each lower area covers its share of the areas above.
       panel.stacked || lines.length === 1 ? shapes.map(({ area }, place) => s('path', { class: `area c${place}`, d: area })).reverse() : [],
       s('path', { class: 'grid', d: `M0 ${y(top / 2)}H${WIDTH}M0 ${y(0)}H${WIDTH}` }),
       shapes.map(({ line }, place) => s('path', { class: `curve c${place}`, d: line })),
@@ -96,6 +103,7 @@ function plot(panel, lines) {
 }
 
 /**
+ * Renders the legend, with the current value of each line.
  * @param {Panel} panel
  * @param {Line[]} lines
  */
@@ -110,6 +118,7 @@ const legend = (panel, lines) =>
   );
 
 /**
+ * Returns the text and the CSS class for a value, from the panel's value mappings or else from its thresholds.
  * @param {Panel} panel
  * @param {number} value
  */
@@ -124,6 +133,7 @@ function verdict({ bounds, words }, value) {
 }
 
 /**
+ * Renders a panel that shows a single number.
  * @param {Panel} panel
  * @param {Line[]} lines
  */
@@ -134,6 +144,7 @@ function number(panel, lines) {
 }
 
 /**
+ * Renders a state timeline: one coloured band for each line.
  * @param {Panel} panel
  * @param {Line[]} lines
  */
@@ -155,7 +166,8 @@ function bands(panel, lines) {
 }
 
 /**
- * The largest ones. Of many, those that were 0 all the time say nothing.
+ * Selects the lines with the largest current values, sorted by name. A time-series panel with more than three lines
+ * omits those that were always zero.
  * @param {Panel} panel
  */
 function chosen(panel) {
@@ -167,7 +179,10 @@ function chosen(panel) {
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** @param {Panel} panel */
+/**
+ * Renders a panel with its title and description.
+ * @param {Panel} panel
+ */
 export function chart(panel) {
   const lines = chosen(panel);
   /** @type {import('./types').Child} */

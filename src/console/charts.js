@@ -1,4 +1,4 @@
-/** The tab Charts: the panels of the Grafana dashboards, drawn from what the nodes count each second. */
+/** The Charts tab: the panels of the Grafana dashboards, drawn from the metrics that the nodes report every second. */
 import { act, on } from './actions.js';
 import { chart } from './chart.js';
 import { boards } from './dashboards.js';
@@ -14,7 +14,7 @@ on('board', (name) => {
 });
 
 /**
- * Some panels of a dashboard, for the tab whose subject they are.
+ * Renders the time-series panels with these titles from one dashboard, for embedding in another tab.
  * @param {string} board
  * @param {string[]} titles
  */
@@ -27,7 +27,7 @@ export function chartsOf(board, titles) {
 }
 
 /**
- * What a panel of one number shows now.
+ * Returns the current value of a single-number panel, or undefined if it has none.
  * @param {string} board
  * @param {string} title
  */
@@ -38,7 +38,7 @@ export function valueOf(board, title) {
 }
 
 /**
- * A grid for each row of the dashboard, so that the panels of each fill the width.
+ * Renders each row of a dashboard as its own grid, so that the panels of every row fill the width.
  * @param {import('./types').Dashboard} board
  */
 function rows({ panels }) {
@@ -57,7 +57,10 @@ function rows({ panels }) {
   });
 }
 
-/** @param {import('./types').Views} now */
+/**
+ * Renders the Charts tab.
+ * @param {import('./types').Views} now
+ */
 export function charts({ metrics }) {
   if (!metrics) {
     return [absent('metrics', 'the charts')];

@@ -1,4 +1,4 @@
-/** The tab Cluster: the ring of nodes with roles, terms and lag, for all groups or one. */
+/** The Cluster tab: the ring of nodes with their roles, terms and replication lag, for all groups or for one. */
 import { act, on } from './actions.js';
 import { chartsOf, valueOf } from './charts.js';
 import { h, s } from './dom.js';
@@ -9,15 +9,23 @@ import { absent } from './teach.js';
 /** @typedef {import('./types').ClusterView} ClusterView */
 /** @typedef {import('./types').Group} Group */
 
-const LATE = 100; // entries behind that are worth a colour
-const BOX = 72; // pixels
+const LATE = 100; // a lag of more entries than this is highlighted
+const BOX = 72; // height of a node's box, in pixels
+/** The horizontal space for one group's badge, in pixels. */
 const CHIP = 22;
 
+/** A group counts as busy for this long after its commit index changed. */
 const BUSY_MS = 2500;
 
-/** @type {number | null} */
+/**
+ * The group that the ring shows, or null for all groups.
+ * @type {number | null}
+ */
 let chosen = null;
-/** @type {Map<number, {commit: number, at: number}>} when each group's log was seen to grow last */
+/**
+ * For each group, its commit index and the time at which the page last saw that index change.
+ * @type {Map<number, {commit: number, at: number}>}
+ */
 const grown = new Map();
 
 on('group', (group) => {
@@ -34,6 +42,7 @@ const lagOf = (lag) => (lag === null ? '?' : count(lag));
 const replicaOf = (group, node) => group.replicas.find((replica) => replica.node === node);
 
 /**
+ * Returns the two lines that appear below a node's name in its box. `wide` is the box's width in pixels.
  * @param {ClusterView} view
  * @param {import('./types').Member} node
  * @param {number} wide
@@ -52,10 +61,11 @@ function linesOf(view, node, wide) {
 }
 
 /**
- * The groups that a node has a replica of, those that it leads filled; as words when there are too many.
+ * Draws a badge for each group that the node has a replica of, filled if the node leads the group. Returns a line of
+ * text instead if the badges do not fit.
  * @param {ClusterView} view
  * @param {string} node
- * @param {number} wide the box of the node
+ * @param {number} wide the width of the node's box, in pixels
  */
 function rolesOf({ groups }, node, wide) {
   const here = groups.filter((group) => replicaOf(group, node));
@@ -71,7 +81,7 @@ function rolesOf({ groups }, node, wide) {
 }
 
 /**
- * Whether entries are being replicated.
+ * Records the group's commit index, and returns true if it changed within the last BUSY_MS.
  * @param {Group} group
  */
 function isBusy({ group, commit }) {
@@ -83,7 +93,7 @@ function isBusy({ group, commit }) {
 }
 
 /**
- * From each leader to each follower, with the largest lag of the groups shown.
+ * Returns one link from each leader to each of its followers, with the largest lag among the displayed groups.
  * @param {ClusterView} view
  */
 function links(view) {
@@ -103,6 +113,7 @@ function links(view) {
 }
 
 /**
+ * Draws the nodes in a ring, with arrows from leaders to followers.
  * @param {ClusterView} view
  * @param {number} width
  */
@@ -136,7 +147,10 @@ function ring(view, width) {
   );
 }
 
-/** @param {ClusterView} view */
+/**
+ * Renders the table of groups, with each group's leader and its followers' lag.
+ * @param {ClusterView} view
+ */
 const groupsTable = (view) =>
   h(
     'div',
@@ -164,7 +178,7 @@ const groupsTable = (view) =>
   );
 
 /**
- * Where clients find each node.
+ * Renders the table of nodes, with the addresses at which clients reach them.
  * @param {ClusterView} view
  */
 const doors = (view) =>
@@ -194,15 +208,19 @@ const doors = (view) =>
   );
 
 /**
- * Nodes of a cluster have TLS all or none.
+ * Returns the URL of a node's console. It uses this page's scheme, because either all nodes use TLS or none does.
  * @param {import('./types').Member} node
  */
 export const addressOf = ({ host, http_port: port }) => `${location.protocol}//${host.includes(':') ? `[${host}]` : host}:${port}/`;
 
-/** Unknown at first, and to users who may not see the metrics. @param {number | undefined} value */
+/**
+ * Formats a metric. The value is undefined before metrics arrive, and for users who may not read them.
+ * @param {number | undefined} value
+ */
 const numberOf = (value) => (value === undefined ? '-' : inUnit(value, 'short'));
 
 /**
+ * Renders the Cluster tab.
  * @param {import('./types').Views} views
  * @param {number} width
  */

@@ -1,4 +1,7 @@
-/** The console: one page over one stream of events. Each tab is a function from what the node said last to elements. */
+/**
+ * The console's entry point. The page is driven by one event stream, and each tab is a function from the latest views
+ * (the JSON documents that the node sends) to DOM elements.
+ */
 import { listen } from './actions.js';
 import { cache } from './cache.js';
 import { charts } from './charts.js';
@@ -19,13 +22,16 @@ import { theatre } from './theatre.js';
 import './theme.js';
 import { listenToTryIt, openTryIt, tryIt } from './try_it.js';
 
-/** @type {Record<import('./tabs.js').Tab, (now: import('./types').Views, width: number) => Node[]>} */
+/**
+ * The function that renders each tab.
+ * @type {Record<import('./tabs.js').Tab, (now: import('./types').Views, width: number) => Node[]>}
+ */
 const SHOWS = { cluster, locks, queues, cache, protocol: theatre, charts };
 
 /** @param {string} id */
 const place = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
-const NARROWEST = 280; // a window that is being resized may have no width for a moment
+const NARROWEST = 280; // minimum drawing width; a window can briefly report none while it is resized
 
 const NEWS_MS = 150;
 
@@ -33,7 +39,7 @@ let asked = false;
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let soon;
 
-/** At most once a frame, and not at all while nobody looks. */
+/** Schedules a redraw. The browser runs it at most once per frame, and not at all while the page is hidden. */
 function refresh() {
   if (!asked) {
     asked = true;
@@ -44,7 +50,7 @@ function refresh() {
   }
 }
 
-/** For what the node sends: a busy cluster has news in every moment, but nobody reads faster than this. */
+/** Schedules a redraw for new data from the node, at most every NEWS_MS: a busy cluster sends updates constantly. */
 function refreshSoon() {
   soon ??= setTimeout(() => {
     soon = undefined;
@@ -52,6 +58,7 @@ function refreshSoon() {
   }, NEWS_MS);
 }
 
+/** Redraws the status line, the tab bar and the open tab. */
 function draw() {
   const tab = openTab();
   const panel = place('panel');
@@ -96,7 +103,7 @@ addEventListener('hashchange', refresh);
 addEventListener('resize', refresh);
 place('console').hidden = false;
 if (location.hash === '#try') {
-  openTryIt(true); // the console of another node sent somebody here for it
+  openTryIt(true); // another node's console links here to open the try-it box
 }
 draw();
 begin();

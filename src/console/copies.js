@@ -1,19 +1,27 @@
-/** Which node has which keys in which state, as far as the protocol's events tell: for the stage, which has room for a few keys. */
+/**
+ * Tracks the MESI state of the most recently used keys on each node, as far as protocol events reveal it. The protocol
+ * diagram has room for only a few keys.
+ */
 import { textOf } from './format.js';
 
+/** The number of keys that are tracked. */
 export const ROWS = 4;
-const UNKNOWN = '?'; // it may have a copy from before the page was opened
+const UNKNOWN = '?'; // the node may have a copy from before the page was opened
 
-/** @type {{key: string, states: Map<string, string>, touched: number}[]} a key keeps its place until it is the one that was touched longest ago */
+/**
+ * The tracked keys. A key keeps its row until it is the least recently used one and a new key replaces it.
+ * @type {{key: string, states: Map<string, string>, touched: number}[]}
+ */
 let rows = [];
 let touches = 0;
 
-/** Events are missing: what was known may be wrong. */
+/** Discards all tracked states. Call this when events were lost, because the states may then be wrong. */
 export function forgetCopies() {
   rows = [];
 }
 
 /**
+ * Records the state change of a cached copy. `others` names the other nodes that are up.
  * @param {import('./types').ProtocolEvent} event
  * @param {string[]} others
  */
@@ -29,12 +37,18 @@ export function noteCopy({ key, node, to = 'I' }, others) {
   row.touched = touches;
   row.states.set(node, to);
   if (to === 'M' || to === 'E') {
-    others.forEach((other) => row.states.set(other, 'I')); // it could not be otherwise
+    others.forEach((other) => row.states.set(other, 'I')); // M and E imply that no other node has a copy
   }
 }
 
-/** @param {string} node */
+/**
+ * Returns the tracked keys, each with its state on this node.
+ * @param {string} node
+ */
 export const copiesOf = (node) => rows.map(({ key, states }) => ({ key, state: states.get(node) ?? UNKNOWN }));
 
-/** @param {string} key */
+/**
+ * Returns the row of a key, or -1 if the key is not tracked.
+ * @param {string} key
+ */
 export const rowOf = (key) => rows.findIndex((row) => row.key === key);

@@ -1,2 +1,2 @@
-/** Made from tools/codegen/dashboards_panels.py when Synaxis is built. */
+/** Declares dashboards.js, which the build generates from tools/codegen/dashboards_panels.py. */
 export const boards: import('./types').Dashboard[];

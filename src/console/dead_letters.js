@@ -1,4 +1,4 @@
-/** Dead letters of a consumer group: read, and sent again. */
+/** Lists the dead letters of a consumer group, and lets the user redeliver them. */
 import { act, on } from './actions.js';
 import { ask, doIt, say } from './ask.js';
 import { h } from './dom.js';
@@ -8,7 +8,10 @@ import { inPath, problemOf, send } from './request.js';
 /** @typedef {import('./types').Name} Name */
 /** @typedef {{message_id: string, key: Name, payload: Name, reason?: Name, deliveries: number, timestamp: number}} Letter */
 
-/** @type {{of: string, letters: Letter[]} | null} of one group at a time */
+/**
+ * The list that is open. Only one consumer group's list is open at a time; `of` identifies the group.
+ * @type {{of: string, letters: Letter[]} | null}
+ */
 let open = null;
 
 /**
@@ -17,11 +20,13 @@ let open = null;
  */
 const keyOf = (topic, group) => JSON.stringify([topic, group]);
 
+/** Closes the open list. */
 export function forgetLetters() {
   open = null;
 }
 
 /**
+ * Fetches up to 100 dead letters of a consumer group and opens their list.
  * @param {Name} topic
  * @param {Name} group
  */
@@ -61,7 +66,7 @@ const row = ({ message_id: id, key, payload, reason, deliveries, timestamp }) =>
   );
 
 /**
- * What stands below the group when its letters are open.
+ * Renders the consumer group's dead letters, or returns false if its list is not open.
  * @param {Name} topic
  * @param {Name} group
  */

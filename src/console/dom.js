@@ -1,8 +1,12 @@
-/** Makes and refreshes the page's elements. Whatever users stored gets here as a text node or an attribute's value, never as markup. */
+/**
+ * Creates DOM elements and updates them in place. User data enters the page only as text nodes and attribute values,
+ * never as markup.
+ */
 
 const SVG = 'http://www.w3.org/2000/svg';
 
 /**
+ * Creates an element in the namespace `space` ('' for HTML). Attributes that are null, undefined or false are omitted.
  * @param {string} space
  * @param {string} tag
  * @param {import('./types').Attributes | null} attributes
@@ -20,6 +24,7 @@ function make(space, tag, attributes, children) {
 }
 
 /**
+ * Appends children, flattening arrays and skipping null, undefined and false.
  * @param {Element} parent
  * @param {import('./types').Child[]} children
  */
@@ -34,7 +39,7 @@ function append(parent, children) {
 }
 
 /**
- * An element of HTML: h('p', {class: 'hint'}, 'text', child).
+ * Creates an HTML element, for example h('p', {class: 'hint'}, 'text', child).
  * @param {string} tag
  * @param {import('./types').Attributes | null} [attributes]
  * @param {import('./types').Child[]} children
@@ -45,7 +50,7 @@ export function h(tag, attributes, ...children) {
 }
 
 /**
- * The same of SVG.
+ * Creates an SVG element. The arguments are the same as for h().
  * @param {string} tag
  * @param {import('./types').Attributes | null} [attributes]
  * @param {import('./types').Child[]} children
@@ -59,13 +64,14 @@ export function s(tag, attributes, ...children) {
 const keyOf = (node) => (node instanceof Element ? node.getAttribute('data-key') : null);
 
 /**
- * Whether details are open is the reader's affair once they are in the page.
+ * Returns true for the `open` attribute of a <details> element. The user controls it, so updates must not change it.
  * @param {Element} element
  * @param {string} name
  */
 const isOpen = (element, name) => name === 'open' && element instanceof HTMLDetailsElement;
 
 /**
+ * Makes the attributes of `old` equal to those of `fresh`.
  * @param {Element} old
  * @param {Element} fresh
  */
@@ -83,7 +89,8 @@ function morphAttributes(old, fresh) {
 }
 
 /**
- * A field that somebody has typed in no longer follows its attribute; the one that has the focus is theirs.
+ * Copies a form field's value, because a field stops following its `value` attribute once the user has edited it. The
+ * focused field is left unchanged.
  * @param {Element} old
  * @param {Element} fresh
  */
@@ -95,11 +102,12 @@ function morphValue(old, fresh) {
 }
 
 /**
- * Makes `old` like `fresh` in place, so that focus, selection, open details and what somebody is typing survive. Children are known again by data-key, others
- * by their place; what is inside an element with data-keep is left alone.
+ * Updates `old` in place to match `fresh`, so that focus, selection, open <details> and typed text survive. Children
+ * are matched by `data-key` if they have one, and otherwise by position. The contents of an element with `data-keep`
+ * are left unchanged.
  * @param {Node} old
  * @param {Node} fresh
- * @returns {Node} what stands there in the end
+ * @returns {Node} the node that is in the document afterwards
  */
 export function morph(old, fresh) {
   if (old.nodeName !== fresh.nodeName) {
@@ -119,7 +127,7 @@ export function morph(old, fresh) {
 }
 
 /**
- * Gives `parent` these children, and keeps those that it has where it can.
+ * Makes the children of `parent` match `wanted`, reusing the existing nodes where possible.
  * @param {Element} parent
  * @param {Node[]} wanted
  */

@@ -1,8 +1,8 @@
-/** Names, numbers and times as people read them. */
+/** Formats names, numbers and times for display. */
 import { h } from './dom.js';
 
 /**
- * What a user called a thing, character by character; bytes that are no text as hexadecimal.
+ * Returns a user-supplied name as a string. A name that is not valid UTF-8 is returned in hexadecimal.
  * @param {import('./types').Name | null | undefined} name
  * @returns {string}
  */
@@ -17,19 +17,21 @@ export function textOf(name) {
   return '0x' + [...raw].map((byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join('');
 }
 
-const HIDDEN = /\p{Cc}|[\u00ad\u200b\u202a-\u202e\u2060-\u2069\ufeff]/gu; // control characters, and what turns or parts letters unseen
+// Matches control characters, and invisible characters that change the text direction or separate letters.
+const HIDDEN = /\p{Cc}|[\u00ad\u200b\u202a-\u202e\u2060-\u2069\ufeff]/gu;
 
 /** @param {string} letter */
 const numberOf = (letter) => `[U+${letter.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}]`;
 
 /**
- * With the number of each character that cannot be seen: two names that differ look different, and none looks like another from right to left.
+ * Replaces invisible characters by their code points, so that different names look different and a right-to-left
+ * override cannot make one name imitate another.
  * @param {string} text
  */
 export const visible = (text) => text.replace(HIDDEN, numberOf);
 
 /**
- * The same for a message, which may have lines.
+ * Replaces invisible characters as visible() does, but keeps newlines and tabs. It is used for message payloads.
  * @param {string} text
  */
 export const visibleLines = (text) => text.replace(HIDDEN, (letter) => ('\n\t'.includes(letter) ? letter : numberOf(letter)));
@@ -37,7 +39,8 @@ export const visibleLines = (text) => text.replace(HIDDEN, (letter) => ('\n\t'.i
 const LONGEST = 160;
 
 /**
- * A name in the page: isolated, so that writing from right to left turns nothing around it. Very long ones are cut; the whole is in its title.
+ * Renders a name inside <bdi>, so that right-to-left text cannot reorder its surroundings. A very long name is
+ * shortened, and its tooltip has the full text.
  * @param {import('./types').Name | null | undefined} name
  */
 export function nameOf(name) {
@@ -46,7 +49,7 @@ export function nameOf(name) {
 }
 
 /**
- * For places of a fixed width. What is left out is in the middle: names often begin alike.
+ * Shortens text to `most` characters. It removes the middle, because names often share a prefix.
  * @param {string} text
  * @param {number} most
  */
@@ -84,7 +87,7 @@ export function bytes(value) {
 export const percent = (share) => `${(share * 100).toFixed(share > 0 && share < 0.1 ? 1 : 0)}%`;
 
 /**
- * In the units of the dashboards.
+ * Formats a value in one of the Grafana units that the dashboards use.
  * @param {number} value
  * @param {string} unit
  */
@@ -107,12 +110,13 @@ export function inUnit(value, unit) {
 }
 
 /**
- * The time of day.
+ * Formats a Unix time in milliseconds as the local time of day.
  * @param {number} atMs
  */
 export const clock = (atMs) => new Date(atMs).toLocaleTimeString('en-GB');
 
 /**
+ * Formats a count followed by the singular or plural noun. The default plural appends an "s".
  * @param {number} number
  * @param {string} one
  * @param {string} [many]
@@ -120,7 +124,7 @@ export const clock = (atMs) => new Date(atMs).toLocaleTimeString('en-GB');
 export const plural = (number, one, many) => `${count(number)} ${number === 1 ? one : (many ?? one + 's')}`;
 
 /**
- * A number with what it counts, in a list of class figures.
+ * Renders a labelled number as an item of a <dl class="figures">. `state` is a CSS class for the number.
  * @param {string} title
  * @param {string | number} value
  * @param {string} [state]

@@ -1,9 +1,12 @@
-/** Locks beyond the hundred that the node shows by itself: it is asked for those that have the text that is looked for. */
+/**
+ * Searches locks by name on the server. The event stream carries only 100 locks, so the search field finds the others
+ * through GET /locks.
+ */
 import { inPath, send } from './request.js';
 
 /** @typedef {import('./types').Resource} Resource */
 
-const AGAIN_MS = 2000; // they change meanwhile
+const AGAIN_MS = 2000; // the search is repeated at this interval, because locks change
 const MOST = 100;
 
 let asked = '';
@@ -11,16 +14,25 @@ let askedAt = 0;
 /** @type {Resource[]} */
 let found = [];
 
-/** As a pattern that finds it anywhere, whatever it looks like. @param {string} text */
+/**
+ * Returns a glob pattern that matches any name containing the text, with special characters escaped.
+ * @param {string} text
+ */
 const patternOf = (text) => `*${text.replace(/[\\*?[\]]/g, '\\$&')}*`;
 
-/** @param {Record<string, unknown>} row of GET /locks, which knows the first holder, and how many there are */
+/**
+ * Converts a row of GET /locks, which has only the first holder and the numbers of holders and waiters.
+ * @param {Record<string, unknown>} row
+ */
 function resourceOf({ resource, state, token, owner, holders, waiters }) {
   const further = Number(holders) - 1;
   return /** @type {Resource} */ ({ resource, mode: state, token, holders: holders ? [{ owner, further }] : [], waiters: [], waiting: waiters });
 }
 
-/** @param {string} text */
+/**
+ * Runs the search, and stores the result unless the search text has changed in the meantime.
+ * @param {string} text
+ */
 async function ask(text) {
   const { ok, body } = await send({ method: 'GET', path: `/locks?match=${inPath(patternOf(text))}&count=${MOST}` });
   if (ok && text === asked) {
@@ -29,7 +41,8 @@ async function ask(text) {
 }
 
 /**
- * What was found so far; the page is drawn again within a second.
+ * Returns the latest results for the text, and starts a search in the background if one is due. New results appear at
+ * the next redraw, which happens within a second.
  * @param {string} text
  */
 export function furtherLocks(text) {

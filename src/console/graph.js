@@ -1,14 +1,21 @@
-/** The wait-for graph: owners, with an arrow from each that waits to who holds what it wants. Owners on a cycle, a deadlock, are red. */
+/**
+ * Draws the wait-for graph of locks, with an arrow from each waiting owner to the owner that blocks it. Owners on a
+ * cycle (a deadlock) are red.
+ */
 import { s } from './dom.js';
 import { shorten, textOf } from './format.js';
 import { arrowHead, layout, way } from './ring.js';
 
+/** The maximum number of owners in the layered layout. */
 const MOST = 24;
 
-/** @typedef {{from: string, to: string, over: string, refused?: boolean}} Wait */
+/**
+ * An edge of the graph: the owner `from` waits for the owner `to` on the lock `over`.
+ * @typedef {{from: string, to: string, over: string, refused?: boolean}} Wait
+ */
 
 /**
- * Each line of the graph but those that follow from others.
+ * Converts the server's edges to waits, omitting those that two other edges on the same lock imply.
  * @param {import('./types').Edge[]} edges
  * @returns {Wait[]}
  */
@@ -17,12 +24,12 @@ export function waitsOf(edges) {
   /** @param {Wait} wait */
   const key = ({ from, to, over }) => JSON.stringify([over, from, to]);
   const known = new Set(all.map(key));
-  // Who stands third in a queue waits for the second, and the second for the holder: the line from the third to the holder says nothing more.
+  // If A waits for B and B waits for C on the same lock, the edge from A to C adds no information.
   return all.filter((wait) => !all.some((next) => next.over === wait.over && next.from === wait.from && next.to !== wait.to && known.has(key({ ...wait, from: next.to }))));
 }
 
 /**
- * Owners from which a chain of waits leads back to themselves.
+ * Returns the owners that are on a cycle of waits.
  * @param {Wait[]} waits
  */
 export function onCycle(waits) {
@@ -41,7 +48,8 @@ export function onCycle(waits) {
 }
 
 /**
- * How many waits lie between each owner and a holder that waits for nobody; a cycle has no such end, and stands in two columns.
+ * Assigns each owner a layer: the length of its longest chain of waits to an owner that is not waiting. A cycle has no
+ * such end, so its owners alternate between layers 0 and 1.
  * @param {Wait[]} waits
  * @param {Set<string>} cycle
  */
@@ -61,7 +69,7 @@ function ranks(waits, cycle) {
 }
 
 /**
- * A cycle alone is drawn as one, in the order of its waits; null when there is more, or less.
+ * Lays out the graph as a ring if it is exactly one cycle of three or more owners. Returns null otherwise.
  * @param {Wait[]} waits
  * @param {Set<string>} cycle
  * @param {number} width
@@ -81,7 +89,7 @@ function circle(waits, cycle, width) {
 }
 
 /**
- * Arrows go from left to right, on narrow pages down.
+ * Lays out the owners by layer. Arrows point from left to right, or downwards on narrow pages.
  * @param {Map<string, number>} rank
  * @param {number} width
  */
@@ -110,10 +118,12 @@ function arrange(rank, width) {
 }
 
 /**
+ * Draws one edge with the name of its lock. `beside.back` is true if the opposite edge exists too. `beside.named` is
+ * true if another edge from this owner already shows the lock's name.
  * @param {Wait} wait
  * @param {Map<string, import('./ring.js').Box>} boxes
  * @param {Set<string>} cycle
- * @param {{back: boolean, named: boolean}} beside whether there is a line the other way, too, and one with the name of the same lock
+ * @param {{back: boolean, named: boolean}} beside
  */
 function arrow({ from, to, over, refused }, boxes, cycle, { back, named }) {
   const [a, b] = [boxes.get(from), boxes.get(to)];
@@ -122,7 +132,7 @@ function arrow({ from, to, over, refused }, boxes, cycle, { back, named }) {
   }
   const line = way(a, b, back ? 7 : 0);
   const down = Math.abs(line.x2 - line.x1) < 30;
-  const above = line.x2 > line.x1 ? (back ? 14 : -6) : -6; // each on its own side
+  const above = line.x2 > line.x1 ? (back ? 14 : -6) : -6; // opposite edges get their labels on opposite sides
   const at = down ? { x: line.x1 + (back && line.y2 > line.y1 ? -8 : 8), y: (line.y1 + line.y2) / 2 + 4 } : { x: (line.x1 + line.x2) / 2, y: (line.y1 + line.y2) / 2 + above };
   const room = down ? 24 : Math.max(10, Math.floor(Math.abs(line.x2 - line.x1) / 7.5));
   return s(
@@ -135,6 +145,7 @@ function arrow({ from, to, over, refused }, boxes, cycle, { back, named }) {
 }
 
 /**
+ * Draws the wait-for graph as an SVG element at most about `width` pixels wide.
  * @param {Wait[]} waits
  * @param {number} width
  */

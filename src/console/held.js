@@ -1,12 +1,18 @@
-/** Who got which lock lately, as far as the protocol's events tell: the stage shows it at the leader that decided. */
+/** Tracks recent lock grants from protocol events. The protocol diagram shows each at the leader that granted it. */
 import { textOf } from './format.js';
 
 const KEPT = 20;
 
-/** @type {Map<string, {node: string, owner: string}>} by lock, the latest at the end; of a shared one the latest holder */
+/**
+ * The holder of each lock, in order of grant with the newest last. A shared lock has only its latest holder.
+ * @type {Map<string, {node: string, owner: string}>}
+ */
 const held = new Map();
 
-/** @param {import('./types').ProtocolEvent} event */
+/**
+ * Updates the tracked holders from a lock event.
+ * @param {import('./types').ProtocolEvent} event
+ */
 export function noteHolder({ node, what, resource, owner }) {
   const lock = textOf(resource);
   if (what === 'granted' || what === 'handed_over') {
@@ -21,7 +27,7 @@ export function noteHolder({ node, what, resource, owner }) {
 }
 
 /**
- * The latest at one node.
+ * Returns up to `most` of the locks that a node granted most recently and that are still held.
  * @param {string} node
  * @param {number} most
  */

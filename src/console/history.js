@@ -1,15 +1,21 @@
-/** Answers every query of the dashboards as values come, and remembers the answers of the last minutes for the charts. */
+/** Evaluates every dashboard query as metrics arrive, and keeps the last ten minutes of results for the charts. */
 import { boards } from './dashboards.js';
 import { evaluate } from './query.js';
 import { parse } from './query_parse.js';
 import { take } from './samples.js';
 
 const KEPT_MS = 10 * 60 * 1000;
-const EACH_MS = 1900; // every other second
+const EACH_MS = 1900; // metrics arrive every second, so every second update is evaluated
 
-/** @typedef {{name: string, points: [number, number][]}} Line */
+/**
+ * One line of a chart. Each point is [time in ms, value].
+ * @typedef {{name: string, points: [number, number][]}} Line
+ */
 
-/** @type {Map<string, {expression: import('./types').Expression, labelled: Map<string, {labels: Record<string, string>, points: [number, number][]}>}>} */
+/**
+ * For each query text, its parsed expression and its results by label set.
+ * @type {Map<string, {expression: import('./types').Expression, labelled: Map<string, {labels: Record<string, string>, points: [number, number][]}>}>}
+ */
 const answers = new Map();
 for (const board of boards) {
   for (const panel of board.panels) {
@@ -20,7 +26,10 @@ for (const board of boards) {
 }
 let lastAt = 0;
 
-/** @param {import('./types').MetricsView} view */
+/**
+ * Records a metrics update. If an evaluation is due, appends a point to each query's results and drops old points.
+ * @param {import('./types').MetricsView} view
+ */
 export function remember(view) {
   const now = Date.now();
   take(view, now);
@@ -47,7 +56,7 @@ export function remember(view) {
 }
 
 /**
- * The lines of a panel, each under its legend.
+ * Returns the lines of a panel, each named by its query's legend template.
  * @param {import('./types').Panel} panel
  * @returns {Line[]}
  */
@@ -60,7 +69,11 @@ export function linesOf(panel) {
   );
 }
 
-/** @param {Line} line */
+/**
+ * Returns the line's value in the most recent evaluation, or undefined if that produced none.
+ * @param {Line} line
+ */
 export const latest = ({ points }) => (points[points.length - 1][0] === lastAt ? points[points.length - 1][1] : undefined);
 
+/** Returns the start and the end of the retained history, in milliseconds. */
 export const spanOf = () => /** @type {[number, number]} */ ([lastAt - KEPT_MS, lastAt]);

@@ -1,9 +1,12 @@
-/** Shortcuts, and the page that lists them. */
+/** Handles keyboard shortcuts, and shows the dialog that lists them. */
 import { on, run } from './actions.js';
 import { h } from './dom.js';
 import { setSpeed, reel } from './reel.js';
 
-/** @typedef {{keys: string[], text: string, run: () => unknown, tab?: string}} Shortcut */
+/**
+ * A shortcut. If `tab` is set, the shortcut works only while that tab is open.
+ * @typedef {{keys: string[], text: string, run: () => unknown, tab?: string}} Shortcut
+ */
 
 /** @type {Shortcut[]} */
 const shortcuts = [];
@@ -48,13 +51,16 @@ addShortcuts([
   { keys: ['+', '-'], text: 'Protocol: faster, slower', tab: 'protocol', run: () => {} },
 ]);
 
-/** @param {() => string} tabOf */
+/**
+ * Starts handling shortcuts. `tabOf` returns the name of the open tab.
+ * @param {() => string} tabOf
+ */
 export function listenToKeys(tabOf) {
   document.addEventListener('keydown', (event) => {
     if (event.ctrlKey || event.altKey || event.metaKey || !enabled || takesText(event.target) || document.querySelector('dialog[open]')) {
       return;
     }
-    // Space presses the button that has the focus; everywhere else, also on the tabs, it is the theatre's.
+    // Space activates a focused button or link. Elsewhere, including on the tab bar, it pauses the Protocol tab.
     const pressed = event.key === ' ' && event.target instanceof Element && event.target.matches('button:not([role=tab]), summary, a');
     const found = shortcuts.find(({ keys, tab }) => keys.includes(event.key) && (!tab || tab === tabOf()));
     if (!found || pressed) {

@@ -1,30 +1,46 @@
-/** Keeps what the node sends over GET /events, and knows whether it is still true. */
+/**
+ * Maintains the connection to GET /events and stores the latest value of each view. A view is one of the JSON documents
+ * that the node sends. This module also detects when the views have become stale.
+ */
 
 const VIEWS = /** @type {const} */ (['cluster', 'locks', 'queues', 'cache', 'metrics', 'protocol']);
-const SILENT_MS = 5000; // the metrics come each second
-const LATE_MS = 3000; // all views come at once; one that is not there by now is refused, or has nothing to tell
+const SILENT_MS = 5000; // metrics arrive every second, so this much silence means a dead connection
+// All views arrive right after connecting. One that is missing after this delay is either forbidden or empty.
+const LATE_MS = 3000;
 const RETRY_MS = 2000;
-const KNOWN = 'synaxis-known'; // this browser has a password that the node took
+const KNOWN = 'synaxis-known'; // sessionStorage key: the node accepted this browser's credentials
 
-/** @type {import('./types').Views} */
+/**
+ * The latest value of each view.
+ * @type {import('./types').Views}
+ */
 export const views = {};
 
-/** Why the node does not show a view to this user, in its own words. @type {Partial<Record<typeof VIEWS[number], string>>} */
+/**
+ * The node's error message for each view that this user may not see.
+ * @type {Partial<Record<typeof VIEWS[number], string>>}
+ */
 export const refusals = {};
 
-/** @typedef {'connecting' | 'live' | 'stale' | 'locked' | 'refused'} Link */
+/**
+ * The connection's state. 'locked' means that a login is required, and 'refused' that the user has no permission.
+ * @typedef {'connecting' | 'live' | 'stale' | 'locked' | 'refused'} Link
+ */
 
-/** @type {{now: Link, heardAt: number}} */
+/**
+ * The current state of the connection, and the time at which data last arrived.
+ * @type {{now: Link, heardAt: number}}
+ */
 export const link = { now: 'connecting', heardAt: 0 };
 
-/** Whether a command needs a password, which a browser gives by itself once it has it. */
+/** True if the cluster requires a password. After a login, the browser sends the password automatically. */
 export let locked = false;
 
 /** @type {Set<(view: string) => void>} */
 const listeners = new Set();
 
 /**
- * Calls back after each change, with the view's name; 'link' when the connection is what changed.
+ * Registers a callback that receives the name of each view that changes, or 'link' if the connection's state changes.
  * @param {(view: string) => void} callback
  */
 export const onChange = (callback) => listeners.add(callback);
@@ -41,6 +57,7 @@ function become(now) {
 }
 
 /**
+ * Stores a view that arrived on the stream, and notifies the listeners.
  * @param {typeof VIEWS[number]} view
  * @param {string} data
  */
@@ -55,7 +72,8 @@ function take(view, data) {
 }
 
 /**
- * How the node answers, and why when it refuses. Without credentials the browser does not ask for them.
+ * Requests a path only to learn its HTTP status (0 on a network error) and, for 403, the error message. With
+ * `credentials` set to 'omit', a 401 does not open the browser's login prompt.
  * @param {string} path
  * @param {RequestCredentials} credentials
  */
@@ -72,7 +90,7 @@ async function ask(path, credentials = 'same-origin') {
 }
 
 /**
- * What did not come may be something that this user has no right to.
+ * Requests each view that has not arrived, to find out whether this user lacks permission for it.
  * @param {Set<string>} came
  */
 async function askForRest(came) {
@@ -89,8 +107,8 @@ async function askForRest(came) {
 const isKnown = () => sessionStorage.getItem(KNOWN) !== null;
 
 /**
- * Browsers ask for a password with a window of their own, over whatever was begun. So the page asks nothing that needs one before somebody wants to log in, or
- * has.
+ * Connects to the event stream, unless a login is needed first. The browser's login prompt interrupts the user, so the
+ * page sends no request that could open it until the user chooses to log in or has already done so.
  */
 export async function begin() {
   locked = (await ask('/cluster', 'omit')).status === 401;
@@ -101,7 +119,7 @@ export async function begin() {
   }
 }
 
-/** Has the browser ask for name and password. */
+/** Makes the browser prompt for a user name and password, and connects if the node accepts them. */
 export async function logIn() {
   const { status } = await ask('/cluster');
   if (status && status !== 401) {
@@ -110,6 +128,7 @@ export async function logIn() {
   }
 }
 
+/** Opens the event stream, and reconnects after an error or a long silence. */
 function connect() {
   const source = new EventSource('/events');
   const begunAt = Date.now();
@@ -138,9 +157,9 @@ function connect() {
     source.close();
     const { status } = refused ? await ask('/events', isKnown() ? 'same-origin' : 'omit') : { status: 0 };
     if (status === 401 || status === 403) {
-      become(status === 401 ? 'locked' : 'refused'); // trying again would make the browser ask again and again
+      become(status === 401 ? 'locked' : 'refused'); // a retry would reopen the login prompt
     } else if (Date.now() - awakeAt > SILENT_MS) {
-      connect(); // the computer or this tab has slept: nothing says that the node is away
+      connect(); // the computer or the browser tab was asleep, so the silence does not mean that the node is down
     } else {
       become('stale');
       setTimeout(connect, RETRY_MS);

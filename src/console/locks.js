@@ -1,4 +1,4 @@
-/** The tab Locks: who holds, who waits, who waits for whom, and deadlocks. */
+/** The Locks tab: holders, waiters, the wait-for graph and deadlocks. */
 import { act, on } from './actions.js';
 import { ask, doIt } from './ask.js';
 import { chartsOf } from './charts.js';
@@ -10,16 +10,21 @@ import { views } from './live.js';
 import { isWanted, searchField, wantedText } from './search.js';
 import { absent, empty, unseenAll, unseenGroups } from './teach.js';
 
+/** How long a refused deadlock stays on the page. */
 const REFUSED_MS = 60000;
-const FRAME = 34; // the border and padding of the box around a refused one
+const FRAME = 34; // border and padding of a deadlock's box, in pixels
 
 /** @typedef {{at: number, until: number, owner: string, over: string, waits: import('./graph.js').Wait[]}} Refused */
 
-/** @type {Refused[]} deadlocks that were refused lately, newest first, each with the circle that it would have closed */
+/**
+ * Requests that were recently refused as deadlocks, newest first, each with the cycle that it would have closed.
+ * @type {Refused[]}
+ */
 let refused = [];
 
 /**
- * The circle that a refused wait would have closed: as the event has it, else from the last look at the graph.
+ * Returns the cycle that a refused request would have closed. If the event does not carry the cycle, it is derived from
+ * the latest wait-for graph.
  * @param {import('./types').ProtocolEvent} event
  */
 function circleOf({ owner, resource, cycle }) {
@@ -33,7 +38,10 @@ function circleOf({ owner, resource, cycle }) {
   return all.filter((wait) => stuck.has(wait.from) && stuck.has(wait.to));
 }
 
-/** @param {import('./types').ProtocolEvent} event */
+/**
+ * Records a deadlock event for display. Only the three newest are kept.
+ * @param {import('./types').ProtocolEvent} event
+ */
 export function noteDeadlock(event) {
   refused.unshift({ at: event.at_ms, until: Date.now() + REFUSED_MS, owner: textOf(event.owner), over: textOf(event.resource), waits: circleOf(event) });
   refused = refused.slice(0, 3);
@@ -81,14 +89,20 @@ const table = (resources) =>
     ),
   );
 
-/** @param {import('./types').LocksView} view */
+/**
+ * Returns the locks that match the search field, including matches from the server if the view is truncated.
+ * @param {import('./types').LocksView} view
+ */
 function wantedOf({ resources, more }) {
   const here = resources.filter((lock) => isWanted([lock.resource, ...[...lock.holders, ...lock.waiters].map(({ owner }) => owner)].map(textOf)));
   const names = new Set(here.map(({ resource }) => textOf(resource)));
   return [...here, ...(more > 0 ? furtherLocks(wantedText()).filter(({ resource }) => !names.has(textOf(resource))) : [])];
 }
 
-/** @param {number} width */
+/**
+ * Renders the deadlocks that were refused within the last REFUSED_MS.
+ * @param {number} width
+ */
 function deadlocks(width) {
   refused = refused.filter(({ until }) => Date.now() < until);
   return refused.map(({ at, owner, over, waits }) =>
@@ -103,6 +117,7 @@ function deadlocks(width) {
 }
 
 /**
+ * Renders the Locks tab.
  * @param {import('./types').Views} now
  * @param {number} width
  */

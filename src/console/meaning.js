@@ -1,8 +1,11 @@
-/** What lies behind an event of the protocol, in a sentence: what is promised, and what it takes. */
+/** Explains protocol events to the user: the guarantee that each event provides, and how it is achieved. */
 
 /** @typedef {import('./types').ProtocolEvent} ProtocolEvent */
 
-/** @type {Record<string, Record<string, string>>} */
+/**
+ * The explanations, by the event's `kind` and `what`.
+ * @type {Record<string, Record<string, string>>}
+ */
 const OF = {
   election: {
     candidate: 'It has heard nothing from a leader for too long, and asks the others for their votes. It needs a majority.',
@@ -29,7 +32,10 @@ const OF = {
   },
 };
 
-/** @param {ProtocolEvent} event */
+/**
+ * Explains the state change of a cached copy.
+ * @param {ProtocolEvent} event
+ */
 function ofLine({ from = 'I', to = 'I', bus, why }) {
   if (to === 'I') {
     return why === 'written elsewhere' ? 'Every other copy goes before the write is acknowledged: from then on no node can answer with the old value.' : 'The value stays in memory, which is replicated: the next read fetches it from there.';
@@ -43,5 +49,8 @@ function ofLine({ from = 'I', to = 'I', bus, why }) {
   return from === 'I' ? 'It had no copy and asked the home of the key. From now on it answers reads by itself, without a message.' : 'It keeps its copy, but has to ask before it changes the value again.';
 }
 
-/** @param {ProtocolEvent} event */
+/**
+ * Returns the explanation of an event, or '' if there is none.
+ * @param {ProtocolEvent} event
+ */
 export const meaningOf = (event) => (event.kind === 'line' ? ofLine(event) : (OF[event.kind][event.what ?? ''] ?? ''));

@@ -1,4 +1,4 @@
-# The console's files, served at / and /console/FILE: each that is to be served is named here.
+# The console's files, served at / and /console/FILE. A file is served only if it is listed here.
 console_boards = custom_target('console_boards', output : 'dashboards.js', depend_files : files('../../tools/codegen/dashboards_panels.py'),
   command : [find_program('python3'), files('../../tools/codegen/console_boards.py'), '@OUTPUT@'])
 console_files = [console_boards, files('index.html', 'icon.svg', 'console.css', 'parts.css',

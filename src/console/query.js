@@ -1,10 +1,11 @@
-/** Answers the queries of the Grafana dashboards from what the page has seen. */
+/** Evaluates the PromQL queries of the Grafana dashboards against the samples that the page has received. */
 import { rateOf, seriesOf } from './samples.js';
 
 /** @typedef {import('./types').Expression} Expression */
 /** @typedef {import('./types').Labelled} Labelled */
 
 /**
+ * Returns true if the labels satisfy every matcher. A matcher is [label, operator, value].
  * @param {Record<string, string>} labels
  * @param {[string, string, string][]} where
  */
@@ -16,6 +17,7 @@ const fits = (labels, where) =>
   });
 
 /**
+ * Evaluates a selector. `read` extracts the value of each matching series, or returns undefined to skip it.
  * @param {Extract<Expression, {op: 'select'}>} wanted
  * @param {(series: import('./samples.js').Series) => number | undefined} read
  */
@@ -32,12 +34,14 @@ function select({ name, where }, read) {
 }
 
 /**
+ * Returns only the labels with these names.
  * @param {Record<string, string>} labels
  * @param {string[]} names
  */
 const only = (labels, names) => Object.fromEntries(names.filter((name) => name in labels).map((name) => [name, labels[name]]));
 
 /**
+ * Groups values by the labels in `by`, and calls `make` to produce one result for each group.
  * @template T
  * @param {Labelled[]} values
  * @param {string[]} by
@@ -61,7 +65,10 @@ const FOLDS = {
   count: (values) => values.length,
 };
 
-/** @param {Extract<Expression, {op: 'fold'}>} fold */
+/**
+ * Evaluates an aggregation: sum, max, min, count or topk.
+ * @param {Extract<Expression, {op: 'fold'}>} fold
+ */
 function folded({ name, by, args }) {
   if (name === 'topk') {
     const [most, of] = args;
@@ -71,13 +78,14 @@ function folded({ name, by, args }) {
   }
   const values = evaluate(args[0]);
   if (name === 'sum' && !by.length && !values.length) {
-    return [{ labels: {}, value: 0 }]; // nodes do not send counters that never counted
+    return [{ labels: {}, value: 0 }]; // nodes omit counters that are still zero
   }
   return grouped(values, by, (labels, group) => ({ labels, value: FOLDS[name](group.map(({ value }) => value)) }));
 }
 
 /**
- * Within the bucket in which the share falls, evenly spread, as Prometheus does it.
+ * Estimates a quantile from cumulative histogram buckets by linear interpolation within a bucket, as Prometheus does.
+ * Returns undefined for an empty histogram.
  * @param {number} share
  * @param {Labelled[]} buckets
  */
@@ -92,7 +100,10 @@ function quantile(share, buckets) {
   return sorted[at].to === Infinity ? from.to : from.to + ((sorted[at].to - from.to) * (all * share - from.value)) / (sorted[at].value - from.value);
 }
 
-/** @param {Extract<Expression, {op: 'call'}>} call */
+/**
+ * Evaluates a function call. increase() ignores its range and returns the increase since the page was opened.
+ * @param {Extract<Expression, {op: 'call'}>} call
+ */
 function called({ name, args }) {
   const [first, second] = args;
   if (name === 'vector') {
@@ -113,7 +124,10 @@ const SUMS = { '+': (a, b) => a + b, '-': (a, b) => a - b, '*': (a, b) => a * b,
 /** @type {Record<string, (a: number, b: number) => boolean>} */
 const TESTS = { '==': (a, b) => a === b, '!=': (a, b) => a !== b, '<': (a, b) => a < b, '>': (a, b) => a > b };
 
-/** @param {Extract<Expression, {op: 'pair'}>} pair */
+/**
+ * Evaluates a binary operator. Arithmetic results that are not finite are dropped.
+ * @param {Extract<Expression, {op: 'pair'}>} pair
+ */
 function paired({ sign, on, left, right }) {
   const one = evaluate(left);
   if (sign === 'or') {
@@ -138,6 +152,7 @@ function paired({ sign, on, left, right }) {
 }
 
 /**
+ * Evaluates an expression at the current time and returns an instant vector.
  * @param {Expression} expression
  * @returns {Labelled[]}
  */

@@ -1,12 +1,14 @@
-/** Reads the queries of the Grafana dashboards: as much of PromQL as tools/codegen/dashboards_panels.py uses. */
+/** Parses the subset of PromQL that tools/codegen/dashboards_panels.py uses. */
 
 /** @typedef {import('./types').Expression} Expression */
 
 const TOKEN = /\s*(\d+(?:\.\d+)?[smh]?|[A-Za-z_]\w*|"[^"]*"|=~|!~|==|!=|[-+*/(){}[\],=<>])/y;
 const FOLDS = ['sum', 'max', 'min', 'count', 'topk'];
 const CALLS = ['rate', 'increase', 'histogram_quantile', 'vector'];
+/** The binary operators, from the lowest precedence to the highest. */
 const SIGNS = [['or'], ['==', '!=', '<', '>'], ['+', '-'], ['*', '/']];
 
+/** A recursive-descent parser over the tokens of one query. */
 class Reader {
   /** @param {string} text */
   constructor(text) {
@@ -32,14 +34,20 @@ class Reader {
     return this.tokens[this.at - 1] ?? '';
   }
 
-  /** @param {string} token */
+  /**
+   * Consumes the next token and returns true if it equals `token`.
+   * @param {string} token
+   */
   has(token) {
     const found = this.peek() === token;
     this.at += found ? 1 : 0;
     return found;
   }
 
-  /** @param {string} token */
+  /**
+   * Consumes the next token, and throws unless it equals `token`.
+   * @param {string} token
+   */
   need(token) {
     const found = this.next();
     if (found !== token) {
@@ -47,7 +55,7 @@ class Reader {
     }
   }
 
-  /** Names in parentheses. */
+  /** Parses a parenthesised list of label names. */
   names() {
     const names = [];
     this.need('(');
@@ -59,7 +67,8 @@ class Reader {
   }
 
   /**
-   * @param {number} level of SIGNS; the first binds least
+   * Parses binary operators of precedence `level` and higher.
+   * @param {number} level an index into SIGNS
    * @returns {Expression}
    */
   pair(level = 0) {
@@ -89,7 +98,10 @@ class Reader {
     return args;
   }
 
-  /** @returns {Expression} */
+  /**
+   * Parses an operand: a parenthesised expression, a number, an aggregation, a call or a selector.
+   * @returns {Expression}
+   */
   single() {
     if (this.has('(')) {
       const inner = this.pair();
@@ -125,7 +137,7 @@ class Reader {
     }
     while (this.has('[')) {
       while (!this.has(']')) {
-        this.next(); // the console has its own idea of how far back a rate looks
+        this.next(); // skip the range, because the console uses its own window for rates
       }
     }
     return { op: 'select', name, where };
@@ -133,6 +145,7 @@ class Reader {
 }
 
 /**
+ * Parses a query. Throws an Error if it is outside the supported subset.
  * @param {string} text
  * @returns {Expression}
  */

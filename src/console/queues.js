@@ -1,4 +1,4 @@
-/** The tab Queues: how full each topic is, how far its consumer groups are in each partition, and their dead letters. */
+/** The Queues tab: each topic's depth, its consumer groups' lag in each partition, and their dead letters. */
 import { act, on } from './actions.js';
 import { ask, doIt } from './ask.js';
 import { chartsOf, valueOf } from './charts.js';
@@ -12,7 +12,7 @@ import { absent, empty, unseenAll, unseenGroups } from './teach.js';
 
 /** @typedef {import('./types').Topic} Topic */
 
-const OPEN = 8; // with more topics, partitions are for who opens them
+const OPEN = 8; // with more topics than this, partition tables start collapsed
 
 on('delete-topic', async (topic) => {
   const name = /** @type {import('./types').Name} */ (topic);
@@ -28,13 +28,16 @@ on('delete-topic', async (topic) => {
 });
 
 /**
- * How full it is beside the fullest, as a bar.
+ * Draws a bar whose length is `value` relative to `most`.
  * @param {number} value
  * @param {number} most
  */
 const bar = (value, most) => s('svg', { class: 'level', viewBox: '0 0 100 6', preserveAspectRatio: 'none', 'aria-hidden': 'true' }, s('rect', { width: 100, height: 6 }), s('rect', { class: 'full', width: most ? (value / most) * 100 : 0, height: 6 }));
 
-/** @param {Topic} topic */
+/**
+ * Renders a topic's table of partitions, with each consumer group's lag and messages in flight.
+ * @param {Topic} topic
+ */
 function partitions({ topic, partitions: parts, groups }) {
   const leaders = new Map(views.cluster?.groups.map(({ group, leader }) => [group, leader]));
   const most = Math.max(...parts.map(({ depth }) => depth));
@@ -66,6 +69,7 @@ function partitions({ topic, partitions: parts, groups }) {
 }
 
 /**
+ * Renders one consumer group of a topic.
  * @param {Topic} topic
  * @param {import('./types').ConsumerGroup} group
  */
@@ -90,7 +94,10 @@ const card = (topic) =>
     h('details', { open: topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= OPEN }, h('summary', null, plural(topic.partitions.length, 'partition')), partitions(topic)),
   );
 
-/** @param {import('./types').Views} now */
+/**
+ * Renders the Queues tab.
+ * @param {import('./types').Views} now
+ */
 export function queues({ queues: view }) {
   if (!view) {
     return [absent('queues', 'the queues')];
@@ -103,7 +110,8 @@ export function queues({ queues: view }) {
       ]),
     ];
   }
-  const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => valueOf('queues', title) ?? 0); // of all topics, not only of those that are listed
+  // These totals come from the metrics, so they also cover the topics that are not listed.
+  const [waiting, flying, dead] = ['Waiting', 'In flight', 'Dead letters'].map((title) => valueOf('queues', title) ?? 0);
   return [
     h('dl', { class: 'figures' }, figure('topics', view.topics.length + view.more), figure('messages waiting', waiting), figure('in flight', flying), figure('dead letters', dead, dead ? 'bad' : '')),
     ...unseenGroups(view.unseen),

@@ -1,4 +1,6 @@
-/** What the try-it box can do: each as a request of the page, as a command of redis-cli, and as a call of curl. */
+/**
+ * Defines the operations of the try-it box, each as an HTTP request (for the page and curl) and a redis-cli command.
+ */
 import { inPath } from './request.js';
 
 /** @typedef {Record<string, string>} Values */
@@ -6,8 +8,8 @@ import { inPath } from './request.js';
 /**
  * @typedef {object} Recipe
  * @property {string} title
- * @property {string} text what comes of it
- * @property {[string, string, string, string[]?][]} fields name, label, value at first, choices
+ * @property {string} text a description of the effect
+ * @property {[string, string, string, string[]?][]} fields name, label, initial value, choices
  * @property {(values: Values) => import('./types').Request} request
  * @property {(values: Values) => string[]} redis
  */
@@ -16,7 +18,7 @@ import { inPath } from './request.js';
 const ms = (seconds) => String(Math.round(Number(seconds) * 1000));
 
 /**
- * Fields that were left empty are not sent.
+ * Removes empty fields from a request body.
  * @param {Record<string, unknown>} body
  */
 const filled = (body) => Object.fromEntries(Object.entries(body).filter(([, value]) => value !== '' && value !== undefined));
@@ -82,12 +84,13 @@ export const recipes = {
 };
 
 /**
- * For a shell: as it is when that is safe, else in quotes.
+ * Quotes an argument for a POSIX shell, unless it is safe without quotes.
  * @param {string} word
  */
 export const quote = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, `'\\''`)}'`);
 
 /**
+ * Returns the curl command line that sends the request to `origin`.
  * @param {string} program curl with its options
  * @param {import('./types').Request} request
  * @param {string} origin

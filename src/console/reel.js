@@ -1,30 +1,43 @@
-/** Plays the events of the protocol: as they come, slowed down, or one by one. Knows nothing of how they are drawn. */
+/** Queues protocol events and plays them live, slowed down or one at a time. A callback draws them. */
 
 /** @typedef {import('./types').ProtocolEvent} ProtocolEvent */
 
+/** The maximum length of the queue during live or paused playback. */
 const WAITING = 500;
-const SCENE = 30; // slowed down, so many in a row are played, and then what happens by then: single ones out of many would tell nothing
+// The maximum length of the queue during slow playback. Further events are dropped until the queue is empty, because a
+// run of consecutive events is easier to follow than scattered samples.
+const SCENE = 30;
+/** The number of played events that the list keeps. */
 const SHOWN = 60;
+/** Arriving events are collected for this long and then sorted by time. */
 const MOMENT_MS = 300;
-const AT_ONCE = 12; // more in one moment is no picture any more: they go to the list alone
+// Live playback draws at most this many events of a batch. The others appear only in the list.
+const AT_ONCE = 12;
 
-/** What an event has for itself; 0: all at once, as they come. */
+/** The playback speeds. `ms` is the time for each event; 0 plays events as they arrive. */
 export const SPEEDS = /** @type {const} */ ([
   { name: 'Live', ms: 0 },
   { name: '1 a second', ms: 1000 },
   { name: '1 in 3 s', ms: 3000 },
 ]);
 
+/** The state of the player. */
 export const reel = {
   paused: false,
   speed: 0,
-  /** Left out because more came than could be shown, here or at the node. */
+  /** The number of events that were dropped, here or by the node, because they arrived too fast. */
   lost: 0,
   /** @type {ProtocolEvent[]} */
   waiting: [],
-  /** @type {ProtocolEvent[]} newest first */
+  /**
+   * The events that were played, newest first.
+   * @type {ProtocolEvent[]}
+   */
   shown: [],
-  /** @type {Set<string>} kinds that are not to be seen */
+  /**
+   * The kinds of event that the user has filtered out.
+   * @type {Set<string>}
+   */
   hidden: new Set(),
 };
 
@@ -33,17 +46,25 @@ let play = () => {};
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer;
 
-/** @param {typeof play} callback */
+/**
+ * Sets the callback that plays an event. Its argument `stays` is true if the drawing should remain until the next
+ * event, and `drawn` is false if the event should not be drawn at all.
+ * @param {typeof play} callback
+ */
 export function playWith(callback) {
   play = callback;
 }
 
-let missed = false; // events that were not kept, before the next one
+let missed = false; // events were dropped before the next one that is queued
+/** False from the time the queue overflows until it is empty again. */
 let taking = true;
 /** @type {import('./types').ProtocolView} */
 let arriving = { events: [], lost: 0 };
 
-/** @param {boolean} drawn */
+/**
+ * Plays the next queued event, if there is one.
+ * @param {boolean} drawn
+ */
 function one(drawn) {
   const event = reel.waiting.shift();
   if (event) {
@@ -53,6 +74,7 @@ function one(drawn) {
   }
 }
 
+/** Plays queued events at the selected speed, unless playback is paused. */
 function go() {
   clearTimeout(timer);
   timer = undefined;
@@ -71,7 +93,8 @@ function go() {
 }
 
 /**
- * What happened on other nodes is heard of a little later: within a moment, clocks know the order better.
+ * Accepts events from the stream. Events of other nodes arrive slightly later than this node's, so events are collected
+ * for MOMENT_MS and then ordered by their timestamps.
  * @param {import('./types').ProtocolView} view
  */
 export function takeEvents({ events, lost }) {
@@ -87,6 +110,7 @@ export function takeEvents({ events, lost }) {
 }
 
 /**
+ * Queues as many events as fit, counts the rest as lost, and sets `gap` on the first event after a loss.
  * @param {ProtocolEvent[]} events
  * @param {number} lost
  */
@@ -107,25 +131,32 @@ function lineUp(events, lost) {
   }
 }
 
+/** Pauses or resumes playback. */
 export function pause() {
   reel.paused = !reel.paused;
   go();
 }
 
-/** The next event alone; stops what is running. */
+/** Pauses playback and plays the next event. */
 export function step() {
   reel.paused = true;
   one(true);
 }
 
-/** @param {number} speed index into SPEEDS */
+/**
+ * Selects a speed and resumes playback.
+ * @param {number} speed index into SPEEDS
+ */
 export function setSpeed(speed) {
   reel.speed = Math.min(SPEEDS.length - 1, Math.max(0, speed));
   reel.paused = false;
   go();
 }
 
-/** @param {string} kind */
+/**
+ * Hides or shows one kind of event.
+ * @param {string} kind
+ */
 export function toggle(kind) {
   if (reel.hidden.delete(kind)) {
     missed = true;

@@ -1,6 +1,7 @@
-/** Asks the node that the page came from. */
+/** Sends HTTP requests to the node that served the page. */
 
 /**
+ * Sends a request and parses its JSON response. It never rejects: a network or parse error gives status 0.
  * @param {import('./types').Request} request
  * @returns {Promise<import('./types').Answer>}
  */
@@ -14,11 +15,14 @@ export async function send({ method, path, body }) {
   }
 }
 
-/** @param {import('./types').Answer} answer */
+/**
+ * Returns the error message of a failed request, for display.
+ * @param {import('./types').Answer} answer
+ */
 export const problemOf = ({ body }) => [body.code, body.error, body.detail].filter(Boolean).join(' · ');
 
 /**
- * A name as a path or a query has it; one that is not text cannot be asked for.
+ * Percent-encodes a name for a URL path or query. A name that is not valid UTF-8 is encoded byte by byte.
  * @param {import('./types').Name} name
  */
 export const inPath = (name) => {

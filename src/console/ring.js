@@ -1,15 +1,21 @@
-/** The nodes of the cluster in a ring: where each stands, and lines between them. */
+/** Lays out the nodes of the cluster in a ring, and draws their boxes and the arrows between them. */
 import { s } from './dom.js';
 import { shorten } from './format.js';
 
-/** @typedef {{x: number, y: number, width: number, height: number}} Box */
+/**
+ * A rectangle in pixels. `x` and `y` are its centre.
+ * @typedef {{x: number, y: number, width: number, height: number}} Box
+ */
 
-/** From this width of the tab on, a drawing shares its row with what explains it; parts.css has the same numbers. */
+/**
+ * In a tab at least WIDE pixels wide, a diagram and its table or list are side by side, GAP pixels apart. parts.css
+ * uses the same numbers.
+ */
 export const WIDE = 900;
 export const GAP = 20;
 
 /**
- * Boxes on an ellipse that fills the width, the first on top; narrow pages get narrower boxes.
+ * Places a box for each name on an ellipse, with the first at the top. Narrow pages get narrower boxes.
  * @param {string[]} names
  * @param {number} width
  * @param {number} tall height of a box
@@ -29,7 +35,7 @@ export function layout(names, width, tall, between = 64) {
 }
 
 /**
- * Where a line from a point within the box leaves it, a little outside.
+ * Returns the point at which the line from `from` (inside the box) towards `to` is `gap` pixels outside the box.
  * @param {Box} box
  * @param {{x: number, y: number}} from
  * @param {{x: number, y: number}} to
@@ -44,7 +50,8 @@ function leave(box, from, to, gap) {
 }
 
 /**
- * From box to box, a little to its right, so that the way back is another line.
+ * Returns the end points of an arrow between two boxes. The arrow is shifted `shift` pixels to its right, so that
+ * arrows in opposite directions do not overlap.
  * @param {Box} from
  * @param {Box} to
  * @param {number} [shift]
@@ -57,12 +64,13 @@ export function way(from, to, shift = 7) {
   return { x1: a.x, y1: a.y, x2: b.x, y2: b.y };
 }
 
-/** The head of every arrow; a page has it once. */
+/** Creates the SVG marker `#head`, which all arrows use as their arrowhead. */
 export const arrowHead = () =>
   s('marker', { id: 'head', viewBox: '0 0 8 8', refX: 6, refY: 4, markerWidth: 7, markerHeight: 7, orient: 'auto-start-reverse' }, s('path', { d: 'M0 0L8 4L0 8z' }));
 
 /**
- * A node's box: its name, and lines below it, each a text or what stands there.
+ * Draws a node's box with its name and, below it, `lines`. Each line is a string or an SVG element that positions
+ * itself. `kind` holds additional CSS classes.
  * @param {string} name
  * @param {Box} box
  * @param {string} kind

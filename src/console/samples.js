@@ -1,18 +1,27 @@
-/** What the nodes counted in the last seconds, by metric: enough for a rate, and for how much a counter rose since the page was opened. */
+/** Stores the last few samples of every metric, for computing rates and the increase since the page was opened. */
 
+/** The number of samples that each series keeps. */
 const KEPT = 10;
 
 /**
- * A series of one node. `risen` is what the counter rose since the page was opened; a node that started again begins at 0.
+ * One time series of one node. `risen` is the counter's increase since the page was opened; a decrease is treated as a
+ * restart from 0. Each point is [time in ms, `risen` at that time].
  * @typedef {{labels: Record<string, string>, last: number, risen: number, points: [number, number][]}} Series
  */
 
-/** @type {Map<string, Map<string, Series>>} by metric, then by node and labels */
+/**
+ * All series, by metric name and then by node and labels.
+ * @type {Map<string, Map<string, Series>>}
+ */
 const metrics = new Map();
-/** @type {Set<string>} */
+/**
+ * The nodes that have reported metrics before.
+ * @type {Set<string>}
+ */
 const known = new Set();
 
 /**
+ * Parses the labels of a series, and adds the `job` and `instance` labels that Prometheus would add.
  * @param {string} text as in name{a="b",c="d"}
  * @param {string} node
  */
@@ -26,6 +35,7 @@ function labelsOf(text, node) {
 }
 
 /**
+ * Appends a sample to the series named by `text`, creating the series if necessary.
  * @param {string} text
  * @param {string} node
  * @param {number} value
@@ -38,7 +48,7 @@ function put(text, node, value, atMs) {
   metrics.set(name, all);
   let series = all.get(key);
   if (!series) {
-    // A counter that appears on a node that the page has watched was 0 before.
+    // Nodes omit counters that are zero, so a new series of a node that has reported before started at 0.
     series = { labels: labelsOf(text.slice(name.length), node), last: known.has(node) ? 0 : value, risen: 0, points: [] };
     if (known.has(node)) {
       series.points.push([atMs - 1000, 0]);
@@ -54,7 +64,7 @@ function put(text, node, value, atMs) {
 }
 
 /**
- * Series that were not among the newest values are gone: a topic was deleted, a node is away.
+ * Deletes the series that were missing from the update at `atMs`, such as those of a deleted topic or a failed node.
  * @param {number} atMs
  */
 function forget(atMs) {
@@ -68,8 +78,9 @@ function forget(atMs) {
 }
 
 /**
+ * Records one metrics update.
  * @param {import('./types').MetricsView} view
- * @param {number} atMs when it came: the clocks of the nodes may differ
+ * @param {number} atMs the arrival time by the browser's clock, because the nodes' clocks may differ
  */
 export function take(view, atMs) {
   for (const { node, values } of view.nodes) {
@@ -88,7 +99,7 @@ export function take(view, atMs) {
 export const seriesOf = (name) => metrics.get(name)?.values() ?? [];
 
 /**
- * How fast it rises, in a second; undefined after one value alone.
+ * Returns a counter's increase per second over the stored samples, or undefined if there is only one sample.
  * @param {Series} series
  */
 export function rateOf({ points }) {

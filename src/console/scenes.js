@@ -1,4 +1,7 @@
-/** Short plays for the protocol's stage: a few requests in their order, with names of their own, cleaned up behind them. */
+/**
+ * Runs short demos for the Protocol tab. Each sends a few requests on names that start with "demo-". The lock demos
+ * release their locks; the demo topic and key remain.
+ */
 import { on } from './actions.js';
 import { say } from './ask.js';
 import { problemOf, send } from './request.js';
@@ -13,6 +16,7 @@ import { openTab } from './tabs.js';
 const post = (path, body) => send({ method: 'POST', path, body });
 
 /**
+ * Requests an exclusive lock for 30 seconds, waiting up to `wait` seconds for it.
  * @param {string} resource
  * @param {string} owner
  * @param {number} wait
@@ -25,7 +29,10 @@ const release = ({ ok, body }) => (ok ? post('/lock/release', { lock_id: body.lo
 /** @param {number} ms */
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Until somebody waits for it: the queue's order is the play. @param {string} resource */
+/**
+ * Polls until the lock has a waiter (100 times at most), because the demos depend on the order of their requests.
+ * @param {string} resource
+ */
 async function awaited(resource) {
   for (let tries = 0; tries < 100; tries += 1) {
     const { body } = await send({ method: 'GET', path: `/lock?resource_id=${encodeURIComponent(resource)}` });
@@ -80,7 +87,10 @@ async function copies() {
   return answer.ok ? 'demo-price was written and read in turn.' : problemOf(answer);
 }
 
-/** @type {Record<string, () => Promise<string>>} */
+/**
+ * The demos by name. Each resolves to the message that reports its outcome.
+ * @type {Record<string, () => Promise<string>>}
+ */
 const plays = { handover, deadlock, dead, copies };
 let running = false;
 

@@ -1,14 +1,16 @@
-/** What an event of the protocol means: a sentence, and who sends what to whom. */
+/** Describes protocol events: a sentence for the event list, and the sender, receivers and label for the diagram. */
 import { h } from './dom.js';
 import { count, nameOf, shorten, textOf } from './format.js';
 
 /** @typedef {import('./types').ProtocolEvent} ProtocolEvent */
 
 /**
- * `from` sends to each of `to`; without receivers it happens within `from`.
+ * The description of an event. The node `from` sends a message to each node in `to`. If `to` is empty, the event is
+ * local to `from`.
  * @typedef {{text: import('./types').Child[], from: string, to: string[], label: string, tag: string}} Scene
  */
 
+/** The MESI states, in order of increasing rights. */
 const RANK = 'ISEM';
 const WHY = /** @type {Record<string, string>} */ ({
   evicted: 'to make room',
@@ -18,6 +20,7 @@ const WHY = /** @type {Record<string, string>} */ ({
 });
 
 /**
+ * Returns the verb that describes a transition between two MESI states.
  * @param {string} from
  * @param {string} to
  */
@@ -32,7 +35,8 @@ function verbOf(from, to) {
 }
 
 /**
- * A node that gains rights asks the key's home; one that loses them was asked by it, and a flush brings the newest value there.
+ * Describes the state change of a cached copy. A node that gains rights or flushes a value sends a message to the key's
+ * home (its group's leader). A node that loses rights has received a message from the home.
  * @param {ProtocolEvent} event
  * @param {string[]} others
  * @returns {Scene}
@@ -51,6 +55,7 @@ function ofLine({ node, key, from = 'I', to = 'I', bus, why = '', peer }, others
 }
 
 /**
+ * Describes an election event or a PBFT view change.
  * @param {ProtocolEvent} event
  * @param {string[]} others
  * @returns {Scene}
@@ -68,7 +73,7 @@ function ofElection({ node, group, term = 0, what = '' }, others) {
 }
 
 /**
- * The leader of the lock's group decides, and tells its followers.
+ * Describes a lock event, as a message from the leader of the lock's group to the other nodes.
  * @param {ProtocolEvent} event
  * @param {string[]} others
  * @returns {Scene}
@@ -93,6 +98,7 @@ function ofLock({ node, what = '', resource, owner, token }, others) {
 }
 
 /**
+ * Describes a queue event.
  * @param {ProtocolEvent} event
  * @param {string[]} others
  * @returns {Scene}
@@ -110,8 +116,9 @@ function ofQueue({ node, what = '', topic, group, count: many = 1 }, others) {
 }
 
 /**
+ * Returns the description of any protocol event.
  * @param {ProtocolEvent} event
- * @param {string[]} nodes that are up
+ * @param {string[]} nodes the names of the nodes that are up
  * @returns {Scene}
  */
 export function sceneOf(event, nodes) {

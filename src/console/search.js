@@ -1,13 +1,14 @@
-/** A field that leaves of a long list what has some text in its names. */
+/** The search field that filters long lists by name. */
 import { on } from './actions.js';
 import { h } from './dom.js';
 
-const FROM = 8; // rows; shorter lists are read faster than a field is filled
+const FROM = 8; // a list with fewer rows gets no search field
 
 let typed = '';
-let wanted = ''; // the same in small letters
+let wanted = ''; // `typed` in lower case
 
 /**
+ * Renders the search field for a list of `rows` rows. Returns a falsy value if the list is short and not filtered.
  * @param {string} what
  * @param {number} rows
  */
@@ -15,15 +16,15 @@ export const searchField = (what, rows) =>
   (rows >= FROM || wanted) && h('input', { type: 'search', id: 'search', 'data-key': 'search', placeholder: `Find ${what}`, 'aria-label': `Find ${what}`, value: typed, autocomplete: 'off', spellcheck: 'false' });
 
 /**
- * Whether one of these names has the text, in any case.
+ * Returns true if the search field is empty or one of the names contains its text, ignoring case.
  * @param {string[]} names
  */
 export const isWanted = (names) => !wanted || names.some((name) => name.toLowerCase().includes(wanted));
 
-/** What is looked for, as it was typed. */
+/** Returns the search text as the user typed it. */
 export const wantedText = () => typed;
 
-/** What is looked for on one tab means nothing on the next. */
+/** Clears the search text. It is called when the user switches tabs. */
 export function forgetSearch() {
   typed = wanted = '';
 }

@@ -1,4 +1,6 @@
-/** The stage of the protocol: nodes with the states of the keys that were touched last, and messages that fly between them. */
+/**
+ * Draws the protocol diagram: the nodes with their recently used keys and locks, and animated messages between them.
+ */
 import { copiesOf, forgetCopies, noteCopy, rowOf, ROWS } from './copies.js';
 import { s } from './dom.js';
 import { shorten, textOf } from './format.js';
@@ -6,17 +8,20 @@ import { heldAt, noteHolder } from './held.js';
 import { arrowHead, layout, nodeBox, way } from './ring.js';
 import { sceneOf } from './script.js';
 
+/** How long a message stays visible during live playback. */
 const LASTS_MS = 1600;
-const AT_ONCE = 6; // more flights are no picture any more
+const AT_ONCE = 6; // more simultaneous messages would be unreadable
+/** The height of one key's or lock's row, in pixels. */
 const ROW = 22;
-const FIRST = 46; // where the first key stands in a node's box
-const BETWEEN = 108; // pixels from row to row of nodes, for the labels
+const FIRST = 46; // y offset of the first row in a node's box
+const BETWEEN = 108; // pixels between rows of nodes, which leaves room for labels
 
 /** @type {Map<string, import('./ring.js').Box>} */
 let boxes = new Map();
 let drawnFor = 0;
 const flights = s('g');
-const labels = s('g'); // above all lines
+const labels = s('g'); // a separate layer, so that labels cover all arrows
+/** The layer with the messages in flight. It persists across redraws, so that animations continue. */
 const air = s('g', { class: 'air', 'data-keep': true, 'data-key': 'air' }, flights, labels);
 
 function clear() {
@@ -25,6 +30,7 @@ function clear() {
 }
 
 /**
+ * Draws the tracked keys in a node's box, each with its MESI state on that node.
  * @param {string} node
  * @param {import('./ring.js').Box} box
  */
@@ -40,7 +46,7 @@ const copies = (node, box) =>
   );
 
 /**
- * Locks that a node gave away, where there is room below the keys.
+ * Draws the locks that a node granted, in the rows of its box that keys do not use.
  * @param {string} node
  * @param {import('./ring.js').Box} box
  */
@@ -59,6 +65,7 @@ function locks(node, box) {
 }
 
 /**
+ * Draws the nodes, with an empty placeholder for the layer of messages in flight.
  * @param {import('./types').ClusterView} cluster
  * @param {number} width
  */
@@ -66,7 +73,7 @@ export function stage({ nodes, groups }, width) {
   const made = layout(nodes.map(({ name }) => name), width, FIRST + ROWS * ROW + 4, BETWEEN);
   ({ boxes } = made);
   if (drawnFor !== width) {
-    clear(); // their places are elsewhere
+    clear(); // the boxes have moved, so the existing arrows are misplaced
     drawnFor = width;
   }
   return s(
@@ -83,7 +90,7 @@ export function stage({ nodes, groups }, width) {
 }
 
 /**
- * Puts the messages that are flying into the stage that is in the page.
+ * Replaces the placeholder in a newly inserted diagram by the persistent layer of messages in flight.
  * @param {Element} parent
  */
 export function liftOff(parent) {
@@ -96,7 +103,7 @@ export function liftOff(parent) {
 const isStill = () => matchMedia('(prefers-reduced-motion: reduce)').matches;
 
 /**
- * A dot runs along the line; who wants less motion sees the line alone.
+ * Creates a dot that moves along the line. It is not used if the user prefers reduced motion.
  * @param {{x1: number, y1: number, x2: number, y2: number}} line
  */
 function dot({ x1, y1, x2, y2 }) {
@@ -109,11 +116,11 @@ function dot({ x1, y1, x2, y2 }) {
 const pen = /** @type {CanvasRenderingContext2D} */ (document.createElement('canvas').getContext('2d'));
 
 /**
- * What is sent, on a ground of its colour; where another label is in the way, the list has to do.
+ * Draws a message's label on a coloured background. Returns null if it would overlap another label.
  * @param {string} text
  * @param {number} x
  * @param {number} y
- * @param {string} ink its colour
+ * @param {string} ink the CSS classes that select the colour
  */
 function label(text, x, y, ink) {
   if ([...labels.children].some((other) => Math.abs(Number(other.getAttribute('data-x')) - x) < 90 && Math.abs(Number(other.getAttribute('data-y')) - y) < 24)) {
@@ -126,7 +133,7 @@ function label(text, x, y, ink) {
 }
 
 /**
- * The copy that changes, in its node's box.
+ * Highlights the row of the cached copy that the event changes, if there is one.
  * @param {import('./types').ProtocolEvent} event
  */
 function changed({ kind, key, node }) {
@@ -135,9 +142,10 @@ function changed({ kind, key, node }) {
 }
 
 /**
+ * Draws the arrows of one event. `up` names the nodes that are up.
  * @param {import('./types').ProtocolEvent} event
  * @param {string[]} up
- * @returns {(SVGElement | null)[]} a flight and its label
+ * @returns {(SVGElement | null)[]} the group of arrows, and its label
  */
 function draw(event, up) {
   const { from, to, label: text } = sceneOf(event, up);
@@ -164,7 +172,8 @@ function draw(event, up) {
 }
 
 /**
- * Shows one event. `stays`: until the next one; else for a moment.
+ * Applies an event to the tracked keys and locks, and draws it if `drawn` is true. The drawing remains until the next
+ * event if `stays` is true, and otherwise for LASTS_MS.
  * @param {import('./types').ProtocolEvent} event
  * @param {string[]} up
  * @param {boolean} stays

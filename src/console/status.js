@@ -1,10 +1,10 @@
-/** The line on top of every tab: how the cluster is, and whether that is still true. */
+/** The status line at the top of the page: the cluster's health, or the state of the connection if it is not live. */
 import { addressOf } from './cluster.js';
 import { h } from './dom.js';
 import { clock } from './format.js';
 import { link, refusals, views } from './live.js';
 
-/** Other nodes to turn to when this one is silent. */
+/** Renders links to the other nodes' consoles, for use when this node does not respond. */
 const others = () =>
   (views.cluster?.nodes ?? [])
     .filter(({ self, state, http_port: port }) => !self && state === 'up' && port)

@@ -1,4 +1,4 @@
-/** The tabs: which one is open stands in the address, so that it can be linked to. */
+/** The tab bar. The URL fragment names the open tab, so that users can link to a tab. */
 import { act, on } from './actions.js';
 import { h } from './dom.js';
 
@@ -8,7 +8,10 @@ export const TABS = /** @type {const} */ ({ cluster: 'Cluster', locks: 'Locks', 
 
 const names = /** @type {Tab[]} */ (Object.keys(TABS));
 
-/** @returns {Tab} */
+/**
+ * Returns the name of the tab that is open.
+ * @returns {Tab}
+ */
 export function openTab() {
   const name = /** @type {Tab} */ (location.hash.slice(1));
   return names.includes(name) ? name : 'cluster';
@@ -18,7 +21,10 @@ on('tab', (name) => {
   location.hash = String(name);
 });
 
-/** @param {Partial<Record<Tab, number>>} marks numbers that want to be seen */
+/**
+ * Renders the tab buttons.
+ * @param {Partial<Record<Tab, number>>} marks counts to show as badges on the tabs
+ */
 export const tabs = (marks) =>
   names.map((name, place) =>
     h(
@@ -29,7 +35,10 @@ export const tabs = (marks) =>
     ),
   );
 
-/** Arrow keys go from tab to tab, as everywhere. @param {HTMLElement} list */
+/**
+ * Lets the arrow keys, Home and End switch tabs while the tab bar has the focus.
+ * @param {HTMLElement} list
+ */
 export function listenToArrows(list) {
   list.addEventListener('keydown', ({ key }) => {
     const now = names.indexOf(openTab());

@@ -1,4 +1,7 @@
-/** What a tab says when it has nothing to show: what to type, ready to copy, and a way to do it here. */
+/**
+ * Renders empty states: what a tab shows when it has no data or the user lacks permission. An empty state suggests
+ * commands to copy, and buttons that run an example.
+ */
 import { act, on } from './actions.js';
 import { say } from './ask.js';
 import { h } from './dom.js';
@@ -10,7 +13,7 @@ async function copy(text) {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
-    // Browsers give the clipboard to pages over HTTPS or on this machine only.
+    // The Clipboard API is available only over HTTPS and on localhost, so fall back to execCommand.
     const area = /** @type {HTMLTextAreaElement} */ (h('textarea', { class: 'aside' }, text));
     document.body.append(area);
     area.select();
@@ -24,31 +27,36 @@ on('log-in', logIn);
 on('copy', (text) => copy(String(text)));
 
 /**
- * A command line with a button that copies it.
+ * Renders a command line with a button that copies it.
  * @param {string} line
  * @param {string} [label]
  */
 export const commandLine = (line, label = `Copy ${line}`) =>
   h('div', { class: 'command' }, h('pre', { tabindex: 0, 'aria-label': 'Command' }, line), h('button', { type: 'button', class: 'small', 'aria-label': label, ...act('copy', line) }, 'Copy'));
 
-/** redis-cli with the address of a node of this cluster, and what it needs to be let in. */
+/**
+ * Returns the redis-cli invocation for a node (by default this one), with the TLS and password options that it needs.
+ */
 export function redisCli(node = views.cluster?.nodes.find(({ self }) => self)) {
   const local = !node || ['127.0.0.1', 'localhost', '::1'].includes(node.host);
   const safe = location.protocol === 'https:' ? ' --tls --cacert ca.crt' : '';
   return `redis-cli${safe}${locked ? ' --askpass' : ''}${local ? '' : ` -h ${node.host}`} -p ${node?.resp_port || 7379}`;
 }
 
-/** Another node for each command, since any will do. @param {number} place */
+/**
+ * Picks a live node for the example command with this index. Examples rotate through the nodes, since any node works.
+ * @param {number} place
+ */
 function nodeAt(place) {
   const up = (views.cluster?.nodes ?? []).filter(({ state }) => state === 'up').sort((a, b) => Number(b.self) - Number(a.self));
   return up[place % (up.length || 1)];
 }
 
-/** curl, in the same way. */
+/** Returns the curl invocation with the TLS and password options that this cluster needs. */
 export const curlCommand = () => `curl -s${location.protocol === 'https:' ? ' --cacert ca.crt' : ''}${locked ? ' -u default' : ''}`;
 
 /**
- * Instead of a tab whose view is not there: it comes in a moment, or never.
+ * Renders the placeholder for a view that has not arrived: a login button, a permission error or a waiting message.
  * @param {keyof typeof refusals} view
  * @param {string} what
  */
@@ -77,23 +85,25 @@ export function absent(view, what) {
 }
 
 /**
- * Instead of an empty list that may only look empty.
+ * Renders a warning in place of an empty list when some groups are unreachable, so that the list may not really be
+ * empty.
  * @param {string} what
- * @param {number} unseen groups
+ * @param {number} unseen the number of unreachable groups
  */
 export const unseenAll = (what, unseen) => h('section', { class: 'empty' }, h('h2', null, `${what} cannot be seen now`), unseenGroups(unseen), h('p', null, 'They come back with a majority of the nodes. The tab Cluster shows which are down.'));
 
 /**
- * Above a list that is not whole.
- * @param {number} unseen groups
+ * Renders the warning above a list that is incomplete because some groups are unreachable.
+ * @param {number} unseen the number of unreachable groups
  */
 export const unseenGroups = (unseen) =>
   unseen > 0 ? [h('p', { class: 'warn', 'data-key': 'unseen' }, `${plural(unseen, 'group')} cannot be asked now: what ${unseen === 1 ? 'it holds' : 'they hold'} is missing here, not lost.`)] : [];
 
 /**
+ * Renders an empty state with example commands and buttons.
  * @param {string} title
  * @param {string} text
- * @param {string[]} commands behind redis-cli
+ * @param {string[]} commands the arguments of redis-cli for each example
  * @param {[string, ...unknown[]][]} buttons label, then the action with its arguments
  */
 export const empty = (title, text, commands, buttons) =>

@@ -1,4 +1,4 @@
-/** The tab Protocol: what nodes say to each other, as it happens, slowed down, or one by one. */
+/** The Protocol tab: the messages between nodes, shown live, slowed down or one at a time. */
 import { act, changed, on } from './actions.js';
 import { h } from './dom.js';
 import { clock, count } from './format.js';
@@ -11,7 +11,7 @@ import { show, stage } from './stage.js';
 import { absent, commandLine, redisCli } from './teach.js';
 
 const STATES = { M: 'modified', E: 'exclusive', S: 'shared', I: 'invalid: no copy' };
-const STAGE = 0.58; // of the width; parts.css has the same
+const STAGE = 0.58; // the diagram's share of the width; parts.css uses the same ratio
 
 const KINDS = /** @type {const} */ ({ line: 'Copies', lock: 'Locks', queue: 'Queues', election: 'Elections' });
 
@@ -37,7 +37,10 @@ const controls = () =>
     h('span', { class: 'hint', id: 'to-come' }, reel.waiting.length ? `${count(reel.waiting.length)} to come` : reel.paused ? 'paused' : '', reel.lost ? ` ${count(reel.lost)} left out` : ''),
   );
 
-/** @type {WeakMap<import('./types').ProtocolEvent, Node>} lines never change, and there may be hundreds in a second */
+/**
+ * Caches each event's list item, because items never change and hundreds of events can arrive per second.
+ * @type {WeakMap<import('./types').ProtocolEvent, Node>}
+ */
 const lines = new WeakMap();
 
 /** @param {import('./types').ProtocolEvent} event */
@@ -51,7 +54,10 @@ function line(event) {
   return made;
 }
 
-/** Under the stage, what its last event was and what lies behind it; while they come too fast to read, what one looks at. */
+/**
+ * Renders the caption below the diagram. It explains the last event during slow or paused playback, and gives a general
+ * hint during live playback.
+ */
 function caption() {
   const [event] = reel.shown;
   const slow = reel.paused || SPEEDS[reel.speed].ms > 0;
@@ -67,10 +73,10 @@ function caption() {
   );
 }
 
-/** What the letters of the copies mean. */
+/** Renders the legend of the MESI states. */
 const letters = () => h('ul', { class: 'key' }, Object.entries(STATES).map(([state, text]) => h('li', null, h('i', { class: `state ${state}` }, state), ` ${text}`)));
 
-/** What can be shown at once, by doing it. */
+/** Renders the buttons that start the demos. */
 const scenes = () =>
   h(
     'div',
@@ -80,6 +86,7 @@ const scenes = () =>
   );
 
 /**
+ * Renders the Protocol tab.
  * @param {import('./types').Views} now
  * @param {number} width
  */

@@ -1,4 +1,4 @@
-/** Light, dark, or as the system has it. */
+/** Switches between the light, dark and system colour themes, and remembers the choice. */
 import { on } from './actions.js';
 import { say } from './ask.js';
 

@@ -1,4 +1,4 @@
-/** The try-it box: does something with the cluster, and shows the same for redis-cli and curl. */
+/** The try-it box: runs an operation on the cluster, and shows the equivalent redis-cli and curl commands. */
 import { act, on } from './actions.js';
 import { addressOf } from './cluster.js';
 import { h, refill } from './dom.js';
@@ -8,10 +8,14 @@ import { problemOf, send } from './request.js';
 import { commandLine, curlCommand, redisCli } from './teach.js';
 
 let chosen = 'lock';
-/** @type {Record<string, string>} what was typed, by field, so that the next recipe has it too */
+/**
+ * The entered values by field name. They carry over to other recipes that have the same field.
+ * @type {Record<string, string>}
+ */
 const typed = {};
 /** @type {{good: boolean, text: string} | null} */
 let answer = null;
+/** The name of the selected node, or '' for the node that served the page. */
 let at = '';
 
 const box = () => /** @type {HTMLElement} */ (document.querySelector('#try'));
@@ -21,7 +25,10 @@ const values = () => Object.fromEntries(recipes[chosen].fields.map(([name, , fir
 
 const nodeOf = () => views.cluster?.nodes.find(({ name, self }) => (at ? name === at : self));
 
-/** What the last answer gives to the recipe that would come next. @param {Record<string, unknown>} body */
+/**
+ * Copies the fencing token or receipt from a response into the fields of the release and acknowledge recipes.
+ * @param {Record<string, unknown>} body
+ */
 function learn(body) {
   const [message] = /** @type {Record<string, unknown>[]} */ (body.messages ?? []);
   typed.token = String(body.fencing_token ?? typed.token ?? '');
@@ -37,7 +44,7 @@ async function run() {
 /**
  * @param {string} name
  * @param {string} label
- * @param {import('./types').Child} control with the id try-NAME
+ * @param {import('./types').Child} control the form control, which must have the id try-NAME
  */
 const field = (name, label, control) => h('div', { class: 'field', 'data-key': name }, h('label', { for: `try-${name}` }, label), control);
 
@@ -56,9 +63,10 @@ function input([name, label, , choices]) {
   return choices ? choice(name, label, choices.map((one) => [one, one]), value) : field(name, label, h('input', { name, id: `try-${name}`, value, autocomplete: 'off', spellcheck: 'false' }));
 }
 
-/** The node that the commands go to; the page itself can only ask its own. */
+/** Renders the node selector. The displayed commands can address any node, but the page sends only to its own. */
 const nodes = () => choice('at', 'On node', (views.cluster?.nodes ?? []).filter(({ state }) => state === 'up').map(({ name }) => [name, name]), nodeOf()?.name);
 
+/** Redraws the try-it box. */
 export function tryIt() {
   const recipe = recipes[chosen];
   const node = nodeOf();

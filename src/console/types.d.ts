@@ -1,6 +1,9 @@
-/** What GET /events sends (docs/http.md), and what the console's modules hand to one another. For the type checker alone; nothing of it is served. */
+/**
+ * Types of the data that GET /events sends (docs/http.md), and of the values that the console's modules exchange. Only
+ * the type checker reads this file; it is not served.
+ */
 
-/** Text as a user typed it; bytes that are not UTF-8 as base64. */
+/** A user-supplied name: a string, or base64 if its bytes are not valid UTF-8. */
 export type Name = string | { base64: string } | { encoding: 'base64'; data: string };
 
 export interface Member {
@@ -18,7 +21,7 @@ export interface Member {
 export interface Replica {
   node: string;
   role: string;
-  /** null: nobody knows. */
+  /** The number of entries by which the replica is behind, or null if that is unknown. */
   lag: number | null;
 }
 
@@ -50,7 +53,7 @@ export interface Resource {
   resource: Name;
   mode: string;
   token: string;
-  /** `further`: as many others hold it, too; known of locks that were looked for, as is how many are `waiting`. */
+  /** Only search results have `further`, the number of additional holders, and `waiting`, the number of waiters. */
   holders: { owner: Name; lock_id?: string; ttl_ms?: number; further?: number }[];
   waiters: { owner: Name; mode: string; waited_ms: number }[];
   waiting?: number;
@@ -61,7 +64,7 @@ export interface LocksView {
   waiting: number;
   resources: Resource[];
   more: number;
-  /** Groups that could not be asked. */
+  /** The number of groups that could not be queried. */
   unseen: number;
   graph: Edge[];
 }
@@ -129,7 +132,7 @@ export interface ProtocolEvent {
   peer?: string;
   topic?: Name;
   count?: number;
-  /** Set by the page: events are missing before this one. */
+  /** Set by the page if events were lost just before this one. */
   gap?: boolean;
 }
 
@@ -150,7 +153,7 @@ export interface Views {
 export type Child = Node | string | number | false | null | undefined | Child[];
 export type Attributes = Record<string, string | number | boolean | null | undefined>;
 
-/** One request, in the three forms in which the page shows it. */
+/** An HTTP request to the node's API. */
 export interface Request {
   method: 'GET' | 'POST' | 'DELETE';
   path: string;
@@ -171,6 +174,7 @@ export interface Panel {
   kind: 'timeseries' | 'stat' | 'state-timeline' | 'table';
   stacked: boolean;
   bounds: number[];
+  /** Maps a value to its display text and colour. The key 'N+' matches N and all larger values. */
   words: Record<string, [string, string]>;
   row?: undefined;
 }
@@ -182,12 +186,13 @@ export interface Dashboard {
   panels: (Panel | { row: string })[];
 }
 
-/** A labelled value, as Prometheus' instant vectors have them. */
+/** One element of a Prometheus instant vector. */
 export interface Labelled {
   labels: Record<string, string>;
   value: number;
 }
 
+/** A parsed PromQL expression. 'fold' is an aggregation, and 'pair' is a binary operator. */
 export type Expression =
   | { op: 'number'; value: number }
   | { op: 'select'; name: string; where: [string, string, string][] }
