@@ -1,10 +1,11 @@
 #!/bin/bash
-# What a change of the program gains: two builds and their peers (etcd, Redis, NATS) under the same loads, in turn, in one run.
+# Compares two builds of Synaxis with each other and with etcd, Redis and NATS, under the same loads in one run.
 #
-#   BEFORE=/var/tmp/old/build/synaxis bench/before_after.sh     3 rounds of 5 s; prints the table, raw results in bench/results/
+#   BEFORE=/var/tmp/old/build/synaxis bench/before_after.sh     3 rounds of 5 s
 #   BEFORE=... bench/before_after.sh --rounds 5 --seconds 3
 #
-# The loads are those of locks.sh, cache.sh and queue.sh that have a goal; clients are the same for both builds. counts.sh says where the time goes.
+# Prints a table, and writes the raw results to bench/results/. The loads are those of locks.sh, cache.sh and queue.sh
+# that have a performance goal. Both builds are measured with the same clients. counts.sh shows where the time goes.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -14,7 +15,7 @@ bench_times "$@"
 raw=$results/before_after.jsonl
 after=$bin keys=10000
 
-# record SIDE WHAT COMMAND...
+# record SIDE WHAT COMMAND...: runs a load and appends its JSON result to the raw results.
 record() {
     local side=$1 what=$2 line
     shift 2
@@ -24,7 +25,7 @@ record() {
 
 own_load() { "$after" bench "$@" --json -q -s "$seconds" --warmup 1; }
 
-# rate_once PORT COMMAND PIPELINE N
+# rate_once PORT COMMAND PIPELINE N: prints the requests per second of one redis-benchmark run of N requests.
 rate_once() { redis-benchmark -p "$1" -t "$2" -P "$3" -n "$4" -c 50 -r "$keys" -d 32 --csv | awk -F'"' 'END { print int($4) }'; }
 
 # rate PORT COMMAND PIPELINE: redis-benchmark has no time limit, so a short run sizes the measured one.
@@ -34,7 +35,8 @@ rate() {
     [ "$n" -gt 0 ] && printf '{"per_s":%s}' "$(rate_once "$@" $((n * seconds)))"
 }
 
-# rates SIDE WHAT PORT COMMAND PIPELINE...: every key is there, and a line of the node that is asked
+# rates SIDE WHAT PORT COMMAND PIPELINE...: records the rate for each pipeline depth. All keys are written and read
+# first, so that the node has a cached copy of each.
 rates() {
     local side=$1 what=$2 port=$3 command=$4 pipeline
     shift 4
@@ -45,7 +47,7 @@ rates() {
     done
 }
 
-# round_synaxis SIDE PROGRAM
+# round_synaxis SIDE PROGRAM: runs all loads once against this build.
 round_synaxis() {
     local c
     bin=$2 sx_env=()

@@ -1,6 +1,9 @@
-"""Prints two builds beside their peers and the goals, from the raw results of before_after.sh: medians over rounds.
+"""Prints a table that compares two builds with other systems and with the performance goals.
 
-Usage: before_after_table.py FILE"""
+Usage: before_after_table.py FILE
+
+FILE holds the raw results of before_after.sh. Each figure is the median over the rounds.
+"""
 import json
 import statistics
 import sys
@@ -11,7 +14,10 @@ Result = dict[str, Any]
 
 
 class Row(NamedTuple):
-    """A rate is wanted as so many times the peer's; a time, which has a unit, as no more than that."""
+    """One row of the table. `must` is the required goal and `aim` the stretch goal.
+
+    Without a `unit`, the goals are minimum ratios to the rate of `peer`. With a `unit`, they are maximum times.
+    """
     title: str
     what: str
     pick: Callable[[Result], float]

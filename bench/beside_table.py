@@ -1,6 +1,9 @@
-"""Prints systems beside each other, from the raw results of stores.sh, tls.sh, transactions.sh or scripts.sh: medians over rounds.
+"""Prints a table that compares systems side by side. Each figure is the median over the rounds.
 
-Usage: beside_table.py FILE"""
+Usage: beside_table.py FILE
+
+FILE holds the raw results of stores.sh, tls.sh, transactions.sh or scripts.sh.
+"""
 import json
 import statistics
 import sys
@@ -9,7 +12,7 @@ from typing import Any
 
 TITLES = {'embedded': 'files', 'redis': 'Redis', 'tls': 'TLS', 'singles': 'five SETs', 'exec': 'MULTI, five SETs, EXEC', 'evals': 'five EVALs',
           'redis-singles': 'Redis, five SETs', 'redis-evals': 'Redis, five EVALs'}
-# What of which load; rows of loads that a script does not have are left out.
+# Each row has a title, a load, and a function that extracts the figure. Rows without results are omitted.
 ROWS: list[tuple[str, str, Callable[[dict[str, Any]], float]]] = [
     ('lock pairs/s, 64 connections', 'locks', lambda r: float(r['pairs_per_s'])),
     ('processor time of the nodes for each acquire or release, µs', 'locks', lambda r: float(r.get('server_cpu_us_per_op', 0))),

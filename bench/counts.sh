@@ -1,11 +1,12 @@
 #!/bin/bash
-# What three nodes do for one operation, in counts: these hardly move with the machine's other work, as times do.
+# Counts the work that three nodes do per operation. Unlike times, these counts hardly depend on the machine's load.
 #
-#   bench/counts.sh                                  of build/synaxis, 5 s for each load
-#   BEFORE=/var/tmp/old/build/synaxis bench/counts.sh     and of another build beside it
+#   bench/counts.sh                                       measures build/synaxis, 5 s for each load
+#   BEFORE=/var/tmp/old/build/synaxis bench/counts.sh     also measures another build, for comparison
 #
-# System calls, flushes and context switches are counted by perf, which needs root. Instructions, copies (calls of memcpy and memmove) and allocations are
-# counted by callgrind in a run of their own: nodes are fifty times slower then, and their batches have other sizes.
+# perf, which needs root, counts system calls, disk flushes and context switches. callgrind counts instructions, copies
+# (calls of memcpy and memmove) and allocations in a separate run. Nodes are fifty times slower under callgrind, so
+# their batch sizes differ.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -16,7 +17,7 @@ raw=$results/counts
 events=raw_syscalls:sys_enter,syscalls:sys_enter_fdatasync,syscalls:sys_enter_futex,context-switches
 declare -A loads=([lock]='lock -c 64' [set]='cache set -c 50 --bytes 32' [get]='cache get -c 50 --bytes 32 --keys 1000')
 
-# run_load NAME SECONDS [COMMAND...]: under that command
+# run_load NAME SECONDS [COMMAND...]: runs the named load, wrapped in COMMAND if one is given.
 run_load() {
     local words time=$2
     read -ra words <<<"${loads[$1]}"
@@ -24,7 +25,7 @@ run_load() {
     "$@" "$client" bench "${words[@]}" --json -q --nodes "$sx_nodes" -s "$time" --warmup 0 2>>"$work/client.log" || die "$(tail -2 "$work/client.log")"
 }
 
-# count_kernel PROGRAM LOAD FOLDER
+# count_kernel PROGRAM LOAD FOLDER: counts kernel events with perf, and writes the results to FOLDER.
 count_kernel() {
     bin=$1 sx_env=()
     sx_start
@@ -33,7 +34,7 @@ count_kernel() {
     sx_stop
 }
 
-# count_own PROGRAM LOAD FOLDER
+# count_own PROGRAM LOAD FOLDER: counts instructions and calls with callgrind, and writes the results to FOLDER.
 count_own() {
     printf '#!/bin/bash\nexec valgrind -q --tool=callgrind --compress-strings=no --callgrind-out-file=%q/callgrind.%%p %q "$@"\n' "$3" "$1" >"$work/slow"
     chmod +x "$work/slow"

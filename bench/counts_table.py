@@ -1,6 +1,7 @@
-"""Prints what counts.sh has counted, for one operation and all nodes together.
+"""Prints the results of counts.sh as counts per operation, summed over all nodes.
 
-Usage: counts_table.py FOLDER"""
+Usage: counts_table.py FOLDER
+"""
 import json
 import re
 import sys

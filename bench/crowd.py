@@ -1,8 +1,16 @@
-"""The crowd of bench/crowd.sh. Usage: crowd.py HOST:PORT,HOST:PORT,HOST:PORT    until it is ended
+"""Generates the background load of bench/crowd.sh until it is killed.
 
-For as long as it runs: 1,000 readers hold a lock that 64 writers wait for; 24 steps of a ladder of waits, whose ways double with each; 300 idle clients.
-In turns: 50 clients ask for 50 values of 1 MB each and read none for a while; one MGET of 1,000 keys of 10 KB and 100 GETs of 100 KB in a pipeline;
-topics that nobody has, each with a name of its own.
+Usage: crowd.py HOST:PORT,HOST:PORT,HOST:PORT
+
+The constant load:
+  - 1,000 readers hold a lock that 64 writers wait for.
+  - A chain of lock waits has 24 steps, and each step doubles the number of paths in the wait-for graph.
+  - 300 clients are idle.
+
+The loads that run in rotation:
+  - 50 clients each request 50 values of 1 MB and do not read the replies.
+  - One client sends an MGET of 1,000 keys of 10 KB, and a pipeline of 100 GETs of 100 KB.
+  - One client queries topics that do not exist, each with a new name.
 """
 import itertools
 import os
@@ -53,7 +61,7 @@ def acquire(name: str, mode: str, owner: str, *options: str) -> bytes:
 
 
 def gather(nodes: list[str]) -> list[Client]:
-    """Those who hold, wait and idle."""
+    """Sets up the constant load, and returns the clients that hold locks, wait for locks or are idle."""
     one = Client(nodes[0])
     for begin in range(0, READERS, 100):
         one.ask(*(acquire('read', 'SHARED', f'r{begin + i}') for i in range(100)))

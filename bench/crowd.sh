@@ -1,11 +1,13 @@
 #!/bin/bash
-# Many clients that each do something harmless and costly, all at once: does one who wants a lock that nobody else wants notice?
+# Checks whether many clients with valid but expensive requests slow down a client that takes uncontended locks.
 #
 #   bench/crowd.sh                  2 minutes
 #   bench/crowd.sh --seconds 30
 #
-# What the crowd does is in bench/crowd.py. Beside it 200 pairs of acquire and release a second, open loop, over three connections. Passes when the 99th percentile of the
-# acquires is under 50 ms, and no node's largest resident set of the last third of the run is over that of the third before it by more than 5 % and 8 MiB.
+# bench/crowd.py generates the background load. The measured client sends 200 acquire/release pairs per second, open
+# loop, over three connections. The run passes if the 99th percentile of acquire latency is under 50 ms and memory is
+# stable: no node's peak resident set grows by more than both 5 % and 8 MiB from the second third of the run to the
+# last.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -14,7 +16,7 @@ seconds=120
 while [ $# -gt 0 ]; do
     case "$1" in
     --seconds) seconds=$2 ;;
-    -h | --help) sed -n '2,9s/^# \{0,1\}//p' "$0" && exit 0 ;;
+    -h | --help) sed -n '2,10s/^# \{0,1\}//p' "$0" && exit 0 ;;
     *) die "unknown argument '$1' (see bench/crowd.sh --help)" ;;
     esac
     shift 2 || die "a value is missing (see bench/crowd.sh --help)"

@@ -1,4 +1,7 @@
-"""What bench/crowd.sh measured, and whether it passes. Usage: crowd_verdict.py SAMPLES LOAD"""
+"""Prints the results of bench/crowd.sh, and exits with 1 if they miss its limits.
+
+Usage: crowd_verdict.py SAMPLES LOAD
+"""
 import json
 import sys
 

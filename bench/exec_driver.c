@@ -1,9 +1,10 @@
-/* Jobs of five SETs on keys of one tag, as bench/transactions.sh and bench/scripts.sh ask: each client sends a job at
- * once, and the next when all its answers have come. evals: each SET is made by a script.
+/* The load generator of bench/transactions.sh and bench/scripts.sh. A job is five SETs on keys with the same hash tag.
+ * Each client sends a job in one write, and sends the next when all replies have arrived.
  *
  *   exec_driver -ports P1[,P2,P3] [-c CLIENTS] [-s SECONDS] [-pids P1,P2,P3] singles|exec|evals
  *
- * A line of JSON on stdout; a message of it is a job. */
+ * `singles` sends plain SETs, `exec` wraps them in MULTI and EXEC, and `evals` runs each SET in a script. The result is
+ * one line of JSON on stdout, in which a "message" is one job. */
 #include "driver.h"
 
 #include <poll.h>
@@ -23,7 +24,7 @@ enum {
 
 struct client {
     int fd;
-    uint32_t lines; /* of answers that have not come */
+    uint32_t lines; /* reply lines still expected */
     uint64_t sent_us;
 };
 
@@ -55,6 +56,7 @@ static void send_job(struct client *c, uint32_t job)
     }
 }
 
+/* Reads the available replies. When the job is complete, records its latency and sends the next job. */
 static void take(struct client *c)
 {
     char in[4096];

@@ -1,11 +1,12 @@
 #!/bin/bash
-# A bulk load: how often do leaders change, although nothing fails?
+# Measures how often leaders change under a bulk load when nothing fails.
 #
-#   bench/leaders.sh                  a minute of values of 4 KB and messages of 4 KB at once
+#   bench/leaders.sh                  writes 4 KB values and 4 KB messages concurrently for a minute
 #   bench/leaders.sh --seconds 420 --bytes 16384
 #
-# Three nodes on this machine. Elections are counted as what the groups' terms grew by, from the end of the start on. One row for each run is
-# appended to leaders.jsonl: elections, the changes that nodes saw, bytes written, and the longest time that a client waited.
+# Three nodes run on this machine. The number of elections is the growth of the groups' terms after start-up. Each run
+# appends a row to leaders.jsonl with the elections, the leader changes that nodes observed, the bytes written, and the
+# longest client latency.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -21,13 +22,14 @@ while [ $# -gt 0 ]; do
     shift 2 || die "a value is missing (see bench/leaders.sh --help)"
 done
 
+# Prints the sum of all groups' terms.
 terms() {
     "$bin" status --json --timeout 10s --nodes "$sx_nodes" 2>>"$work/client.log" | python3 -c '
 import json, sys
 print(sum(group["term"] for group in json.load(sys.stdin)["groups"]))'
 }
 
-# metric NAME: the sum over all nodes and labels
+# metric NAME: prints the sum of a metric over all nodes and labels.
 metric() {
     local n
     for n in 1 2 3; do

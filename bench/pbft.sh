@@ -1,11 +1,12 @@
 #!/bin/bash
-# What it costs that a node may lie: four durable replicas of PBFT beside three of Raft, on this machine, in the same run.
+# Measures the cost of Byzantine fault tolerance: four durable PBFT nodes against three Raft nodes on this machine.
 #
-#   bench/pbft.sh                  3 rounds of 10 s, alternating; prints the table, raw results in bench/results/
+#   bench/pbft.sh                  3 alternating rounds of 10 s; prints a table, raw results go to bench/results/
 #   bench/pbft.sh --rounds 5 --seconds 30
 #
-# Acquire+release pairs of distinct locks at 64 connections; publishing in batches of 64; the same locks while one replica is stopped
-# (SIGSTOP, a backup); and the time until the next grant after the primary was killed with -9. docs/internals/benchmarks.md explains.
+# The loads are acquire/release pairs of distinct locks on 64 connections, and publishing in batches of 64. Under PBFT
+# the script also measures the lock load while one backup is stopped with SIGSTOP, and the time until the next grant
+# after the primary is killed with SIGKILL. See docs/internals/benchmarks.md.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -23,7 +24,7 @@ while [ $# -gt 0 ]; do
 done
 raw=$results/pbft.jsonl
 
-# record SYSTEM WHAT ROUND COMMAND...
+# record SYSTEM WHAT ROUND COMMAND...: runs a load and appends its JSON result to the raw results.
 record() {
     local system=$1 what=$2 round=$3 line
     shift 3

@@ -1,4 +1,7 @@
-"""Prints the table of bench/pbft.sh from its raw results: medians over rounds, and their ratios to Raft's in the same run. Usage: pbft_table.py FILE"""
+"""Prints the table of bench/pbft.sh from its raw results: medians over the rounds, and the ratios of PBFT to Raft.
+
+Usage: pbft_table.py FILE
+"""
 import json
 import statistics
 import sys

@@ -1,12 +1,12 @@
-/* GET or SET over many connections by a client that costs less than the servers do: redis-benchmark registers each
- * connection anew for every answer, which takes it longer than a server needs for the command, so that it shows its own
- * speed for both sides.
+/* A GET and SET load generator that uses less CPU than the servers it measures. redis-benchmark re-registers a
+ * connection with its event loop for every reply. That takes longer than a server needs for the command, so
+ * redis-benchmark reports its own limit for both servers.
  *
  *   rate_driver -port P [-connections C] [-pipeline N] [-keys K] [-bytes B] [-ms T] [-pids PID,...] get|set
  *
- * Closed loop: a connection sends N commands at once, for keys taken at random, and the next N when all are answered.
- * The keys (key:<12 digits>) exist already, with values of B bytes. A line of JSON on stdout; a message is a command,
- * and a latency that of all N. One thread. */
+ * The load is a closed loop on one thread: each connection sends N commands for random keys in one write, and sends the
+ * next N when all replies have arrived. The keys (key:<12 digits>) must already exist, with values of B bytes. The
+ * result is one line of JSON on stdout, in which a "message" is one command and a latency covers all N commands. */
 #include "driver.h"
 
 #include <sys/epoll.h>
@@ -15,7 +15,7 @@ enum { CONNECTIONS_MAX = 1024, READY_MAX = 256, KEY_BYTES = 16, REQUEST_MAX = 1 
 
 struct lane {
     int fd;
-    size_t due; /* bytes that are still to come */
+    size_t due; /* reply bytes still expected */
     uint64_t sent_us;
 };
 
@@ -28,7 +28,7 @@ struct load {
 };
 static struct load load;
 
-/* All commands have the same length: only their keys change. */
+/* Builds the pipeline of commands once. All commands have the same length, so only their keys change later. */
 static void prepare(void)
 {
     char value[REQUEST_MAX / 4];
@@ -48,6 +48,7 @@ static void prepare(void)
     }
 }
 
+/* Fills in random keys and sends the pipeline. */
 static void ask(struct lane *l, uint64_t now)
 {
     for (uint32_t i = 0; i < load.pipeline; i++) {
@@ -65,7 +66,7 @@ static void ask(struct lane *l, uint64_t now)
     l->sent_us = now;
 }
 
-/* True: all are answered. */
+/* Reads the available replies. Returns true when the whole pipeline has been answered. */
 static bool take(struct lane *l)
 {
     static char in[1 << 18];

@@ -1,7 +1,8 @@
 #!/bin/bash
-# What a script costs: five SETs in one write, by themselves and each by a script (EVAL), to three nodes on this machine and to one Redis that flushes every write.
+# Measures the cost of scripts by sending five SETs in one write, either plain or each in an EVAL. It compares three
+# nodes on this machine with one Redis server that syncs every write to disk.
 #
-#   bench/scripts.sh                     3 rounds of 5 s, alternating; prints the table, raw results in bench/results/
+#   bench/scripts.sh               3 alternating rounds of 5 s; prints a table, raw results go to bench/results/
 #   bench/scripts.sh --rounds 5 --seconds 20
 #
 # docs/internals/benchmarks.md has the figures.
@@ -12,7 +13,7 @@ cd "$(dirname "$0")/.." || exit 1
 bench_times "$@"
 raw=$results/scripts.jsonl
 
-# record SYSTEM MODE CLIENTS PORTS PIDS
+# record SYSTEM MODE CLIENTS PORTS PIDS: runs exec_driver and appends its JSON result to the raw results.
 record() {
     local line
     line=$("$work/exec_driver" -ports "$4" -pids "$5" -c "$3" -s "$seconds" "$2" 2>>"$work/client.log") || die "$1: $(tail -1 "$work/client.log")"

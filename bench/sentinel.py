@@ -24,7 +24,7 @@ def trial(commands: dict[str, list[str]], fault: str) -> dict[str, float]:
     with proxy.ProxiedCluster(3) as cluster, sentinel_drivers.running(commands, cluster) as drivers:
         with cluster.nodes[0].client() as monitor:
             monitor.cmd('MONITOR')
-            monitor.closed_by_server(0.3)  # This collects what the node executes for so long.
+            monitor.closed_by_server(0.3)  # collects the MONITOR output for 0.3 s
             drivers = [driver for driver in drivers if f'"{driver.name}"'.encode() in monitor.buffer]
         sentinel_drivers.FAULTS[fault](cluster)
         began = time.monotonic()

@@ -1,10 +1,12 @@
 #!/bin/bash
-# What it costs that nodes have no disk: three nodes that keep their state in one Redis server beside three with files, on this machine, in the same run.
+# Measures the cost of diskless nodes. It compares three nodes that store their state in one Redis server with three
+# nodes that use local files, all on this machine.
 #
-#   bench/stores.sh                  3 rounds of 5 s, alternating; prints the table, raw results in bench/results/
+#   bench/stores.sh                3 alternating rounds of 5 s; prints a table, raw results go to bench/results/
 #   bench/stores.sh --rounds 5 --seconds 20
 #
-# Both flush each batch before it is acknowledged (Redis: appendfsync always). docs/internals/redis-store.md explains.
+# Both stores sync each batch to disk before it is acknowledged (Redis runs with appendfsync always). See
+# docs/internals/redis-store.md.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -13,7 +15,7 @@ bench_times "$@"
 warmup=2
 raw=$results/stores.jsonl
 
-# record STORE WHAT COMMAND...
+# record STORE WHAT COMMAND...: runs a load and appends its JSON result to the raw results.
 record() {
     local store=$1 what=$2 line
     shift 2

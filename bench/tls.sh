@@ -1,10 +1,11 @@
 #!/bin/bash
-# What TLS costs: three nodes whose clients and links speak it beside three that do without, on this machine, in the same run.
+# Measures the cost of TLS. It compares three nodes that use TLS for clients and peers with three nodes that do not, all
+# on this machine.
 #
-#   bench/tls.sh                     3 rounds of 5 s, alternating; prints the table, raw results in bench/results/
+#   bench/tls.sh                   3 alternating rounds of 5 s; prints a table, raw results go to bench/results/
 #   bench/tls.sh --rounds 5 --seconds 20
 #
-# The certificates are those of synaxis keygen --tls. docs/internals/benchmarks.md has the figures.
+# The certificates come from `synaxis keygen --tls`. docs/internals/benchmarks.md has the figures.
 set -u
 cd "$(dirname "$0")/.." || exit 1
 . bench/lib.sh
@@ -13,7 +14,7 @@ bench_times "$@"
 warmup=2
 raw=$results/tls.jsonl
 
-# record SIDE WHAT OPTION...: one load of synaxis bench
+# record SIDE WHAT OPTION...: runs `synaxis bench` with these options and appends its result to the raw results.
 record() {
     local side=$1 what=$2 line
     shift 2
@@ -28,7 +29,7 @@ round_of() {
     unset SYNAXIS_TLS_CA
     if [ "$1" = tls ]; then
         sx_tls=$work/tls
-        export SYNAXIS_TLS_CA=$sx_tls/ca.crt # of the load
+        export SYNAXIS_TLS_CA=$sx_tls/ca.crt # read by `synaxis bench`
     fi
     sx_start
     record "$1" locks lock

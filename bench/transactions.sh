@@ -1,7 +1,8 @@
 #!/bin/bash
-# What a transaction costs: five SETs between MULTI and EXEC beside the same five by themselves, sent in one write each time, to three nodes on this machine.
+# Measures the cost of a transaction by sending five SETs in one write, with and without MULTI and EXEC, to three nodes
+# on this machine.
 #
-#   bench/transactions.sh                     3 rounds of 5 s, alternating; prints the table, raw results in bench/results/
+#   bench/transactions.sh          3 alternating rounds of 5 s; prints a table, raw results go to bench/results/
 #   bench/transactions.sh --rounds 5 --seconds 20
 #
 # docs/internals/benchmarks.md has the figures.
@@ -12,7 +13,7 @@ cd "$(dirname "$0")/.." || exit 1
 bench_times "$@"
 raw=$results/transactions.jsonl
 
-# record MODE CLIENTS
+# record MODE CLIENTS: runs exec_driver and appends its JSON result to the raw results.
 record() {
     local line
     line=$("$work/exec_driver" -ports "$(join "${sx_resp[@]}")" -pids "$(sx_pids)" -c "$2" -s "$seconds" "$1" 2>>"$work/client.log") || die "$1: $(tail -1 "$work/client.log")"

@@ -1,5 +1,10 @@
-"""Bytes that a node writes to its disk for a byte that it is given to store: docs/internals/benchmarks.md, "Bytes written".
-Usage: written.py [MB ...]. SYNAXIS: the binary; BENCH_TMP: a directory on a real disk."""
+"""Measures write amplification: the bytes that a node writes to disk for each byte that clients store.
+
+Usage: written.py [MB ...]
+
+SYNAXIS names the binary, and BENCH_TMP a directory on a real disk. The figures are in docs/internals/benchmarks.md,
+"Bytes written".
+"""
 import os
 import shutil
 import socket
@@ -22,6 +27,7 @@ class Node:
             self.process = subprocess.Popen([os.environ.get('SYNAXIS', 'build/synaxis'), 'server'], env=env, stdout=log, stderr=log)
 
     def wait_until_it_answers(self) -> float:
+        """Waits until the node accepts a write, and returns the seconds that this took."""
         began = time.monotonic()
         while True:
             try:
@@ -74,7 +80,11 @@ def free_ports(n: int) -> range:
 
 
 def give(node: Node, commands: Iterable[Command]) -> tuple[int, int]:
-    """Sends them, a window of them unanswered; bytes of values that were taken, and bytes that the node wrote meanwhile and two seconds later."""
+    """Sends the commands with up to WINDOW of them in flight.
+
+    Returns the bytes of values that the node accepted, and the bytes that it wrote until two seconds after the last
+    reply.
+    """
     before, taken, waiting = node.written(), 0, 0
     for command in commands:
         node.send(command)
@@ -88,6 +98,7 @@ def give(node: Node, commands: Iterable[Command]) -> tuple[int, int]:
 
 
 def accepted(node: Node) -> int:
+    """Reads one reply and returns the size of the stored value. Exits if the reply is an error."""
     reply = node.reply()
     if reply.startswith(b'-'):
         sys.exit(f'refused: {reply.decode().strip()}')

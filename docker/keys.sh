@@ -1,8 +1,8 @@
 #!/bin/sh
-# The service `keys` of compose.pbft.yml. Gives each node under /nodes/CLUSTER/ everybody's public key and its own private one, and a node whose volume is new
-# another key, which follows the one that was lost.
+# The `keys` service of compose.pbft.yml. It gives each node under /nodes/CLUSTER/ its own private key and the public
+# keys of all nodes. If a node's volume was replaced, the node gets a rotated key that supersedes the lost one.
 set -eu
-owner=$(stat -c %u:%g /var/lib/synaxis) # whom the image runs nodes as
+owner=$(stat -c %u:%g /var/lib/synaxis) # the user and group that the image runs nodes as
 for cluster in /nodes/*; do
     lost='' known=''
     for node in "$cluster"/*; do

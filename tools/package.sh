@@ -1,9 +1,9 @@
 #!/bin/bash
-# Builds the Debian package from this checkout as it stands.
+# Builds the Debian package from this checkout, including uncommitted changes to tracked files.
 #
-#   tools/package.sh DIRECTORY      puts synaxis_VERSION_ARCHITECTURE.deb there, its debug symbols, and the source package
+#   tools/package.sh DIRECTORY      writes synaxis_VERSION_ARCHITECTURE.deb, its debug symbols and the source package
 #
-# `tools/setup.sh package` installs what that needs; debian/control names the build dependencies.
+# `tools/setup.sh package` installs the required tools. debian/control lists the build dependencies.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 case "$#${1:-}" in
@@ -20,7 +20,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 tree=$work/synaxis-$version
 mkdir "$tree"
-# What is in the repository, with changes that are not committed yet, and nothing that was built.
+# Copy the tracked files from the working tree, which includes uncommitted changes and excludes build output.
 git ls-files -z | while IFS= read -r -d '' name; do [ ! -e "$name" ] || printf '%s\0' "$name"; done | tar -c --null -T - | tar -x -C "$tree"
 (cd "$tree" && dpkg-buildpackage --no-sign "-j$(nproc)") >"$work/log" 2>&1 || { tail -40 "$work/log" && exit 1; }
 rm -r "$tree"

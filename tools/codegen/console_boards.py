@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""Writes the panels of the Grafana dashboards as a module of the console: console_boards.py OUTPUT.
+"""Writes the panels of the Grafana dashboards as a JavaScript module for the console.
 
-What Grafana chooses at the top of its page, the console shows whole, so the selections of clusters and nodes go; how far back a rate looks is the console's
-own affair."""
+Usage: console_boards.py OUTPUT
+
+The console always shows the whole cluster and uses its own window for rates, so this script removes Grafana's cluster
+and node selectors and its rate interval from the queries.
+"""
 import json
 import sys
 

@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
-"""Writes the Grafana dashboards: tools/codegen/dashboards.py [FOLDER], docker/monitoring/grafana/dashboards unless it is given.
+"""Writes the Grafana dashboards as JSON files.
 
-What they show stands in dashboards_panels.py; how a panel looks, here. In a query {@} selects the clusters and nodes that are chosen at the top of the
-page, {#} the clusters alone: for what only all nodes together can say, as who leads a group."""
+Usage: tools/codegen/dashboards.py [FOLDER]      the default is docker/monitoring/grafana/dashboards
+
+dashboards_panels.py defines what the panels show, and this script defines their appearance. In a query, {@} selects the
+clusters and nodes chosen at the top of the dashboard. {#} selects only the clusters; it is for queries that need all
+nodes, such as whether a group has a leader.
+"""
 import json
 import sys
 from dataclasses import dataclass, field
@@ -20,7 +24,7 @@ GREEN, ORANGE, RED = 'green', 'orange', 'red'
 
 @dataclass(frozen=True)
 class Look:
-    """What makes a type of panel this type."""
+    """The Grafana settings of one type of panel."""
     options: Json
     custom: Json = field(default_factory=dict)
     instant: bool = False
@@ -55,14 +59,17 @@ def target(ref: int, query: str, legend: str, kind: str) -> Json:
 
 
 def thresholds(bounds: tuple[float, ...]) -> Json:
-    """Green below the first bound, orange below the second, red beyond; with one bound alone red beyond it."""
+    """Returns the colour steps: green below the first bound, orange below the second, and red from there on.
+
+    With a single bound, the colour goes from green directly to red.
+    """
     colors = (ORANGE, RED) if len(bounds) > 1 else (RED,)
     steps: list[Json] = [{'color': GREEN, 'value': None}]
     return {'mode': 'absolute', 'steps': steps + [{'color': color, 'value': bound} for color, bound in zip(colors, bounds)]}
 
 
 def mappings(words: dict[str, tuple[str, str]]) -> list[Json]:
-    """Value -> (word, colour); a value 'N+' is N and everything above."""
+    """Converts {value: (text, colour)} to Grafana value mappings. The value 'N+' matches N and all larger values."""
     made: list[Json] = []
     for index, (value, (text, color)) in enumerate(words.items()):
         result: Json = {'color': color, 'index': index, 'text': text}
@@ -74,7 +81,7 @@ def mappings(words: dict[str, tuple[str, str]]) -> list[Json]:
 
 
 def columns(names: dict[str, str]) -> list[Json]:
-    """Of a table: what is named here, in this order and under these names."""
+    """Returns the transformations that make a table show only these labels, in this order and with these headings."""
     keep = '|'.join(names)
     return [{'id': 'filterFieldsByName', 'options': {'include': {'pattern': f'^({keep})$'}}},
             {'id': 'organize', 'options': {'excludeByName': {}, 'indexByName': {name: i for i, name in enumerate(names)}, 'renameByName': names}}]
@@ -112,6 +119,7 @@ VARIABLES: list[Json] = [
 
 
 def dashboard(name: str) -> Json:
+    """Builds a dashboard, placing its panels from left to right and wrapping at the width of the grid."""
     title, text, contents = DASHBOARDS[name]
     panels: list[Json] = []
     x = y = height = 0

@@ -1,5 +1,7 @@
-"""What the Grafana dashboards show: a list of panels for each, and with each panel what to do when it looks bad.
-tools/codegen/dashboards.py makes the files of it."""
+"""Defines the panels of each Grafana dashboard. A panel's description says what to do when it looks bad.
+
+dashboards.py generates the dashboard files from these definitions, and explains the selectors {@} and {#}.
+"""
 from dataclasses import dataclass, field
 
 
@@ -12,19 +14,20 @@ class Row:
 class Panel:
     title: str
     text: str
-    queries: tuple[tuple[str, str], ...]  # each with its legend
+    queries: tuple[tuple[str, str], ...]  # (PromQL query, legend) pairs
     unit: str = 'short'
     kind: str = 'timeseries'
     width: int = 8
     height: int = 7
     stacked: bool = False
-    bounds: tuple[float, ...] = ()                                     # where a value begins to be bad, and very bad
-    words: dict[str, tuple[str, str]] = field(default_factory=dict)    # for values: a word and its colour
-    columns: dict[str, str] = field(default_factory=dict)              # of a table: label -> heading
-    nothing: str = ''                                                  # said by a table without rows
+    bounds: tuple[float, ...] = ()  # warning and critical thresholds
+    words: dict[str, tuple[str, str]] = field(default_factory=dict)  # value -> (display text, colour)
+    columns: dict[str, str] = field(default_factory=dict)  # tables only: label -> column heading
+    nothing: str = ''  # tables only: the text shown when there are no rows
 
 
 def rate(metric: str, by: str = '', of: str = '') -> str:
+    """Returns the query for a counter's summed rate, grouped by `by`. `of` adds matchers and starts with a comma."""
     return f'sum{f" by ({by})" if by else ""} (rate({metric}{{@{of}}}[$__rate_interval]))'
 
 
@@ -38,14 +41,18 @@ def total(metric: str, by: str = '') -> str:
 
 def number(title: str, text: str, query: str, unit: str = 'short', bounds: tuple[float, ...] = (),
            words: dict[str, tuple[str, str]] | None = None, width: int = 4) -> Panel:
+    """Returns a panel that shows a single number."""
     return Panel(title, text, ((query, ''),), unit=unit, kind='stat', width=width, height=4, bounds=bounds, words=words or {})
 
 
 def hour(metric: str) -> str:
+    """Returns the query for a counter's total increase in the last hour."""
     return f'sum (increase({metric}{{@}}[1h]))'
 
 
 def count_of(query: str) -> str:
+    """Returns the query for the number of series that `query` yields, which is 0 rather than empty if there are none.
+    """
     return f'(count({query}) or vector(0))'
 
 

@@ -1,4 +1,7 @@
-"""Writes text files as a table in C: embed_pages.py OUTPUT TABLE FILE... gives `const struct page TABLE[]`, as src/nodes/doors/http_page.h has it."""
+"""Embeds files in a C source file, as the array `const struct page TABLE[]` (src/nodes/doors/http_page.h).
+
+Usage: embed_pages.py OUTPUT TABLE FILE...
+"""
 import os
 import sys
 

@@ -1,10 +1,14 @@
-"""Makes Lua's libraries count their work: metered_lua.py OUTPUT.a INPUT.a... copies static libraries into one and renames symbols in the copy.
+"""Merges Lua's static libraries into one and renames symbols in it, so that the work of scripts can be metered.
 
-Where Lua calls a function of the C library that may take long, or whose result another machine may round differently, the copy calls metered_<name> instead
-(src/nodes/scripts/metered_libc.c). The functions of Lua's own core in CORE are renamed core_<name> where they are defined, so that all other parts of Lua call
-ours of the old name, which count and go on to them (metered_core.c).
+Usage: metered_lua.py OUTPUT.a INPUT.a...
 
-The build fails if the copy still calls a function that is not listed here."""
+Calls to C library functions that can be slow, or whose results can differ between machines, are redirected to
+metered_<name> (src/nodes/scripts/metered_libc.c). The Lua core functions in CORE are renamed to core_<name> in the
+object file that defines them. The rest of Lua therefore calls the wrappers in metered_core.c, which have the original
+names, count the work, and call core_<name>.
+
+The build fails if the merged library still calls a function that is not listed here.
+"""
 import os
 import subprocess
 import sys
@@ -28,9 +32,9 @@ UNREACHED = {'abort', 'assert_fail', 'errno_location', 'exit', 'fclose', 'feof',
 CORE = ('luaH_get', 'luaH_getnum', 'luaH_getstr', 'luaH_set', 'luaH_setnum', 'luaH_setstr', 'luaH_next', 'luaH_getn', 'luaS_newlstr',
         'luaD_precall', 'luaD_throw', 'luaD_poscall', 'luaL_addlstring', 'luaL_prepbuffer', 'lua_pcall', 'lua_resume', 'lua_tointeger', 'lua_checkstack',
         'lua_setmetatable')
-# The JSON library reads every text from end to end, so that there these pay too.
+# cjson scans every string that it fetches, so its calls to these functions are metered too.
 JSON = ('lua_tolstring', 'luaL_checklstring')
-# What reaches files, processes and clocks is not even in the program.
+# The libraries that give access to files, processes and clocks are not linked at all.
 LEFT_OUT = ('liolib.o', 'loslib.o', 'loadlib.o', 'ldblib.o', 'linit.o')
 
 
@@ -39,7 +43,7 @@ def run(*words: str, cwd: str | None = None) -> str:
 
 
 def defined(members: list[str]) -> dict[str, set[str]]:
-    """Each member's functions and variables that others can use."""
+    """Returns the external symbols that each object file defines."""
     names: dict[str, set[str]] = {member: set() for member in members}
     for line in run('nm', '--defined-only', '--extern-only', '--print-file-name', *members).splitlines():
         member, symbol = line.rsplit(':', 1)

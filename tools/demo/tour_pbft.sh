@@ -1,4 +1,5 @@
-# The tour of ./run pbft demo: sourced by ./run behind tools/demo/tour.sh, whose words it uses. Four nodes are up; each command shown is the command that runs.
+# The tour of `./run pbft demo`. ./run sources this file after tools/demo/tour.sh, whose helper functions it uses. Four
+# nodes are already running. Every command that the tour prints is the command that it runs.
 # shellcheck shell=bash disable=SC2154
 
 primary_of() { curl -s --max-time 2 "http://127.0.0.1:$(http_of "$1")/consensus/state" | sed -n 's/.*"primary":"\([^"]*\)".*/\1/p'; }
@@ -38,7 +39,7 @@ tour_primary() {
     wait_ready "$number"
 }
 
-# What node $1 has refused to believe.
+# Prints, by reason, the number of consensus messages that node $1 has rejected.
 refused_by() { curl -s "http://127.0.0.1:$(http_of "$1")/metrics" | sed -n 's/^synaxis_consensus_refused_total.*reason="\([a-z]*\)".* \([1-9][0-9]*\)$/\1 \2/p'; }
 
 tour_liar() {
@@ -51,7 +52,7 @@ tour_liar() {
     program=$liar start_node 4
     wait_ready 4
     while [ -z "$(refused_by 1)$(refused_by 2)$(refused_by 3)" ] && [ $SECONDS -lt $deadline ]; do
-        for i in 1 2 3 4; do # its clients make it talk
+        for i in 1 2 3 4; do # client writes make the faulty node send messages
             redis-cli -p "$(resp_of $i)" SET "tour-$i" $((round++)) >/dev/null
         done
     done

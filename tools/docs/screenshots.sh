@@ -1,5 +1,6 @@
 #!/bin/bash
-# Takes the pictures of docs/console.md anew, from three nodes on ports of their own that made-up clients keep busy: a minute. Needs tools/setup.sh test.
+# Regenerates the screenshots of docs/console.md, which takes about a minute. It starts three nodes on separate ports
+# and runs simulated clients against them. Run `tools/setup.sh test` first.
 set -eu
 cd "$(dirname "$0")/../.."
 export RUN_DIR=.run/screenshots RESP_PORT=27379 PEER_PORT=27380 NODE_PORT=28000

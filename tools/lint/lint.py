@@ -1,17 +1,18 @@
 #!/usr/bin/env python3
-"""Runs the linters on the sources of this tree; the files in tools/lint/lint_exempt.txt are skipped.
+"""Runs the linters on the sources of this tree, except the files listed in tools/lint/lint_exempt.txt.
 
-  clang-format C, as .clang-format says; `clang-format -i FILE` corrects what it finds
-  clang-tidy   C, with the checks of .clang-tidy and the compiler's flags as build/compile_commands.json has them
-  cppcheck     C
-  shellcheck   shell scripts, known by their name or first line
-  flake8       Python
-  mypy         Python but tests: every function has types
-  eslint, tsc  JavaScript (lint_js.mjs); all but tests has types, in comments. They come from npm: without them these files are left out, and that is said
+  clang-format  C, in the style of .clang-format; `clang-format -i FILE` fixes its findings
+  clang-tidy    C, with the checks of .clang-tidy and the compiler flags of build/compile_commands.json
+  cppcheck      C
+  shellcheck    shell scripts, recognised by their extension or first line
+  flake8        Python
+  mypy          Python except tests; every function needs type annotations
+  eslint, tsc   JavaScript (lint_js.mjs); all code except tests needs JSDoc types
 
-A run over the whole tree skips the C files that were clean last time, unless they or their headers have changed (build/lint-clean.txt).
+eslint and tsc come from npm. If they are not installed, JavaScript is skipped with a notice. A run over the whole tree
+skips the C files that were clean last time, unless they or their headers have changed (build/lint-clean.txt).
 
-Usage: tools/lint/lint.py [FILE...]      only these files, exempt or not; exit code 0: clean, 1: findings, 2: a linter is missing
+Exit codes: 0 if clean, 1 if there are findings, 2 if a linter is missing.
 """
 import os
 import pathlib
@@ -26,18 +27,19 @@ from check_structure import list_files
 from lint_cache import CleanFiles
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # of npm
+PACKAGES = os.path.join(ROOT, '.run', 'tools', 'console')  # the npm packages
 EXEMPT = 'tools/lint/lint_exempt.txt'
 TOOLS = ('clang-format', 'clang-tidy', 'cppcheck', 'shellcheck', 'flake8', 'mypy')
 JOBS = len(os.sched_getaffinity(0))
-BATCH = 8  # files a process, so that every processor has work until the end
+BATCH = 8  # files per linter process; small batches keep all cores busy until the end
 FINDING = re.compile(r'^(?P<file>[^\s:]+):(?P<line>\d+):(?:\d+:)? (?P<text>.*)')
-REMARK = re.compile(r'note:.*[^\]]$')  # belongs to the finding before it; one with a check's name in brackets is a finding
+# Matches a note that belongs to the previous finding. A note that ends with a check's name in brackets is a finding.
+REMARK = re.compile(r'note:.*[^\]]$')
 UNREADABLE = r'\[(clang-diagnostic-error|syntaxError)\]$'
 
 
 def kind_of(root: str, name: str) -> str:
-    """'c', 'shell', 'python', 'javascript', or '' for what no linter reads."""
+    """Returns 'c', 'shell', 'python' or 'javascript', or '' if no linter handles the file."""
     if name.endswith(('.c', '.h')):
         return 'c'
     if name.endswith('.py'):
@@ -76,12 +78,13 @@ def clang_format(root: str, build: str, names: list[str]) -> list[str]:
 
 
 def clang_tidy(root: str, build: str, names: list[str]) -> list[str]:
-    # The compiler's own warnings are gcc's affair (-w); -p finds the flags, for a header those of the source most like it.
+    # -w disables compiler warnings, which the build reports. -p locates the compiler flags; a header gets those of the
+    # most similar source file.
     return ['clang-tidy', '--quiet', f'--config-file={ROOT}/.clang-tidy', '-p', build, '--extra-arg=-w', *names]
 
 
 def cppcheck(root: str, build: str, names: list[str]) -> list[str]:
-    # cppcheck takes SEEK_END for the macro of stdio.h wherever it stands, and gives up where it is somebody else's.
+    # cppcheck always treats SEEK_END as the macro of stdio.h, and fails on code that defines its own SEEK_END.
     return ['cppcheck', '--quiet', '--language=c', '--std=c11', '--enable=warning,performance,portability', '--inline-suppr',
             '-D_GNU_SOURCE', '-DCPPCHECK', '-USEEK_END', '-Isrc', '-Isim', '-Itests', '--template={file}:{line}: {message} [{id}]', *names]
 
@@ -108,7 +111,10 @@ def has_eslint() -> bool:
 
 
 def run(root: str, words: list[str], names: list[str]) -> list[str]:
-    """What one linter finds in these files; of others, such as exempt headers, only what kept it from reading these."""
+    """Runs one linter command and returns its findings in `names`.
+
+    Findings in other files, such as exempt headers, are returned only if they are parse errors.
+    """
     done = subprocess.run(words, cwd=root, check=False, capture_output=True, text=True, errors='replace')
     found = []
     for line in done.stdout.splitlines() + done.stderr.splitlines():
@@ -122,7 +128,7 @@ def run(root: str, words: list[str], names: list[str]) -> list[str]:
 
 
 def batches(root: str, build: str, names: Iterable[str]) -> list[tuple[list[str], list[str]]]:
-    """Command lines, and the files of each."""
+    """Returns the linter commands to run, each with the files that it checks."""
     kinds: dict[str, list[str]] = {'c': [], 'shell': [], 'python': [], 'javascript': []}
     for name in names:
         kinds.get(kind_of(root, name), []).append(name)
@@ -139,7 +145,7 @@ def batches(root: str, build: str, names: Iterable[str]) -> list[tuple[list[str]
     add(flake8, kinds['python'], len(kinds['python']) or 1)
     if has_eslint():
         add(eslint, kinds['javascript'], len(kinds['javascript']) or 1)
-    # A folder at a time: scripts of two folders may have one name, and each finds its neighbours.
+    # mypy runs once per folder, because scripts import their siblings and two folders may use the same module name.
     typed = [name for name in kinds['python'] if not is_test(name)]
     for folder in sorted({os.path.dirname(name) for name in typed}):
         add(mypy, [name for name in typed if os.path.dirname(name) == folder], len(typed))
@@ -147,7 +153,7 @@ def batches(root: str, build: str, names: Iterable[str]) -> list[tuple[list[str]
 
 
 def lint(root: str, build: str, names: Iterable[str]) -> list[str]:
-    """Findings, one a line as file:line: text, sorted by file."""
+    """Lints the files in parallel, and returns the sorted findings in the form 'file:line: text'."""
     with ThreadPoolExecutor(JOBS) as pool:
         results = pool.map(lambda job: run(root, *job), batches(root, build, names))
         return sorted(set(line for found in results for line in found))

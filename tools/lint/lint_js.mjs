@@ -1,5 +1,11 @@
-/** What eslint and the type checker of TypeScript find in JavaScript: lint_js.mjs PACKAGES FILE..., one finding a line as file:line: text. PACKAGES is where
- * tools/setup.sh unpacked them. Sources carry their types in comments (JSDoc); tests need none. Exit code 1: findings. */
+/**
+ * Runs eslint and the TypeScript type checker on JavaScript files.
+ *
+ * Usage: lint_js.mjs PACKAGES FILE...
+ *
+ * PACKAGES is the folder in which tools/setup.sh installed the npm packages. All files except tests need JSDoc types.
+ * Each finding is printed as "file:line: text", and the exit code is 1 if there are any.
+ */
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import process from 'node:process';
@@ -14,7 +20,10 @@ const ts = load('typescript');
 
 const MARKUP = 'what users store is shown as text: use textContent, or h() of dom.js';
 
-/** Everything but tests. @param {string} name */
+/**
+ * Returns true for every file that is not a test.
+ * @param {string} name
+ */
 const isSource = (name) => !name.startsWith('tests/') && !/(^|\/)test_|_test\./.test(name);
 
 const config = [
@@ -33,9 +42,10 @@ const config = [
       'no-restricted-properties': ['error', ...['innerHTML', 'outerHTML', 'insertAdjacentHTML', 'setHTMLUnsafe', 'createContextualFragment', 'write'].map((property) => ({ property, message: MARKUP }))],
     },
   },
-  { files: ['tests/**'], languageOptions: { globals: globals.browser } }, // some of their functions run in the page
+  { files: ['tests/**'], languageOptions: { globals: globals.browser } }, // some test functions run in the browser
 ];
 
+/** Returns eslint's findings. */
 async function style() {
   const eslint = new ESLint({ cwd: process.cwd(), overrideConfigFile: true, overrideConfig: config, ignore: false });
   const results = await eslint.lintFiles(names);
@@ -45,6 +55,7 @@ async function style() {
 }
 
 /**
+ * Type-checks the files with these TypeScript libraries and @types packages, and returns the findings.
  * @param {string[]} files
  * @param {string[]} lib
  * @param {string[]} types

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Plants one fault for each linter in a small tree and demands that lint.py names it, and that it skips exempt files."""
+"""Tests that lint.py reports a planted fault for each linter, skips exempt files, and caches clean files."""
 import json
 import os
 import sys
@@ -20,7 +20,7 @@ CLEAN = {
     'tools/add.sh': '#!/bin/sh\necho "$(($1 + $2))"\n',
     'README.md': 'no linter reads this\n',
 }
-# file -> its text and what a finding says
+# Maps each faulty file to its text and to a pattern that its findings must match.
 PLANTED = {
     'src/utils/loop.c': ('void f(int n);\nvoid f(int n)\n{\n    for (char i = 0; i < n; i++) {\n    }\n}\n', 'too-small-loop-variable'),
     'src/utils/names.h': ('#include "utils/sum.h"\nint f(int a);\nint f(int b);\n', 'inconsistent-declaration-parameter-name|redundant-declaration'),

@@ -1,11 +1,11 @@
-"""Rules of check_structure.py that need the whole tree: names that nothing stands behind.
+"""Implements the rules of check_structure.py that need the whole tree. Each rule reports one kind of problem:
 
-  undefined  a header declares a function that no source file defines
-  unused     a parameter that its function casts to void, though nobody passes the function on and so asks for its form
-  constant   a value that is given a name which nobody uses
-  label      a comment in src/ or sim/ refers to something like K8 that is explained nowhere: neither in docs/, nor among the planted faults of
-             tools/testing/mutants.py, nor where the code states its invariants
-  protocol   code in src/ or sim/, but not in src/consensus/, calls a function of one agreement protocol: raft_step()
+  undefined  A header declares a function that no source file defines.
+  unused     A function casts a parameter to void, although it is never used as a callback with a fixed signature.
+  constant   A constant of an anonymous enum is never used.
+  label      A comment in src/ or sim/ cites a label such as K8 that is not defined in docs/, in
+             tools/testing/mutants.py, or in a comment that states an invariant.
+  protocol   Code in src/ or sim/, outside src/consensus/, calls a protocol-specific function such as raft_step().
 """
 import collections
 import re
@@ -20,13 +20,14 @@ DEFINED = re.compile(r'^(?!static\b)(?:[\w*]+[ *]+)+?(\w+)\(', re.M)
 FUNCTION = re.compile(r'^(?:static )?\w[\w *]*?\b(\w+)\(([^;{}]*)\)\n\{\n((?:.*\n)*?)\}\n', re.M)
 LABEL = re.compile(r'\b([A-Z]{1,2}\d{1,2})[a-z]?\b')
 EXPLAINED = re.compile(r'(?:^|[.:;*(\n]) *([A-Z]{1,2}\d{1,2}):? +(?=[a-z(])', re.M)
-KEYS = {'src/io/node_keys.c', 'src/io/node_keys.h'}  # give a protocol its keys
+KEYS = {'src/io/node_keys.c', 'src/io/node_keys.h'}  # may call a protocol, to pass it its keys
 PROTOCOL = re.compile('src/consensus/([^/]+)/')
 ANONYMOUS_ENUM = re.compile(r'^enum \{(.*?)\}', re.M | re.S)
-NO_LABELS = {'C11', 'C17', 'C99', 'F1'}  # standards, a key
+NO_LABELS = {'C11', 'C17', 'C99', 'F1'}  # C standards and a keyboard key
 
 
 def bare(text: str) -> str:
+    """Removes the comments from C source, preserving line numbers."""
     return COMMENT.sub(lambda comment: '\n' * comment.group(0).count('\n'), text)
 
 
@@ -81,7 +82,7 @@ def check_protocols(sources: Mapping[str, str], found: Found) -> None:
 
 
 def check(files: Mapping[str, str], found: Found) -> None:
-    """files: path to text, of the whole tree."""
+    """Runs all rules. `files` maps every path in the tree to its text, and `found` receives each violation."""
     code = {path: text for path, text in files.items() if path.endswith(('.c', '.h'))}
     check_declared(code, found)
     check_parameters(code, found)

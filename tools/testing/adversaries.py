@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
-"""How PBFT fares against each kind of liar, on many seeds: a table of strategy, seeds and result.
+"""Tests PBFT against each Byzantine strategy on many seeds, and prints a table of the results.
 
   tools/testing/adversaries.py [--seeds N] [--first SEED] [--jobs N] [--build DIR] [--only NAME,...]
 
-A seed draws faults of network, disk and clocks, and which replicas lie: one of four, in each fourth seed two of seven that do the same. Agreement,
-validity and progress after the faults are over are checked at every step (tests/consensus/pbft/). The last rows are whole nodes in the simulator, of which
-one in every second seed forges operations and says different things to different nodes; there the checkers of locks, queues and keys watch, too.
-Exit code 1 when a seed failed; its line repeats it.
+A seed determines the network, disk and clock faults, and which replicas are Byzantine: one of four or, in every fourth
+seed, two of seven with the same strategy. Every step checks agreement, validity, and progress after the faults have
+stopped (tests/consensus/pbft/).
+
+The last rows run whole nodes in the simulator, with the lock, queue and key checkers enabled. In every second seed, one
+node forges operations and sends conflicting messages to different nodes.
+
+The exit code is 1 if a seed failed. The line printed for that seed shows how to reproduce it.
 """
 import argparse
 import concurrent.futures
@@ -16,13 +20,13 @@ import subprocess
 import sys
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-# In the order of enum lie (tests/consensus/pbft/pbft_net.h).
+# The Byzantine strategies, in the order of enum lie (tests/consensus/pbft/pbft_net.h).
 LIES = ['silence', 'silence towards one', 'two batches for one place', 'votes for whatever is asked', 'forged certificates', 'certificates held back',
         'new views with parts that do not fit',
         'another state signed', 'another state handed out', 'bytes changed', 'old messages again', 'times that are not now',
         'everything late', 'two requests with one number', 'claims to be far ahead']
 WORKS = ['locks', 'queues', 'cache', 'transactions']
-PORTION = 250  # seeds of one process
+PORTION = 250  # seeds per process
 
 
 def run(command: list[str]) -> tuple[bool, str]:
@@ -31,7 +35,7 @@ def run(command: list[str]) -> tuple[bool, str]:
 
 
 def portions(build: str, name: str, seeds: range) -> list[list[str]]:
-    """The commands that make up a row."""
+    """Returns the commands that together run these seeds for one row of the table."""
     parts = [seeds[start:start + PORTION] for start in range(0, len(seeds), PORTION)]
     if name in LIES:
         program = os.path.join(build, 'tests/consensus/pbft/test_pbft_random')

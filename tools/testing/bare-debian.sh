@@ -1,5 +1,5 @@
 #!/bin/bash
-# Fills an empty directory with a bare Debian whose apt is set up as this machine's is.
+# Installs a minimal Debian into an empty directory, with the same apt mirrors and proxy as the host.
 #
 #   tools/testing/bare-debian.sh DIRECTORY [PACKAGE,... [RELEASE]]      RELEASE is bookworm (Debian 12) by default
 #
@@ -23,12 +23,12 @@ if [ -f "$bare" ]; then
 else
     echo "bare-debian: making a bare $release, once" >&2
     eval "$(apt-config shell http_proxy Acquire::http::Proxy)" && export http_proxy
-    # Its mounts end with it.
+    # A private mount namespace ensures that debootstrap leaves no mounts behind.
     unshare --mount --pid --fork --kill-child --mount-proc debootstrap --variant=minbase ${packages:+"--include=$packages"} "$release" "$root" "$mirror" >&2
     mkdir -p "$(dirname "$bare")"
     tar -C "$root" --exclude='./dev/*' --exclude='*.deb' -cf "$bare.$$" . && mv "$bare.$$" "$bare"
 fi
-chmod 755 "$root" # mktemp keeps others out; a machine's / does not
+chmod 755 "$root" # mktemp creates mode 700, but all users need access to /
 echo "$sources" >"$root/etc/apt/sources.list"
 apt-config dump | grep -E '^Acquire::(https?|Check)' >"$root/etc/apt/apt.conf.d/90host" || true
-cp -r /usr/local/share/ca-certificates "$root/usr/local/share/" # a proxy's, if there is one
+cp -r /usr/local/share/ca-certificates "$root/usr/local/share/" # includes the proxy's CA, if there is one

@@ -1,17 +1,18 @@
 #!/bin/bash
-# Runs a command that finds a Docker engine: the one of this machine, or else Debian's, started for this command alone.
+# Runs a command with a Docker engine: the host's if one is running, and otherwise a temporary one from Debian.
 #
 #   tools/testing/engine.sh COMMAND [ARGUMENT...]
 #
-#   tools/testing/engine.sh bash                    a shell, to try Compose by hand
+#   tools/testing/engine.sh bash                    opens a shell for trying Compose by hand
 #
-# An engine of its own needs root on Debian 12. Its processes, mounts, network and firewall are in namespaces that end with the command, and
-# ports that it publishes are on the command's loopback: nothing of it is seen on this machine, and nothing stays.
-# The exit code is the command's; 77 when there can be no engine here, with the reason on the last line.
-# shellcheck disable=SC2317 # a trap and another shell call its functions
+# A temporary engine needs root on Debian 12. Its processes, mounts, network and firewall rules are in namespaces that
+# end with the command, and it publishes ports on the command's loopback interface. The host sees none of this, and
+# nothing remains afterwards.
+# The exit code is the command's, or 77 if no engine can run here; the last line of output then gives the reason.
+# shellcheck disable=SC2317 # functions are called from a trap and from another shell
 set -euo pipefail
 tools=$(cd "$(dirname "$0")/.." && pwd)
-export engine=$tools/../.run/tools/engine # what setup.sh unpacks
+export engine=$tools/../.run/tools/engine # unpacked by tools/setup.sh
 
 skip() { printf 'engine: %s\n' "$*" >&2 && exit 77; }
 
@@ -25,7 +26,7 @@ refused=$("$tools/testing/check-namespaces.sh") || skip "no Docker engine runs h
 "$tools/setup.sh" engine || skip "no Docker engine runs here, and Debian's cannot be installed"
 
 export scratch=''
-# What an engine leaves when its namespaces have ended: control groups and a directory.
+# Removes the control groups and the directory that a temporary engine leaves after its namespaces have ended.
 remove() {
     find /sys/fs/cgroup -depth -type d -path "*/$(basename "$1")*" -exec rmdir {} + 2>/dev/null || true
     rm -rf --one-file-system "$1"
@@ -38,16 +39,17 @@ clean_up() {
     remove "$scratch"
 }
 
-# The first process of the namespaces.
+# Runs as the first process in the namespaces. It starts dockerd and then runs the command.
 boot() {
     set -eu
     ip link set lo up
-    mount -t tmpfs -o mode=755 run /run # where engines look for each other
+    mount -t tmpfs -o mode=755 run /run # hides the sockets of the host's Docker and containerd
     resolv=$(readlink -m /etc/resolv.conf)
     mkdir -p "$(dirname "$resolv")" && touch "$resolv"
-    echo "nameserver 10.0.2.3" >/run/resolv.conf # slirp4netns asks this machine's
+    echo "nameserver 10.0.2.3" >/run/resolv.conf # slirp4netns forwards this address to the host's resolver
     mount --bind /run/resolv.conf "$resolv"
-    [ ! -d /sys/kernel/security/apparmor ] || mount -t tmpfs none /sys/kernel/security # it would load a profile for the whole machine
+    # Hide AppArmor, because dockerd would otherwise load a profile for the whole host.
+    [ ! -d /sys/kernel/security/apparmor ] || mount -t tmpfs none /sys/kernel/security
     until ip route | grep -q default; do sleep 0.05; done
     export PATH=$engine/usr/bin:$engine/usr/sbin:$PATH DOCKER_HOST=unix://$scratch/docker.sock
     dockerd --host "$DOCKER_HOST" --data-root "$scratch/data" --exec-root /run/docker --pidfile /run/docker.pid --exec-opt native.cgroupdriver=cgroupfs \
@@ -63,7 +65,7 @@ boot() {
 export -f boot
 
 place=${TMPDIR:-/var/tmp}/synaxis-engine
-for left in "$place".*; do # by one that was killed
+for left in "$place".*; do # clean up after earlier runs that were killed
     [ ! -d "$left" ] || kill -0 "$(cut -d. -f2 <<<"${left#"${place%/*}/"}")" 2>/dev/null || remove "$left"
 done
 scratch=$(mktemp -d "$place.$$.XXXXXX")

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Builds the synaxis of an earlier commit, once, and prints the path of its binary.
+"""Builds the synaxis binary of an earlier commit, unless it is cached, and prints its path.
 
-  tools/testing/released.py [COMMIT]    default: the oldest release that today's nodes run beside
+  tools/testing/released.py [COMMIT]    default: the oldest release that can share a cluster with this one
 
-Exit code 77, with the reason: this copy of the repository does not reach back to the commit.
-Builds stay in .run/released/; the lock there lets several tests ask at once.
+If the clone's history does not contain the commit, the script prints the reason and exits with 77. Binaries are cached
+in .run/released/, where a lock file makes concurrent calls safe.
 """
 import fcntl
 import os
@@ -20,7 +20,7 @@ STORE = os.path.join(ROOT, '.run', 'released')
 
 
 def commit_id(name: str) -> str:
-    """The full id of a commit; ends the program when the repository does not have it."""
+    """Returns the full hash of a commit, or exits if the repository does not contain it."""
     asked = subprocess.run(['git', 'rev-parse', '--verify', '--quiet', name + '^{commit}'], cwd=ROOT, capture_output=True, text=True, check=False)
     if asked.returncode != 0:
         why = asked.stderr.strip() or 'the history here does not reach back to it (a shallow clone? git fetch --unshallow)'
@@ -30,7 +30,7 @@ def commit_id(name: str) -> str:
 
 
 def unpack(commit: str, folder: str) -> None:
-    """The files of a commit, without a worktree that would have to be taken back."""
+    """Extracts a commit's files into the folder. Unlike a git worktree, this leaves nothing to unregister."""
     with subprocess.Popen(['git', 'archive', '--format=tar', commit], cwd=ROOT, stdout=subprocess.PIPE) as archive:
         subprocess.run(['tar', '-x', '-C', folder], stdin=archive.stdout, check=True)
     if archive.returncode != 0:
@@ -48,7 +48,8 @@ def build(commit: str, binary: str) -> None:
     with tempfile.TemporaryDirectory(prefix='build-', dir=STORE) as folder:
         unpack(commit, folder)
         for words in (['meson', 'setup', 'build', *fast_options(folder)], ['ninja', '-C', 'build', 'synaxis']):
-            done = subprocess.run(words, cwd=folder, stdout=sys.stderr, check=False)  # progress: it takes a minute
+            # Show the output, because the build takes a minute.
+            done = subprocess.run(words, cwd=folder, stdout=sys.stderr, check=False)
             if done.returncode != 0:
                 sys.exit(f'released: {" ".join(words)} failed for {commit[:12]}')
         shutil.move(os.path.join(folder, 'build', 'synaxis'), binary)
