@@ -41,7 +41,7 @@ class Client:
         elif line[:1] == b'$' and line[1:2] != b'-':
             self.replies.read(int(line[1:]) + 2)
 
-    def ask(self, *commands: bytes) -> None:
+    def call(self, *commands: bytes) -> None:
         self.send(*commands)
         for _ in commands:
             self.skip_reply()
@@ -60,13 +60,13 @@ def acquire(name: str, mode: str, owner: str, *options: str) -> bytes:
     return command('LOCK.ACQUIRE', name, mode, 'OWNER', owner, 'TTL', '86400000', *options)
 
 
-def gather(nodes: list[str]) -> list[Client]:
+def start_constant_load(nodes: list[str]) -> list[Client]:
     """Sets up the constant load, and returns the clients that hold locks, wait for locks or are idle."""
     one = Client(nodes[0])
     for begin in range(0, READERS, 100):
-        one.ask(*(acquire('read', 'SHARED', f'r{begin + i}') for i in range(100)))
+        one.call(*(acquire('read', 'SHARED', f'r{begin + i}') for i in range(100)))
     for step in range(STEPS + 1):
-        one.ask(*(acquire(f'step{step}', 'SHARED', f'{side}{step}') for side in 'ab'))
+        one.call(*(acquire(f'step{step}', 'SHARED', f'{side}{step}') for side in 'ab'))
     crowd = [one] + [Client(nodes[i % 3]) for i in range(WRITERS + 2 * STEPS + IDLE)]
     waits = [acquire('read', 'EXCLUSIVE', f'w{i}', 'WAIT', '86400000') for i in range(WRITERS)]
     waits += [acquire(f'step{step + 1}', 'EXCLUSIVE', f'{side}{step}', 'WAIT', '86400000') for step in reversed(range(STEPS)) for side in 'ab']
@@ -85,27 +85,27 @@ def leave_unread(node: str, _turn: int) -> None:
         client.close()
 
 
-def ask_for_much(node: str, _turn: int) -> None:
+def request_large_replies(node: str, _turn: int) -> None:
     client = Client(node)
-    client.ask(command('MGET', *(f'small{i}' for i in range(1000))))
-    client.ask(*(command('GET', f'middle{i}') for i in range(100)))
+    client.call(command('MGET', *(f'small{i}' for i in range(1000))))
+    client.call(*(command('GET', f'middle{i}') for i in range(100)))
     client.close()
 
 
-def ask_for_nothing(node: str, turn: int) -> None:
+def query_missing_topics(node: str, turn: int) -> None:
     client = Client(node)
-    client.ask(*(command('QUEUE.INFO', f'nobody{turn}.{i}') for i in range(2000)))
+    client.call(*(command('QUEUE.INFO', f'nobody{turn}.{i}') for i in range(2000)))
     client.close()
 
 
 def main() -> None:
     nodes = sys.argv[1].split(',')
-    crowd = gather(nodes)
-    crowd[0].ask(command('SET', 'big', MEGABYTE), *(command('SET', f'middle{i}', MEGABYTE[:100_000]) for i in range(100)))
-    crowd[0].ask(*(command('SET', f'small{i}', MEGABYTE[:10_000]) for i in range(1000)))
+    crowd = start_constant_load(nodes)
+    crowd[0].call(command('SET', 'big', MEGABYTE), *(command('SET', f'middle{i}', MEGABYTE[:100_000]) for i in range(100)))
+    crowd[0].call(*(command('SET', f'small{i}', MEGABYTE[:10_000]) for i in range(1000)))
     print('gathered', len(crowd), 'clients', flush=True)
     for turn in itertools.count():
-        for task in (leave_unread, ask_for_much, ask_for_nothing):
+        for task in (leave_unread, request_large_replies, query_missing_topics):
             try:
                 task(nodes[turn % 3], turn)
             except OSError as e:

@@ -57,7 +57,7 @@ static void send_job(struct client *c, uint32_t job)
 }
 
 /* Reads the available replies. When the job is complete, records its latency and sends the next job. */
-static void take(struct client *c)
+static void read_replies(struct client *c)
 {
     char in[4096];
     ssize_t got = recv(c->fd, in, sizeof in, 0);
@@ -83,7 +83,7 @@ static void run_until(uint64_t end_us)
         }
         for (uint32_t i = 0; i < load.n; i++) {
             if (load.polled[i].revents != 0) {
-                take(&load.clients[i]);
+                read_replies(&load.clients[i]);
             }
         }
     }

@@ -49,7 +49,7 @@ static void prepare(void)
 }
 
 /* Fills in random keys and sends the pipeline. */
-static void ask(struct lane *l, uint64_t now)
+static void send_pipeline(struct lane *l, uint64_t now)
 {
     for (uint32_t i = 0; i < load.pipeline; i++) {
         load.random = load.random * 6364136223846793005u + 1442695040888963407u;
@@ -67,7 +67,7 @@ static void ask(struct lane *l, uint64_t now)
 }
 
 /* Reads the available replies. Returns true when the whole pipeline has been answered. */
-static bool take(struct lane *l)
+static bool read_replies(struct lane *l)
 {
     static char in[1 << 18];
     ssize_t got = recv(l->fd, in, sizeof in, MSG_DONTWAIT);
@@ -115,7 +115,7 @@ int main(int argc, char **argv)
     struct meters from = meters_read(pids);
     uint64_t now = from.at_us, end = now + ms * 1000ull, answered = 0;
     for (uint32_t i = 0; i < connections; i++) {
-        ask(&lanes[i], now);
+        send_pipeline(&lanes[i], now);
     }
     while (now < end) {
         struct epoll_event ready[READY_MAX];
@@ -126,10 +126,10 @@ int main(int argc, char **argv)
         now = now_us();
         for (int i = 0; i < n; i++) {
             struct lane *l = ready[i].data.ptr;
-            if (take(l)) {
+            if (read_replies(l)) {
                 answered += load.pipeline;
                 hist_record(&h, now - l->sent_us);
-                ask(l, now);
+                send_pipeline(l, now);
             }
         }
     }

@@ -33,7 +33,7 @@ class Node:
             try:
                 self.client = socket.create_connection(('127.0.0.1', self.port), 600)
                 self.replies = self.client.makefile('rb', 1 << 16)
-                if not self.ask([b'SET', b'ready', b'1']).startswith(b'-'):
+                if not self.call([b'SET', b'ready', b'1']).startswith(b'-'):
                     return time.monotonic() - began
             except OSError:
                 pass
@@ -48,7 +48,7 @@ class Node:
             self.replies.read(int(line[1:]) + 2)
         return line
 
-    def ask(self, words: Command) -> bytes:
+    def call(self, words: Command) -> bytes:
         self.send(words)
         return self.reply()
 
@@ -79,7 +79,7 @@ def free_ports(n: int) -> range:
             continue
 
 
-def give(node: Node, commands: Iterable[Command]) -> tuple[int, int]:
+def send_all(node: Node, commands: Iterable[Command]) -> tuple[int, int]:
     """Sends the commands with up to WINDOW of them in flight.
 
     Returns the bytes of values that the node accepted, and the bytes that it wrote until two seconds after the last
@@ -125,10 +125,10 @@ def measure(size: int, load: str) -> None:
     try:
         node.wait_until_it_answers()
         if load == 'cache':
-            show(size, 'SET, new keys', node, give(node, sets(n)))
-            show(size, 'SET, all keys again', node, give(node, sets(n)))
+            show(size, 'SET, new keys', node, send_all(node, sets(n)))
+            show(size, 'SET, all keys again', node, send_all(node, sets(n)))
         else:
-            show(size, 'QUEUE.PUBLISH', node, give(node, publishes(n)))
+            show(size, 'QUEUE.PUBLISH', node, send_all(node, publishes(n)))
         node.process.kill()
         node.process.wait()
         node = Node(directory)

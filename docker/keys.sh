@@ -12,7 +12,7 @@ for cluster in /nodes/*; do
     made=$(mktemp -d)
     [ -z "$known" ] || cp "$known"/*.pub "$made"
     # shellcheck disable=SC2086
-    said=$(synaxis keygen $lost ${known:+--rotate} --out "$made" 2>&1) || { echo "$said" >&2 && exit 1; }
+    output=$(synaxis keygen $lost ${known:+--rotate} --out "$made" 2>&1) || { echo "$output" >&2 && exit 1; }
     for node in "$cluster"/*; do
         name=${node##*/}
         if [ -d "$node/keys" ]; then

@@ -6,14 +6,14 @@
 /** @type {Map<string, (...args: unknown[]) => unknown>} */
 const actions = new Map();
 /** @type {() => void} */
-let after = () => {};
+let redraw = () => {};
 
 /**
  * Registers the handler of the action `name`.
  * @param {string} name
- * @param {(...args: unknown[]) => unknown} does
+ * @param {(...args: unknown[]) => unknown} handler
  */
-export const on = (name, does) => actions.set(name, does);
+export const on = (name, handler) => actions.set(name, handler);
 
 /**
  * Returns the attributes that make a button run the action `name` with these arguments.
@@ -29,18 +29,18 @@ export const act = (name, ...args) => ({ 'data-do': name, 'data-arg': JSON.strin
  */
 export async function run(name, ...args) {
   await actions.get(name)?.(...args);
-  after();
+  redraw();
 }
 
 /** Redraws the page after a change that no action caused. */
-export const changed = () => after();
+export const changed = () => redraw();
 
 /**
  * Starts dispatching clicks to actions.
  * @param {() => void} refresh redraws the page after each action
  */
 export function listen(refresh) {
-  after = refresh;
+  redraw = refresh;
   document.addEventListener('click', (event) => {
     const element = event.target instanceof Element ? event.target.closest('[data-do]') : null;
     if (element) {

@@ -15,7 +15,7 @@ import { problemOf, send } from './request.js';
  * @param {Question} question
  * @returns {Promise<string | null>} the field's text ('' if there is no field), or null if the user cancelled
  */
-export function ask({ title, text, button, field }) {
+export function confirmAction({ title, text, button, field }) {
   const input = field && h('input', { name: 'field', value: field.value, required: true, maxlength: 256, autocomplete: 'off' });
   // Cancel must not be a submit button, because Enter in the text field activates the first submit button.
   const cancel = h('button', { type: 'button', autofocus: !field }, 'Cancel');
@@ -49,7 +49,7 @@ export function ask({ title, text, button, field }) {
  * @param {import('./types').Child} text
  * @param {boolean} [bad]
  */
-export function say(text, bad = false) {
+export function notify(text, bad = false) {
   const place = document.querySelector('#said');
   const line = h('p', { class: bad ? 'bad' : 'good' }, text);
   place?.replaceChildren(line);
@@ -61,8 +61,8 @@ export function say(text, bad = false) {
  * @param {import('./types').Request} request
  * @param {(body: Record<string, unknown>) => string} done
  */
-export async function doIt(request, done) {
+export async function sendAndNotify(request, done) {
   const answer = await send(request);
-  say(answer.ok ? done(answer.body) : problemOf(answer), !answer.ok);
+  notify(answer.ok ? done(answer.body) : problemOf(answer), !answer.ok);
   return answer;
 }

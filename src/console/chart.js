@@ -10,9 +10,9 @@ const WIDTH = 300;
 const HEIGHT = 72;
 const GAP_MS = 10000; // a longer gap between points breaks the line
 // The shortest time span shown, so that a newly opened page has a readable chart soon.
-const LEAST_MS = 20000;
+const MIN_SPAN_MS = 20000;
 /** The maximum number of lines in one panel. */
-const MOST = 8;
+const MAX_LINES = 8;
 
 /**
  * Returns the displayed time range and the function that maps a time to x. The available history fills the width.
@@ -20,7 +20,7 @@ const MOST = 8;
  */
 function timeScale(lines) {
   const [, until] = spanOf();
-  const since = Math.min(until - LEAST_MS, ...lines.map(({ points }) => points[0][0]));
+  const since = Math.min(until - MIN_SPAN_MS, ...lines.map(({ points }) => points[0][0]));
   /** @param {number} at */
   const x = (at) => ((at - since) / (until - since)) * WIDTH;
   return { since, until, x };
@@ -170,12 +170,12 @@ function bands(panel, lines) {
  * omits those that were always zero.
  * @param {Panel} panel
  */
-function chosen(panel) {
+function selectLines(panel) {
   const all = linesOf(panel);
   const moved = all.length > 3 && panel.kind === 'timeseries' ? all.filter(({ points }) => points.some(([, value]) => value !== 0)) : all;
   return (moved.length ? moved : all.slice(0, 1).map((line) => ({ ...line, name: 'all' })))
     .sort((a, b) => (latest(b) ?? -1) - (latest(a) ?? -1))
-    .slice(0, MOST)
+    .slice(0, MAX_LINES)
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -184,7 +184,7 @@ function chosen(panel) {
  * @param {Panel} panel
  */
 export function chart(panel) {
-  const lines = chosen(panel);
+  const lines = selectLines(panel);
   /** @type {import('./types').Child} */
   let shown;
   if (panel.kind === 'table') {

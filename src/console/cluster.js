@@ -3,13 +3,13 @@ import { act, on } from './actions.js';
 import { chartsOf, valueOf } from './charts.js';
 import { h, s } from './dom.js';
 import { count, duration, figure, inUnit, percent, plural } from './format.js';
-import { arrowHead, GAP, layout, nodeBox, way, WIDE } from './ring.js';
+import { arrowHead, GAP, layout, nodeBox, arrowBetween, WIDE } from './ring.js';
 import { absent } from './teach.js';
 
 /** @typedef {import('./types').ClusterView} ClusterView */
 /** @typedef {import('./types').Group} Group */
 
-const LATE = 100; // a lag of more entries than this is highlighted
+const LAG_WARNING = 100; // a lag of more entries than this is highlighted
 const BOX = 72; // height of a node's box, in pixels
 /** The horizontal space for one group's badge, in pixels. */
 const CHIP = 22;
@@ -122,12 +122,12 @@ function ring(view, width) {
   const up = new Set(view.nodes.filter(({ state }) => state === 'up').map(({ name }) => name));
   const arrows = [...links(view)].map(([key, { from, to, lag, busy }]) => {
     const [a, b] = [boxes.get(from), boxes.get(to)];
-    const line = a && b && way(a, b);
+    const line = a && b && arrowBetween(a, b);
     return (
       line &&
       s(
         'g',
-        { class: !up.has(to) ? 'link down' : lag > LATE ? 'link late' : busy ? 'link busy' : 'link', 'data-key': key },
+        { class: !up.has(to) ? 'link down' : lag > LAG_WARNING ? 'link late' : busy ? 'link busy' : 'link', 'data-key': key },
         s('title', null, `${from} leads, ${to} follows, ${lag} behind`),
         s('line', { ...line, 'marker-end': 'url(#head)' }),
         lag > 0 && s('text', { x: (line.x1 + line.x2) / 2, y: (line.y1 + line.y2) / 2 + 4 }, count(lag)),
@@ -170,7 +170,7 @@ const groupsTable = (view) =>
             h('td', null, group.leader ?? h('b', { class: 'bad' }, 'none')),
             h('td', { class: 'n' }, count(group.term)),
             h('td', { class: 'n' }, count(group.commit)),
-            h('td', null, group.replicas.filter(({ node }) => node !== group.leader).map(({ node, role, lag }) => h('span', { class: (lag ?? 0) > LATE ? 'tag warn' : 'tag' }, `${node} `, role !== 'follower' && `${role} `, h('b', null, lagOf(lag))))),
+            h('td', null, group.replicas.filter(({ node }) => node !== group.leader).map(({ node, role, lag }) => h('span', { class: (lag ?? 0) > LAG_WARNING ? 'tag warn' : 'tag' }, `${node} `, role !== 'follower' && `${role} `, h('b', null, lagOf(lag))))),
           ),
         ),
       ),
@@ -181,7 +181,7 @@ const groupsTable = (view) =>
  * Renders the table of nodes, with the addresses at which clients reach them.
  * @param {ClusterView} view
  */
-const doors = (view) =>
+const nodesTable = (view) =>
   h(
     'div',
     { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': 'Nodes' },
@@ -252,7 +252,7 @@ export function cluster({ cluster: view, locks, cache }, width) {
     ),
     h('div', { class: 'split' }, ring(view, width < WIDE ? width : (width - GAP) / 2), groupsTable(view)),
     h('h2', null, 'Nodes'),
-    doors(view),
+    nodesTable(view),
     h('h2', null, 'Lately'),
     chartsOf('consensus', ['Entries proposed', 'Disk: time of an fdatasync', 'Round trip between nodes']),
   ];

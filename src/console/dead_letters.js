@@ -1,6 +1,6 @@
 /** Lists the dead letters of a consumer group, and lets the user redeliver them. */
 import { act, on } from './actions.js';
-import { ask, doIt, say } from './ask.js';
+import { confirmAction, sendAndNotify, notify } from './ask.js';
 import { h } from './dom.js';
 import { clock, nameOf, plural, textOf, visibleLines } from './format.js';
 import { inPath, problemOf, send } from './request.js';
@@ -35,7 +35,7 @@ async function read(topic, group) {
   if (answer.ok) {
     open = { of: keyOf(topic, group), letters: /** @type {Letter[]} */ (answer.body.messages) };
   } else {
-    say(problemOf(answer), true);
+    notify(problemOf(answer), true);
   }
 }
 
@@ -44,13 +44,13 @@ on('close-letters', forgetLetters);
 
 on('redrive', async (topic, group) => {
   const [from, to] = /** @type {[Name, Name]} */ ([topic, group]);
-  const sure = await ask({
+  const sure = await confirmAction({
     title: 'Send the dead letters again?',
     text: [h('span', null, 'All dead letters of ', nameOf(to), ' in ', nameOf(from), ' go to its consumers once more, the oldest first. If what made them fail is still there, they come back.')],
     button: 'Send them again',
   });
   if (sure !== null) {
-    await doIt({ method: 'POST', path: '/redrive', body: { topic: from, consumer_group: to } }, ({ redriven }) => `${plural(Number(redriven), 'message')} sent again.`);
+    await sendAndNotify({ method: 'POST', path: '/redrive', body: { topic: from, consumer_group: to } }, ({ redriven }) => `${plural(Number(redriven), 'message')} sent again.`);
     forgetLetters();
   }
 });

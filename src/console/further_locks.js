@@ -6,11 +6,11 @@ import { inPath, send } from './request.js';
 
 /** @typedef {import('./types').Resource} Resource */
 
-const AGAIN_MS = 2000; // the search is repeated at this interval, because locks change
+const REFRESH_MS = 2000; // the search is repeated at this interval, because locks change
 const MOST = 100;
 
-let asked = '';
-let askedAt = 0;
+let searchText = '';
+let searchedAt = 0;
 /** @type {Resource[]} */
 let found = [];
 
@@ -33,9 +33,9 @@ function resourceOf({ resource, state, token, owner, holders, waiters }) {
  * Runs the search, and stores the result unless the search text has changed in the meantime.
  * @param {string} text
  */
-async function ask(text) {
+async function search(text) {
   const { ok, body } = await send({ method: 'GET', path: `/locks?match=${inPath(patternOf(text))}&count=${MOST}` });
-  if (ok && text === asked) {
+  if (ok && text === searchText) {
     found = /** @type {Record<string, unknown>[]} */ (body.locks).map(resourceOf);
   }
 }
@@ -45,13 +45,13 @@ async function ask(text) {
  * the next redraw, which happens within a second.
  * @param {string} text
  */
-export function furtherLocks(text) {
-  if (text !== asked) {
-    [asked, askedAt, found] = [text, 0, []];
+export function searchLocks(text) {
+  if (text !== searchText) {
+    [searchText, searchedAt, found] = [text, 0, []];
   }
-  if (text && Date.now() - askedAt > AGAIN_MS) {
-    askedAt = Date.now();
-    ask(text);
+  if (text && Date.now() - searchedAt > REFRESH_MS) {
+    searchedAt = Date.now();
+    search(text);
   }
   return found;
 }

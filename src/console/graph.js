@@ -4,10 +4,10 @@
  */
 import { s } from './dom.js';
 import { shorten, textOf } from './format.js';
-import { arrowHead, layout, way } from './ring.js';
+import { arrowHead, layout, arrowBetween } from './ring.js';
 
 /** The maximum number of owners in the layered layout. */
-const MOST = 24;
+const MAX_OWNERS = 24;
 
 /**
  * An edge of the graph: the owner `from` waits for the owner `to` on the lock `over`.
@@ -54,7 +54,7 @@ export function onCycle(waits) {
  * @param {Set<string>} cycle
  */
 function ranks(waits, cycle) {
-  const owners = [...new Set(waits.flatMap(({ from, to }) => [from, to]))].slice(0, MOST);
+  const owners = [...new Set(waits.flatMap(({ from, to }) => [from, to]))].slice(0, MAX_OWNERS);
   /** @type {Map<string, number>} */
   const rank = new Map(owners.map((owner) => [owner, 0]));
   owners.filter((owner) => cycle.has(owner)).forEach((owner, place) => rank.set(owner, place % 2));
@@ -130,7 +130,7 @@ function arrow({ from, to, over, refused }, boxes, cycle, { back, named }) {
   if (!a || !b) {
     return null;
   }
-  const line = way(a, b, back ? 7 : 0);
+  const line = arrowBetween(a, b, back ? 7 : 0);
   const down = Math.abs(line.x2 - line.x1) < 30;
   const above = line.x2 > line.x1 ? (back ? 14 : -6) : -6; // opposite edges get their labels on opposite sides
   const at = down ? { x: line.x1 + (back && line.y2 > line.y1 ? -8 : 8), y: (line.y1 + line.y2) / 2 + 4 } : { x: (line.x1 + line.x2) / 2, y: (line.y1 + line.y2) / 2 + above };

@@ -2,7 +2,7 @@
 import { boards } from './dashboards.js';
 import { evaluate } from './query.js';
 import { parse } from './query_parse.js';
-import { take } from './samples.js';
+import { recordSamples } from './samples.js';
 
 const KEPT_MS = 10 * 60 * 1000;
 const EACH_MS = 1900; // metrics arrive every second, so every second update is evaluated
@@ -16,11 +16,11 @@ const EACH_MS = 1900; // metrics arrive every second, so every second update is 
  * For each query text, its parsed expression and its results by label set.
  * @type {Map<string, {expression: import('./types').Expression, labelled: Map<string, {labels: Record<string, string>, points: [number, number][]}>}>}
  */
-const answers = new Map();
+const results = new Map();
 for (const board of boards) {
   for (const panel of board.panels) {
     for (const [query] of panel.row === undefined ? panel.queries : []) {
-      answers.set(query, { expression: parse(query), labelled: new Map() });
+      results.set(query, { expression: parse(query), labelled: new Map() });
     }
   }
 }
@@ -32,12 +32,12 @@ let lastAt = 0;
  */
 export function remember(view) {
   const now = Date.now();
-  take(view, now);
+  recordSamples(view, now);
   if (now - lastAt < EACH_MS) {
     return;
   }
   lastAt = now;
-  for (const { expression, labelled } of answers.values()) {
+  for (const { expression, labelled } of results.values()) {
     for (const { labels, value } of evaluate(expression)) {
       const key = JSON.stringify(labels);
       const line = labelled.get(key) ?? { labels, points: [] };
@@ -62,7 +62,7 @@ export function remember(view) {
  */
 export function linesOf(panel) {
   return panel.queries.flatMap(([query, legend]) =>
-    [...(answers.get(query)?.labelled.values() ?? [])].map(({ labels, points }) => ({
+    [...(results.get(query)?.labelled.values() ?? [])].map(({ labels, points }) => ({
       name: legend.replace(/{{(\w+)}}/g, (_, label) => labels[label] ?? '') || panel.title,
       points,
     })),

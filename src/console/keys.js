@@ -1,7 +1,7 @@
 /** Handles keyboard shortcuts, and shows the dialog that lists them. */
 import { on, run } from './actions.js';
 import { h } from './dom.js';
-import { setSpeed, reel } from './reel.js';
+import { setSpeed, player } from './reel.js';
 
 /**
  * A shortcut. If `tab` is set, the shortcut works only while that tab is open.
@@ -68,7 +68,7 @@ export function listenToKeys(tabOf) {
     }
     event.preventDefault();
     if (event.key === '+' || event.key === '-') {
-      setSpeed(reel.speed + (event.key === '+' ? -1 : 1));
+      setSpeed(player.speed + (event.key === '+' ? -1 : 1));
     }
     found.run();
   });

@@ -46,13 +46,13 @@ const listeners = new Set();
 export const onChange = (callback) => listeners.add(callback);
 
 /** @param {string} view */
-const tell = (view) => listeners.forEach((callback) => callback(view));
+const emit = (view) => listeners.forEach((callback) => callback(view));
 
 /** @param {Link} now */
-function become(now) {
+function setLinkState(now) {
   if (link.now !== now) {
     link.now = now;
-    tell('link');
+    emit('link');
   }
 }
 
@@ -61,14 +61,14 @@ function become(now) {
  * @param {typeof VIEWS[number]} view
  * @param {string} data
  */
-function take(view, data) {
+function storeView(view, data) {
   views[view] = JSON.parse(data);
   link.heardAt = Date.now();
   if (link.now !== 'live' && locked) {
     sessionStorage.setItem(KNOWN, 'yes');
   }
-  become('live');
-  tell(view);
+  setLinkState('live');
+  emit(view);
 }
 
 /**
@@ -77,7 +77,7 @@ function take(view, data) {
  * @param {string} path
  * @param {RequestCredentials} credentials
  */
-async function ask(path, credentials = 'same-origin') {
+async function probe(path, credentials = 'same-origin') {
   const stop = new AbortController();
   try {
     const answer = await fetch(path, { credentials, signal: stop.signal });
@@ -93,13 +93,13 @@ async function ask(path, credentials = 'same-origin') {
  * Requests each view that has not arrived, to find out whether this user lacks permission for it.
  * @param {Set<string>} came
  */
-async function askForRest(came) {
+async function probeMissingViews(came) {
   for (const view of VIEWS.filter((one) => !came.has(one))) {
-    const { status, error } = await ask(`/events?views=${view}`);
+    const { status, error } = await probe(`/events?views=${view}`);
     if (status === 403) {
       refusals[view] = error;
       delete views[view];
-      tell(view);
+      emit(view);
     }
   }
 }
@@ -111,9 +111,9 @@ const isKnown = () => sessionStorage.getItem(KNOWN) !== null;
  * page sends no request that could open it until the user chooses to log in or has already done so.
  */
 export async function begin() {
-  locked = (await ask('/cluster', 'omit')).status === 401;
+  locked = (await probe('/cluster', 'omit')).status === 401;
   if (locked && !location.search.startsWith('?cluster') && !isKnown()) {
-    become('locked');
+    setLinkState('locked');
   } else {
     connect();
   }
@@ -121,7 +121,7 @@ export async function begin() {
 
 /** Makes the browser prompt for a user name and password, and connects if the node accepts them. */
 export async function logIn() {
-  const { status } = await ask('/cluster');
+  const { status } = await probe('/cluster');
   if (status && status !== 401) {
     sessionStorage.setItem(KNOWN, 'yes');
     connect();
@@ -138,11 +138,11 @@ function connect() {
   for (const view of VIEWS) {
     source.addEventListener(view, (event) => {
       if (!came.size) {
-        setTimeout(() => source.readyState === EventSource.OPEN && askForRest(came), LATE_MS);
+        setTimeout(() => source.readyState === EventSource.OPEN && probeMissingViews(came), LATE_MS);
       }
       came.add(view);
       delete refusals[view];
-      take(view, /** @type {MessageEvent} */ (event).data);
+      storeView(view, /** @type {MessageEvent} */ (event).data);
     });
   }
   const silence = setInterval(() => {
@@ -155,13 +155,13 @@ function connect() {
   const restart = async (refused) => {
     clearInterval(silence);
     source.close();
-    const { status } = refused ? await ask('/events', isKnown() ? 'same-origin' : 'omit') : { status: 0 };
+    const { status } = refused ? await probe('/events', isKnown() ? 'same-origin' : 'omit') : { status: 0 };
     if (status === 401 || status === 403) {
-      become(status === 401 ? 'locked' : 'refused'); // a retry would reopen the login prompt
+      setLinkState(status === 401 ? 'locked' : 'refused'); // a retry would reopen the login prompt
     } else if (Date.now() - awakeAt > SILENT_MS) {
       connect(); // the computer or the browser tab was asleep, so the silence does not mean that the node is down
     } else {
-      become('stale');
+      setLinkState('stale');
       setTimeout(connect, RETRY_MS);
     }
   };

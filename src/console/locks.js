@@ -1,10 +1,10 @@
 /** The Locks tab: holders, waiters, the wait-for graph and deadlocks. */
 import { act, on } from './actions.js';
-import { ask, doIt } from './ask.js';
+import { confirmAction, sendAndNotify } from './ask.js';
 import { chartsOf } from './charts.js';
 import { h } from './dom.js';
 import { clock, count, duration, figure, nameOf, plural, textOf } from './format.js';
-import { furtherLocks } from './further_locks.js';
+import { searchLocks } from './further_locks.js';
 import { graph, onCycle, waitsOf } from './graph.js';
 import { views } from './live.js';
 import { isWanted, searchField, wantedText } from './search.js';
@@ -49,7 +49,7 @@ export function noteDeadlock(event) {
 
 on('force', async (resource) => {
   const name = /** @type {import('./types').Name} */ (resource);
-  const reason = await ask({
+  const reason = await confirmAction({
     title: 'Take this lock away?',
     text: [
       h('span', null, 'Every holder of ', nameOf(name), ' loses it at once, and the next in the queue gets it. The holders are not stopped: only what checks fencing tokens refuses them from then on.'),
@@ -59,7 +59,7 @@ on('force', async (resource) => {
     field: { label: 'Reason', value: '' },
   });
   if (reason !== null) {
-    await doIt({ method: 'POST', path: '/lock/force', body: { resource_id: name, reason } }, ({ freed }) => `Taken from ${plural(Number(freed), 'holder')}.`);
+    await sendAndNotify({ method: 'POST', path: '/lock/force', body: { resource_id: name, reason } }, ({ freed }) => `Taken from ${plural(Number(freed), 'holder')}.`);
   }
 });
 
@@ -96,7 +96,7 @@ const table = (resources) =>
 function wantedOf({ resources, more }) {
   const here = resources.filter((lock) => isWanted([lock.resource, ...[...lock.holders, ...lock.waiters].map(({ owner }) => owner)].map(textOf)));
   const names = new Set(here.map(({ resource }) => textOf(resource)));
-  return [...here, ...(more > 0 ? furtherLocks(wantedText()).filter(({ resource }) => !names.has(textOf(resource))) : [])];
+  return [...here, ...(more > 0 ? searchLocks(wantedText()).filter(({ resource }) => !names.has(textOf(resource))) : [])];
 }
 
 /**

@@ -6,7 +6,7 @@
  * The explanations, by the event's `kind` and `what`.
  * @type {Record<string, Record<string, string>>}
  */
-const OF = {
+const EXPLANATIONS = {
   election: {
     candidate: 'It has heard nothing from a leader for too long, and asks the others for their votes. It needs a majority.',
     leader: 'A majority voted for it, and nobody votes twice in a term: no other node can lead this group in the same term.',
@@ -53,4 +53,4 @@ function ofLine({ from = 'I', to = 'I', bus, why }) {
  * Returns the explanation of an event, or '' if there is none.
  * @param {ProtocolEvent} event
  */
-export const meaningOf = (event) => (event.kind === 'line' ? ofLine(event) : (OF[event.kind][event.what ?? ''] ?? ''));
+export const explanationOf = (event) => (event.kind === 'line' ? ofLine(event) : (EXPLANATIONS[event.kind][event.what ?? ''] ?? ''));

@@ -69,7 +69,7 @@ const FOLDS = {
  * Evaluates an aggregation: sum, max, min, count or topk.
  * @param {Extract<Expression, {op: 'fold'}>} fold
  */
-function folded({ name, by, args }) {
+function evaluateAggregation({ name, by, args }) {
   if (name === 'topk') {
     const [most, of] = args;
     return evaluate(of)
@@ -104,7 +104,7 @@ function quantile(share, buckets) {
  * Evaluates a function call. increase() ignores its range and returns the increase since the page was opened.
  * @param {Extract<Expression, {op: 'call'}>} call
  */
-function called({ name, args }) {
+function evaluateCall({ name, args }) {
   const [first, second] = args;
   if (name === 'vector') {
     return [{ labels: {}, value: first.op === 'number' ? first.value : 0 }];
@@ -120,21 +120,21 @@ function called({ name, args }) {
 }
 
 /** @type {Record<string, (a: number, b: number) => number>} */
-const SUMS = { '+': (a, b) => a + b, '-': (a, b) => a - b, '*': (a, b) => a * b, '/': (a, b) => a / b };
+const ARITHMETIC = { '+': (a, b) => a + b, '-': (a, b) => a - b, '*': (a, b) => a * b, '/': (a, b) => a / b };
 /** @type {Record<string, (a: number, b: number) => boolean>} */
-const TESTS = { '==': (a, b) => a === b, '!=': (a, b) => a !== b, '<': (a, b) => a < b, '>': (a, b) => a > b };
+const COMPARISONS = { '==': (a, b) => a === b, '!=': (a, b) => a !== b, '<': (a, b) => a < b, '>': (a, b) => a > b };
 
 /**
  * Evaluates a binary operator. Arithmetic results that are not finite are dropped.
  * @param {Extract<Expression, {op: 'pair'}>} pair
  */
-function paired({ sign, on, left, right }) {
+function evaluateBinary({ sign, on, left, right }) {
   const one = evaluate(left);
   if (sign === 'or') {
     return one.length ? one : evaluate(right);
   }
-  if (sign in TESTS && right.op === 'number') {
-    return one.filter(({ value }) => TESTS[sign](value, right.value));
+  if (sign in COMPARISONS && right.op === 'number') {
+    return one.filter(({ value }) => COMPARISONS[sign](value, right.value));
   }
   /** @param {Labelled} of */
   const key = ({ labels }) => JSON.stringify(on ? on.map((name) => labels[name]) : Object.entries(labels).sort());
@@ -143,7 +143,7 @@ function paired({ sign, on, left, right }) {
   const made = [];
   for (const other of evaluate(right)) {
     const before = known.get(key(other));
-    const value = before === undefined ? NaN : SUMS[sign](before, other.value);
+    const value = before === undefined ? NaN : ARITHMETIC[sign](before, other.value);
     if (Number.isFinite(value)) {
       made.push({ labels: other.labels, value });
     }
@@ -163,10 +163,10 @@ export function evaluate(expression) {
     case 'select':
       return select(expression, (series) => series.last);
     case 'fold':
-      return folded(expression);
+      return evaluateAggregation(expression);
     case 'call':
-      return called(expression);
+      return evaluateCall(expression);
     default:
-      return paired(expression);
+      return evaluateBinary(expression);
   }
 }

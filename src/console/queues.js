@@ -1,6 +1,6 @@
 /** The Queues tab: each topic's depth, its consumer groups' lag in each partition, and their dead letters. */
 import { act, on } from './actions.js';
-import { ask, doIt } from './ask.js';
+import { confirmAction, sendAndNotify } from './ask.js';
 import { chartsOf, valueOf } from './charts.js';
 import { deadLetters, forgetLetters } from './dead_letters.js';
 import { h, s } from './dom.js';
@@ -12,18 +12,18 @@ import { absent, empty, unseenAll, unseenGroups } from './teach.js';
 
 /** @typedef {import('./types').Topic} Topic */
 
-const OPEN = 8; // with more topics than this, partition tables start collapsed
+const MAX_EXPANDED_TOPICS = 8; // with more topics than this, partition tables start collapsed
 
 on('delete-topic', async (topic) => {
   const name = /** @type {import('./types').Name} */ (topic);
-  const sure = await ask({
+  const sure = await confirmAction({
     title: 'Delete this topic?',
     text: [h('span', null, nameOf(name), ' goes with all its messages, its consumer groups and their dead letters. Nothing brings them back.')],
     button: 'Delete it',
   });
   if (sure !== null) {
     forgetLetters();
-    await doIt({ method: 'DELETE', path: `/topic?topic=${inPath(name)}` }, () => 'Deleted.');
+    await sendAndNotify({ method: 'DELETE', path: `/topic?topic=${inPath(name)}` }, () => 'Deleted.');
   }
 });
 
@@ -91,7 +91,7 @@ const card = (topic) =>
     h('header', null, h('h3', null, nameOf(topic.topic)), h('span', null, h('b', null, count(topic.messages)), topic.messages === 1 ? ' message' : ' messages'),
       h('button', { type: 'button', class: 'small danger', 'aria-label': `Delete ${textOf(topic.topic)}`, ...act('delete-topic', topic.topic) }, 'Delete…')),
     topic.groups.length ? h('ul', { class: 'groups' }, topic.groups.map((group) => consumers(topic, group))) : h('p', { class: 'hint' }, 'No consumer group has read from it.'),
-    h('details', { open: topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= OPEN }, h('summary', null, plural(topic.partitions.length, 'partition')), partitions(topic)),
+    h('details', { open: topic.partitions.length <= 12 && (views.queues?.topics.length ?? 0) <= MAX_EXPANDED_TOPICS }, h('summary', null, plural(topic.partitions.length, 'partition')), partitions(topic)),
   );
 
 /**

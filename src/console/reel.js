@@ -3,16 +3,16 @@
 /** @typedef {import('./types').ProtocolEvent} ProtocolEvent */
 
 /** The maximum length of the queue during live or paused playback. */
-const WAITING = 500;
+const MAX_QUEUED = 500;
 // The maximum length of the queue during slow playback. Further events are dropped until the queue is empty, because a
 // run of consecutive events is easier to follow than scattered samples.
-const SCENE = 30;
+const MAX_QUEUED_SLOW = 30;
 /** The number of played events that the list keeps. */
-const SHOWN = 60;
+const MAX_SHOWN = 60;
 /** Arriving events are collected for this long and then sorted by time. */
-const MOMENT_MS = 300;
+const REORDER_MS = 300;
 // Live playback draws at most this many events of a batch. The others appear only in the list.
-const AT_ONCE = 12;
+const MAX_DRAWN = 12;
 
 /** The playback speeds. `ms` is the time for each event; 0 plays events as they arrive. */
 export const SPEEDS = /** @type {const} */ ([
@@ -22,7 +22,7 @@ export const SPEEDS = /** @type {const} */ ([
 ]);
 
 /** The state of the player. */
-export const reel = {
+export const player = {
   paused: false,
   speed: 0,
   /** The number of events that were dropped, here or by the node, because they arrived too fast. */
@@ -57,7 +57,7 @@ export function playWith(callback) {
 
 let missed = false; // events were dropped before the next one that is queued
 /** False from the time the queue overflows until it is empty again. */
-let taking = true;
+let accepting = true;
 /** @type {import('./types').ProtocolView} */
 let arriving = { events: [], lost: 0 };
 
@@ -65,45 +65,45 @@ let arriving = { events: [], lost: 0 };
  * Plays the next queued event, if there is one.
  * @param {boolean} drawn
  */
-function one(drawn) {
-  const event = reel.waiting.shift();
+function playNext(drawn) {
+  const event = player.waiting.shift();
   if (event) {
-    reel.shown.unshift(event);
-    reel.shown.length = Math.min(reel.shown.length, SHOWN);
-    play(event, reel.paused || SPEEDS[reel.speed].ms > 0, drawn);
+    player.shown.unshift(event);
+    player.shown.length = Math.min(player.shown.length, MAX_SHOWN);
+    play(event, player.paused || SPEEDS[player.speed].ms > 0, drawn);
   }
 }
 
 /** Plays queued events at the selected speed, unless playback is paused. */
-function go() {
+function playQueued() {
   clearTimeout(timer);
   timer = undefined;
-  const { ms } = SPEEDS[reel.speed];
-  if (reel.paused || !reel.waiting.length) {
+  const { ms } = SPEEDS[player.speed];
+  if (player.paused || !player.waiting.length) {
     return;
   }
   if (ms) {
-    one(true);
-    timer = setTimeout(go, ms);
+    playNext(true);
+    timer = setTimeout(playQueued, ms);
   } else {
-    for (let left = reel.waiting.length; left > 0; left -= 1) {
-      one(left <= AT_ONCE);
+    for (let left = player.waiting.length; left > 0; left -= 1) {
+      playNext(left <= MAX_DRAWN);
     }
   }
 }
 
 /**
  * Accepts events from the stream. Events of other nodes arrive slightly later than this node's, so events are collected
- * for MOMENT_MS and then ordered by their timestamps.
+ * for REORDER_MS and then ordered by their timestamps.
  * @param {import('./types').ProtocolView} view
  */
-export function takeEvents({ events, lost }) {
+export function receiveEvents({ events, lost }) {
   if (!arriving.events.length && !arriving.lost) {
     setTimeout(() => {
       const { events: all, lost: missing } = arriving;
       arriving = { events: [], lost: 0 };
-      lineUp(all.sort((a, b) => a.at_ms - b.at_ms), missing);
-    }, MOMENT_MS);
+      enqueue(all.sort((a, b) => a.at_ms - b.at_ms), missing);
+    }, REORDER_MS);
   }
   arriving.events.push(...events);
   arriving.lost += lost;
@@ -114,33 +114,33 @@ export function takeEvents({ events, lost }) {
  * @param {ProtocolEvent[]} events
  * @param {number} lost
  */
-function lineUp(events, lost) {
-  const wanted = events.filter(({ kind }) => !reel.hidden.has(kind));
-  const most = SPEEDS[reel.speed].ms && !reel.paused ? SCENE : WAITING;
-  taking ||= !reel.waiting.length;
-  const kept = wanted.slice(0, taking ? Math.max(0, most - reel.waiting.length) : 0);
-  taking = kept.length === wanted.length;
+function enqueue(events, lost) {
+  const wanted = events.filter(({ kind }) => !player.hidden.has(kind));
+  const most = SPEEDS[player.speed].ms && !player.paused ? MAX_QUEUED_SLOW : MAX_QUEUED;
+  accepting ||= !player.waiting.length;
+  const kept = wanted.slice(0, accepting ? Math.max(0, most - player.waiting.length) : 0);
+  accepting = kept.length === wanted.length;
   if (kept.length) {
     kept[0].gap = missed || lost > 0;
   }
-  missed = !taking || (!kept.length && (missed || lost > 0));
-  reel.waiting.push(...kept);
-  reel.lost += lost + wanted.length - kept.length;
+  missed = !accepting || (!kept.length && (missed || lost > 0));
+  player.waiting.push(...kept);
+  player.lost += lost + wanted.length - kept.length;
   if (timer === undefined) {
-    go();
+    playQueued();
   }
 }
 
 /** Pauses or resumes playback. */
 export function pause() {
-  reel.paused = !reel.paused;
-  go();
+  player.paused = !player.paused;
+  playQueued();
 }
 
 /** Pauses playback and plays the next event. */
 export function step() {
-  reel.paused = true;
-  one(true);
+  player.paused = true;
+  playNext(true);
 }
 
 /**
@@ -148,9 +148,9 @@ export function step() {
  * @param {number} speed index into SPEEDS
  */
 export function setSpeed(speed) {
-  reel.speed = Math.min(SPEEDS.length - 1, Math.max(0, speed));
-  reel.paused = false;
-  go();
+  player.speed = Math.min(SPEEDS.length - 1, Math.max(0, speed));
+  player.paused = false;
+  playQueued();
 }
 
 /**
@@ -158,10 +158,10 @@ export function setSpeed(speed) {
  * @param {string} kind
  */
 export function toggle(kind) {
-  if (reel.hidden.delete(kind)) {
+  if (player.hidden.delete(kind)) {
     missed = true;
   } else {
-    reel.hidden.add(kind);
-    reel.waiting = reel.waiting.filter((event) => event.kind !== kind);
+    player.hidden.add(kind);
+    player.waiting = player.waiting.filter((event) => event.kind !== kind);
   }
 }

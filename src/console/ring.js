@@ -41,7 +41,7 @@ export function layout(names, width, tall, between = 64) {
  * @param {{x: number, y: number}} to
  * @param {number} gap
  */
-function leave(box, from, to, gap) {
+function exitPoint(box, from, to, gap) {
   const [dx, dy] = [to.x - from.x, to.y - from.y];
   const right = (box.width / 2 + gap - Math.sign(dx) * (from.x - box.x)) / Math.abs(dx || 1e-9);
   const down = (box.height / 2 + gap - Math.sign(dy) * (from.y - box.y)) / Math.abs(dy || 1e-9);
@@ -56,11 +56,11 @@ function leave(box, from, to, gap) {
  * @param {Box} to
  * @param {number} [shift]
  */
-export function way(from, to, shift = 7) {
+export function arrowBetween(from, to, shift = 7) {
   const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
   const aside = { x: (-(to.y - from.y) / length) * shift, y: ((to.x - from.x) / length) * shift };
   const [start, end] = [from, to].map(({ x, y }) => ({ x: x + aside.x, y: y + aside.y }));
-  const [a, b] = [leave(from, start, end, 2), leave(to, end, start, 5)];
+  const [a, b] = [exitPoint(from, start, end, 2), exitPoint(to, end, start, 5)];
   return { x1: a.x, y1: a.y, x2: b.x, y2: b.y };
 }
 

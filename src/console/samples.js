@@ -82,7 +82,7 @@ function forget(atMs) {
  * @param {import('./types').MetricsView} view
  * @param {number} atMs the arrival time by the browser's clock, because the nodes' clocks may differ
  */
-export function take(view, atMs) {
+export function recordSamples(view, atMs) {
   for (const { node, values } of view.nodes) {
     for (const [text, value] of Object.entries(values)) {
       put(text, node, value, atMs);

@@ -3,7 +3,7 @@
  * release their locks; the demo topic and key remain.
  */
 import { on } from './actions.js';
-import { say } from './ask.js';
+import { notify } from './ask.js';
 import { problemOf, send } from './request.js';
 import { openTab } from './tabs.js';
 
@@ -33,7 +33,7 @@ const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
  * Polls until the lock has a waiter (100 times at most), because the demos depend on the order of their requests.
  * @param {string} resource
  */
-async function awaited(resource) {
+async function untilContended(resource) {
   for (let tries = 0; tries < 100; tries += 1) {
     const { body } = await send({ method: 'GET', path: `/lock?resource_id=${encodeURIComponent(resource)}` });
     if (Number(body.queue_length) > 0) {
@@ -46,7 +46,7 @@ async function awaited(resource) {
 async function handover() {
   const first = await acquire('demo-report', 'demo-ann', 5);
   const second = acquire('demo-report', 'demo-ben', 20);
-  await awaited('demo-report');
+  await untilContended('demo-report');
   await pause(1500);
   await release(first);
   await pause(1500);
@@ -57,7 +57,7 @@ async function handover() {
 async function deadlock() {
   const [a, b] = [await acquire('demo-a', 'demo-ann', 5), await acquire('demo-b', 'demo-ben', 5)];
   const waits = acquire('demo-b', 'demo-ann', 20);
-  await awaited('demo-b');
+  await untilContended('demo-b');
   await pause(1500);
   const refused = await acquire('demo-a', 'demo-ben', 20);
   await pause(3000);
@@ -91,19 +91,19 @@ async function copies() {
  * The demos by name. Each resolves to the message that reports its outcome.
  * @type {Record<string, () => Promise<string>>}
  */
-const plays = { handover, deadlock, dead, copies };
+const demos = { handover, deadlock, dead, copies };
 let running = false;
 
 on('scene', (name) => {
   if (running) {
-    say('One at a time: the last one is still running.', true);
+    notify('One at a time: the last one is still running.', true);
     return;
   }
   running = true;
   if (openTab() !== 'protocol') {
-    say('Watch it on the tab Protocol.');
+    notify('Watch it on the tab Protocol.');
   }
-  plays[String(name)]().then(say).finally(() => {
+  demos[String(name)]().then(notify).finally(() => {
     running = false;
   });
 });

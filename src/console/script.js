@@ -7,7 +7,7 @@ import { count, nameOf, shorten, textOf } from './format.js';
 /**
  * The description of an event. The node `from` sends a message to each node in `to`. If `to` is empty, the event is
  * local to `from`.
- * @typedef {{text: import('./types').Child[], from: string, to: string[], label: string, tag: string}} Scene
+ * @typedef {{text: import('./types').Child[], from: string, to: string[], label: string, tag: string}} EventDescription
  */
 
 /** The MESI states, in order of increasing rights. */
@@ -39,7 +39,7 @@ function verbOf(from, to) {
  * home (its group's leader). A node that loses rights has received a message from the home.
  * @param {ProtocolEvent} event
  * @param {string[]} others
- * @returns {Scene}
+ * @returns {EventDescription}
  */
 function ofLine({ node, key, from = 'I', to = 'I', bus, why = '', peer }, others) {
   const sends = RANK.indexOf(to) > RANK.indexOf(from) || bus === 'Flush';
@@ -58,7 +58,7 @@ function ofLine({ node, key, from = 'I', to = 'I', bus, why = '', peer }, others
  * Describes an election event or a PBFT view change.
  * @param {ProtocolEvent} event
  * @param {string[]} others
- * @returns {Scene}
+ * @returns {EventDescription}
  */
 function ofElection({ node, group, term = 0, what = '' }, others) {
   const [text, label] =
@@ -76,7 +76,7 @@ function ofElection({ node, group, term = 0, what = '' }, others) {
  * Describes a lock event, as a message from the leader of the lock's group to the other nodes.
  * @param {ProtocolEvent} event
  * @param {string[]} others
- * @returns {Scene}
+ * @returns {EventDescription}
  */
 function ofLock({ node, what = '', resource, owner, token }, others) {
   const words = /** @type {Record<string, import('./types').Child[]>} */ ({
@@ -101,7 +101,7 @@ function ofLock({ node, what = '', resource, owner, token }, others) {
  * Describes a queue event.
  * @param {ProtocolEvent} event
  * @param {string[]} others
- * @returns {Scene}
+ * @returns {EventDescription}
  */
 function ofQueue({ node, what = '', topic, group, count: many = 1 }, others) {
   const messages = many === 1 ? 'a message of ' : `${count(many)} messages of `;
@@ -119,9 +119,9 @@ function ofQueue({ node, what = '', topic, group, count: many = 1 }, others) {
  * Returns the description of any protocol event.
  * @param {ProtocolEvent} event
  * @param {string[]} nodes the names of the nodes that are up
- * @returns {Scene}
+ * @returns {EventDescription}
  */
-export function sceneOf(event, nodes) {
+export function describeEvent(event, nodes) {
   const others = nodes.filter((name) => name !== event.node);
   const kinds = { line: ofLine, election: ofElection, lock: ofLock, queue: ofQueue };
   return kinds[event.kind](event, others);

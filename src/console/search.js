@@ -2,7 +2,7 @@
 import { on } from './actions.js';
 import { h } from './dom.js';
 
-const FROM = 8; // a list with fewer rows gets no search field
+const MIN_ROWS = 8; // a list with fewer rows gets no search field
 
 let typed = '';
 let wanted = ''; // `typed` in lower case
@@ -13,7 +13,7 @@ let wanted = ''; // `typed` in lower case
  * @param {number} rows
  */
 export const searchField = (what, rows) =>
-  (rows >= FROM || wanted) && h('input', { type: 'search', id: 'search', 'data-key': 'search', placeholder: `Find ${what}`, 'aria-label': `Find ${what}`, value: typed, autocomplete: 'off', spellcheck: 'false' });
+  (rows >= MIN_ROWS || wanted) && h('input', { type: 'search', id: 'search', 'data-key': 'search', placeholder: `Find ${what}`, 'aria-label': `Find ${what}`, value: typed, autocomplete: 'off', spellcheck: 'false' });
 
 /**
  * Returns true if the search field is empty or one of the names contains its text, ignoring case.

@@ -5,12 +5,12 @@ import { copiesOf, forgetCopies, noteCopy, rowOf, ROWS } from './copies.js';
 import { s } from './dom.js';
 import { shorten, textOf } from './format.js';
 import { heldAt, noteHolder } from './held.js';
-import { arrowHead, layout, nodeBox, way } from './ring.js';
-import { sceneOf } from './script.js';
+import { arrowHead, layout, nodeBox, arrowBetween } from './ring.js';
+import { describeEvent } from './script.js';
 
 /** How long a message stays visible during live playback. */
 const LASTS_MS = 1600;
-const AT_ONCE = 6; // more simultaneous messages would be unreadable
+const MAX_IN_FLIGHT = 6; // more simultaneous messages would be unreadable
 /** The height of one key's or lock's row, in pixels. */
 const ROW = 22;
 const FIRST = 46; // y offset of the first row in a node's box
@@ -22,7 +22,7 @@ let drawnFor = 0;
 const flights = s('g');
 const labels = s('g'); // a separate layer, so that labels cover all arrows
 /** The layer with the messages in flight. It persists across redraws, so that animations continue. */
-const air = s('g', { class: 'air', 'data-keep': true, 'data-key': 'air' }, flights, labels);
+const messageLayer = s('g', { class: 'air', 'data-keep': true, 'data-key': 'air' }, flights, labels);
 
 function clear() {
   flights.replaceChildren();
@@ -69,7 +69,7 @@ function locks(node, box) {
  * @param {import('./types').ClusterView} cluster
  * @param {number} width
  */
-export function stage({ nodes, groups }, width) {
+export function diagram({ nodes, groups }, width) {
   const made = layout(nodes.map(({ name }) => name), width, FIRST + ROWS * ROW + 4, BETWEEN);
   ({ boxes } = made);
   if (drawnFor !== width) {
@@ -93,14 +93,14 @@ export function stage({ nodes, groups }, width) {
  * Replaces the placeholder in a newly inserted diagram by the persistent layer of messages in flight.
  * @param {Element} parent
  */
-export function liftOff(parent) {
+export function attachMessageLayer(parent) {
   const place = parent.querySelector('.stage .air');
-  if (place && place !== air) {
-    place.replaceWith(air);
+  if (place && place !== messageLayer) {
+    place.replaceWith(messageLayer);
   }
 }
 
-const isStill = () => matchMedia('(prefers-reduced-motion: reduce)').matches;
+const prefersReducedMotion = () => matchMedia('(prefers-reduced-motion: reduce)').matches;
 
 /**
  * Creates a dot that moves along the line. It is not used if the user prefers reduced motion.
@@ -148,15 +148,15 @@ function changed({ kind, key, node }) {
  * @returns {(SVGElement | null)[]} the group of arrows, and its label
  */
 function draw(event, up) {
-  const { from, to, label: text } = sceneOf(event, up);
+  const { from, to, label: text } = describeEvent(event, up);
   const source = boxes.get(from);
   if (!source) {
     return [];
   }
   const lines = to.flatMap((name) => {
     const target = boxes.get(name);
-    const line = target && way(source, target);
-    return line ? [s('line', { ...line, 'marker-end': 'url(#head)' }), isStill() ? null : dot(line)] : [];
+    const line = target && arrowBetween(source, target);
+    return line ? [s('line', { ...line, 'marker-end': 'url(#head)' }), prefersReducedMotion() ? null : dot(line)] : [];
   });
   const one = to.length === 1 ? boxes.get(to[0]) : undefined;
   const [x, y] = one ? [(source.x + one.x) / 2, (source.y + one.y) / 2] : [source.x, source.y + source.height / 2 + 18];
@@ -192,7 +192,7 @@ export function show(event, up, stays, drawn) {
   if (stays) {
     clear();
   }
-  if (drawn && flights.childElementCount < AT_ONCE) {
+  if (drawn && flights.childElementCount < MAX_IN_FLIGHT) {
     const [flight, text] = draw(event, up);
     flights.append(...(flight ? [flight] : []));
     labels.append(...(text ? [text] : []));

@@ -3,7 +3,7 @@
  * commands to copy, and buttons that run an example.
  */
 import { act, on } from './actions.js';
-import { say } from './ask.js';
+import { notify } from './ask.js';
 import { h } from './dom.js';
 import { plural } from './format.js';
 import { link, locked, logIn, refusals, views } from './live.js';
@@ -20,7 +20,7 @@ async function copy(text) {
     document.execCommand('copy');
     area.remove();
   }
-  say('Copied.');
+  notify('Copied.');
 }
 
 on('log-in', logIn);

@@ -3,15 +3,15 @@ import { act, changed, on } from './actions.js';
 import { h } from './dom.js';
 import { clock, count } from './format.js';
 import { refusals, views } from './live.js';
-import { meaningOf } from './meaning.js';
-import { pause, playWith, reel, setSpeed, SPEEDS, step, toggle } from './reel.js';
-import { sceneOf } from './script.js';
+import { explanationOf } from './meaning.js';
+import { pause, playWith, player, setSpeed, SPEEDS, step, toggle } from './reel.js';
+import { describeEvent } from './script.js';
 import { GAP, WIDE } from './ring.js';
-import { show, stage } from './stage.js';
+import { show, diagram } from './stage.js';
 import { absent, commandLine, redisCli } from './teach.js';
 
 const STATES = { M: 'modified', E: 'exclusive', S: 'shared', I: 'invalid: no copy' };
-const STAGE = 0.58; // the diagram's share of the width; parts.css uses the same ratio
+const DIAGRAM_SHARE = 0.58; // the diagram's share of the width; parts.css uses the same ratio
 
 const KINDS = /** @type {const} */ ({ line: 'Copies', lock: 'Locks', queue: 'Queues', election: 'Elections' });
 
@@ -30,11 +30,11 @@ const controls = () =>
   h(
     'div',
     { class: 'bar', role: 'toolbar', 'aria-label': 'How fast it is shown' },
-    h('button', { type: 'button', class: 'play', ...act('pause') }, reel.paused ? 'Go on' : 'Pause'),
-    h('button', { type: 'button', disabled: reel.paused && !reel.waiting.length, ...act('step') }, 'Step'),
-    h('div', { class: 'choice', role: 'group', 'aria-label': 'Speed' }, SPEEDS.map(({ name }, speed) => h('button', { type: 'button', 'aria-pressed': String(speed === reel.speed && !reel.paused), ...act('speed', speed) }, name))),
-    h('div', { class: 'choice', role: 'group', 'aria-label': 'What is shown' }, Object.entries(KINDS).map(([kind, name]) => h('button', { type: 'button', 'aria-pressed': String(!reel.hidden.has(kind)), ...act('kind', kind) }, name))),
-    h('span', { class: 'hint', id: 'to-come' }, reel.waiting.length ? `${count(reel.waiting.length)} to come` : reel.paused ? 'paused' : '', reel.lost ? ` ${count(reel.lost)} left out` : ''),
+    h('button', { type: 'button', class: 'play', ...act('pause') }, player.paused ? 'Go on' : 'Pause'),
+    h('button', { type: 'button', disabled: player.paused && !player.waiting.length, ...act('step') }, 'Step'),
+    h('div', { class: 'choice', role: 'group', 'aria-label': 'Speed' }, SPEEDS.map(({ name }, speed) => h('button', { type: 'button', 'aria-pressed': String(speed === player.speed && !player.paused), ...act('speed', speed) }, name))),
+    h('div', { class: 'choice', role: 'group', 'aria-label': 'What is shown' }, Object.entries(KINDS).map(([kind, name]) => h('button', { type: 'button', 'aria-pressed': String(!player.hidden.has(kind)), ...act('kind', kind) }, name))),
+    h('span', { class: 'hint', id: 'to-come' }, player.waiting.length ? `${count(player.waiting.length)} to come` : player.paused ? 'paused' : '', player.lost ? ` ${count(player.lost)} left out` : ''),
   );
 
 /**
@@ -47,7 +47,7 @@ const lines = new WeakMap();
 function line(event) {
   let made = lines.get(event);
   if (!made) {
-    const { text, tag } = sceneOf(event, []);
+    const { text, tag } = describeEvent(event, []);
     made = h('li', { 'data-key': `${event.node} ${event.seq}`, class: event.kind }, h('time', null, clock(event.at_ms)), h('span', null, text), h('span', { class: 'tag' }, tag));
     lines.set(event, made);
   }
@@ -59,8 +59,8 @@ function line(event) {
  * hint during live playback.
  */
 function caption() {
-  const [event] = reel.shown;
-  const slow = reel.paused || SPEEDS[reel.speed].ms > 0;
+  const [event] = player.shown;
+  const slow = player.paused || SPEEDS[player.speed].ms > 0;
   if (!event) {
     return null;
   }
@@ -68,7 +68,7 @@ function caption() {
     'div',
     { class: 'caption' },
     slow
-      ? [h('p', null, sceneOf(event, up()).text), h('p', { class: 'hint' }, meaningOf(event))]
+      ? [h('p', null, describeEvent(event, up()).text), h('p', { class: 'hint' }, explanationOf(event))]
       : [h('p', null, 'Each arrow is a message that was just sent.'), h('p', { class: 'hint' }, 'Slow them down, or pause and step, to read along: this line then says what each one is for.')],
   );
 }
@@ -77,7 +77,7 @@ function caption() {
 const letters = () => h('ul', { class: 'key' }, Object.entries(STATES).map(([state, text]) => h('li', null, h('i', { class: `state ${state}` }, state), ` ${text}`)));
 
 /** Renders the buttons that start the demos. */
-const scenes = () =>
+const demoButtons = () =>
   h(
     'div',
     { class: 'scenes', role: 'group', 'aria-label': 'Show me' },
@@ -90,7 +90,7 @@ const scenes = () =>
  * @param {import('./types').Views} now
  * @param {number} width
  */
-export function theatre({ cluster }, width) {
+export function protocol({ cluster }, width) {
   if (!cluster || refusals.protocol) {
     return [absent(cluster ? 'protocol' : 'cluster', cluster ? 'what nodes say to each other' : 'the nodes')];
   }
@@ -99,9 +99,9 @@ export function theatre({ cluster }, width) {
     h(
       'div',
       { class: 'split wings' },
-      h('div', null, stage(cluster, width < WIDE ? width : Math.floor((width - GAP) * STAGE)), caption(), reel.shown.length > 0 && letters()),
-      h('div', null, scenes(), reel.shown.length
-        ? h('ol', { class: 'events', 'data-key': 'events', tabindex: 0, 'aria-label': 'What happened, newest first' }, reel.shown.map(line))
+      h('div', null, diagram(cluster, width < WIDE ? width : Math.floor((width - GAP) * DIAGRAM_SHARE)), caption(), player.shown.length > 0 && letters()),
+      h('div', null, demoButtons(), player.shown.length
+        ? h('ol', { class: 'events', 'data-key': 'events', tabindex: 0, 'aria-label': 'What happened, newest first' }, player.shown.map(line))
         : h('section', { class: 'empty', 'data-key': 'quiet' }, h('h2', null, 'All is quiet'), h('p', null, 'Each lock, message and key that a client touches is seen here, and so are elections. The buttons above do something that is worth seeing; so does any Redis client:'), commandLine(`${redisCli()} SET price 10`))),
     ),
   ];

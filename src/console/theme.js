@@ -1,6 +1,6 @@
 /** Switches between the light, dark and system colour themes, and remembers the choice. */
 import { on } from './actions.js';
-import { say } from './ask.js';
+import { notify } from './ask.js';
 
 const THEMES = ['auto', 'light', 'dark'];
 
@@ -15,5 +15,5 @@ use(localStorage.getItem('synaxis-theme') ?? 'auto');
 on('theme', () => {
   const next = THEMES[(THEMES.indexOf(document.documentElement.dataset.theme ?? 'auto') + 1) % THEMES.length];
   use(next);
-  say(next === 'auto' ? 'Light or dark as the system has it.' : `Always ${next}.`);
+  notify(next === 'auto' ? 'Light or dark as the system has it.' : `Always ${next}.`);
 });

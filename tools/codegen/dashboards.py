@@ -23,7 +23,7 @@ GREEN, ORANGE, RED = 'green', 'orange', 'red'
 
 
 @dataclass(frozen=True)
-class Look:
+class PanelStyle:
     """The Grafana settings of one type of panel."""
     options: Json
     custom: Json = field(default_factory=dict)
@@ -34,15 +34,15 @@ class Look:
 LEGEND: Json = {'calcs': [], 'displayMode': 'list', 'placement': 'bottom', 'showLegend': True}
 HIDDEN: Json = {**LEGEND, 'showLegend': False}
 TOOLTIP: Json = {'mode': 'multi', 'sort': 'desc'}
-LOOKS = {
-    'timeseries': Look({'legend': LEGEND, 'tooltip': TOOLTIP}, {'fillOpacity': 10, 'lineWidth': 1, 'showPoints': 'never', 'spanNulls': False}),
-    'stat': Look({'colorMode': 'value', 'graphMode': 'area', 'justifyMode': 'auto', 'orientation': 'auto', 'percentChangeColorMode': 'standard',
-                  'reduceOptions': {'calcs': ['lastNotNull'], 'fields': '', 'values': False}, 'showPercentChange': False, 'textMode': 'auto',
-                  'wideLayout': True}, color='thresholds'),
-    'state-timeline': Look({'legend': HIDDEN, 'tooltip': TOOLTIP, 'mergeValues': True, 'rowHeight': 0.8, 'showValue': 'never'},
-                           {'fillOpacity': 80, 'lineWidth': 0}, color='thresholds'),
-    'table': Look({'cellHeight': 'sm', 'frameIndex': 0, 'showHeader': True}, {'align': 'auto', 'cellOptions': {'type': 'auto'}, 'inspect': False},
-                  instant=True, color='thresholds'),
+STYLES = {
+    'timeseries': PanelStyle({'legend': LEGEND, 'tooltip': TOOLTIP}, {'fillOpacity': 10, 'lineWidth': 1, 'showPoints': 'never', 'spanNulls': False}),
+    'stat': PanelStyle({'colorMode': 'value', 'graphMode': 'area', 'justifyMode': 'auto', 'orientation': 'auto', 'percentChangeColorMode': 'standard',
+                        'reduceOptions': {'calcs': ['lastNotNull'], 'fields': '', 'values': False}, 'showPercentChange': False, 'textMode': 'auto',
+                        'wideLayout': True}, color='thresholds'),
+    'state-timeline': PanelStyle({'legend': HIDDEN, 'tooltip': TOOLTIP, 'mergeValues': True, 'rowHeight': 0.8, 'showValue': 'never'},
+                                 {'fillOpacity': 80, 'lineWidth': 0}, color='thresholds'),
+    'table': PanelStyle({'cellHeight': 'sm', 'frameIndex': 0, 'showHeader': True}, {'align': 'auto', 'cellOptions': {'type': 'auto'}, 'inspect': False},
+                        instant=True, color='thresholds'),
 }
 
 
@@ -53,9 +53,9 @@ def expression(query: str) -> str:
 
 
 def target(ref: int, query: str, legend: str, kind: str) -> Json:
-    look = LOOKS[kind]
+    style = STYLES[kind]
     return {'datasource': SOURCE, 'editorMode': 'code', 'expr': expression(query), 'format': 'table' if kind == 'table' else 'time_series',
-            'instant': look.instant, 'legendFormat': legend, 'range': not look.instant, 'refId': chr(ord('A') + ref)}
+            'instant': style.instant, 'legendFormat': legend, 'range': not style.instant, 'refId': chr(ord('A') + ref)}
 
 
 def thresholds(bounds: tuple[float, ...]) -> Json:
@@ -88,16 +88,16 @@ def columns(names: dict[str, str]) -> list[Json]:
 
 
 def panel(number: int, made: Panel, at: Json) -> Json:
-    look = LOOKS[made.kind]
+    style = STYLES[made.kind]
     stacking: Json = {'stacking': {'group': 'A', 'mode': 'normal'}} if made.stacked else {}
-    defaults: Json = {'color': {'mode': look.color}, 'custom': {**look.custom, **stacking}, 'mappings': mappings(made.words),
+    defaults: Json = {'color': {'mode': style.color}, 'custom': {**style.custom, **stacking}, 'mappings': mappings(made.words),
                       'thresholds': thresholds(made.bounds), 'unit': made.unit}
     if made.kind == 'timeseries':
         defaults['min'] = 0
     if made.kind == 'table':
         defaults['noValue'] = made.nothing
     result: Json = {'id': number, 'type': made.kind, 'title': made.title, 'description': made.text, 'datasource': SOURCE, 'gridPos': at,
-                    'fieldConfig': {'defaults': defaults, 'overrides': []}, 'options': look.options,
+                    'fieldConfig': {'defaults': defaults, 'overrides': []}, 'options': style.options,
                     'targets': [target(i, query, legend, made.kind) for i, (query, legend) in enumerate(made.queries)]}
     if made.columns:
         result['transformations'] = columns(made.columns)

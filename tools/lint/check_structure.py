@@ -198,7 +198,7 @@ def read_words(root):
 
 
 def check_words(text, words, found):
-    for number, line in enumerate(structure_names.bare(text).splitlines(), 1):
+    for number, line in enumerate(structure_names.strip_comments(text).splitlines(), 1):
         for match in ERROR_REPLY.finditer(line):
             word = match.group(1) or match.group(2)
             if word not in words:

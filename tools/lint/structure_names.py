@@ -26,22 +26,22 @@ ANONYMOUS_ENUM = re.compile(r'^enum \{(.*?)\}', re.M | re.S)
 NO_LABELS = {'C11', 'C17', 'C99', 'F1'}  # C standards and a keyboard key
 
 
-def bare(text: str) -> str:
+def strip_comments(text: str) -> str:
     """Removes the comments from C source, preserving line numbers."""
     return COMMENT.sub(lambda comment: '\n' * comment.group(0).count('\n'), text)
 
 
 def check_declared(sources: Mapping[str, str], found: Found) -> None:
-    defined = {name for path, text in sources.items() if path.endswith('.c') for name in DEFINED.findall(bare(text))}
+    defined = {name for path, text in sources.items() if path.endswith('.c') for name in DEFINED.findall(strip_comments(text))}
     for path, text in sources.items():
         if path.endswith('.h'):
-            for match in DECLARED.finditer(bare(text)):
+            for match in DECLARED.finditer(strip_comments(text)):
                 if match.group(1) not in defined:
-                    found(path, bare(text)[:match.start()].count('\n') + 1, 'undefined', f'{match.group(1)}() is declared and defined nowhere')
+                    found(path, strip_comments(text)[:match.start()].count('\n') + 1, 'undefined', f'{match.group(1)}() is declared and defined nowhere')
 
 
 def check_parameters(sources: Mapping[str, str], found: Found) -> None:
-    passed_on = set(re.findall(r'\b([a-z]\w+)\b(?!\()', '\n'.join(bare(text) for text in sources.values())))
+    passed_on = set(re.findall(r'\b([a-z]\w+)\b(?!\()', '\n'.join(strip_comments(text) for text in sources.values())))
     for path, text in sources.items():
         for match in FUNCTION.finditer(text) if path.endswith('.c') and not path.startswith('tests/') else ():
             name, parameters, body = match.groups()
@@ -51,14 +51,14 @@ def check_parameters(sources: Mapping[str, str], found: Found) -> None:
 
 
 def check_constants(sources: Mapping[str, str], found: Found) -> None:
-    everything = '\n'.join(bare(text) for text in sources.values())
+    everything = '\n'.join(strip_comments(text) for text in sources.values())
     uses = collections.Counter(re.findall(r'\b[A-Z]\w+\b', everything))
     pasted = tuple(re.findall(r'\b([A-Z]\w*)##', everything))
     for path, text in sources.items():
-        for match in ANONYMOUS_ENUM.finditer(bare(text)):
+        for match in ANONYMOUS_ENUM.finditer(strip_comments(text)):
             for name in re.findall(r'\b([A-Z]\w+) =', match.group(1)):
                 if uses[name] == 1 and not (pasted and name.startswith(pasted)):
-                    found(path, bare(text)[:match.start()].count('\n') + 1, 'constant', f'{name} is used nowhere')
+                    found(path, strip_comments(text)[:match.start()].count('\n') + 1, 'constant', f'{name} is used nowhere')
 
 
 def check_labels(sources: Mapping[str, str], texts: Iterable[str], found: Found) -> None:
@@ -77,8 +77,8 @@ def check_protocols(sources: Mapping[str, str], found: Found) -> None:
     names = {folder.group(1) for path in sources if (folder := PROTOCOL.match(path))}
     for path, text in sources.items():
         asked = names and not path.startswith('src/consensus/') and path not in KEYS
-        for match in re.finditer(rf'\b(?:{"|".join(names)})_\w+(?=\()', bare(text)) if asked else ():
-            found(path, bare(text)[:match.start()].count('\n') + 1, 'protocol', f'{match.group()}() is for src/consensus/ alone: consensus.h asks it')
+        for match in re.finditer(rf'\b(?:{"|".join(names)})_\w+(?=\()', strip_comments(text)) if asked else ():
+            found(path, strip_comments(text)[:match.start()].count('\n') + 1, 'protocol', f'{match.group()}() is for src/consensus/ alone: consensus.h asks it')
 
 
 def check(files: Mapping[str, str], found: Found) -> None:
