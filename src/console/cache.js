@@ -2,7 +2,7 @@
 import { chartsOf } from './charts.js';
 import { h, s } from './dom.js';
 import { bytes, count, figure, percent } from './format.js';
-import { absent, empty } from './teach.js';
+import { absent, empty } from './empty_states.js';
 
 /** @typedef {import('./types').CacheNode} CacheNode */
 

@@ -1,11 +1,11 @@
 /** The Charts tab: the panels of the Grafana dashboards, drawn from the metrics that the nodes report every second. */
 import { act, on } from './actions.js';
-import { chart } from './chart.js';
+import { chart } from './chart_panel.js';
 import { boards } from './dashboards.js';
 import { h } from './dom.js';
-import { latest, linesOf } from './history.js';
-import { views } from './live.js';
-import { absent } from './teach.js';
+import { latest, linesOf } from './chart_history.js';
+import { views } from './event_stream.js';
+import { absent } from './empty_states.js';
 
 let chosen = boards[0].name;
 

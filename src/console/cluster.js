@@ -4,7 +4,7 @@ import { chartsOf, valueOf } from './charts.js';
 import { h, s } from './dom.js';
 import { count, duration, figure, inUnit, percent, plural } from './format.js';
 import { arrowHead, GAP, layout, nodeBox, arrowBetween, WIDE } from './ring.js';
-import { absent } from './teach.js';
+import { absent } from './empty_states.js';
 
 /** @typedef {import('./types').ClusterView} ClusterView */
 /** @typedef {import('./types').Group} Group */

@@ -1,6 +1,6 @@
 /** Lists the dead letters of a consumer group, and lets the user redeliver them. */
 import { act, on } from './actions.js';
-import { confirmAction, sendAndNotify, notify } from './ask.js';
+import { confirmAction, sendAndNotify, notify } from './dialogs.js';
 import { h } from './dom.js';
 import { clock, nameOf, plural, textOf, visibleLines } from './format.js';
 import { inPath, problemOf, send } from './request.js';

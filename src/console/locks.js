@@ -1,20 +1,20 @@
 /** The Locks tab: holders, waiters, the wait-for graph and deadlocks. */
 import { act, on } from './actions.js';
-import { confirmAction, sendAndNotify } from './ask.js';
+import { confirmAction, sendAndNotify } from './dialogs.js';
 import { chartsOf } from './charts.js';
 import { h } from './dom.js';
 import { clock, count, duration, figure, nameOf, plural, textOf } from './format.js';
-import { searchLocks } from './further_locks.js';
-import { graph, onCycle, waitsOf } from './graph.js';
-import { views } from './live.js';
+import { searchLocks } from './lock_search.js';
+import { graph, onCycle, waitsOf } from './wait_graph.js';
+import { views } from './event_stream.js';
 import { isWanted, searchField, wantedText } from './search.js';
-import { absent, empty, unseenAll, unseenGroups } from './teach.js';
+import { absent, empty, unseenAll, unseenGroups } from './empty_states.js';
 
 /** How long a refused deadlock stays on the page. */
 const REFUSED_MS = 60000;
 const FRAME = 34; // border and padding of a deadlock's box, in pixels
 
-/** @typedef {{at: number, until: number, owner: string, over: string, waits: import('./graph.js').Wait[]}} Refused */
+/** @typedef {{at: number, until: number, owner: string, over: string, waits: import('./wait_graph.js').Wait[]}} Refused */
 
 /**
  * Requests that were recently refused as deadlocks, newest first, each with the cycle that it would have closed.

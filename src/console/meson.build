@@ -2,6 +2,9 @@
 console_boards = custom_target('console_boards', output : 'dashboards.js', depend_files : files('../../tools/codegen/dashboards_panels.py'),
   command : [find_program('python3'), files('../../tools/codegen/console_boards.py'), '@OUTPUT@'])
 console_files = [console_boards, files('index.html', 'icon.svg', 'console.css', 'parts.css',
-  'actions.js', 'ask.js', 'cache.js', 'chart.js', 'charts.js', 'cluster.js', 'console.js', 'copies.js', 'dead_letters.js', 'dom.js', 'format.js', 'further_locks.js', 'graph.js', 'held.js', 'history.js',
-  'keys.js', 'live.js', 'locks.js', 'meaning.js', 'query.js', 'query_parse.js', 'queues.js', 'recipes.js', 'reel.js', 'request.js', 'ring.js', 'samples.js', 'scenes.js', 'search.js',
-  'script.js', 'stage.js', 'status.js', 'tabs.js', 'teach.js', 'theatre.js', 'theme.js', 'try_it.js')]
+  'actions.js', 'cache.js', 'cache_copies.js', 'chart_history.js', 'chart_panel.js', 'charts.js', 'cluster.js',
+  'console.js', 'dead_letters.js', 'demos.js', 'dialogs.js', 'dom.js', 'empty_states.js', 'event_descriptions.js',
+  'event_explanations.js', 'event_player.js', 'event_stream.js', 'format.js', 'lock_holders.js', 'lock_search.js',
+  'locks.js', 'metric_samples.js', 'promql_evaluate.js', 'promql_parse.js', 'protocol.js', 'protocol_diagram.js',
+  'queues.js', 'request.js', 'ring.js', 'search.js', 'shortcuts.js', 'status.js', 'tabs.js', 'theme.js', 'try_it.js',
+  'try_it_recipes.js', 'wait_graph.js')]

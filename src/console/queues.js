@@ -1,14 +1,14 @@
 /** The Queues tab: each topic's depth, its consumer groups' lag in each partition, and their dead letters. */
 import { act, on } from './actions.js';
-import { confirmAction, sendAndNotify } from './ask.js';
+import { confirmAction, sendAndNotify } from './dialogs.js';
 import { chartsOf, valueOf } from './charts.js';
 import { deadLetters, forgetLetters } from './dead_letters.js';
 import { h, s } from './dom.js';
 import { count, figure, nameOf, plural, textOf } from './format.js';
-import { views } from './live.js';
+import { views } from './event_stream.js';
 import { inPath } from './request.js';
 import { isWanted, searchField } from './search.js';
-import { absent, empty, unseenAll, unseenGroups } from './teach.js';
+import { absent, empty, unseenAll, unseenGroups } from './empty_states.js';
 
 /** @typedef {import('./types').Topic} Topic */
 

@@ -2,7 +2,7 @@
 import { addressOf } from './cluster.js';
 import { h } from './dom.js';
 import { clock } from './format.js';
-import { link, refusals, views } from './live.js';
+import { link, refusals, views } from './event_stream.js';
 
 /** Renders links to the other nodes' consoles, for use when this node does not respond. */
 const others = () =>

@@ -1,6 +1,6 @@
 /** Switches between the light, dark and system colour themes, and remembers the choice. */
 import { on } from './actions.js';
-import { notify } from './ask.js';
+import { notify } from './dialogs.js';
 
 const THEMES = ['auto', 'light', 'dark'];
 

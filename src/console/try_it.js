@@ -2,10 +2,10 @@
 import { act, on } from './actions.js';
 import { addressOf } from './cluster.js';
 import { h, refill } from './dom.js';
-import { views } from './live.js';
-import { curl, quote, recipes } from './recipes.js';
+import { views } from './event_stream.js';
+import { curl, quote, recipes } from './try_it_recipes.js';
 import { problemOf, send } from './request.js';
-import { commandLine, curlCommand, redisCli } from './teach.js';
+import { commandLine, curlCommand, redisCli } from './empty_states.js';
 
 let chosen = 'lock';
 /**

@@ -1,10 +1,10 @@
 /** Renders one dashboard panel: a time-series chart with a legend, a single number, or a state timeline per node. */
 import { h, s } from './dom.js';
 import { clock, inUnit } from './format.js';
-import { latest, linesOf, spanOf } from './history.js';
+import { latest, linesOf, spanOf } from './chart_history.js';
 
 /** @typedef {import('./types').Panel} Panel */
-/** @typedef {import('./history.js').Line} Line */
+/** @typedef {import('./chart_history.js').Line} Line */
 
 const WIDTH = 300;
 const HEIGHT = 72;

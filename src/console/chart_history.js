@@ -1,8 +1,8 @@
 /** Evaluates every dashboard query as metrics arrive, and keeps the last ten minutes of results for the charts. */
 import { boards } from './dashboards.js';
-import { evaluate } from './query.js';
-import { parse } from './query_parse.js';
-import { recordSamples } from './samples.js';
+import { evaluate } from './promql_evaluate.js';
+import { parse } from './promql_parse.js';
+import { recordSamples } from './metric_samples.js';
 
 const KEPT_MS = 10 * 60 * 1000;
 const EACH_MS = 1900; // metrics arrive every second, so every second update is evaluated

@@ -3,7 +3,7 @@
  * release their locks; the demo topic and key remain.
  */
 import { on } from './actions.js';
-import { notify } from './ask.js';
+import { notify } from './dialogs.js';
 import { problemOf, send } from './request.js';
 import { openTab } from './tabs.js';
 

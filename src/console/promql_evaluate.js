@@ -1,5 +1,5 @@
 /** Evaluates the PromQL queries of the Grafana dashboards against the samples that the page has received. */
-import { rateOf, seriesOf } from './samples.js';
+import { rateOf, seriesOf } from './metric_samples.js';
 
 /** @typedef {import('./types').Expression} Expression */
 /** @typedef {import('./types').Labelled} Labelled */
@@ -19,7 +19,7 @@ const fits = (labels, where) =>
 /**
  * Evaluates a selector. `read` extracts the value of each matching series, or returns undefined to skip it.
  * @param {Extract<Expression, {op: 'select'}>} wanted
- * @param {(series: import('./samples.js').Series) => number | undefined} read
+ * @param {(series: import('./metric_samples.js').Series) => number | undefined} read
  */
 function select({ name, where }, read) {
   /** @type {Labelled[]} */

@@ -2,13 +2,13 @@
 import { act, changed, on } from './actions.js';
 import { h } from './dom.js';
 import { clock, count } from './format.js';
-import { refusals, views } from './live.js';
-import { explanationOf } from './meaning.js';
-import { pause, playWith, player, setSpeed, SPEEDS, step, toggle } from './reel.js';
-import { describeEvent } from './script.js';
+import { refusals, views } from './event_stream.js';
+import { explanationOf } from './event_explanations.js';
+import { pause, playWith, player, setSpeed, SPEEDS, step, toggle } from './event_player.js';
+import { describeEvent } from './event_descriptions.js';
 import { GAP, WIDE } from './ring.js';
-import { show, diagram } from './stage.js';
-import { absent, commandLine, redisCli } from './teach.js';
+import { show, diagram } from './protocol_diagram.js';
+import { absent, commandLine, redisCli } from './empty_states.js';
 
 const STATES = { M: 'modified', E: 'exclusive', S: 'shared', I: 'invalid: no copy' };
 const DIAGRAM_SHARE = 0.58; // the diagram's share of the width; parts.css uses the same ratio

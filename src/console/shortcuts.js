@@ -1,7 +1,7 @@
 /** Handles keyboard shortcuts, and shows the dialog that lists them. */
 import { on, run } from './actions.js';
 import { h } from './dom.js';
-import { setSpeed, player } from './reel.js';
+import { setSpeed, player } from './event_player.js';
 
 /**
  * A shortcut. If `tab` is set, the shortcut works only while that tab is open.

@@ -1,12 +1,12 @@
 /**
  * Draws the protocol diagram: the nodes with their recently used keys and locks, and animated messages between them.
  */
-import { copiesOf, forgetCopies, noteCopy, rowOf, ROWS } from './copies.js';
+import { copiesOf, forgetCopies, noteCopy, rowOf, ROWS } from './cache_copies.js';
 import { s } from './dom.js';
 import { shorten, textOf } from './format.js';
-import { heldAt, noteHolder } from './held.js';
+import { heldAt, noteHolder } from './lock_holders.js';
 import { arrowHead, layout, nodeBox, arrowBetween } from './ring.js';
-import { describeEvent } from './script.js';
+import { describeEvent } from './event_descriptions.js';
 
 /** How long a message stays visible during live playback. */
 const LASTS_MS = 1600;

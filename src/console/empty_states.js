@@ -3,10 +3,10 @@
  * commands to copy, and buttons that run an example.
  */
 import { act, on } from './actions.js';
-import { notify } from './ask.js';
+import { notify } from './dialogs.js';
 import { h } from './dom.js';
 import { plural } from './format.js';
-import { link, locked, logIn, refusals, views } from './live.js';
+import { link, locked, logIn, refusals, views } from './event_stream.js';
 
 /** @param {string} text */
 async function copy(text) {
