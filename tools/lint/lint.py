@@ -12,8 +12,9 @@
 eslint and tsc come from npm. If they are not installed, JavaScript is skipped with a notice. A run over the whole tree
 skips the C files that were clean last time, unless they or their headers have changed (build/lint-clean.txt).
 
-Exit codes: 0 if clean, 1 if there are findings, 2 if a linter is missing.
+Exit codes: 0 if clean, 1 if there are findings, 2 if an argument is wrong or a linter is missing.
 """
+import argparse
 import os
 import pathlib
 import re
@@ -176,18 +177,31 @@ def lint_changed(root: str, build: str, names: list[str], cache: CleanFiles) -> 
     return findings
 
 
+def parse_files(arguments: list[str]) -> list[str]:
+    """Returns the files named on the command line, relative to ROOT. Exits on --help or on a wrong argument."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument('files', nargs='*', metavar='FILE', help='lint only these files, even if they are exempt')
+    files = parser.parse_args(arguments).files
+    for name in files:
+        if os.path.isdir(name):
+            parser.error(f'{name} is a directory; name the files in it')
+        if not os.path.exists(name):
+            parser.error(f'{name} does not exist')
+    return [os.path.relpath(name, ROOT) for name in files]
+
+
 def main() -> int:
+    files = parse_files(sys.argv[1:])
     missing = [tool for tool in TOOLS if not shutil.which(tool)]
     if missing:
         print(f"lint: {', '.join(missing)} missing: tools/setup.sh lint")
         return 2
-    names = [os.path.relpath(name, ROOT) for name in sys.argv[1:]]
-    names, findings = (names, []) if names else select(ROOT, list_files(ROOT))
+    names, findings = (files, []) if files else select(ROOT, list_files(ROOT))
     left = [] if has_eslint() else [name for name in names if kind_of(ROOT, name) == 'javascript']
     if left:
         print(f'lint: {len(left)} files of JavaScript are left out: tools/setup.sh lint could not fetch eslint')
     build = os.path.join(ROOT, 'build')
-    if sys.argv[1:]:
+    if files:
         findings += lint(ROOT, build, names)
     else:
         sources = [name for name in list_files(ROOT) if kind_of(ROOT, name) == 'c']

@@ -2,6 +2,7 @@
 """Tests that lint.py reports a planted fault for each linter, skips exempt files, and caches clean files."""
 import json
 import os
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -91,6 +92,23 @@ class Exempt(unittest.TestCase):
         self.assertEqual(names, ['src/moved.c'])
         self.assertEqual(len(findings), 1)
         self.assertIn('src/old.c does not exist', findings[0])
+
+
+class CommandLine(unittest.TestCase):
+    def run_lint(self, argument):
+        command = [sys.executable, lint.__file__, argument]
+        return subprocess.run(command, cwd=lint.ROOT, capture_output=True, text=True, check=False)
+
+    def test_help_prints_the_usage(self):
+        done = self.run_lint('--help')
+        self.assertEqual((done.returncode, done.stderr), (0, ''))
+        self.assertIn('usage: lint.py [-h] [FILE', done.stdout)
+
+    def test_a_path_that_is_not_a_file_is_an_error(self):
+        for name, reason in (('absent', 'does not exist'), ('absent.c', 'does not exist'), ('tools', 'is a directory')):
+            done = self.run_lint(name)
+            self.assertEqual(done.returncode, 2)
+            self.assertIn(f'error: {name} {reason}', done.stderr)
 
 
 class Cache(unittest.TestCase):
