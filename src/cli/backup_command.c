@@ -1,9 +1,10 @@
 /* Implements `synaxis backup`, which writes the whole state of a running cluster to one file
  * (docs/internals/backup.md).
  *
- * The command requests a snapshot of every group, and then downloads the snapshots in the same order. Group 0 comes
- * last, because a restore can reconcile the other groups with a later state of group 0, but not with an earlier one. If
- * NODE_TYPE divides the groups into classes, the first group of each class comes last for the same reason.
+ * The command requests a snapshot of every Raft group, and then downloads the snapshots in the same order. Group 0
+ * comes last, because it lists the sessions and topics that the other groups refer to: a restore can bring those groups
+ * in line with a newer list, but not with an older one. If NODE_TYPE gives services their own sets of groups, the first
+ * group of each set holds such lists too, and comes just before group 0.
  *
  * A snapshot can disappear before it is downloaded, because the group's leader changed or took a newer one. The command
  * then requests a new snapshot of that group, and of the groups that come last. */
@@ -35,12 +36,14 @@ struct backup {
     struct backup_file file;
     struct buf settings, members;
     uint32_t groups, version;
-    /* The groups that are backed up after all others, in that order. */
+    /* The groups whose snapshots must be newer than all others, such as group 0, in the order in which they are
+     * taken. */
     uint32_t last[LAST_MAX], n_last;
     struct backup_part *snapshots; /* owned; indexed by group */
     uint32_t done;                 /* number of groups written to the file */
     uint64_t began_ms, shown_ms;
-    /* True if a snapshot had to be requested again. It may be newer than those of the `last` groups. */
+    /* True if a snapshot had to be requested again. The groups in `last` then need new snapshots too, so that theirs
+     * remain the newest. */
     bool retaken;
 };
 
@@ -139,7 +142,8 @@ static bool next_number(struct reader *r, uint64_t *out)
     if (!resp_next(r, &v)) {
         return false;
     }
-    /* A number above 2^63 arrives as a string, whose trailing CR stops strtoull. */
+    /* A number too large for a RESP integer arrives as a string. It has no NUL, but strtoull stops at the CR after
+     * it. */
     *out = v.type == RT_INT ? (uint64_t)v.num : strtoull((const char *)v.str.ptr, NULL, 10);
     return true;
 }
@@ -178,8 +182,8 @@ static bool is_last(const struct backup *b, uint32_t group)
     return last;
 }
 
-/* Has the groups in [from, to) take snapshots in parallel, and waits for them. If the range has more than one group,
- * the groups in b->last are skipped. */
+/* Requests snapshots of the groups in [from, to) in parallel, and waits until they are complete. If the range has more
+ * than one group, it skips those in b->last, whose snapshots are taken one by one afterwards. */
 static int make_snapshots(struct backup *b, uint32_t from, uint32_t to)
 {
     int code = CLI_OK;

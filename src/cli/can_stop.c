@@ -101,7 +101,7 @@ bool can_stop(struct view *view, const struct member *m, struct buf *why)
                    view->n_groups, (int)groups.len, (const char *)groups.ptr, lost > 16 ? ", ..." : "",
                    (int)reasons.len, reasons.len > 0 ? (const char *)reasons.ptr : "");
         if (reasons.len == 0) {
-            why->len -= 3; /* removes ": " and the newline */
+            why->len -= 3; /* There are no reasons to list, so this removes the trailing ": " and newline. */
             buf_append_str(why, ": there are too few nodes\n");
         }
     }

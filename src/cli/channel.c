@@ -108,7 +108,7 @@ static const char *run_handshake(struct channel *c, uint64_t deadline_ms)
         st = n > 0 ? tls_decrypt(c->tls, slice_of(input, (size_t)n), &early, &c->out) : st;
     }
     syn_assert(early.len == 0 || st != TLS_HANDSHAKING);
-    buf_fini(&early); /* A node sends no data before the first command. */
+    buf_fini(&early); /* Nothing is lost here, because a node sends no data before the first command. */
     flush(c);
     return st == TLS_FAILED ? tls_why(c->tls) : NULL;
 }

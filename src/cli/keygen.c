@@ -44,7 +44,8 @@ int key_file_write(const struct cli *c, const char *path, const struct buf *text
         unlink(target); /* An interrupted rotation may have left this file behind. */
     }
     int fd = open(target, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
-    errno = fd >= 0 ? ENOSPC : errno; /* A short write does not set errno. */
+    /* A short write does not set errno, so it is preset to report one as a full disk. */
+    errno = fd >= 0 ? ENOSPC : errno;
     bool ok = fd >= 0 && write(fd, text->ptr, text->len) == (ssize_t)text->len && fsync(fd) == 0 &&
               (!replace || (keep_owner(fd, path) && rename(target, path) == 0));
     int err = errno;

@@ -79,7 +79,8 @@ static bool parse_member(const struct cli *c, struct node_list *w, slice_t text)
         return false;
     }
     size_t len = strlen(n->names);
-    if (host.len > 0 && !slice_eq(host, node)) { /* tls_generate_cert validates the host's characters. */
+    /* The host is not validated here, because tls_generate_cert checks its characters. */
+    if (host.len > 0 && !slice_eq(host, node)) {
         int more = snprintf(n->names + len, sizeof n->names - len, " %.*s", (int)host.len, (const char *)host.ptr);
         if (more >= (int)(sizeof n->names - len)) {
             fprintf(c->err,

@@ -28,9 +28,10 @@ static int descending(const void *a, const void *b)
     return (x < y) - (x > y);
 }
 
-/* Each node replies with the lock's remaining time, and these differ because the nodes reply at different moments. The
- * (f+1)-th greatest time is no greater than that of some honest node. Among 2f+1 replies it is also no smaller than
- * that of some honest node, so Byzantine nodes can neither extend nor shorten it. */
+/* Each node replies with the lock's remaining time, or 0 if the lock is not held. The times differ because the nodes
+ * reply at different moments, so this function waits for 2f+1 replies and uses the (f+1)-th greatest. At most f nodes
+ * lie, so that value is between the times of two honest nodes, and Byzantine nodes can neither extend nor shorten it.
+ * With fewer replies they can shorten it, but still not extend it. */
 enum lock_verdict lock_verify(struct lock_claim *claim, uint64_t deadline_ms)
 {
     struct words w = {.n = 0};
@@ -100,7 +101,8 @@ static bool judge_reply(struct cli *c, struct lock_claim *claim, slice_t reply, 
 {
     slice_t word = resp_error_word(reply), agreed;
     if (word.len > 0) {
-        /* With a secret KEY the first refusal is accepted, because confirming it would reveal the key to more nodes. */
+        /* An error normally counts only when f+1 nodes return it. If the request carries a secret (--lock-key), the
+         * first error counts, because asking more nodes would reveal the secret to them. */
         const char *key = lock_key(c);
         uint32_t needed = key != NULL && key[0] != '\0' ? 1 : quorum_needed(claim->quorum);
         bool accepted = !resp_worth_retrying(reply) && count_refusal(&a->refusals, word) >= needed;

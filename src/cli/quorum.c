@@ -28,13 +28,14 @@ struct quorum {
     pthread_mutex_t mutex; /* Guards the fields below and each member's state, reply and address. */
     pthread_cond_t changed;
     uint64_t round, deadline_ms;
-    struct buf command; /* Each argument is stored with its length. */
+    struct buf command; /* The command to send, as a sequence of length-prefixed arguments. */
     bool closing;
     uint32_t n;
     struct member members[];
 };
 
-/* Runs the current round's command. The caller holds the mutex, which is released during the call. */
+/* Sends the most recently broadcast command to the member's node, and stores the reply unless another broadcast has
+ * begun meanwhile. The caller holds the mutex, which is released during the call. */
 static void member_call(struct member *m)
 {
     struct quorum *q = m->quorum;
@@ -64,7 +65,9 @@ static void member_call(struct member *m)
         pthread_cond_broadcast(&q->changed);
     }
     if (replied && resp_error_word(reply).len > 0) {
-        resp_client_close(&m->client); /* The error may be a refused login or SELECT, which must be sent again. */
+        /* The error may come from the login or SELECT that sets up the connection. Closing it makes the next call
+         * repeat those. */
+        resp_client_close(&m->client);
     }
 }
 
@@ -84,7 +87,8 @@ static void *member_run(void *arg)
     return NULL;
 }
 
-/* Signals are blocked in the new threads, because `lock run` reads them from a signalfd. */
+/* Starts one thread per node. All signals are blocked in the threads, because `lock run` reads signals from a signalfd,
+ * which misses any that a thread receives. */
 static bool start_members(struct quorum *q, const struct resp_client *client)
 {
     sigset_t all, before;
@@ -125,7 +129,8 @@ int quorum_open(struct cli *c, const struct resp_client *client, struct quorum *
     return CLI_OK;
 }
 
-/* The caller holds the mutex. */
+/* Interrupts the calls in progress, and starts a new round so that their replies are discarded. The caller holds the
+ * mutex. */
 static void interrupt_members(struct quorum *q)
 {
     q->round++;
@@ -186,8 +191,8 @@ static bool is_counted(const struct quorum *q, const struct sockaddr_storage *ad
     return false;
 }
 
-/* Marks one new reply as counted and returns its member. If there is none, returns NULL, and *pending says whether more
- * replies may come. */
+/* Finds a reply that quorum_next has not returned yet, marks it as counted, and returns its member. A second reply from
+ * the same address is ignored. If there is none, returns NULL, and *pending says whether more replies may come. */
 static struct member *count_reply(struct quorum *q, bool *pending)
 {
     *pending = false;

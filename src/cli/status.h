@@ -13,7 +13,8 @@ struct member {
     char id[80], address[320], state[16], type[80], version[32];
     /* The number of groups that the node leads, and the time since the queried node last received anything from it. */
     uint64_t leads, silent_ms;
-    /* The node's RESP address, which is valid if has_endpoint is set. */
+    /* `resp` is the node's address for clients, and is valid if has_endpoint is set. `answered` is true if the node
+     * replied when it was asked about its groups. */
     struct endpoint resp;
     bool has_endpoint, answered;
     bool changing_view; /* Its PBFT replica waits for a new view, and does not vote meanwhile. */
@@ -24,18 +25,19 @@ struct replica {
     char id[64];
     /* The number of committed entries that the replica lacks. */
     uint64_t lag;
-    /* `behind` is true while the replica is catching up, and so cannot help to commit entries promptly. */
+    /* `voter` is true if the replica has a vote. `behind` is true while it is catching up, and so cannot help to commit
+     * entries promptly. */
     bool voter, behind;
 };
 
-/* One group, as described by the most authoritative node that replied. */
+/* One consensus group, as its leader describes it, or as another node does if the leader did not reply. */
 struct group {
     char leader[80], role[16], why[160], serves[80];
     uint64_t id, term, commit, applied, last, worst_lag;
     /* The replicas as text for display, such as "n1 n2 n3:-12" if n3 lags by 12 entries. */
     char replicas[512];
-    /* Whether any node described the group, whether that node is its leader, and whether that node has a replica of
-     * it. */
+    /* `known` is true if any node described the group, by_leader if that node leads the group, and by_replica if that
+     * node has a replica of it. */
     bool known, by_leader, by_replica;
     struct replica all[REPLICAS_MAX];
     uint32_t n_all;
@@ -49,7 +51,7 @@ struct view {
     /* n_led is the number of groups that have a leader. */
     uint32_t n_groups, n_led;
     uint64_t worst_lag;
-    /* True if some node or group provides only some of the services (NODE_TYPE). */
+    /* True if NODE_TYPE restricts some node or group to a subset of the services (locks, queues and the cache). */
     bool typed;
     /* The one-line summary that is printed first. */
     char verdict[400];
