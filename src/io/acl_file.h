@@ -1,4 +1,5 @@
-/* Reads and writes ACL_FILE for the node, which does no I/O itself (struct node_acl_file in nodes/node.h). */
+/* Reads and writes ACL_FILE, which lists the users and their permissions. The node does no I/O itself, so it calls this
+ * code through struct node_acl_file (nodes/node.h). */
 #ifndef SYN_IO_ACL_FILE_H
 #define SYN_IO_ACL_FILE_H
 

@@ -26,7 +26,8 @@ struct cert_poll {
      * files. */
     bool requested, tried;
     int64_t retry_s; /* copied from struct certs */
-    /* Copies of loaded_stamp and polled_stamp in struct certs. The worker updates `seen`. */
+    /* `stamp` and `seen` are copies of loaded_stamp and polled_stamp in struct certs. The worker sets `seen` to the
+     * files' current stamp_of(). */
     uint64_t stamp, seen;
     struct tls_context *clients, *peers;
     struct tls_cert_info own;
@@ -50,9 +51,9 @@ static uint64_t stamp_of(const struct config *c)
     return sum;
 }
 
-/* Checks that the other nodes will accept this node's certificate: it must be trusted, and must name this node. Failing
- * here gives a clearer error than a refused connection would. A host that several members share does not identify the
- * node. */
+/* Checks that the other nodes will accept this node's certificate: it must be trusted, and must contain this node's
+ * name or host. The host counts only if no other member has the same one. Failing here gives a clearer error than a
+ * refused connection would. */
 static bool check_valid_for_peers(const struct config *c, const struct tls_context *peers,
                                   const struct tls_cert_info *own, struct buf *error)
 {
@@ -141,7 +142,8 @@ static void log_with_expiry(const struct certs *c, enum log_level level, const c
 }
 
 /* Logs a warning once a day when the certificate has less than 30 days and less than a quarter of its lifetime left.
- * The second condition spares short-lived certificates, which are usually renewed when a third is left. */
+ * Without the second condition a short-lived certificate would always cause warnings; those are usually renewed when a
+ * third of their lifetime is left. */
 static void warn_if_expiring(struct certs *c)
 {
     int64_t now = (int64_t)time(NULL), left = c->own.not_after_s - now,
@@ -182,8 +184,9 @@ static void install_contexts(struct certs *c, struct cert_poll *r)
     log_with_expiry(c, LOG_INFO, "certificates were reloaded; this node's certificate is valid until ", "");
 }
 
-/* Returns the Unix time at which to retry rejected files. They can become acceptable without changing: the certificate
- * or its CA's is not valid yet if the issuer's clock is ahead of this node's. */
+/* Returns the Unix time at which to try again to load rejected files: in RETRY_S, or sooner if the certificate becomes
+ * valid sooner. Unchanged files are retried because a new certificate, or its CA's, is briefly not yet valid if the
+ * issuer's clock is ahead of this node's. */
 static int64_t retry_at(const struct cert_poll *r)
 {
     int64_t now = (int64_t)time(NULL), later = now + RETRY_S;
@@ -232,7 +235,7 @@ static void start_reading(struct certs *c, bool requested)
 void certs_reload(struct certs *c)
 {
     if (c->reading) {
-        c->reload_requested = true; /* The read in progress may have missed the change. */
+        c->reload_requested = true; /* The read in progress may have missed the change, so another one follows it. */
     } else {
         start_reading(c, true);
     }

@@ -15,11 +15,12 @@ struct certs {
     struct tls_context *clients, *peers;
     bool plain_clients, plain_peers; /* Whether TLS_PLAIN allows connections without TLS. */
     struct tls_cert_info own;
-    /* Hashes of the files' inodes, sizes and modification times, at the last attempt to load them and at the last
-     * poll. */
+    /* Hashes of the files' inodes, sizes and modification times, which show whether the files have changed.
+     * loaded_stamp is from the last attempt to load them, and polled_stamp from the last poll. */
     uint64_t loaded_stamp, polled_stamp;
     int64_t warned_s; /* Unix time of the last warning about expiry. */
-    int64_t retry_s;  /* Unix time at which rejected files are read again, or 0 if none were rejected. */
+    /* The Unix time at which to try again to load files that were unusable, or 0 if the last attempt succeeded. */
+    int64_t retry_s;
     struct shell *shell;
     uv_timer_t timer;
     /* `reading` is true while a worker thread checks the files. A reload requested meanwhile runs afterwards. */

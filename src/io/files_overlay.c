@@ -157,7 +157,8 @@ static int overlay_open(void *ctx, const char *path, bool create)
 static void overlay_close(void *ctx, int at)
 {
     struct body *b = &((struct overlay *)ctx)->bodies[at];
-    /* Unused originals are closed, because the directory may have more files than a process can keep open. */
+    /* A file of the real directory is closed with its last handle, because there may be more of them than a process can
+     * keep open. A private copy has no name, so it must stay open. */
     if (--b->opened == 0 && !b->copy) {
         close(b->fd);
         b->fd = -1;

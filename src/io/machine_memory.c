@@ -28,8 +28,8 @@ static uint64_t limit_in_file(const char *hierarchy, const char *cgroup, const c
     return fields == 1 ? bytes : UINT64_MAX;
 }
 
-/* Walks from the cgroup up to the root, shortening `cgroup` in place. In a container the root is often the only level
- * that is visible, and it is the container's own cgroup. */
+/* Returns the smallest limit of a cgroup and its ancestors, shortening `cgroup` in place. The root is included, because
+ * in a container it is the container's own cgroup, and often the only one that is visible. */
 static uint64_t limit_of_ancestors(const char *hierarchy, char *cgroup, const char *name)
 {
     uint64_t limit = limit_in_file(hierarchy, cgroup, name);

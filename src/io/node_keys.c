@@ -216,7 +216,8 @@ bool node_keys_refresh(const struct config *c, struct node_keys *k)
     struct buf ignored = {0};
     k->peers.n = 0;
     for (uint32_t i = 0; i < c->n_members; i++) {
-        if (!read_public(c, k, c->members[i].name, &ignored)) { /* The file may be only partly copied. */
+        /* The file may be in the middle of being copied, so the member keeps its previous key. */
+        if (!read_public(c, k, c->members[i].name, &ignored)) {
             k->peers.of[k->peers.n++] =
                 (struct peer_key_of){.node = c->members[i].id, .key = *peer_keys_of(&before, c->members[i].id)};
         }

@@ -6,8 +6,8 @@
 #include "consensus/pbft/pbft_crypto.h"
 #include "utils/config.h"
 
-/* The loaded keys, in the forms that their users need. `crypto` points to `replicas`, so the struct must not be
- * moved. */
+/* The loaded keys, in one form for peer links and another for PBFT. `crypto` points to `replicas`, so the struct must
+ * not be moved. */
 struct node_keys {
     struct peer_keys peers;    /* Keys that authenticate links between nodes. */
     struct pbft_keys replicas; /* Keys for PBFT, indexed in the order of the members' node numbers. */

@@ -1,5 +1,5 @@
 /* Restores a stopped node from its data directory (offline_node.h). The directory records the node's identity and the
- * cluster's creation settings, so the caller need not know them. */
+ * settings with which the cluster was created, so the caller need not know them. */
 #include "io/offline_node.h"
 
 #include "io/files_overlay.h"
@@ -15,8 +15,9 @@
 
 enum { SEGMENT_BYTES = 16 * 1024 * 1024, HOLD_BYTES = 1024 * 1024 };
 
-/* Loads the settings that were fixed when the cluster was created, from the cluster metadata. A directory written by a
- * release that only knew cluster version 1 has no such metadata, so only GROUPS is known for it. */
+/* Loads the settings that were fixed when the cluster was created. They are in `cluster_meta`, the contents of the file
+ * KNOWN. Releases with cluster version 1 did not write that file, so for their directories only the number of groups is
+ * known, and the other settings keep their defaults. */
 static bool load_fixed_settings(struct offline_node *o, uint32_t groups, slice_t cluster_meta, struct config *reseed,
                                 struct buf *error)
 {
@@ -94,7 +95,8 @@ static enum store_status restore(struct offline_node *o, struct offline_reseed *
         return STORE_MISMATCH;
     }
     if (reseed != NULL) {
-        buf_clear(&o->recovered.cluster_meta); /* It lists the members of the old cluster. */
+        /* The metadata lists the members of the old cluster, which the new one must not inherit. */
+        buf_clear(&o->recovered.cluster_meta);
     }
     o->node = node_new(&o->options, &o->recovered, 1, 1);
     if (reseed != NULL) {

@@ -15,13 +15,13 @@ struct offline_node {
     struct store_location location;
     struct store *store;
     struct store_recovery recovered; /* recovered.damage lists all damage that was found. */
-    struct config config;            /* The cluster's creation settings, and defaults for the rest. */
-    struct node_keys keys;           /* Always empty. */
+    struct config config;  /* The settings that were fixed when the cluster was created, and defaults for the rest. */
+    struct node_keys keys; /* Always empty, because an offline node signs nothing. */
     struct node_options options;
     struct node *node; /* Restored by node_restore; it has not received any event. */
 };
 
-/* Parameters for restoring the node as the first member of a new cluster. */
+/* Parameters for reseeding, which restores the node as the first member of a new cluster that keeps the old data. */
 struct offline_reseed {
     /* The new node's settings. The settings that were fixed when the old cluster was created are copied into them. */
     struct config *config;
@@ -33,8 +33,8 @@ struct offline_reseed {
 };
 
 /* Restores the node from `dir`. If `reseed` is NULL, the node keeps the identity that the directory records. `scratch`
- * is passed to files_overlay_open. On failure, appends a one-line message to `error`; damaged data alone is not a
- * failure. The caller must call offline_node_close in either case. */
+ * is the descriptor of a directory for temporary files, or -1 to keep them in memory. On failure, appends a one-line
+ * message to `error`; damaged data alone is not a failure. The caller must call offline_node_close in either case. */
 enum store_status offline_node_open(struct offline_node *o, const char *dir, int scratch, struct offline_reseed *reseed,
                                     struct buf *error);
 /* Frees the node and unlocks its directory. */

@@ -1,10 +1,10 @@
-/* Opens connections to peers. The peer's host is resolved, and its addresses are tried in turn until one accepts. The
- * connection uses TLS if this node has a certificate.
+/* Opens (dials) connections to peers. The peer's host is resolved, and its addresses are tried in turn until one
+ * accepts. The connection uses TLS if this node has a certificate.
  *
- * Each address gets ATTEMPT_MS. Without that limit the kernel's exponential backoff would apply, and after a long
- * outage a link could return half a minute later than the network.
+ * An attempt to connect to one address is abandoned after ATTEMPT_MS. Otherwise the kernel would keep retrying with
+ * exponential backoff, and after a long outage the peers might reconnect half a minute after the network had recovered.
  *
- * Every dial ends with EV_LINK_UP or EV_DIAL_FAILED, unless the shell shuts down first. */
+ * Every dial ends with EV_LINK_UP or EV_DIAL_FAILED, unless the process shuts down first. */
 #include "io/certs.h"
 #include "io/shell.h"
 
@@ -29,9 +29,10 @@ struct dial {
     bool timer_closed;
     struct peer_link *attempt; /* the connection attempt in progress, or NULL */
     struct addrinfo *found;    /* lookup result; freed with uv_freeaddrinfo */
-    /* The next address to try, and the current one. */
+    /* `next` is the next address to try, and `at` is the one being tried. */
     const struct addrinfo *next, *at;
-    /* True to retry `at` without TLS, because it does not use TLS and TLS_PLAIN allows that. */
+    /* True to connect to the address `at` again without TLS, because the peer there does not use TLS and TLS_PLAIN
+     * allows that. */
     bool plain;
     struct addrinfo one; /* replaces the lookup result if the host is an IPv4 address */
     struct sockaddr_storage address;

@@ -33,8 +33,8 @@ struct lane {
 struct redis_link_hiredis {
     struct redis_url url;
     char name[80];
-    /* The context for rediss://. It is NULL without TLS, or if the TLS files are unusable; `why` then has the
-     * reason. */
+    /* The TLS context for a rediss:// URL, or NULL for other URLs. It is also NULL if the TLS files are unusable, and
+     * `why` then has the reason. */
     struct tls_context *tls;
     char why[256];
     struct lane lanes[REDIS_LANES];
@@ -69,7 +69,7 @@ static void disconnect(struct lane *l)
     }
 }
 
-/* Resets the connection, so that the kernel stops retransmitting a request that has been abandoned. */
+/* Closes the connection with a TCP reset, so that the kernel stops retransmitting a request that has been abandoned. */
 static void abort_connection(struct lane *l)
 {
     if (l->c != NULL && l->c->fd >= 0) {
@@ -225,8 +225,8 @@ static bool may_try_again(struct redis_link_hiredis *k, struct lane *l, bool rep
            (policy != REDIS_RETRY_NEVER && now - l->failing_since_ms < REDIS_RETRY_LIMIT_MS);
 }
 
-/* Implements redis_link.retry. It disconnects even after an error reply, because a new connection may reach a different
- * server than the one that is starting or is no longer the master. */
+/* Implements redis_link.retry. It disconnects even after an error reply: the server may still be loading its data or no
+ * longer be the master, and after a failover a new connection to the same address may reach the new master. */
 static bool link_retry(void *ctx, unsigned lane)
 {
     struct redis_link_hiredis *k = ctx;

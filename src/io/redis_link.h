@@ -1,6 +1,6 @@
-/* Implements struct redis_link with hiredis. Each lane (one of the store's concurrent callers) has its own connection,
- * which is opened on demand and reopened after a failure. Calls block, so a running node makes them on its store
- * threads. */
+/* Implements struct redis_link, the store's connection to Redis, with hiredis. The store's two threads may call at the
+ * same time, so there are two lanes, each with its own connection that is opened on demand and reopened after a
+ * failure. Calls block, so a running node never makes them on its event loop. */
 #ifndef SYN_IO_REDIS_LINK_H
 #define SYN_IO_REDIS_LINK_H
 
@@ -12,8 +12,9 @@ enum { REDIS_RETRY_LIMIT_MS = 10000 };
 
 /* Determines when a call stops retrying while Redis is unreachable or replies with temporary errors. */
 enum redis_retry_policy {
-    REDIS_RETRY_LIMITED,          /* After REDIS_RETRY_LIMIT_MS. This is the default. */
-    REDIS_RETRY_WHILE_RESPONSIVE, /* After that limit, which restarts whenever the server replies. */
+    REDIS_RETRY_LIMITED, /* After REDIS_RETRY_LIMIT_MS. This is the default. */
+    /* After REDIS_RETRY_LIMIT_MS without any reply; even an error reply restarts the count. */
+    REDIS_RETRY_WHILE_RESPONSIVE,
     REDIS_RETRY_FOREVER,
     REDIS_RETRY_NEVER, /* After the attempt in progress. */
 };

@@ -11,7 +11,8 @@ struct redis_stall_monitor {
     uv_timer_t timer;
     struct shell *shell;
     struct store_backend *backend;
-    uint64_t call[REDIS_LANES];  /* The call that each lane was in at the last tick, or 0. */
+    /* For each lane (connection to Redis), the id of the call that was in progress at the last tick, or 0. */
+    uint64_t call[REDIS_LANES];
     uint32_t ticks[REDIS_LANES]; /* The number of ticks that each lane has spent in that call. */
     /* The state that was last sent to the node with EV_STORE_REACH. */
     enum store_reach reported;

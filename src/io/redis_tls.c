@@ -63,7 +63,7 @@ struct tls *redis_tls_open(redisContext *c, struct tls_context *x, const char *h
         ok = receive(c->fd, t, &plain, &out, why, why_size);
         st = tls_state(t);
     }
-    buf_fini(&plain); /* Redis sends no data before the first command. */
+    buf_fini(&plain); /* Nothing is lost here, because Redis sends no data before the first command. */
     buf_fini(&out);
     if (!ok) {
         tls_free(t);

@@ -31,8 +31,11 @@ static bool percent_decode(slice_t s, char *out, size_t cap)
     return true;
 }
 
-/* Splits *s at the first `at`, or at the last one if `last` is set. Returns the part before it, and leaves the part
- * after it in *s. If there is no `at`, it consumes and returns all of *s if `whole` is set, and otherwise nothing. */
+/* Splits *s at the first occurrence of the separator `at`, or at the last one if `last` is set. Returns the part before
+ * it, and leaves the part after it in *s.
+ *
+ * If there is no separator and `whole` is set, it returns all of *s and leaves *s empty. If `whole` is not set, it
+ * returns an empty slice and leaves *s unchanged. */
 static slice_t split_at(slice_t *s, char at, bool last, bool whole)
 {
     size_t i = s->len;

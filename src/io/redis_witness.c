@@ -1,8 +1,8 @@
-/* Stores the witness in a file (redis_witness.h). The file has one fixed-length line per lane, so the lanes never write
- * the same bytes.
+/* Stores the witness, the local record of the writes that Redis has acknowledged, in a file (redis_witness.h). The file
+ * has one fixed-length line for each lane (connection to Redis), so two threads never write the same bytes.
  *
- * The file is not synced, and failed writes are ignored. An old or missing line only claims fewer writes than Redis
- * has, which can hide a loss but never report a false one. */
+ * The file is not synced, and failed writes are ignored. That is safe because an old or missing line understates what
+ * Redis acknowledged: a loss may then go unnoticed, but none is reported falsely. */
 #include "io/redis_witness.h"
 
 #include "utils/alloc.h"

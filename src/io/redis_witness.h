@@ -6,8 +6,8 @@
 
 #include "storage/redis/redis_files.h"
 
-/* Opens or creates the node's file in `dir`, and reads it into out->found. Never creates the directory. Returns 0, or
- * a negative errno and leaves `out` zeroed. */
+/* Opens or creates this node's witness file in `dir`, and reads it into out->found. Never creates the directory.
+ * Returns 0 on success; on failure it returns a negative errno and leaves `out` zeroed. */
 int redis_witness_open(const char *dir, const char *node_name, struct redis_witness *out);
 
 /* Closes the file. Does nothing if the witness is zeroed. */

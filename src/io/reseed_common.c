@@ -9,17 +9,19 @@
 
 enum { EXIT_USAGE = 2, EXIT_DATA = 65, EXIT_UNAVAILABLE = 69, EXIT_IO = 74 };
 
-/* The first index of a restored cluster grows with the clock, faster than a group sustains writes, so a later restore
- * starts above everything that an earlier one handed out. */
+/* A formula for the first log index of a restored cluster: per_ms for each millisecond after the Unix time since_ms.
+ * That grows faster than a group can write entries, so a later restore starts above every index that an earlier
+ * restored cluster has used. */
 struct index_scale {
     uint64_t since_ms, per_ms;
 };
 
-/* Lua's `..` and cjson print 14 significant digits. SHORT_SCALE stays within them until 2048. */
+/* Indexes should stay below SHORT_LIMIT, because users' scripts see them as fencing tokens, and Lua's `..` and cjson
+ * print only 14 significant digits. SHORT_SCALE stays below it until the year 2048. */
 static const uint64_t SHORT_LIMIT = UINT64_C(100000000000000);
 static const struct index_scale SHORT_SCALE = {1704067200000 /* 2024 */, 128};
-/* Release 0.4 restored on this scale. Its clusters already have 15-digit indexes, and must stay on it because fencing
- * tokens must never decrease. */
+/* Release 0.4 used this formula, which gives 15-digit indexes. Data that already has such indexes is restored with it
+ * too, because fencing tokens must never decrease. */
 static const struct index_scale LONG_SCALE = {1577836800000 /* 2020 */, 1024};
 
 static uint64_t index_at(struct index_scale scale, uint64_t wall_ms)

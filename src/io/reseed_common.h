@@ -11,10 +11,12 @@ struct config;
 uint64_t reseed_wall_ms(void);
 /* Returns a random, non-zero cluster id. */
 uint64_t reseed_new_cluster_id(void);
-/* Chooses the log index at which all groups of the new cluster start. It is derived from the clock, so that it also
- * exceeds indexes that the old cluster used after the data was saved. made_ms is the Unix time of that data, or 0 if
- * unknown, and `highest` is its highest index. Returns 0, or an exit code with a message in `error` if the clock is too
- * far behind. */
+/* Chooses the log index at which all groups of the new cluster start. Fencing tokens are log indexes and must never
+ * decrease, so it has to exceed even those that the old cluster used after the data was saved. It is therefore derived
+ * from the clock.
+ *
+ * made_ms is the Unix time at which the data was saved, or 0 if unknown, and `highest` is the highest index in the
+ * data. Returns 0, or an exit code with a message in `error` if the clock is too far behind. */
 int reseed_first_index(uint64_t made_ms, uint64_t highest, uint64_t *index, struct buf *error);
 /* Appends a line that tells the operator which nodes to start next. */
 void reseed_print_next_steps(const struct config *c, struct buf *out);

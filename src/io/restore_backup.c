@@ -44,10 +44,11 @@ struct restore_state {
     uint32_t groups, cluster_version;
     /* The Unix time at which the backup ended, and the highest snapshot index in it. */
     uint64_t wall_ms, highest;
-    /* For each group, the file offset of its last BACKUP_GROUP record, or 0 if it has none. Earlier records of the
-     * group belong to abandoned downloads. The array is owned. */
+    /* For each group, the file offset of its last BACKUP_GROUP record, or 0 if it has none. A group has several such
+     * records if the backup had to restart the download of its snapshot, and only the last one counts. The array is
+     * owned. */
     uint64_t *newest;
-    struct buf creation_settings, members; /* the old cluster's creation settings and member names */
+    struct buf creation_settings, members; /* the old cluster's fixed settings, and its members' names */
 };
 
 static int damaged(struct restore_state *s, const char *why)

@@ -2,7 +2,7 @@
  *
  * The filter is a deny list, not an allow list. libuv, OpenSSL and the C library choose their system calls by version
  * and architecture, so a call missing from an allow list could break a node years later. Denied calls fail with EPERM.
- * The node also runs without the filter, because containers often do not permit one. */
+ * If the filter cannot be installed, as is common in containers, the node runs without it. */
 #include "io/sandbox.h"
 
 #include "utils/assert.h"
@@ -52,7 +52,8 @@ void sandbox_disable_core_dumps(void)
             return;
         }
     }
-    /* The hard limit is 0. This is the second choice because it also hides most of /proc/PID from the node's user. */
+    /* The limit could not be set to 1, because the hard limit is 0. Marking the process as not dumpable works too, but
+     * is only the fallback because it also hides most of /proc/PID from the user who runs the node. */
     prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 }
 
@@ -166,8 +167,9 @@ static void write_program(struct program *p)
     add_instruction(p, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW));
 }
 
-/* Installs the filter on all threads. Without SPEC_ALLOW, older kernels turn on speculation mitigations that slow the
- * whole process down, and that protect against untrusted native code, which this process does not run. */
+/* Installs the filter on all threads. SPEC_ALLOW keeps older kernels from also turning on mitigations against
+ * speculative execution attacks. Those slow the whole process down, and only matter to a process that runs untrusted
+ * native code. A kernel that rejects the flag gets the filter without it. */
 static bool install_filter(void)
 {
     struct program p = {.n = 0};

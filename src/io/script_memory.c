@@ -21,9 +21,9 @@ static void *map_near(uintptr_t address, size_t bytes, int protection)
     return region != MAP_FAILED ? region : NULL;
 }
 
-/* Maps `bytes` at a multiple of 4 GB, or returns NULL. The kernel honours an address hint if the range is free, so this
- * tries the multiples below the address that the kernel would choose. It never needs more address space than
- * `bytes`. */
+/* Maps `bytes` at a multiple of 4 GiB, or returns NULL. The kernel honours an address hint if the range is free, so
+ * this tries the multiples below the address that the kernel would choose. Unlike mapping an extra 4 GiB and aligning
+ * within it, this works under a tight `ulimit -v`. */
 static void *map_aligned(size_t bytes)
 {
     const uintptr_t multiple = (uintptr_t)1 << 32;
@@ -47,8 +47,8 @@ static void *lua_region(void)
 }
 
 /* Tests with a trial mapping whether `ulimit -v` and `ulimit -d` leave enough spare memory. The test is skipped if
- * neither limit is set, because a kernel that does not overcommit could refuse the mapping although it is never
- * used. */
+ * neither limit is set, because a kernel with overcommit disabled could refuse the trial mapping, and the node would
+ * then fail to start for no good reason. */
 static bool has_spare_address_space(void)
 {
     struct rlimit all, data;

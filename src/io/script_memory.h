@@ -1,5 +1,5 @@
-/* Reserves the memory that Lua scripts need. A node checks at start-up that this memory is available, because a
- * committed script must run on every replica, and again after every restart. */
+/* Reserves the memory that users' Lua scripts need. A node checks at start-up that this memory is available, because it
+ * cannot refuse a script later: once committed, a script must run on every replica, and again after every restart. */
 #ifndef SYN_IO_SCRIPT_MEMORY_H
 #define SYN_IO_SCRIPT_MEMORY_H
 
@@ -10,11 +10,13 @@
  * `why` if scripts could not run. Call it on the main thread. */
 bool script_memory_reserve(struct buf *why);
 
-/* Returns the memory of the Lua state (nodes/scripts/arena.h), which begins at a multiple of 4 GB. The process has one
- * such region and never unmaps it. This cannot fail after script_memory_reserve has succeeded. */
+/* Returns the memory of the Lua state. It begins at a multiple of 4 GiB, because Lua hashes the low 32 bits of
+ * addresses, and all replicas must get the same hashes (nodes/scripts/arena.h). The process has one such region and
+ * never unmaps it. This cannot fail after script_memory_reserve has succeeded. */
 void *script_memory(size_t bytes);
 
-/* Returns the fingerprint of this program's script engine (scripts_fingerprint). */
+/* Returns a number that is equal for two programs whose script engines compute the same results (scripts_fingerprint).
+ * A node refuses peers that have a different one. */
 uint64_t script_engine_fingerprint(void);
 
 #endif

@@ -19,13 +19,15 @@ uint64_t server_cluster_key(const struct config *c)
 {
     uint64_t sum = hash_u64(config_number(c, SETTING_GROUPS));
     sum = hash_u64(sum ^ config_number(c, SETTING_VIRTUAL_NODES));
-    sum = hash_u64(sum ^ config_number(c, SETTING_CACHE_LEASE)); /* All nodes rely on the leases that any one grants. */
+    /* CACHE_LEASE is how long a node may serve a cached value unconfirmed, and the other nodes rely on that time. */
+    sum = hash_u64(sum ^ config_number(c, SETTING_CACHE_LEASE));
     sum = hash_bytes(sum, slice_str(config_text(c, SETTING_CACHE_WRITE_POLICY)));
     return hash_bytes(sum, slice_str(config_text(c, SETTING_CONSENSUS_TYPE)));
 }
 
-/* Sets the memory budget for log entries and queue messages. A quarter each is meant for entries since the last
- * snapshot, entries retained from before it, and messages not yet written to a backlog file, summed over all groups. */
+/* Sets the memory budget for log entries and queue messages, which is 1 MiB per group and at least 80 MiB. Three uses
+ * are each meant to take a quarter of it, over all groups: entries since the last snapshot, older entries that are
+ * still kept, and messages that are not yet written to their files on disk. */
 static void set_memory_budget(struct node_options *o)
 {
     uint64_t all = (uint64_t)o->groups * MIB > 80 * MIB ? (uint64_t)o->groups * MIB : 80 * MIB;

@@ -1,10 +1,10 @@
-/* Detects clients that have disappeared, so that what they hold is released, and what they wait for goes to other
- * clients.
+/* Detects clients that have disappeared, so that their locks are released, and the locks or messages that they wait for
+ * go to other clients.
  *
  * TCP keepalive detects a machine that has vanished. A client that sent FIN is harder: it may have closed its socket,
- * or only shut down its sending side, and TCP reveals which only when data is sent to it. Such a client with a blocked
- * command is therefore sent one byte of urgent data (RFC 9293, section 3.8.5). A live client does not see that byte in
- * its stream, and a closed socket responds with a reset. */
+ * or only shut down its sending side, and TCP reveals which only when data is sent to it. If such a client has a
+ * blocked command, it is therefore probed with one byte of urgent data (RFC 9293, section 3.8.5). A live client does
+ * not see that byte in its stream, and a closed socket responds with a reset. */
 #include "io/shell.h"
 
 #include "utils/alloc.h"
@@ -19,8 +19,8 @@
 
 enum { POLL_MS = 1000 };
 
-/* Watches a duplicate of a client's descriptor for a reset. It is needed because libuv does not poll a connection that
- * is neither being read nor written. */
+/* Watches a duplicate of a client's descriptor for a TCP reset. The original would not report one, because libuv does
+ * not poll a connection that is neither being read nor written. */
 struct client_watch {
     uv_poll_t poll;
     int fd;
@@ -70,7 +70,8 @@ static void on_event(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* Sends the urgent byte to a client that has sent FIN, and drops the client if a reset comes back. */
+/* Probes a client that has sent FIN with one byte of urgent data. If a reset comes back, the client has closed its
+ * socket, and its connection is dropped. */
 void client_watch(struct client *c)
 {
     uv_os_fd_t fd;
@@ -107,10 +108,11 @@ static bool is_stuck(struct client *c, int fd)
     return stuck;
 }
 
-/* Checks, once a second, the clients from which the node has paused reading, because the loop gets no events for them.
- * A client that has disconnected meanwhile, for example while its pipeline waits on a blocked command, is probed. A
- * client that reads no replies until it has sent its whole pipeline, as most libraries do, is reported with
- * EV_CONN_STUCK. */
+/* Checks, once a second, the clients from which the node has stopped reading, because the event loop reports nothing
+ * about them. There are two cases:
+ * - The client has sent FIN, for example while its pipeline waits on a blocked command. It is probed with client_watch.
+ * - The client reads no replies until it has sent its whole pipeline, as most libraries do, so both sides wait for each
+ * other. EV_CONN_STUCK makes the node buffer more replies for it. */
 void clients_poll_paused(struct shell *s)
 {
     struct buf stuck = {0};

@@ -18,7 +18,8 @@ bool teardown_postponed(struct client *c, enum teardown_step step)
     return true;
 }
 
-/* Runs the client's postponed teardown steps. A step for which no budget is left queues itself again. */
+/* Runs the postponed steps of closing a client's connection. If this loop iteration has already run
+ * TEARDOWNS_PER_ITERATION steps, a step postpones itself again. */
 static void run_steps(struct client *c)
 {
     unsigned steps = c->postponed;
@@ -28,7 +29,7 @@ static void run_steps(struct client *c)
         client_drop_soon(c);
         return;
     }
-    /* A dropped client is freed later by the loop, so c stays valid here. */
+    /* The calls below may drop the client, but the event loop frees it only later, so `c` stays valid. */
     if (steps & TEARDOWN_SHUTDOWN) {
         clients_close(c->shell, c->id);
     }

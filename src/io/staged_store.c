@@ -1,5 +1,6 @@
-/* Builds a store under temporary file names (staged_store.h). IDENTITY is renamed last. If the renaming is interrupted,
- * a node finds data files without IDENTITY and reports damage, instead of starting an empty cluster. */
+/* Builds a store under temporary file names (staged_store.h). The file IDENTITY, which marks a directory as a node's,
+ * is renamed last. If the renaming is interrupted, a node finds data files without IDENTITY and reports damage, instead
+ * of starting with part of the data. */
 #include "io/staged_store.h"
 
 #include "nodes/node.h"

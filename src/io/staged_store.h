@@ -18,9 +18,9 @@ struct staged_store {
     struct store_recovery recovered;
 };
 
-/* Opens the backend that STATE_STORE selects, and removes files left by an earlier attempt. No node can start on the
- * backend's directory until staged_store_finish. Returns STORE_MISMATCH and changes nothing if the backend already
- * holds a node's data. On any failure it appends a message to `error`. */
+/* Opens the backend (a directory or Redis) that STATE_STORE selects, and removes files left by an earlier attempt. A
+ * directory stays locked until staged_store_finish, so that no node starts on it. Returns STORE_MISMATCH and changes
+ * nothing if the backend already holds a node's data. On any failure it appends a message to `error`. */
 enum store_status staged_store_create(struct staged_store *p, struct config *c, struct buf *error);
 /* Opens p->store for the node that `o` describes, and fills p->recovered. It may be called again after
  * staged_store_close. On failure it appends a message to `error`. */

@@ -9,8 +9,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-/* Each extension lasts EXTEND_FACTOR intervals. The process counts as idle if it worked for no more than 1/IDLE_PART of
- * an interval. */
+/* Each request extends the start timeout by EXTEND_FACTOR intervals (notify.work_ms). No request is sent if the process
+ * worked for at most 1/IDLE_DIVISOR of the last interval, so that a hung start still times out. */
 enum { EXTEND_FACTOR = 6, IDLE_DIVISOR = 20 };
 
 /* Parses NOTIFY_SOCKET into w->to. It is an absolute path, or a name in the abstract namespace if it begins with @. */

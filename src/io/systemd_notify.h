@@ -9,7 +9,7 @@
 #include <sys/un.h>
 #include <uv.h>
 
-/* The interval at which a starting node asks for more time. */
+/* The interval at which a starting node asks the service manager to extend its start timeout. */
 enum { NOTIFY_WORK_MS = 10 * 1000 };
 
 /* The connection to the service manager. */
@@ -18,7 +18,8 @@ struct notify {
     struct sockaddr_un to;
     socklen_t to_bytes;
     uint64_t watchdog_ms; /* the manager expects WATCHDOG=1 within this interval; 0 if it has no watchdog */
-    /* The interval of the thread that extends the start timeout, and whether that thread runs. */
+    /* work_ms is the interval at which the thread `worker` extends the start timeout, and `working` is true while that
+     * thread runs. */
     uint64_t work_ms;
     bool working;
     bool stopping; /* STOPPING=1 has been sent */

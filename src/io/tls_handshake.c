@@ -1,8 +1,8 @@
 /* Handles new connections until it is known whether they use TLS, and until their handshake is complete (transport.h).
  *
- * A handshake costs a signature, and after a restart a thousand clients may connect at once. Incoming bytes are
- * therefore only buffered, and each loop iteration spends a bounded time on handshakes, so that elections and other
- * clients are not delayed. A connection that is too slow or sends too much is refused. */
+ * Each handshake needs an expensive signature, and after a restart a thousand clients may connect at once. Incoming
+ * bytes are therefore buffered when they arrive, and each loop iteration processes them for about ROUND_MS, so that
+ * elections and other clients are not delayed. A connection that is too slow or sends too much is refused. */
 #include "io/certs.h"
 #include "io/shell.h"
 
@@ -106,8 +106,8 @@ static bool advance_tls(struct handshake *h)
     return finished;
 }
 
-/* Determines whether a dialled peer uses TLS. A TLS server's first byte begins a handshake record (0x16) or an alert
- * (0x15). */
+/* Determines whether a peer that this node connected to uses TLS. A TLS server's first byte begins a handshake record
+ * (0x16) or an alert (0x15). If earlier bytes have already been consumed, they passed this test. */
 static enum tls_detection classify_server_reply(const struct handshake *h)
 {
     return h->bytes > h->received.len || h->received.ptr[0] == 0x16 || h->received.ptr[0] == 0x15 ? TLS_DETECT_TLS
@@ -132,7 +132,8 @@ static bool handshake_step(struct handshake *h)
     if (first == TLS_DETECT_NEED_MORE) {
         return false;
     }
-    /* The context is chosen only now, in case the certificates were reloaded since the connection was accepted. */
+    /* The TLS context is chosen here and not when the connection is accepted, because the certificates may be reloaded
+     * in between. */
     if (h->tls == NULL) {
         h->tls = tls_accept(h->peer ? h->shell->certs->peers : h->shell->certs->clients);
     }
@@ -159,7 +160,9 @@ static void expire(struct handshake *h)
     buf_swap(&input, &h->received);
     if (h->lingers) {
         handshake_finish(h, HANDSHAKE_CLOSED, &input, NULL);
-    } else if (h->plain_allowed && h->bytes == 0) { /* A pooled connection may be idle before its first command. */
+    } else if (h->plain_allowed && h->bytes == 0) {
+        /* A client that has sent nothing is treated as plaintext and not refused, because a connection pool may open a
+         * connection long before its first command. */
         handshake_finish(h, HANDSHAKE_PLAINTEXT, &input, NULL);
     } else {
         handshake_finish(h, HANDSHAKE_REFUSED, &input, "its handshake took too long");
@@ -199,8 +202,8 @@ static struct handshake *handshake_new(struct shell *s, struct transport *w, uv_
     return h;
 }
 
-/* Refuses the oldest pending handshake on the peer port. A flood of silent connections then displaces its own earlier
- * ones, instead of locking real peers out. */
+/* Refuses the oldest pending handshake on the peer port, to make room for a new one. Refusing the new one instead would
+ * let a flood of silent connections lock real peers out. */
 static void evict_oldest_peer(struct shell *s)
 {
     struct buf none = {0};
@@ -246,7 +249,8 @@ void handshake_bytes(struct transport *w, slice_t bytes)
     }
     h->bytes += bytes.len;
     buf_append_slice(&h->received, bytes);
-    if (h->received.len > BYTES_MAX) { /* Too much is buffered to wait for the next round. */
+    /* The bytes normally wait for on_round, but too many are buffered, so they are processed at once. */
+    if (h->received.len > BYTES_MAX) {
         list_remove(&h->ready);
         handshake_step(h);
     } else if (list_empty(&h->ready)) {

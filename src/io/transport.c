@@ -19,7 +19,8 @@ struct transport_write_req {
 static void on_written(uv_write_t *req, int status)
 {
     struct transport_write_req *w = CONTAINER_OF(req, struct transport_write_req, req);
-    (void)status; /* The connection's read callback reports a broken connection. */
+    /* A failed write is ignored, because the connection's read callback also reports a broken connection. */
+    (void)status;
     buf_fini(&w->data);
     free(w);
 }

@@ -24,13 +24,13 @@ enum handshake_outcome {
     HANDSHAKE_TLS,          /* The handshake succeeded, and transport.tls is set. */
     HANDSHAKE_REFUSED,      /* The handshake failed; handshake_result.why has the reason. */
     HANDSHAKE_TLS_REQUIRED, /* The other side did not use the required TLS, or closed without sending anything. */
-    HANDSHAKE_CLOSED,       /* Lingering has ended, or the handshake was cancelled. */
+    HANDSHAKE_CLOSED,       /* The wait of handshake_linger has ended, or the handshake was cancelled. */
 };
 
 /* The result of a handshake. Its pointers are valid only during the callback. */
 struct handshake_result {
     enum handshake_outcome outcome;
-    slice_t early_data; /* plaintext that has already been received */
+    slice_t early_data; /* application data that arrived during the handshake, already decrypted */
     bool eof;           /* true if the other side will send nothing more */
     const char *why;
 };
@@ -47,8 +47,8 @@ void handshake_accept(struct shell *s, struct transport *w, uv_tcp_t *tcp, bool 
  * result. */
 void handshake_dial(struct shell *s, struct transport *w, uv_tcp_t *tcp, struct tls_context *x, const char *host,
                     void *owner, handshake_done_fn fn);
-/* Keeps a refused connection open for a short time and discards its input, so that the client can read the error. It
- * then calls `fn` with HANDSHAKE_CLOSED. */
+/* Keeps a refused connection open for a short time and discards its input. Closing it with unread input would reset it,
+ * and the client might not see the error. It then calls `fn` with HANDSHAKE_CLOSED. */
 void handshake_linger(struct shell *s, struct transport *w, uv_tcp_t *tcp, void *owner, handshake_done_fn fn);
 /* Passes received bytes to the handshake in progress. They are copied and normally processed later, so that a burst of
  * handshakes does not delay other connections. */
