@@ -1,10 +1,11 @@
-/* Verifies snapshots and their backlog files (snapshot_verify.h). It does not verify the log, because recovery reads
- * all of that. */
+/* Verifies snapshots and the files of queue messages that they refer to (snapshot_verify.h). It does not verify the
+ * log, because opening the store already reads all of it. */
 #include "storage/snapshot_verify.h"
 
 #include <inttypes.h>
 
-/* The header layout is specified in docs/internals/disk.md, "A snapshot on its way to a peer". */
+/* A snapshot's header has the number of its backlog files at offset COUNT_AT, and is followed by a pair of u64 for each
+ * file: its number and its length (docs/internals/disk.md, "A snapshot on its way to a peer"). */
 enum { PIECE_BYTES = 1024 * 1024, HEADER_BYTES = 40, COUNT_AT = 32, PAIR_BYTES = 16 };
 
 static bool ignore_piece(void *arg, slice_t piece)

@@ -1,5 +1,6 @@
-/* A call to the store's upkeep side (snapshots, trimming and backlog files), packaged so that it can be queued. The
- * shell and the simulator both run these jobs one at a time. */
+/* A call to the store, packaged so that it can be queued. Jobs cover the store's background ("upkeep") work: snapshots,
+ * trimming and reading the log, and backlog files, which hold queue messages outside the log. The server and the
+ * simulator both run the jobs one at a time. */
 #ifndef SYN_STORAGE_STORE_JOB_H
 #define SYN_STORAGE_STORE_JOB_H
 
@@ -26,14 +27,17 @@ enum store_job_kind {
 struct store_job {
     enum store_job_kind kind;
     uint32_t group;
-    uint64_t index; /* For backlog jobs, the file's number. For JOB_LOG_READ, the first index wanted. */
+    /* The snapshot's log index. For backlog jobs it is the file's number, and for JOB_LOG_READ the first index
+     * wanted. */
+    uint64_t index;
     uint64_t term;
-    uint64_t offset; /* For JOB_LOG_READ, the last index wanted. */
+    uint64_t offset; /* The byte offset in the snapshot or file. For JOB_LOG_READ it is the last index wanted. */
     /* The number of bytes to read for JOB_READ_RAW, JOB_SNAPSHOT_READ and JOB_BACKLOG_READ. JOB_LOG_READ sets it to the
      * number of entries read. */
     uint32_t max;
     /* Marks a snapshot's last piece: an input of JOB_SNAPSHOT_WRITE and JOB_WRITE_RAW, and an output of JOB_READ_RAW.
-     * For JOB_CLUSTER_META it is the `sealed` argument. */
+     * For JOB_CLUSTER_META it is the `sealed` argument, which keeps releases with cluster version 1 from opening the
+     * store. */
     bool last;
     /* The bytes to write; for JOB_TRIM and JOB_BACKLOG_KEEP, an array of little-endian u64. A job that reads replaces
      * them with its result, which for JOB_LOAD is the whole snapshot. */

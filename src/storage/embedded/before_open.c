@@ -1,4 +1,4 @@
-/* Implements the store operations that run before store_open, when the driver does not yet know the settings with which
+/* Implements the store operations that run before store_open, when the caller does not yet know the settings with which
  * the data directory was created. */
 #include "storage/embedded/embedded_private.h"
 #include "storage/embedded/cluster_meta_file.h"
@@ -11,7 +11,8 @@ uint32_t embedded_peek(const void *at, struct buf *cluster_meta)
     bool created = identity_read(f, &id, &err) == IDENTITY_OK && id.floor > 0;
     uint32_t groups = created ? id.groups : 0;
     if (created) {
-        cluster_meta_read(f, cluster_meta); /* store_open reports any error in this file. */
+        /* An error is ignored here, because store_open reads the file again and reports it. */
+        cluster_meta_read(f, cluster_meta);
     }
     identity_fini(&id);
     return groups;
@@ -25,8 +26,8 @@ int embedded_reinit(const void *at, uint64_t cluster_key, uint32_t groups)
     if (identity_read(f, &id, &err) == IDENTITY_OK) {
         id.cluster_key = cluster_key;
         id.groups = groups;
-        /* A floor of 0 marks the store's creation as unfinished, so store_open deletes its files and creates it
-         * again. */
+        /* The floor is the block number that the log is known to have reached. The value 0 marks the store's creation
+         * as unfinished, so store_open deletes its files and creates it again. */
         id.floor = 0;
         err = identity_write(f, &id);
     }

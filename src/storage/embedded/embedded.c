@@ -1,11 +1,11 @@
-/* Implements struct store_table for the embedded store. Each function forwards to the log side, which appends to the
- * log, or to the upkeep side, which does everything else. */
+/* Implements struct store_table for the embedded store. The store has two sides, which may run on separate threads: the
+ * log side appends to the log, and the upkeep side does everything else. Each function forwards to one of them. */
 #include "storage/embedded/embedded.h"
 
 #include "storage/embedded/embedded_private.h"
 
-/* Returns the embedded store. If one thread runs both sides, it first does a handoff, so that each side sees the
- * other's latest changes. */
+/* Returns the embedded store. With two threads, the caller decides when the sides exchange their state (handoff.c).
+ * With one thread it is done here, before every operation, so that each side sees the other's latest changes. */
 static struct embedded *enter(struct store *base)
 {
     struct embedded *s = (struct embedded *)base;
@@ -55,8 +55,8 @@ static enum store_status sync(struct store *s)
 static enum store_status prepare(struct store *s, bool *low)
 {
     struct upkeep_side *u = upkeep_of(s);
-    /* Another process can take over shared files (in Redis). There, sync_dir fails if that has happened or data was
-     * lost. */
+    /* Files in Redis (`shared`) can be lost, or taken over by another process. For them sync_dir is a cheap check that
+     * fails if either has happened. */
     int err = u->files.shared && !u->error.failed ? u->files.sync_dir(u->files.ctx) : 0;
     enum store_status st =
         err == 0 ? segments_prepare(u) : io_error(&u->error, false, "rely on", "what was written", err);

@@ -1,5 +1,5 @@
-/* The embedded store, which keeps a node's log, snapshots and backlog files in one directory. docs/internals/disk.md
- * specifies its formats and its invariants, W1 to W13. */
+/* The embedded store, which keeps a node's log, snapshots and backlog files (queue messages that are stored outside the
+ * log) in one directory. docs/internals/disk.md specifies its formats and its invariants, W1 to W13. */
 #ifndef SYN_STORAGE_EMBEDDED_H
 #define SYN_STORAGE_EMBEDDED_H
 
@@ -9,8 +9,8 @@
 /* Returns the location of an embedded store in `files`, for store_open. `files` is borrowed for as long as the location
  * is used. */
 struct store_location embedded_location(const struct files *files);
-/* Checks, without changing anything, whether the directory's identity matches `options`, as store_open requires. If it
- * does not, returns a failure status and appends the reason to `error`. */
+/* Checks, without changing anything, whether the directory belongs to the node and cluster that `options` describes, as
+ * store_open requires. If it does not, returns a failure status and appends the reason to `error`. */
 enum store_status embedded_check_identity(const struct files *f, const struct store_options *options,
                                           struct buf *error);
 

@@ -1,8 +1,8 @@
 /* Decides when the disk is low on free space (docs/internals/disk.md, "Full disk" and invariant W8).
  *
- * A snapshot frees the log before it, backlog files and the previous snapshot, but first needs space itself. The disk
- * therefore counts as full while another snapshot of the largest group still fits, and log segments never use that
- * reserve. */
+ * Writing a snapshot frees space, because older log segments, files of queue messages and the previous snapshot can
+ * then be deleted. But the snapshot needs space first. Space for one more snapshot of the largest group is therefore
+ * reserved: the disk counts as full before that reserve is reached, and log segments never use it. */
 #include "storage/embedded/embedded_private.h"
 
 static uint64_t largest_snapshot(const struct upkeep_side *s)

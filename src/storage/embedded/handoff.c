@@ -1,7 +1,8 @@
-/* Exchanges state between the store's log side and its upkeep side (docs/internals/disk.md, "Threads").
+/* Exchanges state between the store's two threads (docs/internals/disk.md, "Threads"): the log side, which appends to
+ * the log, and the upkeep side, which does everything else. Such an exchange is called a handoff.
  *
  * Each side owns its struct and never reads the other's. Only this file accesses `struct store_handoff`, where each
- * side publishes what the other needs and collects what the other has published. The driver ensures that only one side
+ * side publishes what the other needs and collects what the other has published. The caller ensures that only one side
  * does so at a time. A handoff does no file I/O, so the other side never waits long. */
 #include "storage/embedded/embedded_private.h"
 
@@ -72,7 +73,8 @@ void embedded_handoff(struct embedded *s, enum store_side side)
         handoff_upkeep(b, &s->upkeep);
     }
     if (side == STORE_BOTH) {
-        handoff_log(b, &s->log); /* Collects what the upkeep side has just published. */
+        /* The log side runs a second time, to collect what the upkeep side has just published. */
+        handoff_log(b, &s->log);
     }
     b->state.blocks = b->synced;
     b->state.log_bytes = b->begun.bytes - b->gone.bytes;

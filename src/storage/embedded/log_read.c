@@ -1,12 +1,13 @@
 /* Reads entries back from the log: at start-up, to replay those that no snapshot covers, and for followers that need
  * entries which are no longer in memory (docs/internals/disk.md, "Entries that are read back").
  *
- * Callers request only committed entries, but the log may also contain uncommitted ones that were later overwritten. An
- * entry is therefore returned only when a later hard state shows that its index is committed, or when the durable log
- * ends.
+ * Callers request only committed entries, but the log may also contain uncommitted ones that a later entry with the
+ * same index replaced. An entry is therefore returned only when a later hard state (a record of the term, vote and
+ * commit index) shows that its index is committed, or when the durable log ends without replacing it.
  *
- * This code runs on the upkeep side, concurrently with appends, and ignores blocks that are not synced yet. A few
- * readers keep their position and read-ahead entries between calls, so that sequential reads load each block once. */
+ * This code runs on the store's upkeep thread while another thread appends, so it ignores blocks that are not synced
+ * yet. A few readers keep their position and read-ahead entries between calls, so that sequential reads load each block
+ * once. */
 #include "storage/embedded/embedded_private.h"
 
 #include "utils/alloc.h"
@@ -45,8 +46,8 @@ static bool find_segment(struct upkeep_side *s, uint32_t group, uint64_t index, 
     return found;
 }
 
-/* Returns a reader that is positioned at `from`, or else repositions the least recently used one. Returns NULL if no
- * segment has the entry. */
+/* Returns a reader whose next entry is the group's entry `from`. If there is none, it moves the least recently used
+ * reader there. Returns NULL if no segment has the entry. */
 static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group, uint64_t from)
 {
     struct log_reader *oldest = &s->readers[0];
@@ -67,7 +68,8 @@ static struct log_reader *reader_of_group(struct upkeep_side *s, uint32_t group,
     return oldest;
 }
 
-/* Applies one log record to the reader, skipping records of an earlier replica of the group. Returns false if the
+/* Applies one log record to the reader. If this node once had a replica of the group that was removed, a STORE_ENDED
+ * record in the block r->ended_block marks the removal, and the records before it are skipped. Returns false if the
  * record is inconsistent with those before it. */
 static bool apply_record(struct log_reader *r, const struct log_record *rec, uint64_t block)
 {
@@ -199,12 +201,13 @@ enum store_status log_read(struct upkeep_side *s, uint32_t group, uint64_t from,
     }
     r->used = ++s->reads;
     *n_entries = replay_take(&r->held, to, run);
-    r->held.mark_index = to; /* Entries up to here are not returned again if they recur in the log. */
+    /* The returned entries are treated as if a snapshot covered them, so a later copy of one in the log is skipped. */
+    r->held.mark_index = to;
     return STORE_OK;
 }
 
-/* Passes the reader's committed entries to the receiver. At the `end` of the log, all entries up to `upto` count as
- * committed. Returns false if the receiver wants no more. */
+/* Passes the reader's committed entries to the receiver `to`. `end` is true once the whole log has been read; nothing
+ * can replace an entry then, so all entries up to `upto` are passed. Returns false if the receiver wants no more. */
 static bool deliver(struct upkeep_side *s, struct log_reader *r, uint64_t upto, bool end, const struct log_receiver *to)
 {
     uint64_t committed = end && replay_last(&r->held) >= upto ? upto : last_committed(r, upto),

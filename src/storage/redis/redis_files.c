@@ -1,6 +1,6 @@
-/* Translates file operations into script commands (redis_files.h). A file's name maps to an id, and its bytes are
- * stored in pages under that id. redis_session.c sends the commands, and store_scripts.c has the scripts that execute
- * them in Redis. */
+/* Translates file operations into calls of the storage scripts (redis_files.h). A file's name maps to an id, and its
+ * bytes are stored in pages under that id. redis_session.c sends the calls, and store_scripts.c has the Lua scripts
+ * that execute them in Redis. */
 #include "storage/redis/redis_files.h"
 
 #include "storage/redis/redis_session.h"
@@ -96,8 +96,8 @@ static void files_close(void *ctx, int fd)
     free(h);
 }
 
-/* Fetches at least n bytes from `off` into h->ahead, but not beyond the end of the page. The read-ahead grows while
- * reads are sequential. */
+/* Fetches n bytes from `off` into h->ahead, plus some read-ahead, but stops at the end of the page. The read-ahead
+ * grows while reads are sequential. */
 static int read_page(struct redis_files *f, struct handle *h, uint64_t off, size_t n)
 {
     uint64_t page = off / PAGE_BYTES, from = off % PAGE_BYTES;
@@ -165,7 +165,8 @@ static ssize_t files_pwrite(void *ctx, int fd, const void *p, size_t n, uint64_t
         struct redis_command c;
         redis_command_begin(&c, true, "put");
         redis_command_add(&c, slice_str(h->id));
-        /* This argument is the file's new length, which is filled in after the pages have been added. */
+        /* The next argument is the offset at which this command's data ends. It is known only after the pages have been
+         * added, so 0 stands in for it until then. */
         size_t first = c.argc;
         redis_command_add_number(&c, 0);
         for (int i = 0; i < REDIS_PAGES_AT_ONCE && done < n; i++) {
@@ -247,8 +248,8 @@ static int files_unlink(void *ctx, const char *path)
     return run(ctx, &c, NULL);
 }
 
-/* There is no directory to sync. Instead this runs a cheap read, which fails if Redis has lost data or another process
- * has claimed the namespace. */
+/* Redis has no directory to sync. Instead this runs a cheap read, which fails if Redis has lost data or another process
+ * has taken over this node's keys. */
 static int files_sync_dir(void *ctx)
 {
     struct redis_command c;

@@ -1,10 +1,11 @@
 /* Implements `struct files` in a Redis server, so that the embedded store needs no local disk
- * (docs/internals/redis-store.md). Each node has its own namespace: one hash, and the keys that hold its files' pages.
+ * (docs/internals/redis-store.md). Each node has its own set of keys, called its namespace: one hash that lists its
+ * files, and one key for each page of a file.
  *
- * Each change is one Lua script that takes effect atomically and exactly once. Only the process that opened the
- * namespace last may use it; an earlier process gets an error. Redis replies once a write is as durable as its settings
- * make it (on disk, with appendfsync always), so a sync has nothing to do. If Redis loses data, the next call detects
- * that, and all later calls fail. */
+ * Each change is one Lua script that takes effect atomically and exactly once. Only the namespace's owner, the process
+ * that opened (claimed) it last, may use it; an earlier process gets an error. Redis replies once a write is as durable
+ * as its settings make it (on disk, with appendfsync always), so a sync has nothing to do. If Redis loses data, the
+ * next call detects that, and all later calls fail. */
 #ifndef SYN_STORAGE_REDIS_FILES_H
 #define SYN_STORAGE_REDIS_FILES_H
 
@@ -15,16 +16,17 @@
 /* The size of a buffer for a namespace id, a Redis run_id or an owner. */
 enum { REDIS_ID_BYTES = 48 };
 
-/* How far Redis has acknowledged the writes of one lane. */
+/* Identifies the last write that Redis has acknowledged on one lane (connection to Redis). `writes` counts the owner's
+ * writes on that lane. */
 struct redis_position {
     char namespace_id[REDIS_ID_BYTES]; /* Changes when the namespace is deleted and created again. */
-    char run_id[REDIS_ID_BYTES];       /* The Redis process in which the namespace was claimed. */
-    char owner[REDIS_ID_BYTES];        /* The process that wrote; empty if the position is unknown. */
+    char run_id[REDIS_ID_BYTES];       /* The run_id of the Redis process at the time of the claim. */
+    char owner[REDIS_ID_BYTES];        /* The node process that wrote; empty if nothing is known. */
     uint64_t writes;
 };
 
-/* Stores positions outside Redis, so that the node's next process can detect lost writes. Both lanes may call it at the
- * same time. */
+/* The witness keeps each lane's last acknowledged write outside Redis, so that after a restart the node can detect that
+ * Redis has lost writes. Both lanes may call it at the same time. */
 struct redis_witness {
     void *ctx;
     struct redis_position found[REDIS_LANES]; /* What the previous process saved last. */

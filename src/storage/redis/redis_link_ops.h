@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The number of calls that can be in progress at once, one for each side of the store. Each lane has its own
- * connection. */
+/* A lane is a connection to Redis that carries one call at a time. There are two, so that the store's two threads can
+ * call at once. */
 enum { REDIS_LANES = 2 };
 
 /* The type of a reply. REDIS_NONE is a nil reply, and an array is returned as REDIS_TEXT. */

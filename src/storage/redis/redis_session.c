@@ -1,7 +1,11 @@
-/* Claims a namespace in Redis, and runs each command in it exactly once (redis_session.h).
+/* Claims (takes ownership of) a node's namespace, its set of keys in Redis, and runs each command in it exactly once
+ * (redis_session.h).
  *
- * Invariants: a write keeps its number until Redis has replied to it, and no two writes that could both reach Redis
- * share a number. The namespace is marked as lost only after a reply to a call that this process still waits for. */
+ * Invariants:
+ * - A write is retried with the same number until Redis replies, so that Redis can recognize a repeat. Two different
+ * writes that could both reach Redis never share a number.
+ * - The namespace is marked as having lost data only because of a reply to a call that this process is still waiting
+ * for, never because of a late request. */
 #include "storage/redis/redis_session.h"
 
 #include "storage/redis/server_check.h"
@@ -17,8 +21,9 @@
     "Redis has lost writes that it had acknowledged (FLUSHALL, a restart without all of its data, or a failover to a " \
     "replica that was behind)"
 
-/* The first arguments of every command are: EVALSHA, the script's hash, 1, the namespace key, the owner, the lane, its
- * write number, the other lane's write number, and the force flag. */
+/* The first arguments of every command are: EVALSHA, the script's hash, the key count 1, the namespace key, the owner,
+ * the lane (connection), its write number, the other lane's write number, and the flag that ignores Redis' memory limit
+ * (FORCE_ARGUMENT). The operation follows at FIRST_ARGUMENT. */
 enum { FORCE_ARGUMENT = 8, FIRST_ARGUMENT = 9, STATE_BYTES = 160, CLAIM_ATTEMPTS = 100 };
 
 /* The state of a namespace as the scripts report it. Fields that the hash does not have are "-" or 0. */
@@ -78,7 +83,8 @@ const char *redis_session_why(struct redis_session *s, int err)
     return atomic_load(&s->failed) && err == s->failure ? s->why : strerror(-err);
 }
 
-/* Some versions of Redis wrap the error of a script's command in a sentence, so the code may be anywhere. */
+/* Returns true if the error contains one of `codes`. It searches the whole text, because some versions of Redis put a
+ * sentence in front of an error that occurs inside a script. */
 static bool error_has_any(const char *error, const char *const *codes)
 {
     while (*codes != NULL && strstr(error, *codes) == NULL) {
@@ -111,7 +117,8 @@ static int send_request(struct redis_session *s, unsigned lane, struct redis_req
             *r->force = slice_str(r->forced ? "1" : "0");
         }
         if (!s->link.call(s->link.ctx, lane, r->argv, r->argc, out)) {
-            /* The request may still arrive at any time, so it can no longer be reported as refused. */
+            /* No reply came, so Redis may still apply this write later. Reporting -ENOSPC for a retry could then be
+             * false, so from here on the write ignores the memory limit and is repeated until it succeeds. */
             r->forced = r->forced || r->force != NULL;
             snprintf(why, sizeof why, "%s", s->link.why(s->link.ctx, lane));
         } else if (out->kind != REDIS_ERROR) {
@@ -165,8 +172,9 @@ static bool parse_state(const struct redis_reply *a, struct namespace_state *out
     return parse_number(slice_str(writes[0]), &out->writes[0]) && parse_number(slice_str(writes[1]), &out->writes[1]);
 }
 
-/* Marks the namespace as lost if it is still in this state. Returns false if the mark was not set. The loss is then
- * unconfirmed: the state may come from a lagging Redis replica, which refuses the mark. */
+/* Records in Redis that the namespace has lost writes, if it is still in `state`, and then fails the session. Returns
+ * false if the mark was not set. The loss is then unconfirmed: `state` may come from a lagging Redis replica, which is
+ * read-only and so refuses the mark. */
 static bool mark_lost(struct redis_session *s, unsigned lane, const struct namespace_state *state)
 {
     slice_t argv[] = {SLICE_LIT("EVAL"),      slice_str(store_script_mark_lost),
@@ -178,7 +186,9 @@ static bool mark_lost(struct redis_session *s, unsigned lane, const struct names
     }
     session_fail(s, -ENOTRECOVERABLE, LOST_WRITES, "");
     if (s->witness != NULL) {
-        s->witness->clear(s->witness->ctx); /* From here on the mark blocks starts, until an operator removes it. */
+        /* The witness, the local record of acknowledged writes, is no longer needed: the mark in Redis keeps the node
+         * from starting until an operator removes it. */
+        s->witness->clear(s->witness->ctx);
     }
     return true;
 }
@@ -194,8 +204,8 @@ static int fail_as_replaced(struct redis_session *s)
                         "");
 }
 
-/* Handles a STORE_SCRIPT_LOST reply. Returns 0 if the request is to be sent again, and otherwise the session's
- * failure. */
+/* Handles a STORE_SCRIPT_LOST reply, which says that Redis lacks acknowledged writes. Returns 0 if the loss could not
+ * be confirmed and the request must be sent again, and otherwise the session's failure. */
 static int confirm_loss(struct redis_session *s, unsigned lane, const struct redis_reply *a)
 {
     struct namespace_state state;
@@ -212,7 +222,7 @@ static int confirm_loss(struct redis_session *s, unsigned lane, const struct red
 static unsigned lane_enter(struct redis_session *s)
 {
     for (unsigned lane = 0;; lane++) {
-        syn_assert(lane < REDIS_LANES); /* At most two threads call, one for each side of the store. */
+        syn_assert(lane < REDIS_LANES); /* A lane is always free, because only the store's two threads call. */
         if ((atomic_fetch_or(&s->calls[lane], 1) & 1) == 0) {
             return lane;
         }
@@ -323,8 +333,8 @@ static int load_script(struct redis_session *s, const char *script, char sha[RED
     return err;
 }
 
-/* Returns the sequence number with which an owner's name begins, or 0 if there is no owner. Each claim increments
- * it. */
+/* Returns the number with which an owner name ("NUMBER-TOKEN") begins, or 0 if there is no owner. Each process that
+ * claims the namespace uses the next number, so a lower one means an earlier process. */
 static uint64_t owner_number(const char *owner)
 {
     uint64_t number;
@@ -332,7 +342,8 @@ static uint64_t owner_number(const char *owner)
     return units_digits(slice_str(owner), &number, &rest) ? number : 0;
 }
 
-/* Returns true if the namespace lacks a write that the witness saw acknowledged on this lane. */
+/* Returns true if the namespace lacks a write on this lane that Redis had acknowledged, according to the witness (the
+ * local record that the node's previous process left). */
 static bool is_behind_witness(const struct redis_session *s, const struct namespace_state *state, unsigned lane)
 {
     const struct redis_position *p = &s->witness->found[lane];
@@ -341,15 +352,15 @@ static bool is_behind_witness(const struct redis_session *s, const struct namesp
         return false;
     }
     if (has == 0) {
-        /* An operator requests an empty start by deleting the keys. If the Redis process has changed, the keys count as
-         * lost instead. */
+        /* The node's keys are gone. If the same Redis process is still running, an operator deleted them so that the
+         * node starts empty, which is no loss. If Redis has restarted or failed over, they count as lost. */
         return strcmp(p->run_id, s->claimed.run_id) != 0;
     }
     return has < saw || (has == saw && (strcmp(state->owner, p->owner) != 0 || state->writes[lane] < p->writes));
 }
 
-/* Reads the namespace's state, and claims the namespace unless it changes meanwhile. Returns 0, -EAGAIN or the
- * session's failure. */
+/* Reads the namespace's state, and makes this process its owner. Returns 0, -EAGAIN if the state changed between the
+ * two steps, or the session's failure. */
 static int try_to_claim(struct redis_session *s)
 {
     slice_t state_argv[] = {SLICE_LIT("EVAL"), slice_str(store_script_state), SLICE_LIT("1"),
@@ -362,7 +373,8 @@ static int try_to_claim(struct redis_session *s)
     }
     if (state.lost || (s->witness != NULL && (is_behind_witness(s, &state, 0) || is_behind_witness(s, &state, 1)))) {
         if (!mark_lost(s, 0, &state)) {
-            session_fail(s, -ENOTRECOVERABLE, LOST_WRITES, ""); /* The witness stays, and blocks the next start too. */
+            /* The mark could not be set, so the witness is kept, and the next start detects the loss again. */
+            session_fail(s, -ENOTRECOVERABLE, LOST_WRITES, "");
         }
         return -ENOTRECOVERABLE;
     }

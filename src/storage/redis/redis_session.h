@@ -1,8 +1,9 @@
-/* Manages one process's ownership of its node's namespace in Redis (docs/internals/redis-store.md, "Calls").
+/* Manages one process's exclusive use of its node's keys in Redis, which are called its namespace
+ * (docs/internals/redis-store.md, "Calls").
  *
- * The session numbers the writes, retries calls that got no reply, and distinguishes a temporarily unavailable Redis
- * from one that has lost data. redis_files.c builds the file operations on it. One thread per lane may call it at a
- * time. */
+ * The session numbers the writes, so that Redis applies a repeated one only once. It retries calls that got no reply,
+ * and distinguishes a temporarily unavailable Redis from one that has lost data. redis_files.c builds the file
+ * operations on it. Two threads may call it at once, and each call uses one of the two lanes (connections to Redis). */
 #ifndef SYN_STORAGE_REDIS_REDIS_SESSION_H
 #define SYN_STORAGE_REDIS_REDIS_SESSION_H
 
@@ -19,13 +20,15 @@ struct redis_session {
     struct redis_link link;
     const struct redis_witness *witness;
     char namespace_key[192], token[24];
-    struct redis_position claimed;       /* The namespace's state right after this process claimed it. */
-    char sha[2][REDIS_SHA_BYTES];        /* The SHA-1 hashes of store_script_read and store_script_write. */
-    bool starting;                       /* See redis_files_options.starting. */
-    _Atomic uint64_t calls[REDIS_LANES]; /* Incremented when a call begins and ends, so it is odd during one. */
-    _Atomic uint64_t done[REDIS_LANES];  /* The number of each lane's last acknowledged write. */
-    atomic_flag failing;                 /* Set by the one thread that may write `failure` and `why`. */
-    _Atomic bool failed;                 /* Set once `failure` and `why` are complete. */
+    /* The namespace's id, the owner name and Redis' run_id, as of when this process claimed the namespace. */
+    struct redis_position claimed;
+    char sha[2][REDIS_SHA_BYTES]; /* The SHA-1 hashes of store_script_read and store_script_write. */
+    bool starting;                /* True while the node starts, when its writes may exceed Redis' memory limit. */
+    /* A counter per lane. It is incremented when a call begins and when it ends, so it is odd during a call. */
+    _Atomic uint64_t calls[REDIS_LANES];
+    _Atomic uint64_t done[REDIS_LANES]; /* The number of each lane's last acknowledged write. */
+    atomic_flag failing; /* Set by the first thread that fails, which alone then writes `failure` and `why`. */
+    _Atomic bool failed; /* Set once `failure` and `why` are complete. */
     int failure;
     char why[400];
 };
@@ -45,7 +48,8 @@ void redis_command_add(struct redis_command *c, slice_t argument);
 /* Appends a number as a decimal argument. */
 void redis_command_add_number(struct redis_command *c, uint64_t value);
 
-/* Checks the server and claims the namespace. `s` must be zeroed. The results are those of redis_files_open. */
+/* Checks that the server is suitable, and makes this process the owner of the namespace. `s` must be zeroed. The
+ * results are those of redis_files_open. */
 enum store_status redis_session_open(struct redis_session *s, const struct redis_link *link,
                                      const struct redis_files_options *o, struct buf *warnings, struct buf *error);
 

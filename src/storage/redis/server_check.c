@@ -3,7 +3,8 @@
 
 #include "utils/units.h"
 
-/* Redis 5 is the first version that replicates the effects of scripts by default. */
+/* The store writes through Lua scripts, and Redis 5 is the first version that by default replicates a script's writes
+ * instead of running the script again. */
 enum { OLDEST_VERSION = 5 };
 
 slice_t redis_info_field(slice_t info, const char *name)

@@ -18,11 +18,13 @@
     "  return table.concat({f[1] or '-', f[2] or '-', f[3] or '0', f[4] or '0', f[5] and '1' or '0'}, ' ')\n"          \
     "end\n"
 
-/* Redis checks its memory limit only until a script has run its first write command. This one deletes nothing. */
+/* Lets the rest of a script write even if Redis is full. Redis checks its memory limit only until a script has run its
+ * first write command, and it always allows HDEL. This HDEL deletes nothing. */
 #define IGNORE_MEMORY_LIMIT "redis.call('HDEL', place, '')\n"
 
-/* Checks that the caller owns the namespace and that no acknowledged write is missing. An older owner, or none, means
- * that Redis has reverted to an older copy of its data. */
+/* Checks that the caller is the owner and that no acknowledged write is missing. A newer owner means that another
+ * process has replaced the caller ('T'). An older owner, or none, means that Redis has reverted to an older copy of its
+ * data ('L'). */
 #define CHECK                                                                                                          \
     "local owner, lane, number = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])\n"                                      \
     "local has = redis.call('HMGET', place, 'owner', 'write' .. lane, 'write' .. (3 - lane), 'lost')\n"                \
@@ -55,29 +57,33 @@ const char store_script_read[] = STATE CHECK
     "if not size then return lost() end\n"
     "return '+' .. size .. ' ' .. redis.call('GETRANGE', place .. ':' .. a .. ':' .. page, from, upto - 1)\n";
 
-/* Redis checks its memory limit only at a script's first write command. Each operation therefore begins with a command
- * that a full Redis refuses, unless the operation frees memory. */
+/* Redis checks its memory limit only at a script's first write command. So that the limit is respected, an operation
+ * that adds data begins with a command that a full Redis refuses, such as SETRANGE. Operations that free memory begin
+ * with one that it allows. */
 const char store_script_write[] = STATE CHECK
-    "if done == number then\n" /* The write was applied, but its reply was lost. */
+    /* This is a retry of a write that was already applied, so the script only repeats the reply. */
+    "if done == number then\n"
     "  return redis.call('HGET', place, 'absent' .. lane) == ARGV[3] and '0' or '+'\n"
     "end\n"
     "if done ~= number - 1 then return lost() end\n"
     "if ARGV[5] == '1' then " IGNORE_MEMORY_LIMIT "end\n"
-    "local function absent()\n" /* It uses up its write number, so a late copy cannot affect a newer file. */
-    IGNORE_MEMORY_LIMIT "  redis.call('HSET', place, 'write' .. lane, ARGV[3], 'absent' .. lane, ARGV[3])\n"
+    /* A write that finds no file still records its number. Otherwise a delayed copy of the request could apply to a
+     * file that is created later under the same name. */
+    "local function absent()\n" IGNORE_MEMORY_LIMIT
+    "  redis.call('HSET', place, 'write' .. lane, ARGV[3], 'absent' .. lane, ARGV[3])\n"
     "  return '0'\n"
     "end\n"
     "local function page(id, n) return place .. ':' .. id .. ':' .. n end\n"
     "local function remove(id, from, size, bytes)\n"
     "  for n = from, math.ceil(size / bytes) - 1 do redis.call('UNLINK', page(id, n)) end\n"
     "end\n"
-    "if what == 'put' then\n" /* id, new length, then page, offset, bytes ... */
+    "if what == 'put' then\n" /* arguments: id, end offset, then (page, offset, bytes) triples */
     "  for i = 9, #ARGV, 3 do redis.call('SETRANGE', page(a, ARGV[i]), ARGV[i + 1], ARGV[i + 2]) end\n"
     "  if tonumber(b) > tonumber(redis.call('HGET', place, 's:' .. a) or 0) then redis.call('HSET', place, 's:' .. a, "
     "b) end\n"
-    "elseif what == 'make' then\n" /* name, id */
+    "elseif what == 'make' then\n" /* creates a file; arguments: name, id */
     "  redis.call('HSET', place, 'f:' .. a, b, 's:' .. b, 0)\n"
-    "elseif what == 'cut' then\n" /* id, length, page size */
+    "elseif what == 'cut' then\n" /* truncates; arguments: id, length, page size */
     "  local size, bytes = tonumber(redis.call('HGET', place, 's:' .. a)), tonumber(c)\n"
     "  local to = tonumber(b)\n"
     "  if to < size then\n"
@@ -87,7 +93,7 @@ const char store_script_write[] = STATE CHECK
     "    if kept ~= '' then redis.call('SET', page(a, last), kept) end\n"
     "  end\n"
     "  redis.call('HSET', place, 's:' .. a, b)\n"
-    "elseif what == 'name' then\n" /* from, to, page size */
+    "elseif what == 'name' then\n" /* renames; arguments: old name, new name, page size */
     "  local id, old = redis.call('HGET', place, 'f:' .. a), redis.call('HGET', place, 'f:' .. b)\n"
     "  if not id then return absent() end\n"
     "  redis.call('HDEL', place, 'f:' .. a)\n"
@@ -96,7 +102,7 @@ const char store_script_write[] = STATE CHECK
     "    remove(old, 0, tonumber(redis.call('HGET', place, 's:' .. old)), tonumber(c))\n"
     "    redis.call('HDEL', place, 's:' .. old)\n"
     "  end\n"
-    "elseif what == 'drop' then\n" /* name, page size */
+    "elseif what == 'drop' then\n" /* deletes; arguments: name, page size */
     "  local id = redis.call('HGET', place, 'f:' .. a)\n"
     "  if not id then return absent() end\n"
     "  redis.call('HDEL', place, 'f:' .. a)\n"
@@ -108,8 +114,8 @@ const char store_script_write[] = STATE CHECK
 
 const char store_script_state[] = STATE "return '+' .. state()\n";
 
-/* The previous owner may still be writing, so the namespace may have more writes than the caller saw. Fewer writes mean
- * that Redis has failed over. */
+/* The previous owner may still be writing, so the claim succeeds even if the namespace has more writes than the caller
+ * saw. It is refused if there are fewer, which means that Redis has failed over to a replica that was behind. */
 const char store_script_claim[] = STATE
     "local fields = '^%S+ (%S+) (%d+) (%d+) (%d)$'\n"
     "local owner, write1, write2, lost = string.match(state(), fields)\n"
