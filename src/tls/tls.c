@@ -150,8 +150,8 @@ static void fail(struct tls *t)
     t->state = TLS_FAILED;
 }
 
-/* Updates the state from the return value of SSL_read or SSL_do_handshake. Returns true if that call succeeded, so that
- * more input may be ready to process. */
+/* Updates the state from the return value of SSL_read or SSL_do_handshake. Returns true if that call succeeded, and
+ * false if it needs more input or the connection has ended. */
 static bool check_result(struct tls *t, int returned)
 {
     switch (SSL_get_error(t->ssl, returned)) {
@@ -184,8 +184,9 @@ enum tls_state tls_decrypt(struct tls *t, slice_t ciphertext, struct buf *plain,
             break;
         }
     }
-    /* A post-handshake message has arrived only in part, and OpenSSL cannot write until the rest arrives. Real clients
-     * do not split such a short message across records, so the connection is failed. */
+    /* Part of a post-handshake message, such as a key update, has arrived. OpenSSL cannot write until the rest arrives,
+     * but tls_encrypt must always succeed, so the connection is failed. Real clients do not split such a short message
+     * across records. */
     if (t->state == TLS_OPEN && SSL_in_init(t->ssl)) {
         t->state = TLS_FAILED;
         snprintf(t->why, sizeof t->why, "a post-handshake message was split across records");

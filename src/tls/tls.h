@@ -27,8 +27,9 @@ enum tls_detection tls_detect(slice_t in);
 /* Creates the server side of a connection. The caller frees it with tls_free. */
 struct tls *tls_accept(struct tls_context *x);
 /* Creates the client side of a connection, which the caller frees with tls_free. The server's certificate must name
- * `host`, a host name or an address, unless that is NULL. With TLS_ROLE_PEERS, `host` is only sent as SNI, because the
- * node compares the certificate with the peer's HELLO instead. */
+ * `host`, a host name or an address, unless that is NULL. With TLS_ROLE_PEERS the name is not checked here, and `host`
+ * is only sent as SNI: the node later compares the certificate with the identity that the peer states in its first
+ * message, HELLO. */
 struct tls *tls_dial(struct tls_context *x, const char *host);
 /* Frees the connection, which may be NULL. */
 void tls_free(struct tls *t);

@@ -19,9 +19,9 @@ enum { CHAIN_BYTES_MAX = 32 * 1024 /* limit on an unauthenticated peer's certifi
 
 static const char CIPHERS_1_2[] = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
-/* Lists of key exchange groups; the first list that OpenSSL accepts is used. An unauthenticated client chooses the
- * group, and with it the cost of the handshake. OpenSSL's default list includes ffdhe8192, which costs a hundred times
- * as much as these. */
+/* Lists of key exchange groups, from which the first one that this OpenSSL version accepts is used. OpenSSL's default
+ * list is avoided because it includes ffdhe8192, which costs a hundred times as much CPU time as these, and any
+ * unauthenticated client could choose it. */
 static const char *const GROUPS[] = {"?X25519MLKEM768:?X25519:P-256:P-384", "X25519:P-256:P-384", "P-256:P-384"};
 
 /* A password callback that refuses encrypted keys. OpenSSL's default callback would prompt on the terminal. */
@@ -101,13 +101,14 @@ static void set_verify(SSL_CTX *ctx, enum tls_role role, const struct tls_files 
                            ? SSL_VERIFY_PEER | (requires_cert ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0)
                            : SSL_VERIFY_NONE,
                        NULL);
-    /* A node both accepts and opens links. Requiring the server purpose in both directions lets one certificate serve
-     * for both, and keeps a client certificate from passing as a node's. */
+    /* OpenSSL normally requires the connecting side's certificate to be valid for client use. Between nodes, both
+     * sides' must be valid for server use instead. One certificate then works in both directions, and a client's
+     * certificate cannot pass as a node's. */
     if (role == TLS_ROLE_PEERS) {
         SSL_CTX_set_purpose(ctx, X509_PURPOSE_SSL_SERVER);
     }
     if (role == TLS_ROLE_CLIENTS && requests_cert && is_set(f->ca)) {
-        /* Browsers choose a certificate by this list. */
+        /* The server sends this list of CAs, which browsers use to choose a client certificate. */
         SSL_CTX_set_client_CA_list(ctx, SSL_load_client_CA_file(f->ca));
     }
 }
