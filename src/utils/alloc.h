@@ -1,5 +1,5 @@
-/* Checked allocation. These functions never return NULL: they end the process when memory runs out, because the limits
- * in limits.h bound what clients can make a node allocate. Memory is released with free(). */
+/* Checked allocation. These functions never return NULL: they end the process when memory runs out. Clients should not
+ * be able to cause that, because limits.h bounds what they can make a node allocate. Memory is released with free(). */
 #ifndef SYN_UTILS_ALLOC_H
 #define SYN_UTILS_ALLOC_H
 

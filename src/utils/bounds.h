@@ -1,5 +1,5 @@
-/* Bounds: size limits that a node's driver may lower, so that tests reach them often (docs/internals/simulator.md,
- * "Tiny limits").
+/* Bounds are size limits that the simulator and tests may lower, so that they are reached often
+ * (docs/internals/simulator.md, "Tiny limits").
  *
  * The production values are given below or in limits.h. A bound marked "replicated" affects how entries are applied, so
  * replicas with different values would diverge. The server therefore always uses the production values. */
@@ -14,9 +14,9 @@
 
 /* The bounds, as X(NAME, "name", production value). */
 #define BOUNDS(X)                                                                                                      \
-    /* sessions in group 0 (replicated) */                                                                             \
+    /* client sessions in the cluster (replicated) */                                                                  \
     X(SESSIONS, "sessions", LIMIT_SESSIONS)                                                                            \
-    /* lock resources in a group (replicated) */                                                                       \
+    /* lock resources in a Raft group (replicated) */                                                                  \
     X(LOCKS, "locks", LIMIT_LOCKS_PER_GROUP)                                                                           \
     /* waiters for one lock (replicated) */                                                                            \
     X(WAITERS, "waiters", LIMIT_WAITERS_PER_RESOURCE)                                                                  \
@@ -24,9 +24,9 @@
     X(SHARERS, "sharers", LIMIT_HOLDERS_PER_RESOURCE)                                                                  \
     /* free locks whose last fencing token is remembered (replicated) */                                               \
     X(FREE_LOCKS, "free_locks", 100 * 1000)                                                                            \
-    /* replies that each machine remembers for retries (replicated) */                                                 \
+    /* replies that each state machine remembers, to answer retried requests (replicated) */                           \
     X(IDEM_ENTRIES, "answers", LIMIT_IDEM_ENTRIES)                                                                     \
-    /* how long a reply is remembered (replicated) */                                                                  \
+    /* milliseconds for which such a reply is remembered (replicated) */                                               \
     X(IDEM_MS, "answers_ms", LIMIT_IDEM_MS)                                                                            \
     /* unacknowledged messages of a consumer group in a partition (replicated) */                                      \
     X(PENDING, "pending", LIMIT_PENDING_PER_POSITION)                                                                  \
@@ -58,37 +58,37 @@
     X(CHUNK_BYTES, "chunk_bytes", 256 * 1024)                                                                          \
     /* applied log entries that are kept in memory */                                                                  \
     X(KEEP_ENTRIES, "keep_entries", 20 * 1000)                                                                         \
-    /* bytes of entries in one message */                                                                              \
+    /* bytes of log entries in one message to a peer */                                                                \
     X(APPEND_BYTES, "append_bytes", 256 * 1024)                                                                        \
-    /* bytes of messages after which a new frame begins */                                                             \
+    /* bytes of messages to a peer after which a new frame (batch of messages) begins */                               \
     X(FRAME_BYTES, "frame_bytes", 1024 * 1024)                                                                         \
     /* unread reply bytes at which no further command of the client starts */                                          \
     X(OUTPUT_BYTES, "output_bytes", 1024 * 1024)                                                                       \
-    /* size from which a value is copied only if its client has room for it */                                         \
+    /* value size from which a read waits until the client's output buffer has room for the reply */                   \
     X(LARGE_BYTES, "large_bytes", 16 * 1024)                                                                           \
-    /* bytes of such values copied in one loop iteration, which takes about 1 ms */                                    \
+    /* bytes of values of that size that are copied into replies in one loop iteration (about 1 ms) */                 \
     X(TURN_BYTES, "turn_bytes", 1024 * 1024)                                                                           \
-    /* units of work started in one loop iteration */                                                                  \
+    /* units of client work (see WORK_UNIT_BYTES) started in one loop iteration */                                     \
     X(TURN_WORK, "turn_work", 32 * 1024)                                                                               \
-    /* units of work that wait for the cluster */                                                                      \
+    /* units of client work that have started and wait for a result from the cluster */                                \
     X(PENDING_WORK, "pending_work", 8 * 1024)                                                                          \
-    /* script work in one loop iteration after which no further script starts */                                       \
+    /* work done by user scripts in one loop iteration, after which no further script starts in it */                  \
     X(COSTLY_WORK, "costly_work", 16 * 1000 * 1000)                                                                    \
-    /* work of a group's scripts between two refills (replicated) */                                                   \
+    /* work that a Raft group's user scripts may do until a log entry resets the count (replicated) */                 \
     X(SCRIPT_BUDGET, "script_budget", 32 * 1000 * 1000)                                                                \
     /* keys of one command that are processed in one loop iteration */                                                 \
     X(PORTION_KEYS, "portion_keys", 1024)                                                                              \
-    /* size up to which a value is stored in one piece */                                                              \
+    /* size up to which a cache value is stored whole; a larger one is split into parts */                             \
     X(VALUE_BYTES, "value_bytes", LIMIT_VALUE_BYTES)                                                                   \
     /* size of each part of a larger value */                                                                          \
     X(VALUE_PART_BYTES, "value_part_bytes", 256 * 1024)                                                                \
-    /* how long parts are kept that no key refers to (replicated) */                                                   \
+    /* milliseconds for which the parts of a large value are kept while no key refers to it (replicated) */            \
     X(VALUE_IDLE_MS, "value_idle_ms", 60 * 1000)                                                                       \
     /* size of one part of a PBFT checkpoint (replicated) */                                                           \
     X(PART_BYTES, "part_bytes", 1024 * 1024)                                                                           \
-    /* chunks of queue messages in a PBFT checkpoint (replicated) */                                                   \
+    /* chunks (runs of queue messages that are written as a unit) in a PBFT checkpoint (replicated) */                 \
     X(CHUNKS, "chunks", LIMIT_CHECKPOINT_CHUNKS)                                                                       \
-    /* number of clients writing at one node from which their writes wait to be batched */                             \
+    /* number of clients writing at one node at which it starts to delay their writes in order to batch them */        \
     X(WAVE, "wave", 16)
 
 enum bound {
@@ -98,7 +98,8 @@ enum bound {
         BOUND_COUNT
 };
 
-/* A unit of work is one key, message or simple command, or this many bytes of one (nodes/doors/throttle.c). */
+/* BOUND_TURN_WORK and BOUND_PENDING_WORK count units of work. A unit is one key, message or simple command, or
+ * WORK_UNIT_BYTES of a large one (nodes/doors/throttle.c). */
 enum { WORK_UNIT_BYTES = 1024 };
 
 /* One value for each bound. */

@@ -1,8 +1,8 @@
-/* Reads settings from the environment. SYNAXIS_NAME takes precedence over NAME.
+/* Reads settings from the environment. A setting NAME may also be given as SYNAXIS_NAME, which takes precedence.
  *
- * Other software also sets variables with this prefix: Kubernetes and Docker for services named "synaxis", the command
- * line tool, and environment files that a whole deployment shares. An unknown variable therefore prevents start-up only
- * if it looks like a misspelt setting. */
+ * Not every SYNAXIS_ variable is a setting: Kubernetes and Docker set some for services named "synaxis", the
+ * command-line client has its own, and a whole deployment may share one environment file. An unknown variable therefore
+ * prevents start-up only if it looks like a misspelt setting. */
 #include "utils/config_internal.h"
 
 #include "utils/glob.h"
@@ -70,8 +70,8 @@ bool config_ignore_variable(struct loading *l, slice_t variable, const char *whe
     return true;
 }
 
-/* Returns true if a port setting holds a URL. Kubernetes and Docker set RESP_PORT=tcp://10.96.0.10:7379, for example,
- * to announce a service named "resp". */
+/* Returns true if a port setting holds a URL. Such a variable is not meant for this program: Kubernetes and Docker set
+ * RESP_PORT=tcp://10.96.0.10:7379, for example, if there is a service named "resp". */
 static bool is_service_address(enum setting s, slice_t value)
 {
     return setting_table[s].type == SETTING_TYPE_PORT && glob_match(SLICE_LIT("???://*"), value);
@@ -111,7 +111,8 @@ static bool load_setting(struct loading *l, enum setting s, slice_t value, bool 
         warn_of_address(l, s, value);
         return true;
     }
-    /* Quotes are removed, except from secrets and paths, because `docker run --env-file` leaves them in the value. */
+    /* Surrounding quotes are removed, because `docker run --env-file` leaves them in the value. Secrets and paths keep
+     * theirs, which may be part of the value. */
     enum setting_type type = setting_table[s].type;
     slice_t plain = type == SETTING_TYPE_SECRET || type == SETTING_TYPE_PATH ? value : config_unquoted(value);
     return (!prefixed && is_overridden(l, s)) || config_set(l, s, plain, FROM_ENVIRONMENT, "environment");
@@ -127,8 +128,8 @@ static slice_t without_newline(slice_t value)
     return config_trim(value);
 }
 
-/* Loads one NAME=value, if it belongs to the current pass: with the prefix, or without it. Returns false on an
- * error. */
+/* Loads one NAME=value. The environment is read in two passes, and the variable is skipped unless it belongs to this
+ * one: `prefixed` selects those that begin with SYNAXIS_. Returns false on an error. */
 static bool load_variable(struct loading *l, const char *variable, bool prefixed)
 {
     const char *equals = strchr(variable, '=');

@@ -47,8 +47,9 @@ static slice_t before_comment(slice_t rest)
     return value;
 }
 
-/* Returns the value in `rest` without quotes. An apparent comment stays part of the value, with a warning, where
- * earlier releases may have used it that way: in a secret, and in a path that exists under the full name. */
+/* Returns the value in `rest`, the text after the =, without quotes and without a trailing # comment. In two cases the
+ * # and what follows it stay in the value, with a warning, because earlier releases read them that way: in a secret,
+ * and in a path if a file exists with the # in its name. */
 static slice_t value_of(struct loading *l, enum setting s, bool is_path, slice_t rest, const char *where)
 {
     slice_t whole = config_trim(rest), value = before_comment(rest);

@@ -96,6 +96,6 @@ bool config_check_pbft(struct config *c, struct buf *error)
             config_end_fault(error);
         }
     }
-    error->len -= error->len > before; /* The caller terminates the last error line. */
+    error->len -= error->len > before; /* The last error's newline is removed, because the caller adds one. */
     return error->len == before;
 }

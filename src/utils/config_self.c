@@ -1,18 +1,20 @@
 /* Determines which member of CLUSTER_NODES this node is, and assigns the members their names and numbers.
  *
- * A list without IDs has two interpretations (enum reading). If this node is called n1, n2 and so on, members are named
- * by their positions in the list. If it is identified by a host name, through NODE_ID or the machine's name, every
- * member is named after its host. The number is then a hash of the whole name, so that lock-1 and queue-1 differ.
+ * If the list has only addresses, and not id@host:port, it has two interpretations (enum reading). If this node is
+ * called n1, n2 and so on, members are named by their positions in the list. If it is identified by a host name,
+ * through NODE_ID or the machine's name, every member is named after its host. A member's number, normally the digits
+ * at the end of its name, is then a hash of the whole name, so that lock-1 and queue-1 differ.
  *
- * The interpretation with which a data directory was created takes precedence over the way the list is written now.
- * config_next_interpretation lets the caller try each of the other interpretations. */
+ * An existing data directory keeps the interpretation with which it was created, even if the list now suggests another.
+ * config_next_interpretation lets the caller try each one until it matches the directory. */
 #include "utils/config_internal.h"
 
 #include "utils/crc32c.h"
 
 #include <stdio.h>
 
-/* Numbers that are hashed from a name start here, above the numbers 1 to 9999 that a name can end in. */
+/* A name such as n3 gets the number that it ends in, from 1 to 9999. Numbers that are hashed from a name start above
+ * that range, so that the two kinds never collide. */
 enum { HASHED_NUMBER_MIN = 10000 };
 
 uint32_t config_host_number(slice_t name)
@@ -124,7 +126,7 @@ static bool hosts_are_names(const struct config *c)
             return false;
         }
     }
-    return differ; /* For n1:7380,n2:7380, both interpretations give the same names. */
+    return differ; /* Hosts that are already called n1, n2 and so on, in that order, are named by position instead. */
 }
 
 /* Assigns every member its name and number according to `reading`. */

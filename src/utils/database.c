@@ -78,7 +78,8 @@ void database_put_text(struct buf *out, uint32_t database, slice_t text)
             buf_printf(out, "database %u's ", found);
         }
         text = slice_of(text.ptr + n, text.len - n);
-        /* If the client's own name begins with another prefix, that one is copied unchanged. */
+        /* Only one prefix is removed. If the name that the client chose itself begins with {db#N}, that part is copied
+         * unchanged. */
         text = put_part(out, text, prefix_of(text, &found));
     }
     buf_append_slice(out, text);

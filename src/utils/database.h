@@ -1,6 +1,6 @@
-/* Maps the databases of SELECT to name prefixes. The name x in database 3 is stored as {db#3}x. The prefix is a hash
- * tag, so all names of such a database are in one group. Database 0 has no prefix
- * (docs/internals/decisions/024-a-database-is-a-tag.md). */
+/* Maps the numbered databases of Redis' SELECT to name prefixes. The name x (a key, topic or lock) in database 3 is
+ * stored as {db#3}x. The prefix is a hash tag, as in Redis Cluster, so all names of such a database are in one Raft
+ * group. Database 0 has no prefix (docs/internals/decisions/024-a-database-is-a-tag.md). */
 #ifndef SYN_UTILS_DATABASE_H
 #define SYN_UTILS_DATABASE_H
 

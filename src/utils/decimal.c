@@ -8,7 +8,9 @@
 
 enum {
     BIG_LIMBS = 128,
-    DIGITS_KEPT = 800, /* a value halfway between two doubles has at most 768 significant digits */
+    /* Later digits only matter as zero or non-zero, because a value halfway between two doubles has at most 768
+     * significant digits. */
+    DIGITS_KEPT = 800,
     FIVE_TO_13 = 1220703125,
     BILLION = 1000000000,
     NO_DIGIT = 36,
@@ -174,7 +176,8 @@ static const char *read_significand(const char *p, int base, struct significand 
     s->digits.n = s->count = 0;
     s->power = 0;
     s->above = false;
-    uint32_t pending = 0, factor = 1; /* several digits go into the big integer at once */
+    /* Digits collect in `pending`, so that several go into the big integer in one step. */
+    uint32_t pending = 0, factor = 1;
     for (bool fraction = false; digit_value(*p) < base || (*p == '.' && !fraction); p++) {
         if (*p == '.') {
             fraction = true;
@@ -212,7 +215,8 @@ static const char *read_exponent(const char *p, char letter, int64_t *exponent)
     return digit;
 }
 
-/* Returns the bits of the double that is nearest to b * 2^twos. */
+/* Returns the bits of the double that is nearest to b * 2^twos. `above` says that the true value is slightly more than
+ * that, which decides a tie. */
 static uint64_t nearest_double(struct big *b, int64_t twos, bool above)
 {
     int64_t top = big_bits(b) - 1 + twos;
@@ -222,7 +226,9 @@ static uint64_t nearest_double(struct big *b, int64_t twos, bool above)
     int64_t unit = top - 52 > -1074 ? top - 52 : -1074;
     big_round(b, 0, (int)(twos - unit), above);
     uint64_t mantissa = (b->n > 0 ? b->limbs[0] : 0) | (uint64_t)(b->n > 1 ? b->limbs[1] : 0) << 32;
-    return ((uint64_t)(unit + 1074) << 52) + mantissa; /* the hidden bit, and a carry, add to the exponent */
+    /* Adding the mantissa, instead of OR-ing it in, lets its leading 1 bit and any carry from rounding raise the
+     * exponent field. */
+    return ((uint64_t)(unit + 1074) << 52) + mantissa;
 }
 
 static const char *read_finite(const char *p, int base, uint64_t *bits)
@@ -236,7 +242,8 @@ static const char *read_finite(const char *p, int base, uint64_t *bits)
     } else if (s.count == 0 || s.count + tens < -330 || s.count + tens > 310) {
         *bits = s.count > 0 && s.count + tens > 0 ? INFINITY_BITS : 0;
     } else {
-        /* The quotient must keep more bits than a double has. A decimal digit is less than 10/3 bits. */
+        /* A negative power of ten is a division, so the digits are first scaled by 2^twos to leave the quotient more
+         * bits than a double has. Each power of ten removes less than 10/3 bits. */
         int twos = tens < 0 ? 66 - (int)tens * 10 / 3 - big_bits(&s.digits) : 0;
         s.above |= big_scale(&s.digits, (int)tens, twos);
         *bits = nearest_double(&s.digits, -twos, s.above);
@@ -314,7 +321,7 @@ static int rounded_digits(char *out, struct binary v, int tens, int least)
     return (int)(end - p);
 }
 
-/* Writes the first `count` significant digits, rounded, and returns the power of ten of the first. */
+/* Writes the first `count` significant digits of v, rounded, and returns the decimal exponent of the first digit. */
 static int significant_digits(char *out, struct binary v, int count)
 {
     const int64_t log10_of_2 = 1292913986; /* times 2^32 */
@@ -364,7 +371,8 @@ static char *put_general(char *p, struct binary v, int precision, bool alternate
     char text[DECIMAL_TEXT_BYTES] = "0000", *digits = text + ZEROS;
     int count = precision > 0 ? precision : 1, tens = significant_digits(digits, v, count);
     bool scientific = tens < -ZEROS || tens >= count;
-    /* glibc drops the zeros in spite of '#' when only the rounding has made the number too long for the plain form. */
+    /* The flag '#' normally keeps trailing zeros. This copies an exception in glibc, which drops them if rounding up is
+     * the only reason why the number needs an exponent. */
     bool keeps_zeros = alternate && !(tens == count && is_below(v, tens));
     if (!scientific && tens < 0) {
         digits += tens;

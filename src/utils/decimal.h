@@ -1,6 +1,6 @@
-/* Exact conversions between numbers and text that use no function of the C library, whose results differ between its
- * versions and locales. Replicas rely on them, so a changed result needs a new cluster version. The results are those
- * of glibc 2.36 in the C locale. */
+/* Exact conversions between numbers and text. They avoid strtod and printf, whose results differ between C libraries
+ * and locales, because all replicas must compute the same results. For the same reason, a result may change only with a
+ * new cluster version. The results are those of glibc 2.36 in the C locale. */
 #ifndef SYN_UTILS_DECIMAL_H
 #define SYN_UTILS_DECIMAL_H
 

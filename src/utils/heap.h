@@ -1,4 +1,4 @@
-/* A priority queue in an array that its user owns (array.h). The first item comes before all others.
+/* A priority queue in an array that its user owns (array.h). The item at index 0 has the highest priority.
  *
  * To add an item, append it and call heap_fix. To remove one, call heap_remove. To change an item's priority, change it
  * in place and call heap_fix. Each costs O(log n). The functions are always inlined, so that the calls through a
@@ -21,7 +21,8 @@ struct heap_type {
     size_t item_bytes; /* at most HEAP_ITEM_BYTES_MAX */
     /* Returns true if item a must leave the heap before item b. */
     bool (*before)(const void *a, const void *b);
-    /* Tells an item its new index, which its owner needs in order to change or remove it. May be NULL. */
+    /* Called whenever an item is stored at an index, so that its owner can record the index for later calls of heap_fix
+     * and heap_remove. May be NULL. */
     void (*moved)(void *item, uint32_t index);
 };
 
@@ -37,7 +38,7 @@ static inline uint64_t heap_first_child(uint32_t index)
     return (uint64_t)index * HEAP_CHILDREN + 1;
 }
 
-/* Copies an item to `index` and tells it so. Only heap_fix calls this. */
+/* Copies an item to `index`, and reports that through type->moved. Only heap_fix calls this. */
 __attribute__((always_inline)) static inline void heap_store(const struct heap_type *type, uint8_t *items,
                                                              uint32_t index, const void *item)
 {
