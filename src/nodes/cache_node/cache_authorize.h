@@ -13,7 +13,7 @@ enum cache_authorization {
     CACHE_ALLOW_UNSET,
     /* Always refused, because only a trusted (Raft) leader creates such entries. */
     CACHE_ALLOW_NOBODY,
-    /* A node may propose it under its own origin, on behalf of its clients or its settings. */
+    /* A node may propose it in its own name, on behalf of its clients or to report its own settings. */
     CACHE_ALLOW_CLIENT,
     /* Any node may propose it, because its effect depends only on the replicated state. */
     CACHE_ALLOW_ANY_NODE,
@@ -22,8 +22,8 @@ enum cache_authorization {
 /* Returns the rule for `kind`, an enum cache_entry_kind, or CACHE_ALLOW_UNSET if the kind is unknown. */
 enum cache_authorization cache_authorization_of(uint32_t kind);
 
-/* Returns true if the node with this `origin` (base_node/routing/request_origin.h) may propose `op`, a cache entry
- * without its service byte. */
+/* Returns true if `op`, a cache entry without its leading service ID, may be proposed by the node process that `origin`
+ * identifies (base_node/routing/request_origin.h). */
 bool cache_authorize(slice_t op, uint64_t origin);
 
 #endif

@@ -14,7 +14,7 @@
 #include "nodes/base_node/requests.h"
 #include "utils/hash.h"
 
-/* A batch takes no write that would grow it beyond this size, but a single write may be larger. */
+/* A write that would grow a batch beyond this size starts a new one. A single write may be larger. */
 enum { ENTRY_BYTES = 1024 * 1024 };
 /* The number of bits in cache_batch.readers. */
 enum { READERS = 64 * sizeof((struct cache_batch){0}.readers) / sizeof(uint64_t) };
@@ -91,7 +91,8 @@ void cache_batch_read(struct node *n, const struct cache_batch *b, struct reply 
 {
     struct reader r = reader_of(buf_slice(&b->reads));
     struct buf error = {0};
-    if (a.kind == REPLY_UNCERTAIN) { /* a read has no effect, so it simply failed */
+    /* A read changes nothing, so an unknown outcome is reported as a plain failure and not as UNCERTAIN. */
+    if (a.kind == REPLY_UNCERTAIN) {
         route_no_leader(n, &error);
         a.bytes = buf_slice(&error);
     }
@@ -165,8 +166,9 @@ void cache_bft_applied(struct node *n, struct node_group *g, slice_t op, const s
     }
 }
 
-/* Proposes this node's CACHE_MEMORY share as its vote on the group's memory limit, unless that vote is already
- * recorded. Under PBFT the leader is not trusted to set the limit alone (machine/cache_sm_bound_votes.c). */
+/* Proposes this node's vote on the group's memory limit, unless it is already recorded. The vote is CACHE_MEMORY
+ * divided by the number of groups. Under PBFT the leader is not trusted to set the limit alone
+ * (machine/cache_sm_bound_votes.c). */
 void cache_vote_bound(struct node *n, struct node_group *g)
 {
     struct group_cache *q = group_cache(g);

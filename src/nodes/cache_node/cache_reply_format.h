@@ -5,7 +5,8 @@
 
 #include "nodes/base_node/routing/reply.h"
 
-/* Returns the format of the result of `request`, which is a query or else a write, without its service byte. */
+/* Returns the format of the result of `request`, which is given without its leading service ID. `query` is true for a
+ * read and false for a write. */
 struct reply_format cache_reply_format(bool query, slice_t request);
 
 #endif

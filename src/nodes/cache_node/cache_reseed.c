@@ -1,5 +1,5 @@
-/* Adapts the cache's state when a new cluster is started from a backup. It removes all lease holders, because they are
- * nodes of the old cluster and a new leader must not wait for them. */
+/* Adapts the cache's state when a new cluster is started from a backup. It clears the list of nodes that may hold a
+ * lease on cached copies. They belong to the old cluster, and a new leader would otherwise wait for their leases. */
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/cache_node/group_cache.h"

@@ -18,8 +18,8 @@
 #include "nodes/services.h"
 
 enum { CHECK_TURNS = 97, FLUSH_MS_MIN = 300 };
-/* The memory limit of all groups together, until an entry sets another. It must never change, because existing logs are
- * replayed with it. */
+/* The memory limit of all groups together, until a log entry sets another. This constant must never change, because
+ * replaying an existing log with another limit would accept or refuse different writes. */
 static const uint64_t INITIAL_MEMORY_BYTES = 8ull << 30;
 
 /* --- State machine */
@@ -47,7 +47,8 @@ static void *create(struct node *n, uint32_t group)
                                  .other = cache_call_other,
                                  .other_type = cache_sm_other_type,
                                  .other_arg = &n->groups[group]};
-    o.directory_keys = members == 0 ? DIRECTORY_KEYS / node_groups_of(n, SERVICE_CACHE).count : 0; /* PBFT has none. */
+    /* Under PBFT (members > 0) no node caches keys, so there is no directory of cached copies. */
+    o.directory_keys = members == 0 ? DIRECTORY_KEYS / node_groups_of(n, SERVICE_CACHE).count : 0;
     return cache_sm_new(&o);
 }
 
@@ -140,7 +141,7 @@ void cache_flush_output(struct node *n)
     cache_flush_links(n);
 }
 
-/* With write-back, dirty lines are flushed while their leaders can still accept them. The node stays up for at least
+/* With write-back, changed copies must be flushed before their groups' leaders stop too. The node stays up for at least
  * FLUSH_MS_MIN, so that it can accept the flushes of other nodes that stop at the same time. */
 bool cache_delays_shutdown(struct node *n, uint64_t since_ms)
 {
@@ -205,7 +206,7 @@ static void propose_due(struct node *n, struct node_group *g)
     cache_propose_due(n, g);
 }
 
-/* A refill that was held back must also be proposed when nothing else happens in the group. */
+/* script_budget_refill() may postpone a refill, so it is retried here in case nothing else happens in the group. */
 static void housekeeping(struct node *n, struct node_group *g)
 {
     script_budget_refill(n, g);
@@ -226,7 +227,8 @@ static enum space_need space_needed(slice_t payload)
 }
 
 /* Runs on the leader before a write is proposed. Returns true, with the status in *st, if the write must not be
- * proposed now. Under PBFT there are no cached copies, so no key has to be recalled first. */
+ * proposed now. Under Raft the write may have to wait until another node gives up its cached copy of a key. Under PBFT
+ * there are no such copies. */
 static bool intercept_write(struct node *n, struct node_group *g, const struct leader_request *a,
                             enum forward_status *st)
 {
@@ -249,8 +251,8 @@ static void write_proposed(struct node *n, struct node_group *g, const struct le
     }
 }
 
-/* Returns true if `query` is a WATCH that has to wait. With write-back, the key's owner must give it up first, or it
- * could write the key without the replicated store noticing. All stale copies must be gone too (one may survive while a
+/* Returns true if `query` is a WATCH that has to wait. With write-back, a node that owns the key must give it up first,
+ * or it could change its cached copy without WATCH noticing. All stale copies must be gone too (one may survive while a
  * link is down): the client reads the key next, and would mistake a stale copy for the value that it watches. */
 static bool must_settle(const struct node *n, const struct node_group *g, slice_t query)
 {
@@ -279,8 +281,8 @@ uint64_t cache_settled_index(const struct node_group *g)
     return h != NULL ? home_settled_index(h) : 0;
 }
 
-/* Two queries need not wait for invalidations. CACHE.STATE exists to show the protocol at work, and a part belongs to a
- * large value that its reader has already been given. */
+/* Two queries return 0, so that their replies never wait for invalidations. CACHE.STATE exists to show the protocol at
+ * work. CACHE_QUERY_PART reads a part of a large value whose reference the reader has already received. */
 uint64_t cache_query_reveals(const struct node_group *g, slice_t query)
 {
     return query.ptr[1] == CACHE_QUERY_STATE || query.ptr[1] == CACHE_QUERY_PART ? 0 : g->applied;

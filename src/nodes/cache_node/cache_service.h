@@ -5,14 +5,15 @@
 
 #include "nodes/service.h"
 
-/* Passes the node's current time to its cache lines. */
+/* Passes the node's current time to the cacher, which holds this node's cached copies of keys (lines). */
 void cache_update_clock(struct node *n);
 
-/* Queues this turn's invalidations for tracking clients, and its coherence messages for peers. */
+/* Queues this turn's output: invalidations for clients that use CLIENT TRACKING, and cache coherence messages for
+ * peers. */
 void cache_flush_output(struct node *n);
 
-/* With write-back, flushes the dirty lines and returns true while the shutdown, begun `since_ms` ago, should wait for
- * the flush. */
+/* With write-back, starts flushing the lines whose changes are not replicated yet. Returns true while the shutdown,
+ * begun `since_ms` ago, should wait for that. */
 bool cache_delays_shutdown(struct node *n, uint64_t since_ms);
 
 /* Handles PEER_CACHE, a batch of coherence messages. Under PBFT it is refused. */
@@ -25,18 +26,20 @@ void cache_set_tracing(struct node *n, bool on);
  */
 void cache_check_invariants(const struct node *n, const struct node_group *g);
 
-/* Makes the requests that are in flight to the group's home retry at once. */
+/* Resends at once the cache requests that are in flight to the group's home (the directory of cached copies at its
+ * leader), because they may have been lost. */
 void cache_home_moved(struct node *n, struct node_group *g);
 
 /* On the leader, returns the log index up to which all cached copies of overwritten values have been invalidated, or 0
  * if that is not known yet. */
 uint64_t cache_settled_index(const struct node_group *g);
 
-/* Returns the index of the newest entry that the reply to `query` may reveal. `query` begins with the service id. */
+/* Returns the log index of the newest write that the reply to `query` may show. The reply is held back until the cached
+ * copies that are older than that write have been invalidated. `query` begins with the service ID. */
 uint64_t cache_query_reveals(const struct node_group *g, slice_t query);
 
-/* Returns true if FORWARD_NOT_READY is temporary for this operation: it can proceed once other nodes give up the keys
- * that they own, or once a new leader is ready. */
+/* Returns true if a leader that answers this operation with FORWARD_NOT_READY may only be waiting, for example for
+ * other nodes to give up the keys that they own. A timeout is then reported as BUSY and not as a missing leader. */
 bool cache_write_is_retryable(slice_t op);
 
 #endif

@@ -12,8 +12,8 @@
 
 #include "communication/resp.h"
 
-/* An ATOMIC entry begins with its head (kind, origin, seq, low), a u8 enum cache_multi, the u64 wall time and the u32
- * number of operations. */
+/* An ATOMIC entry begins with a u8 kind and three u64 fields that identify the request (cache_put_head), which make up
+ * HEAD_BYTES. Then come a u8 enum cache_multi, the u64 wall time and, at COUNT_AT, the u32 number of operations. */
 enum { HEAD_BYTES = 1 + 3 * 8, COUNT_AT = HEAD_BYTES + 1 + 8 };
 
 static void increment_count(struct buf *entry)
@@ -29,8 +29,8 @@ void cache_txn_begin(struct buf *entry, enum cache_multi kind, uint64_t wall_ms)
     buf_put_u32(entry, 0);
 }
 
-/* The command is stored as a CACHE_SEVERAL operation on its first key. Each further key follows as a CACHE_NAMED
- * operation. */
+/* An entry is a list of (key, operation) pairs. The whole command goes into one CACHE_SEVERAL operation on its first
+ * key. Each further key gets a CACHE_NAMED operation, which does nothing but list that key in the entry. */
 void cache_txn_add(struct buf *entry, slice_t atomic)
 {
     static const uint8_t named = CACHE_NAMED;
@@ -92,8 +92,8 @@ static bool is_named(struct reader r, uint32_t n, slice_t key)
     return found;
 }
 
-/* Returns true if `key` is a key of another type that `op` cannot handle, or if another service's part of this
- * transaction creates such a key, whether before or after `op`. */
+/* Returns true if `key` is not a string but, for example, a stream, and `op` cannot handle that type. It also returns
+ * true if another service's part of this transaction creates such a key, whether before or after `op`. */
 static bool is_or_becomes_other(const struct node_group *g, const struct applied_op *e, slice_t key, slice_t op)
 {
     bool exists = cache_other_type(g, key, false) != NULL;
@@ -101,8 +101,8 @@ static bool is_or_becomes_other(const struct node_group *g, const struct applied
                   : cache_other_type(g, key, true) != NULL && transaction_creates_key(e->txn, g, key);
 }
 
-/* Returns true, with an error in `why`, if a generic command such as DEL targets a key of another type. Inside a
- * transaction that command would silently do nothing. */
+/* Returns true, with an error in `why`, if a generic command such as DEL targets a key that is not a string. Inside a
+ * transaction such commands see only strings, so the command would silently do nothing. */
 static bool targets_other_type(const struct node_group *g, const struct applied_op *e, struct buf *why)
 {
     struct reader r = reader_of(e->op), ops;
@@ -173,7 +173,7 @@ static void apply(struct node *n, struct node_group *g, const struct applied_op 
     const struct cache_out *out = &cache_here(n)->out;
     syn_assert(out->n_results == 1);
     struct reader r = reader_of(slice_of(out->replies.ptr + out->results[0].reply_off, out->results[0].reply_len));
-    reader_u32(&r); /* the count: a single reply holds those of all commands */
+    reader_u32(&r); /* skips the reply count: one reply covers all commands */
     buf_append_slice(replies, reader_bytes(&r));
 }
 

@@ -6,11 +6,11 @@
 #include "nodes/service.h"
 
 /* The cache's transaction hooks. add_op accepts the output of cache_put_one() or cache_put_watched(), or an ATOMIC
- * entry. */
+ * entry (the log entry of one multi-key command or script). */
 extern const struct txn_ops CACHE_TXN_OPS;
 
-/* Writes the header of a compound ATOMIC entry to the empty buffer `entry`. `kind` is CACHE_MULTI_TXN or
- * CACHE_MULTI_SCRIPTS. */
+/* Begins an ATOMIC entry that will hold several commands, by writing its header to the empty buffer `entry`. `kind` is
+ * CACHE_MULTI_TXN or CACHE_MULTI_SCRIPTS. `wall_ms` is the current Unix time, for commands such as EXPIREAT. */
 void cache_txn_begin(struct buf *entry, enum cache_multi kind, uint64_t wall_ms);
 
 /* Appends a multi-key command or a script to an entry begun by cache_txn_begin(). `atomic` is the ATOMIC entry that the

@@ -11,7 +11,7 @@ bool cache_write_keys(slice_t op, struct buf *keys)
     if (kind != CACHE_ENTRY_BATCH && kind != CACHE_ENTRY_ATOMIC && kind != CACHE_ENTRY_CLEAR) {
         return false;
     }
-    reader_u64(&r), reader_u64(&r), reader_u64(&r); /* the request's head */
+    reader_u64(&r), reader_u64(&r), reader_u64(&r); /* skips the fields that identify the request */
     if (kind == CACHE_ENTRY_ATOMIC) {
         reader_u8(&r);
     }
@@ -37,7 +37,8 @@ bool cache_shrinks(slice_t op)
         return kind == CACHE_ENTRY_CLEAR || kind == CACHE_ENTRY_DUE || kind == CACHE_ENTRY_UNHOLD ||
                kind == CACHE_ENTRY_UNFILL;
     }
-    reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r); /* the request's head, the wall time */
+    /* Skip the three fields that identify the request, and the wall time. */
+    reader_u64(&r), reader_u64(&r), reader_u64(&r), reader_u64(&r);
     uint32_t n = reader_u32(&r);
     bool all = n > 0;
     for (uint32_t i = 0; i < n && all; i++) {

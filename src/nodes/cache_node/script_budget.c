@@ -16,7 +16,7 @@ static bool has_script(slice_t op)
     if (reader_u8(&r) != CACHE_ENTRY_ATOMIC) {
         return false;
     }
-    reader_u64(&r), reader_u64(&r), reader_u64(&r); /* the request's head */
+    reader_u64(&r), reader_u64(&r), reader_u64(&r); /* skips the fields that identify the request */
     uint8_t kind = reader_u8(&r);
     reader_u64(&r); /* the wall time */
     for (uint32_t left = kind == CACHE_MULTI_TXN ? reader_u32(&r) : 0; left > 0 && r.ok; left--) {

@@ -8,12 +8,14 @@
 struct node;
 struct node_group;
 
-/* Returns true if a string has this name in the replicated state of `g`. The caller's result may reveal the last write
- * of that key, so this raises the group's barrier to it (base_node/replica/settled_index.h). */
+/* Returns true if a string has this name in the replicated state of `g`. The caller's reply may reveal the last write
+ * of that key. So this also makes the group hold back such replies until no node can serve an older cached value
+ * (base_node/replica/settled_index.h). */
 bool cache_has_string(const struct node_group *g, slice_t name);
 
-/* Tells the cache that the entry at `index` created or deleted a key of another type. Every replica calls it while it
- * applies that entry. The leader then invalidates what other nodes have cached about the name. */
+/* Tells the cache that the entry at `index` created or deleted a key that is not a string, such as a stream. Every
+ * replica calls it while it applies that entry. The leader then invalidates what other nodes have cached about the
+ * name. */
 void cache_key_changed(struct node *n, struct node_group *g, slice_t key, uint64_t index);
 
 #endif

@@ -1,9 +1,9 @@
-/* Batches write-through operations. All writes to one group in a turn, or in a wave under load
- * (base_node/routing/write_pacer.h), become one request and one log entry. Under PBFT, reads join the batch too
- * (cache_bft.c).
+/* Batches write-through operations. All writes to one group in a turn become one request and one log entry. Under load,
+ * a batch may collect the writes of several turns (base_node/routing/write_pacer.h). Under PBFT, reads join the batch
+ * too (cache_bft.c).
  *
- * Invariant: for every write that the cacher submits, the client gets exactly one reply and the cacher is notified
- * exactly once. */
+ * Invariant: for every write that the cacher (the module that holds this node's cached copies) submits, the client gets
+ * exactly one reply and the cacher is notified exactly once. */
 #include "nodes/base_node/requests.h"
 #include "nodes/cache_node/doors/cache_door.h"
 #include "nodes/cache_node/group_cache.h"
@@ -25,8 +25,9 @@ void cache_batch_free(struct node *n, struct cache_batch *b)
     free(b);
 }
 
-/* Returns true if the replicated store refused the write for a reason that the cached copy cannot know. The cacher must
- * then not apply the write to its copy, or it would hold a value that was never stored. */
+/* Returns true if the replicated store refused the write for a reason that this node cannot see in its cached copy,
+ * such as the memory limit. The cacher must then not apply the write to its copy, or it would hold a value that was
+ * never stored. `before` and `version` are the key's versions before and after the write. */
 static bool refused_by_memory(slice_t resp, uint64_t before, uint64_t version)
 {
     static const char oom[] = "-OOM ", busy[] = "-BUSY "; /* BUSY: parts of a large value are missing */
@@ -48,8 +49,9 @@ static void write_failed(struct node *n, const struct cache_batch *b, uint64_t c
     }
 }
 
-/* Reads one write's result from `r`, replies to the client, and then notifies the cacher. A resent request never gives
- * ownership of the line, because the leader treats the duplicate as a new write and invalidates the writer's copy. */
+/* Reads one write's result from `r`, replies to the client, and then notifies the cacher. The result may make this node
+ * the owner of the key's cached copy. That is ignored if the request was resent, because the leader treats the
+ * duplicate as a new write and invalidates the writer's copy. */
 static void write_done(struct node *n, const struct cache_batch *b, uint64_t cookie, slice_t key, slice_t op,
                        uint64_t epoch, bool sent_again, struct reader *r)
 {

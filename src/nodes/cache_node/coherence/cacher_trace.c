@@ -1,5 +1,5 @@
-/* Reports the state changes of cache lines to cacher_io.moved while tracing is on, in terms of the four textbook MESI
- * states.
+/* Reports the state changes of cache lines (this node's cached copies of keys) to cacher_io.moved while tracing is on,
+ * in terms of the four textbook MESI states.
  *
  * The protocol has further, transient states, because its transactions cross a network
  * (docs/internals/cache-states.md). The trace shows such a line in a stable state until the transaction ends. A
@@ -43,8 +43,8 @@ static void trace_owned(struct cacher *c, const struct line *l, enum mesi_state 
     }
 }
 
-/* Returns the name of the bus transaction that caused the invalidation `m`. The home sends it in the version field.
- * Older releases do not, and are shown as BusRdX. */
+/* Returns the name of the bus transaction that caused the invalidation `m`. The group's leader encodes it in the
+ * message's version field. Older releases do not, so their invalidations are shown as BusRdX. */
 static const char *invalidating_transaction(const struct cache_msg *m)
 {
     return m->version == CACHE_INV_UPGR ? "BusUpgr" : "BusRdX";
@@ -93,9 +93,9 @@ void line_trace_step(struct cacher *c, const struct line *l, uint8_t from, enum 
 void line_trace_write(struct cacher *c, const struct line *l, uint8_t next)
 {
     if (l->state == MESI_E && next == MESI_SM) {
-        /* The key is absent, so the node must request ownership from the home before it writes. */
+        /* The key is absent, so even in state E the node must request ownership from the leader before it writes. */
         trace(c, l, MESI_E, MESI_S, NULL, "write");
-    } else if (l->state == MESI_E && l != c->fresh) { /* a fresh line was already reported as M */
+    } else if (l->state == MESI_E && l != c->fresh) { /* trace_owned() has reported c->fresh as M */
         trace(c, l, MESI_E, MESI_M, NULL, "write");
     }
 }

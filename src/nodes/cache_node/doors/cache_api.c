@@ -38,13 +38,14 @@ static void conn_closed(struct node *n, struct conn *c)
     buf_fini(&cache_conn(c)->prefixes);
 }
 
-/* Prefetches the cached copies of the keys of upcoming pipelined commands into the CPU cache, all at once. */
+/* Speeds up a pipeline by loading this node's copies of the upcoming keys into the CPU cache, all at once. */
 static void read_ahead(struct node *n, struct ahead_command *commands, uint32_t count)
 {
     uint32_t hashes[32], n_hashes = 0;
     for (uint32_t i = 0; i < count && n_hashes < sizeof hashes / sizeof hashes[0]; i++) {
         struct ahead_command *k = &commands[i];
-        if (k->words.argc > 1 && k->words.argv[0].len == 3) { /* GET, SET, DEL */
+        /* A three-letter name is a cheap test for GET, SET and DEL, whose first argument is a key. */
+        if (k->words.argc > 1 && k->words.argv[0].len == 3) {
             struct cache_place at = cache_place(n, k->words.argv[1]);
             k->placed = true;
             k->place = (struct name_place){at.group, at.hash};

@@ -1,5 +1,5 @@
-/* Supplies the web console with this node's cache statistics (hits, misses, lines by state), and with a trace event for
- * each state change of a line. */
+/* Supplies the web console with this node's cache statistics (hits, misses, cached copies by MESI state), and with a
+ * trace event for each state change of a cached copy (line). */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/cache_node/doors/cache_door.h"
 
@@ -36,7 +36,8 @@ void cache_trace_line(struct node *n, uint32_t group, slice_t key, const struct 
         buf_append_str(b, s->bus != NULL ? s->bus : "");
         buf_append_str(b, s->bus != NULL ? "\"" : "");
         buf_printf(b, ",\"why\":\"%s\"", s->why);
-        if (s->bus != NULL) { /* the peer is the key's home, which orders bus transactions */
+        /* Every bus transaction goes through the leader of the key's group, so that node is shown as the peer. */
+        if (s->bus != NULL) {
             buf_append_str(b, ",\"peer\":");
             json_put_str(b, node_name_of(n, group_leader_hint(n, &n->groups[group])));
         }

@@ -47,7 +47,9 @@ bool doors_cache_can_reply(struct node *n, uint64_t cookie, uint32_t group, slic
     memcpy(r->text, key.ptr, key.len);
     memcpy(r->text + key.len, op.ptr, op.len);
     a->deferred = true;
-    cache_ask_set_work(n, a, 0); /* A client that does not read must not throttle others. */
+    /* The deferred read stops counting as work in progress, so that a client that does not read its replies cannot
+     * throttle others. */
+    cache_ask_set_work(n, a, 0);
     conn_defer(n, c, a->slot, a->join != NULL, &r->reply);
     return false;
 }

@@ -21,16 +21,17 @@ struct cache_many {
     size_t at;        /* the offset in `args` of the next portion */
     /* The number of keys in total, not submitted yet, and allowed in one portion. */
     uint32_t keys, left, portion;
-    uint64_t crowded_ms; /* when it began to wait for dirty lines to be flushed, or 0 */
+    uint64_t crowded_ms; /* when it began to wait in is_crowded(), or 0 */
     bool busy;           /* a portion or a page request is in flight */
     int64_t sum;
     struct buf replies, error;
-    bool large; /* some of the replies refer to large values */
+    bool large; /* some replies are references to large values, which must be streamed */
     /* FLUSHDB only: the groups (u32 each) in which keys of `database` remain to be deleted. */
     struct buf groups;
     uint8_t database;
     uint64_t cursor; /* the SCAN cursor in the first of `groups` */
-    /* With write-back, FLUSHDB waits until this node's dirty lines are flushed up to this mark. 0 means no wait. */
+    /* With write-back, FLUSHDB first waits until the writes that this node had buffered when it began are flushed. This
+     * mark identifies them for cacher_flushed(). 0 means no wait. */
     uint64_t flush_mark;
 };
 
@@ -105,7 +106,9 @@ static void portion_begin(struct node *n, struct cache_many *m, struct conn *con
     uint32_t keys = portion_keys(m);
     struct cache_join *j = cache_join_new(&call, m->kind, keys);
     j->many = m;
-    j->g.conn = 0; /* `m` sends the reply, and writes must outlive the client */
+    /* The portion is detached from the client, because `m` sends the reply and writes must continue after a
+     * disconnect. */
+    j->g.conn = 0;
     m->busy = true;
     struct reader r = reader_of(slice_of(m->args.ptr + m->at, m->args.len - m->at));
     for (uint32_t i = 0; i < keys; i++) {
@@ -179,8 +182,8 @@ static bool is_write(const struct cache_many *m)
     return m->call.cmd->flags & CMD_WRITE;
 }
 
-/* Applies write-back's back pressure (back_pressure.c). Returns true if the command must wait because the node has too
- * many dirty lines. After REQUEST_TIMEOUT it records a BUSY error and returns false. */
+/* Returns true if a write must wait because, with write-back, this node has too many cached copies that are not flushed
+ * yet (back_pressure.c). After REQUEST_TIMEOUT it records a BUSY error and returns false. */
 static bool is_crowded(struct node *n, struct cache_many *m)
 {
     if (!is_write(m) || !cacher_is_crowded(cache_here(n)->cacher)) {

@@ -4,8 +4,8 @@
  * command therefore first reads the cached copy, in order after earlier writes, to learn whether the key has an expiry.
  * It then queries the group's leader, which gives every node the same time for as long as it leads.
  *
- * The local result is final with CACHE_WRITE_POLICY=back, where the leader may not know the expiry yet, and in cluster
- * version 1, whose leader may not know the query. Under PBFT each node converts the expiry with its own clock. */
+ * The leader is not queried with CACHE_WRITE_POLICY=back, where it may not know the expiry yet, nor in cluster version
+ * 1, where it may not support the query. Under PBFT each node converts the expiry with its own clock. */
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/cache_node/doors/cache_door.h"
 

@@ -5,8 +5,8 @@
 #include "nodes/cache_node/doors/cache_door.h"
 #include "utils/database.h"
 
-/* The request number under which other services report to the gather. CLEAR requests use their group's number, which is
- * always smaller. */
+/* Each result of the gather (the fan-out to all groups) carries a number that tells its source. A CLEAR request uses
+ * its group's number. Other services use this one, which is greater than any group's. */
 enum { OTHER_KEYS = 1 << 20 };
 
 struct clear {

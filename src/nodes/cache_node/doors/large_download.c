@@ -19,7 +19,8 @@ struct large_download {
     struct deferred_reply reply; /* the handle that the connection keeps */
     struct list link;            /* in cache_doors.downloads */
     conn_id_t conn;
-    /* `slot` is the reply slot. `number` identifies the download in requests for parts. */
+    /* `slot` is the reply's place in the connection's order of replies. `number` identifies the download in requests
+     * for parts. */
     uint64_t slot, number;
     /* The range that remains to be written. */
     struct cache_large_range left;
@@ -194,7 +195,7 @@ static struct large_download *download_new(struct node *n, const struct conn *c,
                                  .from = x->from};
     list_push_back(&d->downloads, &o->link);
     const struct node_group *g = &n->groups[cache_large_ref_group(&x->of)];
-    /* The value is held at once, so that a later write of the key cannot free it. */
+    /* Take a reference right away, so that a later write of the key cannot free the value. */
     o->held = cache_machine(g) != NULL ? cache_sm_hold_large(cache_machine(g), &x->of) : NULL;
     return o;
 }

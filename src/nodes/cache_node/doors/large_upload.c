@@ -1,11 +1,11 @@
-/* Receives values longer than LIMIT_VALUE_BYTES from clients. Each part is proposed as a log entry that changes no key.
- * Once all parts are stored, the command itself runs with a reference in place of the value
- * (docs/internals/large-values.md).
+/* Receives values longer than LIMIT_VALUE_BYTES from clients. The value is split into parts, and each part is proposed
+ * as a log entry that changes no key. Once all parts are stored, the command itself runs with a reference in place of
+ * the value (docs/internals/large-values.md).
  *
  * Invariants:
  * - A node has at most PARTS_AT_ONCE parts in flight over all clients, which limits how long other entries wait.
- * - A part is charged to its connection in full from its first byte on. No part is begun if all clients together would
- * then hold more than half of CLIENT_MEMORY. */
+ * - A part's full size counts against its connection's memory as soon as its first byte arrives. No part is begun if
+ * all clients together would then hold more than half of CLIENT_MEMORY. */
 #include "nodes/cache_node/doors/cache_door.h"
 
 #include "nodes/base_node/peers/peer_table.h"
@@ -67,8 +67,8 @@ static void resume(struct node *n, struct large_upload *l, slice_t error)
     }
 }
 
-/* Resumes as many blocked uploads as there is room for parts. They take turns: a resumed upload moves to the end of the
- * list. */
+/* Resumes one blocked upload for each further part that may be in flight. For fairness, a resumed upload moves to the
+ * end of the list. */
 static void resume_blocked(struct node *n)
 {
     struct cache_doors *d = cache_doors(n);

@@ -5,7 +5,8 @@
  * A script may read any key that it is given, so all of its keys are tracked. */
 #include "nodes/cache_node/doors/cache_door.h"
 
-/* Returns true if a line in this state equals what the replicated store held at the line's version. */
+/* Returns true if a cached copy in this state has no local changes, so that it equals the replicated value of the same
+ * version. */
 static bool is_clean(enum mesi_state s)
 {
     return s == MESI_S || s == MESI_E;

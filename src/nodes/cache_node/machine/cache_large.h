@@ -12,8 +12,9 @@
 struct cache_large;
 struct cache_sm;
 
-/* Encodes the body of a CACHE_ENTRY_PART, which follows the entry's head. `bytes` belong at offset `at` of the value to
- * which the uploading node gave this `number`. Empty `bytes` cancel the upload and drop its parts. */
+/* Encodes the body of a CACHE_ENTRY_PART, which follows the header that cache_put_head() writes. The uploading node
+ * identifies the value by `number`, and `bytes` are its contents from offset `at` on. Empty `bytes` cancel the upload
+ * and drop its parts. */
 void cache_put_part(struct buf *out, uint64_t number, uint64_t at, slice_t bytes);
 
 /* Returns the value that `s` refers to, which the caller must release with cache_large_release(). Returns NULL if this

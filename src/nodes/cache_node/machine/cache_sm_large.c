@@ -4,8 +4,9 @@
  * Invariants:
  * - A value is in exactly one list: UPLOADING until a key refers to it, REFERENCED while one does, and UNREFERENCED
  * afterwards.
- * - A value without a key is dropped BOUND_VALUE_IDLE_MS of log time after its last part or reference. When memory is
- * short, UNREFERENCED values are dropped at once, oldest first; UPLOADING values stay.
+ * - A value without a key is dropped BOUND_VALUE_IDLE_MS after its last part or reference, by the replicated clock that
+ * also expires keys. When memory is short, UNREFERENCED values are dropped at once, oldest first; UPLOADING values
+ * stay.
  * - Parts are immutable, so a holder can read a value at any time, on any thread. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
@@ -35,10 +36,10 @@ struct cache_large {
     struct cache_large_ref id; /* id.bytes counts the bytes received so far */
     enum where where;
     uint64_t keys;             /* the number of keys that refer to it */
-    uint64_t due_ms;           /* the log time at which it is dropped, if keys is 0 */
+    uint64_t due_ms;           /* when it is dropped if no key refers to it, on the clock of key TTLs */
     struct stored_part *parts; /* sorted by offset */
     uint32_t n, cap;
-    atomic_uint holders; /* counts the store, a snapshot in progress, and readers */
+    atomic_uint holders; /* the reference count: the store, a snapshot in progress, and readers */
     /* Set once the store has dropped the value. */
     atomic_bool gone;
     struct cache_large *next; /* in the list of values to be freed */
@@ -258,7 +259,8 @@ void sm_large_ref(struct cache_sm *m, slice_t value)
     bool ok = cache_get_large_ref(value, &s);
     syn_assert(ok);
     struct cache_large *l = find(m, &s);
-    /* During a restore, a key that changed while the snapshot was written may precede its value. */
+    /* While a snapshot is restored, a key's record may come before the record of its value, if the key changed while
+     * the snapshot was written. An empty value is then created here and filled later. */
     bool restored_later = l == NULL && m->restore.head && !m->restore.done;
     syn_assert(l != NULL || restored_later);
     l = restored_later ? large_new(m, &s, REFERENCED) : l;

@@ -57,8 +57,8 @@ bool cache_sm_scripts_must_wait(const struct cache_sm *m)
     return bound_reached(bounds_or_default(m->opt.bounds), BOUND_SCRIPT_BUDGET, m->script_account.spent);
 }
 
-/* Resets the work account if `refills` is the current refill count. Under PBFT every node proposes the same refill, and
- * this check lets only the first take effect. */
+/* Resets the count of script work, unless the refill is outdated. `refills` is the number of earlier refills that its
+ * proposer had seen. Under PBFT every node proposes the same refill, and this check lets only the first take effect. */
 void scripts_refill(struct cache_sm *m, uint64_t refills)
 {
     if (refills == m->script_account.refills) {

@@ -1,8 +1,9 @@
 /* Records the log index of the last change per hash bucket of key names, so that WATCH works on absent keys. An absent
- * key's version is too coarse for that: FLUSHALL, or many deletions, raise it for all absent keys (cache_sm_graves.c).
+ * key's version is too coarse for that: FLUSHALL, or many deletions, raise it for all absent keys (cache_sm_graves.c),
+ * which would abort unrelated transactions.
  *
- * The table exists from FEATURE_ABSENT_KEY_CHANGES on. Every key counts as changed at the index at which the table was
- * created. */
+ * The table is created when the cluster version reaches FEATURE_ABSENT_KEY_CHANGES. Earlier changes are unknown, so
+ * every key counts as changed at that log index. */
 #include "nodes/cache_node/machine/cache_sm_internal.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -10,7 +11,7 @@
 
 #include <stdlib.h>
 
-/* The extra slot changes[FLOOR] holds the index at which all keys count as changed. */
+/* The extra slot changes[FLOOR] holds the log index at which the table was created. */
 enum { BUCKETS = 4096, FLOOR = BUCKETS };
 
 static uint64_t *bucket(const struct cache_sm *m, slice_t key)

@@ -8,8 +8,9 @@
 #include "utils/limits.h"
 
 enum { RANGE_BYTES = CACHE_LARGE_REF_BYTES + 2 * 8 };
-/* A range of a large value is sent as a RESP3 verbatim string of this format. That is unambiguous, because clients'
- * values are never verbatim strings. */
+/* A reply does not contain a large value's bytes. It contains a placeholder that names a range of the value, and
+ * doors/large_download.c streams that range. The placeholder is a RESP3 verbatim string with this format tag, which is
+ * unambiguous because clients' values are never verbatim strings. */
 static const char FORMAT[] = "prt:";
 
 void cache_put_large_range(struct buf *reply, const struct cache_large_range *x)
