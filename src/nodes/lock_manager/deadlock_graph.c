@@ -21,7 +21,7 @@ enum colour { WHITE, GREY, BLACK };
 
 struct wait_node {
     uint64_t key;          /* the hash of an owner's name; 0 for a request or a hub */
-    struct request_id req; /* a request's ID; the origin is 0 for an owner or a hub */
+    struct request_id req; /* a request's ID; all zero for an owner or a hub */
     uint32_t group;        /* the group in which a request waits */
     /* For an owner, the group in which it holds locks and the group in which it waits. Each may be NO_GROUP or
      * MANY_GROUPS. */

@@ -1,10 +1,10 @@
 /* Detects and breaks deadlocks that span groups. A node asks the leader of every group for its holders and waiters, and
  * searches the combined wait-for graph (deadlock_graph.h).
  *
- * Within a group the graph is exact, and the entry that would close a cycle is refused. A cycle that spans groups is
- * closed by a change in one of them, so that group's leader starts the search. It does so when the latest change is
- * QUIET_MS old, or BUSY_MS after the first change if changes keep coming. Nothing is sent while nothing changes, and
- * the traffic grows with the number of holders and waiters.
+ * A group detects its own deadlocks at once, and refuses the request that would complete the cycle. A cycle that spans
+ * groups is completed by a change in one of them, so that group's leader starts the search. It does so when the latest
+ * change is QUIET_MS old, or BUSY_MS after the first change if changes keep coming. Nothing is sent while nothing
+ * changes, and the traffic grows with the number of holders and waiters.
  *
  * The groups reply at different times, so the edges of a cycle may never have existed together. Each step of the cycle
  * is therefore queried a second time. A step that still exists has existed throughout, because a request waits only
@@ -25,8 +25,8 @@ enum {
     QUIET_MS = 50,
     BUSY_MS = 1000,
     RETRY_MS = 1000, /* the pause after a search that some leader did not reply to */
-    /* A search is followed by a pause of 1 ms for each this many bytes of replies, which limits the traffic when there
-     * are many waiters. */
+    /* After a search, the next one waits for 1 ms per BYTES_PER_MS bytes of replies received. This limits the traffic
+     * when there are many waiters. */
     BYTES_PER_MS = 1000,
     /* No further step is appended to the description of a cycle once it has this length. */
     CYCLE_TEXT_BYTES = 900

@@ -13,7 +13,7 @@ struct deadlocks {
     struct deadlock_search *search; /* the search in progress, or NULL */
     uint64_t search_no;             /* the number of searches started */
     uint64_t next_ms;               /* the earliest time for the next search */
-    uint64_t since_ms;              /* when a wait that no search has covered was first noticed, or 0 */
+    uint64_t since_ms;              /* when this node first noticed a waiter that no search has covered, or 0 */
     bool again;                     /* the last search was incomplete or found a cycle, so another is due */
 };
 

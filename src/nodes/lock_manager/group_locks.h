@@ -14,11 +14,13 @@
 /* The lock service's unreplicated state for one group. */
 struct group_locks {
     struct leader_entry due; /* the leader's pending LOCK_OP_DUE or LOCK_OP_RESTART_TTLS */
-    /* True if clients could not renew for a while, so that all TTLs must restart before anything expires. */
+    /* True if clients could not renew for a while, for example during an election. Every lock and session must then get
+     * its full TTL again before anything expires. */
     bool restart_ttls;
     /* When locks_waiting_duty() next checks which nodes have waiters in this group. */
     uint64_t waiting_check_ms;
-    /* The value of lock_sm_waits() and the group's term when the last deadlock search began. */
+    /* The value of lock_sm_waits() and the group's term when the last deadlock search began. A change in either calls
+     * for a new search. */
     uint64_t waits_searched, waits_term;
     /* The counters of this node's earlier replicas of the group, kept so that the node's counters never decrease. */
     struct lock_sm_stats past;
@@ -30,14 +32,15 @@ struct group_locks {
 struct node_locks {
     /* The results and events of applied entries that have not been sent yet. */
     struct lock_out out;
-    /* What the state machines counted while this node led their groups. */
+    /* The sum of the groups' counters, over only the periods in which this node was their leader. */
     struct lock_sm_stats counted;
-    /* How many events of `out` have been passed to the observer. */
+    /* How many events of `out` have been passed to n->observer, the hook for tests and the simulator. */
     uint32_t observed_events;
     /* Scratch space for the default owner name of a request that gives no OWNER. */
     struct buf owner;
     struct deadlocks deadlocks;
-    /* Delivers the end of each session to the other groups that it is attached to. */
+    /* Sessions live in group 0. This resends the end of each session to the other groups in which it is registered,
+     * until they confirm it. */
     struct outbox_state ends;
 };
 
@@ -74,8 +77,8 @@ struct lock_out *locks_out(struct node *n);
 /* Sets *out to the group's lock statistics. If this node no longer has a replica of the group, the gauges are zero and
  * the counters keep their last values. */
 void lock_group_stats(const struct node *n, const struct node_group *g, struct lock_sm_stats *out);
-/* Implements service.collect_stats: adds the increase of the group's counters since the previous call to this node's
- * totals if `ours` is true. */
+/* Implements service.collect_stats. If `ours` is true, which means that this node led the group since the previous
+ * call, adds the increase of the group's counters to this node's totals. */
 void locks_collect_stats(struct node *n, struct node_group *g, bool ours);
 
 /* lock_propose_due.c */
@@ -84,8 +87,9 @@ void locks_collect_stats(struct node *n, struct node_group *g, bool ours);
 void locks_propose_due(struct node *n, struct node_group *g);
 
 /* sessions.c */
-/* Attaches the session that `r` names to the request's group, which does not know it yet, and then resends `r`. Returns
- * false if `r` names no session. */
+/* Registers (attaches) the session that `r` names with the request's group, and then resends `r`. Sessions live in
+ * group 0, and another group must learn of one before it can grant locks to it. Returns false if `r` names no
+ * session. */
 bool route_attach(struct node *n, struct request *r);
 /* Attaches `session` to the group of `r`, and then resends `r`. If the session cannot be attached, `r` fails with that
  * error. */
@@ -95,17 +99,18 @@ void route_attach_session(struct node *n, const struct request *r, uint64_t sess
 void route_cancel_waiter(struct node *n, const struct request *r, request_done_fn done);
 /* On the leader of group 0, periodically tells the other groups to drop the sessions that have ended. */
 void locks_session_duty(struct node *n, struct node_group *g);
-/* Sends `op` to a group and ignores the reply. It fills in op->req and op->low. */
+/* Sends `op` to a group and ignores the reply. It fills in op->req and op->low, which serve to detect duplicates. */
 void route_internal(struct node *n, uint32_t group, struct lock_op *op);
-/* Sends `op` to a group and passes the reply to `done`, which finds `arg` and `arg2` in its request. It fills in
- * op->req and op->low. */
+/* Sends `op` to a group like route_internal(), and passes the reply to `done`, which finds `arg` and `arg2` in its
+ * request. */
 void route_lock_op(struct node *n, uint32_t group, struct lock_op *op, request_done_fn done, uint64_t arg,
                    uint64_t arg2);
 /* Removes the waiters of `origin`, a node process that has restarted or has long been unreachable, from the groups that
  * this node leads. Does nothing under PBFT. */
 void route_origin_gone(struct node *n, uint64_t origin);
-/* On the leader, periodically removes the waiters of node processes that are gone. Under PBFT a node removes only the
- * waiters of its own earlier processes, and sends heartbeats for its current ones. */
+/* On the leader, periodically removes the waiters of node processes that are gone. Under PBFT no node is trusted to say
+ * that of another. Each node then removes only the waiters of its own earlier processes, and sends heartbeats so that
+ * the waiters of its current process do not time out. */
 void locks_waiting_duty(struct node *n, struct node_group *g);
 /* Asks `group` to refuse the waiting request `victim` with DEADLOCK. `cycle` is the text of the error. */
 void route_victim(struct node *n, uint32_t group, struct request_id victim, slice_t cycle);
@@ -115,7 +120,8 @@ void route_victim(struct node *n, uint32_t group, struct request_id victim, slic
 void locks_inspect(const struct node *n, struct inspection *out);
 
 /* lock_reseed.c */
-/* Implements service.reseed: removes the group's waiters, and drops the sessions that group 0 no longer has. */
+/* Implements service.reseed, which adapts restored state to a new cluster: removes the group's waiters, and drops the
+ * sessions that group 0 no longer has. */
 void locks_reseed(struct node *n, struct node_group *g, struct reseed *reseed);
 
 /* doors/watch.c */

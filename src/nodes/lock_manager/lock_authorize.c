@@ -1,10 +1,10 @@
 /* Decides which lock operations a node may submit under PBFT. A Byzantine node can then do only what one of its clients
  * could do.
  *
- * Each request carries the origin of the node that submitted it, so no node can cancel or repeat another node's request
- * or obtain its reply. Operations that a trusted leader issues under Raft are refused. The exception is DUE, which
- * expires only what the replicated state shows to be expired. All replicas reach the same decision, because it depends
- * only on the operation. */
+ * Each request ID must carry the submitting node's own origin (the ID of its current process), so no node can cancel or
+ * repeat another node's request or obtain its reply. Operations that a trusted leader issues under Raft are refused.
+ * The exception is DUE, which expires only what the replicated state shows to be expired. All replicas reach the same
+ * decision, because it depends only on the operation. */
 #include "nodes/lock_manager/lock_authorize.h"
 
 #include "nodes/base_node/routing/request_origin.h"

@@ -42,7 +42,7 @@ void locks_inspect(const struct node *n, struct inspection *out)
             lock_sm_held(lock_machine(g), put_lock, &(struct rows){out, i});
         }
     }
-    /* Group 0 owns the sessions. The other groups know only those that are attached to them. */
+    /* Group 0 has all sessions. The other groups have only copies of those that were used there. */
     if (n->groups[0].hosted) {
         lock_sm_sessions(lock_machine(&n->groups[0]), put_session, &(struct rows){out, 0});
     }

@@ -3,8 +3,9 @@
 #include "nodes/base_node/membership/cluster_version.h"
 #include "nodes/lock_manager/group_locks.h"
 
-/* Appends the operation that is due, RESTART_TTLS or DUE, to `op`. Returns false if there is none. Under cluster
- * version 1 the leader restarts TTLs in its own replica only, and DUE lists the items that expire. */
+/* Appends the operation that is needed now to `op`: RESTART_TTLS, or DUE, which expires what has timed out. Returns
+ * false if neither is needed. Cluster version 1 has no RESTART_TTLS, so there the leader restarts TTLs in its own
+ * replica only, and DUE lists the items that expire. */
 static bool due_op(struct node *n, struct node_group *g, struct buf *op)
 {
     uint64_t now = group_duty_now(n, g);
@@ -27,7 +28,8 @@ static bool due_op(struct node *n, struct node_group *g, struct buf *op)
     return true;
 }
 
-/* The entry follows all requests that arrived in this turn, so a renewal that arrived in time precedes the expiry. */
+/* This runs at the end of a turn, so its entry follows all requests that arrived in that turn. A renewal that arrived
+ * in time is therefore applied before the expiry. */
 void locks_propose_due(struct node *n, struct node_group *g)
 {
     struct leader_entry *due = &group_locks(g)->due;

@@ -5,7 +5,8 @@
 
 #include "nodes/lock_manager/group_locks.h"
 
-/* A list of origin or session IDs (u64 each, in `v`). `sessions` is the state machine of group 0. */
+/* `v` is a list of u64 IDs, either of node processes (origins) or of sessions. `sessions` is the state machine of group
+ * 0, which decides whether a session exists. */
 struct ids {
     struct buf v;
     const struct lock_sm *sessions;

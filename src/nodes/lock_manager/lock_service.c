@@ -243,7 +243,9 @@ static uint64_t next_due_ms(const struct node_group *g)
     return lock_sm_next_due_ms(lock_machine(g));
 }
 
-/* A holder relies on its TTL and MAXHOLD, so no wall clock may bring them forward. */
+/* Returns how much of a period without log entries a new leader may count as elapsed time. It could measure that period
+ * only by wall clocks, and a wrong one must not shorten a TTL or MAXHOLD. So none of it counts while there are
+ * deadlines. */
 static uint64_t idle_limit_ms(const struct node_group *g)
 {
     return lock_sm_has_deadlines(lock_machine(g)) ? 0 : UINT64_MAX;
@@ -261,8 +263,9 @@ bool locks_token_is_fenced(const struct node_group *g, slice_t resource, uint64_
 
 /* --- requests */
 
-/* A heartbeat frees no space, but a nearly full disk accepts it too: it takes only a few bytes, and without it this
- * node's clients would lose their positions in the wait queues. */
+/* Classifies a request for a nearly full disk, which accepts only those that free space. A heartbeat frees none but is
+ * accepted too: it takes only a few bytes, and without it the sending node's clients would lose their places in the
+ * wait queues. */
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;

@@ -4,17 +4,19 @@
 
 #include "nodes/service.h"
 
-/* Notes that holders could not renew for a while, so that the leader gives all locks and sessions their full TTL again.
- */
+/* Makes the leader give all locks and sessions their full TTL again before it expires any. Called when holders could
+ * not renew for a while, for example during an election. */
 void locks_restart_ttls(struct node *n, struct node_group *g);
 
-/* Under PBFT, gives all locks and sessions in the replicated state their full TTL again. */
+/* Gives all locks and sessions their full TTL again after a PBFT view change, during which holders could not renew. */
 void locks_view_changed(struct node_group *g);
 
-/* Passes the lock events of the entry at `index` to the observer's on_output, which must be set. */
+/* Passes the lock events of the entry at `index` to n->observer.on_output, a hook for tests and the simulator. The hook
+ * must be set. */
 void locks_report_events(struct node *n, struct node_group *g, uint64_t index);
 
-/* Cancels the request at the leader if it may be waiting for a lock there. */
+/* Handles a request that has failed on this node. If it may still be waiting for a lock at the leader, cancels it
+ * there. */
 void locks_request_failed(struct node *n, const struct request *r);
 
 /* Cancels a request whose client has gone, or arranges to release what it is granted. May free `r`. */

@@ -69,7 +69,7 @@ bool orphaned_grant_release(struct node *n, struct request *r)
         return false;
     }
     if (r->state == REQUEST_PARKED && r->uncertain == 0) {
-        request_drop(n, r->seq); /* The request has never reached a log. */
+        request_drop(n, r->seq); /* It has never reached a log, so nothing can be granted. */
         return true;
     }
     r->done = done_orphaned;

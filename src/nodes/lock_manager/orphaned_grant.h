@@ -1,5 +1,5 @@
-/* Releases locks that are granted after their client has disconnected. No client knows the lock_id of such a grant, and
- * an owner that retried the request would hold the lock twice. */
+/* Releases locks that are granted after their client has disconnected. No client knows the lock_id of such a grant, so
+ * none could release it, and an owner that retried the request would hold the lock twice. */
 #ifndef SYN_NODES_LOCK_MANAGER_ORPHANED_GRANT_H
 #define SYN_NODES_LOCK_MANAGER_ORPHANED_GRANT_H
 

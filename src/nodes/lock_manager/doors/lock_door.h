@@ -56,8 +56,8 @@ static inline uint32_t lock_home(const struct node *n, slice_t resource)
 bool arg_mode(struct call *c, slice_t s, enum lock_mode *out);
 
 /* lock_unblock.c */
-/* Implements CLIENT UNBLOCK for the command in reply slot `slot` of `c`. Returns false if that command is not waiting
- * for a lock. With UNBLOCK_PROBE it changes nothing. */
+/* Implements CLIENT UNBLOCK for one pending command of `c`, identified by its place `slot` in the order of replies.
+ * Returns false if that command is not waiting for a lock. With UNBLOCK_PROBE it changes nothing. */
 bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unblock how);
 
 /* conn_session.c */
@@ -71,8 +71,9 @@ void conn_session_timers(struct node *n, struct conn *c);
 void conn_session_closed(struct node *n, struct conn *c);
 
 /* cmd_walk.c */
-/* Runs `q` on one group after another, starting at its cursor, and merges the results into the call's reply. LOCK.LIST
- * stops when it has `count` rows. If `only` is not negative, only that group is queried. q->match is copied. */
+/* Runs the query `q` on one group after another, starting at its cursor, and merges the results into the call's reply.
+ * LOCK.LIST stops when it has q->count rows. If `only` is not negative, only that group is queried. q->match is
+ * copied. */
 void call_walk(struct call *c, const struct lock_query *q, int64_t only);
 
 /* watch.c */

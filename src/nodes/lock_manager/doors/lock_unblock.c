@@ -1,8 +1,9 @@
 /* Implements CLIENT UNBLOCK for a client that waits for a lock.
  *
- * The order of the log decides the race with a grant. The node sends a CANCEL, and then sends the original request
- * again to learn its outcome. If the lock was granted just before, the client receives the grant as usual. Otherwise
- * the state machine remembers that the request was withdrawn (lock_withdraw), and the client receives an error. */
+ * The lock may be granted at the same moment, and the order in the log decides which comes first. The node sends a
+ * CANCEL, and then sends the original request again to learn its outcome. If the lock was granted just before, the
+ * client receives the grant as usual. Otherwise the state machine remembers that the request was withdrawn
+ * (lock_withdraw), and the client receives an error. */
 #include "nodes/lock_manager/doors/lock_door.h"
 
 #include "utils/errors.h"
@@ -47,7 +48,8 @@ bool lock_unblock(struct node *n, const struct conn *c, uint64_t slot, enum unbl
     }
     if (how != UNBLOCK_PROBE) {
         r->done = how == UNBLOCK_ERROR ? done_unblocked : done_timed_out;
-        if (r->state == REQUEST_PARKED && r->uncertain == 0) { /* The request has never reached a log. */
+        /* A request that has never reached a log needs no CANCEL. */
+        if (r->state == REQUEST_PARKED && r->uncertain == 0) {
             request_answer(n, r->seq, (struct reply){REPLY_REFUSED, UNBLOCKED_REPLY});
         } else {
             route_cancel_waiter(n, r, done_withdrawn);

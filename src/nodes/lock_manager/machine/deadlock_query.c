@@ -6,7 +6,8 @@
 #include "nodes/lock_manager/machine/lock_internal.h"
 #include "utils/hash.h"
 
-/* A page of the reply ends once it exceeds this size. The last resource can make it up to three times as large. */
+/* A page of the reply ends once it exceeds this size. A resource is never split, so the last one can make the page up
+ * to three times as large. */
 enum { WAITS_BYTES = 1024 * 1024 };
 
 static uint8_t flags_of(struct resource *r, const struct waiter *w)

@@ -5,7 +5,7 @@
  * Each resource that has waiters follows as:
  * - u8: 1 if it is held EXCLUSIVE;
  * - u32 n, then n holders: u64 owner;
- * - u32 n, then n waiters in queue order: u64 origin, u64 seq, u64 owner, u8 flags (enum wait_flag).
+ * - u32 n, then n waiters in queue order: u64 origin and u64 seq (the request's ID), u64 owner, u8 enum wait_flag bits.
  *
  * An owner is given as the hash of its name, keyed with the query's `token`. */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_DEADLOCK_QUERY_H
@@ -27,7 +27,7 @@ enum wait_flag {
 struct wait_step {
     uint32_t group;
     struct request_id req;
-    struct request_id ahead; /* the request directly ahead in the queue; origin 0 if a holder blocks it */
+    struct request_id ahead; /* the request directly ahead in the queue; all zero if a holder blocks it */
     uint64_t holder;         /* the hash of the blocking holder's owner name */
 };
 

@@ -1,9 +1,10 @@
 /* Finds a holder by its lock_id without a linear scan, for resources with many shared holders. Thousands of readers may
  * release such a lock in any order.
  *
- * Later holders have greater tokens, and no token changes while the resource has other holders, so an array in grant
- * order is sorted and allows binary search. The index is built at the first lookup with more than INDEX_THRESHOLD
- * holders, and dropped when the number falls to that threshold. It is not part of the replicated state. */
+ * A lock_id is the fencing token with which the lock was granted. Later holders have greater tokens, and no token
+ * changes while the resource has other holders, so an array in grant order is sorted and allows binary search. The
+ * index is built at the first lookup with more than INDEX_THRESHOLD holders, and dropped when the number falls to that
+ * threshold. It is not part of the replicated state. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "utils/array.h"

@@ -2,8 +2,8 @@
  *
  * Under Raft the leader declares an origin gone (LOCK_OP_ORIGIN_GONE). Under PBFT no node is trusted to say that of
  * another, so an origin's waiters are refused once none of its operations has been applied for LOCK_ORIGIN_TIMEOUT_MS.
- * A live node keeps its waiters, because log time stops while there is no primary, and a Byzantine primary can delay a
- * node's requests only until it is replaced. */
+ * A live node sends heartbeats and keeps its waiters. The timeout runs on log time (the group's own clock, which stops
+ * while there is no primary), and a Byzantine primary can delay a node's requests only until it is replaced. */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 /* Returns the log time of the node process's latest operation. A process has two origins that differ in the lowest bit,

@@ -62,8 +62,8 @@ static bool may_pack(const struct lock_sm *sm, const struct resource *r)
            !snap_needs_copy(&sm->snap_writer, r->all.generation);
 }
 
-/* Puts `x` in the place of `old` in the list of all resources, and moves the snapshot writer's cursor if it points to
- * `old`. */
+/* Puts `x` in the place of `old` in the list of all resources. If a snapshot in progress was to write `old` next, it
+ * writes `x` instead. */
 static void replace_item(struct lock_sm *sm, struct snap_item *old, struct snap_item *x)
 {
     list_replace(&old->link, &x->link);

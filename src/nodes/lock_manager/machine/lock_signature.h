@@ -1,9 +1,10 @@
-/* Signatures for locks that are acquired with KEY. A client must prove that it knows the secret in order to change such
- * a lock, and the secret never appears in the log (docs/internals/locks.md, "Keys").
+/* Signatures for locks that are acquired with the option KEY, whose argument is a secret. A client must prove that it
+ * knows the secret in order to change such a lock, and the secret never appears in the log (docs/internals/locks.md,
+ * "Keys").
  *
  * The replicated state holds the public half of a key pair that is derived from the secret. The node that serves the
- * client signs the whole operation, including its origin and sequence number. That request ID belongs to one node and
- * is executed only once, so the signature cannot be replayed. */
+ * client signs the whole operation, including its request ID. That ID belongs to one node and is executed only once, so
+ * the signature cannot be replayed. */
 #ifndef SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SIGNATURE_H
 #define SYN_NODES_LOCK_MANAGER_MACHINE_LOCK_SIGNATURE_H
 
@@ -25,9 +26,9 @@ void lock_op_encode_signed(struct buf *out, const struct lock_op *op, slice_t se
 void lock_op_sign(uint8_t *op, size_t len, slice_t secret);
 /* Returns true if the signature of a decoded operation is valid. The operation must have a key. */
 bool lock_op_verify(const struct lock_op *op);
-/* Returns the IDEM id under which the operation's reply is remembered. If the operation has both an id and a key, they
- * are combined in `scratch`. The result is then longer than any plain id, so a client without the key cannot claim it
- * first. */
+/* Returns the idempotency id under which the operation's reply is remembered. Normally that is the client's IDEM id. If
+ * the operation also has a key, the two are combined in `scratch`. The result is then longer than any plain id, so a
+ * client without the key cannot use the same id first. */
 slice_t lock_op_idem(const struct lock_op *op, uint8_t scratch[LOCK_KEYED_IDEM_BYTES]);
 
 #endif

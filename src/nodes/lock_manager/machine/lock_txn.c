@@ -1,5 +1,5 @@
-/* Validates and applies the lock operations and queries of a transaction. They run in order within one entry, and
- * waiters are granted the locks that they release only after the last one (lock_sm.h). */
+/* Validates and applies the lock operations and queries of a transaction. They run in order within one entry. A lock
+ * that one of them releases is granted to a waiter only after the last one has run (lock_sm.h). */
 #include "nodes/lock_manager/machine/lock_internal.h"
 
 #include "communication/resp.h"
@@ -45,7 +45,8 @@ static bool next_step(const struct lock_sm *sm, struct reader *r, struct step *s
 static void run_step(struct lock_sm *sm, struct lock_op *op, struct buf *answers)
 {
     uint8_t idem[LOCK_KEYED_IDEM_BYTES];
-    /* Each step may add an IDEM id, so old ones are evicted before every step. */
+    /* Each step may add an idempotency id (IDEM) to a table of limited size, so old ids are evicted before every
+     * step. */
     dedup_advance(&sm->dedup, op->req, 0, sm->time_ms);
     op->idem = lock_op_idem(op, idem);
     if (lock_idem_is_reused(sm, op, answers)) {
@@ -112,7 +113,8 @@ static int by_number(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* Each session is reported only once, because every registration of a session resends the whole transaction. */
+/* Each session is reported only once. The caller registers it with the transaction's group, and every registration
+ * resends the whole transaction. */
 void lock_txn_sessions(slice_t all, void (*fn)(void *arg, uint64_t session), void *arg)
 {
     struct reader r = reader_of(all);
