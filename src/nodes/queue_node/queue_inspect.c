@@ -9,7 +9,7 @@
 struct sum {
     const struct node *n;
     struct inspection *out;
-    uint32_t group; /* the group whose topics are being listed */
+    uint32_t group; /* the consensus group whose topics are being listed */
     const struct queue_sm *sm;
     uint64_t topic;
     uint64_t messages, bytes, partitions, pending, dead;
@@ -34,8 +34,8 @@ static void add_partition(void *arg, uint32_t number)
     }
 }
 
-/* Adds the row of a topic. Several groups may have the topic, so only the call for the lowest-numbered one writes the
- * row. */
+/* Adds the row of a topic. This is called once for each consensus group that has partitions of the topic, and only the
+ * call for the lowest-numbered group writes the row. */
 static void put_topic(void *arg, uint64_t topic, slice_t name, const struct topic_config *config)
 {
     struct sum s = *(struct sum *)arg;

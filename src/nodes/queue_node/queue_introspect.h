@@ -8,7 +8,7 @@
 enum {
     SERVICE_QUEUE = 4,        /* operations on partitions; their output is a struct queue_out */
     SERVICE_TOPICS = 5,       /* operations on the topic directory; their output is a struct topics_out */
-    SERVICE_CLAIM = 6,        /* never in the log: a claim that may wait at the leader (claims.c) */
+    SERVICE_CLAIM = 6,        /* never in the log: a request for messages that may wait at the leader (claims.c) */
     SERVICE_CLAIM_CANCEL = 7, /* never in the log: withdraws the claim whose u64 sequence number follows */
 };
 
@@ -18,7 +18,8 @@ struct topics;
 
 /* Returns the queue state machine of `group`, or NULL if the node has no replica of that group. */
 const struct queue_sm *node_queue(const struct node *n, uint32_t group);
-/* Returns the topic directory, or NULL if the node has no replica of the group that stores it. */
+/* Returns the topic directory, which lists all topics and consumer groups, or NULL if the node has no replica of the
+ * consensus group that stores it. */
 const struct topics *node_topics(const struct node *n);
 
 #endif

@@ -1,8 +1,9 @@
-/* Implements struct machine_ops (service.h) for the queue. A group's machine combines its partitions, this replica's
- * message store and, in the queue's first group, the topic directory.
+/* Implements struct machine_ops (service.h) for the queue. A consensus group's machine combines its partitions, this
+ * replica's message store and, in the queue's first group, the topic directory.
  *
- * The queue adds two parts to the head of a snapshot. The first is the topic directory under cluster version 1, and is
- * empty otherwise. The second is the table of message chunks. */
+ * The queue adds two parts to the head of a snapshot. The first is the topic directory under cluster version 1. Later
+ * versions leave it empty and write the directory in steps. The second is the table of chunks, the runs of consecutive
+ * messages that the message store writes as a unit. */
 #include "nodes/queue_node/group_queue.h"
 
 #include "nodes/base_node/membership/cluster_version.h"

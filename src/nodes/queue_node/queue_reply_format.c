@@ -6,18 +6,18 @@
 
 #define DELIVERY "wqqqwqq"
 #define MESSAGE "qqqbs"
-/* A topic's directory entry: its configuration, followed by the group of each partition. */
+/* A topic's entry in the topic directory: its configuration, followed by the consensus group of each partition. */
 #define ROW "qqspwqqqwwb(g)"
 #define ASSIGNMENT "q[wq]"
 
 static struct reply_format operation_format(slice_t request)
 {
     static const char *const forms[QUEUE_OP_MAX] = {
-        /* A trailing "*" also admits the details that follow the code of a refusal. */
+        /* A trailing "*" accepts any further bytes, because a refusal may carry details after its code. */
         [QUEUE_OP_OPEN] = "b",
         [QUEUE_OP_DROP] = "b",
         [QUEUE_OP_PUBLISH] = "0[=bqqq]",
-        [QUEUE_OP_CLAIM] = "b{[" DELIVERY MESSAGE "]}*", /* "*" also covers the deliveries to give back */
+        [QUEUE_OP_CLAIM] = "b{[" DELIVERY MESSAGE "]}*", /* "*" also covers a list of deliveries to undo */
         [QUEUE_OP_SETTLE] = "b{[=b]}",
         [QUEUE_OP_RELEASE] = "b",
         [QUEUE_OP_GROUP] = "b{q}*",

@@ -1,9 +1,10 @@
 /* Prepares topics for a cluster that is restored from a backup.
  *
- * The topic directory in the queue's first group decides which topics exist, and each group opens or drops partitions
- * to match. If the directory was lost, it is rebuilt from the surviving partitions. Offsets and receipts continue far
- * above those that the old cluster issued. All members of consumer groups are removed, because they were clients of the
- * old cluster; their deliveries stay in flight until the visibility timeout. */
+ * The topic directory in the queue's first consensus group decides which topics exist, and each consensus group creates
+ * or drops partitions to match. If the directory was lost, it is rebuilt from the surviving partitions. Offsets and
+ * receipts continue far above those that the old cluster issued, so that none is reused. All members of consumer groups
+ * are removed, because they were clients of the old cluster; their deliveries stay in flight until the visibility
+ * timeout. */
 #include "nodes/base_node/recovery/reseed.h"
 
 #include "nodes/queue_node/group_queue.h"
@@ -116,7 +117,7 @@ static int by_topic(const void *a, const void *b)
     return topic_root(x->topic) < topic_root(y->topic) ? -1 : topic_root(x->topic) > topic_root(y->topic);
 }
 
-/* Rebuilds a lost topic directory from the topics that the other groups have, in the order of their creation. */
+/* Rebuilds a lost topic directory from the topics that the other consensus groups have, in order of creation. */
 static void adopt_topics(const struct node *n, struct topics *t)
 {
     struct topic_search f = {0};
@@ -184,8 +185,8 @@ void queue_reseed(struct node *n, struct node_group *g, struct reseed *reseed)
         apply_all(&r, SERVICE_TOPICS);
     }
     topics_list(r.topics, 0, reopen_topic, &r);
-    /* Apply the OPENs before looking for unknown topics: a renamed stream has a new ID, which its OPEN tells the
-     * group. */
+    /* Apply the OPEN operations before dropping the topics that the directory lacks. RENAME changes a stream's ID, and
+     * a consensus group that has not learned the new ID from an OPEN would drop the stream. */
     apply_all(&r, SERVICE_QUEUE);
     queue_sm_topics(m->sm, drop_unknown, &r);
     if (reseed->salvage) {

@@ -50,8 +50,8 @@ void queue_count(struct node *n, struct node_group *g, bool ours)
     topics_count(n, g, ours);
 }
 
-/* Called when this node gains or loses the leadership. `ours` describes the period that is ending, so the per-topic
- * publish counters get its opposite for the period that begins. */
+/* Called when this node gains or loses the leadership. `ours` is true if it was the leader until this call. The
+ * per-topic publish counters need to know whether it leads from here on, which is !ours. */
 static void collect_stats(struct node *n, struct node_group *g, bool ours)
 {
     queue_count(n, g, ours);
@@ -94,7 +94,8 @@ static void run_timers(struct node *n)
 
 void queue_on_peer(struct node *n, const struct peer_msg *m)
 {
-    if (!consensus_is_bft(n->opt.protocol)) { /* Under PBFT this node's own replica reports the change. */
+    /* Under PBFT a peer's report is ignored, because this node learns of the change from its own replica. */
+    if (!consensus_is_bft(n->opt.protocol)) {
         doors_group_changed(n, m->u.queue_changed.topic, m->u.queue_changed.group, m->u.queue_changed.generation);
     }
 }
@@ -184,7 +185,9 @@ static void discard_results(struct node *n)
     topics_out_clear(&queue_here(n)->topics_out);
 }
 
-/* The limit is a fraction of the time until the next deadline, so that outages alone never make a deadline pass. */
+/* Returns how much of a period without log entries a new leader may count as elapsed time, although the group may have
+ * been down. That is a fraction of the time until the next deadline, so that outages alone never make a deadline
+ * pass. */
 static uint64_t idle_limit_ms(const struct node_group *g)
 {
     enum { FRACTION = 8 };
@@ -193,7 +196,9 @@ static uint64_t idle_limit_ms(const struct node_group *g)
     uint64_t members = m->topics != NULL ? topics_members_due_ms(m->topics) : UINT64_MAX;
     due = members < due ? members : due;
     if (due == UINT64_MAX) {
-        return queue_sm_has_pending(m->sm) ? CLOCK_IDLE_MS_MAX : UINT64_MAX; /* XAUTOCLAIM compares idle times. */
+        /* Time must be kept even without a deadline, because XAUTOCLAIM compares how long deliveries have been
+         * pending. */
+        return queue_sm_has_pending(m->sm) ? CLOCK_IDLE_MS_MAX : UINT64_MAX;
     }
     return due > g->applied_time ? (due - g->applied_time) / FRACTION : 0;
 }
@@ -227,12 +232,14 @@ void queue_reclaimable_bytes(const struct node_group *g, uint64_t *now, uint64_t
 static enum space_need space_needed(slice_t payload)
 {
     uint8_t kind = payload.len > 1 ? payload.ptr[1] : 0;
-    bool frees = true; /* SERVICE_CLAIM keeps this default. */
+    /* A nearly full disk accepts only requests that count as freeing space. Requests for messages (SERVICE_CLAIM) keep
+     * this default, so that consumers can drain the queue. */
+    bool frees = true;
     switch (payload.ptr[0]) {
     case SERVICE_CLAIM_CANCEL:
         return SPACE_NONE;
-    /* OPEN is accepted on a nearly full disk because the directory has already committed the change. Without it, a
-     * renamed stream would be unreachable. */
+    /* OPEN frees nothing, but is accepted on a nearly full disk because the topic directory has already committed the
+     * change that it carries. Without it, a renamed stream would be unreachable. */
     case SERVICE_QUEUE:
         frees = kind == QUEUE_OP_SETTLE || kind == QUEUE_OP_RELEASE || kind == QUEUE_OP_DROP || kind == QUEUE_OP_TRIM ||
                 kind == QUEUE_OP_ERASE || kind == QUEUE_OP_OPEN;

@@ -4,19 +4,20 @@
 
 #include "nodes/service.h"
 
-/* Handles PEER_QUEUE_CHANGED, which announces a new generation of a consumer group. */
+/* Handles PEER_QUEUE_CHANGED, with which a peer reports that a consumer group's partitions were reassigned. */
 void queue_on_peer(struct node *n, const struct peer_msg *m);
 
-/* Drops the waiting claims and reads of the peer's previous process. */
+/* Drops the claims (requests for messages) and reads that the peer sent before its restart and that still wait here. */
 void queue_peer_restarted(struct node *n, node_id_t peer);
 
 /* Asserts the invariants of the group's queue state. Most calls do nothing, because the check is slow. */
 void queue_check_invariants(const struct node *n, const struct node_group *g);
 
-/* Drops the waiting claims and replies, which refer to the machine that a snapshot is about to replace. */
+/* Drops the waiting claims and replies before a snapshot is installed, because they refer to the state machine that it
+ * replaces. */
 void queue_before_install(struct node *n, struct node_group *g);
 
-/* Returns the size of the messages that stay in memory until they are on disk. */
+/* Returns the size in bytes of the messages that are kept in memory because they are not yet in a message file. */
 uint64_t queue_unwritten_bytes(const struct node_group *g);
 
 /* Reports how many bytes of message files can be deleted now, and how many more after the next snapshot. */

@@ -45,8 +45,8 @@ static bool creates_key(const struct node_group *g, slice_t all, slice_t name)
     return search.found;
 }
 
-/* Marks this node's cached directory entry of a topic as stale, so that the next command fetches it again. A topic that
- * was deleted and created again has a new ID. */
+/* Marks this node's cached directory entry of a topic as stale, so that the next command fetches it again. The
+ * transaction may have been refused because the topic was deleted and created again, which gives it a new ID. */
 static void invalidate(void *arg, uint64_t topic)
 {
     struct topic_ref *t = topic_by_id(arg, topic);

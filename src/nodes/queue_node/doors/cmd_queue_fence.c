@@ -50,7 +50,8 @@ static void handle_queue_resetfence(struct call *c)
         return;
     }
     struct multi *m = multi_new(c, t, on_result, reply_and_audit);
-    /* If one group fails, the others may still have applied the reset, and the audit line must say so. */
+    /* Do not end at the first error. The other groups may still have applied the reset, and the audit log must say
+     * so. */
     m->keep_errors = true;
     audit_who(&m->name, c->conn);
     audit_what(&m->side, c);

@@ -3,8 +3,8 @@
  * In the first round no subcommand blocks. If all streams are empty and BLOCK was given, all block in a second round,
  * and the first that receives entries ends the others. Entries that a stream has delivered are returned even if other
  * streams fail, because they are already pending for the consumer or, with NOACK, will not be delivered again. Streams
- * that are slow or have no leader are left out LATE_MS after the first entries arrive. What they deliver later is given
- * back, so that the next command can read it. */
+ * that are slow or have no leader are left out LATE_MS after the first entries arrive. Entries that they deliver later
+ * are marked as undelivered again, so that the next command can read them. */
 #include "nodes/queue_node/doors/cmd_stream.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -27,11 +27,11 @@ struct multi_read {
     bool stopping, unblocked;
     /* The number of streams that have returned entries. */
     uint32_t found;
-    /* The error of the failed stream that is named first, and that stream's index. The error is the reply if no stream
-     * has entries. */
+    /* Of the streams that failed, the error and the index of the one that comes first in the command. The error is the
+     * reply if no stream has entries. */
     struct buf error;
     uint32_t error_stream;
-    uint64_t *slots;     /* owned; the reply slot of each subcommand, or 0 once it has replied */
+    uint64_t *slots;     /* owned; the slot reserved for each subcommand's reply, or 0 once it has replied */
     struct buf *replies; /* owned; the reply of each stream that has entries */
 };
 
@@ -102,7 +102,7 @@ static bool stop_waiting(struct node *n, struct multi_read *x)
     for (uint32_t i = 0; conn != NULL && i < x->o.n_keys; i++) {
         if (x->slots[i] != 0) {
             bool is_claiming = consume_reply_now(n, conn, x->slots[i]);
-            /* With NOACK, a claim that is in flight cannot be given back, so its reply must be awaited. */
+            /* With NOACK a delivery cannot be undone, so a request that is already under way must be awaited. */
             all = all && !(is_claiming && x->slots[i] != 0);
         }
     }
@@ -211,9 +211,10 @@ void multi_read_timers(struct node *n)
         }
         x->late_ms = n->now_ms + LATE_MS;
         doors_wake(n, x->late_ms);
-        /* Keep the gather alive until gather_go() below. */
+        /* Expect one more result, so that `x` cannot finish and be freed before gather_go() below supplies it. */
         gather_expect(&x->g, 1);
-        /* The remaining subcommands have claimed nothing, and multi_read_is_late() keeps them from doing so. */
+        /* Reply without the slow streams if none of them can still deliver entries. multi_read_is_late() keeps their
+         * subcommands from requesting any afterwards. */
         if (stop_waiting(n, x) && x->g.awaited > 1) {
             struct buf reply = {0};
             put_all(n, x, &reply);

@@ -1,7 +1,7 @@
 /* Supplies the web console with the largest topics, and with a live trace of message events.
  *
- * A topic has partitions in several groups, and each node reports only the groups that it leads. The node that serves
- * the console adds up the reports (base_node/observability/console_views.h). */
+ * A topic has partitions in several consensus groups, and each node reports only the groups that it leads. The node
+ * that serves the console adds up the reports (base_node/observability/console_views.h). */
 #include "nodes/base_node/observability/console_views.h"
 #include "nodes/queue_node/doors/queue_door.h"
 
@@ -12,7 +12,8 @@
 #include <stdlib.h>
 
 enum {
-    /* The most partitions and consumer group positions that one report visits, over all topics. */
+    /* The most partitions and positions that one report visits, over all topics. A position is the progress of one
+     * consumer group in one partition. */
     SCAN_MAX = 5000,
     PARTITIONS_SHOWN = 64,
     MEMBERS_SHOWN = 20
@@ -89,7 +90,8 @@ static void put_members(struct topics_writer *s, slice_t group)
     buf_put_u8(s->b, ']');
 }
 
-/* Writes the consumer group to which the first of the `left` sorted rows belongs. Returns the number of its rows. */
+/* Writes the consumer group of rows[0]. `rows` has `left` elements, sorted by consumer group. Returns how many of them
+ * belong to the group that was written. */
 static uint32_t put_group(struct topics_writer *s, const struct partition_lag *rows, uint32_t left)
 {
     uint32_t n = 0;

@@ -1,5 +1,5 @@
-/* Decides when a parked queue command runs again: when its topic's directory entry (row) has arrived, after a short
- * delay, or because this node's copy of the row was stale.
+/* Decides when a postponed queue command runs again: when its topic's entry in the topic directory (its row) has
+ * arrived, after a short delay, or because this node's copy of the row was stale.
  *
  * A command runs again from the start, so it must have had no effect yet, or only on a topic that has been deleted. */
 #include "nodes/queue_node/doors/queue_door.h"
@@ -9,7 +9,8 @@ static void run(struct call *c, struct parked_call *p)
     c->deferred = (struct deferred_call *)p;
     if (c->deferred->resumes) {
         conn_resume(c->n, c->conn);
-        c->later = true; /* The call holds no reply slot, so no reply is sent. */
+        /* This call only resumes the connection and owes no reply, so keep the caller from sending one. */
+        c->later = true;
     } else {
         c->cmd->fn(c);
     }

@@ -1,10 +1,12 @@
-/* Buffers surplus deliveries. A blocked CONSUME waits at several groups, and one of them may deliver messages after
- * another has already supplied the reply (docs/internals/queue.md, "Claims").
+/* Buffers surplus deliveries. A blocked CONSUME sends a claim (a request for messages) to several consensus groups, and
+ * one of them may deliver messages after another has already supplied the reply (docs/internals/queue.md, "Claims").
  *
- * Such messages are kept for PREFETCH_MS. The consumer's next CONSUME receives them, once their groups have confirmed
- * that they are still in flight to it. Otherwise they are given back without counting as a delivery.
+ * Such messages are kept for PREFETCH_MS. The consumer's next CONSUME receives them, once their consensus groups have
+ * confirmed that they are still in flight to it. Otherwise they are given back: they return to the queue, and the
+ * delivery is not counted.
  *
- * Invariant: a buffered message is in flight for the member that buffers it, and has not appeared in any reply. */
+ * Invariant: a buffered message is in flight to the consumer for which it is buffered, and has not appeared in any
+ * reply. */
 #include "nodes/queue_node/doors/queue_consume.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -17,10 +19,10 @@ enum {
     VISIBILITY_FACTOR = 20,
     PREFETCH_BYTES_MAX = 16 << 20,
     CHECKS_MAX = 64,
-    REPLY_BYTES_MAX = 2 << 20 /* limits the buffered messages in one reply, like a group's reply to a claim */
+    REPLY_BYTES_MAX = 2 << 20 /* the most buffered bytes in one reply, as for the reply to a claim */
 };
 
-/* The buffered reply of one group to a claim. */
+/* The buffered reply of one consensus group to a claim. */
 struct prefetch {
     struct list link; /* in local_member.prefetched, or in consume.prefetched while it is being checked */
     struct list all;  /* in queue_doors.prefetched, ordered by due_ms, until a CONSUME takes it */
@@ -63,8 +65,8 @@ static bool visibility_is_long(const struct local_member *m, const struct consum
     return ms == 0 || ms >= (uint64_t)PREFETCH_MS * VISIBILITY_FACTOR;
 }
 
-/* Replies to the CONSUME with the messages that their groups have confirmed, and gives back the rest. Called when all
- * checks have returned. Returns false if it sent no reply. */
+/* Replies to the CONSUME with the buffered messages that are confirmed to be still in flight, and returns the rest to
+ * the queue. Called when all checks have returned. Returns false if it sent no reply. */
 static bool reply_prefetched(struct node *n, struct consume *x)
 {
     struct claimed claims[CHECKS_MAX];
@@ -202,8 +204,8 @@ void prefetch_drop(struct node *n, struct local_member *m)
     }
 }
 
-/* A consumer that did not collect its buffered messages in time is slow. From then on it claims from one group at a
- * time, which produces no surplus. */
+/* Returns expired buffered messages to the queue. Their consumer is too slow to collect them, so `idle` is cleared. It
+ * then asks one consensus group at a time for messages, which produces no surplus. */
 void prefetch_timers(struct node *n)
 {
     struct list *all = &queue_doors(n)->prefetched;

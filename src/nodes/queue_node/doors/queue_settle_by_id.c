@@ -14,7 +14,8 @@
  * and then the options that follow a receipt. */
 enum { ARG_GROUP = 3, ARG_ID = 4, ARG_RECEIPT = 5, ARGS_MIN = 6 };
 
-/* The step number of the query that lists the partition's consumer groups. */
+/* Each query carries a step number, which on_reply() receives with its result. This one marks the query that lists the
+ * partition's consumer groups. */
 enum { STEP_GROUPS = UINT32_MAX };
 
 bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *offset)
@@ -38,7 +39,8 @@ bool get_message_id(slice_t id, slice_t *topic, uint32_t *partition, uint64_t *o
 }
 
 /* Asks whether the message is in flight for one consumer group. m->args holds the message's partition and offset. The
- * group's name is appended to m->name with a length prefix, and its position there is the query's step number. */
+ * group's name is appended to m->name, and its byte offset there serves as the step number, so that on_reply() can find
+ * the name again. */
 static void query_pending(struct multi *m, slice_t group)
 {
     uint32_t at = (uint32_t)m->name.len;
@@ -76,7 +78,7 @@ static void on_groups_reply(struct multi *m, slice_t reply)
     }
 }
 
-/* Replaces the deferred call with the ordinary form of the command, which names `group` and `receipt`, and arranges for
+/* Replaces the saved command with its ordinary form, which names the consumer group and the receipt, and arranges for
  * it to run when all replies have arrived. */
 static void rerun_with_receipt(struct multi *m, slice_t group, const struct receipt *receipt)
 {

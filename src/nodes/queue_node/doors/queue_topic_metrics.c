@@ -9,8 +9,8 @@
 
 #include <stdlib.h>
 
-/* The most consumer group positions that one scrape visits. A topic whose positions do not fit gets no consumer group
- * metrics. */
+/* The most pairs of consumer group and partition that one scrape visits. A topic whose pairs would exceed this limit
+ * gets no consumer group metrics. */
 enum { SCAN_MAX = 20000 };
 
 /* The backlog of one consumer group. `topic` is an index into the array of the largest topics. */
@@ -57,7 +57,7 @@ static int by_lag(const void *a, const void *b)
     return x->lag != y->lag ? (x->lag > y->lag ? -1 : 1) : m != n ? (m > n ? -1 : 1) : by_name(a, b);
 }
 
-/* A topic has partitions in several groups, so the groups' rankings are merged by topic ID and sorted again. */
+/* A topic has partitions in several consensus groups, so their rankings are merged by topic ID and sorted again. */
 uint32_t queue_largest_topics(const struct node *n, struct topic_sizes out[QUEUE_LARGEST_MAX])
 {
     struct topic_sizes *all = xcalloc((size_t)n->opt.groups * QUEUE_LARGEST_MAX, sizeof *all);

@@ -2,12 +2,13 @@
  * (queue_log_bft.h).
  *
  * The table is u32 magic and u32 number of partitions. Each partition follows as u64 topic, u32 partition and u32
- * number of chunks. Each of its chunks follows as u64 base, u32 span, u32 count, u32 bytes, first ID and last ID (u64
- * ms and u64 seq each), and the digest. The list of locations has u64 file, u32 offset and u32 bytes for each chunk.
+ * number of chunks. Each of its chunks follows as u64 base (its first offset), u32 span, u32 count, u32 bytes, first ID
+ * and last ID (u64 ms and u64 seq each), and the digest. The list of locations has u64 file, u32 offset and u32 bytes
+ * for each chunk.
  *
- * Replicas discard unneeded chunks at different times. To keep that from affecting the shared state, an OPEN chunk is
- * dropped only when the state machine trims it, and the table lists only the chunks that are needed at the snapshot's
- * entry. */
+ * Replicas discard unneeded chunks at different times. To keep that from affecting the shared state, an OPEN chunk (one
+ * that still accepts messages) is dropped only when the state machine trims it, and the table lists only the chunks
+ * that are needed at the snapshot's entry. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 #include "utils/alloc.h"

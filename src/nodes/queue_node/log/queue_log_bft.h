@@ -2,9 +2,10 @@
  * one partition) has the same boundaries and bytes on all replicas, so the replicated state can refer to it by its
  * digest. Each node chooses for itself where to store it.
  *
- * A chunk is closed when it is full, and at every snapshot. The oldest open chunk is also closed when all open chunks
- * together exceed the size of BFT_OPEN_CHUNKS full ones. A node's disk and memory have no influence, and chunk_bytes
- * must be the same on all nodes. All replicas take snapshots after the same entries, also while they replay their logs.
+ * An open chunk still accepts messages. It is closed when it is full, and at every snapshot. The oldest open chunk is
+ * also closed when all open chunks together exceed the size of BFT_OPEN_CHUNKS full ones. To keep the boundaries
+ * identical, these rules do not depend on a node's disk or memory, chunk_bytes must be the same on all nodes, and all
+ * replicas take snapshots after the same entries, also while they replay their logs.
  *
  * A snapshot's chunk table lists the chunks that the state machine still needs at that entry, ordered by topic,
  * partition and offset, and numbered from 0. A separate list of locations says where each chunk is stored, and is valid
@@ -24,8 +25,8 @@ void queue_log_bft_snapshot(struct queue_log *q, struct buf *table, struct buf *
 /* Closes all open chunks, as a snapshot at this entry would. */
 void queue_log_close_chunks(struct queue_log *q);
 /* Returns true if the chunk table would have at least `limit` chunks. All replicas get the same result if they make the
- * same calls after the same entries. The count includes chunks that are no longer needed until it reaches the limit. It
- * is then corrected, but at most once in every `limit` / 64 calls. */
+ * same calls after the same entries. The answer comes from a running count that also includes chunks that are no longer
+ * needed. When that count reaches the limit, the chunks are recounted, but at most once in every `limit` / 64 calls. */
 bool queue_log_full(struct queue_log *q, uint64_t limit);
 /* Recounts the chunks after queue_log_adopt() and queue_log_import() have assembled a complete state. */
 void queue_log_import_done(struct queue_log *q);
@@ -35,8 +36,9 @@ bool queue_log_bft_restore(struct queue_log *q, slice_t table, slice_t locations
 
 /* Appends the digests of the table's chunks to `out`, in table order. Returns false if the table is malformed. */
 bool queue_table_digests(slice_t table, struct buf *out);
-/* Looks up the file, offset and size of chunk `number`. The chunk can be read there once the writes that
- * queue_log_bft_snapshot() started are complete. Returns false if there is no such chunk. */
+/* Looks up where chunk `number` is stored: its file, its offset `at` in that file, and its size `bytes`. The chunk can
+ * be read there once the writes that queue_log_bft_snapshot() started are complete. Returns false if there is no such
+ * chunk. */
 bool queue_chunk_location(slice_t locations, uint32_t number, uint64_t *file, uint32_t *at, uint32_t *bytes);
 
 /* The following functions assemble another replica's state in an empty queue_log, from chunks in any order. The

@@ -1,8 +1,8 @@
 /* Assembles the message chunks of another replica's state during PBFT state transfer (queue_log_bft.h). It reuses the
  * chunks that this node already has, and imports those that were fetched.
  *
- * Although a quorum has signed the chunks' digests, anything that could break an invariant is still validated. A chunk
- * stays in memory only until it is written, and the caller must limit how much is unwritten. */
+ * Although a quorum has signed the chunks' digests, anything that could break an invariant is still validated. An
+ * imported chunk stays in memory until it is written, so the caller must not fetch chunks much faster than that. */
 #include "nodes/queue_node/log/queue_log_internal.h"
 
 #include "utils/alloc.h"

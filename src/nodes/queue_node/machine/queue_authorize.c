@@ -1,10 +1,13 @@
 /* Decides which queue, stream and topic operations a node may submit under PBFT. A Byzantine node can then do only what
  * one of its clients could do.
  *
- * Each request carries the origin of the node that submitted it, so no node can repeat another node's request or obtain
- * its reply. No node may submit OPEN or DROP: PBFT has a single group, so partitions are created and dropped by the
- * entry that changes their topic (group_queue.c). Whether a claim's partitions are assigned to its consumer is checked
- * later, when the claim is applied, because an honest claim may arrive after a rebalance and then needs a reply. */
+ * Each request ID must carry the submitting node's own origin (the ID of its current process), so no node can repeat
+ * another node's request or obtain its reply. No node may submit OPEN or DROP, which under Raft create and drop
+ * partitions in other consensus groups. PBFT has a single group, so the entry that changes a topic does that itself
+ * (group_queue.c).
+ *
+ * Whether a consumer is assigned the partitions that it reads from is checked later, when its CLAIM is applied, because
+ * an honest CLAIM may arrive after a rebalance and then needs a reply. */
 #include "nodes/queue_node/machine/queue_authorize.h"
 
 #include "nodes/base_node/routing/request_origin.h"
@@ -76,8 +79,9 @@ static bool may_settle(const struct queue_sm *sm, struct reader r)
     return ok;
 }
 
-/* QUEUE.FORGET uses GROUP_DESTROY on every partition of any topic. All other actions come from XGROUP, which requires a
- * topic with one partition. */
+/* Returns true if a QUEUE_OP_GROUP operation, which changes a consumer group, is allowed. GROUP_DESTROY is allowed on
+ * any topic, because QUEUE.FORGET sends it. All other actions come from XGROUP, which requires a topic with one
+ * partition. */
 static bool may_group(const struct queue_sm *sm, struct reader r)
 {
     struct queue_group o;

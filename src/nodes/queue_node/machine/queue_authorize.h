@@ -9,11 +9,11 @@
  * queue_authorize.c is always refused, and tests/queue/test_queue_authorize.c reports the omission. */
 enum queue_authorization {
     QUEUE_ALLOW_UNSET,
-    QUEUE_ALLOW_NOBODY,   /* never: only one group sends it to another */
+    QUEUE_ALLOW_NOBODY,   /* never: only one consensus group sends it to another */
     QUEUE_ALLOW_CLIENT,   /* any node, on behalf of its clients */
     QUEUE_ALLOW_STREAM,   /* any node, but only for a topic with one partition */
     QUEUE_ALLOW_OWN_NODE, /* any node, but only for consumers that are connected to it */
-    QUEUE_ALLOW_EMPTY,    /* only without content: the replicated state determines what is due */
+    QUEUE_ALLOW_EMPTY,    /* only without content: the replicated state determines the effect */
 };
 /* Returns the condition for `kind`, an enum queue_op_kind, or QUEUE_ALLOW_UNSET if the kind is unknown. */
 enum queue_authorization queue_authorization_of(uint32_t kind);

@@ -1,9 +1,9 @@
 /* Handles gaps in the offsets of a partition. A cluster that is restored from a backup must not reuse offsets that the
  * old cluster may have assigned after the backup, so it continues at a much higher offset.
  *
- * A gap contains no message ID, key, pending delivery or consumer group position. When the partition's floor (the
- * offset below which messages are trimmed) reaches a gap, it jumps to the gap's end. Snapshots do not store gaps; they
- * are reconstructed from the offsets that have no IDs. */
+ * No message ID, key or pending delivery has an offset inside a gap, and no consumer group points into one. When the
+ * partition's floor (the offset below which messages are trimmed) reaches a gap, it jumps to the gap's end. Snapshots
+ * do not store gaps; they are reconstructed from the offsets that have no IDs. */
 #include "nodes/queue_node/machine/queue_internal.h"
 
 static const struct gap *gap_at(const struct partition *p, size_t i)
@@ -42,8 +42,8 @@ uint64_t part_before(const struct partition *p, uint64_t offset)
     return offset - 1;
 }
 
-/* Records a gap that was found while loading a snapshot, unless it lies below the floor. Returns false if the floor or
- * an erased offset lies inside it. */
+/* Records a gap that was found while loading a snapshot, unless the partition is already trimmed past it. Returns
+ * false, meaning a corrupt snapshot, if the floor or the offset of an erased message lies inside the gap. */
 static bool add_gap(struct partition *p, struct gap g)
 {
     if (g.to <= p->floor) {
@@ -64,8 +64,8 @@ bool part_find_gaps(struct partition *p)
     return ok && (p->floor == p->end || end == p->end || add_gap(p, (struct gap){end, p->end}));
 }
 
-/* Makes `to` the partition's next offset, unless it is already that high. Consumer groups that had read to the end move
- * along. */
+/* Makes `to` the partition's next offset, unless it is already that high. Consumer groups that had read all messages
+ * continue at `to` as well. */
 static void part_skip(struct queue_sm *sm, struct partition *p, uint64_t to)
 {
     uint64_t end = p->end;

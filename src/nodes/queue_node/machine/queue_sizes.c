@@ -70,7 +70,8 @@ static struct topic_size size_of(const struct partition *p)
     return s;
 }
 
-/* Updates a sum after one of its terms has changed from `was` to `now`. It leaves `published` alone. */
+/* Updates a sum after one of its terms has changed from `was` to `now`. It skips `published`, which queue_sm_measure()
+ * adds up only while this node is the leader. */
 static void update_sum(struct topic_size *sum, const struct topic_size *was, const struct topic_size *now)
 {
     sum->messages += now->messages - was->messages;

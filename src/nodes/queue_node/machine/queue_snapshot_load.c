@@ -17,8 +17,9 @@ static bool by_delivery(const struct list *a, const struct list *b)
     return CONTAINER_OF(a, struct pend, in_consumer)->delivery < CONTAINER_OF(b, struct pend, in_consumer)->delivery;
 }
 
-/* Finishes and validates the consumer group position that was being loaded, if any. Its pending deliveries were stored
- * by offset, so each consumer's list is sorted into delivery order here. Returns false if it is inconsistent. */
+/* Finishes and validates the position (one consumer group's progress in one partition) that was being loaded, if any.
+ * Its pending deliveries were stored by offset, so each consumer's list is sorted into delivery order here. Returns
+ * false if the position is inconsistent. */
 static bool position_complete(struct queue_restore *re)
 {
     struct position *pos = re->pos;
@@ -59,7 +60,8 @@ bool queue_load_complete(struct queue_sm *sm)
 static bool load_part(struct queue_sm *sm, struct reader *r)
 {
     struct queue_restore *re = sm->restore;
-    /* Look the topic up by the root of its ID, because a RENAME since the snapshot began changes the rest of the ID. */
+    /* Look the topic up by the low bits of its ID (the root), which never change. A RENAME while the snapshot was
+     * written changes the high bits. */
     struct topic *t = topic_find_root(sm, reader_u64(r));
     uint32_t number = reader_u32(r);
     if (!r->ok || !queue_load_complete(sm) || re->positions_left > 0 || t == NULL || topic_part(t, number) != NULL) {
@@ -191,9 +193,9 @@ static bool load_consumer(struct queue_sm *sm, struct reader *r)
     return reader_done(r);
 }
 
-/* Returns true if a pending delivery is valid as the position's next one. Its offset and ID must exceed those of the
- * previous one. In a stream the offset must be below the partition's end; in a queue topic it must lie between the
- * partition's start and the position's next offset. */
+/* Returns true if a pending (unacknowledged) delivery may be appended to those of `pos`. Its offset and ID must exceed
+ * those of the previous one. In a stream the offset must be below the partition's end. In a queue topic it must be at
+ * least the partition's start, and below the next offset that the consumer group will read. */
 static bool pend_fits(const struct position *pos, uint64_t offset, struct stream_id id)
 {
     const struct partition *p = pos->part;

@@ -1,12 +1,12 @@
 /* Writes partitions to a snapshot in steps. The snapshot shows them as they were when it began, although they keep
  * changing (docs/internals/snapshots.md).
  *
- * A partition gets a view (struct part_view) when it is about to change or to be written. The view holds the small
- * records, which are those of the partition and of its consumer groups' positions, and the length of each array. Until
- * the view is closed, the arrays retain the items that are removed from their front. Only data that changes in place is
- * copied: the last retention mark, the last block of IDs, and the erased offsets if one is inserted among them.
- * Consumers and pending deliveries (pends) are separate objects, each copied just before it changes
- * (state_machine/snapshot_writer.h).
+ * A partition gets a view (struct part_view) when it is about to change or to be written. The view holds the length of
+ * each array and the small records: those of the partition and of its positions (each consumer group's progress in it).
+ * Until the view is closed, the arrays retain the items that are removed from their front. Only data that changes in
+ * place is copied: the last mark (the size and times of a run of messages, for retention), the last block of IDs, and
+ * the erased offsets if one is inserted among them. Consumers and unacknowledged deliveries (pends) are separate
+ * objects, each copied just before it changes (state_machine/snapshot_writer.h).
  *
  * Invariants:
  * - A partition has a view exactly while some part of it that may have changed is still to be written.
@@ -21,12 +21,12 @@
 /* The arrays of a partition, in the order in which they are written. The consumer groups' positions follow them. */
 enum section { MARKS, KEYS, ERASED, DELAYED, IDS, SECTIONS };
 enum { ITEMS_PER_RECORD = 1024, BLOCKS_PER_RECORD = 16, VISITS_PER_STEP = 4096 };
-/* Tags for the last component of a snap_position. They order a consumer group's records: first its own record (0), then
- * its consumers, then its pending deliveries. */
+/* The high bits of the `what` argument of sort_key(). They order a consumer group's records: first its own record (0),
+ * then its consumers, then its pending deliveries. */
 #define OF_CONSUMER (1ull << 62)
 #define OF_PEND (2ull << 62)
 
-/* A consumer group position as it was when the view was opened. */
+/* One consumer group's progress in the partition, as it was when the view was opened. */
 struct view_position {
     struct position *pos; /* NULL if it has been deleted, in which case all its records were copied */
     size_t record, len;   /* the offset and length of its record in part_view.heads */
@@ -44,12 +44,13 @@ struct part_view {
     struct id_block *last_ids;       /* an owned copy of the last ID block; NULL if there was none */
     uint64_t *erased;                /* an owned copy of the erased offsets; NULL until one is inserted among them */
     struct view_position *positions; /* owned */
-    uint32_t n_positions, position;  /* `position` is the index of the one that is being written */
+    /* The number of `positions`, and the index of the one that is being written. */
+    uint32_t n_positions, position;
     bool position_begun;
 };
 
-/* Returns the sort key of a record in the snapshot. `position` is 0 for the partition's own records, and otherwise the
- * index of a consumer group position plus 1. */
+/* Returns the sort key of a record in the snapshot. `position` is 0 for the partition's own records, and otherwise 1
+ * plus the consumer group's index in part_view.positions. `what` orders the records of one consumer group. */
 static struct snap_position sort_key(const struct partition *p, uint64_t position, uint64_t what)
 {
     return (struct snap_position){{(uint64_t)QAT_PARTS << 56 | p->serial, position, what}};
@@ -64,7 +65,7 @@ static void put_id(struct buf *out, struct stream_id id)
 static void put_part(const struct partition *p, struct buf *out)
 {
     size_t at = record_begin(out, QREC_PART);
-    buf_put_u64(out, topic_root(p->topic->id)); /* RENAME never changes the root of a topic ID. */
+    buf_put_u64(out, topic_root(p->topic->id)); /* The root is the part of the ID that RENAME does not change. */
     buf_put_u32(out, p->number);
     const uint64_t fields[] = {p->serial,        p->start,     p->floor,   p->end,        p->deliveries,
                                p->entries_added, p->published, p->expired, p->bytes_total};
@@ -317,8 +318,9 @@ void queue_snap_leave_position(struct position *pos)
     }
 }
 
-/* Writes the consumers and pending deliveries of a position, resuming where the previous step stopped. Returns false if
- * this step's output or visit budget ran out first. */
+/* Writes the consumers and pending deliveries of one consumer group, resuming where the previous step stopped. Returns
+ * false if the step must end first, because the output has reached `max` bytes or *budget, the number of objects that
+ * it may still visit, is used up. */
 static bool write_consumers_and_pends(struct queue_sm *sm, struct position *pos, size_t max, int *budget)
 {
     struct queue_snap *s = &sm->snap;
@@ -373,8 +375,8 @@ static bool write_positions(struct queue_sm *sm, struct partition *p, size_t max
     return true;
 }
 
-/* Writes as much of the current partition as fits into this step. Returns true when the partition is complete, except
- * for copied records that the snapshot writer has yet to emit. */
+/* Writes as much of the current partition as fits into this step. Returns true when the partition is complete. Records
+ * that were copied before a change may then still be queued in the snapshot writer. */
 static bool write_part(struct queue_sm *sm, size_t max, int *budget)
 {
     struct partition *p = sm->snap.part;

@@ -1,5 +1,5 @@
-/* Validates and applies the queue operations of a transaction. They publish messages and settle deliveries, and run in
- * order within one entry (queue_sm.h). */
+/* Validates and applies the queue operations of a transaction. They publish messages or settle deliveries (ACK, NACK
+ * and EXTEND), and run in order within one entry (queue_sm.h). */
 #include "nodes/queue_node/machine/queue_authorize.h"
 #include "nodes/queue_node/machine/queue_internal.h"
 
@@ -75,7 +75,7 @@ void queue_txn_topics(slice_t all, void (*fn)(void *arg, uint64_t topic), void *
         struct publish_item it;
         if (s.head.kind == QUEUE_OP_SETTLE) {
             fn(arg, reader_u64(&s.body));
-            /* All messages of a step have the same topic. */
+            /* All messages of a PUBLISH step have the same topic, so only the first is read. */
         } else if (reader_u32(&s.body) > 0 && queue_get_item(&s.body, &it)) {
             fn(arg, it.topic);
         }
@@ -174,7 +174,8 @@ void queue_sm_apply_txn(struct queue_sm *sm, uint64_t index, uint64_t term, uint
         size_t at = replies->len;
         buf_put_u32(replies, 0);
         queue_head_apply(sm, &s.head);
-        /* Each step may add producer IDs, so old ones are evicted before every step. */
+        /* Each step may add producer IDs to the deduplication table, whose size is limited, so old ones are evicted
+         * before every step. */
         dedup_advance(&sm->dedup, s.head.req, 0, time_ms);
         sm->replies = replies;
         queue_dispatch(sm, &s.body);

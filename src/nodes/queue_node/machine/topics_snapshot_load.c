@@ -10,9 +10,9 @@
 struct topics_load {
     struct record_reader in;
     struct consumer_group *group;     /* the consumer group to which the following members belong */
-    uint64_t owner[LIMIT_PARTITIONS]; /* for each partition of that group, its member's serial number, or 0 */
+    uint64_t owner[LIMIT_PARTITIONS]; /* for each partition, the serial number of the member assigned to it, or 0 */
     uint64_t serial;                  /* the serial number of the last member that was read */
-    bool head, done;                  /* the HEAD record, and the END record, has been read */
+    bool head, done;                  /* whether the HEAD record and the END record have been read */
 };
 
 static bool load_head(struct topics *t, struct reader *r)

@@ -5,7 +5,7 @@
 
 /* The first byte of a record. These values are stored on disk and must not change. */
 enum topics_record_kind {
-    TREC_ORIGIN = 1, /* 1 to 3 are written by nodes/state_machine/dedup.h */
+    TREC_ORIGIN = 1, /* 1 to 3 hold deduplication state (nodes/state_machine/dedup.h) */
     TREC_HEAD = 10,
     TREC_TOPIC,
     TREC_GROUP,

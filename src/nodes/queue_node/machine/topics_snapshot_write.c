@@ -1,8 +1,9 @@
 /* Writes the topic directory to a snapshot in steps. The snapshot shows it as it was when the snapshot began, although
  * it keeps changing (docs/internals/snapshots.md, state_machine/snapshot_writer.h).
  *
- * A consumer group and each of its members are separate objects, so a member's heartbeat copies only that member. The
- * partition assignment refers to members by serial number, which does not change when another member leaves. */
+ * An object that is not written yet is copied just before it changes. A consumer group and each of its members are
+ * separate objects, so a member's heartbeat copies only that member. The partition assignment refers to members by
+ * serial number, which does not change when another member leaves. */
 #include "nodes/queue_node/machine/topics_internal.h"
 #include "nodes/queue_node/machine/topics_snapshot_records.h"
 #include "nodes/state_machine/snapshot_records.h"
@@ -117,8 +118,9 @@ void topics_snapshot_begin(struct topics *t)
     record_end(&t->snap_writer.out, at);
 }
 
-/* Writes the current consumer group and its members, resuming where the previous step stopped. Returns false if this
- * step's output or visit budget ran out first. */
+/* Writes the current consumer group and its members, resuming where the previous step stopped. Returns false if the
+ * step must end first, because the output has reached `max` bytes or *budget, the number of objects that it may still
+ * visit, is used up. */
 static bool write_group(struct topics *t, size_t max, int *budget)
 {
     struct topics_snap *s = &t->snap;
