@@ -57,7 +57,8 @@ struct protocol {
     void (*forget)(struct replica *r, uint64_t keep_from);
     void (*snapshot_made)(struct replica *r, uint64_t index, uint64_t term, uint64_t keep_from);
 
-    /* Diagnostics, membership changes, failure detection, quiescence and leadership transfer. */
+    /* Diagnostics, membership changes, failure detection, quiescence (stopping heartbeats while a group is idle) and
+     * leadership transfer. */
     void (*check)(const struct replica *r);
     uint32_t (*facts)(const struct replica *r, struct consensus_fact *out, uint32_t max);
     bool (*take_latency)(struct replica *r, uint64_t *ms);
@@ -87,7 +88,8 @@ struct protocol {
     void (*installed)(struct replica *r, uint64_t index, uint64_t term, const struct consensus_config *config);
     void (*install_failed)(struct replica *r, uint64_t index);
 
-    /* Functions for PBFT only: wall time, request origins, checkpoints and state transfer. */
+    /* Functions for PBFT only: wall time, the sender ID that this node's requests carry (`origin`), checkpoints and
+     * state transfer. */
     void (*set_wall_clock)(struct replica *r, uint64_t wall_ms);
     void (*enable_pre_vote)(struct replica *r);
     uint64_t (*origin)(const struct replica *r);

@@ -6,8 +6,9 @@
 
 #include <stdlib.h>
 
-/* Votes are not persisted, but the view and the window in which they could have been cast are. A restarted replica must
- * not vote there again (pbft.md, D1 and D2). */
+/* Votes are not persisted, so a restarted replica could contradict one that it has forgotten. It therefore abstains for
+ * the views and sequence numbers in which it may have voted, which follow from the view and the window on disk
+ * (pbft.md, D1 and D2). */
 static void bar_votes_after_restart(struct pbft *r)
 {
     r->no_vote_view = r->active || r->view == 0 ? r->view : r->view - 1;
@@ -221,7 +222,7 @@ void pbft_check(const struct pbft *r)
             last = e->last;
             bytes += e->len;
         }
-        /* The memory used for each origin is bounded (pbft.md, A10). */
+        /* The memory used for each replica's queued requests is bounded (pbft.md, A10). */
         syn_assert(bytes == r->queues[i].bytes && bytes <= (size_t)r->o.queue_bytes_max + 2 * PBFT_RUN_BYTES_MAX);
     }
 }

@@ -31,13 +31,13 @@ enum {
     PBFT_SLOW_BYTES_PER_MS = 4096,
     /* The view change timeout doubles at most this many times. */
     PBFT_DOUBLINGS_MAX = 10,
-    /* After losing its disk, a replica does not vote until its low watermark is this many windows above the highest one
-     * that its peers reported (decision 016). */
+    /* A replica that lost its disk has forgotten its votes. It votes again only once its low watermark is this many
+     * windows above the highest that its peers reported, where it cannot contradict them (decision 016). */
     PBFT_LOST_WINDOWS = 4,
-    /* The number of epochs skipped after a disk loss. The previous process may have started in the same second, or may
-     * have counted its epoch up from there. */
+    /* The number of epochs (see pbft_options.epoch) skipped after a disk loss, so that no request number is reused. The
+     * previous process may have started in the same second, or have counted its epoch up from there. */
     PBFT_LOST_EPOCHS = 60,
-    /* An idle replica sends STATUS only once in this many resend intervals. */
+    /* An idle replica sends STATUS, its periodic progress report, only once in this many resend intervals. */
     PBFT_IDLE_RESENDS = 10,
     /* The most sequence numbers whose messages are retransmitted in reply to one STATUS. */
     PBFT_RESEND_SLOTS = 16,
@@ -83,11 +83,11 @@ struct pbft_options {
 struct pbft_exec_state {
     /* The number of batches executed, and the number of requests executed. */
     uint64_t seq, index;
-    /* The log time, which is derived from the times in the batches (pbft.md, T1). */
+    /* The log time: the group's own clock, which advances by the differences between batch times (pbft.md, T1). */
     uint64_t log_ms;
     /* The time of the latest batch, and the view in which that batch was first proposed. */
     uint64_t time_ms, batch_view;
-    /* The highest batch_view so far, plus 1. */
+    /* The highest batch_view so far, plus 1. The node's log entries carry it in place of a Raft term. */
     uint64_t term;
     /* The number of the last executed request of each origin. */
     uint64_t last_request[PBFT_MEMBERS_MAX];
@@ -120,7 +120,8 @@ struct pbft_out {
     slice_t bytes;
 };
 
-/* The steps of a state transfer, in the order in which pbft_take_install returns them. */
+/* The steps of a state transfer, in the order in which pbft_take_install returns them. A checkpoint's state is fetched
+ * in pieces called "parts", and its "manifest" lists their digests. */
 enum pbft_install_kind {
     /* `bytes` lists the digests of the checkpoint's parts. The caller must call pbft_request_parts. */
     PBFT_INSTALL_MANIFEST,
@@ -170,7 +171,7 @@ struct pbft_slot {
     bool pre_prepared;
     uint64_t view;
     struct pbft_digest digest;
-    struct pbft_body *body; /* NULL if the batch was missing, or is the null batch. */
+    struct pbft_body *body; /* NULL if the batch was missing, or is the null batch (a gap filler). */
     /* The latest vote and the latest COMMIT of each replica. */
     struct pbft_logged_vote prepares[PBFT_MEMBERS_MAX], commits[PBFT_MEMBERS_MAX];
     /* The prepared certificate of the highest view for which this replica also has the batch, and that batch. */
@@ -178,7 +179,7 @@ struct pbft_slot {
     struct pbft_body *prepared_body;
     /* The write that stores `prepared`. It is reset to 0 once the write is durable and this replica's COMMIT counts. */
     uint64_t prepared_write_no;
-    /* The DECIDED message received from each replica. */
+    /* The DECIDED message of each replica, in which it reports that it has seen this batch committed. */
     struct {
         bool present;
         uint64_t view;
@@ -189,7 +190,7 @@ struct pbft_slot {
     uint64_t decided_view; /* The view of the deciding COMMITs. */
     struct pbft_digest decided_digest;
     struct pbft_body *decided_body;
-    struct pbft_digest wanted; /* The digest requested with FETCH. */
+    struct pbft_digest wanted; /* The digest of the missing batch that was requested with FETCH. */
     /* The batch most recently received or proposed for this sequence number. */
     struct pbft_body *fetched;
     uint64_t fetch_sent_ms;
@@ -248,9 +249,9 @@ struct pbft_peer {
     struct buf view_change;
     /* The view and the low watermark in `view_change`. */
     uint64_t change_view, change_h;
-    /* The highest view in the peer's SUSPECT messages. */
+    /* The highest view that the peer has asked for with SUSPECT, a non-binding request for a view change. */
     uint64_t wanted_view;
-    /* The time since which the primary has seen the peer wait for a later view, or 0 (pbft.md, V3). */
+    /* When the primary first saw that the peer had left alone for a later view, or 0 (pbft.md, V3). */
     uint64_t stranded_ms;
     /* How often this process has resigned as primary to let the peer rejoin (pbft.md, V3). */
     uint32_t handovers;
@@ -290,7 +291,7 @@ struct pbft {
     uint64_t view_since_ms, change_at_ms;
     /* The number of times that the view change timeout has doubled. */
     uint32_t attempts;
-    bool pre_vote; /* Set by the node once every replica understands SUSPECT. */
+    bool pre_vote; /* True if SUSPECT precedes VIEW-CHANGE. The node sets it once all replicas support it. */
     /* True if the replica suspects its view because its own timeout expired, and not only because others do. */
     bool timed_out;
     /* The NEW-VIEW of the current view, kept for replicas that missed it. */
@@ -308,7 +309,7 @@ struct pbft {
     uint64_t next_seq; /* The next sequence number to propose as primary. */
 
     struct pbft_exec_state exec;
-    /* The position of execution within the current batch. */
+    /* How far execution has got in batch `seq`: the unread runs and requests, and the next request's number. */
     struct {
         bool in_batch, in_run;
         struct reader runs, requests;
@@ -338,15 +339,15 @@ struct pbft {
     uint64_t ordered[PBFT_MEMBERS_MAX];
     /* Primary only: the bytes proposed in the current checkpoint interval. */
     uint64_t interval_bytes;
-    /* Primary only: a bit for each origin that had requests in the previous batch. */
+    /* Primary only: a bit for each origin in the previous batch. The next batch waits briefly for their requests. */
     uint32_t expected;
     /* A moving average of the time from queueing a run to executing it, over all origins. It lengthens retransmission
      * timeouts (see pbft_resend_timeout_ms). */
     uint64_t avg_latency_ms;
     /* True while the node needs a batch to advance log time (see pbft_set_batch_due). */
     bool due;
-    /* The time at which `due` became true, and the earliest time of the next empty batch for a replica that lost its
-     * disk. */
+    /* The time at which `due` became true, and the earliest time of the next empty batch. The primary proposes those to
+     * advance the watermarks, so that a replica that lost its disk can vote again. */
     uint64_t due_since_ms, empty_at_ms;
 
     /* After a restart, the replica does not vote in views up to no_vote_view for sequence numbers up to no_vote_seq
@@ -354,7 +355,7 @@ struct pbft {
     uint64_t no_vote_view, no_vote_seq;
     /* True from the loss of the disk until h reaches lost_until. The replica does not vote meanwhile. */
     bool lost;
-    /* lost_until is 0 until a quorum has replied to a STATUS that carries `nonce`. */
+    /* lost_until is 0 until a quorum has replied to a STATUS that carries `nonce`, which proves the replies fresh. */
     uint64_t lost_until, nonce;
 
     /* The records collected for the next write, and the records last returned by pbft_take_write. */
@@ -386,7 +387,7 @@ struct pbft {
         struct buf digests, bytes;
         /* One byte per part, nonzero if the node needs that part. The replica owns the array. */
         uint8_t *want;
-        /* True once the manifest has arrived. From then on the node's state is neither the old nor the new one. */
+        /* True once the manifest has arrived. From then on the node may overwrite its state, so execution stops. */
         bool installing;
         /* `deliver` is true while pbft_take_install has a step to return. `done` is true once all parts have
          * arrived. */
@@ -426,8 +427,8 @@ const char *pbft_step(struct pbft *r, uint32_t from, uint32_t type, slice_t byte
  * Sets *number, which pbft_take_committed returns with the request when it is executed. Returns false if too many
  * requests are waiting or the replica has halted. */
 bool pbft_propose(struct pbft *r, slice_t payload, uint64_t *number);
-/* Sets whether the node has a deadline that needs another batch to advance log time. While it has, the primary proposes
- * a batch even without requests, and backups expect one. */
+/* Sets whether the node has a pending deadline. Log time advances only with batches, so while `due` is true the primary
+ * proposes a batch even without requests, and backups suspect a primary that does not. */
 void pbft_set_batch_due(struct pbft *r, bool due);
 /* Starts a change to the next view if this replica is the primary of its view. Otherwise does nothing. */
 void pbft_resign(struct pbft *r);
@@ -490,8 +491,8 @@ static inline bool pbft_is_primary(const struct pbft *r)
  * if it refuses the message, and NULL if it accepts or ignores it. `bytes` is the encoded message. */
 
 /* pbft_cert.c */
-/* The kinds of signed statement. A statement also has two numbers, a and b, and a digest, whose meanings depend on the
- * kind (pbft.md, "Who proves what"). */
+/* The kinds of signed statement. A statement also has a digest and two numbers, a and b, which depend on the kind. In a
+ * vote they are the view and the sequence number (pbft.md, "Who proves what"). */
 enum pbft_sign_kind {
     PBFT_SIGN_RUN = 'R',
     PBFT_SIGN_VOTE = 'V',
@@ -539,7 +540,7 @@ void pbft_log_collect_garbage(struct pbft *r, uint64_t from);
 void pbft_fetch(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, uint32_t from_mask);
 /* Replies to FETCH with the batch, if this replica has it and the peer is within its rate limit. */
 const char *pbft_on_fetch(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
-/* Stores a fetched batch. Its digest proves it, so the sender does not matter. */
+/* Stores a fetched batch if it has the requested digest. Because of that check, the sender need not be trusted. */
 const char *pbft_on_batch(struct pbft *r, const struct pbft_vote_msg *m);
 
 /* pbft_normal_case.c */
@@ -551,7 +552,7 @@ void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct p
 void pbft_send_prepare(struct pbft *r, struct pbft_slot *s);
 /* Checks whether the slot has become prepared or decided, and acts on that. Call it after each change to the slot. */
 void pbft_slot_advance(struct pbft *r, struct pbft_slot *s);
-/* Handles PRE-PREPARE. The primary's signature proves it, so any replica may relay it. */
+/* Handles PRE-PREPARE. The primary's signature authenticates it, so any replica may relay it. */
 const char *pbft_on_pre_prepare(struct pbft *r, const struct pbft_vote_msg *m);
 /* Verifies and records a PREPARE. */
 const char *pbft_on_prepare(struct pbft *r, uint32_t from, const struct pbft_vote_msg *m);
@@ -574,8 +575,8 @@ void pbft_requests_new_view(struct pbft *r);
 void pbft_requests_executed(struct pbft *r, uint32_t origin);
 /* Frees all queued runs. */
 void pbft_requests_free(struct pbft *r);
-/* Returns how long to wait before treating a message of `bytes` bytes as lost. That is `least_ms` plus the transfer
- * time. If twice the average latency is longer, it is used instead, up to eight times the former. */
+/* Returns how long to wait before treating a message of `bytes` bytes as lost: `least_ms` plus the transfer time. Under
+ * load the result grows to twice the average request latency, but by at most a factor of eight. */
 uint64_t pbft_resend_timeout_ms(const struct pbft *r, uint64_t least_ms, size_t bytes);
 /* Returns the time at which the primary stops delaying its next batch for more requests, or UINT64_MAX if no such delay
  * is running. */
@@ -609,11 +610,11 @@ void pbft_suspect(struct pbft *r, uint64_t view, bool timed_out);
 bool pbft_suspects(const struct pbft *r);
 /* Sends SUSPECT, for the highest view that this replica wants, to all peers. */
 void pbft_suspect_send(struct pbft *r);
-/* Supports a view that f+1 replicas want. Call it after a peer has asked for a higher view. */
+/* Joins in asking for a view once f+1 replicas want it. Call it after a peer has asked for a higher view. */
 void pbft_suspect_join(struct pbft *r);
 /* Records that replica `from` wants a change to `view`. */
 void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view);
-/* Makes the primary resign if this peer has waited alone for a later view for too long. Call it after its STATUS. */
+/* Makes the primary resign if peer `p` has waited alone for a later view for too long. Call it on each STATUS. */
 void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p);
 /* Returns true, and the view, if a quorum of other replicas reports being active in one view. */
 bool pbft_view_of_others(const struct pbft *r, uint64_t *view);
@@ -649,7 +650,7 @@ uint64_t pbft_write_cert(struct pbft *r, const struct pbft_slot *s);
 /* Replaces all records with those still needed once `stable` is the low watermark. `base` is the execution state at
  * that checkpoint. */
 uint64_t pbft_write_all(struct pbft *r, const struct pbft_cert *stable, const struct pbft_exec_state *base);
-/* Writes `lost` and `lost_until`. */
+/* Writes the state of recovery from a disk loss: the fields `lost` and `lost_until`. */
 uint64_t pbft_write_lost(struct pbft *r);
 /* Writes the epoch. */
 uint64_t pbft_write_epoch(struct pbft *r);

@@ -36,8 +36,8 @@ bool pbft_verify(const struct pbft *r, uint32_t by, enum pbft_sign_kind kind, ui
     return by < r->o.n && r->o.crypto.verify(r->o.crypto.ctx, by, statement(r, kind, a, b, d, bytes), sig);
 }
 
-/* Returns true if an identical run is already queued. A queued run was verified on arrival or signed by this
- * replica. */
+/* Returns true if an identical run (a signed series of one replica's requests) is already queued. A queued run was
+ * verified on arrival or signed by this replica. */
 static bool run_already_verified(const struct pbft *r, const struct pbft_run *run)
 {
     struct pbft_run own;

@@ -180,7 +180,8 @@ void pbft_stable_written(struct pbft *r)
         pbft_write_lost(r);
     }
     if (!r->active && !r->lost) {
-        /* The next primary may need a VIEW-CHANGE with the new low watermark to complete its quorum. */
+        /* The next primary cannot use a VIEW-CHANGE whose low watermark is far behind the others', so it may need one
+         * with the new low watermark to complete its quorum. */
         pbft_view_change_send(r);
     }
     pbft_apply_reproposals(r);

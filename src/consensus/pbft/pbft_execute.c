@@ -3,8 +3,9 @@
  * one. */
 #include "consensus/pbft/pbft.h"
 
-/* Advances log time and the term for a batch. Log time grows only between batches that were proposed in the same view,
- * because different primaries have different clocks (pbft.md, T1). */
+/* Advances the term and the log time (the group's own clock) for a batch. Log time grows by the difference between the
+ * times in consecutive batches, but only if both were proposed in the same view, because different primaries have
+ * different clocks (pbft.md, T1). */
 static void advance_log_time(struct pbft_exec_state *b, const struct pbft_batch *batch)
 {
     bool same = (batch->batch_view == b->batch_view || MUTANT("T1")) && b->time_ms != 0;
@@ -38,8 +39,9 @@ static bool begin_batch(struct pbft *r)
     return true;
 }
 
-/* Moves the cursor to the batch's next run that continues its origin's request numbers, skipping duplicate and
- * out-of-order runs. Returns false at the end of the batch. */
+/* Moves the cursor to the batch's next run (a signed series of one replica's requests). A run is skipped unless it
+ * directly follows that replica's last executed request, so each request is executed once and in order. Returns false
+ * at the end of the batch. */
 static bool begin_run(struct pbft *r)
 {
     struct pbft_run run;
@@ -66,8 +68,8 @@ static void end_batch(struct pbft *r)
         pbft_requests_executed(r, i);
     }
     if (pbft_waiting_since_ms(r) >= r->view_since_ms && r->exec.batch_view == r->view) {
-        /* Everything that waited when this view began has been executed, so the timeout returns to its initial value
-         * (pbft.md, "View change", step 7). */
+        /* Every request that was waiting when this view began has been executed, so the view change timeout returns to
+         * its initial value (pbft.md, "View change", step 7). */
         r->attempts = 0;
     }
 }

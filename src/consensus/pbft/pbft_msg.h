@@ -16,15 +16,16 @@ enum {
     PBFT_WINDOW_MAX = 256,
     /* The largest request: LIMIT_COMMAND_BYTES plus the headers of an operation. */
     PBFT_REQUEST_BYTES_MAX = 33 << 16,
-    /* The largest run. It has room for the largest request and for others made in the same turn. */
+    /* The largest run (see struct pbft_run). It has room for the largest request and for others made in the same
+     * turn. */
     PBFT_RUN_BYTES_MAX = 5 << 19,
     /* The largest batch. It fits in one frame together with the rest of its PRE-PREPARE. */
     PBFT_BATCH_BYTES_MAX = 3 << 20,
     PBFT_RUN_REQUESTS_MAX = 1 << 16,
     PBFT_BATCH_RUNS_MAX = 256,
     PBFT_PART_BYTES_MAX = 3 << 20,
-    /* The limit on a manifest's digests, about 98,000 of them. It leaves room for the execution state that precedes
-     * them. */
+    /* The limit on the bytes of digests in a manifest, which lists one digest for each part of a checkpoint: about
+     * 98,000 of them. It leaves room for the struct pbft_exec_state that precedes them. */
     PBFT_MANIFEST_BYTES_MAX = PBFT_PART_BYTES_MAX - 1024
 };
 /* The largest view or sequence number accepted. It is low enough that arithmetic on such numbers cannot overflow. */
@@ -50,12 +51,13 @@ enum pbft_type {
     PBFT_TYPES
 };
 
-/* Returns the epoch of a request number, which is its upper 32 bits. The lower 32 bits count from 1 in each epoch. */
+/* Returns the epoch of a request number, which is its upper 32 bits. A replica uses a higher epoch after each start, so
+ * that it never reuses a number. The lower 32 bits count from 1 in each epoch. */
 static inline uint64_t pbft_epoch(uint64_t number)
 {
     return number >> 32;
 }
-/* Returns true if request `first` may be executed directly after request `done` of the same origin: it is the next
+/* Returns true if request `first` may be executed directly after request `done` of the same replica: it is the next
  * number, or the first of a later epoch (pbft.md, Q1). */
 static inline bool pbft_request_follows(uint64_t done, uint64_t first)
 {
@@ -70,7 +72,8 @@ static inline bool pbft_digest_eq(const struct pbft_digest *a, const struct pbft
 /* The digest that denotes the null batch, which fills gaps after a view change. It is all zeros. */
 extern const struct pbft_digest PBFT_NULL_DIGEST;
 
-/* A certificate: the signatures of a quorum on one vote, or on one checkpoint (then `view` is 0). */
+/* A certificate: the signatures of a quorum on one vote (a PRE-PREPARE or PREPARE), or on one checkpoint, in which case
+ * `view` is 0. */
 struct pbft_cert {
     uint64_t view, seq;
     struct pbft_digest digest;
@@ -133,11 +136,13 @@ struct pbft_status_msg {
     /* `executed` is the last executed sequence number. A replica that lost its disk sends a nonzero `nonce`, and peers
      * return it in `echo` to prove that their reply is recent. */
     uint64_t view, low_watermark, executed, nonce, echo;
+    /* `active` is false while the sender waits for the NEW-VIEW of `view`. `lost` is true while it may not vote because
+     * it lost its disk. */
     bool active, lost;
 };
 
-/* A STATE message: one part of the checkpoint at `seq`, where part 0 is the manifest. FETCH-STATE has the same fields
- * without `bytes`. */
+/* A STATE message: one part of the checkpoint at `seq`. Part 0 is the manifest, which lists the digests of the other
+ * parts. FETCH-STATE, which requests a part, has the same fields without `bytes`. */
 struct pbft_part {
     uint64_t seq;
     uint32_t part;

@@ -43,8 +43,9 @@ static bool has_all_batches(struct pbft *r, uint32_t replica, const uint64_t *vi
     return all;
 }
 
-/* Marks in `use` the VIEW-CHANGEs for the current view whose batches are all available, and returns their count.
- * Dropping one can make another certificate the highest, so the check repeats until nothing changes. */
+/* Marks in `use` the VIEW-CHANGEs for the current view whose batches this replica has, and returns their count.
+ * Excluding one VIEW-CHANGE can select another certificate, and so another batch, for a sequence number, so the check
+ * repeats until nothing changes. */
 static uint32_t usable_view_changes(struct pbft *r, bool *use)
 {
     uint64_t view[PBFT_WINDOW_MAX];
@@ -68,8 +69,8 @@ static uint32_t usable_view_changes(struct pbft *r, bool *use)
 
 static void enter_view(struct pbft *r, const struct pbft_new_view *m, slice_t bytes);
 
-/* Builds the NEW-VIEW from a quorum whose low watermarks are at most one window below the highest (pbft.md, "View
- * change", step 4). */
+/* Builds the NEW-VIEW from a quorum of VIEW-CHANGEs whose low watermarks are at most one window below the highest,
+ * because backups refuse any other (pbft.md, "View change", step 4). */
 void pbft_try_new_view(struct pbft *r)
 {
     if (r->active || r->lost || r->halted || pbft_primary(r, r->view) != r->o.self) {
@@ -136,7 +137,7 @@ static void select_batches(struct pbft *r, const struct pbft_new_view *m)
     }
     r->n_reproposals = (uint32_t)(r->max_s - r->min_s);
     for (uint32_t i = 0; i < r->n_reproposals; i++) {
-        /* Where nothing was prepared, the digest stays zero, which denotes the null batch. */
+        /* Where nothing was prepared, the digest stays zero. That denotes the null batch, which executes nothing. */
         r->reproposals[i].seq = r->min_s + 1 + i;
     }
     if (stable.signers != 0) {
@@ -207,7 +208,8 @@ const char *pbft_on_new_view(struct pbft *r, const struct pbft_new_view *m, slic
         high = c.stable.seq > high ? c.stable.seq : high;
     }
     if (low + r->window < high && !MUTANT("B5b")) {
-        /* Low watermarks more than a window apart are unsafe if a replica has lost its disk (decision 016). */
+        /* A VIEW-CHANGE that is more than a window behind the others may date from before its sender lost its disk. It
+         * could then omit a batch that the sender has helped to decide since (decision 016). */
         return "new_view_stale";
     }
     enter_view(r, m, bytes);

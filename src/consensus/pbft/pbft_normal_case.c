@@ -54,8 +54,8 @@ void pbft_send_prepare(struct pbft *r, struct pbft_slot *s)
 void pbft_accept_pre_prepare(struct pbft *r, struct pbft_slot *s, const struct pbft_digest *d, bool vote)
 {
     if (s->decided && !pbft_digest_eq(&s->decided_digest, d)) {
-        /* A later view can contradict a decision only if more than f replicas are faulty. Otherwise this replica is in
-         * an outdated view and ignores the proposal. */
+        /* The digest contradicts a decided batch. If the decision is from an earlier view, more than f replicas are
+         * faulty, so this replica halts. Otherwise its own view is outdated, and it only ignores the proposal. */
         r->halted = s->decided_view < r->view;
         return;
     }
@@ -113,8 +113,8 @@ static void check_prepared(struct pbft *r, struct pbft_slot *s)
     }
 }
 
-/* Decides the slot once a quorum has sent matching COMMITs, even for a view other than this replica's (pbft.md, N7).
- * Fetches the decided batch if it is missing. */
+/* Decides the slot once a quorum has sent matching COMMITs. They may be for a view other than this replica's, so a
+ * replica that waits for a new view keeps executing (pbft.md, N7). Fetches the decided batch if it is missing. */
 static void check_committed(struct pbft *r, struct pbft_slot *s)
 {
     uint32_t voters = 0;
@@ -279,7 +279,8 @@ const char *pbft_on_decided(struct pbft *r, uint32_t from, const struct pbft_vot
     s->decided_by[from].digest = m->digest;
     s->decided_by[from].view = m->view;
     uint32_t n = 0;
-    /* The highest reported view is no lower than the one that the correct replica reported. */
+    /* Use the highest reported view. If a faulty replica could lower decided_view, it could make
+     * pbft_accept_pre_prepare halt this replica. */
     uint64_t view = 0;
     for (uint32_t i = 0; i < r->o.n; i++) {
         bool same = s->decided_by[i].present && pbft_digest_eq(&s->decided_by[i].digest, &m->digest);

@@ -120,7 +120,8 @@ static bool restore_stable(struct pbft *r, struct reader *in)
     return true;
 }
 
-/* Restores the view together with the digests that it carried over, which still bind the replica after a restart. */
+/* Restores the view together with the digests that its NEW-VIEW carried over from earlier views. After a restart the
+ * replica must still accept no other batch at those sequence numbers. */
 static bool restore_view(struct pbft *r, struct reader *in)
 {
     r->view = reader_u64(in);

@@ -108,9 +108,9 @@ static const char *why_no_primary(const struct replica *r)
                        : "a view change is in progress: the replicas are choosing the next primary";
 }
 
-/* A replica that waits for a view alone does not vote, so it is not ready. The exception is a cluster that may still
- * have a primary of version 6 or older: that primary never resigns for it, and an unready node would stop the rolling
- * upgrade that repairs it. */
+/* Returns true if the node counts as ready although this replica waits for a new view while a quorum stays in another.
+ * Such a replica does not vote, so normally it is not ready until the primary resigns to let it rejoin. A primary of
+ * cluster version 6 or older never does that, and an unready node would block the rolling upgrade that fixes it. */
 static bool follows(const struct pbft *c)
 {
     uint64_t view;
@@ -202,8 +202,8 @@ static bool is_primary(const struct replica *r, node_id_t id)
     return r->ids[pbft_primary(r->core, r->core->view)] == id;
 }
 
-/* Notes when the link to the primary closes, so that a dead primary is replaced sooner than a slow one. The link has
- * election_ms_min to recover before the replica suspects the view. */
+/* Records when the link to the primary closes, so that a dead primary is replaced sooner than a slow one. If the
+ * primary sends nothing for another election_ms_min, the replica asks for a view change. */
 static void peer_lost(struct replica *r, node_id_t peer, uint64_t now_ms)
 {
     replica_clock(r, now_ms);
@@ -246,8 +246,8 @@ static uint64_t deadline_ms(const struct replica *r)
     return r->dirty || r->core->records.len > 0 || has_messages(r->core) ? r->now_ms : lost < at ? lost : at;
 }
 
-/* The node prefixes the payload with a log time and, for ENTRY_VERSIONED, a cluster version. That prefix is removed,
- * because under PBFT every replica derives these values itself (see pbft_replica_log.c). */
+/* The node prefixes the payload with a log time (the group's own clock) and, for ENTRY_VERSIONED, a cluster version.
+ * That prefix is removed, because under PBFT every replica derives these values itself (see pbft_replica_log.c). */
 static enum propose_result propose(struct replica *r, enum entry_type type, slice_t payload, uint64_t now_ms,
                                    uint64_t *number)
 {
@@ -299,7 +299,8 @@ static uint64_t log_bytes(const struct replica *r)
 static uint64_t keep_from(const struct replica *r, uint64_t index, uint64_t entries_max, uint64_t bytes_max)
 {
     (void)r, (void)entries_max, (void)bytes_max;
-    /* No entries are kept for lagging replicas. They receive checkpoint parts, which are read from disk. */
+    /* Unlike Raft, PBFT keeps no entries in memory for lagging replicas. They catch up by state transfer, which reads
+     * from disk. */
     return index + 1;
 }
 
@@ -320,8 +321,8 @@ static void check(const struct replica *r)
                r->durable < r->unstable);
 }
 
-/* Estimates the last log index of a peer from the batches that it has reported as executed or sent COMMIT for. Each
- * batch that it lags counts as one entry. */
+/* Estimates the last log index of a peer from the batches that it has reported as executed or sent COMMIT for. The
+ * estimate is this replica's last index, minus one for each batch by which the peer is behind. */
 static uint64_t match_of(const struct replica *r, uint32_t peer)
 {
     const struct pbft *c = r->core;

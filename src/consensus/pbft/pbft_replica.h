@@ -12,7 +12,7 @@
 
 enum {
     REPLICA_CHECKPOINT_INTERVAL = 32, /* The paper's K, in batches. */
-    REPLICA_CHECKPOINTS = 8,          /* More than the core keeps. */
+    REPLICA_CHECKPOINTS = 8,          /* Exceeds PBFT_CHECKPOINTS_KEPT. */
     /* The number of latency samples buffered. Older ones are overwritten if the node does not collect them. */
     REPLICA_LATENCIES = 64,
     /* Executed entries are normally written along with the core's next records. Beyond this many bytes they are written
@@ -20,19 +20,22 @@ enum {
     REPLICA_LAZY_BYTES = 1 << 20
 };
 
-/* A write in progress. `no` is its persist_no, `core_no` is the core's write that it contains (0 if none), and `last`
- * is the last log index that is durable once it completes. */
+/* A disk write in progress. `no` is the number that the node confirms it by (consensus_persist.persist_no), `core_no`
+ * is the number of the core's write that it contains (0 if none), and `last` is the last log index that is durable once
+ * it completes. */
 struct replica_write {
     uint64_t no, core_no, last;
 };
-/* A linearizable read, which is ordered as the empty request `number`. Once that is executed, `done` is set and `index`
- * is the log index that the node must apply before it reads. `ctx` is the node's handle. */
+/* A linearizable read. It is proposed as an empty request, whose request number is `number`. Once that is executed,
+ * `done` is set and `index` is the log index that the node must apply before it reads. `ctx` is the node's handle for
+ * the read. */
 struct replica_read {
     uint64_t ctx, number, index;
     bool done;
 };
-/* The part digests of the checkpoint at batch `seq` and log index `index`. They are held back from the core until the
- * log is durable up to that index. `seq` is 0 if the element is unused. */
+/* The digests of the parts into which the node divides its state at a checkpoint, for batch `seq` and log index
+ * `index`. They are held back from the core until the log is durable up to that index, so that it signs only a state
+ * that survives a crash. `seq` is 0 if the element is unused. */
 struct replica_manifest {
     uint64_t seq, index;
     struct buf digests;
@@ -47,7 +50,8 @@ struct replica {
     struct pbft *core;
     uint64_t now_ms, wall_ms;
     bool begun; /* replica_begin has run. */
-    /* The time at which the link to the primary closed, or 0 if it has not or the primary has sent a message since. */
+    /* The time at which the link to the primary closed. It is 0 if the link has not closed, and is reset to 0 by the
+     * primary's next message. */
     uint64_t primary_lost_ms;
     /* True if something has happened since the last pbft_turn. */
     bool dirty;
@@ -77,7 +81,8 @@ struct replica {
 
     /* The number of refused messages, by reason. */
     uint64_t refused[CONSENSUS_REFUSALS];
-    /* A ring of commit latencies in ms, the totals added and collected, and the last batch that was measured. */
+    /* A ring of commit latencies in ms, the number of samples ever added, the number that the node has collected, and
+     * the sequence number of the last batch that was measured. */
     uint64_t latencies[REPLICA_LATENCIES], n_latencies, latencies_taken, timed_seq;
 };
 
@@ -92,7 +97,8 @@ uint32_t replica_number(const struct replica *r, node_id_t id);
 void replica_clock(struct replica *r, uint64_t now_ms);
 
 /* pbft_replica_log.c: log entries, writes and reads. */
-/* Implements consensus_restore_entries. Entries after the last stable checkpoint are dropped and decided again. */
+/* Implements consensus_restore_entries. Entries after the last stable checkpoint are dropped, because the core executes
+ * their batches again after a restart. */
 void replica_restore_entries(struct replica *r, uint64_t first_index, slice_t run, uint32_t n_entries);
 /* Completes recovery after the entries are restored. Requests a state transfer if the log does not end at the stable
  * checkpoint. */
@@ -107,7 +113,8 @@ bool replica_take_committed(struct replica *r, struct entry *out);
 bool replica_read(struct replica *r, uint64_t ctx, uint64_t now_ms);
 /* Implements consensus_take_read. */
 bool replica_take_read(struct replica *r, uint64_t *ctx, uint64_t *index);
-/* Completes the pending reads of the same epoch up to request `number`, with `index` as their read index. */
+/* Completes the pending reads up to request `number`, with `index` as their read index. It covers only reads that were
+ * numbered in the same epoch (see pbft_epoch). */
 void replica_reads_done(struct replica *r, uint64_t number, uint64_t index);
 /* Returns the log index of the checkpoint at batch `seq`, or 0 if it is not among those remembered. */
 uint64_t replica_find_checkpoint(const struct replica *r, uint64_t seq);
@@ -119,7 +126,7 @@ void replica_add_checkpoint(struct replica *r, uint64_t seq, uint64_t index);
 void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests);
 /* Passes to the core, for signing, each held manifest whose log entries have become durable. */
 void replica_sign_durable_manifests(struct replica *r);
-/* Each of the remaining functions implements the function of consensus.h that has the same name after its prefix. */
+/* Each remaining function replica_X implements consensus_X of consensus.h. */
 bool replica_wants_part(struct replica *r, node_id_t *to, uint64_t *seq, uint32_t *part);
 void replica_send_part(struct replica *r, node_id_t to, uint64_t seq, uint32_t part, slice_t bytes);
 bool replica_take_part(struct replica *r, struct consensus_part_in *out);

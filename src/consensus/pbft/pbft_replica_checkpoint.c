@@ -1,5 +1,6 @@
-/* Connects the core, which certifies checkpoints and verifies their parts, with the node, which stores the parts (see
- * pbft_replica.h). */
+/* Connects the PBFT core (pbft.h) with the node for checkpoints and state transfer. The node divides a checkpoint's
+ * state into parts and stores them. The list of their digests is the "manifest". The core collects a quorum's
+ * signatures on it, and verifies received parts against it. */
 #include "consensus/pbft/pbft_replica.h"
 
 void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests)
@@ -24,7 +25,7 @@ void replica_checkpoint_digests(struct replica *r, uint64_t seq, slice_t digests
 }
 
 /* A replica signs only a state that it can rebuild from its disk (pbft.md, D5). After a restart, the node may supply a
- * manifest before the core has asked for it. */
+ * manifest before the core has asked for it, so a manifest also waits until the core has that checkpoint. */
 void replica_sign_durable_manifests(struct replica *r)
 {
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {

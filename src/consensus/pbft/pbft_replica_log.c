@@ -80,8 +80,9 @@ static struct replica_write *push_write(struct replica *r)
     return &r->writes[(r->writes_first + r->n_writes++) % r->cap_writes];
 }
 
-/* Returns true if the unwritten entries should be written. The core's records already make them durable, so they wait
- * until a checkpoint needs them, the core has records to write, or they exceed REPLICA_LAZY_BYTES. */
+/* Returns true if the executed entries that are not on disk yet should be written. Their batches are already durable in
+ * the PBFT core's records, so the entries wait until a checkpoint needs them, the core has records to write, or they
+ * exceed REPLICA_LAZY_BYTES. */
 static bool entries_need_write(const struct replica *r)
 {
     for (uint32_t i = 0; i < PBFT_CHECKPOINTS_KEPT; i++) {
@@ -93,8 +94,9 @@ static bool entries_need_write(const struct replica *r)
            entry_log_bytes(&r->log, r->unstable - 1, entry_log_last(&r->log)) > REPLICA_LAZY_BYTES;
 }
 
-/* Proposes pending reads again after the core has changed its epoch. That happens if an earlier process used a later
- * epoch because the clock was set back, and requests of the abandoned epoch are never executed. */
+/* Proposes pending reads again if the core has changed its epoch (the upper half of its request numbers), because
+ * requests of the abandoned epoch are never executed. The core does that on finding that an earlier process used a
+ * higher epoch (see raise_epoch in pbft_requests.c). */
 static void repropose_reads(struct replica *r)
 {
     for (uint32_t i = 0; i < r->n_reads; i++) {
@@ -157,8 +159,8 @@ void replica_persisted(struct replica *r, uint64_t persist_no)
     r->dirty = true;
 }
 
-/* Builds the payload of an ENTRY_REQUEST in r->payload: the origin's node ID and replica number, the request number,
- * the batch's time, the log time, and the request. */
+/* Builds the payload of an ENTRY_REQUEST in r->payload: the node ID and replica number of the requester, the request
+ * number, the batch's wall time, the log time (the group's own clock), and the request. */
 static void build_request_payload(struct replica *r, const struct pbft_applied *a)
 {
     buf_clear(&r->payload);

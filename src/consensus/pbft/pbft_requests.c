@@ -1,6 +1,8 @@
 /* Queues this replica's requests and those of its peers, retransmits them, and orders them into batches on the primary
- * (docs/internals/pbft.md, rules Q1 to Q5 and N1). Each origin has its own bounded queue, so a flood from one cannot
- * displace the others. */
+ * (docs/internals/pbft.md, rules Q1 to Q5 and N1).
+ *
+ * Requests travel in "runs": consecutive requests that one replica, their "origin", signs together. Each origin has its
+ * own bounded queue, so a flood from one cannot displace the others. */
 #include "consensus/pbft/pbft.h"
 
 #include "utils/alloc.h"
@@ -76,8 +78,9 @@ void pbft_requests_executed(struct pbft *r, uint32_t origin)
     }
 }
 
-/* Returns true if a request number is available. An epoch has about 4 billion. The next epoch starts only when no
- * request of the current one is outstanding, because such a request could no longer be executed. */
+/* Returns true if a request number is available. The upper half of a number is its epoch, so an epoch has about 4
+ * billion numbers. When they run out, the next epoch starts only once no request is outstanding, because a request is
+ * never executed after one of a later epoch. */
 static bool ensure_request_number(struct pbft *r)
 {
     if ((uint32_t)r->next_number <= UINT32_MAX - 2 * PBFT_RUN_REQUESTS_MAX) {
@@ -90,8 +93,8 @@ static bool ensure_request_number(struct pbft *r)
     return true;
 }
 
-/* Returns the mask of the primary that orders new requests, or 0 if there is none to send them to. A replica that
- * waits for a view alone uses the primary of the others. */
+/* Returns a mask with the bit of the primary to send new requests to, or 0 if that is this replica or is unknown. If
+ * this replica waits for a new view while a quorum stays in another, it uses that quorum's primary. */
 static uint32_t ordering_primary(const struct pbft *r)
 {
     uint64_t view = r->view;
@@ -155,7 +158,7 @@ const char *pbft_on_run(struct pbft *r, uint32_t from, const struct pbft_run *ru
     }
     queue_push(r, run, bytes);
     if (!pbft_is_primary(r) && r->active && from == run->origin) {
-        /* The link between the origin and the primary may be broken (pbft.md, Q3). */
+        /* Forward the run to the primary, because the origin's own link to it may be broken (pbft.md, Q3). */
         send_run(r, q->tail, 1u << pbft_primary(r, r->view));
     }
     return NULL;
@@ -214,16 +217,16 @@ static uint32_t collect_runs(struct pbft *r, struct buf *runs)
     return n;
 }
 
-/* Returns true if the checkpoint interval has reached its byte limit, so that empty batches should fill the rest of
- * it. */
+/* Returns true if the batches since the last checkpoint have reached their byte limit. The primary then proposes only
+ * empty batches up to the next checkpoint, which frees the earlier ones. */
 static bool pads_to_checkpoint(const struct pbft *r)
 {
     return r->o.interval_bytes != 0 && r->interval_bytes >= r->o.interval_bytes && r->next_seq % r->o.interval != 1;
 }
 
-/* Returns true if any replica reports a lost disk. The primary then proposes empty batches to advance the watermarks.
- * Backups do not insist on these: a faulty replica could report a loss to the backups alone and so depose any
- * primary. */
+/* Returns true if any replica reports a lost disk. That replica may vote again only after the watermarks have advanced,
+ * so the primary proposes empty batches. Backups do not suspect a primary that omits them: a faulty replica could
+ * report a loss to the backups alone, and so depose any primary. */
 static bool any_disk_lost(const struct pbft *r)
 {
     bool lost = r->lost;
@@ -309,8 +312,9 @@ static bool propose_batch(struct pbft *r)
     return wanted;
 }
 
-/* Moves to a higher epoch if an earlier process of this replica used a later one, which happens if the disk is lost and
- * the clock is set back. No request of the current epoch could be executed then. */
+/* Moves to a higher epoch (the upper half of request numbers) if an earlier process of this replica used a higher one
+ * than this process, because none of its requests could be executed otherwise. Epochs come from the wall clock, so that
+ * happens if the disk is lost and the clock is set back. */
 static void raise_epoch(struct pbft *r)
 {
     uint64_t done = pbft_epoch(r->exec.last_request[r->o.self]);
@@ -331,8 +335,8 @@ void pbft_requests_turn(struct pbft *r)
         for (struct pbft_queued_run *e = r->queues[i].head; e != NULL; e = e->next) {
             if (r->now_ms >= e->resend_at_ms) {
                 e->resend_at_ms = next_resend_ms(r, 2 * e->len);
-                /* During a view change, other origins' runs also go to all peers, because no other replica may have
-                 * them. */
+                /* A peer's run normally goes only to the primary. During a view change it goes to all peers, because
+                 * this may be the only replica that has it. */
                 send_run(r, e, i == r->o.self || !r->active ? pbft_peers_mask(r) : 1u << pbft_primary(r, r->view));
             }
         }

@@ -142,8 +142,8 @@ static bool is_recent(const struct pbft *r, const struct pbft_slot *s, uint32_t 
 {
     uint64_t last = s->resent_ms[to] > s->pre_prepared_ms ? s->resent_ms[to] : s->pre_prepared_ms,
              bytes = s->body != NULL ? s->body->len : 0;
-    /* The wait stays well below CLOCK_SLACK, because no backup votes for a batch whose time is too old (pbft.md,
-     * N3). */
+    /* The wait stays well below CLOCK_SLACK. Backups do not vote for a batch whose time is further than that from their
+     * clocks, so a later retransmission would be useless (pbft.md, N3). */
     uint64_t wait = pbft_resend_timeout_ms(r, r->o.resend_ms, bytes), max_wait = r->o.slack_ms / 4;
     return r->now_ms < last + (wait < max_wait ? wait : max_wait);
 }
@@ -168,9 +168,9 @@ static void resend_checkpoints(struct pbft *r, uint64_t h, uint32_t to)
     }
 }
 
-/* After a disk loss, sets the low watermark at which this replica may vote again, once a quorum of peers has echoed its
- * nonce. A reported watermark that no certificate proves is ignored, because a faulty peer could otherwise keep this
- * replica from ever voting. */
+/* After a disk loss, sets the low watermark at which this replica may vote again. It needs recent watermarks from a
+ * quorum of peers, who prove that by echoing its nonce. A reported watermark that no certificate proves is ignored,
+ * because a faulty peer could otherwise keep this replica from ever voting. */
 static void compute_lost_until(struct pbft *r)
 {
     uint32_t n = 0;

@@ -1,6 +1,7 @@
 /* Implements state transfer: a replica that cannot catch up by executing batches fetches a stable checkpoint, part by
- * part, from any peer (docs/internals/pbft.md, "State transfer"). No part reaches the node before it has been verified
- * against the digest that 2f+1 replicas signed. */
+ * part, from any peer (docs/internals/pbft.md, "State transfer"). Part 0 is the manifest, which lists the digests of
+ * the other parts, and 2f+1 replicas have signed its hash. No part reaches the node before it has been verified that
+ * way. */
 #include "consensus/pbft/pbft.h"
 
 #include "utils/alloc.h"
@@ -32,8 +33,8 @@ void pbft_transfer_end(struct pbft *r)
     r->transfer.source = last;
 }
 
-/* Returns true if executing batches is unlikely to reach the target checkpoint: the local state is wrong, the target is
- * beyond the window, or nothing has been executed for four resend intervals. */
+/* Returns true if executing batches is unlikely to reach r->target, the latest known stable checkpoint: the local state
+ * is wrong, the target is beyond the window, or nothing has been executed for four resend intervals. */
 static bool cannot_catch_up(const struct pbft *r)
 {
     return r->needs_state_transfer || r->target.seq > r->low_watermark + r->window ||

@@ -1,11 +1,13 @@
 /* Keeps the replicas in one view (docs/internals/pbft.md, "Staying in one view").
  *
  * A VIEW-CHANGE cannot be withdrawn, so a replica that sends one alone never votes again in the view that the others
- * stay in. A replica therefore sends SUSPECT first, which promises nothing, and keeps voting until a quorum wants the
- * change. This file only decides when pbft_start_view_change is called. PBFT is safe whenever that happens. */
+ * stay in. A replica therefore first sends SUSPECT, a non-binding request for a view change, and keeps voting until a
+ * quorum wants the change. This file only decides when pbft_start_view_change is called, and PBFT's safety does not
+ * depend on that timing. */
 #include "consensus/pbft/pbft.h"
 
-/* Each handover for the same replica waits eight times as long as the previous one. */
+/* In a handover, the primary resigns so that a replica which left the view alone can rejoin. Each handover for the same
+ * replica waits eight times as long as the previous one, so that a faulty replica cannot keep views changing. */
 enum { HANDOVER_BACKOFF_BITS = 3, HANDOVERS_MAX = 10 };
 
 static uint64_t view_wanted_by(const struct pbft_peer *p)
@@ -74,7 +76,8 @@ void pbft_on_suspect(struct pbft *r, uint32_t from, uint64_t view)
     }
 }
 
-/* Resigning moves the whole group towards the view that the stranded peer waits for (pbft.md, V3). */
+/* A peer that has left alone for a later view cannot vote until the others follow. If that lasts, the primary resigns,
+ * which moves the whole group towards that view (pbft.md, V3). */
 void pbft_resign_for_stranded(struct pbft *r, struct pbft_peer *p)
 {
     if (!pbft_is_primary(r) || p->change_view <= r->view || p->status.view <= r->view || p->status.active) {

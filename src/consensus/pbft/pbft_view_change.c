@@ -167,7 +167,8 @@ bool pbft_overdue(const struct pbft *r)
     return r->active && r->now_ms >= view_timeout_at_ms(r);
 }
 
-/* A replica that already suspects its view has nothing more to do when the timeout expires. */
+/* Returns when to ask for a view change, or UINT64_MAX if this replica has already asked because its timeout
+ * expired. */
 static uint64_t suspect_deadline_ms(const struct pbft *r)
 {
     return pbft_suspects(r) && r->timed_out ? UINT64_MAX : view_timeout_at_ms(r);

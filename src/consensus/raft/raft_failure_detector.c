@@ -1,10 +1,11 @@
-/* Decides when a silent peer counts as failed, for elections, leader stickiness and CheckQuorum
- * (docs/internals/raft.md, "Silence" and R17). A closed connection bypasses these timeouts: see raft_peer_lost. */
+/* Decides when a silent peer counts as failed (docs/internals/raft.md, "Silence" and R17). That determines when a
+ * follower starts an election, when it stops refusing votes in favour of its leader, and when a leader that has lost
+ * its quorum steps down. A closed connection bypasses these timeouts: see raft_peer_lost. */
 #include "consensus/raft/raft.h"
 
 enum {
     TIMEOUT_SCALE_MAX = 4, /* Timeouts grow to at most this multiple of their settings. */
-    PAUSE_KEEP_MS = 60000, /* How long an observed pause lengthens the timeouts. */
+    PAUSE_KEEP_MS = 60000, /* How long a pause (a peer's silence that then ended) lengthens the timeouts. */
 };
 
 static uint64_t min64(uint64_t a, uint64_t b)
@@ -22,8 +23,8 @@ void raft_read_until(struct replica *c, uint64_t at_ms)
     c->read_ms = at_ms;
 }
 
-/* Returns the time up to which all input has been processed. Later silence may only mean that messages are still
- * unread. */
+/* Returns the time up to which the node has processed all received messages. A peer's silence counts only up to then,
+ * because later messages may have arrived and not been read yet. */
 static uint64_t input_read_until(const struct replica *c)
 {
     return c->read_ms == 0 || MUTANT("R17a") ? c->now_ms : min64(c->read_ms, c->now_ms);
@@ -48,8 +49,9 @@ void raft_silence_ended(struct replica *c, uint64_t heard_ms)
     }
 }
 
-/* Scales a timeout so that the minimum election timeout covers twice the longest recent pause. All timeouts grow by the
- * same factor, which preserves the random spread that keeps replicas from becoming candidates at the same time. */
+/* Lengthens a timeout after a peer was silent for a while and turned out to be alive. The factor makes the minimum
+ * election timeout cover twice the longest such pause of the last minute. All timeouts grow by the same factor, which
+ * preserves the random spread that keeps replicas from becoming candidates at the same time. */
 uint64_t raft_scaled_timeout_ms(const struct replica *c, uint64_t timeout_ms)
 {
     uint64_t min_timeout_ms = c->o.election_ms_min;

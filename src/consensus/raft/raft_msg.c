@@ -3,7 +3,7 @@
  * The validation is stateless. Checks that need the replica's state are in the message handlers. */
 #include "consensus/raft/raft_msg.h"
 
-/* The position of each field in consensus_msg.numbers. The order is part of the wire format, since format 1. */
+/* The index of each field in consensus_msg.numbers. The order is part of the wire format and must not change. */
 enum { AT_TERM, AT_INDEX, AT_LOG_TERM, AT_COMMIT, AT_CTX, AT_HINT, AT_REJECT, AT_FLAG, AT_N_ENTRIES };
 
 enum { APPEND_DATA_BYTES_MAX = 1 << 30 };

@@ -39,15 +39,17 @@ struct raft_msg {
     uint64_t index;
     uint64_t log_term; /* The term of the entry at `index`. */
     uint64_t commit;
-    /* A number that the reply echoes: the read round of a heartbeat, the probe number of an append, or the campaign of
-     * a vote request. */
+    /* A number that matches a reply to its request. In a heartbeat it identifies the batch of reads to confirm, in an
+     * append the leader's latest search for the follower's matching entry, and in a PreVote the election attempt. In a
+     * vote request it is RAFT_VOTE_TRANSFER during a leadership transfer, and otherwise 0. */
     uint64_t ctx;
-    /* The conflict index of a rejected append, the byte offset of a snapshot chunk, or the verified index in a
-     * heartbeat reply. */
+    /* In a rejected append, the index from which the leader should search for a matching entry. In a snapshot message,
+     * the byte offset of the chunk. In a heartbeat reply, the index up to which the follower knows that its log matches
+     * this leader's. */
     uint64_t hint;
     bool reject; /* In a reply: the request was refused. */
     /* The next four fields share one flag on the wire, because each message type uses at most one of them. */
-    bool sleep;     /* Heartbeat: the leader quiesces until there is work. */
+    bool sleep;     /* Heartbeat: the group is idle, so no more heartbeats follow until there is work. */
     bool last;      /* Snapshot: this is the last chunk. */
     bool no_answer; /* Append: the follower need not reply if it accepts. */
     /* In the reply to an append, heartbeat or snapshot: the sender has lost its disk and must not count towards a

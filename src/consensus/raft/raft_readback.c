@@ -35,7 +35,8 @@ bool raft_wants_entries(struct replica *c, node_id_t *to, uint64_t *from, uint64
             continue;
         }
         if (p->next <= c->snap_index || p->next > c->log.prev_index) {
-            /* The follower's next entry is in the snapshot or in memory by this time. */
+            /* The follower's next entry is no longer one to read from disk: the snapshot covers it, or it is in
+             * memory. */
             raft_peer_probe(c, p);
             continue;
         }
@@ -79,7 +80,8 @@ void raft_entries(struct replica *c, node_id_t to, uint64_t from, slice_t run, u
     buf_append(&p->chunk, r.p, reader_left(&r));
     p->chunk_at = 0;
     p->chunk_ready = p->chunk.len > 0;
-    /* If only the preceding entry was read, the entries after it must be requested again. */
+    /* If only the preceding entry was read, which supplies just a term, there is nothing to send. Clearing this flag
+     * requests another read. */
     p->chunk_asked = p->chunk_ready;
 }
 
@@ -124,8 +126,8 @@ bool raft_readback_acked(const struct replica *c, struct raft_peer *p)
     return p->match >= p->next || (p->match + 1 == p->next && !p->chunk_ready);
 }
 
-/* Probes the follower again if it replies to heartbeats but has made no progress for an election timeout. Either
- * messages were lost or the disk read failed. */
+/* Restarts the search for the follower's last matching entry if it replies to heartbeats but has made no progress for
+ * an election timeout. Either messages were lost or the disk read failed. */
 void raft_readback_on_heartbeat(struct replica *c, struct raft_peer *p)
 {
     if (p->chunk_asked && !p->chunk_reading && c->now_ms >= p->chunk_ms + c->o.election_ms_max) {
