@@ -22,7 +22,7 @@ enum {
 enum backup_type {
     /* The file header. It is the first record and appears only once. */
     BACKUP_HEAD = 'H',
-    /* Starts a group's data. If the same group starts again, its earlier data is discarded. */
+    /* Starts the data of one Raft or PBFT group. If the same group starts again, its earlier data is discarded. */
     BACKUP_GROUP = 'G',
     /* The next bytes of the current group's data. */
     BACKUP_DATA = 'D',
@@ -35,7 +35,8 @@ struct backup_record {
     enum backup_type type;
     /* Fields of BACKUP_HEAD. */
     uint16_t format;
-    uint32_t groups, cluster_version; /* The number of groups, and the cluster version. */
+    /* The number of groups, and the cluster version, which selects the formats of their data. */
+    uint32_t groups, cluster_version;
     /* The wall time at which the backup started or, in BACKUP_END, finished. */
     uint64_t wall_ms;
     slice_t fixed_settings; /* The immutable settings, as NAME=value lines. */

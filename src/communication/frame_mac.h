@@ -20,8 +20,8 @@ struct frame_mac {
 };
 
 /* Derives the key for frames that node `from` sends to node `to`, and enables the MAC. Both ends derive the same key
- * from the shared secret. Each direction and each connection gets its own key, because a pair of nonces never
- * repeats. */
+ * from the shared secret. `nonce_from` and `nonce_to` are the nonces that the two nodes chose for this connection, so
+ * each direction of each connection gets its own key. */
 void frame_mac_init(struct frame_mac *c, slice_t secret, uint32_t from, uint32_t to, uint64_t nonce_from,
                     uint64_t nonce_to);
 /* Computes the MAC of the next outgoing frame. Call it once per frame, in the order of sending. */

@@ -51,8 +51,8 @@ static bool should_merge(json_t *a, json_t *b)
            has_list(a) && has_list(b);
 }
 
-/* The deepest nesting at which objects in arrays are merged. Real parts need no more, and the limit bounds the
- * recursion that a peer's part can cause. */
+/* The deepest nesting at which objects in arrays are merged. The objects that correct nodes send need no more, and the
+ * limit bounds the recursion that a peer can cause. */
 enum { MERGE_DEPTH_MAX = 4 };
 
 static void merge(json_t *into, json_t *part, int levels);

@@ -1,5 +1,6 @@
-/* Merges several JSON objects into one. Each node reports its part of a console view, and the node that serves the view
- * merges the parts (nodes/base_node/observability/console_views.h). This module does no I/O.
+/* Merges several JSON objects into one. For a page of the web console, each node reports its own data as one object, a
+ * "part", and the node that serves the page merges the parts (nodes/base_node/observability/console_views.h). This
+ * module does no I/O.
  *
  * Parts come from other nodes and are not trusted. One that is not a JSON object, or nests deeper than
  * LIMIT_JSON_DEPTH, is refused and changes nothing. */
@@ -19,11 +20,12 @@ struct json_merge {
 /* Merges `part` into the result, and returns false if the part is refused.
  *
  * Integers with the same name are summed. Arrays are concatenated, without the items that an earlier part already had.
- * Two objects in an array are merged by these same rules if their first members are equal and both contain an array.
- * For any other member, the earlier part's value is kept. */
+ * An object in an array is identified by its first member, such as a name: two objects with equal first members are
+ * merged by these same rules, provided that both contain an array. For any other member, the earlier part's value is
+ * kept. */
 bool json_merge_add(struct json_merge *j, slice_t part);
-/* Appends `part` as one item to the array `list`, with `name` set to `value` as its first member. That overrides any
- * member `name` in the part. Returns false if the part is refused. */
+/* Appends the object `part` to the top-level array `list`, without merging it. The item gets `name`: `value` as its
+ * first member, which overrides any member `name` in the part. Returns false if the part is refused. */
 bool json_merge_add_item(struct json_merge *j, const char *list, const char *name, const char *value, slice_t part);
 /* Sorts the array `list` and the arrays inside its objects. Objects whose first member is an integer are ordered by it.
  * Among other objects, those whose last member is a non-empty array come first. Items of `list` beyond `max` are

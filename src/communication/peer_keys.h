@@ -1,5 +1,5 @@
-/* The text format of the nodes' Ed25519 keys (docs/operating.md, "Keys"). Every node has each NAME.pub, and only node
- * NAME has NAME.key. This module does no I/O. */
+/* The text format of the nodes' Ed25519 keys (docs/operating.md, "Keys"). Every node has the public key file NAME.pub
+ * of every node, and only node NAME has the private key file NAME.key. This module does no I/O. */
 #ifndef SYN_COMMUNICATION_PEER_KEYS_H
 #define SYN_COMMUNICATION_PEER_KEYS_H
 
@@ -39,7 +39,7 @@ void peer_keys_write_public(struct buf *out, const char *name, const struct peer
 void peer_keys_write_private(struct buf *out, const char *name, const uint8_t seed[PEER_KEY_BYTES]);
 
 /* Parse the public or the private key file of node `name`. On failure they return false and append the problem to
- * `error`, worded to follow the file's name in a sentence. */
+ * `error`, as a phrase such as "has a damaged key" that the caller puts after the file's name. */
 bool peer_keys_read_public(slice_t text, const char *name, struct peer_public_keys *out, struct buf *error);
 bool peer_keys_read_private(slice_t text, const char *name, uint8_t seed[PEER_KEY_BYTES], struct buf *error);
 
