@@ -9,8 +9,8 @@
 #include "utils/alloc.h"
 #include "utils/assert.h"
 
-/* Block sizes are multiples of GRAIN bytes. Sizes below SMALL grains have a free list each, and larger ones have PARTS
- * lists per power of two. HEAD is the size of a block's header. */
+/* Block sizes are multiples of GRAIN bytes. Each size below SMALL * GRAIN has its own free list, and larger sizes have
+ * PARTS lists per power of two, which makes at most LISTS lists. HEAD is the size of a block's header. */
 enum { GRAIN = 16, SMALL = 32, PARTS = 8, LISTS = 192, FREE = 1, HEAD = sizeof(uint64_t) };
 
 /* A block's header. `size` includes the header, and has the FREE flag in its lowest bit. `before` is the size of the
@@ -256,8 +256,8 @@ void arena_check(const struct arena *a)
 
 /* Returns `bytes` of memory at a multiple of 4 GiB, and stores the allocation to free in *piece. It allocates large
  * pieces until one contains such an address, and frees the others. This works because the system places large
- * allocations next to each other, at descending addresses. The pieces stay untouched except for a link to the previous
- * one. A single 4 GiB allocation would be simpler, but systems refuse one that exceeds their memory. */
+ * allocations next to each other, at descending addresses. Only the first word of each piece is written, so they use
+ * almost no RAM. A single 4 GiB allocation would be simpler, but systems refuse one that exceeds their memory. */
 static uint8_t *find_aligned_memory(size_t bytes, void **piece)
 {
     enum { PIECE = 80 << 20 };

@@ -1,8 +1,9 @@
 /* A fixed-size memory arena for one Lua state. The addresses that it returns depend only on the sequence of calls.
  *
- * Lua orders a table's keys by their hash, and an object's hash is the low 32 bits of its address. The arena therefore
- * begins at a multiple of 4 GiB, so objects created in the same order have the same hash in every process. The arena's
- * contents can be saved once and restored any number of times. */
+ * All replicas must iterate over a Lua table in the same order. Lua orders keys by their hash, and an object's hash is
+ * the low 32 bits of its address. The arena therefore begins at a multiple of 4 GiB, so objects created in the same
+ * order have the same hash in every process. The arena's contents can be saved once, as its "image", and restored any
+ * number of times. */
 #ifndef SYN_NODES_SCRIPTS_ARENA_H
 #define SYN_NODES_SCRIPTS_ARENA_H
 
@@ -22,8 +23,9 @@ struct arena_owner {
     size_t image_bytes;
 };
 
-/* Creates an arena of `bytes` bytes. `memory` must return that much memory at a multiple of 4 GiB, which the arena
- * never frees. If `memory` is NULL, the arena searches for such an address with malloc. */
+/* Creates an arena of `bytes` bytes. The callback `memory` must return that much memory, at an address that is a
+ * multiple of 4 GiB. The arena never frees it. If `memory` is NULL, the arena searches for such an address with
+ * malloc. */
 void arena_init(struct arena_owner *o, size_t bytes, void *(*memory)(size_t bytes));
 
 /* Frees the image, and the arena's memory unless the caller supplied it. */

@@ -1,5 +1,6 @@
-/* Gives Lua and cjson the ASCII character classes and decimal point, whatever the locale is. Their object files index
- * glibc's tables directly, so these tables have the same layout, from -128 to 255. */
+/* Gives Lua and cjson the ASCII character classes and decimal point, whatever the locale is. They are compiled with
+ * glibc's <ctype.h> macros, which index lookup tables directly, so these tables have glibc's layout, with indexes from
+ * -128 to 255. */
 #include "nodes/scripts/metered_libc.h"
 
 #include <ctype.h>

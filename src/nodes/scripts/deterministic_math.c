@@ -223,7 +223,8 @@ double metered_exp(double x)
     return rounded(e, power);
 }
 
-/* Charges for a logarithm, and returns true if x is finite and positive. Otherwise *value is the result. */
+/* Counts the work of a logarithm towards the script's limit, and returns true if x is finite and positive. Otherwise
+ * *value is the logarithm of x: an infinity or NaN. */
 static bool has_logarithm(double x, double *value)
 {
     meter_charge(WORK_REAL);
@@ -287,7 +288,7 @@ double metered_pow(double x, double y)
     return is_odd ? copysign(value, x) : value;
 }
 
-/* Charges for a trigonometric function, and returns true if x is finite. */
+/* Counts the work of a trigonometric function towards the script's limit, and returns true if x is finite. */
 static bool begin_trigonometric(double x)
 {
     meter_charge(4 * WORK_REAL);

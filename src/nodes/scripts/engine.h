@@ -1,5 +1,6 @@
-/* Internal declarations of the script engine: the Lua state, the current run, the libraries, and the conversion between
- * Lua values and RESP3. */
+/* Internal declarations of the engine for users' Lua scripts: the Lua state, the current run (one execution of a
+ * script), the libraries, and the conversion between Lua values and RESP3. The "host" executes the commands that a
+ * script calls, and "work" is the deterministic measure of CPU time that meter.h counts. */
 #ifndef SYN_NODES_SCRIPTS_ENGINE_H
 #define SYN_NODES_SCRIPTS_ENGINE_H
 
@@ -9,8 +10,8 @@
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/scripts.h"
 
-/* The Lua state and its arena, with an image taken after all libraries were opened. Every run starts from that image,
- * so all engines on one thread can share this object. */
+/* The Lua state and the arena that holds it, with a copy of the arena taken after all libraries were opened. Every run
+ * starts by restoring that copy, so all engines on one thread can share this object. */
 struct script_memory {
     struct arena_owner arena;
     lua_State *lua;
@@ -26,14 +27,15 @@ struct scripts {
     lua_State *lua;
     const struct script_host *host; /* NULL while a script is only compiled */
     uint64_t host_work;             /* extra work that the host reported for the current command */
-    uint64_t work_done;             /* the total over all runs */
+    uint64_t work_done;             /* the work of all runs so far */
     int resp;                       /* the RESP version chosen by redis.setresp */
     uint64_t random;                /* state of math.random */
     int failed_line;                /* the line that raised the error, or 0 if unknown */
     /* The name of the Lua chunk that contains failed_line. */
     char failed_chunk[64];
     struct buf reply; /* the host's reply to the current command */
-    /* Scratch space in which library functions build strings. Each function restores its previous length. */
+    /* Scratch space in which library functions build strings. It is used as a stack: each function appends, and
+     * truncates it to its previous length when done. */
     struct buf text;
 };
 
@@ -83,8 +85,8 @@ bool shebang_parse(slice_t *text, bool *no_writes, struct buf *error);
  * false. It never loads bytecode, because Lua does not verify bytecode, which could corrupt its memory. */
 bool script_load(lua_State *L, slice_t text, const char *name);
 
-/* Appends bytes to a string that is being built in scripts.text, and charges for them. Aborts the script if the buffer
- * would exceed SCRIPT_MEMORY_BYTES. */
+/* Appends bytes to a string that is being built in the `text` buffer of struct scripts, and charges the run for them.
+ * Aborts the script if the buffer would exceed SCRIPT_MEMORY_BYTES. */
 void text_add(struct buf *out, const void *bytes, size_t size);
 
 /* Pushes the bytes of `out` from offset `from` on as a Lua string, and removes them from `out`. */

@@ -86,7 +86,8 @@ double metered_ldexp(double x, int power)
     double fraction = metered_frexp(x, &own);
     int64_t sum = (int64_t)own + power;
     sum = sum < -1100 ? -1100 : sum > 1100 ? 1100 : sum;
-    /* The first product is exact, so a subnormal result is rounded only once. */
+    /* Multiply by 2^sum in two steps, because that power may not fit in a double. The first product is exact, so a
+     * subnormal result is rounded only once. */
     int64_t half = sum / 2;
     return fraction * real_from_bits((uint64_t)(half + 1023) << 52) *
            real_from_bits((uint64_t)(sum - half + 1023) << 52);

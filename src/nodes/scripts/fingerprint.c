@@ -57,7 +57,8 @@ uint64_t scripts_fingerprint(struct scripts *s)
         size_t from = results.len;
         scripts_run(s, &(struct script_request){.text = slice_str(PROBES[i]), .work = &work},
                     &(struct script_host){.call = echo_last_argument}, &results);
-        syn_assert(results.ptr[from] != '-'); /* a probe that stops early would hide the differences after that point */
+        /* No probe may fail, because stopping early would hide any differences in the rest of it. */
+        syn_assert(results.ptr[from] != '-');
         buf_put_u64(&results, (uint64_t)work);
     }
     uint64_t fingerprint = hash_bytes(0, buf_slice(&results)) | 1;

@@ -1,5 +1,5 @@
 /* Replaces some functions of Lua's base library, either to match Redis' changes or because the originals could run for
- * long without being metered. */
+ * long without counting towards the script's work limit (meter.h). */
 #include <limits.h>
 
 #include "nodes/scripts/engine.h"
@@ -17,7 +17,9 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
 {
     (void)L;
     struct source *source = arg;
-    if (source->is_code) { /* a leading space makes Lua parse bytecode as source text */
+    /* Lua recognizes bytecode by its first byte. A leading space makes it parse the input as source text instead, so
+     * bytecode is never loaded. */
+    if (source->is_code) {
         source->is_code = false;
         *size = 1;
         return " ";
@@ -27,8 +29,9 @@ static const char *read_source(lua_State *L, void *arg, size_t *size)
     return *size > 0 ? (const char *)source->text.ptr : NULL;
 }
 
-/* The charge is quadratic because Lua's compiler scans whole lists for each new element. The garbage collector is
- * stopped meanwhile, because the compiler keeps the chunk name where the collector cannot see it (CVE-2025-49844). */
+/* The work charged is quadratic in the text's length, because Lua's compiler scans whole lists for each new element.
+ * The garbage collector is stopped while compiling, because it cannot see the compiler's reference to the chunk name
+ * and could free it (CVE-2025-49844). */
 bool script_load(lua_State *L, slice_t text, const char *name)
 {
     enum { WORK_PER_BYTE = 16, SQUARE_SHARE = 128 };
@@ -103,7 +106,8 @@ static int base_load(lua_State *L)
 static int base_pcall(lua_State *L)
 {
     if (lua_gettop(L) == 0) {
-        lua_pushboolean(L, 1); /* as in Redis, calling this value then fails */
+        /* Without arguments, pcall must return an error as in Redis. Calling a boolean produces one. */
+        lua_pushboolean(L, 1);
     }
     bool ok = lua_pcall(L, lua_gettop(L) - 1, LUA_MULTRET, 0) == 0;
     if (!ok && lua_istable(L, -1)) {
@@ -120,8 +124,9 @@ static int base_pcall(lua_State *L)
     return lua_gettop(L);
 }
 
-/* Wraps Lua's lua_pcall (tools/codegen/metered_lua.py). Lua catches errors only here and in lua_resume, so both discard
- * the partial strings that interrupted functions left in scripts.text. */
+/* Wraps Lua's lua_pcall (tools/codegen/metered_lua.py). A library function that an error interrupts leaves its partial
+ * string in the engine's `text` buffer. Lua catches errors only here and in lua_resume, so both truncate that
+ * buffer. */
 int lua_pcall(lua_State *L, int arguments, int results, int handler)
 {
     size_t old_len = script_running()->text.len;

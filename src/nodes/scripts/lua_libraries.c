@@ -24,8 +24,9 @@ static int no_such_global(lua_State *L)
                       lua_isstring(L, 2) ? lua_tostring(L, 2) : luaL_typename(L, 2));
 }
 
-/* Runs when memory use passes m->collect_at. The first call of a run starts Lua's incremental collector. Later calls do
- * a full collection, because with large objects the incremental one is too slow for the arena's size. */
+/* Runs when the script's memory use passes m->collect_at. The first call for a script starts Lua's incremental
+ * collector. Later calls do a full collection, because large objects can fill the arena before the incremental one
+ * frees them. */
 static void collect(lua_State *L, struct meter *m)
 {
     if (!m->gc_running) {
@@ -87,7 +88,8 @@ static int open_all(lua_State *L)
         lua_pushnil(L);
         lua_setglobal(L, REMOVED_GLOBALS[i]);
     }
-    lua_pushboolean(L, 0); /* reserves the slots, which each run fills */
+    /* Create KEYS and ARGV with placeholder values. Each run replaces them. */
+    lua_pushboolean(L, 0);
     lua_setglobal(L, "KEYS");
     lua_pushboolean(L, 0);
     lua_setglobal(L, "ARGV");

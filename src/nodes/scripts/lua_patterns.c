@@ -189,7 +189,8 @@ static const uint8_t *match_backreference(const struct matcher *m, const uint8_t
     if (i < 0 || i >= m->captured || m->captures[i].size == OPEN) {
         luaL_error(m->L, "invalid capture index");
     }
-    size_t size = (size_t)m->captures[i].size; /* for a position capture this is huge, so it never matches */
+    /* For the position capture "()", the size converts to a huge number, so the reference never matches. */
+    size_t size = (size_t)m->captures[i].size;
     if ((size_t)(m->text_end - s) < size) {
         return NULL;
     }
@@ -227,8 +228,9 @@ static bool is_frontier(const struct matcher *m, const uint8_t *s, const uint8_t
     return !is_in_set(before, set, end) && is_in_set(after, set, end);
 }
 
-/* Matches one item with its quantifier, if any. Returns true if the caller should continue at *s and *p. Otherwise the
- * outcome is final, and *found is the end of the whole match or NULL. */
+/* Matches one item with its quantifier, if any. *s is the position in the text and *p the position in the pattern.
+ * Returns true if the caller should continue matching from their new values. Otherwise the outcome is final, and *found
+ * is the end of the whole match or NULL. */
 static bool match_item(struct matcher *m, const uint8_t **s, const uint8_t **p, const uint8_t **found)
 {
     const uint8_t *item = *p, *end = item_end(m, item);

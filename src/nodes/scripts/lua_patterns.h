@@ -1,5 +1,5 @@
-/* A metered matcher for Lua 5.1 patterns (reference manual, section 5.4.1). Every step is charged, because backtracking
- * can take far longer than the length of the text suggests. */
+/* A matcher for Lua 5.1 patterns (reference manual, section 5.4.1). Every step counts towards the script's work limit
+ * (meter.h), because backtracking can take far longer than the length of the text suggests. */
 #ifndef SYN_NODES_SCRIPTS_LUA_PATTERNS_H
 #define SYN_NODES_SCRIPTS_LUA_PATTERNS_H
 
@@ -10,7 +10,8 @@
 /* The limits on the captures in a pattern and on the recursion depth of a match. */
 enum { CAPTURES_MAX = 32, PATTERN_DEPTH_MAX = 1000 };
 
-/* A captured substring. `size` is negative for an unfinished capture and for a position capture. */
+/* A captured substring. `size` is negative for a capture that is not closed yet, and for "()", which captures only a
+ * position in the text. */
 struct capture {
     const uint8_t *at;
     ptrdiff_t size;

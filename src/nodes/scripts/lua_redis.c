@@ -1,4 +1,4 @@
-/* Implements the `redis` table of scripts: call, pcall and the helpers of
+/* Implements the `redis` table that Lua scripts see: call, pcall and the helpers of
  * redis.io/docs/interact/programmability/lua-api. The functions for logging, replication and debugging check their
  * arguments and otherwise do nothing. Error texts are those of Redis 7.0. */
 #include <openssl/sha.h>
@@ -56,7 +56,8 @@ static int call_host(lua_State *L, bool raises)
     struct scripts *s = script_running();
     int n = lua_gettop(L);
     const char *error = n == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
-    /* pushed above the arguments */
+    /* The array is a userdata on the Lua stack, above the arguments, so that it does not leak if the script is
+     * aborted. */
     slice_t *argv = error == NULL ? lua_newuserdata(L, (size_t)n * sizeof *argv) : NULL;
     if (error == NULL && !collect_args(L, argv, n)) {
         error = "ERR Lua redis lib command arguments must be strings or integers";

@@ -1,5 +1,5 @@
-/* Implements string.find, match, gmatch and gsub (Lua 5.1 reference manual, section 5.4) with the metered matcher of
- * lua_patterns.h. */
+/* Implements string.find, match, gmatch and gsub (Lua 5.1 reference manual, section 5.4) with the matcher of
+ * lua_patterns.h, whose steps count towards the script's work limit. */
 #include <limits.h>
 
 #include "nodes/scripts/engine.h"
@@ -222,5 +222,6 @@ void strings_open(lua_State *L)
         lua_setfield(L, -2, f->name);
     }
     lua_pushnil(L);
-    lua_setfield(L, -2, "dump"); /* string.dump makes bytecode, which is never loaded */
+    /* Remove string.dump, because it produces bytecode, which scripts may not load. */
+    lua_setfield(L, -2, "dump");
 }

@@ -118,7 +118,8 @@ static void put_bytes(struct buf *out, uint64_t value, size_t size, bool big_end
     text_add(out, raw, size);
 }
 
-/* Converts `n` to a 64-bit integer. NaN and out-of-range values give the result of x86, on every processor. */
+/* Converts `n` to a 64-bit integer. C leaves the result undefined for NaN and out-of-range values, so they get x86's
+ * result on every processor. */
 static uint64_t integer_of(double n)
 {
     if (n < 0 || isnan(n)) {

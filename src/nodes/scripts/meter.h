@@ -31,7 +31,7 @@ struct meter {
     bool gc_running;                 /* false at first: most runs end before they need a collection */
     size_t collect_at;               /* the arena use, in bytes, that triggers a collection */
     uint64_t text_bytes;             /* the length of all source text compiled in this run */
-    const struct lua_table *growing; /* the large table that is getting a new key, or NULL */
+    const struct lua_table *growing; /* a large table that Lua may be rehashing, or NULL */
     jmp_buf abort_jump;
 };
 

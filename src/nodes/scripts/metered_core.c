@@ -1,7 +1,7 @@
-/* Wraps functions of Lua's core with metering (tools/codegen/metered_lua.py renames the originals to core_*). Each
- * wrapper charges for the work of the original and calls it. That work includes walking hash collision chains, which a
- * script can make long, and skipping empty table slots. Wrappers that modify a table also refuse to modify the
- * libraries' tables.
+/* Wraps functions of Lua's core so that their work counts towards the script's limit (meter.h).
+ * tools/codegen/metered_lua.py renames the originals to core_*. Each wrapper charges for the work of the original and
+ * calls it. That work includes walking hash collision chains, which a script can make long, and skipping empty table
+ * slots. Wrappers that modify a table also refuse to modify the libraries' tables.
  *
  * A wrong charge can make a script stop too early or too late, but equally on all replicas. It cannot change a
  * result. */
@@ -15,8 +15,8 @@
 #include "nodes/scripts/meter.h"
 #include "nodes/scripts/metered_libc.h"
 
-/* CHAINS_FROM and GROWS_FROM are table sizes, as log2 of the number of nodes, from which collision chains and rehashing
- * are charged. In smaller tables both are cheap. */
+/* Collision chains are charged only in tables with at least 2^CHAINS_FROM hash slots (Lua's "nodes"), and rehashing
+ * only from 2^GROWS_FROM. In smaller tables both are cheap. WORK_HOP is the charge for one step along a chain. */
 enum { CHAINS_FROM = 4, GROWS_FROM = 8, WORK_HOP = 2, WORK_PER_BYTE = 4 };
 
 /* Returns the index of the node at which a key's collision chain starts, as mainposition() in Lua's ltable.c does. */
@@ -109,7 +109,8 @@ static void charge_growth(const struct lua_table *t, uint32_t log2_nodes)
             keys++;
         }
     }
-    /* Discount the pairs that share a bucket only because the table has more nodes than BUCKETS. */
+    /* `pairs` counts the pairs of keys that fall into one element of `used`. That array may be smaller than the table,
+     * so subtract the collisions that would occur in it by chance. */
     uint64_t expected = keys * keys / BUCKETS;
     meter_charge(nodes + (pairs > expected ? (pairs - expected) * WORK_HOP : 0));
 }
@@ -129,8 +130,9 @@ void *metered_lua_alloc(void *unused, void *block, size_t old_bytes, size_t byte
     return metered_realloc(block, bytes);
 }
 
-/* Charges for the lookup before an assignment. If the key is new and the table is large, it sets meter->growing,
- * because Lua may rehash the table. Rehashing raises no Lua error, so the caller always gets to clear that field. */
+/* Charges for the lookup before an assignment. If the key is new and the table is large, Lua may rehash the table, so
+ * this sets meter->growing to make metered_lua_alloc charge for that. The caller clears the field after the assignment,
+ * which is safe because rehashing raises no Lua error. */
 static void begin_key(const struct lua_table *t, uint64_t key, int32_t type)
 {
     if (t->log2_nodes >= CHAINS_FROM && walk_chain(t, key, type) == NULL) {
@@ -203,8 +205,8 @@ int luaH_next(struct lua_State *L, struct lua_table *t, struct lua_value *key)
     return found;
 }
 
-/* Meters the length operator. If the array part is full, Lua probes keys by doubling, and if all of those exist, it
- * falls back to a linear search from 1. */
+/* Charges for the length operator (#). If the array part is full, Lua looks for a missing integer key by doubling the
+ * index. If none is missing up to INT_MAX, it falls back to a linear search from 1, which is charged per key. */
 int luaH_getn(struct lua_table *t)
 {
     int64_t tried = t->array_size + 1LL;
@@ -222,7 +224,7 @@ int luaH_getn(struct lua_table *t)
  * string with its whole chain. */
 struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t size)
 {
-    /* WORK_TEXT is the charge for each string in the chain, which is in a different place in memory. */
+    /* WORK_TEXT is the charge for each string in the chain. Each is elsewhere in memory, so a step is slow. */
     enum { WORK_TEXT = 4, LARGE_BYTES = 4096 };
     struct lua_string *text = core_luaS_newlstr(L, bytes, size);
     const struct lua_global_state *all = ((const struct lua_thread *)L)->global;
@@ -235,8 +237,8 @@ struct lua_string *luaS_newlstr(struct lua_State *L, const char *bytes, size_t s
     }
     meter_charge(WORK_CALL + hops * WORK_TEXT);
     if (size >= LARGE_BYTES && arena_used(meter->arena) > meter->collect_at) {
-        /* Run the hook, which collects garbage, at the next instruction: a few more such strings could fill the
-         * arena. */
+        /* Garbage is collected in the instruction hook, which normally runs every 50 instructions. Run it at the next
+         * one, because a few more large strings could fill the arena. */
         lua_sethook(L, lua_gethook(L), LUA_MASKCOUNT, 1);
     }
     return text;
@@ -306,8 +308,8 @@ lua_Integer lua_tointeger(lua_State *L, int index)
     return value >= -TWO_TO_63 && value < TWO_TO_63 ? (lua_Integer)value : INT64_MIN;
 }
 
-/* Charges for an error in proportion to the compiled text, because Lua scans the failing function's instructions from
- * the start to name the variable in its message. */
+/* Charges for raising an error, in proportion to the length of the script's source. Lua scans the failing function's
+ * instructions from the start to name the variable in its message. */
 void luaD_throw(struct lua_State *L, int status)
 {
     meter_charge(WORK_CALL + meter->text_bytes / 2);

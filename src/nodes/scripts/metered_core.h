@@ -1,5 +1,6 @@
-/* Declares the metered wrappers of Lua's core functions, and the originals. A wrapper has the original's name, and
- * tools/codegen/metered_lua.py renames the original to core_<name>. The struct types are those of lua_internals.h. */
+/* Declares wrappers of Lua's core functions that count their work towards a script's limit (meter.h), and the
+ * originals. A wrapper has the original's name, and tools/codegen/metered_lua.py renames the original to core_<name>.
+ * The struct types are those of lua_internals.h. */
 #ifndef SYN_NODES_SCRIPTS_METERED_CORE_H
 #define SYN_NODES_SCRIPTS_METERED_CORE_H
 

@@ -1,6 +1,7 @@
-/* Replaces the C library functions that Lua's libraries call (tools/codegen/metered_lua.py). The replacements charge
- * for the bytes that they process, allocate from the arena, and give the same results on every machine. Strings are
- * compared bytewise, like strcoll in the C locale. The math functions are in deterministic_math.c and exact_math.c. */
+/* Replaces the C library functions that Lua's libraries call (tools/codegen/metered_lua.py). The replacements count the
+ * bytes that they process towards the script's work limit (meter.h), allocate from the script's arena, and give the
+ * same results on every machine. Strings are compared bytewise, like strcoll in the C locale. The math functions are in
+ * deterministic_math.c and exact_math.c. */
 #include "nodes/scripts/metered_libc.h"
 
 #include <stdarg.h>

@@ -6,8 +6,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* These require a run in progress. All but metered_free charge it for their work, and may abort it. Memory comes from
- * the run's arena, and an allocation that fails aborts the run instead of returning NULL. */
+/* These may be called only while a script runs. All but metered_free count towards its work limit (meter.h), and may
+ * abort it. Memory comes from the script's arena, and an allocation that fails aborts the script instead of returning
+ * NULL. */
 int metered_memcmp(const void *a, const void *b, size_t n);
 void *metered_memcpy(void *to, const void *from, size_t n);
 int metered_strcoll(const char *a, const char *b);
@@ -37,8 +38,8 @@ double metered_frexp(double x, int *power);
 double metered_ldexp(double x, int power);
 double metered_fmod(double x, double y);
 
-/* Transcendental functions that round identically on all machines (deterministic_math.c). These charge the current
- * run. */
+/* Transcendental functions that round identically on all machines (deterministic_math.c). These count towards the
+ * running script's work limit. */
 double metered_pow(double x, double y);
 double metered_exp(double x);
 double metered_log(double x);

@@ -1,6 +1,6 @@
 /* Converts values between Lua and RESP3. It follows the tables in redis.io/docs/interact/programmability/lua-api ("Data
- * type conversion"), and Redis 7.0's behaviour where they are silent. The host always replies in RESP3, but a script
- * sees the RESP2 equivalent unless it has called redis.setresp(3). */
+ * type conversion"), and Redis 7.0's behaviour in cases that they do not cover. The commands that a script calls always
+ * reply in RESP3, but the script sees the RESP2 equivalent unless it has called redis.setresp(3). */
 #include "communication/resp.h"
 #include "nodes/scripts/engine.h"
 #include "utils/assert.h"
@@ -56,7 +56,8 @@ static void push_double(lua_State *L, const struct resp_value *v)
 
 static void push_verbatim(lua_State *L, slice_t s)
 {
-    enum { FORMAT = 3 }; /* the format's length; it and a colon precede the text */
+    /* In a verbatim string, a three-letter format such as "txt" and a colon precede the text `s`. */
+    enum { FORMAT = 3 };
     lua_createtable(L, 0, 1);
     lua_createtable(L, 0, 2);
     push_slice(L, s);
@@ -257,8 +258,8 @@ static bool put_list(struct writer *w)
     return true;
 }
 
-/* Writes the table on top of the stack. The first special field that it has, in the order below, decides its RESP type.
- * A table without one is an array. */
+/* Writes the table on top of the stack. A field such as `err`, `ok` or `map` selects its RESP type, and the first of
+ * those tested below wins. A table with none of them is an array. */
 static bool put_table(struct writer *w)
 {
     lua_State *L = w->L;

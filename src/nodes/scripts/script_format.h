@@ -7,8 +7,9 @@
 #include <stddef.h>
 
 /* Works like vsnprintf for the conversions c, d, i, o, u, x, X, e, E, f, g, G, s and p, with flags, a width, a
- * precision of at most 99 and the length l. %p shows only the low half of an address, which is equal on all replicas.
- * With `negative_nan`, every NaN is written with a minus sign, whichever sign the processor gave it. */
+ * precision of at most 99 and the length modifier l. `room` is the size of `out`. %p shows only the low 32 bits of an
+ * address, which are equal on all replicas. With `negative_nan`, every NaN is written with a minus sign, whichever sign
+ * the processor gave it. */
 int script_format(char *out, size_t room, bool negative_nan, const char *format, va_list arguments);
 
 #endif

@@ -83,7 +83,8 @@ void script_sha(slice_t text, char hex[SCRIPT_SHA_BYTES + 1])
     hex[SCRIPT_SHA_BYTES] = '\0';
 }
 
-/* Resets the Lua state and the meter. Until run_end(), Lua may be called, and may jump to s->meter.abort_jump. */
+/* Resets the Lua state and the work counter for a new run. Lua may be called only between this and run_end(), and the
+ * caller must first set s->meter.abort_jump, to which an aborted script jumps. */
 static void run_begin(struct scripts *s, const struct script_host *host)
 {
     syn_assert(meter == NULL);
@@ -126,8 +127,8 @@ static void put_list_global(lua_State *L, const char *name, const slice_t *items
     lua_setglobal(L, name);
 }
 
-/* The message handler of a run. Like Redis, it records the script line that raised the error, or that called the C
- * function which did. */
+/* The error handler that lua_pcall calls when a script fails. Like Redis, it records the script line that raised the
+ * error, or that called the C function which did. */
 static int on_error(lua_State *L)
 {
     struct scripts *s = script_running();

@@ -1,8 +1,9 @@
-/* Runs Redis Lua scripts inside a replicated state machine (docs/internals/scripts.md).
+/* Runs users' Redis Lua scripts inside a replicated state machine (docs/internals/scripts.md).
  *
- * A run depends only on its text, keys and arguments and on the host's replies, so equal inputs give equal bytes on
- * every machine. Its work is limited, and is counted instead of timed, so it stops at the same point everywhere. No
- * state carries over from one run to the next. */
+ * A run depends only on its text, keys and arguments and on the replies of the host, which executes the script's
+ * commands. Equal inputs therefore give equal bytes on every machine. A run's "work", an estimate of its CPU time, is
+ * limited. It is counted instead of timed, so a script stops at the same point everywhere. No state carries over from
+ * one run to the next. */
 #ifndef SYN_NODES_SCRIPTS_SCRIPTS_H
 #define SYN_NODES_SCRIPTS_SCRIPTS_H
 
@@ -12,9 +13,9 @@
  * same thread. From then on it may be used only on that thread. */
 struct scripts;
 
-/* Creates an engine. `memory` must return a region that begins at a multiple of 4 GiB, which the engine never frees. If
- * `memory` is NULL, the engine searches for one with malloc, which briefly needs up to 4 GiB of untouched address
- * space. */
+/* Creates an engine. The callback `memory` supplies Lua's memory, which the engine never frees. Its address must be a
+ * multiple of 4 GiB, so that tables have the same order on all replicas (arena.h). If `memory` is NULL, the engine
+ * searches for such an address with malloc, which briefly needs up to 4 GiB of untouched address space. */
 struct scripts *scripts_new(void *(*memory)(size_t bytes));
 
 /* Frees the engine. Accepts NULL. */
@@ -40,8 +41,8 @@ struct script_request {
     uint32_t n_keys;
     const slice_t *args;
     uint32_t n_args;
-    /* The remaining work of a budget that several runs share, from which this run's work is subtracted. If it is NULL,
-     * the run has a limit of SCRIPT_WORK to itself. */
+    /* Points to the remaining work of a budget that several runs share. The run is limited to that amount, and
+     * subtracts what it used. If `work` is NULL, the limit is SCRIPT_WORK. */
     int64_t *work;
 };
 
@@ -53,8 +54,9 @@ void scripts_run(struct scripts *s, const struct script_request *request, const 
  * check it before proposing it. */
 bool scripts_compile(struct scripts *s, slice_t text, struct buf *error);
 
-/* Returns a number, never 0, that is equal for two engines that compute the same results and count the same work. It
- * runs some probe scripts, which takes about a millisecond. */
+/* Returns a hash, never 0, of the engine's behaviour, with which nodes check that they run scripts identically. It is
+ * equal for two engines that compute the same results and count the same work. It runs some test scripts, which takes
+ * about a millisecond. */
 uint64_t scripts_fingerprint(struct scripts *s);
 
 /* Returns all the work that this engine has counted so far, for running and for compiling. */
