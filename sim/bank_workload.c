@@ -52,8 +52,8 @@ static const char *account(uint32_t i)
     return NAMES[i];
 }
 
-/* Decodes the transfer in an operation: `accounts` encodes the source and the destination, and `owner` holds the
- * amount. For FORM_SWAP, `token` and `newest` hold the two new balances. */
+/* Decodes the transfer in an operation, which reuses fields of struct sim_op. `accounts` is source * ACCOUNTS +
+ * destination, and `owner` holds the amount. For FORM_SWAP, `token` and `newest` hold the two new balances. */
 static struct transfer transfer_of(const struct sim_op *o)
 {
     return (struct transfer){o->accounts / ACCOUNTS, o->accounts % ACCOUNTS, (int64_t)o->owner};
@@ -160,7 +160,7 @@ static void send_request(struct sim *s, struct sim_client *c, uint8_t form, uint
         o->newest = c->use_until_us + amount;
     }
     s->bank.asked += is_transfer(o);
-    /* An audit must see at least the transfers acknowledged so far. */
+    /* An audit must see at least the transfers acknowledged so far. `enqueue_index` is reused to hold that count. */
     o->enqueue_index = s->bank.done;
     TRACE(s, "client %u op %llu asks n%u: form %d, accounts %u", c->index, (unsigned long long)op, c->node + 1,
           (int)form, accounts);
@@ -191,7 +191,8 @@ void bank_next(struct sim *s, struct sim_client *c)
         idle(s, c);
         return;
     }
-    /* With node types, keys and locks are in different groups, so the visibility operations cannot run. */
+    /* If nodes have different NODE_TYPEs, keys and locks are in different groups. The operations of check_visibility.c
+     * write both together, so they cannot run. */
     if (!s->healed && !s->has_node_types && prng_chance(&c->prng, 600000)) {
         uint64_t mark = 0;
         uint8_t form = visibility_choose(s, c, &mark);
@@ -254,7 +255,8 @@ void bank_on_ok(struct sim *s, struct sim_client *c, struct sim_op *o, slice_t r
     } else if (o->mode == FORM_AUDIT) {
         check_balances(s, o, r);
     } else if (o->mode == FORM_READ && next_number(&r, &from_balance) && next_number(&r, &to_balance)) {
-        /* The client's `value` and `use_until_us` fields hold the two balances until FORM_SWAP uses them. */
+        /* The client's `value` and `use_until_us` fields are reused to hold the two balances until FORM_SWAP needs
+         * them. */
         c->value = (uint64_t)from_balance;
         c->use_until_us = (uint64_t)to_balance;
     }

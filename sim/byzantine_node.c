@@ -24,7 +24,8 @@ static uint64_t forged;
 
 static bool record_committed(struct replica *r, struct entry *out)
 {
-    /* The header of an ENTRY_REQUEST: the requester, then the log time (nodes/base_node/groups.h). */
+    /* The prefix of an ENTRY_REQUEST: 13 bytes that identify the request, then its Unix time
+     * (nodes/base_node/groups.h). */
     enum { REQUESTER_BYTES = 13 + 8 };
     bool has_output = PBFT.take_committed(r, out);
     if (has_output && out->type == ENTRY_REQUEST && out->payload.len > REQUESTER_BYTES + 1 &&
@@ -41,7 +42,7 @@ static void forge(struct replica *r, uint64_t now_ms)
     const struct buf *from = &seen_ops[prng_below(&rng, n_seen_ops < HISTORY ? n_seen_ops : HISTORY)];
     struct buf b = {0};
     uint64_t number;
-    buf_put_u64(&b, 0); /* The log time prefix, which PBFT discards. */
+    buf_put_u64(&b, 0); /* The timestamp that starts every proposal. PBFT discards it. */
     buf_append_slice(&b, buf_slice(from));
     uint8_t *op = b.ptr + 8;
     switch (prng_below(&rng, 3)) {

@@ -1,5 +1,6 @@
-/* Checks a group's clocks against simulated time whenever its Raft leader changes (docs/internals/time.md). Failure
- * messages name one of these properties:
+/* Checks a group's clocks against simulated time whenever its Raft leader changes (docs/internals/time.md). A group has
+ * two: log time stops while the group has no leader, and key time, by which keys expire, also counts that downtime.
+ * Failure messages name one of these properties:
  *
  * C1: with a deadline pending, the new leader's log time is at most one second behind the old leader's.
  * C2: log time does not run faster than real time.
@@ -61,8 +62,8 @@ void clock_check_turn(struct sim *s, const struct sim_node *n)
             old->at_us = 0;
         }
         old->term = now.term;
-        /* Sample only clock values that the leader has recorded. A leader whose tick entry is stuck on a disk or in the
-         * network counts as failed. */
+        /* Sample the clocks only while the leader is up to date with the periodic log entries that record them. If such
+         * an entry is stuck on a disk or in the network, the leader counts as having failed at the previous sample. */
         if (now.recorded) {
             *old = (struct clock_sample){now.term,
                                          s->now_us,

@@ -31,8 +31,9 @@ bool divergence_is_planted(const struct sim *s, const struct sim_node *n)
     return s->planted.node == n->index + 1 && !s->planted.repaired;
 }
 
-/* Alters the node's replica of group 0, if it has the role that --diverge asks for. Resetting the lock digest has the
- * same effect as an entry that produced a different result on this replica. */
+/* Makes the node's replica of group 0 diverge, if it has the role (leader or follower) that --diverge asks for.
+ * Replicas compare a running digest of the results of lock operations, so resetting it has the same effect as an entry
+ * that produced a different result here. */
 static void plant_divergence(struct sim *s, struct sim_node *n)
 {
     const struct consensus *c = node_consensus(n->node, 0);

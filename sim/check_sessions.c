@@ -52,8 +52,8 @@ static struct sim_session *session_of(struct sim *s, uint64_t id)
     return x;
 }
 
-/* Records that a session has left the table and, unless its client ended it, checks that it did not expire early.
- * `leader_us` is when the leader that wrote the entry took office. */
+/* Records that a session has left group 0's session table and, unless its client ended it, checks that it did not
+ * expire early. `leader_us` is when the node that wrote the entry became leader. */
 static void on_session_ended(struct sim *s, struct sim_session *x, uint64_t leader_us)
 {
     uint64_t min_lifetime_us = x->ttl_ms * 10ull * (100 - TTL_MARGIN_PERCENT);

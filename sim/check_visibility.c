@@ -22,7 +22,8 @@ enum { LOCK_MS = 1500, WRITES_OF_PIPELINE = 2 };
 #define LOCK "{bank}marks"
 #define OWNER "mark:"
 
-/* An operation keeps its mark in `owner`, and counts the successful replies before its last one in `token`. */
+/* These operations reuse two fields of struct sim_op: `owner` holds the mark, and `token` counts the successful replies
+ * before the last one. */
 
 uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
 {
@@ -31,7 +32,8 @@ uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark)
                                     VISIBILITY_GET_B, VISIBILITY_GET_B,  VISIBILITY_INFO,     VISIBILITY_INFO};
     uint8_t form = FORMS[prng_below(&c->prng, sizeof FORMS)];
     if (form == VISIBILITY_PIPELINE && s->cache->back) {
-        form = VISIBILITY_EXEC; /* Write-back caching may lose a plain write. */
+        /* Use a transaction instead, because write-back caching may lose a write outside one. */
+        form = VISIBILITY_EXEC;
     }
     if (form >= VISIBILITY_GET_A) {
         return form;
@@ -90,9 +92,9 @@ uint32_t visibility_leading_replies(const struct sim_op *o)
     }
 }
 
-/* Fails the run if a mark was missed after it had been seen. A pipeline counts only once both its writes are
- * acknowledged, which may happen after a reader sees the mark. Runs with upgrades are exempt, because older releases
- * guarantee neither property. */
+/* Fails the run if a read could miss the write with this mark after a client had seen it. A pipeline counts only once
+ * both its writes are acknowledged, which may happen after a reader sees the mark. Runs with upgrades are exempt,
+ * because older releases guarantee neither T-seen nor T-order. */
 static void check_mark(struct sim *s, uint64_t mark)
 {
     const struct sim_marker *m = &s->bank.marks[mark];
@@ -107,8 +109,8 @@ static bool has_bit(slice_t value, uint64_t mark)
     return mark / 8 < value.len && (value.ptr[mark / 8] & 0x80 >> mark % 8) != 0;
 }
 
-/* Returns true if some node could serve `key` from its cache without the mark. Clients rarely read in the short time in
- * which a cached copy could be stale, so the caches are inspected directly. */
+/* Returns true if some node could serve `key` from its cache without the mark's bit set. Clients rarely read in the
+ * short time in which a cached copy could be stale, so the caches are inspected directly. */
 static bool some_line_misses(const struct sim *s, slice_t key, uint64_t mark)
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {

@@ -5,8 +5,8 @@
 
 #include "sim_internal.h"
 
-/* The kinds of visibility operation, stored in sim_op.mode. Their values are above those of bank_workload.c, and the
- * read-only kinds come last. */
+/* The kinds of visibility operation, stored in sim_op.mode. That field also holds the kinds of bank_workload.c, so
+ * these values start above those. The read-only kinds come last. */
 enum visibility_op {
     VISIBILITY_EXEC = 32,
     VISIBILITY_SCRIPT,
@@ -27,7 +27,7 @@ static inline bool is_visibility_op(const struct sim_op *o)
 uint8_t visibility_choose(struct sim *s, struct sim_client *c, uint64_t *mark);
 /* Appends the commands of an operation to `out`. */
 void visibility_write(const struct sim_op *o, struct buf *out);
-/* Returns the number of replies that precede the operation's last one. */
+/* Returns the number of replies that precede the operation's last one. An operation may consist of several commands. */
 uint32_t visibility_leading_replies(const struct sim_op *o);
 /* Records one of the replies that precede the operation's last one. */
 void visibility_on_leading_reply(struct sim *s, struct sim_op *o, slice_t reply);

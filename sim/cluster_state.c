@@ -34,7 +34,8 @@ static bool replica_settled(const struct sim_node *n, uint32_t g, const struct c
            node_state_hash(n->node, g) == state;
 }
 
-/* Under PBFT a replica that executes everything may still wait for a view alone, without voting (pbft.md, L3). */
+/* Returns true if a PBFT replica is waiting for a view change or has timed out in its view. Such a replica can be up to
+ * date without voting, so equal state alone does not show that the group has recovered (pbft.md, L3). */
 static bool is_outside_view(const struct sim_node *n, uint32_t g)
 {
     struct consensus_status st;
@@ -62,7 +63,7 @@ static const struct sim_node *find_stale_replica(const struct sim *s, uint32_t g
 }
 
 /* Returns true if every group has a leader, and each live replica in its configuration has applied the leader's whole
- * log and has the same digest (raft.md, R16). Otherwise writes the reason to `why`. */
+ * log and has the same state (raft.md, R16). Otherwise writes the reason to `why`. */
 bool agreement_settled(struct sim *s, char *why, size_t size)
 {
     for (uint32_t g = 0; g < s->n_groups; g++) {
@@ -157,7 +158,8 @@ bool sim_node_is_whole(const struct sim *s, const struct sim_node *n)
 {
     bool whole = node_is_whole(n->node);
     for (uint32_t g = 0; g < s->n_groups; g++) {
-        /* The disk is checked too, because the running process may have rejoined a group without having persisted that
+        /* A replica that lost its disk may not vote until it has rejoined its group, and stores AMNESIAC_VOTE until
+         * then. The disk is checked too, because the running process may have rejoined without having persisted that
          * yet. */
         whole = whole && n->durable[g].vote != AMNESIAC_VOTE && !is_awaited(s, n, g);
     }

@@ -1,5 +1,5 @@
-/* Simulates clusters in which each node, including one added later, has its own NODE_TYPE, which a rolling restart may
- * change.
+/* Simulates clusters in which each node, including one added later, has its own NODE_TYPE: the set of services (locks,
+ * queues, cache) that it runs. A rolling restart may change it.
  *
  * Some groups then have only one replica, so in these runs no node loses its disk or is removed, and all nodes are
  * running at the end. */
@@ -22,7 +22,8 @@ static void draw_node_types(struct sim *s)
         s->serves[i] = (uint32_t)prng_range(&g, 1, all);
         some |= i < s->n_nodes ? s->serves[i] : 0;
     }
-    s->serves[prng_below(&g, s->n_nodes)] |= all & ~some; /* Clients use every service. */
+    /* Clients use every service, so one random node gets those that no node has. */
+    s->serves[prng_below(&g, s->n_nodes)] |= all & ~some;
 }
 
 void node_types_shape(struct sim *s)

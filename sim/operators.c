@@ -72,7 +72,7 @@ void operators_open(struct sim *s)
                                         .request_timeout_ms = 2000,
                                         .max_retries = 3};
     if (w->any) {
-        s->on[FAULT_OP_REMOVE] = false; /* The acts control membership instead. */
+        s->on[FAULT_OP_REMOVE] = false; /* The operator alone changes the membership. */
     }
     if (w->on[SIM_ACT_GROW] && s->o.groups == 0 && prng_chance(&w->prng, 500000)) {
         /* With many groups, at least one is likely to end up entirely on the new nodes. */
@@ -212,7 +212,8 @@ void operators_options(struct sim *s, struct sim_node *n)
     const struct operator_settings *x = &n->settings;
     struct node_options *o = &n->opt;
     uint32_t listed = o->n_members;
-    /* A node with an empty disk that lists only itself would bootstrap a new cluster, as operating.md warns. */
+    /* With SIM_ACT_OLD_LISTS a restarted node keeps its outdated member list. The exception is a node with an empty
+     * disk that lists only itself, because it would bootstrap a new cluster, as operating.md warns. */
     bool alone = listed == 1 && sim_storage_is_empty(n->disk);
     if (n->life == 0 || alone || !s->operators->on[SIM_ACT_OLD_LISTS]) {
         list_members(s, n, o);
@@ -303,8 +304,8 @@ static bool plan_replace(struct sim *s, struct operators *w)
     }
     s->wiped_node = i + 1;
     uint32_t to = new_nodes(s, 1);
-    /* Add before removing where necessary: starting a node with fewer members than replicas would lower the replication
-     * factor. */
+    /* Add the new member first if removing the old one would leave fewer members than the replication factor, because
+     * starting a node in that state would lower the factor. Otherwise the order is random. */
     bool first = operators_members(s) <= w->now.factor || prng_chance(&w->prng, 500000);
     plan_add(w, STEP_RETIRE, i, 0);
     plan_add(w, first ? STEP_ADD : STEP_REMOVE, first ? to : i, 0);
@@ -353,7 +354,8 @@ static bool plan_old_copy(struct sim *s, struct operators *w)
     return true;
 }
 
-/* Plans to add and remove many node names that have no machine, as a cluster would accumulate over a long lifetime. */
+/* Plans to add and remove many members that never start, so that the cluster accumulates removed names as it would over
+ * a long lifetime. */
 static bool plan_names(struct operators *w)
 {
     for (uint32_t i = 0; i < NAMES_AT_ONCE; i++) {
@@ -402,13 +404,14 @@ static bool plan_act(struct sim *s, enum sim_act a)
         plan_add(w, STEP_SHRINK, random_member(s, &w->prng), 0);
         return true;
     case SIM_ACT_OLD_LISTS:
-        return false; /* This act has no plan; see operators_options. */
+        return false; /* This act has no steps: operators_options applies it at each restart. */
     default:
         SYN_UNREACHABLE();
     }
 }
 
-/* Plans a random enabled act that is possible in the cluster's current state, if the previous act has settled. */
+/* Plans a random enabled act that is possible in the cluster's current state. Does nothing until the previous act has
+ * finished and every group has its intended replicas. */
 static void begin_act(struct sim *s)
 {
     struct operators *w = s->operators;
@@ -523,8 +526,8 @@ static bool restarted(struct sim *s, struct sim_node *n, const struct step *x)
     return n->up && n->life != w->boot_id;
 }
 
-/* Returns true if a client is waiting for a reply or, with `retried`, for the reply to a retried request. Retries are
- * deduplicated for only two minutes, so none may span a long sleep. */
+/* Returns true if a client is waiting for a reply or, with `retried`, for the reply to a retried request. The server
+ * recognizes a retry for only two minutes, so one that spanned a long STEP_SLEEP could be applied twice. */
 static bool clients_wait(const struct sim *s, bool retried)
 {
     for (uint32_t i = 0; i < s->n_clients; i++) {

@@ -43,11 +43,13 @@ struct operators {
     /* The index of the current step, and the number of steps in the plan. */
     uint32_t at, count;
     uint64_t since_us; /* When the current step began. */
+    /* The number of refusals (STEP_REMOVE) or unsuccessful checks (STEP_RESTORE) in the current step. */
     uint32_t tries;
-    uint64_t boot_id; /* For STEP_RESTART: the `life` of the process being stopped. */
+    uint64_t boot_id; /* For STEP_RESTART: the node's start count (`life`) before the restart. */
     bool begun;       /* The current step has started. */
     bool quiet;       /* Clients start no new requests. */
-    uint32_t names;   /* How many names without a machine have been used. */
+    /* The number of node names that plan_names has added and removed without ever starting such a node. */
+    uint32_t names;
     /* The settings that a node gets at its next start. */
     struct operator_settings now;
     struct sim_storage *copy; /* The disk saved by STEP_COPY. Owned. */
@@ -71,12 +73,12 @@ bool operators_restore(struct sim *s, struct sim_node *n);
 void operators_answered(struct sim *s, struct sim_client *c, const struct sim_op *o);
 /* Appends the operation's CLUSTER.ADD or CLUSTER.REMOVE command to `out`. */
 void operators_write(const struct sim_op *o, struct buf *out);
-/* Returns the number of cluster members, not counting one whose removal a fault has requested. */
+/* Returns the number of cluster members, not counting one that the fault FAULT_OP_REMOVE has asked to remove. */
 uint32_t operators_members(const struct sim *s);
-/* Returns true while a plan or its effects are in progress. */
+/* Returns true while a plan has steps left, or replicas are still moving as a result of one. */
 bool operators_busy(const struct sim *s);
-/* Returns true if no node may stay down permanently. For example, a change of the replication factor waits until every
- * member is running the newest release. */
+/* Returns true if the run can finish only with every node up, so that no fault may stop one permanently. For example, a
+ * change of the replication factor waits until every member is running the newest release. */
 bool operators_need_all(const struct sim *s);
 /* Returns true if every group has its intended replicas and no step is left. Otherwise writes the reason to `why`. */
 bool operators_settled(struct sim *s, char *why, size_t size);

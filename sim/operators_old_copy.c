@@ -1,8 +1,9 @@
 /* Simulates an operator who restores a node from an earlier copy of its disk (docs/internals/raft.md, "An old copy").
  *
- * The cluster can detect this only if the peers know of later writes. The copy is therefore taken while no write is in
- * progress, and restored only when every peer has recorded on disk that the node wrote more than LONELY_BLOCKS further
- * blocks. That is more than the node can write in a few starts without reaching a peer. */
+ * Nodes report the length of their log, in blocks, to their peers, and the cluster detects a restored disk only if the
+ * peers know of a longer log. The copy is therefore taken while no write is in progress, and restored only when every
+ * peer has recorded on disk that the node wrote more than LONELY_BLOCKS further blocks. The restored node cannot make
+ * up that difference in a few starts without reaching a peer. */
 #include "operators.h"
 
 #include "nodes/base_node/membership/cluster_version.h"
@@ -14,7 +15,7 @@ static bool peers_saw_later_writes(const struct sim *s, const struct sim_node *n
 {
     for (uint32_t i = 0; i < s->n_nodes; i++) {
         const struct sim_node *o = &s->nodes[i];
-        /* At cluster version 1, a link need not report the length of the node's log. */
+        /* At cluster version 1, nodes may not report the length of their log to their peers. */
         bool reports_log_length = o->up && node_cluster_version(o->node) > CLUSTER_VERSION_FIRST;
         if (o != n && !o->off &&
             (!reports_log_length ||

@@ -1,5 +1,5 @@
-/* The disk of a simulated node, and the faults that can be injected into it. This module chooses the store that the
- * simulator uses, and no other file in sim/ depends on that choice. */
+/* The disk of a simulated node, and the faults that can be injected into it. This module chooses the storage backend
+ * that the simulator uses, and no other file in sim/ depends on that choice. */
 #ifndef SYN_SIM_SIM_STORAGE_H
 #define SYN_SIM_SIM_STORAGE_H
 

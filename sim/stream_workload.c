@@ -164,8 +164,8 @@ static void send_random_commands(struct sim *s, struct sim_client *c)
     wait_for(s, c, op);
 }
 
-/* Returns true if the node is running and treats streams as keys. A new cluster enables that only after all members
- * report support for it, and each node learns of the new cluster version separately. */
+/* Returns true if the node is running and accepts key commands such as DEL on streams. A new cluster enables that only
+ * after all members report support for it, and each node learns of the new cluster version separately. */
 static bool supports_stream_keys(struct sim *s, uint32_t node)
 {
     const struct sim_node *n = &s->nodes[node];
@@ -255,7 +255,7 @@ static bool read_entries(struct sim *s, struct reader *r, uint32_t count, uint64
             return false;
         }
         *hash = cache_hash(*hash, v.str);
-        /* Record when the entry was first read: its XADD must have taken effect by then. */
+        /* Record in `grant_us` when the entry was first read: its XADD must have taken effect by then. */
         s->ops[op].grant_us = s->ops[op].grant_us != 0 ? s->ops[op].grant_us : s->now_us;
     }
     return reader_done(r);
@@ -319,9 +319,11 @@ void streams_on_error(struct sim *s, struct sim_op *o, slice_t text)
  * client. */
 enum { W_HASH, W_LEN, W_TTL, W_ID, W_COUNT };
 
-/* A stream that contains an entry which no client ever read cannot match any XRANGE result. All such streams share the
- * hash HASH_UNSEEN, so that the search need not try every order of those entries. */
-#define UNSEEN (UINT64_C(1) << 63) /* A flag in arg[2], next to the entry ID. */
+/* The hash of a stream that contains an entry which no client ever read is HASH_UNSEEN. No XRANGE returned such a
+ * stream, so its exact contents do not matter, and the linearizability search need not try every order of those
+ * entries. */
+/* Marks an XADD whose entry no client read. It shares wgl_op.arg[2] with the entry ID. */
+#define UNSEEN (UINT64_C(1) << 63)
 enum { HASH_UNSEEN = 1 };
 
 static void model_init(struct wgl_state *st)
@@ -374,6 +376,9 @@ static bool model_set_ttl(uint64_t *w, const struct wgl_op *op, uint64_t ttl)
     return result_matches(op, applies);
 }
 
+/* Applies one operation to the model, and returns false if its result is impossible in this state. arg[0] selects the
+ * stream of the pair. For XADD, arg[1] is the operation's number and arg[2] the entry ID. For PEXPIRE and MODEL_EXPIRY,
+ * arg[2] is the earliest time of the expiry. */
 static bool model_step(struct wgl_state *st, const struct wgl_op *op)
 {
     uint64_t *w = &st->w[op->arg[0] * W_COUNT], *other = &st->w[(op->arg[0] ^ 1u) * W_COUNT];
@@ -444,8 +449,8 @@ static size_t to_model_ops(const struct sim *s, uint64_t op, struct wgl_op *out)
                              .return_at = o->return_us,
                              .arg = {o->resource % 2},
                              .result = o->token};
-    /* Only an XADD whose entry was read keeps its operation number, so the search can treat identical operations as
-     * one. */
+    /* An XADD whose entry no client read gets 0 instead of its operation number. Such XADDs then look alike, so the
+     * linearizability search can treat them as interchangeable. */
     if (adds) {
         out[0].arg[1] = o->grant_us != 0 ? op : 0;
         out[0].arg[2] = (done ? o->newest : 0) | (o->grant_us == 0 ? UNSEEN : 0);

@@ -5,10 +5,11 @@
  * drawn from their own random generator. */
 #include "sim_cache.h"
 
-/* The range of each lowered limit, chosen so that the guarantees to clients still hold. Some limits keep their
- * defaults: consumers, which the queue model does not count; free_locks, because a token older than those remembered
- * cannot be distinguished from a new one; and positions and consumer_groups, because a late client would be refused
- * permanently. */
+/* The range of each lowered limit, chosen so that the guarantees to clients still hold. These limits are never lowered:
+ * - BOUND_CONSUMERS, because the queue checker does not count consumers.
+ * - BOUND_FREE_LOCKS, because a fencing token older than those remembered cannot be distinguished from a new one.
+ * - BOUND_POSITIONS and BOUND_CONSUMER_GROUPS (consumer groups per partition and per topic), because a client that
+ * arrives late would be refused permanently. */
 static const struct tiny {
     uint8_t bound;
     uint32_t min, max;
@@ -45,8 +46,8 @@ static const struct tiny {
     {BOUND_SCRIPT_BUDGET, 1, 40000},
 };
 
-/* Counts a limit as reached if a part of `bytes` bytes has the maximum size. This is for limits that split data into
- * parts instead of refusing it. */
+/* Counts the limit `which` as reached, for the run's statistics, if a part of `bytes` bytes has the maximum size. This
+ * is for limits that split data into parts instead of refusing it. */
 void tiny_limits_count_part(struct sim *s, enum bound which, size_t bytes)
 {
     bound_reached(&s->bounds, which, bytes);
