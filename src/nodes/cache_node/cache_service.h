@@ -27,7 +27,7 @@ void cache_set_tracing(struct node *n, bool on);
 void cache_check_invariants(const struct node *n, const struct node_group *g);
 
 /* Resends at once the cache requests that are in flight to the group's home (the directory of cached copies at its
- * leader), because they may have been lost. */
+ * leader). Called when the leader may have changed. */
 void cache_home_moved(struct node *n, struct node_group *g);
 
 /* On the leader, returns the log index up to which all cached copies of overwritten values have been invalidated, or 0
