@@ -1,5 +1,6 @@
-/* Maintains a group's log time and key time: writes ticks while the group is idle, and accounts for downtime after a
- * leader change.
+/* Maintains a group's two clocks: log time, which runs only while the group has a leader, and key time, which also
+ * counts downtime. An idle leader writes ticks, entries that only record the log time. A new leader accounts for the
+ * time since the last entry. The origin (origin_ms) is the Unix time at which key time was 0.
  *
  * Invariants:
  * - Downtime changes only in an entry, and under Raft only in a leader's first one, before it serves anything.
@@ -17,12 +18,15 @@ enum {
      * ms. The grid lets the ticks of several groups share one disk write. */
     TICK_MS = 601,
     TICK_GRID_MS = 300,
-    ORIGIN_SLACK_MS = 50, /* The origin is corrected when it is off by more than this. */
-    /* A new leader counts this much less elapsed time, to cover the slack and the drift of clock samples. */
+    ORIGIN_SLACK_MS = 50, /* origin_ms is corrected when it differs from the wall clocks by more than this. */
+    /* A new leader subtracts this from the time that it measures since the last entry. It allows for ORIGIN_SLACK_MS
+     * and for the drift of clock samples, so that no key expires early. */
     RESUME_MARGIN_MS = 100,
-    CLOCKS_RETRY_MS = 50,    /* How often a new leader polls its peers while it knows none of their clocks. */
-    CLOCKS_WAIT_MS = 2000,   /* How long a node that has just started waits for the clocks of its peers. */
-    PBFT_STEP_MS_MAX = 2000, /* While ticks are due, a longer gap between two entries is an outage. */
+    CLOCKS_RETRY_MS = 50,  /* How often a new leader polls its peers while it knows none of their clocks. */
+    CLOCKS_WAIT_MS = 2000, /* How long a node that has just started waits for the clocks of its peers. */
+    /* Under PBFT, entries follow each other faster than this while a deadline is pending, so a longer gap means that
+     * the cluster was down. */
+    PBFT_STEP_MS_MAX = 2000,
 };
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
@@ -116,13 +120,14 @@ static bool propose(struct node *n, struct node_group *g, const struct group_clo
 
 bool group_clock_is_resuming(const struct node *n, const struct node_group *g)
 {
-    /* The replica may not have applied the entry that sets the origin yet, so only the cluster version can show that
-     * there is none. */
+    /* A group whose clock has no origin_ms yet needs no wait. But a new leader may not have applied the entry that sets
+     * it, so `anchored` cannot be trusted here. Only an old cluster version proves that there is no such entry. */
     return g->may.keep_time && !g->ready && !g->clock_duty.resumed && cluster_version_of(n, g) >= FEATURE_CLOCK;
 }
 
-/* After a restart of the whole cluster, the first majority may include a wrong clock, and a node that leads alone has
- * no other clock yet. Downtime can only be counted once, so it is worth waiting a moment for more clocks. */
+/* Returns true if a new leader should wait for more peers' wall clocks before it measures the downtime. After a restart
+ * of the whole cluster, the first majority may include a wrong clock, and a node that leads alone has no other clock
+ * yet. The measurement cannot be corrected later, so a short wait is worthwhile. */
 static bool waits_for_clocks(const struct node *n)
 {
     bool more_may_come = n->wall.clocks < n->opt.n_members && n->now_ms < n->started_ms + CLOCKS_WAIT_MS;
@@ -139,8 +144,9 @@ static bool leads_alone(const struct node_group *g)
     return voters == 1;
 }
 
-/* The previous leader may have been idle for up to the idle limit, so that much of the elapsed time is log time. The
- * rest is downtime. */
+/* Proposes a new leader's first clock entry, which splits the time since the last entry into two parts. The previous
+ * leader may have been running without writing entries for up to idle_limit_ms, so that much is added to log time. The
+ * rest counts as downtime. */
 static void propose_resume(struct node *n, struct node_group *g)
 {
     uint64_t elapsed = elapsed_ms(g, wall_low_ms(n));
@@ -172,8 +178,8 @@ bool group_clock_resume(struct node *n, struct node_group *g)
     }
     wall_clock_update(n);
     if (!wall_clock_is_confirmed(n) && !leads_alone(g)) {
-        /* Serving without a second clock would lose the downtime for good. The peers that elected this node can also
-         * report their clocks, so poll them again soon. */
+        /* The downtime is measured only now, and this node's wall clock alone is not trusted for it. The peers that
+         * elected this node can also report their clocks, so poll them again soon. */
         n->wall.poll_ms = min_u64(n->wall.poll_ms, n->now_ms + CLOCKS_RETRY_MS);
     } else if (!waits_for_clocks(n)) {
         propose_resume(n, g);
@@ -183,8 +189,8 @@ bool group_clock_resume(struct node *n, struct node_group *g)
 
 /* --- A ready leader */
 
-/* Returns true, with the corrected clock, if the group has no origin yet or the wall clocks have drifted or been set.
- * Key time does not jump then: only the origin moves. */
+/* Returns true, with the corrected clock in *c, if origin_ms is not set yet, or no longer fits the wall clocks because
+ * they have drifted or been set. Only the mapping to Unix time changes, so no TTL jumps. */
 static bool needs_origin(const struct node *n, const struct node_group *g, struct group_clock *c)
 {
     if (!g->may.keep_time || !wall_clock_is_confirmed(n)) {
@@ -211,7 +217,9 @@ static uint64_t tick_at_ms(const struct node *n, const struct node_group *g)
     }
     uint64_t limit = idle_limit_ms(g);
     if (!wall_clock_is_precise(n) && group_next_due_ms(g) != UINT64_MAX) {
-        limit = 0; /* The next leader could not tell from the wall clocks how much time has passed. */
+        /* The wall clocks are too uncertain for the next leader to measure the idle time, so write ticks at the
+         * shortest interval. */
+        limit = 0;
     }
     if (limit == UINT64_MAX) {
         return UINT64_MAX;
@@ -252,8 +260,9 @@ void group_clock_tick(struct node *n, struct node_group *g)
 
 /* --- Applying entries */
 
-/* Under PBFT every entry carries a Unix time that a quorum has checked, so each replica derives both clocks from the
- * log. The protocol's own time stands still during a view change, but not while all replicas are down. */
+/* Under PBFT every entry carries two times. e->wall_ms is a Unix time that a quorum has checked. `entry_ms` is the
+ * protocol's own clock, which stops during a view change but keeps running while all replicas are down. Log time
+ * follows the protocol's clock, with long gaps shortened, and the remaining Unix time counts as downtime. */
 uint64_t group_clock_advance(struct node_group *g, const struct applied_op *e, uint64_t entry_ms)
 {
     if (e->requester == 0 || g->cluster_version < FEATURE_CLOCK) {

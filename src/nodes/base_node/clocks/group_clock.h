@@ -1,7 +1,8 @@
 /* Keeps a group's time across idle periods, leader changes and downtime (docs/internals/time.md).
  *
- * A group has two clocks. Log time runs while the group has a leader, and drives locks and queues. Key time is log
- * time plus the group's downtime, and drives the TTLs of keys. Before cluster version FEATURE_CLOCK they are equal. */
+ * A group has two clocks. Log time runs only while the group has a leader, and drives the deadlines of locks and
+ * queues. Key time also counts the group's downtime, and drives the TTLs of keys. Before cluster version FEATURE_CLOCK
+ * they are equal. A leader records them in clock entries (META_CLOCK). */
 #ifndef SYN_NODES_BASE_NODE_CLOCKS_GROUP_CLOCK_H
 #define SYN_NODES_BASE_NODE_CLOCKS_GROUP_CLOCK_H
 
@@ -14,15 +15,16 @@ struct applied_op;
 struct group_clock {
     uint64_t downtime_ms; /* Key time minus log time. It never decreases. */
     bool anchored;        /* True once origin_ms is known. */
-    int64_t origin_ms;    /* Unix time minus key time. */
-    uint64_t batch_ms;    /* PBFT only: the protocol's time of the newest operation. */
+    int64_t origin_ms;    /* The clock's origin: the Unix time at which key time was 0. */
+    uint64_t batch_ms;    /* PBFT only: the timestamp that consensus gave the newest applied operation. */
     uint64_t term;        /* PBFT only: the term of the newest operation. */
 };
 
 /* What a leader remembers about its own clock entries. It is zeroed at every leader change. */
 struct clock_duty {
     struct leader_entry entry;
-    bool resumed; /* This leader has accounted for the time before its election, and log time is running. */
+    /* This leader has proposed the entry that accounts for the time before its election, and log time is running. */
+    bool resumed;
 };
 
 /* The longest time for which a group with a pending deadline writes no entry. */
@@ -36,20 +38,24 @@ bool group_clock_load(struct group_clock *c, uint32_t version, struct reader *r)
 /* Replaces the group's clock, and passes the downtime on to its state machines. */
 void group_clock_set(struct node_group *g, const struct group_clock *c);
 
-/* Called on a new leader once it has applied all entries of earlier terms. Proposes an entry that accounts for the
- * time since the last of them, and returns false until that entry is applied. The leader must not serve until then. */
+/* Called on a new leader once it has applied all entries of earlier terms. Proposes a clock entry that adds the time
+ * since the last of them to the group's clocks, and returns false until that entry is applied. The leader must not
+ * serve until then, because keys that expired while the group was down would still appear to exist. */
 bool group_clock_resume(struct node *n, struct node_group *g);
 
 /* Returns true if this leader must refuse writes for now, because group_clock_resume may still move the clocks. */
 bool group_clock_is_resuming(const struct node *n, const struct node_group *g);
 
-/* Returns the monotonic time at which a ready leader must next call group_clock_duty, or UINT64_MAX for never. */
+/* Returns the monotonic time at which a leader that is serving requests must next call group_clock_duty, or UINT64_MAX
+ * for never. */
 uint64_t group_clock_wake_ms(const struct node *n, const struct node_group *g);
 
 /* Proposes a clock entry if one is due. Call it after the services have proposed their own entries. */
 void group_clock_duty(struct node *n, struct node_group *g);
 
-/* Proposes a tick, an entry that only records the log time, at once if a deadline depends on log time. */
+/* Proposes a tick, an entry that only records the group's current time, without waiting for the next regular one. A
+ * leader calls it before a leadership transfer, so that its successor continues from that time. Does nothing if no
+ * deadline is pending, a clock entry is in flight, or the disk is full. */
 void group_clock_tick(struct node *n, struct node_group *g);
 
 /* Returns the log time of the operation that is applied next, given the time that its entry carries. Under PBFT this
@@ -62,8 +68,8 @@ bool group_clock_apply(struct node *n, struct node_group *g, const struct applie
 /* A Raft leader's clocks, as the simulator's checkers see them. */
 struct clock_view {
     uint64_t term, log_ms, key_ms;
-    uint64_t idle_limit_ms; /* The lowest idle_limit_ms of all services (struct service). */
-    bool recorded;          /* The group has an origin, and no clock entry is due or in flight. */
+    uint64_t idle_limit_ms; /* The longest time that the services allow the group to go without an entry. */
+    bool recorded;          /* The group's origin_ms is known, and no entry is in flight or waiting for a retry. */
     bool precise;           /* The result of wall_clock_is_precise. */
     bool in_step;           /* Key time agrees with the wall clocks. */
     bool alone;             /* No other node's wall clock is known. */

@@ -16,7 +16,7 @@ enum {
     PRECISE_MS = 400,
 };
 
-/* Later times are refused, so that sums and differences of times cannot overflow. */
+/* A peer's Unix time above this value is refused, so that sums and differences of times cannot overflow. */
 static const uint64_t WALL_MS_MAX = UINT64_C(1) << 60;
 
 static void send_times(struct node *n, struct node_peer *p, uint8_t code, uint64_t requested_ms)

@@ -18,7 +18,8 @@ struct wall_offsets {
     int64_t low_ms, high_ms;
 };
 
-/* The last reading of one peer's wall clock. It outlives the link, so that a dead leader's clock still counts. */
+/* The last reading of one peer's wall clock. It is kept when the connection closes, so that a new leader can still use
+ * the clock of the leader that has just failed. */
 struct wall_sample {
     struct wall_offsets offsets;
     uint64_t taken_ms; /* When the reading arrived; 0 if there is none. */
@@ -32,7 +33,8 @@ struct wall_clock {
     uint64_t poll_ms;
 };
 
-/* Asks a linked peer for its wall clock. Does nothing under PBFT, or if either program is too old. */
+/* Asks a connected peer for its wall clock. Does nothing under PBFT, or if either node runs a release without
+ * FEATURE_CLOCK. */
 void wall_clock_poll(struct node *n, struct node_peer *p);
 
 /* Handles the payload of a FORWARD_ADMIN message. Returns false if it is neither a clock request nor a clock reply. */
@@ -44,7 +46,7 @@ void wall_clock_update(struct node *n);
 /* Returns true if another node's clock has contributed to the interval, or the cluster has no other member. */
 bool wall_clock_is_confirmed(const struct node *n);
 
-/* Returns true if the interval is confirmed and narrow enough to measure elapsed time with. */
+/* Returns true if wall_clock_is_confirmed is true, and the interval is narrow enough to measure elapsed time with. */
 bool wall_clock_is_precise(const struct node *n);
 
 #endif
