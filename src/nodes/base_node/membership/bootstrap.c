@@ -46,8 +46,8 @@ static uint64_t own_disk(const struct node *n)
     return n->opt.node_uuid;
 }
 
-/* Lists this node and the linked members that proposed `key`, with their current data directories, in ascending order
- * of ID. Returns their number. */
+/* Lists this node and the linked members that proposed the same `key` (see bootstrap_key), with their current data
+ * directories, in ascending order of ID. Returns their number. */
 static uint32_t collect_members(struct node *n, uint64_t key, struct initial_member out[NODE_MEMBERS_MAX])
 {
     uint32_t count = 0;
@@ -67,7 +67,7 @@ static uint32_t collect_members(struct node *n, uint64_t key, struct initial_mem
 }
 
 /* Returns the bootstrap key, a nonzero hash of the member IDs and REPLICATION_FACTOR. The other settings that must
- * match are covered by the cluster key in HELLO. */
+ * match on all nodes were already compared in HELLO. */
 static uint64_t bootstrap_key(const struct node *n)
 {
     struct initial_member all[NODE_MEMBERS_MAX] = {0};
@@ -180,8 +180,8 @@ static void create_bft_replica(struct node *n, bool lost)
     }
 }
 
-/* Computes every group's initial configuration from the sealed set. The current member list cannot be used, because it
- * may have changed since the other nodes bootstrapped. */
+/* Computes every group's initial configuration from the stored set of initial members. The current member list cannot
+ * be used, because it may have changed since the other nodes bootstrapped. */
 static void compute_initial_configs(const struct node *n, struct consensus_config *out)
 {
     struct layout_node nodes[NODE_MEMBERS_MAX] = {0};
@@ -226,8 +226,8 @@ static void create_groups(struct node *n)
              consensus_is_bft(n->opt.protocol) ? (replicas - 1) / 3 : (replicas - 1) / 2);
 }
 
-/* Restarts the node once the service layout is durable. The next start reads the layout from the cluster metadata and
- * continues the bootstrap. */
+/* Restarts the node once the service layout (which groups hold each service) is durable, because a running node cannot
+ * change it. The next start reads it from the cluster metadata and continues the bootstrap. */
 static void request_restart(struct node *n)
 {
     if (!n->stop_sent && cluster_meta_is_durable(n, n->bootstrap.restart_seq)) {
@@ -251,9 +251,10 @@ void bootstrap_adopt_layout(struct node *n, slice_t settings)
     }
 }
 
-/* Returns true if this node must wait for a reply to its proposal however long that takes. Every program that supports
- * a service layout replies to BOOTSTRAP_PROPOSE, and with a layout this node may be the only initial replica of a
- * group. */
+/* Returns true if this node must wait for a reply to its proposal without a time limit. Normally it gives up after
+ * JOIN_MS and joins as a new node. If the groups are divided among services, however, it may be the only initial
+ * replica of a group, which no other node could create. A reply is certain, because every release that can divide
+ * groups answers BOOTSTRAP_PROPOSE. */
 static bool expects_reply(const struct node *n)
 {
     return n->layout.n_classes > 0 && !consensus_is_bft(n->opt.protocol);
@@ -265,7 +266,8 @@ void bootstrap_start(struct node *n, bool has_state)
     bool unanswered = n->meta.n_initial_members == 0 && expects_reply(n);
     n->bootstrap = (struct bootstrap){.waiting = !has_state && !sealed && (n->cluster_id == 0 || unanswered),
                                       .warned_ms = n->now_ms};
-    if (sealed && !has_state) { /* The node stopped after sealing, before it created its groups. */
+    /* The node stopped after it stored the initial members, but before it created its groups. */
+    if (sealed && !has_state) {
         n->bootstrap.sealed_seq = cluster_meta_mark_dirty(n);
     }
 }

@@ -19,16 +19,18 @@ struct bootstrap {
     bool waiting; /* This node has no state and belongs to no cluster yet. */
     /* The hash of the initial members and their data directories, as last proposed; 0 while a member is missing. */
     uint64_t set_hash;
-    /* The cluster metadata write that stores the service layout. The node restarts once that write is durable. 0 if no
-     * restart is needed. */
+    /* The sequence number of the metadata write that stores how the groups are divided among services. The node
+     * restarts once that write is durable, because the division cannot change while it runs. 0 if no restart is
+     * needed. */
     uint64_t restart_seq;
-    /* The cluster metadata write that stores the sealed set. The groups are created once that write is durable. 0 if no
-     * such write is pending. */
+    /* The sequence number of the metadata write that stores the agreed set of initial members. The groups are created
+     * once that write is durable. 0 if no such write is pending. */
     uint64_t sealed_seq;
     uint64_t log_seq; /* The log write that holds the groups' first entries; 0 if none is pending. */
+    /* When the proposal is sent again, and when a warning about the wait was last logged. */
     uint64_t retry_ms, warned_ms;
-    /* When this node stops waiting to be named an initial member, and joins as a new node; 0 until it has learned of an
-     * existing cluster. */
+    /* An empty node that finds an existing cluster may be one of its initial members. At this time it stops waiting for
+     * a peer to confirm that, and joins as a new node. 0 until it has found such a cluster. */
     uint64_t join_deadline_ms;
 };
 
@@ -47,7 +49,8 @@ struct peer_bootstrap {
 /* Initializes the bootstrap state when the node starts. `has_state` is false if it started with an empty disk. */
 void bootstrap_start(struct node *n, bool has_state);
 
-/* Advances the bootstrap: sends proposals, seals the member set and creates the groups. Called in every turn. */
+/* Advances the bootstrap: sends proposals, stores the set of initial members once all agree on it, and then creates the
+ * groups. Called in every turn. */
 void bootstrap_duty(struct node *n);
 
 /* Returns when the proposal must be sent again, or UINT64_MAX if this node is not waiting to bootstrap. */
@@ -60,8 +63,8 @@ void bootstrap_receive(struct node *n, struct node_peer *p, struct reader *r);
  * bootstrap then creates this node's replicas, so a message from one of the peer's leaders must not create them. */
 bool bootstrap_expects(const struct node *n, const struct node_peer *p);
 
-/* Adopts the service layout from the creation settings of an existing cluster, and restarts the node once the layout is
- * stored. Logs an error if this program does not understand the layout. */
+/* Adopts an existing cluster's division of groups among services (service_layout.h) from that cluster's `settings`, and
+ * restarts the node once it is stored. Logs an error if this release does not understand it. */
 void bootstrap_adopt_layout(struct node *n, slice_t settings);
 
 /* Reads a group's initial configuration from entry 1 of its recovered log. Returns false if the log does not contain

@@ -1,5 +1,5 @@
-/* Encodes and decodes the cluster metadata file, KNOWN, and writes it one version at a time (docs/internals/disk.md,
- * "Known").
+/* Encodes and decodes the cluster metadata file, KNOWN, and writes it, with at most one write in flight
+ * (docs/internals/disk.md, "Known").
  *
  * Invariant: an action that depends on a stored fact waits until cluster_meta_is_durable returns true. */
 #include "nodes/base_node/membership/cluster_meta.h"
@@ -15,8 +15,8 @@
 #include "nodes/node_state.h"
 #include "utils/mutant.h"
 
-/* META_FORMAT_WITH_TYPES adds each initial member's NODE_TYPE. It is a separate format so that programs without support
- * for service layouts refuse to start on such a directory. */
+/* META_FORMAT_WITH_TYPES adds each initial member's NODE_TYPE, and is used if the groups are divided among services. It
+ * is a separate format so that releases that cannot divide groups refuse to start on such a directory. */
 enum { META_FORMAT = 1, META_FORMAT_WITH_TYPES = 2, RETRY_MS = 500, FLAG_BOOTSTRAPPED = 1, FLAG_HAS_USERS = 2 };
 enum { FLAG_DIVERGED = 64 };
 

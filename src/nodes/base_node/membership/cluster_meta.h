@@ -18,7 +18,8 @@ struct cluster_meta {
     struct initial_member initial_members[NODE_MEMBERS_MAX];
     uint32_t replicas; /* The number of replicas per group at bootstrap. */
     bool bootstrapped; /* The first entries of this node's initial groups are durable. */
-    /* The ID that replaces the data directory's uuid after an old copy was detected; 0 if the uuid is used. */
+    /* The new ID that the data directory was given when it turned out to be an outdated copy (recovery/old_copy.h); 0
+     * if it still uses its original uuid. */
     uint64_t disk;
     bool disk_id_changed; /* `disk` has changed in this turn. */
     /* Every change gets a sequence number. These are the numbers of the latest change, of the write in flight (0 if

@@ -79,8 +79,9 @@ void cluster_version_note_acl(struct node *n, uint64_t acl_version)
         return;
     }
     cluster_meta_mark_dirty(n);
-    /* A peer that cannot reach the leader of group 0 must learn that its access rules are out of date. An older program
-     * is not notified, because it would log out its clients until it has the users. */
+    /* Tell the peers that users exist, so that even one that cannot reach the leader of group 0 learns that its access
+     * rules are out of date. Older releases are not told, because they would log out their clients until the users
+     * arrive. */
     for (uint32_t i = 0; i < n->n_peers; i++) {
         if (peer_linked(&n->peers[i]) && n->peers[i].version_max >= FEATURE_ACCESS_CONFIRM) {
             cluster_version_send(n, &n->peers[i]);
@@ -121,8 +122,8 @@ void cluster_version_send(struct node *n, struct node_peer *p)
     buf_fini(&op);
 }
 
-/* Closes the link to a peer whose script engine differs. Both ends detect the difference in the first message after
- * HELLO, before either has handled an entry from the other. */
+/* Closes the link to a peer whose Lua engine computes different results, because the replicas would diverge. Both ends
+ * detect the difference in the first message after HELLO, before either has handled an entry from the other. */
 static void refuse_engine(struct node *n, struct node_peer *p, uint64_t engine)
 {
     char why[200];
@@ -157,7 +158,8 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     }
     n->divergence.repeat_ms = 0; /* The peer has none of this node's digests yet, so send them all again. */
     bool is_other_process =
-        p->boot_id != 0 && p->boot_id != boot_id; /* Two processes have claimed the same incarnation. */
+        /* Two processes report the same start count for one data directory, so one of them runs on a copy. */
+        p->boot_id != 0 && p->boot_id != boot_id;
     if (is_other_process || (p->boot_id == 0 && blocks_at_start < p->log_blocks && !MUTANT("F14"))) {
         links_reject_old_copy(n, p);
         return;
@@ -172,7 +174,9 @@ void cluster_version_receive(struct node *n, struct node_peer *p, struct reader 
     if (cluster <= n->opt.version_max) {
         cluster_version_raise(n, cluster);
     }
-    wall_clock_poll(n, p); /* Polling now makes the clock reply arrive before any vote from this peer. */
+    /* Poll at once, so that the peer's wall clock is known before its vote can make this node a leader, which needs
+     * that clock to measure downtime. */
+    wall_clock_poll(n, p);
     replication_factor_receive(n, p, configured_factor, factor, factor_epoch);
     cluster_version_note_acl(n, acl_version);
 }
@@ -182,8 +186,8 @@ const char *cluster_version_refusal(const struct node *n, const struct node_peer
     return p->version_max < n->cluster_version ? "its program is older than the cluster's version: upgrade it" : NULL;
 }
 
-/* Returns the name of the first member that is not linked or does not support `version`, or NULL if there is none. The
- * flag is set if that member is not linked. */
+/* Returns the name of the first member that is not linked or does not support `version`, or NULL if there is none.
+ * *unreachable is set if that member is not linked. */
 static const char *first_member_lacking(struct node *n, uint32_t version, bool *unreachable)
 {
     for (uint32_t i = 0; i < n->opt.n_members; i++) {

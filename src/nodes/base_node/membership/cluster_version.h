@@ -22,18 +22,21 @@ enum {
     CLUSTER_VERSION_FIRST = 1, /* The first release. Operations are always of type ENTRY_NORMAL. */
     FEATURE_RECEIPTS = 3,      /* A delivery's receipt stays valid when its partition moves to another consumer. */
     FEATURE_ONCE = 3, /* The option ONCE refuses a lock request if its owner already holds or awaits the lock. */
-    /* Adds TOPIC_OP_RENEW and QUEUE_OP_AGAIN. A pending message that is read again with NOACK stays pending. */
+    /* Adds TOPIC_OP_RENEW and QUEUE_OP_AGAIN. A delivered but unacknowledged message that is read again with NOACK
+     * stays unacknowledged. */
     FEATURE_REDELIVERY = 3,
     FEATURE_CLOCK = 7, /* Adds META_CLOCK, and a clock in the head of snapshots (base_node/clocks/group_clock.h). */
-    FEATURE_HOLDER_KEYS = 4,   /* A lock may have a key, which is then required to release it. */
-    FEATURE_BFT = 4,           /* PBFT groups start at this version. */
-    FEATURE_PBFT_PRE_VOTE = 7, /* PBFT replicas send SUSPECT before they leave a view. */
+    FEATURE_HOLDER_KEYS = 4, /* A lock may be acquired with a holder key, which is then required to release it. */
+    FEATURE_BFT = 4,         /* PBFT groups start at this version. */
+    /* PBFT replicas first report a suspected primary (SUSPECT), before they start a view change. */
+    FEATURE_PBFT_PRE_VOTE = 7,
     FEATURE_VIEWS = 5,  /* Nodes exchange the data that the console shows (base_node/observability/console_views.h). */
     FEATURE_ACCESS = 5, /* The cluster has users and access rules (nodes/access/). */
     FEATURE_ACCESS_CONFIRM = 7, /* The leader of group 0 replies to ACCESS_CONFIRM. */
     /* Transactions are available under Raft. */
     FEATURE_TRANSACTIONS = 5,
-    /* Adds PEER_SETTLED. Two programs that support it use it whatever the cluster version is. */
+    /* Adds PEER_SETTLED (base_node/replica/settled_index.h). Unlike most features it does not wait for the cluster
+     * version: two nodes use it as soon as both support it. */
     FEATURE_SETTLED_INDEX = 7,
     /* FLUSHDB, SCAN and similar commands distinguish databases, and CACHE_ENTRY_CLEAR can clear a single one. */
     FEATURE_DATABASES = 6,
@@ -50,11 +53,15 @@ enum {
     FEATURE_SCOPED_IDS = 7,     /* IDEM ids and message IDs are scoped to their user (state_machine/idem.h). */
     FEATURE_VERIFY_HOLDER = 7,  /* Adds LOCK_Q_VERIFY, the query for LOCK.VERIFY. */
     FEATURE_RESET_FENCE = 7,    /* Adds CACHE_MULTI_RESET_FENCE and QUEUE_OP_RESET_FENCE. */
-    FEATURE_DIRECTORY_COST = 7, /* The directory of cached copies counts against CACHE_MEMORY. */
+    FEATURE_DIRECTORY_COST = 7, /* The leader's record of which nodes cache which keys counts against CACHE_MEMORY. */
     /* Replicas compare their state digests (base_node/replica/divergence.h), and peers compare their script engines. */
     FEATURE_DIGESTS = 7,
-    FEATURE_SCRIPT_BUDGET = 7, /* Scripts are skipped while a group's work budget is used up (CACHE_ENTRY_REFILL). */
-    FEATURE_GAP_ERASED = 7,    /* The floor of a partition also passes erased messages that follow a gap. */
+    /* While a group's work budget for user scripts is used up, its replicas skip them and the requests are retried.
+     * Adds CACHE_ENTRY_REFILL. */
+    FEATURE_SCRIPT_BUDGET = 7,
+    /* A partition's floor, below which it holds no messages, also advances past erased messages that follow a gap in
+     * the offsets. */
+    FEATURE_GAP_ERASED = 7,
     CLUSTER_VERSION_NEWEST = 7,
 };
 
@@ -62,8 +69,9 @@ enum {
  * version of the group's newest applied entry. */
 uint32_t cluster_version_of(const struct node *n, const struct node_group *g);
 
-/* Raises the group to `version` before an entry or snapshot of that version is applied at log time `time_ms`. A lower
- * version changes nothing. Returns false, and stops the node, if this program does not support the version. */
+/* Raises the group to `version` before an entry or snapshot of that version is applied. `time_ms` is the time of that
+ * entry or snapshot on the group's clock. A lower version changes nothing. Returns false, and stops the node, if this
+ * program does not support the version. */
 bool cluster_version_advance(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms);
 
 /* Raises this node's record of the cluster version, stores it and announces it to all peers. The version comes from
@@ -78,20 +86,21 @@ void cluster_version_halt(struct node *n, const char *why);
  * supports only cluster version 1 does not send it. */
 void cluster_version_send(struct node *n, struct node_peer *p);
 
-/* Handles a peer's ADMIN_VERSION message. Closes the link if the script engines differ, and rejects a peer that runs on
- * an old copy of its data directory. */
+/* Handles a peer's ADMIN_VERSION message. Closes the link if the peer's Lua engine would compute different results, and
+ * rejects a peer that runs on an outdated copy of its data directory. */
 void cluster_version_receive(struct node *n, struct node_peer *p, struct reader *r);
 
-/* Records that the cluster has users, at ACL version `acl_version`. From then on, even after a restart, this node
- * refuses all clients while it does not have those users. */
+/* Records durably that the cluster has users, at ACL version `acl_version`. From then on, even after a restart, this
+ * node refuses all clients until it has received the user list, instead of admitting them as if there were no access
+ * control. */
 void cluster_version_note_acl(struct node *n, uint64_t acl_version);
 
 /* Returns the reason to refuse a peer whose program is older than the cluster version, or NULL if it is new enough. */
 const char *cluster_version_refusal(const struct node *n, const struct node_peer *p);
 
 /* Called on the first leader of a new cluster. If all members support this program's highest version, proposes that
- * version and returns true. Returns false if some member has not reported support: it may be older, or only just
- * linked. */
+ * version and returns true. Returns false if some member has not reported support, either because it runs an older
+ * release or because its report has not arrived yet. */
 bool cluster_version_bootstrap(struct node *n, struct node_group *g);
 
 /* Checks a CLUSTER.UPGRADE request before it is forwarded. Returns true, with an error in `reply`, if the leader of

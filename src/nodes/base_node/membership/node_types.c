@@ -26,7 +26,8 @@ uint32_t node_types_configured(const struct node *n)
     return own != 0 ? own : all;
 }
 
-/* Appends a line to the creation settings. Returns false if it does not fit, which no valid line causes. */
+/* Appends a line to the settings that the cluster was created with. Returns false if it does not fit; a valid line
+ * always does. */
 static bool append_setting(struct node *n, slice_t line)
 {
     size_t len = strlen(n->opt.creation_settings);
@@ -47,8 +48,8 @@ static bool append_layout(struct node *n, const struct service_layout *s)
     return fits;
 }
 
-/* Under PBFT a node is not trusted to report its own type. There is only one group, and all nodes must have the same
- * NODE_TYPE or they refuse each other's links. */
+/* Computes which services the cluster offers under PBFT, from this node's own NODE_TYPE, because peers are not trusted
+ * to report theirs. There is only one group, and nodes with different types refuse each other's links. */
 static void compute_bft_layout(struct node *n)
 {
     struct layout_node all = {.id = n->opt.self, .services = node_types_configured(n)};
@@ -76,7 +77,7 @@ bool node_types_compatible(slice_t settings, uint32_t services, struct buf *why)
 {
     struct service_layout s;
     if (!layout_parse(layout_find_line(settings), 1, &s) || s.all == (services & layout_all_services())) {
-        return true; /* node_types_init refuses a layout that cannot be parsed. */
+        return true; /* If the stored line cannot be parsed, node_types_init reports that error. */
     }
     buf_append_str(why, "NODE_TYPE=");
     layout_service_names(services, ',', why);
@@ -164,8 +165,8 @@ void node_types_on_bootstrap(struct node *n)
             m->services = n->meta.initial_members[i].services;
         }
     }
-    /* Version 1 precedes every entry that changes the list. A node that joins later receives it like any other
-     * change. */
+    /* Give the initial member list version 1, which is lower than that of any later change. It is then sent to joining
+     * nodes like any other version of the list. */
     n->members_version = 1;
     placement_compute(n);
     n->members_meta_seq = cluster_meta_mark_dirty(n);
@@ -248,7 +249,8 @@ static void check_member(struct node *n, struct node_group *g, const struct node
     }
 }
 
-/* Warns if this node's NODE_TYPE cannot take full effect under the layout that the cluster was created with. */
+/* Warns if this node's NODE_TYPE cannot take full effect, given how the groups were divided among the services when the
+ * cluster was created. */
 static void check_own_type(struct node *n)
 {
     const struct node_member *m = member_of(n, n->opt.self);

@@ -1,5 +1,6 @@
-/* Tracks each member's NODE_TYPE in a cluster whose groups are divided among services (service_layout.h). A type is
- * represented as a bit set of services. */
+/* Tracks each member's NODE_TYPE, the setting that selects which services (locks, queues, cache) a node serves. A type
+ * is represented as a bit set of services. The initial members' types decide the service layout, which says which
+ * groups hold each service (service_layout.h). */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_NODE_TYPES_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_NODE_TYPES_H
 
@@ -10,9 +11,9 @@ struct initial_member;
 struct node_group;
 struct node_peer;
 
-/* Sets up the service layout and the cluster key. Called in node_new before anything maps names to groups.
- * `stored_settings` are the creation settings in this node's data directory. Returns false if a newer program wrote
- * them. */
+/* Loads the service layout (which groups hold each service), and mixes it into the hash of settings that peers compare
+ * in HELLO. Called in node_new before anything maps names to groups. `stored_settings` are the settings that the
+ * cluster was created with, from this node's data directory. Returns false if a newer program wrote them. */
 bool node_types_init(struct node *n, slice_t stored_settings);
 
 /* Checks the configured NODE_TYPE, `services`, against the stored creation settings of a PBFT node, which cannot change
@@ -27,18 +28,20 @@ uint32_t node_types_configured(const struct node *n);
 void node_types_encode(const struct node *n, struct buf *op);
 void node_types_decode(struct node_peer *p, struct reader *r);
 
-/* Returns false if GROUPS is too small to give each class of services among these initial members its own group. */
+/* Returns false if GROUPS is too small for these initial members' types. Services that run on different sets of nodes
+ * cannot share a group, so each such set needs at least one. */
 bool node_types_can_bootstrap(const struct node *n, const struct initial_member *initial_members, uint32_t count);
 
-/* Computes the service layout at bootstrap and adds it to the creation settings. Returns true if it has divided the
- * groups; the node must then restart, because the layout has to be known from its first step. */
+/* Divides the groups among the services at bootstrap, and adds the result to the stored settings. Returns false if
+ * there is nothing to divide. If it returns true the node must restart, because the mapping from names to groups cannot
+ * change while it runs. */
 bool node_types_compute_layout(struct node *n, const struct initial_member *initial_members, uint32_t count);
 
 /* Replaces this node's service layout with the one in an existing cluster's creation settings. Returns false if a newer
  * program wrote that layout. */
 bool node_types_adopt_layout(struct node *n, slice_t settings);
 
-/* Copies the initial members' types into the member list, and recomputes the placement. */
+/* Copies the initial members' types into the member list, and recomputes which nodes host each group. */
 void node_types_on_bootstrap(struct node *n);
 
 /* Returns true if member `id` may change its type to `services`, where 0 stands for leaving the cluster. Returns false
@@ -53,7 +56,8 @@ void node_types_duty(struct node *n);
  * list. */
 void node_types_apply(struct node *n, struct reader *r);
 
-/* Returns the services that member `m` actually serves under the cluster's layout. */
+/* Returns the services that member `m` actually serves. These can differ from its type, because services that share
+ * groups can only be served together. */
 uint32_t node_types_of(const struct node *n, const struct node_member *m);
 
 /* Returns the services that this node actually serves, or 0 if it is not a member. */

@@ -141,8 +141,8 @@ static void step_towards(struct node *n, struct node_group *g, const struct cons
     }
     for (uint32_t i = 0; i < next.count; i++) {
         node_id_t id = next.members[i].id;
-        /* A surplus voter stays until all additions are complete. A surplus learner goes at once, because it adds
-         * nothing to the quorum and occupies a position in the configuration. */
+        /* A voter that is not in `target` stays until all additions are complete. A learner that is not in it is
+         * removed at once, because it adds nothing to the quorum, and a configuration has a limited number of slots. */
         if (config_find(target, id) >= 0 || (growing && next.members[i].voter)) {
             continue;
         }

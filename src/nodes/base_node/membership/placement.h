@@ -1,4 +1,5 @@
-/* Decides which nodes host each group, and moves replicas and leaderships accordingly. */
+/* Decides which nodes host each group, which is called the group's placement, and moves replicas and leaderships
+ * accordingly. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_PLACEMENT_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_PLACEMENT_H
 
@@ -11,8 +12,8 @@ struct node_group;
 /* Recomputes every group's placement from the member list and the hash ring. */
 void placement_compute(struct node *n);
 
-/* On a leader, makes one configuration change towards the group's placement. If the configuration already matches,
- * transfers leadership to the preferred node. */
+/* On a leader, makes one configuration change that brings the group's replicas closer to the nodes that should host
+ * them. If they are already there, transfers leadership to the first of those nodes, the preferred leader. */
 void placement_duty(struct node *n, struct node_group *g);
 
 /* Requests the group's leader to transfer leadership to the preferred node now. The reply is ignored. */
@@ -34,8 +35,8 @@ bool replicas_have_quorum(const struct node *n, const struct node_group *g, cons
 bool replicas_change(struct node *n, struct node_group *g, const struct consensus_config *next, const char *action,
                      node_id_t node);
 
-/* Builds a configuration of voters from one row of layout_place's output. The row ends at the first 0 or at the given
- * maximum length. */
+/* Builds a configuration of voters from `row`, the IDs of the nodes that layout_place chose for one group. The row ends
+ * at the first 0 or after `max_count` IDs. */
 void config_from_row(const uint32_t *row, uint32_t max_count, struct consensus_config *out);
 
 /* Returns the position of node `id` in the configuration, or -1 if it is absent. */

@@ -11,7 +11,9 @@ struct node_peer;
 /* The replication factor that the cluster has agreed on. */
 struct replication_factor {
     uint32_t current; /* The value in force. */
-    uint64_t epoch;   /* Increases with each agreement. 0 means that `current` is only this node's setting. */
+    /* Increases whenever all members agree on a value. 0 means that they never have, and `current` is only this node's
+     * setting. */
+    uint64_t epoch;
 };
 
 /* Returns the replication factor in force, capped at the number of members and at CONSENSUS_MEMBERS_MAX. */

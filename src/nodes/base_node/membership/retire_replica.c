@@ -1,12 +1,13 @@
 /* Deletes a replica that was removed from its group, and creates a new one if the group returns to this node.
  *
  * A removed replica never receives the entry that removes it, because the leader stops replicating to it as soon as
- * that entry is appended. The replica therefore queries the leader once the ring places the group elsewhere. It trusts
- * the reply if the leader's term is not lower than its own and no leader has contacted it since the query. A leader
- * that had added it again, and counted on its log, would have contacted it.
+ * that entry is appended. The replica therefore queries the leader once the hash ring places the group elsewhere. It
+ * trusts the reply if the leader's term is not lower than its own and no leader has contacted it since the query. A
+ * leader that had added it again, and counted on its log, would have contacted it.
  *
  * Everything but the term is then discarded: first the retirement is logged durably, then the files are deleted, and
- * only then may the group have a replica here again. That replica starts amnesiac (base_node/rejoin.c).
+ * only then may the group have a replica here again. That replica may not vote until its leader has admitted it
+ * (base_node/rejoin.c).
  *
  * Invariants:
  * - E1: Data that a leader may still count on is never deleted.
@@ -123,8 +124,9 @@ static void retire_replica(struct node *n, struct node_group *g, uint64_t term)
     route_leader_changed(n, g); /* Resend the requests that waited for this replica (E3 above). */
 }
 
-/* Returns true if the leader's confirmation of the removal is still valid (E1 above). Retirement also waits while a
- * snapshot is being loaded, because late disk reads could be mistaken for those of the next replica. */
+/* Returns true if the leader's confirmation of the removal is still valid: it is not from an older term, and no leader
+ * has contacted this replica since the query (E1 above). Retirement also waits while a snapshot is being loaded,
+ * because late disk reads could be mistaken for those of the next replica. */
 static bool may_retire(const struct node_group *g, uint64_t term)
 {
     return g->retirement.removed_term >= term && g->retirement.leader_msgs_at_query == g->leader_msgs &&

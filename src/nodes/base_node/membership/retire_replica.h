@@ -18,15 +18,15 @@ struct replica_retirement {
      * when the deletion completes. */
     bool dropped;
     uint64_t next_query_ms; /* When to query the leader next about this replica's membership. */
-    /* The value of node_group.leader_msgs when the query was sent. The reply is valid only while that counter is
-     * unchanged. */
+    /* The number of messages received from leaders (node_group.leader_msgs) when the query was sent. If a leader has
+     * sent another since, it may have added this replica again, so the reply no longer counts. */
     uint64_t leader_msgs_at_query;
     uint64_t removed_term; /* The term of the leader that confirmed the removal; 0 if none has. */
     uint32_t leader;       /* The leader that confirmed the removal. */
 };
 
-/* Advances the retirement. A replica that is no longer placed on this node queries the leader, and is deleted if it is
- * no longer a member. Called periodically for every group. */
+/* Advances the retirement. If the hash ring no longer assigns the group to this node, asks the leader whether the
+ * replica is still in the group, and deletes it if not. Called periodically for every group. */
 void retire_duty(struct node *n, struct node_group *g);
 
 /* On a leader, replies to ADMIN_IS_MEMBER with a RESP integer: the leader's term if `node` is certainly not in the
@@ -36,8 +36,8 @@ void retire_reply_is_member(struct node_group *g, uint32_t node, struct buf *rep
 /* Handles EV_DROPPED, which reports that the replica's files are deleted. */
 void retire_on_dropped(struct node_group *g);
 
-/* Creates an empty, amnesiac replica because a leader has sent a message for it. Returns false while the previous
- * replica's data is still being deleted. */
+/* Creates an empty replica because a leader has sent a message for it. It may not vote until the leader has admitted it
+ * (base_node/rejoin.h). Returns false while the previous replica's data is still being deleted. */
 bool retire_rehost(struct node *n, struct node_group *g);
 
 /* Called during recovery. Returns true if the log records the replica as retired, in which case it must not be

@@ -1,5 +1,6 @@
-/* Computes, formats and parses the service layout. Every function depends only on its arguments, because all nodes must
- * reach the same result.
+/* Computes, formats and parses the service layout, which says which groups hold each service. Services that run on the
+ * same nodes form a class, and share a range of groups. Every function depends only on its arguments, because all nodes
+ * must reach the same result.
  *
  * The members' types, and changes to them, are handled in node_types.c. */
 #include "nodes/base_node/membership/service_layout.h"
@@ -89,7 +90,8 @@ static uint32_t count_nodes(uint64_t set)
     return (uint32_t)__builtin_popcountll(set);
 }
 
-/* Every class starts with one group. Each remaining group goes to the class that has the most nodes per group. */
+/* Divides the groups among the classes of services. sets[i] is a bit set of the nodes that serve class i. Every class
+ * starts with one group, and each remaining group goes to the class that has the most nodes per group. */
 static void distribute_groups(struct service_layout *s, const uint64_t *sets, uint32_t groups)
 {
     for (uint32_t left = groups - s->n_classes; left > 0 && s->n_classes > 0; left--) {
@@ -181,7 +183,8 @@ static uint32_t bit_of_name(slice_t name)
     return 0;
 }
 
-/* Parses one class, such as "queue_node+cache_node:12". Returns false if it is malformed. */
+/* Parses one class of the layout line: its services and their number of groups, such as "queue_node+cache_node:12".
+ * Returns false if it is malformed. */
 static bool parse_class(slice_t text, struct layout_class *c)
 {
     slice_t names = next_token(&text, ":");

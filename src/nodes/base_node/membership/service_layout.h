@@ -1,8 +1,9 @@
 /* The service layout: which groups hold each service, and which nodes may host those groups. It follows from the
  * initial members' NODE_TYPE settings (docs/internals/decisions/022-groups-are-divided-by-node-type.md).
  *
- * The layout is fixed at bootstrap and stored as one line of the creation settings. A set of services is a bit mask
- * with one bit for each service that has a node_type, in the order of SERVICES. */
+ * The layout is fixed at bootstrap, and stored as one line of the creation settings (the NAME=value lines that a
+ * cluster keeps for life). A set of services is a bit mask with one bit for each service that has a node_type, in the
+ * order of SERVICES. */
 #ifndef SYN_NODES_BASE_NODE_MEMBERSHIP_SERVICE_LAYOUT_H
 #define SYN_NODES_BASE_NODE_MEMBERSHIP_SERVICE_LAYOUT_H
 
@@ -14,8 +15,8 @@ struct group_span {
     uint32_t first, count;
 };
 
-/* A class is a set of services that the same nodes served at bootstrap. Its services share a range of groups, and only
- * a node that serves all of them may host those groups. */
+/* A class is a set of services that all ran on exactly the same nodes when the cluster was created. Its services share
+ * a range of groups, and only a node that serves all of them may host those groups. */
 struct layout_class {
     uint32_t services;
     struct group_span groups;
@@ -42,8 +43,8 @@ uint32_t layout_all_services(void);
 /* Returns the service's bit, or 0 if it has no node_type and therefore runs on every node. */
 uint32_t layout_service_bit(const struct service *s);
 
-/* Divides `groups` groups among the classes, in proportion to the number of nodes that serve each. Returns false if
- * there are fewer groups than classes. */
+/* Forms a class from each set of services that run on the same `nodes`, and divides `groups` groups among the classes
+ * in proportion to their numbers of nodes. Returns false if there are fewer groups than classes. */
 bool layout_compute(const struct layout_node *nodes, uint32_t n, uint32_t groups, struct service_layout *out);
 
 /* Appends the layout as a line of the creation settings, with its newline. Appends nothing if the groups are not
@@ -57,19 +58,21 @@ slice_t layout_find_line(slice_t settings);
  * false if the line is malformed, names an unknown service or does not add up to `groups`. */
 bool layout_parse(slice_t line, uint32_t groups, struct service_layout *out);
 
-/* Mixes the layout line into the upper half of the cluster key, so that nodes which would map a name to different
- * groups refuse each other's links. The lower half is kept, and an empty line changes nothing. */
+/* Mixes the layout line into the upper half of the cluster key, the hash of settings that nodes compare in HELLO. Nodes
+ * that would map a name to different groups then refuse each other's links. The lower half is kept, so that they can
+ * tell when only the layout differs. An empty line changes nothing. */
 uint64_t layout_cluster_key(uint64_t cluster_key, slice_t line);
 
 /* Returns the set of services that store data in `group`. */
 uint32_t layout_group_services(const struct service_layout *s, uint32_t group);
 
-/* Returns the services that a node of type `node_type` actually serves: those of every class that its type covers
- * completely. */
+/* Returns the services that a node of type `node_type` actually serves. Services that share groups (a class) count only
+ * if the type includes all of them. If the groups are not divided, every node serves everything. */
 uint32_t layout_node_services(const struct service_layout *s, uint32_t node_type);
 
-/* Places each class's groups on the nodes that serve the class, using ring_place, or on all nodes if none serves it.
- * `rows` is a zeroed array of `groups` rows of `replicas` node IDs. A row with fewer nodes keeps its trailing zeros. */
+/* Chooses the nodes that host each group, using ring_place. The candidates are the nodes that serve all of the group's
+ * services, or all nodes if there is none. The result goes to `rows`, a zeroed array with one row of `replicas` node
+ * IDs for each group. A row with fewer nodes keeps its trailing zeros. */
 void layout_place(const struct service_layout *s, const struct layout_node *nodes, uint32_t n, uint32_t virtual_nodes,
                   uint32_t groups, uint32_t replicas, uint32_t *rows);
 
