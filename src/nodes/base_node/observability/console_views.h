@@ -29,7 +29,8 @@ struct view {
     const char *command; /* A command that reveals the same data. Only users who may run it see the view. */
     enum view_kind kind;
     void (*put)(struct node *n, struct buf *json); /* Appends this node's part, a JSON object. */
-    /* Appends extra data on the node with the watching client. May be NULL. */
+    /* Appends a JSON object that is merged in only on the node to which the watching client is connected. May be
+     * NULL. */
     void (*put_local)(struct node *n, struct buf *json);
     /* Makes final changes to the merged view. May be NULL. */
     void (*after_join)(struct node *n, struct json_merge *all);
@@ -38,8 +39,8 @@ struct view {
 /* The maximum number of views, the maximum rows of a list in one part, and the byte budget of one part. */
 enum { VIEWS_MAX = 8, VIEW_ROWS = 100, VIEW_BYTES = 64 * 1024 };
 
-/* The protocol trace (protocol_trace.h) is not a view, but it is requested and sent like one, under this name and
- * bit. */
+/* The live stream of protocol events (protocol_trace.h) is not a view, but peers request and send it with the same
+ * messages. These are its name in those messages and its bit in a set of views. */
 #define VIEW_PROTOCOL "protocol"
 #define VIEW_PROTOCOL_BIT (1u << VIEWS_MAX)
 
@@ -97,7 +98,8 @@ bool views_next_name(slice_t *names, slice_t *name);
 /* Returns the maximum number of rows that a list in one part may have. It shrinks as the cluster grows. */
 uint32_t views_rows(const struct node *n);
 
-/* Returns true if this node's part should cover group `g`. */
+/* Returns true if this node includes group `g` in its part of a view: under Raft if it leads the group and is serving,
+ * and under PBFT if it has a replica. */
 bool views_reports_group(const struct node *n, const struct node_group *g);
 
 /* Adds the field "unseen" to a merged view. It counts the service's groups that no node reported on, because they have

@@ -51,8 +51,8 @@ static void put_group(const struct node *n, const struct node_group *g, const st
 {
     struct buf *row = inspection_row(in, "groups"), members = {0};
     uint64_t committed = sg->commit > sg->snapshot_index ? sg->commit : sg->snapshot_index;
-    /* A computed configuration depends on the CLUSTER_NODES setting of the first start, which the data directory does
-     * not store. The members are then left blank. */
+    /* If neither an entry nor a snapshot records the group's configuration, it was computed from the CLUSTER_NODES
+     * setting of the first start. The data directory does not store that setting, so the members are left blank. */
     if (!g->recover.config_computed) {
         put_members(n, &g->recover.config, &members);
     }

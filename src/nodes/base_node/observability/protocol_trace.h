@@ -34,9 +34,9 @@ struct trace {
 };
 
 /* Starts an event with its time and kind, and returns the buffer to which the caller adds fields with json_key.
- * Requires trace.on. Pass `g` if the event describes that group's replicated state: under Raft only the leader reports
- * it, and under PBFT each node reports it to its own clients only. Returns NULL if the batch is full or if this node
- * must not report the event. */
+ * Requires trace.on. Pass `g` if the event describes that group's replicated state, so that clients see it once and not
+ * from every replica: under Raft only the leader reports it, and under PBFT each node reports it to its own clients
+ * only. Returns NULL if the batch is full or if this node must not report the event. */
 struct buf *trace_begin(struct node *n, const char *kind, const struct node_group *g);
 
 /* Completes and publishes the event. Call it only if trace_begin returned a buffer. */
