@@ -40,8 +40,9 @@ uint64_t hello_nonce(struct node *n)
 }
 
 /* Chooses between PEER_SECRET and PEER_SECRET_OLD while the secret is being rotated. A node that has both uses the one
- * that the peer has. The peer's MAC shows which that is or, if it has not sent one yet, a hint in its nonce. Older
- * programs give no hint, so the choice is then random and a later connection may try the other secret. */
+ * that the peer has. The peer's MAC shows which that is. If the peer has not sent a MAC yet, its nonce contains a hint
+ * derived from its secret. Older releases give no hint, so the choice is then random and a later connection may try the
+ * other secret. */
 static void choose_secret(struct node *n, struct link *l, const struct peer_hello *theirs)
 {
     slice_t current = slice_str(n->opt.peer_secret), old = slice_str(n->opt.peer_secret_old);

@@ -24,8 +24,8 @@ const char *hello_invalid(struct node *n, const struct link *l, const struct pee
  * accepted `h`. */
 bool hello_matches_certificate(struct node *n, const struct link *l, const struct peer_hello *h, char why[static 400]);
 
-/* Returns true if the peer has neither a secret nor keys, and its certificate alone is enough to authenticate it. This
- * is allowed only while a cluster migrates to or from TLS. */
+/* Returns true if the peer has neither PEER_SECRET nor PEER_KEYS, and its TLS certificate alone is accepted instead.
+ * This is allowed only while a cluster migrates to or from TLS. */
 bool hello_certificate_suffices(const struct node *n, const struct link *l, const struct peer_hello *h);
 
 /* Returns true if peers must authenticate, because this node has keys or a secret. */

@@ -3,7 +3,7 @@
  * A peer keeps its slot for as long as it is in the table, because a turn's frames are collected by slot. A removed
  * member stays a peer until no hosted group has it in its configuration, since its vote and its entries may be needed
  * to commit its removal. It then stays for UNNEEDED_MS more, so that it can learn that it was removed. It also stays
- * while any local replica is amnesiac, because it may be that group's leader. */
+ * while any local replica is waiting to rejoin (base_node/rejoin.h), because it may be that group's leader. */
 #include "nodes/base_node/peers/peer_table.h"
 
 #include "nodes/base_node/members.h"
