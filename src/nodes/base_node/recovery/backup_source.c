@@ -1,8 +1,8 @@
-/* Serves a group's snapshot to `synaxis backup`. The node keeps no session for a backup: each query says what it wants,
- * so a slow client ties up at most one piece.
+/* Serves a group's snapshot to `synaxis backup`. The node keeps no state for a backup: each query names the range that
+ * it wants, so a slow client ties up the memory of at most one piece.
  *
- * Invariant: all pieces of a snapshot come from one node, because two replicas' snapshots of the same index may have
- * different message files. */
+ * Invariant: all pieces of a snapshot come from one node, because two replicas' snapshots of the same index may store
+ * queue messages in different files. */
 #include "nodes/base_node/recovery/backup_source.h"
 
 #include "communication/resp.h"

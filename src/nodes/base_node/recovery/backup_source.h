@@ -7,13 +7,13 @@
 
 /* A backup query is a read that consists of the byte SERVICE_ADMIN, one of these codes, and the code's arguments.
  *
- * BACKUP_SNAPSHOT takes a u64 index, which is 0 in the first query. The reply is [made, index, source]. If `made` is 1,
- * the node `source` has a snapshot at `index`, which is at or after the requested one. If it is 0, the snapshot is
- * being written, and the client repeats the query with the returned index.
+ * BACKUP_SNAPSHOT takes a u64 index, which is 0 in the first query. The reply is [made, index, source], where `source`
+ * identifies the replying process. If `made` is 1, that node has a snapshot at `index`, which is at or after the
+ * requested one. If it is 0, the snapshot is being written, and the client repeats the query with the returned index.
  *
  * BACKUP_READ takes u64 source, u64 index, u64 offset and u32 bytes, and returns at most BACKUP_READ_MAX bytes. The
- * reply is [bytes, last]. It is null if the snapshot was replaced or the leader has changed; the client then starts
- * again with BACKUP_SNAPSHOT. */
+ * reply is [bytes, last], where `last` is 1 at the end of the snapshot. It is null if the snapshot was replaced or the
+ * leader has changed; the client then starts again with BACKUP_SNAPSHOT. */
 enum { BACKUP_SNAPSHOT = 1, BACKUP_READ = 2, BACKUP_READ_MAX = 1024 * 1024 };
 
 /* Executes a backup query. Returns QUERY_DONE with the reply in `reply` and *kind, QUERY_LATER if backup_read will

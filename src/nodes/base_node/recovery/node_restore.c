@@ -40,8 +40,8 @@ static bool on_piece(void *arg, slice_t piece)
     return snapshot_restore_piece(r->n, r->g, piece);
 }
 
-/* Executes a snapshot write synchronously. Under PBFT the replay passes the entries at which snapshots are due, and
- * creates those that are missing. */
+/* Executes a snapshot write synchronously. Under PBFT snapshots are taken at fixed entries, so a replay that reaches
+ * such an entry writes the snapshot if it is missing. */
 static enum store_status write_snapshot(struct restoring *r, struct effect *e)
 {
     struct store_job job;

@@ -3,12 +3,11 @@
  *
  * Every member watches its peers for three signs:
  * - The peer's start count (incarnation) was already used, by this directory or by another process.
- * - The peer started with fewer log blocks than it had reported as durable. The latest reports are stored in the
- *   cluster metadata.
+ * - The peer started with fewer log blocks than it had reported as durable (the reports are stored on disk).
  * - The peer's log ends before an entry that it had acknowledged to a leader.
  *
- * When notified, the node becomes amnesiac in every group and gives its directory a new ID, so that leaders admit it
- * again as a learner. It keeps its entries as far as they match the leader's. */
+ * When notified, the node stops voting in every group and gives its directory a new ID, so that leaders admit it again
+ * as a learner. It keeps its entries as far as they match the leader's. */
 #include "nodes/base_node/recovery/old_copy.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -37,8 +36,8 @@ void old_copy_send_blocks(struct node *n, struct node_peer *p)
 
 void old_copy_on_blocks(struct node_peer *p, uint64_t blocks)
 {
-    /* Ignore reports until the peer's start has been checked and boot_id is set. Otherwise its block count at startup
-     * would be compared with blocks that it has written since. */
+    /* The stored count must first be compared with the count that the peer started with, which sets boot_id
+     * (cluster_version_receive). A newer report accepted before that would make the peer look like an old copy. */
     p->log_blocks = p->boot_id != 0 ? blocks : p->log_blocks;
 }
 

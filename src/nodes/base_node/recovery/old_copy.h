@@ -19,15 +19,16 @@ bool old_copy_detect(const struct node_peer *p, const struct peer_hello *h);
 
 /* Adds this node's count of durable log blocks to the peer's frame, if the count has changed. A node that later starts
  * with fewer blocks than it has reported is an old copy. */
-void old_copy_send_blocks(struct node *n, struct node_peer *p); /* with what this turn sends there */
+void old_copy_send_blocks(struct node *n, struct node_peer *p);
 /* Records the count of durable log blocks that a peer has reported. */
 void old_copy_on_blocks(struct node_peer *p, uint64_t blocks);
 
-/* Schedules a write of the cluster metadata if the peer's latest block count is not stored yet. */
+/* Schedules a write of the cluster metadata if the peer's latest count of durable log blocks is not stored yet. The
+ * count is compared with the one that the peer reports after a restart. */
 void old_copy_on_link_down(struct node *n, const struct node_peer *p);
 
-/* Stores the peers' block counts once a minute, because all nodes may lose power before any of them sees a link go
- * down. */
+/* Stores the peers' counts of durable log blocks once a minute. They are normally stored when a link goes down, but all
+ * nodes may lose power before any of them sees that happen. */
 void old_copy_persist_blocks(struct node *n);
 
 /* Notifies the peer that it runs on an old copy, over a link whose HELLO was not accepted. Nothing else is sent on that

@@ -101,8 +101,9 @@ static void write_snapshot(struct reseeding *r, struct effect *e)
     buf_fini(&job.data);
 }
 
-/* Executes the pending disk writes. Messages that were in memory are written to backlog files of the source store, and
- * copied with its other files. Completing one write may queue another, so the list can grow during the loop. */
+/* Executes the pending disk writes. Queue messages that were only in memory are first written to message files in the
+ * source store, and then copied with its other files. Completing one write may queue another, so the list can grow
+ * during the loop. */
 static void run_effects(struct reseeding *r)
 {
     for (uint32_t i = 0; i < r->fx.count && r->st == STORE_OK; i++) {
@@ -133,7 +134,8 @@ static void host_empty(struct node *n, struct node_group *g)
     cluster_version_advance(n, g, n->opt.version_max, g->applied_time);
 }
 
-/* A backup of a cluster version before FEATURE_CLOCK does not relate its log time to Unix time, but its date does. */
+/* Relates the group's clock to Unix time if the backup is too old to do so (before FEATURE_CLOCK). The last entry is
+ * assumed to date from the time of the backup, so that the time since then counts against the TTLs of keys. */
 static void anchor_clock(struct node_group *g, uint64_t backup_time_ms)
 {
     if (!g->clock.anchored && backup_time_ms != 0) {

@@ -14,7 +14,7 @@ struct node_options;
 
 /* The parameters and the result of node_reseed. */
 struct reseed {
-    uint64_t index;          /* The log index at which all groups continue. */
+    uint64_t index;          /* The log index at which all groups continue in the new cluster. */
     uint64_t backup_time_ms; /* The Unix time at which the backup was made; 0 if unknown. */
     uint64_t disk;           /* The uuid of the new data directory. */
     struct store *from;      /* The store from which the node was restored. */
@@ -22,13 +22,13 @@ struct reseed {
     uint64_t lost_messages;  /* Output: the number of messages that were dropped. */
 };
 
-/* Adjusts the options so that this node alone serves all services, with the old cluster's service layout. `settings`
- * are the old cluster's creation settings. Call it before node_new. */
+/* Adjusts the options so that this node alone serves all services, and the groups stay divided among the services as in
+ * the old cluster. `settings` are the settings that the old cluster was created with. Call it before node_new. */
 void node_reseed_options(struct node_options *o, slice_t settings);
 
 /* Sets the new cluster's ID, and makes the node ignore the ID and the member lists in the restored data. Call it
- * between node_new and node_restore. All groups will continue at `index`, which must exceed every token, ID and version
- * that the old cluster may have issued. */
+ * between node_new and node_restore. All groups will continue at log index `index`. Fencing tokens, IDs and versions
+ * are derived from log indexes, so it must exceed every one that the old cluster may have issued. */
 void node_reseed_begin(struct node *n, uint64_t cluster_id, uint64_t index);
 
 /* Makes the restored groups consistent with each other, and writes their snapshots, their terms and the cluster
@@ -40,8 +40,8 @@ enum store_status node_reseed(struct node *n, struct reseed *reseed, struct stor
  * from their reseed hook. */
 void reseed_apply(struct node *n, struct node_group *g, uint8_t service, slice_t op);
 
-/* Returns true if the source contained this group. If it did not, the group's own data is lost, and services rebuild
- * what they can from the other groups. */
+/* Returns true if the backup or the surviving node's disk contained this group. If it did not, the group's own data is
+ * lost, and services rebuild what they can from the other groups. */
 bool reseed_group_survived(const struct node_group *g);
 
 #endif
