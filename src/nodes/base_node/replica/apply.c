@@ -1,5 +1,5 @@
-/* Decodes each committed entry's cluster version, requester and log time, and passes its operation to the service that
- * it belongs to (service.h).
+/* Decodes each committed entry's cluster version, requester and log time (the group's own clock), and passes its
+ * operation to the service that it belongs to (service.h).
  *
  * Entries are applied once each and in index order, and log time never decreases (groups.c, G1 and G2). */
 #include "nodes/base_node/replica/apply.h"
@@ -50,9 +50,9 @@ static uint64_t entry_time(struct entry e)
     return is_operation(&e) && e.payload.len >= ENTRY_TIME_BYTES ? le64_get(e.payload.ptr) : 0;
 }
 
-/* Uncommitted entries count, because they will be committed before anything that this leader proposes. Entries that
- * this node proposed in an earlier term and that are no longer in the log do not count: their time may have run hours
- * ahead on this node alone. */
+/* Uncommitted entries count, because they will be committed before anything that this leader proposes. The time is read
+ * from the log and not from g->last_time, which may stem from proposals of an earlier term that were overwritten. A
+ * leader that was cut off may have run hours ahead of the group's clock with those. */
 uint64_t group_newest_time(const struct node_group *g, const struct consensus_status *st)
 {
     for (uint64_t i = st->last; i > g->applied; i--) {

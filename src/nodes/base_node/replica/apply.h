@@ -4,8 +4,8 @@
 
 #include "nodes/base_node/groups.h"
 
-/* Returns the log time of the newest operation in the replica's log, committed or not, and at least the applied time. A
- * new leader continues from this time. */
+/* Returns the log time (the group's own clock) of the newest operation in the replica's log, committed or not. The
+ * result is never below the time of the last applied entry. A new leader continues from this time. */
 uint64_t group_newest_time(const struct node_group *g, const struct consensus_status *st);
 
 /* Sets whether this node's metrics count the entries applied from here on. `led_here` is true for entries of a term in

@@ -1,6 +1,7 @@
-/* Schedules the entries that run scripts. A script cannot be interrupted, and may take longer than an election timeout.
- * A node therefore announces a pause to its peers before it runs one, and rests afterwards, which lets heartbeats and
- * other entries through. */
+/* Schedules the entries that run user scripts. A script blocks the event loop, and may take longer than an election
+ * timeout. Before it runs one, a node therefore warns its peers (ADMIN_PAUSES), and they extend their timeouts. After a
+ * turn that used up the work budget it runs no scripts for a short time, which lets heartbeats and other entries
+ * through. */
 #include "nodes/base_node/replica/costly_entries.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -8,11 +9,15 @@
 #include "nodes/node_state.h"
 
 enum {
-    REST_SHARE = 4, /* A rest lasts 1 / REST_SHARE of the preceding turn. */
+    /* After a turn that used up the work budget, no script runs for 1 / REST_SHARE of that turn's duration, and at most
+     * for REST_MS_MAX. */
+    REST_SHARE = 4,
     REST_MS_MAX = 50,
-    GRACE_MS = 400, /* Longer than one script, yet a failover and CACHE_LEASE still fit into REQUEST_TIMEOUT. */
+    /* The extension of timeouts while scripts run. It is longer than one script, but short enough that a failover plus
+     * CACHE_LEASE still fits into REQUEST_TIMEOUT. */
+    GRACE_MS = 400,
     ANNOUNCE_EVERY_MS = 500,
-    ANNOUNCEMENT_COVERS_MS = 1500, /* An announcement covers the pauses that begin within this time. */
+    ANNOUNCEMENT_COVERS_MS = 1500, /* One warning to the peers is valid for all scripts that start within this time. */
     LENIENT_MS = ANNOUNCEMENT_COVERS_MS + GRACE_MS + 500,
     LEADER_HEAD_START_MS = 2000,
 };
@@ -43,8 +48,9 @@ uint64_t costly_grace_ms(const struct node *n)
     return n->now_ms < n->costly.lenient_until_ms ? GRACE_MS : 0;
 }
 
-/* Announces pauses to the peers if that is due. Returns true once an announcement has been sent, so that a pause may
- * begin. PBFT needs no announcement, because its timeouts are longer than a script. */
+/* Warns the peers that scripts may block this node, unless it has done so recently. Returns true once a valid warning
+ * has left the node, so that a script may start. PBFT needs no warning, because its timeouts are longer than a
+ * script. */
 static bool announce_pauses(struct node *n)
 {
     static const uint8_t op[] = {SERVICE_ADMIN, ADMIN_PAUSES};

@@ -1,8 +1,9 @@
 /* Samples, exchanges and compares the state digests of Raft replicas.
  *
- * Replicas are rarely at the same index at the same moment, so each one samples its digest after the last entry of
- * every second of log time. That is the same index on all of them, and needs no entry of its own. A report has the
- * newest samples and the current state, which is what the replicas of an idle group have in common. */
+ * Replicas are rarely at the same index at the same moment. Each one therefore samples its digest after the last entry
+ * of every second, going by the times in the entries. That is the same index on all of them, and needs no entry of its
+ * own. A report has the newest samples, and also the current digest, so that the replicas of an idle group can be
+ * compared too. */
 #include "nodes/base_node/replica/divergence.h"
 
 #include "nodes/base_node/peers/admin_requests.h"
@@ -19,8 +20,8 @@ enum {
     SAMPLES_KEPT = 8,
     COMPARE_EVERY_MS = 1000,
     REPEAT_EVERY_MS = 10000,
-    /* A difference is reported as disputed only after this many comparisons, which gives the other replicas time to
-     * send their digests. */
+    /* If replicas differ and no digest has a majority, that is reported only after this many comparisons in a row,
+     * which gives the other replicas time to send their digests. */
     DISPUTE_ROUNDS = 5,
 };
 
@@ -68,7 +69,8 @@ static void add_current_state(struct digest_samples *s, const struct node_group 
 void divergence_before_entry(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms)
 {
     if (g->cluster_version < FEATURE_DIGESTS && version >= FEATURE_DIGESTS) {
-        /* The digests cover every reply so far, and earlier programs may have worded some of them differently. */
+        /* Restart the digests when the group reaches the version that compares them. They cover every reply so far, and
+         * replicas that ran different earlier releases may have worded some replies differently. */
         services_each (s) {
             if ((*s)->machine->reset_digest != NULL) {
                 (*s)->machine->reset_digest(g->machine[(*s)->id]);
@@ -156,7 +158,8 @@ static bool reported_digest(struct node *n, const struct node_group *g, node_id_
     return false;
 }
 
-/* The outcomes of comparing one sample, in ascending order of severity. */
+/* The outcomes of comparing one sample, in ascending order of severity: too few replicas have reported, a majority
+ * agrees with this replica, the digests differ without a majority, or a majority has another digest. */
 enum digest_verdict { DIGEST_UNCOMPARED, DIGEST_CONFIRMED, DIGEST_DISPUTED, DIGEST_OUTVOTED };
 
 /* Compares one of this replica's samples with the peers' reports. A verdict needs a majority of all the group's voters,

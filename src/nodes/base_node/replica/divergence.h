@@ -21,8 +21,9 @@ struct divergence {
     uint64_t repeat_ms;  /* When the digests of idle groups are next sent too. */
 };
 
-/* Samples the group's digest if the next entry starts a new second of log time. It must be called before each entry is
- * applied, with the entry's cluster version and log time. */
+/* Samples the digest of the group's state if the next entry falls into a new second of the group's clock. All replicas
+ * therefore sample at the same index. It must be called before each entry is applied, with that entry's cluster version
+ * and time. */
 void divergence_before_entry(struct node *n, struct node_group *g, uint32_t version, uint64_t time_ms);
 
 /* Sends this node's digests and compares them with those of its peers. Called several times a second. */

@@ -13,8 +13,9 @@
 #include "nodes/node_state.h"
 
 enum {
-    /* A group keeps at most log_bytes_least / KEEP_DIVISOR bytes of applied entries in memory, and all groups together
-     * at most a quarter of held_bytes_max. */
+    /* A group keeps at most 1 / KEEP_DIVISOR of log_bytes_least (the size that the log may always reach) as applied
+     * entries in memory. All groups together keep at most a quarter of the node's memory limit for entries,
+     * held_bytes_max. */
     KEEP_DIVISOR = 16,
     /* A group logs its commit index after every log_bytes_least / COMMIT_RECORD_DIVISOR bytes of entries. Recovery
      * holds about that much per group in memory, and streams the rest. */

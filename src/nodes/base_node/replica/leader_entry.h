@@ -11,8 +11,8 @@
 struct node;
 struct node_group;
 
-/* Tracks one kind of entry in one group. `index` is the ticket of the entry in flight, or 0, and retry_ms is the
- * earliest time for the next attempt. The owner zeroes the struct at every leader change. */
+/* Tracks one kind of entry in one group. `index` is the number that group_propose returned for the entry in flight, or
+ * 0, and retry_ms is the earliest time for the next attempt. The owner zeroes the struct at every leader change. */
 struct leader_entry {
     uint64_t index, retry_ms;
 };
@@ -21,7 +21,8 @@ struct leader_entry {
 bool leader_entry_can_propose(const struct node *n, const struct node_group *g, const struct leader_entry *entry);
 
 /* Returns false, and delays the next attempt, if this node's disk is full. Call it only for entries that can wait for
- * free space. The expiry of a lock cannot wait, and the other replicas can commit it without this disk. */
+ * free space. Do not call it for the expiry of a lock, for example: that must not wait, and the other replicas can
+ * commit it without this disk. */
 bool leader_entry_has_room(const struct node *n, struct leader_entry *entry);
 
 /* Proposes `payload` (service ID and operation) and records it as in flight. Returns false, and delays the next
@@ -31,8 +32,8 @@ bool leader_entry_propose(struct node *n, struct node_group *g, struct leader_en
 /* Clears the entry in flight if it has been applied. Call it after applying entries. */
 void leader_entry_applied(const struct node_group *g, struct leader_entry *entry);
 
-/* Converts the log-time deadline `due_ms` into the monotonic time at which to propose its entry. Returns UINT64_MAX if
- * `due_ms` is UINT64_MAX or an entry is still in flight. */
+/* Converts `due_ms`, a deadline on the group's own clock (log time), into the monotonic time at which to propose the
+ * entry that processes it. Returns UINT64_MAX if `due_ms` is UINT64_MAX or an entry is still in flight. */
 uint64_t leader_entry_wake_ms(const struct node *n, const struct node_group *g, const struct leader_entry *entry,
                               uint64_t due_ms);
 

@@ -1,7 +1,9 @@
-/* Maintains the settled index, and releases the output that waits for it.
+/* Maintains the settled index, up to which no node can still serve a cached value that an entry has replaced, and sends
+ * the output that waits for it.
  *
- * The leader computes the index from its services. Followers need it only to pass the barrier, so the leader sends it
- * only then. A group without transactions or scripts across services therefore needs no extra messages.
+ * The leader computes the index from its services. Followers need it only after an entry that involves both cached keys
+ * and another service (group_settled.barrier), so the leader sends it only until it has passed that entry. A group
+ * without such transactions or scripts therefore needs no extra messages.
  *
  * Held output survives a change of leader: it states committed facts, and to its receiver it is just a late message. */
 #include "nodes/base_node/replica/settled_index.h"
@@ -20,7 +22,7 @@ struct held_output {
     struct list link;
     uint64_t index;
     settled_send_fn send; /* NULL if the output is a reply to a request. */
-    uint64_t to;          /* For a reply, the origin of the request. */
+    uint64_t to; /* For a reply, the ID of the requesting process (its origin); otherwise the argument for `send`. */
     uint64_t seq;
     enum reply_kind kind;
     size_t len;
@@ -46,8 +48,9 @@ static bool exchanges_index(const struct node *n, const struct node_peer *p)
     return n->opt.version_max >= FEATURE_SETTLED_INDEX && p->version_max >= FEATURE_SETTLED_INDEX;
 }
 
-/* A leader that runs an older release never sends the index, and answers without waiting for it. Waiting here would
- * protect nothing, and would lose the replies that only this replica sends. */
+/* Returns true if the leader runs a release without the settled index. Such a leader never sends the index, and replies
+ * without waiting for it. Holding output on this follower would protect nothing, and the replies to its own clients
+ * would never be sent. */
 static bool follows_older_leader(struct node *n, const struct node_group *g)
 {
     const struct node_peer *leader = g->leads ? NULL : node_peer_of(n, g->leader);
@@ -82,8 +85,8 @@ void settled_hold(struct node_group *g, uint64_t index, settled_send_fn send, ui
     hold(g, index, to, bytes)->send = send;
 }
 
-/* Returns the linked peer with this origin, or NULL. An origin identifies one start of a node, so a late reply never
- * reaches a restarted node that has reused the request's sequence number. */
+/* Returns the linked peer with this origin, or NULL. An origin is the ID of one process of a node and changes at a
+ * restart, so a late reply never reaches a restarted node that has reused the request's sequence number. */
 static struct node_peer *peer_of_origin(struct node *n, uint64_t origin)
 {
     for (uint32_t i = 0; i < n->n_peers; i++) {

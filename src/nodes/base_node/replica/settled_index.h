@@ -1,8 +1,8 @@
 /* The settled index of a group, and the output that waits for it (docs/internals/transactions.md).
  *
- * An entry is settled when no node can serve a cached value that this entry, or an earlier one, has replaced. Whatever
- * reveals an entry to a client is held here until that entry is settled. Under PBFT no node caches, so nothing waits.
- */
+ * An entry is settled when no node can serve a cached value that this entry, or an earlier one, has replaced. Replies
+ * and notifications that reveal an entry are held here until it is settled. Otherwise a client could learn of a write,
+ * and then read the old value from a cache. Under PBFT no node caches, so nothing waits. */
 #ifndef SYN_NODES_BASE_NODE_REPLICA_SETTLED_INDEX_H
 #define SYN_NODES_BASE_NODE_REPLICA_SETTLED_INDEX_H
 
@@ -19,7 +19,9 @@ struct node_peer;
 struct group_settled {
     /* Every entry up to this one is settled. That stays true under later leaders, so the index never falls. */
     uint64_t index;
-    /* The newest applied entry that ties cached keys to another service. Results of locks and queues wait for it. */
+    /* The index of the newest applied entry that involves both cached keys and another service, such as a transaction
+     * that sets a key and releases a lock. Results of locks and queues could reveal that write, so they are held until
+     * this entry is settled. */
     uint64_t barrier;
     uint64_t announced;  /* The highest index that this node has sent to its followers. */
     struct list held;    /* A list of struct held_output, oldest first. */
@@ -35,10 +37,12 @@ void settled_init(struct group_settled *s);
 /* Discards the held output. The requesting nodes will send their requests again. */
 void settled_fini(struct group_settled *s);
 
-/* Returns true if output that reveals the entry at `index` may leave now. */
+/* Returns true if a reply that reveals the entry at `index` may be sent now. That is normally so once no node can serve
+ * a cached value that the entry has replaced. */
 bool settled_covers(struct node *n, const struct node_group *g, uint64_t index);
 
-/* Raises the barrier to `index`, which is applied or being applied. */
+/* Makes later results of locks and queues wait until the cached values replaced by the entries up to `index` are
+ * invalidated. The entry at `index` is applied or being applied. */
 void settled_raise_barrier(struct node_group *g, uint64_t index);
 
 /* Copies `bytes` and calls `send` once the entry at `index` is settled. Requires !settled_covers(index). */
@@ -51,11 +55,12 @@ void settled_reply(struct node *n, struct node_group *g, uint64_t index, struct 
 void settled_reply_read(struct node *n, struct node_group *g, uint64_t index, uint64_t seq, node_id_t from,
                         struct reply a);
 
-/* On the leader, recomputes the index, sends the output that it releases and informs the followers. Call it between
- * entries, whenever services_settled_index may have risen. */
+/* On the leader, recomputes the settled index, sends the held output that it now covers, and informs the followers.
+ * Call it between entries, whenever services_settled_index may have risen. */
 void settled_advance(struct node *n, struct node_group *g);
 
-/* On a follower that still waits for the index, asks the leader for it. Called several times a second. */
+/* On a follower whose output waits for the settled index to advance, asks the leader for that index. Called several
+ * times a second. */
 void settled_duty(struct node *n, struct node_group *g);
 
 /* Handles PEER_SETTLED. A follower adopts a higher index, and a leader replies with its own if the peer's is lower. */
