@@ -9,8 +9,8 @@
 #include "nodes/base_node/reads.h"
 #include "nodes/node_state.h"
 
-/* While disk space is low, writes that free space may use LOW_BYTES_MAX of the last 16 MiB log segment. Each is charged
- * LOW_ENTRY_BYTES in addition to its payload. */
+/* When disk space is low, only the rest of the current 16 MiB log segment is left. Writes that free space may use
+ * LOW_BYTES_MAX of it in total. Each counts as its payload plus LOW_ENTRY_BYTES. */
 enum { LOW_BYTES_MAX = 6 * 1024 * 1024, LOW_ENTRY_BYTES = 512 };
 
 /* Returns true if the write must be refused for lack of disk space. When only the rest of the current log segment is

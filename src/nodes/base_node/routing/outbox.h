@@ -1,7 +1,7 @@
-/* Delivers decisions of a service's first group, such as ended sessions and created or dropped topics, to other groups
- * until each has confirmed them.
+/* Delivers decisions, such as ended sessions and created or dropped topics, from the group that makes them to other
+ * groups, until each has confirmed them. The deciding group is the service's first (lowest-numbered) group.
  *
- * The first group keeps the unconfirmed items in its replicated state. In each round its leader sends every item to the
+ * That group keeps the unconfirmed items in its replicated state. In each round its leader sends every item to the
  * target group, and records each acknowledgement with an entry in its own group. A new round starts only when no
  * request of the previous one is in flight. Every step is idempotent, so a crash only causes steps to be repeated. */
 #ifndef SYN_NODES_BASE_NODE_ROUTING_OUTBOX_H
@@ -33,7 +33,7 @@ struct outbox_ops {
     bool (*is_ack)(slice_t result);
     /* Writes into the payload of `r` the operation that records that c->group has confirmed the item. */
     void (*confirm)(struct node *n, struct request *r, const struct outbox_item *c);
-    /* Returns the state for this kind of item. */
+    /* Returns the node's outbox_state for this kind of item. */
     struct outbox_state *(*state)(const struct node *n);
 };
 

@@ -40,9 +40,10 @@ void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply
     links_send(n, to, &m);
 }
 
-/* Infers the kind of a reply from a peer that does not send it. A write of a service with any_first_byte always yields
- * a result. Every other result begins with a RESP3 type or with a code below '-', so '-' marks an error. A program of
- * cluster version 1 treats every leading '-' as an error. */
+/* Infers whether a reply is a result or an error, for a peer that does not say which. Normally a leading '-' marks an
+ * error, because results begin with another RESP3 type or with a lower code. The exception is a write to a service
+ * whose results may begin with any byte (any_first_byte): its reply is always taken as a result, unless this node
+ * supports only cluster version 1. */
 static struct reply reply_from_old_peer(const struct node *n, const struct request *r, slice_t bytes)
 {
     syn_assert(r->payload.len > 0);
@@ -68,8 +69,8 @@ struct reply reply_from_peer(const struct node *n, const struct request *r, enum
 struct format_matcher {
     struct reader r;
     uint32_t groups, n_requested;
-    uint32_t repeat; /* The repeat count for (...), set by p. */
-    uint8_t last;    /* The value of the last b, which {...} tests. */
+    uint32_t repeat; /* The repeat count for a (...) in the format, as read by the last 'p' element. */
+    uint8_t last;    /* The byte read by the last 'b' element. A {...} in the format applies only if it is 0. */
 };
 
 static bool is_resp(slice_t s)

@@ -51,15 +51,16 @@ static inline struct reply reply_result(slice_t bytes)
 /* Wraps an encoded RESP3 value as a reply: REPLY_REFUSED if it is an error, otherwise REPLY_RESULT. */
 struct reply reply_from_resp(slice_t reply);
 
-/* Returns the UNCERTAIN error that replaces a write's result if that result does not match its format. */
+/* Returns the error that a write gets if the leader's reply is malformed. It is UNCERTAIN, because the write may have
+ * been applied. */
 struct reply reply_malformed(void);
 
 /* Sends a reply to the linked peer `to`. `req` is the peer's sequence number for the request. The kind must not be
  * REPLY_UNCERTAIN. */
 void reply_send(struct node *n, struct node_peer *to, uint64_t req, struct reply a);
 
-/* Returns true if replies exchanged with this peer carry their kind. They do not if either program supports only
- * cluster version 1, which treats every reply that begins with '-' as an error. */
+/* Returns true if replies exchanged with this peer say whether they are a result or an error. They do not if either
+ * node supports only cluster version 1, which treats every reply that begins with '-' as an error. */
 bool reply_kind_is_sent(const struct node *n, const struct node_peer *to);
 
 /* Builds the reply to `r` from a peer's FORWARD_REPLY. `status` is FORWARD_RESULT, FORWARD_REFUSED, or FORWARD_OK if
@@ -69,7 +70,7 @@ struct reply reply_from_peer(const struct node *n, const struct request *r, enum
 /* The expected format of a result. */
 struct reply_format {
     const char *text;     /* A format string as described above; NULL for one RESP value. */
-    uint32_t n_requested; /* The count that [=...] requires. */
+    uint32_t n_requested; /* The count that a list written as [=...] in `text` must have. */
 };
 
 /* Returns true if a result matches the format, or if an error is exactly one RESP error. `groups` is the number of

@@ -3,8 +3,8 @@
 
 #include "utils/assert.h"
 
-/* If no write arrives for this long after a batch, the load has ended or that batch is stuck, so the estimate is
- * reset. */
+/* If no write arrives for this long after a batch was sent, the load has ended or that batch is stuck, so the estimate
+ * of the number of writing clients is reset. */
 enum { QUIET_MS = 10 };
 
 uint64_t pacer_add(struct write_pacer *p, uint64_t client, uint64_t now_ms)

@@ -31,8 +31,8 @@ struct write_pacer {
  * consecutively. */
 uint64_t pacer_add(struct write_pacer *p, uint64_t client, uint64_t now_ms);
 
-/* Called at the end of a turn. Returns true if the caller must send all waiting writes now; they then count as sent. It
- * always returns true while fewer than BOUND_WAVE clients are writing. */
+/* Called at the end of a turn. Returns true if the caller must send all waiting writes now; they then count as sent.
+ * Writes are delayed only under load: it always returns true while fewer than BOUND_WAVE (16) clients are writing. */
 bool pacer_try_flush(struct write_pacer *p, const struct bounds *bounds, uint64_t now_ms);
 
 /* Records that `writes` writes of batch number `batch` have completed or failed. Batch 0 stands for writes that were
