@@ -1,8 +1,9 @@
 /* Maintains the figures from which snapshot_policy.h decides when to snapshot a group, and triggers the deletion of
- * unneeded backlog files. The snapshots themselves are made in base_node/snapshots.c.
+ * files of queue messages that are no longer needed. The snapshots themselves are made in base_node/snapshots.c.
  *
- * Idle groups are checked too, because one old entry is enough to pin the whole log. Log positions count the bytes
- * written since the node started. They may be off by about a block header, which does not matter here. */
+ * Idle groups are checked too, because all groups share one log, and a single old entry keeps it from being trimmed.
+ * Log positions count the bytes written since the node started. They may be off by about a block header, which does not
+ * matter here. */
 #include "nodes/base_node/snapshots/disk_space.h"
 #include "nodes/base_node/members.h"
 #include "nodes/base_node/recovery/old_copy.h"
@@ -14,7 +15,8 @@
 #include "nodes/node_state.h"
 #include "nodes/service_calls.h"
 
-/* The log position at startup. It is large so that recovered entries get positive positions before it. */
+/* The value at which the count of logged bytes (node.log_offset) starts. It is large so that entries from before the
+ * start can be given lower offsets that are still positive. */
 #define LOG_START_OFFSET (UINT64_C(1) << 50)
 
 enum {
@@ -22,7 +24,8 @@ enum {
     CHECK_INTERVAL_MS = 1000,
     LOW_RETRY_MS = 250,
     FAILED_RETRY_MS = 1000,
-    /* Scanning the directory is worthwhile once this many bytes can be deleted. */
+    /* Unneeded files of queue messages are deleted only once they add up to this many bytes, unless space is low,
+     * because deleting them requires a directory scan. */
     RECLAIM_BYTES_MIN = 16 * 1024 * 1024,
 };
 
@@ -54,8 +57,8 @@ void space_init(struct node *n)
     n->disk = (struct snapshot_disk){.log_min = n->opt.log_bytes_least, .free_bytes = UINT64_MAX};
 }
 
-/* At cluster version 1 the node may still be downgraded to a program that holds every entry after the snapshot in
- * memory, so the log is kept short. */
+/* Normally the log may grow as large as the state. At cluster version 1 it is kept short, because the node may still be
+ * downgraded to a release that holds every entry after the snapshot in memory. */
 void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes)
 {
     n->disk.log = log;

@@ -1,5 +1,6 @@
-/* Tracks each group's disk usage, to decide when it needs a snapshot: how much of the shared log the group pins, and
- * how much space a newer snapshot would free. */
+/* Tracks each group's disk usage, to decide when it needs a snapshot: how much of the log the group pins, and how much
+ * space a newer snapshot would free. All groups of a node share one log. A group "pins" the log from its oldest entry
+ * that no snapshot covers, because nothing from there on can be deleted. */
 #ifndef SYN_NODES_BASE_NODE_SNAPSHOTS_DISK_SPACE_H
 #define SYN_NODES_BASE_NODE_SNAPSHOTS_DISK_SPACE_H
 
@@ -8,7 +9,7 @@
 struct node;
 struct node_group;
 
-/* One group's disk usage. Log positions are values of node.log_offset. */
+/* One group's disk usage. A log position is a byte offset in the node's log, as counted by node.log_offset. */
 struct group_space {
     uint64_t log_from; /* The log position of the group's first entry that no snapshot covers; 0 if there is none. */
     uint64_t log_from_next;       /* The value that log_from gets when the snapshot in progress completes. */
@@ -26,13 +27,14 @@ void space_init(struct node *n);
 /* Records the size of the log and the free disk space, both in bytes, as the store reports them. */
 void space_on_disk_status(struct node *n, uint64_t log, uint64_t free_bytes);
 
-/* Records at startup that the group pins the last `log_bytes` bytes of the log. */
+/* Records at startup that the group still needs the last `log_bytes` bytes of the log, because no snapshot covers its
+ * entries there. */
 void space_recovered(struct node_group *g, uint64_t log_bytes);
 
 /* Advances the log position for one write of `bytes` bytes of records. */
 void space_logged(struct node *n, uint64_t bytes);
 
-/* Records that the group has applied an entry, which pins the log until a snapshot covers it. */
+/* Records that the group has applied an entry. The log cannot be trimmed past that entry until a snapshot covers it. */
 void space_applied(const struct node *n, struct node_group *g);
 
 /* Records that the group's state has been loaded from a snapshot of `bytes` bytes. */
@@ -44,21 +46,22 @@ void space_ended(struct node *n, struct node_group *g);
 /* Records that a snapshot of the group has started. */
 void space_snapshot_started(struct node *n, struct node_group *g);
 
-/* Records that the snapshot is complete, with a size of `bytes`, and unpins the log that it covers. */
+/* Records that the snapshot is complete, with a size of `bytes`, so that the group no longer needs the log that it
+ * covers. */
 void space_snapshot_done(struct node *n, struct node_group *g, uint64_t bytes);
 
 /* Delays the next attempt after a snapshot has failed. */
 void space_snapshot_failed(const struct node *n, struct node_group *g);
 
-/* Returns true if a due snapshot may be postponed: disk space is not low, and the group pins less than twice the log's
- * size limit. */
+/* Returns true if a due snapshot may be postponed: disk space is not low, and the part of the log that the group keeps
+ * from being trimmed is less than twice the log's size limit. */
 bool space_can_defer_snapshot(const struct node *n, const struct node_group *g);
 
 /* Returns true if a snapshot of the group is due and no retry delay is running. */
 bool space_wants_snapshot(const struct node *n, const struct node_group *g);
 
-/* Updates the estimate of reclaimable space, deletes unneeded backlog files, and marks the group for processing if a
- * snapshot is due. Called periodically for each hosted group. */
+/* Updates the estimate of reclaimable space, deletes files of queue messages that are no longer needed, and marks the
+ * group for processing if a snapshot is due. Called periodically for each hosted group. */
 void space_duty(struct node *n, struct node_group *g);
 
 #endif

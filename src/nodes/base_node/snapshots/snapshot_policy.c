@@ -1,15 +1,16 @@
 /* The rule for when to snapshot a group.
  *
  * All groups of a node share one log, which can be trimmed only as far as every group has a snapshot. The group to
- * snapshot is therefore the one with the oldest entry, busy or idle, and only once the log is as large as the state.
- * Each group is then written once per that many logged bytes. Snapshots thus write at most one byte per byte of log, or
- * two while the state grows, at any size. */
+ * snapshot is therefore the one with the oldest entry, busy or idle, and only once the log is as large as the node's
+ * whole state. By the time every group has been snapshotted once, the log has thus grown by the size of the state.
+ * Snapshots therefore write at most one byte per byte of log, or two while the state grows, at any size. */
 #include "nodes/base_node/snapshots/snapshot_policy.h"
 
 #include "utils/mutant.h"
 
 enum {
-    /* The log may use at most 1 / ROOM_SHARE of its own size plus the free space, because snapshots need space too. */
+    /* The log may use at most 1 / SPACE_SHARE of the space available to it (its own size plus the free space), because
+     * snapshots need space too. */
     SPACE_SHARE = 4,
     DEAD_BYTES_MIN = 16 * 1024 * 1024, /* While the disk has space, freeing fewer bytes is not worth a snapshot. */
     LOW_BYTES_MIN = 64 * 1024,         /* Even when space is low, freeing fewer bytes is not worth a snapshot. */

@@ -28,8 +28,8 @@ struct snapshot_group {
 /* Returns the size that the log may reach before the groups with the oldest entries are snapshotted. */
 uint64_t snapshot_log_bound(const struct snapshot_disk *d);
 
-/* Returns true if the group pins too much of the log, or if a new snapshot would free enough space to be worth
- * writing. */
+/* Returns true if the group keeps too much of the node's shared log from being trimmed, or if a new snapshot would free
+ * enough space to be worth writing. */
 bool snapshot_is_due(const struct snapshot_disk *d, const struct snapshot_group *g);
 
 #endif
