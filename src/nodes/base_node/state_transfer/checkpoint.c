@@ -1,9 +1,9 @@
-/* Builds the manifest for each checkpoint mark, and lets the members agree on snapshots and on the highest cluster
- * version that all of them support (checkpoint.h).
+/* Builds the manifest of each PBFT checkpoint, which is the list of digests that describes its state. It also lets the
+ * members agree on snapshots and on the highest cluster version that all of them support (checkpoint.h).
  *
  * A manifest consists of a 32-byte header, the digests of the agreed snapshot's chunks and pieces, and the digests of
- * the runs of entries since. It is published only once this node has the snapshot's digests. That can take a while,
- * because the others may agree on a snapshot that this node is still writing. */
+ * the runs of consecutive entries since. It is passed to consensus only once this node has the snapshot's digests. That
+ * can take a while, because the others may agree on a snapshot that this node is still writing. */
 #include "nodes/base_node/state_transfer/checkpoint.h"
 
 #include "nodes/base_node/members.h"
@@ -152,8 +152,8 @@ static void on_mark(struct node *n, struct node_group *g, uint64_t seq)
     bool due = history_mark(&p->history);
     struct checkpoint_mark m = {.seq = seq, .index = g->applied, .snapshot = p->history.agreed.index};
     m.runs = history_runs(&p->history, &m.n_runs);
-    /* The runs are unknown only while startup replays the log towards a later, stable mark. Such a mark needs no
-     * manifest. */
+    /* m.runs, the digests of the entries since the agreed snapshot, is NULL only during log replay at startup. A later
+     * checkpoint is then already stable, so this one need not be recorded. */
     if (m.runs != NULL) {
         struct checkpoint_mark *at = &p->marks[p->n_marks++ % CHECKPOINT_MARKS];
         free(at->runs);
@@ -237,8 +237,9 @@ static bool propose(struct node *n, struct node_group *g, struct buf *op)
     return ok;
 }
 
-/* Proposes this node's snapshot vote, snapshot request and version report when they are due. The vote and the report
- * are proposed once per process, because PBFT keeps a proposal until it is executed. */
+/* Proposes this node's vote for a snapshot, its request for a new snapshot, and its report of the highest cluster
+ * version that it supports, when they are due. The vote and the report need no retries, because PBFT keeps a proposal
+ * until it is executed. */
 static void propose_reports(struct node *n, struct node_group *g)
 {
     struct group_checkpoints *p = g->checkpoints;
@@ -254,8 +255,8 @@ static void propose_reports(struct node *n, struct node_group *g)
         buf_append(&op, root.b, sizeof root.b);
         p->voted_index = propose(n, g, &op) ? s->index : p->voted_index;
     }
-    /* The request is repeated, because a snapshot starts only at a mark, and marks are written only as batches are
-     * executed. */
+    /* The request is repeated to keep the log moving: a snapshot starts only at a checkpoint, and an idle group never
+     * reaches the next one. */
     if (p->history.pending_index == 0 && n->now_ms >= p->next_request_ms && space_wants_snapshot(n, g)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);
@@ -263,7 +264,9 @@ static void propose_reports(struct node *n, struct node_group *g)
         propose(n, g, &op);
         p->next_request_ms = n->now_ms + REQUEST_INTERVAL_MS;
     }
-    /* Reads carry no time. After a restart, this entry accounts for the downtime before this node serves any read. */
+    /* From FEATURE_CLOCK on, the version is reported after every restart even if it is unchanged. Only entries advance
+     * the group's clock, so this one accounts for the downtime before this node serves a read, which could otherwise
+     * return an expired key. */
     if (!p->version_sent && (self == NULL || self->version != n->opt.version_max || self->version >= FEATURE_CLOCK)) {
         struct buf op = {0};
         buf_put_u8(&op, SERVICE_META);

@@ -1,20 +1,22 @@
 /* Checkpoints and state transfer under PBFT (docs/internals/decisions/020-history-instead-of-buckets.md). Under Raft,
  * node_group.checkpoints is NULL and none of this is used.
  *
- * A mark is an ENTRY_CHECKPOINT in the log. The state at a mark is described by a manifest, which lists the digests of
- * the last snapshot that a quorum agreed on and of the runs of entries since. A lagging replica fetches the parts that
- * the manifest lists, and verifies each against its digest. */
+ * A mark is the log entry (ENTRY_CHECKPOINT) at which a PBFT checkpoint is taken. The state at a mark consists of the
+ * last snapshot that a quorum agreed on, and the entries since, which are divided into runs of consecutive entries. A
+ * manifest lists the digests of the parts of that state. A lagging replica fetches the parts, and verifies each against
+ * its digest. */
 #ifndef SYN_NODES_BASE_NODE_STATE_TRANSFER_CHECKPOINT_H
 #define SYN_NODES_BASE_NODE_STATE_TRANSFER_CHECKPOINT_H
 
 #include "nodes/service.h"
 #include "nodes/state_machine/log_history.h"
 
-/* The number of recent marks whose state a replica can still serve. */
+/* A replica can send other replicas its state as of this many recent checkpoints. */
 enum { CHECKPOINT_MARKS = 4 };
 
-/* Describes a snapshot as other replicas fetch it. It consists of chunks, which services store outside the snapshot
- * file (struct machine_chunks), and pieces, which are the file's bytes split into equal lengths. */
+/* Describes a snapshot as other replicas fetch it. It consists of chunks, which are blocks of queue messages stored
+ * outside the snapshot file (struct machine_chunks), and pieces, which are the file's bytes split into equal
+ * lengths. */
 struct checkpoint_snapshot {
     uint64_t index, term, bytes;
     bool complete; /* All digests have been computed or received. */
@@ -24,8 +26,9 @@ struct checkpoint_snapshot {
     struct buf locations[SERVICE_IDS]; /* Where this node stores the chunks, by service ID. */
 };
 
-/* The header of a manifest, which has the size of one digest. It is followed by the digests of the chunks and pieces of
- * the snapshot at `index`, and then by those of the runs of entries up to index `upto`. */
+/* The header of a manifest, the list of digests that describes the state at a checkpoint. The encoded header has the
+ * size of one digest. It is followed by the digests of the chunks and pieces of the snapshot at `index`, and then by
+ * one digest for each run of consecutive entries from there up to index `upto`. */
 struct checkpoint_manifest {
     uint64_t index, term, upto;
     uint32_t chunks, pieces;
@@ -38,9 +41,10 @@ void checkpoint_manifest_encode(struct buf *out, const struct checkpoint_manifes
  * than f replicas are faulty, since a quorum has signed it. */
 bool checkpoint_manifest_decode(slice_t manifest, struct checkpoint_manifest *out);
 
-/* The data from which the manifest of one mark is built. */
+/* One checkpoint, with the data from which its manifest is built. */
 struct checkpoint_mark {
-    /* The mark's PBFT sequence number, its log index, and the index of the snapshot that was agreed at that point. */
+    /* The checkpoint's PBFT sequence number, the log index of its entry, and the index of the newest snapshot that a
+     * quorum had agreed on by then. */
     uint64_t seq, index, snapshot;
     /* The manifest has been passed to consensus. */
     bool published;
@@ -61,11 +65,11 @@ struct checkpoint_stream {
 struct state_transfer_sender {
     bool busy;
     node_id_t to;
-    /* The PBFT sequence number of the mark whose manifest lists the part. */
+    /* The PBFT sequence number of the checkpoint that the part belongs to. */
     uint64_t seq;
     uint32_t part;
-    /* request_no matches disk reads to the current request. For a run, `next` to `last` are the entries still to be
-     * read. */
+    /* request_no numbers the requests, so that a late disk read for an earlier one is recognized. If the part consists
+     * of log entries, `next` to `last` are the indexes still to be read. */
     uint64_t request_no, next, last;
     struct buf bytes;
 };
@@ -95,25 +99,27 @@ struct state_transfer_receiver {
 /* A PBFT replica's state for checkpoints, snapshots and state transfer. */
 struct group_checkpoints {
     struct history history;
-    uint64_t agreed_at; /* The index of the entry whose vote completed the quorum for history.agreed. */
+    /* The index of the entry whose vote completed the quorum for the newest agreed snapshot (history.agreed). */
+    uint64_t agreed_at;
     struct checkpoint_snapshot snapshots[2]; /* The agreed snapshot and the next one, in either order. */
     struct checkpoint_mark marks[CHECKPOINT_MARKS];
     uint32_t n_marks; /* The number of marks ever stored. `marks` is a ring buffer. */
     /* The next snapshot is due but the previous one is not written yet, so no entries are applied. */
     bool apply_paused;
-    uint64_t voted_index;     /* The index of the last snapshot that this process has voted for. */
-    bool version_sent;        /* This process has proposed the highest cluster version that it supports. */
+    uint64_t voted_index; /* The index of the last snapshot that this process has voted for. */
+    bool version_sent; /* This process has proposed the entry that reports the highest cluster version it supports. */
     uint64_t next_request_ms; /* The earliest time at which this node may request a snapshot again. */
     struct checkpoint_stream stream;
-    /* Two sections of a snapshot that is being restored: its node-local trailer, and the output of history_save. */
+    /* Two sections of a snapshot that is being restored, kept until the restore ends: the trailer
+     * (checkpoint_put_trailer), and the output of history_save. */
     struct buf trailer, restored_history;
     struct state_transfer_sender sender;
     struct state_transfer_receiver receiver;
 };
 
-/* Returns true if entries may be applied. They may not while a due snapshot waits for the previous one, nor while a
- * fetched snapshot is replacing the state, because applying could reach that snapshot's index and start it again
- * locally. */
+/* Returns true if entries may be applied. Applying stops while a snapshot is due but the previous one is unfinished. It
+ * also stops while a snapshot is being fetched, because the replica could otherwise reach that snapshot's index and
+ * start to write the same snapshot itself. */
 static inline bool checkpoint_can_apply(const struct group_checkpoints *p)
 {
     return !p->apply_paused && p->receiver.phase != TRANSFER_CHUNKS && p->receiver.phase != TRANSFER_PIECES &&
@@ -128,18 +134,20 @@ void checkpoint_init(struct node *n, struct node_group *g);
 /* Frees g->checkpoints, if it is allocated, and sets it to NULL. */
 void checkpoint_free(struct node_group *g);
 
-/* Adds an entry to the group's history. Call it before the entry is applied. */
+/* Adds an entry to the group's history, which hashes all entries since the agreed snapshot. Call it before the entry is
+ * applied. */
 void checkpoint_before_entry(struct node_group *g, const struct entry *e);
 
-/* If the entry just applied is a mark, records it, starts a snapshot if one is due, and publishes the manifest if
- * possible. */
+/* If the entry just applied is an ENTRY_CHECKPOINT, records the checkpoint and starts a snapshot if one is due. It also
+ * passes the digests of the state to consensus, if they are known yet (checkpoint_publish). */
 void checkpoint_after_entry(struct node *n, struct node_group *g, const struct entry *e);
 
 /* Applies a member's SERVICE_META operation: a snapshot vote, a snapshot request or a version report. Anything else is
  * counted as a refused entry. */
 void checkpoint_apply_meta(struct node *n, struct node_group *g, const struct applied_op *e);
 
-/* Passes to consensus the manifest of each unpublished mark whose snapshot digests are complete. */
+/* Passes to consensus the manifest (the list of digests) of each recent checkpoint that it does not have yet. A
+ * checkpoint whose snapshot is still being hashed is left for a later call. */
 void checkpoint_publish(struct node_group *g);
 
 /* Does one turn's work: proposes this node's votes, publishes manifests, advances the snapshot, and serves and fetches
@@ -149,8 +157,8 @@ void checkpoint_turn(struct node *n, struct node_group *g);
 /* Returns the description of the snapshot at `index`, or NULL if this node has none. */
 struct checkpoint_snapshot *checkpoint_find_snapshot(struct group_checkpoints *p, uint64_t index);
 
-/* Returns an empty description for the snapshot at `index`. It replaces an existing description of that index, or else
- * the one that is not the agreed snapshot. */
+/* Returns an empty description for the snapshot at `index`. There are only two slots, so it overwrites an existing
+ * description of that index, or else the slot that does not hold the snapshot that a quorum has agreed on. */
 struct checkpoint_snapshot *checkpoint_new_snapshot(struct group_checkpoints *p, uint64_t index, uint64_t term);
 
 /* Returns the digest over all of a snapshot's chunk and piece digests. Members vote on this value. */
@@ -168,15 +176,17 @@ void checkpoint_snapshot_begin(struct node *n, struct node_group *g);
 /* Serializes a bounded portion of the snapshot in progress, if a step is due. */
 void checkpoint_snapshot_step(struct node *n, struct node_group *g);
 
-/* Writes the snapshot's last piece once a stable checkpoint covers the agreement on it. Discards the snapshot instead
- * if it differs from the agreed one or a write has failed. */
+/* Writes the snapshot's last piece, which deletes the previous snapshot. That happens only once a quorum has voted for
+ * the new one, and a stable checkpoint covers those votes. Discards the snapshot instead if it differs from the one
+ * that the quorum voted for, or if a write has failed. */
 void checkpoint_snapshot_finish(struct node *n, struct node_group *g);
 
 /* Serializes the rest of the snapshot at once, but does not write its last piece. It is used during log replay at
  * startup. */
 void checkpoint_snapshot_run_all(struct node *n, struct node_group *g);
 
-/* Handles a failed snapshot write. The digests are still computed, but nothing more is written. */
+/* Handles a failed snapshot write. Nothing more is written, but the digests are still computed, so that this replica
+ * can vote for the snapshot. */
 void checkpoint_snapshot_failed(struct node *n, struct node_group *g);
 
 /* Called when the snapshot in progress has been stored or discarded. Starts the next one if it was waiting. */
@@ -190,12 +200,12 @@ bool checkpoint_restore_head(const struct node *n, struct node_group *g, slice_t
  * they are malformed. */
 bool checkpoint_restore_end(struct node_group *g);
 
-/* Replaces the history with that of the restored snapshot at `index`, and forgets all marks. Index 0 stands for the
- * empty state before the first entry. Returns false if the stored history is malformed. */
+/* Replaces the history with that of the restored snapshot at `index`, and forgets all recent checkpoints. Index 0
+ * stands for the empty state before the first entry. Returns false if the stored history is malformed. */
 bool checkpoint_reset(struct group_checkpoints *p, uint64_t index);
 
-/* Appends the snapshot file's trailer, which holds the digests and this node's chunk locations. Replicas do not compare
- * it. */
+/* Appends the snapshot file's trailer, which holds the snapshot's digests and where this node stores its chunks of
+ * queue messages. The locations differ between nodes, so replicas do not compare the trailer. */
 void checkpoint_put_trailer(struct node_group *g, struct buf *out);
 
 /* --- State transfer (state_transfer_send.c and state_transfer_recv.c) */

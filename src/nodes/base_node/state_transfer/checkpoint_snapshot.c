@@ -188,8 +188,8 @@ static void write_end(struct node *n, struct node_group *g)
     buf_fini(&s->out);
 }
 
-/* Returns true if the last piece may be written: the snapshot is agreed, and a stable checkpoint covers that agreement
- * (P1 above). */
+/* Returns true if the last piece may be written: a quorum has voted for the snapshot, and a stable checkpoint covers
+ * those votes. Writing it deletes the previous snapshot, which a restart could need until then (P1 above). */
 static bool may_write_last_piece(const struct node_group *g)
 {
     struct consensus_status st;
@@ -256,8 +256,8 @@ void checkpoint_snapshot_written(struct node *n, struct node_group *g)
     group_touch(n, g);
 }
 
-/* The replica still votes for a snapshot that does not fit on its disk, and other replicas can serve it. This node
- * keeps its log until the next snapshot succeeds. */
+/* The replica still votes for a snapshot that does not fit on its disk, so that the group can agree on it. Other
+ * replicas can serve it. This node keeps its log until the next snapshot succeeds. */
 void checkpoint_snapshot_failed(struct node *n, struct node_group *g)
 {
     struct checkpoint_stream *s = &g->checkpoints->stream;

@@ -1,10 +1,12 @@
 /* Fetches a state that a quorum has signed, when this replica cannot catch up by executing requests (checkpoint.h;
  * docs/internals/pbft.md, "State transfer").
  *
- * A replica whose history is a prefix of the manifest's needs only the missing runs of entries. Any other replica first
- * fetches the agreed snapshot: the chunks, then the pieces. Each piece is written to disk and restored into new state
- * machines, while the old machines keep serving. The runs follow. Consensus verifies every part against its digest
- * before passing it here. After a failure the remaining parts are discarded, and the transfer starts again.
+ * The state's manifest lists the digests of its parts: a snapshot, and runs of the consecutive entries after it. A
+ * replica that has reached that snapshot and has the same entries so far needs only the missing runs. Any other replica
+ * first fetches the snapshot: its chunks of queue messages, then the pieces of its file. Each piece is written to disk
+ * and restored into new state machines, while the old machines keep serving. The runs follow. Consensus verifies every
+ * part against its digest before passing it here. After a failure the remaining parts are discarded, and the transfer
+ * starts again.
  *
  * Memory use is bounded by one piece, the data that waits for the disk (PIECES_IN_FLIGHT_MAX, CHUNKS_BYTES_MAX), and
  * the entries that are not applied yet (ENTRIES_BYTES_MAX). */
@@ -47,8 +49,9 @@ static const struct history_digest *digests_of(slice_t manifest, uint32_t from)
     return (const struct history_digest *)(manifest.ptr + (size_t)from * CONSENSUS_DIGEST_BYTES);
 }
 
-/* Returns true if the entries applied here are a prefix of the manifest's history. In that case *runs receives the
- * number of the manifest's runs that this replica already has. */
+/* Returns true if this replica has reached the manifest's snapshot and its later entries match the manifest, so that it
+ * needs only the entries that follow. In that case *runs receives how many of the manifest's runs of entries it already
+ * has. */
 static bool is_prefix(const struct node_group *g, const struct checkpoint_manifest *header, slice_t manifest,
                       uint32_t *runs)
 {
@@ -92,20 +95,21 @@ static void install(struct node *n, struct node_group *g)
         fail(n, g, "its history is malformed");
         return;
     }
-    /* Assigned directly, because the replaced state may have had a higher version. */
+    /* cluster_version_advance cannot be used, because it never lowers the version, and the replaced state may have had
+     * a higher one. */
     g->cluster_version = g->install.cluster_version;
     if (g->id == 0) {
         cluster_version_raise(n, g->cluster_version);
     }
-    /* The snapshot may already contain this node's pending proposals, so treat them as applied. Any that are still
-     * needed are proposed again. */
+    /* The snapshot may already contain this node's pending proposals, which would then never be seen being applied. So
+     * treat them as applied. Any that are still needed are proposed again. */
     g->ticket = g->ticket_proposed;
     t->phase = TRANSFER_RUNS;
     snapshot_installed(n, g);
 }
 
-/* Lets the new state machines reuse the chunks that the old ones have, and marks those in `present` so that they are
- * not fetched. */
+/* Lets the new state machines reuse the chunks (blocks of queue messages) that the old ones already have, and marks
+ * those in `present` so that they are not fetched. */
 static void reuse_chunks(struct node_group *g, slice_t digests, uint8_t *present)
 {
     services_each (s) {

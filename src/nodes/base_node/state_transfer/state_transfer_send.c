@@ -27,8 +27,8 @@ static void on_chunk(struct node *n, struct node_group *g, uint64_t request_no, 
     }
 }
 
-/* Starts reading chunk `number` of the snapshot. Chunks are numbered consecutively across all services that have
- * them. */
+/* Starts reading chunk `number` of the snapshot. A chunk is a block of queue messages that is stored outside the
+ * snapshot file. */
 static void read_chunk(struct node *n, struct node_group *g, const struct checkpoint_snapshot *s, uint32_t number)
 {
     services_each (service) {
@@ -67,7 +67,8 @@ static bool start_part(struct node *n, struct node_group *g)
     struct state_transfer_sender *sender = &g->checkpoints->sender;
     const struct checkpoint_mark *m = checkpoint_find_mark(g->checkpoints, sender->seq);
     const struct checkpoint_snapshot *s = m != NULL ? checkpoint_find_snapshot(g->checkpoints, m->snapshot) : NULL;
-    /* Part 1 is the manifest's header, so the chunks, pieces and runs are numbered from 2. */
+    /* Parts are numbered from 1, and part 1 is the manifest's header. The snapshot's chunks and pieces, and then the
+     * runs of entries, therefore start at 2. */
     uint32_t number = sender->part - 2, pieces = s != NULL ? (uint32_t)(s->digests.len / CONSENSUS_DIGEST_BYTES) : 0;
     if (m == NULL || sender->part < 2 || (number < pieces && m->snapshot != g->snapshot_index) ||
         number >= pieces + m->n_runs) {
